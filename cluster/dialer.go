@@ -44,6 +44,7 @@ type Dialer struct {
 	closed   bool
 	clients  map[string]*nodeClient           // by address
 	open     map[string]map[*dialled]struct{} // open connections of all protocols, by address
+	breaks   map[string]uint64                // how often Break was called, by address
 	retiring sync.WaitGroup                   // retire calls that are running
 }
 
@@ -52,6 +53,7 @@ func NewDialer(cfg DialerConfig) *Dialer {
 	return &Dialer{
 		plaintext: plaintextPolicy{cfg.Insecure || cfg.TLS != nil}, tls: cfg.TLS, faults: cfg.Faults, log: logger(cfg.Log),
 		clients: make(map[string]*nodeClient), open: make(map[string]map[*dialled]struct{}),
+		breaks: make(map[string]uint64),
 	}
 }
 
@@ -69,6 +71,9 @@ func (d *Dialer) dial(ctx context.Context, proto Protocol, addr string) (net.Con
 }
 
 func (d *Dialer) connect(ctx context.Context, proto Protocol, addr string) (net.Conn, error) {
+	d.mu.Lock()
+	breaks := d.breaks[addr]
+	d.mu.Unlock()
 	if err := d.faults.At("dial:" + addr); err != nil {
 		return nil, err
 	}
@@ -93,7 +98,7 @@ func (d *Dialer) connect(ctx context.Context, proto Protocol, addr string) (net.
 	if s, ok := shaken.(*tlsConn); ok {
 		retireAt = retireTime(own, s.peer.Leaf)
 	}
-	if err := d.track(c, retireAt); err != nil {
+	if err := d.track(c, retireAt, breaks); err != nil {
 		drop(shaken)
 		return nil, err
 	}
@@ -146,9 +151,10 @@ func (e *networkError) Unwrap() []error { return []error{e.cause, fs.ErrUnavaila
 
 // Break closes all connections to addr, so that calls in flight fail at once instead of at their
 // deadlines. Clients stay valid and reconnect at the next call. Break is for nodes that gossip has
-// declared dead: a hung process keeps its connections open.
+// declared dead: a hung process keeps its connections open. Connections that are being made fail, too.
 func (d *Dialer) Break(addr string) {
 	d.mu.Lock()
+	d.breaks[addr]++
 	var conns []*dialled
 	for c := range d.open[addr] {
 		conns = append(conns, c)
@@ -185,12 +191,16 @@ func (d *Dialer) Close() error {
 	return errors.Join(errs...)
 }
 
-// track registers an open connection, and schedules its retirement at retireAt.
-func (d *Dialer) track(c *dialled, retireAt time.Time) error {
+// track registers an open connection, and schedules its retirement at retireAt. breaks is the count
+// of Break calls from before the connection was made.
+func (d *Dialer) track(c *dialled, retireAt time.Time, breaks uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return fmt.Errorf("dialer: %w", fs.ErrClosed)
+	}
+	if d.breaks[c.addr] != breaks {
+		return errors.New("the node was declared dead meanwhile")
 	}
 	if d.open[c.addr] == nil {
 		d.open[c.addr] = make(map[*dialled]struct{})

@@ -228,6 +228,18 @@ func TestBreak_FailsCallsInFlightAndTheClientRecovers(t *testing.T) {
 	}
 }
 
+func TestBreak_EndsAConnectionThatIsBeingMade(t *testing.T) {
+	tr := listen(t, Config{})
+	var d *Dialer
+	d = dialer(t, DialerConfig{Faults: func(string) error {
+		d.Break(tr.Addr())
+		return nil
+	}})
+	if _, err := d.dial(t.Context(), ProtocolRaft, tr.Addr()); !errors.Is(err, fs.ErrUnavailable) {
+		t.Errorf("dial: %v, want that the node is unavailable", err)
+	}
+}
+
 func TestDialer_DoesNotTrackClosedConnections(t *testing.T) {
 	tr := listen(t, Config{})
 	d := dialer(t, DialerConfig{})
