@@ -2,27 +2,18 @@ package fusefs
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"sync"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
-// device is a second descriptor of the FUSE connection, next to the one from which go-fuse reads
-// requests. It serves to send notifications and to check whether the connection is alive.
+// device is the descriptor of the FUSE connection. Package dispatch reads the requests from it. The
+// methods here send notifications, and check whether the connection is alive.
 type device struct {
 	mu sync.RWMutex
 	fd int // -1 once closed
-}
-
-// newDevice duplicates fd.
-func newDevice(fd int) (*device, error) {
-	dup, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
-	if err != nil {
-		return nil, fmt.Errorf("duplicate the FUSE descriptor: %w", err)
-	}
-	return &device{fd: dup}, nil
 }
 
 // close closes the descriptor. It must be called when the mount has ended, because the connection
@@ -51,22 +42,39 @@ func (d *device) dead() bool {
 	return err == nil && fds[0].Revents&unix.POLLERR != 0
 }
 
-// notifyIncEpoch is FUSE_NOTIFY_INC_EPOCH; see linux/fuse.h.
-const notifyIncEpoch = 8
+// Codes of notifications; see linux/fuse.h.
+const (
+	notifyInvalInode = 2
+	notifyIncEpoch   = 8
+)
 
 // incEpoch invalidates all names of the mount in the kernel. Unlike EntryNotify, it never waits for
 // a request in flight. Kernels before Linux 6.16 return EINVAL.
 func (d *device) incEpoch() error {
-	var msg [16]byte // struct fuse_out_header: len, error, unique
+	if err := d.notify(notifyIncEpoch); err != nil {
+		return fmt.Errorf("FUSE_NOTIFY_INC_EPOCH: %w", err)
+	}
+	return nil
+}
+
+// InodeNotify implements notifier.
+func (d *device) InodeNotify(node uint64, off, length int64) fuse.Status {
+	return fuse.ToStatus(d.notify(notifyInvalInode, node, uint64(off), uint64(length)))
+}
+
+// notify sends a notification, and returns when the kernel has carried it out.
+func (d *device) notify(code uint32, fields ...uint64) error {
+	msg := make([]byte, 16, 64) // struct fuse_out_header: len, error, unique
+	for _, field := range fields {
+		msg = binary.NativeEndian.AppendUint64(msg, field)
+	}
 	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
-	binary.NativeEndian.PutUint32(msg[4:], notifyIncEpoch)
+	binary.NativeEndian.PutUint32(msg[4:], code)
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if d.fd < 0 {
 		return unix.ENODEV
 	}
-	if _, err := unix.Write(d.fd, msg[:]); err != nil {
-		return errors.Join(errors.New("FUSE_NOTIFY_INC_EPOCH"), err)
-	}
-	return nil
+	_, err := unix.Write(d.fd, msg)
+	return err
 }

@@ -1,6 +1,7 @@
 // Package fusefs is the FUSE front end: it mounts a [vfs.FS] as a file system of the kernel.
 //
-// go-fuse reads the kernel's requests and calls one method of [front] for each. That method makes
+// Package dispatch reads the kernel's requests, and go-fuse decodes them. For each request, go-fuse
+// calls one method of [front]. That method makes
 // one call of package vfs, and errno.go translates its error. Node ids are inode numbers, so there
 // is no second tree here. The state consists of the open file handles and of some facts about the
 // kernel's caches.

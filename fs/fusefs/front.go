@@ -16,8 +16,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// front answers the requests of the kernel. go-fuse calls its methods concurrently, each in a
-// goroutine of its own. go-fuse reuses the in and out structs and all buffers when the method
+// front answers the requests of the kernel. go-fuse calls its methods concurrently; see package
+// dispatch. The in and out structs and all buffers are used for other requests when the method
 // returns. The embedded default implementation answers other requests with ENOSYS.
 type front struct {
 	fuse.RawFileSystem
@@ -53,6 +53,7 @@ type front struct {
 	reader       *regionReader // nil: files that are read at random are not read ahead
 	dev          *device
 	unprocessed  *unprocessed
+	mayWait      func(unique uint64) // see dispatch.Server.MayWait
 }
 
 func newFront(cfg *Config, dev *device) *front {
@@ -65,6 +66,8 @@ func newFront(cfg *Config, dev *device) *front {
 		errors:        newErrorLog(cfg.Logger),
 		tracer:        cfg.Tracer,
 		dev:           dev,
+		kernel:        dev,
+		mayWait:       func(uint64) {},
 		unprocessed:   newUnprocessed("/proc"),
 		requests:      "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
 		root: root{gone: func() bool {

@@ -53,18 +53,13 @@ func (f *front) SetLk(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 func (f *front) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	return f.do(OpSetlkw, cancel, &in.InHeader, func(r *request) error {
 		ctx, end := context.WithCancel(r)
-		looked := make(chan struct{})
-		go func() { // must end before the request is answered: go-fuse reuses the channel
-			defer close(looked)
+		defer end()
+		go func() {
 			select {
 			case <-cancel:
 				end()
 			case <-ctx.Done():
 			}
-		}()
-		defer func() {
-			end()
-			<-looked
 		}()
 		return f.setLock(ctx, r, in, true)
 	})

@@ -146,13 +146,10 @@ func (p *pages) writtenBack(ino fs.Ino) uint64 {
 	return 0
 }
 
-// notifier is what front uses of a fuse.Server.
+// notifier invalidates the attributes of an inode in the kernel, and its pages unless off is negative.
 type notifier interface {
 	InodeNotify(node uint64, off, length int64) fuse.Status
 }
-
-// Init implements fuse.RawFileSystem. It comes before the first request.
-func (f *front) Init(s *fuse.Server) { f.kernel = s }
 
 // tell is called with the attributes that answer a GETATTR, STATX or LOOKUP, before the answer. In these requests the
 // kernel holds no lock that the dropping of pages waits for; it may wait for READs and WRITEs of the same file, which

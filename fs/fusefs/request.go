@@ -27,7 +27,7 @@ type request struct {
 	in        *fuse.InHeader // valid until the request is done
 	pid       uint32
 	unique    uint64          // the kernel's number of the request
-	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT, or reuses it after the request
+	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT
 	start     time.Time
 	signalled bool // checkAbandoned has counted the interrupt
 	waiting   lazycontext.Context
@@ -56,6 +56,7 @@ func (f *front) do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(
 // MakeContext implements [lazycontext.Maker]. The context has an id for the logs, which consists of a
 // prefix for this mount and the kernel's number. The nodes log it, too.
 func (r *request) MakeContext() (context.Context, context.CancelFunc) {
+	r.front.mayWait(r.unique) // requests that are answered from memory do not look at their context
 	id := r.front.requests + strconv.FormatUint(r.unique, 10)
 	ctx, cancel := context.WithCancel(fs.WithRequestID(context.Background(), id))
 	timer := time.AfterFunc(fatalPoll, r.checkAbandoned)

@@ -7,13 +7,12 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"runtime"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/dispatch"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -26,7 +25,7 @@ type Server struct {
 	mounter mounter
 	front   *front
 	dev     *device
-	fuse    *fuse.Server
+	fuse    *dispatch.Server
 	replay  *replayer     // nil: no inotify replay
 	leaving atomic.Bool   // Unmount has been called
 	done    chan struct{} // closed when the mount has ended and all calls are answered
@@ -63,25 +62,24 @@ func Mount(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// start answers the kernel's first request (INIT) and begins to serve. go-fuse owns fd afterwards.
-func (s *Server) start(fd int) (err error) {
-	if s.dev, err = newDevice(fd); err != nil {
-		return err
-	}
+// start answers the kernel's first request (INIT) and begins to serve. The Server owns fd afterwards.
+func (s *Server) start(fd int) error {
+	s.dev = &device{fd: fd}
 	s.front = newFront(&s.cfg, s.dev)
 	raw := withSnapshots(s.front, withStatus(s.front, s.statusFiles()))
 	if s.cfg.Inotify != nil {
 		s.replay = newReplayer(*s.cfg.Inotify, s.cfg.Helper, newReplayFront(s.front, raw), s.cfg.Logger)
 		raw = s.replay.front
 	}
-	if s.fuse, err = newFuse(raw, "/dev/fd/"+strconv.Itoa(fd), s.options()); err != nil {
-		return errors.Join(fmt.Errorf("start serving %s: %w", s.dir, err), s.dev.close())
-	}
 	top, _, err := mountAt(s.dir)
 	if err != nil {
 		return errors.Join(err, s.dev.close())
 	}
 	s.id = top.device
+	if s.fuse, err = dispatch.New(fd, raw, s.options()); err != nil {
+		return errors.Join(fmt.Errorf("start serving %s: %w", s.dir, err), s.dev.close())
+	}
+	s.front.mayWait = s.fuse.MayWait
 	if s.cfg.Helper != nil {
 		hello := helperHello{Mount: s.dir, Dev: deviceNumber(s.id)}
 		s.front.mover = &mover{helper: newHelper(s.cfg.Helper, hello), front: s.front, logger: s.cfg.Logger}
@@ -97,24 +95,12 @@ func (s *Server) start(fd int) (err error) {
 	return nil
 }
 
-// fewProcs is held while newFuse has changed GOMAXPROCS.
-var fewProcs sync.Mutex
-
-// newFuse creates a server in which at most three threads wait for requests. A new server looks at
-// GOMAXPROCS, and will let one thread more than that wait. The kernel gives each request to the
-// thread that has waited longest. With nine threads it woke a different one each time, and 16
-// programs at once got 10 to 30 % less done. If all three are busy, go-fuse starts others.
-func newFuse(raw fuse.RawFileSystem, dir string, options *fuse.MountOptions) (*fuse.Server, error) {
-	fewProcs.Lock()
-	defer fewProcs.Unlock()
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	return fuse.NewServer(raw, dir, options)
-}
-
 // serve runs until the kernel closes the connection, because the mount has ended.
 func (s *Server) serve() {
 	defer close(s.done)
-	s.fuse.Serve()
+	if err := s.fuse.Serve(); err != nil {
+		s.cfg.Logger.Error("cannot serve the mount any more; mount it again", "dir", s.dir, "err", err)
+	}
 	if s.replay != nil {
 		s.replay.close()
 	}
@@ -238,12 +224,10 @@ func (s *Server) options() *fuse.MountOptions {
 		level = slog.LevelDebug
 	}
 	return &fuse.MountOptions{
-		MaxBackground: s.cfg.MaxBackground,
-		MaxWrite:      s.cfg.MaxWrite,
-		FsName:        s.cfg.FsName,
-		Name:          s.cfg.Subtype,
-		// Splice uses a pipe of 1 MiB. An answer with 1 MiB of data and its header does not fit.
-		DisableSplice:        true,
+		MaxBackground:        s.cfg.MaxBackground,
+		MaxWrite:             s.cfg.MaxWrite,
+		FsName:               s.cfg.FsName,
+		Name:                 s.cfg.Subtype,
 		EnableSymlinkCaching: true,
 		EnableLocks:          true,
 		// The kernel would cache the names of such a listing even if they were invalidated after

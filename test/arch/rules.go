@@ -31,7 +31,7 @@ var Rules = []Rule{
 	{"Badger is used by the stores only", "its users must know its pitfalls, so there should be few", libraryIn("github.com/dgraph-io/badger", "blob/badgerstore", "raftmeta/storage", "fs/tables")},
 	{"the AWS SDK is used by backups and the S3 server only", "it is large, and nodes and mounts do not need it", libraryIn("github.com/aws/aws-sdk-go-v2", "cmd/dfs/backup", "fs/s3server")},
 	{"the S3 server is used by the command dfs only", "its library is large, and nodes and mounts do not need it", importedBy("fs/s3server", "cmd/dfs")},
-	{"go-fuse is used by fusefs only", "only fusefs handles kernel requests and errno values", libraryIn("github.com/hanwen/go-fuse", "fs/fusefs")},
+	{"go-fuse is used by fusefs only", "only fusefs handles kernel requests and errno values", libraryIn("github.com/hanwen/go-fuse", "fs/fusefs", "fs/fusefs/dispatch")},
 	{"only tests import test/", "programs must not contain test code", checkTestImports},
 	{"only cluster opens sockets", "TLS is then configured in one place", checkSockets},
 	{"no init functions", "main shows everything that happens at start", checkInit},

@@ -1,0 +1,51 @@
+package dispatch
+
+import (
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// Opcodes, from linux/fuse.h.
+const (
+	opRead      = 15
+	opInterrupt = 36
+)
+
+// largeBytes is the amount of data from which copying it takes longer than waking another thread.
+const largeBytes = 256 << 10
+
+// request is a message of the kernel. The kernel sends only complete ones.
+type request []byte
+
+func (r request) header() *fuse.InHeader { return (*fuse.InHeader)(unsafe.Pointer(&r[0])) }
+
+// isLarge reports whether the request or its answer has much data.
+func (r request) isLarge() bool {
+	if r.header().Opcode == opRead {
+		return (*fuse.ReadIn)(unsafe.Pointer(&r[0])).Size >= largeBytes
+	}
+	return len(r) >= largeBytes
+}
+
+// answerHeader returns the beginning of an answer with so many bytes of data.
+func answerHeader(unique uint64, status fuse.Status, dataBytes int) []byte {
+	h := fuse.OutHeader{Unique: unique, Status: -int32(status)}
+	h.Length = uint32(unsafe.Sizeof(h)) + uint32(dataBytes)
+	return bytesOf(&h)
+}
+
+func statusOf(answer []byte) fuse.Status {
+	return fuse.Status(-(*fuse.OutHeader)(unsafe.Pointer(&answer[0])).Status)
+}
+
+// interrupt closes the cancel channel of a request, as an INTERRUPT of the kernel does.
+func (s *Server) interrupt(unique uint64) {
+	in := fuse.InterruptIn{Unique: unique}
+	in.Opcode, in.Length = opInterrupt, uint32(unsafe.Sizeof(in))
+	s.protocol.HandleRequest([][]byte{bytesOf(&in)}, [][]byte{bytesOf(&fuse.OutHeader{})})
+}
+
+func bytesOf[T any](message *T) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(message)), unsafe.Sizeof(*message))
+}

@@ -1,0 +1,85 @@
+package dispatch
+
+import (
+	"runtime"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// pollMax is how long a worker polls for the next request before it sleeps.
+	pollMax = 60 * time.Microsecond
+	// missesMax is after how many late requests in a row the worker stops polling.
+	missesMax = 4
+	// displacedMin is how long a poll lasts at least if another program has taken the processor.
+	// Polling then pauses for pauseFactor times as long as the poll lasted, up to pauseMax.
+	displacedMin = 500 * time.Microsecond
+	pauseFactor  = 10
+	pauseMax     = time.Second
+	// sleepMillis is how long a worker sleeps without a request before it ends.
+	sleepMillis = 10
+)
+
+// poller waits for the next request. It polls the device for a moment before it sleeps, if that is
+// likely to pay off. See DESIGN.md, "Polling".
+type poller struct {
+	misses      int // how many requests in a row came too late for a poll
+	pausedUntil time.Time
+}
+
+// read reads one request from a non-blocking device. It returns EAGAIN if none has come for
+// sleepMillis.
+func (p *poller) read(fd int, buf []byte) (int, error) {
+	n, err := readNow(fd, buf)
+	if err != unix.EAGAIN {
+		return n, err
+	}
+	began := time.Now()
+	if p.shouldPoll(began) && runtime.NumCPU() > 1 {
+		for err == unix.EAGAIN && time.Since(began) < pollMax {
+			_, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // the program may need this processor
+			n, err = readNow(fd, buf)
+		}
+		p.notePoll(began, time.Since(began))
+	}
+	for err == unix.EAGAIN && awaitReadable(fd) {
+		n, err = readNow(fd, buf)
+	}
+	p.noteWait(time.Since(began))
+	return n, err
+}
+
+func (p *poller) shouldPoll(now time.Time) bool {
+	return p.misses < missesMax && !now.Before(p.pausedUntil)
+}
+
+// notePoll records how long a poll has lasted.
+func (p *poller) notePoll(began time.Time, took time.Duration) {
+	if took >= displacedMin {
+		p.pausedUntil = began.Add(took + min(pauseFactor*took, pauseMax))
+	}
+}
+
+// noteWait records how long the worker has waited for a request, with or without polling.
+func (p *poller) noteWait(took time.Duration) {
+	p.misses = min(p.misses+1, missesMax)
+	if took <= pollMax {
+		p.misses = 0
+	}
+}
+
+// readNow reads a request. ENOENT means that the kernel has withdrawn one, so it reads the next.
+func readNow(fd int, buf []byte) (int, error) {
+	for {
+		if n, err := unix.Read(fd, buf); err != unix.EINTR && err != unix.ENOENT {
+			return n, err
+		}
+	}
+}
+
+// awaitReadable sleeps until a read may succeed. It returns false after sleepMillis.
+func awaitReadable(fd int) bool {
+	n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, sleepMillis)
+	return n > 0 || err == unix.EINTR
+}

@@ -1,0 +1,101 @@
+// Package dispatch reads requests from a FUSE device, and has go-fuse serve them.
+//
+// One worker goroutine has the turn, the right to read from the device. It serves each request
+// itself, so fast requests need no other thread. If a request is slow, a standby goroutine takes the
+// turn. See DESIGN.md.
+//
+// Caveat: the filesystem's Init method is not called, because there is no fuse.Server. The caller
+// sends notifications to the kernel itself.
+package dispatch
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// Server serves one FUSE connection.
+type Server struct {
+	fd       int
+	options  *fuse.MountOptions
+	protocol *fuse.ProtocolServer
+	turn     *turn
+	poller   poller    // only the worker that has the turn uses it
+	idle     sync.Pool // of *worker
+	running  sync.WaitGroup
+	ended    chan error // receives why reading has ended; nil: the kernel has closed the connection
+}
+
+// New answers the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
+// caller must call Serve, and keep fd open until that returns. options must have MaxWrite and Logger.
+func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
+	s := &Server{fd: fd, options: options, ended: make(chan error, 1)}
+	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
+	s.idle.New = func() any { return newWorker(s) }
+	if err := newWorker(s).answerInit(); err != nil {
+		return nil, fmt.Errorf("answer the kernel's INIT: %w", err)
+	}
+	if err := unix.SetNonblock(fd, true); err != nil {
+		return nil, fmt.Errorf("make the FUSE device non-blocking: %w", err)
+	}
+	var err error
+	if s.turn, err = newTurn(fd); err != nil {
+		return nil, fmt.Errorf("watch the FUSE device: %w", err)
+	}
+	return s, nil
+}
+
+// Serve serves requests until the connection has ended and no request is in flight. It returns nil
+// if the filesystem was unmounted or the connection aborted.
+func (s *Server) Serve() error {
+	s.running.Go(s.standBy)
+	err := <-s.ended
+	// go-fuse ignores an interrupt for a request that it has not begun yet. So they are repeated.
+	for slow := s.turn.slowRequests(); len(slow) > 0; slow = s.turn.slowRequests() {
+		for _, unique := range slow {
+			s.interrupt(unique)
+		}
+		time.Sleep(interruptPeriod)
+	}
+	s.running.Wait()
+	return errors.Join(err, s.turn.close())
+}
+
+const interruptPeriod = 10 * time.Millisecond
+
+// MayWait says that the request with this number may take long, so that other requests do not wait
+// for it. Any goroutine may call it, also repeatedly, and after the request was answered.
+func (s *Server) MayWait(unique uint64) { s.turn.release(unique) }
+
+// standBy waits for the turn, starts the next standby, and works until it has lost the turn.
+func (s *Server) standBy() {
+	if !s.turn.await() {
+		return
+	}
+	s.running.Go(s.standBy)
+	w := s.idle.Get().(*worker)
+	defer s.idle.Put(w)
+	if err := w.work(); err != nil {
+		s.turn.end() // no other worker reads from now on, so this happens once
+		if errors.Is(err, unix.ENODEV) {
+			err = nil
+		}
+		s.ended <- err
+	}
+}
+
+// send writes an answer to the kernel.
+func (s *Server) send(answer ...[]byte) {
+	_, err := unix.Writev(s.fd, answer)
+	for err == unix.EINTR {
+		_, err = unix.Writev(s.fd, answer)
+	}
+	// ENOENT, ENODEV: the kernel does not wait for this answer any more.
+	if err != nil && err != unix.ENOENT && err != unix.ENODEV {
+		s.options.Logger.Printf("the kernel has refused an answer: %v", err)
+	}
+}

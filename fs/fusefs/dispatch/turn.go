@@ -1,0 +1,144 @@
+package dispatch
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// States of the turn. Any other value is the number of the request that is being served. The kernel
+// counts requests from 1 up.
+const (
+	free uint64 = math.MaxUint64 - iota
+	reading
+	ended
+)
+
+const (
+	// checkMillis is how often the standby checks whether a request is slow.
+	checkMillis = 1
+	// idleChecks is after how many checks that found the turn free the standby stops checking.
+	idleChecks = 10
+)
+
+// turn is the right to read from the device. DESIGN.md has its states.
+type turn struct {
+	device int
+	epoll  int // the standby waits here; it watches the device only while the turn is free
+
+	mu      sync.Mutex
+	state   uint64
+	watched bool // epoll watches the device
+	// checksLeft is above 0 while the standby checks. That is so whenever the turn is taken.
+	checksLeft int
+	slow       map[uint64]struct{} // requests in flight whose workers have lost the turn
+}
+
+func newTurn(device int) (*turn, error) {
+	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	return &turn{device: device, epoll: epoll, state: free, checksLeft: idleChecks, slow: map[uint64]struct{}{}}, nil
+}
+
+func (t *turn) close() error { return unix.Close(t.epoll) }
+
+// await takes the turn as soon as it is free and a request has arrived. Meanwhile it takes the turn
+// away from slow requests. Only the standby calls it. It returns false after end.
+func (t *turn) await() bool {
+	var events [1]unix.EpollEvent
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for t.state != ended {
+		before, timeout := t.state, -1
+		if t.checksLeft > 0 {
+			timeout = checkMillis
+		}
+		t.mu.Unlock()
+		n, _ := unix.EpollWait(t.epoll, events[:], timeout) // it fails only with EINTR
+		t.mu.Lock()
+		switch {
+		case t.state == free && (n > 0 || !t.watched):
+			t.take(reading)
+			return true
+		case t.state == free:
+			t.checksLeft--
+		case t.state == before && before != reading:
+			t.setFree()
+		}
+	}
+	return false
+}
+
+// begin records the request that the worker with the turn has read.
+func (t *turn) begin(unique uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.state = unique
+}
+
+// release makes the turn free if it is in the given state.
+func (t *turn) release(state uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.state == state {
+		t.setFree()
+	}
+}
+
+// setFree makes the turn free; mu is held.
+func (t *turn) setFree() {
+	if t.state != reading {
+		t.slow[t.state] = struct{}{}
+	}
+	t.state = free
+	// If the kernel has no memory for this, the standby takes the turn at its next check.
+	t.watched = unix.EpollCtl(t.epoll, unix.EPOLL_CTL_ADD, t.device, &unix.EpollEvent{Events: unix.EPOLLIN}) == nil
+}
+
+// take takes the free turn; mu is held.
+func (t *turn) take(state uint64) {
+	t.state, t.checksLeft, t.watched = state, idleChecks, false
+	// FUSE wakes all watchers at each request, whatever events they wait for. So the device must
+	// leave the epoll set. That fails only if it is not in the set.
+	_ = unix.EpollCtl(t.epoll, unix.EPOLL_CTL_DEL, t.device, nil)
+}
+
+// retake gives the turn back to the worker of a slow request, if it is free.
+func (t *turn) retake(unique uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.state == free && t.checksLeft > 0 {
+		t.take(unique)
+	}
+}
+
+// finish records that a request is answered. It reports whether its worker has the turn.
+func (t *turn) finish(unique uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.slow, unique)
+	if t.state != unique {
+		return false
+	}
+	t.state = reading
+	return true
+}
+
+// end makes the standby stop at its next check. The worker that has the turn calls it.
+func (t *turn) end() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.state = ended
+}
+
+// slowRequests returns the numbers of the requests in flight whose workers have lost the turn.
+func (t *turn) slowRequests() []uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.slow))
+}
