@@ -178,7 +178,7 @@ func (l *Leader) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, err
 	}
 	work, err := l.sessions.leases.Begin(ctx, tx.ID.Session, tx, call, func(dir fs.Ino, name string) (ino fs.Ino, err error) {
 		err = l.local(func(s *snapshot) error {
-			ino, err = named(s, dir, name)
+			ino, err = s.Child(dir, name)
 			return err
 		})
 		return ino, err

@@ -38,7 +38,8 @@ func scanExtents(r Reader, ino fs.Ino, from, to uint64, fn func(fs.Extent) (bool
 		if err != nil || e.Off >= to {
 			return false, err
 		}
-		return fn(e)
+		more, err := fn(e)
+		return more && e.End() < to, err // the next key may lie behind many deleted ones
 	})
 }
 
@@ -78,6 +79,11 @@ func (ns *namespace) unmapRange(i *inode, from, to uint64, b *budget) error {
 	if err != nil {
 		return err
 	}
+	return ns.cutOut(i, old, from, to)
+}
+
+// cutOut is unmapRange for callers that know the extents which overlap the range.
+func (ns *namespace) cutOut(i *inode, old []fs.Extent, from, to uint64) error {
 	for _, e := range old {
 		if err := ns.unmapExtent(i, &e); err != nil {
 			return err
@@ -123,16 +129,26 @@ func (ns *namespace) replaceRange(i *inode, e fs.Extent, b *budget) error {
 	if err := b.spend(1); err != nil {
 		return err
 	}
-	if err := ns.unmapRange(i, e.Off, e.End(), b); err != nil {
+	old, err := ns.overlapping(i, e.Off, e.End(), b)
+	if err != nil {
 		return err
+	}
+	if err := ns.cutOut(i, old, e.Off, e.End()); err != nil {
+		return err
+	}
+	if k := len(old) - 1; k >= 0 && old[k].End() > e.End() { // then the right neighbour is known
+		right := old[k].Slice(e.End(), old[k].End())
+		return ns.mapMerged(i, e, ns.mergeable(&e, &right))
 	}
 	return ns.mapMerged(i, e, true)
 }
 
 // mapMerged maps e into a hole and merges it with its neighbours where possible. Callers pass false
-// for beyond if no extent can follow e. That avoids a slow search through the keys that were just
-// deleted there.
+// for beyond if no extent follows that e could be merged with. That saves a search.
 func (ns *namespace) mapMerged(i *inode, e fs.Extent, beyond bool) error {
+	if e.Inline() && e.Len >= ns.inlineMax { // too long for any neighbour
+		return ns.mapExtent(i, e)
+	}
 	left, err := ns.extentEndingAt(i, e.Off)
 	if err != nil {
 		return err

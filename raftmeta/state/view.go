@@ -60,6 +60,17 @@ func (v View) Lookup(dir fs.Ino, name string) (fs.Attr, error) {
 	return a, err
 }
 
+// Child returns the inode that a name means, or 0 if there is no such name or directory. Unlike
+// Lookup, it reads only one record.
+func (v View) Child(dir fs.Ino, name string) (fs.Ino, error) {
+	if checkName(name) != nil {
+		return 0, nil
+	}
+	var d dentry
+	_, err := get(v.r, nameKey(dir, name), &d)
+	return d.ino, err
+}
+
 // named is Getattr for an inode that another record refers to.
 func (v View) named(ino fs.Ino) (fs.Attr, error) {
 	i, err := readInode(v.r, ino)

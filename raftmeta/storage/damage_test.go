@@ -21,8 +21,8 @@ import (
 // checksumOf computes the checksum of a snapshot by a scan.
 func checksumOf(t *testing.T, s *Snapshot) (seen StateChecksum) {
 	t.Helper()
-	r := s.reader
-	r.checksum = &seen
+	r := s.verifyingReader(&seen)
+	defer r.close()
 	if err := r.Scan([]byte(keysFrom), []byte(keysTo), func(_, _ []byte) bool { return true }); err != nil {
 		t.Fatal(err)
 	}

@@ -38,6 +38,7 @@ type database struct {
 	members    atomic.Pointer[Members] // at the applied position; nil: unknown
 	log        memtableLog             // only for the goroutine that writes
 	recent     *recentValues
+	deleted    deletedRanges
 
 	applied Checkpoint     // after the last write; new readers read at its index
 	readers map[uint64]int // the number of open snapshots at each index

@@ -58,18 +58,10 @@ func (r *emptyRanges) missed(key []byte) {
 
 // next returns the next Badger key of the same kind, or nil. It may have been deleted.
 func (r *emptyRanges) next(key []byte) []byte {
-	o := badger.DefaultIteratorOptions
-	o.PrefetchValues = false
-	o.AllVersions = true // see txnReader.Scan
-	o.Prefix = key[:2]
-	it := r.txn.NewIterator(o)
-	defer it.Close()
-	it.Seek(key)
-	for it.Valid() && bytes.Equal(it.Item().Key(), key) {
-		it.Next()
-	}
-	if !it.Valid() {
+	c := newCursor(r.txn, key[:2], nil)
+	defer c.it.Close()
+	if c.it.Seek(keyAfter(key)); !c.it.Valid() {
 		return nil
 	}
-	return it.Item().KeyCopy(nil)
+	return c.it.Item().KeyCopy(nil)
 }

@@ -33,14 +33,16 @@ type txnReader struct {
 	txn       *badger.Txn
 	recent    *recentValues
 	empty     *emptyRanges
+	deleted   *deletedRanges // may be nil
+	spare     *cursor        // of the last Scan; may be nil
 	onCorrupt func(error)
 	checksum  *StateChecksum // if set, Scan adds all that it finds
 }
 
-var _ state.Reader = txnReader{}
+var _ state.Reader = (*txnReader)(nil)
 
 // Get implements state.Reader.
-func (r txnReader) Get(key []byte) ([]byte, error) {
+func (r *txnReader) Get(key []byte) ([]byte, error) {
 	k := stateKey(key)
 	stored, ok := r.recent.get(k, r.txn.ReadTs())
 	if !ok {
@@ -88,35 +90,12 @@ func getStored(txn *badger.Txn, key []byte) ([]byte, error) {
 }
 
 // Scan implements state.Reader.
-//
-// It reads all versions of each key and uses the newest one. A Badger iterator over live keys only
-// would be slow: at the end of the range it searches for the next live key, past all deleted ones,
-// before Scan can stop it.
-//
-// The prefix that all keys in the range have lets Badger leave out most tables. Otherwise each Scan
-// would take longer the more tables there are.
-func (r txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) error {
-	o := badger.DefaultIteratorOptions
-	o.PrefetchValues = false // almost all values are stored in the tree, beside their keys
-	o.AllVersions = true
+func (r *txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	begin, end := stateKey(from), stateKey(to)
-	o.Prefix = commonPrefix(begin, end)
-	it := r.txn.NewIterator(o)
-	defer it.Close()
-	var last []byte
-	for it.Seek(begin); it.Valid(); it.Next() {
-		item := it.Item()
-		if bytes.Compare(item.Key(), end) >= 0 {
-			return nil
-		}
-		if last != nil && bytes.Equal(item.Key(), last) {
-			continue // versions come newest first
-		}
-		last = append(last[:0], item.Key()...)
-		if item.IsDeletedOrExpired() {
-			continue
-		}
-		more := true
+	c := r.takeCursor(commonPrefix(begin, end))
+	defer r.keepCursor(c)
+	for c.it.Seek(begin); c.skipDeleted(end); c.skipKey() {
+		item, more := c.it.Item(), true
 		err := item.Value(func(stored []byte) error {
 			value, err := decodeValue(item.Key(), stored)
 			if err != nil {
@@ -129,15 +108,34 @@ func (r txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) error 
 			more = fn(item.Key()[1:], value)
 			return nil
 		})
-		if err != nil {
+		if err != nil || !more {
 			return err
-		}
-		if !more {
-			return nil
 		}
 	}
 	return nil
 }
+
+// takeCursor returns a cursor for the keys with a prefix. It uses the last one again if it can,
+// because a transaction often scans the extents of one file many times.
+func (r *txnReader) takeCursor(prefix []byte) *cursor {
+	c := r.spare
+	if c == nil || !bytes.Equal(c.prefix, prefix) {
+		return newCursor(r.txn, prefix, r.deleted)
+	}
+	r.spare = nil
+	return c
+}
+
+// keepCursor keeps c for the next Scan, and closes the cursor that was kept before.
+func (r *txnReader) keepCursor(c *cursor) {
+	if r.spare != nil {
+		r.spare.it.Close()
+	}
+	r.spare = c
+}
+
+// close must be called before the Badger transaction ends.
+func (r *txnReader) close() { r.keepCursor(nil) }
 
 func commonPrefix(a, b []byte) []byte {
 	n := 0
@@ -188,6 +186,7 @@ func (w *batchWriter) Set(key, value []byte) error {
 	if err := w.subtractOld(k, stored); err != nil {
 		return err
 	}
+	w.d.deleted.store(k, w.to.Index)
 	w.to.add(checksumIn(stored))
 	w.size += int64(len(k) + len(stored))
 	return w.add(&badger.Entry{Key: k, Value: stored})

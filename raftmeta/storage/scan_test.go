@@ -9,7 +9,7 @@ import (
 )
 
 // scanned returns the keys and values that Scan finds.
-func scanned(t *testing.T, r txnReader, from, to string) (keys []string) {
+func scanned(t *testing.T, r *txnReader, from, to string) (keys []string) {
 	t.Helper()
 	err := r.Scan([]byte(from), []byte(to), func(key, value []byte) bool {
 		keys = append(keys, string(key)+"="+string(value))
@@ -69,9 +69,11 @@ func TestScan_SeesTheNewestVersionOfLiveKeysOnly(t *testing.T) {
 		{6, "bb", "c", "[]"},
 	} {
 		txn := db.NewTransactionAt(c.ts, false)
-		if got := fmt.Sprint(scanned(t, txnReader{txn: txn}, c.from, c.to)); got != c.want {
+		r := &txnReader{txn: txn}
+		if got := fmt.Sprint(scanned(t, r, c.from, c.to)); got != c.want {
 			t.Errorf("at timestamp %d, scan of [%s, %s): got %s, want %s", c.ts, c.from, c.to, got, c.want)
 		}
+		r.close()
 		txn.Discard()
 	}
 }
@@ -138,8 +140,10 @@ func BenchmarkScan_BeforeTombstones(b *testing.B) {
 	}
 	txn := db.NewTransactionAt(2, false)
 	defer txn.Discard()
+	r := &txnReader{txn: txn}
+	defer r.close()
 	for b.Loop() {
-		if err := (txnReader{txn: txn}).Scan([]byte("o"), []byte("p"), func(_, _ []byte) bool { return true }); err != nil {
+		if err := r.Scan([]byte("o"), []byte("p"), func(_, _ []byte) bool { return true }); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -17,7 +17,7 @@ type Snapshot struct {
 	owner        *StateDB
 	db           *database
 	sizeEstimate int64 // StateDB.Size when the snapshot was opened
-	reader       txnReader
+	reader       *txnReader
 }
 
 // Reader returns the snapshot's keys and values, for callers to which the View is not enough.
@@ -25,6 +25,7 @@ func (s *Snapshot) Reader() state.Reader { return s.reader }
 
 // Close releases the snapshot. It must be called once.
 func (s *Snapshot) Close() {
+	s.reader.close()
 	s.reader.txn.Discard()
 	s.owner.release(s.db, s.Index)
 }
@@ -37,7 +38,7 @@ func (s *StateDB) Read() (*Snapshot, error) {
 		return nil, err
 	}
 	txn := d.db.NewTransactionAt(at.Index, false)
-	r := txnReader{txn: txn, recent: d.recent, empty: &emptyRanges{txn: txn}, onCorrupt: func(err error) { s.markDamaged(d, err) }}
+	r := &txnReader{txn: txn, deleted: &d.deleted, recent: d.recent, empty: &emptyRanges{txn: txn}, onCorrupt: func(err error) { s.markDamaged(d, err) }}
 	return &Snapshot{state.NewView(r), at, s, d, s.size.Load(), r}, nil
 }
 
@@ -58,8 +59,9 @@ func (s *Snapshot) Persist(ctx context.Context) error { return s.owner.persist(c
 
 // DumpPart is like Dump, but writes only what part leaves of the state. It verifies all of it.
 func (s *Snapshot) DumpPart(to io.Writer, part func(all state.Reader) state.Reader) error {
-	reader, seen := s.reader, StateChecksum{}
-	reader.checksum = &seen
+	var seen StateChecksum
+	reader := s.verifyingReader(&seen)
+	defer reader.close()
 	dump := &countingWriter{to: to}
 	if err := WriteDump(dump, part(reader), s.Position); err != nil {
 		return err
@@ -69,6 +71,14 @@ func (s *Snapshot) DumpPart(to io.Writer, part func(all state.Reader) state.Read
 	}
 	s.owner.size.Add(dump.written - s.sizeEstimate) // replaces the estimate
 	return nil
+}
+
+// verifyingReader returns a reader whose scans look at every key in Badger, and add what they find to
+// a checksum. The caller must close it before the snapshot.
+func (s *Snapshot) verifyingReader(seen *StateChecksum) *txnReader {
+	r := *s.reader
+	r.checksum, r.deleted, r.spare = seen, nil, nil
+	return &r
 }
 
 type countingWriter struct {
