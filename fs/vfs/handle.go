@@ -274,8 +274,18 @@ func (h *Handle) Flush(ctx context.Context) error {
 // difference.
 func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
 	alone := h.f.leases.isUnreleased(h.n.ino) // then no other mount has unflushed data of it
-	if err := h.flushed(ctx); err != nil || alone {
+	if err := h.flushed(ctx); err != nil {
 		return err
+	}
+	// flushLoop skips files with unflushed data, and a file that is synced all the time has none
+	// only now.
+	if h.f.offloads.isFull(h.n.ino) {
+		short, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
+		defer cancel()
+		h.f.offload(short, []fs.Ino{h.n.ino})
+	}
+	if alone {
+		return nil
 	}
 	// To answer, the leader has the other mounts flush theirs.
 	if _, err := h.f.refresh(ctx, h.n); err != nil {

@@ -82,6 +82,14 @@ func (o *offloads) has(ino fs.Ino) bool {
 	return o.files[ino] != nil
 }
 
+// isFull reports whether so much data of a file is in the metadata that it must leave now.
+func (o *offloads) isFull(ino fs.Ino) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	one := o.files[ino]
+	return one != nil && one.bytes >= offloadBytes
+}
+
 func (o *offloads) empty() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -63,6 +63,24 @@ func TestSmallSync_MovesItsDataToStorageNodesLater(t *testing.T) {
 	w.audit(t)
 }
 
+// The mount's timer hardly ever finds such a file without unflushed data. Here it does not fire at all.
+func TestSmallSync_WithoutPausesLeavesLittleInTheMetadata(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m := w.mount(t, Config{FlushAge: time.Hour})
+	const step = 32 << 10
+	h, content := m.create("f"), pattern(1, 3*offloadBytes)
+	for off := 0; off < len(content); off += step {
+		h.mustWrite(t, content[off:off+step], uint64(off))
+		if err := h.Fsync(ctxT(t), false); err != nil {
+			t.Fatal(err)
+		}
+		if n := w.inlineBytes(t, h.Ino()); n > offloadBytes {
+			t.Fatalf("the metadata has %d bytes of the first %d", n, off+step)
+		}
+	}
+	w.mount(t, Config{}).open("f", rw).mustBe(t, content)
+}
+
 func TestSmallSync_LeavesNothingInTheMetadataForOtherMounts(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m, other := w.leased(t, Config{}), w.leased(t, Config{})
