@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"dfs/fs"
+	"dfs/fs/lazycontext"
 	"dfs/fs/vfs/atime"
 	"dfs/fs/vfs/blobcache"
 	"dfs/fs/vfs/dirty"
@@ -154,7 +155,7 @@ func bounded[T any](ctx context.Context, f *FS, call func(context.Context) (T, e
 		return zero, fs.ErrClosed
 	}
 	for end := time.Now().Add(waitsMax * f.cfg.OpTimeout); ; {
-		step, cancel := context.WithTimeout(ctx, min(f.cfg.OpTimeout, time.Until(end)))
+		step, cancel := lazycontext.WithTimeout(ctx, min(f.cfg.OpTimeout, time.Until(end)))
 		v, err := call(step)
 		cancel()
 		if errors.Is(err, fs.ErrStillFlushing) && ctx.Err() == nil && time.Now().Before(end) {

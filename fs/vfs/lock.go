@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/lazycontext"
 	"dfs/fs/vfs/locktable"
 )
 
@@ -51,7 +52,7 @@ func (h *Handle) lock(ctx context.Context, l *fs.Lock, wait bool) (fs.LockState,
 	}
 	o := f.locks.Use(l)
 	defer f.locks.Release(o)
-	if l.Type == fs.LockRead { // it may replace a write lock
+	if l.Type == fs.LockRead && !f.hasSharedAll(h.n, o, l) { // it may replace a write lock
 		if err := f.shareWritten(h.n, o, l); err != nil {
 			return 0, err
 		}
@@ -79,7 +80,7 @@ func (h *Handle) lock(ctx context.Context, l *fs.Lock, wait bool) (fs.LockState,
 
 // awaitClosedLocks waits until the locks of handles that were closed before are released.
 func (f *FS) awaitClosedLocks(ctx context.Context, ino fs.Ino) error {
-	ctx, cancel := context.WithTimeout(ctx, f.cfg.OpTimeout)
+	ctx, cancel := lazycontext.WithTimeout(ctx, f.cfg.OpTimeout)
 	defer cancel()
 	return f.locks.AwaitClosed(ctx, ino)
 }
@@ -104,7 +105,7 @@ func (f *FS) requestLock(ctx context.Context, o *locktable.Owner, h *Handle, l *
 }
 
 func (f *FS) requestLockOnce(ctx context.Context, o *locktable.Owner, h *Handle, l *fs.Lock, c fs.LockCall) (fs.LockState, error) {
-	short, cancel := context.WithTimeout(ctx, f.cfg.OpTimeout) // another call of the owner may be looking for a leader
+	short, cancel := lazycontext.WithTimeout(ctx, f.cfg.OpTimeout) // another call of the owner may be looking for a leader
 	defer cancel()
 	if err := o.Begin(short); err != nil {
 		return 0, err

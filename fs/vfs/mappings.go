@@ -273,7 +273,7 @@ func (f *FS) shareWritten(n *inode, o *locktable.Owner, l *fs.Lock) error {
 	ctx, cancel := context.WithTimeout(f.life, f.cfg.OpTimeout)
 	defer cancel()
 	var err error
-	if guards && (f.mappings.HasTwins(n.ino) || shared && f.mappings.Has(n.ino)) {
+	if guards && f.othersNeedStores(n, shared) {
 		err = f.flushMappings(ctx, n)
 	}
 	if err == nil {
@@ -290,6 +290,23 @@ func (f *FS) shareWritten(n *inode, o *locktable.Owner, l *fs.Lock) error {
 	}
 	f.log.Warn("a lock is given up, but other mounts do not see all that was written under it", "ino", n.ino, "err", err)
 	return nil
+}
+
+// hasSharedAll reports whether shareWritten has nothing to do. It never waits.
+func (f *FS) hasSharedAll(n *inode, o *locktable.Owner, l *fs.Lock) bool {
+	guards, shared := f.locks.HoldsWrite(o, l.Start, l.End)
+	if guards && f.othersNeedStores(n, shared) || f.leases.isPending(n.ino) {
+		return false
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.unflushed() && !n.strayPages
+}
+
+// othersNeedStores reports whether the kernel may have stores to mappings of n that other mounts must
+// see after an unlock. openElsewhere says that another mount has the file open.
+func (f *FS) othersNeedStores(n *inode, openElsewhere bool) bool {
+	return f.mappings.HasTwins(n.ino) || openElsewhere && f.mappings.Has(n.ino)
 }
 
 // flushMappings makes durable what programs have stored in mappings of n.

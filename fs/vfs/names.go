@@ -421,8 +421,9 @@ func (f *FS) NameOf(ctx context.Context, dir, ino fs.Ino) (string, error) {
 	return name, nil
 }
 
-// inoRange is how many inode numbers a mount asks for at once.
-const inoRange = 1024
+// inoRange is how many inode numbers a mount asks for at once. The call waits at the leader behind
+// the journal's transactions, and no file can be created meanwhile. So it should be rare.
+const inoRange = 8192
 
 // newIno returns an inode number that nobody uses.
 func (f *FS) newIno(ctx context.Context) (fs.Ino, error) {

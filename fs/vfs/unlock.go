@@ -20,7 +20,12 @@ func (h *Handle) Unlock(ctx context.Context, l fs.Lock) (fs.LockState, error) {
 	if o == nil {
 		return fs.LockGranted, nil
 	}
-	done, all := make(chan fs.LockState, 1), l // l itself stays on the stack: mostly there are no locks
+	all := l // l itself stays on the stack: mostly there are no locks
+	if f.unlockHere(h.n, o, &all) {
+		f.locks.Release(o)
+		return fs.LockGranted, nil
+	}
+	done := make(chan fs.LockState, 1)
 	running := f.spawn(func() {
 		defer f.locks.Release(o)
 		done <- f.unlock(h.n, o, &all)
@@ -37,6 +42,16 @@ func (h *Handle) Unlock(ctx context.Context, l fs.Lock) (fs.LockState, error) {
 	case <-ctx.Done():
 		return 0, fmt.Errorf("unlock inode %d: %w", l.Ino, fs.Unavailable(ctx.Err()))
 	}
+}
+
+// unlockHere releases a range if that needs neither a flush nor the leader. Otherwise it does
+// nothing, and returns false. Databases unlock several times in each transaction.
+func (f *FS) unlockHere(n *inode, o *locktable.Owner, l *fs.Lock) bool {
+	if !o.TryBegin() {
+		return false
+	}
+	defer o.End()
+	return f.hasSharedAll(n, o, l) && f.leases.areValid() && f.locks.UnlockHere(o, l)
 }
 
 // CloseLocks releases all record locks (fcntl) that an owner holds on the file. POSIX demands that

@@ -46,6 +46,15 @@ func (t *Table) Decide(o *Owner, c *fs.LockCall, apply func(fs.LockState)) (a fs
 	return a, true
 }
 
+// UnlockHere removes a range from the locks of o, if this mount decides about the file's locks.
+// Otherwise it does nothing, and returns false.
+func (t *Table) UnlockHere(o *Owner, l *fs.Lock) bool {
+	_, ok := t.Decide(o, &fs.LockCall{Action: fs.LockUnlock, Lock: *l}, func(fs.LockState) {
+		t.setHeld(o, o.held.Clear(l.Start, l.End))
+	})
+	return ok
+}
+
 // conflict returns a lock of another owner on this mount that conflicts with l.
 func (t *Table) conflict(o *Owner, l *fs.Lock) (fs.Lock, bool) {
 	for _, other := range t.owners[o.key.ino] {

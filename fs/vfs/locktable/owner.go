@@ -56,11 +56,24 @@ func (o *Owner) All() fs.Lock {
 
 // Begin waits until no other call of the owner is under way. The caller calls End afterwards.
 func (o *Owner) Begin(ctx context.Context) error {
+	if o.TryBegin() { // to ask for ctx.Done costs time; see package lazycontext
+		return nil
+	}
 	select {
 	case o.turn <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return fs.Unavailable(ctx.Err())
+	}
+}
+
+// TryBegin is Begin that does not wait. It returns false if another call is under way.
+func (o *Owner) TryBegin() bool {
+	select {
+	case o.turn <- struct{}{}:
+		return true
+	default:
+		return false
 	}
 }
 
