@@ -27,7 +27,9 @@ The groups of workloads are:
     files   single operations on small files, with 1 and 16 threads
     sync    programs that wait for the disk: databases and mail servers
     large   a large file: in order and at random
-    git     commit and clone, if git is installed
+    git     commit, clone and checkout, if git is installed
+    sql     small transactions of SQLite, if sqlite3 is installed
+    build   go build with its cache in the directory, if go is installed
 
 The files lie in a new directory inside DIRECTORY, which is removed at the end. Reads are cold only
 for root, who can empty the kernel's cache.`
@@ -56,7 +58,7 @@ func benchCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&o.Groups, "only", nil, "run only these groups: "+strings.Join(dirbench.Groups, ", "))
-	cmd.Flags().IntVar(&o.Files, "files", 2000, "files in the tree, and for each workload of the group files")
+	cmd.Flags().IntVar(&o.Files, "files", 2000, "files in the tree, and for each workload of the group files; sql and build grow with it")
 	cmd.Flags().Var(&o.size, "size", "size of the large file")
 	cmd.Flags().DurationVar(&o.Duration, "time", 5*time.Second, "duration of each workload that is repeated for a fixed time")
 	cmd.Flags().BoolVar(&o.asJSON, "json", false, "print JSON for programs, one line per result")

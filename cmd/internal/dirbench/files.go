@@ -18,6 +18,7 @@ const (
 
 // files measures single operations on small files, in a directory for each thread.
 func (b *bench) files() error {
+	const coldStat = "stat, cold"
 	data := bytes.Repeat([]byte("x"), block)
 	for _, threads := range []int{1, 16} {
 		base := filepath.Join(b.dir, fmt.Sprint(threads))
@@ -32,12 +33,15 @@ func (b *bench) files() error {
 			op   func(path string) error
 		}{
 			{"create", func(path string) error { return os.WriteFile(path, nil, 0o644) }},
-			{"stat", func(path string) error { _, err := os.Stat(path); return err }},
+			{coldStat, func(path string) error { _, err := os.Stat(path); return err }},
 			{"write 4 KiB", func(path string) error { return os.WriteFile(path, data, 0o644) }},
 			{"read 4 KiB", func(path string) error { _, err := os.ReadFile(path); return err }},
 			{"rename", func(path string) error { return os.Rename(path, path+"+") }},
 			{"unlink", func(path string) error { return os.Remove(path + "+") }},
 		} {
+			if w.name == coldStat {
+				dropCaches()
+			}
 			err := b.threads(w.name, threads, n, func(t, i int) error { return w.op(filepath.Join(base, fmt.Sprint(t), fmt.Sprint(i))) })
 			if err != nil {
 				return err

@@ -12,7 +12,7 @@ import (
 )
 
 // Groups are the names of the groups of workloads, in the order in which they run.
-var Groups = []string{"tree", "files", "sync", "large", "git"}
+var Groups = []string{"tree", "files", "sync", "large", "git", "sql", "build"}
 
 // Options say what to measure.
 type Options struct {
@@ -51,7 +51,7 @@ func Run(ctx context.Context, o Options, report func(Result)) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	b := &bench{Options: o, ctx: ctx, dir: dir, report: report}
-	run := map[string]func() error{"tree": b.tree, "files": b.files, "sync": b.sync, "large": b.large, "git": b.git}
+	run := map[string]func() error{"tree": b.tree, "files": b.files, "sync": b.sync, "large": b.large, "git": b.git, "sql": b.sqlite, "build": b.build}
 	for _, group := range Groups {
 		if len(o.Groups) > 0 && !slices.Contains(o.Groups, group) {
 			continue

@@ -19,8 +19,9 @@ func TestRun_ReportsEveryWorkloadAndLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	needs := map[string]string{"git": "git", "sql": "sqlite3", "build": "go"}
 	for _, g := range Groups {
-		if groups[g] == 0 && g != "git" {
+		if groups[g] == 0 && (needs[g] == "" || isInstalled(needs[g])) {
 			t.Errorf("no result of %s", g)
 		}
 	}

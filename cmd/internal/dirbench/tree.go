@@ -32,6 +32,7 @@ func (b *bench) unpack(root string) error {
 		if err != nil {
 			return err
 		}
+		copy(data, fmt.Sprintln(i)) // git would store equal files only once
 		_, err = f.Write(data[:treeSizes[i%len(treeSizes)]])
 		if err = errors.Join(err, f.Chmod(0o644), f.Close(), os.Chtimes(path, old, old)); err != nil {
 			return err
@@ -95,28 +96,4 @@ func run(dir string, argv ...string) error {
 		return fmt.Errorf("%v: %w: %s", argv, err, bytes.TrimSpace(out))
 	}
 	return nil
-}
-
-// git measures what programmers wait for. Without git it measures nothing.
-func (b *bench) git() error {
-	if _, err := exec.LookPath("git"); err != nil {
-		return nil
-	}
-	root := filepath.Join(b.dir, "repo")
-	if err := b.unpack(root); err != nil {
-		return err
-	}
-	id := []string{"git", "-c", "user.name=x", "-c", "user.email=x@example.com", "-c", "gc.auto=0"}
-	err := b.once("init, add, commit", "files/s", float64(b.Files), func() error {
-		for _, args := range [][]string{{"init", "-q"}, {"add", "."}, {"commit", "-qm", "all"}} {
-			if err := run(root, append(id, args...)...); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return b.once("clone", "files/s", float64(b.Files), func() error { return run(b.dir, append(id, "clone", "-q", "--no-hardlinks", "repo", "clone")...) })
 }

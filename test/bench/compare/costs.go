@@ -2,12 +2,14 @@ package main
 
 import (
 	"bytes"
+	"crypto/rand"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // costs are what the processes of the demo have used.
@@ -62,7 +64,29 @@ func (c costs) sub(old costs) costs {
 	return costs{c.cpuSeconds - old.cpuSeconds, c.written - old.written, c.memory, c.requests - old.requests}
 }
 
-func (c costs) print(w io.Writer) {
-	fmt.Fprintf(w, "\nfor all of this, the three nodes and the mount of dfs used %.0f s of CPU, %.0f MiB of memory at the end, and wrote %.0f MiB to disk; the kernel sent %.0f requests\n",
-		c.cpuSeconds, c.memory/(1<<20), c.written/(1<<20), c.requests)
+// backgroundWork is how long the mount and the nodes get to store what was written.
+const backgroundWork = 3 * time.Second
+
+// measureCosts writes small and large files to the mount, and describes what they have cost.
+func measureCosts(mount string) (text string, err error) {
+	dir, err := os.MkdirTemp(mount, "costs-")
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	for _, w := range []struct{ files, kib int }{{4096, 4}, {4096, 16}, {8, 64 << 10}} {
+		data := make([]byte, w.kib<<10)
+		_, _ = rand.Read(data) // it never fails
+		before := measure()
+		for n := range w.files {
+			if err := os.WriteFile(fmt.Sprintf("%s/%d-%d", dir, w.kib, n), data, 0o644); err != nil {
+				return "", err
+			}
+		}
+		time.Sleep(backgroundWork)
+		c, stored := measure().sub(before), float64(w.files*len(data))
+		text += fmt.Sprintf("  files of %d KiB: %.1f requests per file, %.1f bytes written per byte stored, %.0f CPU seconds per GiB\n",
+			w.kib, c.requests/float64(w.files), c.written/stored, c.cpuSeconds/stored*(1<<30))
+	}
+	return text, nil
 }

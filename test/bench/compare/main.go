@@ -54,18 +54,20 @@ func run(plot string, flags []string, rounds int, others []string) (err error) {
 		return err
 	}
 	t := &table{systems: systems}
-	before := measure()
+	costs, err := measureCosts(systems[0].dir) // first, while the nodes have no garbage to collect
+	if err != nil {
+		return fmt.Errorf("measure the costs: %w", err)
+	}
 	for range rounds {
 		if err := t.round(flags); err != nil {
 			return err
 		}
 	}
-	after := measure()
 	for n, s := range systems {
 		t.add(n, s.saved)
 	}
 	t.print(os.Stdout)
-	after.sub(before).print(os.Stdout)
+	fmt.Printf("\nCosts of dfs, for the three nodes and the mount together:\n%s  memory after all workloads: %.0f MiB\n", costs, measure().memory/(1<<20))
 	if plot == "" {
 		return nil
 	}
@@ -74,7 +76,7 @@ func run(plot string, flags []string, rounds int, others []string) (err error) {
 
 // round runs all workloads once.
 func (t *table) round(flags []string) error {
-	for _, group := range []string{"tree", "files", "sync", "large", "git"} {
+	for _, group := range []string{"tree", "files", "sync", "large", "git", "sql", "build"} {
 		for n, s := range t.systems {
 			if s.saved != nil {
 				continue
