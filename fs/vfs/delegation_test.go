@@ -68,6 +68,16 @@ func TestLock_OfAFileThatNoOtherMountHasOpenAsksNobody(t *testing.T) {
 	}
 }
 
+func TestUnlock_OfADelegatedFileFlushesFirst(t *testing.T) {
+	m := newWorld(t, memleader.Config{}).mount(t, Config{FlushAge: time.Hour})
+	h := delegated(t, m)
+	h.mustWrite(t, []byte("under the lock"), 0)
+	mustUnlock(t, h, rangeLock(1, fs.LockRead, 0, 9))
+	if h.n.isUnflushed() {
+		t.Error("the lock is free, and the data is not flushed")
+	}
+}
+
 func TestLock_OfAnotherMountMeetsTheLocksThatTheLeaderHasNotSeen(t *testing.T) {
 	w := newWorld(t, memleader.Config{TimeoutMillis: 400})
 	a, b := w.mount(t, Config{}), w.mount(t, Config{})

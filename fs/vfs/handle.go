@@ -277,8 +277,8 @@ func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
 	if err := h.flushed(ctx); err != nil {
 		return err
 	}
-	// flushLoop skips files with unflushed data, and a file that is synced all the time has none
-	// only now.
+	// flushLoop offloads only files without unflushed data. It would rarely find a file in that
+	// state if a program writes and syncs it all the time.
 	if h.f.offloads.isFull(h.n.ino) {
 		short, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 		defer cancel()

@@ -51,6 +51,7 @@ type flight struct {
 	born    time.Time      // when the oldest of it was written or set
 	lost    error          // why the data was given up; guarded by the inode's mu
 
+	isOffload   bool // the data is in the metadata already, so a failure loses nothing
 	lossIsKnown bool // a loss need not be reported later: the writer waits for the flight, or the data is durable elsewhere
 }
 

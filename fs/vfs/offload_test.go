@@ -110,6 +110,20 @@ func TestSmallSync_IsNotLostWhenItsDataCannotBeMoved(t *testing.T) {
 	h.mustBe(t, content)
 }
 
+func TestSmallSync_SucceedsAfterWaitingForAMoveThatFails(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m := w.mount(t, Config{FlushAge: time.Hour})
+	h, content := syncedBig(t, m)
+	m.sw.set("stage", fs.ErrNoSpace)
+	if !m.reload(ctxT(t), h.n) {
+		t.Fatal("there is no data to move")
+	}
+	if err := h.Fsync(ctxT(t), false); err != nil {
+		t.Errorf("durable data is reported as lost: %v", err)
+	}
+	h.mustBe(t, content)
+}
+
 // If another mount has replaced such data, this mount must not write it again.
 func TestSmallSync_DoesNotBringBackWhatAnotherMountHasReplaced(t *testing.T) {
 	w := newWorld(t, memleader.Config{})

@@ -101,6 +101,9 @@ func (j *job) finishAll(f *FS, err error) {
 
 func (p *part) fail(f *FS, err error) {
 	p.finish(f, func(n *inode) {
+		if p.flight.isOffload {
+			return
+		}
 		p.flight.lost = err
 		if p.flight.lossIsKnown {
 			return

@@ -196,7 +196,8 @@ func (j *job) flight(n *inode, size uint64) *flight {
 	if last := len(n.flights) - 1; last >= 0 {
 		j.after = append(j.after, n.flights[last].job)
 	}
-	fl := &flight{n: n, job: j, mtime: n.mtime, removes: n.removes, born: n.born, lossIsKnown: n.writingThrough || n.durable}
+	fl := &flight{n: n, job: j, mtime: n.mtime, removes: n.removes, born: n.born,
+		isOffload: n.durable, lossIsKnown: n.writingThrough || n.durable}
 	j.parts = append(j.parts, &part{n: n, flight: fl, size: size})
 	n.flights = append(n.flights, fl)
 	return fl

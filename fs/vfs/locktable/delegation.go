@@ -46,7 +46,7 @@ func (t *Table) Decide(o *Owner, c *fs.LockCall, apply func(fs.LockState)) (a fs
 	return a, true
 }
 
-// UnlockHere removes a range from the locks of o, if this mount decides about the file's locks.
+// UnlockHere removes a range from the locks of o, if Decide can answer that call.
 // Otherwise it does nothing, and returns false.
 func (t *Table) UnlockHere(o *Owner, l *fs.Lock) bool {
 	_, ok := t.Decide(o, &fs.LockCall{Action: fs.LockUnlock, Lock: *l}, func(fs.LockState) {
