@@ -151,7 +151,8 @@ func (e *networkError) Unwrap() []error { return []error{e.cause, fs.ErrUnavaila
 
 // Break closes all connections to addr, so that calls in flight fail at once instead of at their
 // deadlines. Clients stay valid and reconnect at the next call. Break is for nodes that gossip has
-// declared dead: a hung process keeps its connections open. Connections that are being made fail, too.
+// declared dead: a hung process keeps its connections open. A connection that is being made fails
+// at the end of its handshake.
 func (d *Dialer) Break(addr string) {
 	d.mu.Lock()
 	d.breaks[addr]++

@@ -228,7 +228,7 @@ func TestBreak_FailsCallsInFlightAndTheClientRecovers(t *testing.T) {
 	}
 }
 
-func TestBreak_EndsAConnectionThatIsBeingMade(t *testing.T) {
+func TestBreak_RejectsAConnectionThatIsBeingMade(t *testing.T) {
 	tr := listen(t, Config{})
 	var d *Dialer
 	d = dialer(t, DialerConfig{Faults: func(string) error {

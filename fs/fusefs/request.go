@@ -56,7 +56,7 @@ func (f *front) do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(
 // MakeContext implements [lazycontext.Maker]. The context has an id for the logs, which consists of a
 // prefix for this mount and the kernel's number. The nodes log it, too.
 func (r *request) MakeContext() (context.Context, context.CancelFunc) {
-	r.front.mayWait(r.unique) // requests that are answered from memory do not look at their context
+	r.front.mayWait(r.unique) // apart from tracing, only code that may wait looks at the context
 	id := r.front.requests + strconv.FormatUint(r.unique, 10)
 	ctx, cancel := context.WithCancel(fs.WithRequestID(context.Background(), id))
 	timer := time.AfterFunc(fatalPoll, r.checkAbandoned)

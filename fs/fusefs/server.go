@@ -98,9 +98,7 @@ func (s *Server) start(fd int) error {
 // serve runs until the kernel closes the connection, because the mount has ended.
 func (s *Server) serve() {
 	defer close(s.done)
-	if err := s.fuse.Serve(); err != nil {
-		s.cfg.Logger.Error("cannot serve the mount any more; mount it again", "dir", s.dir, "err", err)
-	}
+	s.fuse.Serve()
 	if s.replay != nil {
 		s.replay.close()
 	}

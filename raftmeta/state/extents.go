@@ -39,7 +39,7 @@ func scanExtents(r Reader, ino fs.Ino, from, to uint64, fn func(fs.Extent) (bool
 			return false, err
 		}
 		more, err := fn(e)
-		return more && e.End() < to, err // the next key may lie behind many deleted ones
+		return more && e.End() < to, err // the next key may come after many deleted ones
 	})
 }
 

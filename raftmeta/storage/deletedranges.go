@@ -44,7 +44,7 @@ func (d *deletedRanges) end(key []byte, at uint64) []byte {
 	return nil
 }
 
-// add adds a range that a scan has found, unless a later write has begun. It keeps the keys.
+// add adds a range that a scan has found, unless a later write has begun. It retains the slices.
 func (d *deletedRanges) add(r deletedRange) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,7 +58,7 @@ func (d *deletedRanges) add(r deletedRange) {
 	d.ranges = append(d.ranges, r)
 }
 
-// store must be called before the log entry at stores a key. A range keeps its part behind the key,
+// store must be called before the log entry at stores a key. A range keeps its part after the key,
 // because programs mostly write a file from the beginning to the end.
 func (d *deletedRanges) store(key []byte, at uint64) {
 	d.mu.Lock()

@@ -8,8 +8,21 @@ import (
 
 // Opcodes, from linux/fuse.h.
 const (
-	opRead      = 15
-	opInterrupt = 36
+	opRead        = 15
+	opGetxattr    = 22
+	opListxattr   = 23
+	opReaddir     = 28
+	opInterrupt   = 36
+	opIoctl       = 39
+	opReaddirplus = 44
+)
+
+const (
+	// headersMax is more than a message has besides file data, listings and extended attributes,
+	// bytes. It includes the target of a symlink.
+	headersMax = 8 << 10
+	// xattrMax is Linux's limit for an extended attribute, and for a list of them, bytes.
+	xattrMax = 64 << 10
 )
 
 // largeBytes is the amount of data from which copying it takes longer than waking another thread.
@@ -20,12 +33,17 @@ type request []byte
 
 func (r request) header() *fuse.InHeader { return (*fuse.InHeader)(unsafe.Pointer(&r[0])) }
 
-// isLarge reports whether the request or its answer has much data.
-func (r request) isLarge() bool {
-	if r.header().Opcode == opRead {
-		return (*fuse.ReadIn)(unsafe.Pointer(&r[0])).Size >= largeBytes
+// answerBytes returns the size of a buffer that takes any answer to the request.
+func (r request) answerBytes() int {
+	switch r.header().Opcode {
+	case opRead, opReaddir, opReaddirplus:
+		return headersMax + int((*fuse.ReadIn)(unsafe.Pointer(&r[0])).Size)
+	case opGetxattr, opListxattr:
+		return headersMax + int((*fuse.GetXAttrIn)(unsafe.Pointer(&r[0])).Size)
+	case opIoctl:
+		return headersMax + int((*fuse.IoctlIn)(unsafe.Pointer(&r[0])).OutSize)
 	}
-	return len(r) >= largeBytes
+	return headersMax
 }
 
 // answerHeader returns the beginning of an answer with so many bytes of data.

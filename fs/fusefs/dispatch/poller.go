@@ -69,10 +69,14 @@ func (p *poller) noteWait(took time.Duration) {
 	}
 }
 
-// readNow reads a request. ENOENT means that the kernel has withdrawn one, so it reads the next.
+// readNow reads a request. It returns ENODEV if the connection has ended.
 func readNow(fd int, buf []byte) (int, error) {
 	for {
-		if n, err := unix.Read(fd, buf); err != unix.EINTR && err != unix.ENOENT {
+		switch n, err := unix.Read(fd, buf); {
+		case err == unix.EINTR, err == unix.ENOENT: // ENOENT: the kernel has withdrawn the request
+		case err == nil && n == 0:
+			return 0, unix.ENODEV
+		default:
 			return n, err
 		}
 	}

@@ -9,13 +9,14 @@
 package dispatch
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/buffers"
 )
 
 // Server serves one FUSE connection.
@@ -24,19 +25,18 @@ type Server struct {
 	options  *fuse.MountOptions
 	protocol *fuse.ProtocolServer
 	turn     *turn
-	poller   poller    // only the worker that has the turn uses it
-	idle     sync.Pool // of *worker
+	poller   poller // only the worker that has the turn uses it
+	buffers  buffers.Pool
 	running  sync.WaitGroup
-	ended    chan error // receives why reading has ended; nil: the kernel has closed the connection
+	ended    chan struct{} // closed when the kernel has ended the connection
 }
 
 // New answers the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
 // caller must call Serve, and keep fd open until that returns. options must have MaxWrite and Logger.
 func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
-	s := &Server{fd: fd, options: options, ended: make(chan error, 1)}
+	s := &Server{fd: fd, options: options, ended: make(chan struct{})}
 	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
-	s.idle.New = func() any { return newWorker(s) }
-	if err := newWorker(s).answerInit(); err != nil {
+	if err := s.answerInit(); err != nil {
 		return nil, fmt.Errorf("answer the kernel's INIT: %w", err)
 	}
 	if err := unix.SetNonblock(fd, true); err != nil {
@@ -49,11 +49,12 @@ func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, er
 	return s, nil
 }
 
-// Serve serves requests until the connection has ended and no request is in flight. It returns nil
-// if the filesystem was unmounted or the connection aborted.
-func (s *Server) Serve() error {
+// Serve serves requests until the filesystem is unmounted or the connection aborted. It returns when
+// no request is in flight.
+func (s *Server) Serve() {
+	defer s.turn.close()
 	s.running.Go(s.standBy)
-	err := <-s.ended
+	<-s.ended
 	// go-fuse ignores an interrupt for a request that it has not begun yet. So they are repeated.
 	for slow := s.turn.slowRequests(); len(slow) > 0; slow = s.turn.slowRequests() {
 		for _, unique := range slow {
@@ -62,7 +63,6 @@ func (s *Server) Serve() error {
 		time.Sleep(interruptPeriod)
 	}
 	s.running.Wait()
-	return errors.Join(err, s.turn.close())
 }
 
 const interruptPeriod = 10 * time.Millisecond
@@ -77,15 +77,7 @@ func (s *Server) standBy() {
 		return
 	}
 	s.running.Go(s.standBy)
-	w := s.idle.Get().(*worker)
-	defer s.idle.Put(w)
-	if err := w.work(); err != nil {
-		s.turn.end() // no other worker reads from now on, so this happens once
-		if errors.Is(err, unix.ENODEV) {
-			err = nil
-		}
-		s.ended <- err
-	}
+	s.work()
 }
 
 // send writes an answer to the kernel.

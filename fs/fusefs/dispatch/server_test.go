@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"log"
 	"os"
+	"runtime"
+	"slices"
 	"testing"
 	"time"
 	"unsafe"
@@ -13,6 +15,7 @@ import (
 )
 
 const (
+	opForget = 2
 	opInit   = 26
 	opAccess = 34
 	patience = 20 * time.Second
@@ -50,7 +53,7 @@ func newRig(t *testing.T) *rig {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		_ = r.server.Serve() // a socket ends with another error than the device
+		r.server.Serve()
 	}()
 	r.end = func() {
 		r.kernel.Close()
@@ -66,6 +69,9 @@ func newRig(t *testing.T) *rig {
 func (r *rig) Access(cancel <-chan struct{}, in *fuse.AccessIn) fuse.Status {
 	if in.Mask == announceAndAnswer || in.Mask == announceAndWait {
 		r.server.MayWait(in.Unique)
+		if !slices.Contains(r.server.turn.slowRequests(), in.Unique) {
+			r.t.Error("a request that may wait still has the turn")
+		}
 	}
 	if in.Mask < waitSilently {
 		return fuse.OK
@@ -200,6 +206,31 @@ func TestEndOfTheConnection_InterruptsRequests(t *testing.T) {
 		r.await(r.waiting)
 	}
 	r.end()
+}
+
+func TestWaitingRequests_TakeLittleMemory(t *testing.T) {
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the second one empties the pools
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	const requests = 500
+	r, before := newRig(t), heap()
+	for range requests {
+		r.access(announceAndWait)
+		r.await(r.waiting)
+	}
+	if each := (heap() - before) / requests; each > 32<<10 {
+		t.Errorf("each request takes %d bytes", each)
+	}
+}
+
+func TestForget_GetsNoAnswer(t *testing.T) {
+	r := newRig(t)
+	r.send(opForget, bytesOf(&fuse.ForgetIn{Nlookup: 1}))
+	r.expect(r.access(answerAtOnce), fuse.OK)
 }
 
 func TestRead_SendsAllPartsOnce(t *testing.T) {

@@ -45,7 +45,7 @@ func newTurn(device int) (*turn, error) {
 	return &turn{device: device, epoll: epoll, state: free, checksLeft: idleChecks, slow: map[uint64]struct{}{}}, nil
 }
 
-func (t *turn) close() error { return unix.Close(t.epoll) }
+func (t *turn) close() { _ = unix.Close(t.epoll) } // an epoll set has no data to lose
 
 // await takes the turn as soon as it is free and a request has arrived. Meanwhile it takes the turn
 // away from slow requests. Only the standby calls it. It returns false after end.

@@ -1,94 +1,110 @@
 package dispatch
 
 import (
-	"fmt"
-	"io"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
 const (
-	// payloadMin is the least space for the data of a request or answer, bytes. Extended attributes
-	// and listings may be larger than MaxWrite.
-	payloadMin = 128 << 10
-	// headersMax is more than a request or answer has besides its data, bytes.
-	headersMax = 4 << 10
+	// copiedMax is the length of the longest request that is copied out of the large read buffer,
+	// bytes. Thousands of requests may wait, for example for a lock, so each must take little memory.
+	copiedMax = 16 << 10
+	// errorPause is how long a worker waits after a read has failed although the connection exists.
+	errorPause = time.Second
 )
 
-// worker has the buffers for one request at a time.
-type worker struct {
-	*Server
-	in, out []byte
-}
-
-func newWorker(s *Server) *worker {
-	size := max(s.options.MaxWrite, payloadMin) + headersMax
-	return &worker{Server: s, in: make([]byte, size), out: make([]byte, size)}
-}
-
 // answerInit waits for the first request, and answers it.
-func (w *worker) answerInit() error {
-	n, err := readNow(w.fd, w.in)
+func (s *Server) answerInit() error {
+	in := make([]byte, s.readBytes())
+	n, err := readNow(s.fd, in)
 	if err != nil {
 		return err
 	}
-	answer := w.handle(w.in[:n])
-	w.send(answer)
+	answer := s.handle(in[:n], make([]byte, request(in).answerBytes()))
+	s.send(answer)
 	if status := statusOf(answer); !status.Ok() {
 		return unix.Errno(status)
 	}
 	return nil
 }
 
-// work serves requests as long as this worker has the turn. After an error it still has the turn.
-func (w *worker) work() error {
+// readBytes returns the size of a buffer that takes any request.
+func (s *Server) readBytes() int { return max(s.options.MaxWrite, xattrMax) + headersMax }
+
+// work serves requests as long as this goroutine has the turn.
+func (s *Server) work() {
 	for {
-		n, err := w.poller.read(w.fd, w.in)
-		if err == unix.EAGAIN {
-			w.turn.release(reading)
-			return nil
-		}
-		if err == nil && n == 0 {
-			err = io.EOF
-		}
-		if err != nil {
-			return fmt.Errorf("read from the FUSE device: %w", err)
-		}
-		if !w.serve(w.in[:n]) {
-			return nil
+		in, err := s.read()
+		switch err {
+		case nil:
+			if !s.serve(in) {
+				return
+			}
+		case unix.EAGAIN:
+			s.turn.release(reading)
+			return
+		case unix.ENODEV, unix.ECONNABORTED:
+			s.turn.end() // no other worker reads from now on, so this happens once
+			close(s.ended)
+			return
+		default: // requests in flight may depend on later ones, so reading must go on
+			s.options.Logger.Printf("cannot read from the FUSE device, and will try again: %v", err)
+			time.Sleep(errorPause)
 		}
 	}
 }
 
-// serve answers a request, and reports whether this worker has the turn afterwards.
-func (w *worker) serve(r request) bool {
-	unique := r.header().Unique
-	w.turn.begin(unique)
-	if r.isLarge() {
-		w.turn.release(unique)
+// read returns the next request, in one of s.buffers.
+func (s *Server) read() (*[]byte, error) {
+	large := s.buffers.Get(s.readBytes())
+	n, err := s.poller.read(s.fd, *large)
+	if err == nil && n > copiedMax {
+		*large = (*large)[:n]
+		return large, nil
 	}
-	answer := w.handle(r)
-	w.turn.retake(unique) // before the answer, so that the program's next request wakes no standby
+	defer s.buffers.Put(large)
+	if err != nil {
+		return nil, err
+	}
+	small := s.buffers.Get(n)
+	copy(*small, *large)
+	return small, nil
+}
+
+// serve answers a request and frees its buffer. It reports whether this worker still has the turn.
+func (s *Server) serve(in *[]byte) bool {
+	r := request(*in)
+	unique, out := r.header().Unique, s.buffers.Get(r.answerBytes())
+	defer s.buffers.Put(in)
+	defer s.buffers.Put(out)
+	s.turn.begin(unique)
+	if len(r)+len(*out) >= largeBytes {
+		s.turn.release(unique)
+	}
+	answer := s.handle(r, *out)
+	s.turn.retake(unique) // before the answer, so that the program's next request wakes no standby
 	if answer != nil {
-		w.send(answer)
+		s.send(answer)
 	}
-	return w.turn.finish(unique)
+	return s.turn.finish(unique)
 }
 
-// handle passes a request to the filesystem. It returns the answer, or nil if there is none to send.
-func (w *worker) handle(r request) []byte {
-	n, status := w.protocol.HandleRequest([][]byte{r}, [][]byte{w.out})
+// handle passes a request to the filesystem. It returns the answer, which may lie in out, or nil if
+// there is none to send.
+func (s *Server) handle(r request, out []byte) []byte {
+	n, status := s.protocol.HandleRequest([][]byte{r}, [][]byte{out})
 	switch {
 	case !status.Ok(): // go-fuse has logged why
 		return answerHeader(r.header().Unique, status, 0)
-	case n == 0 || statusOf(w.out) == answered:
+	case n == 0 || statusOf(out) == answered:
 		return nil
 	}
-	return w.out[:n]
+	return out[:n]
 }
 
-// directReads sends the answers to READ itself, from the memory in which the filesystem has the
+// directReads sends large answers to READ itself, from the memory in which the filesystem has the
 // data. go-fuse would first copy the data into the worker's buffer.
 type directReads struct {
 	fuse.RawFileSystem
