@@ -21,7 +21,10 @@ const (
 	batchCommands   = 256
 	batchBytes      = 1 << 20
 	proposalsQueued = 4096 // commands that wait for a batch; then callers wait, too
-	entriesInFlight = 64   // log entries that Raft has not answered yet
+	// entriesInFlight bounds the log entries that Raft has not answered yet. With two, one can be
+	// replicated while the other is applied. With more, batches stay small, and each follower syncs
+	// its disk for each of them in turn.
+	entriesInFlight = 2
 )
 
 // proposal is one command for the log.
@@ -44,7 +47,7 @@ func (one *proposal) finish(a leader.Outcome) {
 }
 
 // proposer packs the commands that wait at the same time into one log entry. A single command is
-// sent at once. While Raft writes an entry to disk, the next commands gather here.
+// sent at once. While Raft commits earlier entries, the next commands gather here.
 type proposer struct {
 	n        *Node
 	queue    chan *proposal
@@ -121,13 +124,13 @@ func (p *proposer) run() {
 				return
 			}
 		}
-		var batch []*proposal
-		batch, carry = p.gather(first)
 		select {
 		case p.inFlight <- struct{}{}:
 		case <-p.n.ctx.Done():
 			return
 		}
+		var batch []*proposal
+		batch, carry = p.gather(first)
 		p.send(batch)
 	}
 }
