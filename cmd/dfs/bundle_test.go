@@ -42,6 +42,8 @@ func unpack(t *testing.T, data []byte) map[string]string {
 }
 
 func TestBundle_ContainsWhatIsAvailableButNoSecrets(t *testing.T) {
+	defer func(old string) { mountinfo = old }(mountinfo)
+	mountinfo = os.DevNull // probing the mounts of other tests would make their umount(2) fail
 	dir := t.TempDir()
 	conf, log, broken, alias := filepath.Join(dir, "node.yaml"), filepath.Join(dir, "log"), filepath.Join(dir, "broken.yaml"), filepath.Join(dir, "alias.yaml")
 	for path, text := range map[string]string{

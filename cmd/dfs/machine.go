@@ -105,9 +105,12 @@ func filesystemName(magic int64) string {
 	return names[magic]
 }
 
+// mountinfo lists the mounts of this machine. Tests replace it.
+var mountinfo = "/proc/self/mountinfo"
+
 // localMounts returns the mount points of dfs on this machine.
 func localMounts() (list []string, err error) {
-	f, err := os.Open("/proc/self/mountinfo")
+	f, err := os.Open(mountinfo)
 	if err != nil {
 		return nil, fmt.Errorf("list the mounts: %w", err)
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -85,4 +86,18 @@ func TestOperator_SeesWhatIsWrongWithoutAQuorumToo(t *testing.T) {
 		}
 		return want(r.Out, "DOES NOT ANSWER", "n1", "read-policy: p2c")
 	})
+}
+
+// If the doctor probed the mounts of the tests that run beside it, they could not unmount meanwhile.
+func TestDoctorInATest_DoesNotProbeMounts(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root for a mount namespace")
+	}
+	c := harness.StartCluster(t, 1)
+	m := c.Mount()
+	m.Kill()
+	if r := c.Dfs(c.Addrs(), "doctor"); r.Out == "" || strings.Contains(r.Out, m.Dir+" has died") {
+		t.Errorf("the doctor prints:\n%s%s", r.Out, r.Err)
+	}
 }

@@ -160,6 +160,9 @@ func (c *Cluster) Dfs(addrs string, args ...string) Result {
 	if c.net != nil {
 		argv = c.net.within(clientNamespace, append(argv, "--insecure"))
 	}
+	if slices.Contains(args, "doctor") || slices.Contains(args, "bundle") {
+		argv = withoutMounts(argv)
+	}
 	return Command{Argv: argv, Timeout: 30 * time.Second}.Exec()
 }
 

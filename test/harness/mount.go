@@ -168,3 +168,14 @@ func KillDetached(t testing.TB, pidFile string, s syscall.Signal) {
 		return fmt.Errorf("dfsmount (process %d) is still running", pid)
 	})
 }
+
+// withoutMounts returns a command line that runs argv in a mount namespace without dfs mounts. It is
+// for commands that call statfs(2) on every dfs mount of the machine. During that call, another
+// test's umount(2) would fail with EBUSY. Only root can create the namespace.
+func withoutMounts(argv []string) []string {
+	if os.Geteuid() != 0 {
+		return argv
+	}
+	const script = `umount --all --lazy --no-canonicalize --types fuse.dfs 2>/dev/null; exec "$@"`
+	return append([]string{"unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh"}, argv...)
+}
