@@ -30,6 +30,7 @@ const (
 // proposal is one command for the log.
 type proposal struct {
 	data   []byte
+	queued time.Time
 	term   uint64              // the only term in which it may be applied; 0 for all
 	answer chan leader.Outcome // buffered, because the caller may not wait any more
 	// decided is called once, unless the node stops: when the command was applied, or when it can
@@ -46,8 +47,8 @@ func (one *proposal) finish(a leader.Outcome) {
 	one.answer <- a
 }
 
-// proposer packs the commands that wait at the same time into one log entry. A single command is
-// sent at once. While Raft commits earlier entries, the next commands gather here.
+// proposer packs the commands that wait at the same time into one log entry. A command is sent at
+// once, unless entriesInFlight entries are unanswered. Then the next commands gather here.
 type proposer struct {
 	n        *Node
 	queue    chan *proposal
@@ -104,6 +105,7 @@ func (p *proposer) enqueue(ctx context.Context, one *proposal) error {
 	if err := p.n.cfg.Faults.At("propose.before"); err != nil {
 		return err
 	}
+	one.queued = time.Now()
 	select {
 	case p.queue <- one:
 		return nil
@@ -165,10 +167,9 @@ func (p *proposer) send(batch []*proposal) {
 	if term := batch[0].term; term != 0 {
 		entry.Extensions = encodeTerm(term)
 	}
-	began := time.Now()
 	future := p.n.raft.Load().ApplyLog(entry, p.n.cfg.Timings.Operation)
 	p.n.loops.Go(func() {
-		p.answer(batch, future, began)
+		p.answer(batch, future)
 		<-p.inFlight
 	})
 }
@@ -176,8 +177,8 @@ func (p *proposer) send(batch []*proposal) {
 // encodeTerm encodes a term for the extensions of a log entry.
 func encodeTerm(term uint64) []byte { return binary.BigEndian.AppendUint64(nil, term) }
 
-// answer waits for the outcome of a batch that was sent at began, and reports it to the callers.
-func (p *proposer) answer(batch []*proposal, future raft.ApplyFuture, began time.Time) {
+// answer waits for the outcome of a batch, and reports it to the callers.
+func (p *proposer) answer(batch []*proposal, future raft.ApplyFuture) {
 	err := await(p.n.ctx, future)
 	var response *applied
 	if err == nil {
@@ -190,7 +191,7 @@ func (p *proposer) answer(batch []*proposal, future raft.ApplyFuture, began time
 		}
 	}
 	if err == nil {
-		p.n.cfg.Observer.committed(time.Since(began))
+		p.n.cfg.Observer.committed(time.Since(batch[0].queued))
 	}
 	for i, one := range batch {
 		if err != nil {

@@ -80,7 +80,7 @@ func (f *FS) build(j *job) *batch {
 			l.writes++
 			l.longest = max(l.longest, run.End()-run[0].Off)
 		}
-		if c.whole && c.flight.set != nil {
+		if (c.whole || c.flight.isOffload) && c.flight.set != nil {
 			set := *c.flight.set // encoding changes the copy, while readers look at the original
 			l.add(c.part, &set)
 		}

@@ -124,6 +124,37 @@ func TestSmallSync_SucceedsAfterWaitingForAMoveThatFails(t *testing.T) {
 	h.mustBe(t, content)
 }
 
+// The mount may die after any of the transactions that move the data.
+func TestSmallSync_EachStepOfAMoveKeepsTheMtime(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	const mtime = fs.Time(12345)
+	m := w.mount(t, Config{FlushAge: time.Hour, BlobSize: 64 << 10})
+	h := m.createKnown("f")
+	for _, off := range []uint64{0, 100_000} {
+		h.mustWrite(t, pattern(1, 40_000), off)
+		h.mustFlush(t)
+	}
+	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMtime, Mtime: mtime}); err != nil {
+		t.Fatal(err)
+	}
+	h.mustFlush(t)
+	var steps atomic.Uint64
+	m.sw.hook("flush.decide.after", func() error {
+		steps.Add(1)
+		w.meta.View(func(v state.View) {
+			if a, err := v.Getattr(h.Ino()); err != nil || a.Mtime != mtime {
+				t.Errorf("the mtime is %d: %v", a.Mtime, err)
+			}
+		})
+		return nil
+	})
+	m.offload(ctxT(t), []fs.Ino{h.Ino()})
+	h.mustFlush(t)
+	if steps.Load() < 2 {
+		t.Fatal("the move took fewer than two transactions, the test is void")
+	}
+}
+
 // If another mount has replaced such data, this mount must not write it again.
 func TestSmallSync_DoesNotBringBackWhatAnotherMountHasReplaced(t *testing.T) {
 	w := newWorld(t, memleader.Config{})

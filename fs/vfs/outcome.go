@@ -102,6 +102,7 @@ func (j *job) finishAll(f *FS, err error) {
 func (p *part) fail(f *FS, err error) {
 	p.finish(f, func(n *inode) {
 		if p.flight.isOffload {
+			f.log.Warn("synced data stays in the metadata, because it could not be moved to storage nodes", "ino", n.ino, "err", err)
 			return
 		}
 		p.flight.lost = err

@@ -198,6 +198,10 @@ func (j *job) flight(n *inode, size uint64) *flight {
 	}
 	fl := &flight{n: n, job: j, mtime: n.mtime, removes: n.removes, born: n.born,
 		isOffload: n.durable, lossIsKnown: n.writingThrough || n.durable}
+	if fl.isOffload && n.pending != nil { // each transaction restores the mtime, because the next may fail
+		fl.set = n.pending
+		j.ops++
+	}
 	j.parts = append(j.parts, &part{n: n, flight: fl, size: size})
 	n.flights = append(n.flights, fl)
 	return fl

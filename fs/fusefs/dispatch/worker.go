@@ -9,8 +9,8 @@ import (
 
 const (
 	// copiedMax is the length of the longest request that is copied out of the large read buffer,
-	// bytes. Thousands of requests may wait, for example for a lock, so each must take little memory.
-	copiedMax = 16 << 10
+	// bytes. Thousands of requests may wait, for example for a lock, and should not keep such a buffer.
+	copiedMax = 64<<10 + headersMax
 	// errorPause is how long a worker waits after a read has failed although the connection exists.
 	errorPause = time.Second
 )
@@ -105,7 +105,7 @@ func (s *Server) handle(r request, out []byte) []byte {
 }
 
 // directReads sends large answers to READ itself, from the memory in which the filesystem has the
-// data. go-fuse would first copy the data into the worker's buffer.
+// data. go-fuse would first copy the data into the buffer for the answer.
 type directReads struct {
 	fuse.RawFileSystem
 	server *Server
