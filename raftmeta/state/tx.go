@@ -89,12 +89,33 @@ func (c *change) raiseDone(session *SessionRecord, done uint64) error {
 	if done <= session.Done {
 		return nil
 	}
-	err := c.deleteRange(resultKey(session.ID, session.Done), resultKey(session.ID, done))
-	if err != nil {
+	if err := c.deleteResults(session.ID, session.Done, done); err != nil {
 		return err
 	}
 	session.Done = done
 	return c.kv.Set(sessionKey(session.ID), encode(session))
+}
+
+// resultsLookedUpMax is up to how many results are looked up one by one. Usually a transaction
+// deletes only the result of the one before, and a scan costs several times as much as a lookup.
+const resultsLookedUpMax = 4
+
+// deleteResults deletes the results of a session's transactions in [from, to).
+func (c *change) deleteResults(s fs.SessionID, from, to uint64) error {
+	if to-from > resultsLookedUpMax {
+		return c.deleteRange(resultKey(s, from), resultKey(s, to))
+	}
+	for seq := from; seq < to; seq++ {
+		key := resultKey(s, seq)
+		value, err := c.kv.Get(key)
+		if value != nil && err == nil {
+			err = c.kv.Delete(key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // deleteRange deletes the keys in [from, to).
