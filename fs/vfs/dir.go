@@ -109,7 +109,7 @@ func (d *DirHandle) list(ctx context.Context) error {
 		}
 		d.began = d.f.leases.changesNow()
 	}
-	l, err := d.f.readdir(ctx, d.n.ino, d.after, d.limit, nil)
+	l, err := d.f.readdir(ctx, d.n.ino, d.after, d.limit)
 	if err != nil {
 		return fmt.Errorf("list directory %d: %w", d.n.ino, staleIfGone(err))
 	}
@@ -139,12 +139,11 @@ func (d *DirHandle) collect() {
 }
 
 // readdir asks the leader for entries, and for leases on the directory and on all inodes listed.
-// keep, which may be nil, takes in the answer, while leases.mu is held.
-func (f *FS) readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int, keep func(fs.Listing, error)) (fs.Listing, error) {
+func (f *FS) readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
 	if err := f.commitJournal(ctx, dir); err != nil {
 		return fs.Listing{}, err
 	}
-	return leasedCall(ctx, f, fs.LeaseShared, func(ctx context.Context) (fs.Listing, error) { return f.meta.Readdir(ctx, dir, after, limit) }, keep)
+	return leasedCall(ctx, f, fs.LeaseShared, func(ctx context.Context) (fs.Listing, error) { return f.meta.Readdir(ctx, dir, after, limit) }, nil)
 }
 
 // list returns all entries of a directory from the cache.
@@ -173,7 +172,7 @@ func (l *leases) listed(dir fs.Ino, at uint64, all []fs.Dirent) {
 func (f *FS) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
 	var kept []fs.Dirent
 	for {
-		l, err := f.readdir(ctx, dir, after, limit-len(kept), nil)
+		l, err := f.readdir(ctx, dir, after, limit-len(kept))
 		if err != nil {
 			return fs.Listing{}, err
 		}

@@ -313,10 +313,15 @@ func (f *FS) refusedHere(j *job, refused map[int]bool, err error) {
 }
 
 // releaseUnnamed releases the leases on inodes that the journal has removed and that are not open
-// here.
+// here. SQLite removes a file in each transaction, so the leader learns of the releases with the next
+// regular keepalive. If it revokes such a lease before, the mount answers at once.
 func (f *FS) releaseUnnamed(j *job) {
 	gone := slices.DeleteFunc(slices.Clone(j.unnamed), f.pins.IsHeld)
-	f.leases.mu.Lock()
-	defer f.leases.mu.Unlock()
-	f.releaseLeases(gone)
+	mayWait := !f.nodes.limited() // otherwise a writer may wait for the space
+	l := f.leases
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, ino := range f.releaseLeases(gone) {
+		l.releasing[ino].mayWait = mayWait
+	}
 }

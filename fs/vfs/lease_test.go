@@ -596,3 +596,34 @@ func TestFsync_OfAnotherMountsWritesOutlivesThatMount(t *testing.T) {
 	w.dropUndecided(t)
 	w.mount(t, Config{}).open("f", syscall.O_RDONLY).mustBe(t, []byte("datamore"))
 }
+
+// SQLite creates and removes a journal file in each transaction.
+func TestRemovedFiles_NeedNoKeepaliveOfTheirOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		remove := func() {
+			if err := errors.Join(m.Unlink(ctxT(t), fs.RootIno, "journal"), m.Sync(ctxT(t))); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		keepalives := m.asked(func() {
+			for range 10 {
+				m.createKnown("journal").Release()
+				remove()
+			}
+		}, "beat")
+		if keepalives != 0 {
+			t.Errorf("%d keepalives", keepalives)
+		}
+		// Another mount does not wait for the regular keepalive.
+		m.createKnown("journal").Release()
+		open := other.open("journal", rw)
+		remove()
+		began := time.Now()
+		if a := other.attr(open.Ino()); a.Nlink != 0 || time.Since(began) > 100*time.Millisecond {
+			t.Errorf("after %v, another mount gets %+v", time.Since(began), a)
+		}
+	})
+}

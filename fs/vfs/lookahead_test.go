@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -88,7 +89,7 @@ func TestLookupsOfNewNames_LeaveTheDataOfOtherMountsAlone(t *testing.T) {
 	}
 	commits := b.asked(func() {
 		lists := a.asked(func() {
-			for n := range lookupsMissing {
+			for n := range lookupsMissing + 1 {
 				_, err := a.Lookup(ctxT(t), fs.RootIno, fmt.Sprint("new", n))
 				mustBeErr(t, err, fs.ErrNotExist)
 			}
@@ -125,5 +126,79 @@ func TestMetadata_OfADirectoryInUseIsBounded(t *testing.T) {
 	}
 	if _, err := m.Lookup(ctxT(t), fs.RootIno, "stays"); err != nil {
 		t.Error(err)
+	}
+}
+
+// git status asks for the names in its index, in an order that is not that of the directory.
+func TestLookups_InAnyOrderEndInOneListing(t *testing.T) {
+	for _, files := range []int{10, 500} {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
+		a.fill(files)
+		names := a.names(t)
+		slices.Reverse(names)
+		b.awaitLeases()
+		calls := b.asked(func() {
+			for _, name := range names {
+				if _, err := b.Lookup(ctxT(t), fs.RootIno, name); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := b.names(t); len(got) != files {
+				t.Errorf("the directory has %d of %d names", len(got), files)
+			}
+		}, "lookup", "readdir")
+		if want := max(lookupsFound, files/entriesPerLookup) + 1; calls != want {
+			t.Errorf("%d calls for %d names, want %d", calls, files, want)
+		}
+		if err := a.Unlink(ctxT(t), fs.RootIno, names[files/2]); err != nil {
+			t.Fatal(err)
+		}
+		_, err := b.Lookup(ctxT(t), fs.RootIno, names[files/2])
+		mustBeErr(t, err, fs.ErrNotExist)
+	}
+}
+
+// slowListing holds back the answer to a Readdir until the test lets it pass.
+type slowListing struct {
+	fs.Meta
+	answered, pass chan struct{}
+}
+
+func (s *slowListing) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
+	list, err := s.Meta.Readdir(ctx, dir, after, limit)
+	close(s.answered)
+	<-s.pass
+	return list, err
+}
+
+// While the answer to a listing is on its way, the mount changes a file, commits that, and releases the
+// lease because it has too many. The answer brings a new lease, and the old attributes.
+func TestLateListing_DoesNotBringBackOldAttributes(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	line := &slowListing{answered: make(chan struct{}), pass: make(chan struct{})}
+	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+	m := w.leased(t, Config{})
+	h := m.createKnown("f")
+	h.Release()
+	listed := make(chan error)
+	go func() {
+		_, err := m.readdir(ctxT(t), fs.RootIno, 0, listMin)
+		listed <- err
+	}()
+	<-line.answered
+	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o400}); err != nil {
+		t.Error(err)
+	}
+	m.leases.mu.Lock()
+	m.releaseLeases([]fs.Ino{h.Ino()})
+	m.leases.mu.Unlock()
+	eventually(t, "the lease is released", func() bool { return !m.leases.isUnreleased(h.Ino()) })
+	close(line.pass)
+	if err := <-listed; err != nil {
+		t.Fatal(err)
+	}
+	if mode := m.attr(h.Ino()).Mode; mode != 0o400 {
+		t.Errorf("the mode is %o", mode)
 	}
 }

@@ -27,6 +27,9 @@ func (f *FS) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.Attr, V
 		return fs.Attr{}, Validity{}, fmt.Errorf("a name of %d bytes: %w", len(name), fs.ErrNameTooLong)
 	}
 	ino, a, valid, ok := f.leases.name(dir, name)
+	if !ok && f.lookAhead(ctx, dir) {
+		ino, a, valid, ok = f.leases.name(dir, name)
+	}
 	switch {
 	case ok && ino == 0:
 		return fs.Attr{}, valid, fs.ErrNotExist
@@ -43,33 +46,23 @@ func (f *FS) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.Attr, V
 func (f *FS) lookupAtLeader(ctx context.Context, dir fs.Ino, name string) (a fs.Attr, valid Validity, err error) {
 	l := f.leases
 	at := l.changesNow()
-	var ahead fs.Cookie
-	var misses bool // many names that do not exist
 	_, err = leasedCall(ctx, f, fs.LeaseShared, func(ctx context.Context) (fs.Attr, error) { return f.meta.Lookup(ctx, dir, name) },
 		func(answer fs.Attr, err error) {
 			a, valid = answer, Validity{}
-			missing := errors.Is(err, fs.ErrNotExist)
-			if missing {
+			if errors.Is(err, fs.ErrNotExist) {
 				l.learnAbsent(dir, name, at)
 			}
 			if d := l.usable(dir); d != nil {
-				misses = missing && d.lookups.miss(l.misses)
 				if ino, ok := l.cache.Name(dir, name); ok && ino == answer.Ino {
 					valid.Entry = l.validity(d)
 				}
-				ahead = d.lookups.next(l.cache.Cookie(dir, name))
+				d.lookups.add(err == nil, l.cache.Cookie(dir, name))
 			}
 			if err == nil {
 				a = l.newest(answer)
 				_, valid.Attr, _ = l.attrLocked(answer.Ino)
 			}
 		})
-	if ahead != 0 {
-		f.lookAhead(ctx, dir, ahead)
-	}
-	if misses {
-		f.learnNames(ctx, dir)
-	}
 	return a, valid, err
 }
 

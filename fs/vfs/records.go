@@ -14,7 +14,7 @@ type cacheEntry struct {
 	ino      fs.Ino
 	elem     *list.Element
 	since    uint64        // when the lease came; see leases.changes
-	cleared  uint64        // when its records were last forgotten while the lease stayed
+	cleared  uint64        // answers to calls from before this time may contain outdated records or names
 	changed  uint64        // when this mount last changed the inode
 	inKernel bool          // the kernel may have cached something
 	opened   fs.Time       // the file's ctime at the last open under this lease; 0 before the first

@@ -16,8 +16,11 @@ func (f *FS) revoked(list []fs.Revocation) {
 	var begun []fs.Ino
 	for _, r := range list {
 		if a, now := l.holder.Recalled(r); now {
-			l.queueRelease(a)
+			l.queueRelease(a, false)
 			continue
+		}
+		if g := l.releasing[r.Ino]; g != nil {
+			g.mayWait = false
 		}
 		if f.mappings.Has(r.Ino) { // programs may store to the pages that the kernel has, so none may stay
 			l.holder.Unwanted(r.Ino, fs.LeaseNone)
@@ -34,15 +37,16 @@ func (f *FS) releaseSurplus() {
 	f.releaseLeases(f.leases.surplus())
 }
 
-// releaseLeases releases leases that were not revoked. leases.mu is held.
-func (f *FS) releaseLeases(inos []fs.Ino) {
+// releaseLeases releases leases that were not revoked, and returns those whose release begins with
+// this call. leases.mu is held.
+func (f *FS) releaseLeases(inos []fs.Ino) (begun []fs.Ino) {
 	l := f.leases
-	var begun []fs.Ino
 	for _, ino := range inos {
 		l.holder.Unwanted(ino, fs.LeaseNone)
 		begun = l.beginRelease(begun, ino)
 	}
 	f.releaseSoon(begun)
+	return begun
 }
 
 // beginRelease adds an inode to a list if its lease has to be released, and is not being released
@@ -240,7 +244,8 @@ func (f *FS) finishRelease(inos []fs.Ino, last bool) (left []fs.Ino, told []kern
 	defer l.mu.Unlock()
 	var again []fs.Ino // revoked once more meanwhile, to a weaker mode
 	for _, ino := range inos {
-		if g := l.releasing[ino]; g.again && !last {
+		g := l.releasing[ino]
+		if g.again && !last {
 			left, told = append(left, ino), append(told, kernelEntry{ino, g.attr})
 			continue
 		} else if g.again {
@@ -249,7 +254,7 @@ func (f *FS) finishRelease(inos []fs.Ino, last bool) (left []fs.Ino, told []kern
 		delete(l.releasing, ino)
 		f.offloads.take(ino) // others may write to the file now, so data that was written since tryClose stays in the metadata
 		if a, ok := l.holder.GiveBack(ino); ok {
-			l.queueRelease(a)
+			l.queueRelease(a, g.mayWait)
 		}
 		again = l.beginRelease(again, ino)
 	}
@@ -276,9 +281,15 @@ func (f *FS) openAmong(inos []fs.Ino) map[fs.Ino]bool {
 	return open
 }
 
-// queueRelease has the next keepalive tell the leader that a lease is released. mu is held.
-func (l *leases) queueRelease(a fs.LeaseRelease) {
-	l.releases = append(l.releases, a)
+// releasesWaitingMax is how many releases may wait for the next regular keepalive.
+const releasesWaitingMax = 1024
+
+// queueRelease has the next keepalive tell the leader that a lease is released. That keepalive is
+// sent at once, unless mayWait is true. mu is held.
+func (l *leases) queueRelease(a fs.LeaseRelease, mayWait bool) {
+	if l.releases = append(l.releases, a); mayWait && len(l.releases) < releasesWaitingMax {
+		return
+	}
 	select {
 	case l.due <- struct{}{}:
 	default:

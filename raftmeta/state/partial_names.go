@@ -142,6 +142,14 @@ func (p *Partial) Cookie(dir fs.Ino, name string) fs.Cookie {
 	return d.cookie
 }
 
+// EntryCount returns how many entries a directory has, and false if its record is not here.
+func (p *Partial) EntryCount(dir fs.Ino) (uint64, bool) {
+	if d := p.inodes[dir]; d != nil {
+		return d.entries, true
+	}
+	return 0, false
+}
+
 // Whole reports whether all entries of a directory are known, with their order.
 func (p *Partial) Whole(dir fs.Ino) bool {
 	n := p.names[dir]
