@@ -2,10 +2,13 @@ package badgerstore
 
 import (
 	"fmt"
+	"os"
 	"runtime"
 	"runtime/debug"
+	"unsafe"
 
 	"github.com/dgraph-io/badger/v4"
+	"golang.org/x/sys/unix"
 
 	"dfs/fs"
 )
@@ -24,6 +27,15 @@ func catchFaults(read func() error) (err error) {
 		}
 	}()
 	return read()
+}
+
+// willNeed has the kernel read a part of a mapped file from the disk, with one request. Page faults
+// would read it in pieces, one after the other, and also read what lies around it.
+func willNeed(mapped []byte) {
+	begin := uintptr(unsafe.Pointer(unsafe.SliceData(mapped)))
+	before := begin % uintptr(os.Getpagesize())
+	// This is only advice. If it fails, the page faults read the data.
+	_, _, _ = unix.Syscall(unix.SYS_MADVISE, begin-before, before+uintptr(len(mapped)), unix.MADV_WILLNEED)
 }
 
 // faultError returns the error for a recovered memory fault, and nil for any other panic.

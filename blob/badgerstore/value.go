@@ -221,19 +221,25 @@ func (v *value) storedSize(chunk int) int {
 func (c *codec) read(v *value, from, to uint32) ([]byte, error) {
 	const spare = 16 // zstd is faster if it may write a little more than it needs
 	data := (*buffers.Shared.Get(int(to-from) + spare))[:0]
-	at := 0
-	for i := range v.sizes {
-		stored := v.chunks[at:][:v.storedSize(i)]
-		at += len(stored)
-		if off := uint32(i) * blob.ChunkSize; off < from || off >= to {
-			continue
-		}
+	first, end := int(from/blob.ChunkSize), blob.Chunks(to)
+	stored := v.chunks[v.storedOffset(first):v.storedOffset(end)]
+	willNeed(stored)
+	for i := first; i < end; i++ {
 		var err error
-		if data, err = c.appendChunk(data, v, i, stored); err != nil {
+		if data, err = c.appendChunk(data, v, i, stored[:v.storedSize(i)]); err != nil {
 			return nil, fmt.Errorf("chunk %d: %w", i, err)
 		}
+		stored = stored[v.storedSize(i):]
 	}
 	return data, nil
+}
+
+// storedOffset returns where a chunk begins in v.chunks.
+func (v *value) storedOffset(chunk int) (off int) {
+	for i := range chunk {
+		off += v.storedSize(i)
+	}
+	return off
 }
 
 // appendChunk appends the content of a stored chunk to data.
