@@ -39,6 +39,9 @@ func (n *inode) flushed(ctx context.Context, f *FS) error {
 
 // drain is flush for callers that hold the operation lock.
 func (n *inode) drain(ctx context.Context, f *FS) (lost, err error) {
+	if !n.isUnflushed() {
+		return nil, nil
+	}
 	return f.awaitFlowing(ctx, f.launchFor(ctx, []*inode{n}, (*dirty.Segments).TakeAll))
 }
 

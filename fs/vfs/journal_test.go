@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/lazycontext"
 	"dfs/fs/vfs/dirty"
 	"dfs/raftmeta/memleader"
 
@@ -643,4 +644,53 @@ func TestJournal_EndsWithItsSession(t *testing.T) {
 	}
 	kept.mustWrite(t, []byte("x"), 0)
 	kept.mustFlush(t)
+}
+
+// watchedContext counts how often a call makes use of its context.
+type watchedContext struct{ made int }
+
+func (c *watchedContext) MakeContext() (context.Context, context.CancelFunc) {
+	c.made++
+	return context.WithCancel(context.Background())
+}
+
+// The FUSE front end takes any use of the context for a sign that the call may wait, and has another
+// thread serve the next request. That takes longer than these calls.
+func TestCallsThatAreAnsweredHere_DoNotUseTheirContext(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m := w.leased(t, Config{})
+	dir := m.mkdir(fs.RootIno, "d")
+	var a fs.Attr
+	var h *Handle
+	for _, c := range []struct {
+		name string
+		call func(context.Context) error
+	}{
+		{"create", func(ctx context.Context) (err error) {
+			a, h, err = m.Create(ctx, Caller{}, dir, "f", 0o644, rw)
+			return
+		}},
+		{"chmod", func(ctx context.Context) error {
+			_, err := m.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+			return err
+		}},
+		{"truncate", func(ctx context.Context) error {
+			_, err := m.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetSize})
+			return err
+		}},
+		{"write", func(ctx context.Context) error { _, err := h.Write(ctx, []byte("x"), 0); return err }},
+		{"close", func(ctx context.Context) error { defer h.Release(); return h.Flush(ctx) }},
+		{"lookup", func(ctx context.Context) error { _, err := m.Lookup(ctx, dir, "f"); return err }},
+		{"rename", func(ctx context.Context) error { return m.Rename(ctx, dir, "f", dir, "g", 0) }},
+		{"unlink", func(ctx context.Context) error { return m.Unlink(ctx, dir, "g") }},
+	} {
+		watched := &watchedContext{}
+		ctx := &lazycontext.Context{Make: watched}
+		if err := c.call(ctx); err != nil {
+			t.Fatalf("%s: %v", c.name, err)
+		}
+		if ctx.End(); watched.made > 0 {
+			t.Errorf("%s has used its context", c.name)
+		}
+	}
 }

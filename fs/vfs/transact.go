@@ -74,9 +74,6 @@ func (f *FS) doAcquiredAfter(ctx context.Context, needs []*flight, ops []fs.Op) 
 	if f.ReadOnly() {
 		return nil, fs.ErrReadOnly
 	}
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
 	r, may := f.sessions.Get(), f.mayApply(ops)
 	for try := 0; r != nil && may && try < journalTries; try++ {
 		results, o, err := f.leases.applyHere(r, ops, needs, f.cfg.Now(), f.nodes.limited())
@@ -88,6 +85,9 @@ func (f *FS) doAcquiredAfter(ctx context.Context, needs []*flight, ops []fs.Op) 
 			break
 		}
 		f.putBack(o.space)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	for _, fl := range needs {
 		f.start(ctx, fl.job)
