@@ -107,6 +107,12 @@ type LeaseCall struct {
 	// The leader returns ErrNotExist if it is a file that has no name and that no other session has
 	// open. Leaders of older versions do not.
 	FirstOpen bool
+	// Speculative is for a Readdir that no program has asked for. The leader revokes no lease on the
+	// listed inodes, and does not wait for any. It grants only the leases that are available at once
+	// and that the session lacks, in the mode Want at most. The attributes of the other inodes may be
+	// old. On the directory it asks for a shared lease at most. Leaders of older versions treat the
+	// call like any Readdir.
+	Speculative bool
 
 	Term uint64 // the Raft term of the leader that granted Got
 	// Got lists the leases that were granted, in no order. A wanted lease that is missing, or has

@@ -96,9 +96,6 @@ func (h *Holder) Back() {
 	}
 }
 
-// HasCalls reports whether a call is between Leave and Back.
-func (h *Holder) HasCalls() bool { return h.inFlight > 0 }
-
 // Granted records a lease from the answer of a call. m is the result of Leave, and term the Raft
 // term of the leader that granted the lease. It returns false if the mount must not cache the
 // answer: there is no lease, or it was revoked in the meantime, or the mount is attached to another

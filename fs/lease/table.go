@@ -282,19 +282,25 @@ func (t *Table) Count(s fs.SessionID) int {
 	return 0
 }
 
-// Free reports whether a session could get any lease on an inode at once: no other session holds a
-// lease, there are no requests, and the session's own lease is not revoked.
-func (t *Table) Free(s fs.SessionID, ino fs.Ino) bool {
+// Available returns the strongest lease on an inode that a session could get at once, without a
+// revocation. That is None while there are requests, or while the session's own lease is revoked.
+func (t *Table) Available(s fs.SessionID, ino fs.Ino) Mode {
 	if len(t.unreclaimed) > 0 {
-		return false
+		return None
 	}
 	i := t.inodes[ino]
 	if i == nil {
-		return true
+		return Exclusive
 	}
 	own := i.holding(s)
-	return !i.heldByOthers(s, Shared) && len(i.changes) == 0 && (own == nil || !own.revoked) &&
-		!slices.ContainsFunc(i.queue, func(q *Request) bool { return !q.Decided() })
+	waits := slices.ContainsFunc(i.queue, func(q *Request) bool { return !q.Decided() })
+	switch {
+	case waits || len(i.changes) > 0 || own != nil && own.revoked || i.heldByOthers(s, Exclusive):
+		return None
+	case i.heldByOthers(s, Shared):
+		return Shared
+	}
+	return Exclusive
 }
 
 func (t *Table) inode(ino fs.Ino) *inode {

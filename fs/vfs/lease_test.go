@@ -627,3 +627,25 @@ func TestRemovedFiles_NeedNoKeepaliveOfTheirOwn(t *testing.T) {
 		}
 	})
 }
+
+// The leader revokes the lease on a removed file while the mount is still releasing it.
+func TestRemovedFile_IsReleasedAtOnceIfItIsRevokedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		m.createKnown("f").Release()
+		open := other.open("f", rw)
+		done, err := m.acquireOne(ctxT(t), open.Ino()) // the release waits for this
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(m.Unlink(ctxT(t), fs.RootIno, "f"), m.Sync(ctxT(t))); err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(100*time.Millisecond, done)
+		began := time.Now()
+		if other.attr(open.Ino()); time.Since(began) != 100*time.Millisecond {
+			t.Errorf("another mount has waited for %v", time.Since(began))
+		}
+	})
+}

@@ -65,15 +65,12 @@ type leases struct {
 	drops     uint64                   // number of rounds in which the kernel was told to drop pages
 	granted   map[fs.Ino]bool          // within endCall: the leases that came with the answer
 	changed   broadcast.Change         // announced when anything here has changed
-	// released says when this mount last changed the inodes whose leases it has released while calls
-	// were in flight. The answer to such a call may bring a new lease, with records from before the
-	// change. It is empty while no call is in flight.
-	released map[fs.Ino]uint64
+	calls     callsInFlight
 }
 
 func newLeases(clock func() time.Duration, max int, bytes int64) *leases {
 	return &leases{clock: clock, max: max, bytes: bytes, large: 1 << 10, misses: lookupsMissing, tidyAt: bytes, holder: lease.NewHolder(), entries: make(map[fs.Ino]*cacheEntry), cache: state.NewPartial(),
-		journal: newJournal(), reserved: newReservations(), lru: list.New(), released: make(map[fs.Ino]uint64),
+		journal: newJournal(), reserved: newReservations(), lru: list.New(), calls: newCallsInFlight(),
 		answering: make(chan struct{}, 1), due: make(chan struct{}, 1), sent: make(map[uint64]time.Duration), releasing: make(map[fs.Ino]*release)}
 }
 
@@ -179,6 +176,7 @@ func (l *leases) allExclusive(inos []fs.Ino) bool {
 func (l *leases) beginCall() (m lease.Mark, at uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.calls.begin(l.changes)
 	return l.holder.Leave(), l.changes
 }
 
@@ -198,9 +196,8 @@ func (l *leases) endCall(m lease.Mark, at uint64, c *fs.LeaseCall, keep func()) 
 	err := l.learnRecords(c.Records, at)
 	keep()
 	l.granted = nil
-	if l.holder.Back(); !l.holder.HasCalls() {
-		clear(l.released)
-	}
+	l.holder.Back()
+	l.calls.end(at)
 	return err
 }
 
@@ -208,7 +205,7 @@ func (l *leases) endCall(m lease.Mark, at uint64, c *fs.LeaseCall, keep func()) 
 func (l *leases) addLease(ino fs.Ino) {
 	if l.entries[ino] == nil {
 		l.changes++
-		k := &cacheEntry{ino: ino, since: l.changes, cleared: l.released[ino], located: l.clock()}
+		k := &cacheEntry{ino: ino, since: l.changes, cleared: l.calls.changed[ino], located: l.clock()}
 		k.elem = l.lru.PushBack(k)
 		l.entries[ino] = k
 	}
@@ -258,9 +255,7 @@ func (l *leases) forgetNames() {
 // forget removes the records of an inode whose lease is gone. mu is held.
 func (l *leases) forget(ino fs.Ino) {
 	if k := l.entries[ino]; k != nil {
-		if at := max(k.changed, k.cleared); at > 0 && l.holder.HasCalls() {
-			l.released[ino] = at
-		}
+		l.calls.noteChange(ino, max(k.changed, k.cleared))
 		l.lru.Remove(k.elem)
 		delete(l.entries, ino)
 		l.cache.Forget(ino)

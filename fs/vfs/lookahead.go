@@ -36,13 +36,18 @@ type lookups struct {
 	listing bool      // a look-ahead is in progress
 }
 
-// add counts a lookup. at is the cookie of the name, 0 if that is unknown.
-func (k *lookups) add(exists bool, at fs.Cookie) {
+// count counts a lookup of a name that the mount did not know.
+func (k *lookups) count(exists bool) {
 	if exists {
 		k.found++
 	} else {
 		k.missing++
 	}
+}
+
+// follow checks whether a lookup follows the order of the directory. at is the cookie of the name, 0
+// if that is unknown.
+func (k *lookups) follow(at fs.Cookie) {
 	if k.inOrder++; at <= k.last || at > k.last+lookupGap {
 		k.inOrder = 0
 	}
@@ -53,20 +58,21 @@ func (k *lookups) add(exists bool, at fs.Cookie) {
 type lookAhead struct {
 	after fs.Cookie
 	limit int
-	want  fs.LeaseMode // LeaseNone: only the names are needed
+	call  fs.LeaseCall
 }
 
-// due returns the look-ahead that pays off now, if there is one. The directory has so many entries.
-// misses is usually lookupsMissing.
-func (k *lookups) due(entries, misses int) (lookAhead, bool) {
+// due returns the look-ahead that pays off now, if there is one. entries is the number of entries in
+// the directory, and misses is usually lookupsMissing. want is the lease that the program will
+// probably need on the entries.
+func (k *lookups) due(entries, misses int, want fs.LeaseMode) (lookAhead, bool) {
 	switch small := entries < listMax; {
 	case k.listing:
 	case small && k.found >= max(lookupsFound, entries/entriesPerLookup):
-		return lookAhead{0, listMax, fs.LeaseShared}, true
+		return lookAhead{0, listMax, fs.LeaseCall{Want: want, Speculative: true}}, true
 	case k.inOrder >= lookupsInOrder:
-		return lookAhead{k.last, lookAheadMax, fs.LeaseShared}, true
+		return lookAhead{k.last, lookAheadMax, fs.LeaseCall{Want: fs.LeaseShared}}, true
 	case small && k.missing >= misses:
-		return lookAhead{0, listMax, fs.LeaseNone}, true
+		return lookAhead{0, listMax, fs.LeaseCall{Want: fs.LeaseNone}}, true
 	}
 	return lookAhead{}, false
 }
@@ -81,8 +87,11 @@ func (l *leases) beginLookAhead(dir fs.Ino) (a lookAhead, end func()) {
 	if d == nil || !known {
 		return a, nil
 	}
-	k := &d.lookups
-	a, due := k.due(int(entries), l.misses)
+	k, want := &d.lookups, fs.LeaseShared
+	if l.journal.pending[dir] != nil { // the program changes the directory, as tar does when it replaces files
+		want = fs.LeaseExclusive
+	}
+	a, due := k.due(int(entries), l.misses, want)
 	if !due {
 		return a, nil
 	}
@@ -96,6 +105,9 @@ func (l *leases) beginLookAhead(dir fs.Ino) (a lookAhead, end func()) {
 
 // lookAhead is called before the leader is asked for a name. It lists the directory if that is due, and
 // reports whether it has. An error is ignored: the caller then asks for its name alone.
+//
+// The journal need not be committed first. The mount knows the names that the journal has changed, and
+// ignores records of the inodes that it has changed (learnRecords).
 func (f *FS) lookAhead(ctx context.Context, dir fs.Ino) bool {
 	l := f.leases
 	a, end := l.beginLookAhead(dir)
@@ -103,13 +115,8 @@ func (f *FS) lookAhead(ctx context.Context, dir fs.Ino) bool {
 		return false
 	}
 	defer end()
-	// Leases bring the records of the listed inodes, which the journal may have changed. The names that
-	// it has changed are known already, so a listing of names need not wait for it.
-	if a.want != fs.LeaseNone && f.commitJournal(ctx, dir) != nil {
-		return false
-	}
 	at := l.changesNow()
-	_, err := leasedCall(ctx, f, a.want, func(ctx context.Context) (fs.Listing, error) { return f.meta.Readdir(ctx, dir, a.after, a.limit) },
+	_, err := leasedCallFor(ctx, f, a.call, func(ctx context.Context) (fs.Listing, error) { return f.meta.Readdir(ctx, dir, a.after, a.limit) },
 		func(list fs.Listing, err error) {
 			if err == nil {
 				l.learnListing(dir, a, list.Entries, at)
@@ -118,19 +125,17 @@ func (f *FS) lookAhead(ctx context.Context, dir fs.Ino) bool {
 	return err == nil
 }
 
-// learnListing records the entries from a look-ahead that was sent at a time. mu is held.
+// learnListing records the entries from a look-ahead. at is the value of leases.changes when it was
+// sent. mu is held.
 func (l *leases) learnListing(dir fs.Ino, a lookAhead, entries []fs.Dirent, at uint64) {
 	d := l.entries[dir]
 	if !l.isNameCurrent(d, at) {
 		return
 	}
-	whole := a.after == 0 && len(entries) < a.limit
-	switch {
-	case whole && a.want != fs.LeaseNone && l.isCurrent(dir, at) && l.journal.pending[dir] == nil:
-		l.cache.LearnEntries(dir, entries) // with their order, so that readdir(3) needs no request
-	case whole:
+	if a.after == 0 && len(entries) < a.limit {
+		// Without their order, so readdir(3) still asks the leader, and gets exclusive leases for rm -r.
 		l.cache.LearnNames(dir, entries)
-	default:
+	} else {
 		for n := range entries {
 			l.cache.LearnEntry(dir, &entries[n])
 		}

@@ -133,19 +133,20 @@ func TestMetadata_OfADirectoryInUseIsBounded(t *testing.T) {
 func TestLookups_InAnyOrderEndInOneListing(t *testing.T) {
 	for _, files := range []int{10, 500} {
 		w := newWorld(t, memleader.Config{})
-		a, b := w.leased(t, Config{}), w.leased(t, Config{})
-		a.fill(files)
-		names := a.names(t)
+		maker := w.start(t, Config{})
+		maker.fill(files)
+		names := maker.names(t)
 		slices.Reverse(names)
+		if err := maker.Close(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
 		b.awaitLeases()
 		calls := b.asked(func() {
 			for _, name := range names {
 				if _, err := b.Lookup(ctxT(t), fs.RootIno, name); err != nil {
 					t.Fatal(err)
 				}
-			}
-			if got := b.names(t); len(got) != files {
-				t.Errorf("the directory has %d of %d names", len(got), files)
 			}
 		}, "lookup", "readdir")
 		if want := max(lookupsFound, files/entriesPerLookup) + 1; calls != want {
@@ -159,46 +160,31 @@ func TestLookups_InAnyOrderEndInOneListing(t *testing.T) {
 	}
 }
 
-// slowListing holds back the answer to a Readdir until the test lets it pass.
-type slowListing struct {
-	fs.Meta
-	answered, pass chan struct{}
-}
-
-func (s *slowListing) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	list, err := s.Meta.Readdir(ctx, dir, after, limit)
-	close(s.answered)
-	<-s.pass
-	return list, err
-}
-
-// While the answer to a listing is on its way, the mount changes a file, commits that, and releases the
-// lease because it has too many. The answer brings a new lease, and the old attributes.
-func TestLateListing_DoesNotBringBackOldAttributes(t *testing.T) {
+// Each mount writes its own file in one directory, and looks at some of the others.
+func TestLookups_DoNotDisturbTheWritersOfOtherFiles(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
-	line := &slowListing{answered: make(chan struct{}), pass: make(chan struct{})}
-	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
-	m := w.leased(t, Config{})
-	h := m.createKnown("f")
-	h.Release()
-	listed := make(chan error)
-	go func() {
-		_, err := m.readdir(ctxT(t), fs.RootIno, 0, listMin)
-		listed <- err
-	}()
-	<-line.answered
-	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o400}); err != nil {
-		t.Error(err)
+	a, b := w.leased(t, Config{}), w.leased(t, Config{})
+	b.fill(10)
+	names := b.names(t)
+	written := b.createKnown("written")
+	a.awaitLeases()
+	written.mustWrite(t, pattern(1, 100), 0)
+	commits := b.asked(func() {
+		lists := a.asked(func() {
+			for _, name := range slices.Backward(names) {
+				if _, err := a.Lookup(ctxT(t), fs.RootIno, name); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}, "readdir")
+		if lists != 1 {
+			t.Errorf("%d listings, want 1", lists)
+		}
+	}, "commit")
+	if commits != 0 || !b.leases.holds(written.Ino(), fs.LeaseExclusive) {
+		t.Errorf("the writer has lost its lease, after %d transactions", commits)
 	}
-	m.leases.mu.Lock()
-	m.releaseLeases([]fs.Ino{h.Ino()})
-	m.leases.mu.Unlock()
-	eventually(t, "the lease is released", func() bool { return !m.leases.isUnreleased(h.Ino()) })
-	close(line.pass)
-	if err := <-listed; err != nil {
-		t.Fatal(err)
-	}
-	if mode := m.attr(h.Ino()).Mode; mode != 0o400 {
-		t.Errorf("the mode is %o", mode)
+	if got, err := a.Lookup(ctxT(t), fs.RootIno, "written"); err != nil || got.Size != 100 {
+		t.Errorf("the written file has %d bytes: %v", got.Size, err)
 	}
 }

@@ -46,6 +46,7 @@ func (f *FS) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.Attr, V
 func (f *FS) lookupAtLeader(ctx context.Context, dir fs.Ino, name string) (a fs.Attr, valid Validity, err error) {
 	l := f.leases
 	at := l.changesNow()
+	cached, _, _, _ := l.name(dir, name) // not 0 if only the lease on the inode is missing
 	_, err = leasedCall(ctx, f, fs.LeaseShared, func(ctx context.Context) (fs.Attr, error) { return f.meta.Lookup(ctx, dir, name) },
 		func(answer fs.Attr, err error) {
 			a, valid = answer, Validity{}
@@ -56,7 +57,9 @@ func (f *FS) lookupAtLeader(ctx context.Context, dir fs.Ino, name string) (a fs.
 				if ino, ok := l.cache.Name(dir, name); ok && ino == answer.Ino {
 					valid.Entry = l.validity(d)
 				}
-				d.lookups.add(err == nil, l.cache.Cookie(dir, name))
+				if d.lookups.follow(l.cache.Cookie(dir, name)); cached == 0 {
+					d.lookups.count(err == nil)
+				}
 			}
 			if err == nil {
 				a = l.newest(answer)

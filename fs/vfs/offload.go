@@ -76,6 +76,22 @@ func (o *offloads) take(ino fs.Ino) (where []fs.Range) {
 	return fs.JoinRanges(one.where)
 }
 
+// putBack undoes take. The file is due at once.
+func (o *offloads) putBack(ino fs.Ino, where []fs.Range) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	one := o.files[ino]
+	if one == nil {
+		one = &offload{}
+		o.files[ino] = one
+	}
+	one.where = append(one.where, where...)
+	for _, r := range where {
+		one.bytes += int64(r.To - r.From)
+		o.bytes += int64(r.To - r.From)
+	}
+}
+
 func (o *offloads) has(ino fs.Ino) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -171,6 +187,10 @@ func (f *FS) reload(ctx context.Context, n *inode) bool {
 		return false
 	}
 	segs, a, err := f.inlineData(ctx, n, where)
+	if err != nil && ctx.Err() != nil && f.life.Err() == nil { // only this caller has given up
+		f.offloads.putBack(n.ino, where)
+		return false
+	}
 	if err != nil {
 		f.log.Debug("small writes stay in the metadata, because their layout is not known", "ino", n.ino, "err", err)
 	}

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -173,4 +174,23 @@ func TestSmallSync_DoesNotBringBackWhatAnotherMountHasReplaced(t *testing.T) {
 	m.offload(ctxT(t), []fs.Ino{h.Ino()})
 	h.mustFlush(t)
 	o.mustBe(t, content)
+}
+
+func TestSmallSync_IsMovedAfterACallerHasGivenUp(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m := w.leased(t, Config{})
+	h, _ := syncedBig(t, m)
+	m.leases.forgetLayout(h.Ino())
+	ctx, cancel := context.WithCancel(ctxT(t))
+	m.sw.hook("layout", func() error { cancel(); return context.Canceled })
+	m.offload(ctx, []fs.Ino{h.Ino()})
+	if ctx.Err() == nil {
+		t.Fatal("the layout was not asked for, the test is void")
+	}
+	m.sw.hook("layout", nil)
+	m.offload(ctxT(t), []fs.Ino{h.Ino()})
+	h.mustFlush(t)
+	if n := w.inlineBytes(t, h.Ino()); n != 0 {
+		t.Errorf("the metadata has %d bytes", n)
+	}
 }

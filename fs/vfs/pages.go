@@ -35,7 +35,7 @@ type release struct {
 	drop     uint64      // the number of the present or last drop; 0: none has begun
 	dropping bool        // the drop is in progress
 	again    bool        // the kernel may have got a page behind that drop, so another one is needed
-	mayWait  bool        // nobody waits for the release, so it needs no keepalive of its own
+	mayWait  bool        // the lease is not revoked, and its release needs no keepalive of its own
 }
 
 // readCovered reads data that the kernel keeps as pages. entered is the number of drops that had

@@ -14,7 +14,7 @@ type cacheEntry struct {
 	ino      fs.Ino
 	elem     *list.Element
 	since    uint64        // when the lease came; see leases.changes
-	cleared  uint64        // answers to calls from before this time may contain outdated records or names
+	cleared  uint64        // answers to calls from before this value of leases.changes may be outdated
 	changed  uint64        // when this mount last changed the inode
 	inKernel bool          // the kernel may have cached something
 	opened   fs.Time       // the file's ctime at the last open under this lease; 0 before the first
@@ -32,9 +32,11 @@ func (l *leases) view() state.View { return state.NewView(l.cache) }
 // markChanged notes that this mount has changed an inode. Answers to earlier calls do not contain
 // the change. mu is held.
 func (l *leases) markChanged(ino fs.Ino) {
+	l.changes++
 	if k := l.entries[ino]; k != nil {
-		l.changes++
 		k.changed = l.changes
+	} else {
+		l.calls.noteChange(ino, l.changes)
 	}
 }
 
@@ -81,7 +83,11 @@ func (l *leases) learnAbsent(dir fs.Ino, name string, at uint64) {
 // changes by this mount remain. mu is held.
 func (l *leases) learn(a fs.Attr) {
 	old, ok := l.cache.Attr(a.Ino)
-	if !ok || a.Version < old.Version {
+	if !ok {
+		l.markChanged(a.Ino) // the record may be on its way
+		return
+	}
+	if a.Version < old.Version {
 		return
 	}
 	if l.journal.pending[a.Ino] != nil {

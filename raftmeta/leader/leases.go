@@ -27,7 +27,7 @@ func (l *Leader) leaseCall(ctx context.Context) (fs.LeaseCall, error) {
 	if err != nil {
 		return fs.LeaseCall{}, err
 	}
-	w := fs.LeaseCall{Session: c.Session, Epoch: c.Epoch, Want: c.Want, Page: c.Page, Stray: c.Stray, Also: c.Also}
+	w := fs.LeaseCall{Session: c.Session, Epoch: c.Epoch, Want: c.Want, Page: c.Page, Stray: c.Stray, Also: c.Also, Speculative: c.Speculative}
 	if e.ReadOnly {
 		w.Want = min(w.Want, fs.LeaseShared)
 	}

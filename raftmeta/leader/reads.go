@@ -212,7 +212,11 @@ func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit
 // readdir waits for the leases on a directory and, unless a mount asks without wanting leases, for
 // those on the inodes in it.
 func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) ([]fs.Lease, error) {
-	leases, err := r.awaitLeasesAs(r.call, r.leaseCall, dir)
+	onDir := r.leaseCall
+	if onDir.Speculative { // it must not take the directory away from other readers
+		onDir.Want = min(onDir.Want, fs.LeaseShared)
+	}
+	leases, err := r.awaitLeasesAs(r.call, onDir, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +238,12 @@ func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) ([]fs.Lease,
 	if err != nil {
 		return leases, nil // the read that follows tells
 	}
-	more, err := r.sessions.leases.List(r.call, r.leaseCall.Session, r.leaseCall.Want, inos)
+	var more []fs.Lease
+	if c := r.leaseCall; c.Speculative {
+		more, err = r.sessions.leases.Available(c.Session, c.Want, inos)
+	} else {
+		more, err = r.sessions.leases.List(r.call, c.Session, c.Want, inos)
+	}
 	return append(leases, more...), err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -599,5 +600,36 @@ func TestPage_WaitsForItsTurnAndForAMomentOnly(t *testing.T) {
 		}
 		w.work.End(true)
 		o.hold(1, fs.LeaseExclusive, 5) // the request was taken back
+	})
+}
+
+func TestAvailable_GrantsWithoutRevokingAnything(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		const free, read, written, held, changing fs.Ino = 5, 6, 7, 8, 9
+		o.hold(2, fs.LeaseShared, read)
+		o.hold(2, fs.LeaseExclusive, written)
+		o.hold(1, fs.LeaseExclusive, held)
+		if o.begin(t.Context(), 2, fs.LeaseCall{}, nil, write(changing)).waits() {
+			t.Fatal("a change of a free inode waits")
+		}
+		for _, c := range []struct {
+			want fs.LeaseMode
+			get  map[fs.Ino]fs.LeaseMode
+		}{
+			{fs.LeaseShared, map[fs.Ino]fs.LeaseMode{free: fs.LeaseShared, read: fs.LeaseShared}},
+			{fs.LeaseExclusive, map[fs.Ino]fs.LeaseMode{free: fs.LeaseExclusive}},
+		} {
+			list, err := o.Available(1, c.want, []fs.Ino{free, read, written, held, changing})
+			got := map[fs.Ino]fs.LeaseMode{}
+			for _, l := range list {
+				got[l.Ino] = l.Mode
+			}
+			if err != nil || !maps.Equal(got, c.get) {
+				t.Errorf("wanting %v, the session gets %v, %v", c.want, got, err)
+			}
+		}
+		if list := append(o.recalls(1), o.recalls(2)...); len(list) > 0 {
+			t.Errorf("revoked: %v", list)
+		}
 	})
 }

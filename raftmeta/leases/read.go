@@ -71,7 +71,7 @@ func (m *Manager) page(ctx context.Context, s fs.SessionID, inos []fs.Ino) ([]fs
 func (m *Manager) List(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos []fs.Ino) ([]fs.Lease, error) {
 	list, err := m.ask(s, inos, func(ino fs.Ino) *lease.Request {
 		mode := min(want, fs.LeaseShared)
-		if mode == fs.LeaseShared && m.table.Free(s, ino) {
+		if mode == fs.LeaseShared && m.table.Available(s, ino) == fs.LeaseExclusive {
 			mode = fs.LeaseExclusive
 		}
 		return m.reading(s, mode, ino)
@@ -80,6 +80,20 @@ func (m *Manager) List(ctx context.Context, s fs.SessionID, want fs.LeaseMode, i
 		return nil, err
 	}
 	return m.within(ctx, listWait, list)
+}
+
+// Available is List for a listing that no program has asked for (fs.LeaseCall.Speculative). It neither
+// revokes nor waits. It grants the mode want where that is possible, and a shared lease elsewhere. It
+// skips the inodes on which the session has such a lease, or for which it would have to wait.
+func (m *Manager) Available(s fs.SessionID, want fs.LeaseMode, inos []fs.Ino) ([]fs.Lease, error) {
+	list, err := m.ask(s, inos, func(ino fs.Ino) *lease.Request {
+		mode := min(want, m.table.Available(s, ino))
+		if mode <= m.table.Holds(s, ino) {
+			return nil
+		}
+		return m.reading(s, mode, ino)
+	})
+	return grants(list), err
 }
 
 // within waits for a limited time and returns the leases granted by then. It withdraws the other
@@ -115,16 +129,17 @@ func grants(list []pending) (leases []fs.Lease) {
 	return leases
 }
 
-// ask makes a request for each inode.
+// ask makes a request for each inode for which make returns one.
 func (m *Manager) ask(s fs.SessionID, inos []fs.Ino, make func(fs.Ino) *lease.Request) (list []pending, err error) {
 	err = m.do(func() error {
 		if s != 0 && m.sessions[s] == nil {
 			return fenced(s)
 		}
 		for _, ino := range inos {
-			r := make(ino)
-			m.table.Ask(r)
-			list = append(list, m.watch(r))
+			if r := make(ino); r != nil {
+				m.table.Ask(r)
+				list = append(list, m.watch(r))
+			}
 		}
 		return nil
 	})

@@ -953,6 +953,7 @@ type Wish struct {
 	Open          []uint64               `protobuf:"varint,8,rep,packed,name=open,proto3" json:"open,omitempty"`
 	Also          []uint64               `protobuf:"varint,9,rep,packed,name=also,proto3" json:"also,omitempty"`
 	FirstOpen     bool                   `protobuf:"varint,10,opt,name=first_open,json=firstOpen,proto3" json:"first_open,omitempty"`
+	Speculative   bool                   `protobuf:"varint,11,opt,name=speculative,proto3" json:"speculative,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1053,6 +1054,13 @@ func (x *Wish) GetAlso() []uint64 {
 func (x *Wish) GetFirstOpen() bool {
 	if x != nil {
 		return x.FirstOpen
+	}
+	return false
+}
+
+func (x *Wish) GetSpeculative() bool {
+	if x != nil {
+		return x.Speculative
 	}
 	return false
 }
@@ -7792,7 +7800,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04wish\x18\x02 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"R\n" +
 	"\vCommitReply\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12+\n" +
-	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xef\x01\n" +
+	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\x91\x02\n" +
 	"\x04Wish\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -7805,7 +7813,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04also\x18\t \x03(\x04R\x04also\x12\x1d\n" +
 	"\n" +
 	"first_open\x18\n" +
-	" \x01(\bR\tfirstOpen\"\x86\x01\n" +
+	" \x01(\bR\tfirstOpen\x12 \n" +
+	"\vspeculative\x18\v \x01(\bR\vspeculative\"\x86\x01\n" +
 	"\x06Leases\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x12\n" +
 	"\x04inos\x18\x02 \x03(\x04R\x04inos\x12\x14\n" +

@@ -23,7 +23,7 @@ func toWish(ctx context.Context) *metapb.Wish {
 		return nil
 	}
 	return &metapb.Wish{Session: uint64(c.Session), Epoch: uint64(c.Epoch), Want: uint32(c.Want), Stray: c.Stray, Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
-		Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) })}
+		Speculative: c.Speculative, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) })}
 }
 
 // returnLeases hands the leases in a reply to the client's caller. Only the reply of the successful
@@ -52,7 +52,7 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 	}
 	c := &fs.LeaseCall{Session: fs.SessionID(wish.GetSession()), Epoch: fs.Epoch(wish.GetEpoch()), Want: fs.LeaseMode(wish.GetWant()),
 		Stray: wish.GetStray(), Page: wish.GetPage(), Journal: wish.GetJournal(), Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
-		Changed: each(wish.GetChanged(), func(ino uint64) fs.Ino { return fs.Ino(ino) })}
+		Speculative: wish.GetSpeculative(), Changed: each(wish.GetChanged(), func(ino uint64) fs.Ino { return fs.Ino(ino) })}
 	return fs.WithLeases(ctx, c), c, nil
 }
 

@@ -1,0 +1,50 @@
+package vfs
+
+import (
+	"maps"
+	"slices"
+
+	"dfs/fs"
+)
+
+// pruneMin is from how many inodes on callsInFlight looks for those that it does not need any more.
+const pruneMin = 4096
+
+// callsInFlight keeps a late answer from bringing back old records. The answer may contain a new lease
+// on an inode that this mount has changed since it sent the call. The leader revokes nothing for the
+// session's own changes, and the inode may have no cacheEntry that would remember the change.
+//
+// Its stamps are values of leases.changes. leases.mu guards it.
+type callsInFlight struct {
+	sent    map[uint64]int    // how many calls were sent at each stamp
+	changed map[fs.Ino]uint64 // the last change of inodes without a cacheEntry
+	pruneAt int               // length of changed
+}
+
+func newCallsInFlight() callsInFlight {
+	return callsInFlight{sent: map[uint64]int{}, changed: map[fs.Ino]uint64{}, pruneAt: pruneMin}
+}
+
+func (c *callsInFlight) begin(stamp uint64) { c.sent[stamp]++ }
+
+// end ends a call, and forgets the changes that are older than all remaining calls.
+func (c *callsInFlight) end(stamp uint64) {
+	if c.sent[stamp]--; c.sent[stamp] == 0 {
+		delete(c.sent, stamp)
+	}
+	switch {
+	case len(c.sent) == 0:
+		clear(c.changed)
+	case len(c.changed) >= c.pruneAt:
+		oldest := slices.Min(slices.Collect(maps.Keys(c.sent)))
+		maps.DeleteFunc(c.changed, func(_ fs.Ino, at uint64) bool { return at <= oldest })
+		c.pruneAt = max(pruneMin, 2*len(c.changed))
+	}
+}
+
+// noteChange records a change of an inode that has no cacheEntry, or is about to lose it.
+func (c *callsInFlight) noteChange(ino fs.Ino, stamp uint64) {
+	if len(c.sent) > 0 && stamp > c.changed[ino] {
+		c.changed[ino] = stamp
+	}
+}

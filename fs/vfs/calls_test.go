@@ -1,0 +1,107 @@
+package vfs
+
+import (
+	"context"
+	"testing"
+
+	"dfs/fs"
+	"dfs/raftmeta/memleader"
+)
+
+// slowListing holds back the answer to a Readdir until the test lets it pass.
+type slowListing struct {
+	fs.Meta
+	answered, pass chan struct{}
+}
+
+func (s *slowListing) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
+	list, err := s.Meta.Readdir(ctx, dir, after, limit)
+	close(s.answered)
+	<-s.pass
+	return list, err
+}
+
+// leasedWithSlowListing starts a mount that may call Readdir once.
+func (w *world) leasedWithSlowListing(t *testing.T, cfg Config) (*mount, *slowListing) {
+	line := &slowListing{answered: make(chan struct{}), pass: make(chan struct{})}
+	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+	return w.leased(t, cfg), line
+}
+
+// during calls fn while the answer to a listing of the root is on its way.
+func (s *slowListing) during(t *testing.T, m *mount, fn func()) {
+	listed := make(chan error)
+	go func() {
+		_, err := m.readdir(ctxT(t), fs.RootIno, 0, listMin)
+		listed <- err
+	}()
+	<-s.answered
+	fn()
+	close(s.pass)
+	if err := <-listed; err != nil {
+		t.Fatal(err)
+	}
+}
+
+// linkedFile creates a file with the names f and g, on which no mount has a lease.
+func (w *world) linkedFile(t *testing.T) fs.Ino {
+	m := w.start(t, Config{})
+	h := m.create("f")
+	h.Release()
+	if _, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "g"); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Close(ctxT(t)); err != nil {
+		t.Fatal(err)
+	}
+	return h.Ino()
+}
+
+// The mount changes a file, commits that, and releases the lease because it has too many. The answer to
+// the listing brings a newer lease, and the old attributes.
+func TestLateListing_DoesNotUndoAChangeUnderAnEarlierLease(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m, line := w.leasedWithSlowListing(t, Config{})
+	h := m.createKnown("f")
+	h.Release()
+	line.during(t, m, func() {
+		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o400}); err != nil {
+			t.Error(err)
+		}
+		m.leases.mu.Lock()
+		m.releaseLeases([]fs.Ino{h.Ino()})
+		m.leases.mu.Unlock()
+		eventually(t, "the lease is released", func() bool { return !m.leases.isUnreleased(h.Ino()) })
+	})
+	if mode := m.attr(h.Ino()).Mode; mode != 0o400 {
+		t.Errorf("the mode is %o", mode)
+	}
+}
+
+// The leader changes a file by way of its name, while the mount does not know of its lease yet.
+func TestLateListing_DoesNotUndoAChangeByTheLeader(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	ino := w.linkedFile(t)
+	m, line := w.leasedWithSlowListing(t, Config{WriteThrough: true})
+	line.during(t, m, func() {
+		if err := m.Unlink(ctxT(t), fs.RootIno, "g"); err != nil {
+			t.Error(err)
+		}
+	})
+	if links := m.attr(ino).Nlink; links != 1 {
+		t.Errorf("the file has %d links", links)
+	}
+}
+
+func TestCallsInFlight_StayBoundedWhileCallsOverlap(t *testing.T) {
+	c := newCallsInFlight()
+	c.begin(0)
+	for stamp := uint64(1); stamp < 10*pruneMin; stamp++ {
+		c.begin(stamp)
+		c.noteChange(fs.Ino(stamp), stamp+1)
+		c.end(stamp - 1)
+		if c.changed[fs.Ino(stamp)] == 0 || len(c.changed) > pruneMin {
+			t.Fatalf("at %d, the last change is forgotten or %d changes are kept", stamp, len(c.changed))
+		}
+	}
+}
