@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -67,13 +66,9 @@ func (c costs) sub(old costs) costs {
 // backgroundWork is how long the mount and the nodes get to store what was written.
 const backgroundWork = 3 * time.Second
 
-// measureCosts writes small and large files to the mount, and describes what they have cost.
-func measureCosts(mount string) (text string, err error) {
-	dir, err := os.MkdirTemp(mount, "costs-")
-	if err != nil {
-		return "", err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+// measureCosts writes small and large files to a new directory on the mount, and describes what they
+// have cost.
+func measureCosts(dir string) (text string, err error) {
 	for _, w := range []struct{ files, kib int }{{4096, 4}, {4096, 16}, {8, 64 << 10}} {
 		data := make([]byte, w.kib<<10)
 		_, _ = rand.Read(data) // it never fails

@@ -54,7 +54,13 @@ func run(plot string, flags []string, rounds int, others []string) (err error) {
 		return err
 	}
 	t := &table{systems: systems}
-	costs, err := measureCosts(systems[0].dir) // first, while the nodes have no garbage to collect
+	costsDir, err := os.MkdirTemp(systems[0].dir, "costs-")
+	if err != nil {
+		return err
+	}
+	// At the end, so that the nodes do not delete the data while dfs is being timed.
+	defer func() { err = errors.Join(err, os.RemoveAll(costsDir)) }()
+	costs, err := measureCosts(costsDir) // first, while the nodes have no garbage to collect
 	if err != nil {
 		return fmt.Errorf("measure the costs: %w", err)
 	}
