@@ -317,7 +317,8 @@ func (f *FS) refusedHere(j *job, refused map[int]bool, err error) {
 // regular keepalive. If it revokes such a lease before, the mount answers at once.
 func (f *FS) releaseUnnamed(j *job) {
 	gone := slices.DeleteFunc(slices.Clone(j.unnamed), f.pins.IsHeld)
-	mayWait := !f.nodes.limited() // otherwise a writer may wait for the space
+	// A pin keeps the leader from freeing the file's space, and with limits a writer may wait for that.
+	mayWait := !f.nodes.limited() && !slices.ContainsFunc(gone, f.pins.IsReported)
 	l := f.leases
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -52,6 +52,8 @@ func (f *FS) lookupAtLeader(ctx context.Context, dir fs.Ino, name string) (a fs.
 			a, valid = answer, Validity{}
 			if errors.Is(err, fs.ErrNotExist) {
 				l.learnAbsent(dir, name, at)
+			} else if err != nil {
+				return
 			}
 			if d := l.usable(dir); d != nil {
 				if ino, ok := l.cache.Name(dir, name); ok && ino == answer.Ino {

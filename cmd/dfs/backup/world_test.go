@@ -14,6 +14,8 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
+	"dfs/test/harness"
 )
 
 // world is a cluster in memory with one mount.
@@ -113,8 +115,17 @@ func (w *world) writeBlobs(name string, n int) {
 // remove deletes a file, and its blob at once, as the leader does after a while.
 func (w *world) remove(dir fs.Ino, name string) {
 	w.t.Helper()
+	ino := must[fs.Attr](w.t)(w.fs.Lookup(w.t.Context(), dir, name)).Ino
 	w.check(w.fs.Unlink(w.t.Context(), dir, name))
 	w.check(w.fs.Sync(w.t.Context()))
+	harness.Eventually(w.t, 10*time.Second, func() (err error) { // a keepalive unpins the file
+		w.View(func(v state.View) {
+			if a, gone := v.Getattr(ino); gone == nil && a.Nlink == 0 {
+				err = fmt.Errorf("the removed file %s is not freed yet", name)
+			}
+		})
+		return err
+	})
 }
 
 // fill makes a tree with everything that a backup has to keep.

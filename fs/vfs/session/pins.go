@@ -136,6 +136,14 @@ func (p *Pins) IsUnreported(ino fs.Ino) bool {
 	return e != nil && e.unreported && e.users > 0
 }
 
+// IsReported reports whether the leader may have a pin on an inode.
+func (p *Pins) IsReported(ino fs.Ino) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	e := p.pins[ino]
+	return e != nil && !e.unreported
+}
+
 // IsHeld reports whether an inode has users.
 func (p *Pins) IsHeld(ino fs.Ino) bool {
 	p.mu.Lock()
