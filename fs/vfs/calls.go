@@ -7,7 +7,7 @@ import (
 	"dfs/fs"
 )
 
-// pruneMin is from how many inodes on callsInFlight looks for those that it does not need any more.
+// pruneMin is the length of callsInFlight.changed at which end starts to prune it.
 const pruneMin = 4096
 
 // callsInFlight keeps a late answer from bringing back old records. The answer may contain a new lease

@@ -27,10 +27,10 @@ const (
 	lookupGap = 64
 )
 
-// lookups counts the names in a directory that the leader was asked for since the last look-ahead.
+// lookups counts the names in a directory that the leader was asked for.
 type lookups struct {
-	found   int
-	missing int
+	found   int       // existing names, since the last look-ahead
+	missing int       // the same for names that do not exist
 	inOrder int       // how many of the last ones followed the order of the directory
 	last    fs.Cookie // of the last entry that the leader has returned
 	listing bool      // a look-ahead is in progress
@@ -59,6 +59,7 @@ type lookAhead struct {
 	after fs.Cookie
 	limit int
 	call  fs.LeaseCall
+	at    uint64 // the value of leases.changes when it was begun
 }
 
 // due returns the look-ahead that pays off now, if there is one. entries is the number of entries in
@@ -68,11 +69,11 @@ func (k *lookups) due(entries, misses int, want fs.LeaseMode) (lookAhead, bool) 
 	switch small := entries < listMax; {
 	case k.listing:
 	case small && k.found >= max(lookupsFound, entries/entriesPerLookup):
-		return lookAhead{0, listMax, fs.LeaseCall{Want: want, Speculative: true}}, true
+		return lookAhead{limit: listMax, call: fs.LeaseCall{Want: want, Speculative: true}}, true
 	case k.inOrder >= lookupsInOrder:
-		return lookAhead{k.last, lookAheadMax, fs.LeaseCall{Want: fs.LeaseShared}}, true
+		return lookAhead{after: k.last, limit: lookAheadMax, call: fs.LeaseCall{Want: fs.LeaseShared}}, true
 	case small && k.missing >= misses:
-		return lookAhead{0, listMax, fs.LeaseCall{Want: fs.LeaseNone}}, true
+		return lookAhead{limit: listMax, call: fs.LeaseCall{Want: fs.LeaseNone}}, true
 	}
 	return lookAhead{}, false
 }
@@ -95,7 +96,9 @@ func (l *leases) beginLookAhead(dir fs.Ino) (a lookAhead, end func()) {
 	if !due {
 		return a, nil
 	}
+	a.at = l.changes
 	k.found, k.missing, k.listing = 0, 0, true
+	k.inOrder = min(k.inOrder, lookupsInOrder-1) // the next part needs another lookup in order
 	return a, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -106,8 +109,8 @@ func (l *leases) beginLookAhead(dir fs.Ino) (a lookAhead, end func()) {
 // lookAhead is called before the leader is asked for a name. It lists the directory if that is due, and
 // reports whether it has. An error is ignored: the caller then asks for its name alone.
 //
-// The journal need not be committed first. The mount knows the names that the journal has changed, and
-// ignores records of the inodes that it has changed (learnRecords).
+// The journal need not be committed first. The mount has the directory's record, and with it the names
+// that the journal has changed. It ignores records of inodes that the journal has changed.
 func (f *FS) lookAhead(ctx context.Context, dir fs.Ino) bool {
 	l := f.leases
 	a, end := l.beginLookAhead(dir)
@@ -115,21 +118,19 @@ func (f *FS) lookAhead(ctx context.Context, dir fs.Ino) bool {
 		return false
 	}
 	defer end()
-	at := l.changesNow()
 	_, err := leasedCallFor(ctx, f, a.call, func(ctx context.Context) (fs.Listing, error) { return f.meta.Readdir(ctx, dir, a.after, a.limit) },
 		func(list fs.Listing, err error) {
 			if err == nil {
-				l.learnListing(dir, a, list.Entries, at)
+				l.learnListing(dir, a, list.Entries)
 			}
 		})
 	return err == nil
 }
 
-// learnListing records the entries from a look-ahead. at is the value of leases.changes when it was
-// sent. mu is held.
-func (l *leases) learnListing(dir fs.Ino, a lookAhead, entries []fs.Dirent, at uint64) {
+// learnListing records the entries from a look-ahead. mu is held.
+func (l *leases) learnListing(dir fs.Ino, a lookAhead, entries []fs.Dirent) {
 	d := l.entries[dir]
-	if !l.isNameCurrent(d, at) {
+	if !l.isNameCurrent(d, a.at) {
 		return
 	}
 	if a.after == 0 && len(entries) < a.limit {

@@ -188,3 +188,22 @@ func TestLookups_DoNotDisturbTheWritersOfOtherFiles(t *testing.T) {
 		t.Errorf("the written file has %d bytes: %v", got.Size, err)
 	}
 }
+
+// The mount forgets a directory's records if it cannot follow an operation that the leader has decided.
+func TestLookup_SeesTheJournalAfterTheDirectoryWasForgotten(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m := w.leased(t, Config{})
+	m.createKnown("removed").Release()
+	m.create("new").Release()
+	if err := m.Unlink(ctxT(t), fs.RootIno, "removed"); err != nil {
+		t.Fatal(err)
+	}
+	m.leases.mu.Lock()
+	m.leases.forgetChanged(&fs.Create{Parent: fs.RootIno, Name: "other"})
+	m.leases.mu.Unlock()
+	if _, err := m.Lookup(ctxT(t), fs.RootIno, "new"); err != nil {
+		t.Error(err)
+	}
+	_, err := m.Lookup(ctxT(t), fs.RootIno, "removed")
+	mustBeErr(t, err, fs.ErrNotExist)
+}

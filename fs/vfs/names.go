@@ -46,6 +46,11 @@ func (f *FS) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.Attr, V
 func (f *FS) lookupAtLeader(ctx context.Context, dir fs.Ino, name string) (a fs.Attr, valid Validity, err error) {
 	l := f.leases
 	at := l.changesNow()
+	if _, _, ok := l.attr(dir); !ok { // the names that the journal has changed were forgotten, too
+		if err := f.commitJournal(ctx, dir); err != nil {
+			return a, valid, err
+		}
+	}
 	cached, _, _, _ := l.name(dir, name) // not 0 if only the lease on the inode is missing
 	_, err = leasedCall(ctx, f, fs.LeaseShared, func(ctx context.Context) (fs.Attr, error) { return f.meta.Lookup(ctx, dir, name) },
 		func(answer fs.Attr, err error) {

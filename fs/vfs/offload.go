@@ -182,12 +182,13 @@ func (f *FS) reload(ctx context.Context, n *inode) bool {
 	if n.isUnflushed() {
 		return false
 	}
+	r := f.sessions.Get()
 	where := f.offloads.take(n.ino)
 	if len(where) == 0 || f.nodes.isTight() { // there may be no room for a second copy
 		return false
 	}
 	segs, a, err := f.inlineData(ctx, n, where)
-	if err != nil && ctx.Err() != nil && f.life.Err() == nil { // only this caller has given up
+	if err != nil && ctx.Err() != nil && f.life.Err() == nil && r != nil && !r.Ended() { // only this caller has given up
 		f.offloads.putBack(n.ino, where)
 		return false
 	}

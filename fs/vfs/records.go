@@ -55,8 +55,8 @@ func (l *leases) isCurrent(ino fs.Ino, at uint64) bool {
 	return l.isNameCurrent(k, at) && k.changed <= at
 }
 
-// isNameCurrent is isCurrent for names. Names that this mount has changed are in the cache and stay
-// there, so they do not matter. k may be nil. mu is held.
+// isNameCurrent is isCurrent for names. Names that this mount has changed are in the cache as long
+// as the directory's record is, so they do not matter. k may be nil. mu is held.
 func (l *leases) isNameCurrent(k *cacheEntry, at uint64) bool {
 	return k != nil && !k.stale && k.cleared <= at && (k.since <= at || l.granted[k.ino])
 }
@@ -295,8 +295,8 @@ func (f *FS) forgetUnresolved(ops []fs.Op) {
 	defer l.mu.Unlock()
 	inos := l.inosOf(ops)
 	for _, ino := range inos {
+		l.markChanged(ino)
 		if k := l.entries[ino]; k != nil {
-			l.markChanged(ino)
 			k.stale = true
 		}
 		l.cache.Forget(ino)
