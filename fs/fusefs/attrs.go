@@ -37,6 +37,9 @@ func (f *front) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 func (f *front) getattrPlaced(r *request) (fs.Attr, time.Duration, error) {
 	f.moveForRetry(r)
 	a, valid, err := f.getattr(r)
+	if err == nil && a.Type == fs.TypeRegular && f.resizes.await(r, a.Ino) {
+		a, valid, err = f.getattr(r)
+	}
 	if err != nil {
 		return a, 0, staleInode(err)
 	}
@@ -69,6 +72,9 @@ func (f *front) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxO
 func (f *front) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return f.do(OpSetattr, cancel, &in.InHeader, func(r *request) error {
 		set := setattrOf(in, time.Now())
+		if set.Set&fs.SetSize != 0 {
+			defer f.resizes.begin(r.pid, r.ino())()
+		}
 		a, err := f.fs.Setattr(r, r.ino(), set)
 		if err != nil {
 			return staleInode(err)

@@ -53,6 +53,7 @@ type front struct {
 	reader       *regionReader // nil: files that are read at random are not read ahead
 	dev          *device
 	unprocessed  *unprocessed
+	resizes      *resizes
 	mayWait      func(unique uint64) // see dispatch.Server.MayWait
 }
 
@@ -69,6 +70,7 @@ func newFront(cfg *Config, dev *device) *front {
 		kernel:        dev,
 		mayWait:       func(uint64) {},
 		unprocessed:   newUnprocessed("/proc"),
+		resizes:       newResizes("/proc"),
 		requests:      "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
 		root: root{gone: func() bool {
 			_, gone := cfg.FS.SinceContact()

@@ -27,7 +27,7 @@ const (
 
 // unprocessed has the answers to CREATE and SETATTR that the kernel may not have processed yet. It
 // would accept their attributes even if they have been invalidated in the meantime. See DESIGN.md,
-// "Answers on their way".
+// "Answers on their way". Type resizes uses another instance for its requests.
 type unprocessed struct {
 	proc    string       // where to find the kernel stacks of threads; "" if they cannot be read
 	count   atomic.Int32 // len(answers)
@@ -132,7 +132,7 @@ func (u *unprocessed) processed(thread uint32) bool {
 		return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH)
 	}
 	in := func(function string) bool { return bytes.Contains(stack, []byte(function)) }
-	return isComplete(stack) && !in("fuse_atomic_open") && !in("fuse_do_setattr")
+	return isComplete(stack) && !slices.ContainsFunc([]string{"fuse_atomic_open", "fuse_do_setattr", "fuse_file_fallocate", "fuse_copy_file_range"}, in)
 }
 
 // isComplete reports whether a kernel stack goes down to where the thread has entered the kernel. The
