@@ -105,3 +105,35 @@ func TestCallsInFlight_StayBoundedWhileCallsOverlap(t *testing.T) {
 		}
 	}
 }
+
+// recordlessLayout answers Layout without records, as the leader does while it revokes the lease.
+type recordlessLayout struct {
+	fs.Meta
+	calls int
+}
+
+func (r *recordlessLayout) Layout(ctx context.Context, ino fs.Ino, off, n uint64) (*fs.Layout, error) {
+	if r.calls++; r.calls > 3 {
+		return nil, fs.ErrInternal
+	}
+	lay, err := r.Meta.Layout(ctx, ino, off, n)
+	fs.LeasesOf(ctx).Records = nil
+	return lay, err
+}
+
+// A late answer leaves the mount with a lease, but without the file's record.
+func TestRead_UnderALeaseWithoutARecordUsesTheAnswer(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	w.wrap = func(m fs.Meta) fs.Meta { return &recordlessLayout{Meta: m} }
+	m := w.leased(t, Config{})
+	h := m.create("f")
+	h.mustWrite(t, []byte("data"), 0)
+	h.mustFlush(t)
+	m.leases.mu.Lock()
+	m.leases.cache.Forget(h.Ino())
+	m.leases.mu.Unlock()
+	p := make([]byte, 4)
+	if n, err := h.read(ctxT(t), p, 0, nil); err != nil || string(p[:n]) != "data" {
+		t.Errorf("read %q: %v", p[:n], err)
+	}
+}

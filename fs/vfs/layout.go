@@ -54,7 +54,7 @@ func (a *answer) covers(off, version uint64) bool {
 
 // layout returns the layout of a range of a file from the records of this mount. If it is not known
 // it returns nil and the offset from which the leader must be asked. leased reports whether the
-// mount has a lease on the file that it may use.
+// mount has a lease on the file that it may use, and the file's record.
 func (l *leases) layout(ino fs.Ino, s fs.Range) (lay *fs.Layout, unknown uint64, leased bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,8 +62,8 @@ func (l *leases) layout(ino fs.Ino, s fs.Range) (lay *fs.Layout, unknown uint64,
 		return nil, s.From, false
 	}
 	a, ok := l.cache.Attr(ino)
-	if !ok {
-		return nil, s.From, true
+	if !ok { // while the lease is revoked, the leader sends no record, so asking again would not help
+		return nil, s.From, false
 	}
 	lay, unknown, _ = l.cache.Layout(&a, s.From, s.To)
 	return lay, unknown, true
