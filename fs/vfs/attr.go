@@ -184,7 +184,8 @@ func (n *inode) cutDirty(f *FS, s fs.Setattr) (a fs.Attr, done bool) {
 // With them the mount can truncate the file itself, which is much faster than a commit at the
 // leader.
 func (n *inode) learnExtents(ctx context.Context, f *FS, from uint64) {
-	if lay, unknown, leased := f.leases.layout(n.ino, fs.Range{From: from, To: fs.SizeMax}); lay == nil && leased {
+	lay, unknown, _ := f.leases.layout(n.ino, fs.Range{From: from, To: fs.SizeMax})
+	if lay == nil && f.leases.holds(n.ino, fs.LeaseShared) { // the answer also brings a missing record
 		if _, err := f.layoutAtLeader(ctx, n, unknown); err != nil {
 			f.log.Debug("the layout of a file to be truncated is not known", "ino", n.ino, "err", err)
 		}
