@@ -39,9 +39,9 @@ func (z *resizes) begin(thread uint32, ino fs.Ino) (end func()) {
 	}
 }
 
-// await waits until the kernel has processed the answer to such a request about a file, or until ctx
-// ends. It reports whether there was one. The kernel has a current size afterwards, so a later request
-// does not matter.
+// await waits until the kernel has processed the answer to a request that resizes the file, or until
+// ctx ends. It reports whether there was such a request. One wait is enough: afterwards the kernel's
+// own size is current, even if the next resize has begun.
 func (z *resizes) await(ctx context.Context, ino fs.Ino) bool {
 	z.mu.Lock()
 	done := z.running[ino]

@@ -18,7 +18,7 @@ const pruneMin = 4096
 type callsInFlight struct {
 	sent    map[uint64]int    // how many calls were sent at each stamp
 	changed map[fs.Ino]uint64 // the last change of inodes without a cacheEntry
-	pruneAt int               // length of changed
+	pruneAt int               // end prunes changed when it has this many entries
 }
 
 func newCallsInFlight() callsInFlight {

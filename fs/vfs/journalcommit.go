@@ -313,8 +313,8 @@ func (f *FS) refusedHere(j *job, refused map[int]bool, err error) {
 }
 
 // releaseUnnamed releases the leases on inodes that the journal has removed and that are not open
-// here. SQLite removes a file in each transaction, so the leader learns of the releases with the next
-// regular keepalive. If it revokes such a lease before, the mount answers at once.
+// here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which removes a
+// file in each transaction, would cause a keepalive each time. A revocation is still answered at once.
 func (f *FS) releaseUnnamed(j *job) {
 	gone := slices.DeleteFunc(slices.Clone(j.unnamed), f.pins.IsHeld)
 	// A pin keeps the leader from freeing the file's space, and with limits a writer may wait for that.

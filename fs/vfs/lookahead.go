@@ -127,7 +127,7 @@ func (f *FS) lookAhead(ctx context.Context, dir fs.Ino) bool {
 	return err == nil
 }
 
-// learnListing records the entries from a look-ahead. mu is held.
+// learnListing adds the names that a look-ahead has listed to the cache. mu is held.
 func (l *leases) learnListing(dir fs.Ino, a lookAhead, entries []fs.Dirent) {
 	d := l.entries[dir]
 	if !l.isNameCurrent(d, a.at) {
