@@ -142,6 +142,23 @@ func Unavailable(cause error) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 }
 
+// UnavailableIfUnknown wraps ErrUnavailable around an error without a code, so that callers try
+// again.
+func UnavailableIfUnknown(err error) error {
+	if CodeOf(err) == CodeInternal {
+		return Unavailable(err)
+	}
+	return err
+}
+
+// StaleIfGone wraps ErrStale around ErrNotExist. The user of an open file must get ErrStale.
+func StaleIfGone(err error) error {
+	if errors.Is(err, ErrNotExist) {
+		return fmt.Errorf("%w: %w", ErrStale, err)
+	}
+	return err
+}
+
 // MayRetry reports whether a failed call to the cluster may work when it is repeated. It may have
 // worked already.
 func MayRetry(err error) bool {

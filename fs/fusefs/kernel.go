@@ -37,7 +37,7 @@ const dropPagesTimeout = time.Second
 //
 // Before Linux 6.16, the kernel copies a page of a shared mapping before it writes it back, and
 // does not wait for that WRITE when it drops the page. So the WRITE may arrive after DropPages has
-// returned. See fs/vfs/DESIGN.md, "Stores through mappings".
+// returned. See fs/vfs/locks/DESIGN.md, "Stores through mappings".
 func (f *front) DropPages(ino fs.Ino) bool {
 	defer f.warnOfLateWrites(ino)
 	dropped := make(chan struct{})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/vfs/writeback"
 )
 
 // Allocate is fallocate(2); Ino and Time of op are set here.
@@ -26,30 +27,26 @@ func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
 	n := h.n
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()
-	done, _, err := h.f.acquire(ctx, []fs.Ino{n.ino}, nil)
+	done, err := h.lockForChange(ctx, n)
 	if err != nil {
-		return staleIfGone(err)
+		return err
 	}
 	defer done()
-	if err := n.lock(ctx); err != nil {
+	if err := n.DrainAll(ctx); err != nil {
 		return err
 	}
-	defer n.unlock()
-	if err := n.drained(ctx, h.f); err != nil {
-		return err
-	}
-	op.Ino, op.Time = n.ino, h.f.now()
+	op.Ino, op.Time = n.Ino(), h.f.now()
 	if op.Mode != fs.AllocatePlain {
-		defer h.f.mappings.Zeroed(n.ino, off, off+length)
+		defer h.f.mappings.Zeroed(n.Ino(), off, off+length)
 	}
 	return inSteps(length, func(done, step uint64) (uint64, error) {
 		part := op // the journal may keep it
 		part.Off, part.Len = off+done, step
-		r, err := h.f.do1Acquired(ctx, &part)
+		r, err := writeback.Last(h.f.writer.DoAcquired(ctx, &part))
 		if err != nil {
-			return 0, staleIfGone(err)
+			return 0, fs.StaleIfGone(err)
 		}
-		n.observe(h.f, r.Attr)
+		n.Observe(r.Attr)
 		return step, nil
 	})
 }

@@ -27,13 +27,9 @@ func (h *Handle) setsAtime() bool {
 }
 
 func (h *Handle) noteRead() {
-	if !h.setsAtime() {
-		return
+	if h.setsAtime() {
+		h.f.noteRead(h.n.Attr())
 	}
-	h.n.mu.Lock()
-	a := h.n.view()
-	h.n.mu.Unlock()
-	h.f.noteRead(a)
 }
 
 func (f *FS) setsAtimes() bool { return !f.cfg.NoAtime && !f.ReadOnly() }
@@ -51,7 +47,7 @@ func (f *FS) noteRead(a fs.Attr) {
 
 // isAtimeDue reports whether a read of an inode with these attributes changes the atime.
 func (f *FS) isAtimeDue(a *fs.Attr) bool {
-	return a.StaleAtime(f.now()) && f.leases.flags(a.Ino)&fs.NoAtime == 0
+	return a.StaleAtime(f.now()) && f.cache.Flags(a.Ino)&fs.NoAtime == 0
 }
 
 // atimeLoop sends the recorded access times now and then, until ctx ends.
@@ -69,22 +65,18 @@ func (f *FS) sendAtimes(ctx context.Context) {
 	}
 	defer func() { <-f.atimeTurn }()
 	ops := f.atimes.Take(func(ino fs.Ino) bool { // the data that was read must be durable first
-		n := f.unflushed(ino)
-		if n != nil {
-			f.table.release(n)
-		}
-		return n != nil || f.leases.isPending(ino)
+		return f.writer.IsUnflushed(ino) || f.cache.Pending(ino) != nil
 	})
 	if ops == nil {
 		return
 	}
 	defer f.atimes.Sent()
-	results, err := f.do(ctx, ops...)
+	results, err := f.writer.Do(ctx, ops...)
 	if err != nil {
-		f.log.Debug("access times are lost", "inodes", len(ops), "err", err)
+		f.cfg.Logger.Debug("access times are lost", "inodes", len(ops), "err", err)
 	}
 	for _, r := range results {
-		f.localView(r.Attr)
+		f.view(r.Attr)
 	}
 }
 

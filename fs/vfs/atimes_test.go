@@ -173,23 +173,16 @@ func TestRead_RevokesNoLease(t *testing.T) {
 // The lease may have gone and come back before the answer to an fs.Access arrives.
 func TestSentRead_ChangesOnlyTheAtimeInTheRecords(t *testing.T) {
 	m := newWorld(t, memleader.Config{}).leased(t, Config{})
-	ino := m.create("f").Ino()
-	a := m.attr(ino)
-	answer := fs.Result{Attr: a}
-	answer.Attr.Atime++
-	for name, test := range map[string]struct{ known, want fs.Attr }{
-		"the same version": {a, answer.Attr},
-		"a newer one":      {fs.Attr{Ino: ino, Version: a.Version + 1}, fs.Attr{Ino: ino, Version: a.Version + 1}},
-		"an older one":     {fs.Attr{Ino: ino, Version: a.Version - 1}, fs.Attr{Ino: ino, Version: a.Version - 1}},
-	} {
-		m.leases.mu.Lock()
-		m.leases.cache.LearnAttr(&test.known)
-		m.leases.applied(&fs.Tx{}, []fs.Op{&fs.Access{Ino: ino}}, 0, &fs.TxResult{Results: []fs.Result{answer}}, nil)
-		got, _ := m.leases.cache.Attr(ino)
-		m.leases.cache.LearnAttr(&a)
-		m.leases.mu.Unlock()
-		if got != test.want {
-			t.Errorf("%s known: then %+v", name, got)
+	ino := m.createKnown("f").Ino()
+	known := m.attr(ino)
+	for _, version := range []uint64{known.Version - 1, known.Version + 1, known.Version} {
+		m.learnCommit(&fs.Access{Ino: ino}, fs.Result{Attr: fs.Attr{Ino: ino, Version: version, Atime: 42}})
+		want := known
+		if version == known.Version {
+			want.Atime = 42
+		}
+		if got, _, _ := m.cache.Attr(ino); got != want {
+			t.Errorf("after an answer with version %d: %+v, want %+v", version, got, want)
 		}
 	}
 }

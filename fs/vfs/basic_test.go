@@ -255,12 +255,12 @@ func TestTruncate_IsOneStepForAStatAtTheSameTime(t *testing.T) {
 	h.mustWrite(t, pattern(1, 80), 0)
 	h.mustFlush(t)
 	h.mustWrite(t, pattern(2, 16), 80)
-	early, _, ok := m.leases.attr(h.Ino())
+	early, _, ok := m.cache.Attr(h.Ino())
 	if !ok {
 		t.Fatal("the attributes are not known")
 	}
 	truncate(t, m, h, 24)
-	if a := m.localView(early); a.Size != 24 {
+	if a := m.view(early); a.Size != 24 {
 		t.Errorf("after the truncation the size is %d", a.Size)
 	}
 	if a, err := m.Getattr(ctxT(t), h.Ino()); err != nil || a.Size != 24 {

@@ -32,7 +32,7 @@ func (w *world) leasedWithSlowListing(t *testing.T, cfg Config) (*mount, *slowLi
 func (s *slowListing) during(t *testing.T, m *mount, fn func()) {
 	listed := make(chan error)
 	go func() {
-		_, err := m.readdir(ctxT(t), fs.RootIno, 0, listMin)
+		_, err := m.client.Readdir(ctxT(t), fs.RootIno, 0, listMin)
 		listed <- err
 	}()
 	<-s.answered
@@ -68,10 +68,8 @@ func TestLateListing_DoesNotUndoAChangeUnderAnEarlierLease(t *testing.T) {
 		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o400}); err != nil {
 			t.Error(err)
 		}
-		m.leases.mu.Lock()
-		m.releaseLeases([]fs.Ino{h.Ino()})
-		m.leases.mu.Unlock()
-		eventually(t, "the lease is released", func() bool { return !m.leases.isUnreleased(h.Ino()) })
+		m.cache.Release([]fs.Ino{h.Ino()}, false)
+		eventually(t, "the lease is released", func() bool { return !m.cache.IsUnreleased(h.Ino()) })
 	})
 	if mode := m.attr(h.Ino()).Mode; mode != 0o400 {
 		t.Errorf("the mode is %o", mode)
@@ -90,19 +88,6 @@ func TestLateListing_DoesNotUndoAChangeByTheLeader(t *testing.T) {
 	})
 	if links := m.attr(ino).Nlink; links != 1 {
 		t.Errorf("the file has %d links", links)
-	}
-}
-
-func TestCallsInFlight_StayBoundedWhileCallsOverlap(t *testing.T) {
-	c := newCallsInFlight()
-	c.begin(0)
-	for stamp := uint64(1); stamp < 10*pruneMin; stamp++ {
-		c.begin(stamp)
-		c.noteChange(fs.Ino(stamp), stamp+1)
-		c.end(stamp - 1)
-		if c.changed[fs.Ino(stamp)] == 0 || len(c.changed) > pruneMin {
-			t.Fatalf("at %d, the last change is forgotten or %d changes are kept", stamp, len(c.changed))
-		}
 	}
 }
 
@@ -129,9 +114,7 @@ func TestRead_UnderALeaseWithoutARecordUsesTheAnswer(t *testing.T) {
 	h := m.create("f")
 	h.mustWrite(t, []byte("data"), 0)
 	h.mustFlush(t)
-	m.leases.mu.Lock()
-	m.leases.cache.Forget(h.Ino())
-	m.leases.mu.Unlock()
+	m.forgetRecords(&fs.Removexattr{Ino: h.Ino(), Name: "user.missing"}, 0)
 	p := make([]byte, 4)
 	if n, err := h.read(ctxT(t), p, 0, nil); err != nil || string(p[:n]) != "data" {
 		t.Errorf("read %q: %v", p[:n], err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/vfs/writeback"
 )
 
 // cloneMin is the length from which sharing extents beats copying bytes. The leader decides a
@@ -27,7 +28,7 @@ func (h *Handle) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, 
 	}
 	op.Len = min(op.Len, fs.SizeMax-op.SrcOff)
 	if h.n == dst.n && op.SrcOff < op.DstOff+op.Len && op.DstOff < op.SrcOff+op.Len {
-		return 0, fmt.Errorf("copy within inode %d: the ranges overlap: %w", h.n.ino, fs.ErrInvalid)
+		return 0, fmt.Errorf("copy within inode %d: the ranges overlap: %w", h.Ino(), fs.ErrInvalid)
 	}
 	if op.Len < cloneMin {
 		return h.copyBytes(ctx, dst, op)
@@ -43,27 +44,22 @@ func (h *Handle) copyBytes(ctx context.Context, dst *Handle, op fs.Clone) (uint6
 		return 0, err
 	}
 	// copy_file_range(2) writes at its offset even if the handle appends.
-	done, err := dst.writeAs(ctx, p[:k], op.DstOff, copyTakes(op), false)
+	done, err := dst.write(ctx, p[:k], op.DstOff, false, op.KillPriv)
 	return uint64(done), err
 }
 
 func (h *Handle) clone(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()
-	claimed, _, err := h.f.acquire(ctx, []fs.Ino{dst.n.ino}, nil)
-	if err != nil {
-		return 0, staleIfGone(err)
-	}
-	defer claimed()
-	unlock, err := lockBoth(ctx, h.n, dst.n)
+	done, err := dst.lockForChange(ctx, h.n)
 	if err != nil {
 		return 0, err
 	}
-	defer unlock()
-	if err := h.n.drained(ctx, h.f); err != nil {
+	defer done()
+	if err := h.n.DrainAll(ctx); err != nil {
 		return 0, err
 	}
-	total, err := dst.cloneAt(ctx, h.n.ino, op)
+	total, err := dst.cloneAt(ctx, h.Ino(), op)
 	if total > 0 {
 		h.noteRead()
 	}
@@ -72,16 +68,16 @@ func (h *Handle) clone(ctx context.Context, dst *Handle, op fs.Clone) (uint64, e
 
 // cloneAt has the leader share the extents of an inode with dst, which is acquired and locked.
 func (h *Handle) cloneAt(ctx context.Context, src fs.Ino, op fs.Clone) (total uint64, err error) {
-	if err := h.n.drained(ctx, h.f); err != nil {
+	if err := h.n.DrainAll(ctx); err != nil {
 		return 0, err
 	}
 	err = inSteps(op.Len, func(done, step uint64) (uint64, error) {
-		r, err := h.f.do1Acquired(ctx, &fs.Clone{Src: src, SrcOff: op.SrcOff + done, Dst: h.n.ino, DstOff: op.DstOff + done,
-			Len: step, Time: h.f.now(), KillPriv: op.KillPriv})
+		r, err := writeback.Last(h.f.writer.DoAcquired(ctx, &fs.Clone{Src: src, SrcOff: op.SrcOff + done, Dst: h.Ino(), DstOff: op.DstOff + done,
+			Len: step, Time: h.f.now(), KillPriv: op.KillPriv}))
 		if err != nil {
-			return 0, staleIfGone(err)
+			return 0, fs.StaleIfGone(err)
 		}
-		h.n.observe(h.f, r.Attr)
+		h.n.Observe(r.Attr)
 		total += r.N
 		return r.N, nil
 	})
@@ -102,46 +98,15 @@ func (s *Snapshot) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64
 		if n == 0 || err != nil {
 			return 0, err
 		}
-		done, err := dst.writeAs(ctx, p[:n], op.DstOff, copyTakes(op), false)
+		done, err := dst.write(ctx, p[:n], op.DstOff, false, op.KillPriv)
 		return uint64(done), err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.f.cfg.OpTimeout)
 	defer cancel()
-	claimed, _, err := s.f.acquire(ctx, []fs.Ino{dst.n.ino}, nil)
+	done, err := dst.lockForChange(ctx, dst.n)
 	if err != nil {
-		return 0, staleIfGone(err)
-	}
-	defer claimed()
-	if err := dst.n.lock(ctx); err != nil {
 		return 0, err
 	}
-	defer dst.n.unlock()
+	defer done()
 	return dst.cloneAt(ctx, s.ino, op)
-}
-
-// copyTakes returns which privileges a file loses when a range is copied to it.
-func copyTakes(op fs.Clone) privileges {
-	if op.KillPriv {
-		return capabilities | setID
-	}
-	return capabilities
-}
-
-// lockBoth takes the operation locks of two inodes, which may be the same one. The lower number is
-// locked first, so that two callers cannot block each other.
-func lockBoth(ctx context.Context, a, b *inode) (unlock func(), err error) {
-	if a == b {
-		return a.unlock, a.lock(ctx)
-	}
-	if a.ino > b.ino {
-		a, b = b, a
-	}
-	if err := a.lock(ctx); err != nil {
-		return nil, err
-	}
-	if err := b.lock(ctx); err != nil {
-		a.unlock()
-		return nil, err
-	}
-	return func() { b.unlock(); a.unlock() }, nil
 }

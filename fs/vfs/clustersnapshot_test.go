@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/memleader"
 )
 
@@ -22,7 +23,7 @@ func TestClusterSnapshot_HasWhatMountsHaveNotCommitted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range journalOpsMax {
+		for i := range journal.OpsMax {
 			if _, err := m.Mkdir(ctxT(t), Caller{}, a.Ino, fmt.Sprint(i), 0o755); err != nil {
 				t.Fatalf("directory %d at depth %d: %v", i, depth, err)
 			}

@@ -1,23 +1,22 @@
 package vfs
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"log/slog"
 	"time"
 
-	"dfs/blob"
 	"dfs/fs"
 	"dfs/fs/spans"
+	"dfs/fs/vfs/blobreader"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/writeback"
 )
 
 // Blobs is the part of a blob store that a mount needs. In production it is a replica.Set.
 type Blobs interface {
-	// Stage stores a blob on several nodes. It reports its progress through ctx
-	// (blob.WithProgress). It gives up by itself when no node makes progress, because the time that
-	// it takes depends on the link.
-	Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error)
-	Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error)
+	writeback.Store
+	blobreader.Store
 }
 
 // Config is how a mount behaves. A field that is zero means its default.
@@ -48,41 +47,22 @@ type Config struct {
 	Tracer   spans.Tracer // traces flushes that no request waits for; nil: none
 	Faults   fs.Faults
 	Logger   *slog.Logger // the default logs nothing
+
+	cacheTuning cache.Tuning // for tests
 }
 
 func (c *Config) setDefaults() {
-	if c.DirtyMax == 0 {
-		c.DirtyMax = 64 << 20
-	}
-	if c.FlushAge == 0 {
-		c.FlushAge = time.Second
-	}
-	if c.BlobSize == 0 {
-		c.BlobSize = fs.BlobMax
-	}
-	if c.InlineMax == 0 {
-		c.InlineMax = fs.InlineMax
-	}
-	if c.ReadAhead == 0 {
-		c.ReadAhead = 8 << 20
-	}
-	if c.CacheSize == 0 {
-		c.CacheSize = 64 << 20
-	}
-	if c.OpTimeout == 0 {
-		c.OpTimeout = 30 * time.Second
-	}
+	c.DirtyMax = cmp.Or(c.DirtyMax, 64<<20)
+	c.FlushAge = cmp.Or(c.FlushAge, time.Second)
+	c.BlobSize = cmp.Or(c.BlobSize, fs.BlobMax)
+	c.InlineMax = cmp.Or(c.InlineMax, fs.InlineMax)
+	c.ReadAhead = cmp.Or(c.ReadAhead, 8<<20)
+	c.CacheSize = cmp.Or(c.CacheSize, 64<<20)
+	c.OpTimeout = cmp.Or(c.OpTimeout, 30*time.Second)
+	c.MetadataMax = cmp.Or(c.MetadataMax, 256<<20)
+	c.LeasesMax = cmp.Or(c.LeasesMax, 64<<10)
 	if c.Now == nil {
 		c.Now = time.Now
-	}
-	if c.Boottime == nil {
-		c.Boottime = bootTime.now
-	}
-	if c.MetadataMax == 0 {
-		c.MetadataMax = 256 << 20
-	}
-	if c.LeasesMax == 0 {
-		c.LeasesMax = 64 << 10
 	}
 	if c.Activity == nil {
 		c.Activity = func() fs.Activity { return fs.Activity{} }
@@ -91,10 +71,6 @@ func (c *Config) setDefaults() {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 }
-
-// inlineBound is how many bytes of inline data fit in one transaction. What is beyond goes into a
-// blob.
-const inlineBound = 1 << 20
 
 // Validate returns an error for values that cannot work.
 func (c *Config) Validate() error {
@@ -107,8 +83,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("%d leases are not 1 … %d: %w", c.LeasesMax, fs.LeasesMax/2, fs.ErrInvalid)
 	case c.FlushAge < 0 || c.OpTimeout < 0:
 		return fmt.Errorf("a negative duration: %w", fs.ErrInvalid)
-	case c.InlineMax > inlineBound:
-		return fmt.Errorf("inline bound %d is above %d: %w", c.InlineMax, inlineBound, fs.ErrInvalid)
+	case c.InlineMax > writeback.InlineBytesMax:
+		return fmt.Errorf("inline bound %d is above %d: %w", c.InlineMax, writeback.InlineBytesMax, fs.ErrInvalid)
 	}
 	return nil
 }

@@ -131,16 +131,16 @@ func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{})
 			m.answering(func() error {
-				old, reaped := m.sessions.Get(), make(chan struct{})
+				old, reaped := m.client.Session(), make(chan struct{})
 				defer close(reaped)
 				m.sw.hook("attach", func() error {
-					if m.sessions.Get() != old { // the next session attaches only after that
+					if m.client.Session() != old { // the next session attaches only after that
 						<-reaped
 					}
 					return nil
 				})
 				expire(t, w, m)
-				eventually(t, "there is another session", func() bool { r := m.sessions.Get(); return r != nil && r != old })
+				eventually(t, "there is another session", func() bool { r := m.client.Session(); return r != nil && r != old })
 				return w.meta.Reap()
 			})
 			h, err := makeOne(m)
@@ -151,7 +151,7 @@ func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 			} else {
 				w.holds(t, m, h)
 			}
-			eventually(t, "nothing is held", func() bool { return len(m.pins.All()) == 0 && w.meta.Pins() == 0 })
+			eventually(t, "nothing is held", func() bool { return len(m.client.Pins.All()) == 0 && w.meta.Pins() == 0 })
 		})
 	}
 }
@@ -175,6 +175,6 @@ func TestCreate_ThatIsRefusedLeavesNoPin(t *testing.T) {
 		t.Error("the leader pins what was never made")
 	}
 	eventually(t, "the mount has forgotten it", func() bool {
-		return m.pins.Len() == 0
+		return m.client.Pins.Len() == 0
 	})
 }

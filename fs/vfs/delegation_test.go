@@ -17,7 +17,7 @@ func delegated(t *testing.T, m *mount) *Handle {
 	t.Helper()
 	h := m.createKnown("f")
 	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	if here, _ := m.locks.Delegated(h.Ino()); !here {
+	if here, _ := m.lockTable.Delegated(h.Ino()); !here {
 		t.Fatal("the leader has not delegated the locks, the test is void")
 	}
 	return h
@@ -73,7 +73,7 @@ func TestUnlock_OfADelegatedFileFlushesFirst(t *testing.T) {
 	h := delegated(t, m)
 	h.mustWrite(t, []byte("under the lock"), 0)
 	mustUnlock(t, h, rangeLock(1, fs.LockRead, 0, 9))
-	if h.n.isUnflushed() {
+	if h.n.IsUnflushed() {
 		t.Error("the lock is free, and the data is not flushed")
 	}
 }
@@ -93,7 +93,7 @@ func TestLock_OfAnotherMountMeetsTheLocksThatTheLeaderHasNotSeen(t *testing.T) {
 	hb.Release()
 	eventually(t, "the leader delegates the locks again", func() bool {
 		mustLock(t, ha, rangeLock(1, fs.LockRead, 50, 59), fs.LockGranted)
-		here, _ := a.locks.Delegated(ha.Ino())
+		here, _ := a.lockTable.Delegated(ha.Ino())
 		return here
 	})
 }
@@ -108,7 +108,7 @@ func TestDelegation_RecalledBeforeItArrivesDoesNotCount(t *testing.T) {
 		mustLock(t, b.open("f", rw), rangeLock(1, fs.LockWrite, 0, 9), fs.LockBusy)
 	})
 	mustLock(t, ha, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	if here, _ := a.locks.Delegated(ha.Ino()); here {
+	if here, _ := a.lockTable.Delegated(ha.Ino()); here {
 		t.Error("both the mount and the leader decide")
 	}
 	if list := w.meta.Locks(); len(list) != 1 {
@@ -130,7 +130,7 @@ func TestDelegation_DoesNotCountIfAnotherCallIsUnderWay(t *testing.T) {
 		return nil
 	})
 	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	if here, _ := m.locks.Delegated(h.Ino()); here {
+	if here, _ := m.lockTable.Delegated(h.Ino()); here {
 		t.Error("the mount decides, and the leader may have granted something in the meantime")
 	}
 	mustUnlock(t, h, rangeLock(1, fs.LockRead, 0, 9))
@@ -173,7 +173,7 @@ func TestNextLeader_LearnsTheLocksThatTheMountHasGranted(t *testing.T) {
 	eventually(t, "the locks are delegated again", func() bool { // opening the file has ended it
 		hb.Release()
 		mustLock(t, ha, rangeLock(3, fs.LockWrite, 50, 50), fs.LockGranted)
-		here, _ := a.locks.Delegated(ha.Ino())
+		here, _ := a.lockTable.Delegated(ha.Ino())
 		return here
 	})
 	if err := w.meta.Failover(); err != nil {
@@ -193,11 +193,11 @@ func TestSecondStream_EndsDelegations(t *testing.T) {
 	ha := delegated(t, a)
 	mustUnlock(t, ha, rangeLock(1, fs.LockWrite, 0, 9))
 	mustLock(t, ha, rangeLock(2, fs.LockWrite, 20, 29), fs.LockGranted)
-	told, _ := a.locks.Generation()
+	told, _ := a.lockTable.Generation()
 	a.once("beat", func() { a.sw.set("beat", fs.ErrUnavailable) })
 	eventually(t, "the stream is broken", func() bool { return a.sw.count("attach") > 1 })
 	a.sw.set("beat", nil)
-	eventually(t, "the leader is told the locks", func() bool { now, _ := a.locks.Generation(); return now != told })
+	eventually(t, "the leader is told the locks", func() bool { now, _ := a.lockTable.Generation(); return now != told })
 	hb := b.open("f", rw)
 	mustLock(t, hb, rangeLock(1, fs.LockWrite, 25, 25), fs.LockBusy)
 	mustLock(t, hb, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
@@ -243,17 +243,17 @@ func TestRelease_KeepsTheFilePinnedUntilItsLocksAreReleased(t *testing.T) {
 	h := delegated(t, m)
 	l := rangeLock(1, fs.LockWrite, 0, 9)
 	l.Ino = h.Ino()
-	o := m.locks.Use(&l)
+	o := m.lockTable.Use(&l)
 	if err := o.Begin(ctxT(t)); err != nil { // the release waits for another call of the owner
 		t.Fatal(err)
 	}
 	h.Release()
-	if !m.pins.IsHeld(l.Ino) {
+	if !m.client.Pins.IsHeld(l.Ino) {
 		t.Error("the file counts as closed")
 	}
 	o.End()
-	m.locks.Release(o)
-	eventually(t, "the file is closed", func() bool { return !m.pins.IsHeld(l.Ino) })
+	m.lockTable.Release(o)
+	eventually(t, "the file is closed", func() bool { return !m.client.Pins.IsHeld(l.Ino) })
 }
 
 func TestLostSession_LosesTheLocksThatTheMountHasGranted(t *testing.T) {
@@ -343,7 +343,7 @@ func TestLock_OfManyRangesIsDecidedByTheLeader(t *testing.T) {
 	for i := range uint64(fs.LocksHereMax) {
 		mustLock(t, h, rangeLock(1, fs.LockWrite, 20+2*i, 20+2*i), fs.LockGranted)
 	}
-	if here, _ := m.locks.Delegated(h.Ino()); here {
+	if here, _ := m.lockTable.Delegated(h.Ino()); here {
 		t.Error("the mount still decides")
 	}
 	if n := len(w.meta.Locks()); n != fs.LocksHereMax+1 {

@@ -9,6 +9,9 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/writeback"
 )
 
 // How many entries to ask for at once: few at first, because many callers read only the start of a
@@ -21,7 +24,8 @@ const (
 // DirHandle is an open directory.
 type DirHandle struct {
 	f        *FS
-	n        *inode
+	n        *writeback.Inode
+	errs     writeback.ErrorCursor
 	released atomic.Bool
 	// NoAtime is O_NOATIME: listings do not change the access time. Set it before the first Read.
 	NoAtime bool
@@ -32,16 +36,14 @@ type DirHandle struct {
 	after fs.Cookie
 	until fs.Cookie   // where the listing ends, as the first answer since the last open or rewind said; 0 before that
 	end   bool        // nothing follows the entries in ahead
-	began uint64      // when the first entries were asked for; see leases.changes
-	all   []fs.Dirent // all entries listed since then; nil once there are more than namesMax
+	began cache.Stamp // when the first entries were asked for
+	all   []fs.Dirent // all entries listed since then; nil once there are more than cache.ListingMax
 	limit int
-
-	errsAt uint64 // late errors before this one have been reported
 }
 
 // OpenDir opens a directory. If it is removed, the handle lists it as empty.
 func (f *FS) OpenDir(ctx context.Context, ino fs.Ino) (*DirHandle, error) {
-	n, a, err := f.hold(ctx, ino)
+	n, a, err := f.hold(ctx, ino, false)
 	if err != nil {
 		return nil, fmt.Errorf("open directory %d: %w", ino, err)
 	}
@@ -49,13 +51,11 @@ func (f *FS) OpenDir(ctx context.Context, ino fs.Ino) (*DirHandle, error) {
 		f.unhold(n)
 		return nil, fmt.Errorf("open inode %d as a directory: %w", ino, fs.ErrNotDir)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return &DirHandle{f: f, n: n, limit: listMin, errsAt: n.errs.start()}, nil
+	return &DirHandle{f: f, n: n, limit: listMin, errs: n.NewCursor()}, nil
 }
 
 // Ino returns the inode that the handle is open on.
-func (d *DirHandle) Ino() fs.Ino { return d.n.ino }
+func (d *DirHandle) Ino() fs.Ino { return d.n.Ino() }
 
 // Read emits the entries behind after, by rising cookie, until emit returns false or there are no
 // more. "." and ".." are not among them. If emit refuses an entry, the next Read emits it again.
@@ -70,17 +70,14 @@ func (d *DirHandle) Read(ctx context.Context, after fs.Cookie, emit func(fs.Dire
 	defer d.mu.Unlock()
 	if !d.read && !d.NoAtime {
 		d.read = true
-		d.n.mu.Lock()
-		a := d.n.view()
-		d.n.mu.Unlock()
-		d.f.noteRead(a)
+		d.f.noteRead(d.n.Attr())
 	}
 	if after != d.after || after == 0 {
 		d.ahead, d.after, d.end, d.limit, d.all = nil, after, false, listMin, nil
 	}
 	if after == 0 { // the caller of rewinddir(3) wants to see the directory as it is now
 		d.until = 0
-		if list, end, ok := d.f.leases.list(d.n.ino); ok {
+		if list, end, ok := d.f.cache.List(d.Ino()); ok {
 			d.ahead, d.until, d.end = list, end, true
 		}
 	}
@@ -104,14 +101,14 @@ func (d *DirHandle) Read(ctx context.Context, after fs.Cookie, emit func(fs.Dire
 // list asks the leader for the next entries.
 func (d *DirHandle) list(ctx context.Context) error {
 	if d.until == 0 {
-		if err := d.f.commitJournal(ctx, d.n.ino); err != nil { // the commit changes the directory, so it must come first
+		if err := d.f.writer.CommitJournal(ctx, d.Ino()); err != nil { // the commit changes the directory, so it must come first
 			return err
 		}
-		d.began = d.f.leases.changesNow()
+		d.began = d.f.cache.Now()
 	}
-	l, err := d.f.readdir(ctx, d.n.ino, d.after, d.limit)
+	l, err := d.f.client.Readdir(ctx, d.Ino(), d.after, d.limit)
 	if err != nil {
-		return fmt.Errorf("list directory %d: %w", d.n.ino, staleIfGone(err))
+		return fmt.Errorf("list directory %d: %w", d.Ino(), fs.StaleIfGone(err))
 	}
 	if d.until == 0 {
 		d.until = l.End
@@ -131,39 +128,10 @@ func (d *DirHandle) collect() {
 	}
 	d.all = append(d.all, d.ahead...)
 	if d.end {
-		d.f.leases.listed(d.n.ino, d.began, d.all)
+		d.f.cache.LearnListing(d.Ino(), d.began, d.all)
 	}
-	if d.end || len(d.all) > namesMax {
+	if d.end || len(d.all) > cache.ListingMax {
 		d.all = nil
-	}
-}
-
-// readdir asks the leader for entries, and for leases on the directory and on all inodes listed.
-func (f *FS) readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	if err := f.commitJournal(ctx, dir); err != nil {
-		return fs.Listing{}, err
-	}
-	return leasedCall(ctx, f, fs.LeaseShared, func(ctx context.Context) (fs.Listing, error) { return f.meta.Readdir(ctx, dir, after, limit) }, nil)
-}
-
-// list returns all entries of a directory from the cache.
-func (l *leases) list(dir fs.Ino) (list []fs.Dirent, end fs.Cookie, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.usable(dir) == nil || !l.cache.Whole(dir) {
-		return nil, 0, false
-	}
-	list, end, err := l.cache.Entries(dir)
-	return list, end, err == nil
-}
-
-// listed caches a complete listing of a directory. at is the moment at which its first part was
-// requested.
-func (l *leases) listed(dir fs.Ino, at uint64, all []fs.Dirent) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.isCurrent(dir, at) && l.journal.pending[dir] == nil && len(all) <= namesMax {
-		l.cache.LearnEntries(dir, all)
 	}
 }
 
@@ -172,7 +140,7 @@ func (l *leases) listed(dir fs.Ino, at uint64, all []fs.Dirent) {
 func (f *FS) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
 	var kept []fs.Dirent
 	for {
-		l, err := f.readdir(ctx, dir, after, limit-len(kept))
+		l, err := f.client.Readdir(ctx, dir, after, limit-len(kept))
 		if err != nil {
 			return fs.Listing{}, err
 		}
@@ -204,10 +172,10 @@ func before(entries []fs.Dirent, end fs.Cookie) []fs.Dirent {
 // Fsync makes the directory's entries durable, with all that this mount has done before the last
 // change of them.
 func (d *DirHandle) Fsync(ctx context.Context) error {
-	if err := d.f.commitJournal(ctx, d.n.ino); err != nil {
-		return fmt.Errorf("fsync directory %d: %w", d.n.ino, fs.Unavailable(err))
+	if err := d.f.writer.CommitJournal(ctx, d.Ino()); err != nil {
+		return fmt.Errorf("fsync directory %d: %w", d.Ino(), fs.Unavailable(err))
 	}
-	return d.n.lateError(&d.mu, &d.errsAt)
+	return d.n.LateError(&d.errs)
 }
 
 // Release closes the handle.
@@ -215,8 +183,40 @@ func (d *DirHandle) Release() {
 	if d.released.Swap(true) {
 		return
 	}
-	if a, _, ok := d.f.leases.attr(d.n.ino); ok {
-		d.f.releaseOrphan(&a)
+	if a, _, ok := d.f.cache.Attr(d.Ino()); ok && a.Nlink == 0 {
+		d.f.cache.ReleaseIfCommitted(a.Ino)
 	}
 	d.f.unhold(d.n)
+}
+
+// NameOf returns the name that an inode has in a directory, or ErrNotExist. It is used for
+// directories that were moved a moment ago, so it looks at the newest entries before it lists the
+// whole directory.
+func (f *FS) NameOf(ctx context.Context, dir, ino fs.Ino) (string, error) {
+	page := func(after fs.Cookie) (l fs.Listing, name string, err error) {
+		l, err = client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Listing, error) { return m.Readdir(ctx, dir, after, listMax) })
+		for _, e := range l.Entries {
+			if e.Attr.Ino == ino {
+				name = e.Name
+			}
+		}
+		return l, name, err
+	}
+	if err := f.writer.CommitJournal(ctx, dir, ino); err != nil {
+		return "", err
+	}
+	l, name, err := page(0)
+	if err == nil && name == "" && len(l.Entries) == listMax && l.End > listMax {
+		_, name, err = page(l.End - listMax)
+	}
+	for err == nil && name == "" && len(l.Entries) == listMax {
+		l, name, err = page(l.Entries[listMax-1].Cookie)
+	}
+	if err == nil && name == "" {
+		err = fs.ErrNotExist
+	}
+	if err != nil {
+		return "", fmt.Errorf("find the name of inode %d in directory %d: %w", ino, dir, err)
+	}
+	return name, nil
 }

@@ -159,7 +159,7 @@ func TestCreateAtLeader_IsNotAppliedTwiceToTheListing(t *testing.T) {
 	m := w.leased(t, Config{WriteThrough: true})
 	m.names(t) // from now on, the mount knows the whole directory
 	getattr := func() error {
-		_, _, err := m.getattrAtLeader(ctxT(t), fs.RootIno)
+		_, _, err := m.client.FetchAttr(ctxT(t), fs.RootIno)
 		return err
 	}
 	m.answering(getattr)

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
-	"dfs/fs/vfs/session"
 	"dfs/raftmeta/memleader"
 
 	"pgregory.net/rapid"
@@ -50,23 +48,6 @@ func TestFragmentedFile_IsOverwrittenTruncatedAndClonedInSteps(t *testing.T) {
 	w.audit(t)
 }
 
-// The smallest operations that refusals may lead to must still fit in one transaction.
-func TestFinestFlush_FitsOneTransaction(t *testing.T) {
-	f := &FS{cfg: Config{BlobSize: fs.BlobMax}}
-	n := newInode(7)
-	j := newJob(session.New(fs.Session{ID: 1}))
-	j.span = spanMin
-	one := make([]byte, 1)
-	off := uint64(0)
-	for s := (dirty.Segment{Off: 0, Data: make([]byte, fs.BlobMax-jobOpsMax)}); j.fits(int64(len(s.Data)), fs.BlobMax); s = (dirty.Segment{Off: off, Data: one}) {
-		j.add(n, s, 1<<40)
-		off = s.End() + 2*spanMin
-	}
-	if l := f.build(j); len(l.ops) > fs.TxOpsMax {
-		t.Fatalf("%d operations of %d segments", len(l.ops), j.ops)
-	}
-}
-
 // fragment makes a file of n inline extents of one byte, stride apart. That is faster than writing
 // them.
 func fragment(t *testing.T, m *mount, h *Handle, n, stride int) {
@@ -81,7 +62,7 @@ func fragment(t *testing.T, m *mount, h *Handle, n, stride int) {
 			w = &fs.Write{Ino: h.Ino(), Time: 1}
 		}
 		if len(ops) == perTx/extentsPerOp || i == n-1 {
-			if _, err := m.do(ctxT(t), ops...); err != nil {
+			if _, err := m.writer.Do(ctxT(t), ops...); err != nil {
 				t.Fatal(err)
 			}
 			ops = nil
@@ -112,7 +93,7 @@ func TestFlushThatIsTooMuchForOneTransaction_TakesSeveral(t *testing.T) {
 	if a := v.attr(h.Ino()); a.Mtime != 42 {
 		t.Fatalf("mtime is %d", a.Mtime)
 	}
-	if m.budget.InUse() != 0 {
+	if m.writer.MemoryInUse() != 0 {
 		t.Fatal("flushed data is still counted")
 	}
 	w.audit(t)
@@ -184,7 +165,7 @@ func TestDividedFlush_KeepsEveryByteAndItsOrder(t *testing.T) {
 			h.Release()
 			h2.Release()
 		}
-		if m.budget.InUse() != 0 {
+		if m.writer.MemoryInUse() != 0 {
 			rt.Fatal("flushed data is still counted")
 		}
 		for _, m := range []*mount{m, other} {
@@ -217,7 +198,7 @@ func TestCrashInADividedFlush_LeavesItsFront(t *testing.T) {
 		once.Do(func() { close(crashed) })
 		return fs.ErrUnavailable
 	})
-	m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+	m.writer.StartFlush()
 	select {
 	case <-crashed:
 	case <-ctxT(t).Done():

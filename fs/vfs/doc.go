@@ -10,5 +10,5 @@
 //
 // Front ends (FUSE, REST) use [FS], [Handle] and [DirHandle]. Errors wrap those of package fs. A
 // front end may cache an answer only for as long as the answer says, and must drop it when [Kernel]
-// is called. DESIGN.md has the map of this package, its states and its invariants.
+// is called. DESIGN.md has the map of the packages below this one, which do the work.
 package vfs

@@ -28,7 +28,7 @@ func TestNoSpace_IsReportedOnceByEachHandle(t *testing.T) {
 		}
 	}
 	h.mustBe(t, nil)
-	if m.budget.InUse() != 0 {
+	if m.writer.MemoryInUse() != 0 {
 		t.Fatal("lost data is still counted")
 	}
 }
@@ -170,7 +170,7 @@ func TestTimedOutOperation_NeverHappensLater(t *testing.T) {
 	m.sw.set("commit", fs.ErrUnavailable)
 	_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
 	mustBeErr(t, err, fs.ErrUnavailable)
-	r := m.sessions.Get()
+	r := m.client.Session()
 	w.meta.View(func(v state.View) {
 		id := r.LastTx()
 		if o, err := v.Outcome(id, r.Epoch); err != nil || o != state.Aborted {
@@ -190,7 +190,7 @@ func TestUnresolvedOperation_IsNotDoneUntilItHasAnOutcome(t *testing.T) {
 	m.sw.set("abort", fs.ErrUnavailable)
 	_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
 	mustBeErr(t, err, fs.ErrUnavailable)
-	r := m.sessions.Get()
+	r := m.client.Session()
 	before := r.Undecided()
 	if before != 1 {
 		t.Fatalf("%d transactions are open", before)
@@ -240,7 +240,7 @@ func TestInterruptedCall_NeverHappensLater(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			mustBeErr(t, interrupted(t, m, call), context.Canceled)
-			r := m.sessions.Get()
+			r := m.client.Session()
 			w.meta.View(func(v state.View) {
 				o, err := v.Outcome(r.LastTx(), r.Epoch)
 				if err != nil || o != state.Aborted {

@@ -74,14 +74,14 @@ func TestNextSession_BeginsWhenTheLastOnesLeasesAreForgotten(t *testing.T) {
 	attached := m.sw.count("attach")
 	eventually(t, "the keeper attaches anew", func() bool { return m.sw.count("attach") > attached })
 	opened := m.sw.count("opensession")
-	go m.fenced(expire(t, w, m))
+	go m.client.Fenced(expire(t, w, m))
 	<-k.reached
 	eventually(t, "a new session is asked for", func() bool { return m.sw.count("opensession") > opened })
 	for range 100 {
-		if m.sessions.Get() != nil {
+		if m.client.Session() != nil {
 			t.Fatal("there is a new session, and what the front believes is of the last")
 		}
 	}
 	release()
-	eventually(t, "there is a new session", func() bool { return m.sessions.Get() != nil })
+	eventually(t, "there is a new session", func() bool { return m.client.Session() != nil })
 }

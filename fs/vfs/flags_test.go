@@ -55,8 +55,8 @@ func TestAppendOnlyFile_LeavesNoSyncedDataInTheMetadata(t *testing.T) {
 		appending.mustWrite(t, pattern(i, 10<<10), 0)
 		appending.mustFlush(t)
 	}
-	if !m.offloads.empty() {
-		t.Error("data waits to be moved")
+	if err := m.writer.FlushForClose(ctxT(t)); err != nil || m.sw.count("stage") != 4 {
+		t.Errorf("%d blobs were stored for four fsyncs: %v", m.sw.count("stage"), err)
 	}
 	l, err := w.meta.Mount(nil).Layout(ctxT(t), h.Ino(), 0, 1<<20)
 	if err != nil || len(l.Extents) == 0 {

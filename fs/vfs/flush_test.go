@@ -12,7 +12,6 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
 	"dfs/raftmeta/memleader"
 )
 
@@ -54,12 +53,12 @@ func TestDirtyData_IsFlushedWhenItIsOld(t *testing.T) {
 		h.mustWrite(t, []byte("data"), 0)
 		time.Sleep(900 * time.Millisecond)
 		synctest.Wait()
-		if h.n.flightsNow() > 0 || !h.n.isUnflushed() {
+		if m.sw.count("flush.decide.before") > 0 || !h.n.IsUnflushed() {
 			t.Fatal("flushed too early")
 		}
 		time.Sleep(500 * time.Millisecond)
 		synctest.Wait()
-		if h.n.isUnflushed() {
+		if h.n.IsUnflushed() {
 			t.Fatal("not flushed after 1.4 s")
 		}
 		h.Release()
@@ -67,12 +66,6 @@ func TestDirtyData_IsFlushedWhenItIsOld(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-}
-
-func (n *inode) flightsNow() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.flights)
 }
 
 func TestFullSegments_LeaveBeforeAnybodyAsks(t *testing.T) {
@@ -105,7 +98,7 @@ func TestOlderFlush_NeverOverwritesANewerOne(t *testing.T) {
 	h := m.create("f")
 	h.mustWrite(t, bytes.Repeat([]byte("old"), 1000), 0)
 	g := m.block("stage")
-	m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+	m.writer.StartFlush()
 	<-g.reached
 	h.mustWrite(t, bytes.Repeat([]byte("new"), 1000), 0)
 	h.mustBe(t, bytes.Repeat([]byte("new"), 1000))
@@ -130,7 +123,7 @@ func TestTruncate_IsNotUndoneByAFlushOnItsWay(t *testing.T) {
 	h := m.create("f")
 	h.mustWrite(t, pattern(1, 3000), 0)
 	g := m.block("flush.decide.before")
-	m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+	m.writer.StartFlush()
 	<-g.reached
 	cut := make(chan error, 1)
 	go func() {
@@ -163,7 +156,7 @@ func TestTruncate_IsExactWhileEverythingIsBeingFlushed(t *testing.T) {
 			case <-stop:
 				return
 			default:
-				m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+				m.writer.StartFlush()
 			}
 		}
 	})
@@ -193,7 +186,7 @@ func TestWriter_WaitsForMemory(t *testing.T) {
 				written <- err
 				return
 			}
-			if used := m.budget.InUse(); used > dirtyMax {
+			if used := m.writer.MemoryInUse(); used > dirtyMax {
 				written <- errors.New("more is dirty than DirtyMax")
 				return
 			}
@@ -212,7 +205,7 @@ func TestWriter_WaitsForMemory(t *testing.T) {
 	}
 	h.mustFlush(t)
 	h.mustBe(t, want)
-	if used := m.budget.InUse(); used != 0 {
+	if used := m.writer.MemoryInUse(); used != 0 {
 		t.Fatalf("%d bytes are still counted", used)
 	}
 }
@@ -227,11 +220,11 @@ func TestGetattr_NeverGoesBackOverAFlush(t *testing.T) {
 	slow.on = true
 	size := make(chan uint64, 1)
 	go func() {
-		a, _, err := m.getattrAtLeader(ctxT(t), h.Ino())
+		a, _, err := m.client.FetchAttr(ctxT(t), h.Ino())
 		if err != nil {
 			t.Error(err)
 		}
-		size <- m.localView(a).Size
+		size <- m.view(a).Size
 	}()
 	<-slow.started // the leader has answered: size 0
 	slow.on = false
@@ -240,39 +233,6 @@ func TestGetattr_NeverGoesBackOverAFlush(t *testing.T) {
 	if got := <-size; got != 100 {
 		t.Fatalf("size %d, want 100", got)
 	}
-}
-
-func TestSize_NeverShrinksWhenAFlushIsCommitted(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	stop, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
-		for last := uint64(0); ; {
-			select {
-			case <-stop:
-				return
-			default:
-			}
-			if !h.n.mu.TryLock() { // Lock could miss the moment between two critical sections
-				continue
-			}
-			size := h.n.size()
-			h.n.mu.Unlock()
-			if size < last {
-				t.Errorf("size went from %d to %d", last, size)
-				return
-			}
-			last = size
-		}
-	}()
-	for i := range 2000 {
-		h.mustWrite(t, []byte("x"), uint64(i))
-		h.mustFlush(t)
-	}
-	close(stop)
-	<-stopped
 }
 
 // slowGetattr delays an answer on its way back.
@@ -297,11 +257,11 @@ func TestCommitThatNeedsMoreVotes_IsStagedAgainUntilTheMountKnows(t *testing.T) 
 	first := fs.NodeInfo{ID: "n1", State: fs.NodeAlive}
 	second := fs.NodeInfo{ID: "n2", State: fs.NodeAlive}
 	w := newWorld(t, memleader.Config{Replicas: 3, MinReplicas: 2, Nodes: []fs.NodeInfo{first}})
-	m := w.mount(t, Config{InlineMax: -1})
 	var told, staged atomic.Int32 // replicas: what the leader has told the mount, and what it stages
 	staged.Store(1)
+	w.votes = func() []fs.NodeID { return []fs.NodeID{"n1", "n2"}[:staged.Load()] }
+	m := w.mount(t, Config{InlineMax: -1})
 	m.OnNodes(func(_ []fs.NodeInfo, minReplicas int) { told.Store(int32(minReplicas)) })
-	m.blobs = voting{m.blobs, func() []fs.NodeID { return []fs.NodeID{"n1", "n2"}[:staged.Load()] }}
 	eventually(t, "the first news has arrived", func() bool { return len(m.Nodes()) == 1 })
 	h := m.create("f")
 	early := pattern(1, 10_000)

@@ -4,260 +4,139 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"dfs/fs"
-	"dfs/fs/lazycontext"
 	"dfs/fs/vfs/atime"
-	"dfs/fs/vfs/blobcache"
-	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/blobreader"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/locks"
 	"dfs/fs/vfs/locktable"
 	"dfs/fs/vfs/mapped"
-	"dfs/fs/vfs/session"
-	"dfs/fs/vfs/uplink"
+	"dfs/fs/vfs/tasks"
+	"dfs/fs/vfs/writeback"
 )
 
-// Limits of what runs at the same time.
-const (
-	stagesMax  = 4
-	fetchesMax = 16
-)
+// Kernel is a front end's cache of answers of this package.
+type Kernel = cache.Kernel
+
+// Validity says for how long a front end may use an answer without asking again.
+type Validity = cache.Validity
 
 // FS is one mount. Its methods may be called from any goroutine.
 type FS struct {
-	cfg   Config
-	meta  fs.Meta
-	blobs Blobs
-	log   *slog.Logger
+	cfg       Config
+	tasks     *tasks.Group
+	cache     *cache.Cache
+	client    *client.Client
+	writer    *writeback.Writer
+	reader    *blobreader.Reader
+	locks     *locks.Manager
+	lockTable *locktable.Table
+	mappings  *mapped.Files
 
-	sessions   *session.Current
-	pins       *session.Pins
-	table      *inodeTable
-	leases     *leases
-	dirty      *dirtySet
-	budget     *dirty.Budget
-	flow       *uplink.Meter
-	cache      *blobcache.Cache
-	nodes      nodes
-	unresolved *unresolvedTxs
-	losses     losses
-	atimes     *atime.Reads
-	atimeTurn  chan struct{} // held while access times are sent
-	offloads   *offloads
-	locks      *locktable.Table
-	mappings   *mapped.Files
+	atimes    *atime.Reads
+	atimeTurn chan struct{} // held while access times are sent
 
-	lastContact atomic.Pointer[time.Time] // see SinceContact
-	root        atomic.Uint64             // see Root
-	session     atomic.Uint64             // the id of the latest session
-	bound       atomic.Bool               // the session may only read
-
-	reserveSlots *semaphore.Weighted // one for each request for a reservation, all of them for returning all reservations
-	inoTurn      chan struct{}       // held while asking for a range of inode numbers
-
-	packMu  sync.Mutex    // see DESIGN.md, invariant 2
-	stages  chan struct{} // a token for each Stage that runs
-	fetches chan struct{} // a token for each Get that runs
-
-	life   context.Context // ends when Close gives up on what is left
-	cancel context.CancelFunc
-	tasks  tasks
-	closed sync.Once
-	result error // of Close
+	closed   sync.Once
+	closeErr error
 }
 
 // New opens a session and starts the loops that keep it alive. ctx bounds only the opening.
 func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error) {
 	cfg.setDefaults()
-	if err := cfg.Validate(); err != nil {
+	err := cfg.Validate()
+	if err != nil {
 		return nil, fmt.Errorf("vfs: %w", err)
 	}
-	f := &FS{
-		cfg: cfg, meta: meta, blobs: blobs, log: cfg.Logger,
-		pins: session.NewPins(), table: newTable(), leases: newLeases(cfg.Boottime, cfg.LeasesMax, cfg.MetadataMax), dirty: newDirtySet(), budget: dirty.NewBudget(cfg.DirtyMax), unresolved: newUnresolvedTxs(),
-		atimes: atime.New(), atimeTurn: make(chan struct{}, 1), offloads: newOffloads(), locks: locktable.New(), mappings: mapped.NewFiles(), reserveSlots: semaphore.NewWeighted(reserveSlotsMax),
-		inoTurn: make(chan struct{}, 1), stages: make(chan struct{}, stagesMax), fetches: make(chan struct{}, fetchesMax),
-	}
-	f.flow = uplink.New(cfg.DirtyMax, f.budget.SetMax)
-	f.life, f.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	f.tasks.next, f.tasks.over = make(chan func()), f.life.Done()
-	f.cache = blobcache.New(int64(cfg.CacheSize), f.fetch)
-	r, err := f.openSession(ctx)
+	f := &FS{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(), atimeTurn: make(chan struct{}, 1)}
+	f.cache = cache.New(cache.Config{LeasesMax: cfg.LeasesMax, BytesMax: cfg.MetadataMax, Mappings: f.mappings,
+		Logger: cfg.Logger, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
+	f.lockTable = locktable.New()
+	f.client, err = client.Open(ctx, client.Config{Meta: meta, Cache: f.cache, Locks: f.lockTable, Tasks: f.tasks,
+		Mount: cfg.Mount, ReadOnly: cfg.ReadOnly, InlineMax: uint64(max(cfg.InlineMax, 0)), OpTimeout: cfg.OpTimeout,
+		Now: cfg.Now, Activity: cfg.Activity, Faults: cfg.Faults, Logger: cfg.Logger})
 	if err != nil {
-		f.cancel()
+		f.tasks.Cancel()
 		return nil, err
 	}
-	f.sessions = session.NewCurrent(r)
-	f.noteContact()
-	for _, loop := range []func(context.Context){f.keepSession, f.flushLoop, f.atimeLoop, f.resolveLoop, f.watchExpiry} {
-		f.spawn(func() { loop(f.life) })
-	}
+	f.reader = blobreader.New(blobreader.Config{Store: blobs, Tasks: f.tasks, Session: f.client.Session,
+		CacheBytes: int64(cfg.CacheSize), Timeout: cfg.OpTimeout, Faults: cfg.Faults})
+	f.writer = writeback.New(writeback.Config{Client: f.client, Cache: f.cache, Store: blobs, BlobCache: f.reader.Cache(),
+		Mappings: f.mappings, Tasks: f.tasks, DirtyMax: cfg.DirtyMax, FlushAge: cfg.FlushAge, BlobSize: cfg.BlobSize,
+		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, Now: cfg.Now,
+		Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger})
+	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
+		Mappings: f.mappings, Tasks: f.tasks, OpTimeout: cfg.OpTimeout, Logger: cfg.Logger})
+
+	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.writer.EndSession, Gone: f.writer.Gone,
+		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations})
+	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop)
 	return f, nil
 }
 
 // Close flushes everything, ends the session and waits for all goroutines. If ctx ends first, or if
-// something cannot be flushed, that data is lost and the error says so. Later calls return
-// fs.ErrClosed.
+// something cannot be flushed, that data is lost and the error says so. Later calls of other methods
+// return fs.ErrClosed.
 func (f *FS) Close(ctx context.Context) error {
-	f.closed.Do(func() { f.result = f.close(ctx) })
-	return f.result
+	f.closed.Do(func() { f.closeErr = f.close(ctx) })
+	return f.closeErr
 }
 
 func (f *FS) close(ctx context.Context) error {
-	err := f.flushAll(ctx)
-	if inos := f.offloads.due(f.cfg.Now().Add(offloadAge)); len(inos) > 0 {
-		f.offload(ctx, inos)
-		err = errors.Join(err, f.flushAll(ctx))
-	}
+	err := f.writer.FlushForClose(ctx)
 	f.sendLastAtimes(ctx)
-	f.tasks.stop()
-	lost := f.unflushedBytes()
-	f.cancel()
-	f.tasks.wait()
-	f.loseLeases()
-	if lost > 0 {
+	f.tasks.Stop()
+	if lost := f.writer.UnflushedBytes(); lost > 0 {
 		err = errors.Join(err, fmt.Errorf("close: about %d bytes could not be flushed and are lost: %w", lost, fs.ErrUnavailable))
 	}
-	r := f.sessions.Get()
-	if r == nil {
-		return err
-	}
-	// End the session even if ctx is over: that frees pins and staged blobs at once.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(f.cfg.OpTimeout, 5*time.Second))
-	defer cancel()
-	if e := f.meta.CloseSession(ctx, r.Session); e != nil {
-		f.log.Warn("cannot close the session; it will expire", "session", r.ID, "err", e)
-	}
+	f.tasks.Cancel()
+	f.cache.LoseAll()
+	f.client.Close(ctx)
 	return err
 }
 
-// spawn runs fn in a goroutine that Close waits for. Once Close has begun to wait, it returns false
-// and runs nothing.
-func (f *FS) spawn(fn func()) bool { return f.tasks.start(fn) }
+// Sync flushes everything that this mount has written. An error says that some of it is not durable
+// yet, or that some was lost since the last Sync.
+func (f *FS) Sync(ctx context.Context) error { return f.writer.Sync(ctx) }
 
-func (f *FS) now() fs.Time { return fs.TimeOf(f.cfg.Now()) }
-
-// bounded makes a call to the cluster that takes at most OpTimeout. If the leader says that the
-// call waits for a mount that is still flushing, it is repeated, for at most waitsMax times
-// OpTimeout.
-func (f *FS) bounded(ctx context.Context, call func(context.Context) (fs.Attr, error)) (fs.Attr, error) {
-	return bounded(ctx, f, call)
-}
-
-func bounded[T any](ctx context.Context, f *FS, call func(context.Context) (T, error)) (T, error) {
-	if f.tasks.isStopped() {
-		var zero T
-		return zero, fs.ErrClosed
-	}
-	for end := time.Now().Add(waitsMax * f.cfg.OpTimeout); ; {
-		step, cancel := lazycontext.WithTimeout(ctx, min(f.cfg.OpTimeout, time.Until(end)))
-		v, err := call(step)
-		cancel()
-		if errors.Is(err, fs.ErrStillFlushing) && ctx.Err() == nil && time.Now().Before(end) {
-			continue
-		}
-		if err != nil && errors.Is(err, context.DeadlineExceeded) {
-			err = fs.Unavailable(err)
-		}
-		return v, err
-	}
-}
-
-// plainCall makes a call to the leader that only reads, and keeps nothing of the answer.
-func plainCall[T any](ctx context.Context, f *FS, call func(context.Context) (T, error)) (T, error) {
-	return leasedCall(ctx, f, fs.LeaseNone, call, nil)
-}
+// SetKernel sets the cache that must be told of revocations. It is called before the front end uses
+// anything else.
+func (f *FS) SetKernel(k Kernel) { f.cache.SetKernel(k) }
 
 // Root returns the directory that the mount shows as its root. It can change: if the directory has
 // been replaced by another one of that name, the next session shows the new one.
-func (f *FS) Root() fs.Ino { return fs.Ino(f.root.Load()) }
+func (f *FS) Root() fs.Ino { return f.client.Root() }
 
 // ReadOnly reports whether the mount may change nothing, because of its configuration or its
 // certificate.
-func (f *FS) ReadOnly() bool { return f.cfg.ReadOnly || f.bound.Load() }
-
-// adoptSession takes over the limits of a new session.
-func (f *FS) adoptSession(s *fs.Session) {
-	f.root.Store(uint64(max(s.Root, fs.RootIno)))
-	f.bound.Store(s.ReadOnly)
-	f.session.Store(uint64(s.ID))
-}
+func (f *FS) ReadOnly() bool { return f.client.ReadOnly() }
 
 // Session returns the id of the mount's latest session.
-func (f *FS) Session() fs.SessionID { return fs.SessionID(f.session.Load()) }
+func (f *FS) Session() fs.SessionID { return f.client.SessionID() }
 
-// tasks counts the goroutines that Close waits for.
-type tasks struct {
-	mu      sync.Mutex
-	stopped bool
-	wg      sync.WaitGroup
-	next    chan func()     // to a goroutine that has nothing to do
-	over    <-chan struct{} // closed when there is nothing more to do
+// SinceContact returns how long ago the leader last answered. gone reports that the mount considers
+// the cluster unreachable: there is no session, or the leader has been silent for half of its
+// time-out.
+func (f *FS) SinceContact() (since time.Duration, gone bool) { return f.client.SinceContact() }
+
+// Limited reports whether the cluster has quotas or little free space, so that writes reserve space
+// first.
+func (f *FS) Limited() bool { return f.client.Nodes.Limited() }
+
+// Nodes returns the storage nodes as the leader has last listed them; none before its first event.
+func (f *FS) Nodes() []fs.NodeInfo { return f.client.Nodes.List() }
+
+// OnNodes has fn called with each new list, and with the number of replicas that a commit needs. If
+// there is a list already, fn is called with it at once. fn must not block. Only the last fn that
+// was set is called.
+func (f *FS) OnNodes(fn func(nodes []fs.NodeInfo, minReplicas int)) { f.client.Nodes.OnChange(fn) }
+
+// Statfs returns the space of the cluster or, in a tree with a quota, what is left of the quota.
+func (f *FS) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
+	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) { return m.Statfs(ctx, ino) }, ino)
 }
 
-// taskIdle is how long a goroutine without a task waits for the next one.
-const taskIdle = time.Second
-
-func (t *tasks) start(fn func()) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.stopped {
-		return false
-	}
-	t.wg.Add(1)
-	select {
-	case t.next <- fn:
-	default:
-		go t.work(fn)
-	}
-	return true
-}
-
-// work runs fn, and then other tasks. A new goroutine for each small flush would take a tenth of the
-// mount's processor time, because its stack would have to grow several times.
-func (t *tasks) work(fn func()) {
-	for {
-		fn()
-		t.wg.Done()
-		select {
-		case fn = <-t.next:
-		case <-time.After(taskIdle):
-			return
-		case <-t.over:
-			return
-		}
-	}
-}
-
-// run is start for work that the caller does itself.
-func (t *tasks) run(fn func()) bool {
-	t.mu.Lock()
-	if t.stopped {
-		t.mu.Unlock()
-		return false
-	}
-	t.wg.Add(1)
-	t.mu.Unlock()
-	defer t.wg.Done()
-	fn()
-	return true
-}
-
-func (t *tasks) stop() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stopped = true
-}
-
-func (t *tasks) isStopped() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.stopped
-}
-
-func (t *tasks) wait() { t.wg.Wait() }
+func (f *FS) now() fs.Time { return fs.TimeOf(f.cfg.Now()) }

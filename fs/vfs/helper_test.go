@@ -16,11 +16,34 @@ import (
 	"dfs/raftmeta/memleader"
 )
 
+// Thresholds of the packages below, which do not export them.
+const (
+	stagesMax        = 4
+	spanMin          = 4096
+	extentsPerOp     = 1024
+	offloadAge       = 5 * time.Second
+	offloadBytes     = 1 << 20
+	reservePause     = 100 * time.Millisecond
+	releaseWait      = 2 * time.Millisecond
+	lookAheadMax     = 512
+	lookupsFound     = 2
+	lookupsMissing   = 8
+	entriesPerLookup = 16
+)
+
+const times = fs.SetAtime | fs.SetMtime
+
+var started = time.Now()
+
+// uptime is a clock for Config.Boottime.
+func uptime() time.Duration { return time.Hour + time.Since(started) }
+
 // world is a cluster of one node in memory.
 type world struct {
 	meta  *memleader.Cluster
 	store *memstore.Store
 	wrap  func(fs.Meta) fs.Meta // if not nil, it wraps the connection of the next mounts to meta
+	votes func() []fs.NodeID    // if not nil, these nodes seem to store the blobs of the next mounts
 }
 
 func newWorld(t testing.TB, cfg memleader.Config) *world {
@@ -147,13 +170,17 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 	if w.wrap != nil {
 		line = w.wrap(line)
 	}
-	f, err := New(ctxT(t), cfg, line, faultyBlobs{w.store, sw.at})
+	var blobs Blobs = faultyBlobs{w.store, sw.at}
+	if w.votes != nil {
+		blobs = voting{blobs, w.votes}
+	}
+	f, err := New(ctxT(t), cfg, line, blobs)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := &mount{FS: f, t: t, sw: sw}
 	for range 50 { // most tests need the leases and the journal, which come with the first keepalive
-		if m.leases.areValid() {
+		if m.cache.Valid() {
 			break
 		}
 		time.Sleep(2 * time.Millisecond)
@@ -195,7 +222,7 @@ func (m *mount) create(name string) *Handle {
 func (m *mount) createKnown(name string) *Handle {
 	m.t.Helper()
 	h := m.create(name)
-	if err := m.commitJournal(ctxT(m.t), h.Ino()); err != nil {
+	if err := m.writer.CommitJournal(ctxT(m.t), h.Ino()); err != nil {
 		m.t.Fatalf("create %s: %v", name, err)
 	}
 	return h
@@ -232,7 +259,7 @@ func (h *Handle) mustFlush(t testing.TB) {
 // content reads the whole file, up to the size that this mount shows.
 func (h *Handle) content(t testing.TB) []byte {
 	t.Helper()
-	a, err := h.f.Getattr(ctxT(t), h.n.ino)
+	a, err := h.f.Getattr(ctxT(t), h.Ino())
 	if err != nil {
 		t.Fatalf("getattr: %v", err)
 	}

@@ -14,7 +14,8 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lazycontext"
-	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/memleader"
 
 	"pgregory.net/rapid"
@@ -199,12 +200,8 @@ func (g *gardener) work() bool {
 // that may ask for all names of a directory early.
 func (w *world) startWithMemory(t *testing.T, rt *rapid.T) *mount {
 	cfg := Config{MetadataMax: rapid.SampledFrom([]int64{1, 3000, 1 << 20}).Draw(rt, "memory")}
-	m := w.start(t, cfg)
-	m.leases.mu.Lock()
-	defer m.leases.mu.Unlock()
-	m.leases.large = 1
-	m.leases.misses = rapid.SampledFrom([]int{1, lookupsMissing}).Draw(rt, "misses")
-	return m
+	cfg.cacheTuning = cache.Tuning{LargeDir: 1, LookupsMissing: rapid.SampledFrom([]int{1, lookupsMissing}).Draw(rt, "misses")}
+	return w.start(t, cfg)
 }
 
 // The mount dies at some step of the protocol. Other mounts then find the tree as it was at one
@@ -224,9 +221,7 @@ func TestJournal_ACrashLeavesAnEarlierMoment(t *testing.T) {
 					synced = now
 				}
 			case 1, 2:
-				if j, _ := m.leases.journalBorn(); j != nil {
-					m.start(m.life, j)
-				}
+				m.writer.StartCommit()
 			default:
 				g.work()
 			}
@@ -407,10 +402,10 @@ func TestJournal_WhenFullIsCommittedWhateverFillsIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range journalOpsMax - 1 {
+	for range journal.OpsMax - 1 {
 		setattr(t, m, dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o700})
 	}
-	eventually(t, "the journal is committed", func() bool { return !m.leases.isPending(dir.Ino) })
+	eventually(t, "the journal is committed", func() bool { return m.cache.Pending(dir.Ino) == nil })
 }
 
 // Programs that write many files and rename each to its place go on while the data is being stored.
@@ -426,7 +421,7 @@ func TestJournal_RenamesDoNotWaitForDataOnItsWay(t *testing.T) {
 	}
 	done := m.storing()
 	m.createKnown("other")
-	renamed := make(chan error)
+	commits, renamed := m.sw.count("commit"), make(chan error)
 	go func() {
 		var err error
 		for i := range files {
@@ -442,23 +437,17 @@ func TestJournal_RenamesDoNotWaitForDataOnItsWay(t *testing.T) {
 	case <-time.After(5 * time.Second):
 		t.Error("the renames wait for the storage nodes")
 	}
-	if n := m.journalJobs(); n > 3 {
-		t.Errorf("%d transactions for the renames", n)
-	}
 	done(nil)
 	if err := m.Sync(ctxT(t)); err != nil {
 		t.Fatal(err)
+	}
+	if n := m.sw.count("commit") - commits; n > 4 {
+		t.Errorf("%d transactions for the data and the renames", n)
 	}
 	want["other"] = ""
 	if got := w.mount(t, Config{}).tree(); !want.is(got) {
 		t.Errorf("got %s", got)
 	}
-}
-
-func (m *mount) journalJobs() int {
-	m.leases.mu.Lock()
-	defer m.leases.mu.Unlock()
-	return len(m.leases.journal.jobs)
 }
 
 // storing begins to store all unflushed data. That ends when the test calls done with the result.
@@ -469,7 +458,7 @@ func (m *mount) storing() (done func(error)) {
 		result <- err
 		return err
 	})
-	m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+	m.writer.StartFlush()
 	return func(err error) { result <- err }
 }
 
@@ -493,62 +482,22 @@ func TestJournal_ARenameNeedsItsOwnData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	needs, err := m.publish(ctxT(t), a.Ino)
+	needs, err := m.writer.PrepareName(ctxT(t), a.Ino)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "dir", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	j, _ := m.leases.journalBorn()
-	m.start(m.life, j)
-	eventually(t, "the next job is open", func() bool { open, _ := m.leases.journalBorn(); return open != j })
-	if _, err := m.doAfter(ctxT(t), needs, []fs.Op{&fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "old", Time: m.FS.now()}}); err != nil {
+	m.writer.StartCommit()
+	eventually(t, "the first job is committed", func() bool { return m.cache.Pending(fs.RootIno) == nil })
+	if _, err := m.writer.DoAfter(ctxT(t), needs, &fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "old", Time: m.FS.now()}); err != nil {
 		t.Fatal(err)
 	}
 	done(fs.ErrNoSpace)
 	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
 	if got := w.mount(t, Config{}).tree(); got["old"] != "old content" {
 		t.Errorf("a file was replaced by one of %d bytes, whose data is lost", len(got["old"]))
-	}
-}
-
-func TestJournal_KeepsNoFinishedJobs(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	m.createKnown("warm")
-	rename := func(from, to string) {
-		t.Helper()
-		if err := m.Rename(ctxT(t), fs.RootIno, from, fs.RootIno, to, 0); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for i := range 10 { // in each round, an operation needs data of the job before
-		name := fmt.Sprint(i)
-		m.create(name).mustWrite(t, pattern(i, 10_000), 0)
-		rename(name, name+"x")
-		j, _ := m.leases.journalBorn()
-		m.leases.mu.Lock()
-		m.leases.closeJob()
-		m.leases.mu.Unlock()
-		rename(name+"x", name+"y")
-		m.startClosed()
-		<-j.done
-	}
-	j, _ := m.leases.journalBorn()
-	kept := map[*job]bool{}
-	var follow func(*job)
-	follow = func(j *job) {
-		if !kept[j] {
-			kept[j] = true
-			for _, fl := range j.needs {
-				follow(fl.job)
-			}
-		}
-	}
-	follow(j)
-	if len(kept) > 3 {
-		t.Errorf("%d jobs are in memory", len(kept))
 	}
 }
 
@@ -564,7 +513,7 @@ func TestExchange_AfterACrashShowsWholeFiles(t *testing.T) {
 		if err := m.Rename(ctxT(t), fs.RootIno, names[0], fs.RootIno, names[1], fs.RenameExchange); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.commitWholeJournal(ctxT(t)); err != nil {
+		if err := m.writer.CommitJournal(ctxT(t), fs.RootIno); err != nil {
 			t.Fatal(err)
 		}
 		m.abandon()
@@ -606,20 +555,6 @@ func TestRename_AtTheLeaderWaitsForTheData(t *testing.T) {
 	}
 }
 
-// An operation may enter the journal just before the leases are lost with the session.
-func TestJournal_WithoutLeasesIsStarted(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	m.createKnown("warm")
-	m.create("f")
-	if m.journalJobs() == 0 {
-		t.Fatal("the journal is empty")
-	}
-	m.loseLeases()
-	m.startClosed()
-	eventually(t, "the journal is empty", func() bool { return m.journalJobs() == 0 })
-}
-
 // When a session ends, changes that were not committed are lost. The mount shows the tree without
 // them, and reports the loss once.
 func TestJournal_EndsWithItsSession(t *testing.T) {
@@ -631,7 +566,7 @@ func TestJournal_EndsWithItsSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	expire(t, w, m)
-	eventually(t, "a new session is open", func() bool { r := m.sessions.Get(); return r != nil && r.ID > 1 })
+	eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrFenced)
 	if got := m.tree(); !(tree{"kept": ""}).is(got) {
 		t.Errorf("got %s", got)

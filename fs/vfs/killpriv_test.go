@@ -94,7 +94,7 @@ func TestPrivilegedWrite_KeepsBitsThatWereSetAfterAnUnprivilegedOne(t *testing.T
 		"flush":    func() { h.mustFlush(t) },
 		"truncate": func() { truncate(t, m, h, 0) },
 		"expire": func() {
-			m.fenced(expire(t, w, m))
+			m.client.Fenced(expire(t, w, m))
 			mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
 		},
 	} {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/memleader"
 )
 
@@ -24,12 +26,31 @@ func (w *world) leased(t testing.TB, cfg Config) *mount {
 
 func (m *mount) awaitLeases() {
 	m.t.Helper()
-	eventually(m.t, "leases may be used", func() bool { return m.leases.areValid() && m.leases.holdsAfterAsking(m, fs.RootIno) })
+	eventually(m.t, "leases may be used", func() bool {
+		if !m.cache.Valid() {
+			return false
+		}
+		_, err := m.Getattr(ctxT(m.t), fs.RootIno)
+		return err == nil && m.cache.Holds(fs.RootIno, fs.LeaseShared)
+	})
 }
 
-func (l *leases) holdsAfterAsking(m *mount, ino fs.Ino) bool {
-	_, err := m.Getattr(ctxT(m.t), ino)
-	return err == nil && l.holds(ino, fs.LeaseShared)
+// learnCommit tells the cache that the leader has decided an operation.
+func (m *mount) learnCommit(op fs.Op, r fs.Result) {
+	tx := &fs.Tx{Ops: []fs.Op{op}}
+	commit, result := m.cache.BeginCommit(tx, 0), &fs.TxResult{Results: []fs.Result{r}}
+	_ = m.cache.EndCall(m.cache.BeginCall(), &fs.LeaseCall{}, func(a cache.Answer) { a.LearnCommit(commit, tx.Ops, result) })
+}
+
+// forgetRecords leaves the mount with the leases on what an operation changes, but without the records.
+// That happens when the leader has decided an operation that the mount cannot apply.
+func (m *mount) forgetRecords(op fs.Op, parent fs.Ino) {
+	m.learnCommit(op, fs.Result{Parent: fs.Attr{Ino: parent}})
+	for _, ino := range journal.InosOf(op) {
+		if _, _, ok := m.cache.Attr(ino); ok || !m.cache.Holds(ino, fs.LeaseShared) {
+			m.t.Fatal("the record is there or the lease is gone, the test is void")
+		}
+	}
 }
 
 // asked returns how many of these calls a mount makes while fn runs.
@@ -270,7 +291,7 @@ func TestOwnUnlinkOfAnOpenFile_KeepsIt(t *testing.T) {
 	h.mustWrite(t, []byte("data"), 0)
 	h.mustFlush(t)
 	h.Release()
-	eventually(t, "the pin of the first handle is gone", func() bool { a.pins.Due <- struct{}{}; return !a.pins.Has(h.Ino()) })
+	eventually(t, "the pin of the first handle is gone", func() bool { a.client.Pins.Due <- struct{}{}; return !a.client.Pins.Has(h.Ino()) })
 	r := a.open("f", syscall.O_RDONLY)
 	if err := a.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 		t.Fatal(err)
@@ -290,11 +311,11 @@ func TestFailover_KeepsLeasesAndTheNextLeaderRevokesThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.awaitLeases()
-	if !a.leases.holds(h.Ino(), fs.LeaseExclusive) {
+	if !a.cache.Holds(h.Ino(), fs.LeaseExclusive) {
 		t.Fatal("the lease was lost with the leader")
 	}
 	b.open("f", rw).mustBe(t, []byte("dirty"))
-	if a.leases.holds(h.Ino(), fs.LeaseExclusive) {
+	if a.cache.Holds(h.Ino(), fs.LeaseExclusive) {
 		t.Fatal("the next leader does not know of the lease")
 	}
 }
@@ -429,32 +450,6 @@ func TestExpiredLeases_MakeTheKernelDropItsCaches(t *testing.T) {
 	m.sw.set("beat", nil)
 	m.sw.set("attach", nil)
 	eventually(t, "leases are as good as before", func() bool { return asked() == 0 })
-}
-
-// An idle mount rarely looks whether its leases have expired while the machine slept. It must look more
-// often as soon as the kernel has an answer that it may still use after the sleep.
-func TestExpiryChecks_AreFrequentWhileTheKernelUsesAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newLeases(func() time.Duration { return 0 }, 10, 1<<20)
-		check := func(want time.Duration) {
-			t.Helper()
-			time.Sleep(l.untilExpiryCheck()) // to the next tick
-			if got := l.untilExpiryCheck(); got != want {
-				t.Errorf("the mount looks again after %v, not %v", got, want)
-			}
-		}
-		check(expiryIdle)
-		l.validity(&cacheEntry{ino: 1})
-		select {
-		case <-l.answering:
-		default:
-			t.Error("the first answer after a pause does not wake the loop that looks")
-		}
-		l.valid = time.Now().Add(3 * time.Second)
-		check(expiryTick)
-		time.Sleep(4 * time.Second)
-		check(expiryIdle)
-	})
 }
 
 // No event tells a mount that the leader has deleted an inode. So what only another mount has open
@@ -635,7 +630,7 @@ func TestRemovedFile_IsReleasedAtOnceIfItIsRevokedMeanwhile(t *testing.T) {
 		m, other := w.leased(t, Config{}), w.leased(t, Config{})
 		m.createKnown("f").Release()
 		open := other.open("f", rw)
-		done, err := m.acquireOne(ctxT(t), open.Ino()) // the release waits for this
+		done, err := m.client.AwaitExclusive(ctxT(t), open.Ino()) // the release waits for this
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -90,11 +90,11 @@ func TestLock_GrantedByAnEarlierLeaderIsAskedForAgain(t *testing.T) {
 	m := w.mount(t, Config{})
 	h := m.create("f")
 	m.once("lock.answer", func() {
-		told, _ := m.locks.Generation()
+		told, _ := m.lockTable.Generation()
 		if err := w.meta.Failover(); err != nil {
 			t.Error(err)
 		}
-		eventually(t, "the next leader was told", func() bool { now, _ := m.locks.Generation(); return now != told })
+		eventually(t, "the next leader was told", func() bool { now, _ := m.lockTable.Generation(); return now != told })
 	})
 	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
 	if n := len(w.meta.Locks()); n != 1 {
@@ -129,12 +129,12 @@ func TestUnlock_InProgressIsNotReportedToTheNextLeaderAsALock(t *testing.T) {
 func TestLock_DoesNotCountWhenTheSessionMayBeOver(t *testing.T) {
 	w := newWorld(t, memleader.Config{TimeoutMillis: 400})
 	var slept atomic.Int64
-	m := w.leased(t, Config{Boottime: func() time.Duration { return readBoottime() + time.Duration(slept.Load()) }})
+	m := w.leased(t, Config{Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
 	h := m.create("f")
 	m.once("lock.answer", func() { slept.Add(int64(time.Second)) }) // the machine is suspended for as long as a session lives
 	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	if !m.leases.areValid() || m.sw.count("lock") < 2 {
-		t.Errorf("believed in after %d calls, the session surely alive: %v", m.sw.count("lock"), m.leases.areValid())
+	if !m.cache.Valid() || m.sw.count("lock") < 2 {
+		t.Errorf("believed in after %d calls, the session surely alive: %v", m.sw.count("lock"), m.cache.Valid())
 	}
 }
 
@@ -145,7 +145,7 @@ func TestLock_OfWhatWasOpenedUnderALease(t *testing.T) {
 	m, other := w.leased(t, Config{}), w.leased(t, Config{})
 	theirs := other.create("f")
 	m.open("f", rw).Release()
-	eventually(t, "the file is not pinned", func() bool { return !m.pins.IsHeld(theirs.Ino()) })
+	eventually(t, "the file is not pinned", func() bool { return !m.client.Pins.IsHeld(theirs.Ino()) })
 	var h *Handle
 	if n := m.asked(func() { h = m.open("f", rw) }, "pin"); n != 0 {
 		t.Fatalf("opening asked %d times", n)
@@ -161,7 +161,7 @@ func TestLostSession_FailsTheHandlesThatRelyOnALock(t *testing.T) {
 	free := m.open("f", rw)
 	mustLock(t, locked, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
 	expire(t, w, m)
-	eventually(t, "a new session is open", func() bool { r := m.sessions.Get(); return r != nil && r.ID > 1 })
+	eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 	_, err := locked.Write(ctxT(t), []byte("x"), 0)
 	mustBeErr(t, err, fs.ErrFenced)
 	_, err = locked.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
@@ -211,7 +211,7 @@ func TestRelease_FreesWhatWasTakenThroughTheHandle(t *testing.T) {
 	flock.Owner = 6
 	mustLock(t, stays, flock, fs.LockGranted) // at once, on this mount
 	mustLock(t, stays, rangeLock(6, fs.LockWrite, 0, 9), fs.LockGranted)
-	if !m.locks.Idle() {
+	if !m.lockTable.Idle() {
 		t.Error("something is left behind")
 	}
 }

@@ -51,7 +51,7 @@ func TestLocks_ExcludeWhileDelegationsComeAndGo(t *testing.T) {
 					open <- struct{}{}
 					h := m.open("f", rw)
 					lockUnlock(t, h, uint64(i), 6, &writers, &readers, unlocked)
-					if decides, _ := m.locks.Delegated(h.Ino()); decides {
+					if decides, _ := m.lockTable.Delegated(h.Ino()); decides {
 						here.Add(1)
 					}
 					h.Release()

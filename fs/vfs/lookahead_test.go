@@ -118,9 +118,7 @@ func TestMetadata_OfADirectoryInUseIsBounded(t *testing.T) {
 		_, err := m.Lookup(ctxT(t), fs.RootIno, name)
 		mustBeErr(t, err, fs.ErrNotExist)
 	}
-	m.leases.mu.Lock()
-	bytes := m.leases.cache.Bytes()
-	m.leases.mu.Unlock()
+	bytes := m.cache.Bytes()
 	if bytes > 5*limit {
 		t.Errorf("the records take %d bytes, the limit is %d", bytes, limit)
 	}
@@ -181,7 +179,7 @@ func TestLookups_DoNotDisturbTheWritersOfOtherFiles(t *testing.T) {
 			t.Errorf("%d listings, want 1", lists)
 		}
 	}, "commit")
-	if commits != 0 || !b.leases.holds(written.Ino(), fs.LeaseExclusive) {
+	if commits != 0 || !b.cache.Holds(written.Ino(), fs.LeaseExclusive) {
 		t.Errorf("the writer has lost its lease, after %d transactions", commits)
 	}
 	if got, err := a.Lookup(ctxT(t), fs.RootIno, "written"); err != nil || got.Size != 100 {
@@ -198,9 +196,7 @@ func TestLookup_SeesTheJournalAfterTheDirectoryWasForgotten(t *testing.T) {
 	if err := m.Unlink(ctxT(t), fs.RootIno, "removed"); err != nil {
 		t.Fatal(err)
 	}
-	m.leases.mu.Lock()
-	m.leases.forgetChanged(&fs.Create{Parent: fs.RootIno, Name: "other"})
-	m.leases.mu.Unlock()
+	m.forgetRecords(&fs.Create{Parent: fs.RootIno, Name: "other"}, fs.RootIno)
 	if _, err := m.Lookup(ctxT(t), fs.RootIno, "new"); err != nil {
 		t.Error(err)
 	}

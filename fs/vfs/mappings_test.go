@@ -193,11 +193,11 @@ func TestMapping_StoresOutliveTheMountAfterItsDelegation(t *testing.T) {
 		for range 5 {
 			k.locked(1, 0, func() { k.add(0) })
 		}
-		if here, _ := m.locks.Delegated(k.h.Ino()); !here || !k.pages[0].dirty {
+		if here, _ := m.lockTable.Delegated(k.h.Ino()); !here || !k.pages[0].dirty {
 			t.Errorf("the test is void: the mount decides: %v, the stores are in the kernel: %v", here, k.pages[0].dirty)
 		}
 		m.once("lock", func() { m.sw.set("*", fs.ErrUnavailable) })
-		m.returnDelegations([]fs.Ino{k.h.Ino()})
+		m.locks.ReturnDelegations([]fs.Ino{k.h.Ino()})
 		eventually(t, "the delegation is returned", func() bool { return m.sw.count("lock") > 2 })
 		expire(t, w, m)
 		var p [8]byte
@@ -221,7 +221,7 @@ func TestMapping_StoresOutliveTheMountAfterUnlock(t *testing.T) {
 		if err != nil || a.Size != 5 {
 			t.Errorf("of the other file %d bytes are flushed, want 5: %v", a.Size, err)
 		}
-		if mounts[0].dirty.len() > 0 {
+		if mounts[0].writer.AnyUnflushed() {
 			t.Error("something is not flushed")
 		}
 	})

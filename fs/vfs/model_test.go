@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
 	"dfs/raftmeta/memleader"
 
 	"pgregory.net/rapid"
@@ -174,7 +173,7 @@ func (tw *twins) flush(rt *rapid.T) {
 
 // background starts a flush and does not wait.
 func (tw *twins) background(rt *rapid.T) {
-	tw.mounts[tw.at].launch(tw.mounts[tw.at].dirty.all(), (*dirty.Segments).TakeAll)
+	tw.mounts[tw.at].writer.StartFlush()
 }
 
 // hiccup makes one step of the next flush fail for a moment.

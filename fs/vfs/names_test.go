@@ -155,7 +155,7 @@ func TestUnlinkedUnopenedDirtyFile_IsDropped(t *testing.T) {
 	if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 		t.Fatal(err)
 	}
-	if m.budget.InUse() != 0 || m.sw.count("stage") != 0 {
+	if m.writer.MemoryInUse() != 0 || m.sw.count("stage") != 0 {
 		t.Fatal("data that nobody can reach is kept, or flushed")
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
 )
@@ -103,22 +102,8 @@ func TestSmallSync_IsNotLostWhenItsDataCannotBeMoved(t *testing.T) {
 	staged := m.sw.count("stage")
 	m.sw.set("stage", fs.ErrNoSpace)
 	ahead.Store(int64(offloadAge))
-	eventually(t, "the data is moved", func() bool { return m.sw.count("stage") > staged && !h.n.isUnflushed() })
+	eventually(t, "the data is moved", func() bool { return m.sw.count("stage") > staged && !h.n.IsUnflushed() })
 	m.sw.set("stage", nil)
-	if err := h.Fsync(ctxT(t), false); err != nil {
-		t.Errorf("durable data is reported as lost: %v", err)
-	}
-	h.mustBe(t, content)
-}
-
-func TestSmallSync_SucceedsAfterWaitingForAMoveThatFails(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{FlushAge: time.Hour})
-	h, content := syncedBig(t, m)
-	m.sw.set("stage", fs.ErrNoSpace)
-	if !m.reload(ctxT(t), h.n) {
-		t.Fatal("there is no data to move")
-	}
 	if err := h.Fsync(ctxT(t), false); err != nil {
 		t.Errorf("durable data is reported as lost: %v", err)
 	}
@@ -149,46 +134,26 @@ func TestSmallSync_EachStepOfAMoveKeepsTheMtime(t *testing.T) {
 		})
 		return nil
 	})
-	m.offload(ctxT(t), []fs.Ino{h.Ino()})
+	m.writer.Offload(ctxT(t), h.Ino())
 	h.mustFlush(t)
 	if steps.Load() < 2 {
 		t.Fatal("the move took fewer than two transactions, the test is void")
 	}
 }
 
-// If another mount has replaced such data, this mount must not write it again.
-func TestSmallSync_DoesNotBringBackWhatAnotherMountHasReplaced(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.leased(t, Config{}), w.leased(t, Config{})
-	h, content := syncedBig(t, m)
-	o := other.open("f", rw)
-	o.mustWrite(t, content[:100], 96_000)
-	o.mustFlush(t)
-	copy(content[96_000:], content[:100])
-	m.offloads.add(h.Ino(), []dirty.Segments{{{Off: 95_000, Data: content[95_000:]}}}, time.Time{})
-	done, err := m.acquireOne(ctxT(t), h.Ino())
-	if err != nil {
-		t.Fatal(err)
-	}
-	done()
-	m.offload(ctxT(t), []fs.Ino{h.Ino()})
-	h.mustFlush(t)
-	o.mustBe(t, content)
-}
-
 func TestSmallSync_IsMovedAfterACallerHasGivenUp(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.leased(t, Config{})
 	h, _ := syncedBig(t, m)
-	m.leases.forgetLayout(h.Ino())
+	m.cache.ForgetLayout(h.Ino())
 	ctx, cancel := context.WithCancel(ctxT(t))
 	m.sw.hook("layout", func() error { cancel(); return context.Canceled })
-	m.offload(ctx, []fs.Ino{h.Ino()})
+	m.writer.Offload(ctx, h.Ino())
 	if ctx.Err() == nil {
 		t.Fatal("the layout was not asked for, the test is void")
 	}
 	m.sw.hook("layout", nil)
-	m.offload(ctxT(t), []fs.Ino{h.Ino()})
+	m.writer.Offload(ctxT(t), h.Ino())
 	h.mustFlush(t)
 	if n := w.inlineBytes(t, h.Ino()); n != 0 {
 		t.Errorf("the metadata has %d bytes", n)

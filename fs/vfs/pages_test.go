@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/mapped"
 	"dfs/raftmeta/memleader"
 )
@@ -129,41 +130,11 @@ func TestReadPages_DuringADropWaitsOrIsDroppedByAnother(t *testing.T) {
 	}
 }
 
-// A file is opened while its lease is being released. Its pages are dropped, although the kernel
-// seems to have cached nothing of it.
-func TestReadPages_OfAFileThatTheKernelSeemsNotToHaveIsDropped(t *testing.T) {
-	l := newLeases(func() time.Duration { return 0 }, 10, 1<<20)
-	k := &cacheEntry{ino: 5}
-	l.releasing[5] = &release{k: k}
-	if !l.covers(ctxT(t), 5, k, l.dropsBegun()) || !l.releasing[5].again {
-		t.Error("the page stays")
-	}
-}
-
-// A session ends while a lease is being released, and the next session gets a lease on the same
-// inode. Before that one is released, its pages are dropped, too.
-func TestRelease_LeavesTheNextSessionsLeaseAlone(t *testing.T) {
-	l := newLeases(func() time.Duration { return 0 }, 10, 1<<20)
-	l.holder.Renew(0, time.Hour)
-	l.attached(1)
-	mark, at := l.beginCall()
-	_ = l.endCall(mark, at, &fs.LeaseCall{Term: 1, Got: []fs.Lease{{Ino: 5, Mode: fs.LeaseShared, Seq: 1}}}, func() {})
-	k := l.entries[5]
-	l.releasing[5] = &release{}
-	if told, lowered := l.forgetReleased([]fs.Ino{5}, map[fs.Ino]bool{5: true}); l.entries[5] != k || len(told)+len(lowered) > 0 {
-		t.Error("what is known under it is forgotten")
-	}
-	l.holder.Recalled(fs.Revocation{Ino: 5, Seq: 1})
-	if told, _ := l.forgetReleased([]fs.Ino{5}, map[fs.Ino]bool{5: true}); len(told) != 1 {
-		t.Error("its pages stay")
-	}
-}
-
 // A page that was read without a lease may be older than a lock that is granted before the page
 // arrives.
 func TestLock_WaitsForAnUncoveredPageThatIsOnItsWay(t *testing.T) {
 	fillers(t, func(f *filler) {
-		ino, entered, before := f.h.Ino(), f.a.leases.dropsBegun(), f.drops()
+		ino, entered, before := f.h.Ino(), f.a.cache.DropsBegun(), f.drops()
 		arrived := f.a.mappings.BeginRead(ino, entered)
 		locked := f.later(func() filled {
 			_, err := f.h.Lock(ctxT(f.t), rangeLock(1, fs.LockRead, 0, 9), false)
@@ -186,7 +157,7 @@ func TestLock_WaitsForAnUncoveredPageThatIsOnItsWay(t *testing.T) {
 func TestLock_IsKeptThoughASignalComesWhileAPageIsOnItsWay(t *testing.T) {
 	fillers(t, func(f *filler) {
 		ino := f.h.Ino()
-		arrived := f.a.mappings.BeginRead(ino, f.a.leases.dropsBegun())
+		arrived := f.a.mappings.BeginRead(ino, f.a.cache.DropsBegun())
 		ctx, signal := context.WithCancel(ctxT(f.t))
 		locked := f.later(func() filled {
 			_, err := f.h.Lock(ctx, rangeLock(1, fs.LockWrite, 0, 9), false)
@@ -209,7 +180,7 @@ func TestLock_IsKeptThoughASignalComesWhileAPageIsOnItsWay(t *testing.T) {
 // unreachable.
 func TestReadPages_ThatHangsDoesNotBlockALockForEver(t *testing.T) {
 	fillers(t, func(f *filler) {
-		arrived := f.a.mappings.BeginRead(f.h.Ino(), f.a.leases.dropsBegun())
+		arrived := f.a.mappings.BeginRead(f.h.Ino(), f.a.cache.DropsBegun())
 		locked := f.later(func() filled {
 			_, err := f.h.Lock(ctxT(f.t), rangeLock(1, fs.LockRead, 0, 9), false)
 			return filled{err: err}
@@ -219,7 +190,7 @@ func TestReadPages_ThatHangsDoesNotBlockALockForEver(t *testing.T) {
 			f.t.Fatalf("the call did not wait for a read that takes long: %v", (<-locked).err)
 		}
 		f.a.sw.set("*", fs.ErrUnavailable)
-		time.Sleep(waitsMax * f.a.cfg.OpTimeout)
+		time.Sleep(client.WaitsMax * f.a.cfg.OpTimeout)
 		if len(locked) == 0 {
 			f.t.Fatal("the call hangs without a leader")
 		}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
 	"dfs/raftmeta/memleader"
 
 	"pgregory.net/rapid"
@@ -90,18 +89,18 @@ func TestTimesOfUnflushedFile_AreFlushedByAgeAlsoWithoutData(t *testing.T) {
 		}
 		h.mustWrite(t, []byte("data"), 0)
 		g := m.block("commit")
-		m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+		m.writer.StartFlush()
 		<-g.reached
 		setattr(t, m, h.Ino(), mtime(42)) // while all data is being flushed
 		close(g.open)
 		synctest.Wait()
-		if a := m.attr(h.Ino()); a.Mtime != 42 || h.n.flightsNow() > 0 {
-			t.Fatalf("mtime is %d, %d jobs fly", a.Mtime, h.n.flightsNow())
+		if a := m.attr(h.Ino()); a.Mtime != 42 || m.writer.MemoryInUse() > 0 {
+			t.Fatalf("mtime is %d, %d bytes are unflushed", a.Mtime, m.writer.MemoryInUse())
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if h.n.isUnflushed() || m.attr(h.Ino()).Mtime != 42 {
-			t.Fatalf("after 2 s unflushed is %v, mtime %d", h.n.isUnflushed(), m.attr(h.Ino()).Mtime)
+		if h.n.IsUnflushed() || m.attr(h.Ino()).Mtime != 42 {
+			t.Fatalf("after 2 s unflushed is %v, mtime %d", h.n.IsUnflushed(), m.attr(h.Ino()).Mtime)
 		}
 		h.Release()
 		if err := m.Close(ctxT(t)); err != nil {
@@ -174,15 +173,13 @@ func TestTimesLostAlone_AreReported(t *testing.T) {
 	h := m.create("f")
 	h.mustWrite(t, []byte("data"), 0)
 	g := m.block("commit")
-	flying := m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+	m.writer.StartFlush()
 	<-g.reached
 	setattr(t, m, h.Ino(), mtime(42))
 	close(g.open)
-	if lost, err := await(ctxT(t), flying[:1]); lost != nil || err != nil {
-		t.Fatal(lost, err)
-	}
+	eventually(t, "the data is committed", func() bool { return m.writer.MemoryInUse() == 0 })
 	expire(t, w, m)
-	eventually(t, "the loss is noticed", func() bool { return !h.n.isUnflushed() })
+	eventually(t, "the loss is noticed", func() bool { return !h.n.IsUnflushed() })
 	mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
 }
 
@@ -234,7 +231,7 @@ func TestView_IsWhatTheFlushMakesOfIt(t *testing.T) {
 				shown = m.attr(h.Ino())
 			},
 			"tell":   func(*rapid.T) { m.sendAtimes(ctxT(t)) },
-			"launch": func(*rapid.T) { m.launch(m.dirty.all(), (*dirty.Segments).TakeAll) },
+			"launch": func(*rapid.T) { m.writer.StartFlush() },
 			"flush":  func(*rapid.T) { h.mustFlush(t) },
 			"": func(rt *rapid.T) {
 				compareAttrs(rt, "later it shows", m.attr(h.Ino()), shown)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/vfs/writeback"
 )
 
 // A file that others must only ever see complete: it is written without a name (Tmpfile). Then one
@@ -31,15 +32,6 @@ func (g Guards) before(ops ...fs.Op) []fs.Op {
 	return append(all, ops...)
 }
 
-// guarded runs an operation with preconditions and returns the operation's result.
-func (f *FS) guarded(ctx context.Context, g Guards, op fs.Op) (fs.Result, error) {
-	results, err := f.do(ctx, g.before(op)...)
-	if err != nil {
-		return fs.Result{}, err
-	}
-	return results[len(results)-1], nil
-}
-
 // LinkNew flushes what was written through h, which Tmpfile returned, and gives the file a name.
 // Whoever finds the name finds all of the content. Errors: ErrExist if the name is taken,
 // ErrNotExist if parent is gone, and ErrStale if the file is gone because its session has ended. If
@@ -47,30 +39,30 @@ func (f *FS) guarded(ctx context.Context, g Guards, op fs.Op) (fs.Result, error)
 func (h *Handle) LinkNew(ctx context.Context, parent fs.Ino, name string) (fs.Attr, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()
-	done, _, err := h.f.acquire(ctx, []fs.Ino{parent, h.n.ino}, nil)
+	done, _, err := h.f.client.Acquire(ctx, parent, h.Ino())
 	if err != nil {
 		return fs.Attr{}, h.orLost(ctx, err)
 	}
 	defer done()
-	if err := h.n.lock(ctx); err != nil {
+	if err := h.n.Lock(ctx); err != nil {
 		return fs.Attr{}, err
 	}
-	defer h.n.unlock()
+	defer h.n.Unlock()
 	if err := h.complete(ctx); err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := h.f.do1Acquired(ctx, &fs.Link{Ino: h.n.ino, Parent: parent, Name: name, Time: h.f.now()})
+	r, err := writeback.Last(h.f.writer.DoAcquired(ctx, &fs.Link{Ino: h.Ino(), Parent: parent, Name: name, Time: h.f.now()}))
 	if err != nil {
 		return fs.Attr{}, h.orLost(ctx, err)
 	}
-	return h.n.observe(h.f, r.Attr), nil
+	return h.n.Observe(r.Attr), nil
 }
 
 // orLost returns err, or ErrStale if err says that something does not exist and that is the file
 // itself.
 func (h *Handle) orLost(ctx context.Context, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		if _, lost := h.f.refresh(ctx, h.n); lost != nil {
+		if _, lost := h.n.Refresh(ctx); lost != nil {
 			return lost
 		}
 	}
@@ -83,12 +75,12 @@ func (h *Handle) orLost(ctx context.Context, err error) error {
 // g does not hold, ErrTooManyExtents if the two files have too many extents for one transaction,
 // and ErrStale and lost data as for LinkNew.
 func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
-	if g.Ino == h.n.ino {
+	if g.Ino == h.Ino() {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", g.Ino, fs.ErrInvalid)
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()
-	done, _, err := h.f.acquire(ctx, []fs.Ino{g.Ino}, nil)
+	done, _, err := h.f.client.Acquire(ctx, g.Ino)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fs.Attr{}, fmt.Errorf("%v: %w", err, fs.ErrConflict)
 	}
@@ -96,9 +88,9 @@ func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
 		return fs.Attr{}, err
 	}
 	defer done()
-	dst := h.f.table.get(g.Ino)
-	defer h.f.table.release(dst)
-	unlock, err := lockBoth(ctx, h.n, dst)
+	dst := h.f.writer.Use(g.Ino)
+	defer dst.Release()
+	unlock, err := writeback.LockBoth(ctx, h.n, dst)
 	if err != nil {
 		return fs.Attr{}, err
 	}
@@ -108,17 +100,14 @@ func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
 	}
 	// What this mount has written to dst comes before its replacement. If some of that is lost, its
 	// writer is told.
-	if _, err := dst.drain(ctx, h.f); err != nil {
+	if _, err := dst.Drain(ctx); err != nil {
 		return fs.Attr{}, err
 	}
-	h.n.mu.Lock()
-	size := h.n.attr.Size
-	h.n.mu.Unlock()
-	r, err := h.f.replace(ctx, g, h.n.ino, size)
+	r, err := h.f.replace(ctx, g, h.Ino(), h.n.Attr().Size)
 	if err != nil {
-		return fs.Attr{}, staleIfGone(err) // if dst is gone that is a conflict, so this error is about the source
+		return fs.Attr{}, fs.StaleIfGone(err) // if dst is gone that is a conflict, so this error is about the source
 	}
-	return dst.observe(h.f, r.Attr), nil
+	return dst.Observe(r.Attr), nil
 }
 
 // complete flushes h's file, whose operation lock is held. It returns an error if anything that was
@@ -127,19 +116,11 @@ func (h *Handle) complete(ctx context.Context) error {
 	if err := h.canWrite(); err != nil {
 		return err
 	}
-	waited := h.n.drained(ctx, h.f)
+	waited := h.n.DrainAll(ctx)
 	if err := h.Lost(); err != nil {
 		return err
 	}
 	return waited
-}
-
-// Lost returns an error, once, if something written through h could not be flushed and is lost.
-func (h *Handle) Lost() error {
-	if err := h.lateError(); err != nil {
-		return fmt.Errorf("earlier writes to inode %d are lost: %w", h.n.ino, err)
-	}
-	return nil
 }
 
 // replaceSteps are the numbers of operations that the cut of the old content and the clone of the
@@ -152,7 +133,7 @@ func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64) (fs.
 	old := uint64(0)
 	for _, steps := range replaceSteps {
 		if steps > 1 {
-			a, err := plainCall(ctx, f, func(ctx context.Context) (fs.Attr, error) { return f.meta.Getattr(ctx, g.Ino) })
+			a, err := f.client.CommittedAttr(ctx, g.Ino)
 			if errors.Is(err, fs.ErrNotExist) {
 				return fs.Result{}, fmt.Errorf("%v: %w", err, fs.ErrConflict)
 			}
@@ -162,7 +143,7 @@ func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64) (fs.
 			old = a.Size
 		}
 		var results []fs.Result
-		results, err = f.doAcquired(ctx, Guards{g}.before(replaceOps(g.Ino, old, src, size, steps, f.now())...)...)
+		results, err = f.writer.DoAcquired(ctx, Guards{g}.before(replaceOps(g.Ino, old, src, size, steps, f.now())...)...)
 		if err == nil {
 			return results[len(results)-1], nil
 		}

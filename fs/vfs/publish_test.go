@@ -73,7 +73,7 @@ func TestLinkNew_AfterALossNamesNothing(t *testing.T) {
 	if err := w.meta.Reap(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "there is another session", func() bool { r := m.sessions.Get(); return r != nil && r != old })
+	eventually(t, "there is another session", func() bool { r := m.client.Session(); return r != nil && r != old })
 	_, err = h.LinkNew(ctxT(t), fs.RootIno, "f")
 	mustBeErr(t, err, fs.ErrStale)
 	_, err = m.Lookup(ctxT(t), fs.RootIno, "f")

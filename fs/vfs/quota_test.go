@@ -176,7 +176,7 @@ func shareInodes(t *testing.T, happens string, limit uint64) {
 			t.Error(err)
 		}
 	case "a mount dies":
-		dead := victim.sessions.Get().Session
+		dead := victim.client.Session().Session
 		victim.abandon()
 		time.Sleep(6 * time.Second)
 		if err := w.meta.Expire(dead); err != nil {

@@ -4,29 +4,60 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
-	"dfs/blob"
 	"dfs/fs"
-	"dfs/fs/vfs/blobcache"
-	"dfs/fs/vfs/session"
+	"dfs/fs/lazycontext"
+	"dfs/fs/vfs/blobreader"
+	"dfs/fs/vfs/writeback"
 )
 
-// readTries is how often a read asks for the file's extents again when a blob is gone: another
-// mount has replaced the data, or the blob is on other nodes now.
-const readTries = 3
+const (
+	// readTries is how often a read asks for the file's extents again when a blob is gone: another
+	// mount has replaced the data, or the blob is on other nodes now.
+	readTries = 3
+	// locateWait is for how long a read waits for the leader to say again where bytes are.
+	locateWait = time.Second
+	// smallFile is the size up to which the neighbours of a file in its blob are read together with it.
+	smallFile = 256 << 10
+)
 
-// read fills p from off on, up to the end of the file, and returns the number of bytes. If l is not
-// nil, some of them may be in l instead of p.
-func (n *inode) read(ctx context.Context, f *FS, p []byte, off uint64, l *lender) (int, error) {
+// Read fills p from off on and returns the number of bytes. It is less than len(p) only at the end
+// of the file.
+func (h *Handle) Read(ctx context.Context, p []byte, off uint64) (int, error) {
+	if err := h.usable(); err != nil {
+		return 0, err
+	}
+	if _, err := h.n.Refresh(ctx); err != nil {
+		return 0, fmt.Errorf("read inode %d: %w", h.Ino(), err)
+	}
+	return h.read(ctx, p, off, nil)
+}
+
+// read is Read once the attributes are known. If l is not nil, some bytes may be in l instead of p.
+func (h *Handle) read(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (int, error) {
+	ctx, cancel := lazycontext.WithTimeout(ctx, h.f.cfg.OpTimeout)
+	defer cancel()
+	k, err := h.readData(ctx, p, off, l)
+	if err != nil {
+		return 0, fmt.Errorf("read inode %d at %d: %w", h.Ino(), off, fs.Unavailable(err))
+	}
+	h.noteRead()
+	if k > 0 && h.flags&OpenNoReadAhead == 0 && h.f.cfg.ReadAhead > 0 {
+		h.readAhead(off, uint64(k))
+	}
+	return k, nil
+}
+
+// readData is read without the access time and the read-ahead.
+func (h *Handle) readData(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (int, error) {
 	for try := 1; ; try++ {
-		if l != nil {
-			l.parts = nil
-		}
-		k, err := n.readOnce(ctx, f, p, off, l)
+		l.Reset()
+		k, err := h.readOnce(ctx, p, off, l)
 		if !vanished(err) || try == readTries || ctx.Err() != nil {
-			return k, staleIfGone(err)
+			return k, fs.StaleIfGone(err)
 		}
-		f.leases.forgetLayout(n.ino)
+		h.f.cache.ForgetLayout(h.Ino())
 	}
 }
 
@@ -36,22 +67,23 @@ func vanished(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrAccess)
 }
 
-func (n *inode) readOnce(ctx context.Context, f *FS, p []byte, off uint64, l *lender) (done int, err error) {
-	var told *answer
+func (h *Handle) readOnce(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (done int, err error) {
+	var fetched fetchedLayout
 	located := false // ask only once: a file may change again before each answer
 	for done < len(p) {
-		plan := n.plan(f, p[done:], off+uint64(done), told)
+		plan := h.plan(p[done:], off+uint64(done), fetched)
 		if plan.ask {
-			if told, err = f.layoutAtLeader(ctx, n, plan.unknown); err != nil {
+			fetched.from = plan.unknown
+			if fetched.Layout, err = h.f.client.FetchLayout(ctx, h.Ino(), plan.unknown); err != nil {
 				return 0, err
 			}
 			continue
 		}
-		if !located && f.locateAgain(ctx, n, plan.pieces) {
+		if !located && h.locateAgain(ctx, plan.pieces) {
 			located = true
 			continue
 		}
-		if err := f.fill(ctx, p[done:], off+uint64(done), plan.pieces, l); err != nil {
+		if err := h.f.reader.Fill(ctx, p[done:], off+uint64(done), plan.pieces, l); err != nil {
 			return 0, err
 		}
 		if done += plan.size; !plan.more {
@@ -61,47 +93,59 @@ func (n *inode) readOnce(ctx context.Context, f *FS, p []byte, off uint64, l *le
 	return done, nil
 }
 
-// plan is the next step of a read. Unflushed bytes and zeros are in place already.
-type plan struct {
-	size    int     // how many bytes can be read now, up to the end of the file
-	pieces  []piece // to copy from the metadata or from blobs
-	more    bool    // another plan is needed for what follows
-	ask     bool    // the leader must first be asked for extents,
-	unknown uint64  // from this offset on
+// fetchedLayout is the leader's answer about the layout of a file from an offset on. It is used directly
+// only if it came without a lease. Layout may be nil.
+type fetchedLayout struct {
+	*fs.Layout
+	from uint64
 }
 
-// plan makes a plan for one moment. Dirty data replaces data that is being flushed, and both
-// replace the extents. told is what the leader has said about the extents since the read began; it
-// may be nil.
-func (n *inode) plan(f *FS, p []byte, off uint64, told *answer) plan {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	left := n.dirty.Overlay(p, off, []fs.Range{{From: off, To: off + uint64(len(p))}})
-	for i := len(n.flights) - 1; i >= 0; i-- {
-		left = n.flights[i].segs.Overlay(p, off, left)
-	}
-	if len(left) == 0 {
-		return plan{size: len(p)}
-	}
-	lay, unknown, leased := f.leases.layout(n.ino, fs.Range{From: left[0].From, To: left[len(left)-1].To})
-	if lay == nil && !leased && told.covers(left[0].From, n.attr.Version) {
-		lay = told.Layout
-	}
-	if lay == nil {
-		return plan{ask: true, unknown: unknown}
-	}
-	size := max(lay.Attr.Size, n.end())
+// covers reports whether the answer is about the byte at an offset, and not older than a Version.
+func (l fetchedLayout) covers(off, version uint64) bool {
+	return l.Layout != nil && l.from <= off && (l.More == 0 || off < l.More) && l.Attr.Version >= version
+}
+
+// plan is the next step of a read. Unflushed bytes and zeros are in place already.
+type plan struct {
+	size    int                // how many bytes can be read now, up to the end of the file
+	pieces  []blobreader.Piece // to copy from the metadata or from blobs
+	more    bool               // another plan is needed for what follows
+	ask     bool               // the leader must first be asked for extents,
+	unknown uint64             // from this offset on
+}
+
+// plan makes a plan for one moment. fetched is what the leader has said since the read began.
+func (h *Handle) plan(p []byte, off uint64, fetched fetchedLayout) plan {
+	pl := plan{size: len(p)}
+	h.n.Overlay(p, off, func(m writeback.Missing) {
+		span := fs.Range{From: m.Ranges[0].From, To: m.Ranges[len(m.Ranges)-1].To}
+		layout, unknown, leased := h.f.cache.Layout(h.Ino(), span)
+		if layout == nil && !leased && fetched.covers(span.From, m.Version) {
+			layout = fetched.Layout
+		}
+		if layout == nil {
+			pl = plan{ask: true, unknown: unknown}
+		} else {
+			pl = planFrom(layout, m, p, off)
+		}
+	})
+	return pl
+}
+
+// planFrom returns the plan to read what is missing of p by a layout.
+func planFrom(layout *fs.Layout, m writeback.Missing, p []byte, off uint64) (pl plan) {
+	size := max(layout.Attr.Size, m.End)
 	if off >= size {
 		return plan{}
 	}
-	pl := plan{size: int(min(uint64(len(p)), size-off))}
-	if lay.More != 0 && lay.More < off+uint64(pl.size) {
-		pl.size, pl.more = int(lay.More-off), true
+	pl.size = int(min(uint64(len(p)), size-off))
+	if layout.More != 0 && layout.More < off+uint64(pl.size) {
+		pl.size, pl.more = int(layout.More-off), true
 	}
-	for _, s := range left {
-		if s.To = min(s.To, off+uint64(pl.size)); s.From < s.To {
-			found := pieces(lay, s)
-			clearHoles(p, off, s, found)
+	for _, r := range m.Ranges {
+		if r.To = min(r.To, off+uint64(pl.size)); r.From < r.To {
+			found := blobreader.Pieces(layout, r)
+			clearHoles(p, off, r, found)
 			pl.pieces = append(pl.pieces, found...)
 		}
 	}
@@ -109,67 +153,44 @@ func (n *inode) plan(f *FS, p []byte, off uint64, told *answer) plan {
 }
 
 // clearHoles writes zeros where a range of a file has no pieces. p starts at off in the file.
-func clearHoles(p []byte, off uint64, s fs.Range, pieces []piece) {
-	at := s.From
+func clearHoles(p []byte, off uint64, r fs.Range, pieces []blobreader.Piece) {
+	at := r.From
 	for i := range pieces {
 		if e := &pieces[i]; e.Off > at {
 			clear(p[at-off : e.Off-off])
 		}
 		at = max(at, pieces[i].End())
 	}
-	clear(p[at-off : s.To-off])
+	clear(p[at-off : r.To-off])
 }
 
-// fill copies pieces to their places in p, which starts at off in the file, or lends them to l, which
-// may be nil. It fetches their blobs at the same time.
-func (f *FS) fill(ctx context.Context, p []byte, off uint64, pieces []piece, l *lender) error {
-	fetching := make([][]*blobcache.Part, len(pieces))
-	for i := range pieces {
-		e := &pieces[i]
-		if e.Inline() {
-			copy(p[e.Off-off:], e.Data)
-			continue
-		}
-		if e.BlobOff+e.Len > uint64(e.blob.Length) {
-			return fmt.Errorf("extent at %d reaches beyond blob %s: %w", e.Off, e.Blob, fs.ErrCorrupt)
-		}
-		fetching[i] = f.startPiece(e)
+// locateAgain asks the leader again where a file's bytes are, if the layout is old and some of the
+// pieces must be fetched. It reports whether the leader has answered. If not, the bytes should still
+// be where they were, because nothing is deleted without a leader.
+func (h *Handle) locateAgain(ctx context.Context, pieces []blobreader.Piece) bool {
+	missing := h.f.reader.FirstMissing(pieces)
+	if missing == nil || !h.f.cache.IsLayoutOld(h.Ino()) {
+		return false
 	}
-	for i, parts := range fetching {
-		e := &pieces[i]
-		for _, part := range parts {
-			data, at, err := part.Bytes(ctx, e.BlobOff, e.BlobOff+e.Len)
-			if err != nil {
-				return err
-			}
-			if at += e.Off - e.BlobOff; !l.lend(at, data) {
-				copy(p[at-off:], data)
-			}
-		}
-	}
-	return nil
+	ctx, cancel := context.WithTimeout(ctx, locateWait)
+	defer cancel()
+	_, err := h.f.client.FetchLayout(ctx, h.Ino(), missing.Off)
+	return err == nil
 }
 
-// startPiece starts to fetch the bytes of a piece.
-func (f *FS) startPiece(p *piece) []*blobcache.Part { return f.cache.Start(p.want(f.sessions.Get())) }
-
-// want returns what to fetch for a piece. A session that may read only its own files names the
-// file, and gets all of the chunks that the extent maps.
-func (p *piece) want(r *session.Session) blobcache.Want {
-	w := blobcache.Want{Info: &p.blob, From: uint32(p.BlobOff), To: uint32(p.BlobOff + p.Len)}
-	if r != nil && r.NeedsFileRef {
-		whole := &p.whole
-		from, to := blob.Cover(p.blob.Length, w.From, w.To-w.From)
-		w.From, w.To = max(from, uint32(whole.BlobOff)), min(to, uint32(whole.BlobOff+whole.Len))
-		w.File = &blob.FileRef{Session: r.ID, Epoch: r.Epoch, Ino: p.ino, Index: p.index, Off: whole.Off + uint64(w.From) - whole.BlobOff}
+// readAhead starts to fetch data that the reader will probably want after a read of length bytes at
+// off. It does not wait.
+func (h *Handle) readAhead(off, length uint64) {
+	f := h.f
+	if whole := (fs.Range{To: smallFile}); off == 0 {
+		if layout, _, _ := f.cache.Layout(h.Ino(), whole); layout != nil && layout.Attr.Size <= smallFile {
+			f.reader.PrefetchNeighbours(blobreader.Pieces(layout, whole))
+		}
 	}
-	return w
-}
-
-// staleIfGone replaces ErrNotExist with ErrStale, which is what the user of an open file must get.
-func staleIfGone(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", fs.ErrStale, err)
+	var next fs.Range
+	if next.From, next.To = h.ahead.Next(off, length, uint64(f.cfg.ReadAhead)); next.From < next.To {
+		if layout, _, _ := f.cache.Layout(h.Ino(), next); layout != nil {
+			f.reader.Prefetch(blobreader.Pieces(layout, next))
+		}
 	}
-	return err
 }

@@ -27,8 +27,8 @@ func TestSequentialReader_FindsItsDataFetchedAhead(t *testing.T) {
 			t.Fatalf("read at %d: %v", off, err)
 		}
 	}
-	eventually(t, "data is fetched ahead", func() bool { return b.cache.Bytes() >= 6<<20 })
-	if n := b.cache.Bytes(); n > 9<<20 {
+	eventually(t, "data is fetched ahead", func() bool { return b.reader.Cache().Bytes() >= 6<<20 })
+	if n := b.reader.Cache().Bytes(); n > 9<<20 {
 		t.Fatalf("%d bytes were fetched for a reader at 3 MiB", n)
 	}
 	if calls := b.sw.count("get"); calls > 24 {
@@ -50,7 +50,7 @@ func TestRandomReader_FetchesLittleMoreThanItReads(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := b.cache.Bytes(); n > 20*2*64<<10+1<<20 {
+	if n := b.reader.Cache().Bytes(); n > 20*2*64<<10+1<<20 {
 		t.Fatalf("%d bytes were fetched", n)
 	}
 }
@@ -63,7 +63,7 @@ func TestBlobCache_StaysWithinItsBound(t *testing.T) {
 	h.mustWrite(t, want, 0)
 	h.mustFlush(t)
 	h.mustBe(t, want)
-	eventually(t, "the cache is within its bound", func() bool { return m.cache.Bytes() <= 300_000 })
+	eventually(t, "the cache is within its bound", func() bool { return m.reader.Cache().Bytes() <= 300_000 })
 }
 
 func TestConcurrentReaders_ShareOneFetch(t *testing.T) {
@@ -136,7 +136,7 @@ func TestSeekHole_FindsTheEndOfAFileThatIsTooFragmentedToBeRemembered(t *testing
 			}
 			ops = append(ops, op)
 		}
-		if _, err := m.do(ctxT(t), ops...); err != nil {
+		if _, err := m.writer.Do(ctxT(t), ops...); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -3,13 +3,13 @@ package vfs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"sync"
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/vfs/blobreader"
 	"dfs/raftmeta/state"
 )
 
@@ -24,7 +24,7 @@ func (f *FS) Repack(ctx context.Context, list []state.MappedExtent) (used uint64
 	if f.ReadOnly() {
 		return 0, fs.ErrReadOnly
 	}
-	if !f.tasks.run(func() { used, err = f.repack(ctx, list) }) {
+	if !f.tasks.Run(func() { used, err = f.repack(ctx, list) }) {
 		return 0, fs.ErrClosed
 	}
 	return used, err
@@ -33,7 +33,7 @@ func (f *FS) Repack(ctx context.Context, list []state.MappedExtent) (used uint64
 func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.OpTimeout)
 	defer cancel()
-	defer context.AfterFunc(f.life, cancel)()
+	defer context.AfterFunc(f.tasks.Context(), cancel)()
 	list, data, unread := f.readAll(ctx, list)
 	if unread != nil {
 		unread = fmt.Errorf("copy parts of files: %w", unread)
@@ -41,32 +41,29 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 	if len(list) == 0 {
 		return 0, unread
 	}
-	r, err := f.sessions.Wait(ctx)
+	s, err := f.client.AwaitSession(ctx)
 	if err != nil {
 		return 0, err
 	}
-	b := blob.New(r.NextBlob(), data)
-	id := r.Begin()
-	nodes, err := f.stage(ctx, r, id, b, 1)
+	b := blob.New(s.NextBlob(), data)
+	id := s.Begin()
+	nodes, err := f.writer.Stage(ctx, s, id, b, 1)
 	if err != nil {
-		r.End(id)
-		return 0, fmt.Errorf("stage blob %s: %w", b.ID, err)
+		s.End(id)
+		return 0, err
 	}
-	if want := min(mostReplicas(list), r.Replicas); len(nodes) < want {
-		r.End(id)
+	if want := min(mostReplicas(list), s.Replicas); len(nodes) < want {
+		s.End(id)
 		return 0, fmt.Errorf("only %d nodes have stored the copy of data that %d nodes have; is a storage node down or full? %w", len(nodes), want, fs.ErrUnavailable)
 	}
-	d := f.transactUnder(ctx, r, id, remaps(list, b.ID), []fs.BlobInfo{b.Info(nodes)})
-	if errors.Is(d.err, fs.ErrFenced) {
-		f.fenced(r)
+	o := f.client.CommitOrAbort(ctx, s, s.Tx(id, remaps(list, b.ID), []fs.BlobInfo{b.Info(nodes)}))
+	if o.Err != nil {
+		return 0, o.Err
 	}
-	if d.err != nil {
-		return 0, d.err
-	}
-	for _, result := range d.result.Results {
+	for _, result := range o.Result.Results {
 		used += result.N
 	}
-	return used, cmp.Or(fs.FromCode(d.result.Err), unread)
+	return used, cmp.Or(fs.FromCode(o.Result.Err), unread)
 }
 
 // mostReplicas returns how many replicas the best replicated blob of the list has. A blob in a
@@ -88,11 +85,11 @@ func mostReplicas(list []state.MappedExtent) (most int) {
 func (f *FS) readAll(ctx context.Context, all []state.MappedExtent) (list []state.MappedExtent, data []byte, failed error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.OpTimeout/2) // the other half is for storing the copy
 	defer cancel()
-	pieces := make([]piece, len(all))
+	pieces := make([]blobreader.Piece, len(all))
 	end := uint64(0)
 	for i, e := range all {
 		if !e.Inline() {
-			pieces[i].blob = e.Stored.BlobInfo
+			pieces[i].Info = e.Stored.BlobInfo
 		}
 		pieces[i].Extent = e.Extent
 		pieces[i].Off = end // in the copy
@@ -105,7 +102,7 @@ func (f *FS) readAll(ctx context.Context, all []state.MappedExtent) (list []stat
 	errs := make([]error, len(all))
 	var reads sync.WaitGroup
 	for i := range pieces {
-		reads.Go(func() { errs[i] = f.fill(ctx, data, 0, pieces[i:i+1], nil) })
+		reads.Go(func() { errs[i] = f.reader.Fill(ctx, data, 0, pieces[i:i+1], nil) })
 	}
 	reads.Wait()
 	n := 0

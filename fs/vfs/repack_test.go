@@ -15,6 +15,7 @@ import (
 
 	"dfs/blob/compact"
 	"dfs/fs"
+	"dfs/fs/vfs/cache"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
 )
@@ -210,10 +211,11 @@ func TestCompaction_LeavesOutWhatCannotBeRead(t *testing.T) {
 func TestCompaction_DoesNotLowerTheNumberOfReplicas(t *testing.T) {
 	all := []fs.NodeID{"n1", "n2", "n3"}
 	w := newWorld(t, memleader.Config{Replicas: 3, MinReplicas: 2, Nodes: []fs.NodeInfo{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}}})
-	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	m.blobs = voting{m.blobs, func() []fs.NodeID { return all }}
+	w.votes = func() []fs.NodeID { return all }
+	m := w.leased(t, Config{})
 	up := all[:2]
-	node.blobs = voting{node.blobs, func() []fs.NodeID { return up }}
+	w.votes = func() []fs.NodeID { return up }
+	node := w.leased(t, Config{})
 	h, content := m.create("f"), pattern(1, 300_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)
@@ -354,7 +356,7 @@ func TestCompaction_OfAFileThatIsReadLater(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var slept atomic.Int64
 	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	reader := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return bootTime.now() + time.Duration(slept.Load()) }})
+	reader := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
 	h, content := m.create("f"), pattern(1, 100_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)
@@ -368,7 +370,7 @@ func TestCompaction_OfAFileThatIsReadLater(t *testing.T) {
 	if err := w.compact(t, node); err != nil {
 		t.Fatal(err)
 	}
-	slept.Store(int64(locatedMax))
+	slept.Store(int64(cache.LayoutAgeMax))
 	reader.awaitLeases()
 	reader.sw.hook("get.missing", func() error { t.Error("the mount reads a blob that was deleted"); return nil })
 	r.mustBe(t, content)
@@ -383,7 +385,7 @@ func TestCompaction_OfAFileThatIsClonedLater(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var slept atomic.Int64
 	node := w.leased(t, Config{})
-	m := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return bootTime.now() + time.Duration(slept.Load()) }})
+	m := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
 	h, content := m.create("f"), pattern(1, 100_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)
@@ -394,13 +396,13 @@ func TestCompaction_OfAFileThatIsClonedLater(t *testing.T) {
 	if err := w.compact(t, node); err != nil {
 		t.Fatal(err)
 	}
-	slept.Store(int64(locatedMax / 2))
+	slept.Store(int64(cache.LayoutAgeMax / 2))
 	m.awaitLeases()
 	c := m.create("clone")
 	if _, err := h.clone(ctxT(t), c, fs.Clone{Len: 40_000}); err != nil {
 		t.Fatal(err)
 	}
-	slept.Store(int64(locatedMax))
+	slept.Store(int64(cache.LayoutAgeMax))
 	m.awaitLeases()
 	m.sw.hook("get.missing", func() error { t.Error("the mount reads a blob that was deleted"); return nil })
 	c.mustBe(t, content[:40_000])
@@ -439,12 +441,12 @@ func TestCompaction_OfAFileWithASnapshot(t *testing.T) {
 func TestRead_OfAFileThatWasOpenForLongWorksWithoutALeader(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var slept atomic.Int64
-	m := w.leased(t, Config{OpTimeout: 3 * time.Second, CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return bootTime.now() + time.Duration(slept.Load()) }})
+	m := w.leased(t, Config{OpTimeout: 3 * time.Second, CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
 	h, content := m.create("f"), pattern(1, 100_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)
 	h.mustBe(t, content)
-	slept.Store(int64(locatedMax))
+	slept.Store(int64(cache.LayoutAgeMax))
 	m.awaitLeases()
 	m.sw.set("layout", fs.ErrUnavailable)
 	h.mustBe(t, content)
@@ -457,12 +459,12 @@ func TestRead_OfAFileThatWasOpenForLongWorksWithoutALeader(t *testing.T) {
 func TestRead_OfBytesInTheCacheDoesNotAskWhereTheyAre(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var slept atomic.Int64
-	m := w.leased(t, Config{Boottime: func() time.Duration { return bootTime.now() + time.Duration(slept.Load()) }})
+	m := w.leased(t, Config{Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
 	h, content := m.create("f"), pattern(1, 100_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)
 	h.mustBe(t, content)
-	slept.Store(int64(locatedMax))
+	slept.Store(int64(cache.LayoutAgeMax))
 	m.awaitLeases()
 	if n := m.asked(func() { h.mustBe(t, content) }, "layout"); n > 0 {
 		t.Errorf("a read of cached bytes has asked for the layout %d times", n)

@@ -43,7 +43,7 @@ func (w *world) used(t testing.TB) (bytes uint64) {
 
 // knows waits until the mount has been told that there are limits.
 func (m *mount) knows() *mount {
-	for !m.nodes.limited() {
+	for !m.Limited() {
 		time.Sleep(time.Millisecond)
 	}
 	return m
@@ -81,7 +81,7 @@ func TestWrite_TakesAllThatTheQuotaLeavesAndThenSaysSo(t *testing.T) {
 				t.Fatalf("%d bytes are used, of %d", used, limit)
 			}
 			h.mustWrite(t, make([]byte, 5000), 7000) // replaces existing data
-			if _, err := m.FS.Setattr(ctxT(t), h.n.ino, fs.Setattr{Set: fs.SetSize, Size: 1 << 20}); err != nil {
+			if _, err := m.FS.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 1 << 20}); err != nil {
 				t.Fatal(err)
 			}
 			h.mustWrite(t, make([]byte, 1<<20), 1<<20)
@@ -170,7 +170,7 @@ func TestWrite_WithoutAReservationIsFlushedAtOnce(t *testing.T) {
 	h := m.create("f")
 	m.sw.set("room", fs.ErrInvalid)
 	h.mustWrite(t, []byte("data"), 0)
-	if h.n.isUnflushed() {
+	if h.n.IsUnflushed() {
 		t.Error("it is in memory only")
 	}
 	h.mustBe(t, []byte("data"))
@@ -181,7 +181,7 @@ func TestWrite_IsRefusedWhenANodeHasNoSpaceForMetadata(t *testing.T) {
 	h := m.create("f")
 	m.sw.set("room", fs.ErrNoSpace)
 	n, err := h.Write(ctxT(t), []byte("refused"), 0)
-	if mustBeErr(t, err, fs.ErrNoSpace); n != 0 || h.n.isUnflushed() {
+	if mustBeErr(t, err, fs.ErrNoSpace); n != 0 || h.n.IsUnflushed() {
 		t.Errorf("%d bytes were taken", n)
 	}
 	m.sw.set("room", nil)

@@ -29,13 +29,13 @@ func (h *Handle) Seek(ctx context.Context, off uint64, whence Whence) (uint64, e
 	if err := h.usable(); err != nil {
 		return 0, err
 	}
-	if err := h.n.flushed(ctx, h.f); err != nil { // only the leader knows all holes
+	if err := h.n.Flush(ctx); err != nil { // only the leader knows all holes
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()
 	for {
-		lay, err := h.f.layoutFrom(ctx, h.n, off)
+		lay, err := h.f.client.Layout(ctx, h.Ino(), off)
 		if err != nil {
 			return 0, fs.Unavailable(err)
 		}

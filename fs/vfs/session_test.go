@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/session"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
@@ -17,7 +16,7 @@ import (
 
 func expire(t *testing.T, w *world, m *mount) *session.Session {
 	t.Helper()
-	r := m.sessions.Get()
+	r := m.client.Session()
 	if err := w.meta.Expire(r.Session); err != nil {
 		t.Fatal(err)
 	}
@@ -36,14 +35,14 @@ func TestFencedSession_LosesItsDataAndSaysSoOnce(t *testing.T) {
 			h.mustWrite(t, []byte("lost"), 0)
 			if phase == "flying" {
 				g := m.block("commit")
-				m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+				m.writer.StartFlush()
 				<-g.reached
 				expire(t, w, m)
 				close(g.open)
 			} else {
 				expire(t, w, m)
 			}
-			eventually(t, "a new session is open", func() bool { r := m.sessions.Get(); return r != nil && r.ID > 1 })
+			eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 			mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
 			mustBeErr(t, h2.Fsync(ctxT(t), false), fs.ErrFenced)
 			h.mustFlush(t)
@@ -83,7 +82,7 @@ func TestFencedSession_OpenFilesArePinnedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	expire(t, w, m) // the leader deletes the file
-	eventually(t, "a new session is open", func() bool { r := m.sessions.Get(); return r != nil && r.ID > 1 })
+	eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
 	if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 		t.Fatal(err)
 	}
@@ -117,13 +116,13 @@ func TestReleaseWhileASessionIsReplaced_LeavesNoPin(t *testing.T) {
 	eventually(t, "f is pinned under the new session", func() bool { return w.meta.Pins() == 1 })
 	h.Release()
 	close(released)
-	eventually(t, "only g is pinned", func() bool { return m.sessions.Get() != nil && pinnedOnly(m, stay.Ino()) })
+	eventually(t, "only g is pinned", func() bool { return m.client.Session() != nil && pinnedOnly(m, stay.Ino()) })
 	eventually(t, "and the leader knows", func() bool { return w.meta.Pins() == 1 })
 }
 
 // pinnedOnly reports whether ino is pinned, and nothing else is.
 func pinnedOnly(m *mount, ino fs.Ino) bool {
-	all := m.pins.All()
+	all := m.client.Pins.All()
 	return len(all) == 1 && all[0] == ino
 }
 
@@ -200,7 +199,7 @@ func TestFailover_TheFirstKeepaliveReportsPinsThatTheListMissed(t *testing.T) {
 	h.mustWrite(t, []byte("data"), 0)
 	h.mustFlush(t)
 	h.Release()
-	eventually(t, "f is not pinned", func() bool { return w.meta.Pins() == 0 && !m.pins.Has(h.Ino()) })
+	eventually(t, "f is not pinned", func() bool { return w.meta.Pins() == 0 && !m.client.Pins.Has(h.Ino()) })
 
 	var opened *Handle
 	missed := make(chan error, 1)
@@ -315,13 +314,13 @@ func TestPins_ManyUnpinsDoNotWaitForTheNextKeepalive(t *testing.T) {
 	m := w.mount(t, Config{})
 	eventually(t, "the first beat", func() bool { return m.sw.count("beat") > 0 })
 	for ino := range fs.Ino(4096) {
-		if err := m.pins.Hold(ctxT(t), ino+100); err != nil {
+		if err := m.client.Pins.Hold(ctxT(t), ino+100); err != nil {
 			t.Fatal(err)
 		}
-		m.pins.Release(ino + 100)
+		m.client.Pins.Release(ino + 100)
 	}
 	eventually(t, "all are unpinned", func() bool {
-		return m.pins.Len() == 0
+		return m.client.Pins.Len() == 0
 	})
 	if n := m.sw.count("beat"); n > 3 {
 		t.Fatalf("%d beats", n)

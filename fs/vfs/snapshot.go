@@ -7,6 +7,9 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/blobcache"
+	"dfs/fs/vfs/blobreader"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/writeback"
 	"dfs/raftmeta/state"
 )
 
@@ -19,7 +22,7 @@ import (
 type Snapshot struct {
 	f      *FS
 	ino    fs.Ino
-	pinned *inode // nil: the file is in a snapshot of the cluster, and cannot change
+	pinned *writeback.Inode // nil: the file is in a snapshot of the cluster, and cannot change
 	attr   fs.Attr
 	until  uint64
 	layout *state.Partial // has only extents and blobs of the file
@@ -36,11 +39,11 @@ func (f *FS) Snapshot(ctx context.Context, ino fs.Ino) (*Snapshot, error) {
 		}
 		return f.SnapshotOf(a)
 	}
-	n, a, err := f.hold(ctx, ino)
+	n, a, err := f.hold(ctx, ino, false)
 	if err == nil {
-		if err = openable(a); err == nil && n.isUnflushed() {
-			if err = n.flushed(ctx, f); err == nil {
-				a, err = f.refresh(ctx, n)
+		if err = openable(a); err == nil && n.IsUnflushed() {
+			if err = n.Flush(ctx); err == nil {
+				a, err = n.Refresh(ctx)
 			}
 		}
 		if err != nil {
@@ -112,7 +115,7 @@ func (s *Snapshot) read(ctx context.Context, p []byte, off uint64) error {
 			}
 			continue
 		}
-		if err := s.f.fill(ctx, p, off, pieces(lay, want), nil); err != nil || lay.More == 0 {
+		if err := s.f.reader.Fill(ctx, p, off, blobreader.Pieces(lay, want), nil); err != nil || lay.More == 0 {
 			return err
 		}
 		want.From = lay.More
@@ -123,11 +126,11 @@ func (s *Snapshot) read(ctx context.Context, p []byte, off uint64) error {
 // learn asks for extents from an offset on. It accepts only those of the snapshot's Version, so
 // that a read never mixes two.
 func (s *Snapshot) learn(ctx context.Context, from uint64) error {
-	lay, err := plainCall(ctx, s.f, func(ctx context.Context) (*fs.Layout, error) {
-		return s.f.meta.Layout(ctx, s.ino, from, s.until-from)
+	lay, err := client.Read(ctx, s.f.client, func(ctx context.Context, m fs.Meta) (*fs.Layout, error) {
+		return m.Layout(ctx, s.ino, from, s.until-from)
 	})
 	if err != nil {
-		return fmt.Errorf("layout: %w", staleIfGone(err))
+		return fmt.Errorf("layout: %w", fs.StaleIfGone(err))
 	}
 	if lay.Attr.Version != s.attr.Version {
 		return fmt.Errorf("the file has changed: %w", fs.ErrConflict)
@@ -151,7 +154,7 @@ func (s *Snapshot) readAhead(off, n uint64) {
 		return
 	}
 	if lay, _, ok := s.layout.Layout(&s.attr, next.From, next.To); ok {
-		s.f.prefetch(pieces(lay, next))
+		s.f.reader.Prefetch(blobreader.Pieces(lay, next))
 	}
 }
 
@@ -159,10 +162,10 @@ func (s *Snapshot) readAhead(off, n uint64) {
 // lease.
 func ReadPast[T any](ctx context.Context, f *FS, ino fs.Ino, call func(context.Context, fs.Reader) (T, error)) (T, error) {
 	if s, present := ino.Snapshot(); s == fs.SnapshotList {
-		if err := f.commitJournal(ctx, present); err != nil { // the leader may not know the directory yet
+		if err := f.writer.CommitJournal(ctx, present); err != nil { // the leader may not know the directory yet
 			var none T
 			return none, err
 		}
 	}
-	return plainCall(ctx, f, func(ctx context.Context) (T, error) { return call(ctx, f.meta) })
+	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (T, error) { return call(ctx, m) })
 }

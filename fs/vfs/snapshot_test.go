@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"dfs/fs"
-	"dfs/fs/vfs/blobcache"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
 )
@@ -38,7 +37,7 @@ func TestSnapshot_ShowsOneVersion(t *testing.T) {
 		t.Fatalf("%d bytes, %v", len(p), err)
 	}
 	// When the old blobs have been deleted, reads say so.
-	s.layout, s.f.cache = state.NewPartial(), blobcache.New(0, m.fetch)
+	s.layout = state.NewPartial()
 	if _, err := read(100); !errors.Is(err, fs.ErrConflict) {
 		t.Errorf("of a layout that is no more: %v", err)
 	}

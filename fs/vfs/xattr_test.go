@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
 	"dfs/raftmeta/memleader"
 	"dfs/raftmeta/state"
 )
@@ -90,7 +89,7 @@ func TestACLOfAFileWhoseDataIsBeingFlushed_Stays(t *testing.T) {
 		h.mustFlush(t)
 		h.mustWrite(t, pattern(2, 100_000), 0)
 		g := m.block("commit")
-		m.launch(m.dirty.all(), (*dirty.Segments).TakeAll)
+		m.writer.StartFlush()
 		<-g.reached
 		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetUID, UID: 5})
 		done := make(chan error, 1)
@@ -187,7 +186,7 @@ func TestLateAnswer_DoesNotSetTheCtimeBack(t *testing.T) {
 	time.Sleep(2 * time.Millisecond) // so that the times differ
 	h.mustWrite(t, pattern(1, 100), 0)
 	written := m.attr(h.Ino())
-	m.changedAtLeader(before)
+	m.writer.ObserveChange(before)
 	for _, when := range []string{"before", "after"} {
 		if got := m.attr(h.Ino()); got.Ctime != written.Ctime {
 			t.Errorf("%s the flush, the ctime is %d ns earlier than the write", when, written.Ctime-got.Ctime)

@@ -108,7 +108,7 @@ func (m *Manager) oldest(s fs.SessionID, one *session, when func(asked) time.Dur
 // extensionsMax bounds, in time limits of a session, for how long a recall may be extended. With the
 // default time-out of 10 s that is two minutes. In that time a mount whose link has just become
 // slow can flush all that it may hold, 64 MiB in three copies, at 13 Mbit/s. A mount that has
-// measured its link holds far less (vfs/DESIGN.md, Slow links).
+// measured its link holds far less (vfs/writeback/DESIGN.md, Slow links).
 const extensionsMax = 12
 
 // Extend lets the time limit of a session's recalls begin anew, since it makes progress with what

@@ -15,7 +15,11 @@ var layers = map[string]int{
 	"cluster": 1, "cluster/pki": 1, "cluster/placement": 1, "cluster/rpcerr": 1, "cluster/directcall": 1,
 	"blob": 1, "blob/badgerstore": 1, "blob/memstore": 1, "blob/blobrpc": 1, "blob/blobtest": 1, "blob/diskcache": 1, "blob/disks": 1, "blob/stripe": 1,
 
-	"fs/vfs": 2, "fs/vfs/blobcache": 1, "fs/vfs/dirty": 1, "fs/vfs/session": 1, "fs/vfs/mapped": 1, "fs/vfs/locktable": 1, "fs/vfs/atime": 1, "fs/vfs/uplink": 1, "raftmeta": 2, "raftmeta/leader": 2, "raftmeta/memleader": 2, "blob/catalog": 2, "blob/replica": 2, "blob/compact": 2,
+	"fs/vfs/blobcache": 1, "fs/vfs/dirty": 1, "fs/vfs/session": 1, "fs/vfs/mapped": 1, "fs/vfs/locktable": 1, "fs/vfs/atime": 1, "fs/vfs/uplink": 1,
+	"fs/vfs/tasks": 1, "fs/vfs/journal": 1, "fs/vfs/reservation": 1,
+
+	"fs/vfs": 2, "fs/vfs/cache": 2, "fs/vfs/client": 2, "fs/vfs/writeback": 2, "fs/vfs/locks": 2, "fs/vfs/blobreader": 2,
+	"raftmeta": 2, "raftmeta/leader": 2, "raftmeta/memleader": 2, "blob/catalog": 2, "blob/replica": 2, "blob/compact": 2,
 
 	"fs/fusefs": 3, "fs/fusefs/dispatch": 1, "fs/access": 3, "fs/rest": 3, "fs/webdav": 3, "fs/s3server": 3, "fs/treecopy": 3, "fs/csi": 3,
 }
@@ -61,6 +65,17 @@ var sameLayer = []struct{ from, to, why string }{
 	{"fs/vfs/locktable", "fs/lock", "it keeps ranges of locks"},
 	{"fs/vfs/locktable", "fs/vfs/session", "locks belong to the session under which they were granted"},
 	{"fs/vfs/mapped", "fs/vfs/session", "pages belong to the session under which they were read"},
+	{"fs/vfs/client", "fs/vfs/cache", "it answers from the cache, and brings it the leader's answers"},
+	{"fs/vfs/writeback", "fs/vfs/cache", "it applies operations to the cache, and flushes before a lease is released"},
+	{"fs/vfs/writeback", "fs/vfs/client", "it acquires leases and commits transactions"},
+	{"fs/vfs/locks", "fs/vfs/cache", "a lock counts only while the leases are valid"},
+	{"fs/vfs/locks", "fs/vfs/client", "locks belong to the session"},
+	{"fs/vfs/locks", "fs/vfs/writeback", "it flushes before it releases a write lock"},
+	{"fs/vfs", "fs/vfs/blobreader", "it is a part of a mount"},
+	{"fs/vfs", "fs/vfs/cache", "it is a part of a mount"},
+	{"fs/vfs", "fs/vfs/client", "it is a part of a mount"},
+	{"fs/vfs", "fs/vfs/locks", "it is a part of a mount"},
+	{"fs/vfs", "fs/vfs/writeback", "it is a part of a mount"},
 	{"fs/rest", "fs/access", "it serves files with the permissions of a user"},
 	{"fs/webdav", "fs/access", "it serves files with the permissions of a user"},
 	{"fs/s3server", "fs/access", "it serves files with the permissions of a user"},

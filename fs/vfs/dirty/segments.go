@@ -1,8 +1,9 @@
 package dirty
 
 import (
-	"dfs/fs"
 	"sort"
+
+	"dfs/fs"
 )
 
 // SegmentOverhead is what a segment costs besides its data, bytes. So many small segments are

@@ -2,8 +2,9 @@ package dirty
 
 import (
 	"bytes"
-	"dfs/fs"
 	"testing"
+
+	"dfs/fs"
 
 	"pgregory.net/rapid"
 )

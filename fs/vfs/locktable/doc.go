@@ -7,6 +7,6 @@
 // must notice.
 //
 // Each answer of the leader counts only if it was given under the present session by a leader that
-// knew all locks (Table.Accept). Otherwise the call is repeated. See vfs/DESIGN.md, "File
+// knew all locks (Table.Accept). Otherwise the call is repeated. See vfs/locks/DESIGN.md, "File
 // locks".
 package locktable

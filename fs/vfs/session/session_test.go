@@ -60,3 +60,19 @@ func TestSession_KnowsTheNumbersThatWereAllocatedToIt(t *testing.T) {
 		}
 	}
 }
+
+// After an Attach that failed, the pins still have to be reported.
+func TestPins_AreReportedAgainAfterAnAttachFailed(t *testing.T) {
+	p := NewPins()
+	p.HoldUnreported(7)
+	if got := p.List(); len(got) != 1 {
+		t.Fatal(got)
+	}
+	if !p.IsUnreported(7) {
+		t.Fatal("counted as told by a list that may never arrive")
+	}
+	p.Reattached()
+	if p.TakeUnreported(); p.IsUnreported(7) {
+		t.Fatal("not reported after the first keepalive")
+	}
+}

@@ -1,0 +1,44 @@
+package blobreader
+
+import (
+	"testing"
+
+	"dfs/fs"
+	"dfs/fs/vfs/blobcache"
+	"dfs/fs/vfs/session"
+)
+
+// Each fetch of a session with claims lies within one extent, and its claim says where that range
+// begins in the file.
+func TestClaims_NameTheirBytesOfTheFile(t *testing.T) {
+	whole := fs.Extent{Off: 1000, Len: 300_000, Blob: fs.BlobID{Session: 1, Counter: 2}, BlobOff: 70_001}
+	info := fs.BlobInfo{ID: whole.Blob, Length: 1 << 20}
+	session := session.New(fs.Session{ID: 3, Epoch: 4, NeedsFileRef: true})
+	var fetched []blobcache.Want
+	var c *blobcache.Cache
+	c = blobcache.New(1<<20, func(w blobcache.Want, p *blobcache.Part) {
+		fetched = append(fetched, w)
+		c.Fill(p, make([]byte, w.To-w.From), nil)
+	})
+	for _, r := range []fs.Range{{From: 150_000, To: 150_010}, {From: 1000, To: 301_000}, {From: 300_999, To: 301_000}, {From: 1000, To: 1001}} {
+		p := Piece{Extent: whole.Slice(r.From, r.To), Info: info, whole: whole, ino: 9, index: 5}
+		list := c.Start(p.want(session))
+		first, last := list[0], list[len(list)-1]
+		if at := whole.BlobOff + (r.From - whole.Off); uint64(first.From) > at || uint64(last.To) < at+(r.To-r.From) {
+			t.Errorf("%v is not covered by %d … %d", r, first.From, last.To)
+		}
+	}
+	total := uint64(0)
+	for _, w := range fetched {
+		total += uint64(w.To - w.From)
+		if uint64(w.From) < whole.BlobOff || uint64(w.To) > whole.BlobOff+whole.Len || w.To <= w.From {
+			t.Errorf("fetched %d … %d, which the extent does not map", w.From, w.To)
+		}
+		if c := w.File; c == nil || c.Off-whole.Off != uint64(w.From)-whole.BlobOff || c.Ino != 9 || c.Index != 5 || c.Session != 3 || c.Epoch != 4 {
+			t.Errorf("byte %d of the blob is claimed as %+v", w.From, w.File)
+		}
+	}
+	if len(fetched) != 3 || total != whole.Len { // one range in the middle, then what surrounds it, and nothing twice
+		t.Errorf("%d bytes in %d fetches", total, len(fetched))
+	}
+}

@@ -1,0 +1,177 @@
+// Package blobreader reads the bytes of extents: from the metadata if they are inline, otherwise from
+// the cache of blobs, or from storage nodes.
+//
+// Each range of a blob is checked against the checksums in the metadata before it is cached or
+// returned.
+package blobreader
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"dfs/blob"
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/fs/vfs/blobcache"
+	"dfs/fs/vfs/session"
+	"dfs/fs/vfs/tasks"
+)
+
+const (
+	// fetchesMax is how many ranges are fetched at the same time.
+	fetchesMax = 16
+	// fetchTries is how often a fetch is tried. Each time the store asks several nodes.
+	fetchTries = 3
+)
+
+// Store is the part of a blob store that a Reader needs.
+type Store interface {
+	Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error)
+}
+
+// Config is what a Reader needs. Only Faults may be zero.
+type Config struct {
+	Store      Store
+	Tasks      *tasks.Group
+	Session    func() *session.Session // returns the current session, or nil
+	CacheBytes int64
+	Timeout    time.Duration // of one fetch with all its tries
+	Faults     fs.Faults
+}
+
+// Reader reads for one mount. Its methods may be called from any goroutine.
+type Reader struct {
+	cfg     Config
+	cache   *blobcache.Cache
+	fetches chan struct{} // a token for each fetch that runs
+}
+
+// New returns a Reader with an empty cache.
+func New(cfg Config) *Reader {
+	r := &Reader{cfg: cfg, fetches: make(chan struct{}, fetchesMax)}
+	r.cache = blobcache.New(cfg.CacheBytes, r.fetch)
+	return r
+}
+
+// Cache returns the cache of blobs.
+func (r *Reader) Cache() *blobcache.Cache { return r.cache }
+
+// Fill copies pieces to their places in p, which starts at off in the file, or lends them to l, which
+// may be nil. It fetches their blobs at the same time.
+func (r *Reader) Fill(ctx context.Context, p []byte, off uint64, pieces []Piece, l *Lender) error {
+	fetching := make([][]*blobcache.Part, len(pieces))
+	for i := range pieces {
+		e := &pieces[i]
+		if e.Inline() {
+			copy(p[e.Off-off:], e.Data)
+			continue
+		}
+		if !e.isInBlob() {
+			return fmt.Errorf("extent at %d reaches beyond blob %s: %w", e.Off, e.Blob, fs.ErrCorrupt)
+		}
+		fetching[i] = r.cache.Start(e.want(r.cfg.Session()))
+	}
+	for i, parts := range fetching {
+		e := &pieces[i]
+		for _, part := range parts {
+			data, at, err := part.Bytes(ctx, e.BlobOff, e.BlobOff+e.Len)
+			if err != nil {
+				return err
+			}
+			if at += e.Off - e.BlobOff; !l.lend(at, data) {
+				copy(p[at-off:], data)
+			}
+		}
+	}
+	return nil
+}
+
+// FirstMissing returns the first piece that cannot be read without a new fetch, or nil.
+func (r *Reader) FirstMissing(pieces []Piece) *Piece {
+	for i := range pieces {
+		if e := &pieces[i]; !e.Inline() && !r.cache.Has(e.want(r.cfg.Session())) {
+			return e
+		}
+	}
+	return nil
+}
+
+// Prefetch starts to fetch pieces. It does not wait.
+func (r *Reader) Prefetch(pieces []Piece) {
+	for i := range pieces {
+		if e := &pieces[i]; !e.Inline() && e.isInBlob() {
+			r.cache.Start(e.want(r.cfg.Session()))
+		}
+	}
+}
+
+// neighbourBytes is how much of a blob PrefetchNeighbours reads.
+const neighbourBytes = 1 << 20
+
+// PrefetchNeighbours starts to fetch what surrounds pieces in their blobs: files that were written
+// together are often read together. A session that may read only its own files does not get the
+// neighbours.
+func (r *Reader) PrefetchNeighbours(pieces []Piece) {
+	if s := r.cfg.Session(); s == nil || s.NeedsFileRef {
+		return
+	}
+	for i := range pieces {
+		if e := &pieces[i]; !e.Inline() && e.Len < uint64(e.Info.Length) {
+			from := uint32(e.BlobOff) / neighbourBytes * neighbourBytes
+			r.cache.Start(blobcache.Want{Info: &e.Info, From: from, To: min(from+neighbourBytes, e.Info.Length)})
+		}
+	}
+}
+
+// fetch reads a part of a blob into the cache. It runs in the background, so that a reader that
+// gives up does not disturb others that wait for the same part.
+func (r *Reader) fetch(w blobcache.Want, p *blobcache.Part) {
+	info := *w.Info // the caller may change it
+	w.Info = &info
+	started := r.cfg.Tasks.Go(func() {
+		data, err := r.fetchRange(r.cfg.Tasks.Context(), w)
+		r.cache.Fill(p, data, err)
+	})
+	if !started {
+		r.cache.Fill(p, nil, fs.ErrClosed)
+	}
+}
+
+func (r *Reader) fetchRange(ctx context.Context, w blobcache.Want) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
+	defer cancel()
+	select {
+	case r.fetches <- struct{}{}:
+		defer func() { <-r.fetches }()
+	case <-ctx.Done():
+		return nil, fs.Unavailable(ctx.Err())
+	}
+	if w.File != nil {
+		ctx = blob.WithFileRef(ctx, *w.File)
+	}
+	wait := retry.Backoff{Min: 10 * time.Millisecond, Max: 500 * time.Millisecond}
+	for try := 1; ; try++ {
+		data, err := r.get(ctx, w)
+		if err == nil {
+			return data, nil
+		}
+		if !fs.MayRetry(err) || try == fetchTries || ctx.Err() != nil {
+			return nil, fmt.Errorf("read blob %s: %w", w.Info.ID, fs.UnavailableIfUnknown(err))
+		}
+		_ = wait.Sleep(ctx)
+	}
+}
+
+// get reads a range and compares it with the checksums in the metadata. That costs nothing if the
+// store has done the same.
+func (r *Reader) get(ctx context.Context, w blobcache.Want) ([]byte, error) {
+	if err := r.cfg.Faults.At("get.before"); err != nil {
+		return nil, err
+	}
+	got, err := r.cfg.Store.Get(ctx, w.Info, w.From, w.To-w.From)
+	if err != nil {
+		return nil, err
+	}
+	return got.VerifyFor(ctx, w.Info, w.From, w.To-w.From)
+}

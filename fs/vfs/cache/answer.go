@@ -1,0 +1,123 @@
+package cache
+
+import (
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/lease"
+)
+
+// Call is a call to the leader whose answer may bring leases.
+type Call struct {
+	mark lease.Mark
+	sent Stamp
+}
+
+// Answer adds the rest of an answer to the cache, after its leases and records. It is valid only in
+// the function that EndCall calls. That function must not use the Cache itself.
+type Answer struct {
+	c       *Cache
+	granted map[fs.Ino]bool // the leases that came with the answer
+}
+
+// BeginCall is called before a call is sent. EndCall must follow.
+func (c *Cache) BeginCall() Call {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.calls.begin(c.now)
+	return Call{c.holder.Leave(), c.now}
+}
+
+// EndCall takes in the leases and records that came with an answer. learn takes in the rest, in the
+// same step. After an error, some records could not be decoded, and the others were learned.
+func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Answer)) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a := Answer{c, make(map[fs.Ino]bool, len(got.Got))}
+	for _, grant := range got.Got {
+		if c.holder.Granted(call.mark, got.Term, grant) {
+			a.granted[grant.Ino] = true
+			c.addEntry(grant.Ino)
+		}
+	}
+	err := c.records.Learn(got.Records, func(ino fs.Ino, isName bool) bool {
+		if isName {
+			return a.areNamesCurrent(ino, call.sent)
+		}
+		return a.isCurrent(ino, call.sent) && c.pending[ino] == nil
+	})
+	learn(a)
+	c.holder.Back()
+	c.calls.end(call.sent)
+	if len(got.Got) > 0 {
+		c.evict()
+	}
+	return err
+}
+
+// isCurrent reports whether the answer to a call that was sent at a stamp may be added to the
+// records of an inode: the mount has had the lease since then, or got it with this answer, and has
+// not changed the inode meanwhile.
+func (a Answer) isCurrent(ino fs.Ino, at Stamp) bool {
+	return a.areNamesCurrent(ino, at) && a.c.entries[ino].changed <= at
+}
+
+// areNamesCurrent is isCurrent for the names in a directory. Names that this mount has changed are
+// in the cache as long as the directory's record is, so they do not matter.
+func (a Answer) areNamesCurrent(dir fs.Ino, at Stamp) bool {
+	e := a.c.entries[dir]
+	return e != nil && !e.stale && e.cleared <= at && (e.since <= at || a.granted[dir])
+}
+
+// Attr returns the attributes to use for those in the answer. It prefers the cached ones: this mount
+// may have changed some that the leader does not know yet.
+func (a Answer) Attr(answered fs.Attr) fs.Attr { return a.c.cachedOr(answered) }
+
+// AttrFor is Attr that also returns for how long the front end may use the attributes.
+func (a Answer) AttrFor(answered fs.Attr) (fs.Attr, time.Duration) {
+	if cached, valid, ok := a.c.attr(answered.Ino); ok {
+		return cached, valid
+	}
+	return answered, 0
+}
+
+// NameCall is a lookup of a name at the leader.
+type NameCall struct {
+	// NeedsJournal says that the journal must be committed before the call: the directory's record is
+	// missing, and with it the names that the journal has changed.
+	NeedsJournal bool
+
+	dir   fs.Ino
+	name  string
+	at    Stamp
+	known bool // the name exists, and only the lease on its inode is missing
+}
+
+// BeginLookup is called before the leader is asked for a name.
+func (c *Cache) BeginLookup(dir fs.Ino, name string) NameCall {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, _, ok := c.attr(dir)
+	ino, _ := c.records.Name(dir, name)
+	return NameCall{NeedsJournal: !ok, dir: dir, name: name, at: c.now, known: ok && ino != 0}
+}
+
+// LearnName takes in the answer to a lookup. ino is 0 if the name does not exist. It returns for how
+// long the front end may use that answer.
+func (a Answer) LearnName(call NameCall, ino fs.Ino) (valid time.Duration) {
+	c := a.c
+	if _, exists := c.records.Attr(call.dir); ino == 0 && exists && a.areNamesCurrent(call.dir, call.at) {
+		c.records.LearnAbsent(call.dir, call.name)
+	}
+	d := c.usable(call.dir)
+	if d == nil {
+		return 0
+	}
+	if d.lookups.follow(c.records.Cookie(call.dir, call.name)); !call.known {
+		d.lookups.count(ino != 0)
+	}
+	if cached, ok := c.records.Name(call.dir, call.name); !ok || cached != ino {
+		return 0
+	}
+	return c.validity(d)
+}

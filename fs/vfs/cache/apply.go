@@ -1,0 +1,147 @@
+package cache
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/reservation"
+	"dfs/raftmeta/state"
+)
+
+// Obstacle is the reason why the mount cannot apply operations itself. At most one field is set.
+// The zero value means that the leader must decide them.
+type Obstacle struct {
+	Lease  fs.Ino       // an inode without an exclusive lease
+	Record fs.Ino       // an inode whose records this mount does not have
+	Name   journal.Name // a name that this mount does not know
+	Space  *fs.Addition // what no reservation covers
+}
+
+// Apply applies operations to the records, by the rules of package raftmeta/state, and adds them to
+// the batch that open returns. open must not call the cache. reserved pays for what they add; it is
+// nil if the cluster has no limits.
+//
+// The error is the refusal that the leader would give. After an error or an obstacle nothing was
+// applied, and open was not called.
+func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *journal.Batch) ([]fs.Result, *Obstacle, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	inos, obstacle := c.needs(ops)
+	if obstacle != nil {
+		return nil, obstacle, nil
+	}
+	if slices.ContainsFunc(ops, c.needsLeader) {
+		return nil, &Obstacle{}, nil
+	}
+	if reserved != nil {
+		if ask, paid := reserved.Pay(ops, c.records.Attr); !paid {
+			return nil, &Obstacle{Space: ask}, nil
+		}
+	}
+	results, err := c.records.Apply(ops)
+	if errors.Is(err, state.ErrUnknown) || errors.Is(err, state.ErrBroken) {
+		return nil, &Obstacle{}, nil
+	}
+	if err == nil {
+		c.addToBatch(open(), ops, results, inos)
+	}
+	c.evict()
+	return results, nil, err
+}
+
+// needs returns the existing inodes that operations change, or what the mount lacks for that.
+func (c *Cache) needs(ops []fs.Op) ([]fs.Ino, *Obstacle) {
+	inos := journal.InosOf(ops...) // among them are the directories of all names
+	for _, ino := range inos {
+		if obstacle := c.missing(ino); obstacle != nil {
+			return nil, obstacle
+		}
+	}
+	for _, op := range ops {
+		for _, n := range journal.NamesOf(op) {
+			ino, ok := c.records.Name(n.Dir, n.Name)
+			if !ok {
+				return nil, &Obstacle{Name: n}
+			}
+			if _, creates := op.(*fs.Create); !creates && ino != 0 {
+				if obstacle := c.missing(ino); obstacle != nil {
+					return nil, obstacle
+				}
+				inos = append(inos, ino)
+			}
+		}
+	}
+	return inos, nil
+}
+
+// missing returns what this mount lacks for a change of an inode, or nil.
+func (c *Cache) missing(ino fs.Ino) *Obstacle {
+	if c.isLeaving(ino) || !c.isExclusive(ino) || c.usable(ino) == nil {
+		return &Obstacle{Lease: ino}
+	}
+	if !c.records.Has(ino) {
+		return &Obstacle{Record: ino}
+	}
+	return nil
+}
+
+// needsLeader reports whether the leader must decide an operation, although the mount has its records.
+func (c *Cache) needsLeader(op fs.Op) bool {
+	if ino := fs.Changed(op); ino != 0 { // the leader removes the capabilities
+		_, err := c.xattr(ino, fs.CapabilityXattr)
+		return !errors.Is(err, fs.ErrNoXattr)
+	}
+	set, ok := op.(*fs.Setxattr)
+	return ok && set.Flags == fs.XattrSetFlags // only the leader knows the feature level
+}
+
+// addToBatch records operations that have been applied, and that have changed inos.
+func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, inos []fs.Ino) {
+	if !slices.Contains(c.batches, b) {
+		c.batches = append(c.batches, b)
+	}
+	for i, op := range ops {
+		b.Add(op, &results[i])
+		if create, ok := op.(*fs.Create); ok {
+			c.holder.Create(create.Ino)
+			c.addEntry(create.Ino)
+			inos = append(inos, create.Ino)
+		}
+	}
+	for _, ino := range inos {
+		if c.markChanged(ino); c.pending[ino] != b {
+			c.pending[ino] = b
+			b.Inos = append(b.Inos, ino)
+		}
+	}
+}
+
+// Pending returns the last uncommitted batch that changes an inode, or nil. Apply may change the batch
+// at the same time.
+func (c *Cache) Pending(ino fs.Ino) *journal.Batch {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.pending[ino]
+}
+
+// IsCommitted reports whether the journal has no operations on an inode. at is the present moment.
+func (c *Cache) IsCommitted(ino fs.Ino) (at Stamp, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.now, c.pending[ino] == nil
+}
+
+// EndBatch is called when a batch is committed or lost.
+func (c *Cache) EndBatch(b *journal.Batch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.batches = slices.DeleteFunc(c.batches, func(other *journal.Batch) bool { return other == b })
+	for _, ino := range b.Inos {
+		if c.pending[ino] == b {
+			delete(c.pending, ino)
+			c.markChanged(ino) // answers to calls from before the commit may be older
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package cache
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/mapped"
+)
+
+// These tests need the inside of this package. The others are in package vfs, and use a whole mount.
+
+// newCache returns a cache whose clock stands still, and which never finishes a release by itself.
+func newCache() *Cache {
+	c := New(Config{LeasesMax: 10, BytesMax: 1 << 20, Mappings: mapped.NewFiles(), Logger: slog.New(slog.DiscardHandler),
+		Boottime: func() time.Duration { return 0 }})
+	c.SetHooks(Hooks{Release: func([]fs.Ino) {}})
+	return c
+}
+
+// grant attaches the cache to a leader, who grants a lease.
+func (c *Cache) grant(ino fs.Ino, mode fs.LeaseMode) {
+	c.BeginKeepalive(1)
+	c.HandleEvent(&fs.Event{Term: 1})
+	c.Renew(1, time.Hour)
+	_ = c.EndCall(c.BeginCall(), &fs.LeaseCall{Term: 1, Got: []fs.Lease{{Ino: ino, Mode: mode, Seq: 1}}}, func(Answer) {})
+}
+
+// A file is opened while its lease is being released. Its pages are dropped, although the kernel
+// seems to have cached nothing of it.
+func TestPage_OfAFileThatTheKernelSeemsNotToHaveIsDropped(t *testing.T) {
+	c, e := newCache(), &entry{ino: 5}
+	c.releasing[5] = &release{entry: e}
+	if !c.Covers(t.Context(), Lease{e}, c.DropsBegun()) || !c.releasing[5].again {
+		t.Error("the page stays")
+	}
+}
+
+// A session ends while a lease is being released, and the next session gets a lease on the same
+// inode. Before that one is released, its pages are dropped, too.
+func TestRelease_LeavesTheNextSessionsLeaseAlone(t *testing.T) {
+	c, inos, open := newCache(), []fs.Ino{5}, map[fs.Ino]bool{5: true}
+	c.grant(5, fs.LeaseShared)
+	e := c.entries[5]
+	c.releasing[5] = &release{}
+	if ended, lowered := c.forgetReleased(inos, open); c.entries[5] != e || len(ended)+len(lowered) > 0 {
+		t.Error("its records are forgotten")
+	}
+	c.HandleEvent(&fs.Event{Term: 1, Revocations: []fs.Revocation{{Ino: 5, Seq: 1}}})
+	if ended, _ := c.forgetReleased(inos, open); len(ended) != 1 {
+		t.Error("its pages stay")
+	}
+}
+
+// A write is in progress when the lease is revoked. If the cache looked for unflushed data before the write
+// had ended, it would release the lease without that data.
+func TestTryClose_LooksForDataOnlyAfterTheLastChange(t *testing.T) {
+	c := newCache()
+	c.grant(5, fs.LeaseExclusive)
+	change, _, _ := c.BeginChange([]fs.Ino{5}, nil)
+	c.Release([]fs.Ino{5}, false)
+	closed := c.TryClose(5, func(fs.Ino) bool {
+		defer c.EndChange(change) // the write ends just after the look
+		return true
+	})
+	if closed {
+		t.Error("the lease was closed")
+	}
+}

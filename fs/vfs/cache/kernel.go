@@ -1,0 +1,180 @@
+package cache
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+)
+
+const (
+	// dropsAtOnceMax is for how many files the kernel drops pages at the same time. Each may take a
+	// moment, and the release of all leases waits for the last one.
+	dropsAtOnceMax = 64
+	// expiryTick is how often the mount checks whether its leases have expired while the machine slept.
+	// Otherwise it knows when they expire.
+	expiryTick = 250 * time.Millisecond
+	// expiryIdle is the same while the kernel has no answers that it may still use.
+	expiryIdle = time.Second
+)
+
+// Kernel is a front end's cache of the mount's answers. It is told to drop them before a lease is
+// released. Its methods do not wait for an answer to any request of the front end, except for
+// DropAttr and DropPages, which return within a bounded time.
+type Kernel interface {
+	// DropNames drops what all names mean.
+	DropNames()
+	// DropAttr drops the attributes of an inode.
+	DropAttr(ino fs.Ino)
+	// DropPages writes back what programs have stored in mappings of a file, and drops the file's
+	// attributes and pages. It does not wait for long, and returns false if some pages may be left.
+	DropPages(ino fs.Ino) bool
+}
+
+// noKernel is the Kernel of a front end that caches nothing.
+type noKernel struct{}
+
+func (noKernel) DropNames()            {}
+func (noKernel) DropAttr(fs.Ino)       {}
+func (noKernel) DropPages(fs.Ino) bool { return true }
+
+// Validity says for how long a front end may use an answer without asking again; 0: not at all.
+type Validity struct {
+	Entry time.Duration // what the name means, or that there is none
+	Attr  time.Duration
+}
+
+// SetKernel sets the cache of the front end.
+func (c *Cache) SetKernel(k Kernel) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.kernel = k
+}
+
+// Kernel returns the cache of the front end. It is never nil.
+func (c *Cache) Kernel() Kernel {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.kernel == nil {
+		return noKernel{}
+	}
+	return c.kernel
+}
+
+// validity returns how long the front end may use an answer about an inode: not at all while the
+// lease is being released.
+func (c *Cache) validity(e *entry) time.Duration {
+	if c.isLeaving(e.ino) {
+		return 0
+	}
+	e.inKernel = true
+	left, now := c.remaining(e.ino), time.Now()
+	if now.After(c.kernelUntil) {
+		signal(c.answering)
+	}
+	if until := now.Add(left); until.After(c.kernelUntil) {
+		c.kernelUntil = until
+	}
+	return left
+}
+
+// kernelInode is an inode of which the kernel may have cached something.
+type kernelInode struct {
+	ino  fs.Ino
+	attr fs.Attr // Ino is 0 if the attributes are not known
+}
+
+func (c *Cache) kernelInode(e *entry) kernelInode {
+	a, _ := c.records.Attr(e.ino)
+	return kernelInode{e.ino, a}
+}
+
+func (k kernelInode) mayHaveNames() bool {
+	return k.attr.Ino == 0 || k.attr.IsDir() && k.attr.Nlink > 0
+}
+func (k kernelInode) mayHavePages() bool { return k.attr.Ino == 0 || k.attr.Type == fs.TypeRegular }
+
+// dropAttrs has the kernel drop the attributes of inodes, and the names in directories. mu is not held.
+func (c *Cache) dropAttrs(cached []kernelInode) {
+	kernel := c.Kernel()
+	if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {
+		kernel.DropNames()
+	}
+	for _, k := range cached {
+		kernel.DropAttr(k.ino)
+	}
+}
+
+// dropWithPages is dropAttrs that also drops the pages of files, in the drop with a number.
+func (c *Cache) dropWithPages(cached []kernelInode, drop uint64) {
+	kernel := c.Kernel()
+	if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {
+		kernel.DropNames()
+	}
+	var dropping sync.WaitGroup
+	defer dropping.Wait()
+	slots := make(chan struct{}, dropsAtOnceMax)
+	for _, k := range cached {
+		if !k.mayHavePages() {
+			kernel.DropAttr(k.ino)
+			continue
+		}
+		slots <- struct{}{}
+		dropping.Go(func() {
+			if kernel.DropPages(k.ino) {
+				c.cfg.Mappings.Dropped(k.ino, drop)
+			}
+			<-slots
+		})
+	}
+}
+
+// WatchExpiry has the kernel drop names and attributes when the leases expire, until ctx ends. The
+// kernel's entries have expired by then, too, unless this process was stopped between the
+// calculation of their validity and the answer.
+func (c *Cache) WatchExpiry(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(c.untilExpiryCheck()):
+			c.dropAttrs(c.newlyExpired())
+		case <-c.answering:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// untilExpiryCheck takes mu.
+func (c *Cache) untilExpiryCheck() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	tick := retry.NextTick(expiryTick)
+	if time.Now().After(c.kernelUntil) {
+		tick = retry.NextTick(expiryIdle)
+	}
+	if left := c.holder.Until() - c.cfg.Boottime(); left > 0 {
+		return min(left, tick)
+	}
+	return tick
+}
+
+// newlyExpired returns what the kernel may have cached if the leases have just expired, and nothing
+// otherwise. Answers to later requests are not affected, because the kernel ignores answers that
+// are older than an invalidation. It takes mu.
+func (c *Cache) newlyExpired() (cached []kernelInode) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.expired
+	if c.expired = !c.valid(); !c.expired || before {
+		return nil
+	}
+	for _, e := range c.entries {
+		if e.inKernel {
+			cached = append(cached, c.kernelInode(e))
+		}
+	}
+	return cached
+}

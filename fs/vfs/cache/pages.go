@@ -1,0 +1,144 @@
+package cache
+
+import (
+	"context"
+	"time"
+
+	"dfs/fs"
+)
+
+// The kernel keeps data as pages of a file. Memory mappings read these pages without asking, so they
+// must be covered: the mount holds a lease when the kernel gets them, or the kernel drops all pages of
+// the file later, before the lease is released. The kernel locks a page before it requests it, until
+// it has the answer, and dropping pages waits for locked ones. So a drop removes all pages whose
+// requests came before it began. See DESIGN.md, "Pages".
+
+// releaseWait is how long a read that began during a drop waits until the lease is released. The drop
+// may wait for this very read.
+const releaseWait = 2 * time.Millisecond
+
+// Lease identifies one lease on a file, from its grant to its release. The zero value is no lease.
+type Lease struct{ e *entry }
+
+// DropsBegun returns how many drops have begun. It is called when a request for pages arrives.
+func (c *Cache) DropsBegun() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.drops
+}
+
+// LeasedAttr returns the lease on a file, also while that is being released. If ok is true, the lease
+// may be used, and a has the file's attributes.
+func (c *Cache) LeasedAttr(ino fs.Ino) (_ Lease, a fs.Attr, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a, ok = c.records.Attr(ino)
+	return c.lease(ino), a, c.usable(ino) != nil && ok
+}
+
+// Lease returns the lease under which the answer is current: the one that came with it, or the one
+// that the mount had before the call and still has.
+func (a Answer) Lease(ino fs.Ino, before Lease) Lease {
+	if now := a.c.lease(ino); now == before || a.granted[ino] {
+		return now
+	}
+	return Lease{}
+}
+
+func (c *Cache) lease(ino fs.Ino) Lease {
+	if r := c.releasing[ino]; r != nil && c.entries[ino] == nil {
+		return Lease{r.entry}
+	}
+	return Lease{c.entries[ino]}
+}
+
+// Covers reports whether the kernel may get a page that was read under a lease. dropsBegun is the
+// result of DropsBegun when the request arrived. The kernel may not get the page if the lease has been
+// released.
+func (c *Cache) Covers(ctx context.Context, l Lease, dropsBegun uint64) bool {
+	if l.e == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for patient := true; ; {
+		r := c.releasing[l.e.ino]
+		switch {
+		case c.entries[l.e.ino] == l.e: // its pages will be dropped
+			return true
+		case r == nil || r.entry != l.e:
+			return false
+		case r.drop > dropsBegun:
+			return true
+		case r.drop == 0 || !patient: // perhaps nothing was dropped
+			r.again = true
+			return true
+		}
+		patient = c.awaitStep(ctx, r)
+	}
+}
+
+// awaitStep unlocks mu until the next step of any release. It returns false if it has given up waiting.
+func (c *Cache) awaitStep(ctx context.Context, r *release) bool {
+	var limit <-chan time.Time // between two drops nothing waits for the page, and the lease is released soon
+	if r.dropping {
+		limit = time.After(releaseWait)
+	}
+	changed := c.changed.Next()
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	select {
+	case <-changed:
+		return true
+	case <-limit:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// DropPages has the kernel write back and drop its pages of one file, and reports whether they are
+// all gone.
+func (c *Cache) DropPages(ino fs.Ino) bool {
+	drop := c.beginDrop(nil)
+	if !c.Kernel().DropPages(ino) {
+		return false
+	}
+	c.cfg.Mappings.Dropped(ino, drop)
+	return true
+}
+
+// beginDrop notes that the kernel is about to drop the pages of inodes whose leases are being
+// released, and returns the number of that drop. It takes mu.
+func (c *Cache) beginDrop(cached []kernelInode) (drop uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.drops++
+	for _, k := range cached {
+		r := c.releasing[k.ino]
+		r.drop, r.dropping, r.again = c.drops, true, false
+	}
+	c.changed.Announce()
+	return c.drops
+}
+
+// endDrop notes that the kernel has dropped the pages as far as it could. It takes mu.
+func (c *Cache) endDrop(cached []kernelInode) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, k := range cached {
+		c.releasing[k.ino].dropping = false
+	}
+	c.changed.Announce()
+}
+
+// Opened is called when a file is opened that has the attributes a. It reports whether the kernel
+// may keep the pages that it has of the file: nobody has changed the file since the last open, this
+// mount included. Others cannot under the lease, and each change sets the ctime.
+func (c *Cache) Opened(a fs.Attr) (keepPages bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.usable(a.Ino); e != nil {
+		keepPages, e.opened = e.opened == a.Ctime, a.Ctime
+	}
+	return keepPages
+}

@@ -1,0 +1,91 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/cache"
+	"dfs/raftmeta/state"
+)
+
+// Getattr returns the attributes of an inode.
+func (c *Client) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	if a, _, ok := c.cache.Attr(ino); ok {
+		return a, nil
+	}
+	a, _, err := c.FetchAttr(ctx, ino)
+	return a, err
+}
+
+// FetchAttr asks the leader for attributes, and for a lease. valid says for how long a front end may
+// use them.
+func (c *Client) FetchAttr(ctx context.Context, ino fs.Ino) (attr fs.Attr, valid time.Duration, err error) {
+	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // the leader may not know the inode yet
+		return fs.Attr{}, 0, err
+	}
+	_, err = c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared}, func(a cache.Answer, answered fs.Attr) {
+		attr, valid = a.AttrFor(answered)
+	}).do(ctx, c)
+	return attr, valid, err
+}
+
+// LeasedAttr returns the attributes of a file whose pages the kernel wants, and the lease on it. Data
+// that is read afterwards is current while the mount has that lease. The leader may grant none.
+func (c *Client) LeasedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, cache.Lease, error) {
+	before, attr, ok := c.cache.LeasedAttr(ino)
+	if ok {
+		return attr, before, nil
+	}
+	var lease cache.Lease
+	_, err := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared, Page: true}, func(a cache.Answer, answered fs.Attr) {
+		attr, lease = a.Attr(answered), a.Lease(ino, before)
+	}).do(ctx, c)
+	return attr, lease, err
+}
+
+// attrRequest returns a Getattr at the leader. learn is called if it succeeds.
+func (c *Client) attrRequest(ino fs.Ino, leases fs.LeaseCall, learn func(cache.Answer, fs.Attr)) request[fs.Attr] {
+	return request[fs.Attr]{
+		leases: leases,
+		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Getattr(ctx, ino) },
+		learn: func(a cache.Answer, answered fs.Attr, err error) {
+			if err == nil {
+				learn(a, answered)
+			}
+		},
+	}
+}
+
+// CommittedAttr returns the attributes that the leader has, without the journal.
+func (c *Client) CommittedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	return Read(ctx, c, func(ctx context.Context, m fs.Meta) (fs.Attr, error) { return m.Getattr(ctx, ino) })
+}
+
+// Readlink returns the target of a symlink.
+func (c *Client) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
+	target, err := cache.Read(c.cache, ino, func(v state.View) (string, error) { return v.Readlink(ino) })
+	if !errors.Is(err, state.ErrUnknown) {
+		return target, err
+	}
+	return Read(ctx, c, func(ctx context.Context, m fs.Meta) (string, error) { return m.Readlink(ctx, ino) }, ino)
+}
+
+// Getxattr returns an extended attribute; ErrNoXattr if there is none.
+func (c *Client) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
+	value, err := cache.Read(c.cache, ino, func(v state.View) ([]byte, error) { return v.Getxattr(ino, name) })
+	if !errors.Is(err, state.ErrUnknown) {
+		return value, err
+	}
+	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]byte, error) { return m.Getxattr(ctx, ino, name) }, ino)
+}
+
+// Listxattr returns the names of the extended attributes, sorted.
+func (c *Client) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
+	names, err := cache.Read(c.cache, ino, func(v state.View) ([]string, error) { return v.Listxattr(ino) })
+	if !errors.Is(err, state.ErrUnknown) {
+		return names, err
+	}
+	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]string, error) { return m.Listxattr(ctx, ino) }, ino)
+}

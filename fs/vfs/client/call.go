@@ -1,0 +1,118 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/lazycontext"
+	"dfs/fs/retry"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/session"
+)
+
+// WaitsMax bounds how long a call waits for flushes that make progress, in multiples of OpTimeout.
+const WaitsMax = 10
+
+// Backoff returns how long the mount waits between attempts of a call to the cluster.
+func Backoff() retry.Backoff {
+	return retry.Backoff{Min: 10 * time.Millisecond, Max: 500 * time.Millisecond}
+}
+
+// Bounded makes a call to the cluster that takes at most OpTimeout. If the leader says that the
+// call waits for a mount that is still flushing, it is repeated, for at most WaitsMax times
+// OpTimeout. After that the error is ErrUnavailable.
+func Bounded[T any](ctx context.Context, c *Client, call func(context.Context) (T, error)) (T, error) {
+	if c.cfg.Tasks.Stopped() {
+		var none T
+		return none, fs.ErrClosed
+	}
+	for end := time.Now().Add(WaitsMax * c.cfg.OpTimeout); ; {
+		step, cancel := lazycontext.WithTimeout(ctx, min(c.cfg.OpTimeout, time.Until(end)))
+		v, err := call(step)
+		cancel()
+		if errors.Is(err, fs.ErrStillFlushing) && ctx.Err() == nil && time.Now().Before(end) {
+			continue
+		}
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = fs.Unavailable(err)
+		}
+		return v, err
+	}
+}
+
+// Read makes a call to the leader that only reads, and caches nothing of the answer. The journal
+// is committed first, as far as it changes the inodes in about.
+func Read[T any](ctx context.Context, c *Client, read func(context.Context, fs.Meta) (T, error), about ...fs.Ino) (T, error) {
+	return readLeased(ctx, c, fs.LeaseNone, read, about...)
+}
+
+// readLeased is Read that asks for leases. The records in the answer go into the cache.
+func readLeased[T any](ctx context.Context, c *Client, want fs.LeaseMode, read func(context.Context, fs.Meta) (T, error), about ...fs.Ino) (T, error) {
+	if err := c.hooks.CommitJournal(ctx, about...); err != nil {
+		var none T
+		return none, err
+	}
+	return request[T]{leases: fs.LeaseCall{Want: want}, send: func(ctx context.Context) (T, error) { return read(ctx, c.meta) }}.do(ctx, c)
+}
+
+// request is a call to the leader whose answer may bring leases and records.
+type request[T any] struct {
+	leases fs.LeaseCall
+	send   func(context.Context) (T, error)
+	// learn adds the rest of the answer to the cache. It may be nil.
+	learn func(cache.Answer, T, error)
+}
+
+// do sends the request until it has an answer; see Bounded and inSession.
+func (r request[T]) do(ctx context.Context, c *Client) (T, error) {
+	return retryInSession(ctx, c, func(ctx context.Context, s *session.Session) (T, error) {
+		v, _, err := r.once(ctx, c, s)
+		return v, err
+	})
+}
+
+// once sends the request once. term is that of the leader, 0 if the leader does not support leases.
+func (r request[T]) once(ctx context.Context, c *Client, s *session.Session) (v T, term uint64, err error) {
+	leases := r.leases
+	leases.Session, leases.Epoch = s.ID, s.Epoch
+	call := c.cache.BeginCall()
+	v, err = r.send(fs.WithLeases(fs.WithSession(ctx, &s.Session), &leases))
+	if err != nil {
+		leases.Got, leases.Records = nil, nil
+	}
+	undecodable := c.cache.EndCall(call, &leases, func(a cache.Answer) {
+		if r.learn != nil {
+			r.learn(a, v, err)
+		}
+	})
+	if undecodable != nil { // the mount will ask for these again
+		c.log.Warn("the leader has sent records that cannot be read", "err", undecodable)
+	}
+	return v, leases.Term, err
+}
+
+// retryInSession combines Bounded and inSession.
+func retryInSession[T any](ctx context.Context, c *Client, call func(context.Context, *session.Session) (T, error)) (T, error) {
+	return Bounded(ctx, c, func(ctx context.Context) (T, error) {
+		return inSession(ctx, c, func(s *session.Session) (T, error) { return call(ctx, s) })
+	})
+}
+
+// inSession makes a call under the current session. If that has ended, it repeats the call under
+// the next one.
+func inSession[T any](ctx context.Context, c *Client, call func(*session.Session) (T, error)) (T, error) {
+	for {
+		s, err := c.AwaitSession(ctx)
+		if err != nil {
+			var none T
+			return none, err
+		}
+		v, err := call(s)
+		if fs.CodeOf(err) != fs.CodeFenced {
+			return v, err
+		}
+		c.Fenced(s)
+	}
+}

@@ -1,0 +1,176 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/locktable"
+	"dfs/fs/vfs/session"
+	"dfs/fs/vfs/tasks"
+)
+
+// Config is what a client needs. Only ReadOnly, InlineMax and Faults may be zero.
+type Config struct {
+	Meta      fs.Meta
+	Cache     *cache.Cache
+	Locks     *locktable.Table // the locks that keepalives report
+	Tasks     *tasks.Group
+	Mount     fs.Mount // describes the mount to operators
+	ReadOnly  bool
+	InlineMax uint64        // files up to this size, in bytes, have their data in the metadata
+	OpTimeout time.Duration // how long a call waits for a cluster that makes no progress
+	Now       func() time.Time
+	Activity  func() fs.Activity // for keepalives; it must not block
+	Faults    fs.Faults
+	Logger    *slog.Logger
+}
+
+// Hooks are what the client needs from the rest of the mount.
+type Hooks struct {
+	// CommitJournal commits the journal up to the last operation on some inodes. Otherwise the leader
+	// would answer about their past.
+	CommitJournal func(context.Context, ...fs.Ino) error
+	// EndSession is called when a session may have ended. It must call end once. If that returns true,
+	// it must drop everything that belongs to the session, before it returns.
+	EndSession func(end func() bool)
+	// Gone is called for an open inode that the cluster has deleted between two sessions.
+	Gone func(fs.Ino)
+	// Flushed and Late return these fields of a Keepalive.
+	Flushed func() uint64
+	Late    func() bool
+	// Recall is called when the leader wants to decide the locks of some files again. It must not block.
+	Recall func([]fs.Ino)
+}
+
+// Client is the client of one mount. Its methods may be called from any goroutine.
+type Client struct {
+	Pins  *session.Pins
+	Nodes Nodes
+
+	cfg   Config
+	hooks Hooks
+	meta  fs.Meta
+	cache *cache.Cache
+	log   *slog.Logger
+
+	sessions    *session.Current
+	turnover    sync.Mutex                 // held while a session ends or begins
+	latest      atomic.Pointer[fs.Session] // the session that was opened last, even if it has ended
+	lastContact atomic.Pointer[time.Time]
+
+	inoTurn    chan struct{} // held while asking for a range of inode numbers
+	layouts    turns         // one caller at a time asks for the layout of a file
+	unresolved unresolvedTxs
+}
+
+// Open opens a session. Start must follow at once, because nothing keeps the session alive before.
+func Open(ctx context.Context, cfg Config) (*Client, error) {
+	c := &Client{Pins: session.NewPins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache, log: cfg.Logger,
+		inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
+		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}}
+	s, err := c.openSession(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.sessions = session.NewCurrent(s)
+	c.noteContact()
+	return c, nil
+}
+
+// Start starts the client's loops. They end when Config.Tasks is cancelled.
+func (c *Client) Start(hooks Hooks) {
+	c.hooks = hooks
+	c.cfg.Tasks.Loop(c.keepSession, c.resolveLoop)
+}
+
+// Close ends the session, after Config.Tasks was cancelled. It tries that even if ctx is over,
+// because it frees pins and staged blobs at once. Otherwise the session expires.
+func (c *Client) Close(ctx context.Context) {
+	s := c.Session()
+	if s == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(c.cfg.OpTimeout, 5*time.Second))
+	defer cancel()
+	if err := c.meta.CloseSession(ctx, s.Session); err != nil {
+		c.log.Warn("cannot close the session; it will expire", "session", s.ID, "err", err)
+	}
+}
+
+// Session returns the current session, or nil while the next one is being opened.
+func (c *Client) Session() *session.Session { return c.sessions.Get() }
+
+// AwaitSession returns the current session, and waits until there is one.
+func (c *Client) AwaitSession(ctx context.Context) (*session.Session, error) {
+	return c.sessions.Wait(ctx)
+}
+
+// SessionID returns the id of the latest session.
+func (c *Client) SessionID() fs.SessionID { return c.latest.Load().ID }
+
+// Root returns the directory to which the latest session is restricted.
+func (c *Client) Root() fs.Ino { return max(c.latest.Load().Root, fs.RootIno) }
+
+// ReadOnly reports whether the mount may change nothing, because of its configuration or its
+// certificate.
+func (c *Client) ReadOnly() bool { return c.cfg.ReadOnly || c.latest.Load().ReadOnly }
+
+// MayChange returns ErrReadOnly or ErrClosed if the mount accepts no changes.
+func (c *Client) MayChange() error {
+	switch {
+	case c.ReadOnly():
+		return fs.ErrReadOnly
+	case c.cfg.Tasks.Stopped():
+		return fs.ErrClosed
+	}
+	return nil
+}
+
+// inoRange is how many inode numbers a mount asks for at once. The call waits at the leader behind
+// the journal's transactions, and no file can be created meanwhile. So it should be rare.
+const inoRange = 8192
+
+// NewIno returns an inode number that nobody uses.
+func (c *Client) NewIno(ctx context.Context) (fs.Ino, error) {
+	if s := c.Session(); s != nil {
+		if ino, ok := s.TakeIno(); ok {
+			return ino, nil
+		}
+	}
+	select {
+	case c.inoTurn <- struct{}{}:
+		defer func() { <-c.inoTurn }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
+	defer cancel()
+	return inSession(ctx, c, func(s *session.Session) (fs.Ino, error) {
+		for {
+			if ino, ok := s.TakeIno(); ok {
+				return ino, nil
+			}
+			more, err := c.meta.AllocInos(ctx, s.Session, inoRange)
+			if err != nil {
+				return 0, fmt.Errorf("get inode numbers: %w", err)
+			}
+			s.AddInos(more)
+		}
+	})
+}
+
+// Reserve asks the leader to reserve space for an addition, and returns earlier reservations.
+func (c *Client) Reserve(ctx context.Context, add *fs.Addition, back fs.Return) (fs.Reservation, error) {
+	if err := c.hooks.CommitJournal(ctx, add.Ino); err != nil {
+		return fs.Reservation{}, err
+	}
+	return retryInSession(ctx, c, func(ctx context.Context, s *session.Session) (fs.Reservation, error) {
+		return c.meta.Reserve(ctx, s.Session, *add, back)
+	})
+}

@@ -1,0 +1,162 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/fs/vfs/session"
+)
+
+const (
+	// attachMax bounds one Attach, because the first keepalive must have room for what is opened
+	// meanwhile. Half of the session's time-out bounds it, too: a silent leader is noticed after the
+	// other half. The metadata client gives one leader half of this time, so that even a short session
+	// lives long enough to find the next.
+	attachMax = 5 * time.Second
+	// keepalivesPerTimeout is how many keepalives are sent in one session time-out. They are frequent
+	// enough for the metadata client to notice soon that its leader is silent, and to look for another
+	// one (metarpc/DESIGN.md, "A call").
+	keepalivesPerTimeout = 10
+)
+
+// stream is the connection of a session to one leader.
+type stream struct {
+	fs.Stream
+	session *session.Session
+	cancel  func() // closes the stream, which also ends a Send that blocks
+	events  chan fs.Event
+	broken  chan error
+	seq     uint64 // of the last keepalive
+}
+
+// serveStream attaches a session and sends keepalives until the stream breaks. answered reports
+// whether the leader answered one.
+func (c *Client) serveStream(ctx context.Context, s *session.Session) (answered bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	st := &stream{session: s, cancel: cancel, events: make(chan fs.Event), broken: make(chan error, 1)}
+	if st.Stream, err = c.attach(ctx, s); err != nil {
+		return false, err
+	}
+	// The stream outlives the context that it was opened with, and a Send may block in it.
+	defer context.AfterFunc(ctx, func() { _ = st.Close() })()
+	received := make(chan struct{})
+	go func() {
+		defer close(received)
+		st.broken <- st.receive(ctx)
+	}()
+	defer func() {
+		cancel()
+		_ = st.Close() // the stream is abandoned, so an error does not matter
+		<-received
+	}()
+	return c.keepAlive(ctx, st)
+}
+
+// attach opens the stream. Pins that were requested while Attach ran may have reached the old
+// leader only. So the first keepalive reports those that Attach did not.
+func (c *Client) attach(ctx context.Context, s *session.Session) (fs.Stream, error) {
+	if s.Ended() {
+		return nil, fs.ErrFenced
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(s.Timeout()/2, attachMax))
+	defer cancel()
+	held := fs.Held{Pins: c.Pins.List(), Leases: c.cache.Reclaim(), Flushed: c.hooks.Flushed()}
+	st, err := c.meta.Attach(ctx, s.Session, held)
+	if err != nil {
+		return nil, fmt.Errorf("attach session %d: %w", s.ID, err)
+	}
+	c.Pins.Reattached()
+	return st, nil
+}
+
+// receive passes on the leader's events until the stream breaks.
+func (st *stream) receive(ctx context.Context) error {
+	for {
+		event, err := st.Recv()
+		if err != nil {
+			return err
+		}
+		select {
+		case st.events <- event:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// keepAlive sends keepalives and handles the leader's events. If the leader is silent for half the
+// session's time-out, it closes the stream. The other half is for finding a leader that answers.
+func (c *Client) keepAlive(ctx context.Context, st *stream) (answered bool, err error) {
+	silenceMax, period := st.session.Timeout()/2, st.session.Timeout()/keepalivesPerTimeout
+	silence := time.AfterFunc(silenceMax, st.cancel)
+	defer silence.Stop()
+	tick := time.NewTimer(retry.NextTick(period))
+	defer tick.Stop()
+	for err = c.sendKeepalive(st); err == nil; {
+		select {
+		case <-tick.C:
+			tick.Reset(retry.NextTick(period))
+			err = c.sendKeepalive(st)
+		case <-c.Pins.Due:
+			err = c.sendKeepalive(st)
+		case <-c.cache.KeepaliveDue():
+			err = c.sendKeepalive(st)
+		case event := <-st.events:
+			if event.Ack != 0 {
+				silence.Reset(silenceMax)
+				answered = true
+			}
+			c.handleEvent(st.session, &event)
+		case err = <-st.broken:
+		case <-st.session.Over():
+			err = fs.ErrFenced
+		case <-ctx.Done():
+			err = fmt.Errorf("no keepalive was answered for %v: %w", silenceMax, fs.ErrTimeout)
+		}
+	}
+	return answered, err
+}
+
+func (c *Client) sendKeepalive(st *stream) error {
+	st.seq++
+	// Releases come first: what is opened from now on is opened under leases that are not among them.
+	k := fs.Keepalive{Seq: st.seq, Releases: c.cache.BeginKeepalive(st.seq)}
+	k.Unpins = c.Pins.TakeUnpins(k.Seq)
+	k.Activity, k.Flushed, k.Late = c.cfg.Activity(), c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
+	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)
+	if k.Pins = c.Pins.TakeUnreported(); k.Seq == 1 {
+		k.Pins, k.Locks = c.Pins.Unlisted(), c.cfg.Locks.Reclaim(st.session)
+	}
+	return st.Send(k)
+}
+
+func (c *Client) handleEvent(s *session.Session, event *fs.Event) {
+	c.cache.HandleEvent(event)
+	c.hooks.Recall(event.LockRecalls)
+	if event.Ack != 0 {
+		c.Pins.Acknowledged(event.Ack)
+		c.cfg.Locks.Acknowledged(event.Ack)
+		c.cache.Renew(event.Ack, s.Timeout())
+		c.noteContact()
+	}
+	c.cfg.Locks.Wake(event.Tickets)
+	c.Nodes.update(event)
+}
+
+// noteContact records that the leader has just answered.
+func (c *Client) noteContact() {
+	now := time.Now()
+	c.lastContact.Store(&now)
+}
+
+// SinceContact returns how long ago the leader last answered a keepalive. gone reports that there is
+// no session, or that the leader has been silent for half of its time-out.
+func (c *Client) SinceContact() (since time.Duration, gone bool) {
+	since = time.Since(*c.lastContact.Load())
+	s := c.Session()
+	return since, s == nil || since > s.Timeout()/2
+}

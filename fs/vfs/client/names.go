@@ -1,0 +1,77 @@
+package client
+
+import (
+	"context"
+	"errors"
+
+	"dfs/fs"
+	"dfs/fs/vfs/cache"
+)
+
+// Lookup finds a name, and returns for how long a front end may use the answer, even if it is
+// ErrNotExist. That error may lack the name: programs often ask before they create a file, and to
+// format it would take half of the time.
+func (c *Client) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, cache.Validity, error) {
+	a, valid, ok := c.cache.Lookup(dir, name)
+	if !ok && c.lookAhead(ctx, dir) {
+		a, valid, ok = c.cache.Lookup(dir, name)
+	}
+	switch {
+	case !ok:
+		return c.FetchName(ctx, dir, name)
+	case a.Ino == 0:
+		return fs.Attr{}, valid, fs.ErrNotExist
+	}
+	return a, valid, nil
+}
+
+// FetchName asks the leader for a name, and for leases on its directory and its inode.
+func (c *Client) FetchName(ctx context.Context, dir fs.Ino, name string) (attr fs.Attr, valid cache.Validity, err error) {
+	call := c.cache.BeginLookup(dir, name)
+	if call.NeedsJournal {
+		if err := c.hooks.CommitJournal(ctx, dir); err != nil {
+			return fs.Attr{}, valid, err
+		}
+	}
+	_, err = request[fs.Attr]{
+		leases: fs.LeaseCall{Want: fs.LeaseShared},
+		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Lookup(ctx, dir, name) },
+		learn: func(a cache.Answer, answered fs.Attr, err error) {
+			if err == nil {
+				valid.Entry = a.LearnName(call, answered.Ino)
+				attr, valid.Attr = a.AttrFor(answered)
+			} else if errors.Is(err, fs.ErrNotExist) {
+				valid.Entry = a.LearnName(call, 0)
+			}
+		},
+	}.do(ctx, c)
+	return attr, valid, err
+}
+
+// lookAhead lists a directory if that is cheaper than further lookups, and reports whether it has.
+// An error is ignored: the caller then asks for its name alone.
+func (c *Client) lookAhead(ctx context.Context, dir fs.Ino) bool {
+	ahead, end := c.cache.BeginLookAhead(dir)
+	if end == nil {
+		return false
+	}
+	defer end()
+	_, err := request[fs.Listing]{
+		leases: ahead.Call,
+		send: func(ctx context.Context) (fs.Listing, error) {
+			return c.meta.Readdir(ctx, dir, ahead.After, ahead.Limit)
+		},
+		learn: func(a cache.Answer, list fs.Listing, err error) {
+			if err == nil {
+				a.LearnLookAhead(ahead, list.Entries)
+			}
+		},
+	}.do(ctx, c)
+	return err == nil
+}
+
+// Readdir asks the leader for at most limit entries behind a cookie, and for leases on the directory
+// and on all inodes listed.
+func (c *Client) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
+	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) (fs.Listing, error) { return m.Readdir(ctx, dir, after, limit) }, dir)
+}

@@ -1,0 +1,77 @@
+package client
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"dfs/fs"
+)
+
+// Nodes is what the leader has last said about the storage nodes and their space.
+type Nodes struct {
+	journal atomic.Bool
+
+	mu       sync.Mutex
+	last     fs.Event // the last one with a list of nodes
+	onChange func(nodes []fs.NodeInfo, minReplicas int)
+}
+
+func (n *Nodes) update(event *fs.Event) {
+	n.journal.Store(event.Journal)
+	if event.Nodes == nil {
+		return
+	}
+	n.mu.Lock()
+	n.last = *event
+	onChange := n.onChange
+	n.mu.Unlock()
+	if onChange != nil {
+		onChange(slices.Clone(event.Nodes), event.MinReplicas)
+	}
+}
+
+// AcceptJournal reports whether the leader supports the journal; see fs.Event.Journal.
+func (n *Nodes) AcceptJournal() bool { return n.journal.Load() }
+
+// Limited reports whether the cluster has quotas or little free space. Then a write must reserve
+// space before its data is taken into memory.
+func (n *Nodes) Limited() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.last.Limits
+}
+
+// ReserveInodes reports whether the mount may still apply operations itself although space is
+// limited, within reservations.
+func (n *Nodes) ReserveInodes() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.last.ReservesInodes
+}
+
+// Tight reports whether the leader must decide everything that takes space.
+func (n *Nodes) Tight() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.last.Limits && !n.last.ReservesInodes
+}
+
+// List returns the storage nodes; none before the leader's first event.
+func (n *Nodes) List() []fs.NodeInfo {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.last.Nodes)
+}
+
+// OnChange has fn called with each new list, and at once if there is one already. It replaces the
+// previous fn.
+func (n *Nodes) OnChange(fn func(nodes []fs.NodeInfo, minReplicas int)) {
+	n.mu.Lock()
+	n.onChange = fn
+	last := n.last
+	n.mu.Unlock()
+	if last.Nodes != nil && fn != nil {
+		fn(slices.Clone(last.Nodes), last.MinReplicas)
+	}
+}

@@ -1,0 +1,118 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/fs"
+	"dfs/fs/vfs/session"
+)
+
+// repinsMax is how many inodes a new session pins at the same time. That must not take long, because
+// no keepalives are sent for the session yet.
+const repinsMax = 64
+
+// keepSession keeps the session alive until ctx ends, and opens the next one when it is fenced.
+func (c *Client) keepSession(ctx context.Context) {
+	wait := Backoff()
+	for ctx.Err() == nil {
+		s := c.Session()
+		if s == nil {
+			c.openNextSession(ctx)
+			wait = Backoff()
+			continue
+		}
+		answered, err := c.serveStream(ctx, s)
+		if errors.Is(err, fs.ErrFenced) {
+			c.Fenced(s)
+			continue
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		level := slog.LevelDebug
+		if answered || wait == Backoff() { // log the first failure, not each repetition
+			wait, level = Backoff(), slog.LevelWarn
+		}
+		c.log.Log(ctx, level, "the connection to the leader broke; attaching again", "session", s.ID, "err", err)
+		_ = wait.SleepOr(ctx, s.Over())
+	}
+}
+
+// Fenced must be called when a call has shown that a session is over. What was not flushed under it
+// is lost. The client opens the next session.
+func (c *Client) Fenced(s *session.Session) {
+	c.turnover.Lock()
+	defer c.turnover.Unlock()
+	c.hooks.EndSession(func() bool {
+		if !c.sessions.Drop(s) {
+			return false
+		}
+		c.cfg.Locks.SessionEnded(s)
+		c.log.Error("the session was fenced; unflushed data and locks are lost, a new session is opened", "session", s.ID, "epoch", s.Epoch)
+		return true
+	})
+}
+
+// openNextSession opens a new session, pins what is open here and makes the session the current
+// one.
+func (c *Client) openNextSession(ctx context.Context) {
+	for wait := Backoff(); ctx.Err() == nil; _ = wait.Sleep(ctx) {
+		s, err := c.openSession(ctx)
+		if err == nil {
+			err = c.repinAll(ctx, s)
+		}
+		if err == nil {
+			c.turnover.Lock() // wait until everything of the last session has been forgotten
+			c.sessions.Set(s)
+			c.turnover.Unlock()
+			c.log.Info("a new session is open", "session", s.ID, "epoch", s.Epoch)
+			return
+		}
+		c.log.Warn("cannot open a new session yet", "err", err)
+	}
+}
+
+func (c *Client) openSession(ctx context.Context) (*session.Session, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
+	defer cancel()
+	who := c.cfg.Mount
+	who.Opened = fs.TimeOf(c.cfg.Now())
+	s, err := c.meta.OpenSession(ctx, who)
+	if err != nil {
+		return nil, fmt.Errorf("open a session: %w", err)
+	}
+	c.latest.Store(&s)
+	return session.New(s), nil
+}
+
+// repinAll pins everything that is open under a new session.
+func (c *Client) repinAll(ctx context.Context, s *session.Session) error {
+	pinning, ctx := errgroup.WithContext(ctx)
+	pinning.SetLimit(repinsMax)
+	for _, ino := range c.Pins.All() {
+		pinning.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return c.repin(ctx, s, ino)
+		})
+	}
+	return pinning.Wait()
+}
+
+func (c *Client) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
+	_, err := Bounded(ctx, c, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) { // deleted, or moved to a place that the session may not see
+		c.hooks.Gone(ino)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("pin inode %d again: %w", ino, err)
+	}
+	return nil
+}

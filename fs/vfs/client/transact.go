@@ -1,0 +1,172 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/session"
+)
+
+// This file commits transactions for a caller that may give up. Such a transaction is aborted. If it
+// were still sent without a caller, it could come after what is done next, and truncate or remove what
+// that has made durable.
+
+// abortWait is how long a caller that has timed out or was interrupted still waits to learn whether
+// its transaction was aborted.
+const abortWait = 2 * time.Second
+
+// Transact has the leader decide operations, and returns their results, or the refusal as an error.
+// The caller has committed the journal. If a fenced session is the reason for a refusal, and the
+// operations certainly did not happen, they are sent once more under the next session.
+func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error) {
+	for try := 1; ; try++ {
+		s, err := c.AwaitSession(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if c.Root() != fs.RootIno && !s.Allocated(ops) {
+			return nil, fmt.Errorf("the inode number is of a session that is over: %w", fs.ErrFenced)
+		}
+		o := c.CommitOrAbort(ctx, s, s.Tx(s.Begin(), ops, nil))
+		switch {
+		case errors.Is(o.Err, fs.ErrFenced) && !o.InDoubt && try == 1:
+		case o.Err != nil:
+			return nil, o.Err
+		case o.Result.Err != fs.CodeOK:
+			return nil, fs.FromCode(o.Result.Err)
+		default:
+			return o.Result.Results, nil
+		}
+	}
+}
+
+// CommitOrAbort is Commit that aborts the transaction if ctx ends first. It calls Session.End when the
+// outcome is known, which may be after it has returned.
+func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.Tx) Outcome {
+	o := c.Commit(ctx, &Tx{Tx: tx, Session: s, Leases: c.leasesFor(tx.Ops), Failpoint: "op.decide"})
+	if o.isUnknown() {
+		o = c.abort(s, tx, o)
+	}
+	if o.isUnknown() {
+		c.unresolved.add(unresolvedTx{s, tx.ID})
+		c.cache.InvalidateChanged(tx.Ops)
+		return Outcome{Err: fmt.Errorf("the outcome is unknown: %w", o.Err), InDoubt: true}
+	}
+	s.End(tx.ID)
+	if errors.Is(o.Err, fs.ErrFenced) {
+		c.Fenced(s)
+	}
+	return o
+}
+
+func (o Outcome) isUnknown() bool { return o.Result == nil && o.InDoubt && fs.MayRetry(o.Err) }
+
+// leasesFor asks for exclusive leases on new inodes, and lists the files that lose their capabilities.
+//
+// A truncation leaves a file without a name its capabilities. Overlayfs copies a program that way:
+// it sets the size after the capabilities. Before truncate(2) the kernel removes them itself.
+func (c *Client) leasesFor(ops []fs.Op) (leases fs.LeaseCall) {
+	for _, op := range ops {
+		if _, creates := op.(*fs.Create); creates {
+			leases.Want = fs.LeaseExclusive
+		}
+		_, truncates := op.(*fs.Setattr)
+		if ino := fs.Changed(op); ino != 0 && !(truncates && c.cache.IsUnnamed(ino)) {
+			leases.Changed = append(leases.Changed, ino)
+		}
+	}
+	return leases
+}
+
+// abort aborts a transaction whose outcome is unknown. If it was committed before that, abort returns
+// the result.
+func (c *Client) abort(s *session.Session, tx *fs.Tx, unknown Outcome) Outcome {
+	ctx, cancel := context.WithTimeout(c.cfg.Tasks.Context(), abortWait)
+	defer cancel()
+	result, err := c.meta.Abort(ctx, s.Epoch, tx.ID)
+	switch {
+	case errors.Is(err, fs.ErrFenced):
+		return Outcome{Err: err, InDoubt: true}
+	case err != nil:
+		return unknown
+	case result.Err == fs.CodeAborted:
+		return Outcome{Err: fmt.Errorf("gave up and aborted: %w", unknown.Err)}
+	case result.Err == fs.CodeOK:
+		withRemovals(tx.Ops, result)
+		result.Results = result.Results[:len(tx.Ops)]
+		c.cache.InvalidateChanged(tx.Ops) // no answer to a Commit has said what they changed, and under which leases
+	}
+	return outcomeOf(result, true)
+}
+
+// unresolvedTx is a transaction whose caller has given up before it learned the outcome.
+type unresolvedTx struct {
+	session *session.Session
+	id      fs.TxID
+}
+
+// unresolvedTxs are the transactions without a known outcome. A caller adds one only after its
+// abort has failed, so there are few.
+type unresolvedTxs struct {
+	mu    sync.Mutex
+	list  []unresolvedTx
+	added chan struct{} // has a token after add
+}
+
+func (u *unresolvedTxs) add(tx unresolvedTx) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.list = append(u.list, tx)
+	select {
+	case u.added <- struct{}{}:
+	default:
+	}
+}
+
+func (u *unresolvedTxs) takeAll() (list []unresolvedTx) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	list, u.list = u.list, nil
+	return list
+}
+
+// resolveLoop aborts unresolved transactions until each has an outcome. Only then may the mount
+// tell the leader that they are done.
+func (c *Client) resolveLoop(ctx context.Context) {
+	for {
+		select {
+		case <-c.unresolved.added:
+		case <-ctx.Done():
+			return
+		}
+		for _, tx := range c.unresolved.takeAll() {
+			for wait := Backoff(); c.resolve(ctx, tx) != nil; _ = wait.SleepOr(ctx, tx.session.Over()) {
+				if ctx.Err() != nil {
+					return
+				}
+			}
+			tx.session.End(tx.id)
+		}
+	}
+}
+
+func (c *Client) resolve(ctx context.Context, tx unresolvedTx) error {
+	if tx.session.Ended() {
+		return nil // the leader accepts nothing of that session any more
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
+	defer cancel()
+	result, err := c.meta.Abort(ctx, tx.session.Epoch, tx.id)
+	if errors.Is(err, fs.ErrFenced) {
+		c.Fenced(tx.session)
+		return nil
+	}
+	if err == nil {
+		c.log.Info("an in-doubt transaction has an outcome", "tx", tx.id, "outcome", result.Err)
+	}
+	return err
+}

@@ -1,0 +1,135 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+
+	"dfs/fs"
+	"dfs/fs/vfs/writeback"
+)
+
+// Caller says for whom something is created.
+type Caller struct {
+	UID, GID uint32
+	Umask    uint32 // see fs.Create
+}
+
+// Mknod makes a file of any type but a directory or a symlink.
+func (f *FS) Mknod(ctx context.Context, who Caller, parent fs.Ino, name string, typ fs.FileType, mode, rdev uint32) (fs.Attr, error) {
+	if typ == fs.TypeDir || typ == fs.TypeSymlink {
+		return fs.Attr{}, fmt.Errorf("mknod %q: %w", name, fs.ErrInvalid)
+	}
+	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: typ, Mode: mode, Rdev: rdev})
+}
+
+// Mkdir makes a directory.
+func (f *FS) Mkdir(ctx context.Context, who Caller, parent fs.Ino, name string, mode uint32) (fs.Attr, error) {
+	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: mode})
+}
+
+// Symlink makes a symlink.
+func (f *FS) Symlink(ctx context.Context, who Caller, parent fs.Ino, name, target string) (fs.Attr, error) {
+	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeSymlink, Mode: fs.ModePerm, Target: target})
+}
+
+// Create creates and opens a regular file. Without O_EXCL it opens an existing one.
+func (f *FS) Create(ctx context.Context, who Caller, parent fs.Ino, name string, mode, flags uint32) (fs.Attr, *Handle, error) {
+	for range createTries {
+		a, h, err := f.createOpen(ctx, who, fs.Create{Parent: parent, Name: name, Mode: mode}, flags)
+		if !errors.Is(err, fs.ErrExist) || flags&syscall.O_EXCL != 0 {
+			return a, h, err
+		}
+		a, err = f.Lookup(ctx, parent, name)
+		if err == nil {
+			a, h, _, err = f.Open(ctx, a.Ino, flags)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return a, h, err
+		}
+		// The file was removed in between, so create it after all.
+	}
+	return fs.Attr{}, nil, fmt.Errorf("create %q: others keep removing it: %w", name, fs.ErrBusy)
+}
+
+// createTries bounds how often Create tries while other clients create and remove the name all the
+// time.
+const createTries = 8
+
+// Tmpfile creates and opens a regular file without a name, as O_TMPFILE does in the directory near.
+// Link may give it a name.
+func (f *FS) Tmpfile(ctx context.Context, who Caller, near fs.Ino, mode, flags uint32) (fs.Attr, *Handle, error) {
+	return f.createOpen(ctx, who, fs.Create{Near: near, Mode: mode}, flags)
+}
+
+func (f *FS) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, error) {
+	if err := f.complete(ctx, who, &op); err != nil {
+		return fs.Attr{}, err
+	}
+	r, err := writeback.Last(f.writer.Do(ctx, &op))
+	return r.Attr, err
+}
+
+// complete fills in the fields that every Create needs.
+func (f *FS) complete(ctx context.Context, who Caller, op *fs.Create) error {
+	if err := f.client.MayChange(); err != nil {
+		return err
+	}
+	ino, err := f.client.NewIno(ctx)
+	if err != nil {
+		return err
+	}
+	op.Ino, op.UID, op.GID, op.Umask, op.Time = ino, who.UID, who.GID, who.Umask, f.now()
+	return nil
+}
+
+// createOpen makes a regular file and opens it. If the leader decides that, the same transaction
+// pins the file.
+func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uint32) (fs.Attr, *Handle, error) {
+	op.Type = fs.TypeRegular
+	if err := f.complete(ctx, who, &op); err != nil {
+		return fs.Attr{}, nil, err
+	}
+	ino := op.Ino                     // op belongs to the journal now
+	f.client.Pins.HoldUnreported(ino) // nobody else has opened the new number
+	results, here, err := f.writer.Apply(ctx, &op)
+	if err != nil {
+		f.client.Pins.Release(ino)
+		return fs.Attr{}, nil, err
+	}
+	var a fs.Attr
+	if here {
+		a = results[0].Attr
+	} else if a, err = f.createPinned(ctx, op); err != nil {
+		return fs.Attr{}, nil, err
+	}
+	n := f.writer.Use(ino)
+	a = n.Observe(a)
+	f.cache.Opened(a) // a create is an open, too
+	return a, f.newHandle(n, flags), nil
+}
+
+// createPinned has the leader create a file and pin it for the session. The caller has counted the
+// file as open; after an error createPinned takes that back.
+func (f *FS) createPinned(ctx context.Context, op fs.Create) (fs.Attr, error) {
+	op.Pin = true
+	under := f.client.Session()
+	r, err := writeback.Last(f.writer.Do(ctx, &op))
+	if err != nil {
+		f.client.Pins.Release(op.Ino)
+		return fs.Attr{}, err
+	}
+	f.client.Pins.Reported(op.Ino)
+	if under != nil && under == f.client.Session() {
+		return r.Attr, nil
+	}
+	// The next session has pinned what was open. If it did so before this inode was in the table,
+	// nobody was told whether that worked.
+	a, err := f.client.ReportPin(ctx, op.Ino)
+	if err != nil {
+		f.client.Pins.Release(op.Ino)
+		return fs.Attr{}, fs.StaleIfGone(err)
+	}
+	return a, nil
+}

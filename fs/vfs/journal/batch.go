@@ -1,0 +1,109 @@
+package journal
+
+import (
+	"slices"
+
+	"dfs/fs"
+)
+
+const (
+	// OpsMax is the number of operations at which a batch is full.
+	OpsMax = 1024
+	// bytesMax is the encoded size at which a batch is full.
+	bytesMax = 1 << 20
+)
+
+// Batch is the part of the journal that one transaction commits. The zero value is empty. A Batch
+// has no lock of its own.
+type Batch struct {
+	Ops     []fs.Op
+	Inos    []fs.Ino // the inodes that the operations change; the caller of Add maintains this
+	Names   []Name   // the names that they read or change
+	Unnamed []fs.Ino // the inodes that they leave without a name
+	Creates uint64   // how many inodes they create
+
+	bytes int
+	named map[fs.Op][2]fs.Ino // the inodes to which a link or a rename gives a name
+}
+
+// Add adds an operation that has been applied with a result. The batch keeps op.
+func (b *Batch) Add(op fs.Op, result *fs.Result) {
+	names := NamesOf(op)
+	b.Ops, b.Names = append(b.Ops, op), append(b.Names, names...)
+	b.bytes += encodedBytes(op, names)
+	switch op := op.(type) {
+	case *fs.Create:
+		b.Creates++
+	case *fs.Link:
+		b.addNamed(op, op.Ino, 0)
+	case *fs.Rename:
+		if op.Flags&fs.RenameExchange != 0 {
+			b.addNamed(op, result.Attr.Ino, result.Replaced.Ino)
+		} else {
+			b.addNamed(op, result.Attr.Ino, 0)
+		}
+	}
+	for _, a := range [...]*fs.Attr{&result.Attr, &result.Replaced} {
+		if a.Ino != 0 && a.Nlink == 0 {
+			b.Unnamed = append(b.Unnamed, a.Ino)
+		}
+	}
+}
+
+func (b *Batch) addNamed(op fs.Op, first, second fs.Ino) {
+	if b.named == nil {
+		b.named = map[fs.Op][2]fs.Ino{}
+	}
+	b.named[op] = [2]fs.Ino{first, second}
+}
+
+// IsFull reports whether further operations belong into another batch.
+func (b *Batch) IsFull() bool { return len(b.Ops) >= OpsMax || b.bytes >= bytesMax }
+
+// Naming returns the operations that give one of some inodes a name: links and renames.
+func (b *Batch) Naming(inos ...fs.Ino) (ops []fs.Op) {
+	for op, named := range b.named {
+		if slices.Contains(inos, named[0]) || slices.Contains(inos, named[1]) {
+			ops = append(ops, op)
+		}
+	}
+	return ops
+}
+
+// Drop removes operations that cannot be committed. If one of them creates an inode, Drop also
+// removes the later operations that change this inode by number. It returns all removed operations,
+// and the inodes that these have changed or created.
+func (b *Batch) Drop(ops ...fs.Op) (dropped []fs.Op, inos []fs.Ino) {
+	uncreated := map[fs.Ino]bool{}
+	var kept []fs.Op
+	for _, op := range b.Ops {
+		changed := InosOf(op)
+		if !slices.Contains(ops, op) && !slices.ContainsFunc(changed, func(ino fs.Ino) bool { return uncreated[ino] }) {
+			kept = append(kept, op)
+			continue
+		}
+		dropped, inos = append(dropped, op), append(inos, changed...)
+		delete(b.named, op)
+		if create, ok := op.(*fs.Create); ok {
+			uncreated[create.Ino] = true
+			inos = append(inos, create.Ino)
+		}
+	}
+	b.Ops = kept
+	return dropped, Distinct(inos)
+}
+
+// encodedBytes estimates the size of an operation in a transaction.
+func encodedBytes(op fs.Op, names []Name) int {
+	n := 64
+	for _, name := range names {
+		n += len(name.Name)
+	}
+	switch op := op.(type) {
+	case *fs.Create:
+		n += len(op.Target)
+	case *fs.Setxattr:
+		n += len(op.Name) + len(op.Value)
+	}
+	return n
+}

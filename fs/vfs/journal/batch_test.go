@@ -1,0 +1,55 @@
+package journal
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/fs"
+)
+
+func batchOf(ops ...fs.Op) *Batch {
+	b := new(Batch)
+	for _, op := range ops {
+		b.Add(op, &fs.Result{})
+	}
+	return b
+}
+
+func TestDrop_OfACreateAlsoDropsWhatDependsOnIt(t *testing.T) {
+	dir := &fs.Create{Ino: 10, Parent: 1, Name: "d", Type: fs.TypeDir}
+	file := &fs.Create{Ino: 11, Parent: 10, Name: "f"}
+	link := &fs.Link{Ino: 11, Parent: 2, Name: "g"}
+	other := &fs.Create{Ino: 12, Parent: 1, Name: "other"}
+	b := batchOf(dir, file, other, link)
+	dropped, inos := b.Drop(dir)
+	if !slices.Equal(dropped, []fs.Op{dir, file, link}) || !slices.Equal(b.Ops, []fs.Op{other}) {
+		t.Errorf("dropped %v, kept %v", dropped, b.Ops)
+	}
+	if !slices.Equal(inos, []fs.Ino{1, 2, 10, 11}) {
+		t.Errorf("the records of the inodes %v are wrong", inos)
+	}
+	if ops := b.Naming(11); len(ops) > 0 {
+		t.Errorf("a dropped operation still names the file: %v", ops)
+	}
+}
+
+func TestNaming_HasBothFilesOfAnExchangeButNotAReplacedFile(t *testing.T) {
+	for flags, want := range map[fs.RenameFlags]int{0: 0, fs.RenameExchange: 1} {
+		b := new(Batch)
+		b.Add(&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "b", Flags: flags},
+			&fs.Result{Attr: fs.Attr{Ino: 10, Nlink: 1}, Replaced: fs.Attr{Ino: 11, Nlink: 1}})
+		if moved, other := len(b.Naming(10)), len(b.Naming(11)); moved != 1 || other != want {
+			t.Errorf("flags %d: %d operations name the moved file, and %d the other one", flags, moved, other)
+		}
+	}
+}
+
+func TestBatch_IsFullByItsSizeToo(t *testing.T) {
+	b := new(Batch)
+	for !b.IsFull() {
+		b.Add(&fs.Setxattr{Ino: 1, Name: "user.a", Value: make([]byte, 64<<10)}, &fs.Result{})
+	}
+	if len(b.Ops) != 16 {
+		t.Errorf("it took %d values of 64 KiB", len(b.Ops))
+	}
+}

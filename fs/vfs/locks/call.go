@@ -1,0 +1,113 @@
+package locks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/locktable"
+	"dfs/fs/vfs/session"
+)
+
+// call decides a call about the locks of o here, if the leader has delegated that. Otherwise it
+// makes the call until the leader gives an answer that counts: under the present session, while
+// that is surely alive, from a leader that knew all locks (locktable.Accept). Then it calls apply
+// with the answer. It returns after OpTimeout at the latest. After an error the outcome is unknown.
+func (m *Manager) call(ctx context.Context, o *locktable.Owner, c fs.LockCall, apply func(fs.LockState)) (fs.LockAnswer, error) {
+	return client.Bounded(ctx, m.client, func(ctx context.Context) (fs.LockAnswer, error) {
+		wait := client.Backoff()
+		pinned := false
+		for {
+			if m.cfg.Cache.Valid() {
+				if a, ok := m.table.Decide(o, &c, apply); ok {
+					return a, nil
+				}
+			}
+			if err := m.cfg.Writer.CommitJournal(ctx, o.Ino()); err != nil { // the leader may not know the file yet
+				return fs.LockAnswer{}, err
+			}
+			if _, recalled := m.table.Delegated(o.Ino()); recalled {
+				if err := m.shareStores(ctx, o.Ino()); err != nil {
+					return fs.LockAnswer{}, err
+				}
+			}
+			generation, _ := m.table.Generation()
+			s, err := m.client.AwaitSession(ctx)
+			if err != nil {
+				return fs.LockAnswer{}, err
+			}
+			a, counts, err := m.callOnce(ctx, s, generation, o, c, apply)
+			switch {
+			case errors.Is(err, fs.ErrFenced):
+				m.client.Fenced(s)
+				continue
+			case errors.Is(err, fs.ErrAccess) && !pinned: // the keepalive that reports the pin may be on its way
+				pinned = true
+				if _, err := m.client.ReportPin(ctx, o.Ino()); err != nil {
+					return fs.LockAnswer{}, fs.StaleIfGone(err)
+				}
+				continue
+			case err != nil:
+				return fs.LockAnswer{}, err
+			case counts:
+				return a, nil
+			}
+			_ = wait.Sleep(ctx)
+			if ctx.Err() != nil {
+				return fs.LockAnswer{}, fmt.Errorf("the leader does not know all locks yet: %w", fs.Unavailable(ctx.Err()))
+			}
+		}
+	})
+}
+
+// callOnce makes a call to the leader, and reports whether the answer counts.
+func (m *Manager) callOnce(ctx context.Context, s *session.Session, generation uint64, o *locktable.Owner, what fs.LockCall,
+	apply func(fs.LockState)) (a fs.LockAnswer, counts bool, err error) {
+	select {
+	case m.table.Calls <- struct{}{}:
+		defer func() { <-m.table.Calls }()
+	case <-ctx.Done():
+		return fs.LockAnswer{}, false, ctx.Err()
+	}
+	c := m.table.BeginCall(what)
+	defer m.table.EndCall(c)
+	a, err = m.cfg.Meta.Lock(ctx, s.Session, &c.LockCall)
+	if err != nil || a.State == fs.LockLater || a.State == fs.LockStale || !m.cfg.Cache.Valid() {
+		return a, false, err
+	}
+	return a, m.table.Accept(generation, s, o, c, &a, apply), nil
+}
+
+// ReturnDelegations lets the leader decide about the locks of some files again. That ends in the
+// background.
+func (m *Manager) ReturnDelegations(inos []fs.Ino) {
+	for _, ino := range inos {
+		m.table.Recalled(ino)
+		nothing := fs.Lock{Ino: ino, Kind: fs.LockFlock, Type: fs.LockRead, End: fs.LockEnd} // of no owner
+		m.background(&nothing, func(o *locktable.Owner) {
+			ticket, _ := m.table.NewTicket()
+			defer m.table.DropTicket(ticket)
+			m.untilAnswered(o, func() error {
+				_, err := m.call(m.life, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: nothing}, func(fs.LockState) {})
+				return err
+			})
+		})
+	}
+}
+
+// untilAnswered repeats a call about the locks of o until it succeeds, or the mount is closed.
+func (m *Manager) untilAnswered(o *locktable.Owner, try func() error) {
+	if o.Begin(m.life) != nil {
+		return
+	}
+	defer o.End()
+	wait := client.Backoff()
+	for m.life.Err() == nil && !m.tasks.Stopped() {
+		if try() == nil {
+			return
+		}
+		_ = wait.Sleep(m.life)
+	}
+}

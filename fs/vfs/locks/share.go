@@ -1,0 +1,87 @@
+package locks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/locktable"
+	"dfs/fs/vfs/writeback"
+)
+
+// A program that gets a lock sees everything that was written or stored before the last write lock was
+// released, on any mount. See DESIGN.md, "Stores through mappings".
+
+// shareWritten makes visible to other mounts what o has written to n, and stored in mappings of n,
+// before o unlocks l's range. If other mounts have the file open, stores are durable then, too:
+// SQLite there would write over committed rows if it saw an older index. After an error o must keep
+// a write lock, and the call may be repeated. Lost data is no error here: fsync and close report
+// it.
+func (m *Manager) shareWritten(n *writeback.Inode, o *locktable.Owner, l *fs.Lock) (err error) {
+	isWriteLock, openElsewhere := m.table.HoldsWrite(o, l.Start, l.End)
+	ctx, cancel := context.WithTimeout(m.life, m.cfg.OpTimeout)
+	defer cancel()
+	if isWriteLock && m.othersNeedStores(n.Ino(), openElsewhere) {
+		err = m.cfg.Writer.FlushMappings(ctx, n.Ino())
+	}
+	if err == nil {
+		err = n.Flush(ctx)
+	}
+	if err == nil && isWriteLock {
+		err = n.AwaitStrayPages(ctx)
+	}
+	if err == nil || errors.Is(err, fs.ErrStale) { // nobody else uses a file that is removed
+		return nil
+	}
+	if isWriteLock && fs.MayRetry(err) {
+		return fmt.Errorf("other mounts cannot see yet what was written to inode %d under a lock: %w", n.Ino(), err)
+	}
+	m.cfg.Logger.Warn("a lock is given up, but other mounts do not see all that was written under it", "ino", n.Ino(), "err", err)
+	return nil
+}
+
+// hasSharedAll reports whether shareWritten has nothing to do. It never waits.
+func (m *Manager) hasSharedAll(n *writeback.Inode, o *locktable.Owner, l *fs.Lock) bool {
+	isWriteLock, openElsewhere := m.table.HoldsWrite(o, l.Start, l.End)
+	return !(isWriteLock && m.othersNeedStores(n.Ino(), openElsewhere)) && n.IsFlushedForOthers()
+}
+
+// othersNeedStores reports whether the kernel may have stores to mappings of a file that other mounts
+// must see after an unlock. openElsewhere says that another mount has the file open.
+func (m *Manager) othersNeedStores(ino fs.Ino, openElsewhere bool) bool {
+	return m.cfg.Mappings.HasTwins(ino) || openElsewhere && m.cfg.Mappings.Has(ino)
+}
+
+// shareStores is called before the leader can let another mount lock a file that was delegated to
+// this one. Until now, unlocking has left in the kernel what was stored in mappings of the file.
+// After an error the call may be repeated. Lost data is no error here, as in shareWritten.
+func (m *Manager) shareStores(ctx context.Context, ino fs.Ino) error {
+	if !m.cfg.Mappings.Has(ino) {
+		return nil
+	}
+	if err := m.cfg.Writer.FlushMappings(ctx, ino); err != nil && fs.MayRetry(err) {
+		return fmt.Errorf("other mounts cannot see yet what was stored in a mapping of inode %d: %w", ino, err)
+	}
+	return nil
+}
+
+// dropUncovered has the kernel drop pages that it got without a lease. A program that has just been
+// granted a lock must see what was stored before. A page that is on its way to the kernel may be
+// such a page, too. A signal does not end the call, because the program has the lock already.
+func (m *Manager) dropUncovered(ino fs.Ino) error {
+	reads, cancel := context.WithTimeout(m.life, client.WaitsMax*m.cfg.OpTimeout) // no read takes longer than this
+	defer cancel()
+	if err := m.cfg.Mappings.AwaitReads(reads, ino); err != nil {
+		return fmt.Errorf("a page of inode %d is still being read: %w", ino, err)
+	}
+	ctx, cancel := context.WithTimeout(m.life, m.cfg.OpTimeout)
+	defer cancel()
+	for m.cfg.Mappings.MayBeStale(ino) && !m.cfg.Cache.DropPages(ino) {
+		if ctx.Err() != nil {
+			return fmt.Errorf("the kernel does not drop old pages of inode %d: %w", ino, fs.ErrUnavailable)
+		}
+	}
+	return nil
+}

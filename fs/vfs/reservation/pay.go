@@ -1,0 +1,72 @@
+package reservation
+
+import (
+	"time"
+
+	"dfs/fs"
+)
+
+// Pay takes from the reservations what operations add. attr returns the attributes of an inode, if
+// the mount knows them. If paid is false, ask is what the leader must be asked for, or nil if the
+// leader must decide the operations.
+func (t *Table) Pay(ops []fs.Op, attr func(fs.Ino) (fs.Attr, bool)) (ask *fs.Addition, paid bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	for _, op := range ops {
+		add, ok := t.additionOf(op, attr, now)
+		if !ok {
+			return nil, false
+		}
+		if add == nil {
+			continue
+		}
+		of, known := t.tree(add.Ino, now)
+		if known && of.counting {
+			return nil, false
+		}
+		if !t.take(add, now) {
+			return add, false
+		}
+		if create, is := op.(*fs.Create); is && create.Parent != 0 { // it belongs to the tree of its directory
+			t.learnTree(create.Ino, of, now)
+		}
+	}
+	return nil, true
+}
+
+// additionOf returns what an operation adds, nil for nothing. ok is false if only the leader can tell.
+func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time.Time) (add *fs.Addition, ok bool) {
+	switch op := op.(type) {
+	case *fs.Create:
+		return &fs.Addition{Ino: max(op.Parent, op.Near), UID: &op.UID, Usage: fs.Usage{Inodes: 1}}, true
+	case *fs.Setattr:
+		if op.Set&fs.SetUID == 0 {
+			return nil, true
+		}
+		a, known := attr(op.Ino)
+		if !known || a.UID == op.UID {
+			return nil, known
+		}
+		return &fs.Addition{Ino: op.Ino, UID: &op.UID, Usage: fs.Usage{Bytes: a.Used, Inodes: 1}}, true
+	case *fs.Link:
+		return t.additionOfMove(op.Ino, op.Parent, now)
+	case *fs.Rename:
+		return t.additionOfMove(op.Parent, op.NewParent, now)
+	}
+	return nil, true
+}
+
+// additionOfMove is additionOf for a link or a rename, which adds nothing within one quota tree. If a
+// tree is unknown, the addition is empty: the leader's answer to it says which tree that is.
+func (t *Table) additionOfMove(from, to fs.Ino, now time.Time) (add *fs.Addition, ok bool) {
+	if from == to {
+		return nil, true
+	}
+	for _, ino := range [...]fs.Ino{from, to} {
+		if _, known := t.tree(ino, now); !known {
+			return &fs.Addition{Ino: ino, UID: new(uint32)}, true
+		}
+	}
+	return nil, t.trees[from].tree == t.trees[to].tree && !t.trees[from].counting
+}

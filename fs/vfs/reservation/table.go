@@ -1,0 +1,149 @@
+// Package reservation keeps account of the bytes and inodes that the leader has reserved for a mount.
+//
+// A reservation is good for all files of one owner in one quota tree, for a short time. The mount
+// takes from it before it accepts a write or an operation that adds something. Package writeback
+// asks the leader for more; see its DESIGN.md, "Reservations".
+package reservation
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs"
+)
+
+// pruneMin is the least number of known trees at which old ones are removed.
+const pruneMin = 4096
+
+// Table is what a mount may still add without asking the leader. Its methods may be called from any
+// goroutine, and under any lock. The UID of an Addition must not be nil.
+type Table struct {
+	mu      sync.Mutex
+	left    map[payer][]share
+	trees   map[fs.Ino]treeOf
+	pruneAt int // the length of trees at which old entries are removed
+}
+
+// payer says which accounts pay for an addition: those of a user, and of a quota tree with all
+// trees around it.
+type payer struct {
+	uid  uint32
+	tree fs.Ino // 0: none
+}
+
+// share is what is left of one reservation.
+type share struct {
+	fs.Usage
+	until time.Time
+}
+
+// treeOf is the quota tree to which an inode is charged, and for a directory what is created in it.
+// The leader has said that a moment ago. A quota scan may change it, so it is not known for long.
+type treeOf struct {
+	tree  fs.Ino
+	until time.Time
+	// counting: a quota scan is changing it, so the leader decides what is created here.
+	counting bool
+}
+
+// New returns a table without reservations.
+func New() *Table {
+	return &Table{left: map[payer][]share{}, trees: map[fs.Ino]treeOf{}, pruneAt: pruneMin}
+}
+
+// Take takes an addition from what is left. It returns false if the leader must be asked.
+func (t *Table) Take(add *fs.Addition) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.take(add, time.Now())
+}
+
+// PutBack undoes Take, for an operation that will take the addition itself.
+func (t *Table) PutBack(add *fs.Addition) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if list := t.left[payer{*add.UID, t.trees[add.Ino].tree}]; len(list) > 0 {
+		s := &list[0] // the first to end, in case the addition was taken from a later one
+		s.Bytes, s.Inodes = s.Bytes+add.Bytes, s.Inodes+add.Inodes
+	}
+}
+
+// LearnAndTake records the leader's answer to a request for an addition, which may be used until a
+// time. Then it does what Take does.
+func (t *Table) LearnAndTake(add *fs.Addition, answer *fs.Reservation, until time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	t.learnTree(add.Ino, treeOf{answer.Tree, until, answer.Counting}, now)
+	if got := (fs.Usage{Bytes: answer.Bytes, Inodes: answer.Inodes}); got != (fs.Usage{}) {
+		who := payer{*add.UID, answer.Tree}
+		t.left[who] = append(t.left[who], share{got, until})
+	}
+	return t.take(add, now)
+}
+
+// MayCover reports whether a reservation may cover an addition whose quota tree is not known.
+func (t *Table) MayCover(add *fs.Addition) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	if _, known := t.tree(add.Ino, now); known {
+		return false
+	}
+	for who := range t.left {
+		if who.uid == *add.UID && t.covering(who, add.Usage, now) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Clear gives up all reservations.
+func (t *Table) Clear() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.left)
+}
+
+func (t *Table) take(add *fs.Addition, now time.Time) bool {
+	of, known := t.tree(add.Ino, now)
+	if !known || add.Usage == (fs.Usage{}) {
+		return known
+	}
+	s := t.covering(payer{*add.UID, of.tree}, add.Usage, now)
+	if s == nil {
+		return false
+	}
+	s.Bytes, s.Inodes = s.Bytes-add.Bytes, s.Inodes-add.Inodes
+	return true
+}
+
+// covering returns a reservation that suffices, or nil. It removes those that are over.
+func (t *Table) covering(who payer, want fs.Usage, now time.Time) *share {
+	list := slices.DeleteFunc(t.left[who], func(s share) bool { return s.Usage == fs.Usage{} || !now.Before(s.until) })
+	if len(list) == 0 {
+		delete(t.left, who)
+		return nil
+	}
+	t.left[who] = list
+	i := slices.IndexFunc(list, func(s share) bool { return s.Bytes >= want.Bytes && s.Inodes >= want.Inodes })
+	if i < 0 {
+		return nil
+	}
+	return &list[i]
+}
+
+func (t *Table) tree(ino fs.Ino, now time.Time) (of treeOf, known bool) {
+	of = t.trees[ino]
+	return of, now.Before(of.until)
+}
+
+func (t *Table) learnTree(ino fs.Ino, of treeOf, now time.Time) {
+	if len(t.trees) >= t.pruneAt {
+		maps.DeleteFunc(t.trees, func(_ fs.Ino, old treeOf) bool { return !now.Before(old.until) })
+		t.pruneAt = max(pruneMin, 2*len(t.trees))
+	}
+	t.trees[ino] = of
+}

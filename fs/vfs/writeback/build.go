@@ -1,0 +1,186 @@
+package writeback
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/blob"
+	"dfs/fs"
+	"dfs/fs/vfs/dirty"
+)
+
+// InlineBytesMax is how many bytes of inline data fit in one transaction. What is beyond goes into a
+// blob.
+const InlineBytesMax = 1 << 20
+
+const (
+	// inlinePiece is the size up to which a piece of a large file goes into the metadata: a blob of
+	// its own would cost more.
+	inlinePiece = 512
+	// spanMin is a length that has at most fs.ExtentsMax extents, whatever their size. Each time a
+	// Write operation touches too many extents, the next attempt maps runs that are shorter by the
+	// factor spanStep.
+	spanMin  = 4096
+	spanStep = 8
+	// extentsPerOp bounds how many segments one Write operation maps.
+	extentsPerOp = 1024
+)
+
+// attempt is one transaction of a job. It has everything that is left of the job or, if this was too
+// much for one transaction, the first parts of it.
+type attempt struct {
+	parts   []*attemptPart
+	ops     []fs.Op
+	owners  []*part    // the part that each operation belongs to; nil for those of the journal
+	applied int        // how many operations come from the journal; they are the first ones
+	blob    *blob.Blob // nil if all data is inline
+	writes  int        // how many operations map data
+	longest uint64     // the longest range of a file that one of them maps, bytes
+}
+
+// attemptPart is what an attempt carries of one part.
+type attemptPart struct {
+	*part
+	runs      []dirty.Segments // one for each Write operation
+	whole     bool             // the attempt carries the rest of the part
+	inline    bool             // the data goes into the transaction instead of a blob
+	toOffload bool             // the data may not stay in the metadata; see offload.go
+}
+
+// build returns the next attempt of a job: one blob with a new id, and the operations that map it.
+func (w *Writer) build(j *job) *attempt {
+	a := &attempt{parts: j.nextParts(), applied: len(j.journalOps())}
+	for _, op := range j.journalOps() {
+		a.add(nil, op)
+	}
+	b := blobBuilder{id: j.session.NextBlob(), size: w.chooseInline(j, a.parts)}
+	for _, p := range a.parts {
+		fl := p.flight
+		for _, run := range p.runs {
+			a.add(p.part, &fs.Write{Ino: p.n.ino, Extents: b.extents(run, p.inline), Time: fl.mtime, KillPriv: fl.removes&SetID != 0})
+			a.writes++
+			a.longest = max(a.longest, run.End()-run[0].Off)
+		}
+		if (p.whole || fl.isOffload) && fl.set != nil {
+			set := *fl.set // encoding changes the copy, while readers look at the original
+			a.add(p.part, &set)
+		}
+	}
+	if len(b.data) > 0 {
+		a.blob = blob.New(b.id, b.data)
+		if j.opsMax == 0 {
+			b.share(a.parts)
+		}
+	}
+	return a
+}
+
+func (a *attempt) add(p *part, op fs.Op) { a.ops, a.owners = append(a.ops, op), append(a.owners, p) }
+
+// nextParts returns what the next attempt carries.
+func (j *job) nextParts() (list []*attemptPart) {
+	span, left := cmp.Or(j.spanMax, fs.SizeMax), cmp.Or(j.opsMax, fs.TxOpsMax)
+	for _, p := range j.parts {
+		if left == 0 {
+			break
+		}
+		runs := p.flight.segs.From(p.committed).Runs(span, extentsPerOp)
+		k := min(len(runs), left)
+		list = append(list, &attemptPart{part: p, runs: runs[:k], whole: k == len(runs)})
+		left -= k
+	}
+	return list
+}
+
+// divide makes the next attempt smaller than a was. First each operation maps less; then a
+// transaction has fewer operations, because its extents have a common bound. It returns false for a
+// single operation of spanMin bytes, which always fits.
+func (j *job) divide(a *attempt) bool {
+	switch {
+	case a.longest > spanMin:
+		j.spanMax = max(spanMin, a.longest/spanStep)
+	case a.writes > 1:
+		j.opsMax = a.writes / 2
+	default:
+		return false
+	}
+	return true
+}
+
+// chooseInline decides which parts go into the transaction, and returns how many bytes the others have.
+func (w *Writer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64) {
+	all, left := j.sync && j.bytes <= w.inlineSyncMax(), int64(InlineBytesMax)
+	for _, p := range parts {
+		bytes := int64(0)
+		for _, run := range p.runs {
+			bytes += run.Bytes()
+		}
+		mayStay := w.isSmall(p.size) || bytes <= int64(min(inlinePiece, w.cfg.InlineMax))
+		if p.inline = (mayStay || all || p.small) && bytes <= left; p.inline {
+			p.toOffload, left = !mayStay, left-bytes
+		} else {
+			blobBytes += bytes
+		}
+	}
+	return blobBytes
+}
+
+// blobBuilder lays out data in a blob.
+type blobBuilder struct {
+	id   fs.BlobID
+	size int64 // of the finished blob
+	data []byte
+}
+
+// extents lays out a run of segments. Segments without a gap between them share an extent.
+func (b *blobBuilder) extents(run dirty.Segments, inline bool) (list []fs.Extent) {
+	for _, s := range run {
+		e := fs.Extent{Off: s.Off, Len: uint64(len(s.Data))}
+		if inline {
+			e.Data = s.Data
+		} else {
+			e.Blob, e.BlobOff = b.id, uint64(len(b.data))
+			b.append(s.Data)
+		}
+		if k := len(list) - 1; k >= 0 && list[k].End() == e.Off {
+			list[k].Len += e.Len
+			if e.Inline() {
+				list[k].Data = append(slices.Clip(list[k].Data), e.Data...)
+			}
+			continue
+		}
+		list = append(list, e)
+	}
+	return list
+}
+
+// append adds bytes to the blob. If the blob is a single segment, it uses that memory without a
+// copy, because segments never change.
+func (b *blobBuilder) append(data []byte) {
+	if b.data == nil && int64(len(data)) == b.size {
+		b.data = data
+		return
+	}
+	if b.data == nil {
+		b.data = make([]byte, 0, b.size)
+	}
+	b.data = append(b.data, data...)
+}
+
+// share makes the segments point into the blob, so that their bytes are in memory only once. The
+// blob contains all of them.
+func (b *blobBuilder) share(parts []*attemptPart) {
+	at := 0
+	for _, p := range parts {
+		if p.inline {
+			continue
+		}
+		p.n.mu.Lock() // readers use the segments meanwhile
+		for i := range p.flight.segs {
+			s := &p.flight.segs[i]
+			s.Data = b.data[at : at+len(s.Data)]
+			at += len(s.Data)
+		}
+		p.n.mu.Unlock()
+	}
+}

@@ -1,0 +1,194 @@
+package writeback
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/vfs/cache"
+)
+
+// applyTries is how often an operation looks for the leases and records that it needs.
+const applyTries = 16
+
+// Do runs operations, all or none, and returns their results, or the refusal as an error. The mount
+// applies them to its own records if it can, and adds them to the journal, which keeps them. Otherwise
+// the leader decides them in one transaction. If ctx ends before that, the transaction is aborted.
+func (w *Writer) Do(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
+	return w.DoAfter(ctx, nil, ops...)
+}
+
+// DoAfter is Do for operations that may only be committed after some data; see PrepareName.
+func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Result, error) {
+	if err := w.client.MayChange(); err != nil {
+		return nil, err
+	}
+	if results, done, err := w.apply(ctx, needs, ops); done || err != nil {
+		return results, err
+	}
+	for _, op := range ops {
+		if err := w.client.ReportPinOfRemoved(ctx, op); err != nil {
+			return nil, err
+		}
+	}
+	done, held, err := w.client.AcquireFor(ctx, ops)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if !held && slices.ContainsFunc(ops, isRename) {
+		// The kernel caches a moved name as long as it could in the old directory. Without leases, no
+		// event tells of changes in the new one.
+		defer w.cache.Kernel().DropNames()
+	}
+	return w.doAcquired(ctx, needs, ops)
+}
+
+func isRename(op fs.Op) bool {
+	_, is := op.(*fs.Rename)
+	return is
+}
+
+// DoAcquired is Do for callers that have acquired the inodes.
+func (w *Writer) DoAcquired(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
+	return w.doAcquired(ctx, nil, ops)
+}
+
+// DoFlushed is Do for an operation that must come after all earlier writes to an inode.
+func (w *Writer) DoFlushed(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
+	defer cancel()
+	done, _, err := w.client.Acquire(ctx, ino)
+	if err != nil {
+		return fs.Result{}, err
+	}
+	defer done()
+	n := w.Use(ino)
+	defer n.Release()
+	if err := n.Lock(ctx); err != nil {
+		return fs.Result{}, err
+	}
+	defer n.Unlock()
+	if _, err := n.Drain(ctx); err != nil { // lost data is reported by fsync
+		return fs.Result{}, err
+	}
+	return Last(w.DoAcquired(ctx, op))
+}
+
+// Last returns the result of the last operation. Its arguments are what Do returns.
+func Last(results []fs.Result, err error) (fs.Result, error) {
+	if err != nil {
+		return fs.Result{}, err
+	}
+	return results[len(results)-1], nil
+}
+
+// Apply is Do without the leader: done is false if the leader must decide the operations.
+func (w *Writer) Apply(ctx context.Context, ops ...fs.Op) (results []fs.Result, done bool, err error) {
+	return w.apply(ctx, nil, ops)
+}
+
+func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []fs.Result, done bool, err error) {
+	if !w.mayApply(ops...) {
+		return nil, false, nil
+	}
+	for range applyTries {
+		if err := w.awaitJournal(ctx); err != nil {
+			return nil, false, err
+		}
+		results, obstacle, err := w.applyOnce(ops, needs)
+		if obstacle == nil {
+			w.startClosed()
+			return results, true, err
+		}
+		if !w.overcome(ctx, obstacle) {
+			break
+		}
+	}
+	return nil, false, nil
+}
+
+// mayApply reports whether operations may be applied here before the leader knows them. If space is
+// tight, the leader must say whether there is room for something new.
+func (w *Writer) mayApply(ops ...fs.Op) bool {
+	nodes := &w.client.Nodes
+	return !w.cfg.WriteThrough && nodes.AcceptJournal() && !(slices.ContainsFunc(ops, takesSpace) && nodes.Tight())
+}
+
+func takesSpace(op fs.Op) bool {
+	switch op := op.(type) {
+	case *fs.Create, *fs.Link, *fs.Rename, *fs.Setxattr:
+		return true
+	case *fs.Setattr:
+		return op.Set&(fs.SetUID|fs.SetGID) != 0
+	}
+	return false
+}
+
+// overcome asks the leader for what is missing. It returns false if the leader must decide the
+// operation. After an error that is so, too: the call to the leader will then return the error.
+func (w *Writer) overcome(ctx context.Context, o *cache.Obstacle) bool {
+	switch {
+	case o.Lease != 0:
+		done, held, err := w.client.Acquire(ctx, o.Lease)
+		if err == nil {
+			done()
+		}
+		return held && err == nil
+	case o.Record != 0:
+		_, _, err := w.client.FetchAttr(ctx, o.Record)
+		return err == nil
+	case o.Name.Dir != 0:
+		_, _, err := w.client.FetchName(ctx, o.Name.Dir, o.Name.Name)
+		return err == nil || errors.Is(err, fs.ErrNotExist)
+	case o.Space != nil:
+		return w.reserveForJournal(ctx, o.Space)
+	}
+	return false
+}
+
+// doAcquired must not wait for other mounts, because it keeps leases from them.
+func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (results []fs.Result, err error) {
+	if w.client.ReadOnly() {
+		return nil, fs.ErrReadOnly
+	}
+	for try := 0; try < applyTries && w.mayApply(ops...); try++ {
+		results, obstacle, err := w.applyOnce(ops, needs)
+		if obstacle == nil {
+			w.startClosed()
+			return results, err
+		}
+		if obstacle.Space == nil || !w.reserveNow(ctx, obstacle.Space) {
+			break
+		}
+		w.reserved.PutBack(obstacle.Space)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	for _, fl := range needs {
+		w.start(ctx, fl.job)
+	}
+	if lost, err := w.awaitFlowing(ctx, needs); cmp.Or(err, lost) != nil {
+		return nil, cmp.Or(err, lost)
+	}
+	if !w.tasks.Run(func() { results, err = w.transact(ctx, ops) }) {
+		return nil, fs.ErrClosed
+	}
+	return results, err
+}
+
+// transact has the leader decide operations within OpTimeout.
+func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
+	defer cancel()
+	defer context.AfterFunc(w.life, cancel)()
+	if _, reads := ops[0].(*fs.Access); !reads { // the leader must know what this mount knows
+		if err := w.commitWholeJournal(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return w.client.Transact(ctx, ops)
+}

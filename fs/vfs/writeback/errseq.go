@@ -1,0 +1,74 @@
+package writeback
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// errseq remembers the last late error of an inode, so that each handle reports it once. Linux has
+// the same in errseq_t. Inode.mu guards it.
+type errseq struct {
+	count uint64 // how many errors there were
+	last  error
+
+	unreported atomic.Bool // nobody has reported last yet; may be read without a lock
+}
+
+func (e *errseq) set(err error) {
+	e.count++
+	e.last = err
+	e.unreported.Store(true)
+}
+
+// ErrorCursor says which late errors of an inode a handle has reported.
+type ErrorCursor struct{ reported uint64 }
+
+// NewCursor returns the cursor of a new handle: before an error that nobody has reported yet, and
+// after any other.
+func (n *Inode) NewCursor() ErrorCursor {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.errs.unreported.Load() {
+		return ErrorCursor{n.errs.count - 1}
+	}
+	return ErrorCursor{n.errs.count}
+}
+
+// LateError returns why changes were lost after their calls had returned, unless the cursor is behind
+// that error. It moves the cursor there. Several goroutines may share a cursor.
+func (n *Inode) LateError(c *ErrorCursor) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if c.reported == n.errs.count {
+		return nil
+	}
+	c.reported = n.errs.count
+	n.errs.unreported.Store(false)
+	return n.errs.last
+}
+
+// reportLoss has the inode's handles and Sync report an error; mu is held.
+func (n *Inode) reportLoss(err error) {
+	n.errs.set(err)
+	n.w.losses.set(err)
+}
+
+// losses remembers for Sync that changes of some inode were lost.
+type losses struct {
+	mu  sync.Mutex
+	err error
+}
+
+func (l *losses) set(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.err = err
+}
+
+// report returns the last loss, once.
+func (l *losses) report() (err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	err, l.err = l.err, nil
+	return err
+}

@@ -1,0 +1,73 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/uplink"
+)
+
+func TestWaitForAFlush_EndsBySilenceNotBySize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = time.Second
+		w := &Writer{cfg: Config{OpTimeout: limit}, uplink: uplink.New(0, func(int64) {})}
+		flowFor := func(d time.Duration) {
+			for range d / (limit / 4) {
+				time.Sleep(limit / 4)
+				_, done := w.uplink.Stage(t.Context(), 1, 1, 1)
+				done(nil)
+			}
+		}
+		wait := func(d time.Duration) (took time.Duration, err error) {
+			began := time.Now()
+			err = w.whileFlowing(t.Context(), func(ctx context.Context) error {
+				select {
+				case <-time.After(d - time.Since(began)):
+					return nil
+				case <-ctx.Done():
+					return ctx.Err()
+				}
+			})
+			return time.Since(began), err
+		}
+		time.Sleep(2 * limit)
+		if took, err := wait(time.Hour); !errors.Is(err, context.DeadlineExceeded) || took != limit {
+			t.Errorf("nothing flows: %v after %v", err, took)
+		}
+		go flowFor(5 * limit)
+		if took, err := wait(5 * limit); err != nil {
+			t.Errorf("data flows all the time: %v after %v", err, took)
+		}
+		time.Sleep(2 * limit)
+		go flowFor(3 * limit)
+		if took, err := wait(time.Hour); !errors.Is(err, context.DeadlineExceeded) || took > 5*limit {
+			t.Errorf("data flows no more: %v after %v", err, took)
+		}
+		go flowFor(2 * client.WaitsMax * limit)
+		if took, err := wait(time.Hour); err == nil || took != client.WaitsMax*limit {
+			t.Errorf("a trickle: %v after %v", err, took)
+		}
+		time.Sleep(2 * client.WaitsMax * limit)
+	})
+}
+
+// The smallest operations that refusals may lead to must still fit in one transaction.
+func TestFinestFlush_FitsOneTransaction(t *testing.T) {
+	r := newRig(t)
+	n, j := r.Use(7), newJob(r.client.Session())
+	j.spanMax = spanMin
+	for off, data := uint64(0), make([]byte, fs.BlobMax-jobOpsMax); j.fits(int64(len(data)), fs.BlobMax); data = data[:1] {
+		n.dirty = dirty.Segments{{Off: off, Data: data}}
+		n.load(takeAll, func(int64, uint64) (*job, bool) { return j, false })
+		off += uint64(len(data)) + 2*spanMin
+	}
+	if a := r.build(j); len(a.ops) > fs.TxOpsMax || j.ops != jobOpsMax {
+		t.Fatalf("%d operations of %d segments", len(a.ops), j.ops)
+	}
+}

@@ -1,0 +1,250 @@
+package writeback
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/dirty"
+)
+
+// A program that waits for a small flush should wait for one commit, and not for storage nodes,
+// too. So that data goes into the transaction itself, as into the journal of a local filesystem. It
+// is durable when the metadata servers have it. They are not made to store much, so this mount
+// writes the same data to storage nodes later. See DESIGN.md, "Small synchronous writes".
+
+const (
+	// inlineSyncBytes bounds the data in a transaction that a program waits for.
+	inlineSyncBytes = 64 << 10
+	// offloadAge is how long such data stays in the metadata. It leaves earlier if there is more
+	// than offloadBytes of one file, or offloadTotal of all files.
+	offloadAge   = 5 * time.Second
+	offloadBytes = 1 << 20
+	offloadTotal = 8 << 20
+)
+
+// inlineSyncMax is inlineSyncBytes, or 0 where the second copy, or the new Version that comes with it,
+// would do harm.
+func (w *Writer) inlineSyncMax() int64 {
+	if w.cfg.InlineMax < 0 || w.cfg.WriteThrough || w.client.Nodes.Tight() {
+		return 0
+	}
+	return inlineSyncBytes
+}
+
+// Offload begins to move a file's data out of the metadata, if small fsyncs have left some there.
+func (w *Writer) Offload(ctx context.Context, ino fs.Ino) {
+	if w.offloads.has(ino) {
+		w.offload(ctx, ino)
+	}
+}
+
+// OffloadIfFull is Offload if much data is there. It is called after an fsync. FlushLoop offloads only
+// files without unflushed data, and would rarely find a file in that state if a program writes and syncs
+// it all the time.
+func (w *Writer) OffloadIfFull(ctx context.Context, ino fs.Ino) {
+	if w.offloads.isFull(ino) {
+		ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
+		defer cancel()
+		w.offload(ctx, ino)
+	}
+}
+
+// offload skips files whose leases are being released: offloadForOthers does those.
+func (w *Writer) offload(ctx context.Context, inos ...fs.Ino) {
+	w.offloadIf(inos, func(n *Inode) bool {
+		change, _, _ := w.cache.BeginChange([]fs.Ino{n.ino}, nil)
+		if change == nil {
+			return false
+		}
+		defer w.cache.EndChange(change)
+		return n.reload(ctx)
+	})
+}
+
+// offloadForOthers offloads files whose leases are being released, unless a change is in progress.
+func (w *Writer) offloadForOthers(inos []fs.Ino) {
+	w.offloadIf(inos, func(n *Inode) bool {
+		unused, _ := w.cache.IsUnused(n.ino)
+		return unused && w.offloads.has(n.ino) && n.reload(w.life)
+	})
+}
+
+// offloadIf flushes the files for which reload returns true. Their data goes into common blobs, so that
+// other mounts can read it together.
+func (w *Writer) offloadIf(inos []fs.Ino, reload func(*Inode) bool) {
+	var ready []*Inode
+	for _, ino := range inos {
+		n := w.Use(ino)
+		defer n.Release()
+		if reload(n) {
+			ready = append(ready, n)
+		}
+	}
+	if len(ready) > 0 {
+		w.launch(ready, takeAll)
+	}
+}
+
+// reload reads the data that is to leave the metadata, and makes it dirty once more. The mount has
+// an exclusive lease on the file. It returns false if there is no such data, if the data stays, or if it
+// is to be tried again.
+func (n *Inode) reload(ctx context.Context) bool {
+	w := n.w
+	if err := n.Lock(ctx); err != nil {
+		return false
+	}
+	defer n.Unlock()
+	if n.IsUnflushed() { // otherwise no flush adds to the ranges before the lock is released
+		return false
+	}
+	var ranges []fs.Range
+	if !w.client.Nodes.Tight() { // otherwise there may be no room for a second copy
+		ranges = w.offloads.ranges(n.ino)
+	}
+	segs, a, err := n.inlineData(ctx, ranges)
+	if err != nil && ctx.Err() != nil { // only this caller has given up
+		return false
+	}
+	if err != nil {
+		w.log.Debug("small writes stay in the metadata, because their layout is not known", "ino", n.ino, "err", err)
+	}
+	if !w.offloads.remove(n.ino) || len(segs) == 0 || w.isSmall(a.Size) || w.client.IsOrphan(&a) {
+		return false
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.keepIfNewest(a)
+	n.dirty, n.durable = segs, true
+	w.budget.Give(-segs.Cost()) // writers wait for this memory to become free
+	n.born, n.mtime = w.cfg.Now(), a.Ctime
+	if a.Mtime != a.Ctime { // a write sets both
+		n.pending = &fs.Setattr{Ino: n.ino, Set: fs.SetMtime, Mtime: a.Mtime, Time: a.Ctime}
+	}
+	n.updateHeld()
+	return true
+}
+
+// inlineData returns the data of some ranges of a file that is stored in the metadata, and the
+// file's attributes.
+func (n *Inode) inlineData(ctx context.Context, ranges []fs.Range) (segs dirty.Segments, a fs.Attr, err error) {
+	for _, r := range ranges {
+		for r.From < r.To {
+			layout, err := n.w.client.Layout(ctx, n.ino, r.From)
+			if err != nil {
+				return nil, a, err
+			}
+			a = layout.Attr
+			for _, e := range layout.Extents {
+				if e.Inline() && e.Off < r.To && e.End() > r.From {
+					e = e.Slice(r.From, r.To)
+					segs.Write(e.Off, e.Data, fs.BlobMax)
+				}
+			}
+			if r.From = layout.More; layout.More == 0 {
+				break
+			}
+		}
+	}
+	return segs, a, nil
+}
+
+// offloads lists the data that this mount has put into the metadata and that must not stay there.
+type offloads struct {
+	mu    sync.Mutex
+	files map[fs.Ino]*offload
+	bytes int64 // of all files
+}
+
+// offload says where such data lies in a file. Some of it may have been replaced since.
+type offload struct {
+	since  time.Time
+	ranges []fs.Range // in the order of writing
+	bytes  int64
+}
+
+// add records that data of a file has become durable in the metadata.
+func (o *offloads) add(ino fs.Ino, runs []dirty.Segments, now time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	file := o.files[ino]
+	if file == nil {
+		file = &offload{since: now}
+		o.files[ino] = file
+	}
+	for _, run := range runs {
+		for _, s := range run {
+			file.bytes += int64(len(s.Data))
+			o.bytes += int64(len(s.Data))
+			if k := len(file.ranges) - 1; k >= 0 && file.ranges[k].To == s.Off {
+				file.ranges[k].To = s.End()
+			} else {
+				file.ranges = append(file.ranges, fs.Range{From: s.Off, To: s.End()})
+			}
+		}
+	}
+}
+
+// ranges returns where the data of a file lies, in order and without overlaps.
+func (o *offloads) ranges(ino fs.Ino) []fs.Range {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if file := o.files[ino]; file != nil {
+		return fs.JoinRanges(slices.Clone(file.ranges))
+	}
+	return nil
+}
+
+// remove removes a file, and reports whether it was listed.
+func (o *offloads) remove(ino fs.Ino) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	file := o.files[ino]
+	if file != nil {
+		delete(o.files, ino)
+		o.bytes -= file.bytes
+	}
+	return file != nil
+}
+
+func (o *offloads) has(ino fs.Ino) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.files[ino] != nil
+}
+
+// isFull reports whether so much data of a file is in the metadata that it must leave now.
+func (o *offloads) isFull(ino fs.Ino) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	file := o.files[ino]
+	return file != nil && file.bytes >= offloadBytes
+}
+
+func (o *offloads) empty() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.files) == 0
+}
+
+func (o *offloads) clear() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	clear(o.files)
+	o.bytes = 0
+}
+
+// due returns the files whose data must leave the metadata now.
+func (o *offloads) due(now time.Time) (inos []fs.Ino) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for ino, file := range o.files {
+		if o.bytes >= offloadTotal || file.bytes >= offloadBytes || now.Sub(file.since) >= offloadAge {
+			inos = append(inos, ino)
+		}
+	}
+	slices.Sort(inos)
+	return inos
+}

@@ -1,0 +1,168 @@
+package writeback
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"dfs/fs"
+	"dfs/fs/spans"
+	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/journal"
+)
+
+// Bounds of one job besides the size of its blob.
+const (
+	// Each segment may need an operation, a large one needs one for each spanMin, and the leader
+	// may add one for each part.
+	jobOpsMax   = fs.TxOpsMax - fs.BlobMax/spanMin - jobPartsMax
+	jobPartsMax = 1024
+	// journalDataMax bounds the data of small files in a transaction of the journal, bytes. The
+	// metadata servers store this data, so the transaction does not wait for storage nodes.
+	journalDataMax = 1 << 20
+)
+
+// take removes segments from an inode's dirty data and returns them. max is the size of a full
+// segment.
+type take func(l *dirty.Segments, max int) dirty.Segments
+
+func takeAll(l *dirty.Segments, max int) dirty.Segments { return l.TakeAll(max) }
+
+// launch packs what pick takes from each inode into jobs, and starts them. Small files share jobs,
+// and so blobs.
+func (w *Writer) launch(inodes []*Inode, pick take) { (&packer{w: w}).launch(inodes, pick) }
+
+// launchFor launches all dirty data for a request that waits for the flush, which becomes a part of its
+// trace. It returns all flights of the inodes, including earlier ones.
+func (w *Writer) launchFor(ctx context.Context, inodes ...*Inode) []*flight {
+	return (&packer{w: w, parent: spans.Parent(ctx), sync: true}).launch(inodes, takeAll)
+}
+
+// packer fills jobs, once.
+type packer struct {
+	w               *Writer
+	set             *fs.Setattr // to follow the data of the one inode; nil once a flight carries it
+	parent          trace.SpanContext
+	sync            bool // a program waits for what is packed
+	keepJournalOpen bool // do not start jobs of the journal for their own sake
+
+	jobs    []*job // the new ones, which have data only
+	flights []*flight
+	into    *job // the job of the journal that takes the data of the current inode; nil if there is none yet
+}
+
+// launch returns all flights of the inodes, including earlier ones.
+func (p *packer) launch(inodes []*Inode, pick take) []*flight {
+	slices.SortFunc(inodes, func(a, b *Inode) int { return cmp.Compare(a.ino, b.ino) }) // what was created together is stored together
+	p.w.packMu.Lock()
+	defer p.w.packMu.Unlock()
+	for _, n := range inodes {
+		p.pack(n, pick)
+	}
+	for _, j := range p.jobs {
+		p.w.startLocked(j)
+	}
+	if !p.keepJournalOpen {
+		for _, fl := range p.flights {
+			p.w.startLocked(fl.job)
+		}
+	}
+	return p.flights
+}
+
+// pack moves what pick takes of n into jobs.
+func (p *packer) pack(n *Inode, pick take) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.gone {
+		if p.set != nil && n.unflushed() {
+			n.setPending(*p.set)
+			p.set = nil
+		}
+		p.into = nil
+		n.load(pick, func(bytes int64, size uint64) (*job, bool) {
+			j := p.jobFor(n, bytes, size)
+			return j, j.batch != nil
+		})
+	}
+	p.flights = append(p.flights, n.flights...)
+}
+
+// load moves what pick takes of the dirty segments into jobs, and pending attributes with the last
+// of them; packMu and mu are held. into returns the job for so many bytes of a file of that size, and
+// whether they go into the transaction instead of a blob.
+func (n *Inode) load(pick take, into func(bytes int64, size uint64) (j *job, inline bool)) {
+	size := n.size()
+	for _, s := range pick(&n.dirty, n.w.cfg.BlobSize) {
+		j, inline := into(int64(len(s.Data)), size)
+		p := j.partOf(n, size)
+		p.flight.segs, p.small = append(p.flight.segs, s), inline
+		j.bytes += int64(len(s.Data))
+		j.ops++
+	}
+	n.updateRemoves() // a flight and the remaining dirty data may both clear permission bits
+	if n.pending != nil && len(n.dirty) == 0 {
+		j, _ := into(0, size)
+		p := j.partOf(n, size)
+		p.flight.set, n.pending = n.pending, nil
+		j.ops++
+	}
+}
+
+// jobFor returns the job for so many bytes of n, a file of that size. If the journal has operations on
+// n, that is the job with these operations if the file is small, and otherwise one that comes after
+// it.
+func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
+	w := p.w
+	pending := w.pendingJob(n.ino)
+	sync := p.sync && !n.durable && w.cache.Flags(n.ino)&fs.AppendOnly == 0 // offloading replaces data
+	small := bytes == 0 || w.isSmall(size) || sync && bytes <= w.inlineSyncMax()
+	if pending != nil && small && (len(n.flights) == 0 || p.into == pending) && pending.hasRoom(bytes, journalDataMax) {
+		p.into = pending
+		return pending
+	}
+	if k := len(p.jobs); k == 0 || p.jobs[k-1].sync != sync || !p.jobs[k-1].fits(bytes, int64(w.cfg.BlobSize)) {
+		j := newJob(w.client.Session())
+		j.sync, j.parent = sync, p.parent
+		p.jobs = append(p.jobs, j)
+	}
+	j := p.jobs[len(p.jobs)-1]
+	if pending != nil && !slices.Contains(j.after, pending) {
+		j.after = append(j.after, pending)
+	}
+	return j
+}
+
+// isSmall reports whether a file of some size keeps its data in the metadata.
+func (w *Writer) isSmall(size uint64) bool { return size <= uint64(max(w.cfg.InlineMax, 0)) }
+
+// fits reports whether a job can take so many more bytes, if it may have max.
+func (j *job) fits(bytes, max int64) bool {
+	return j.bytes+bytes <= max && j.ops < jobOpsMax && len(j.parts) < jobPartsMax
+}
+
+// hasRoom is fits for a job of the journal.
+func (j *job) hasRoom(bytes, max int64) bool {
+	return !j.sealed && j.fits(bytes, max) && j.ops < jobOpsMax-journal.OpsMax
+}
+
+// partOf returns the last part of j if it is of n, and otherwise a new one. n.mu is held.
+func (j *job) partOf(n *Inode, size uint64) *part {
+	if k := len(j.parts) - 1; k >= 0 && j.parts[k].n == n {
+		return j.parts[k]
+	}
+	if last := len(n.flights) - 1; last >= 0 {
+		j.after = append(j.after, n.flights[last].job)
+	}
+	fl := &flight{n: n, job: j, mtime: n.mtime, removes: n.removes, born: n.born,
+		isOffload: n.durable, lossIsKnown: n.writingThrough || n.durable}
+	if fl.isOffload && n.pending != nil { // each transaction restores the mtime, because the next may fail
+		fl.set = n.pending
+		j.ops++
+	}
+	p := &part{n: n, flight: fl, size: size}
+	j.parts, n.flights = append(j.parts, p), append(n.flights, fl)
+	return p
+}

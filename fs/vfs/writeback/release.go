@@ -1,0 +1,81 @@
+package writeback
+
+import (
+	"dfs/fs"
+	"dfs/fs/vfs/client"
+)
+
+// This file flushes inodes whose leases have to be released. See cache/DESIGN.md, "Releasing".
+
+// releaseSoon releases leases in the background. If the mount is being closed it does nothing, because
+// all leases end with the session.
+func (w *Writer) releaseSoon(inos []fs.Ino) {
+	w.tasks.Go(func() {
+		left := w.releaseClean(inos)
+		w.offloadForOthers(left)
+		if len(left) > 0 && w.CommitJournal(w.life, left...) == nil { // one transaction for all
+			left = w.releaseClean(left)
+		}
+		for _, ino := range left {
+			w.tasks.Go(func() { w.flushAndRelease(ino) })
+		}
+	})
+}
+
+// releaseClean releases the leases that nobody uses and that need no flush. It returns the others.
+func (w *Writer) releaseClean(inos []fs.Ino) (left []fs.Ino) {
+	var closed []fs.Ino
+	for _, ino := range inos {
+		if w.cache.TryClose(ino, w.isClean) {
+			closed = append(closed, ino)
+		} else {
+			left = append(left, ino)
+		}
+	}
+	if len(closed) > 0 {
+		w.cache.FinishRelease(closed)
+	}
+	return left
+}
+
+// flushAndRelease releases a lease after waiting for changes in progress and for a flush.
+func (w *Writer) flushAndRelease(ino fs.Ino) {
+	n := w.Use(ino)
+	defer n.Release()
+	for wait := client.Backoff(); w.life.Err() == nil; {
+		if unused, retry := w.cache.IsUnused(ino); !unused {
+			select {
+			case <-retry:
+			case <-w.life.Done():
+			}
+			continue
+		}
+		if w.offloads.has(ino) {
+			n.reload(w.life)
+		}
+		if _, err := n.flush(w.life); err != nil {
+			w.log.Warn("what another mount waits for cannot be flushed yet", "ino", ino, "err", err)
+			_ = wait.Sleep(w.life)
+		} else if w.cache.TryClose(ino, w.isClean) {
+			w.cache.FinishRelease([]fs.Ino{ino})
+			return
+		}
+	}
+}
+
+// isClean reports whether no data of an inode has to be flushed or moved out of the metadata.
+func (w *Writer) isClean(ino fs.Ino) bool { return !w.offloads.has(ino) && !w.IsUnflushed(ino) }
+
+// released is called when others may write to a file again. So data that has come into the metadata
+// since the lease was closed stays there.
+func (w *Writer) released(ino fs.Ino) { w.offloads.remove(ino) }
+
+// Progress implements client.Hooks.Flushed. The number grows while data is flushed for other mounts,
+// and is 0 if no lease is being released. It counts all flushes, because older data uses the same link
+// and goes first.
+func (w *Writer) Progress() uint64 {
+	if !w.cache.AnyReleasing() {
+		return 0
+	}
+	return w.uplink.Progress()
+}

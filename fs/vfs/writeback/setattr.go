@@ -1,0 +1,197 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/lazycontext"
+)
+
+// Setattr changes attributes, in order with what this mount has not flushed yet. The caller has
+// acquired the inode, and held is what client.Acquire has returned. Only then may the change wait in
+// memory for the data. A truncation that cuts very many extents takes several transactions.
+func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr, error) {
+	n := w.peek(s.Ino)
+	if n == nil {
+		return w.setattrInSteps(ctx, s)
+	}
+	defer n.Release()
+	ctx, cancel := lazycontext.WithTimeout(ctx, w.cfg.OpTimeout)
+	defer cancel()
+	if err := n.Lock(ctx); err != nil {
+		return fs.Attr{}, err
+	}
+	defer n.Unlock()
+	if a, done, err := n.setUnflushed(ctx, s, held); done || err != nil {
+		return a, err
+	}
+	// Lost data is reported by fsync. The change asked for here can be made nevertheless.
+	if _, err := n.Drain(ctx); err != nil {
+		return fs.Attr{}, err
+	}
+	a, err := w.setattrInSteps(ctx, s)
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	return n.Observe(a), nil
+}
+
+// setUnflushed changes attributes together with the file's unflushed data; the operation lock is held.
+// done is false if that data must be flushed first, or if there is none.
+func (n *Inode) setUnflushed(ctx context.Context, s fs.Setattr, held bool) (a fs.Attr, done bool, err error) {
+	w := n.w
+	switch {
+	case s.Set == fs.SetSize:
+		if a, done = n.cutDirty(s); done {
+			return a, true, nil
+		}
+		n.learnExtents(ctx, s.Size)
+		defer w.startClosed()
+		return n.truncateInJournal(s)
+	case s.Set&fs.SetSize != 0:
+		return fs.Attr{}, false, nil
+	case held && (onlyTimes(&s) || w.mayApply() && !w.cache.MayHaveXattrs(s.Ino) && n.mayChown(ctx, &s)): // chmod changes the ACL, too
+		a, done = n.setLater(s)
+		return a, done, nil
+	}
+	return n.setWithData(ctx, s)
+}
+
+// cutDirty truncates a file to a size at which only unflushed data ends, as a linker does that has
+// written too much. Then it is enough to drop the data behind that. done is false if there is more
+// to do.
+func (n *Inode) cutDirty(s fs.Setattr) (a fs.Attr, done bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	w := n.w
+	flushed, _, ok := w.cache.Attr(n.ino)
+	if !ok || !w.cache.Holds(n.ino, fs.LeaseExclusive) || !w.mayApply() || n.durable || len(n.flights) > 0 ||
+		max(flushed.Size, n.attr.Size) > s.Size || s.Size == 0 || !n.dirty.Has(s.Size-1) {
+		return fs.Attr{}, false
+	}
+	w.budget.Give(n.dirty.Cut(s.Size))
+	if n.removePrivileges(Capabilities); s.KillPriv {
+		n.removePrivileges(SetID)
+	}
+	n.changedAt(s.Time)
+	return n.view(), true
+}
+
+// learnExtents asks the leader for the extents from an offset on, if this mount does not know them.
+// With them the mount can truncate the file itself, which is much faster than a commit at the
+// leader.
+func (n *Inode) learnExtents(ctx context.Context, from uint64) {
+	w := n.w
+	layout, unknown, _ := w.cache.Layout(n.ino, fs.Range{From: from, To: fs.SizeMax})
+	if layout == nil && w.cache.Holds(n.ino, fs.LeaseShared) { // the answer also brings a missing record
+		if _, err := w.client.FetchLayout(ctx, n.ino, unknown); err != nil {
+			w.log.Debug("the layout of a file to be truncated is not known", "ino", n.ino, "err", err)
+		}
+	}
+}
+
+// truncateInJournal applies a truncation that cuts off all of the file's unflushed data, and drops that
+// data. Other data must be flushed first, because a crash must not leave the truncation without it.
+// Then done is false, and also if there is no data, or if the leader must truncate the file.
+func (n *Inode) truncateInJournal(s fs.Setattr) (a fs.Attr, done bool, err error) {
+	w := n.w
+	w.packMu.Lock()
+	defer w.packMu.Unlock()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.flights) > 0 || len(n.dirty) == 0 || n.dirty[0].Off < s.Size || !w.mayApply() {
+		return fs.Attr{}, false, nil
+	}
+	s.KillPriv = s.KillPriv || n.removes&SetID != 0 // the write that would clear the bits is dropped
+	results, obstacle, err := w.applyOnce([]fs.Op{&s}, nil)
+	if obstacle != nil || err != nil {
+		return fs.Attr{}, false, err
+	}
+	n.keepIfNewest(results[0].Attr)
+	if s.KillPriv {
+		n.clearPendingSetID()
+	}
+	w.budget.Give(n.dirty.Cut(s.Size))
+	n.updateRemoves()
+	n.changedAt(s.Time) // times that wait for a flush must not turn mtime back
+	n.updateHeld()
+	return n.view(), true, nil
+}
+
+// setattrInSteps changes the attributes of an inode without unflushed data. If a truncation is too much
+// for one transaction, it first makes the file shorter.
+func (w *Writer) setattrInSteps(ctx context.Context, s fs.Setattr) (fs.Attr, error) {
+	for {
+		r, err := Last(w.DoAcquired(ctx, &s))
+		if !errors.Is(err, fs.ErrTooManyExtents) {
+			return r.Attr, err
+		}
+		if err := w.shrink(ctx, s); err != nil {
+			return fs.Attr{}, err
+		}
+	}
+}
+
+// shrink cuts at most half of what a truncation is to cut.
+func (w *Writer) shrink(ctx context.Context, s fs.Setattr) error {
+	a, err := w.client.CommittedAttr(ctx, s.Ino)
+	if err != nil {
+		return err
+	}
+	for step := (a.Size - min(a.Size, s.Size)) / 2; step > 0; step /= 2 {
+		_, err = w.DoAcquired(ctx, &fs.Setattr{Ino: s.Ino, Set: fs.SetSize, Size: a.Size - step, Time: s.Time, KillPriv: s.KillPriv})
+		if !errors.Is(err, fs.ErrTooManyExtents) {
+			return err
+		}
+	}
+	return fmt.Errorf("truncate inode %d: %w", s.Ino, err)
+}
+
+// ChangeACL is Do for an operation that changes the access ACL of an inode. If possible it leaves the
+// file's data unflushed.
+func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
+	if err := w.client.MayChange(); err != nil {
+		return fs.Result{}, err
+	}
+	n := w.Use(ino)
+	defer n.Release()
+	if n.IsUnflushed() {
+		if r, done, err := n.changeACLInJournal(op); done {
+			w.startClosed()
+			return r, err
+		}
+		if _, err := n.flush(ctx); err != nil {
+			return fs.Result{}, err
+		}
+	}
+	return Last(w.Do(ctx, op))
+}
+
+// changeACLInJournal changes the ACL of a file without flushing its data. An ACL changes the mode, too.
+// So a mode and an owner that wait for the data go into the journal before the ACL, because they would
+// replace the new mode later. done is false if the file must be flushed first: the answer to a flush
+// under way would bring the old mode back, and data that clears set-id bits must be committed before a
+// new mode.
+func (n *Inode) changeACLInJournal(op fs.Op) (r fs.Result, done bool, err error) {
+	n.mu.Lock() // no flush of the file can begin
+	defer n.mu.Unlock()
+	ops, rest := []fs.Op{op}, n.pending
+	if p := n.pending; p != nil && p.Set&^times != 0 {
+		mode, later := *p, *p
+		mode.Ino, mode.Set, later.Set = n.ino, p.Set&^times, p.Set&times
+		ops, rest = []fs.Op{&mode, op}, &later
+	}
+	if len(n.flights) > 0 || len(ops) > 1 && n.removes&SetID != 0 || !n.w.mayApply(ops...) {
+		return fs.Result{}, false, nil
+	}
+	results, obstacle, err := n.w.applyOnce(ops, nil)
+	if obstacle != nil || err != nil {
+		return fs.Result{}, obstacle == nil, err
+	}
+	r = results[len(results)-1]
+	n.keepIfNewest(r.Attr)
+	n.pending = rest
+	return r, true, nil
+}

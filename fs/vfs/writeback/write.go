@@ -1,0 +1,179 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/session"
+)
+
+// stepMax is how many bytes one step of a write takes into memory.
+const stepMax = 1 << 20
+
+// write is the state of one call that writes. It lasts even if the call has to acquire the file's
+// lease again.
+type write struct {
+	removes Privileges
+	session *session.Session // of the exclusive lease; nil for pages of a mapping, which need none
+	reserve reserveTry
+	yielded bool // the write has let another mount have the file once; see takeMemory
+}
+
+// Write takes p into memory, under an exclusive lease, so that nobody sees the file without it. If
+// appends is true, it goes to the end of the file instead of off. If too much is unflushed, Write waits.
+// It returns the number of bytes written, and an error only if that is 0. Errors: ErrFileTooBig;
+// ErrQuota and ErrNoSpace; ErrPermission if flags forbid it; ErrUnavailable if nothing can be flushed.
+func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, removes Privileges) (done int, err error) {
+	wr := write{removes: removes}
+	err = n.w.whileFlowing(ctx, func(ctx context.Context) (err error) {
+		for {
+			done, err = n.writeExclusive(ctx, p, off, appends, &wr)
+			switch {
+			case done > 0:
+				return nil // as write(2) does: if the error lasts, the next call returns it
+			case !errors.Is(err, fs.ErrFenced) && !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil:
+				return err
+			}
+		}
+	})
+	return done, err
+}
+
+// writeExclusive is one attempt. It returns ErrFenced if the session, and so the lease, ended while the
+// write waited for memory, and ErrWanted if it has given way to another mount.
+func (n *Inode) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool, wr *write) (int, error) {
+	s, done, err := n.acquire(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("write inode %d: %w", n.ino, fs.StaleIfGone(err))
+	}
+	defer done()
+	if err := n.Lock(ctx); err != nil {
+		return 0, err
+	}
+	defer n.Unlock()
+	if err := n.w.cache.MayWrite(n.ino, appends); err != nil {
+		return 0, fmt.Errorf("write inode %d: %w", n.ino, err)
+	}
+	if appends {
+		a, err := n.Refresh(ctx)
+		if err != nil {
+			return 0, fmt.Errorf("append to inode %d: %w", n.ino, err)
+		}
+		off = a.Size
+	}
+	wr.session = s
+	return n.writeLocked(ctx, p, off, wr)
+}
+
+// acquire gets an exclusive lease on the file, and returns the session that the lease belongs to.
+func (n *Inode) acquire(ctx context.Context) (s *session.Session, done func(), err error) {
+	for {
+		s = n.w.client.Session()
+		if done, err = n.w.client.AwaitExclusive(ctx, n.ino); err != nil {
+			return nil, nil, err
+		}
+		if s != nil && s == n.w.client.Session() {
+			return s, done, nil
+		}
+		done()
+	}
+}
+
+// writeLocked takes p into memory, in steps; the operation lock is held.
+func (n *Inode) writeLocked(ctx context.Context, p []byte, off uint64, wr *write) (done int, err error) {
+	if off > fs.SizeMax || uint64(len(p)) > fs.SizeMax-off {
+		return 0, fmt.Errorf("write inode %d up to %d: %w", n.ino, off+uint64(len(p)), fs.ErrFileTooBig)
+	}
+	for len(p) > 0 {
+		k, err := n.writeStep(ctx, p[:min(len(p), stepMax)], off, wr)
+		if err != nil {
+			return done, fmt.Errorf("write inode %d at %d: %w", n.ino, off, fs.UnavailableIfUnknown(err))
+		}
+		done, off, p = done+k, off+uint64(k), p[k:]
+		wr.yielded = true // the rest belongs to the same write
+	}
+	return done, nil
+}
+
+// writeStep takes p into memory if there is space for it in the cluster. Otherwise it writes and
+// flushes as much as there is space for. Pages of mappings are taken in any case.
+func (n *Inode) writeStep(ctx context.Context, p []byte, off uint64, wr *write) (int, error) {
+	if wr.session != nil && n.w.client.Nodes.Limited() {
+		refused := func(r *fs.Reservation) bool { return r.Full && off >= n.Attr().Size } // it makes the file longer
+		through, err := n.w.reserve(ctx, n.addition(len(p)), &wr.reserve, refused)
+		if err != nil {
+			return 0, err
+		}
+		if through != nil {
+			defer through()
+			return n.writeThrough(ctx, p, off, wr)
+		}
+	}
+	return len(p), n.writeToMemory(ctx, p, off, wr)
+}
+
+// writeToMemory takes p into memory, as soon as some is free.
+func (n *Inode) writeToMemory(ctx context.Context, p []byte, off uint64, wr *write) error {
+	estimate := int64(len(p)) + 2*dirty.SegmentOverhead
+	if err := n.takeMemory(ctx, estimate, wr); err != nil {
+		return err
+	}
+	cost, full, err := n.addDirty(p, off, wr)
+	n.w.budget.Give(estimate - cost)
+	if err == nil && full {
+		n.w.launch([]*Inode{n}, (*dirty.Segments).TakeFull) // it need not wait for more data
+	}
+	return err
+}
+
+// takeMemory waits for free memory. If another mount wants the file meanwhile, it returns ErrWanted,
+// and the write releases the file. So the other mount waits only for data that is dirty, and not for
+// data that is still to be written. Each write does that at most once.
+func (n *Inode) takeMemory(ctx context.Context, bytes int64, wr *write) error {
+	w := n.w
+	if w.budget.TryTake(bytes) == nil {
+		return nil
+	}
+	if wr.yielded {
+		return w.budget.Take(ctx, bytes, w.flushForMemory)
+	}
+	waiting, stop := w.cache.UntilWanted(ctx, n.ino)
+	defer stop()
+	if w.budget.Take(waiting, bytes, w.flushForMemory) == nil {
+		return nil
+	}
+	why := context.Cause(waiting) // perhaps only this step of whileFlowing is over
+	wr.yielded = errors.Is(why, cache.ErrWanted)
+	return why
+}
+
+// addDirty adds p to the dirty data. It never waits. If the session is over, nothing is added. The
+// session is checked twice. If it ends before the second check, all dirty data belongs to it, and
+// EndSession may have looked at this inode already. If it ends later, EndSession finds the new data.
+func (n *Inode) addDirty(p []byte, off uint64, wr *write) (cost int64, full bool, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	fenced := func() bool { return wr.session != nil && wr.session.Ended() }
+	if fenced() {
+		return 0, false, fs.ErrFenced
+	}
+	now := n.w.cfg.Now()
+	if !n.waiting() {
+		n.born = now
+	}
+	cost, full = n.dirty.Write(off, p, n.w.cfg.BlobSize)
+	n.durable = false
+	n.changedAt(fs.TimeOf(now))
+	n.removePrivileges(wr.removes)
+	n.updateHeld()
+	if fenced() {
+		n.reportLoss(fs.ErrFenced)
+		n.dropDirty() // frees the memory of all of it
+		return cost, false, fs.ErrFenced
+	}
+	return cost, full, nil
+}

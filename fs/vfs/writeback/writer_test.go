@@ -1,0 +1,222 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/blob"
+	"dfs/blob/memstore"
+	"dfs/fs"
+	"dfs/fs/vfs/blobcache"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/locktable"
+	"dfs/fs/vfs/mapped"
+	"dfs/fs/vfs/tasks"
+	"dfs/raftmeta/memleader"
+)
+
+// These tests need the inside of this package. The others are in package vfs, and use a whole mount.
+
+// rig is a Writer on a cluster of one node in memory. It flushes nothing because of its age.
+type rig struct {
+	*Writer
+	t       *testing.T
+	cluster *memleader.Cluster
+	store   *memstore.Store
+	full    atomic.Bool // the store refuses blobs
+}
+
+func newRig(t *testing.T) *rig {
+	cluster, err := memleader.New(memleader.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Close)
+	return startRig(t, cluster, memstore.New(memstore.Config{Node: "n1"}))
+}
+
+// another starts another mount of the same cluster.
+func (r *rig) another() *rig { return startRig(r.t, r.cluster, r.store) }
+
+func startRig(t *testing.T, cluster *memleader.Cluster, store *memstore.Store) *rig {
+	const timeout = 10 * time.Second
+	r := &rig{t: t, cluster: cluster, store: store}
+	group, log, mappings := tasks.New(t.Context()), slog.New(slog.DiscardHandler), mapped.NewFiles()
+	t.Cleanup(group.Cancel)
+	records := cache.New(cache.Config{LeasesMax: 1000, BytesMax: 1 << 20, Mappings: mappings, Logger: log})
+	c, err := client.Open(t.Context(), client.Config{Meta: cluster.Mount(nil), Cache: records, Locks: locktable.New(), Tasks: group,
+		OpTimeout: timeout, Now: time.Now, Activity: func() fs.Activity { return fs.Activity{} }, Logger: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Writer = New(Config{Client: c, Cache: records, Store: (*rigStore)(r), BlobCache: blobcache.New(0, nil), Mappings: mappings, Tasks: group,
+		DirtyMax: 1 << 20, BlobSize: fs.BlobMax, InlineMax: fs.InlineMax, OpTimeout: timeout, Now: time.Now, Logger: log})
+	c.Start(client.Hooks{CommitJournal: r.CommitJournal, EndSession: r.EndSession, Gone: r.Gone, Flushed: r.Progress, Late: r.IsLate,
+		Recall: func([]fs.Ino) {}})
+	r.eventually("the journal may be used", func() bool { return records.Valid() && c.Nodes.AcceptJournal() })
+	return r
+}
+
+type rigStore rig
+
+func (s *rigStore) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	if s.full.Load() {
+		return nil, fs.ErrNoSpace
+	}
+	return s.store.Stage(ctx, tx, b)
+}
+
+func (r *rig) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *rig) eventually(what string, ok func() bool) {
+	r.t.Helper()
+	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			r.t.Fatalf("never happened: %s", what)
+		}
+	}
+}
+
+// create creates a file in the root, and opens it.
+func (r *rig) create(name string) *Inode {
+	r.t.Helper()
+	ino, err := r.client.NewIno(r.t.Context())
+	r.must(err)
+	_, err = r.Do(r.t.Context(), &fs.Create{Ino: ino, Parent: fs.RootIno, Name: name, Type: fs.TypeRegular, Mode: 0o644, Time: 1})
+	r.must(err)
+	return r.open(ino)
+}
+
+func (r *rig) open(ino fs.Ino) *Inode {
+	r.t.Helper()
+	a, err := r.client.Hold(r.t.Context(), ino, false)
+	r.must(err)
+	n := r.Use(ino)
+	n.Observe(a)
+	n.Open(true)
+	return n
+}
+
+func (r *rig) write(n *Inode, p []byte, off uint64) {
+	r.t.Helper()
+	_, err := n.Write(r.t.Context(), p, off, false, 0)
+	r.must(err)
+}
+
+func (r *rig) writeSynced(n *Inode, p []byte, off uint64) {
+	r.t.Helper()
+	r.write(n, p, off)
+	r.must(n.Flush(r.t.Context()))
+}
+
+func (r *rig) rename(n *Inode, from, to string) {
+	r.t.Helper()
+	needs, err := r.PrepareName(r.t.Context(), n.ino)
+	r.must(err)
+	_, err = r.DoAfter(r.t.Context(), needs, &fs.Rename{Parent: fs.RootIno, Name: from, NewParent: fs.RootIno, NewName: to, Time: 1})
+	r.must(err)
+}
+
+func TestTable_KeepsOnlyInodesWithUsersOrAnErrorToReport(t *testing.T) {
+	r := newRig(t)
+	a, b := r.Use(1), r.Use(2)
+	b.errs.set(fs.ErrNoSpace)
+	a.Release()
+	b.Release()
+	if r.peek(1) != nil || r.peek(2) != b {
+		t.Error("the wrong inode is there")
+	}
+	if b.LateError(new(ErrorCursor)) == nil {
+		t.Error("no error is reported")
+	}
+	if b.Release(); len(r.inodes.inodes) > 0 {
+		t.Error("an inode stays")
+	}
+}
+
+func TestSize_NeverShrinksWhenAFlushIsCommitted(t *testing.T) {
+	r := newRig(t)
+	n := r.create("f")
+	var stop atomic.Bool
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for last := uint64(0); !stop.Load(); {
+			if !n.mu.TryLock() { // Lock could miss the moment between two critical sections
+				continue
+			}
+			size := n.size()
+			n.mu.Unlock()
+			if size < last {
+				t.Errorf("size went from %d to %d", last, size)
+				return
+			}
+			last = size
+		}
+	}()
+	for i := range 2000 {
+		r.writeSynced(n, []byte("x"), uint64(i))
+	}
+	stop.Store(true)
+	<-stopped
+}
+
+// A lease has to be released during a write. The data is flushed before the lease is released.
+func TestRelease_FlushesTheWriteThatIsInProgress(t *testing.T) {
+	r := newRig(t)
+	n := r.create("f")
+	r.writeSynced(n, []byte("old"), 0)
+	s, done, err := n.acquire(t.Context())
+	r.must(err)
+	r.cache.Release([]fs.Ino{n.ino}, false)
+	if left := r.releaseClean([]fs.Ino{n.ino}); len(left) == 0 {
+		t.Fatal("the lease was released during a change")
+	}
+	_, err = n.writeLocked(t.Context(), []byte("new"), 0, &write{session: s, yielded: true})
+	r.must(err)
+	done()
+	r.eventually("the lease is released", func() bool { return !r.cache.IsUnreleased(n.ino) })
+	if !r.isClean(n.ino) {
+		t.Fatal("the lease is gone, and what was written under it is here only")
+	}
+}
+
+// A writer may have waited for memory until its session was over. Others may have written since.
+func TestWrite_ThatOutlastsItsSessionTakesNothing(t *testing.T) {
+	r := newRig(t)
+	n := r.create("f")
+	s, done, err := n.acquire(t.Context())
+	r.must(err)
+	defer done()
+	r.client.Fenced(s)
+	if _, err := n.writeLocked(t.Context(), []byte("late"), 0, &write{session: s}); !errors.Is(err, fs.ErrFenced) {
+		t.Fatal(err)
+	}
+	if !r.isClean(n.ino) {
+		t.Fatal("something waits to be flushed over what others have written since")
+	}
+}
+
+// A write waits for memory in steps. It may release the file once, and the end of a step must not
+// count as that.
+func TestWriteThatTimesOutWaitingForMemory_CanStillReleaseTheFile(t *testing.T) {
+	r := newRig(t)
+	n := r.create("f")
+	r.budget.Give(-r.cfg.DirtyMax)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	var wr write
+	if err := n.takeMemory(ctx, 5000, &wr); !errors.Is(err, context.DeadlineExceeded) || wr.yielded {
+		t.Errorf("%v, yielded %v", err, wr.yielded)
+	}
+}
