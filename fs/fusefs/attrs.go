@@ -36,10 +36,7 @@ func (f *front) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 // must be at the right place in the kernel first; see DESIGN.md, "Moved directories".
 func (f *front) getattrPlaced(r *request) (fs.Attr, time.Duration, error) {
 	f.moveForRetry(r)
-	a, valid, err := f.getattr(r)
-	if err == nil && a.Type == fs.TypeRegular && f.resizes.await(r, a.Ino) {
-		a, valid, err = f.getattr(r)
-	}
+	a, valid, err := f.getattrBetweenResizes(r)
 	if err != nil {
 		return a, 0, staleInode(err)
 	}

@@ -70,6 +70,7 @@ func (f *front) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (wr
 			return err
 		}
 		if in.WriteFlags&fuse.WRITE_CACHE == 0 {
+			f.pages.filled(file.ino, in.Offset, uint64(n))
 			f.dropOldAttr(file.ino)
 		}
 		return syncAfter(r, h, in.Flags)

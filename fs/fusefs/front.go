@@ -69,7 +69,7 @@ func newFront(cfg *Config, dev *device) *front {
 		dev:           dev,
 		kernel:        dev,
 		mayWait:       func(uint64) {},
-		unprocessed:   newUnprocessed("/proc"),
+		unprocessed:   newUnprocessed("/proc", attrFunctions...),
 		resizes:       newResizes("/proc"),
 		requests:      "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
 		root: root{gone: func() bool {

@@ -26,6 +26,9 @@ type told struct {
 	version uint64 // the kernel has no older pages
 	mtime   fs.Time
 	size    uint64
+	// sizeMin is the least size that the kernel can have. An answer to GETATTR or LOOKUP never raises
+	// it, because the kernel may ignore these.
+	sizeMin uint64
 }
 
 // opened counts an OPEN, after which pages are no older than a.
@@ -41,6 +44,7 @@ func (p *pages) opened(a *fs.Attr) {
 		p.open[a.Ino] = t
 	}
 	t.opens++
+	t.sizeMin = min(t.sizeMin, a.Size) // O_TRUNC
 }
 
 // telling is called before the kernel is told attributes of a file. It reports whether the file is
@@ -94,11 +98,16 @@ func (p *pages) released(ino fs.Ino) {
 }
 
 // look reports whether the kernel must be told to drop pages when it is told a. If it need not be, a counts as told.
+// It also lowers sizeMin.
 func (p *pages) look(a *fs.Attr) (drop bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.open[a.Ino]
-	if t == nil || a.Version <= t.version {
+	if t == nil {
+		return false
+	}
+	t.sizeMin = min(t.sizeMin, a.Size)
+	if a.Version <= t.version {
 		return false
 	}
 	if a.Mtime == t.mtime && a.Size == t.size {
@@ -123,8 +132,28 @@ func (p *pages) changed(a *fs.Attr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t := p.open[a.Ino]; t != nil {
-		t.mtime, t.size = a.Mtime, a.Size
+		t.mtime, t.size, t.sizeMin = a.Mtime, a.Size, a.Size
 	}
+}
+
+// filled notes that a request of this mount has written or allocated n bytes at off. The kernel
+// raises its size to their end.
+func (p *pages) filled(ino fs.Ino, off, n uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t := p.open[ino]; t != nil && n > 0 {
+		t.sizeMin = max(t.sizeMin, off+n)
+	}
+}
+
+// mayHaveGrown reports whether a file may be larger than the kernel knows.
+func (p *pages) mayHaveGrown(a *fs.Attr) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t := p.open[a.Ino]; t != nil {
+		return a.Size > t.sizeMin
+	}
+	return a.Size > 0
 }
 
 // wroteBack counts a WRITE of pages of a shared mapping.

@@ -27,8 +27,12 @@ func (f *front) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 		if err != nil {
 			return err
 		}
-		return file.h.Allocate(r, fs.Allocate{Mode: mode, Off: in.Offset, Len: in.Length, KeepSize: keepSize,
+		err = file.h.Allocate(r, fs.Allocate{Mode: mode, Off: in.Offset, Len: in.Length, KeepSize: keepSize,
 			KillPriv: r.unprivileged()})
+		if err == nil && !keepSize {
+			f.pages.filled(file.ino, in.Offset, in.Length)
+		}
+		return err
 	})
 }
 
@@ -84,6 +88,9 @@ func (f *front) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) 
 		n, err := src.h.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax),
 			KillPriv: r.unprivileged()})
 		written = uint32(n)
+		if err == nil {
+			f.pages.filled(dst.ino, in.OffOut, uint64(n))
+		}
 		return err
 	})
 	return written, status

@@ -43,7 +43,7 @@ func (f *front) do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(
 	r.Context, traced = spans.Begin(r.Context, f.tracer, op.String(), trace.SpanKindServer)
 	if op != OpRead && op != OpWrite { // the thread may not wait for these
 		f.unprocessed.sentNext(in.Pid)
-		f.resizes.answers.sentNext(in.Pid)
+		f.resizes.sentNext(in.Pid, op)
 	}
 	f.stats.begin(op)
 	failed := true // fn may panic

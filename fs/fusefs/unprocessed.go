@@ -25,22 +25,26 @@ const (
 	processingMax  = 20 * time.Millisecond
 )
 
+// attrFunctions are the kernel functions that process the answers to CREATE and SETATTR.
+var attrFunctions = []string{"fuse_atomic_open", "fuse_do_setattr"}
+
 // unprocessed has the answers to CREATE and SETATTR that the kernel may not have processed yet. It
 // would accept their attributes even if they have been invalidated in the meantime. See DESIGN.md,
-// "Answers on their way". Type resizes uses another instance for its requests.
+// "Answers on their way". Type resizes uses other instances for other answers.
 type unprocessed struct {
 	proc    string       // where to find the kernel stacks of threads; "" if they cannot be read
+	within  []string     // kernel functions; a thread that is in none of them has processed its answer
 	count   atomic.Int32 // len(answers)
 	mu      sync.Mutex
 	answers map[uint32]fs.Ino // the inode, by the thread that the answer is for
 }
 
 // newUnprocessed takes proc, usually "/proc". Only root may read the kernel stacks there.
-func newUnprocessed(proc string) *unprocessed {
+func newUnprocessed(proc string, within ...string) *unprocessed {
 	if stack, err := os.ReadFile(proc + "/thread-self/stack"); err != nil || !isComplete(stack) {
 		proc = ""
 	}
-	return &unprocessed{proc: proc, answers: make(map[uint32]fs.Ino)}
+	return &unprocessed{proc: proc, within: within, answers: make(map[uint32]fs.Ino)}
 }
 
 // add records an answer that a thread is about to get. It returns false if nobody could find out
@@ -100,6 +104,46 @@ func (u *unprocessed) await(ino fs.Ino) (found, sure bool) {
 	}
 }
 
+// awaitAll is await for an inode about which several threads may get answers. It waits for at most
+// processingMax in total, and only for the answers that are recorded now.
+func (u *unprocessed) awaitAll(ino fs.Ino) {
+	end := time.Now().Add(processingMax)
+	for thread, of := range u.all() {
+		if of != ino {
+			continue
+		}
+		for ; u.isFor(thread, ino); time.Sleep(processingPoll) {
+			if u.processed(thread) || time.Now().After(end) {
+				u.remove(thread, ino)
+				break
+			}
+		}
+	}
+}
+
+// has reports whether an answer about an inode is recorded.
+func (u *unprocessed) has(ino fs.Ino) bool {
+	if u.count.Load() == 0 {
+		return false
+	}
+	_, has := u.threadOf(ino)
+	return has
+}
+
+// isFor reports whether an answer about an inode is recorded for a thread.
+func (u *unprocessed) isFor(thread uint32, ino fs.Ino) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.answers[thread] == ino
+}
+
+// all returns a copy of the answers.
+func (u *unprocessed) all() map[uint32]fs.Ino {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return maps.Clone(u.answers)
+}
+
 // threadOf returns the thread that gets the answer about an inode.
 func (u *unprocessed) threadOf(ino fs.Ino) (thread uint32, has bool) {
 	u.mu.Lock()
@@ -114,10 +158,7 @@ func (u *unprocessed) threadOf(ino fs.Ino) (thread uint32, has bool) {
 
 // tidy removes all answers that have been processed.
 func (u *unprocessed) tidy() {
-	u.mu.Lock()
-	answers := maps.Clone(u.answers)
-	u.mu.Unlock()
-	for thread, ino := range answers {
+	for thread, ino := range u.all() {
 		if u.processed(thread) {
 			u.remove(thread, ino)
 		}
@@ -132,7 +173,7 @@ func (u *unprocessed) processed(thread uint32) bool {
 		return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH)
 	}
 	in := func(function string) bool { return bytes.Contains(stack, []byte(function)) }
-	return isComplete(stack) && !slices.ContainsFunc([]string{"fuse_atomic_open", "fuse_do_setattr", "fuse_file_fallocate", "fuse_copy_file_range"}, in)
+	return isComplete(stack) && !slices.ContainsFunc(u.within, in)
 }
 
 // isComplete reports whether a kernel stack goes down to where the thread has entered the kernel. The

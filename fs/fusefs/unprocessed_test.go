@@ -62,7 +62,7 @@ func TestAwait_LastsUntilTheAnswerIsProcessed(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := newFakeProc(t)
 				p.set(thread, creating)
-				u := newUnprocessed(p.dir)
+				u := newUnprocessed(p.dir, attrFunctions...)
 				if !u.add(thread, ino) {
 					t.Fatal("the answer was not recorded")
 				}
@@ -87,7 +87,7 @@ func TestAwait_EndsIfAThreadComputesAllTheTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeProc(t)
 		p.set(7, "") // as for a thread that has a processor
-		u := newUnprocessed(p.dir)
+		u := newUnprocessed(p.dir, attrFunctions...)
 		u.add(7, 42)
 		start := time.Now()
 		if found, sure := u.await(42); !found || sure || time.Since(start) > 2*processingMax {
@@ -98,7 +98,7 @@ func TestAwait_EndsIfAThreadComputesAllTheTime(t *testing.T) {
 
 func TestUnprocessed_ForgetsThreadsThatHaveEnded(t *testing.T) {
 	p := newFakeProc(t)
-	u := newUnprocessed(p.dir)
+	u := newUnprocessed(p.dir, attrFunctions...)
 	for thread := range uint32(10 * unprocessedMax) {
 		if !u.add(thread+1, 42) {
 			t.Fatalf("no place for thread %d", thread+1)
@@ -122,7 +122,7 @@ type creator struct {
 
 func newCreator(t *testing.T) creator {
 	c := creator{newRig(t, nil), newFakeProc(t), 7}
-	c.unprocessed = newUnprocessed(c.proc.dir)
+	c.unprocessed = newUnprocessed(c.proc.dir, attrFunctions...)
 	return c
 }
 

@@ -1,0 +1,100 @@
+package e2e
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/test/harness"
+
+	"golang.org/x/sys/unix"
+)
+
+// While a call extends a file, Linux 7.3 limits the size that stat(2) reports to the one that the
+// kernel had before. If the mount does not keep the two calls apart, one of ten rounds fails.
+func TestStatAtTheStartOfAResize_SeesTheWriteOfAnotherMount(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root may read the kernel stacks of threads")
+	}
+	t.Parallel()
+	c := harness.StartCluster(t, 3)
+	a, b := c.Mount(), c.Mount()
+	for name, resize := range map[string]func(fd int) error{
+		"ftruncate": func(fd int) error { return unix.Ftruncate(fd, resizedTo) },
+		"fallocate": func(fd int) error { return unix.Fallocate(fd, 0, 0, resizedTo) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			race := resizeRace{t: t, resize: resize}
+			race.remote, race.local = race.open(filepath.Join(a.Dir, name)), race.open(filepath.Join(b.Dir, name))
+			for round := range 200 {
+				if size := race.smallestSize(); size < resizedTo {
+					t.Fatalf("round %d: the size is %d, want at least %d", round, size, resizedTo)
+				}
+			}
+		})
+	}
+}
+
+// resizedTo lies between the size that the kernel has and the true one, bytes.
+const resizedTo = 40
+
+// resizeRace has the descriptors of one file on two mounts.
+type resizeRace struct {
+	t             *testing.T
+	local, remote int
+	resize        func(fd int) error
+}
+
+// smallestSize extends the file on the remote mount. Then it resizes the file on the local one, and
+// returns the smallest size that fstat(2) reports there meanwhile.
+func (r resizeRace) smallestSize() int64 {
+	r.must(unix.Ftruncate(r.local, 0))
+	r.must(writeWord(r.remote, resizedTo))
+	r.must(writeWord(r.local, 0)) // now the kernel has a size of 8 bytes
+	// The second write takes the lease away, so that the resize and fstat wait for it together.
+	written := soon(func() error { return writeWord(r.remote, resizedTo) })
+	resized := soon(func() error { return r.resize(r.local) })
+	time.Sleep(rand.N(2 * time.Millisecond))
+	smallest := r.size()
+	for len(resized) == 0 {
+		time.Sleep(rand.N(200 * time.Microsecond))
+		smallest = min(smallest, r.size())
+	}
+	r.must(<-resized)
+	r.must(<-written)
+	return smallest
+}
+
+func (r resizeRace) open(path string) int {
+	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CREAT|unix.O_CLOEXEC, 0o644)
+	r.must(err)
+	r.t.Cleanup(func() { unix.Close(fd) })
+	return fd
+}
+
+func (r resizeRace) size() int64 {
+	var st unix.Stat_t
+	r.must(unix.Fstat(r.local, &st))
+	return st.Size
+}
+
+func (r resizeRace) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func writeWord(fd int, off int64) error {
+	_, err := unix.Pwrite(fd, make([]byte, 8), off)
+	return err
+}
+
+// soon calls fn in the background, at a random moment within a millisecond.
+func soon(fn func() error) <-chan error {
+	result := make(chan error, 1)
+	time.AfterFunc(rand.N(time.Millisecond), func() { result <- fn() })
+	return result
+}
