@@ -10,7 +10,7 @@ import (
 
 // GetAttr implements fuse.RawFileSystem. The kernel sends a file handle only if it is about to read
 // from its page cache, or (rarely) to seek to the end of the file. That is the only sign of such a
-// read, so the handle is used to update the atime.
+// read, so the handle is used to update the atime. Both calls need the size in the kernel.
 func (f *front) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return f.do(OpGetattr, cancel, &in.InHeader, func(r *request) error {
 		if err := f.lockLost(in); err != nil {
@@ -20,15 +20,26 @@ func (f *front) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 		if err != nil {
 			return err
 		}
-		if in.Flags()&fuse.FUSE_GETATTR_FH != 0 {
-			if file, err := f.files.get(in.Fh()); err == nil {
-				file.h.Accessed(&a)
-			}
+		file := f.fileOf(in)
+		if file != nil {
+			file.h.Accessed(&a)
 		}
 		f.tell(&a)
+		if file != nil {
+			f.raiseSize(r, &a)
+		}
 		f.fillAttrOut(out, &a, valid)
 		return nil
 	})
+}
+
+// fileOf returns the open file that a GETATTR names, or nil.
+func (f *front) fileOf(in *fuse.GetAttrIn) *file {
+	if in.Flags()&fuse.FUSE_GETATTR_FH == 0 {
+		return nil
+	}
+	file, _ := f.files.get(in.Fh())
+	return file
 }
 
 // getattrPlaced is getattr for attributes that the kernel may cache. While the kernel has cached
@@ -78,8 +89,14 @@ func (f *front) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		}
 		var valid time.Duration
 		if set.Set&fs.SetSize == 0 { // a truncation waits for READs in flight, and these would wait for it
+			// The kernel accepts the size in any case. If vfs has unflushed data, the size that Setattr
+			// returns may be older than another mount's write.
+			if now, _, ok := f.fs.Known(a.Ino); ok {
+				a = now
+			}
 			valid = f.validWhenProcessed(r, &a)
 		}
+		f.pages.noteSize(&a)
 		f.pages.changed(&a)
 		f.fillAttrOut(out, &a, valid)
 		return nil

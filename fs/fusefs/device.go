@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"sync"
+	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -45,6 +46,7 @@ func (d *device) dead() bool {
 // Codes of notifications; see linux/fuse.h.
 const (
 	notifyInvalInode = 2
+	notifyStore      = 4
 	notifyIncEpoch   = 8
 )
 
@@ -62,19 +64,51 @@ func (d *device) InodeNotify(node uint64, off, length int64) fuse.Status {
 	return fuse.ToStatus(d.notify(notifyInvalInode, node, uint64(off), uint64(length)))
 }
 
+// RaiseSize implements notifier. FUSE has no message for this. But FUSE_NOTIFY_STORE raises the size
+// to the end of its data before it copies the data into the page cache. RaiseSize stores the last
+// byte from address 0, so the copy fails, and no page changes. The true byte would cost a read, and
+// could overwrite what a program has stored in a shared mapping.
+func (d *device) RaiseSize(node, size uint64) fuse.Status {
+	if size == 0 {
+		return fuse.OK
+	}
+	// struct fuse_notify_store_out: nodeid, offset, and 32 bits each for size and padding
+	msg := binary.NativeEndian.AppendUint32(notification(notifyStore, node, size-1), 1)
+	err := d.send(binary.NativeEndian.AppendUint32(msg, 0), 1)
+	if err == unix.EFAULT {
+		return fuse.OK
+	}
+	return fuse.ToStatus(err)
+}
+
 // notify sends a notification, and returns when the kernel has carried it out.
 func (d *device) notify(code uint32, fields ...uint64) error {
+	return d.send(notification(code, fields...), 0)
+}
+
+// notification encodes a notification, except for its length.
+func notification(code uint32, fields ...uint64) []byte {
 	msg := make([]byte, 16, 64) // struct fuse_out_header: len, error, unique
 	for _, field := range fields {
 		msg = binary.NativeEndian.AppendUint64(msg, field)
 	}
-	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)))
 	binary.NativeEndian.PutUint32(msg[4:], code)
+	return msg
+}
+
+// send writes a notification, followed by a number of bytes that the kernel cannot read.
+func (d *device) send(msg []byte, unreadable int) error {
+	binary.NativeEndian.PutUint32(msg[0:], uint32(len(msg)+unreadable))
+	parts := [2]unix.Iovec{{Base: &msg[0]}, {Base: nil}}
+	parts[0].SetLen(len(msg))
+	parts[1].SetLen(unreadable)
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if d.fd < 0 {
 		return unix.ENODEV
 	}
-	_, err := unix.Write(d.fd, msg)
-	return err
+	if _, _, errno := unix.Syscall(unix.SYS_WRITEV, uintptr(d.fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts))); errno != 0 {
+		return errno
+	}
+	return nil
 }

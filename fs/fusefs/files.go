@@ -24,6 +24,7 @@ const openFlags = unix.O_ACCMODE | unix.O_APPEND | unix.O_TRUNC | unix.O_NOATIME
 // cached file size, which may be outdated.
 func (f *front) answerOpen(out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
 	out.Fh = f.files.add(&file{h: h, ino: a.Ino, flags: flags & openFlags})
+	f.pages.noteSize(a) // O_TRUNC
 	f.pages.opened(a)
 	if keepCache {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE

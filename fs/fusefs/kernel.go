@@ -25,6 +25,7 @@ func (f *front) DropNames() {
 
 // DropAttr implements vfs.Kernel. It also invalidates answers on their way.
 func (f *front) DropAttr(ino fs.Ino) {
+	f.pages.invalidated(ino)
 	f.notify(ino, -1)
 }
 
@@ -40,6 +41,7 @@ const dropPagesTimeout = time.Second
 // returned. See fs/vfs/locks/DESIGN.md, "Stores through mappings".
 func (f *front) DropPages(ino fs.Ino) bool {
 	defer f.warnOfLateWrites(ino)
+	f.pages.invalidated(ino)
 	dropped := make(chan struct{})
 	go func() {
 		defer close(dropped)

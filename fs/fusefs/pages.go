@@ -27,8 +27,9 @@ type told struct {
 	mtime   fs.Time
 	size    uint64
 	// sizeMin is the least size that the kernel can have. An answer to GETATTR or LOOKUP never raises
-	// it, because the kernel may ignore these.
+	// it, because the kernel may ignore these. front.raiseSize does.
 	sizeMin uint64
+	kernel  kernelSize
 }
 
 // opened counts an OPEN, after which pages are no older than a.
@@ -40,7 +41,7 @@ func (p *pages) opened(a *fs.Attr) {
 	}
 	t := p.open[a.Ino]
 	if t == nil {
-		t = &told{version: a.Version, mtime: a.Mtime, size: a.Size}
+		t = &told{version: a.Version, mtime: a.Mtime, size: a.Size, kernel: kernelSize{version: a.Version, size: a.Size}}
 		p.open[a.Ino] = t
 	}
 	t.opens++
@@ -175,9 +176,13 @@ func (p *pages) writtenBack(ino fs.Ino) uint64 {
 	return 0
 }
 
-// notifier invalidates the attributes of an inode in the kernel, and its pages unless off is negative.
+// notifier changes what the kernel has cached of an inode.
 type notifier interface {
+	// InodeNotify invalidates the attributes, and the pages unless off is negative.
 	InodeNotify(node uint64, off, length int64) fuse.Status
+	// RaiseSize sets the size of a file if it is smaller, and then invalidates the attributes. It
+	// waits for the lock of the last page.
+	RaiseSize(node, size uint64) fuse.Status
 }
 
 // tell is called with the attributes that answer a GETATTR, STATX or LOOKUP, before the answer. In these requests the
@@ -192,6 +197,7 @@ func (f *front) tell(a *fs.Attr) {
 			*a = now
 		}
 	}
+	f.pages.noteSize(a)
 	f.dropOldPages(a)
 }
 

@@ -14,6 +14,7 @@ import (
 type kernel struct {
 	mu      sync.Mutex
 	dropped map[uint64]int
+	raised  []uint64 // the sizes
 	status  fuse.Status
 }
 
@@ -27,6 +28,13 @@ func (k *kernel) InodeNotify(node uint64, _, _ int64) fuse.Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.dropped[node]++
+	return k.status
+}
+
+func (k *kernel) RaiseSize(_, size uint64) fuse.Status {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.raised = append(k.raised, size)
 	return k.status
 }
 

@@ -1,0 +1,131 @@
+package fusefs
+
+import (
+	"time"
+
+	"dfs/fs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// kernelSize is what the mount knows about the kernel's size of an open file. read(2) ends at that
+// size. The kernel sends a GETATTR first, but it ignores the answer if the inode changes meanwhile.
+// So the mount raises the size itself. See DESIGN.md, "The size for read(2)".
+type kernelSize struct {
+	version uint64 // of the newest attributes in any answer
+	size    uint64 // in these attributes
+	grown   bool   // the size has grown, and raiseSize has not dropped the pages since then
+	shrunk  bool   // the size has fallen below the kernel's, and has not grown since then
+
+	// current says that the size was raised under a lease which the mount still holds. The kernel
+	// knows all later changes, because it has made them.
+	current       bool
+	invalidations uint64 // calls of DropAttr and DropPages
+
+	raises    int    // how many are in progress
+	raisingTo uint64 // the largest size among them
+}
+
+// raiseSize is called after tell, before the answer to a GETATTR with a file handle. Afterwards the
+// kernel's size is at least the one in a, unless the file was truncated meanwhile.
+//
+// If the kernel's size was smaller, the kernel ignores the answer. So other GETATTRs must not raise
+// the size: the kernel may need their mode and owner to check a permission.
+func (f *front) raiseSize(r *request, a *fs.Attr) {
+	s, open := f.pages.kernelSize(a.Ino)
+	if !open || s.current || s.shrunk {
+		return
+	}
+	if s.grown { // in place of the ignored answer; an old last page would end in zeros
+		f.mayWait(r.unique)
+		f.DropPages(a.Ino)
+	}
+	size, invalidations := f.pages.beginRaise(a)
+	now, _, leased := f.fs.Known(a.Ino) // a truncation that is not in it waits in noteSize
+	if leased {
+		size = min(size, now.Size)
+	}
+	if st := f.kernel.RaiseSize(f.nodeOf(a.Ino), size); st != fuse.OK && !f.dev.dead() {
+		f.logger.Warn("cannot raise the size of a file in the kernel", "ino", a.Ino, "status", st.String())
+	}
+	f.pages.endRaise(a.Ino, size, leased && now.Size == size, invalidations)
+}
+
+// kernelSize returns a copy of the state of a file, if the file is open.
+func (p *pages) kernelSize(ino fs.Ino) (s kernelSize, open bool) {
+	p.withOpen(ino, func(t *told) { s, open = t.kernel, true })
+	return s, open
+}
+
+// beginRaise returns the size to raise the kernel's to. It is smaller than the one in a if a newer
+// answer has reported a truncation. The caller must pass invalidations to endRaise.
+func (p *pages) beginRaise(a *fs.Attr) (size, invalidations uint64) {
+	p.withOpen(a.Ino, func(t *told) {
+		size, invalidations = min(a.Size, t.kernel.size), t.kernel.invalidations
+		t.kernel.raises++
+		t.kernel.raisingTo = max(t.kernel.raisingTo, size)
+	})
+	return size, invalidations
+}
+
+// endRaise notes that the kernel has at least the size. leased says that a lease has confirmed the
+// size since beginRaise.
+func (p *pages) endRaise(ino fs.Ino, size uint64, leased bool, invalidations uint64) {
+	p.withOpen(ino, func(t *told) {
+		s := &t.kernel
+		s.current = leased && s.invalidations == invalidations
+		s.grown = s.grown && s.size > size
+		t.sizeMin = max(t.sizeMin, min(size, s.size))
+		if s.raises--; s.raises == 0 {
+			s.raisingTo = 0
+		}
+	})
+}
+
+// noteSize is called before an answer that gives the kernel the size in a. It waits for raises to a
+// larger size, which would undo a truncation. The wait must be bounded: after the kernel has raised
+// the size, it locks a page, and that can wait for the end of a truncation.
+func (p *pages) noteSize(a *fs.Attr) {
+	if !p.recordSize(a) {
+		return
+	}
+	for end := time.Now().Add(processingMax); time.Now().Before(end); time.Sleep(processingPoll) {
+		if s, _ := p.kernelSize(a.Ino); s.raisingTo <= a.Size {
+			return
+		}
+	}
+}
+
+// recordSize records the size in a, and reports whether a raise to a larger one is in progress.
+func (p *pages) recordSize(a *fs.Attr) (raising bool) {
+	p.withOpen(a.Ino, func(t *told) {
+		s := &t.kernel
+		if a.Version < s.version {
+			return
+		}
+		if last := max(s.size, t.sizeMin); a.Size != last {
+			s.grown = a.Size > last
+		}
+		s.shrunk = a.Size < t.sizeMin || s.shrunk && a.Size <= s.size
+		s.version, s.size = a.Version, a.Size
+		raising = s.raisingTo > a.Size
+	})
+	return raising
+}
+
+// invalidated notes that another mount may change a file from now on.
+func (p *pages) invalidated(ino fs.Ino) {
+	p.withOpen(ino, func(t *told) {
+		t.kernel.current = false
+		t.kernel.invalidations++
+	})
+}
+
+// withOpen calls fn under the lock, if the file is open.
+func (p *pages) withOpen(ino fs.Ino, fn func(*told)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t := p.open[ino]; t != nil {
+		fn(t)
+	}
+}
