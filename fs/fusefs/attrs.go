@@ -89,11 +89,6 @@ func (f *front) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.At
 		}
 		var valid time.Duration
 		if set.Set&fs.SetSize == 0 { // a truncation waits for READs in flight, and these would wait for it
-			// The kernel accepts the size in any case. If vfs has unflushed data, the size that Setattr
-			// returns may be older than another mount's write.
-			if now, _, ok := f.fs.Known(a.Ino); ok {
-				a = now
-			}
 			valid = f.validWhenProcessed(r, &a)
 		}
 		f.pages.noteSize(&a)

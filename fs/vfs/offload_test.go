@@ -159,3 +159,18 @@ func TestSmallSync_IsMovedAfterACallerHasGivenUp(t *testing.T) {
 		t.Errorf("the metadata has %d bytes", n)
 	}
 }
+
+// Only small files keep their data in the metadata. Another mount has made this one large.
+func TestWrite_ToAFileThatHasGrownElsewhereLeavesNothingInTheMetadata(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m, other := w.leased(t, Config{}), w.leased(t, Config{})
+	h := m.createKnown("f")
+	other.open("f", rw).mustWrite(t, pattern(1, 100_000), 0)
+	h.mustWrite(t, pattern(2, 4000), 0)
+	if err := m.writer.FlushForClose(ctxT(t)); err != nil {
+		t.Fatal(err)
+	}
+	if n := w.inlineBytes(t, h.Ino()); n != 0 {
+		t.Errorf("the metadata has %d bytes", n)
+	}
+}

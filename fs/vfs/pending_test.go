@@ -256,3 +256,17 @@ func compareAttrs(rt *rapid.T, what string, got, want fs.Attr) {
 		rt.Fatalf("%s\n%+v, but before it showed\n%+v", what, got, want)
 	}
 }
+
+// Neither write nor Setattr needs the attributes, so the mount may still have those from the open.
+func TestSetattr_OfAnUnflushedFileReturnsWhatAnotherMountHasChanged(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	m, other := w.leased(t, Config{}), w.leased(t, Config{})
+	h := m.createKnown("f")
+	other.open("f", rw).mustWrite(t, pattern(1, 100), 0)
+	setattr(t, other, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+	h.mustWrite(t, []byte("x"), 0)
+	a, err := m.Setattr(ctxT(t), h.Ino(), mtime(42))
+	if err != nil || a.Size != 100 || a.Mode != 0o600 {
+		t.Errorf("size %d, mode %o: %v", a.Size, a.Mode, err)
+	}
+}

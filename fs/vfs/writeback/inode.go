@@ -118,6 +118,14 @@ func (n *Inode) Refresh(ctx context.Context) (fs.Attr, error) {
 	return n.Observe(a), nil
 }
 
+// observeCached observes the attributes in the cache, if there are any. It is called after a lease was
+// acquired, because other mounts may have changed the file before.
+func (n *Inode) observeCached() {
+	if a, _, ok := n.w.cache.Attr(n.ino); ok {
+		n.Observe(a)
+	}
+}
+
 // Observe is Inode.Observe for any inode. It returns a as this mount must show it.
 func (w *Writer) Observe(a fs.Attr) fs.Attr {
 	if a.Type == fs.TypeRegular {

@@ -24,6 +24,7 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 		return fs.Attr{}, err
 	}
 	defer n.Unlock()
+	n.observeCached()
 	if a, done, err := n.setUnflushed(ctx, s, held); done || err != nil {
 		return a, err
 	}

@@ -64,6 +64,8 @@ func (n *Inode) writeExclusive(ctx context.Context, p []byte, off uint64, append
 			return 0, fmt.Errorf("append to inode %d: %w", n.ino, err)
 		}
 		off = a.Size
+	} else if !n.IsUnflushed() { // otherwise the mount has kept the lease since the last write
+		n.observeCached()
 	}
 	wr.session = s
 	return n.writeLocked(ctx, p, off, wr)
