@@ -78,8 +78,8 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 }
 
 // Close flushes everything, ends the session and waits for all goroutines. If ctx ends first, or if
-// something cannot be flushed, that data is lost and the error says so. Later calls of other methods
-// return fs.ErrClosed.
+// something cannot be flushed, that data is lost and the error says so. Later calls of other
+// methods return fs.ErrClosed.
 func (f *FS) Close(ctx context.Context) error {
 	f.closed.Do(func() { f.closeErr = f.close(ctx) })
 	return f.closeErr

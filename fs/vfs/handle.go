@@ -36,7 +36,8 @@ func isWritable(flags uint32) bool { return flags&syscall.O_ACCMODE != syscall.O
 // the file: a program that has found the name a moment ago may have the file.
 const OpenIfUsed = 1 << 31
 
-// OpenNoReadAhead is another flag for Open. The reader knows what it needs, so nothing is read ahead.
+// OpenNoReadAhead is another flag for Open. The reader knows what it needs, so nothing is read
+// ahead.
 const OpenNoReadAhead = 1 << 30
 
 // Open opens a regular file. Of the flags of open(2), the access mode, O_APPEND, O_TRUNC and
@@ -97,7 +98,8 @@ func (h *Handle) Release() {
 	h.f.unhold(h.n)
 }
 
-// hold pins an inode and returns its attributes. unhold is its opposite. For ifUsed, see OpenIfUsed.
+// hold pins an inode and returns its attributes. unhold is its opposite. For ifUsed, see
+// OpenIfUsed.
 func (f *FS) hold(ctx context.Context, ino fs.Ino, ifUsed bool) (*writeback.Inode, fs.Attr, error) {
 	a, err := f.client.Hold(ctx, ino, ifUsed)
 	if err != nil {

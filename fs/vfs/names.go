@@ -139,7 +139,8 @@ func (f *FS) RenameOp(ctx context.Context, g Guards, op fs.Rename, then ...fs.Op
 	return r, nil
 }
 
-// prepareMove returns the unflushed data of the file that has a name, and is about to get another one.
+// prepareMove returns the unflushed data of the file that has a name, and is about to get another
+// one.
 func (f *FS) prepareMove(ctx context.Context, dir fs.Ino, name string) (writeback.Data, error) {
 	if !f.writer.AnyUnflushed() {
 		return nil, nil

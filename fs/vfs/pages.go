@@ -14,22 +14,22 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// This file reads and writes the pages that the kernel caches, and that programs may map into memory.
-// See "Pages" in cache/DESIGN.md, and "Stores through mappings" in locks/DESIGN.md.
+// This file reads and writes the pages that the kernel caches, and that programs may map into
+// memory. See "Pages" in cache/DESIGN.md, and "Stores through mappings" in locks/DESIGN.md.
 
 const (
 	// coverTries and coverTime bound the attempts to read under a lease.
 	coverTries = 8
 	coverTime  = time.Second
-	// scatteredMin is from how many changed parts on one WRITE is written as a whole. Written one by
-	// one, they would make as many extents.
+	// scatteredMin is from how many changed parts on one WRITE is written as a whole. Written one
+	// by one, they would make as many extents.
 	scatteredMin = 8
 )
 
 // ReadPages is Read for a front end that keeps the answer as cached pages. data has the bytes in
-// order: some are in p, and the others in memory that the caller must not change. covered reports that
-// the front end will be told to drop the pages before anybody changes the file. If it is false, the
-// front end must drop them soon by itself.
+// order: some are in p, and the others in memory that the caller must not change. covered reports
+// that the front end will be told to drop the pages before anybody changes the file. If it is
+// false, the front end must drop them soon by itself.
 func (h *Handle) ReadPages(ctx context.Context, p []byte, off uint64) (data [][]byte, covered bool, err error) {
 	if err := h.usable(); err != nil {
 		return nil, false, err
@@ -61,8 +61,8 @@ func (f *FS) awaitSession(ctx context.Context) (*session.Session, error) {
 	return f.client.AwaitSession(ctx)
 }
 
-// readCovered reads until the mount has had the same lease before and after the read. dropsBegun is from
-// the time when the request came.
+// readCovered reads until the mount has had the same lease before and after the read. dropsBegun is
+// from the time when the request came.
 func (h *Handle) readCovered(ctx context.Context, p []byte, off, dropsBegun uint64) (data [][]byte, covered bool, err error) {
 	var lent blobreader.Lender
 	began := time.Now()

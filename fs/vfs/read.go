@@ -18,7 +18,8 @@ const (
 	readTries = 3
 	// locateWait is for how long a read waits for the leader to say again where bytes are.
 	locateWait = time.Second
-	// smallFile is the size up to which the neighbours of a file in its blob are read together with it.
+	// smallFile is the size up to which the neighbours of a file in its blob are read together with
+	// it.
 	smallFile = 256 << 10
 )
 
@@ -93,8 +94,8 @@ func (h *Handle) readOnce(ctx context.Context, p []byte, off uint64, l *blobread
 	return done, nil
 }
 
-// fetchedLayout is the leader's answer about the layout of a file from an offset on. It is used directly
-// only if it came without a lease. Layout may be nil.
+// fetchedLayout is the leader's answer about the layout of a file from an offset on. It is used
+// directly only if it came without a lease. Layout may be nil.
 type fetchedLayout struct {
 	*fs.Layout
 	from uint64
@@ -165,8 +166,8 @@ func clearHoles(p []byte, off uint64, r fs.Range, pieces []blobreader.Piece) {
 }
 
 // locateAgain asks the leader again where a file's bytes are, if the layout is old and some of the
-// pieces must be fetched. It reports whether the leader has answered. If not, the bytes should still
-// be where they were, because nothing is deleted without a leader.
+// pieces must be fetched. It reports whether the leader has answered. If not, the bytes should
+// still be where they were, because nothing is deleted without a leader.
 func (h *Handle) locateAgain(ctx context.Context, pieces []blobreader.Piece) bool {
 	missing := h.f.reader.FirstMissing(pieces)
 	if missing == nil || !h.f.cache.IsLayoutOld(h.Ino()) {

@@ -117,7 +117,8 @@ func (f *FS) readAll(ctx context.Context, all []state.MappedExtent) (list []stat
 	return list, data[:n], failed
 }
 
-// remaps returns one operation for each file of the list, whose bytes a blob contains in that order.
+// remaps returns one operation for each file of the list, whose bytes a blob contains in that
+// order.
 func remaps(list []state.MappedExtent, id fs.BlobID) (ops []fs.Op) {
 	var last *fs.Remap
 	end := uint64(0)

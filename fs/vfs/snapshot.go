@@ -158,8 +158,8 @@ func (s *Snapshot) readAhead(off, n uint64) {
 	}
 }
 
-// ReadPast asks the leader about an inode in a snapshot of the cluster. It never changes, so this needs no
-// lease.
+// ReadPast asks the leader about an inode in a snapshot of the cluster. It never changes, so this
+// needs no lease.
 func ReadPast[T any](ctx context.Context, f *FS, ino fs.Ino, call func(context.Context, fs.Reader) (T, error)) (T, error) {
 	if s, present := ino.Snapshot(); s == fs.SnapshotList {
 		if err := f.writer.CommitJournal(ctx, present); err != nil { // the leader may not know the directory yet

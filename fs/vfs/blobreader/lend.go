@@ -4,8 +4,8 @@ package blobreader
 const lendMin = 16 << 10
 
 // Lender collects the parts of an answer that lie in the cache of blobs. They are returned as they
-// are, and not copied into the reader's buffer. Blobs never change, so the reader may use them for as
-// long as it wants. It must not change them.
+// are, and not copied into the reader's buffer. Blobs never change, so the reader may use them for
+// as long as it wants. It must not change them.
 type Lender struct{ parts []lentPart }
 
 type lentPart struct {

@@ -1,5 +1,5 @@
-// Package blobreader reads the bytes of extents: from the metadata if they are inline, otherwise from
-// the cache of blobs, or from storage nodes.
+// Package blobreader reads the bytes of extents: from the metadata if they are inline, otherwise
+// from the cache of blobs, or from storage nodes.
 //
 // Each range of a blob is checked against the checksums in the metadata before it is cached or
 // returned.
@@ -57,8 +57,8 @@ func New(cfg Config) *Reader {
 // Cache returns the cache of blobs.
 func (r *Reader) Cache() *blobcache.Cache { return r.cache }
 
-// Fill copies pieces to their places in p, which starts at off in the file, or lends them to l, which
-// may be nil. It fetches their blobs at the same time.
+// Fill copies pieces to their places in p, which starts at off in the file, or lends them to l,
+// which may be nil. It fetches their blobs at the same time.
 func (r *Reader) Fill(ctx context.Context, p []byte, off uint64, pieces []Piece, l *Lender) error {
 	fetching := make([][]*blobcache.Part, len(pieces))
 	for i := range pieces {

@@ -69,8 +69,8 @@ func (a Answer) areNamesCurrent(dir fs.Ino, at Stamp) bool {
 	return e != nil && !e.stale && e.cleared <= at && (e.since <= at || a.granted[dir])
 }
 
-// Attr returns the attributes to use for those in the answer. It prefers the cached ones: this mount
-// may have changed some that the leader does not know yet.
+// Attr returns the attributes to use for those in the answer. It prefers the cached ones: this
+// mount may have changed some that the leader does not know yet.
 func (a Answer) Attr(answered fs.Attr) fs.Attr { return a.c.cachedOr(answered) }
 
 // AttrFor is Attr that also returns for how long the front end may use the attributes.
@@ -83,8 +83,8 @@ func (a Answer) AttrFor(answered fs.Attr) (fs.Attr, time.Duration) {
 
 // NameCall is a lookup of a name at the leader.
 type NameCall struct {
-	// NeedsJournal says that the journal must be committed before the call: the directory's record is
-	// missing, and with it the names that the journal has changed.
+	// NeedsJournal says that the journal must be committed before the call: the directory's record
+	// is missing, and with it the names that the journal has changed.
 	NeedsJournal bool
 
 	dir   fs.Ino
@@ -102,8 +102,8 @@ func (c *Cache) BeginLookup(dir fs.Ino, name string) NameCall {
 	return NameCall{NeedsJournal: !ok, dir: dir, name: name, at: c.now, known: ok && ino != 0}
 }
 
-// LearnName takes in the answer to a lookup. ino is 0 if the name does not exist. It returns for how
-// long the front end may use that answer.
+// LearnName takes in the answer to a lookup. ino is 0 if the name does not exist. It returns for
+// how long the front end may use that answer.
 func (a Answer) LearnName(call NameCall, ino fs.Ino) (valid time.Duration) {
 	c := a.c
 	if _, exists := c.records.Attr(call.dir); ino == 0 && exists && a.areNamesCurrent(call.dir, call.at) {

@@ -87,7 +87,8 @@ func (c *Cache) missing(ino fs.Ino) *Obstacle {
 	return nil
 }
 
-// needsLeader reports whether the leader must decide an operation, although the mount has its records.
+// needsLeader reports whether the leader must decide an operation, although the mount has its
+// records.
 func (c *Cache) needsLeader(op fs.Op) bool {
 	if ino := fs.Changed(op); ino != 0 { // the leader removes the capabilities
 		_, err := c.xattr(ino, fs.CapabilityXattr)
@@ -118,8 +119,8 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 	}
 }
 
-// Pending returns the last uncommitted batch that changes an inode, or nil. Apply may change the batch
-// at the same time.
+// Pending returns the last uncommitted batch that changes an inode, or nil. Apply may change the
+// batch at the same time.
 func (c *Cache) Pending(ino fs.Ino) *journal.Batch {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 // pruneMin is the length of callsInFlight.changed at which end starts to prune it.
 const pruneMin = 4096
 
-// callsInFlight keeps a late answer from bringing back old records. The answer may contain a new lease
-// on an inode that this mount has changed since it sent the call. The leader revokes nothing for the
-// session's own changes, and the inode may have no entry that would remember the change.
+// callsInFlight keeps a late answer from bringing back old records. The answer may contain a new
+// lease on an inode that this mount has changed since it sent the call. The leader revokes nothing
+// for the session's own changes, and the inode may have no entry that would remember the change.
 //
 // Cache.mu guards it.
 type callsInFlight struct {

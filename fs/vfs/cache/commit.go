@@ -77,8 +77,8 @@ func (c *Cache) learnVersions(results []fs.Result) {
 	}
 }
 
-// learnAttr takes in attributes from the result of a change that the leader has decided. Uncommitted
-// changes by this mount remain.
+// learnAttr takes in attributes from the result of a change that the leader has decided.
+// Uncommitted changes by this mount remain.
 func (c *Cache) learnAttr(a fs.Attr) {
 	old, ok := c.records.Attr(a.Ino)
 	if !ok {

@@ -14,8 +14,8 @@ const (
 	// dropsAtOnceMax is for how many files the kernel drops pages at the same time. Each may take a
 	// moment, and the release of all leases waits for the last one.
 	dropsAtOnceMax = 64
-	// expiryTick is how often the mount checks whether its leases have expired while the machine slept.
-	// Otherwise it knows when they expire.
+	// expiryTick is how often the mount checks whether its leases have expired while the machine
+	// slept. Otherwise it knows when they expire.
 	expiryTick = 250 * time.Millisecond
 	// expiryIdle is the same while the kernel has no answers that it may still use.
 	expiryIdle = time.Second
@@ -97,7 +97,8 @@ func (k kernelInode) mayHaveNames() bool {
 }
 func (k kernelInode) mayHavePages() bool { return k.attr.Ino == 0 || k.attr.Type == fs.TypeRegular }
 
-// dropAttrs has the kernel drop the attributes of inodes, and the names in directories. mu is not held.
+// dropAttrs has the kernel drop the attributes of inodes, and the names in directories. mu is not
+// held.
 func (c *Cache) dropAttrs(cached []kernelInode) {
 	kernel := c.Kernel()
 	if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {

@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// LayoutAgeMax is for how long a mount fetches bytes from where the leader has once said that they
-	// are. A node may have moved them meanwhile (fs.Remap), which revokes no lease. The old blobs are
-	// deleted after the cluster's garbage grace time, which is 30 s by default.
+	// LayoutAgeMax is for how long a mount fetches bytes from where the leader has once said that
+	// they are. A node may have moved them meanwhile (fs.Remap), which revokes no lease. The old
+	// blobs are deleted after the cluster's garbage grace time, which is 30 s by default.
 	LayoutAgeMax = 20 * time.Second
 	// neighboursLooked is how many inode numbers SmallNeighbours looks at.
 	neighboursLooked = 128
 )
 
 // Layout returns the layout of a range of a file. If it is not known it returns nil and the offset
-// from which the leader must be asked. leased reports whether the mount has a lease on the file that
-// it may use, and the file's record.
+// from which the leader must be asked. leased reports whether the mount has a lease on the file
+// that it may use, and the file's record.
 func (c *Cache) Layout(ino fs.Ino, r fs.Range) (layout *fs.Layout, unknown uint64, leased bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,8 +64,9 @@ func (a Answer) LearnLayout(ino fs.Ino, from uint64, layout *fs.Layout, at Stamp
 	c.records.LearnLayout(from, fs.SizeMax, layout)
 }
 
-// SmallNeighbours returns, for a file of at most sizeMax bytes, other such files whose layout is not
-// known yet. Files with numbers close to each other were made together, and are often read together.
+// SmallNeighbours returns, for a file of at most sizeMax bytes, other such files whose layout is
+// not known yet. Files with numbers close to each other were made together, and are often read
+// together.
 func (c *Cache) SmallNeighbours(ino fs.Ino, sizeMax uint64) (list []fs.Ino) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,8 +24,8 @@ func (c *Cache) Holds(ino fs.Ino, mode fs.LeaseMode) bool {
 	return c.remaining(ino) > 0 && c.holder.Held(ino).Mode >= mode
 }
 
-// IsUnreleased reports whether the mount has a valid lease, even if it has been revoked. Until it is
-// released, no other mount changes the inode.
+// IsUnreleased reports whether the mount has a valid lease, even if it has been revoked. Until it
+// is released, no other mount changes the inode.
 func (c *Cache) IsUnreleased(ino fs.Ino) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

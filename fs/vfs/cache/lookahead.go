@@ -5,8 +5,8 @@ import (
 )
 
 // Many programs look up one name after the other without listing the directory first: git status,
-// make, tar. The mount would ask the leader for each name. So it counts these lookups, and after some
-// of them it lists the directory instead. See DESIGN.md, "Lookups".
+// make, tar. The mount would ask the leader for each name. So it counts these lookups, and after
+// some of them it lists the directory instead. See DESIGN.md, "Lookups".
 
 const (
 	// lookupsFound is after how many lookups of existing names the mount lists a small directory.
@@ -14,7 +14,8 @@ const (
 	// entriesPerLookup is how many entries of a listing cost about as much as one lookup. A larger
 	// directory is listed when the lookups so far have cost as much as the listing will.
 	entriesPerLookup = 16
-	// lookupsMissing is after how many lookups of names that do not exist the mount asks for all names.
+	// lookupsMissing is after how many lookups of names that do not exist the mount asks for all
+	// names.
 	lookupsMissing = 8
 
 	// smallDir is the number of entries below which a directory is listed as a whole.
@@ -46,8 +47,8 @@ func (k *lookups) count(exists bool) {
 	}
 }
 
-// follow checks whether a lookup follows the order of the directory. at is the cookie of the name, 0
-// if that is unknown.
+// follow checks whether a lookup follows the order of the directory. at is the cookie of the name,
+// 0 if that is unknown.
 func (k *lookups) follow(at fs.Cookie) {
 	if k.inOrder++; at <= k.last || at > k.last+lookupGap {
 		k.inOrder = 0
@@ -65,8 +66,8 @@ type LookAhead struct {
 	at  Stamp // when it was begun
 }
 
-// due returns the look-ahead that pays off now, if there is one. entries is the number of entries in
-// the directory, and misses is usually lookupsMissing. want is the lease that the program will
+// due returns the look-ahead that pays off now, if there is one. entries is the number of entries
+// in the directory, and misses is usually lookupsMissing. want is the lease that the program will
 // probably need on the entries.
 func (k *lookups) due(entries, misses int, want fs.LeaseMode) (LookAhead, bool) {
 	switch small := entries < smallDir; {
@@ -81,11 +82,11 @@ func (k *lookups) due(entries, misses int, want fs.LeaseMode) (LookAhead, bool) 
 	return LookAhead{}, false
 }
 
-// BeginLookAhead is called before the leader is asked for a name. It returns the look-ahead that is due
-// in the directory. If there is none, end is nil. Otherwise the caller must call end.
+// BeginLookAhead is called before the leader is asked for a name. It returns the look-ahead that is
+// due in the directory. If there is none, end is nil. Otherwise the caller must call end.
 //
-// The journal need not be committed first. The mount has the directory's record, and with it the names
-// that the journal has changed. It ignores records of inodes that the journal has changed.
+// The journal need not be committed first. The mount has the directory's record, and with it the
+// names that the journal has changed. It ignores records of inodes that the journal has changed.
 func (c *Cache) BeginLookAhead(dir fs.Ino) (_ LookAhead, end func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,7 +119,8 @@ func (a Answer) LearnLookAhead(ahead LookAhead, entries []fs.Dirent) {
 		return
 	}
 	if ahead.After == 0 && len(entries) < ahead.Limit {
-		// Without their order, so readdir(3) still asks the leader, and gets exclusive leases for rm -r.
+		// Without their order, so readdir(3) still asks the leader, and gets exclusive leases for
+		// rm -r.
 		a.c.records.LearnNames(ahead.dir, entries)
 	} else {
 		for n := range entries {

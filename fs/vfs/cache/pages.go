@@ -7,14 +7,14 @@ import (
 	"dfs/fs"
 )
 
-// The kernel keeps data as pages of a file. Memory mappings read these pages without asking, so they
-// must be covered: the mount holds a lease when the kernel gets them, or the kernel drops all pages of
-// the file later, before the lease is released. The kernel locks a page before it requests it, until
-// it has the answer, and dropping pages waits for locked ones. So a drop removes all pages whose
-// requests came before it began. See DESIGN.md, "Pages".
+// The kernel keeps data as pages of a file. Memory mappings read these pages without asking, so
+// they must be covered: the mount holds a lease when the kernel gets them, or the kernel drops all
+// pages of the file later, before the lease is released. The kernel locks a page before it requests
+// it, until it has the answer, and dropping pages waits for locked ones. So a drop removes all
+// pages whose requests came before it began. See DESIGN.md, "Pages".
 
-// releaseWait is how long a read that began during a drop waits until the lease is released. The drop
-// may wait for this very read.
+// releaseWait is how long a read that began during a drop waits until the lease is released. The
+// drop may wait for this very read.
 const releaseWait = 2 * time.Millisecond
 
 // Lease identifies one lease on a file, from its grant to its release. The zero value is no lease.
@@ -27,8 +27,8 @@ func (c *Cache) DropsBegun() uint64 {
 	return c.drops
 }
 
-// LeasedAttr returns the lease on a file, also while that is being released. If ok is true, the lease
-// may be used, and a has the file's attributes.
+// LeasedAttr returns the lease on a file, also while that is being released. If ok is true, the
+// lease may be used, and a has the file's attributes.
 func (c *Cache) LeasedAttr(ino fs.Ino) (_ Lease, a fs.Attr, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -53,8 +53,8 @@ func (c *Cache) lease(ino fs.Ino) Lease {
 }
 
 // Covers reports whether the kernel may get a page that was read under a lease. dropsBegun is the
-// result of DropsBegun when the request arrived. The kernel may not get the page if the lease has been
-// released.
+// result of DropsBegun when the request arrived. The kernel may not get the page if the lease has
+// been released.
 func (c *Cache) Covers(ctx context.Context, l Lease, dropsBegun uint64) bool {
 	if l.e == nil {
 		return false
@@ -78,7 +78,8 @@ func (c *Cache) Covers(ctx context.Context, l Lease, dropsBegun uint64) bool {
 	}
 }
 
-// awaitStep unlocks mu until the next step of any release. It returns false if it has given up waiting.
+// awaitStep unlocks mu until the next step of any release. It returns false if it has given up
+// waiting.
 func (c *Cache) awaitStep(ctx context.Context, r *release) bool {
 	var limit <-chan time.Time // between two drops nothing waits for the page, and the lease is released soon
 	if r.dropping {

@@ -15,12 +15,14 @@ const (
 
 // Hooks are what the cache needs from the owner of the mount's unflushed data.
 type Hooks struct {
-	// Release is called when leases have to be released. In the background, it must flush these inodes,
-	// and call TryClose and then FinishRelease. It must neither block nor call the cache itself.
+	// Release is called when leases have to be released. In the background, it must flush these
+	// inodes, and call TryClose and then FinishRelease. It must neither block nor call the cache
+	// itself.
 	Release func(inos []fs.Ino)
 	// IsOpen reports whether a program has an inode open.
 	IsOpen func(fs.Ino) bool
-	// FlushStores flushes what the kernel has written back of a file's mappings, and waits for that.
+	// FlushStores flushes what the kernel has written back of a file's mappings, and waits for
+	// that.
 	FlushStores func(fs.Ino)
 	// Released is called just before a lease is released. It must neither block nor call the cache.
 	Released func(fs.Ino)
@@ -124,8 +126,8 @@ func (c *Cache) IsUnused(ino fs.Ino) (unused bool, retry <-chan struct{}) {
 }
 
 // TryClose prevents further use of a lease before it is released. It returns false if a change is
-// in progress, or if the inode still needs a flush. isClean reports whether no data is unflushed. It is
-// called without the cache's lock, and only when no change can leave further data.
+// in progress, or if the inode still needs a flush. isClean reports whether no data is unflushed.
+// It is called without the cache's lock, and only when no change can leave further data.
 func (c *Cache) TryClose(ino fs.Ino, isClean func(fs.Ino) bool) bool {
 	if unused, _ := c.IsUnused(ino); !unused {
 		return false

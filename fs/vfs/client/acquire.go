@@ -26,16 +26,16 @@ func (c *Client) Acquire(ctx context.Context, inos ...fs.Ino) (done func(), held
 	return c.acquire(ctx, journal.Distinct(inos), nil)
 }
 
-// AcquireFor is Acquire for the inodes that operations change by number. It keeps the leases on those
-// that they change by name only if the mount holds them already. Otherwise the leader revokes them,
-// also those of this mount, before it decides.
+// AcquireFor is Acquire for the inodes that operations change by number. It keeps the leases on
+// those that they change by name only if the mount holds them already. Otherwise the leader revokes
+// them, also those of this mount, before it decides.
 func (c *Client) AcquireFor(ctx context.Context, ops []fs.Op) (done func(), held bool, err error) {
 	return c.acquire(ctx, journal.InosOf(ops...), c.cache.ChangedBy(ops...))
 }
 
-// AwaitExclusive is Acquire for one inode and for callers that need the lease. As long as ctx lasts it
-// waits for a leader that grants the lease, and tries again if another mount takes the lease away
-// before it can be used.
+// AwaitExclusive is Acquire for one inode and for callers that need the lease. As long as ctx lasts
+// it waits for a leader that grants the lease, and tries again if another mount takes the lease
+// away before it can be used.
 func (c *Client) AwaitExclusive(ctx context.Context, ino fs.Ino) (done func(), err error) {
 	for wait := Backoff(); ; {
 		done, held, err := c.Acquire(ctx, ino)

@@ -19,8 +19,8 @@ func (c *Client) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 	return a, err
 }
 
-// FetchAttr asks the leader for attributes, and for a lease. valid says for how long a front end may
-// use them.
+// FetchAttr asks the leader for attributes, and for a lease. valid says for how long a front end
+// may use them.
 func (c *Client) FetchAttr(ctx context.Context, ino fs.Ino) (attr fs.Attr, valid time.Duration, err error) {
 	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // the leader may not know the inode yet
 		return fs.Attr{}, 0, err
@@ -31,8 +31,9 @@ func (c *Client) FetchAttr(ctx context.Context, ino fs.Ino) (attr fs.Attr, valid
 	return attr, valid, err
 }
 
-// LeasedAttr returns the attributes of a file whose pages the kernel wants, and the lease on it. Data
-// that is read afterwards is current while the mount has that lease. The leader may grant none.
+// LeasedAttr returns the attributes of a file whose pages the kernel wants, and the lease on it.
+// Data that is read afterwards is current while the mount has that lease. The leader may grant
+// none.
 func (c *Client) LeasedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, cache.Lease, error) {
 	before, attr, ok := c.cache.LeasedAttr(ino)
 	if ok {

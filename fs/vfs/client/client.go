@@ -33,18 +33,19 @@ type Config struct {
 
 // Hooks are what the client needs from the rest of the mount.
 type Hooks struct {
-	// CommitJournal commits the journal up to the last operation on some inodes. Otherwise the leader
-	// would answer about their past.
+	// CommitJournal commits the journal up to the last operation on some inodes. Otherwise the
+	// leader would answer about their past.
 	CommitJournal func(context.Context, ...fs.Ino) error
-	// EndSession is called when a session may have ended. It must call end once. If that returns true,
-	// it must drop everything that belongs to the session, before it returns.
+	// EndSession is called when a session may have ended. It must call end once. If that returns
+	// true, it must drop everything that belongs to the session, before it returns.
 	EndSession func(end func() bool)
 	// Gone is called for an open inode that the cluster has deleted between two sessions.
 	Gone func(fs.Ino)
 	// Flushed and Late return these fields of a Keepalive.
 	Flushed func() uint64
 	Late    func() bool
-	// Recall is called when the leader wants to decide the locks of some files again. It must not block.
+	// Recall is called when the leader wants to decide the locks of some files again. It must not
+	// block.
 	Recall func([]fs.Ino)
 }
 

@@ -34,10 +34,10 @@ type Outcome struct {
 	InDoubt bool
 }
 
-// Commit sends a transaction, again and again with the same id, until it has an outcome, the session
-// is over or ctx ends. The cache learns the result. If there is none although ctx has not ended, the
-// error is ErrFenced, ErrAborted, or one like ErrTooLarge, which means that the transaction was not
-// even proposed.
+// Commit sends a transaction, again and again with the same id, until it has an outcome, the
+// session is over or ctx ends. The cache learns the result. If there is none although ctx has not
+// ended, the error is ErrFenced, ErrAborted, or one like ErrTooLarge, which means that the
+// transaction was not even proposed.
 func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
 	var o Outcome
 	for wait := Backoff(); ; _ = wait.SleepOr(ctx, tx.Session.Over()) {

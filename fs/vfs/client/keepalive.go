@@ -12,13 +12,13 @@ import (
 
 const (
 	// attachMax bounds one Attach, because the first keepalive must have room for what is opened
-	// meanwhile. Half of the session's time-out bounds it, too: a silent leader is noticed after the
-	// other half. The metadata client gives one leader half of this time, so that even a short session
-	// lives long enough to find the next.
+	// meanwhile. Half of the session's time-out bounds it, too: a silent leader is noticed after
+	// the other half. The metadata client gives one leader half of this time, so that even a short
+	// session lives long enough to find the next.
 	attachMax = 5 * time.Second
-	// keepalivesPerTimeout is how many keepalives are sent in one session time-out. They are frequent
-	// enough for the metadata client to notice soon that its leader is silent, and to look for another
-	// one (metarpc/DESIGN.md, "A call").
+	// keepalivesPerTimeout is how many keepalives are sent in one session time-out. They are
+	// frequent enough for the metadata client to notice soon that its leader is silent, and to look
+	// for another one (metarpc/DESIGN.md, "A call").
 	keepalivesPerTimeout = 10
 )
 
@@ -123,7 +123,8 @@ func (c *Client) keepAlive(ctx context.Context, st *stream) (answered bool, err 
 
 func (c *Client) sendKeepalive(st *stream) error {
 	st.seq++
-	// Releases come first: what is opened from now on is opened under leases that are not among them.
+	// Releases come first: what is opened from now on is opened under leases that are not among
+	// them.
 	k := fs.Keepalive{Seq: st.seq, Releases: c.cache.BeginKeepalive(st.seq)}
 	k.Unpins = c.Pins.TakeUnpins(k.Seq)
 	k.Activity, k.Flushed, k.Late = c.cfg.Activity(), c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
@@ -153,8 +154,8 @@ func (c *Client) noteContact() {
 	c.lastContact.Store(&now)
 }
 
-// SinceContact returns how long ago the leader last answered a keepalive. gone reports that there is
-// no session, or that the leader has been silent for half of its time-out.
+// SinceContact returns how long ago the leader last answered a keepalive. gone reports that there
+// is no session, or that the leader has been silent for half of its time-out.
 func (c *Client) SinceContact() (since time.Duration, gone bool) {
 	since = time.Since(*c.lastContact.Load())
 	s := c.Session()

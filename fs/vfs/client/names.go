@@ -70,8 +70,8 @@ func (c *Client) lookAhead(ctx context.Context, dir fs.Ino) bool {
 	return err == nil
 }
 
-// Readdir asks the leader for at most limit entries behind a cookie, and for leases on the directory
-// and on all inodes listed.
+// Readdir asks the leader for at most limit entries behind a cookie, and for leases on the
+// directory and on all inodes listed.
 func (c *Client) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
 	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) (fs.Listing, error) { return m.Readdir(ctx, dir, after, limit) }, dir)
 }

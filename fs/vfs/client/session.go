@@ -12,8 +12,8 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// repinsMax is how many inodes a new session pins at the same time. That must not take long, because
-// no keepalives are sent for the session yet.
+// repinsMax is how many inodes a new session pins at the same time. That must not take long,
+// because no keepalives are sent for the session yet.
 const repinsMax = 64
 
 // keepSession keeps the session alive until ctx ends, and opens the next one when it is fenced.

@@ -11,9 +11,9 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// This file commits transactions for a caller that may give up. Such a transaction is aborted. If it
-// were still sent without a caller, it could come after what is done next, and truncate or remove what
-// that has made durable.
+// This file commits transactions for a caller that may give up. Such a transaction is aborted. If
+// it were still sent without a caller, it could come after what is done next, and truncate or
+// remove what that has made durable.
 
 // abortWait is how long a caller that has timed out or was interrupted still waits to learn whether
 // its transaction was aborted.
@@ -44,8 +44,8 @@ func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	}
 }
 
-// CommitOrAbort is Commit that aborts the transaction if ctx ends first. It calls Session.End when the
-// outcome is known, which may be after it has returned.
+// CommitOrAbort is Commit that aborts the transaction if ctx ends first. It calls Session.End when
+// the outcome is known, which may be after it has returned.
 func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.Tx) Outcome {
 	o := c.Commit(ctx, &Tx{Tx: tx, Session: s, Leases: c.leasesFor(tx.Ops), Failpoint: "op.decide"})
 	if o.isUnknown() {
@@ -65,7 +65,8 @@ func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.T
 
 func (o Outcome) isUnknown() bool { return o.Result == nil && o.InDoubt && fs.MayRetry(o.Err) }
 
-// leasesFor asks for exclusive leases on new inodes, and lists the files that lose their capabilities.
+// leasesFor asks for exclusive leases on new inodes, and lists the files that lose their
+// capabilities.
 //
 // A truncation leaves a file without a name its capabilities. Overlayfs copies a program that way:
 // it sets the size after the capabilities. Before truncate(2) the kernel removes them itself.
@@ -82,8 +83,8 @@ func (c *Client) leasesFor(ops []fs.Op) (leases fs.LeaseCall) {
 	return leases
 }
 
-// abort aborts a transaction whose outcome is unknown. If it was committed before that, abort returns
-// the result.
+// abort aborts a transaction whose outcome is unknown. If it was committed before that, abort
+// returns the result.
 func (c *Client) abort(s *session.Session, tx *fs.Tx, unknown Outcome) Outcome {
 	ctx, cancel := context.WithTimeout(c.cfg.Tasks.Context(), abortWait)
 	defer cancel()

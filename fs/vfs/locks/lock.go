@@ -45,7 +45,8 @@ func (m *Manager) Lock(ctx context.Context, h *Handle, l *fs.Lock, wait bool) (f
 	return state, err
 }
 
-// Test asks for a lock of another owner that conflicts with l. There is one if the state is LockBusy.
+// Test asks for a lock of another owner that conflicts with l. There is one if the state is
+// LockBusy.
 func (m *Manager) Test(ctx context.Context, l fs.Lock) (fs.LockAnswer, error) {
 	o := m.table.Use(&l)
 	defer m.table.Release(o)

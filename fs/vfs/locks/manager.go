@@ -29,7 +29,8 @@ type Config struct {
 	Logger    *slog.Logger
 }
 
-// Manager requests and releases the locks of one mount. Its methods may be called from any goroutine.
+// Manager requests and releases the locks of one mount. Its methods may be called from any
+// goroutine.
 type Manager struct {
 	cfg    Config
 	table  *locktable.Table
@@ -66,8 +67,8 @@ func (h *Handle) Ino() fs.Ino { return h.Inode.Ino() }
 // LoseLock implements locktable.Handle.
 func (h *Handle) LoseLock() { h.lost.Store(true) }
 
-// background runs a task for the owner of a lock. It returns false if the mount is being closed. Then its
-// locks end with its session.
+// background runs a task for the owner of a lock. It returns false if the mount is being closed.
+// Then its locks end with its session.
 func (m *Manager) background(l *fs.Lock, task func(*locktable.Owner)) bool {
 	o := m.table.Use(l)
 	started := m.tasks.Go(func() {

@@ -11,8 +11,8 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// A program that gets a lock sees everything that was written or stored before the last write lock was
-// released, on any mount. See DESIGN.md, "Stores through mappings".
+// A program that gets a lock sees everything that was written or stored before the last write lock
+// was released, on any mount. See DESIGN.md, "Stores through mappings".
 
 // shareWritten makes visible to other mounts what o has written to n, and stored in mappings of n,
 // before o unlocks l's range. If other mounts have the file open, stores are durable then, too:
@@ -48,8 +48,8 @@ func (m *Manager) hasSharedAll(n *writeback.Inode, o *locktable.Owner, l *fs.Loc
 	return !(isWriteLock && m.othersNeedStores(n.Ino(), openElsewhere)) && n.IsFlushedForOthers()
 }
 
-// othersNeedStores reports whether the kernel may have stores to mappings of a file that other mounts
-// must see after an unlock. openElsewhere says that another mount has the file open.
+// othersNeedStores reports whether the kernel may have stores to mappings of a file that other
+// mounts must see after an unlock. openElsewhere says that another mount has the file open.
 func (m *Manager) othersNeedStores(ino fs.Ino, openElsewhere bool) bool {
 	return m.cfg.Mappings.HasTwins(ino) || openElsewhere && m.cfg.Mappings.Has(ino)
 }

@@ -9,7 +9,8 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// Unlock releases the locks of l.Owner within l's range; see vfs.Handle.Unlock. l.Ino is the inode of h.
+// Unlock releases the locks of l.Owner within l's range; see vfs.Handle.Unlock. l.Ino is the inode
+// of h.
 func (m *Manager) Unlock(ctx context.Context, h *Handle, l fs.Lock) (fs.LockState, error) {
 	o := m.table.Find(&l)
 	if o == nil {
@@ -71,9 +72,9 @@ func (m *Manager) unlock(n *writeback.Inode, o *locktable.Owner, l *fs.Lock) (st
 	return state
 }
 
-// Close is called when a handle is closed for good, while its inode is still pinned. In the background
-// it releases the locks that were taken through this handle only: flocks, and locks of the open file
-// description.
+// Close is called when a handle is closed for good, while its inode is still pinned. In the
+// background it releases the locks that were taken through this handle only: flocks, and locks of
+// the open file description.
 func (m *Manager) Close(h *Handle) {
 	n, owners := h.Inode, m.table.Close(h)
 	if owners == nil {

@@ -35,7 +35,8 @@ func (t *Table) Pay(ops []fs.Op, attr func(fs.Ino) (fs.Attr, bool)) (ask *fs.Add
 	return nil, true
 }
 
-// additionOf returns what an operation adds, nil for nothing. ok is false if only the leader can tell.
+// additionOf returns what an operation adds, nil for nothing. ok is false if only the leader can
+// tell.
 func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time.Time) (add *fs.Addition, ok bool) {
 	switch op := op.(type) {
 	case *fs.Create:
@@ -57,8 +58,8 @@ func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time
 	return nil, true
 }
 
-// additionOfMove is additionOf for a link or a rename, which adds nothing within one quota tree. If a
-// tree is unknown, the addition is empty: the leader's answer to it says which tree that is.
+// additionOfMove is additionOf for a link or a rename, which adds nothing within one quota tree. If
+// a tree is unknown, the addition is empty: the leader's answer to it says which tree that is.
 func (t *Table) additionOfMove(from, to fs.Ino, now time.Time) (add *fs.Addition, ok bool) {
 	if from == to {
 		return nil, true

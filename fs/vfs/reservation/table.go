@@ -1,4 +1,5 @@
-// Package reservation keeps account of the bytes and inodes that the leader has reserved for a mount.
+// Package reservation keeps account of the bytes and inodes that the leader has reserved for a
+// mount.
 //
 // A reservation is good for all files of one owner in one quota tree, for a short time. The mount
 // takes from it before it accepts a write or an operation that adds something. Package writeback

@@ -9,8 +9,8 @@ import (
 	"dfs/fs/vfs/dirty"
 )
 
-// InlineBytesMax is how many bytes of inline data fit in one transaction. What is beyond goes into a
-// blob.
+// InlineBytesMax is how many bytes of inline data fit in one transaction. What is beyond goes into
+// a blob.
 const InlineBytesMax = 1 << 20
 
 const (
@@ -26,8 +26,8 @@ const (
 	extentsPerOp = 1024
 )
 
-// attempt is one transaction of a job. It has everything that is left of the job or, if this was too
-// much for one transaction, the first parts of it.
+// attempt is one transaction of a job. It has everything that is left of the job or, if this was
+// too much for one transaction, the first parts of it.
 type attempt struct {
 	parts   []*attemptPart
 	ops     []fs.Op
@@ -107,7 +107,8 @@ func (j *job) divide(a *attempt) bool {
 	return true
 }
 
-// chooseInline decides which parts go into the transaction, and returns how many bytes the others have.
+// chooseInline decides which parts go into the transaction, and returns how many bytes the others
+// have.
 func (w *Writer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64) {
 	all, left := j.sync && j.bytes <= w.inlineSyncMax(), int64(InlineBytesMax)
 	for _, p := range parts {

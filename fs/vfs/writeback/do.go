@@ -14,8 +14,9 @@ import (
 const applyTries = 16
 
 // Do runs operations, all or none, and returns their results, or the refusal as an error. The mount
-// applies them to its own records if it can, and adds them to the journal, which keeps them. Otherwise
-// the leader decides them in one transaction. If ctx ends before that, the transaction is aborted.
+// applies them to its own records if it can, and adds them to the journal, which keeps them.
+// Otherwise the leader decides them in one transaction. If ctx ends before that, the transaction is
+// aborted.
 func (w *Writer) Do(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 	return w.DoAfter(ctx, nil, ops...)
 }
@@ -39,8 +40,8 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 	}
 	defer done()
 	if !held && slices.ContainsFunc(ops, isRename) {
-		// The kernel caches a moved name as long as it could in the old directory. Without leases, no
-		// event tells of changes in the new one.
+		// The kernel caches a moved name as long as it could in the old directory. Without leases,
+		// no event tells of changes in the new one.
 		defer w.cache.Kernel().DropNames()
 	}
 	return w.doAcquired(ctx, needs, ops)

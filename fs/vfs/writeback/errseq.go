@@ -34,8 +34,8 @@ func (n *Inode) NewCursor() ErrorCursor {
 	return ErrorCursor{n.errs.count}
 }
 
-// LateError returns why changes were lost after their calls had returned, unless the cursor is behind
-// that error. It moves the cursor there. Several goroutines may share a cursor.
+// LateError returns why changes were lost after their calls had returned, unless the cursor is
+// behind that error. It moves the cursor there. Several goroutines may share a cursor.
 func (n *Inode) LateError(c *ErrorCursor) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

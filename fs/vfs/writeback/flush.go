@@ -14,19 +14,20 @@ import (
 	"dfs/fs/vfs/client"
 )
 
-// flightsByAge is the number of jobs under way from which on a file is not flushed because of its age.
+// flightsByAge is the number of jobs under way from which on a file is not flushed because of its
+// age.
 const flightsByAge = 4
 
-// Flush makes durable what this mount has changed of the file so far. An error says that some of it is
-// not durable yet, or is lost.
+// Flush makes durable what this mount has changed of the file so far. An error says that some of it
+// is not durable yet, or is lost.
 func (n *Inode) Flush(ctx context.Context) error {
 	lost, err := n.flush(ctx)
 	return cmp.Or(err, lost)
 }
 
-// flush is Flush that tells the errors apart: lost is why some of the data was given up, and err is why
-// some of it is not durable yet. It holds the operation lock while it packs the data, so a flush never
-// contains half of an operation.
+// flush is Flush that tells the errors apart: lost is why some of the data was given up, and err is
+// why some of it is not durable yet. It holds the operation lock while it packs the data, so a
+// flush never contains half of an operation.
 func (n *Inode) flush(ctx context.Context) (lost, err error) {
 	w := n.w
 	if !n.IsUnflushed() {
@@ -43,8 +44,8 @@ func (n *Inode) flush(ctx context.Context) (lost, err error) {
 	return lost, err
 }
 
-// Drain flushes the file's data for a caller that holds the operation lock. lost is why some of the data
-// was given up, which its writer will be told, too. err is why some of it is not durable yet.
+// Drain flushes the file's data for a caller that holds the operation lock. lost is why some of the
+// data was given up, which its writer will be told, too. err is why some of it is not durable yet.
 func (n *Inode) Drain(ctx context.Context) (lost, err error) {
 	if !n.IsUnflushed() {
 		return nil, nil

@@ -6,8 +6,8 @@ import (
 	"dfs/fs"
 )
 
-// This file counts the handles of an inode. A file without names and handles is an orphan: nobody can
-// reach it any more, so its dirty data is dropped, and its lease released.
+// This file counts the handles of an inode. A file without names and handles is an orphan: nobody
+// can reach it any more, so its dirty data is dropped, and its lease released.
 
 // Open adds a handle.
 func (n *Inode) Open(writable bool) {

@@ -10,8 +10,8 @@ import (
 	"dfs/fs/vfs/dirty"
 )
 
-// Inode is what this mount knows of a file in use, beyond its records: unflushed data, attributes that
-// wait for that data, and late errors. Its methods may be called from any goroutine.
+// Inode is what this mount knows of a file in use, beyond its records: unflushed data, attributes
+// that wait for that data, and late errors. Its methods may be called from any goroutine.
 type Inode struct {
 	w     *Writer
 	ino   fs.Ino
@@ -118,8 +118,8 @@ func (n *Inode) Refresh(ctx context.Context) (fs.Attr, error) {
 	return n.Observe(a), nil
 }
 
-// observeCached observes the attributes in the cache, if there are any. It is called after a lease was
-// acquired, because other mounts may have changed the file before.
+// observeCached observes the attributes in the cache, if there are any. It is called after a lease
+// was acquired, because other mounts may have changed the file before.
 func (n *Inode) observeCached() {
 	if a, _, ok := n.w.cache.Attr(n.ino); ok {
 		n.Observe(a)
@@ -134,8 +134,8 @@ func (w *Writer) Observe(a fs.Attr) fs.Attr {
 	return a
 }
 
-// ObserveChange is Observe for the result of an operation that has changed the inode's ctime. If this
-// mount has older data that is not flushed yet, its flush must not turn the ctime back.
+// ObserveChange is Observe for the result of an operation that has changed the inode's ctime. If
+// this mount has older data that is not flushed yet, its flush must not turn the ctime back.
 func (w *Writer) ObserveChange(a fs.Attr) fs.Attr {
 	if a.Type == fs.TypeRegular {
 		w.ifInUse(a.Ino, func(n *Inode) {
@@ -194,9 +194,9 @@ type Missing struct {
 	Version uint64     // the extents must be at least of this Version
 }
 
-// Overlay copies the unflushed bytes from an offset on into p. If these do not fill p, it calls rest,
-// which must look up the extents. No flush finishes meanwhile, so no byte is missed in both places.
-// rest must neither wait nor use the inode.
+// Overlay copies the unflushed bytes from an offset on into p. If these do not fill p, it calls
+// rest, which must look up the extents. No flush finishes meanwhile, so no byte is missed in both
+// places. rest must neither wait nor use the inode.
 func (n *Inode) Overlay(p []byte, off uint64, rest func(Missing)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -28,10 +28,10 @@ const abortsMax = 8
 // touches too many extents for one transaction, it takes several, one after the other, each with a
 // blob of its own.
 //
-// While a job can take more, journal.mu guards needs, and packMu the rest. Its batch is changed under both
-// journal.mu and the lock of the cache. That ends when a job with data only is started, and when a job of
-// the journal is sealed. Then the job belongs to the goroutine that runs it. Others still read started,
-// sealed and born, and Names and Creates of the batch.
+// While a job can take more, journal.mu guards needs, and packMu the rest. Its batch is changed
+// under both journal.mu and the lock of the cache. That ends when a job with data only is started,
+// and when a job of the journal is sealed. Then the job belongs to the goroutine that runs it.
+// Others still read started, sealed and born, and Names and Creates of the batch.
 type job struct {
 	session *session.Session  // nil if the job was packed while there was none
 	parts   []*part           // those that are neither committed nor refused
@@ -77,7 +77,8 @@ func (j *job) journalOps() []fs.Op {
 	return j.batch.Ops
 }
 
-// start has a job run, as a part of the request that ctx belongs to. It may be called more than once.
+// start has a job run, as a part of the request that ctx belongs to. It may be called more than
+// once.
 func (w *Writer) start(ctx context.Context, j *job) {
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
@@ -157,7 +158,8 @@ func (w *Writer) commitAll(ctx context.Context, j *job) (err error) {
 	return nil
 }
 
-// awaitEarlier waits until everything is finished that must come before j, which takes nothing more.
+// awaitEarlier waits until everything is finished that must come before j, which takes nothing
+// more.
 func (j *job) awaitEarlier(ctx context.Context) error {
 	earlier := slices.Clone(j.after)
 	for _, fl := range j.needs {

@@ -13,7 +13,8 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// journalJobs are the jobs that commit the journal, one for each batch. See DESIGN.md, "The journal".
+// journalJobs are the jobs that commit the journal, one for each batch. See DESIGN.md, "The
+// journal".
 type journalJobs struct {
 	mu     sync.Mutex
 	jobs   []*job // the unfinished ones, in order; each is committed after the one before
@@ -21,8 +22,8 @@ type journalJobs struct {
 	closed *job   // takes no more, and is to be started; see startClosed
 }
 
-// applyOnce is cache.Apply for the open job. needs is data that must be durable before the operations
-// are. The caller must call startClosed later.
+// applyOnce is cache.Apply for the open job. needs is data that must be durable before the
+// operations are. The caller must call startClosed later.
 func (w *Writer) applyOnce(ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
 	var reserved *reservation.Table
 	if w.client.Nodes.Limited() {
@@ -150,8 +151,8 @@ func (w *Writer) pendingJob(ino fs.Ino) *job {
 	return nil // it has just finished
 }
 
-// CommitJournal commits the journal up to the last operation on some inodes. An error says that it is
-// not committed yet, or never will be.
+// CommitJournal commits the journal up to the last operation on some inodes. An error says that it
+// is not committed yet, or never will be.
 func (w *Writer) CommitJournal(ctx context.Context, inos ...fs.Ino) error {
 	var last []*job
 	for _, ino := range inos {
@@ -179,8 +180,8 @@ func (w *Writer) commitJobs(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// sealInTurn seals a job of the journal when the jobs before it have finished. Until then it can take
-// more at no cost.
+// sealInTurn seals a job of the journal when the jobs before it have finished. Until then it can
+// take more at no cost.
 func (w *Writer) sealInTurn(j *job) {
 	w.packMu.Lock()
 	earlier := slices.Clone(j.after)
@@ -211,8 +212,8 @@ func (w *Writer) removeFromJournal(j *job) {
 	q.jobs = slices.DeleteFunc(q.jobs, func(other *job) bool { return other == j })
 }
 
-// dropOps drops operations of a sealed job: the leader refuses them, or they need data that is lost. The
-// leader refuses one only if something has changed since, for example a quota.
+// dropOps drops operations of a sealed job: the leader refuses them, or they need data that is
+// lost. The leader refuses one only if something has changed since, for example a quota.
 func (w *Writer) dropOps(j *job, err error, ops ...fs.Op) {
 	dropped, inos := j.batch.Drop(ops...)
 	for _, op := range dropped {
@@ -221,8 +222,8 @@ func (w *Writer) dropOps(j *job, err error, ops ...fs.Op) {
 	w.loseOps(inos, err)
 }
 
-// loseOps is called when operations on some inodes will never be committed, although programs rely on
-// them. fsync and close of these files report the error, and so does Sync.
+// loseOps is called when operations on some inodes will never be committed, although programs rely
+// on them. fsync and close of these files report the error, and so does Sync.
 func (w *Writer) loseOps(inos []fs.Ino, err error) {
 	w.losses.set(err)
 	for _, ino := range inos {
@@ -235,12 +236,14 @@ func (w *Writer) loseOps(inos []fs.Ino, err error) {
 	w.cache.Invalidate(inos)
 }
 
-// releaseUnnamed releases the leases on inodes that a committed job has removed and that are not open
-// here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which removes a
-// file in each transaction, would cause a keepalive each time. A revocation is still answered at once.
+// releaseUnnamed releases the leases on inodes that a committed job has removed and that are not
+// open here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which
+// removes a file in each transaction, would cause a keepalive each time. A revocation is still
+// answered at once.
 func (w *Writer) releaseUnnamed(j *job) {
 	pins := w.client.Pins
 	gone := slices.DeleteFunc(slices.Clone(j.batch.Unnamed), pins.IsHeld)
-	// A pin keeps the leader from freeing the file's space, and with limits a writer may wait for that.
+	// A pin keeps the leader from freeing the file's space, and with limits a writer may wait for
+	// that.
 	w.cache.Release(gone, !w.client.Nodes.Limited() && !slices.ContainsFunc(gone, pins.IsReported))
 }

@@ -9,17 +9,17 @@ import (
 	"dfs/fs/vfs/client"
 )
 
-// Stores through writable mappings reach this mount only when the kernel writes pages back. The kernel
-// must do so before a lease on the file is released, and before a write lock is released. See
-// locks/DESIGN.md, "Stores through mappings".
+// Stores through writable mappings reach this mount only when the kernel writes pages back. The
+// kernel must do so before a lease on the file is released, and before a write lock is released.
+// See locks/DESIGN.md, "Stores through mappings".
 
-// WriteStores takes what programs have stored in a mapping into memory. changed returns that, with the
-// operation lock held: the bytes of the file from off on, and the ranges of the file to take from them.
-// Its argument reports an exclusive lease.
+// WriteStores takes what programs have stored in a mapping into memory. changed returns that, with
+// the operation lock held: the bytes of the file from off on, and the ranges of the file to take
+// from them. Its argument reports an exclusive lease.
 //
-// WriteStores waits for no other mount's lease: the kernel holds the pages locked, and others may wait
-// for them. Without an exclusive lease, one is acquired afterwards, in the background. It does not wait
-// for free space either; the flush reports if there was none.
+// WriteStores waits for no other mount's lease: the kernel holds the pages locked, and others may
+// wait for them. Without an exclusive lease, one is acquired afterwards, in the background. It does
+// not wait for free space either; the flush reports if there was none.
 func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone bool) ([]byte, []fs.Range, error)) error {
 	w := n.w
 	change, _, _ := w.cache.BeginChange([]fs.Ino{n.ino}, nil)
@@ -73,8 +73,8 @@ func (n *Inode) WriteBackSoon() {
 	}
 }
 
-// FlushMappings makes durable what programs have stored in mappings of a file. Lost data is reported by
-// fsync.
+// FlushMappings makes durable what programs have stored in mappings of a file. Lost data is
+// reported by fsync.
 func (w *Writer) FlushMappings(ctx context.Context, ino fs.Ino) (err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		if err = w.writeBack(ctx, ino); err == nil {
@@ -158,8 +158,8 @@ func (n *Inode) IsFlushedForOthers() bool {
 	return !n.unflushed() && !n.strayPages
 }
 
-// ForgetMappings is called when a handle has been closed and its locks are released. If no handle is
-// left, the kernel has written all mappings back.
+// ForgetMappings is called when a handle has been closed and its locks are released. If no handle
+// is left, the kernel has written all mappings back.
 func (n *Inode) ForgetMappings() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -7,16 +7,16 @@ import (
 	"dfs/fs"
 )
 
-// A name never shows a part of a file that was written before it got that name, whatever crashes. So a
-// rename or a link is committed together with the file's data, or after it. If the data is lost, the
-// name is not changed.
+// A name never shows a part of a file that was written before it got that name, whatever crashes.
+// So a rename or a link is committed together with the file's data, or after it. If the data is
+// lost, the name is not changed.
 
 // Data is unflushed data that an operation depends on.
 type Data []*flight
 
-// PrepareName is called before an operation that gives a file a name. It returns the unflushed data of
-// the file, for DoAfter. If no space is reserved for the data, it waits for the flush, so that the
-// operation fails when there is none.
+// PrepareName is called before an operation that gives a file a name. It returns the unflushed data
+// of the file, for DoAfter. If no space is reserved for the data, it waits for the flush, so that
+// the operation fails when there is none.
 func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		if n.IsUnflushed() {
@@ -71,9 +71,9 @@ func (n *Inode) packIntoOpenJob() Data {
 	return slices.Clone(n.flights)
 }
 
-// closeJobBeforeName is called before an operation that needs the data of other jobs. If the open job
-// has been started, some of that data may have to come after it. And operations that need no data do
-// not have to wait for it.
+// closeJobBeforeName is called before an operation that needs the data of other jobs. If the open
+// job has been started, some of that data may have to come after it. And operations that need no
+// data do not have to wait for it.
 func (w *Writer) closeJobBeforeName() {
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
@@ -85,8 +85,8 @@ func (w *Writer) closeJobBeforeName() {
 	}
 }
 
-// dropNamesOfLostData drops the operations of a sealed job that would give a name to a file whose data
-// is lost. If the name was to replace another file, that file stays.
+// dropNamesOfLostData drops the operations of a sealed job that would give a name to a file whose
+// data is lost. If the name was to replace another file, that file stays.
 func (w *Writer) dropNamesOfLostData(j *job) {
 	var inos []fs.Ino
 	var cause error

@@ -25,8 +25,8 @@ const (
 	offloadTotal = 8 << 20
 )
 
-// inlineSyncMax is inlineSyncBytes, or 0 where the second copy, or the new Version that comes with it,
-// would do harm.
+// inlineSyncMax is inlineSyncBytes, or 0 where the second copy, or the new Version that comes with
+// it, would do harm.
 func (w *Writer) inlineSyncMax() int64 {
 	if w.cfg.InlineMax < 0 || w.cfg.WriteThrough || w.client.Nodes.Tight() {
 		return 0
@@ -41,9 +41,9 @@ func (w *Writer) Offload(ctx context.Context, ino fs.Ino) {
 	}
 }
 
-// OffloadIfFull is Offload if much data is there. It is called after an fsync. FlushLoop offloads only
-// files without unflushed data, and would rarely find a file in that state if a program writes and syncs
-// it all the time.
+// OffloadIfFull is Offload if much data is there. It is called after an fsync. FlushLoop offloads
+// only files without unflushed data, and would rarely find a file in that state if a program writes
+// and syncs it all the time.
 func (w *Writer) OffloadIfFull(ctx context.Context, ino fs.Ino) {
 	if w.offloads.isFull(ino) {
 		ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
@@ -72,8 +72,8 @@ func (w *Writer) offloadForOthers(inos []fs.Ino) {
 	})
 }
 
-// offloadIf flushes the files for which reload returns true. Their data goes into common blobs, so that
-// other mounts can read it together.
+// offloadIf flushes the files for which reload returns true. Their data goes into common blobs, so
+// that other mounts can read it together.
 func (w *Writer) offloadIf(inos []fs.Ino, reload func(*Inode) bool) {
 	var ready []*Inode
 	for _, ino := range inos {
@@ -89,8 +89,8 @@ func (w *Writer) offloadIf(inos []fs.Ino, reload func(*Inode) bool) {
 }
 
 // reload reads the data that is to leave the metadata, and makes it dirty once more. The mount has
-// an exclusive lease on the file. It returns false if there is no such data, if the data stays, or if it
-// is to be tried again.
+// an exclusive lease on the file. It returns false if there is no such data, if the data stays, or
+// if it is to be tried again.
 func (n *Inode) reload(ctx context.Context) bool {
 	w := n.w
 	if err := n.Lock(ctx); err != nil {

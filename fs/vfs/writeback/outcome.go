@@ -7,9 +7,9 @@ import (
 	"dfs/fs"
 )
 
-// committed records the results of a committed attempt. It stores the new attributes and removes the
-// flights in one step for each part. If a flight is only partly committed, reads still use all of its
-// segments; the leader has the same bytes.
+// committed records the results of a committed attempt. It stores the new attributes and removes
+// the flights in one step for each part. If a flight is only partly committed, reads still use all
+// of its segments; the leader has the same bytes.
 func (w *Writer) committed(j *job, a *attempt, result *fs.TxResult) {
 	if a.applied > 0 {
 		j.batch.Ops = nil
@@ -36,8 +36,8 @@ func (w *Writer) committed(j *job, a *attempt, result *fs.TxResult) {
 	}
 }
 
-// refused handles an attempt of which the leader has refused one operation. The rest of the job is to
-// be tried again.
+// refused handles an attempt of which the leader has refused one operation. The rest of the job is
+// to be tried again.
 func (w *Writer) refused(j *job, a *attempt, result *fs.TxResult) {
 	err := fs.FromCode(result.Err)
 	if result.Failed < a.applied {
@@ -57,8 +57,8 @@ func (w *Writer) refused(j *job, a *attempt, result *fs.TxResult) {
 	j.failPart(p, err)
 }
 
-// loseBlob handles a job of the journal whose blob cannot be stored. Only the operations that give these
-// files a name depend on it.
+// loseBlob handles a job of the journal whose blob cannot be stored. Only the operations that give
+// these files a name depend on it.
 func (w *Writer) loseBlob(j *job, a *attempt, err error) {
 	for _, p := range a.parts {
 		if !p.inline {

@@ -34,8 +34,8 @@ func takeAll(l *dirty.Segments, max int) dirty.Segments { return l.TakeAll(max) 
 // and so blobs.
 func (w *Writer) launch(inodes []*Inode, pick take) { (&packer{w: w}).launch(inodes, pick) }
 
-// launchFor launches all dirty data for a request that waits for the flush, which becomes a part of its
-// trace. It returns all flights of the inodes, including earlier ones.
+// launchFor launches all dirty data for a request that waits for the flush, which becomes a part of
+// its trace. It returns all flights of the inodes, including earlier ones.
 func (w *Writer) launchFor(ctx context.Context, inodes ...*Inode) []*flight {
 	return (&packer{w: w, parent: spans.Parent(ctx), sync: true}).launch(inodes, takeAll)
 }
@@ -91,8 +91,8 @@ func (p *packer) pack(n *Inode, pick take) {
 }
 
 // load moves what pick takes of the dirty segments into jobs, and pending attributes with the last
-// of them; packMu and mu are held. into returns the job for so many bytes of a file of that size, and
-// whether they go into the transaction instead of a blob.
+// of them; packMu and mu are held. into returns the job for so many bytes of a file of that size,
+// and whether they go into the transaction instead of a blob.
 func (n *Inode) load(pick take, into func(bytes int64, size uint64) (j *job, inline bool)) {
 	size := n.size()
 	for _, s := range pick(&n.dirty, n.w.cfg.BlobSize) {
@@ -111,9 +111,9 @@ func (n *Inode) load(pick take, into func(bytes int64, size uint64) (j *job, inl
 	}
 }
 
-// jobFor returns the job for so many bytes of n, a file of that size. If the journal has operations on
-// n, that is the job with these operations if the file is small, and otherwise one that comes after
-// it.
+// jobFor returns the job for so many bytes of n, a file of that size. If the journal has operations
+// on n, that is the job with these operations if the file is small, and otherwise one that comes
+// after it.
 func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
 	w := p.w
 	pending := w.pendingJob(n.ino)

@@ -34,7 +34,8 @@ func (n *Inode) setLater(s fs.Setattr) (a fs.Attr, ok bool) {
 }
 
 // setWithData flushes the dirty data together with s, and waits for that; the operation lock is
-// held. done is false if s must be sent alone: nothing is unflushed, or the data was lost, and s with it.
+// held. done is false if s must be sent alone: nothing is unflushed, or the data was lost, and s
+// with it.
 func (n *Inode) setWithData(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool, err error) {
 	p := packer{w: n.w, set: &s}
 	flights := p.launch([]*Inode{n}, takeAll)

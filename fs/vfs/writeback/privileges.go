@@ -43,8 +43,8 @@ func (n *Inode) updateRemoves() {
 	}
 }
 
-// clearPendingSetID removes the set-id bits from a pending mode, because a later change clears them; mu
-// is held.
+// clearPendingSetID removes the set-id bits from a pending mode, because a later change clears
+// them; mu is held.
 func (n *Inode) clearPendingSetID() {
 	if n.pending != nil && n.pending.Set&fs.SetMode != 0 {
 		s, a := *n.pending, fs.Attr{Type: fs.TypeRegular, Mode: n.pending.Mode}

@@ -7,8 +7,8 @@ import (
 
 // This file flushes inodes whose leases have to be released. See cache/DESIGN.md, "Releasing".
 
-// releaseSoon releases leases in the background. If the mount is being closed it does nothing, because
-// all leases end with the session.
+// releaseSoon releases leases in the background. If the mount is being closed it does nothing,
+// because all leases end with the session.
 func (w *Writer) releaseSoon(inos []fs.Ino) {
 	w.tasks.Go(func() {
 		left := w.releaseClean(inos)
@@ -70,9 +70,9 @@ func (w *Writer) isClean(ino fs.Ino) bool { return !w.offloads.has(ino) && !w.Is
 // since the lease was closed stays there.
 func (w *Writer) released(ino fs.Ino) { w.offloads.remove(ino) }
 
-// Progress implements client.Hooks.Flushed. The number grows while data is flushed for other mounts,
-// and is 0 if no lease is being released. It counts all flushes, because older data uses the same link
-// and goes first.
+// Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
+// mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses
+// the same link and goes first.
 func (w *Writer) Progress() uint64 {
 	if !w.cache.AnyReleasing() {
 		return 0

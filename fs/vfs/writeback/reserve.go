@@ -21,8 +21,8 @@ const (
 	// reservePause is the time between two questions whether other mounts have returned their
 	// reservations.
 	reservePause = 100 * time.Millisecond
-	// reserveSlotsMax is how many writers may ask for a reservation at the same time: all of one mount,
-	// except while one of them returns all reservations.
+	// reserveSlotsMax is how many writers may ask for a reservation at the same time: all of one
+	// mount, except while one of them returns all reservations.
 	reserveSlotsMax = 1 << 20
 )
 
@@ -31,8 +31,8 @@ type reserveTry struct {
 	began time.Time // when other mounts' reservations were first in the way
 }
 
-// shouldWait reports whether it is worth waiting for other mounts to return their reservations, after an
-// answer that grants nothing.
+// shouldWait reports whether it is worth waiting for other mounts to return their reservations,
+// after an answer that grants nothing.
 func (t *reserveTry) shouldWait(add *fs.Addition, r *fs.Reservation) bool {
 	if t.began.IsZero() {
 		t.began = time.Now()
@@ -40,12 +40,14 @@ func (t *reserveTry) shouldWait(add *fs.Addition, r *fs.Reservation) bool {
 	return r.Wait && (add.Bytes == 0 || r.Left > 0) && time.Since(t.began) <= time.Duration(r.Millis)*time.Millisecond
 }
 
-// reserve takes an addition from the reservations of this mount, and asks the leader for more if they
-// do not suffice. refused reports whether an answer means that the addition is certainly refused.
+// reserve takes an addition from the reservations of this mount, and asks the leader for more if
+// they do not suffice. refused reports whether an answer means that the addition is certainly
+// refused.
 //
-// If through is not nil, there may be no space. Then the leader must decide before the call returns, and
-// through must be called after that. Errors: ErrQuota and ErrNoSpace if there is certainly no space, and
-// ErrWanted, because another mount that wants the inode must not wait for space.
+// If through is not nil, there may be no space. Then the leader must decide before the call
+// returns, and through must be called after that. Errors: ErrQuota and ErrNoSpace if there is
+// certainly no space, and ErrWanted, because another mount that wants the inode must not wait for
+// space.
 func (w *Writer) reserve(ctx context.Context, add *fs.Addition, try *reserveTry, refused func(*fs.Reservation) bool) (through func(), err error) {
 	if w.reserved.Take(add) {
 		return nil, nil
@@ -106,7 +108,8 @@ func (w *Writer) reserveNow(ctx context.Context, add *fs.Addition) bool {
 }
 
 // returnAndReserve flushes everything for which the mount has reservations, returns the rest of
-// them, and then asks for space. If a flush fails, its writers are told. Nobody else asks meanwhile.
+// them, and then asks for space. If a flush fails, its writers are told. Nobody else asks
+// meanwhile.
 func (w *Writer) returnAndReserve(ctx context.Context, add *fs.Addition) (r fs.Reservation, granted bool, err error) {
 	w.reserved.Clear()
 	flush := w.flushAll
@@ -187,8 +190,8 @@ func (n *Inode) writeThrough(ctx context.Context, p []byte, off uint64, wr *writ
 	return 0, err
 }
 
-// writeAndDrain writes p and waits until it is durable. Nothing else is unflushed. A refusal is returned
-// here, and not reported later as well.
+// writeAndDrain writes p and waits until it is durable. Nothing else is unflushed. A refusal is
+// returned here, and not reported later as well.
 func (n *Inode) writeAndDrain(ctx context.Context, p []byte, off uint64, wr *write) error {
 	n.setWritingThrough(true)
 	defer n.setWritingThrough(false)
@@ -204,8 +207,8 @@ func (n *Inode) setWritingThrough(on bool) {
 	n.writingThrough = on
 }
 
-// IsLate implements client.Hooks.Late. It reports whether something has been unflushed for so long that
-// its reservation may be over soon.
+// IsLate implements client.Hooks.Late. It reports whether something has been unflushed for so long
+// that its reservation may be over soon.
 func (w *Writer) IsLate() bool {
 	limit := w.cfg.Now().Add(-fs.ReservationLate)
 	if j := w.journal.oldest(1); j != nil && j.born.Before(limit) {

@@ -18,8 +18,8 @@ import (
 // stagesMax is how many blobs are stored at the same time.
 const stagesMax = 4
 
-// send runs the two-phase commit of one attempt: first PREPARE at the storage nodes, then the decision at
-// the leader. staged is false if the first phase has failed.
+// send runs the two-phase commit of one attempt: first PREPARE at the storage nodes, then the
+// decision at the leader. staged is false if the first phase has failed.
 func (w *Writer) send(ctx context.Context, j *job, a *attempt) (o client.Outcome, staged bool) {
 	id := j.session.Begin()
 	defer j.session.End(id) // the transaction has an outcome or was never sent, or the session is over
@@ -83,8 +83,8 @@ func (w *Writer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blob) 
 	}
 }
 
-// Stage is one attempt to store the blob of a transaction, and returns the nodes that have it. try counts
-// the attempts from 1. Only a few run at the same time.
+// Stage is one attempt to store the blob of a transaction, and returns the nodes that have it. try
+// counts the attempts from 1. Only a few run at the same time.
 func (w *Writer) Stage(ctx context.Context, s *session.Session, id fs.TxID, b *blob.Blob, try int) (nodes []fs.NodeID, err error) {
 	defer func() {
 		if err != nil {

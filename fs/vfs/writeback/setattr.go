@@ -10,8 +10,8 @@ import (
 )
 
 // Setattr changes attributes, in order with what this mount has not flushed yet. The caller has
-// acquired the inode, and held is what client.Acquire has returned. Only then may the change wait in
-// memory for the data. A truncation that cuts very many extents takes several transactions.
+// acquired the inode, and held is what client.Acquire has returned. Only then may the change wait
+// in memory for the data. A truncation that cuts very many extents takes several transactions.
 func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr, error) {
 	n := w.peek(s.Ino)
 	if n == nil {
@@ -39,8 +39,8 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	return n.Observe(a), nil
 }
 
-// setUnflushed changes attributes together with the file's unflushed data; the operation lock is held.
-// done is false if that data must be flushed first, or if there is none.
+// setUnflushed changes attributes together with the file's unflushed data; the operation lock is
+// held. done is false if that data must be flushed first, or if there is none.
 func (n *Inode) setUnflushed(ctx context.Context, s fs.Setattr, held bool) (a fs.Attr, done bool, err error) {
 	w := n.w
 	switch {
@@ -93,9 +93,10 @@ func (n *Inode) learnExtents(ctx context.Context, from uint64) {
 	}
 }
 
-// truncateInJournal applies a truncation that cuts off all of the file's unflushed data, and drops that
-// data. Other data must be flushed first, because a crash must not leave the truncation without it.
-// Then done is false, and also if there is no data, or if the leader must truncate the file.
+// truncateInJournal applies a truncation that cuts off all of the file's unflushed data, and drops
+// that data. Other data must be flushed first, because a crash must not leave the truncation
+// without it. Then done is false, and also if there is no data, or if the leader must truncate the
+// file.
 func (n *Inode) truncateInJournal(s fs.Setattr) (a fs.Attr, done bool, err error) {
 	w := n.w
 	w.packMu.Lock()
@@ -121,8 +122,8 @@ func (n *Inode) truncateInJournal(s fs.Setattr) (a fs.Attr, done bool, err error
 	return n.view(), true, nil
 }
 
-// setattrInSteps changes the attributes of an inode without unflushed data. If a truncation is too much
-// for one transaction, it first makes the file shorter.
+// setattrInSteps changes the attributes of an inode without unflushed data. If a truncation is too
+// much for one transaction, it first makes the file shorter.
 func (w *Writer) setattrInSteps(ctx context.Context, s fs.Setattr) (fs.Attr, error) {
 	for {
 		r, err := Last(w.DoAcquired(ctx, &s))
@@ -150,8 +151,8 @@ func (w *Writer) shrink(ctx context.Context, s fs.Setattr) error {
 	return fmt.Errorf("truncate inode %d: %w", s.Ino, err)
 }
 
-// ChangeACL is Do for an operation that changes the access ACL of an inode. If possible it leaves the
-// file's data unflushed.
+// ChangeACL is Do for an operation that changes the access ACL of an inode. If possible it leaves
+// the file's data unflushed.
 func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
 	if err := w.client.MayChange(); err != nil {
 		return fs.Result{}, err
@@ -170,11 +171,11 @@ func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result
 	return Last(w.Do(ctx, op))
 }
 
-// changeACLInJournal changes the ACL of a file without flushing its data. An ACL changes the mode, too.
-// So a mode and an owner that wait for the data go into the journal before the ACL, because they would
-// replace the new mode later. done is false if the file must be flushed first: the answer to a flush
-// under way would bring the old mode back, and data that clears set-id bits must be committed before a
-// new mode.
+// changeACLInJournal changes the ACL of a file without flushing its data. An ACL changes the mode,
+// too. So a mode and an owner that wait for the data go into the journal before the ACL, because
+// they would replace the new mode later. done is false if the file must be flushed first: the
+// answer to a flush under way would bring the old mode back, and data that clears set-id bits must
+// be committed before a new mode.
 func (n *Inode) changeACLInJournal(op fs.Op) (r fs.Result, done bool, err error) {
 	n.mu.Lock() // no flush of the file can begin
 	defer n.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"dfs/fs"
 )
 
-// inodeTable contains the inodes that are in use. Handles, running calls and unflushed data are users.
+// inodeTable contains the inodes that are in use. Handles, running calls and unflushed data are
+// users.
 type inodeTable struct {
 	mu     sync.Mutex
 	inodes map[fs.Ino]*Inode

@@ -24,9 +24,10 @@ type write struct {
 }
 
 // Write takes p into memory, under an exclusive lease, so that nobody sees the file without it. If
-// appends is true, it goes to the end of the file instead of off. If too much is unflushed, Write waits.
-// It returns the number of bytes written, and an error only if that is 0. Errors: ErrFileTooBig;
-// ErrQuota and ErrNoSpace; ErrPermission if flags forbid it; ErrUnavailable if nothing can be flushed.
+// appends is true, it goes to the end of the file instead of off. If too much is unflushed, Write
+// waits. It returns the number of bytes written, and an error only if that is 0. Errors:
+// ErrFileTooBig; ErrQuota and ErrNoSpace; ErrPermission if flags forbid it; ErrUnavailable if
+// nothing can be flushed.
 func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, removes Privileges) (done int, err error) {
 	wr := write{removes: removes}
 	err = n.w.whileFlowing(ctx, func(ctx context.Context) (err error) {
@@ -43,8 +44,8 @@ func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, r
 	return done, err
 }
 
-// writeExclusive is one attempt. It returns ErrFenced if the session, and so the lease, ended while the
-// write waited for memory, and ErrWanted if it has given way to another mount.
+// writeExclusive is one attempt. It returns ErrFenced if the session, and so the lease, ended while
+// the write waited for memory, and ErrWanted if it has given way to another mount.
 func (n *Inode) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool, wr *write) (int, error) {
 	s, done, err := n.acquire(ctx)
 	if err != nil {
@@ -132,9 +133,9 @@ func (n *Inode) writeToMemory(ctx context.Context, p []byte, off uint64, wr *wri
 	return err
 }
 
-// takeMemory waits for free memory. If another mount wants the file meanwhile, it returns ErrWanted,
-// and the write releases the file. So the other mount waits only for data that is dirty, and not for
-// data that is still to be written. Each write does that at most once.
+// takeMemory waits for free memory. If another mount wants the file meanwhile, it returns
+// ErrWanted, and the write releases the file. So the other mount waits only for data that is dirty,
+// and not for data that is still to be written. Each write does that at most once.
 func (n *Inode) takeMemory(ctx context.Context, bytes int64, wr *write) error {
 	w := n.w
 	if w.budget.TryTake(bytes) == nil {
@@ -155,7 +156,8 @@ func (n *Inode) takeMemory(ctx context.Context, bytes int64, wr *write) error {
 
 // addDirty adds p to the dirty data. It never waits. If the session is over, nothing is added. The
 // session is checked twice. If it ends before the second check, all dirty data belongs to it, and
-// EndSession may have looked at this inode already. If it ends later, EndSession finds the new data.
+// EndSession may have looked at this inode already. If it ends later, EndSession finds the new
+// data.
 func (n *Inode) addDirty(p []byte, off uint64, wr *write) (cost int64, full bool, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -53,8 +53,9 @@ type Config struct {
 
 // Writer has the unflushed changes of one mount. Its methods may be called from any goroutine.
 //
-// Locks are taken in this order: leases (client.Acquire), operation locks (Inode.Lock), reserveSlots, the
-// client's lock for the end of a session, packMu, Inode.mu, journal.mu, the lock of the cache, all others.
+// Locks are taken in this order: leases (client.Acquire), operation locks (Inode.Lock),
+// reserveSlots, the client's lock for the end of a session, packMu, Inode.mu, journal.mu, the lock
+// of the cache, all others.
 type Writer struct {
 	cfg    Config
 	client *client.Client
@@ -105,8 +106,8 @@ func (w *Writer) FlushForClose(ctx context.Context) error {
 	return err
 }
 
-// EndSession implements client.Hooks.EndSession: all unflushed data, the journal, the leases and the
-// reservations are lost.
+// EndSession implements client.Hooks.EndSession: all unflushed data, the journal, the leases and
+// the reservations are lost.
 func (w *Writer) EndSession(end func() bool) {
 	w.packMu.Lock() // data that is packed after end would belong to the next session
 	defer w.packMu.Unlock()
