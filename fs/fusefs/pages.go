@@ -26,8 +26,8 @@ type told struct {
 	version uint64 // the kernel has no older pages
 	mtime   fs.Time
 	size    uint64
-	// sizeMin is the least size that the kernel can have. An answer to GETATTR or LOOKUP never raises
-	// it, because the kernel may ignore these. front.raiseSize does.
+	// sizeMin is the least size that the kernel can have once it has processed our answers. An answer to
+	// GETATTR or LOOKUP never raises it, because the kernel may ignore these. front.raiseSize does.
 	sizeMin uint64
 	kernel  kernelSize
 }

@@ -88,9 +88,7 @@ func (f *front) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) 
 		n, err := src.h.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax),
 			KillPriv: r.unprivileged()})
 		written = uint32(n)
-		if err == nil {
-			f.pages.filled(dst.ino, in.OffOut, uint64(n))
-		}
+		f.pages.filled(dst.ino, in.OffOut, n)
 		return err
 	})
 	return written, status

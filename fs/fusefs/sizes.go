@@ -38,7 +38,7 @@ func (f *front) raiseSize(r *request, a *fs.Attr) {
 	}
 	if s.grown { // in place of the ignored answer; an old last page would end in zeros
 		f.mayWait(r.unique)
-		f.DropPages(a.Ino)
+		f.notify(a.Ino, 0)
 	}
 	size, invalidations := f.pages.beginRaise(a)
 	now, _, leased := f.fs.Known(a.Ino) // a truncation that is not in it waits in noteSize
@@ -103,8 +103,8 @@ func (p *pages) recordSize(a *fs.Attr) (raising bool) {
 		if a.Version < s.version {
 			return
 		}
-		if last := max(s.size, t.sizeMin); a.Size != last {
-			s.grown = a.Size > last
+		if a.Size != s.size { // also by a WRITE of this mount, whose answer the kernel may not have yet
+			s.grown = a.Size > s.size
 		}
 		s.shrunk = a.Size < t.sizeMin || s.shrunk && a.Size <= s.size
 		s.version, s.size = a.Version, a.Size

@@ -53,3 +53,21 @@ func TestNoteSize_ARaiseDoesNotUndoATruncation(t *testing.T) {
 		}
 	})
 }
+
+// The kernel may not have processed the answer to the WRITE yet. Then the raise makes it ignore the
+// GETATTR, and it would keep a last page that ends in zeros.
+func TestRaiseSize_DropsThePagesAfterAWriteOfThisMountToo(t *testing.T) {
+	r := newRig(t, nil)
+	k := r.kernel.(*kernel)
+	ino, fh, _ := r.create("f", 0)
+	r.write(ino, fh, 0, "abc", 0)
+	a, err := r.fs.Getattr(t.Context(), fs.Ino(ino))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.tell(&a)
+	before := k.dropped[ino]
+	if r.raiseSize(&request{}, &a); len(k.raised) != 1 || k.dropped[ino] == before {
+		t.Errorf("the size was raised to %v, and the pages were not dropped", k.raised)
+	}
+}

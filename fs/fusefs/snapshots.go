@@ -414,6 +414,7 @@ func (d *snapshotDirs) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRa
 		return d.RawFileSystem.CopyFileRange(cancel, in)
 	}
 	status = d.front.do(OpCopyFileRange, cancel, &in.InHeader, func(r *request) error {
+		defer d.front.resizes.begin(r.pid, d.front.inoOf(in.NodeIdOut))()
 		src, err := d.files.get(in.FhIn)
 		if err != nil {
 			return err
@@ -426,6 +427,7 @@ func (d *snapshotDirs) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRa
 		defer src.mu.Unlock()
 		n, err := src.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax), KillPriv: r.unprivileged()})
 		written = uint32(n)
+		d.front.pages.filled(dst.ino, in.OffOut, n)
 		if errors.Is(err, fs.ErrAccess) { // the session is bound to a subtree
 			return fs.ErrCrossDevice
 		}
