@@ -121,9 +121,9 @@ func (n *Inode) Refresh(ctx context.Context) (fs.Attr, error) {
 // observeCached observes the attributes in the cache, if there are any. It is called after a lease
 // was acquired, because other mounts may have changed the file before.
 func (n *Inode) observeCached() {
-	if a, _, ok := n.w.cache.Attr(n.ino); ok {
-		n.Observe(a)
-	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.keepIfNewest(n.w.cache.Latest(n.attr))
 }
 
 // Observe is Inode.Observe for any inode. It returns a as this mount must show it.
