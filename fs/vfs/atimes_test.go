@@ -220,6 +220,7 @@ func TestUtimes_WaitsForAReadThatIsBeingSent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		h.mustFlush(t) // access times wait for the journal
 		keep := m.attr(h.Ino()).Atime
 		time.Sleep(time.Second)
 		h.mustRead(t)
