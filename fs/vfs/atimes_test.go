@@ -337,6 +337,7 @@ func TestRead_IsSentAfterSomeTimeAndByClose(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		h.mustFlush(t) // access times wait for the journal
 		read := func() fs.Time {
 			time.Sleep(time.Millisecond)
 			h.mustRead(t)
