@@ -42,7 +42,7 @@ func lockWithObject(ctx context.Context, o objects) (locked context.Context, unl
 	delay := retry.Backoff{Min: 200 * time.Millisecond, Max: 2 * time.Second}
 	for attempt := 1; ; attempt++ {
 		began = time.Now()
-		if err = putText(ctx, o, name, "in use by dfs backup or dfs restore\n"); err == nil {
+		if err = writeLock(ctx, o, name); err == nil {
 			err = findOtherLock(ctx, o, name)
 		}
 		if err == nil {
@@ -67,6 +67,14 @@ func lockWithObject(ctx context.Context, o objects) (locked context.Context, unl
 		<-done
 		return release()
 	}, nil
+}
+
+// writeLock writes a lock, and waits up to lockRenewMax for the answer even if ctx ends. A cancelled
+// write could reach the storage after the lock was removed, and would then keep others out.
+func writeLock(ctx context.Context, o objects, name string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockRenewMax)
+	defer cancel()
+	return putText(ctx, o, name, "in use by dfs backup or dfs restore\n")
 }
 
 // findOtherLock returns ErrBusy if another process has a lock. It removes the locks of dead ones.
@@ -113,10 +121,7 @@ func renewLock(ctx context.Context, o objects, name string, renewed time.Time) e
 			continue
 		}
 		began := time.Now()
-		attempt, cancel := context.WithTimeout(ctx, lockRenewMax)
-		err := putText(attempt, o, name, "")
-		cancel()
-		if err != nil {
+		if err := writeLock(ctx, o, name); err != nil {
 			failure = err
 			continue
 		}

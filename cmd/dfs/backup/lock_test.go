@@ -142,3 +142,41 @@ func TestLock_IsNeverHeldByTwo(t *testing.T) {
 		}
 	})
 }
+
+// slowPuts takes two seconds for a write. Like a real server, it completes a write that the client
+// has cancelled.
+type slowPuts struct{ *memory }
+
+func (s slowPuts) put(ctx context.Context, name string, content io.ReadSeeker) error {
+	done := make(chan error, 1)
+	time.AfterFunc(2*time.Second, func() { done <- s.memory.put(ctx, name, content) })
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// The process stops in each second of its first write and of its first renewals.
+func TestLock_IsGoneWheneverItsOwnerStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for after := time.Second / 2; after < 3*lockRenewEvery; after += time.Second {
+			m := &memory{files: map[string]time.Time{}}
+			ctx, cancel := context.WithTimeout(t.Context(), after)
+			locked, unlock, err := lockWithObject(ctx, slowPuts{m})
+			if err == nil {
+				<-locked.Done()
+				err = unlock()
+			}
+			cancel()
+			if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute) // for writes that are still on their way
+			for l := range m.list(t.Context(), locksDir) {
+				t.Errorf("a process that stopped after %v has left %s", after, l.name)
+			}
+		}
+	})
+}
