@@ -17,8 +17,8 @@ type kernelSize struct {
 	grown   bool   // the size has grown, and raiseSize has not dropped the pages since then
 	shrunk  bool   // the size has fallen below the kernel's, and has not grown since then
 
-	// current says that the size was raised under a lease which the mount still holds. The kernel
-	// knows all later changes, because it has made them.
+	// current is true if the kernel already has the right size. The mount told it the size while
+	// holding a lease, and still holds that lease, so no other mount has changed the file since.
 	current       bool
 	invalidations uint64 // calls of DropAttr and DropPages
 

@@ -26,7 +26,8 @@ func (h *Handle) Lock(ctx context.Context, l fs.Lock, wait bool) (fs.LockState, 
 
 // Unlock releases the locks of l.Owner within l's range; l.Type and l.Ino do not matter. Data that
 // was written under a write lock is flushed first, so that the next owner sees it, on any mount.
-// The lock stays until that has worked, or until the data is lost, which fsync and close report.
+// The lock is held until the flush has succeeded. If the data is lost instead, the lock is
+// released, and fsync and close return the error.
 // When ctx ends, or after OpTimeout (ErrUnavailable), Unlock continues in the background. The state
 // is LockGranted, or LockFull if there are too many ranges to split one.
 func (h *Handle) Unlock(ctx context.Context, l fs.Lock) (fs.LockState, error) {

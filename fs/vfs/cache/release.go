@@ -15,9 +15,9 @@ const (
 
 // Hooks are what the cache needs from the owner of the mount's unflushed data.
 type Hooks struct {
-	// Release is called when leases have to be released. In the background, it must flush these
-	// inodes, and call TryClose and then FinishRelease. It must neither block nor call the cache
-	// itself.
+	// Release is called when leases have to be released. The cache is locked during the call, so
+	// Release must only start a goroutine. That goroutine flushes the inodes, and then calls
+	// TryClose and FinishRelease.
 	Release func(inos []fs.Ino)
 	// IsOpen reports whether a program has an inode open.
 	IsOpen func(fs.Ino) bool

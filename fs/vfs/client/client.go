@@ -70,7 +70,8 @@ type Client struct {
 	unresolved unresolvedTxs
 }
 
-// Open opens a session. Start must follow at once, because nothing keeps the session alive before.
+// Open opens a session with the cluster. Call Start right afterwards: the session expires unless it
+// is renewed, and the renewals begin with Start.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	c := &Client{Pins: session.NewPins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache, log: cfg.Logger,
 		inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},

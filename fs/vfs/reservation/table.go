@@ -27,8 +27,8 @@ type Table struct {
 	pruneAt int // the length of trees at which old entries are removed
 }
 
-// payer says which accounts pay for an addition: those of a user, and of a quota tree with all
-// trees around it.
+// payer names the quotas that new data or a new file counts against: the quota of a user, the quota
+// of a directory tree, and the quotas of all trees that contain this tree.
 type payer struct {
 	uid  uint32
 	tree fs.Ino // 0: none

@@ -14,8 +14,8 @@ import (
 const InlineBytesMax = 1 << 20
 
 const (
-	// inlinePiece is the size up to which a piece of a large file goes into the metadata: a blob of
-	// its own would cost more.
+	// inlinePiece is a size in bytes. Written data up to this size is stored in the metadata, even
+	// in a large file, because a separate blob on the storage nodes would cost more.
 	inlinePiece = 512
 	// spanMin is a length that has at most fs.ExtentsMax extents, whatever their size. Each time a
 	// Write operation touches too many extents, the next attempt maps runs that are shorter by the

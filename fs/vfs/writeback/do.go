@@ -150,7 +150,9 @@ func (w *Writer) overcome(ctx context.Context, o *cache.Obstacle) bool {
 	return false
 }
 
-// doAcquired must not wait for other mounts, because it keeps leases from them.
+// doAcquired runs operations whose leases the mount has acquired. It applies them locally if it
+// can, and otherwise sends them to the leader. It must not acquire more leases: the mount that
+// holds them may be waiting for ours.
 func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (results []fs.Result, err error) {
 	if w.client.ReadOnly() {
 		return nil, fs.ErrReadOnly

@@ -158,8 +158,9 @@ func (n *Inode) IsFlushedForOthers() bool {
 	return !n.unflushed() && !n.strayPages
 }
 
-// ForgetMappings is called when a handle has been closed and its locks are released. If no handle
-// is left, the kernel has written all mappings back.
+// ForgetMappings drops the records of the file's mmap(2) pages if the file is no longer open,
+// because the kernel has then written all of them back. Call it after closing a handle and
+// releasing its locks.
 func (n *Inode) ForgetMappings() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -66,9 +66,10 @@ func (w *Writer) offload(ctx context.Context, inos ...fs.Ino) {
 
 // offloadForOthers offloads files whose leases are being released, unless a change is in progress.
 func (w *Writer) offloadForOthers(inos []fs.Ino) {
+	inos = slices.DeleteFunc(slices.Clone(inos), func(ino fs.Ino) bool { return !w.offloads.has(ino) })
 	w.offloadIf(inos, func(n *Inode) bool {
 		unused, _ := w.cache.IsUnused(n.ino)
-		return unused && w.offloads.has(n.ino) && n.reload(w.life)
+		return unused && n.reload(w.life)
 	})
 }
 
@@ -97,7 +98,7 @@ func (n *Inode) reload(ctx context.Context) bool {
 		return false
 	}
 	defer n.Unlock()
-	if n.IsUnflushed() { // otherwise no flush adds to the ranges before the lock is released
+	if n.IsUnflushed() { // a flush could add to the ranges while they are read
 		return false
 	}
 	var ranges []fs.Range

@@ -48,8 +48,8 @@ func (n *Inode) setWithData(ctx context.Context, s fs.Setattr) (a fs.Attr, done 
 	return n.Attr(), true, nil
 }
 
-// setPending merges s into the pending attributes; mu is held. A change of the owner also changes
-// the mode, so the mode is set to its final value.
+// setPending merges s into the attribute changes that wait for the next flush; mu is held. A chown
+// can clear the setuid and setgid bits, so the merged change holds the resulting mode.
 func (n *Inode) setPending(s fs.Setattr) {
 	n.durable = false
 	a := n.view()

@@ -45,7 +45,8 @@ func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, r
 }
 
 // writeExclusive is one attempt. It returns ErrFenced if the session, and so the lease, ended while
-// the write waited for memory, and ErrWanted if it has given way to another mount.
+// the write waited for memory. It returns ErrWanted if it stopped so that another mount can have
+// the lease first.
 func (n *Inode) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool, wr *write) (int, error) {
 	s, done, err := n.acquire(ctx)
 	if err != nil {
