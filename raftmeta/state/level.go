@@ -37,8 +37,11 @@ const (
 	// LevelStorageOnly allows members that do not hold the metadata.
 	LevelStorageOnly = 7
 
+	// LevelSnapshotOrigins records which snapshots the schedule has made, and why it removes one.
+	LevelSnapshotOrigins = 8
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelStorageOnly
+	NewestLevel = LevelSnapshotOrigins
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
