@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"sync"
 
 	"dfs/fs"
 	"dfs/fs/vfs"
@@ -15,6 +16,36 @@ type Files struct{ *vfs.FS }
 func IsPast(ino fs.Ino) bool {
 	s, _ := ino.Snapshot()
 	return s != 0
+}
+
+// pastPlaces has the vfs.Place of each inode in a snapshot that a request has come across.
+type pastPlaces struct {
+	mu     sync.Mutex
+	places map[fs.Ino]vfs.Place
+}
+
+func (p *pastPlaces) of(ino fs.Ino) vfs.Place {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.places[ino]
+}
+
+// note records that a name in dir means an inode. It ignores directories of the present.
+func (p *pastPlaces) note(ctx context.Context, f *vfs.FS, dir fs.Ino, name string, ino fs.Ino) error {
+	if !IsPast(dir) {
+		return nil
+	}
+	at, err := f.PlaceBelow(ctx, dir, p.of(dir), name)
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.places == nil {
+		p.places = map[fs.Ino]vfs.Place{}
+	}
+	p.places[ino] = at
+	return nil
 }
 
 // Getattr is like that of vfs.FS, also for inodes in snapshots. So are the methods below.

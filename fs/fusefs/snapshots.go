@@ -3,11 +3,13 @@ package fusefs
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/raftmeta/state"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -15,16 +17,17 @@ import (
 
 // snapshotDirs adds the directory fs.SnapshotDir to each directory of a mount, and below it the snapshots
 // of that directory. These can only be read: the status directory refuses all changes. They never change,
-// so they need no leases, and the kernel may cache them.
+// so they need no leases, and the kernel may cache their attributes and data.
 type snapshotDirs struct {
 	fuse.RawFileSystem
 	front  *front
 	files  handles[*pastFile]
 	listed listed
+	places pastPlaces
 }
 
-// listed remembers the entries of directories that were listed a moment ago: programs that copy a directory
-// ask for each of them next. It is cleared when it has listedMax entries.
+// listed remembers the entries of directories that were listed or looked up a moment ago: programs that
+// copy a directory ask for each of them next. It is cleared when it has listedMax entries.
 type listed struct {
 	mu    sync.Mutex
 	names map[entryName]fs.Ino
@@ -86,7 +89,7 @@ type pastFile struct {
 }
 
 const (
-	// pastValid is how long the kernel caches names and attributes in a snapshot. It ends at some time
+	// pastValid is how long the kernel caches attributes in a snapshot. It ends at some time
 	// because the snapshot may be removed.
 	pastValid = time.Minute
 	// listValid is how long it caches which snapshots there are. Another one may get the same name.
@@ -120,12 +123,12 @@ func (d *snapshotDirs) attr(r *request) (fs.Attr, error) {
 	return ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Attr, error) { return m.Getattr(ctx, ino) })
 }
 
-// validity returns how long the kernel may cache an inode.
-func validity(a *fs.Attr) vfs.Validity {
+// validity returns how long the kernel may cache the attributes of an inode.
+func validity(a *fs.Attr) time.Duration {
 	if s, _ := a.Ino.Snapshot(); s == fs.SnapshotList {
-		return vfs.Validity{Attr: listValid, Entry: listValid}
+		return listValid
 	}
-	return vfs.Validity{Attr: pastValid, Entry: pastValid}
+	return pastValid
 }
 
 // Lookup implements fuse.RawFileSystem, like the methods below.
@@ -139,32 +142,50 @@ func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name st
 		*out = fuse.EntryOut{}
 	}
 	return d.front.do(OpLookup, cancel, in, func(r *request) error {
-		if a, ok := d.listed.lookup(r.ino(), name); ok {
-			d.front.fillEntry(out, &a, validity(&a))
-			return nil
+		if err := d.mayToday(r, state.PermExecute); err != nil {
+			return err
 		}
-		a, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Attr, error) {
-			switch {
-			case !isPast(in.NodeId), name == ".":
-				return m.Getattr(ctx, ino)
-			case name == "..":
-				a, err := m.Getattr(ctx, ino)
-				if err != nil {
-					return a, err
-				}
-				return m.Getattr(ctx, a.Parent)
-			}
-			return m.Lookup(ctx, ino, name)
-		})
+		a, err := d.find(r, name)
 		if err != nil {
 			return err
 		}
-		valid := validity(&a)
-		if s, _ := r.ino().Snapshot(); s == fs.SnapshotList {
+		at, err := d.placeOf(r, name, a.Ino)
+		if err != nil {
+			return err
+		}
+		valid := vfs.Validity{Attr: validity(&a)}
+		if s, _ := r.ino().Snapshot(); s == 0 || s == fs.SnapshotList { // the kernel has checked the present directory
 			valid.Entry = listValid
 		}
 		d.front.fillEntry(out, &a, valid)
+		if isPast(out.NodeId) {
+			d.places.found(out.NodeId, at)
+		}
 		return nil
+	})
+}
+
+// find returns the inode that a name means in the directory of a request.
+func (d *snapshotDirs) find(r *request, name string) (fs.Attr, error) {
+	if a, ok := d.listed.lookup(r.ino(), name); ok {
+		return a, nil
+	}
+	return ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Attr, error) {
+		switch {
+		case !isPast(r.in.NodeId), name == ".":
+			return m.Getattr(ctx, ino)
+		case name == "..":
+			a, err := m.Getattr(ctx, ino)
+			if err != nil {
+				return a, err
+			}
+			return m.Getattr(ctx, a.Parent)
+		}
+		a, err := m.Lookup(ctx, ino, name)
+		if s, _ := ino.Snapshot(); err == nil && s != fs.SnapshotList {
+			d.listed.add(ino, []fs.Dirent{{Name: strings.Clone(name), Attr: a}})
+		}
+		return a, err
 	})
 }
 
@@ -178,7 +199,7 @@ func (d *snapshotDirs) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *
 		if err != nil {
 			return staleInode(err)
 		}
-		d.front.fillAttrOut(out, &a, validity(&a).Attr)
+		d.front.fillAttrOut(out, &a, validity(&a))
 		return nil
 	})
 }
@@ -220,6 +241,9 @@ func (d *snapshotDirs) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.O
 		if in.Flags&unix.O_ACCMODE != unix.O_RDONLY || in.Flags&unix.O_TRUNC != 0 {
 			return fs.ErrReadOnly
 		}
+		if err := d.mayToday(r, openWants(in.Flags)); err != nil {
+			return err
+		}
 		a, err := d.attr(r)
 		if err != nil {
 			return staleInode(err)
@@ -232,6 +256,15 @@ func (d *snapshotDirs) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.O
 		out.OpenFlags = fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
 		return nil
 	})
+}
+
+// openWants returns the permission that an OPEN for reading needs.
+func openWants(flags uint32) uint32 {
+	const byExecve = 0x20 // __FMODE_EXEC in linux/fs.h
+	if flags&byExecve != 0 {
+		return state.PermExecute
+	}
+	return state.PermRead
 }
 
 // Read returns the bytes that the file had.
@@ -269,7 +302,7 @@ func (d *snapshotDirs) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fus
 	if !isPast(in.NodeId) {
 		return d.RawFileSystem.OpenDir(cancel, in, out)
 	}
-	return d.front.do(OpOpendir, cancel, &in.InHeader, func(*request) error { return nil })
+	return d.front.do(OpOpendir, cancel, &in.InHeader, func(r *request) error { return d.mayToday(r, state.PermRead) })
 }
 
 // ReadDir lists a directory.
@@ -334,6 +367,11 @@ func (d *snapshotDirs) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name 
 	status = d.front.do(OpGetxattr, cancel, in, func(r *request) error {
 		if d.listed.isBare(r.ino()) {
 			return fs.ErrNoXattr
+		}
+		if strings.HasPrefix(name, "user.") { // the others need no permission
+			if err := d.mayToday(r, state.PermRead); err != nil {
+				return err
+			}
 		}
 		value, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) ([]byte, error) { return m.Getxattr(ctx, ino, name) })
 		if s, _ := r.ino().Snapshot(); s == fs.SnapshotList {

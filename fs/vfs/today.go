@@ -1,0 +1,85 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/raftmeta/state"
+)
+
+// A file in a snapshot has the permissions that it had then. If only these applied, chmod could not
+// protect a file until all older snapshots are gone. So front ends also ask MayToday.
+
+// Place is where the path of an inode in a snapshot leads in the present: to a name in a directory,
+// or, without a name, to the directory itself. The zero value means that the directory is gone.
+type Place struct {
+	Dir  fs.Ino
+	Name string
+}
+
+// PlaceBelow returns the Place of a name in dir, which is a directory in a snapshot or a list of
+// snapshots. at is the Place of dir.
+func (f *FS) PlaceBelow(ctx context.Context, dir fs.Ino, at Place, name string) (Place, error) {
+	if s, present := dir.Snapshot(); s == fs.SnapshotList {
+		return Place{Dir: present}, nil
+	}
+	a, err := f.occupant(ctx, at)
+	if err != nil || !a.IsDir() {
+		return Place{}, err
+	}
+	return Place{Dir: a.Ino, Name: name}, nil
+}
+
+// MayToday returns fs.ErrAccess unless a user has the permissions in want (state.PermRead, …) for
+// what an inode in a snapshot has become: for the same inode, if it still has a name, and for the
+// file of the same type at its Place, if there is one. The two differ after a rename, and after an
+// editor has replaced the file.
+func (f *FS) MayToday(ctx context.Context, u *state.User, then *fs.Attr, at Place, want uint32) error {
+	_, ino := then.Ino.Snapshot()
+	now, err := f.occupant(ctx, at)
+	if err == nil && now.Type == then.Type {
+		err = f.mayUse(ctx, u, &now, want)
+	}
+	if err != nil || now.Ino == ino {
+		return err
+	}
+	if now, err = f.occupant(ctx, Place{Dir: ino}); err != nil || now.Ino == 0 {
+		return err
+	}
+	return f.mayUse(ctx, u, &now, want)
+}
+
+// occupant returns the file at a Place, with Ino 0 if there is none.
+func (f *FS) occupant(ctx context.Context, at Place) (a fs.Attr, err error) {
+	switch {
+	case at.Dir == 0:
+	case at.Name == "":
+		a, err = f.Getattr(ctx, at.Dir)
+	default:
+		a, err = f.Lookup(ctx, at.Dir, at.Name)
+	}
+	if isGone(err) || err == nil && a.Nlink == 0 {
+		return fs.Attr{}, nil
+	}
+	return a, err
+}
+
+// isGone reports whether an error means that an inode does not exist for this mount. A session that
+// is bound to a subtree gets ErrAccess for it.
+func isGone(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrStale) || errors.Is(err, fs.ErrAccess)
+}
+
+func (f *FS) mayUse(ctx context.Context, u *state.User, a *fs.Attr, want uint32) error {
+	acl, err := f.Getxattr(ctx, a.Ino, fs.XattrACLAccess)
+	if err != nil && !errors.Is(err, fs.ErrNoXattr) && !isGone(err) {
+		return err
+	}
+	permitted, err := u.Permits(a, acl, want)
+	if err == nil && !permitted {
+		err = fmt.Errorf("user %d may not use the present file, nor therefore its older versions: %w", u.UID, fs.ErrAccess)
+	}
+	return err
+}
