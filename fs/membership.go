@@ -55,6 +55,7 @@ type Removal struct {
 	// these answer the leader.
 	VotersLeft, VotersAlive int
 	Blobs                   uint64 // live blobs with a replica on the node
+	Bytes                   uint64 // sum of their lengths; 0 from nodes of older versions
 	Last                    uint64 // those of them with no replica on another node that is alive
 	// MinReplicas is how many replicas a commit would need without the node, and MinReplicasNow how
 	// many it needs now.

@@ -57,6 +57,9 @@ type Status struct {
 	Activity Activity
 	Upkeep   Upkeep
 	Disks    []DiskStatus `json:"Disks"`
+	// Certificates lists the names in the certificates that the answering node has seen since it was
+	// started. Only operators get it; it is empty without TLS and from nodes of older versions.
+	Certificates []string `json:",omitempty"`
 }
 
 // Electorate returns the number of voters, and how many of them can vote according to gossip.

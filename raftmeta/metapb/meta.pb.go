@@ -3014,6 +3014,7 @@ type Beat struct {
 	Locks         *LockClaim             `protobuf:"bytes,6,opt,name=locks,proto3" json:"locks,omitempty"`
 	Flushed       uint64                 `protobuf:"varint,7,opt,name=flushed,proto3" json:"flushed,omitempty"`
 	Late          bool                   `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
+	ChecksLocks   bool                   `protobuf:"varint,9,opt,name=checks_locks,json=checksLocks,proto3" json:"checks_locks,omitempty"` // the mount answers Notice.lock_checks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3104,6 +3105,13 @@ func (x *Beat) GetLate() bool {
 	return false
 }
 
+func (x *Beat) GetChecksLocks() bool {
+	if x != nil {
+		return x.ChecksLocks
+	}
+	return false
+}
+
 // Notice is an event for a mount.
 type Notice struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -3118,6 +3126,8 @@ type Notice struct {
 	Journal        bool                   `protobuf:"varint,9,opt,name=journal,proto3" json:"journal,omitempty"`
 	LockRecalls    []uint64               `protobuf:"varint,10,rep,packed,name=lock_recalls,json=lockRecalls,proto3" json:"lock_recalls,omitempty"`
 	ReservesInodes bool                   `protobuf:"varint,11,opt,name=reserves_inodes,json=reservesInodes,proto3" json:"reserves_inodes,omitempty"`
+	LockChecks     []uint64               `protobuf:"varint,12,rep,packed,name=lock_checks,json=lockChecks,proto3" json:"lock_checks,omitempty"` // files whose locks are in the way of a request of another mount
+	LockCheck      uint64                 `protobuf:"varint,13,opt,name=lock_check,json=lockCheck,proto3" json:"lock_check,omitempty"`           // the number by which the mount answers lock_checks
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3227,6 +3237,20 @@ func (x *Notice) GetReservesInodes() bool {
 		return x.ReservesInodes
 	}
 	return false
+}
+
+func (x *Notice) GetLockChecks() []uint64 {
+	if x != nil {
+		return x.LockChecks
+	}
+	return nil
+}
+
+func (x *Notice) GetLockCheck() uint64 {
+	if x != nil {
+		return x.LockCheck
+	}
+	return 0
 }
 
 // Lock is a file lock. Kind and type are an fs.LockKind and an fs.LockType.
@@ -4158,6 +4182,7 @@ type RemovalReply struct {
 	Last           uint64                 `protobuf:"varint,8,opt,name=last,proto3" json:"last,omitempty"`
 	MinReplicas    uint32                 `protobuf:"varint,9,opt,name=min_replicas,json=minReplicas,proto3" json:"min_replicas,omitempty"`
 	MinReplicasNow uint32                 `protobuf:"varint,10,opt,name=min_replicas_now,json=minReplicasNow,proto3" json:"min_replicas_now,omitempty"`
+	Bytes          uint64                 `protobuf:"varint,11,opt,name=bytes,proto3" json:"bytes,omitempty"` // sum of the lengths of the blobs
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4258,6 +4283,13 @@ func (x *RemovalReply) GetMinReplicas() uint32 {
 func (x *RemovalReply) GetMinReplicasNow() uint32 {
 	if x != nil {
 		return x.MinReplicasNow
+	}
+	return 0
+}
+
+func (x *RemovalReply) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
 	}
 	return 0
 }
@@ -4442,7 +4474,8 @@ type StatusReply struct {
 	Level             uint64                 `protobuf:"varint,20,opt,name=level,proto3" json:"level,omitempty"` // feature level of the metadata
 	Relocation        *Relocation            `protobuf:"bytes,21,opt,name=relocation,proto3" json:"relocation,omitempty"`
 	Disks             []*DiskStatus          `protobuf:"bytes,22,rep,name=disks,proto3" json:"disks,omitempty"`
-	Changed           uint64                 `protobuf:"varint,23,opt,name=changed,proto3" json:"changed,omitempty"` // Raft index of the last entry that has changed the metadata
+	Changed           uint64                 `protobuf:"varint,23,opt,name=changed,proto3" json:"changed,omitempty"`          // Raft index of the last entry that has changed the metadata
+	Certificates      []string               `protobuf:"bytes,24,rep,name=certificates,proto3" json:"certificates,omitempty"` // names that the answering node has seen since its start; only for operators
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -4636,6 +4669,13 @@ func (x *StatusReply) GetChanged() uint64 {
 		return x.Changed
 	}
 	return 0
+}
+
+func (x *StatusReply) GetCertificates() []string {
+	if x != nil {
+		return x.Certificates
+	}
+	return nil
 }
 
 // DiskStatus describes one of the disks with file data of the answering node.
@@ -7968,7 +8008,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x14.dfs.meta.v1.SessionR\asession\x12\x12\n" +
 	"\x04pins\x18\x02 \x03(\x04R\x04pins\x12+\n" +
 	"\x06leases\x18\x03 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\x12\x18\n" +
-	"\aflushed\x18\x04 \x01(\x04R\aflushed\"\xfc\x01\n" +
+	"\aflushed\x18\x04 \x01(\x04R\aflushed\"\x9f\x02\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06unpins\x18\x02 \x03(\x04R\x06unpins\x12\x12\n" +
@@ -7977,7 +8017,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04acks\x18\x05 \x01(\v2\x13.dfs.meta.v1.LeasesR\x04acks\x12,\n" +
 	"\x05locks\x18\x06 \x01(\v2\x16.dfs.meta.v1.LockClaimR\x05locks\x12\x18\n" +
 	"\aflushed\x18\a \x01(\x04R\aflushed\x12\x12\n" +
-	"\x04late\x18\b \x01(\bR\x04late\"\xe1\x02\n" +
+	"\x04late\x18\b \x01(\bR\x04late\x12!\n" +
+	"\fchecks_locks\x18\t \x01(\bR\vchecksLocks\"\xa1\x03\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -7990,7 +8031,11 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\ajournal\x18\t \x01(\bR\ajournal\x12!\n" +
 	"\flock_recalls\x18\n" +
 	" \x03(\x04R\vlockRecalls\x12'\n" +
-	"\x0freserves_inodes\x18\v \x01(\bR\x0ereservesInodes\"\x90\x01\n" +
+	"\x0freserves_inodes\x18\v \x01(\bR\x0ereservesInodes\x12\x1f\n" +
+	"\vlock_checks\x18\f \x03(\x04R\n" +
+	"lockChecks\x12\x1d\n" +
+	"\n" +
+	"lock_check\x18\r \x01(\x04R\tlockCheck\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -8065,7 +8110,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\fstorage_only\x18\x02 \x01(\bR\vstorageOnly\x12\x1c\n" +
 	"\trecovered\x18\x03 \x01(\x04R\trecovered\"$\n" +
 	"\x0eRemovalRequest\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\"\xa3\x02\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\"\xb9\x02\n" +
 	"\fRemovalReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aremoved\x18\x02 \x01(\bR\aremoved\x12\x14\n" +
@@ -8078,7 +8123,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04last\x18\b \x01(\x04R\x04last\x12!\n" +
 	"\fmin_replicas\x18\t \x01(\rR\vminReplicas\x12(\n" +
 	"\x10min_replicas_now\x18\n" +
-	" \x01(\rR\x0eminReplicasNow\"=\n" +
+	" \x01(\rR\x0eminReplicasNow\x12\x14\n" +
+	"\x05bytes\x18\v \x01(\x04R\x05bytes\"=\n" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"<\n" +
@@ -8087,7 +8133,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\"V\n" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
-	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\x93\x06\n" +
+	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xb7\x06\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -8114,7 +8160,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"relocation\x18\x15 \x01(\v2\x17.dfs.meta.v1.RelocationR\n" +
 	"relocation\x12-\n" +
 	"\x05disks\x18\x16 \x03(\v2\x17.dfs.meta.v1.DiskStatusR\x05disks\x12\x18\n" +
-	"\achanged\x18\x17 \x01(\x04R\achanged\"\xf7\x01\n" +
+	"\achanged\x18\x17 \x01(\x04R\achanged\x12\"\n" +
+	"\fcertificates\x18\x18 \x03(\tR\fcertificates\"\xf7\x01\n" +
 	"\n" +
 	"DiskStatus\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +

@@ -59,7 +59,7 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Upkeep: &metapb.Upkeep{Repaired: s.Upkeep.Repaired, Healed: s.Upkeep.Healed, Lost: s.Upkeep.Lost, Unknown: s.Upkeep.Unknown,
 			Missing: s.Upkeep.Missing, Whole: s.Upkeep.Whole, ScrubBegan: int64(s.Upkeep.ScrubBegan), ScrubDone: s.Upkeep.ScrubDone},
 		Differing:  each(s.Differing, func(id fs.NodeID) string { return string(id) }),
-		Relocation: toRelocation(s.Relocation), Disks: each(s.Disks, toDiskStatus),
+		Relocation: toRelocation(s.Relocation), Disks: each(s.Disks, toDiskStatus), Certificates: s.Certificates,
 	}
 }
 
@@ -76,7 +76,7 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Upkeep: fs.Upkeep{Repaired: u.GetRepaired(), Healed: u.GetHealed(), Lost: u.GetLost(), Unknown: u.GetUnknown(),
 			Missing: u.GetMissing(), Whole: u.GetWhole(), ScrubBegan: fs.Time(u.GetScrubBegan()), ScrubDone: u.GetScrubDone()},
 		Differing:  each(s.GetDiffering(), func(id string) fs.NodeID { return fs.NodeID(id) }),
-		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus),
+		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus), Certificates: s.GetCertificates(),
 	}
 }
 
@@ -112,13 +112,13 @@ func fromNodeStatus(n *metapb.NodeStatus) fs.NodeStatus {
 
 func toRemoval(r *fs.Removal) *metapb.RemovalReply {
 	return &metapb.RemovalReply{Node: string(r.Node), Removed: r.Removed, Alive: r.Alive, Voter: r.Voter,
-		VotersLeft: uint32(r.VotersLeft), VotersAlive: uint32(r.VotersAlive), Blobs: r.Blobs, Last: r.Last,
+		VotersLeft: uint32(r.VotersLeft), VotersAlive: uint32(r.VotersAlive), Blobs: r.Blobs, Bytes: r.Bytes, Last: r.Last,
 		MinReplicas: uint32(r.MinReplicas), MinReplicasNow: uint32(r.MinReplicasNow)}
 }
 
 func fromRemoval(r *metapb.RemovalReply) *fs.Removal {
 	return &fs.Removal{Node: fs.NodeID(r.GetNode()), Removed: r.GetRemoved(), Alive: r.GetAlive(), Voter: r.GetVoter(),
-		VotersLeft: int(r.GetVotersLeft()), VotersAlive: int(r.GetVotersAlive()), Blobs: r.GetBlobs(), Last: r.GetLast(),
+		VotersLeft: int(r.GetVotersLeft()), VotersAlive: int(r.GetVotersAlive()), Blobs: r.GetBlobs(), Bytes: r.GetBytes(), Last: r.GetLast(),
 		MinReplicas: int(r.GetMinReplicas()), MinReplicasNow: int(r.GetMinReplicasNow())}
 }
 
