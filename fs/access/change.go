@@ -9,7 +9,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-const dirMode = 0o777 // permissions of new directories, before the umask
+// DirMode is the permissions of new directories, before the umask.
+const DirMode = 0o777
 
 var errRoot = fmt.Errorf("the root directory cannot be removed, moved or replaced: %w", fs.ErrPermission)
 
@@ -74,10 +75,13 @@ func (t *Tree) Remove(ctx context.Context, p Path, pre Condition) error {
 
 // Mkdir creates a directory.
 func (t *Tree) Mkdir(ctx context.Context, p Path, pre Condition) (fs.Attr, error) {
-	if len(p.Names) == 0 {
-		return fs.Attr{}, fs.ErrExist
-	}
-	x, err := t.ResolveName(ctx, p)
+	return t.MkdirWith(ctx, p, pre, DirMode, vfs.Metadata{})
+}
+
+// MkdirWith creates a directory together with its metadata. The umask or a default ACL restricts
+// mode.
+func (t *Tree) MkdirWith(ctx context.Context, p Path, pre Condition, mode uint32, m vfs.Metadata) (fs.Attr, error) {
+	x, err := t.Resolve(ctx, p, false)
 	if err != nil {
 		return fs.Attr{}, err
 	}
@@ -91,33 +95,5 @@ func (t *Tree) Mkdir(ctx context.Context, p Path, pre Condition) (fs.Attr, error
 	if err := t.MayAdd(ctx, &x.Dir); err != nil {
 		return fs.Attr{}, err
 	}
-	return t.FS.Mkdir(ctx, t.Maker(), x.Dir.Ino, x.Name, dirMode)
-}
-
-// Rename moves a file or directory, and replaces an existing one as rename(2) does.
-func (t *Tree) Rename(ctx context.Context, from, to Path, pre Condition) error {
-	return t.retry(ctx, from, pre, func(x Target, g vfs.Guards) error {
-		dst, err := t.ResolveName(ctx, to)
-		if err != nil {
-			return err
-		}
-		if err := t.mayMove(ctx, &x, &dst); err != nil {
-			return err
-		}
-		if len(g) == 0 && !t.User.Root && x.Dir.Ino != dst.Dir.Ino {
-			g = vfs.Guards{guard(&x.Attr)} // mayMove has checked the directory's own attributes
-		}
-		var flags fs.RenameFlags
-		switch {
-		case !t.mustOwn(&dst):
-		case dst.Exists():
-			g = append(g, guard(&dst.Attr))
-		default: // a file that appears there now may belong to another user
-			flags = fs.RenameNoReplace
-		}
-		if to.Dir && !x.Attr.IsDir() {
-			return fs.ErrNotDir
-		}
-		return tryAgainOn(t.FS.RenameIf(ctx, g, x.Dir.Ino, x.Name, dst.Dir.Ino, dst.Name, flags), fs.ErrExist)
-	})
+	return t.FS.CreateWith(ctx, t.Maker(), fs.Create{Parent: x.Dir.Ino, Name: x.Name, Type: fs.TypeDir, Mode: mode}, m)
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -30,35 +32,98 @@ func OnlyRegular(a *fs.Attr) error {
 	return nil
 }
 
+// Put says how a new file is published.
+type Put struct {
+	If Condition
+	// Base is how many names at the beginning of the path must exist. Missing directories behind them
+	// are created together with the file. 0: all directories must exist.
+	Base int
+	// Mtime is the file's modification time; zero: the present. As on a mount, only the owner of an
+	// existing file may choose it.
+	Mtime time.Time
+	// Xattrs returns extended attributes in the namespace "user." that change together with the
+	// content. It gets the times that the file will have. It may be nil.
+	Xattrs func(mtime, ctime fs.Time) []vfs.Xattr
+}
+
+// Published is the result of PublishWith.
+type Published struct {
+	Attr fs.Attr
+	Made bool      // the file is new
+	Dirs []fs.Attr // the directories that were created for it, the outermost first
+}
+
+// destination is where a file would be published now.
+type destination struct {
+	Target          // if directories are missing, Dir is the last one that exists
+	dirs   []string // the missing ones
+}
+
 // destination resolves the path, and checks permissions and preconditions for the file that is
 // there now.
-func (t *Tree) destination(ctx context.Context, p Path, pre Condition) (Target, error) {
-	x, err := t.Resolve(ctx, p, true)
+func (t *Tree) destination(ctx context.Context, p Path, o *Put) (d destination, err error) {
+	if d, err = t.resolveNew(ctx, p, o.Base); err != nil {
+		return d, err
+	}
+	if !d.Exists() {
+		err = t.MayAdd(ctx, &d.Dir)
+	} else if err = OnlyRegular(&d.Attr); err == nil {
+		err = t.May(ctx, &d.Attr, state.PermWrite)
+	}
 	if err != nil {
-		return Target{}, err
+		return d, err
 	}
-	if !x.Exists() {
-		err = t.MayAdd(ctx, &x.Dir)
-	} else if err = OnlyRegular(&x.Attr); err == nil {
-		err = t.May(ctx, &x.Attr, state.PermWrite)
+	return d, o.If.check(&d.Attr)
+}
+
+// resolveNew is Resolve for a path in which directories may be missing; see Put.Base.
+func (t *Tree) resolveNew(ctx context.Context, p Path, base int) (destination, error) {
+	for range changeTries {
+		x, err := t.Resolve(ctx, p, true)
+		n := len(p.Names)
+		for base > 0 && n > base+1 && errors.Is(err, fs.ErrNotExist) {
+			n--
+			x, err = t.Resolve(ctx, Path{Names: p.Names[:n]}, false)
+		}
+		switch {
+		case err != nil || n == len(p.Names):
+			return destination{Target: x}, err
+		case x.Exists(): // somebody has just created it, or a symlink is broken
+			continue
+		case slices.Contains(p.Names[n:], fs.SnapshotDir): // which the new directories will have
+			return destination{}, fmt.Errorf("snapshots cannot be changed: %w", fs.ErrReadOnly)
+		}
+		d := destination{Target: x}
+		for _, name := range p.Names[n:] {
+			d.dirs, d.Name = append(d.dirs, d.Name), strings.Clone(name) // see walk.run
+		}
+		return d, nil
 	}
-	if err != nil {
-		return Target{}, err
-	}
-	return x, pre.check(&x.Attr)
+	return destination{}, fs.ErrNotExist
 }
 
 // CheckPut returns the error that Publish would return now, and the directory of the file. With it,
 // an upload can be refused before it begins.
 func (t *Tree) CheckPut(ctx context.Context, p Path, pre Condition) (dir fs.Ino, err error) {
-	x, err := t.destination(ctx, p, pre)
-	return x.Dir.Ino, err
+	return t.CheckPutWith(ctx, p, Put{If: pre})
 }
 
-// NewFile creates a file without a name, for Publish. It inherits its group from dir. The caller
-// releases the handle. If that happens before Publish, nothing is left of the file.
+// CheckPutWith is CheckPut for PublishWith. If directories are missing, it returns the last one that
+// exists. They will pass on what that one passes on.
+func (t *Tree) CheckPutWith(ctx context.Context, p Path, o Put) (dir fs.Ino, err error) {
+	d, err := t.destination(ctx, p, &o)
+	return d.Dir.Ino, err
+}
+
+// NewFile creates a file without a name, for Publish. It inherits the group and the default ACL of
+// dir, which must be what CheckPut has returned. The caller releases the handle. If that happens
+// before Publish, nothing is left of the file.
 func (t *Tree) NewFile(ctx context.Context, dir fs.Ino) (*vfs.Handle, error) {
-	_, h, err := t.FS.Tmpfile(ctx, t.Maker(), dir, FileMode, syscall.O_RDWR)
+	return t.newFile(ctx, dir, FileMode)
+}
+
+func (t *Tree) newFile(ctx context.Context, dir fs.Ino, mode uint32) (*vfs.Handle, error) {
+	_, h, err := t.FS.Tmpfile(ctx, t.Maker(), dir, mode, syscall.O_RDWR)
 	return h, err
 }
 
@@ -102,59 +167,57 @@ func fill(from io.Reader, p []byte) (n int, err error) {
 	return n, err
 }
 
-// Append appends a range of another file to a new one, which has size bytes so far. Both share the
-// data. ErrConflict: the other file has become shorter.
-func (t *Tree) Append(ctx context.Context, h *vfs.Handle, size uint64, src fs.Ino, off, length uint64) error {
-	var from interface {
-		CopyTo(context.Context, *vfs.Handle, fs.Clone) (uint64, error)
-		Release()
-	}
-	var err error
-	if IsPast(src) {
-		from, err = t.FS.Snapshot(ctx, src)
-	} else {
-		_, from, _, err = t.FS.Open(ctx, src, syscall.O_RDONLY)
-	}
-	if err != nil {
-		return err
-	}
-	defer from.Release()
-	for done := uint64(0); done < length; {
-		n, err := from.CopyTo(ctx, h, fs.Clone{SrcOff: off + done, DstOff: size + done, Len: length - done})
-		if err != nil {
-			return err
-		}
-		if n == 0 {
-			return fmt.Errorf("the file has become shorter while it was copied: %w", fs.ErrConflict)
-		}
-		done += n
-	}
-	return nil
-}
-
 // Publish makes the content of h, which NewFile returned, visible under a path. It creates the file
 // or replaces the content of the existing one, in one transaction. made is true if the file is new.
 func (t *Tree) Publish(ctx context.Context, h *vfs.Handle, p Path, pre Condition) (a fs.Attr, made bool, err error) {
-	for range changeTries {
-		x, err := t.destination(ctx, p, pre)
-		if err != nil {
-			return fs.Attr{}, false, err
-		}
-		if made = !x.Exists(); made {
-			a, err = h.LinkNew(ctx, x.Dir.Ino, x.Name)
-		} else {
-			a, err = h.Replace(ctx, guard(&x.Attr))
-		}
-		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrExist) {
-			return a, made, err
-		} // else somebody has changed the file: check everything again
-	}
-	return fs.Attr{}, false, fmt.Errorf("the file keeps changing: %w", fs.ErrBusy)
+	done, err := t.PublishWith(ctx, h, p, Put{If: pre})
+	return done.Attr, done.Made, err
 }
+
+// PublishWith is Publish with metadata and missing directories, which are part of the transaction.
+func (t *Tree) PublishWith(ctx context.Context, h *vfs.Handle, p Path, o Put) (Published, error) {
+	for range changeTries {
+		d, err := t.destination(ctx, p, &o)
+		if err != nil {
+			return Published{}, err
+		}
+		done := Published{Made: !d.Exists()}
+		if m := t.metadata(&d.Attr, &o); done.Made {
+			to := vfs.NewName{Parent: d.Dir.Ino, Dirs: d.dirs, DirMode: DirMode, Maker: t.Maker(), Name: d.Name}
+			done.Attr, done.Dirs, err = h.LinkWith(ctx, to, m)
+		} else {
+			done.Attr, err = h.ReplaceWith(ctx, guard(&d.Attr), m)
+		}
+		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrExist) && !errors.Is(err, fs.ErrNotExist) {
+			return done, err
+		} // else somebody has changed the file or removed its directory: check everything again
+	}
+	return Published{}, fmt.Errorf("the file keeps changing: %w", fs.ErrBusy)
+}
+
+// metadata returns what is set together with the content of the file old, which may not exist.
+func (t *Tree) metadata(old *fs.Attr, o *Put) (m vfs.Metadata) {
+	mtime := fs.TimeOf(time.Now())
+	if !o.Mtime.IsZero() && (old.Ino == 0 || t.owns(old)) {
+		mtime = fs.TimeOf(o.Mtime)
+	} else if o.Xattrs == nil {
+		return m
+	}
+	m.Attr = fs.Setattr{Set: fs.SetMtime, Mtime: mtime}
+	if o.Xattrs != nil {
+		m.Xattrs = func(now fs.Time) []vfs.Xattr { return o.Xattrs(mtime, now) }
+	}
+	return m
+}
+
+func (t *Tree) owns(a *fs.Attr) bool { return t.User.Root || t.User.UID == a.UID }
 
 // SetMtime changes the modification time of a file. ErrPermission: the user does not own it.
 func (t *Tree) SetMtime(ctx context.Context, a *fs.Attr, mtime time.Time) (fs.Attr, error) {
-	if !t.User.Root && t.User.UID != a.UID {
+	if t.ReadOnly || IsPast(a.Ino) {
+		return fs.Attr{}, fs.ErrReadOnly
+	}
+	if !t.owns(a) {
 		return fs.Attr{}, fmt.Errorf("user %d does not own the file: %w", t.User.UID, fs.ErrPermission)
 	}
 	return t.FS.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetMtime, Mtime: fs.TimeOf(mtime)})

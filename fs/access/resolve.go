@@ -62,7 +62,9 @@ func (t *Tree) Resolve(ctx context.Context, p Path, followLast bool) (Target, er
 
 func (w *walk) run(ctx context.Context) (Target, error) {
 	for len(w.pending) > 0 {
-		name := w.pending[0]
+		// The engine's cache keeps names as keys. Those of a request may point into a buffer that
+		// the HTTP library uses again.
+		name := strings.Clone(w.pending[0])
 		w.pending = w.pending[1:]
 		if err := w.May(ctx, w.here(), state.PermExecute); err != nil {
 			return Target{}, err
@@ -99,6 +101,11 @@ func (w *walk) step(ctx context.Context, name string) (t Target, done bool, err 
 	t.Attr, err = w.Files().Lookup(ctx, t.Dir.Ino, name)
 	if name == fs.SnapshotDir && errors.Is(err, fs.ErrNotExist) && !IsPast(t.Dir.Ino) {
 		t.Attr, err = w.Files().Getattr(ctx, t.Dir.Ino.In(fs.SnapshotList))
+	}
+	if err == nil {
+		if err := w.past.note(ctx, w.FS, t.Dir.Ino, name, t.Attr.Ino); err != nil {
+			return Target{}, false, err
+		}
 	}
 	switch {
 	case err != nil && end && errors.Is(err, fs.ErrNotExist):

@@ -11,6 +11,7 @@ package access
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/vfs"
@@ -23,6 +24,9 @@ type Path struct {
 	Dir   bool // the path ends in a slash, so it must lead to a directory
 }
 
+// Join returns the path of an entry of the directory at p.
+func (p Path) Join(name string) Path { return Path{Names: append(slices.Clip(p.Names), name)} }
+
 // Tree is a directory tree as one user sees it.
 type Tree struct {
 	FS       *vfs.FS
@@ -31,6 +35,7 @@ type Tree struct {
 	ReadOnly bool
 
 	valid func(context.Context) error // returns an error if the user's account was revoked; may be nil
+	past  pastPlaces                  // where the inodes of snapshots that were looked up would be today
 }
 
 // Files returns the files, and what they were in snapshots.
@@ -46,6 +51,19 @@ func (t *Tree) root() fs.Ino {
 // Condition is a precondition of a change. It gets the attributes of the file at the path, with Ino
 // 0 if there is none. The change happens only if the file is still in that state. nil: none.
 type Condition func(*fs.Attr) error
+
+// And returns a Condition that holds if both do. Either may be nil.
+func (c Condition) And(other Condition) Condition {
+	if c == nil {
+		return other
+	}
+	return func(a *fs.Attr) error {
+		if err := c(a); err != nil {
+			return err
+		}
+		return other.check(a)
+	}
+}
 
 func (c Condition) check(a *fs.Attr) error {
 	if c == nil {

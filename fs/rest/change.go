@@ -10,7 +10,7 @@ import (
 
 // remove removes a file or an empty directory.
 func (c *call) remove() error {
-	return c.noContent(c.tree.Remove(c.ctx, c.path.checked(), c.pre.condition()))
+	return c.noContent(c.tree.Remove(c.ctx, c.path.checked(), c.pre.Condition()))
 }
 
 // noContent completes a successful answer without a body.
@@ -23,9 +23,9 @@ func (c *call) noContent(err error) error {
 
 // mkdir creates a directory.
 func (c *call) mkdir() error {
-	a, err := c.tree.Mkdir(c.ctx, c.path.checked(), c.pre.condition())
-	if errors.Is(err, fs.ErrExist) && c.pre.noneMatch != nil && c.pre.noneMatch.star {
-		return preconditionFailed("If-None-Match") // somebody created it after the check
+	a, err := c.tree.Mkdir(c.ctx, c.path.checked(), c.pre.Condition())
+	if errors.Is(err, fs.ErrExist) && c.r.Header.Get("If-None-Match") == "*" {
+		return access.ErrNoneMatch // somebody created it after the check
 	}
 	if err != nil {
 		return err
@@ -35,11 +35,17 @@ func (c *call) mkdir() error {
 	return nil
 }
 
-// rename moves a file or directory, and replaces an existing one as rename(2) does.
+// rename moves a file or directory, and replaces an existing one as rename(2) does, unless the
+// request has "Overwrite: F".
 func (c *call) rename() error {
 	to, err := cleanPlain(c.r.URL.Query().Get("rename"))
 	if err != nil {
 		return err
 	}
-	return c.noContent(c.tree.Rename(c.ctx, c.path.checked(), to.checked(), c.pre.condition()))
+	free, err := access.NoOverwrite(c.r.Header)
+	if err != nil {
+		return err
+	}
+	_, err = c.tree.Move(c.ctx, c.path.checked(), to.checked(), access.Transfer{Source: c.pre.Condition(), Destination: free})
+	return c.noContent(err)
 }

@@ -39,6 +39,7 @@ var answers = []struct {
 	{fs.ErrStale, 503, "unavailable"},  // open files ended with the session
 	{fs.ErrAborted, 503, "unavailable"},
 	{fs.ErrClosed, 503, "unavailable"},
+	{access.ErrPrecondition, 412, "precondition_failed"},
 	{access.ErrReserved, 403, "reserved"},
 	{access.ErrSymlinks, 409, "symlink_loop"},
 	{access.ErrNotFile, 409, "not_a_file"},
@@ -50,6 +51,7 @@ var answers = []struct {
 	{fs.ErrIsDir, 409, "is_a_directory"},
 	{fs.ErrNotEmpty, 409, "not_empty"},
 	{fs.ErrLoop, 409, "into_itself"},
+	{fs.ErrCrossDevice, 409, "cross_device"}, // between two quotas; the client must copy, as mv(1) does
 	{fs.ErrTooManyLinks, 409, "too_many_links"},
 	{fs.ErrConflict, 409, "busy"},
 	{fs.ErrBusy, 409, "busy"},

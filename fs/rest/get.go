@@ -43,10 +43,8 @@ func (c *call) file() (access.Target, error) {
 	switch {
 	case err != nil:
 		return access.Target{}, err
-	case !t.Exists() && c.pre.match != nil:
-		return access.Target{}, c.pre.check(&t.Attr, true)
 	case !t.Exists():
-		return access.Target{}, fs.ErrNotExist
+		return access.Target{}, c.notFound()
 	case t.Attr.IsDir():
 		return access.Target{}, newError(http.StatusConflict, "is_a_directory", "this is a directory; use ?list to list it")
 	}
@@ -59,7 +57,7 @@ func (c *call) head(a *fs.Attr) (span, error) {
 	if err := c.tree.May(c.ctx, a, state.PermRead); err != nil {
 		return span{}, err
 	}
-	if err := c.pre.check(a, true); err != nil {
+	if err := c.checkRead(a, access.ETag(a)); err != nil {
 		return span{}, err
 	}
 	var part *span

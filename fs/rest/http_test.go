@@ -92,7 +92,7 @@ func TestPreconditions_FollowRFC9110(t *testing.T) {
 		{"PUT", "/f", "If-Unmodified-Since: " + long, 412},
 		{"DELETE", "/f", "If-Unmodified-Since: " + long, 412},
 		{"POST", "/f?rename=g", "If-Unmodified-Since: " + long, 412},
-		{"GET", "/f", "If-Unmodified-Since: no date", 200},
+		{"GET", "/f", "If-Unmodified-Since: no date", 400},
 		{"GET", "/f", "If-Modified-Since: " + modified, 200}, // what has changed within the second would be hidden
 		{"DELETE", "/f", "If-Match: " + tag, 204},
 	} {

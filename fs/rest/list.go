@@ -49,13 +49,9 @@ func (c *call) list() error {
 	switch {
 	case err != nil:
 		return err
-	case !t.Exists() && c.pre.match == nil:
-		return fs.ErrNotExist
-	}
-	if !t.Exists() {
-		return preconditionFailed("If-Match")
-	}
-	if !t.Attr.IsDir() {
+	case !t.Exists():
+		return c.notFound()
+	case !t.Attr.IsDir():
 		return fs.ErrNotDir
 	}
 	// A listing contains the attributes of all entries. For these, stat(2) needs search permission.
@@ -83,7 +79,7 @@ func (c *call) list() error {
 	sum := sha256.Sum256(body)
 	// The directory's own ETag does not change when a file in it does.
 	tag := fmt.Sprintf(`"list-%x"`, sum[:16])
-	if err := c.pre.checkTag(true, tag, true); err != nil {
+	if err := c.checkRead(&t.Attr, tag); err != nil {
 		return err
 	}
 	h := c.w.Header()

@@ -85,9 +85,11 @@ paths:
       description: >
         The new content becomes visible in one transaction after the last byte. Readers see the old content or the new one, and an
         interrupted upload leaves nothing. An existing file keeps its inode, names, mode, owner and extended attributes.
+        A checksum in Content-Digest, Repr-Digest, Digest, Content-MD5 or OC-Checksum is verified. Ranges and Content-Encoding are refused.
       parameters:
         - $ref: "#/components/parameters/mkdir"
         - $ref: "#/components/parameters/rename"
+        - $ref: "#/components/parameters/overwrite"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
         - $ref: "#/components/parameters/ifUnmodifiedSince"
@@ -119,6 +121,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/mkdir"
         - $ref: "#/components/parameters/rename"
+        - $ref: "#/components/parameters/overwrite"
         - $ref: "#/components/parameters/restore"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
@@ -165,6 +168,7 @@ components:
       in: query
       description: The new path, from the root. An existing file there is replaced as by rename(2). Preconditions apply to the old path.
       schema: {type: string}
+    overwrite: {name: Overwrite, in: header, description: "With rename, F makes the request fail with 412 if the new path exists", schema: {type: string, enum: [T, F]}}
     replicas: {name: replicas, in: query, allowEmptyValue: true, description: Return which nodes store the content of the file, schema: {type: string}}
     restore:
       name: restore
@@ -194,9 +198,10 @@ components:
         code:
           type: string
           description: For programs; does not change between versions
-          enum: [already_exists, busy, corrupt, cross_origin, forbidden, incomplete_body, internal, into_itself, invalid, invalid_path, is_a_directory,
-            method_not_allowed, name_too_long, no_space, not_a_directory, not_a_file, not_empty, not_found, precondition_failed, quota,
-            range_not_satisfiable, read_only, reserved, symlink_loop, timeout, too_large, too_many_extents, too_many_links, unauthorized, unavailable, wrong_host]
+          enum: [already_exists, bad_digest, busy, corrupt, cross_device, cross_origin, forbidden, incomplete_body, internal, into_itself, invalid,
+            invalid_path, is_a_directory, method_not_allowed, name_too_long, no_space, not_a_directory, not_a_file, not_empty, not_found,
+            precondition_failed, quota, range_not_satisfiable, read_only, reserved, symlink_loop, timeout, too_large, too_many_extents, too_many_links,
+            unauthorized, unavailable, wrong_host]
         message: {type: string, description: For humans; may change}
         request_id: {type: string}
     Listing:

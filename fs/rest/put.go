@@ -16,39 +16,36 @@ import (
 // put creates a file from the request's body, or replaces the content of an existing one. A single
 // transaction at the end makes the whole body visible. DESIGN.md describes the states.
 func (c *call) put() error {
-	if err := c.checkHeaders(); err != nil {
+	in := &idleReader{r: c.r.Body, idle: c.s.cfg.Idle, deadlines: http.NewResponseController(c.w)}
+	if limit := c.s.cfg.MaxBytes; limit > 0 {
+		if c.r.ContentLength > limit {
+			return tooLarge(limit)
+		}
+		in.r = http.MaxBytesReader(c.w, c.r.Body, limit)
+	}
+	var err error
+	if in.r, err = access.VerifiedBody(c.r.Header, in.r); err != nil {
 		return err
 	}
 	if c.path.dir {
 		return newError(http.StatusConflict, "is_a_directory", "a path that ends in a slash names a directory")
 	}
 	// Checked again later, but an error should come before the client has sent the body.
-	dir, err := c.tree.CheckPut(c.ctx, c.path.checked(), c.pre.condition())
+	dir, err := c.tree.CheckPut(c.ctx, c.path.checked(), c.pre.Condition())
 	if err != nil {
 		return err
 	}
-	h, err := c.receive(dir)
+	h, err := c.receive(dir, in)
 	if err != nil {
 		return err
 	}
 	defer h.Release()
-	a, made, err := c.tree.Publish(c.ctx, h, c.path.checked(), c.pre.condition())
+	a, made, err := c.tree.Publish(c.ctx, h, c.path.checked(), c.pre.Condition())
 	if err != nil {
 		return err
 	}
 	c.w.Header().Set("Etag", access.ETag(&a))
 	c.w.WriteHeader(map[bool]int{true: http.StatusCreated, false: http.StatusNoContent}[made])
-	return nil
-}
-
-// checkHeaders checks the headers that describe the body.
-func (c *call) checkHeaders() error {
-	if c.r.Header.Get("Content-Range") != "" {
-		return newError(http.StatusBadRequest, "invalid", "Content-Range is not supported: send the whole file")
-	}
-	if limit := c.s.cfg.MaxBytes; limit > 0 && c.r.ContentLength > limit {
-		return tooLarge(limit)
-	}
 	return nil
 }
 
@@ -59,7 +56,7 @@ func tooLarge(limit int64) error {
 // receive writes the body to a new file without a name. The file inherits its group from parent.
 // receive creates it only when it has a transfer slot, so waiting uploads use no resources of the
 // cluster.
-func (c *call) receive(parent fs.Ino) (*vfs.Handle, error) {
+func (c *call) receive(parent fs.Ino, in *idleReader) (*vfs.Handle, error) {
 	buf, done, err := c.transfer(c.r.ContentLength)
 	if err != nil {
 		return nil, err
@@ -69,7 +66,7 @@ func (c *call) receive(parent fs.Ino) (*vfs.Handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.fill(h, buf); err != nil {
+	if err := c.fill(h, in, buf); err != nil {
 		h.Release()
 		return nil, err
 	}
@@ -77,12 +74,7 @@ func (c *call) receive(parent fs.Ino) (*vfs.Handle, error) {
 }
 
 // fill copies the body to h.
-func (c *call) fill(h *vfs.Handle, buf []byte) error {
-	body := io.Reader(c.r.Body)
-	if limit := c.s.cfg.MaxBytes; limit > 0 {
-		body = http.MaxBytesReader(c.w, c.r.Body, limit)
-	}
-	in := &idleReader{r: body, idle: c.s.cfg.Idle, deadlines: http.NewResponseController(c.w)}
+func (c *call) fill(h *vfs.Handle, in *idleReader, buf []byte) error {
 	for off := uint64(0); ; {
 		n, end, err := in.fill(buf)
 		if err != nil {
@@ -115,6 +107,9 @@ func (c *call) write(h *vfs.Handle, p []byte, off uint64) error {
 func (c *call) bodyError(err error) error {
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return tooLarge(c.s.cfg.MaxBytes)
+	}
+	if errors.Is(err, access.ErrDigest) {
+		return newError(http.StatusBadRequest, "bad_digest", err.Error())
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return newError(http.StatusRequestTimeout, "timeout", "no data came for too long")

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/access"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
 )
@@ -32,7 +33,7 @@ type NodeBytes struct {
 func (c *call) replicas() error {
 	t, err := c.file()
 	if err == nil {
-		err = cmp.Or(c.tree.May(c.ctx, &t.Attr, state.PermRead), c.pre.check(&t.Attr, true))
+		err = cmp.Or(c.tree.May(c.ctx, &t.Attr, state.PermRead), c.checkRead(&t.Attr, access.ETag(&t.Attr)))
 	}
 	if err != nil {
 		return err

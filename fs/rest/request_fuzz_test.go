@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/fs/access"
 )
 
 // For any path, range or list of tags from a client: a value that is accepted must be understood
@@ -23,14 +24,11 @@ func FuzzRequest(f *testing.F) {
 		if s, err := rangeOf(http.Header{"Range": {ranges}}, a); err == nil && s != nil && (s.from >= s.to || s.to > size) {
 			t.Errorf("range %q of %d bytes is %+v", ranges, size, *s)
 		}
-		pre, err := parsePreconditions(http.Header{"If-Match": {tags}, "If-None-Match": {tags}})
+		pre, err := access.ParsePreconditions(http.Header{"If-Match": {tags}, "If-None-Match": {tags}})
 		if err != nil {
 			return
 		}
-		if n := len(pre.match.tags) + len(pre.match.weak); n > tagsMax || pre.match.star && n > 0 {
-			t.Errorf("%q has %d tags", tags, n)
-		}
-		if pre.check(a, false) == nil {
+		if pre.Check(a) == nil {
 			t.Errorf("%q matches, and does not match either", tags)
 		}
 	})

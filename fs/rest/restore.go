@@ -2,7 +2,6 @@ package rest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -27,7 +26,7 @@ func (c *call) restore() error {
 	case !access.IsPast(from.Attr.Ino):
 		return newError(http.StatusBadRequest, "invalid", "only files in "+fs.SnapshotDir+" can be restored; see also ?rename")
 	}
-	if err := c.pre.check(&from.Attr, false); err != nil {
+	if err := c.pre.Check(&from.Attr); err != nil {
 		return err
 	}
 	path, err := cleanPlain(c.r.URL.Query().Get("restore"))
@@ -44,29 +43,7 @@ func (c *call) restore() error {
 	if err := c.tree.MayAdd(c.ctx, &to.Dir); err != nil {
 		return err
 	}
-	var a fs.Attr
-	switch from.Attr.Type {
-	case fs.TypeRegular:
-		a, err = c.restoreFile(&from.Attr, &to)
-	case fs.TypeDir:
-		if err := c.tree.May(c.ctx, &from.Attr, state.PermRead|state.PermExecute); err != nil {
-			return err
-		}
-		// Nobody else may enter it before it has its own mode and ACL.
-		if a, err = c.fs.Mkdir(c.ctx, c.tree.Maker(), to.Dir.Ino, to.Name, 0o700); err == nil {
-			a, err = c.keepAttributes(&from.Attr, a.Ino)
-		}
-	case fs.TypeSymlink:
-		text, failed := c.fs.Readlink(c.ctx, from.Attr.Ino)
-		if failed != nil {
-			return failed
-		}
-		if a, err = c.fs.Symlink(c.ctx, c.tree.Maker(), to.Dir.Ino, to.Name, text); err == nil {
-			a, err = c.keepAttributes(&from.Attr, a.Ino)
-		}
-	default:
-		err = access.OnlyRegular(&from.Attr)
-	}
+	a, err := c.restoreAs(&from.Attr, &to)
 	if err != nil {
 		return err
 	}
@@ -75,11 +52,30 @@ func (c *call) restore() error {
 	return nil
 }
 
-// restoreFile makes a copy that gets its name only when it is complete.
-func (c *call) restoreFile(from *fs.Attr, to *access.Target) (fs.Attr, error) {
-	if err := c.tree.May(c.ctx, from, state.PermRead); err != nil {
+// restoreAs makes the copy. One transaction gives it its name and its attributes.
+func (c *call) restoreAs(from *fs.Attr, to *access.Target) (fs.Attr, error) {
+	m, err := c.keptMetadata(from, &to.Dir)
+	if err != nil {
 		return fs.Attr{}, err
 	}
+	op := fs.Create{Parent: to.Dir.Ino, Name: to.Name, Type: from.Type, Mode: fs.ModePerm}
+	switch from.Type {
+	case fs.TypeRegular:
+		return c.restoreFile(from, to, m)
+	case fs.TypeDir:
+		err = c.tree.May(c.ctx, from, state.PermRead|state.PermExecute)
+	case fs.TypeSymlink:
+		op.Target, err = c.fs.Readlink(c.ctx, from.Ino)
+	default:
+		err = access.OnlyRegular(from)
+	}
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	return c.fs.CreateWith(c.ctx, c.tree.Maker(), op, m)
+}
+
+func (c *call) restoreFile(from *fs.Attr, to *access.Target, m vfs.Metadata) (fs.Attr, error) {
 	h, err := c.tree.NewFile(c.ctx, to.Dir.Ino)
 	if err != nil {
 		return fs.Attr{}, err
@@ -88,57 +84,50 @@ func (c *call) restoreFile(from *fs.Attr, to *access.Target) (fs.Attr, error) {
 	if err := c.tree.Append(c.ctx, h, 0, from.Ino, 0, from.Size); err != nil {
 		return fs.Attr{}, err
 	}
-	if _, err := c.keepAttributes(from, h.Ino()); err != nil {
-		return fs.Attr{}, err
-	}
-	return h.LinkNew(c.ctx, to.Dir.Ino, to.Name)
+	a, _, err := h.LinkWith(c.ctx, vfs.NewName{Parent: to.Dir.Ino, Name: to.Name}, m)
+	return a, err
 }
 
-// keepAttributes gives an inode the attributes that another one has in a snapshot.
-func (c *call) keepAttributes(from *fs.Attr, to fs.Ino) (fs.Attr, error) {
+// keptMetadata returns the attributes that a copy in dir gets from an inode in a snapshot.
+func (c *call) keptMetadata(from, dir *fs.Attr) (vfs.Metadata, error) {
 	set := fs.Setattr{Set: fs.SetMtime, Mtime: from.Mtime}
 	if c.tree.User.Root {
 		set.Set, set.UID, set.GID = set.Set|fs.SetUID|fs.SetGID, from.UID, from.GID
 	}
-	if from.Type != fs.TypeSymlink { // these have neither a mode nor ACLs
-		if err := c.keepXattrs(from, to); err != nil {
-			return fs.Attr{}, err
-		}
-		// After the ACL, which would change the mode.
-		set.Set, set.Mode = set.Set|fs.SetMode, from.Mode
-		if !c.tree.User.Root {
-			set.Mode &^= fs.ModeSetuid | fs.ModeSetgid
+	if from.Type == fs.TypeSymlink { // these have neither a mode nor ACLs
+		return vfs.Metadata{Attr: set}, nil
+	}
+	set.Set, set.Mode = set.Set|fs.SetMode, from.Mode
+	if !c.tree.User.Root {
+		set.Mode &^= fs.ModeSetuid | fs.ModeSetgid
+		if from.IsDir() { // it passes on the group that it has inherited, as any new directory does
+			set.Mode |= dir.Mode & fs.ModeSetgid
 		}
 	}
-	return c.fs.Setattr(c.ctx, to, set)
+	xattrs, err := c.keptXattrs(from)
+	return vfs.Metadata{Attr: set, Xattrs: func(fs.Time) []vfs.Xattr { return xattrs }}, err
 }
 
-// keepXattrs copies ACLs and other extended attributes.
-func (c *call) keepXattrs(from *fs.Attr, to fs.Ino) error {
+// keptXattrs returns the changes that copy ACLs and other extended attributes.
+func (c *call) keptXattrs(from *fs.Attr) (changes []vfs.Xattr, err error) {
 	names, err := vfs.ReadPast(c.ctx, c.fs.FS, from.Ino, func(ctx context.Context, m fs.Reader) ([]string, error) { return m.Listxattr(ctx, from.Ino) })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, name := range names {
 		if !c.tree.User.Root && !fs.IsACL(name) && !strings.HasPrefix(name, "user.") {
 			continue
 		}
 		value, err := c.fs.Getxattr(c.ctx, from.Ino, name)
-		if err == nil {
-			err = c.fs.Setxattr(c.ctx, to, name, value, 0)
-		}
 		if err != nil {
-			return fmt.Errorf("copy the attribute %s: %w", name, err)
+			return nil, fmt.Errorf("copy the attribute %s: %w", name, err)
 		}
+		changes = append(changes, vfs.Xattr{Name: name, Value: value})
 	}
 	for _, name := range []string{fs.XattrACLAccess, fs.XattrACLDefault} {
-		if slices.Contains(names, name) {
-			continue
-		}
-		// It may have inherited one from its new parent.
-		if err := c.fs.Removexattr(c.ctx, to, name); err != nil && !errors.Is(err, fs.ErrNoXattr) {
-			return fmt.Errorf("remove the attribute %s: %w", name, err)
+		if !slices.Contains(names, name) { // the copy may inherit one from its new parent
+			changes = append(changes, vfs.Xattr{Name: name, Remove: true})
 		}
 	}
-	return nil
+	return changes, nil
 }

@@ -100,7 +100,7 @@ type call struct {
 	r    *http.Request
 	ctx  context.Context
 	path path
-	pre  preconditions
+	pre  access.Preconditions
 	done Done
 }
 
@@ -163,8 +163,16 @@ func (c *call) run(rawPath string) (err error) {
 	if c.path, err = cleanEscaped(rawPath); err != nil {
 		return err
 	}
-	if c.pre, err = parsePreconditions(c.r.Header); err != nil {
+	if c.pre, err = access.ParsePreconditions(c.r.Header); err != nil {
 		return err
+	}
+	if route.method != http.MethodGet && route.method != http.MethodHead {
+		if err := access.CheckChangeHeaders(c.r.Header); err != nil {
+			return err
+		}
+	}
+	if c.r.Header.Get("If") != "" {
+		return newError(http.StatusBadRequest, "invalid", "the header If belongs to WebDAV: use If-Match")
 	}
 	if c.fs.FS, err = c.s.cfg.FS(c.ctx); err != nil {
 		return fmt.Errorf("open a session with the cluster: %w", err)

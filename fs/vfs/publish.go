@@ -37,25 +37,55 @@ func (g Guards) before(ops ...fs.Op) []fs.Op {
 // ErrNotExist if parent is gone, and ErrStale if the file is gone because its session has ended. If
 // any data written through h was lost, it returns that error.
 func (h *Handle) LinkNew(ctx context.Context, parent fs.Ino, name string) (fs.Attr, error) {
+	a, _, err := h.LinkWith(ctx, NewName{Parent: parent, Name: name}, Metadata{})
+	return a, err
+}
+
+// NewName is a name for a file, possibly below directories that do not exist yet.
+type NewName struct {
+	Parent  fs.Ino
+	Dirs    []string // directories to create: the first in Parent, each other in the one before
+	DirMode uint32   // of these directories, before the umask
+	Maker   Caller   // of these directories
+	Name    string   // in the last of these directories, or else in Parent
+}
+
+// LinkWith is LinkNew that also sets metadata and creates directories, all in one transaction. It
+// returns the attributes of these directories, too. ErrExist: the first name is taken.
+func (h *Handle) LinkWith(ctx context.Context, to NewName, m Metadata) (file fs.Attr, dirs []fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()
-	done, _, err := h.f.client.Acquire(ctx, parent, h.Ino())
+	var ops []fs.Op
+	parent := to.Parent
+	for _, name := range to.Dirs {
+		op := &fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: to.DirMode}
+		if err := h.f.complete(ctx, to.Maker, op); err != nil {
+			return fs.Attr{}, nil, err
+		}
+		ops, parent = append(ops, op), op.Ino
+	}
+	done, _, err := h.f.client.Acquire(ctx, to.Parent, h.Ino())
 	if err != nil {
-		return fs.Attr{}, h.orLost(ctx, err)
+		return fs.Attr{}, nil, h.orLost(ctx, err)
 	}
 	defer done()
 	if err := h.n.Lock(ctx); err != nil {
-		return fs.Attr{}, err
+		return fs.Attr{}, nil, err
 	}
 	defer h.n.Unlock()
 	if err := h.complete(ctx); err != nil {
-		return fs.Attr{}, err
+		return fs.Attr{}, nil, err
 	}
-	r, err := writeback.Last(h.f.writer.DoAcquired(ctx, &fs.Link{Ino: h.Ino(), Parent: parent, Name: name, Time: h.f.now()}))
+	now := h.f.now()
+	ops = append(append(ops, m.ops(h.Ino(), now)...), &fs.Link{Ino: h.Ino(), Parent: parent, Name: to.Name, Time: now})
+	results, err := h.f.writer.DoAcquired(ctx, ops...)
 	if err != nil {
-		return fs.Attr{}, h.orLost(ctx, err)
+		return fs.Attr{}, nil, h.orLost(ctx, err)
 	}
-	return h.n.Observe(r.Attr), nil
+	for i := range to.Dirs {
+		dirs = append(dirs, results[i].Attr)
+	}
+	return h.n.Observe(results[len(results)-1].Attr), dirs, nil
 }
 
 // orLost returns err, or ErrStale if err says that something does not exist and that is the file
@@ -75,6 +105,11 @@ func (h *Handle) orLost(ctx context.Context, err error) error {
 // g does not hold, ErrTooManyExtents if the two files have too many extents for one transaction,
 // and ErrStale and lost data as for LinkNew.
 func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
+	return h.ReplaceWith(ctx, g, Metadata{})
+}
+
+// ReplaceWith is Replace that also sets metadata, in the same transaction.
+func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr, error) {
 	if g.Ino == h.Ino() {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", g.Ino, fs.ErrInvalid)
 	}
@@ -103,7 +138,7 @@ func (h *Handle) Replace(ctx context.Context, g Guard) (fs.Attr, error) {
 	if _, err := dst.Drain(ctx); err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := h.f.replace(ctx, g, h.Ino(), h.n.Attr().Size)
+	r, err := h.f.replace(ctx, g, h.Ino(), h.n.Attr().Size, m)
 	if err != nil {
 		return fs.Attr{}, fs.StaleIfGone(err) // if dst is gone that is a conflict, so this error is about the source
 	}
@@ -128,7 +163,7 @@ func (h *Handle) complete(ctx context.Context) error {
 // many extents.
 var replaceSteps = [...]uint64{1, 8, 64, 512}
 
-func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64) (fs.Result, error) {
+func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64, m Metadata) (fs.Result, error) {
 	var err error
 	old := uint64(0)
 	for _, steps := range replaceSteps {
@@ -143,7 +178,9 @@ func (f *FS) replace(ctx context.Context, g Guard, src fs.Ino, size uint64) (fs.
 			old = a.Size
 		}
 		var results []fs.Result
-		results, err = f.writer.DoAcquired(ctx, Guards{g}.before(replaceOps(g.Ino, old, src, size, steps, f.now())...)...)
+		now := f.now()
+		ops := append(replaceOps(g.Ino, old, src, size, steps, now), m.ops(g.Ino, now)...)
+		results, err = f.writer.DoAcquired(ctx, Guards{g}.before(ops...)...)
 		if err == nil {
 			return results[len(results)-1], nil
 		}
@@ -167,4 +204,25 @@ func replaceOps(dst fs.Ino, old uint64, src fs.Ino, size, steps uint64, now fs.T
 		ops = append(ops, &fs.Clone{Src: src, SrcOff: off, Dst: dst, DstOff: off, Len: n, Time: now, KillPriv: true})
 	}
 	return ops
+}
+
+// RenameAside is RenameIf for a new name that is taken by a file of any type, or by a directory with
+// entries. The same transaction first gives that one the name aside, in its directory. Flags and
+// Time of op are set here.
+func (f *FS) RenameAside(ctx context.Context, g Guards, op fs.Rename, aside string) error {
+	needs, err := f.prepareMove(ctx, op.Parent, op.Name)
+	if err != nil {
+		return err
+	}
+	op.Flags, op.Time = fs.RenameNoReplace, f.now()
+	first := op
+	first.Parent, first.Name, first.NewName = op.NewParent, op.NewName, aside
+	results, err := f.writer.DoAfter(ctx, needs, g.before(&first, &op)...)
+	if err != nil {
+		return err
+	}
+	for _, r := range results[len(g):] {
+		f.writer.ObserveChange(r.Attr)
+	}
+	return nil
 }

@@ -17,11 +17,19 @@ func (v View) QuotaScanning() (bool, error) {
 }
 
 // PayersMayChange reports whether the quota scan is changing who pays for an inode, or for what is
-// created in a directory.
+// created in a directory. That is also true for a directory whose own quota waits for the scan.
 func (v View) PayersMayChange(ino fs.Ino) (bool, error) {
 	var a accounting
-	if _, err := get(v.r, []byte(keyAccounting), &a); err != nil || a.nextUncounted != 0 || a.walking == 0 {
+	if _, err := get(v.r, []byte(keyAccounting), &a); err != nil || a.nextUncounted != 0 {
 		return a.nextUncounted != 0, err
+	}
+	if a.waiting > 0 {
+		if own, err := readAccount(v.r, treeKey(ino)); err != nil || own.exists && own.phase == treeWaiting {
+			return err == nil, err
+		}
+	}
+	if a.walking == 0 {
+		return false, nil
 	}
 	return v.Within(ino, a.walking)
 }

@@ -1,0 +1,72 @@
+package vfs
+
+import (
+	"bytes"
+	"context"
+
+	"dfs/fs"
+	"dfs/fs/vfs/writeback"
+)
+
+// Metadata is what a file gets in the same transaction that makes it, or its new content, visible.
+// So nobody sees the one without the other, and a refused change leaves neither.
+type Metadata struct {
+	// Xattrs returns the extended attributes to change. now is the time of the transaction, and so
+	// the file's next ctime. It may be called more than once, and may be nil.
+	Xattrs func(now fs.Time) []Xattr
+	// Attr is applied after them. Its Ino and Time are ignored, and it must not set the size.
+	Attr fs.Setattr
+}
+
+// Xattr is a change of an extended attribute.
+type Xattr struct {
+	Name   string
+	Value  []byte
+	Remove bool // fails with ErrNoXattr if it is missing, unless it is an ACL
+}
+
+// ops returns the operations that give an inode the metadata.
+func (m *Metadata) ops(ino fs.Ino, now fs.Time) (ops []fs.Op) {
+	if m.Xattrs != nil {
+		for _, x := range m.Xattrs(now) {
+			ops = append(ops, x.op(ino, now))
+		}
+	}
+	if set := m.Attr; set.Set != 0 {
+		set.Ino, set.Time = ino, now
+		ops = append(ops, &set)
+	}
+	return ops
+}
+
+func (x *Xattr) op(ino fs.Ino, now fs.Time) fs.Op {
+	if x.Remove {
+		return &fs.Removexattr{Ino: ino, Name: x.Name, Time: now}
+	}
+	return &fs.Setxattr{Ino: ino, Name: x.Name, Value: bytes.Clone(x.Value), Time: now}
+}
+
+// CreateWith makes a directory or a symlink together with its metadata. The caller sets Parent,
+// Name, Type, Mode and Target of op.
+func (f *FS) CreateWith(ctx context.Context, who Caller, op fs.Create, m Metadata) (fs.Attr, error) {
+	if err := f.complete(ctx, who, &op); err != nil {
+		return fs.Attr{}, err
+	}
+	done, _, err := f.client.Acquire(ctx, op.Parent) // nobody has a lease on the new inode
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	defer done()
+	r, err := writeback.Last(f.writer.DoAcquired(ctx, append([]fs.Op{&op}, m.ops(op.Ino, op.Time)...)...))
+	return r.Attr, err
+}
+
+// ChangeXattrIf changes an extended attribute in the namespace "user." of the inode that g names.
+// ErrConflict: g does not hold.
+func (f *FS) ChangeXattrIf(ctx context.Context, g Guard, x Xattr) error {
+	r, err := writeback.Last(f.writer.Do(ctx, Guards{g}.before(x.op(g.Ino, f.now()))...))
+	if err == nil {
+		f.writer.ObserveChange(r.Attr)
+	}
+	return err
+}
