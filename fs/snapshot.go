@@ -1,6 +1,10 @@
 package fs
 
-import "context"
+import (
+	"context"
+	"strings"
+	"time"
+)
 
 // SnapshotsMax bounds how many snapshots there are at a time.
 const SnapshotsMax = 1024
@@ -12,18 +16,68 @@ type Snapshot struct {
 	Time Time   // when it was made
 	// Bytes of files that only this snapshot has. Its removal would free about that much, times the number
 	// of replicas.
-	Bytes uint64
+	Bytes  uint64
+	Origin SnapshotOrigin // empty from nodes of older versions
+	By     string         // the name in the certificate of the caller that made it; empty: unknown
+}
+
+// SnapshotOrigin says who has made a snapshot. The cluster removes only those that its schedule has
+// made.
+type SnapshotOrigin string
+
+// The origins of snapshots.
+const (
+	OriginManual SnapshotOrigin = "manual" // a person or a program has asked for it
+	OriginHourly SnapshotOrigin = "hourly"
+	OriginDaily  SnapshotOrigin = "daily"
+)
+
+// Automatic reports whether the schedule has made the snapshot.
+func (o SnapshotOrigin) Automatic() bool { return o == OriginHourly || o == OriginDaily }
+
+// SnapshotTimeFormat is that of the time in the name of an automatic snapshot.
+const SnapshotTimeFormat = "2006-01-02_15.04"
+
+// OriginByName returns the origin of a snapshot from before origins were recorded. It is automatic
+// only if it has the name that the schedule would have given it at that time, in some time zone.
+func OriginByName(name string, made Time) SnapshotOrigin {
+	const zoneMax = 15 * time.Hour
+	prefix, rest, _ := strings.Cut(name, "-")
+	named, err := time.Parse(SnapshotTimeFormat, rest)
+	if o := SnapshotOrigin(prefix); o.Automatic() && err == nil && named.Sub(made.Std()).Abs() < zoneMax {
+		return o
+	}
+	return OriginManual
+}
+
+// SnapshotsStatus describes the snapshots in Status.
+type SnapshotsStatus struct {
+	Manual, Automatic int
+	Bytes             uint64 // of BlobsStatus.LiveBytes, mapped only by snapshots
+	// Expired lists the last automatic snapshots that the cluster has removed, in that order: up to
+	// ExpiredMax that were removed early, and as many others.
+	Expired []ExpiredSnapshot
+}
+
+// ExpiredMax bounds SnapshotsStatus.Expired.
+const ExpiredMax = 32
+
+// ExpiredSnapshot is an automatic snapshot that the cluster has removed.
+type ExpiredSnapshot struct {
+	Name   string
+	Time   Time   // when it was removed
+	Reason string // a clause that can follow "because"
+	Early  bool   // it was removed to free space, although the schedule would have kept it
 }
 
 // SnapshotSchedule says how many automatic snapshots are kept. One is made every hour or day, and the
-// oldest one is removed. While a node is nearly full, they are removed earlier.
+// oldest one is removed. While the cluster is nearly full, they are removed earlier.
 type SnapshotSchedule struct{ Hourly, Daily int }
 
 // DefaultSnapshotSchedule applies until another schedule is set.
 var DefaultSnapshotSchedule = SnapshotSchedule{Hourly: 24, Daily: 7}
 
-// The names of automatic snapshots begin with these, and end with the time. Others with such a name count
-// as automatic, too.
+// The names of automatic snapshots begin with these, and end with the time.
 const (
 	HourlySnapshot = "hourly-"
 	DailySnapshot  = "daily-"

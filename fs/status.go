@@ -18,7 +18,7 @@ type Admin interface {
 	// Raft returns the node's view of Raft.
 	Raft(ctx context.Context) (*RaftStatus, error)
 	// Explain returns everything that the node's state says about a path from the root. Symlinks
-	// are not followed. ErrNotExist, ErrNotDir.
+	// are not followed. The path may lead through a directory .snapshots. ErrNotExist, ErrNotDir.
 	Explain(ctx context.Context, path string) (*Explanation, error)
 }
 
@@ -60,6 +60,10 @@ type Status struct {
 	// Certificates lists the names in the certificates that the answering node has seen since it was
 	// started. Only operators get it; it is empty without TLS and from nodes of older versions.
 	Certificates []string `json:",omitempty"`
+	// Incidents are those that the answering node knows of.
+	Incidents []Incident `json:"Incidents"`
+	// Snapshots is zero from nodes of older versions.
+	Snapshots SnapshotsStatus
 }
 
 // Electorate returns the number of voters, and how many of them can vote according to gossip.
@@ -112,9 +116,9 @@ type SessionStatus struct {
 type BlobsStatus struct {
 	Count           uint64
 	Bytes           uint64 // sum of the blobs' lengths; replicas are not counted
-	LiveBytes       uint64 // bytes that files still map
+	LiveBytes       uint64 // bytes that files and snapshots still map
 	UnderReplicated uint64 // blobs with fewer replicas than they should have
-	Garbage         uint64 // blobs that no file maps, and that will be deleted
+	Garbage         uint64 // blobs that no file or snapshot maps, and that will be deleted
 	CodedBytes      uint64 // of Bytes, erasure-coded file data; without the parity
 }
 
@@ -154,6 +158,8 @@ type Upkeep struct {
 	// it has reached, 0 … 1.
 	ScrubBegan Time
 	ScrubDone  float64
+	Collected  uint64 // garbage blobs that this node has deleted from the cluster, as the leader
+	Dropped    uint64 // own copies that were deleted because the metadata does not need them here
 }
 
 // DiskState is the state of a disk with file data.
@@ -221,6 +227,11 @@ type RaftStatus struct {
 	// leader itself, -1: never.
 	ContactMillis int64
 	Servers       []RaftServer // by id
+	// LastTime is when a leader wrote the last log entry, by that leader's clock; 0: unknown.
+	LastTime Time `json:"LastTime"`
+	// Restored says that the node runs on a copy of its metadata directory, and has not caught up
+	// with a leader since. Until then it votes only while all other voters answer.
+	Restored bool `json:"Restored"`
 }
 
 // LogEnd is the last entry of a node's Raft log.
@@ -267,10 +278,12 @@ type Explanation struct {
 type BlobOrigin struct {
 	BlobInfo
 	Wanted    int    // how many replicas the blob should have
-	LiveBytes uint64 // bytes that files map; a byte that is mapped twice counts twice
+	LiveBytes uint64 // bytes that files and snapshots map; a byte that is mapped twice counts twice
 	Tx        TxID   // the transaction that created the blob
 	Index     uint64 // Raft index of that transaction's decision
 	Stripe    BlobID // the stripe of an erasure-coded blob; zero: it is replicated
+	// SnapshotBytes is the part of LiveBytes that only snapshots map. Only Admin.Explain counts it.
+	SnapshotBytes uint64 `json:",omitempty"`
 }
 
 // Needed reports whether the blob must be kept, for files or for other blobs of its stripe.

@@ -158,6 +158,11 @@ func (n *Node) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool
 	})
 }
 
+// FlushMounts returns when all mounts have committed what programs have written before the call.
+func (n *Node) FlushMounts(ctx context.Context) error {
+	return doAtLeader(ctx, n, func(ctx context.Context, l *leader.Leader) error { return l.FlushMounts(ctx) })
+}
+
 // CreateSnapshot implements fs.Snapshots.
 func (n *Node) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
 	return doAtLeader(ctx, n, func(ctx context.Context, l *leader.Leader) error { return l.CreateSnapshot(ctx, name, now) })

@@ -16,9 +16,12 @@ import (
 
 var _ fs.Snapshots = (*Leader)(nil)
 
+// FlushMounts returns when all mounts have committed what programs have written before the call.
+func (l *Leader) FlushMounts(ctx context.Context) error { return l.sessions.leases.Settle(ctx) }
+
 // CreateSnapshot implements fs.Snapshots.
 func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
-	err := l.sessions.leases.Settle(ctx)
+	err := l.FlushMounts(ctx)
 	if err == nil {
 		_, err = l.change(ctx, &command.CreateSnapshot{Name: name, Time: now})
 	}
@@ -59,7 +62,7 @@ func (l *Leader) Snapshots(ctx context.Context) (list []fs.Snapshot, schedule fs
 // SnapshotDiff implements fs.Snapshots.
 func (l *Leader) SnapshotDiff(ctx context.Context, from, to string, at fs.DiffPosition) (list []fs.SnapshotChange, next fs.DiffPosition, err error) {
 	if to == "" && at == (fs.DiffPosition{}) {
-		if err := l.sessions.leases.Settle(ctx); err != nil {
+		if err := l.FlushMounts(ctx); err != nil {
 			return nil, next, err
 		}
 	}

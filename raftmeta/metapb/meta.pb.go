@@ -4476,6 +4476,8 @@ type StatusReply struct {
 	Disks             []*DiskStatus          `protobuf:"bytes,22,rep,name=disks,proto3" json:"disks,omitempty"`
 	Changed           uint64                 `protobuf:"varint,23,opt,name=changed,proto3" json:"changed,omitempty"`          // Raft index of the last entry that has changed the metadata
 	Certificates      []string               `protobuf:"bytes,24,rep,name=certificates,proto3" json:"certificates,omitempty"` // names that the answering node has seen since its start; only for operators
+	Incidents         []*Incident            `protobuf:"bytes,25,rep,name=incidents,proto3" json:"incidents,omitempty"`
+	Snapshots         *SnapshotsStatus       `protobuf:"bytes,26,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -4678,6 +4680,224 @@ func (x *StatusReply) GetCertificates() []string {
 	return nil
 }
 
+func (x *StatusReply) GetIncidents() []*Incident {
+	if x != nil {
+		return x.Incidents
+	}
+	return nil
+}
+
+func (x *StatusReply) GetSnapshots() *SnapshotsStatus {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
+type Incident struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Addr          string                 `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
+	Time          int64                  `protobuf:"fixed64,4,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Incident) Reset() {
+	*x = Incident{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Incident) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Incident) ProtoMessage() {}
+
+func (x *Incident) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Incident.ProtoReflect.Descriptor instead.
+func (*Incident) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *Incident) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Incident) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Incident) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+func (x *Incident) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+type SnapshotsStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Manual        uint32                 `protobuf:"varint,1,opt,name=manual,proto3" json:"manual,omitempty"`
+	Automatic     uint32                 `protobuf:"varint,2,opt,name=automatic,proto3" json:"automatic,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Expired       []*ExpiredSnapshot     `protobuf:"bytes,4,rep,name=expired,proto3" json:"expired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotsStatus) Reset() {
+	*x = SnapshotsStatus{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotsStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotsStatus) ProtoMessage() {}
+
+func (x *SnapshotsStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotsStatus.ProtoReflect.Descriptor instead.
+func (*SnapshotsStatus) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *SnapshotsStatus) GetManual() uint32 {
+	if x != nil {
+		return x.Manual
+	}
+	return 0
+}
+
+func (x *SnapshotsStatus) GetAutomatic() uint32 {
+	if x != nil {
+		return x.Automatic
+	}
+	return 0
+}
+
+func (x *SnapshotsStatus) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *SnapshotsStatus) GetExpired() []*ExpiredSnapshot {
+	if x != nil {
+		return x.Expired
+	}
+	return nil
+}
+
+type ExpiredSnapshot struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Time          int64                  `protobuf:"fixed64,2,opt,name=time,proto3" json:"time,omitempty"`
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Early         bool                   `protobuf:"varint,4,opt,name=early,proto3" json:"early,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpiredSnapshot) Reset() {
+	*x = ExpiredSnapshot{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpiredSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpiredSnapshot) ProtoMessage() {}
+
+func (x *ExpiredSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpiredSnapshot.ProtoReflect.Descriptor instead.
+func (*ExpiredSnapshot) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{66}
+}
+
+func (x *ExpiredSnapshot) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ExpiredSnapshot) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *ExpiredSnapshot) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ExpiredSnapshot) GetEarly() bool {
+	if x != nil {
+		return x.Early
+	}
+	return false
+}
+
 // DiskStatus describes one of the disks with file data of the answering node.
 type DiskStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4696,7 +4916,7 @@ type DiskStatus struct {
 
 func (x *DiskStatus) Reset() {
 	*x = DiskStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4708,7 +4928,7 @@ func (x *DiskStatus) String() string {
 func (*DiskStatus) ProtoMessage() {}
 
 func (x *DiskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[64]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4721,7 +4941,7 @@ func (x *DiskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskStatus.ProtoReflect.Descriptor instead.
 func (*DiskStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{64}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DiskStatus) GetPath() string {
@@ -4797,7 +5017,7 @@ type ChangeDiskRequest struct {
 
 func (x *ChangeDiskRequest) Reset() {
 	*x = ChangeDiskRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4809,7 +5029,7 @@ func (x *ChangeDiskRequest) String() string {
 func (*ChangeDiskRequest) ProtoMessage() {}
 
 func (x *ChangeDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[65]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4822,7 +5042,7 @@ func (x *ChangeDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDiskRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDiskRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{65}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ChangeDiskRequest) GetPath() string {
@@ -4854,7 +5074,7 @@ type Relocation struct {
 
 func (x *Relocation) Reset() {
 	*x = Relocation{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4866,7 +5086,7 @@ func (x *Relocation) String() string {
 func (*Relocation) ProtoMessage() {}
 
 func (x *Relocation) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[66]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4879,7 +5099,7 @@ func (x *Relocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relocation.ProtoReflect.Descriptor instead.
 func (*Relocation) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{66}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Relocation) GetRunning() bool {
@@ -4934,13 +5154,15 @@ type Upkeep struct {
 	Whole         uint64                 `protobuf:"varint,6,opt,name=whole,proto3" json:"whole,omitempty"`
 	ScrubBegan    int64                  `protobuf:"fixed64,7,opt,name=scrub_began,json=scrubBegan,proto3" json:"scrub_began,omitempty"`
 	ScrubDone     float64                `protobuf:"fixed64,8,opt,name=scrub_done,json=scrubDone,proto3" json:"scrub_done,omitempty"`
+	Collected     uint64                 `protobuf:"varint,9,opt,name=collected,proto3" json:"collected,omitempty"`
+	Dropped       uint64                 `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Upkeep) Reset() {
 	*x = Upkeep{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5174,7 @@ func (x *Upkeep) String() string {
 func (*Upkeep) ProtoMessage() {}
 
 func (x *Upkeep) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[67]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5187,7 @@ func (x *Upkeep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upkeep.ProtoReflect.Descriptor instead.
 func (*Upkeep) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{67}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Upkeep) GetRepaired() uint64 {
@@ -5024,6 +5246,20 @@ func (x *Upkeep) GetScrubDone() float64 {
 	return 0
 }
 
+func (x *Upkeep) GetCollected() uint64 {
+	if x != nil {
+		return x.Collected
+	}
+	return 0
+}
+
+func (x *Upkeep) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
 type Activity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ops           uint64                 `protobuf:"varint,1,opt,name=ops,proto3" json:"ops,omitempty"`
@@ -5038,7 +5274,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +5286,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[68]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5299,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{68}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Activity) GetOps() uint64 {
@@ -5124,7 +5360,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5136,7 +5372,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[69]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5149,7 +5385,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{69}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *NodeStatus) GetInfo() *NodeInfo {
@@ -5225,7 +5461,7 @@ type SessionStatus struct {
 
 func (x *SessionStatus) Reset() {
 	*x = SessionStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5237,7 +5473,7 @@ func (x *SessionStatus) String() string {
 func (*SessionStatus) ProtoMessage() {}
 
 func (x *SessionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[70]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5250,7 +5486,7 @@ func (x *SessionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionStatus.ProtoReflect.Descriptor instead.
 func (*SessionStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{70}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SessionStatus) GetSession() *Session {
@@ -5330,7 +5566,7 @@ type BlobsStatus struct {
 
 func (x *BlobsStatus) Reset() {
 	*x = BlobsStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5342,7 +5578,7 @@ func (x *BlobsStatus) String() string {
 func (*BlobsStatus) ProtoMessage() {}
 
 func (x *BlobsStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[71]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5355,7 +5591,7 @@ func (x *BlobsStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsStatus.ProtoReflect.Descriptor instead.
 func (*BlobsStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{71}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *BlobsStatus) GetCount() uint64 {
@@ -5409,7 +5645,7 @@ type TransactionsRequest struct {
 
 func (x *TransactionsRequest) Reset() {
 	*x = TransactionsRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5421,7 +5657,7 @@ func (x *TransactionsRequest) String() string {
 func (*TransactionsRequest) ProtoMessage() {}
 
 func (x *TransactionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[72]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5434,7 +5670,7 @@ func (x *TransactionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionsRequest.ProtoReflect.Descriptor instead.
 func (*TransactionsRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{72}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TransactionsRequest) GetLimit() uint32 {
@@ -5453,7 +5689,7 @@ type TransactionsReply struct {
 
 func (x *TransactionsReply) Reset() {
 	*x = TransactionsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5465,7 +5701,7 @@ func (x *TransactionsReply) String() string {
 func (*TransactionsReply) ProtoMessage() {}
 
 func (x *TransactionsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5478,7 +5714,7 @@ func (x *TransactionsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionsReply.ProtoReflect.Descriptor instead.
 func (*TransactionsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TransactionsReply) GetTransactions() []*TxStatus {
@@ -5504,7 +5740,7 @@ type TxStatus struct {
 
 func (x *TxStatus) Reset() {
 	*x = TxStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5516,7 +5752,7 @@ func (x *TxStatus) String() string {
 func (*TxStatus) ProtoMessage() {}
 
 func (x *TxStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5529,7 +5765,7 @@ func (x *TxStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxStatus.ProtoReflect.Descriptor instead.
 func (*TxStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *TxStatus) GetId() *TxID {
@@ -5603,14 +5839,16 @@ type RaftReply struct {
 	Snapshot      uint64                 `protobuf:"varint,11,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	ContactMillis int64                  `protobuf:"zigzag64,12,opt,name=contact_millis,json=contactMillis,proto3" json:"contact_millis,omitempty"`
 	Servers       []*RaftServer          `protobuf:"bytes,13,rep,name=servers,proto3" json:"servers,omitempty"`
-	LastTerm      uint64                 `protobuf:"varint,14,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"` // term of the entry last
+	LastTerm      uint64                 `protobuf:"varint,14,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`  // term of the entry last
+	LastTime      int64                  `protobuf:"fixed64,15,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"` // when a leader wrote the last log entry
+	Restored      bool                   `protobuf:"varint,16,opt,name=restored,proto3" json:"restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftReply) Reset() {
 	*x = RaftReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5622,7 +5860,7 @@ func (x *RaftReply) String() string {
 func (*RaftReply) ProtoMessage() {}
 
 func (x *RaftReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5635,7 +5873,7 @@ func (x *RaftReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftReply.ProtoReflect.Descriptor instead.
 func (*RaftReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RaftReply) GetCluster() string {
@@ -5736,6 +5974,20 @@ func (x *RaftReply) GetLastTerm() uint64 {
 	return 0
 }
 
+func (x *RaftReply) GetLastTime() int64 {
+	if x != nil {
+		return x.LastTime
+	}
+	return 0
+}
+
+func (x *RaftReply) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
 // RecoverRequest makes a node the only voter. It names the last entry of the node's log, and the node
 // refuses if that is not true any more.
 type RecoverRequest struct {
@@ -5748,7 +6000,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5760,7 +6012,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5773,7 +6025,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RecoverRequest) GetLast() uint64 {
@@ -5804,7 +6056,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5816,7 +6068,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5829,7 +6081,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RaftServer) GetId() string {
@@ -5883,7 +6135,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5895,7 +6147,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5908,7 +6160,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ExplainRequest) GetPath() []byte {
@@ -5936,7 +6188,7 @@ type ExplainReply struct {
 
 func (x *ExplainReply) Reset() {
 	*x = ExplainReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5948,7 +6200,7 @@ func (x *ExplainReply) String() string {
 func (*ExplainReply) ProtoMessage() {}
 
 func (x *ExplainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5961,7 +6213,7 @@ func (x *ExplainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainReply.ProtoReflect.Descriptor instead.
 func (*ExplainReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ExplainReply) GetPath() []byte {
@@ -6041,14 +6293,15 @@ type BlobOrigin struct {
 	LiveBytes     uint64                 `protobuf:"varint,3,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`
 	Tx            *TxID                  `protobuf:"bytes,4,opt,name=tx,proto3" json:"tx,omitempty"`
 	Index         uint64                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
-	Stripe        *BlobID                `protobuf:"bytes,6,opt,name=stripe,proto3" json:"stripe,omitempty"` // absent: the blob is in none
+	Stripe        *BlobID                `protobuf:"bytes,6,opt,name=stripe,proto3" json:"stripe,omitempty"`                                     // absent: the blob is in none
+	SnapshotBytes uint64                 `protobuf:"varint,7,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"` // only in ExplainReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BlobOrigin) Reset() {
 	*x = BlobOrigin{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6060,7 +6313,7 @@ func (x *BlobOrigin) String() string {
 func (*BlobOrigin) ProtoMessage() {}
 
 func (x *BlobOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6073,7 +6326,7 @@ func (x *BlobOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobOrigin.ProtoReflect.Descriptor instead.
 func (*BlobOrigin) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *BlobOrigin) GetInfo() *BlobInfo {
@@ -6118,6 +6371,13 @@ func (x *BlobOrigin) GetStripe() *BlobID {
 	return nil
 }
 
+func (x *BlobOrigin) GetSnapshotBytes() uint64 {
+	if x != nil {
+		return x.SnapshotBytes
+	}
+	return 0
+}
+
 // QuotaOf is a user, or else a directory tree, by its path. Paths may contain any bytes except NUL.
 type QuotaOf struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6130,7 +6390,7 @@ type QuotaOf struct {
 
 func (x *QuotaOf) Reset() {
 	*x = QuotaOf{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6142,7 +6402,7 @@ func (x *QuotaOf) String() string {
 func (*QuotaOf) ProtoMessage() {}
 
 func (x *QuotaOf) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6155,7 +6415,7 @@ func (x *QuotaOf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaOf.ProtoReflect.Descriptor instead.
 func (*QuotaOf) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *QuotaOf) GetUser() bool {
@@ -6189,7 +6449,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6201,7 +6461,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6214,7 +6474,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Limits) GetBytes() uint64 {
@@ -6243,7 +6503,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6255,7 +6515,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6268,7 +6528,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SetQuotaRequest) GetOf() *QuotaOf {
@@ -6309,7 +6569,7 @@ type QuotaID struct {
 
 func (x *QuotaID) Reset() {
 	*x = QuotaID{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6321,7 +6581,7 @@ func (x *QuotaID) String() string {
 func (*QuotaID) ProtoMessage() {}
 
 func (x *QuotaID) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6334,7 +6594,7 @@ func (x *QuotaID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaID.ProtoReflect.Descriptor instead.
 func (*QuotaID) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *QuotaID) GetUser() bool {
@@ -6362,7 +6622,7 @@ type QuotasRequest struct {
 
 func (x *QuotasRequest) Reset() {
 	*x = QuotasRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6374,7 +6634,7 @@ func (x *QuotasRequest) String() string {
 func (*QuotasRequest) ProtoMessage() {}
 
 func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6387,7 +6647,7 @@ func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasRequest.ProtoReflect.Descriptor instead.
 func (*QuotasRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *QuotasRequest) GetAfter() *QuotaID {
@@ -6427,7 +6687,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6439,7 +6699,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6452,7 +6712,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Quota) GetId() *QuotaID {
@@ -6524,7 +6784,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6536,7 +6796,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6549,7 +6809,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Policy) GetReplicas() uint32 {
@@ -6590,7 +6850,7 @@ type SetPolicyRequest struct {
 
 func (x *SetPolicyRequest) Reset() {
 	*x = SetPolicyRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6602,7 +6862,7 @@ func (x *SetPolicyRequest) String() string {
 func (*SetPolicyRequest) ProtoMessage() {}
 
 func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6615,7 +6875,7 @@ func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetPolicyRequest) GetPath() []byte {
@@ -6641,7 +6901,7 @@ type QuotasReply struct {
 
 func (x *QuotasReply) Reset() {
 	*x = QuotasReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6653,7 +6913,7 @@ func (x *QuotasReply) String() string {
 func (*QuotasReply) ProtoMessage() {}
 
 func (x *QuotasReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6666,7 +6926,7 @@ func (x *QuotasReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasReply.ProtoReflect.Descriptor instead.
 func (*QuotasReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *QuotasReply) GetQuotas() []*Quota {
@@ -6687,7 +6947,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6699,7 +6959,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6712,7 +6972,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *WatchRequest) GetPath() []byte {
@@ -6746,7 +7006,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6758,7 +7018,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6771,7 +7031,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -6801,7 +7061,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +7073,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +7086,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Changes) GetWatched() uint64 {
@@ -6888,7 +7148,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6900,7 +7160,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6913,7 +7173,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Change) GetAt() *Position {
@@ -7038,7 +7298,7 @@ type BlobsRequest struct {
 
 func (x *BlobsRequest) Reset() {
 	*x = BlobsRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7310,7 @@ func (x *BlobsRequest) String() string {
 func (*BlobsRequest) ProtoMessage() {}
 
 func (x *BlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7323,7 @@ func (x *BlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsRequest.ProtoReflect.Descriptor instead.
 func (*BlobsRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *BlobsRequest) GetAfter() *BlobID {
@@ -7089,7 +7349,7 @@ type BlobsReply struct {
 
 func (x *BlobsReply) Reset() {
 	*x = BlobsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7101,7 +7361,7 @@ func (x *BlobsReply) String() string {
 func (*BlobsReply) ProtoMessage() {}
 
 func (x *BlobsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7114,7 +7374,7 @@ func (x *BlobsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsReply.ProtoReflect.Descriptor instead.
 func (*BlobsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *BlobsReply) GetBlobs() []*BlobOrigin {
@@ -7133,7 +7393,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7145,7 +7405,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7158,7 +7418,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CheckRequest) GetLost() []*BlobID {
@@ -7180,7 +7440,7 @@ type CheckReply struct {
 
 func (x *CheckReply) Reset() {
 	*x = CheckReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7192,7 +7452,7 @@ func (x *CheckReply) String() string {
 func (*CheckReply) ProtoMessage() {}
 
 func (x *CheckReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7205,7 +7465,7 @@ func (x *CheckReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckReply.ProtoReflect.Descriptor instead.
 func (*CheckReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CheckReply) GetShare() float64 {
@@ -7228,13 +7488,15 @@ type MetadataReport struct {
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Faults        [][]byte               `protobuf:"bytes,3,rep,name=faults,proto3" json:"faults,omitempty"`
 	Files         [][]byte               `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"`
+	SnapshotFiles [][]byte               `protobuf:"bytes,5,rep,name=snapshot_files,json=snapshotFiles,proto3" json:"snapshot_files,omitempty"`
+	Snapshots     []string               `protobuf:"bytes,6,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MetadataReport) Reset() {
 	*x = MetadataReport{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7246,7 +7508,7 @@ func (x *MetadataReport) String() string {
 func (*MetadataReport) ProtoMessage() {}
 
 func (x *MetadataReport) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7259,7 +7521,7 @@ func (x *MetadataReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetadataReport.ProtoReflect.Descriptor instead.
 func (*MetadataReport) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *MetadataReport) GetNode() string {
@@ -7290,6 +7552,20 @@ func (x *MetadataReport) GetFiles() [][]byte {
 	return nil
 }
 
+func (x *MetadataReport) GetSnapshotFiles() [][]byte {
+	if x != nil {
+		return x.SnapshotFiles
+	}
+	return nil
+}
+
+func (x *MetadataReport) GetSnapshots() []string {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
 type DumpPart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -7299,7 +7575,7 @@ type DumpPart struct {
 
 func (x *DumpPart) Reset() {
 	*x = DumpPart{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7311,7 +7587,7 @@ func (x *DumpPart) String() string {
 func (*DumpPart) ProtoMessage() {}
 
 func (x *DumpPart) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7324,7 +7600,7 @@ func (x *DumpPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpPart.ProtoReflect.Descriptor instead.
 func (*DumpPart) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DumpPart) GetData() []byte {
@@ -7344,7 +7620,7 @@ type SnapshotName struct {
 
 func (x *SnapshotName) Reset() {
 	*x = SnapshotName{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7356,7 +7632,7 @@ func (x *SnapshotName) String() string {
 func (*SnapshotName) ProtoMessage() {}
 
 func (x *SnapshotName) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7369,7 +7645,7 @@ func (x *SnapshotName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotName.ProtoReflect.Descriptor instead.
 func (*SnapshotName) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SnapshotName) GetName() string {
@@ -7392,13 +7668,15 @@ type Snapshot struct {
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Time          int64                  `protobuf:"fixed64,3,opt,name=time,proto3" json:"time,omitempty"` // nanoseconds since the Unix epoch
 	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Origin        string                 `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
+	By            string                 `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"` // name in the certificate of the caller that made it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7410,7 +7688,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7423,7 +7701,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Snapshot) GetId() uint32 {
@@ -7454,6 +7732,20 @@ func (x *Snapshot) GetBytes() uint64 {
 	return 0
 }
 
+func (x *Snapshot) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
+func (x *Snapshot) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 type SnapshotSchedule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hourly        uint32                 `protobuf:"varint,1,opt,name=hourly,proto3" json:"hourly,omitempty"`
@@ -7464,7 +7756,7 @@ type SnapshotSchedule struct {
 
 func (x *SnapshotSchedule) Reset() {
 	*x = SnapshotSchedule{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7476,7 +7768,7 @@ func (x *SnapshotSchedule) String() string {
 func (*SnapshotSchedule) ProtoMessage() {}
 
 func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7489,7 +7781,7 @@ func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSchedule.ProtoReflect.Descriptor instead.
 func (*SnapshotSchedule) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SnapshotSchedule) GetHourly() uint32 {
@@ -7516,7 +7808,7 @@ type SnapshotsReply struct {
 
 func (x *SnapshotsReply) Reset() {
 	*x = SnapshotsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7528,7 +7820,7 @@ func (x *SnapshotsReply) String() string {
 func (*SnapshotsReply) ProtoMessage() {}
 
 func (x *SnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7541,7 +7833,7 @@ func (x *SnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotsReply.ProtoReflect.Descriptor instead.
 func (*SnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SnapshotsReply) GetSnapshots() []*Snapshot {
@@ -7568,7 +7860,7 @@ type DiffPosition struct {
 
 func (x *DiffPosition) Reset() {
 	*x = DiffPosition{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7580,7 +7872,7 @@ func (x *DiffPosition) String() string {
 func (*DiffPosition) ProtoMessage() {}
 
 func (x *DiffPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7593,7 +7885,7 @@ func (x *DiffPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffPosition.ProtoReflect.Descriptor instead.
 func (*DiffPosition) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *DiffPosition) GetDir() uint64 {
@@ -7621,7 +7913,7 @@ type SnapshotDiffRequest struct {
 
 func (x *SnapshotDiffRequest) Reset() {
 	*x = SnapshotDiffRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7633,7 +7925,7 @@ func (x *SnapshotDiffRequest) String() string {
 func (*SnapshotDiffRequest) ProtoMessage() {}
 
 func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7646,7 +7938,7 @@ func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDiffRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotDiffRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SnapshotDiffRequest) GetFrom() string {
@@ -7681,7 +7973,7 @@ type SnapshotChange struct {
 
 func (x *SnapshotChange) Reset() {
 	*x = SnapshotChange{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7693,7 +7985,7 @@ func (x *SnapshotChange) String() string {
 func (*SnapshotChange) ProtoMessage() {}
 
 func (x *SnapshotChange) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7706,7 +7998,7 @@ func (x *SnapshotChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChange.ProtoReflect.Descriptor instead.
 func (*SnapshotChange) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SnapshotChange) GetKind() uint32 {
@@ -7740,7 +8032,7 @@ type SnapshotDiffReply struct {
 
 func (x *SnapshotDiffReply) Reset() {
 	*x = SnapshotDiffReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7752,7 +8044,7 @@ func (x *SnapshotDiffReply) String() string {
 func (*SnapshotDiffReply) ProtoMessage() {}
 
 func (x *SnapshotDiffReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7765,7 +8057,7 @@ func (x *SnapshotDiffReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDiffReply.ProtoReflect.Descriptor instead.
 func (*SnapshotDiffReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SnapshotDiffReply) GetChanges() []*SnapshotChange {
@@ -8133,7 +8425,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\"V\n" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
-	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xb7\x06\n" +
+	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xa8\a\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -8161,7 +8453,24 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"relocation\x12-\n" +
 	"\x05disks\x18\x16 \x03(\v2\x17.dfs.meta.v1.DiskStatusR\x05disks\x12\x18\n" +
 	"\achanged\x18\x17 \x01(\x04R\achanged\x12\"\n" +
-	"\fcertificates\x18\x18 \x03(\tR\fcertificates\"\xf7\x01\n" +
+	"\fcertificates\x18\x18 \x03(\tR\fcertificates\x123\n" +
+	"\tincidents\x18\x19 \x03(\v2\x15.dfs.meta.v1.IncidentR\tincidents\x12:\n" +
+	"\tsnapshots\x18\x1a \x01(\v2\x1c.dfs.meta.v1.SnapshotsStatusR\tsnapshots\"Z\n" +
+	"\bIncident\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
+	"\x04addr\x18\x03 \x01(\tR\x04addr\x12\x12\n" +
+	"\x04time\x18\x04 \x01(\x10R\x04time\"\x95\x01\n" +
+	"\x0fSnapshotsStatus\x12\x16\n" +
+	"\x06manual\x18\x01 \x01(\rR\x06manual\x12\x1c\n" +
+	"\tautomatic\x18\x02 \x01(\rR\tautomatic\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\x126\n" +
+	"\aexpired\x18\x04 \x03(\v2\x1c.dfs.meta.v1.ExpiredSnapshotR\aexpired\"g\n" +
+	"\x0fExpiredSnapshot\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x10R\x04time\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05early\x18\x04 \x01(\bR\x05early\"\xf7\x01\n" +
 	"\n" +
 	"DiskStatus\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
@@ -8185,7 +8494,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05began\x18\x03 \x01(\x10R\x05began\x12\x16\n" +
 	"\x06copied\x18\x04 \x01(\x04R\x06copied\x12!\n" +
 	"\fcopied_bytes\x18\x05 \x01(\x04R\vcopiedBytes\x12\x14\n" +
-	"\x05stuck\x18\x06 \x01(\x04R\x05stuck\"\xda\x01\n" +
+	"\x05stuck\x18\x06 \x01(\x04R\x05stuck\"\x92\x02\n" +
 	"\x06Upkeep\x12\x1a\n" +
 	"\brepaired\x18\x01 \x01(\x04R\brepaired\x12\x16\n" +
 	"\x06healed\x18\x02 \x01(\x04R\x06healed\x12\x12\n" +
@@ -8196,7 +8505,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\vscrub_began\x18\a \x01(\x10R\n" +
 	"scrubBegan\x12\x1d\n" +
 	"\n" +
-	"scrub_done\x18\b \x01(\x01R\tscrubDone\"\xb0\x01\n" +
+	"scrub_done\x18\b \x01(\x01R\tscrubDone\x12\x1c\n" +
+	"\tcollected\x18\t \x01(\x04R\tcollected\x12\x18\n" +
+	"\adropped\x18\n" +
+	" \x01(\x04R\adropped\"\xb0\x01\n" +
 	"\bActivity\x12\x10\n" +
 	"\x03ops\x18\x01 \x01(\x04R\x03ops\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1d\n" +
@@ -8249,7 +8561,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03ops\x18\x05 \x03(\fR\x03ops\x12+\n" +
 	"\x05blobs\x18\x06 \x03(\v2\x15.dfs.meta.v1.BlobInfoR\x05blobs\x12\x16\n" +
 	"\x06staged\x18\a \x03(\tR\x06staged\x12\x12\n" +
-	"\x04time\x18\b \x01(\x10R\x04time\"\x82\x03\n" +
+	"\x04time\x18\b \x01(\x10R\x04time\"\xbb\x03\n" +
 	"\tRaftReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -8265,7 +8577,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\bsnapshot\x18\v \x01(\x04R\bsnapshot\x12%\n" +
 	"\x0econtact_millis\x18\f \x01(\x12R\rcontactMillis\x121\n" +
 	"\aservers\x18\r \x03(\v2\x17.dfs.meta.v1.RaftServerR\aservers\x12\x1b\n" +
-	"\tlast_term\x18\x0e \x01(\x04R\blastTerm\"A\n" +
+	"\tlast_term\x18\x0e \x01(\x04R\blastTerm\x12\x1b\n" +
+	"\tlast_time\x18\x0f \x01(\x10R\blastTime\x12\x1a\n" +
+	"\brestored\x18\x10 \x01(\bR\brestored\"A\n" +
 	"\x0eRecoverRequest\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\x04R\x04last\x12\x1b\n" +
 	"\tlast_term\x18\x02 \x01(\x04R\blastTerm\"\x9b\x01\n" +
@@ -8290,7 +8604,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05blobs\x18\b \x03(\v2\x17.dfs.meta.v1.BlobOriginR\x05blobs\x12\x12\n" +
 	"\x04more\x18\t \x01(\x04R\x04more\x12+\n" +
 	"\x05nodes\x18\n" +
-	" \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\"\xd4\x01\n" +
+	" \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\"\xfb\x01\n" +
 	"\n" +
 	"BlobOrigin\x12)\n" +
 	"\x04info\x18\x01 \x01(\v2\x15.dfs.meta.v1.BlobInfoR\x04info\x12\x16\n" +
@@ -8299,7 +8613,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"live_bytes\x18\x03 \x01(\x04R\tliveBytes\x12!\n" +
 	"\x02tx\x18\x04 \x01(\v2\x11.dfs.meta.v1.TxIDR\x02tx\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12+\n" +
-	"\x06stripe\x18\x06 \x01(\v2\x13.dfs.meta.v1.BlobIDR\x06stripe\"C\n" +
+	"\x06stripe\x18\x06 \x01(\v2\x13.dfs.meta.v1.BlobIDR\x06stripe\x12%\n" +
+	"\x0esnapshot_bytes\x18\a \x01(\x04R\rsnapshotBytes\"C\n" +
 	"\aQuotaOf\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\bR\x04user\x12\x10\n" +
 	"\x03uid\x18\x02 \x01(\rR\x03uid\x12\x12\n" +
@@ -8383,22 +8698,26 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"CheckReply\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\x01R\x05share\x123\n" +
-	"\x06report\x18\x02 \x01(\v2\x1b.dfs.meta.v1.MetadataReportR\x06report\"h\n" +
+	"\x06report\x18\x02 \x01(\v2\x1b.dfs.meta.v1.MetadataReportR\x06report\"\xad\x01\n" +
 	"\x0eMetadataReport\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06faults\x18\x03 \x03(\fR\x06faults\x12\x14\n" +
-	"\x05files\x18\x04 \x03(\fR\x05files\"\x1e\n" +
+	"\x05files\x18\x04 \x03(\fR\x05files\x12%\n" +
+	"\x0esnapshot_files\x18\x05 \x03(\fR\rsnapshotFiles\x12\x1c\n" +
+	"\tsnapshots\x18\x06 \x03(\tR\tsnapshots\"\x1e\n" +
 	"\bDumpPart\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"6\n" +
 	"\fSnapshotName\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x10R\x04time\"X\n" +
+	"\x04time\x18\x02 \x01(\x10R\x04time\"\x80\x01\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x10R\x04time\x12\x14\n" +
-	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\"@\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x16\n" +
+	"\x06origin\x18\x05 \x01(\tR\x06origin\x12\x0e\n" +
+	"\x02by\x18\x06 \x01(\tR\x02by\"@\n" +
 	"\x10SnapshotSchedule\x12\x16\n" +
 	"\x06hourly\x18\x01 \x01(\rR\x06hourly\x12\x14\n" +
 	"\x05daily\x18\x02 \x01(\rR\x05daily\"\x80\x01\n" +
@@ -8436,7 +8755,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03Pin\x12\x17.dfs.meta.v1.PinRequest\x1a\x16.dfs.meta.v1.AttrReply\x12A\n" +
 	"\tAllocInos\x12\x1d.dfs.meta.v1.AllocInosRequest\x1a\x15.dfs.meta.v1.InoRange\x128\n" +
 	"\x04Lock\x12\x18.dfs.meta.v1.LockRequest\x1a\x16.dfs.meta.v1.LockReply\x128\n" +
-	"\x04Room\x12\x18.dfs.meta.v1.RoomRequest\x1a\x16.dfs.meta.v1.RoomReply2\xe0\x13\n" +
+	"\x04Room\x12\x18.dfs.meta.v1.RoomRequest\x1a\x16.dfs.meta.v1.RoomReply2\x97\x14\n" +
 	"\aCluster\x128\n" +
 	"\x04Join\x12\x18.dfs.meta.v1.JoinRequest\x1a\x16.dfs.meta.v1.JoinReply\x12A\n" +
 	"\aRemoval\x12\x1b.dfs.meta.v1.RemovalRequest\x1a\x19.dfs.meta.v1.RemovalReply\x12@\n" +
@@ -8478,7 +8797,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\fSnapshotDiff\x12 .dfs.meta.v1.SnapshotDiffRequest\x1a\x1e.dfs.meta.v1.SnapshotDiffReply\x12:\n" +
 	"\x05Watch\x12\x19.dfs.meta.v1.WatchRequest\x1a\x14.dfs.meta.v1.Changes0\x01\x12;\n" +
 	"\x05Blobs\x12\x19.dfs.meta.v1.BlobsRequest\x1a\x17.dfs.meta.v1.BlobsReply\x12E\n" +
-	"\rCheckMetadata\x12\x19.dfs.meta.v1.CheckRequest\x1a\x17.dfs.meta.v1.CheckReply0\x01\x12;\n" +
+	"\rCheckMetadata\x12\x19.dfs.meta.v1.CheckRequest\x1a\x17.dfs.meta.v1.CheckReply0\x01\x125\n" +
+	"\vFlushMounts\x12\x12.dfs.meta.v1.Empty\x1a\x12.dfs.meta.v1.Empty\x12;\n" +
 	"\fDumpMetadata\x12\x12.dfs.meta.v1.Empty\x1a\x15.dfs.meta.v1.DumpPart0\x01B\x15Z\x13dfs/raftmeta/metapbb\x06proto3"
 
 var (
@@ -8493,7 +8813,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 108)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 111)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -8559,50 +8879,53 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*DrainNodeRequest)(nil),         // 61: dfs.meta.v1.DrainNodeRequest
 	(*GiveUpReplicasRequest)(nil),    // 62: dfs.meta.v1.GiveUpReplicasRequest
 	(*StatusReply)(nil),              // 63: dfs.meta.v1.StatusReply
-	(*DiskStatus)(nil),               // 64: dfs.meta.v1.DiskStatus
-	(*ChangeDiskRequest)(nil),        // 65: dfs.meta.v1.ChangeDiskRequest
-	(*Relocation)(nil),               // 66: dfs.meta.v1.Relocation
-	(*Upkeep)(nil),                   // 67: dfs.meta.v1.Upkeep
-	(*Activity)(nil),                 // 68: dfs.meta.v1.Activity
-	(*NodeStatus)(nil),               // 69: dfs.meta.v1.NodeStatus
-	(*SessionStatus)(nil),            // 70: dfs.meta.v1.SessionStatus
-	(*BlobsStatus)(nil),              // 71: dfs.meta.v1.BlobsStatus
-	(*TransactionsRequest)(nil),      // 72: dfs.meta.v1.TransactionsRequest
-	(*TransactionsReply)(nil),        // 73: dfs.meta.v1.TransactionsReply
-	(*TxStatus)(nil),                 // 74: dfs.meta.v1.TxStatus
-	(*RaftReply)(nil),                // 75: dfs.meta.v1.RaftReply
-	(*RecoverRequest)(nil),           // 76: dfs.meta.v1.RecoverRequest
-	(*RaftServer)(nil),               // 77: dfs.meta.v1.RaftServer
-	(*ExplainRequest)(nil),           // 78: dfs.meta.v1.ExplainRequest
-	(*ExplainReply)(nil),             // 79: dfs.meta.v1.ExplainReply
-	(*BlobOrigin)(nil),               // 80: dfs.meta.v1.BlobOrigin
-	(*QuotaOf)(nil),                  // 81: dfs.meta.v1.QuotaOf
-	(*Limits)(nil),                   // 82: dfs.meta.v1.Limits
-	(*SetQuotaRequest)(nil),          // 83: dfs.meta.v1.SetQuotaRequest
-	(*QuotaID)(nil),                  // 84: dfs.meta.v1.QuotaID
-	(*QuotasRequest)(nil),            // 85: dfs.meta.v1.QuotasRequest
-	(*Quota)(nil),                    // 86: dfs.meta.v1.Quota
-	(*Policy)(nil),                   // 87: dfs.meta.v1.Policy
-	(*SetPolicyRequest)(nil),         // 88: dfs.meta.v1.SetPolicyRequest
-	(*QuotasReply)(nil),              // 89: dfs.meta.v1.QuotasReply
-	(*WatchRequest)(nil),             // 90: dfs.meta.v1.WatchRequest
-	(*Position)(nil),                 // 91: dfs.meta.v1.Position
-	(*Changes)(nil),                  // 92: dfs.meta.v1.Changes
-	(*Change)(nil),                   // 93: dfs.meta.v1.Change
-	(*BlobsRequest)(nil),             // 94: dfs.meta.v1.BlobsRequest
-	(*BlobsReply)(nil),               // 95: dfs.meta.v1.BlobsReply
-	(*CheckRequest)(nil),             // 96: dfs.meta.v1.CheckRequest
-	(*CheckReply)(nil),               // 97: dfs.meta.v1.CheckReply
-	(*MetadataReport)(nil),           // 98: dfs.meta.v1.MetadataReport
-	(*DumpPart)(nil),                 // 99: dfs.meta.v1.DumpPart
-	(*SnapshotName)(nil),             // 100: dfs.meta.v1.SnapshotName
-	(*Snapshot)(nil),                 // 101: dfs.meta.v1.Snapshot
-	(*SnapshotSchedule)(nil),         // 102: dfs.meta.v1.SnapshotSchedule
-	(*SnapshotsReply)(nil),           // 103: dfs.meta.v1.SnapshotsReply
-	(*DiffPosition)(nil),             // 104: dfs.meta.v1.DiffPosition
-	(*SnapshotDiffRequest)(nil),      // 105: dfs.meta.v1.SnapshotDiffRequest
-	(*SnapshotChange)(nil),           // 106: dfs.meta.v1.SnapshotChange
-	(*SnapshotDiffReply)(nil),        // 107: dfs.meta.v1.SnapshotDiffReply
+	(*Incident)(nil),                 // 64: dfs.meta.v1.Incident
+	(*SnapshotsStatus)(nil),          // 65: dfs.meta.v1.SnapshotsStatus
+	(*ExpiredSnapshot)(nil),          // 66: dfs.meta.v1.ExpiredSnapshot
+	(*DiskStatus)(nil),               // 67: dfs.meta.v1.DiskStatus
+	(*ChangeDiskRequest)(nil),        // 68: dfs.meta.v1.ChangeDiskRequest
+	(*Relocation)(nil),               // 69: dfs.meta.v1.Relocation
+	(*Upkeep)(nil),                   // 70: dfs.meta.v1.Upkeep
+	(*Activity)(nil),                 // 71: dfs.meta.v1.Activity
+	(*NodeStatus)(nil),               // 72: dfs.meta.v1.NodeStatus
+	(*SessionStatus)(nil),            // 73: dfs.meta.v1.SessionStatus
+	(*BlobsStatus)(nil),              // 74: dfs.meta.v1.BlobsStatus
+	(*TransactionsRequest)(nil),      // 75: dfs.meta.v1.TransactionsRequest
+	(*TransactionsReply)(nil),        // 76: dfs.meta.v1.TransactionsReply
+	(*TxStatus)(nil),                 // 77: dfs.meta.v1.TxStatus
+	(*RaftReply)(nil),                // 78: dfs.meta.v1.RaftReply
+	(*RecoverRequest)(nil),           // 79: dfs.meta.v1.RecoverRequest
+	(*RaftServer)(nil),               // 80: dfs.meta.v1.RaftServer
+	(*ExplainRequest)(nil),           // 81: dfs.meta.v1.ExplainRequest
+	(*ExplainReply)(nil),             // 82: dfs.meta.v1.ExplainReply
+	(*BlobOrigin)(nil),               // 83: dfs.meta.v1.BlobOrigin
+	(*QuotaOf)(nil),                  // 84: dfs.meta.v1.QuotaOf
+	(*Limits)(nil),                   // 85: dfs.meta.v1.Limits
+	(*SetQuotaRequest)(nil),          // 86: dfs.meta.v1.SetQuotaRequest
+	(*QuotaID)(nil),                  // 87: dfs.meta.v1.QuotaID
+	(*QuotasRequest)(nil),            // 88: dfs.meta.v1.QuotasRequest
+	(*Quota)(nil),                    // 89: dfs.meta.v1.Quota
+	(*Policy)(nil),                   // 90: dfs.meta.v1.Policy
+	(*SetPolicyRequest)(nil),         // 91: dfs.meta.v1.SetPolicyRequest
+	(*QuotasReply)(nil),              // 92: dfs.meta.v1.QuotasReply
+	(*WatchRequest)(nil),             // 93: dfs.meta.v1.WatchRequest
+	(*Position)(nil),                 // 94: dfs.meta.v1.Position
+	(*Changes)(nil),                  // 95: dfs.meta.v1.Changes
+	(*Change)(nil),                   // 96: dfs.meta.v1.Change
+	(*BlobsRequest)(nil),             // 97: dfs.meta.v1.BlobsRequest
+	(*BlobsReply)(nil),               // 98: dfs.meta.v1.BlobsReply
+	(*CheckRequest)(nil),             // 99: dfs.meta.v1.CheckRequest
+	(*CheckReply)(nil),               // 100: dfs.meta.v1.CheckReply
+	(*MetadataReport)(nil),           // 101: dfs.meta.v1.MetadataReport
+	(*DumpPart)(nil),                 // 102: dfs.meta.v1.DumpPart
+	(*SnapshotName)(nil),             // 103: dfs.meta.v1.SnapshotName
+	(*Snapshot)(nil),                 // 104: dfs.meta.v1.Snapshot
+	(*SnapshotSchedule)(nil),         // 105: dfs.meta.v1.SnapshotSchedule
+	(*SnapshotsReply)(nil),           // 106: dfs.meta.v1.SnapshotsReply
+	(*DiffPosition)(nil),             // 107: dfs.meta.v1.DiffPosition
+	(*SnapshotDiffRequest)(nil),      // 108: dfs.meta.v1.SnapshotDiffRequest
+	(*SnapshotChange)(nil),           // 109: dfs.meta.v1.SnapshotChange
+	(*SnapshotDiffReply)(nil),        // 110: dfs.meta.v1.SnapshotDiffReply
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -8638,7 +8961,7 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	45,  // 30: dfs.meta.v1.FromMount.beat:type_name -> dfs.meta.v1.Beat
 	37,  // 31: dfs.meta.v1.Hello.session:type_name -> dfs.meta.v1.Session
 	18,  // 32: dfs.meta.v1.Hello.leases:type_name -> dfs.meta.v1.Leases
-	68,  // 33: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
+	71,  // 33: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
 	18,  // 34: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
 	50,  // 35: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
 	54,  // 36: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
@@ -8653,167 +8976,172 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	55,  // 45: dfs.meta.v1.NodeInfo.load:type_name -> dfs.meta.v1.Load
 	54,  // 46: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
 	14,  // 47: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
-	69,  // 48: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
-	70,  // 49: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
-	71,  // 50: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
-	68,  // 51: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
-	67,  // 52: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
-	66,  // 53: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
-	64,  // 54: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
-	54,  // 55: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
-	37,  // 56: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
-	36,  // 57: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
-	68,  // 58: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
-	74,  // 59: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
-	13,  // 60: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
-	30,  // 61: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
-	77,  // 62: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
-	20,  // 63: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
-	29,  // 64: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
-	80,  // 65: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	54,  // 66: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
-	30,  // 67: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
-	13,  // 68: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
-	14,  // 69: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
-	81,  // 70: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
-	82,  // 71: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
-	84,  // 72: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
-	84,  // 73: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
-	82,  // 74: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
-	87,  // 75: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
-	87,  // 76: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
-	86,  // 77: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
-	91,  // 78: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
-	91,  // 79: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
-	91,  // 80: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
-	93,  // 81: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
-	91,  // 82: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
-	14,  // 83: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
-	80,  // 84: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	14,  // 85: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
-	98,  // 86: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
-	101, // 87: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
-	102, // 88: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
-	104, // 89: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
-	106, // 90: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
-	104, // 91: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
-	15,  // 92: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
-	19,  // 93: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
-	22,  // 94: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
-	23,  // 95: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
-	24,  // 96: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
-	23,  // 97: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
-	28,  // 98: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
-	32,  // 99: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
-	23,  // 100: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
-	23,  // 101: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
-	36,  // 102: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
-	37,  // 103: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
-	43,  // 104: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
-	38,  // 105: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
-	39,  // 106: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
-	48,  // 107: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
-	40,  // 108: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
-	56,  // 109: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
-	58,  // 110: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
-	60,  // 111: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
-	61,  // 112: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
-	62,  // 113: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
-	2,   // 114: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
-	0,   // 115: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
-	4,   // 116: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
-	5,   // 117: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
-	6,   // 118: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
-	7,   // 119: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
-	8,   // 120: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
-	0,   // 121: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
-	0,   // 122: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
-	10,  // 123: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
-	10,  // 124: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
-	0,   // 125: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
-	0,   // 126: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
-	0,   // 127: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
-	65,  // 128: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
-	76,  // 129: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
-	72,  // 130: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
-	13,  // 131: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
-	0,   // 132: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
-	78,  // 133: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
-	51,  // 134: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
-	83,  // 135: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
-	81,  // 136: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
-	85,  // 137: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
-	88,  // 138: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
-	100, // 139: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	100, // 140: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	0,   // 141: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
-	102, // 142: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
-	105, // 143: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
-	90,  // 144: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
-	94,  // 145: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
-	96,  // 146: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 147: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
-	16,  // 148: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 149: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	21,  // 150: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	21,  // 151: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	26,  // 152: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	27,  // 153: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	31,  // 154: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	33,  // 155: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	34,  // 156: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	35,  // 157: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	37,  // 158: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 159: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	46,  // 160: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	21,  // 161: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	42,  // 162: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	49,  // 163: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	41,  // 164: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	57,  // 165: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	59,  // 166: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 167: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 168: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 169: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 170: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 171: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 172: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 173: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 174: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 175: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 176: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 177: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 178: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 179: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 180: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 181: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	63,  // 182: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 183: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 184: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 185: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	73,  // 186: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	74,  // 187: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	75,  // 188: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	79,  // 189: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	52,  // 190: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 191: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 192: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	89,  // 193: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 194: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 195: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 196: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	103, // 197: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 198: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	107, // 199: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	92,  // 200: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	95,  // 201: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	97,  // 202: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	99,  // 203: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	148, // [148:204] is the sub-list for method output_type
-	92,  // [92:148] is the sub-list for method input_type
-	92,  // [92:92] is the sub-list for extension type_name
-	92,  // [92:92] is the sub-list for extension extendee
-	0,   // [0:92] is the sub-list for field type_name
+	72,  // 48: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
+	73,  // 49: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
+	74,  // 50: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
+	71,  // 51: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
+	70,  // 52: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
+	69,  // 53: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
+	67,  // 54: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
+	64,  // 55: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
+	65,  // 56: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
+	66,  // 57: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
+	54,  // 58: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
+	37,  // 59: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
+	36,  // 60: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
+	71,  // 61: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
+	77,  // 62: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
+	13,  // 63: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
+	30,  // 64: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
+	80,  // 65: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
+	20,  // 66: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
+	29,  // 67: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
+	83,  // 68: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	54,  // 69: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
+	30,  // 70: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
+	13,  // 71: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
+	14,  // 72: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
+	84,  // 73: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
+	85,  // 74: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
+	87,  // 75: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
+	87,  // 76: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
+	85,  // 77: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
+	90,  // 78: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
+	90,  // 79: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
+	89,  // 80: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
+	94,  // 81: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
+	94,  // 82: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
+	94,  // 83: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
+	96,  // 84: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
+	94,  // 85: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
+	14,  // 86: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
+	83,  // 87: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	14,  // 88: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
+	101, // 89: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
+	104, // 90: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
+	105, // 91: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
+	107, // 92: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
+	109, // 93: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
+	107, // 94: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
+	15,  // 95: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
+	19,  // 96: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
+	22,  // 97: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
+	23,  // 98: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
+	24,  // 99: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
+	23,  // 100: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
+	28,  // 101: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
+	32,  // 102: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
+	23,  // 103: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
+	23,  // 104: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
+	36,  // 105: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
+	37,  // 106: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
+	43,  // 107: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
+	38,  // 108: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
+	39,  // 109: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
+	48,  // 110: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
+	40,  // 111: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
+	56,  // 112: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
+	58,  // 113: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
+	60,  // 114: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
+	61,  // 115: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
+	62,  // 116: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
+	2,   // 117: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
+	0,   // 118: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
+	4,   // 119: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
+	5,   // 120: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
+	6,   // 121: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
+	7,   // 122: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
+	8,   // 123: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
+	0,   // 124: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
+	0,   // 125: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
+	10,  // 126: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
+	10,  // 127: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
+	0,   // 128: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
+	0,   // 129: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
+	0,   // 130: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
+	68,  // 131: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
+	79,  // 132: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
+	75,  // 133: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
+	13,  // 134: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
+	0,   // 135: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
+	81,  // 136: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
+	51,  // 137: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
+	86,  // 138: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
+	84,  // 139: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
+	88,  // 140: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
+	91,  // 141: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
+	103, // 142: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	103, // 143: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	0,   // 144: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
+	105, // 145: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
+	108, // 146: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
+	93,  // 147: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
+	97,  // 148: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
+	99,  // 149: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
+	0,   // 150: dfs.meta.v1.Cluster.FlushMounts:input_type -> dfs.meta.v1.Empty
+	0,   // 151: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	16,  // 152: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 153: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	21,  // 154: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	21,  // 155: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	26,  // 156: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	27,  // 157: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	31,  // 158: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	33,  // 159: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	34,  // 160: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	35,  // 161: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	37,  // 162: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 163: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	46,  // 164: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	21,  // 165: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	42,  // 166: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	49,  // 167: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	41,  // 168: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	57,  // 169: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	59,  // 170: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 171: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 172: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 173: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 174: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 175: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 176: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 177: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 178: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 179: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 180: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 181: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 182: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 183: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 184: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 185: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	63,  // 186: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 187: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 188: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 189: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	76,  // 190: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	77,  // 191: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	78,  // 192: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	82,  // 193: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	52,  // 194: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 195: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 196: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	92,  // 197: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 198: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 199: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 200: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	106, // 201: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 202: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	110, // 203: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	95,  // 204: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	98,  // 205: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	100, // 206: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	0,   // 207: dfs.meta.v1.Cluster.FlushMounts:output_type -> dfs.meta.v1.Empty
+	102, // 208: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	152, // [152:209] is the sub-list for method output_type
+	95,  // [95:152] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_raftmeta_metapb_meta_proto_init() }
@@ -8832,7 +9160,7 @@ func file_raftmeta_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   108,
+			NumMessages:   111,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -770,6 +770,7 @@ const (
 	Cluster_Watch_FullMethodName               = "/dfs.meta.v1.Cluster/Watch"
 	Cluster_Blobs_FullMethodName               = "/dfs.meta.v1.Cluster/Blobs"
 	Cluster_CheckMetadata_FullMethodName       = "/dfs.meta.v1.Cluster/CheckMetadata"
+	Cluster_FlushMounts_FullMethodName         = "/dfs.meta.v1.Cluster/FlushMounts"
 	Cluster_DumpMetadata_FullMethodName        = "/dfs.meta.v1.Cluster/DumpMetadata"
 )
 
@@ -815,6 +816,7 @@ type ClusterClient interface {
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Changes], error)
 	Blobs(ctx context.Context, in *BlobsRequest, opts ...grpc.CallOption) (*BlobsReply, error)
 	CheckMetadata(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckReply], error)
+	FlushMounts(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error)
 	DumpMetadata(ctx context.Context, in *Empty, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DumpPart], error)
 }
 
@@ -1224,6 +1226,16 @@ func (c *clusterClient) CheckMetadata(ctx context.Context, in *CheckRequest, opt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_CheckMetadataClient = grpc.ServerStreamingClient[CheckReply]
 
+func (c *clusterClient) FlushMounts(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Cluster_FlushMounts_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) DumpMetadata(ctx context.Context, in *Empty, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DumpPart], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[2], Cluster_DumpMetadata_FullMethodName, cOpts...)
@@ -1285,6 +1297,7 @@ type ClusterServer interface {
 	Watch(*WatchRequest, grpc.ServerStreamingServer[Changes]) error
 	Blobs(context.Context, *BlobsRequest) (*BlobsReply, error)
 	CheckMetadata(*CheckRequest, grpc.ServerStreamingServer[CheckReply]) error
+	FlushMounts(context.Context, *Empty) (*Empty, error)
 	DumpMetadata(*Empty, grpc.ServerStreamingServer[DumpPart]) error
 	mustEmbedUnimplementedClusterServer()
 }
@@ -1409,6 +1422,9 @@ func (UnimplementedClusterServer) Blobs(context.Context, *BlobsRequest) (*BlobsR
 }
 func (UnimplementedClusterServer) CheckMetadata(*CheckRequest, grpc.ServerStreamingServer[CheckReply]) error {
 	return status.Error(codes.Unimplemented, "method CheckMetadata not implemented")
+}
+func (UnimplementedClusterServer) FlushMounts(context.Context, *Empty) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method FlushMounts not implemented")
 }
 func (UnimplementedClusterServer) DumpMetadata(*Empty, grpc.ServerStreamingServer[DumpPart]) error {
 	return status.Error(codes.Unimplemented, "method DumpMetadata not implemented")
@@ -2104,6 +2120,24 @@ func _Cluster_CheckMetadata_Handler(srv interface{}, stream grpc.ServerStream) e
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_CheckMetadataServer = grpc.ServerStreamingServer[CheckReply]
 
+func _Cluster_FlushMounts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Empty)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).FlushMounts(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_FlushMounts_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).FlushMounts(ctx, req.(*Empty))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_DumpMetadata_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(Empty)
 	if err := stream.RecvMsg(m); err != nil {
@@ -2265,6 +2299,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Blobs",
 			Handler:    _Cluster_Blobs_Handler,
+		},
+		{
+			MethodName: "FlushMounts",
+			Handler:    _Cluster_FlushMounts_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -18,14 +18,14 @@ func fromActivity(a *metapb.Activity) fs.Activity {
 func toRaft(r *fs.RaftStatus) *metapb.RaftReply {
 	return &metapb.RaftReply{Cluster: r.Cluster, Node: string(r.Node), State: r.State, Term: r.Term, Leader: string(r.Leader),
 		Quorum: r.Quorum, Commit: r.Commit, Applied: r.Applied, First: r.First, Last: r.Last, LastTerm: r.LastTerm, Snapshot: r.Snapshot,
-		ContactMillis: r.ContactMillis, Servers: each(r.Servers, toRaftServer)}
+		ContactMillis: r.ContactMillis, Servers: each(r.Servers, toRaftServer), LastTime: int64(r.LastTime), Restored: r.Restored}
 }
 
 func fromRaft(r *metapb.RaftReply) *fs.RaftStatus {
 	return &fs.RaftStatus{Cluster: r.GetCluster(), Node: fs.NodeID(r.GetNode()), State: r.GetState(), Term: r.GetTerm(),
 		Leader: fs.NodeID(r.GetLeader()), Quorum: r.GetQuorum(), Commit: r.GetCommit(), Applied: r.GetApplied(),
 		First: r.GetFirst(), Last: r.GetLast(), LastTerm: r.GetLastTerm(), Snapshot: r.GetSnapshot(), ContactMillis: r.GetContactMillis(),
-		Servers: each(r.GetServers(), fromRaftServer)}
+		Servers: each(r.GetServers(), fromRaftServer), LastTime: fs.Time(r.GetLastTime()), Restored: r.GetRestored()}
 }
 
 func toRaftServer(s fs.RaftServer) *metapb.RaftServer {
@@ -52,18 +52,20 @@ func fromExplanation(e *metapb.ExplainReply) *fs.Explanation {
 
 func toBlobOrigin(b fs.BlobOrigin) *metapb.BlobOrigin {
 	return &metapb.BlobOrigin{Info: toBlobInfo(b.BlobInfo), Wanted: uint32(b.Wanted), LiveBytes: b.LiveBytes, Tx: toTxID(b.Tx),
-		Index: b.Index, Stripe: toBlobID(b.Stripe)}
+		Index: b.Index, Stripe: toBlobID(b.Stripe), SnapshotBytes: b.SnapshotBytes}
 }
 
 func fromBlobOrigin(b *metapb.BlobOrigin) fs.BlobOrigin {
 	return fs.BlobOrigin{BlobInfo: fromBlobInfo(b.GetInfo()), Wanted: int(b.GetWanted()), LiveBytes: b.GetLiveBytes(),
-		Tx: fromTxID(b.GetTx()), Index: b.GetIndex(), Stripe: fromBlobID(b.GetStripe())}
+		Tx: fromTxID(b.GetTx()), Index: b.GetIndex(), Stripe: fromBlobID(b.GetStripe()), SnapshotBytes: b.GetSnapshotBytes()}
 }
 
 func toMetadataReport(r *fs.MetadataReport) *metapb.MetadataReport {
-	return &metapb.MetadataReport{Node: string(r.Node), Index: r.Index, Faults: each(r.Faults, toBytes), Files: each(r.Files, toBytes)}
+	return &metapb.MetadataReport{Node: string(r.Node), Index: r.Index, Faults: each(r.Faults, toBytes), Files: each(r.Files, toBytes),
+		SnapshotFiles: each(r.SnapshotFiles, toBytes), Snapshots: r.Snapshots}
 }
 
 func fromMetadataReport(r *metapb.MetadataReport) *fs.MetadataReport {
-	return &fs.MetadataReport{Node: fs.NodeID(r.GetNode()), Index: r.GetIndex(), Faults: each(r.GetFaults(), fromBytes), Files: each(r.GetFiles(), fromBytes)}
+	return &fs.MetadataReport{Node: fs.NodeID(r.GetNode()), Index: r.GetIndex(), Faults: each(r.GetFaults(), fromBytes), Files: each(r.GetFiles(), fromBytes),
+		SnapshotFiles: each(r.GetSnapshotFiles(), fromBytes), Snapshots: r.GetSnapshots()}
 }

@@ -57,9 +57,11 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Inodes: s.Inodes, Level: s.Level, Replicas: uint32(s.Replicas), MinReplicas: uint32(s.MinReplicas),
 		MinReplicasWanted: uint32(s.MinReplicasWanted), Time: int64(s.Time), Activity: toActivity(s.Activity),
 		Upkeep: &metapb.Upkeep{Repaired: s.Upkeep.Repaired, Healed: s.Upkeep.Healed, Lost: s.Upkeep.Lost, Unknown: s.Upkeep.Unknown,
-			Missing: s.Upkeep.Missing, Whole: s.Upkeep.Whole, ScrubBegan: int64(s.Upkeep.ScrubBegan), ScrubDone: s.Upkeep.ScrubDone},
+			Missing: s.Upkeep.Missing, Whole: s.Upkeep.Whole, ScrubBegan: int64(s.Upkeep.ScrubBegan), ScrubDone: s.Upkeep.ScrubDone,
+			Collected: s.Upkeep.Collected, Dropped: s.Upkeep.Dropped},
 		Differing:  each(s.Differing, func(id fs.NodeID) string { return string(id) }),
 		Relocation: toRelocation(s.Relocation), Disks: each(s.Disks, toDiskStatus), Certificates: s.Certificates,
+		Incidents: each(s.Incidents, toIncident), Snapshots: toSnapshotsStatus(&s.Snapshots),
 	}
 }
 
@@ -74,10 +76,20 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Inodes: s.GetInodes(), Level: s.GetLevel(), Replicas: int(s.GetReplicas()), MinReplicas: int(s.GetMinReplicas()),
 		MinReplicasWanted: int(s.GetMinReplicasWanted()), Time: fs.Time(s.GetTime()), Activity: fromActivity(s.GetActivity()),
 		Upkeep: fs.Upkeep{Repaired: u.GetRepaired(), Healed: u.GetHealed(), Lost: u.GetLost(), Unknown: u.GetUnknown(),
-			Missing: u.GetMissing(), Whole: u.GetWhole(), ScrubBegan: fs.Time(u.GetScrubBegan()), ScrubDone: u.GetScrubDone()},
+			Missing: u.GetMissing(), Whole: u.GetWhole(), ScrubBegan: fs.Time(u.GetScrubBegan()), ScrubDone: u.GetScrubDone(),
+			Collected: u.GetCollected(), Dropped: u.GetDropped()},
 		Differing:  each(s.GetDiffering(), func(id string) fs.NodeID { return fs.NodeID(id) }),
 		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus), Certificates: s.GetCertificates(),
+		Incidents: each(s.GetIncidents(), fromIncident), Snapshots: fromSnapshotsStatus(s.GetSnapshots()),
 	}
+}
+
+func toIncident(i fs.Incident) *metapb.Incident {
+	return &metapb.Incident{Kind: string(i.Kind), Node: string(i.Node), Addr: i.Addr, Time: int64(i.Time)}
+}
+
+func fromIncident(i *metapb.Incident) fs.Incident {
+	return fs.Incident{Kind: fs.IncidentKind(i.GetKind()), Node: fs.NodeID(i.GetNode()), Addr: i.GetAddr(), Time: fs.Time(i.GetTime())}
 }
 
 func toDiskStatus(d fs.DiskStatus) *metapb.DiskStatus {

@@ -38,7 +38,8 @@ type Services struct {
 	Snapshots    fs.Snapshots
 	Watcher      fs.Watcher
 	Auditor      fs.Auditor
-	Logger       *slog.Logger // nil: no logging
+	FlushMounts  func(context.Context) error // see Client.FlushMounts
+	Logger       *slog.Logger                // nil: no logging
 }
 
 // Register creates a Server and registers its gRPC services. If both Admin and Membership are nil,
@@ -51,7 +52,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 	metapb.RegisterMetaServer(r, srv)
 	if s.Admin != nil || s.Membership != nil {
 		metapb.RegisterClusterServer(r, &clusterServer{admin: s.Admin, scrub: s.Scrub, changeDisk: s.ChangeDisk, recover: s.Recover, membership: s.Membership, tokens: s.Tokens, accounts: s.Accounts, certificates: s.Certificates, locks: s.Locks,
-			quotas: s.Quotas, snapshots: s.Snapshots, watcher: s.Watcher, auditor: s.Auditor, audits: make(chan struct{}, auditsMax), limit: srv.limit})
+			quotas: s.Quotas, snapshots: s.Snapshots, watcher: s.Watcher, auditor: s.Auditor, flushMounts: s.FlushMounts, audits: make(chan struct{}, auditsMax), limit: srv.limit})
 	}
 	return srv
 }

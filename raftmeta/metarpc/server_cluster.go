@@ -25,6 +25,7 @@ type clusterServer struct {
 	snapshots    fs.Snapshots
 	watcher      fs.Watcher
 	auditor      fs.Auditor
+	flushMounts  func(context.Context) error
 	audits       chan struct{} // one token for each call of serveLong
 	limit        *limiter
 }

@@ -117,11 +117,26 @@ func fromDiffPosition(at *metapb.DiffPosition) fs.DiffPosition {
 }
 
 func toSnapshot(s fs.Snapshot) *metapb.Snapshot {
-	return &metapb.Snapshot{Id: uint32(s.ID), Name: s.Name, Time: int64(s.Time), Bytes: s.Bytes}
+	return &metapb.Snapshot{Id: uint32(s.ID), Name: s.Name, Time: int64(s.Time), Bytes: s.Bytes, Origin: string(s.Origin), By: s.By}
 }
 
 func fromSnapshot(s *metapb.Snapshot) fs.Snapshot {
-	return fs.Snapshot{ID: fs.SnapshotID(s.GetId()), Name: s.GetName(), Time: fs.Time(s.GetTime()), Bytes: s.GetBytes()}
+	return fs.Snapshot{ID: fs.SnapshotID(s.GetId()), Name: s.GetName(), Time: fs.Time(s.GetTime()), Bytes: s.GetBytes(),
+		Origin: fs.SnapshotOrigin(s.GetOrigin()), By: s.GetBy()}
+}
+
+func toSnapshotsStatus(s *fs.SnapshotsStatus) *metapb.SnapshotsStatus {
+	return &metapb.SnapshotsStatus{Manual: count(s.Manual), Automatic: count(s.Automatic), Bytes: s.Bytes,
+		Expired: each(s.Expired, func(e fs.ExpiredSnapshot) *metapb.ExpiredSnapshot {
+			return &metapb.ExpiredSnapshot{Name: e.Name, Time: int64(e.Time), Reason: e.Reason, Early: e.Early}
+		})}
+}
+
+func fromSnapshotsStatus(s *metapb.SnapshotsStatus) fs.SnapshotsStatus {
+	return fs.SnapshotsStatus{Manual: int(s.GetManual()), Automatic: int(s.GetAutomatic()), Bytes: s.GetBytes(),
+		Expired: each(s.GetExpired(), func(e *metapb.ExpiredSnapshot) fs.ExpiredSnapshot {
+			return fs.ExpiredSnapshot{Name: e.GetName(), Time: fs.Time(e.GetTime()), Reason: e.GetReason(), Early: e.GetEarly()}
+		})}
 }
 
 func checkSnapshotName(r *metapb.SnapshotName) error {
