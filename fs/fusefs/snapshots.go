@@ -452,7 +452,6 @@ func (d *snapshotDirs) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRa
 		return d.RawFileSystem.CopyFileRange(cancel, in)
 	}
 	status = d.front.do(OpCopyFileRange, cancel, &in.InHeader, func(r *request) error {
-		defer d.front.resizes.begin(r.pid, d.front.inoOf(in.NodeIdOut))()
 		src, err := d.files.get(in.FhIn)
 		if err != nil {
 			return err
