@@ -91,7 +91,7 @@ func (s Source) Read(ctx context.Context) ([]Master, error) {
 
 func parse(where string, text []byte) (keys []Master, err error) {
 	n := 0
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) { // editors on Windows begin files with it
 		n++
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue

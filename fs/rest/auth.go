@@ -57,7 +57,7 @@ func ReadTokens(name string) (*Tokens, error) {
 	defer f.Close() // opened for reading: nothing can be lost
 	lines := bufio.NewScanner(f)
 	for n := 1; lines.Scan(); n++ {
-		token := strings.TrimSpace(lines.Text())
+		token := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff")) // editors on Windows begin files with it
 		if token == "" || strings.HasPrefix(token, "#") {
 			continue
 		}

@@ -40,6 +40,7 @@ func Main(cmd *cobra.Command, args []string, stdout, stderr io.Writer) int {
 		}
 		return ExitOK
 	}
+	readDecimals(cmd)
 	cmd.SetArgs(args)
 	cmd.SetOut(stdout)
 	cmd.SetErr(stderr)

@@ -1,64 +1,85 @@
 package config
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
 
-type entry struct{ name, value string }
+// entry is one option in a file.
+type entry struct {
+	name, value string // the value in the form that a flag accepts: a list is comma-separated
+	items       int    // of a list
+}
 
-// readFile reads a flat YAML mapping from option names to scalars or lists of scalars. It keeps the
-// order of the file.
-func readFile(path string) ([]entry, error) {
+// readFile reads flat YAML mappings from option names to scalars or lists of scalars. It keeps the
+// order of the file. All documents in the file count.
+func readFile(path string) (entries []entry, err error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: configuration file: %v", ErrUsage, err)
 	}
-	var doc yaml.Node
-	if err := yaml.Unmarshal(data, &doc); err != nil {
-		return nil, fmt.Errorf("%w: %s: %v", ErrUsage, path, err)
-	}
-	if len(doc.Content) == 0 {
-		return nil, nil
-	}
-	m := doc.Content[0]
-	if m.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%w: %s: want lines of \"option: value\"", ErrUsage, path)
-	}
-	seen := map[string]bool{}
-	var keys []entry
-	for i := 0; i+1 < len(m.Content); i += 2 {
-		k, v := m.Content[i], m.Content[i+1]
-		value, ok := scalar(v)
-		if !ok || k.Kind != yaml.ScalarNode {
-			return nil, fmt.Errorf("%w: %s, line %d: the value of %q must be a scalar or a list of scalars", ErrUsage, path, k.Line, k.Value)
+	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
+		var doc yaml.Node
+		if err := documents.Decode(&doc); errors.Is(err, io.EOF) {
+			return entries, nil
+		} else if err != nil {
+			return nil, fmt.Errorf("%w: %s: %v", ErrUsage, path, err)
 		}
-		if seen[k.Value] {
-			return nil, fmt.Errorf("%w: %s, line %d: %q is set twice", ErrUsage, path, k.Line, k.Value)
+		if len(doc.Content) == 0 || doc.Content[0].Tag == nullTag {
+			continue
 		}
-		seen[k.Value] = true
-		keys = append(keys, entry{k.Value, value})
+		if entries, err = appendEntries(entries, doc.Content[0]); err != nil {
+			return nil, fmt.Errorf("%w: %s, %v", ErrUsage, path, err)
+		}
 	}
-	return keys, nil
 }
 
-// scalar returns a value in the form that a flag accepts: a list becomes comma-separated.
-func scalar(n *yaml.Node) (string, bool) {
-	switch n.Kind {
-	case yaml.ScalarNode:
-		return n.Value, true
-	case yaml.SequenceNode:
-		var parts []string
-		for _, c := range n.Content {
-			if c.Kind != yaml.ScalarNode {
-				return "", false
-			}
-			parts = append(parts, c.Value)
-		}
-		return strings.Join(parts, ","), true
+// nullTag is the tag of a missing value, of ~ and of null.
+const nullTag = "!!null"
+
+func appendEntries(entries []entry, m *yaml.Node) ([]entry, error) {
+	if m.Kind != yaml.MappingNode {
+		return nil, fmt.Errorf("line %d: want lines of \"option: value\"", m.Line)
 	}
-	return "", false
+	for pair := range slices.Chunk(m.Content, 2) {
+		k := pair[0]
+		values, ok := scalars(pair[1])
+		if !ok || k.Kind != yaml.ScalarNode {
+			return nil, fmt.Errorf("line %d: the value of %q must be a scalar or a list of scalars", k.Line, k.Value)
+		}
+		if slices.ContainsFunc(entries, func(e entry) bool { return e.name == k.Value }) {
+			return nil, fmt.Errorf("line %d: %q is set twice", k.Line, k.Value)
+		}
+		entries = append(entries, entry{k.Value, strings.Join(values, ","), len(values)})
+	}
+	return entries, nil
+}
+
+// scalars returns a scalar, or the scalars in a list.
+func scalars(n *yaml.Node) (values []string, ok bool) {
+	switch {
+	case n.Kind == yaml.AliasNode && n.Alias.Kind == yaml.ScalarNode:
+		return scalars(n.Alias)
+	case n.Tag == nullTag:
+		return nil, true
+	case n.Kind == yaml.ScalarNode:
+		return []string{strings.TrimRight(n.Value, "\n")}, true // a block after | or > ends with a newline
+	case n.Kind != yaml.SequenceNode:
+		return nil, false
+	}
+	for _, item := range n.Content {
+		value, ok := scalars(item)
+		if !ok || item.Kind == yaml.SequenceNode {
+			return nil, false
+		}
+		values = append(values, value...)
+	}
+	return values, true
 }

@@ -14,7 +14,7 @@ type Files struct {
 
 // Register declares the flags.
 func (f *Files) Register(flags *pflag.FlagSet) {
-	flags.StringVar(&f.HTTP, "http", "127.0.0.1:7480", "HTTP address of a node; default port 7480")
+	flags.StringVar(&f.HTTP, "http", "127.0.0.1:7480", "HTTP address of a node; default port 7480; with --addr, the default is that port of its nodes")
 	flags.StringVar(&f.TokenFile, "token-file", "", "file with the secret of an account, which \"dfs account add\" has printed")
 }
 

@@ -24,6 +24,9 @@ func Load(flags *pflag.FlagSet, env []string) error {
 		return err
 	}
 	for name, value := range vars {
+		if f := flags.Lookup(name); f != nil && f.Annotations[notFromEnvironment] != nil {
+			continue
+		}
 		if err := setDefault(flags, name, value, "the environment variable "+EnvName(name)); err != nil {
 			return err
 		}
@@ -40,8 +43,12 @@ func Load(flags *pflag.FlagSet, env []string) error {
 		return err
 	}
 	for _, k := range keys {
-		if f := flags.Lookup(k.name); f == nil || k.name == "config" {
-			return fmt.Errorf("%w: %s: unknown key %q%s", ErrUsage, path, k.name, suggest(k.name, flagNames(flags)))
+		f := flags.Lookup(k.name)
+		if f == nil || k.name == "config" {
+			return fmt.Errorf("%w: %s: unknown key %q%s", ErrUsage, path, k.name, Suggest(k.name, flagNames(flags)))
+		}
+		if k.items > 1 && !takesList(f) {
+			return fmt.Errorf("%w: %s, key %s: want one value, not a list", ErrUsage, path, k.name)
 		}
 		if err := setDefault(flags, k.name, k.value, path+", key "+k.name); err != nil {
 			return err
@@ -50,11 +57,33 @@ func Load(flags *pflag.FlagSet, env []string) error {
 	return nil
 }
 
+const notFromEnvironment = "not-from-environment" // key of pflag.Flag.Annotations
+
+// NotFromEnvironment makes Load ignore the environment for flags that have the name of another
+// program's option, but another meaning. The variables may be set for that program.
+func NotFromEnvironment(flags *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		flags.Lookup(name).Annotations = map[string][]string{notFromEnvironment: {}}
+	}
+}
+
+// takesList reports whether a flag takes several values, separated by commas.
+func takesList(f *pflag.Flag) bool {
+	_, isSlice := f.Value.(pflag.SliceValue)
+	return isSlice || strings.Contains(f.Usage, "comma")
+}
+
+// boolWords are the words for true and false that strconv.ParseBool does not know.
+var boolWords = map[string]string{"yes": "true", "on": "true", "no": "false", "off": "false"}
+
 // setDefault sets a flag unless a source with precedence has set it already. source is for errors.
 func setDefault(flags *pflag.FlagSet, name, value, source string) error {
 	f := flags.Lookup(name)
 	if f == nil || f.Changed {
 		return nil
+	}
+	if word, ok := boolWords[strings.ToLower(value)]; ok && f.Value.Type() == "bool" {
+		value = word
 	}
 	if err := flags.Set(name, value); err != nil {
 		return fmt.Errorf("%w: %s: %q: %v", ErrUsage, source, value, rootCause(err))
@@ -90,7 +119,7 @@ func environment(env, known []string) (map[string]string, error) {
 		}
 		option := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, envPrefix), "_", "-"))
 		if !slices.Contains(known, option) {
-			return nil, fmt.Errorf("%w: unknown environment variable %s%s", ErrUsage, name, suggest(name, envNames(known)))
+			return nil, fmt.Errorf("%w: unknown environment variable %s%s", ErrUsage, name, Suggest(name, envNames(known)))
 		}
 		vars[option] = value
 	}
@@ -127,12 +156,12 @@ func flagNames(flags *pflag.FlagSet) []string {
 	return all
 }
 
-// suggest returns a hint with the known option that is most similar to a misspelt one, or "" if
-// none is similar.
-func suggest(name string, known []string) string {
+// Suggest returns a hint with the known name that is most similar to a misspelt one, or "" if
+// none is similar. Case does not count.
+func Suggest(name string, known []string) string {
 	best, bestDistance := "", min(4, (len(name)+1)/2)
 	for _, k := range known {
-		if d := levenshtein(name, k); d < bestDistance {
+		if d := levenshtein(strings.ToLower(name), strings.ToLower(k)); d < bestDistance {
 			best, bestDistance = k, d
 		}
 	}

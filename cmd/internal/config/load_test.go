@@ -106,13 +106,13 @@ func TestAnotherCommandsVariable_IsIgnored(t *testing.T) {
 }
 
 func TestSuggestion_IsMadeOnlyForSimilarNames(t *testing.T) {
-	if got := suggest("votres", []string{"voters", "zone"}); !strings.Contains(got, "voters") {
+	if got := Suggest("votres", []string{"voters", "zone"}); !strings.Contains(got, "voters") {
 		t.Errorf("got %q", got)
 	}
-	if got := suggest("x", []string{"dir", "zone"}); got != "" {
+	if got := Suggest("x", []string{"dir", "zone"}); got != "" {
 		t.Error(got)
 	}
-	if got := suggest("something", []string{"voters", "zone"}); got != "" {
+	if got := Suggest("something", []string{"voters", "zone"}); got != "" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -187,5 +187,55 @@ func TestBytes_ParseTheirOwnOutput(t *testing.T) {
 	b := Bytes(64 << 20)
 	if b.String() != "64MiB" {
 		t.Errorf("got %s", b.String())
+	}
+}
+
+func TestFile_AsPeopleWriteIt(t *testing.T) {
+	for name, file := range map[string]string{
+		"two documents":  "---\nzone: r1\n---\ninsecure: true\n---\n",
+		"an empty first": "---\n# nothing\n---\nzone: r1\ninsecure: true\n...\n",
+		"yes and null":   "zone: r1\ninsecure: Yes\ntls-dir: ~\n",
+		"alias, block":   "name: &n |\n  r1\nzone: *n\ninsecure: on\n",
+		"from Windows":   "\ufeffzone: r1\r\ninsecure: true\r\n",
+	} {
+		if n, err := load(t, nil, nil, file); err != nil || n.Zone != "r1" || !n.Insecure || n.TLS.Dir != "" {
+			t.Errorf("%s: zone %q, insecure %v, tls-dir %q, %v", name, n.Zone, n.Insecure, n.TLS.Dir, err)
+		}
+	}
+	for file, says := range map[string]string{
+		"zone: a\n---\nzone: b\n": `line 3: "zone" is set twice`,
+		"zone: a\n---\nzome: b\n": `unknown key "zome"`,
+		"dir: [/a, /b]\n":         "not a list",
+	} {
+		if _, err := load(t, nil, nil, file); !errors.Is(err, ErrUsage) || !strings.Contains(err.Error(), says) {
+			t.Errorf("%q: %v, want %s", file, err, says)
+		}
+	}
+}
+
+func TestSize_IsReadAsMeantOrRefused(t *testing.T) {
+	for text, want := range map[string]Bytes{"0": 0, "010": 10, "1.5GiB": 3 << 29, " 10 gb ": 1e10, "1,000": 1000, "1,048,576 KiB": 1 << 30, ".5KiB": 512} {
+		var got Bytes
+		if err := got.Set(text); err != nil || got != want {
+			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"1,5GiB", "1,500GiB", "1,5", "0,500", "0.5", "1.000", "1.5B", "0.0001KiB", "1.000,5MiB", "1 000", "9EiB", "-1", ""} {
+		var got Bytes
+		if err := got.Set(text); err == nil {
+			t.Errorf("%q is read as %d", text, got)
+		}
+	}
+}
+
+func TestSecret_IsFoundInAFileFromAnEditor(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "token")
+	for _, text := range []string{"\ufeffsecret\r\n", "\ufeff# for the web server\r\n\r\n secret"} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := ReadSecret(path); got != "secret" || err != nil {
+			t.Errorf("%q: %q, %v", text, got, err)
+		}
 	}
 }

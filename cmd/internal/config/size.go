@@ -1,7 +1,9 @@
 package config
 
 import (
-	"fmt"
+	"errors"
+	"math"
+	"regexp"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -17,11 +19,30 @@ func (b *Bytes) String() string {
 	return strings.ReplaceAll(humanize.IBytes(uint64(*b)), " ", "")
 }
 
-// Set parses s.
+// sizeParts splits a size into its number and its unit.
+var sizeParts = regexp.MustCompile(`^\s*([0-9.,]+)\s*([A-Za-z]*)\s*$`)
+
+// thousands matches a number whose commas can only separate thousands.
+var thousands = regexp.MustCompile(`^[1-9][0-9]{0,2}(,[0-9]{3})+(\.[0-9]+)?$`)
+
+// Set parses s. It refuses numbers that people in different countries read differently.
 func (b *Bytes) Set(s string) error {
-	n, err := humanize.ParseBytes(s)
-	if err != nil {
-		return fmt.Errorf("want a size such as 512MiB or 10GB")
+	m := sizeParts.FindStringSubmatch(s)
+	n, err := humanize.ParseBytes(strings.TrimSpace(s))
+	if m == nil || err != nil {
+		return errors.New("want a size such as 512MiB or 10GB")
+	}
+	number, inBytes := m[1], m[2] == "" || strings.EqualFold(m[2], "B")
+	commas, fraction := strings.Count(number, ","), strings.Contains(number, ".")
+	switch {
+	case commas > 0 && (!thousands.MatchString(number) || commas == 1 && !fraction && !inBytes):
+		return errors.New("a comma is ambiguous: write a fraction with a point, as in 1.5GiB, and thousands without a separator")
+	case fraction && inBytes:
+		return errors.New("a number with a point needs a unit, as in 0.5GiB")
+	case n == 0 && strings.ContainsAny(number, "123456789"):
+		return errors.New("that is less than one byte")
+	case n > math.MaxInt64:
+		return errors.New("want less than 8EiB")
 	}
 	*b = Bytes(n)
 	return nil
