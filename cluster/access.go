@@ -36,7 +36,8 @@ var (
 		"dfs.cluster.v1.Certificates": {"Renew": forAll},
 		"dfs.meta.v1.Meta": {
 			"Commit": forClients, "Abort": forClients,
-			"Lookup": forClients, "Getattr": forAll /* by it the leader is found */, "Readdir": forClients, "Readlink": forClients, "Layout": forClients,
+			"Getattr": forAll /* by it the leader is found */, "Lookup": forAll, "Readdir": forAll, /* "dfs policy" counts bytes with these */
+			"Readlink": forClients, "Layout": forClients,
 			"Getxattr": forClients, "Listxattr": forClients, "Statfs": forClients,
 			"OpenSession": forClients, "CloseSession": forClients, "Attach": forClients, "Pin": forClients, "AllocInos": forClients,
 			"Lock": forClients, "Room": forClients,

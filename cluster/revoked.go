@@ -3,8 +3,10 @@ package cluster
 import (
 	"crypto/tls"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 
 	"dfs/cluster/pki"
@@ -18,9 +20,13 @@ type revoked struct {
 	mu    sync.Mutex
 	names map[string]bool
 	open  map[net.Conn]string // the TCP connections, with the names in the certificates of the peers
+	seen  map[string]bool     // the names that were ever in open, at most seenMax
 }
 
-func newRevoked() *revoked { return &revoked{open: map[net.Conn]string{}} }
+// seenMax bounds how many names of certificates a node remembers.
+const seenMax = 1 << 14
+
+func newRevoked() *revoked { return &revoked{open: map[net.Conn]string{}, seen: map[string]bool{}} }
 
 // set replaces the names, and closes the connections of peers that have one of them.
 func (r *revoked) set(names []string) {
@@ -64,6 +70,9 @@ func (r *revoked) add(c net.Conn, peer *pki.Peer) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.open[c] = peer.Name
+		if len(r.seen) < seenMax {
+			r.seen[peer.Name] = true
+		}
 	}
 }
 
@@ -78,6 +87,14 @@ func (r *revoked) remove(c net.Conn) {
 // Revoke replaces the list of names whose certificates are revoked. Connections with their holders
 // end, and no new ones are made or accepted.
 func (t *Transport) Revoke(names []string) { t.mux.revoked.set(names) }
+
+// CertificatesSeen returns the names in the certificates that peers have shown since the start, sorted.
+func (t *Transport) CertificatesSeen() []string {
+	r := t.mux.revoked
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Sorted(maps.Keys(r.seen))
+}
 
 // CheckRevoked returns fs.ErrPermission if a peer's certificate is revoked.
 func (t *Transport) CheckRevoked(peer *pki.Peer) error { return t.mux.revoked.check(peer) }

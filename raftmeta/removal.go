@@ -242,6 +242,7 @@ func countBlobs(ctx context.Context, s *snapshot, plan *fs.Removal, alive func(f
 				continue
 			}
 			plan.Blobs++
+			plan.Bytes += uint64(b.Length)
 			remains := func(id fs.NodeID) bool { return id != plan.Node && alive(id) }
 			if b.LiveBytes == 0 || slices.ContainsFunc(b.Replicas, remains) {
 				continue

@@ -68,8 +68,13 @@ func (a *admin) accountAddCommand() *cobra.Command {
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			account.Name, account.Secret = args[0], newSecret()
-			if account.Directory, err = fs.ParseSubtree(account.Directory); err != nil {
-				return fmt.Errorf("%w: --directory: %v", config.ErrUsage, err)
+			if cmd.Flags().Changed("directory") {
+				if err := checkDir(account.Directory); err != nil {
+					return fmt.Errorf("--directory: %w", err)
+				}
+			}
+			if cmd.Flags().Changed("user") && user == "" {
+				return fmt.Errorf("%w: --user is empty; for the rights of root, leave it out", config.ErrUsage)
 			}
 			if user != "" {
 				u, err := access.NamedUser(user)
@@ -88,21 +93,30 @@ func (a *admin) accountAddCommand() *cobra.Command {
 				return fmt.Errorf("%w: the name %q: want letters, digits, '.', '_' and '-', %d at most, and first a letter or a digit", config.ErrUsage, account.Name, fs.AccountNameMax)
 			}
 			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				err := c.PutAccount(ctx, account)
+				dir, err := treePath(ctx, c, account.Directory)
+				if err == nil {
+					account.Directory, err = fs.ParseSubtree(dir)
+				}
+				if err != nil {
+					return err
+				}
+				err = c.PutAccount(ctx, account)
 				if errors.Is(err, fs.ErrExist) {
 					return fmt.Errorf("there is an account %s already; \"dfs account reset\" gives it a new secret, and \"dfs account rm\" removes it", account.Name)
 				}
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), string(account.Secret))
-				return err
+				if _, err = fmt.Fprintln(cmd.OutOrStdout(), string(account.Secret)); err != nil || !isTerminal(cmd.ErrOrStderr()) {
+					return err // scripts take all output for the secret
+				}
+				return writeAccounts(cmd.ErrOrStderr(), []fs.Account{account})
 			})
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&user, "user", "", "name or number of a user of this machine, whose permissions and present groups the account gets (default: root)")
-	flags.StringVar(&account.Directory, "directory", "", "what the account sees as the root, given as a path from the root of the filesystem (default: all files)")
+	flags.StringVar(&account.Directory, "directory", "", "what the account sees as the root, given as a path from the root of the filesystem, or in a mount on this machine (default: all files)")
 	flags.BoolVar(&account.ReadOnly, "read-only", false, "restrict the account to reading")
 	flags.IntVar(&days, "days", 0, "number of days until the account expires (default: never)")
 	return cmd

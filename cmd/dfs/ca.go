@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 
@@ -71,6 +72,18 @@ func caInitCommand() *cobra.Command {
 	return cmd
 }
 
+// describeRequest says how long a certificate is valid, and what it is restricted to.
+func describeRequest(r *pki.Request) string {
+	text := "valid for " + plural(r.Days, "day")
+	if r.Role == pki.RoleMount {
+		text += ", for the directory " + cmp.Or(r.Scope.Subtree, "/")
+	}
+	if r.Scope.ReadOnly {
+		text += ", only for reading"
+	}
+	return text
+}
+
 func caIssueCommand() *cobra.Command {
 	dir, out, role := "", "", ""
 	request := pki.Request{}
@@ -102,7 +115,7 @@ func caIssueCommand() *cobra.Command {
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "created a certificate for the account %s in %s; it works for the HTTP port of all nodes\n", request.Name, out)
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "created a certificate for the %s %s; copy the directory %s to that machine and name it with --tls-dir\n", role, request.Name, out)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "created a certificate for the %s %s; copy the directory %s to that machine and name it with --tls-dir\n  %s\n", role, request.Name, out, describeRequest(&request))
 			return err
 		},
 	}

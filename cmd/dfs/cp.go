@@ -39,7 +39,7 @@ func (a *admin) cpCommand() *cobra.Command {
 		Example: "  dfs cp report.pdf dfs:/docs/\n  dfs cp -r dfs:/docs ./docs\n  tar c . | dfs cp - dfs:/backup.tar",
 		Args:    cli.Args(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client(f)
+			c, err := a.client(cmd.Context(), cmd.Flags(), f)
 			if err != nil {
 				return err
 			}

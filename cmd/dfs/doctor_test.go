@@ -211,15 +211,6 @@ func TestMountPoints_AreReadFromMountinfo(t *testing.T) {
 	}
 }
 
-func TestPathInAMount_IsConvertedToAPathFromTheRoot(t *testing.T) {
-	mounts := []string{"/mnt/x", "/mnt/x/inner", "/srv"}
-	for path, want := range map[string]string{"/mnt/x/d/f": "/d/f", "/mnt/x": "/", "/mnt/x/inner/f": "/f", "/mnt/xy": "/mnt/xy", "/d/f": "/d/f", "d": "d", "/srv/../d": "/srv/../d"} {
-		if got := withinMount(path, mounts); got != want {
-			t.Errorf("%s: %s, want %s", path, got, want)
-		}
-	}
-}
-
 func TestHangingMounts_DoNotBlockTheDoctor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		forever := make(chan struct{})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -20,7 +19,8 @@ import (
 const explainLong = `Shows how the cluster stores a file or directory: its inode, attributes and extents, the blobs with
 its data, the nodes that have the blobs, and the transaction and log entry that added each blob.
 
-PATH begins at the root of the filesystem, or with the mount point of a mount on this machine.
+` + pathHelp + `
+
 Symlinks are not followed. The answer is the state of the node that answers (--addr), which may be
 behind the leader.
 
@@ -37,11 +37,11 @@ func (a *admin) explainCommand() *cobra.Command {
 		Example: "  dfs explain /d/f\n  dfs explain /mnt/x/d/f --json",
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path, err := treePath(args[0])
-			if err != nil {
-				return err
-			}
 			return a.ask(cmd.Context(), func(ctx context.Context, node fs.Admin) error {
+				path, err := treePath(ctx, node, args[0])
+				if err != nil {
+					return err
+				}
 				e, err := node.Explain(ctx, path)
 				if errors.Is(err, fs.ErrNotExist) {
 					err = fmt.Errorf("%w (a new file is known here after a second, or after fsync)", err)
@@ -58,38 +58,6 @@ func (a *admin) explainCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
 	return cmd
-}
-
-// treePath returns the path from the root of the filesystem for a path that a user has given.
-func treePath(path string) (string, error) {
-	mounts, err := localMounts()
-	if err != nil || path == "" {
-		return path, err
-	}
-	absolute, err := filepath.Abs(path)
-	if err != nil {
-		return "", fmt.Errorf("find the directory that %s begins in: %w", path, err)
-	}
-	if within := withinMount(absolute, mounts); within != absolute {
-		return within, nil
-	}
-	return path, nil
-}
-
-// withinMount converts a path in a mount on this machine to a path from the root of the filesystem.
-// It returns other paths unchanged.
-func withinMount(path string, mounts []string) string {
-	clean := filepath.Clean(path)
-	best := ""
-	for _, m := range mounts {
-		if (clean == m || strings.HasPrefix(clean, m+"/")) && len(m) > len(best) {
-			best = m
-		}
-	}
-	if best == "" {
-		return path
-	}
-	return "/" + strings.TrimPrefix(clean[len(best):], "/")
 }
 
 func writeExplanation(w io.Writer, e *fs.Explanation) error {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,13 +9,16 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
+	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/config"
+	"dfs/fs"
 	"dfs/fs/rest"
 )
 
@@ -35,36 +37,78 @@ type fileClient struct {
 
 // client returns a client as the flags describe it. With TLS it uses a certificate with the role
 // mount, which access to files requires. The caller closes it.
-func (a *admin) client(f *config.Files) (*fileClient, error) {
+func (a *admin) client(ctx context.Context, flags *pflag.FlagSet, f *config.Files) (*fileClient, error) {
 	if err := f.Validate(); err != nil {
+		return nil, err
+	}
+	addrs, err := a.httpAddrs(flags, f)
+	if err != nil {
 		return nil, err
 	}
 	credentials, err := a.TLS.Open(pki.RoleMount, nil)
 	if err != nil {
 		return nil, err
 	}
-	c := &fileClient{http: cluster.HTTPClient(a.Insecure, credentials), base: strings.TrimSuffix(f.HTTP, "/"), timeout: a.Timeout, credentials: credentials}
-	if err := c.open(f); err != nil {
+	c := &fileClient{http: cluster.HTTPClient(a.Insecure, credentials), timeout: a.Timeout, credentials: credentials}
+	if err := c.open(ctx, addrs, f.TokenFile); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// open sets the client's URL and token.
-func (c *fileClient) open(f *config.Files) (err error) {
+// httpAddrs returns the HTTP addresses of the nodes to ask: that of --http, or else those that
+// belong to --addr.
+func (a *admin) httpAddrs(flags *pflag.FlagSet, f *config.Files) ([]string, error) {
+	if strings.Contains(f.HTTP, "://") {
+		return []string{strings.TrimSuffix(f.HTTP, "/")}, nil
+	}
+	if flags.Changed("http") || !flags.Changed("addr") {
+		addrs, err := cluster.ParseAddrs(f.HTTP, cluster.PortHTTP)
+		if err != nil || len(addrs) != 1 {
+			return nil, fmt.Errorf("%w: --http %q: want HOST:PORT", config.ErrUsage, f.HTTP)
+		}
+		return addrs, nil
+	}
+	nodes, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --addr: %v", config.ErrUsage, err)
+	}
+	var addrs []string
+	for _, node := range nodes {
+		if host, port, _ := net.SplitHostPort(node); port == strconv.Itoa(cluster.PortRPC) {
+			addrs = append(addrs, net.JoinHostPort(host, strconv.Itoa(cluster.PortHTTP)))
+		}
+	}
+	if len(addrs) == 0 {
+		return nil, fmt.Errorf("%w: this command uses a node's HTTP port, and --addr %s does not have the default port that would tell it: give --http HOST:PORT", config.ErrUsage, a.Addr)
+	}
+	return addrs, nil
+}
+
+// open sets the client's token, and its URL to the first address that answers, or else the last.
+func (c *fileClient) open(ctx context.Context, addrs []string, tokenFile string) (err error) {
 	scheme := "http://"
 	if c.credentials != nil {
 		scheme = "https://"
 	}
-	if !strings.Contains(f.HTTP, "://") {
-		addrs, err := cluster.ParseAddrs(f.HTTP, cluster.PortHTTP)
-		if err != nil || len(addrs) != 1 {
-			return fmt.Errorf("%w: --http %q: want HOST:PORT", config.ErrUsage, f.HTTP)
+	for i, addr := range addrs {
+		if c.base = addr; !strings.Contains(addr, "://") {
+			c.base = scheme + addr
 		}
-		c.base = scheme + addrs[0]
+		if i == len(addrs)-1 {
+			break
+		}
+		_, err := c.command(ctx, http.MethodGet, "/livez", "")
+		if _, answered := errors.AsType[*remoteError](err); err == nil || answered {
+			break
+		}
 	}
-	c.token, err = firstToken(f.TokenFile)
-	return err
+	if tokenFile != "" {
+		if c.token, err = config.ReadSecret(tokenFile); err != nil {
+			return fmt.Errorf("%w: --token-file: %v", config.ErrUsage, err)
+		}
+	}
+	return nil
 }
 
 // Close ends the client's connections.
@@ -74,24 +118,6 @@ func (c *fileClient) Close() error {
 		return nil
 	}
 	return c.credentials.Close()
-}
-
-// firstToken returns the first token in a file, or "" if name is empty.
-func firstToken(name string) (string, error) {
-	if name == "" {
-		return "", nil
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return "", fmt.Errorf("%w: --token-file: %v", config.ErrUsage, err)
-	}
-	defer f.Close() // errors do not matter after reading
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if token := strings.TrimSpace(lines.Text()); token != "" && !strings.HasPrefix(token, "#") {
-			return token, nil
-		}
-	}
-	return "", fmt.Errorf("%w: --token-file: there is no token in %s", config.ErrUsage, name)
 }
 
 // remoteError is an error response of the node.
@@ -118,6 +144,26 @@ func hasCode(err error, code string) bool {
 // remotePath converts an argument to a path from the root of the filesystem.
 func remotePath(arg string) string {
 	return "/" + strings.TrimPrefix(strings.TrimPrefix(arg, remotePrefix), "/")
+}
+
+// filePath is treePath for commands that use HTTP. Their users may be unable to ask the cluster
+// about mounts, and an account has a root of its own. So a path that exists means itself.
+func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name string, err error) {
+	name = remotePath(arg)
+	if local, err := locate(arg); err != nil || local == nil || c.token != "" {
+		return name, err
+	}
+	if _, err := c.command(ctx, http.MethodGet, href(name), "list&limit=1"); !hasCode(err, "not_found") {
+		return name, nil
+	}
+	err = a.ask(ctx, func(ctx context.Context, node fs.Admin) (err error) {
+		name, err = treePath(ctx, node, arg)
+		return err
+	})
+	if err != nil {
+		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w", remotePrefix, remotePath(arg), err)
+	}
+	return name, err
 }
 
 // href returns the URL path for a path in the cluster.

@@ -23,16 +23,20 @@ func (a *admin) lsCommand() *cobra.Command {
 		Short: "List files without a mount",
 		Long:  filesLong,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client(f)
+			c, err := a.client(cmd.Context(), cmd.Flags(), f)
 			if err != nil {
 				return err
 			}
 			defer func() { _ = c.Close() }() // errors do not matter after the last response
 			if len(args) == 0 {
-				args = []string{"/"}
+				args = []string{remotePrefix + "/"}
 			}
 			for _, arg := range args {
-				if err := c.ls(cmd.Context(), remotePath(arg), long, cmd.OutOrStdout()); err != nil {
+				name, err := a.filePath(cmd.Context(), c, arg)
+				if err != nil {
+					return err
+				}
+				if err := c.ls(cmd.Context(), name, long, cmd.OutOrStdout()); err != nil {
 					return err
 				}
 			}
@@ -94,13 +98,17 @@ func (a *admin) catCommand() *cobra.Command {
 		Long:  filesLong,
 		Args:  cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client(f)
+			c, err := a.client(cmd.Context(), cmd.Flags(), f)
 			if err != nil {
 				return err
 			}
 			defer func() { _ = c.Close() }() // errors do not matter after the last response
 			for _, arg := range args {
-				if err := c.cat(cmd.Context(), href(remotePath(arg)), cmd.OutOrStdout()); err != nil {
+				name, err := a.filePath(cmd.Context(), c, arg)
+				if err != nil {
+					return err
+				}
+				if err := c.cat(cmd.Context(), href(name), cmd.OutOrStdout()); err != nil {
 					return err
 				}
 			}

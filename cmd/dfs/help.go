@@ -31,9 +31,12 @@ const examples = `  # is the cluster healthy, and if not, what is there to do?
   # limit the size of a directory
   dfs quota set /projects/a --bytes 10GiB`
 
-const filesLong = `Reads and writes files through the HTTP port of one node (--http), without a mount. PATH begins at
-the root of the filesystem. It can have the prefix "dfs:". In cp exactly one path must have it, to
-tell which one is in the cluster.
+const filesLong = `Reads and writes files through the HTTP port of one node, without a mount. That is --http, or else
+port 7480 of the first node of --addr that answers.
+
+PATH begins at the root of the filesystem. If there is no such file, it may also lead into a mount on
+this machine, unless it has the prefix "dfs:". In cp exactly one path must have that prefix, to tell
+which one is in the cluster.
 
 A copied file appears as a whole: if a copy is interrupted, the old file stays as it was. To use an
 account (see "dfs account"), name a file with its secret in --token-file.`
@@ -70,9 +73,9 @@ node may not see disks that were mounted after its start. Then restart it first.
 const nodeReplaceLong = `Moves all file data of a node to other nodes, and then removes the node for good. Start the new node
 before. If the old one has failed already, its data is copied from the other replicas.`
 
-const nodeRemoveLong = `Removes a node for good. The command first prints the consequences. The node is no member any more,
-its blobs are copied to other nodes, and its process ends if it is running. Removing a node again
-changes nothing.
+const nodeRemoveLong = `Removes a node for good. The command first prints the consequences, and on a terminal asks whether to
+go on. The node is no member any more, its blobs are copied to other nodes, and its process ends if it
+is running. Removing a node again changes nothing.
 
 The command refuses to remove a node that is alive or has the last replica of a blob, unless --force
 is given. It always refuses if there would be no quorum without the node.

@@ -20,7 +20,8 @@ const lockLong = `File locks of flock(2) and fcntl(2) work across all mounts. Th
 its process, or when the session of the process's mount expires.`
 
 const lockLsLong = `Lists the file locks on PATH, or all of them, with the processes that hold them or wait for them.
-PATH begins at the root of the filesystem, or with the mount point of a mount on this machine.
+
+` + pathHelp + `
 
 PID is the process id on the mount's machine, in the PID namespace of the mount. AGE is the time
 since the process requested the lock, or since a new leader learned about it.`
@@ -75,7 +76,7 @@ func inodeOf(ctx context.Context, c *metarpc.Client, args []string) (fs.Ino, err
 	if len(args) == 0 {
 		return 0, nil
 	}
-	path, err := treePath(args[0])
+	path, err := treePath(ctx, c, args[0])
 	if err != nil {
 		return 0, err
 	}

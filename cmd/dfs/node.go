@@ -79,13 +79,28 @@ func (a *admin) nodeRemoveCommand() *cobra.Command {
 		Long:  nodeRemoveLong,
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				return removeNode(ctx, c, fs.NodeID(args[0]), force, cmd.OutOrStdout())
+			return a.withMembership(func(c *metarpc.Client) error {
+				return removeNode(cmd.Context(), confirmedRemoval{c, cmd}, fs.NodeID(args[0]), force, cmd.OutOrStdout())
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if it is alive, or has the last replica of a blob, which is then lost")
+	yesFlag(cmd)
 	return cmd
+}
+
+// confirmedRemoval asks the user before it removes a node.
+type confirmedRemoval struct {
+	fs.Membership
+	cmd *cobra.Command
+}
+
+// RemoveNode implements fs.Membership.
+func (c confirmedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bool) error {
+	if err := confirm(c.cmd); err != nil {
+		return err
+	}
+	return c.Membership.RemoveNode(ctx, id, force)
 }
 
 // removeNode prints the consequences of removing a node, and then removes it or returns why not.
@@ -124,6 +139,9 @@ func describeRemoval(r *fs.Removal) string {
 	out := &strings.Builder{}
 	fmt.Fprintf(out, "removing node %s:\n", r.Node)
 	fmt.Fprintf(out, "  %d blobs have a replica on it and will be copied to other nodes\n", r.Blobs-r.Last)
+	if r.Bytes > 0 { // leaders of older versions do not count them
+		fmt.Fprintf(out, "  %s of data have one replica less until then\n", humanize.IBytes(r.Bytes))
+	}
 	if r.Last > 0 {
 		fmt.Fprintf(out, "  %d blobs have no replica on any other node that is alive\n", r.Last)
 	}

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
@@ -24,7 +26,7 @@ it is erasure-coded when it is old, in which zones it is, and whether the nodes 
 disks. A directory inside can have a policy of its own. What that does not set is inherited, and in the
 end comes from the settings of the cluster.
 
-DIR begins at the root of the filesystem, or with the mount point of a mount on this machine.
+` + pathHelp + `
 
 New files follow the policy at once, apart from this: a mount always writes as many replicas as the
 cluster's settings say, and the cluster adds, removes or compresses replicas a moment later. So fsync
@@ -59,22 +61,34 @@ func policies(c *metarpc.Client, ctx context.Context) ([]fs.Quota, error) {
 	})
 }
 
-// policyDir checks the directory that a command names. An empty name, such as that of an unset variable
-// in a script, does not mean the root.
-func policyDir(name string) (string, error) {
-	name, err := treePath(name)
+// changePolicy gives a directory the policy that edit makes of its own, by calling apply. If data
+// would lose redundancy, it first says how much, and asks.
+func (a *admin) changePolicy(cmd *cobra.Command, arg string, edit func(own fs.Policy) fs.Policy, apply func(ctx context.Context, c *metarpc.Client, dir string) error) error {
+	var dir, warning string
+	err := a.withClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) (err error) {
+		if dir, err = treePath(cmd.Context(), c, arg); err != nil {
+			return err
+		}
+		change, err := planPolicy(cmd.Context(), c, dir, edit)
+		if err == nil {
+			warning = change.warning(cmd.Context(), c)
+		}
+		return err
+	})
+	if err == nil && warning != "" {
+		if _, err = fmt.Fprintln(cmd.ErrOrStderr(), warning); err == nil {
+			err = confirm(cmd)
+		}
+	}
 	if err != nil {
-		return "", err
+		return err
 	}
-	dir, err := fs.ParseSubtree(name)
-	if err == nil && name == "" {
-		err = errors.New("the name of the directory is empty; the root is /")
-	}
-	if err != nil {
-		return "", fmt.Errorf("%w: %v", config.ErrUsage, err)
-	}
-	return cmp.Or(dir, "/"), nil
+	return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error { return apply(ctx, c, dir) })
 }
+
+var policyFlags = []string{"replicas", "code", "placement", "compress"}
+
+var aroundComma = regexp.MustCompile(`\s*,\s*`)
 
 func (a *admin) policySetCommand() *cobra.Command {
 	var p fs.Policy
@@ -91,20 +105,21 @@ and none has --compress off.
 With --compress on, text takes about a third of the space, but more processor time to write and to read.
 Files that do not become smaller stay as they are. A node needs some free space to rewrite its copies.
 
-With one replica, the data is lost if the disk with it fails.`,
+With one replica, the data is lost if the disk with it fails. If files get less redundancy than they
+have, the command says how many bytes that concerns. On a terminal, it then asks whether to go on.`,
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			dir, err := policyDir(args[0])
+			err := checkDir(args[0])
 			if err != nil {
 				return err
 			}
 			if p.Placement != "" {
-				p.Placement, err = fs.ParsePlacement(p.Placement)
+				p.Placement, err = fs.ParsePlacement(aroundComma.ReplaceAllString(p.Placement, ","))
 			}
 			if err == nil {
 				err = p.Validate()
 			}
-			for _, name := range []string{"replicas", "code", "placement", "compress"} {
+			for _, name := range policyFlags {
 				if f := cmd.Flags().Lookup(name); err == nil && f.Changed && f.Value.String() == f.DefValue {
 					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others", name, f.DefValue)
 				}
@@ -115,11 +130,11 @@ With one replica, the data is lost if the disk with it fails.`,
 			case p.IsZero():
 				return fmt.Errorf("%w: want --replicas, --code, --placement or --compress", config.ErrUsage)
 			}
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
+			return a.changePolicy(cmd, args[0], p.Over, func(ctx context.Context, c *metarpc.Client, dir string) error {
 				if err := c.SetPolicy(ctx, dir, p); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the policy of %s is set\n", dir)
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the policy of %s is set: %s\n", dir, describePolicy(p))
 				if err != nil {
 					return err
 				}
@@ -131,7 +146,23 @@ With one replica, the data is lost if the disk with it fails.`,
 	cmd.Flags().StringVar(&p.Code, "code", "", "erasure-code large old files with so many data and parity blobs, such as 4+2, or off")
 	cmd.Flags().StringVar(&p.Placement, "placement", "", "zones for the data, separated by commas, or any (see dfsnode --zone)")
 	cmd.Flags().StringVar(&p.Compress, "compress", "", "whether the nodes compress the data on their disks: on or off; otherwise dfsnode --compress decides for new data")
+	yesFlag(cmd)
+	config.NotFromEnvironment(cmd.Flags(), policyFlags...)
 	return cmd
+}
+
+// describePolicy lists the settings that a policy has.
+func describePolicy(p fs.Policy) string {
+	var parts []string
+	if p.Replicas > 0 {
+		parts = append(parts, plural(p.Replicas, "replica"))
+	}
+	for _, s := range [][2]string{{"code", p.Code}, {"placement", p.Placement}, {"compress", p.Compress}} {
+		if s[1] != "" {
+			parts = append(parts, s[0]+" "+s[1])
+		}
+	}
+	return strings.Join(parts, ", ")
 }
 
 // writeUnmet prints what the nodes cannot do for the policy of a directory.
@@ -153,7 +184,7 @@ func writeUnmet(ctx context.Context, w io.Writer, c *metarpc.Client, dir string)
 }
 
 func (a *admin) policyRmCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "rm DIR",
 		Short: "Remove the policy of a directory, but no files",
 		Long: `Removes the policy of a directory. Its files then follow the directory around it, or the settings of
@@ -163,11 +194,12 @@ Data that is erasure-coded stays so, unless another policy says --code off or na
 that is compressed stays so, unless another policy says --compress off.`,
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			dir, err := policyDir(args[0])
+			err := checkDir(args[0])
 			if err != nil {
 				return err
 			}
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
+			none := func(fs.Policy) fs.Policy { return fs.Policy{} }
+			return a.changePolicy(cmd, args[0], none, func(ctx context.Context, c *metarpc.Client, dir string) error {
 				err := c.RemovePolicy(ctx, dir)
 				if errors.Is(err, fs.ErrNotExist) {
 					err = fmt.Errorf("%s does not exist or has no policy of its own; see \"dfs policy ls\": %w", dir, fs.ErrNotExist)
@@ -180,6 +212,8 @@ that is compressed stays so, unless another policy says --compress off.`,
 			})
 		},
 	}
+	yesFlag(cmd)
+	return cmd
 }
 
 func (a *admin) policyShowCommand() *cobra.Command {
@@ -188,11 +222,15 @@ func (a *admin) policyShowCommand() *cobra.Command {
 		Short: "Show how the files in a directory are stored, and which directory says so",
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			dir, err := policyDir(args[0])
+			err := checkDir(args[0])
 			if err != nil {
 				return err
 			}
 			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
+				dir, err := treePath(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
 				trees, err := policies(c, ctx)
 				if err != nil {
 					return err

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os/user"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/dustin/go-humanize"
@@ -22,7 +23,7 @@ a user in the whole filesystem. Calls that would exceed a limit fail with "Disk 
 in the directory shows what is left. Quotas apply to everybody, including root. Bytes are counted as
 by du: holes in files are free.
 
-PATH begins at the root of the filesystem, or with the mount point of a mount on this machine.
+` + pathHelp + `
 
 A directory with a quota behaves like a filesystem of its own: mv copies directories into and out of
 it, and a file cannot have hard links both inside and outside.`
@@ -40,13 +41,12 @@ func (a *admin) quotaCommand() *cobra.Command {
 	return cmd
 }
 
-// quotaOf returns the directory or user that a command refers to: the path in args, or the user
-// name.
+// quotaOf returns the directory or user that a command refers to: the path in args, which
+// resolveQuota has yet to resolve, or the user name.
 func quotaOf(args []string, name string) (fs.QuotaOf, error) {
 	switch {
 	case len(args) == 1 && name == "":
-		path, err := treePath(args[0])
-		return fs.QuotaOf{Path: path}, err
+		return fs.QuotaOf{Path: args[0]}, checkDir(args[0])
 	case len(args) > 0 || name == "":
 		return fs.QuotaOf{}, fmt.Errorf("%w: give either a path or --user", config.ErrUsage)
 	}
@@ -61,6 +61,31 @@ func quotaOf(args []string, name string) (fs.QuotaOf, error) {
 		}
 	}
 	return fs.QuotaOf{User: true, UID: uint32(uid)}, nil
+}
+
+func resolveQuota(ctx context.Context, c fs.Admin, of *fs.QuotaOf) (err error) {
+	if !of.User {
+		of.Path, err = treePath(ctx, c, of.Path)
+	}
+	return err
+}
+
+// describeLimits lists the limits that a change sets.
+func describeLimits(c fs.LimitChange) string {
+	var parts []string
+	switch n := c.Limits.Bytes; {
+	case c.SetBytes && n == 0:
+		parts = append(parts, "no limit for bytes")
+	case c.SetBytes:
+		parts = append(parts, fmt.Sprintf("%s (%d bytes)", humanize.IBytes(n), n))
+	}
+	switch n := c.Limits.Inodes; {
+	case c.SetInodes && n == 0:
+		parts = append(parts, "no limit for inodes")
+	case c.SetInodes:
+		parts = append(parts, fmt.Sprintf("%d inodes", n))
+	}
+	return strings.Join(parts, ", ")
 }
 
 func quotaName(of fs.QuotaOf) string {
@@ -95,6 +120,9 @@ The command returns when all mounts know about the quota, usually after two seco
 				return fmt.Errorf("%w: want --bytes or --inodes", config.ErrUsage)
 			}
 			err = a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
+				if err := resolveQuota(ctx, c, &of); err != nil {
+					return err
+				}
 				return c.SetQuota(ctx, of, change)
 			})
 			if err != nil {
@@ -104,7 +132,7 @@ The command returns when all mounts know about the quota, usually after two seco
 			if missing, err := a.awaitKeepalives(cmd.Context()); err != nil || missing > 0 {
 				warning = ", but some mounts do not know about it yet: there, only fsync and close may report that a write exceeds the quota"
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the quota of %s is set%s\n", quotaName(of), warning)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the quota of %s is set%s\n  %s\n", quotaName(of), warning, describeLimits(change))
 			return err
 		},
 	}
@@ -126,6 +154,9 @@ func (a *admin) quotaRmCommand() *cobra.Command {
 				return err
 			}
 			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
+				if err := resolveQuota(ctx, c, &of); err != nil {
+					return err
+				}
 				if err := c.RemoveQuota(ctx, of); err != nil {
 					return err
 				}

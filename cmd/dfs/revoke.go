@@ -1,10 +1,18 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -13,6 +21,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -24,6 +33,11 @@ What a mount has not synced by then is lost.
 The name stays revoked: give the machine a certificate with another name if it is to come back.
 Without --name, "dfs ca issue" uses the role as the name, which many certificates may have.
 
+The cluster has no list of all certificates. The command knows those that the nodes have seen since
+they were started, and those in the directories in --dir and beside --tls-dir. It fails for any other
+name, because that may be misspelt; give --force if it is right. So that no stolen certificate stays
+valid for this reason, such a name is revoked all the same, unless it resembles a known one.
+
 A node whose certificate is revoked stays a member of the cluster, but cannot take part any more.
 Stop it, and remove it with "dfs node remove NODE".
 
@@ -31,7 +45,7 @@ Nodes have the key of an issuer, unless their certificate was issued with --no-i
 that key can make certificates with any name, so you need a new authority in that case.`
 
 func (a *admin) caRevokeCommand() *cobra.Command {
-	undo := false
+	undo, force, dir := false, false, ""
 	cmd := &cobra.Command{
 		Use:     "revoke NAME",
 		Short:   "Revoke the certificates with a name, at once (asks the cluster)",
@@ -43,26 +57,94 @@ func (a *admin) caRevokeCommand() *cobra.Command {
 				if self == nil {
 					return fmt.Errorf("%w: certificates need a cluster with TLS: set --tls-dir", config.ErrUsage)
 				}
-				change, done := c.RevokeCertificate, "are revoked"
 				if undo {
-					change, done = c.RestoreCertificate, "are valid again"
-				} else if self.Leaf().Subject.CommonName == args[0] {
+					return restoreName(ctx, c, args[0], cmd.OutOrStdout())
+				}
+				if self.Leaf().Subject.CommonName == args[0] {
 					return fmt.Errorf("this command itself uses a certificate with the name %s: issue one with another name (\"dfs ca issue --role admin --name NAME\"), and revoke with that", args[0])
 				}
-				err := change(ctx, args[0])
-				if undo && errors.Is(err, fs.ErrNotExist) {
-					return fmt.Errorf("the name %s is not revoked; \"dfs ca revoked\" lists the revoked names", args[0])
+				var known []string
+				if !force {
+					var err error
+					if known, err = knownNames(ctx, c, self, dir, filepath.Join(a.TLS.Dir, "..")); err != nil {
+						return err
+					}
 				}
-				if err != nil {
-					return err
-				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "certificates with the name %s %s\n", args[0], done)
-				return err
+				return revokeName(ctx, c, args[0], known, cmd.OutOrStdout())
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&undo, "undo", false, "make the certificates valid again, after a mistake")
+	cmd.Flags().BoolVar(&force, "force", false, "the name is right, although no certificate with it is known here")
+	caDir(cmd, &dir)
 	return cmd
+}
+
+// revokeName revokes a name, and fails if it is not among the known ones. If none is known, any name
+// is accepted.
+func revokeName(ctx context.Context, c fs.Certificates, name string, known []string, w io.Writer) error {
+	unknown := len(known) > 0 && !slices.Contains(known, name)
+	if hint := config.Suggest(name, known); unknown && hint != "" {
+		return fmt.Errorf("nothing was revoked: no known certificate has the name %q%s; if the name is right, give --force", name, hint)
+	}
+	if err := c.RevokeCertificate(ctx, name); err != nil {
+		return err
+	}
+	if unknown {
+		return fmt.Errorf("no known certificate has the name %q, so check its spelling; the cluster refuses this name from now on, until --undo. Known names: %s", name, strings.Join(known, ", "))
+	}
+	_, err := fmt.Fprintf(w, "certificates with the name %s are revoked\n", name)
+	return err
+}
+
+func restoreName(ctx context.Context, c fs.Certificates, name string, w io.Writer) error {
+	err := c.RestoreCertificate(ctx, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the name %s is not revoked; \"dfs ca revoked\" lists the revoked names", name)
+	}
+	if err == nil {
+		_, err = fmt.Fprintf(w, "certificates with the name %s are valid again\n", name)
+	}
+	return err
+}
+
+// knownNames returns the names of the certificates that the nodes have seen, or that are in the
+// subdirectories of dirs. It returns none if the nodes run an older version, which does not tell.
+func knownNames(ctx context.Context, c *metarpc.Client, self *pki.Credentials, dirs ...string) ([]string, error) {
+	s, err := currentStatus(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	names := s.Certificates
+	for _, answer := range diagnosis.AskMembers(ctx, c, s) {
+		if answer.Err == nil {
+			names = append(names, answer.Status.Certificates...)
+		}
+	}
+	if len(names) == 0 {
+		return nil, nil
+	}
+	for _, dir := range dirs {
+		names = append(names, namesIn(dir, self.Leaf())...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// namesIn returns the names of the certificates in the subdirectories of dir that have the same issuer
+// as own. It skips what it cannot read.
+func namesIn(dir string, own *x509.Certificate) (names []string) {
+	tree := os.DirFS(dir)
+	files, _ := iofs.Glob(tree, "*/*.crt") // the pattern is valid
+	for _, file := range files {
+		text, _ := iofs.ReadFile(tree, file)
+		if block, _ := pem.Decode(text); block != nil {
+			if c, err := x509.ParseCertificate(block.Bytes); err == nil && bytes.Equal(c.AuthorityKeyId, own.AuthorityKeyId) {
+				names = append(names, c.Subject.CommonName)
+			}
+		}
+	}
+	return names
 }
 
 func (a *admin) caRevokedCommand() *cobra.Command {

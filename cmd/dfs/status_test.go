@@ -246,6 +246,7 @@ func TestMountCall_IsDistinguishedFromSubcommands(t *testing.T) {
 	for args, want := range map[string]bool{
 		"a,b /mnt/x": true, "a,b /mnt/x -o ro": true, "status": false, "status /x": false, "tx ls": false,
 		"--addr /x": false, "help /x": false, "completion /x": false, "__complete /x": false, "a,b relative": false, "lb /x": false,
+		"rm /mnt": false, "statu /mnt": false, "a.txt /mnt": false, "dfs:/f /tmp": false, "a /mnt/x -o rw,dev,suid": true, "10.0.0.1 /mnt/x": true,
 	} {
 		if got := isMountCall(root, strings.Fields(args)); got != want {
 			t.Errorf("%q: %v", args, got)

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -24,7 +25,8 @@ const undeleteLong = `Bring back files or directories that were deleted from a m
 
 The command finds the newest snapshot that has the file, and copies the file to its old place, with
 everything below it if it is a directory. It does not replace a file that exists: give another place
-with --to.
+with --to. Directories above the file that were deleted, too, come back with their owners and
+permissions, but without their other files.
 
 The file or directory appears when it is complete. Until then, the copy is in a directory
 .undelete-NUMBER beside it. If the command fails or is interrupted, it removes that. After a crash,
@@ -59,8 +61,8 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if to == "" {
-		to = path
+	if to, err = filepath.Abs(cmp.Or(to, path)); err != nil {
+		return err
 	}
 	if exists(to) {
 		return fmt.Errorf("%s exists. To look at an older content, copy it to another place with --to", to)
@@ -69,26 +71,46 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o777); err != nil {
-		return err
-	}
-	if err := restore(ctx, from, to, errs); err != nil {
+	if err := restoreWithParents(ctx, from, path, to, errs); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(w, "%s is back from %s\n", to, from)
 	return err
 }
 
+// restoreWithParents is restore for a place whose directory may be missing. from is path in a snapshot.
+// The missing directories that path had, too, become as they are in that snapshot. Others are new.
+func restoreWithParents(ctx context.Context, from, path, to string, errs io.Writer) error {
+	var parents []parent
+	for dir := filepath.Dir(to); !exists(dir); dir = filepath.Dir(dir) {
+		p := parent{name: dir}
+		if below, ok := strings.CutPrefix(path, dir+"/"); ok {
+			p.then = strings.TrimSuffix(from, "/"+below)
+		}
+		parents = append(parents, p)
+	}
+	return restore(ctx, from, to, parents, errs)
+}
+
 // restore copies a file or directory from a snapshot, with owners, modes, times, ACLs, attributes
-// and hard links. It gets its name when it is complete.
-func restore(ctx context.Context, from, to string, errs io.Writer) error {
-	dir, err := os.MkdirTemp(filepath.Dir(to), ".undelete-")
+// and hard links. It gets its name when it is complete, together with its missing parents, which
+// are listed from the innermost one on.
+func restore(ctx context.Context, from, to string, parents []parent, errs io.Writer) error {
+	top := to
+	if len(parents) > 0 {
+		top = parents[len(parents)-1].name
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(top), ".undelete-")
 	if err != nil {
 		return err
 	}
 	copied := filepath.Join(dir, filepath.Base(to))
-	if err = copyPast(ctx, from, copied, errs); err == nil {
-		err = publish(copied, to)
+	err = copyPast(ctx, from, copied, errs)
+	for name, i := to, 0; err == nil && i < len(parents); name, i = parents[i].name, i+1 {
+		copied, err = parents[i].wrap(copied, filepath.Base(name))
+	}
+	if err == nil {
+		err = publish(copied, top)
 	}
 	if err == nil {
 		return os.Remove(dir)
@@ -154,8 +176,9 @@ func newestCopy(path string) (string, error) {
 			return "", fmt.Errorf("none of the %d snapshots has %s", seen, path)
 		}
 		for _, name := range slices.Backward(names) {
-			if copied := filepath.Join(list, name, within); exists(copied) {
-				return copied, nil
+			copied := filepath.Join(list, name, within)
+			if _, err := os.Lstat(copied); !errors.Is(err, iofs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR) {
+				return copied, err // an older snapshot would have an older content
 			}
 		}
 		seen = max(seen, len(names))

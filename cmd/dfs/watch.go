@@ -20,7 +20,8 @@ const watchLong = `Prints changes to PATH and everything below it, by any mount,
 is one line. The order is that in which the cluster has committed the changes. Writes to a file
 appear as one line each time that a mount flushes the file, which is about once per second.
 
-PATH begins at the root of the filesystem, or with the mount point of a mount on this machine.
+` + pathHelp + `
+
 Symlinks are not followed. If the file or directory is renamed, the command continues to watch it.
 In very large directories the name of a file can be "?" during the first moments.
 
@@ -42,12 +43,12 @@ func (a *admin) watchCommand() *cobra.Command {
 		Example: "  dfs watch /d\n  dfs watch /mnt/x/d --json",
 		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path, err := treePath(args[0])
-			if err != nil {
-				return err
-			}
 			print := changePrinter(cmd.OutOrStdout(), asJSON)
 			return a.withClient(func(c *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
+				path, err := treePath(cmd.Context(), c, args[0])
+				if err != nil {
+					return err
+				}
 				renew(cmd.Context())
 				return watchPath(cmd.Context(), c, path, cmd.ErrOrStderr(), print)
 			})

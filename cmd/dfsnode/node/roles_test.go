@@ -59,6 +59,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Cluster/CreateSnapshot /dfs.meta.v1.Cluster/RemoveSnapshot /dfs.meta.v1.Cluster/Snapshots
 		/dfs.meta.v1.Cluster/ScheduleSnapshots /dfs.meta.v1.Cluster/SnapshotDiff
 		/dfs.meta.v1.Cluster/Raft /dfs.meta.v1.Cluster/Explain /dfs.meta.v1.Cluster/Locks /dfs.meta.v1.Meta/Getattr
+		/dfs.meta.v1.Meta/Lookup /dfs.meta.v1.Meta/Readdir
 		/dfs.meta.v1.Cluster/Watch /dfs.meta.v1.Cluster/Blobs /dfs.meta.v1.Cluster/CheckMetadata
 		/dfs.meta.v1.Cluster/GiveUpReplicas /dfs.blob.v1.Blobs/List
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch`,
