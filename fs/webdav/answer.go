@@ -5,7 +5,10 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"time"
+
+	"golang.org/x/net/webdav"
 
 	"dfs/fs"
 	"dfs/fs/access"
@@ -19,42 +22,70 @@ type answer struct {
 	idle      time.Duration
 	deadlines *http.ResponseController
 
-	err     error // the last error of the filesystem that has a status of its own
+	err     error // the last error of the filesystem, other than that a file does not exist
 	status  int   // 0: not sent yet
 	replace bool  // the body belongs to another status, and is not sent
 }
 
-// statusOf returns the status for an error, or 0 if the status depends on the request.
+// refusal is an error with a status of its own.
+type refusal struct {
+	status int
+	text   string
+}
+
+func (r *refusal) Error() string { return r.text }
+
+// statuses are the statuses of errors. If an error wraps several, the first row counts.
+var statuses = []struct {
+	status int
+	errs   []error
+}{
+	{http.StatusServiceUnavailable, []error{
+		fs.ErrFenced, fs.ErrStale, fs.ErrAborted, fs.ErrClosed, fs.ErrTimeout, fs.ErrNotLeader, fs.ErrUnavailable, context.Canceled,
+	}},
+	{http.StatusPreconditionFailed, []error{access.ErrPrecondition}},
+	{http.StatusLocked, []error{webdav.ErrLocked}},
+	{http.StatusMethodNotAllowed, []error{fs.ErrIsDir, fs.ErrExist}},
+	{http.StatusInsufficientStorage, []error{fs.ErrNoSpace, fs.ErrQuota, fs.ErrXattrTooBig}},
+	{http.StatusForbidden, []error{fs.ErrReadOnly, fs.ErrAccess, fs.ErrPermission, access.ErrReserved, access.ErrOverlap}},
+	{http.StatusConflict, []error{
+		access.ErrNoParent, fs.ErrNotDir, fs.ErrNotEmpty, fs.ErrConflict, fs.ErrBusy, fs.ErrLoop, access.ErrNotFile, access.ErrSymlinks,
+	}},
+	{http.StatusNotFound, []error{fs.ErrNotExist}},
+	{http.StatusBadRequest, []error{fs.ErrNameTooLong, fs.ErrInvalid, access.ErrBody}},
+	{http.StatusRequestEntityTooLarge, []error{fs.ErrFileTooBig, fs.ErrTooManyExtents}},
+	{http.StatusBadGateway, []error{errOtherServer, fs.ErrCrossDevice}}, // RFC 4918, section 9.9.4
+}
+
+// statusOf returns the status for an error, or 0 for nil.
 func statusOf(err error) int {
-	is := func(list ...error) bool {
-		for _, e := range list {
-			if errors.Is(err, e) {
-				return true
-			}
-		}
-		return false
-	}
-	switch {
-	case err == nil || is(fs.ErrNotExist, fs.ErrExist):
+	if err == nil {
 		return 0
-	case is(fs.ErrIsDir):
-		return http.StatusMethodNotAllowed
-	case is(errPrecondition):
-		return http.StatusPreconditionFailed
-	case is(fs.ErrFenced, fs.ErrStale, fs.ErrAborted, fs.ErrClosed, fs.ErrTimeout, fs.ErrNotLeader, fs.ErrUnavailable, context.Canceled):
-		return http.StatusServiceUnavailable
-	case is(fs.ErrNoSpace, fs.ErrQuota, fs.ErrXattrTooBig):
-		return http.StatusInsufficientStorage
-	case is(fs.ErrReadOnly, fs.ErrAccess, fs.ErrPermission, access.ErrReserved):
-		return http.StatusForbidden
-	case is(fs.ErrNotDir, fs.ErrNotEmpty, fs.ErrConflict, fs.ErrBusy, fs.ErrLoop, access.ErrNotFile, access.ErrSymlinks):
-		return http.StatusConflict
-	case is(fs.ErrNameTooLong, fs.ErrInvalid, access.ErrBody):
-		return http.StatusBadRequest
-	case is(fs.ErrFileTooBig, fs.ErrTooManyExtents):
-		return http.StatusRequestEntityTooLarge
+	}
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.status
+	}
+	for _, row := range statuses {
+		if slices.ContainsFunc(row.errs, func(e error) bool { return errors.Is(err, e) }) {
+			return row.status
+		}
 	}
 	return http.StatusInternalServerError
+}
+
+// fail answers with an error. The details of the server's own failures are only in the log.
+func (a *answer) fail(err error) {
+	a.err = err
+	status, text := statusOf(err), err.Error()
+	if isFailure(status) {
+		text = http.StatusText(status)
+	}
+	http.Error(a, text, status)
+}
+
+// isFailure reports whether a status says that the server or the cluster has failed.
+func isFailure(status int) bool {
+	return status == http.StatusInternalServerError || status == http.StatusServiceUnavailable || status == http.StatusInsufficientStorage
 }
 
 func (a *answer) WriteHeader(status int) {
@@ -75,6 +106,11 @@ func (a *answer) Write(p []byte) (int, error) {
 	}
 	if a.replace {
 		return len(p), nil
+	}
+	if a.status == http.StatusMultiStatus && a.err != nil {
+		// The library would end the XML properly, and the client would take a part of the listing
+		// for all of it. This breaks the connection.
+		panic(http.ErrAbortHandler)
 	}
 	// Without deadlines, a dead client would keep its connection and its open file.
 	_ = a.deadlines.SetWriteDeadline(time.Now().Add(a.idle))

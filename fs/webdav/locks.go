@@ -1,12 +1,10 @@
 package webdav
 
 import (
-	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"path"
 	"slices"
 	"strings"
@@ -14,8 +12,6 @@ import (
 
 	"golang.org/x/net/webdav"
 
-	"dfs/fs"
-	"dfs/fs/access"
 	"dfs/raftmeta/state"
 )
 
@@ -85,19 +81,52 @@ func (l *locks) verified(signed string) string {
 	return token
 }
 
+// covers reports whether a token is that of a lock on a path, or on a directory above it.
+func (l *locks) covers(name, token string) bool {
+	release, err := l.Confirm(time.Now(), name, "", webdav.Condition{Token: token})
+	if err == nil {
+		release()
+	}
+	return err == nil
+}
+
+// hold keeps others from locking or changing two paths until release is called. An empty one is
+// ignored. webdav.ErrLocked: one has a lock whose token is not among those that the client has shown.
+func (l *locks) hold(name0, name1 string, tokens []string) (release func(), err error) {
+	var shown []webdav.Condition
+	for _, token := range tokens {
+		shown = append(shown, webdav.Condition{Token: token})
+	}
+	if release, err = l.Confirm(time.Now(), name0, name1, shown...); err == nil {
+		return release, nil
+	}
+	if name0 == "" || name1 == "" { // the client has no lock on it, so the request takes one
+		token, err := l.Create(time.Now(), webdav.LockDetails{Root: name0 + name1, Duration: -1, ZeroDepth: true})
+		return func() { _ = l.Unlock(time.Now(), token) }, err // which fails only for an unknown token
+	}
+	first, err := l.hold(name0, "", tokens)
+	if err != nil {
+		return nil, err
+	}
+	second, err := l.hold("", name1, tokens)
+	if err != nil {
+		first()
+		return nil, err
+	}
+	return func() { first(); second() }, nil
+}
+
+// held is the lock system that the library gets for a request whose locks are held already.
+type held struct{ webdav.LockSystem }
+
+func (held) Create(time.Time, webdav.LockDetails) (string, error) { return "", nil }
+
 // mayLock returns an error if the user may not write to an existing file or directory. Otherwise users
 // who may only read could keep all others from writing.
-func mayLock(ctx context.Context, t *access.Tree, name string) error {
-	p, err := parse(name)
-	if err != nil {
+func (q *request) mayLock() error {
+	a, err := q.state(q.r.URL.Path)
+	if err != nil || a.Ino == 0 { // the library creates the file, which needs permission
 		return err
 	}
-	x, err := t.Resolve(ctx, p, true)
-	if err == nil && x.Exists() {
-		err = t.May(ctx, &x.Attr, state.PermWrite)
-	}
-	if errors.Is(err, fs.ErrNotExist) { // the library answers this
-		return nil
-	}
-	return err
+	return q.tree.May(q.r.Context(), &a, state.PermWrite)
 }

@@ -1,21 +1,18 @@
 // Package webdav serves the files of a cluster with WebDAV (RFC 4918), for file managers, rclone and
-// the like. The protocol itself comes from golang.org/x/net/webdav. This package gives it the files,
-// with the permissions of the user, and corrects its answers where they would mislead clients.
+// the like. Downloads, properties and locks come from golang.org/x/net/webdav. This package gives it
+// the files, with the permissions of the user, and corrects its answers where they would mislead
+// clients. It makes changes itself, so that a request that fails changes nothing.
 // Locks are kept in memory: they are known to this server only, and end with it.
 package webdav
 
 import (
 	"errors"
-	"io"
 	"log/slog"
 	"net/http"
-	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/net/webdav"
 
-	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/fs/vfs"
 )
@@ -64,9 +61,24 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPut {
 		r.Body = http.MaxBytesReader(w, r.Body, xmlMax)
 	}
+	defer func() { // also if the answer is aborted
+		if a.err != nil && (isFailure(a.status) || a.status < http.StatusBadRequest) && r.Context().Err() == nil { // else the client has disconnected
+			s.cfg.Logger.Warn("a WebDAV request failed", "method", r.Method, "path", r.URL.Path, "status", a.status, "err", a.err)
+		}
+	}()
+	q, err := s.admit(a, r)
+	if err == nil {
+		err = q.serve()
+	}
+	if err != nil {
+		a.fail(err)
+	}
+}
+
+// admit finds out who sends a request.
+func (s *Server) admit(a *answer, r *http.Request) (*request, error) {
 	if err := access.SameOrigin(r); err != nil {
-		http.Error(a, "a browser sent this request for a page of another origin", http.StatusForbidden)
-		return
+		return nil, &refusal{http.StatusForbidden, "a browser sent this request for a page of another origin"}
 	}
 	account, err := s.cfg.Login.Account(r)
 	var tree *access.Tree
@@ -75,80 +87,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case errors.Is(err, access.ErrNoLogin) || errors.Is(err, access.ErrWrongLogin):
-		h.Set("Www-Authenticate", `Basic realm="dfs", charset="UTF-8"`)
-		http.Error(a, err.Error(), http.StatusUnauthorized)
-		return
+		a.Header().Set("Www-Authenticate", `Basic realm="dfs", charset="UTF-8"`)
+		return nil, &refusal{http.StatusUnauthorized, err.Error()}
+	case statusOf(err) == http.StatusServiceUnavailable:
+		return nil, err
 	case err != nil:
 		s.cfg.Logger.Warn("a WebDAV request was refused", "method", r.Method, "err", err)
-		status := http.StatusForbidden
-		if errors.Is(err, fs.ErrUnavailable) {
-			status = http.StatusServiceUnavailable
-		}
-		http.Error(a, err.Error(), status)
-		return
+		return nil, &refusal{http.StatusForbidden, err.Error()}
 	}
-	if !complete(a, r) {
-		return
-	}
-	if r.Method == "LOCK" {
-		if err := mayLock(r.Context(), tree, r.URL.Path); err != nil {
-			http.Error(a, err.Error(), http.StatusForbidden)
-			return
-		}
-	}
-	handler := &webdav.Handler{
-		FileSystem: &request{tree: tree, answer: a, r: r, pre: preconditions(r.Header)},
-		LockSystem: &locks{LockSystem: s.locks, directory: account.Directory, key: s.key},
-		Logger: func(r *http.Request, err error) {
-			if a.status >= http.StatusInternalServerError && a.status != http.StatusNotImplemented && r.Context().Err() == nil { // else the client has disconnected
-				s.cfg.Logger.Warn("a WebDAV request failed", "method", r.Method, "path", r.URL.Path, "status", a.status, "err", errors.Join(a.err, err))
-			}
-		},
-	}
-	handler.ServeHTTP(a, r)
-}
-
-// complete sets headers for which golang.org/x/net/webdav assumes other values than RFC 4918 says,
-// or values without a bound. It returns false if it has answered the request.
-func complete(w http.ResponseWriter, r *http.Request) bool {
-	switch r.Method {
-	case "PROPFIND": // without a Depth this means the whole tree, which could take hours
-		if depth := r.Header.Get("Depth"); depth == "" || strings.EqualFold(depth, "infinity") {
-			w.Header().Set("Content-Type", "application/xml; charset=utf-8")
-			w.WriteHeader(http.StatusForbidden)
-			_, _ = io.WriteString(w, `<?xml version="1.0" encoding="UTF-8"?><D:error xmlns:D="DAV:"><D:propfind-finite-depth/></D:error>`) // the client may have disconnected
-			return false
-		}
-	case "MOVE":
-		if r.Header.Get("Overwrite") == "" {
-			r.Header.Set("Overwrite", "T")
-		}
-	case "LOCK":
-		first, _, _ := strings.Cut(r.Header.Get("Timeout"), ",")
-		seconds, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimSpace(first), "Second-"), 10, 32)
-		if err != nil || seconds > uint64(lockMax/time.Second) {
-			seconds = uint64(lockMax / time.Second)
-		}
-		r.Header.Set("Timeout", "Second-"+strconv.FormatUint(seconds, 10))
-	}
-	return true
-}
-
-var errPrecondition = errors.New("the file is not in the state that If-Match or If-None-Match asks for")
-
-// preconditions returns the condition for a change that the headers If-Match and If-None-Match
-// contain, or nil.
-func preconditions(h http.Header) access.Condition {
-	match, none := h.Get("If-Match"), h.Get("If-None-Match")
-	if match == "" && none == "" {
-		return nil
-	}
-	return func(a *fs.Attr) error {
-		exists := a.Ino != 0
-		names := func(list string) bool { return exists && (list == "*" || strings.Contains(list, access.ETag(a))) }
-		if match != "" && !names(match) || none != "" && names(none) {
-			return errPrecondition
-		}
-		return nil
-	}
+	q := &request{tree: tree, locks: &locks{LockSystem: s.locks, directory: account.Directory, key: s.key}, answer: a, r: r, log: s.cfg.Logger}
+	q.path, err = parse(r.URL.Path)
+	return q, err
 }

@@ -1,0 +1,71 @@
+package webdav
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"dfs/fs"
+	"dfs/fs/vfs"
+)
+
+func TestUnreadableFolder_IsAnError(t *testing.T) {
+	w := newWorld(t, nil)
+	w.build("root", "/closed/", "/closed/f")
+	w.symlink(fs.RootIno, "link", "closed/f")
+	for _, mode := range []uint32{0o711, 0o744, 0o700} {
+		w.chmod("/closed", mode)
+		w.ask("nobody", "PROPFIND", "/closed/", nil, "Depth: 1").is(t, 403)
+	}
+	got := w.ask("nobody", "PROPFIND", "/", nil, "Depth: 1").is(t, 207).text
+	if !strings.Contains(got, ">/closed/<") || !strings.Contains(got, ">/link<") {
+		t.Errorf("what cannot be read is missing in %s", got)
+	}
+	w.ask("nobody", "GET", "/link", nil).is(t, 403)
+}
+
+// One call to the cluster fails: the first, the second, and so on.
+func TestListing_IsCompleteOrAnError(t *testing.T) {
+	for step, reached := int32(1), true; reached; step++ {
+		var left atomic.Int32
+		w := newWorld(t, func(at string) error {
+			if at != "beat" && left.Add(-1) == 0 {
+				return fs.ErrInternal
+			}
+			return nil
+		})
+		w.build("root", "/d/", "/far/")
+		w.symlink(w.attr("/d").Ino, "link", "/far/f")
+		for _, dir := range []string{"/far", "/d"} {
+			a, h, err := w.mount.Create(t.Context(), vfs.Caller{}, w.attr(dir).Ino, "f", 0o644, syscall.O_RDWR)
+			if err == nil { // too large to come with the attributes, so that the server must ask for it
+				h.Release()
+				err = w.mount.Setxattr(t.Context(), a.Ino, propertiesXattr, make([]byte, fs.XattrMax), 0)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		req, err := http.NewRequestWithContext(t.Context(), "PROPFIND", w.url+"/d", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.SetBasicAuth("root", secretOf("root"))
+		req.Header.Set("Depth", "1")
+		left.Store(step)
+		var text []byte
+		resp, err := http.DefaultTransport.RoundTrip(req)
+		if err == nil {
+			text, err = io.ReadAll(resp.Body)
+			resp.Body.Close()
+		}
+		reached = left.Swap(0) <= 0
+		succeeded := err == nil && resp.StatusCode < 300
+		if succeeded && strings.Count(string(text), "<D:href>") != 3 || !succeeded && !reached {
+			t.Fatalf("call %d failed: %v, %s", step, err, text)
+		}
+	}
+}
