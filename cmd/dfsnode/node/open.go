@@ -172,7 +172,7 @@ func (n *Node) serve(context.Context) error {
 	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer,
 		Interceptors: []grpc.UnaryServerInterceptor{n.metrics.rpc.unary}})
 	n.rpc = metarpc.Register(n.grpc, metarpc.Services{Meta: n.meta, Admin: n.Admin(), Scrub: n.tellKeeper((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.recover, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Certificates: nodeCertificates{n.meta, n}, Locks: n.meta,
-		Quotas: n.meta, Snapshots: n.meta, Watcher: n.meta, Auditor: nodeAuditor{keeperMeta{n.meta, n}}, Logger: n.log})
+		Quotas: n.meta, Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, Auditor: nodeAuditor{keeperMeta{n.meta, n}}, Logger: n.log})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.id, MayStage: n.authorizeStage, MayGet: n.authorizeGet, Bad: n.suspect, Compute: n.compute})
 	blobs.Register(n.grpc)
 	n.blobsNow.Store(blobs)
