@@ -71,6 +71,9 @@ const (
 	LockUnlock                       // release the owner's locks in the range
 	LockCancel                       // stop waiting
 	LockTest                         // report a conflicting lock, and take none
+	// LockChecked answers Event.LockChecks for one inode: the locks of all files that programs had
+	// closed when the event arrived are released. Ticket is Event.LockCheck. The call has no Seq.
+	LockChecked
 )
 
 // LockCall is a request about one file lock.
@@ -120,7 +123,8 @@ const (
 	// LockQueued: the call waits in the queue. Event.Tickets tells the mount when to repeat it.
 	LockQueued
 	// LockLater: some sessions have not told the leader their locks yet, because the leader is new
-	// or has delegated the file. Repeat the call after a moment.
+	// or has delegated the file, or has not got the answer to a lock check (Event.LockChecks).
+	// Repeat the call after a moment.
 	LockLater
 	// LockDeadlock: the owners of the conflicting locks wait for this owner.
 	LockDeadlock

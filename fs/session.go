@@ -124,6 +124,9 @@ type Keepalive struct {
 	// Late says that the mount has accepted something more than ReservationLate ago, and has not
 	// flushed it yet. So the leader keeps the session's reservations.
 	Late bool
+	// ChecksLocks says that the mount answers Event.LockChecks. Only the first keepalive of a stream
+	// has it.
+	ChecksLocks bool
 }
 
 // Event is an event that the leader sends to a mount. Fields without news are zero.
@@ -141,6 +144,10 @@ type Event struct {
 	// LockRecalls lists files about whose locks the leader has to decide again. The mount answers
 	// with a LockCancel for each, even if it does not know of a delegation (LockAnswer.Delegated).
 	LockRecalls []Ino
+	// LockChecks lists files on which a lock of this mount is in the way of another mount's request.
+	// The mount answers with a LockChecked for each, which has the number LockCheck.
+	LockChecks []Ino
+	LockCheck  uint64
 	// Limits, sent with Nodes, says that space is limited: there are quotas, or the disks are
 	// nearly full. The mount must then reserve space (see Space) before it accepts data into
 	// memory.

@@ -26,6 +26,7 @@ type request struct {
 	op        Op
 	in        *fuse.InHeader // valid until the request is done
 	pid       uint32
+	origin    *vfs.Origin
 	unique    uint64          // the kernel's number of the request
 	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT
 	start     time.Time
@@ -37,18 +38,18 @@ type request struct {
 func (f *front) do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r *request) error) fuse.Status {
 	r := &request{front: f, op: op, in: in, pid: in.Pid, unique: in.Unique, interrupt: interrupt, start: time.Now()}
 	r.waiting.Make = r
-	r.Context = &r.waiting
+	r.origin = f.fs.OriginOf(in.Unique)
+	r.Context = vfs.WithOrigin(&r.waiting, r.origin)
 	defer r.waiting.End()
 	var traced *spans.Span
 	r.Context, traced = spans.Begin(r.Context, f.tracer, op.String(), trace.SpanKindServer)
-	if op != OpRead && op != OpWrite { // the thread may not wait for these
-		f.unprocessed.sentNext(in.Pid)
-		f.resizes.sentNext(in.Pid, op)
-	}
 	f.stats.begin(op)
 	failed := true // fn may panic
 	defer func() { f.stats.end(op, time.Since(r.start), failed) }()
-	err := fn(r)
+	err := mayBegin(op, r.origin)
+	if err == nil {
+		err = fn(r)
+	}
 	failed = err != nil
 	traced.End(err)
 	return f.status(r, err)

@@ -53,7 +53,7 @@ func (f *front) ask(r *request, question func(context.Context) error) (gaveUp bo
 	if question(ctx) == nil {
 		return false
 	}
-	return f.root.last.Load() != nil && r.Err() == nil && f.root.gone()
+	return f.root.last.Load() != nil && r.Err() == nil && f.root.gone() && r.origin.MayRead() == nil
 }
 
 // checkCluster calls giveUp if the cluster is unreachable. Otherwise it checks again later, until

@@ -61,7 +61,12 @@ func (c *Context) Done() <-chan struct{} { return c.made().Done() }
 func (c *Context) Err() error { return c.made().Err() }
 
 // Value implements [context.Context].
-func (c *Context) Value(key any) any { return c.made().Value(key) }
+func (c *Context) Value(key any) any {
+	if _, ok := key.(Key); ok {
+		return nil
+	}
+	return c.made().Value(key)
+}
 
 // timeout is a Context that ends at a certain time, or with its parent.
 type timeout struct {
@@ -72,6 +77,18 @@ type timeout struct {
 
 func (t *timeout) MakeContext() (context.Context, context.CancelFunc) {
 	return context.WithDeadline(t.parent, t.at)
+}
+
+// Key is a key of context values that can be read without making a context. A [Maker] cannot set
+// such a value, but a context of [WithTimeout] has those of its parent.
+type Key string
+
+// Value implements [context.Context].
+func (t *timeout) Value(key any) any {
+	if _, ok := key.(Key); ok {
+		return t.parent.Value(key)
+	}
+	return t.Context.Value(key)
 }
 
 // WithTimeout is [context.WithTimeout], but sets no timer before somebody looks at the context.

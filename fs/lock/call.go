@@ -177,3 +177,12 @@ func (t *Table) test(s fs.SessionID, l *fs.Lock) fs.LockAnswer {
 	}
 	return fs.LockAnswer{State: fs.LockGranted}
 }
+
+// Blocker returns the session of a lock that is in the way if session s requests l, or 0. The locks
+// of an inode that is delegated are not known.
+func (t *Table) Blocker(s fs.SessionID, l *fs.Lock) fs.SessionID {
+	if h, _, busy := t.conflict(ownerOf(s, l), l); busy && t.delegated[l.Ino] == nil {
+		return h.session
+	}
+	return 0
+}

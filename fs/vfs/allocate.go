@@ -11,7 +11,8 @@ import (
 
 // Allocate is fallocate(2); Ino and Time of op are set here.
 func (h *Handle) Allocate(ctx context.Context, op fs.Allocate) error {
-	if err := h.canWrite(); err != nil {
+	ctx, err := h.beginWrite(ctx)
+	if err != nil {
 		return err
 	}
 	off, length := op.Off, op.Len

@@ -45,7 +45,8 @@ func (f *FS) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
 // extents is done in several transactions. If the file has unflushed data, the other changes are
 // committed together with that data (writeback/DESIGN.md, invariant 5).
 func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
-	if err := f.client.MayChange(); err != nil {
+	ctx, err := f.client.BeginChange(ctx)
+	if err != nil {
 		return fs.Attr{}, err
 	}
 	if s.Set&fs.SetSize != 0 && s.Size > fs.SizeMax {

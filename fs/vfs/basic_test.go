@@ -184,9 +184,8 @@ func TestAllocateAndTruncate_OfANewFileNeedNoCommit(t *testing.T) {
 	w.mount(t, Config{}).open("f", rw).mustBe(t, want)
 }
 
-// The session ends during fallocate(2), which is repeated under the next one. In between, another
-// mount has made the file longer.
-func TestAllocate_UnderTheNextSessionCutsNothingOff(t *testing.T) {
+// The session ends during fallocate(2), and another mount makes the file longer.
+func TestAllocate_WhoseSessionEndsChangesNothing(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	a, b := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{})
 	h := a.create("f")
@@ -197,9 +196,7 @@ func TestAllocate_UnderTheNextSessionCutsNothingOff(t *testing.T) {
 		longer.mustWrite(t, want, 0)
 		longer.mustFlush(t)
 	})
-	if err := h.Allocate(ctxT(t), fs.Allocate{Len: 100}); err != nil {
-		t.Fatal(err)
-	}
+	mustBeErr(t, h.Allocate(ctxT(t), fs.Allocate{Len: 100}), fs.ErrFenced)
 	b.open("f", rw).mustBe(t, want)
 }
 

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -17,10 +18,8 @@ const cloneMin = 256 << 10
 // being copied. Src, Dst and Time of op are set here. It returns ErrInvalid for overlapping ranges
 // of one file.
 func (h *Handle) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
-	if err := h.usable(); err != nil {
-		return 0, err
-	}
-	if err := dst.canWrite(); err != nil {
+	ctx, err := dst.beginWrite(ctx)
+	if err := cmp.Or(h.usable(), err); err != nil {
 		return 0, err
 	}
 	if op.SrcOff > fs.SizeMax || op.DstOff > fs.SizeMax {
@@ -89,7 +88,8 @@ func (h *Handle) cloneAt(ctx context.Context, src fs.Ino, op fs.Clone) (total ui
 
 // CopyTo is Handle.CopyTo for a file in a snapshot of the cluster.
 func (s *Snapshot) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
-	if err := dst.canWrite(); err != nil {
+	ctx, err := dst.beginWrite(ctx)
+	if err != nil {
 		return 0, err
 	}
 	if op.Len = min(op.Len, s.attr.Size-min(op.SrcOff, s.attr.Size)); op.Len < cloneMin {

@@ -36,6 +36,7 @@ func (f *FS) Symlink(ctx context.Context, who Caller, parent fs.Ino, name, targe
 
 // Create creates and opens a regular file. Without O_EXCL it opens an existing one.
 func (f *FS) Create(ctx context.Context, who Caller, parent fs.Ino, name string, mode, flags uint32) (fs.Attr, *Handle, error) {
+	ctx = f.client.Begin(ctx)
 	for range createTries {
 		a, h, err := f.createOpen(ctx, who, fs.Create{Parent: parent, Name: name, Mode: mode}, flags)
 		if !errors.Is(err, fs.ErrExist) || flags&syscall.O_EXCL != 0 {
@@ -64,6 +65,7 @@ func (f *FS) Tmpfile(ctx context.Context, who Caller, near fs.Ino, mode, flags u
 }
 
 func (f *FS) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, error) {
+	ctx = f.client.Begin(ctx)
 	if err := f.complete(ctx, who, &op); err != nil {
 		return fs.Attr{}, err
 	}
@@ -87,6 +89,10 @@ func (f *FS) complete(ctx context.Context, who Caller, op *fs.Create) error {
 // createOpen makes a regular file and opens it. If the leader decides that, the same transaction
 // pins the file.
 func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uint32) (fs.Attr, *Handle, error) {
+	ctx, lockLosses, err := f.beginOpen(ctx)
+	if err != nil {
+		return fs.Attr{}, nil, err
+	}
 	op.Type = fs.TypeRegular
 	if err := f.complete(ctx, who, &op); err != nil {
 		return fs.Attr{}, nil, err
@@ -107,7 +113,7 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	n := f.writer.Use(ino)
 	a = n.Observe(a)
 	f.cache.Opened(a) // a create is an open, too
-	return a, f.newHandle(n, flags), nil
+	return a, f.newHandle(n, flags, lockLosses), nil
 }
 
 // createPinned has the leader create a file and pin it for the session. The caller has counted the

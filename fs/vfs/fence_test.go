@@ -12,8 +12,8 @@ import (
 )
 
 // A writer waits for memory, and continues because the session's end frees some. What it writes
-// then is under no lease, and another mount may have read the file already.
-func TestWriterThatOutlivesItsSession_IsSeenByOthersWhenItReturns(t *testing.T) {
+// then would be under no lease, and another mount may have changed the file already.
+func TestWriterThatOutlivesItsSession_Fails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const blob = 4 << 20 // one is being flushed, and there is no memory for more
 		w := newWorld(t, memleader.Config{})
@@ -35,10 +35,8 @@ func TestWriterThatOutlivesItsSession_IsSeenByOthersWhenItReturns(t *testing.T) 
 		h := b.open("f", rw)
 		h.mustBe(t, []byte("old"))
 		close(g.open)
-		if err := <-wrote; err != nil {
-			t.Fatal(err)
-		}
-		h.mustBe(t, now)
+		mustBeErr(t, <-wrote, fs.ErrFenced)
+		h.mustBe(t, []byte("old"))
 		for _, h := range []*Handle{f, other, h} {
 			h.Release()
 		}

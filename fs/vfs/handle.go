@@ -9,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/blobcache"
 	"dfs/fs/vfs/locks"
+	"dfs/fs/vfs/session"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -22,6 +23,8 @@ type Handle struct {
 	locks    locks.Handle
 	errs     writeback.ErrorCursor
 	released atomic.Bool
+	// lockLosses is the mount's count of lost locks when the open began.
+	lockLosses uint64
 }
 
 // Ino returns the inode that the handle is open on.
@@ -51,11 +54,15 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	if changes && f.ReadOnly() {
 		return fs.Attr{}, nil, false, fs.ErrReadOnly
 	}
+	ctx, lockLosses, err := f.beginOpen(ctx)
+	if err != nil {
+		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
+	}
 	n, a, err := f.hold(ctx, ino, flags&OpenIfUsed != 0)
 	if err != nil {
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
-	h, truncate := f.newHandle(n, flags), flags&syscall.O_TRUNC != 0
+	h, truncate := f.newHandle(n, flags, lockLosses), flags&syscall.O_TRUNC != 0
 	if err = openable(a); err == nil && changes {
 		err = f.cache.MayWrite(ino, h.appends() && !truncate)
 	}
@@ -81,10 +88,17 @@ func openable(a fs.Attr) error {
 	return fs.ErrInvalid
 }
 
+// beginOpen begins a request that makes a handle, and returns Handle.lockLosses for it.
+func (f *FS) beginOpen(ctx context.Context) (_ context.Context, lockLosses uint64, err error) {
+	ctx = f.client.Begin(ctx)
+	lockLosses = f.lockTable.Losses()
+	return ctx, lockLosses, session.OriginOf(ctx).MayRead()
+}
+
 // newHandle returns a handle for an inode that is held.
-func (f *FS) newHandle(n *writeback.Inode, flags uint32) *Handle {
+func (f *FS) newHandle(n *writeback.Inode, flags uint32, lockLosses uint64) *Handle {
 	n.Open(isWritable(flags))
-	return &Handle{f: f, n: n, flags: flags, locks: locks.Handle{Inode: n}, errs: n.NewCursor()}
+	return &Handle{f: f, n: n, flags: flags, locks: locks.Handle{Inode: n}, errs: n.NewCursor(), lockLosses: lockLosses}
 }
 
 // Release closes the handle. Unflushed data is flushed in the background; errors of that are only

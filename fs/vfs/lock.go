@@ -13,6 +13,7 @@ import (
 // LockDeadlock or LockFull. After an error the lock is not held, or is released in the background.
 // Then a write lock that was to become a read lock may still be a write lock.
 func (h *Handle) Lock(ctx context.Context, l fs.Lock, wait bool) (fs.LockState, error) {
+	ctx = h.f.client.Begin(ctx)
 	if err := h.usable(); err != nil {
 		return 0, err
 	}
@@ -53,7 +54,13 @@ func (h *Handle) TestLock(ctx context.Context, l fs.Lock) (conflict fs.Lock, own
 	return a.Conflict, a.Own, a.State == fs.LockBusy, nil
 }
 
-// LockLost returns an error if a lock that was taken through the handle was lost with its session.
-// What the user of the handle does from then on would be done without the lock. The error stays
-// until the handle is released.
-func (h *Handle) LockLost() error { return h.locks.Lost() }
+// LockLost returns an error if the user of the handle may rely on a lock that is lost: one that was
+// taken through the handle or, if the handle may write, any lock of this mount since it was opened.
+// Programs also guard a file with a lock on another one. The error stays until the handle is
+// released.
+func (h *Handle) LockLost() error {
+	if h.writable() && h.lockLosses != h.f.lockTable.Losses() {
+		return fmt.Errorf("inode %d was open for writing when this mount lost file locks: %w", h.Ino(), fs.ErrFenced)
+	}
+	return h.locks.Lost()
+}

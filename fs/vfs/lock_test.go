@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -158,7 +159,7 @@ func TestLostSession_FailsTheHandlesThatRelyOnALock(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.mount(t, Config{})
 	locked := m.create("f")
-	free := m.open("f", rw)
+	guarded, reader := m.createKnown("g"), m.open("f", syscall.O_RDONLY)
 	mustLock(t, locked, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
 	expire(t, w, m)
 	eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
@@ -167,6 +168,13 @@ func TestLostSession_FailsTheHandlesThatRelyOnALock(t *testing.T) {
 	_, err = locked.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
 	mustBeErr(t, err, fs.ErrFenced)
 	mustBeErr(t, locked.Fsync(ctxT(t), false), fs.ErrFenced)
+	_, err = guarded.Write(ctxT(t), []byte("x"), 0)
+	mustBeErr(t, err, fs.ErrFenced)
+	mustBeErr(t, guarded.Allocate(ctxT(t), fs.Allocate{Len: 1}), fs.ErrFenced)
+	mustBeErr(t, guarded.Fsync(ctxT(t), false), fs.ErrFenced)
+	mustBeErr(t, guarded.Flush(ctxT(t)), fs.ErrFenced)
+	reader.mustBe(t, nil)
+	free := m.open("f", rw)
 	free.mustWrite(t, []byte("x"), 0)
 	free.mustFlush(t)
 	mustLock(t, free, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)

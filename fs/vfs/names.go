@@ -48,6 +48,7 @@ func (f *FS) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 
 // Link gives an inode another name.
 func (f *FS) Link(ctx context.Context, ino, parent fs.Ino, name string) (fs.Attr, error) {
+	ctx = f.client.Begin(ctx)
 	needs, err := f.writer.PrepareName(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, fmt.Errorf("link %q: %w", name, err)
@@ -104,6 +105,7 @@ func (f *FS) RenameIf(ctx context.Context, g Guards, parent fs.Ino, name string,
 // RenameWhiteout is RenameOp that leaves a whiteout at the old name, in the same transaction: a
 // character device 0:0, with which overlayfs hides a name of a lower layer.
 func (f *FS) RenameWhiteout(ctx context.Context, who Caller, op fs.Rename) (fs.Result, error) {
+	ctx = f.client.Begin(ctx)
 	whiteout := fs.Create{Parent: op.Parent, Name: op.Name, Type: fs.TypeChar}
 	if err := f.complete(ctx, who, &whiteout); err != nil {
 		return fs.Result{}, err
@@ -114,8 +116,9 @@ func (f *FS) RenameWhiteout(ctx context.Context, who Caller, op fs.Rename) (fs.R
 // RenameOp is RenameIf that returns what was moved and replaced. Time of op is set here. The
 // operations in then are part of the same transaction.
 func (f *FS) RenameOp(ctx context.Context, g Guards, op fs.Rename, then ...fs.Op) (fs.Result, error) {
-	if f.ReadOnly() {
-		return fs.Result{}, fs.ErrReadOnly
+	ctx, err := f.client.BeginChange(ctx)
+	if err != nil {
+		return fs.Result{}, err
 	}
 	needs, err := f.prepareMove(ctx, op.Parent, op.Name)
 	if err == nil && op.Flags&fs.RenameExchange != 0 {

@@ -95,12 +95,13 @@ func (h *Handle) covers(ctx context.Context, lease cache.Lease, dropsBegun uint6
 // the bytes that programs have changed are written. It waits neither for other mounts nor for free
 // space. Fsync and Unlock wait for the first, and Fsync reports if there was no space.
 func (h *Handle) WritePages(ctx context.Context, p []byte, off uint64) (int, error) {
-	if err := h.canWrite(); err != nil {
+	ctx, err := h.beginWrite(ctx)
+	if err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
 	defer cancel()
-	err := h.n.WriteStores(ctx, off, func(alone bool) ([]byte, []fs.Range, error) {
+	err = h.n.WriteStores(ctx, off, func(alone bool) ([]byte, []fs.Range, error) {
 		changed, err := h.f.mappings.Changed(h.Ino(), off, p)
 		if err != nil || !alone || len(changed) <= scatteredMin {
 			return p, changed, err

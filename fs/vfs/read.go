@@ -43,6 +43,9 @@ func (h *Handle) read(ctx context.Context, p []byte, off uint64, l *blobreader.L
 	if err != nil {
 		return 0, fmt.Errorf("read inode %d at %d: %w", h.Ino(), off, fs.Unavailable(err))
 	}
+	if err := h.LockLost(); err != nil { // the read may have waited for the next session
+		return 0, err
+	}
 	h.noteRead()
 	if k > 0 && h.flags&OpenNoReadAhead == 0 && h.f.cfg.ReadAhead > 0 {
 		h.readAhead(off, uint64(k))

@@ -54,16 +54,18 @@ func TestFencedSession_LosesItsDataAndSaysSoOnce(t *testing.T) {
 	}
 }
 
-func TestFencedSession_DoesNotDisturbCallsThatHadNotBeenSent(t *testing.T) {
+func TestFencedSession_FailsTheChangeThatFindsOutAndRepeatsARead(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.mount(t, Config{WriteThrough: true})
 	m.sw.set("attach", fs.ErrUnavailable) // only the calls find out
 	warm(t, m)
 	expire(t, w, m)
-	if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755); err != nil {
-		t.Fatal(err)
-	}
+	_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+	mustBeErr(t, err, fs.ErrFenced)
+	eventually(t, "a new session is open", func() bool { return m.client.Session() != nil })
 	expire(t, w, m)
+	_, err = m.Lookup(ctxT(t), fs.RootIno, "d")
+	mustBeErr(t, err, fs.ErrNotExist)
 	h := m.create("f")
 	m.sw.set("attach", nil)
 	h.mustWrite(t, []byte("x"), 0)

@@ -25,7 +25,8 @@ func (h *Handle) WriteKillPriv(ctx context.Context, p []byte, off uint64) (int, 
 }
 
 func (h *Handle) write(ctx context.Context, p []byte, off uint64, appends, killPriv bool) (int, error) {
-	if err := h.canWrite(); err != nil {
+	ctx, err := h.beginWrite(ctx)
+	if err != nil {
 		return 0, err
 	}
 	removes := writeback.Capabilities
@@ -36,6 +37,13 @@ func (h *Handle) write(ctx context.Context, p []byte, off uint64, appends, killP
 }
 
 func (h *Handle) appends() bool { return h.flags&syscall.O_APPEND != 0 }
+
+// beginWrite begins a request that changes the file. The request gets its origin first: a handle
+// that is usable afterwards has lost no lock with an earlier session.
+func (h *Handle) beginWrite(ctx context.Context) (context.Context, error) {
+	ctx, err := h.f.client.BeginChange(ctx)
+	return ctx, cmp.Or(err, h.canWrite())
+}
 
 func (h *Handle) canWrite() error {
 	if err := h.f.client.MayChange(); err != nil {
@@ -66,6 +74,7 @@ func (h *Handle) lockForChange(ctx context.Context, source *writeback.Inode) (do
 // moment later, or when Fsync returns. Flush waits for nothing, and reports a late error that this
 // handle has not reported yet.
 func (h *Handle) Flush(ctx context.Context) error {
+	h.f.locks.DescriptorClosed(&h.locks)
 	switch {
 	case !h.writable():
 		return nil
@@ -74,7 +83,7 @@ func (h *Handle) Flush(ctx context.Context) error {
 	case !h.f.cache.Holds(h.Ino(), fs.LeaseExclusive):
 		return h.flushOwn(ctx)
 	}
-	return h.Lost()
+	return cmp.Or(h.Lost(), h.LockLost())
 }
 
 // Fsync makes the file durable, whichever mount has written it, as fsync(2) does with what other

@@ -74,6 +74,7 @@ func (f *FS) Flags(ctx context.Context, ino fs.Ino) (fs.InodeFlags, error) {
 // SetFlags replaces the flags. What was written before is flushed first, because the cluster would
 // refuse it afterwards. ErrNotSupported: not all nodes run a version that enforces flags.
 func (f *FS) SetFlags(ctx context.Context, ino fs.Ino, flags fs.InodeFlags) error {
+	ctx = f.client.Begin(ctx)
 	f.writer.Offload(ctx, ino)
 	op := &fs.Setxattr{Ino: ino, Name: fs.XattrInodeFlags, Value: flags.Encode(), Flags: fs.XattrSetFlags, Time: f.now()}
 	r, err := f.writer.DoFlushed(ctx, ino, op)

@@ -17,6 +17,9 @@ func (l *Leader) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.L
 	arrival := time.Now()
 	t := l.sessions
 	_, err = l.ownSession(ctx, s)
+	if err == nil && c.Action == fs.LockChecked {
+		return fs.LockAnswer{State: fs.LockGranted}, t.locksChecked(ctx, s, c.Lock.Ino, c.Ticket)
+	}
 	if err == nil {
 		a, err = t.lockWhenKnown(ctx, s, c)
 	}
@@ -37,16 +40,28 @@ func (l *Leader) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.L
 const returnMax = time.Second
 
 // lockWhenKnown carries out a lock call. If another session decides about the file's locks, it has
-// that session return the delegation first.
+// that session return the delegation first. If another session's lock is in the way, it has that
+// session check its locks first.
 func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.LockAnswer, err error) {
-	patience := time.After(returnMax)
+	patience, checksEnd := time.After(returnMax), time.Now().Add(checkMax)
+	var checked []*session
 	for {
 		var returned <-chan struct{}
+		var check *lockCheck
 		err = t.withSession(ctx, s, func(e *session) (err error) {
-			returned = t.recallDelegation(e.ID, c.Lock.Ino)
-			a, err = t.lock(e, c)
+			if check = t.checkLocks(e, c, checked); check == nil {
+				returned = t.recallDelegation(e.ID, c.Lock.Ino)
+				a, err = t.lock(e, c)
+			}
 			return err
 		})
+		if check != nil {
+			if !t.awaitCheck(ctx, check, checksEnd) {
+				return fs.LockAnswer{State: fs.LockLater}, nil
+			}
+			checked = append(checked, check.holder)
+			continue
+		}
 		if err != nil || a.State != fs.LockLater || returned == nil {
 			return a, err
 		}

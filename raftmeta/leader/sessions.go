@@ -23,12 +23,13 @@ type sessionTable struct {
 
 	// mu guards everything below, also inside each session. It is held for moments only, never
 	// while waiting.
-	mu       sync.Mutex
-	sessions map[fs.SessionID]*session
-	pins     map[fs.Ino]int      // number of sessions that pin an inode; never 0
-	reaping  map[fs.Ino]struct{} // inodes that a Reap is proposed for; they cannot be pinned any more
-	locks    *lock.Table
-	closed   bool // the term has ended
+	mu        sync.Mutex
+	sessions  map[fs.SessionID]*session
+	pins      map[fs.Ino]int      // number of sessions that pin an inode; never 0
+	reaping   map[fs.Ino]struct{} // inodes that a Reap is proposed for; they cannot be pinned any more
+	locks     *lock.Table
+	lastCheck uint64 // number of the newest lockCheck
+	closed    bool   // the term has ended
 	// removedAt is the index of a state that contains no session which was removed from the table.
 	// Sessions are only added from this state or a later one: a session must not come back.
 	removedAt uint64
@@ -54,6 +55,9 @@ type session struct {
 	activity   fs.Activity       // from the last keepalive
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
+
+	checksLocks bool         // its mount answers lock checks
+	checks      []*lockCheck // those that calls wait for
 }
 
 func newSessionTable(l *Leader) *sessionTable {
@@ -152,6 +156,7 @@ func (t *sessionTable) remove(e *session, at uint64) {
 	delete(t.sessions, e.ID)
 	t.removedAt = max(t.removedAt, at)
 	t.locks.Drop(e.ID)
+	e.endChecks(func(*lockCheck) bool { return true })
 	t.wakeWaiters()
 	if e.stream != nil {
 		e.stream.end(fmt.Errorf("session %d: %w", e.ID, fs.ErrFenced))
@@ -251,6 +256,7 @@ func (t *sessionTable) close() {
 	defer t.mu.Unlock()
 	t.closed = true
 	for _, e := range t.sessions {
+		e.endChecks(func(*lockCheck) bool { return true })
 		if e.stream != nil {
 			e.stream.end(t.l.log.NotLeader())
 		}

@@ -28,6 +28,8 @@ type stream struct {
 	recalls []fs.Revocation // recalls to send next; at most two for each lease of the session
 	extends bool            // tell the mount that it has more time for earlier recalls
 	returns []fs.Ino        // delegations of locks that the mount must return
+	checks  []fs.Ino        // inodes whose locks the mount must check; each at most once
+	check   uint64          // number of the newest of these lock checks
 	tickets []uint64        // tickets of lock requests that are worth repeating; at most fs.LockWaitsMax
 	err     error           // why the stream has ended
 	done    chan struct{}   // closed with err
@@ -92,7 +94,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 			if err := s.t.reclaim(e, b.Locks); err != nil {
 				return err
 			}
-			s.confirmed, first = true, true
+			s.confirmed, first, e.checksLocks = true, true, b.ChecksLocks
 			s.t.completePins(e)
 		}
 		return nil
@@ -170,11 +172,12 @@ func (s *stream) take() (event fs.Event, ok bool) {
 	switch {
 	case s.err != nil:
 		return fs.Event{}, false
-	case len(s.recalls) > 0 || s.extends || s.returns != nil:
+	case len(s.recalls) > 0 || s.extends || s.returns != nil || s.checks != nil:
 		n := min(len(s.recalls), revocationsMax)
 		event.Revocations, s.recalls = s.recalls[:n:n], s.recalls[n:]
 		event.Extended, s.extends = s.extends, false
 		event.LockRecalls, s.returns = s.returns, nil
+		event.LockChecks, event.LockCheck, s.checks, s.check = s.checks, s.check, nil, 0
 	case s.ack > 0 || s.event.Nodes != nil || s.tickets != nil:
 		event = s.event
 		event.Ack, event.Tickets = s.ack, s.tickets
@@ -200,6 +203,16 @@ func (s *stream) recall(recalls []fs.Revocation) {
 func (s *stream) recallLocks(ino fs.Ino) {
 	s.mu.Lock()
 	s.returns = append(s.returns, ino)
+	s.mu.Unlock()
+	s.wake()
+}
+
+// checkLocks sends the mount a lock check.
+func (s *stream) checkLocks(ino fs.Ino, number uint64) {
+	s.mu.Lock()
+	if s.check = number; !slices.Contains(s.checks, ino) {
+		s.checks = append(s.checks, ino)
+	}
 	s.mu.Unlock()
 	s.wake()
 }

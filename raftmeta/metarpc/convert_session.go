@@ -37,24 +37,25 @@ func fromInoRange(r *metapb.InoRange) fs.InoRange {
 func toBeat(b fs.Keepalive) *metapb.Beat {
 	return &metapb.Beat{Seq: b.Seq, Pins: each(b.Pins, toIno), Unpins: each(b.Unpins, toIno),
 		Acks: toAcks(b.Releases), Activity: toActivity(b.Activity), Locks: toLockClaim(b.Locks),
-		Flushed: b.Flushed, Late: b.Late}
+		Flushed: b.Flushed, Late: b.Late, ChecksLocks: b.ChecksLocks}
 }
 
 func fromBeat(b *metapb.Beat) fs.Keepalive {
 	return fs.Keepalive{Seq: b.GetSeq(), Pins: each(b.GetPins(), fromIno), Unpins: each(b.GetUnpins(), fromIno),
 		Releases: fromAcks(b.GetAcks()), Activity: fromActivity(b.GetActivity()), Locks: fromLockClaim(b.GetLocks()),
-		Flushed: b.GetFlushed(), Late: b.GetLate()}
+		Flushed: b.GetFlushed(), Late: b.GetLate(), ChecksLocks: b.GetChecksLocks()}
 }
 
 func toNotice(n fs.Event) *metapb.Notice {
 	return &metapb.Notice{Ack: n.Ack, Nodes: each(n.Nodes, toNodeInfo), MinReplicas: uint32(n.MinReplicas), Limits: n.Limits,
 		Term: n.Term, Recalls: toRecalls(n.Revocations), Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal,
-		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes}
+		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes,
+		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck}
 }
 
 func fromNotice(n *metapb.Notice) fs.Event {
 	return fs.Event{Ack: n.GetAck(), Nodes: each(n.GetNodes(), fromNodeInfo), MinReplicas: int(n.GetMinReplicas()),
 		Limits: n.GetLimits(), Term: n.GetTerm(), Revocations: fromRecalls(n.GetRecalls()), Tickets: n.GetTickets(),
 		Extended: n.GetExtended(), Journal: n.GetJournal(), LockRecalls: each(n.GetLockRecalls(), fromIno),
-		ReservesInodes: n.GetReservesInodes()}
+		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck()}
 }

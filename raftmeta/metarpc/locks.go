@@ -107,13 +107,15 @@ func fromLockStatus(s *metapb.LockStatus) fs.LockStatus {
 
 func checkLockRequest(r *metapb.LockRequest) error {
 	action := fs.LockAction(r.GetAction())
-	if r.GetAction() > uint32(fs.LockTest) || action < fs.LockTry {
+	if r.GetAction() > uint32(fs.LockChecked) || action < fs.LockTry {
 		return invalid("lock: action %d", r.GetAction())
 	}
 	if len(r.GetOpen()) > fs.LockOpenMax {
 		return fmt.Errorf("request refused: %d lock calls are open, at most %d: %w", len(r.GetOpen()), fs.LockOpenMax, fs.ErrTooLarge)
 	}
-	if waits := action == fs.LockWait || action == fs.LockCancel; r.GetSeq() == 0 && action != fs.LockTest || waits && r.GetTicket() == 0 {
+	hasSeq := action != fs.LockTest && action != fs.LockChecked
+	hasTicket := action == fs.LockWait || action == fs.LockCancel || action == fs.LockChecked
+	if hasSeq && r.GetSeq() == 0 || hasTicket && r.GetTicket() == 0 {
 		return invalid("lock: sequence number %d and ticket %d with action %d", r.GetSeq(), r.GetTicket(), action)
 	}
 	if err := checkLock(r.GetLock()); err != nil {

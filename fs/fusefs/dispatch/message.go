@@ -9,12 +9,14 @@ import (
 // Opcodes, from linux/fuse.h.
 const (
 	opRead        = 15
+	opRelease     = 18
 	opGetxattr    = 22
 	opListxattr   = 23
 	opReaddir     = 28
 	opInterrupt   = 36
 	opIoctl       = 39
 	opReaddirplus = 44
+	opSyncfs      = 50
 )
 
 const (

@@ -30,8 +30,8 @@ type poller struct {
 
 // read reads one request from a non-blocking device. It returns EAGAIN if none has come for
 // sleepMillis.
-func (p *poller) read(fd int, buf []byte) (int, error) {
-	n, err := readNow(fd, buf)
+func (p *poller) read(q *queue, buf []byte) (int, error) {
+	n, err := q.read(buf)
 	if err != unix.EAGAIN {
 		return n, err
 	}
@@ -39,12 +39,12 @@ func (p *poller) read(fd int, buf []byte) (int, error) {
 	if p.shouldPoll(began) && runtime.NumCPU() > 1 {
 		for err == unix.EAGAIN && time.Since(began) < pollMax {
 			_, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // the program may need this processor
-			n, err = readNow(fd, buf)
+			n, err = q.read(buf)
 		}
 		p.notePoll(began, time.Since(began))
 	}
-	for err == unix.EAGAIN && awaitReadable(fd) {
-		n, err = readNow(fd, buf)
+	for err == unix.EAGAIN && awaitReadable(q.fd) {
+		n, err = q.read(buf)
 	}
 	p.noteWait(time.Since(began))
 	return n, err

@@ -21,9 +21,14 @@ import (
 
 // Server serves one FUSE connection.
 type Server struct {
+	// Syncfs answers SYNCFS, which go-fuse does not know. It may be set before Serve; nil: ENOSYS.
+	Syncfs func(in *fuse.InHeader) fuse.Status
+
+	offered  uint64
 	fd       int
 	options  *fuse.MountOptions
 	protocol *fuse.ProtocolServer
+	queue    queue
 	turn     *turn
 	poller   poller // only the worker that has the turn uses it
 	buffers  buffers.Pool
@@ -34,7 +39,7 @@ type Server struct {
 // New answers the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
 // caller must call Serve, and keep fd open until that returns. options must have MaxWrite and Logger.
 func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
-	s := &Server{fd: fd, options: options, ended: make(chan struct{})}
+	s := &Server{fd: fd, options: options, queue: queue{fd: fd, open: map[uint64]openRequest{}}, ended: make(chan struct{})}
 	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
 	if err := s.answerInit(); err != nil {
 		return nil, fmt.Errorf("answer the kernel's INIT: %w", err)
@@ -49,12 +54,16 @@ func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, er
 	return s, nil
 }
 
+// Offered returns the flags of the kernel's INIT request: what this kernel supports.
+func (s *Server) Offered() uint64 { return s.offered }
+
 // Serve serves requests until the filesystem is unmounted or the connection aborted. It returns when
 // no request is in flight.
 func (s *Server) Serve() {
 	defer s.turn.close()
 	s.running.Go(s.standBy)
 	<-s.ended
+	s.queue.close()
 	// go-fuse ignores an interrupt for a request that it has not begun yet. So they are repeated.
 	for slow := s.turn.slowRequests(); len(slow) > 0; slow = s.turn.slowRequests() {
 		for _, unique := range slow {

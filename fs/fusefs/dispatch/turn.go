@@ -117,6 +117,13 @@ func (t *turn) retake(unique uint64) {
 	}
 }
 
+// bypass records a request that is served without the turn. The caller calls finish later.
+func (t *turn) bypass(unique uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.slow[unique] = struct{}{}
+}
+
 // finish records that a request is answered. It reports whether its worker has the turn.
 func (t *turn) finish(unique uint64) bool {
 	t.mu.Lock()

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"time"
+	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -22,6 +23,7 @@ func (s *Server) answerInit() error {
 	if err != nil {
 		return err
 	}
+	s.offered = (*fuse.InitIn)(unsafe.Pointer(&in[0])).Flags64() // in is zero behind an older kernel's request
 	answer := s.handle(in[:n], make([]byte, request(in).answerBytes()))
 	s.send(answer)
 	if status := statusOf(answer); !status.Ok() {
@@ -35,8 +37,9 @@ func (s *Server) readBytes() int { return max(s.options.MaxWrite, xattrMax) + he
 
 // work serves requests as long as this goroutine has the turn.
 func (s *Server) work() {
+	poll := func(buf []byte) (int, error) { return s.poller.read(&s.queue, buf) }
 	for {
-		in, err := s.read()
+		in, err := s.read(poll)
 		switch err {
 		case nil:
 			if !s.serve(in) {
@@ -56,10 +59,10 @@ func (s *Server) work() {
 	}
 }
 
-// read returns the next request, in one of s.buffers.
-func (s *Server) read() (*[]byte, error) {
+// read returns the request that next reads, in one of s.buffers.
+func (s *Server) read(next func([]byte) (int, error)) (*[]byte, error) {
 	large := s.buffers.Get(s.readBytes())
-	n, err := s.poller.read(s.fd, *large)
+	n, err := next(*large)
 	if err == nil && n > copiedMax {
 		*large = (*large)[:n]
 		return large, nil
@@ -76,24 +79,38 @@ func (s *Server) read() (*[]byte, error) {
 // serve answers a request and frees its buffer. It reports whether this worker still has the turn.
 func (s *Server) serve(in *[]byte) bool {
 	r := request(*in)
-	unique, out := r.header().Unique, s.buffers.Get(r.answerBytes())
-	defer s.buffers.Put(in)
-	defer s.buffers.Put(out)
+	unique := r.header().Unique
 	s.turn.begin(unique)
-	if len(r)+len(*out) >= largeBytes {
+	if len(r)+r.answerBytes() >= largeBytes {
 		s.turn.release(unique)
 	}
+	// The worker takes the turn back before the answer, so that the program's next request wakes no
+	// standby.
+	return s.answer(in, s.turn.retake)
+}
+
+// answer answers a request and frees its buffer. It calls handled with the request's number before it
+// sends the answer, and reports whether this goroutine has the turn afterwards.
+func (s *Server) answer(in *[]byte, handled func(unique uint64)) bool {
+	r := request(*in)
+	opcode, unique, out := r.header().Opcode, r.header().Unique, s.buffers.Get(r.answerBytes())
+	defer s.buffers.Put(in)
+	defer s.buffers.Put(out)
 	answer := s.handle(r, *out)
-	s.turn.retake(unique) // before the answer, so that the program's next request wakes no standby
+	handled(unique)
 	if answer != nil {
 		s.send(answer)
 	}
+	s.queue.answered(opcode, unique)
 	return s.turn.finish(unique)
 }
 
 // handle passes a request to the filesystem. It returns the answer, which may lie in out, or nil if
 // there is none to send.
 func (s *Server) handle(r request, out []byte) []byte {
+	if h := r.header(); h.Opcode == opSyncfs && s.Syncfs != nil {
+		return answerHeader(h.Unique, s.Syncfs(h), 0)
+	}
 	n, status := s.protocol.HandleRequest([][]byte{r}, [][]byte{out})
 	switch {
 	case !status.Ok(): // go-fuse has logged why

@@ -100,11 +100,11 @@ func retryInSession[T any](ctx context.Context, c *Client, call func(context.Con
 	})
 }
 
-// inSession makes a call under the current session. If that has ended, it repeats the call under
-// the next one.
+// inSession makes a call that changes no file under the current session. If that has ended, it
+// repeats the call under the next one, if SessionFor allows that.
 func inSession[T any](ctx context.Context, c *Client, call func(*session.Session) (T, error)) (T, error) {
 	for {
-		s, err := c.AwaitSession(ctx)
+		s, err := c.SessionFor(ctx)
 		if err != nil {
 			var none T
 			return none, err

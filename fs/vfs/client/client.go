@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -47,12 +48,18 @@ type Hooks struct {
 	// Recall is called when the leader wants to decide the locks of some files again. It must not
 	// block.
 	Recall func([]fs.Ino)
+	// CheckLocks is called with Event.LockChecks and Event.LockCheck. It must not block. If it is nil,
+	// the leader makes no lock checks.
+	CheckLocks func([]fs.Ino, uint64)
+	// Drain is that method of vfs.Queue. It may be nil.
+	Drain func() uint64
 }
 
 // Client is the client of one mount. Its methods may be called from any goroutine.
 type Client struct {
-	Pins  *session.Pins
-	Nodes Nodes
+	Pins    *session.Pins
+	Origins *session.Origins
+	Nodes   Nodes
 
 	cfg   Config
 	hooks Hooks
@@ -73,7 +80,7 @@ type Client struct {
 // Open opens a session with the cluster. Call Start right afterwards: the session expires unless it
 // is renewed, and the renewals begin with Start.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
-	c := &Client{Pins: session.NewPins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache, log: cfg.Logger,
+	c := &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache, log: cfg.Logger,
 		inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
 		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}}
 	s, err := c.openSession(ctx)
@@ -87,6 +94,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 
 // Start starts the client's loops. They end when Config.Tasks is cancelled.
 func (c *Client) Start(hooks Hooks) {
+	if hooks.Drain == nil {
+		hooks.Drain = func() uint64 { return 0 }
+	}
 	c.hooks = hooks
 	c.cfg.Tasks.Loop(c.keepSession, c.resolveLoop)
 }
@@ -111,6 +121,33 @@ func (c *Client) Session() *session.Session { return c.sessions.Get() }
 // AwaitSession returns the current session, and waits until there is one.
 func (c *Client) AwaitSession(ctx context.Context) (*session.Session, error) {
 	return c.sessions.Wait(ctx)
+}
+
+// SessionFor is AwaitSession for a request. It returns ErrFenced if the request must not go on
+// under another session than its own (session.Origin.MayRead).
+func (c *Client) SessionFor(ctx context.Context) (*session.Session, error) {
+	origin := session.OriginOf(ctx)
+	if err := origin.MayRead(); err != nil {
+		return nil, err
+	}
+	s, err := c.AwaitSession(ctx)
+	return s, cmp.Or(origin.MayRead(), err)
+}
+
+// Begin returns the context for a request that begins now. If ctx is that of a request already, it
+// returns ctx.
+func (c *Client) Begin(ctx context.Context) context.Context {
+	if session.OriginOf(ctx) != nil {
+		return ctx
+	}
+	return session.WithOrigin(ctx, c.Origins.Current())
+}
+
+// BeginChange is Begin for a request that changes something. The error is that of MayChange, or
+// ErrFenced if the request began under a session that has ended.
+func (c *Client) BeginChange(ctx context.Context) (context.Context, error) {
+	ctx = c.Begin(ctx)
+	return ctx, cmp.Or(c.MayChange(), session.OriginOf(ctx).MayChange())
 }
 
 // SessionID returns the id of the latest session.

@@ -130,7 +130,7 @@ func (c *Client) sendKeepalive(st *stream) error {
 	k.Activity, k.Flushed, k.Late = c.cfg.Activity(), c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
 	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)
 	if k.Pins = c.Pins.TakeUnreported(); k.Seq == 1 {
-		k.Pins, k.Locks = c.Pins.Unlisted(), c.cfg.Locks.Reclaim(st.session)
+		k.Pins, k.Locks, k.ChecksLocks = c.Pins.Unlisted(), c.cfg.Locks.Reclaim(st.session), c.hooks.CheckLocks != nil
 	}
 	return st.Send(k)
 }
@@ -138,6 +138,9 @@ func (c *Client) sendKeepalive(st *stream) error {
 func (c *Client) handleEvent(s *session.Session, event *fs.Event) {
 	c.cache.HandleEvent(event)
 	c.hooks.Recall(event.LockRecalls)
+	if len(event.LockChecks) > 0 {
+		c.hooks.CheckLocks(event.LockChecks, event.LockCheck)
+	}
 	if event.Ack != 0 {
 		c.Pins.Acknowledged(event.Ack)
 		c.cfg.Locks.Acknowledged(event.Ack)

@@ -52,8 +52,13 @@ func (c *Client) Fenced(s *session.Session) {
 		if !c.sessions.Drop(s) {
 			return false
 		}
-		c.cfg.Locks.SessionEnded(s)
+		// The handles fail first, so that no request of the next session gets through one of them.
+		hadLocks := c.cfg.Locks.SessionEnded(s)
+		c.Origins.End(hadLocks, c.hooks.Drain())
 		c.log.Error("the session was fenced; unflushed data and locks are lost, a new session is opened", "session", s.ID, "epoch", s.Epoch)
+		if hadLocks {
+			c.log.Error("file locks are lost: all files that are open for writing, or locked, fail with EIO until programs open them again")
+		}
 		return true
 	})
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,27 +21,23 @@ import (
 const abortWait = 2 * time.Second
 
 // Transact has the leader decide operations, and returns their results, or the refusal as an error.
-// The caller has committed the journal. If a fenced session is the reason for a refusal, and the
-// operations certainly did not happen, they are sent once more under the next session.
+// The caller has committed the journal. The operations are sent only under the session under which
+// the request began.
 func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error) {
-	for try := 1; ; try++ {
-		s, err := c.AwaitSession(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if c.Root() != fs.RootIno && !s.Allocated(ops) {
-			return nil, fmt.Errorf("the inode number is of a session that is over: %w", fs.ErrFenced)
-		}
-		o := c.CommitOrAbort(ctx, s, s.Tx(s.Begin(), ops, nil))
-		switch {
-		case errors.Is(o.Err, fs.ErrFenced) && !o.InDoubt && try == 1:
-		case o.Err != nil:
-			return nil, o.Err
-		case o.Result.Err != fs.CodeOK:
-			return nil, fs.FromCode(o.Result.Err)
-		default:
-			return o.Result.Results, nil
-		}
+	s, err := c.AwaitSession(ctx)
+	if err = cmp.Or(session.OriginOf(ctx).MayChange(), err); err != nil {
+		return nil, err
+	}
+	if c.Root() != fs.RootIno && !s.Allocated(ops) {
+		return nil, fmt.Errorf("the inode number is of a session that is over: %w", fs.ErrFenced)
+	}
+	switch o := c.CommitOrAbort(ctx, s, s.Tx(s.Begin(), ops, nil)); {
+	case o.Err != nil:
+		return nil, o.Err
+	case o.Result.Err != fs.CodeOK:
+		return nil, fs.FromCode(o.Result.Err)
+	default:
+		return o.Result.Results, nil
 	}
 }
 

@@ -34,7 +34,7 @@ func (m *Manager) call(ctx context.Context, o *locktable.Owner, c fs.LockCall, a
 				}
 			}
 			generation, _ := m.table.Generation()
-			s, err := m.client.AwaitSession(ctx)
+			s, err := m.client.SessionFor(ctx)
 			if err != nil {
 				return fs.LockAnswer{}, err
 			}
@@ -56,7 +56,7 @@ func (m *Manager) call(ctx context.Context, o *locktable.Owner, c fs.LockCall, a
 			}
 			_ = wait.Sleep(ctx)
 			if ctx.Err() != nil {
-				return fs.LockAnswer{}, fmt.Errorf("the leader does not know all locks yet: %w", fs.Unavailable(ctx.Err()))
+				return fs.LockAnswer{}, fmt.Errorf("the leader does not know all locks yet, or the mount of a holder does not answer: %w", fs.Unavailable(ctx.Err()))
 			}
 		}
 	})
@@ -85,7 +85,7 @@ func (m *Manager) callOnce(ctx context.Context, s *session.Session, generation u
 func (m *Manager) ReturnDelegations(inos []fs.Ino) {
 	for _, ino := range inos {
 		m.table.Recalled(ino)
-		nothing := fs.Lock{Ino: ino, Kind: fs.LockFlock, Type: fs.LockRead, End: fs.LockEnd} // of no owner
+		nothing := noLock(ino)
 		m.background(&nothing, func(o *locktable.Owner) {
 			ticket, _ := m.table.NewTicket()
 			defer m.table.DropTicket(ticket)

@@ -56,13 +56,6 @@ func (m *Manager) Test(ctx context.Context, l fs.Lock) (fs.LockAnswer, error) {
 	return m.call(ctx, o, fs.LockCall{Action: fs.LockTest, Lock: l}, func(fs.LockState) {})
 }
 
-// awaitClosed waits until the locks of handles that were closed before are released.
-func (m *Manager) awaitClosed(ctx context.Context, ino fs.Ino) error {
-	ctx, cancel := lazycontext.WithTimeout(ctx, m.cfg.OpTimeout)
-	defer cancel()
-	return m.table.AwaitClosed(ctx, ino)
-}
-
 // request asks the leader for a lock. While the request is queued there, it asks again when the
 // leader says that it is worth it, and when another leader, or a new stream to the same one, may
 // have forgotten the request.

@@ -16,7 +16,7 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// Config is what a Manager needs. No field may be zero.
+// Config is what a Manager needs. Only AwaitReleases may be zero.
 type Config struct {
 	Meta      fs.Meta
 	Table     *locktable.Table
@@ -27,6 +27,8 @@ type Config struct {
 	Tasks     *tasks.Group
 	OpTimeout time.Duration
 	Logger    *slog.Logger
+	// AwaitReleases is that method of vfs.Queue.
+	AwaitReleases func(context.Context, fs.Ino) error
 }
 
 // Manager requests and releases the locks of one mount. Its methods may be called from any

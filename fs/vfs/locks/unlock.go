@@ -2,6 +2,7 @@ package locks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"dfs/fs"
@@ -31,6 +32,13 @@ func (m *Manager) Unlock(ctx context.Context, h *Handle, l fs.Lock) (fs.LockStat
 	case state := <-done:
 		return state, nil
 	case <-ctx.Done():
+		if errors.Is(ctx.Err(), context.Canceled) { // the process was killed, which closes the file
+			m.table.Closing(l.Ino)
+			m.tasks.Go(func() {
+				<-done
+				m.table.Closed(all.Ino)
+			})
+		}
 		return 0, fmt.Errorf("unlock inode %d: %w", l.Ino, fs.Unavailable(ctx.Err()))
 	}
 }

@@ -40,6 +40,7 @@ type Owner struct {
 	lowering map[*fs.Lock]struct{} // requests that may turn a write lock into a read lock
 	weakened bool                  // a leader was told of less than held, because of lowering
 	shared   bool                  // other mounts had the file open when the last lock was granted
+	flushed  bool                  // a descriptor of one of handles was closed since the last lock was granted
 }
 
 func newOwner(k key) *Owner {
@@ -83,10 +84,4 @@ func (o *Owner) End() { <-o.turn }
 // lock returns one of the ranges that the owner holds as a lock. Table.mu is held.
 func (o *Owner) lock(r lock.Range) fs.Lock {
 	return fs.Lock{Ino: o.key.ino, Kind: o.key.kind, Owner: o.key.owner, PID: o.pid, Type: r.Type, Start: r.Start, End: r.End}
-}
-
-func (o *Owner) loseHandles() {
-	for h := range o.handles {
-		h.LoseLock()
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
@@ -17,6 +18,8 @@ import (
 type Table struct {
 	// Calls has a token for each call to the leader that is under way, at most fs.LockOpenMax.
 	Calls chan struct{}
+
+	losses atomic.Uint64
 
 	mu          sync.Mutex
 	owners      map[fs.Ino]map[key]*Owner // no empty maps
@@ -100,14 +103,25 @@ func (t *Table) setHeld(o *Owner, held lock.Ranges) {
 // given to Accept or Decide.
 func (t *Table) Grant(o *Owner, h Handle, l *fs.Lock) {
 	t.setHeld(o, o.held.Set(l.Start, l.End, l.Type))
-	o.handles[h] = struct{}{}
+	o.handles[h], o.flushed = struct{}{}, false
 }
 
 // lose forgets an owner's locks, because the leader does not have them any more. mu is held.
 func (t *Table) lose(o *Owner) {
-	o.loseHandles()
+	t.loseHandles(o)
 	t.setHeld(o, nil)
 }
+
+// loseHandles is called with mu held.
+func (t *Table) loseHandles(o *Owner) {
+	t.losses.Add(1)
+	for h := range o.handles {
+		h.LoseLock()
+	}
+}
+
+// Losses returns a number that grows whenever a lock is lost.
+func (t *Table) Losses() uint64 { return t.losses.Load() }
 
 // Requesting is called before l is requested. Until Requested, a leader may have turned write locks
 // of the owner into read locks. A flock that is replaced is gone in any case.
@@ -183,7 +197,7 @@ func (t *Table) anyLowering(o *Owner, c *Call) bool {
 func (t *Table) LoseHandles(o *Owner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	o.loseHandles()
+	t.loseHandles(o)
 }
 
 // Holds reports whether an owner holds a lock on any byte of [start, end].
@@ -263,13 +277,14 @@ func (o *Owner) surelyHeld(exact bool) (list []fs.Lock) {
 	return list
 }
 
-// SessionEnded forgets the locks that were held under a session.
-func (t *Table) SessionEnded(s *session.Session) {
+// SessionEnded forgets the locks that were held under a session, and reports whether there were any.
+func (t *Table) SessionEnded(s *session.Session) (hadLocks bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, owners := range t.owners {
 		for _, o := range owners {
 			if o.session == s && len(o.held) > 0 {
+				hadLocks = true
 				t.lose(o)
 				t.removeUnused(o)
 			}
@@ -277,6 +292,7 @@ func (t *Table) SessionEnded(s *session.Session) {
 	}
 	maps.DeleteFunc(t.delegations, func(_ fs.Ino, d *delegation) bool { return d.session == s })
 	t.nextGeneration()
+	return hadLocks
 }
 
 // nextGeneration is called with mu held.
@@ -347,6 +363,37 @@ func (t *Table) Wake(tickets []uint64) {
 		default: // it has a token, or nobody waits any more
 		}
 	}
+}
+
+// DescriptorClosed is called when a descriptor of a handle is closed.
+func (t *Table) DescriptorClosed(h Handle) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, o := range t.owners[h.Ino()] {
+		if _, ok := o.handles[h]; ok {
+			o.flushed = true
+		}
+	}
+}
+
+// MayBeClosed reports whether a lock on an inode may belong to a handle that has no descriptors any
+// more, although Close has not been called yet.
+func (t *Table) MayBeClosed(ino fs.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, o := range t.owners[ino] {
+		if o.flushed && len(o.held) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Closing makes AwaitClosed wait until the caller has called Closed.
+func (t *Table) Closing(ino fs.Ino) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closing[ino]++
 }
 
 // Close removes a handle that is closed for good. It returns the owners that have no other handle:

@@ -8,6 +8,9 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/reservation"
+	"dfs/fs/vfs/session"
 )
 
 // applyTries is how often an operation looks for the leases and records that it needs.
@@ -23,7 +26,8 @@ func (w *Writer) Do(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 
 // DoAfter is Do for operations that may only be committed after some data; see PrepareName.
 func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Result, error) {
-	if err := w.client.MayChange(); err != nil {
+	ctx, err := w.client.BeginChange(ctx)
+	if err != nil {
 		return nil, err
 	}
 	if results, done, err := w.apply(ctx, needs, ops); done || err != nil {
@@ -59,7 +63,7 @@ func (w *Writer) DoAcquired(ctx context.Context, ops ...fs.Op) ([]fs.Result, err
 
 // DoFlushed is Do for an operation that must come after all earlier writes to an inode.
 func (w *Writer) DoFlushed(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
+	ctx, cancel := context.WithTimeout(w.client.Begin(ctx), w.cfg.OpTimeout)
 	defer cancel()
 	done, _, err := w.client.Acquire(ctx, ino)
 	if err != nil {
@@ -99,7 +103,7 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 		if err := w.awaitJournal(ctx); err != nil {
 			return nil, false, err
 		}
-		results, obstacle, err := w.applyOnce(ops, needs)
+		results, obstacle, err := w.tryApply(ctx, ops, needs)
 		if obstacle == nil {
 			w.startClosed()
 			return results, true, err
@@ -109,6 +113,34 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 		}
 	}
 	return nil, false, nil
+}
+
+// tryApply is cache.Apply for the open job of the journal. needs is data that must be durable before
+// the operations are. The caller must call startClosed later.
+func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
+	var reserved *reservation.Table
+	if w.client.Nodes.Limited() {
+		reserved = w.reserved
+	}
+	origin, q := session.OriginOf(ctx), &w.journal
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s := w.client.Session() // under mu, so that EndSession closes every job of that session
+	if err := origin.MayChange(); err != nil {
+		return nil, nil, err
+	}
+	if s == nil {
+		return nil, &cache.Obstacle{}, nil
+	}
+	results, obstacle, err := w.cache.Apply(ops, reserved, func() *journal.Batch {
+		j := w.openJob(s)
+		j.needs = append(j.needs, needs...)
+		return j.batch
+	})
+	if q.open != nil && q.open.batch.IsFull() {
+		q.closeLocked()
+	}
+	return results, obstacle, err
 }
 
 // mayApply reports whether operations may be applied here before the leader knows them. If space is
@@ -158,7 +190,7 @@ func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (resul
 		return nil, fs.ErrReadOnly
 	}
 	for try := 0; try < applyTries && w.mayApply(ops...); try++ {
-		results, obstacle, err := w.applyOnce(ops, needs)
+		results, obstacle, err := w.tryApply(ctx, ops, needs)
 		if obstacle == nil {
 			w.startClosed()
 			return results, err

@@ -139,7 +139,7 @@ func (w *Writer) Observe(a fs.Attr) fs.Attr {
 func (w *Writer) ObserveChange(a fs.Attr) fs.Attr {
 	if a.Type == fs.TypeRegular {
 		w.ifInUse(a.Ino, func(n *Inode) {
-			n.setLater(fs.Setattr{Ino: a.Ino, Time: a.Ctime})
+			n.setLater(fs.Setattr{Ino: a.Ino, Time: a.Ctime}, nil)
 			a = n.Observe(a)
 		})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/session"
 )
 
 // Stores through writable mappings reach this mount only when the kernel writes pages back. The
@@ -42,12 +43,13 @@ func (n *Inode) writeChanged(ctx context.Context, off uint64, alone bool, change
 		return err
 	}
 	defer n.Unlock()
+	origin := session.OriginOf(n.w.client.Begin(ctx))
 	p, ranges, err := changed(alone)
 	if err != nil {
 		return fmt.Errorf("write back a mapping of inode %d: %w", n.ino, err)
 	}
 	for _, r := range ranges {
-		if _, err := n.writeLocked(ctx, p[r.From-off:r.To-off], r.From, &write{yielded: true}); err != nil {
+		if _, err := n.writeLocked(ctx, p[r.From-off:r.To-off], r.From, &write{origin: origin, yielded: true}); err != nil {
 			return err
 		}
 	}

@@ -98,7 +98,8 @@ func (n *Inode) reload(ctx context.Context) bool {
 		return false
 	}
 	defer n.Unlock()
-	if n.IsUnflushed() { // a flush could add to the ranges while they are read
+	s := w.client.Session()
+	if s == nil || n.IsUnflushed() { // a flush could add to the ranges while they are read
 		return false
 	}
 	var ranges []fs.Range
@@ -125,6 +126,10 @@ func (n *Inode) reload(ctx context.Context) bool {
 		n.pending = &fs.Setattr{Ino: n.ino, Set: fs.SetMtime, Mtime: a.Mtime, Time: a.Ctime}
 	}
 	n.updateHeld()
+	if s.Ended() { // EndSession may have missed the data, and other mounts may have replaced it
+		n.dropDirty()
+		return false
+	}
 	return true
 }
 

@@ -11,6 +11,7 @@ import (
 	"dfs/fs/spans"
 	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/journal"
+	"dfs/fs/vfs/session"
 )
 
 // Bounds of one job besides the size of its blob.
@@ -43,7 +44,8 @@ func (w *Writer) launchFor(ctx context.Context, inodes ...*Inode) []*flight {
 // packer fills jobs, once.
 type packer struct {
 	w               *Writer
-	set             *fs.Setattr // to follow the data of the one inode; nil once a flight carries it
+	set             *fs.Setattr     // to follow the data of the one inode; nil once a flight carries it
+	origin          *session.Origin // of the request for set
 	parent          trace.SpanContext
 	sync            bool // a program waits for what is packed
 	keepJournalOpen bool // do not start jobs of the journal for their own sake
@@ -77,7 +79,7 @@ func (p *packer) pack(n *Inode, pick take) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.gone {
-		if p.set != nil && n.unflushed() {
+		if p.set != nil && n.unflushed() && p.origin.MayChange() == nil {
 			n.setPending(*p.set)
 			p.set = nil
 		}

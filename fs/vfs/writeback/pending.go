@@ -5,6 +5,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/session"
 )
 
 // While a file has unflushed data, a change of its attributes is committed with that data, in the
@@ -18,11 +19,11 @@ const times = fs.SetAtime | fs.SetMtime
 func onlyTimes(s *fs.Setattr) bool { return s.Set != 0 && s.Set&^times == 0 && !s.KillPriv }
 
 // setLater leaves the attributes of s, without the size, for the data's flush. ok is false if
-// nothing is unflushed.
-func (n *Inode) setLater(s fs.Setattr) (a fs.Attr, ok bool) {
+// nothing is unflushed, or if the session under which the request began has ended.
+func (n *Inode) setLater(s fs.Setattr, origin *session.Origin) (a fs.Attr, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone || !n.unflushed() {
+	if n.gone || !n.unflushed() || origin.MayChange() != nil {
 		return fs.Attr{}, false
 	}
 	if !n.waiting() {
@@ -37,7 +38,7 @@ func (n *Inode) setLater(s fs.Setattr) (a fs.Attr, ok bool) {
 // held. done is false if s must be sent alone: nothing is unflushed, or the data was lost, and s
 // with it.
 func (n *Inode) setWithData(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool, err error) {
-	p := packer{w: n.w, set: &s}
+	p := packer{w: n.w, set: &s, origin: session.OriginOf(ctx)}
 	flights := p.launch([]*Inode{n}, takeAll)
 	if p.set != nil {
 		return fs.Attr{}, false, nil

@@ -195,7 +195,7 @@ func (n *Inode) writeThrough(ctx context.Context, p []byte, off uint64, wr *writ
 func (n *Inode) writeAndDrain(ctx context.Context, p []byte, off uint64, wr *write) error {
 	n.setWritingThrough(true)
 	defer n.setWritingThrough(false)
-	if err := n.writeToMemory(ctx, p, off, &write{removes: wr.removes, session: wr.session, yielded: true}); err != nil {
+	if err := n.writeToMemory(ctx, p, off, &write{removes: wr.removes, origin: wr.origin, session: wr.session, yielded: true}); err != nil {
 		return err
 	}
 	return n.DrainAll(ctx)

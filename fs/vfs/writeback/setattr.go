@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lazycontext"
+	"dfs/fs/vfs/session"
 )
 
 // Setattr changes attributes, in order with what this mount has not flushed yet. The caller has
@@ -24,6 +25,9 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 		return fs.Attr{}, err
 	}
 	defer n.Unlock()
+	if err := session.OriginOf(ctx).MayChange(); err != nil { // unflushed data may be that of the next session
+		return fs.Attr{}, err
+	}
 	n.observeCached()
 	if a, done, err := n.setUnflushed(ctx, s, held); done || err != nil {
 		return a, err
@@ -50,11 +54,11 @@ func (n *Inode) setUnflushed(ctx context.Context, s fs.Setattr, held bool) (a fs
 		}
 		n.learnExtents(ctx, s.Size)
 		defer w.startClosed()
-		return n.truncateInJournal(s)
+		return n.truncateInJournal(ctx, s)
 	case s.Set&fs.SetSize != 0:
 		return fs.Attr{}, false, nil
 	case held && (onlyTimes(&s) || w.mayApply() && !w.cache.MayHaveXattrs(s.Ino) && n.mayChown(ctx, &s)): // chmod changes the ACL, too
-		a, done = n.setLater(s)
+		a, done = n.setLater(s, session.OriginOf(ctx))
 		return a, done, nil
 	}
 	return n.setWithData(ctx, s)
@@ -97,7 +101,7 @@ func (n *Inode) learnExtents(ctx context.Context, from uint64) {
 // that data. Other data must be flushed first, because a crash must not leave the truncation
 // without it. Then done is false, and also if there is no data, or if the leader must truncate the
 // file.
-func (n *Inode) truncateInJournal(s fs.Setattr) (a fs.Attr, done bool, err error) {
+func (n *Inode) truncateInJournal(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool, err error) {
 	w := n.w
 	w.packMu.Lock()
 	defer w.packMu.Unlock()
@@ -107,7 +111,7 @@ func (n *Inode) truncateInJournal(s fs.Setattr) (a fs.Attr, done bool, err error
 		return fs.Attr{}, false, nil
 	}
 	s.KillPriv = s.KillPriv || n.removes&SetID != 0 // the write that would clear the bits is dropped
-	results, obstacle, err := w.applyOnce([]fs.Op{&s}, nil)
+	results, obstacle, err := w.tryApply(ctx, []fs.Op{&s}, nil)
 	if obstacle != nil || err != nil {
 		return fs.Attr{}, false, err
 	}
@@ -154,13 +158,14 @@ func (w *Writer) shrink(ctx context.Context, s fs.Setattr) error {
 // ChangeACL is Do for an operation that changes the access ACL of an inode. If possible it leaves
 // the file's data unflushed.
 func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
-	if err := w.client.MayChange(); err != nil {
+	ctx, err := w.client.BeginChange(ctx)
+	if err != nil {
 		return fs.Result{}, err
 	}
 	n := w.Use(ino)
 	defer n.Release()
 	if n.IsUnflushed() {
-		if r, done, err := n.changeACLInJournal(op); done {
+		if r, done, err := n.changeACLInJournal(ctx, op); done {
 			w.startClosed()
 			return r, err
 		}
@@ -176,7 +181,7 @@ func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result
 // they would replace the new mode later. done is false if the file must be flushed first: the
 // answer to a flush under way would bring the old mode back, and data that clears set-id bits must
 // be committed before a new mode.
-func (n *Inode) changeACLInJournal(op fs.Op) (r fs.Result, done bool, err error) {
+func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, done bool, err error) {
 	n.mu.Lock() // no flush of the file can begin
 	defer n.mu.Unlock()
 	ops, rest := []fs.Op{op}, n.pending
@@ -188,7 +193,7 @@ func (n *Inode) changeACLInJournal(op fs.Op) (r fs.Result, done bool, err error)
 	if len(n.flights) > 0 || len(ops) > 1 && n.removes&SetID != 0 || !n.w.mayApply(ops...) {
 		return fs.Result{}, false, nil
 	}
-	results, obstacle, err := n.w.applyOnce(ops, nil)
+	results, obstacle, err := n.w.tryApply(ctx, ops, nil)
 	if obstacle != nil || err != nil {
 		return fs.Result{}, obstacle == nil, err
 	}

@@ -18,6 +18,7 @@ const stepMax = 1 << 20
 // lease again.
 type write struct {
 	removes Privileges
+	origin  *session.Origin
 	session *session.Session // of the exclusive lease; nil for pages of a mapping, which need none
 	reserve reserveTry
 	yielded bool // the write has let another mount have the file once; see takeMemory
@@ -27,16 +28,16 @@ type write struct {
 // appends is true, it goes to the end of the file instead of off. If too much is unflushed, Write
 // waits. It returns the number of bytes written, and an error only if that is 0. Errors:
 // ErrFileTooBig; ErrQuota and ErrNoSpace; ErrPermission if flags forbid it; ErrUnavailable if
-// nothing can be flushed.
+// nothing can be flushed; ErrFenced if the session ends meanwhile.
 func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, removes Privileges) (done int, err error) {
-	wr := write{removes: removes}
+	wr := write{removes: removes, origin: session.OriginOf(n.w.client.Begin(ctx))}
 	err = n.w.whileFlowing(ctx, func(ctx context.Context) (err error) {
 		for {
 			done, err = n.writeExclusive(ctx, p, off, appends, &wr)
 			switch {
 			case done > 0:
 				return nil // as write(2) does: if the error lasts, the next call returns it
-			case !errors.Is(err, fs.ErrFenced) && !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil:
+			case !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil:
 				return err
 			}
 		}
@@ -44,8 +45,7 @@ func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, r
 	return done, err
 }
 
-// writeExclusive is one attempt. It returns ErrFenced if the session, and so the lease, ended while
-// the write waited for memory. It returns ErrWanted if it stopped so that another mount can have
+// writeExclusive is one attempt. It returns ErrWanted if it stopped so that another mount can have
 // the lease first.
 func (n *Inode) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool, wr *write) (int, error) {
 	s, done, err := n.acquire(ctx)
@@ -162,7 +162,7 @@ func (n *Inode) takeMemory(ctx context.Context, bytes int64, wr *write) error {
 func (n *Inode) addDirty(p []byte, off uint64, wr *write) (cost int64, full bool, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	fenced := func() bool { return wr.session != nil && wr.session.Ended() }
+	fenced := func() bool { return wr.origin.MayChange() != nil || wr.session != nil && wr.session.Ended() }
 	if fenced() {
 		return 0, false, fs.ErrFenced
 	}

@@ -1,0 +1,132 @@
+package dispatch
+
+import (
+	"context"
+	"sync"
+
+	"dfs/fs"
+)
+
+// queue reads the kernel's queue of requests, and knows what has been read from it.
+type queue struct {
+	fd int
+
+	reading sync.Mutex // held from a read until its request is recorded; taken before mu
+	newest  uint64     // the highest number of a request so far
+	closed  bool       // fd must not be used any more
+
+	mu   sync.Mutex
+	open map[uint64]openRequest // the READs and RELEASEs that are not answered, by their numbers
+}
+
+// openRequest is a RELEASE, or a READ, which can delay one.
+type openRequest struct {
+	node     uint64
+	isRead   bool
+	answered chan struct{} // closed after the answer; nil: nobody waits
+}
+
+// read is readNow that records the request.
+func (q *queue) read(buf []byte) (int, error) {
+	q.reading.Lock()
+	defer q.reading.Unlock()
+	return q.readLocked(buf)
+}
+
+func (q *queue) readLocked(buf []byte) (int, error) {
+	n, err := readNow(q.fd, buf)
+	if err != nil {
+		return n, err
+	}
+	h := request(buf).header()
+	q.newest = max(q.newest, h.Unique)
+	if isTracked(h.Opcode) {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.open[h.Unique] = openRequest{node: h.NodeId, isRead: h.Opcode == opRead}
+	}
+	return n, nil
+}
+
+func isTracked(opcode uint32) bool { return opcode == opRead || opcode == opRelease }
+
+// answered is called when the answer to a request has been sent.
+func (q *queue) answered(opcode uint32, unique uint64) {
+	if !isTracked(opcode) {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if waiting := q.open[unique].answered; waiting != nil {
+		close(waiting)
+	}
+	delete(q.open, unique)
+}
+
+// await waits for the answers to the open requests that pass a test. The second argument of the test
+// is the number of all open requests.
+func (q *queue) await(ctx context.Context, test func(openRequest, int) bool) error {
+	var answers []chan struct{}
+	q.mu.Lock()
+	for unique, r := range q.open {
+		if !test(r, len(q.open)) {
+			continue
+		}
+		if r.answered == nil {
+			r.answered = make(chan struct{})
+			q.open[unique] = r
+		}
+		answers = append(answers, r.answered)
+	}
+	q.mu.Unlock()
+	for _, answered := range answers {
+		select {
+		case <-answered:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (q *queue) close() {
+	q.reading.Lock()
+	defer q.reading.Unlock()
+	q.closed = true
+}
+
+// Drain reads all requests that wait in the kernel, and serves each in a goroutine of its own. It
+// returns the highest number of a request so far, and waits for none. Any goroutine may call it.
+func (s *Server) Drain() uint64 {
+	q := &s.queue
+	q.reading.Lock()
+	defer q.reading.Unlock()
+	// Nothing is served before the queue is empty. Otherwise programs could refill it for ever.
+	var waiting []*[]byte
+	for !q.closed {
+		in, err := s.read(q.readLocked)
+		if err != nil { // the worker handles other errors than an empty queue
+			break
+		}
+		waiting = append(waiting, in)
+	}
+	for _, in := range waiting {
+		s.turn.bypass(request(*in).header().Unique)
+		s.running.Go(func() { s.answer(in, func(uint64) {}) })
+	}
+	return q.newest
+}
+
+// AwaitReleases returns when the RELEASEs are answered of all files of an inode that programs have
+// closed before. close(2) does not wait for that. The node id of a regular file is its inode number.
+func (s *Server) AwaitReleases(ctx context.Context, ino fs.Ino) error {
+	// The kernel sends a RELEASE only when its read-ahead of the file is answered, and only while
+	// fewer than MaxBackground such requests are open.
+	s.Drain()
+	err := s.queue.await(ctx, func(r openRequest, open int) bool { return r.node == uint64(ino) || open >= s.options.MaxBackground })
+	if err != nil {
+		return err
+	}
+	s.Drain()
+	return s.queue.await(ctx, func(r openRequest, _ int) bool { return r.node == uint64(ino) && !r.isRead })
+}
