@@ -44,7 +44,7 @@ var (
 		},
 		"dfs.meta.v1.Cluster": {
 			"Join": forNodes, "Removal": forAdmins, "RemoveNode": forAdmins, "DrainNode": forAdmins, "ChangeDisk": forAdmins, "GiveUpReplicas": {pki.RoleNode, pki.RoleAdmin},
-			"PutToken": forAdmins, "Tokens": forAdmins, "RevokeToken": forAdmins, "RedeemToken": forNodes,
+			"PutToken": forAdmins, "Tokens": forAdmins, "RevokeToken": forAdmins, "RedeemToken": forNodes, "FlushMounts": forNodes,
 			"PutAccount": forAdmins, "ResetAccount": forAdmins, "RemoveAccount": forAdmins, "Accounts": forAdmins, "AccountSecrets": forClients, /* they serve HTTP */
 			"RevokeCertificate": forAdmins, "RestoreCertificate": forAdmins, "RevokedCertificates": forAdmins,
 			"Status": forAll, "Scrub": forAdmins, "Recover": forAdmins, "Transactions": forAdmins, "Transaction": forAdmins, "Raft": forAdmins, "Explain": forAdmins, "Locks": forAdmins,

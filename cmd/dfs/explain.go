@@ -21,8 +21,8 @@ its data, the nodes that have the blobs, and the transaction and log entry that 
 
 ` + pathHelp + `
 
-Symlinks are not followed. The answer is the state of the node that answers (--addr), which may be
-behind the leader.
+Symlinks are not followed. A file in a snapshot is DIR/.snapshots/NAME/FILE. The answer is the state
+of the node that answers (--addr), which may be behind the leader.
 
 The mount that wrote a blob chose its nodes. It spreads replicas over zones, and its --write-policy
 selects among the nodes that are alive and not full according to gossip. The cluster does not record
@@ -111,7 +111,10 @@ func writeExtents(out *strings.Builder, e *fs.Explanation) {
 
 func writeOrigin(out *strings.Builder, b *fs.BlobOrigin, nodes []fs.NodeInfo) {
 	fmt.Fprintf(out, "\nblob %s: %s, checksum %08x, %s of it in files; added by transaction %s, log entry %d\n", b.ID,
-		humanize.IBytes(uint64(b.Length)), b.Sum, humanize.IBytes(b.LiveBytes), b.Tx, b.Index)
+		humanize.IBytes(uint64(b.Length)), b.Sum, humanize.IBytes(b.LiveBytes-b.SnapshotBytes), b.Tx, b.Index)
+	if b.SnapshotBytes > 0 {
+		fmt.Fprintf(out, "  snapshots keep %s of it for files that were changed or deleted; the policies of these files count, too\n", humanize.IBytes(b.SnapshotBytes))
+	}
 	zones := map[string]bool{}
 	for _, id := range b.Replicas {
 		n := fs.NodeInfo{ID: id}

@@ -29,7 +29,7 @@ var allowed = map[pki.Role]string{
 		/dfs.cluster.v1.Cluster/Hello /dfs.cluster.v1.Cluster/Promise
 		/dfs.cluster.v1.Certificates/Renew
 		/dfs.meta.v1.Cluster/DumpMetadata /dfs.meta.v1.Cluster/AccountSecrets
-		/dfs.meta.v1.Cluster/Join /dfs.meta.v1.Cluster/GiveUpReplicas /dfs.meta.v1.Cluster/Status /dfs.meta.v1.Cluster/RedeemToken
+		/dfs.meta.v1.Cluster/Join /dfs.meta.v1.Cluster/GiveUpReplicas /dfs.meta.v1.Cluster/Status /dfs.meta.v1.Cluster/RedeemToken /dfs.meta.v1.Cluster/FlushMounts
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch
 		/dfs.meta.v1.Meta/Commit /dfs.meta.v1.Meta/Abort /dfs.meta.v1.Meta/Lookup /dfs.meta.v1.Meta/Getattr
 		/dfs.meta.v1.Meta/Readdir /dfs.meta.v1.Meta/Readlink /dfs.meta.v1.Meta/Layout /dfs.meta.v1.Meta/Getxattr
