@@ -39,6 +39,7 @@ type Dialer struct {
 	revoked   *revoked         // nil for all but nodes
 	faults    fs.Faults
 	log       *slog.Logger
+	cluster   atomic.Pointer[string] // see SetCluster; nil before
 
 	mu       sync.Mutex
 	closed   bool

@@ -79,8 +79,8 @@ func (d *Dialer) DialGRPC(addr string) (*grpc.ClientConn, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.ClientConn, err = d.newClientConn(addr, grpc.WithIdleTimeout(0), // reconnecting costs more than an idle connection
-		grpc.WithChainUnaryInterceptor(sendOriginUnary, sendSession, c.tracker.unary, c.direct.Intercept, c.separateLarge),
-		grpc.WithChainStreamInterceptor(sendOriginStream, c.tracker.stream))
+		grpc.WithChainUnaryInterceptor(sendOriginUnary, d.sendClusterUnary, sendSession, c.tracker.unary, c.direct.Intercept, c.separateLarge),
+		grpc.WithChainStreamInterceptor(sendOriginStream, d.sendClusterStream, c.tracker.stream))
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

@@ -26,6 +26,9 @@ type ServerConfig struct {
 	Log    *slog.Logger     // gets the reasons of refused calls; nil: no logging
 	Codec  encoding.CodecV2 // nil: protobuf
 	Tracer spans.Tracer     // records calls that belong to a trace; nil: none
+	// Cluster returns the id of the node's cluster, or "". Calls that are meant for another one are
+	// refused (Dialer.SetCluster). nil: none is.
+	Cluster func() string
 	// Interceptors are called for admitted calls, after their request has been received.
 	Interceptors []grpc.UnaryServerInterceptor
 }
@@ -40,6 +43,7 @@ type Server struct {
 	*grpc.Server
 	admission *admission
 	filter    *callFilter
+	cluster   func() string
 	intercept grpc.UnaryServerInterceptor
 	unary     map[string]func(grpc.ServerStream) error // handlers by method; read-only after Serve
 	direct    *directcall.Server
@@ -57,6 +61,7 @@ func NewServer(cfg ServerConfig) *Server {
 	s := &Server{
 		admission: in,
 		filter:    g,
+		cluster:   cfg.Cluster,
 		unary:     make(map[string]func(grpc.ServerStream) error),
 		intercept: chain(append([]grpc.UnaryServerInterceptor{receiveOrigin(cfg.Tracer), receiveCaller}, cfg.Interceptors...)),
 		Server: grpc.NewServer(
@@ -142,6 +147,9 @@ func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 func (s *Server) unaryMethod(service string, m grpc.MethodDesc, impl any) grpc.StreamDesc {
 	name := "/" + service + "/" + m.MethodName
 	handle := func(ss grpc.ServerStream) error {
+		if err := s.checkCluster(ss.Context(), name); err != nil {
+			return err
+		}
 		budget, err := s.admission.admit(ss.Context(), name)
 		if err != nil {
 			return err
@@ -168,6 +176,9 @@ func (s *Server) unaryMethod(service string, m grpc.MethodDesc, impl any) grpc.S
 func (s *Server) longStream(service string, st grpc.StreamDesc) grpc.StreamDesc {
 	handle, name := st.Handler, "/"+service+"/"+st.StreamName
 	st.Handler = func(impl any, ss grpc.ServerStream) error {
+		if err := s.checkCluster(ss.Context(), name); err != nil {
+			return err
+		}
 		ctx, err := withCaller(ss.Context())
 		if err != nil {
 			return err

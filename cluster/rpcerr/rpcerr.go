@@ -28,6 +28,8 @@ const (
 	// flushingKey marks an fs.ErrStillFlushing. An older version ignores it and sees an
 	// fs.ErrUnavailable.
 	flushingKey = "flushing"
+	// foreignKey marks an fs.ErrForeignNode in the same way.
+	foreignKey = "foreign"
 	// textMax limits the length of the error's text, which is sent in a header.
 	textMax = 1 << 10
 )
@@ -50,6 +52,9 @@ func ToStatus(err error) error {
 	}
 	if errors.Is(err, fs.ErrStillFlushing) {
 		info.Metadata = map[string]string{flushingKey: "1"}
+	}
+	if errors.Is(err, fs.ErrForeignNode) {
+		info.Metadata = map[string]string{foreignKey: "1"}
 	}
 	if with, err := st.WithDetails(info); err == nil {
 		st = with // fails only for codes.OK, which grpcCode never returns
@@ -111,6 +116,9 @@ func cause(info *errdetails.ErrorInfo) error {
 	}
 	if _, ok := info.Metadata[flushingKey]; ok && fs.Code(n) == fs.CodeUnavailable {
 		return fs.ErrStillFlushing
+	}
+	if _, ok := info.Metadata[foreignKey]; ok && fs.Code(n) == fs.CodeUnavailable {
+		return fs.ErrForeignNode
 	}
 	return fs.FromCode(fs.Code(n))
 }

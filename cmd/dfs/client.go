@@ -81,9 +81,10 @@ func (a *admin) withClient(fn func(*metarpc.Client, *pki.Credentials, func(conte
 	dialer := cluster.NewDialer(cluster.DialerConfig{Insecure: a.Insecure, TLS: credentials})
 	defer func() { err = errors.Join(err, dialer.Close()) }()
 	client, err := metarpc.NewClient(metarpc.Config{
-		Peers:     addrs,
-		Dial:      func(addr string) (grpc.ClientConnInterface, error) { return dialer.DialGRPC(addr) },
-		OpTimeout: a.Timeout,
+		Peers:      addrs,
+		Dial:       func(addr string) (grpc.ClientConnInterface, error) { return dialer.DialGRPC(addr) },
+		OpTimeout:  a.Timeout,
+		SetCluster: dialer.SetCluster,
 	})
 	if err != nil {
 		return err
@@ -97,7 +98,7 @@ func (a *admin) withClient(fn func(*metarpc.Client, *pki.Credentials, func(conte
 			log.Warn("cannot renew this machine's certificate", "ends", credentials.Leaf().NotAfter, "err", err)
 		}
 	})
-	if errors.Is(err, fs.ErrUnavailable) {
+	if errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrForeignNode) {
 		err = fmt.Errorf("%w (use --addr to ask other nodes)", err)
 	}
 	return err

@@ -22,6 +22,7 @@ type Blobs interface {
 // Config is how a mount behaves. A field that is zero means its default.
 type Config struct {
 	Mount     fs.Mount      // describes the mount to operators
+	Cluster   string        // id of the only cluster that sessions may belong to; that of the first session
 	DirtyMax  int64         // bytes of data that is not flushed, at most; 64 MiB, and less on a slow link
 	FlushAge  time.Duration // dirty data is flushed at this age; 1 s
 	BlobSize  int           // bytes in one blob; fs.BlobMax, which is the maximum

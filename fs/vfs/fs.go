@@ -57,7 +57,7 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 		Logger: cfg.Logger, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
 	f.lockTable = locktable.New()
 	f.client, err = client.Open(ctx, client.Config{Meta: meta, Cache: f.cache, Locks: f.lockTable, Tasks: f.tasks,
-		Mount: cfg.Mount, ReadOnly: cfg.ReadOnly, InlineMax: uint64(max(cfg.InlineMax, 0)), OpTimeout: cfg.OpTimeout,
+		Mount: cfg.Mount, Cluster: cfg.Cluster, ReadOnly: cfg.ReadOnly, InlineMax: uint64(max(cfg.InlineMax, 0)), OpTimeout: cfg.OpTimeout,
 		Now: cfg.Now, Activity: cfg.Activity, Faults: cfg.Faults, Logger: cfg.Logger})
 	if err != nil {
 		f.tasks.Cancel()
@@ -72,11 +72,23 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
 		Mappings: f.mappings, Tasks: f.tasks, AwaitReleases: f.queue.AwaitReleases, OpTimeout: cfg.OpTimeout, Logger: cfg.Logger})
 
-	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.writer.EndSession, Gone: f.writer.Gone,
+	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain})
 	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop)
 	return f, nil
+}
+
+// endSession implements client.Hooks.EndSession. Cached blobs go, too: if the cluster was reset to an
+// earlier state, their ids are given out again.
+func (f *FS) endSession(end func() bool) {
+	f.writer.EndSession(func() bool {
+		ended := end()
+		if ended {
+			f.reader.Cache().Clear()
+		}
+		return ended
+	})
 }
 
 // Close flushes everything, ends the session and waits for all goroutines. If ctx ends first, or if
@@ -118,6 +130,9 @@ func (f *FS) ReadOnly() bool { return f.client.ReadOnly() }
 
 // Session returns the id of the mount's latest session.
 func (f *FS) Session() fs.SessionID { return f.client.SessionID() }
+
+// Cluster returns the id of the cluster. It never changes.
+func (f *FS) Cluster() string { return f.client.Cluster() }
 
 // SinceContact returns how long ago the leader last answered. gone reports that the mount considers
 // the cluster unreachable: there is no session, or the leader has been silent for half of its

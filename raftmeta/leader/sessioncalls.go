@@ -48,7 +48,7 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 
 // CloseSession implements fs.Sessions.
 func (l *Leader) CloseSession(ctx context.Context, s fs.Session) error {
-	if err := l.mayUse(ctx, s); err != nil {
+	if _, err := l.ownSession(ctx, s); err != nil {
 		if errors.Is(err, fs.ErrFenced) {
 			return nil // it has ended already
 		}

@@ -219,7 +219,7 @@ func (t *sessionTable) find(ctx context.Context, s fs.Session) (*session, error)
 		switch {
 		case closed:
 			return nil, t.l.log.NotLeader()
-		case e != nil && e.Epoch == s.Epoch:
+		case e != nil && e.Epoch == s.Epoch && (s.Cluster == "" || s.Cluster == e.Cluster): // other clusters use the same numbers
 			return e, nil
 		case e != nil || loaded:
 			return nil, fmt.Errorf("session %d: %w", s.ID, fs.ErrFenced)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -24,7 +25,10 @@ type Config struct {
 	OpTimeout time.Duration
 	// AttemptTimeout limits the first attempt of a call; default 2.5 s.
 	AttemptTimeout time.Duration
-	Logger         *slog.Logger // nil: no logging
+	// SetCluster is called with the cluster's id when the first leader is found, before a call is sent
+	// to it; see cluster.Dialer.SetCluster. It may be nil.
+	SetCluster func(id string) error
+	Logger     *slog.Logger // nil: no logging
 }
 
 // recheckDelay is how long a call waits for an answer before the client checks whether another node
@@ -60,6 +64,7 @@ type Client struct {
 	finder *finder
 	base   context.Context // canceled by Close; streams and the finder end with it
 	cancel context.CancelFunc
+	bound  atomic.Bool // Config.SetCluster has been called
 }
 
 var (
@@ -100,7 +105,22 @@ func (c *Client) probe(ctx context.Context, addr string) error {
 	if again, err := retryable(err); again {
 		return err
 	}
-	return nil
+	return c.bind(ctx, addr)
+}
+
+// bind calls Config.SetCluster for the cluster of the leader at addr, unless that has been done.
+func (c *Client) bind(ctx context.Context, addr string) error {
+	if c.cfg.SetCluster == nil || c.bound.Load() {
+		return nil
+	}
+	status, err := c.Admin(addr).Status(ctx)
+	if err == nil {
+		err = c.cfg.SetCluster(status.Cluster)
+	}
+	if err == nil {
+		c.bound.Store(true)
+	}
+	return err
 }
 
 func callOptions() []grpc.CallOption {

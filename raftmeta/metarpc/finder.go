@@ -2,8 +2,10 @@ package metarpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,12 +39,15 @@ type finder struct {
 	search *search
 	causes map[string]error // the last error of each peer
 	closed bool
+
+	replaced sync.Once // logs that another cluster has all addresses
 }
 
-// search is one search for the leader. found is set before done is closed.
+// search is one search for the leader. found or err is set before done is closed.
 type search struct {
 	done    chan struct{}
 	found   leaderRef
+	err     error
 	waiters int // protected by finder.mu; the last waiter to leave cancels the search
 	cancel  context.CancelFunc
 }
@@ -51,7 +56,8 @@ func newFinder(base context.Context, p *peers, probe func(context.Context, strin
 	return &finder{base: base, peers: p, probe: probe, timeout: timeout, log: log, causes: map[string]error{}}
 }
 
-// find returns the leader and waits for it if necessary. The error is that of ctx, or ErrClosed.
+// find returns the leader and waits for it if necessary. The error is that of ctx, ErrClosed,
+// or ErrForeignNode if nodes of another cluster answer at all addresses.
 func (f *finder) find(ctx context.Context) (leaderRef, error) {
 	f.mu.Lock()
 	if f.closed {
@@ -112,7 +118,7 @@ func (f *finder) joinSearch() *search {
 func (f *finder) await(ctx context.Context, s *search) (leaderRef, error) {
 	select {
 	case <-s.done:
-		return s.found, nil
+		return s.found, s.err
 	case <-f.base.Done():
 		return leaderRef{}, fmt.Errorf("metadata client: %w", fs.ErrClosed)
 	case <-ctx.Done():
@@ -166,6 +172,9 @@ func (f *finder) runSearch(ctx context.Context, s *search) {
 			f.found(s, addr)
 			return
 		}
+		if ctx.Err() == nil && f.failIfReplaced(s) {
+			return
+		}
 		if wait.Sleep(ctx) != nil {
 			return
 		}
@@ -197,6 +206,24 @@ func (f *finder) found(s *search, addr string) {
 		f.log.Log(f.base, level, "metadata leader found", "addr", addr, "gen", s.found.gen)
 	}
 	close(s.done)
+}
+
+// failIfReplaced ends a search if nodes of another cluster have answered at all known addresses. To
+// wait would not help then. The next call searches again.
+func (f *finder) failIfReplaced(s *search) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	addrs := f.peers.list()
+	if slices.ContainsFunc(addrs, func(addr string) bool { return !errors.Is(f.causes[addr], fs.ErrForeignNode) }) {
+		return false
+	}
+	s.err = fmt.Errorf("another cluster has replaced this one at its addresses; to use the new one, mount it again, or restart this program: %w", f.causes[addrs[0]])
+	f.replaced.Do(func() { f.log.Error("the cluster is gone", "err", s.err) })
+	if f.search == s {
+		f.search = nil
+	}
+	close(s.done)
+	return true
 }
 
 // dropLeader forgets the leader if it is still v. hint is the address of the new leader, if known.

@@ -112,6 +112,11 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) {
 		return nil, err
 	}
 	c.Cluster = status.Cluster
+	if c.ownDialer {
+		if err := c.dialer.SetCluster(c.Cluster); err != nil {
+			return nil, err
+		}
+	}
 	return c, c.openFS(ctx, cfg, deps, status)
 }
 
@@ -173,6 +178,7 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 		host = "unknown"
 	}
 	c.FS, err = vfs.New(ctx, vfs.Config{
+		Cluster: status.Cluster,
 		Mount: fs.Mount{Host: host, PID: os.Getpid(), Path: cfg.Dir, Version: deps.Version, Opened: fs.TimeOf(time.Now()),
 			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly},
 		DirtyMax: int64(cfg.DirtyMax), InlineMax: int(cfg.InlineMax), CacheSize: int(cfg.CacheMemory), MetadataMax: int64(cfg.CacheMetadata), FlushAge: cfg.FlushAge, OpTimeout: cfg.OpTimeout, ReadOnly: cfg.ReadOnly || deps.ReadOnly,

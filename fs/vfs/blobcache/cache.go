@@ -167,6 +167,14 @@ func (c *Cache) Put(id fs.BlobID, data []byte) {
 	c.Fill(p, data, nil)
 }
 
+// Clear forgets everything. Parts that are being fetched serve only those who wait for them.
+func (c *Cache) Clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.have)
+	c.lru, c.size = list.New(), 0
+}
+
 // Bytes returns how much data is in the cache.
 func (c *Cache) Bytes() int64 {
 	c.mu.Lock()

@@ -16,13 +16,14 @@ import (
 	"dfs/fs/vfs/tasks"
 )
 
-// Config is what a client needs. Only ReadOnly, InlineMax and Faults may be zero.
+// Config is what a client needs. Only Cluster, ReadOnly, InlineMax and Faults may be zero.
 type Config struct {
 	Meta      fs.Meta
 	Cache     *cache.Cache
 	Locks     *locktable.Table // the locks that keepalives report
 	Tasks     *tasks.Group
 	Mount     fs.Mount // describes the mount to operators
+	Cluster   string   // see vfs.Config
 	ReadOnly  bool
 	InlineMax uint64        // files up to this size, in bytes, have their data in the metadata
 	OpTimeout time.Duration // how long a call waits for a cluster that makes no progress
@@ -152,6 +153,9 @@ func (c *Client) BeginChange(ctx context.Context) (context.Context, error) {
 
 // SessionID returns the id of the latest session.
 func (c *Client) SessionID() fs.SessionID { return c.latest.Load().ID }
+
+// Cluster returns the id of the cluster.
+func (c *Client) Cluster() string { return c.latest.Load().Cluster }
 
 // Root returns the directory to which the latest session is restricted.
 func (c *Client) Root() fs.Ino { return max(c.latest.Load().Root, fs.RootIno) }

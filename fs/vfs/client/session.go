@@ -22,7 +22,11 @@ func (c *Client) keepSession(ctx context.Context) {
 	for ctx.Err() == nil {
 		s := c.Session()
 		if s == nil {
-			c.openNextSession(ctx)
+			if err := c.openNextSession(ctx); err != nil {
+				c.log.Error("this mount cannot go on; all calls fail until it is mounted again", "err", err)
+				c.sessions.Fail(err)
+				return
+			}
 			wait = Backoff()
 			continue
 		}
@@ -64,10 +68,13 @@ func (c *Client) Fenced(s *session.Session) {
 }
 
 // openNextSession opens a new session, pins what is open here and makes the session the current
-// one.
-func (c *Client) openNextSession(ctx context.Context) {
+// one. It returns an error if there can be no further session.
+func (c *Client) openNextSession(ctx context.Context) error {
 	for wait := Backoff(); ctx.Err() == nil; _ = wait.Sleep(ctx) {
 		s, err := c.openSession(ctx)
+		if errors.Is(err, fs.ErrWrongCluster) {
+			return err
+		}
 		if err == nil {
 			err = c.repinAll(ctx, s)
 		}
@@ -76,10 +83,11 @@ func (c *Client) openNextSession(ctx context.Context) {
 			c.sessions.Set(s)
 			c.turnover.Unlock()
 			c.log.Info("a new session is open", "session", s.ID, "epoch", s.Epoch)
-			return
+			return nil
 		}
 		c.log.Warn("cannot open a new session yet", "err", err)
 	}
+	return nil
 }
 
 func (c *Client) openSession(ctx context.Context) (*session.Session, error) {
@@ -91,8 +99,28 @@ func (c *Client) openSession(ctx context.Context) (*session.Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open a session: %w", err)
 	}
+	if err := c.checkSuccessor(&s); err != nil {
+		_ = c.meta.CloseSession(ctx, s) // otherwise it expires
+		return nil, err
+	}
 	c.latest.Store(&s)
 	return session.New(s), nil
+}
+
+// checkSuccessor returns ErrWrongCluster if the inode numbers that this mount and its programs know
+// mean something else under a new session. Nodes of older versions serve the mounts of any cluster.
+func (c *Client) checkSuccessor(s *fs.Session) error {
+	want, last := c.cfg.Cluster, c.latest.Load()
+	if last != nil {
+		want = last.Cluster
+	}
+	if want != "" && s.Cluster != want {
+		return fmt.Errorf("this mount belongs to cluster %s, but cluster %s answers at its addresses: %w", want, s.Cluster, fs.ErrWrongCluster)
+	}
+	if last != nil && s.ID <= last.ID {
+		return fmt.Errorf("the cluster was reset to an earlier state: it has opened session %d after session %d: %w", s.ID, last.ID, fs.ErrWrongCluster)
+	}
+	return nil
 }
 
 // repinAll pins everything that is open under a new session.

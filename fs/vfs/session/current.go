@@ -13,7 +13,8 @@ import (
 type Current struct {
 	mu      sync.Mutex
 	session *Session         // nil: none
-	changed broadcast.Change // announced when a session is set
+	failure error            // why there will be no further session
+	changed broadcast.Change // announced when a session or failure is set
 }
 
 // NewCurrent returns a Current with a first session.
@@ -26,14 +27,14 @@ func (c *Current) Get() *Session {
 	return c.session
 }
 
-// Wait returns the session, and waits until there is one.
+// Wait returns the session, and waits until there is one. After Fail it returns that error.
 func (c *Current) Wait(ctx context.Context) (*Session, error) {
 	for {
 		c.mu.Lock()
-		s, changed := c.session, c.changed.Next()
+		s, failure, changed := c.session, c.failure, c.changed.Next()
 		c.mu.Unlock()
-		if s != nil {
-			return s, nil
+		if s != nil || failure != nil {
+			return s, failure
 		}
 		select {
 		case <-changed:
@@ -60,5 +61,13 @@ func (c *Current) Set(s *Session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.session = s
+	c.changed.Announce()
+}
+
+// Fail is called in place of Set if there will be no next session.
+func (c *Current) Fail(why error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failure = why
 	c.changed.Announce()
 }
