@@ -47,7 +47,10 @@ loopback address without TLS, and have the same permissions as on a mount. Behin
 Locks are known to this server only: programs on mounts and other servers do not see them. A lock
 ends after an hour unless the client refreshes it. Symlinks to files look like these files.
 Directories do not list symlinks to directories, because clients would follow them when they copy or
-delete a directory.`
+delete a directory.
+
+A request that fails changes nothing. While a directory is copied or deleted, it has a name that
+begins with ".dfs-copy-" or ".dfs-deleted-". If the server dies meanwhile, remove that by hand.`
 
 const s3Long = `Serves the files with S3, for programs that store objects. Each directory in the root of the account is
 a bucket, and the files below it are the objects. Hidden directories (".name") are no buckets.
@@ -55,9 +58,13 @@ a bucket, and the files below it are the objects. Hidden directories (".name") a
 The name of the account is the access key, and its secret is the secret key. The region is
 us-east-1. Clients must put the bucket into the path ("path style"), not into the host name.
 
-Deleting the last object in a directory also removes the directory, because S3 has none. Parts of
-unfinished uploads are in the directory .s3-uploads of the bucket, for at most a week. There are no
-versions, tags, ACLs, policies and locks of objects; "dfs snapshot" keeps old versions.`
+A directory that was created only for an object is removed with its last object, because S3 has no
+directories. It stays if somebody has made it, or has given it a quota or other permissions. Parts of
+unfinished uploads are in the directory .s3-uploads of the bucket, for at most a week.
+
+There are no versions, tags, ACLs, policies, locks and server-side encryption of objects. A request
+that asks for one of them is refused; "dfs snapshot" keeps old versions. A listing fails if it
+includes a directory that the account may not read.`
 
 // serveOptions are the options of all "dfs serve" commands.
 type serveOptions struct {

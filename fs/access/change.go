@@ -95,5 +95,27 @@ func (t *Tree) MkdirWith(ctx context.Context, p Path, pre Condition, mode uint32
 	if err := t.MayAdd(ctx, &x.Dir); err != nil {
 		return fs.Attr{}, err
 	}
-	return t.FS.CreateWith(ctx, t.Maker(), fs.Create{Parent: x.Dir.Ino, Name: x.Name, Type: fs.TypeDir, Mode: mode}, m)
+	a, _, err := t.FS.CreateWith(ctx, vfs.NewName{Parent: x.Dir.Ino, Name: x.Name, Maker: t.Maker()}, fs.Create{Type: fs.TypeDir, Mode: mode}, m)
+	return a, err
+}
+
+// EnsureDir creates a directory as PublishWith creates a file. If it exists, EnsureDir only checks the
+// precondition. ErrNotDir: there is something else.
+func (t *Tree) EnsureDir(ctx context.Context, p Path, o Put) (Published, error) {
+	p.Dir = true
+	return publishing(ctx, func() (done Published, err error) {
+		d, err := t.resolveNew(ctx, p, o.Base)
+		if err == nil {
+			err = o.If.check(&d.Attr)
+		}
+		if err != nil || d.Exists() {
+			return Published{Attr: d.Attr}, err
+		}
+		if err := t.MayAdd(ctx, &d.Dir); err != nil {
+			return done, err
+		}
+		done.Made = true
+		done.Attr, done.Dirs, err = t.FS.CreateWith(ctx, t.newName(&d), fs.Create{Type: fs.TypeDir, Mode: DirMode}, t.metadata(&d.Attr, &o))
+		return done, overtaken(err)
+	})
 }

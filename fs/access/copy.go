@@ -23,8 +23,21 @@ func (t *Tree) Append(ctx context.Context, h *vfs.Handle, size uint64, src fs.In
 }
 
 // AppendVersion is Append for the Version of a file that the caller has examined. ErrConflict: the
-// file has another one by now, so h may have a mixture of both.
+// file has another one by now, or is gone. Then h has size bytes again.
 func (t *Tree) AppendVersion(ctx context.Context, h *vfs.Handle, size uint64, src *fs.Attr, off, length uint64) error {
+	err := t.appendRange(ctx, h, size, src, off, length)
+	if !errors.Is(err, errSourceChanged) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if _, err := t.FS.Setattr(ctx, h.Ino(), fs.Setattr{Set: fs.SetSize, Size: size}); err != nil {
+		return err
+	}
+	return errSourceChanged
+}
+
+var errSourceChanged = fmt.Errorf("the file has changed while it was copied: %w", fs.ErrConflict)
+
+func (t *Tree) appendRange(ctx context.Context, h *vfs.Handle, size uint64, src *fs.Attr, off, length uint64) error {
 	if err := OnlyRegular(src); err != nil {
 		return err
 	}
@@ -36,20 +49,19 @@ func (t *Tree) AppendVersion(ctx context.Context, h *vfs.Handle, size uint64, sr
 		return err
 	}
 	defer from.Release()
-	changed := fmt.Errorf("the file has changed while it was copied: %w", fs.ErrConflict)
 	for done := uint64(0); done < length; {
 		n, err := from.CopyTo(ctx, h, fs.Clone{SrcOff: off + done, DstOff: size + done, Len: length - done})
 		if err != nil {
 			return err
 		}
 		if n == 0 {
-			return changed
+			return errSourceChanged
 		}
 		done += n
 	}
 	now, err := t.Files().Getattr(ctx, src.Ino)
 	if err == nil && now.Version != src.Version {
-		return changed
+		return errSourceChanged
 	}
 	return err
 }
@@ -91,7 +103,7 @@ func (t *Tree) Copy(ctx context.Context, from, to Path, o Transfer) (made bool, 
 		return false, err
 	}
 	if !src.Attr.IsDir() && !dst.Attr.IsDir() {
-		return t.copyFile(ctx, src.Attr.Ino, to, &o)
+		return t.copyFile(ctx, &src.Attr, to, &o)
 	}
 	if err := o.Destination.check(&dst.Attr); err != nil {
 		return false, err
@@ -115,7 +127,7 @@ func (t *Tree) Copy(ctx context.Context, from, to Path, o Transfer) (made bool, 
 // copyAll copies a file or directory to a free path.
 func (t *Tree) copyAll(ctx context.Context, from Path, src *fs.Attr, to Path, o *Transfer) error {
 	if !src.IsDir() {
-		_, err := t.copyFile(ctx, src.Ino, to, o)
+		_, err := t.copyFile(ctx, src, to, o)
 		return err
 	}
 	xattrs, err := t.copiedXattrs(ctx, src, o.Xattrs)
@@ -144,29 +156,8 @@ func (t *Tree) copyAll(ctx context.Context, from Path, src *fs.Attr, to Path, o 
 }
 
 // copyFile copies one Version of a regular file.
-func (t *Tree) copyFile(ctx context.Context, ino fs.Ino, to Path, o *Transfer) (made bool, err error) {
-	for range changeTries {
-		if made, err = t.copyVersion(ctx, ino, to, o); !errors.Is(err, fs.ErrConflict) {
-			return made, err
-		}
-	}
-	return false, errChanging
-}
-
-func (t *Tree) copyVersion(ctx context.Context, ino fs.Ino, to Path, o *Transfer) (made bool, err error) {
-	src, err := t.Files().Getattr(ctx, ino)
-	if err == nil {
-		err = o.Source.check(&src)
-	}
-	if err != nil {
-		return false, err
-	}
-	xattrs, err := t.copiedXattrs(ctx, &src, o.Xattrs)
-	if err != nil {
-		return false, err
-	}
-	put := Put{If: o.Destination, Xattrs: func(_, _ fs.Time) []vfs.Xattr { return xattrs }}
-	dir, err := t.CheckPutWith(ctx, to, put)
+func (t *Tree) copyFile(ctx context.Context, src *fs.Attr, to Path, o *Transfer) (made bool, err error) {
+	dir, err := t.CheckPut(ctx, to, o.Destination)
 	if err != nil {
 		return false, err
 	}
@@ -175,11 +166,34 @@ func (t *Tree) copyVersion(ctx context.Context, ino fs.Ino, to Path, o *Transfer
 		return false, err
 	}
 	defer h.Release()
-	if err := t.AppendVersion(ctx, h, 0, &src, 0, src.Size); err != nil {
-		return false, err
+	for range changeTries {
+		xattrs, err := t.fillCopy(ctx, h, src.Ino, o)
+		if errors.Is(err, errSourceChanged) {
+			continue
+		}
+		if err != nil {
+			return false, err
+		}
+		done, err := t.PublishWith(ctx, h, to, Put{If: o.Destination, Xattrs: func(_, _ fs.Time) []vfs.Xattr { return xattrs }})
+		return done.Made, err
 	}
-	done, err := t.PublishWith(ctx, h, to, put)
-	return done.Made, err
+	return false, errChanging
+}
+
+// fillCopy gives an empty file the present content of another, and returns the copiedXattrs of that.
+func (t *Tree) fillCopy(ctx context.Context, h *vfs.Handle, ino fs.Ino, o *Transfer) ([]vfs.Xattr, error) {
+	src, err := t.Files().Getattr(ctx, ino)
+	if err == nil {
+		err = o.Source.check(&src)
+	}
+	if err != nil {
+		return nil, err
+	}
+	xattrs, err := t.copiedXattrs(ctx, &src, o.Xattrs)
+	if err != nil {
+		return nil, err
+	}
+	return xattrs, t.AppendVersion(ctx, h, 0, &src, 0, src.Size)
 }
 
 // copiedXattrs returns the changes after which a copy has some extended attributes of its original.

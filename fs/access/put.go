@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
 )
@@ -176,21 +177,45 @@ func (t *Tree) Publish(ctx context.Context, h *vfs.Handle, p Path, pre Condition
 
 // PublishWith is Publish with metadata and missing directories, which are part of the transaction.
 func (t *Tree) PublishWith(ctx context.Context, h *vfs.Handle, p Path, o Put) (Published, error) {
-	for range changeTries {
+	return publishing(ctx, func() (done Published, err error) {
 		d, err := t.destination(ctx, p, &o)
 		if err != nil {
-			return Published{}, err
+			return done, err
 		}
-		done := Published{Made: !d.Exists()}
-		if m := t.metadata(&d.Attr, &o); done.Made {
-			to := vfs.NewName{Parent: d.Dir.Ino, Dirs: d.dirs, DirMode: DirMode, Maker: t.Maker(), Name: d.Name}
-			done.Attr, done.Dirs, err = h.LinkWith(ctx, to, m)
+		m := t.metadata(&d.Attr, &o)
+		if done.Made = !d.Exists(); done.Made {
+			done.Attr, done.Dirs, err = h.LinkWith(ctx, t.newName(&d), m)
 		} else {
 			done.Attr, err = h.ReplaceWith(ctx, guard(&d.Attr), m)
 		}
-		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrExist) && !errors.Is(err, fs.ErrNotExist) {
+		return done, overtaken(err)
+	})
+}
+
+func (t *Tree) newName(d *destination) vfs.NewName {
+	return vfs.NewName{Parent: d.Dir.Ino, Dirs: d.dirs, DirMode: DirMode, Maker: t.Maker(), Name: d.Name}
+}
+
+// overtaken returns errTryAgain if a transaction was refused because somebody else has changed the
+// file, taken its name, or removed its directory.
+func overtaken(err error) error {
+	if errors.Is(err, fs.ErrConflict) || errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) {
+		return errTryAgain
+	}
+	return err
+}
+
+// publishing repeats try while it returns errTryAgain. It pauses in between: if the other change is
+// one of this session, the cache shows it only when its answer has arrived.
+func publishing(ctx context.Context, try func() (Published, error)) (Published, error) {
+	pause := retry.Backoff{Min: 100 * time.Microsecond, Max: 50 * time.Millisecond}
+	for range changeTries {
+		if done, err := try(); !errors.Is(err, errTryAgain) {
 			return done, err
-		} // else somebody has changed the file or removed its directory: check everything again
+		}
+		if err := pause.Sleep(ctx); err != nil {
+			return Published{}, err
+		}
 	}
 	return Published{}, fmt.Errorf("the file keeps changing: %w", fs.ErrBusy)
 }

@@ -58,7 +58,7 @@ func (c *call) restoreAs(from *fs.Attr, to *access.Target) (fs.Attr, error) {
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	op := fs.Create{Parent: to.Dir.Ino, Name: to.Name, Type: from.Type, Mode: fs.ModePerm}
+	op := fs.Create{Type: from.Type, Mode: fs.ModePerm}
 	switch from.Type {
 	case fs.TypeRegular:
 		return c.restoreFile(from, to, m)
@@ -72,7 +72,8 @@ func (c *call) restoreAs(from *fs.Attr, to *access.Target) (fs.Attr, error) {
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	return c.fs.CreateWith(c.ctx, c.tree.Maker(), op, m)
+	a, _, err := c.fs.CreateWith(c.ctx, vfs.NewName{Parent: to.Dir.Ino, Name: to.Name, Maker: c.tree.Maker()}, op, m)
+	return a, err
 }
 
 func (c *call) restoreFile(from *fs.Attr, to *access.Target, m vfs.Metadata) (fs.Attr, error) {

@@ -83,6 +83,9 @@ func (f *files) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, _ []
 	if !isBucket(*in.Bucket) {
 		return s3err.GetBucketErr(s3err.ErrInvalidBucketName, *in.Bucket)
 	}
+	if c := in.CreateBucketConfiguration; c != nil && len(c.Tags) > 0 {
+		return notImplemented("Tags", "buckets have none")
+	}
 	_, err = t.Mkdir(f.life, access.Path{Names: []string{*in.Bucket}}, nil)
 	if errors.Is(err, fs.ErrExist) {
 		return s3err.GetBucketErr(s3err.ErrBucketAlreadyOwnedByYou, *in.Bucket)
@@ -103,9 +106,17 @@ func (f *files) DeleteBucket(ctx context.Context, name string) error {
 	if slices.ContainsFunc(all, func(e fs.Dirent) bool { return e.Name != uploadsDir }) {
 		return s3err.GetBucketErr(s3err.ErrBucketNotEmpty, name)
 	}
-	err = t.RemoveAll(f.life, access.Path{Names: []string{name, uploadsDir}}, nil)
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
-		err = t.Remove(f.life, access.Path{Names: []string{name}}, nil)
+	// The bucket itself goes by rmdir, which fails if an object has appeared since.
+	p := access.Path{Names: []string{name}}
+	x, err := t.ResolveName(f.life, p)
+	if err == nil {
+		err = t.MayRemoveAll(f.life, &x)
+	}
+	if err == nil && x.Attr.IsDir() && len(all) > 0 { // the uploads do not belong to a symlink
+		err = t.RemoveAll(f.life, p.Join(uploadsDir), nil)
+	}
+	if err == nil {
+		err = t.Remove(f.life, p, nil)
 	}
 	if errors.Is(err, fs.ErrNotEmpty) {
 		return s3err.GetBucketErr(s3err.ErrBucketNotEmpty, name)
@@ -144,8 +155,8 @@ func (*files) GetObjectLockConfiguration(_ context.Context, name string) ([]byte
 	return nil, s3err.GetBucketErr(s3err.ErrObjectLockConfigurationNotFound, name)
 }
 
-func (*files) GetObjectTagging(context.Context, string, string, string) (map[string]string, error) {
-	return nil, nil
+func (f *files) GetObjectTagging(ctx context.Context, bucket, key, _ string) (map[string]string, error) {
+	return nil, f.read(ctx, bucket, key, func(*access.Tree, *fs.Attr) error { return nil })
 }
 
 func (*files) GetBucketOwnershipControls(context.Context, string) (types.ObjectOwnership, error) {

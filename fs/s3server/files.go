@@ -17,7 +17,8 @@ import (
 )
 
 // files is the library's backend. Methods of the interface that it does not have answer
-// "NotImplemented".
+// "NotImplemented". The strings that a method gets point into buffers that the library uses again
+// after it has returned, so it must copy those that it keeps. Package access copies names.
 type files struct {
 	backend.BackendUnsupported
 	// life is the context of all calls to the cluster. The library's own context belongs to a
@@ -26,7 +27,7 @@ type files struct {
 	fs       *vfs.FS
 	accounts *access.Accounts
 	log      *slog.Logger
-	// making is held while directories are created. If two requests create one at the same time, the
+	// making is held while an uploadsDir is created. If two requests create one at the same time, the
 	// second is told that it exists. Until the first has its answer, too, this session would still
 	// say that it does not.
 	making sync.Mutex
@@ -60,6 +61,16 @@ const uploadsDir = ".s3-uploads"
 
 // keyMax is the length of a key in S3, bytes.
 const keyMax = 1024
+
+// object returns the files of the account, and the path of a key in an existing bucket.
+func (f *files) object(ctx context.Context, bucket, key string) (*access.Tree, access.Path, error) {
+	t, _, err := f.bucket(ctx, bucket)
+	if err != nil {
+		return nil, access.Path{}, err
+	}
+	p, err := pathOf(bucket, key)
+	return t, p, err
+}
 
 // pathOf returns the path of an object. A key that ends in a slash is a directory.
 func pathOf(bucket, key string) (access.Path, error) {

@@ -17,6 +17,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/raftmeta/state"
 )
 
 // ListObjectsV2 implements backend.Backend.
@@ -45,16 +46,17 @@ func (f *files) walk(ctx context.Context, bucket, prefix, delimiter, marker stri
 	if err != nil {
 		return backend.WalkResults{}, err
 	}
-	dir := &directory{f: f, t: t, bucket: bucket}
-	found, err := backend.Walk(f.life, dir, prefix, delimiter, marker, *limit, dir.object, []string{uploadsDir})
-	return found, f.failed(err)
+	dir := &directory{f: f, t: t, bucket: bucket, prefix: prefix, delimiter: delimiter}
+	found, err := backend.Walk(f.life, dir, prefix, delimiter, marker, *limit, dir.object, nil)
+	return found, f.failed(cmp.Or(dir.err, err))
 }
 
 // directory shows a bucket as an io/fs.FS, which the library's Walk needs.
 type directory struct {
-	f      *files
-	t      *access.Tree
-	bucket string
+	f                         *files
+	t                         *access.Tree
+	bucket, prefix, delimiter string
+	err                       error // why a directory could not be listed; Walk ignores some errors
 }
 
 // entry is a file in a directory. It implements io/fs.DirEntry and FileInfo.
@@ -77,12 +79,20 @@ func (e *entry) Mode() iofs.FileMode {
 	return 0
 }
 
-func (d *directory) path(name string) access.Path {
-	p := access.Path{Names: []string{d.bucket}}
+// resolve returns the directory with a name that Walk uses. Its only error that says that there is none
+// is io/fs.ErrNotExist.
+func (d *directory) resolve(name string) (p access.Path, a fs.Attr, err error) {
+	p = access.Path{Names: []string{d.bucket}}
 	if name != "." {
-		p.Names = append(p.Names, strings.Split(name, "/")...)
+		if p, err = pathOf(d.bucket, name+"/"); err != nil { // no key begins with it
+			return p, a, iofs.ErrNotExist
+		}
 	}
-	return p
+	x, err := d.t.Resolve(d.f.life, p, true)
+	if err == nil && !x.Attr.IsDir() || access.LeadsNowhere(err) {
+		err = iofs.ErrNotExist
+	}
+	return p, x.Attr, err
 }
 
 // Open implements io/fs.FS. Walk does not need it.
@@ -90,59 +100,77 @@ func (d *directory) Open(string) (iofs.File, error) { return nil, fs.ErrNotSuppo
 
 // Stat implements io/fs.StatFS.
 func (d *directory) Stat(name string) (iofs.FileInfo, error) {
-	x, err := d.t.Resolve(d.f.life, d.path(name), true)
-	if err == nil && !x.Exists() || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) {
-		err = iofs.ErrNotExist
-	}
-	return &entry{path.Base(name), x.Attr}, err
+	_, a, err := d.resolve(name)
+	return &entry{path.Base(name), a}, err
 }
 
-// ReadDir implements io/fs.ReadDirFS.
+// ReadDir implements io/fs.ReadDirFS. A directory that the account may not read fails the listing:
+// clients delete their copies of the keys that a listing lacks.
 func (d *directory) ReadDir(name string) ([]iofs.DirEntry, error) {
-	info, err := d.Stat(name)
-	if err != nil {
-		return nil, err
-	}
-	dir := info.Sys().(*fs.Attr)
-	if !dir.IsDir() {
-		return nil, iofs.ErrNotExist
-	}
-	all, err := d.t.ListFiles(d.f.life, d.path(name), dir)
-	if errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrNotExist) { // the account may not see it, or it is gone
+	if !d.matters(name) {
 		return nil, nil
 	}
+	p, dir, err := d.resolve(name)
+	var all []fs.Dirent
+	if err == nil {
+		all, err = d.t.ListFiles(d.f.life, p, &dir)
+	}
+	if errors.Is(err, iofs.ErrNotExist) || errors.Is(err, fs.ErrNotExist) {
+		return nil, iofs.ErrNotExist
+	}
 	if err != nil {
+		d.err = err
 		return nil, err
 	}
 	slices.SortFunc(all, func(a, b fs.Dirent) int { return cmp.Compare(a.Name, b.Name) })
 	list := make([]iofs.DirEntry, 0, len(all))
 	for _, e := range all {
-		list = append(list, &entry{e.Name, e.Attr})
+		if name != "." || e.Name != uploadsDir {
+			list = append(list, &entry{e.Name, e.Attr})
+		}
 	}
 	return list, nil
 }
 
-// object returns what a listing says about a file. Of the directories, it shows those that are empty.
+// matters reports whether the entries of a directory can be part of the listing. Walk also asks for
+// the directory of the marker.
+func (d *directory) matters(name string) bool {
+	rest, below := strings.CutPrefix(name+"/", d.prefix)
+	return name == "." || strings.HasPrefix(d.prefix, name+"/") || below && (d.delimiter == "" || !strings.Contains(rest, d.delimiter))
+}
+
+// object returns what a listing says about a file. Of the directories, it shows those that are empty
+// or were put as objects.
 func (d *directory) object(key string, e iofs.DirEntry) (s3response.Object, error) {
 	info, err := e.Info()
 	if err != nil {
 		return s3response.Object{}, err
 	}
 	a := info.Sys().(*fs.Attr)
-	tag, size, changed := emptyMD5, int64(0), a.Ctime.Std()
-	if a.IsDir() {
-		if l, err := d.t.Files().List(d.f.life, a.Ino, 0, 1); err != nil || len(l.Entries) > 0 {
-			return s3response.Object{}, backend.ErrSkipObj
-		}
-	} else {
-		m, err := d.f.metadataOf(d.t, a)
-		if errors.Is(err, fs.ErrNotExist) { // removed since
-			return s3response.Object{}, backend.ErrSkipObj
-		}
-		if err != nil {
-			return s3response.Object{}, err
-		}
-		tag, size = m.ETag, int64(a.Size)
+	m, shown, err := d.describe(a)
+	if errors.Is(err, fs.ErrNotExist) && !a.IsDir() { // a rename may have replaced it, so the key may exist
+		m, shown, err = metadata{Size: a.Size, ETag: versionTag(a)}, true, nil
 	}
-	return s3response.Object{Key: &key, ETag: quoted(tag), Size: &size, LastModified: &changed, StorageClass: types.ObjectStorageClassStandard}, nil
+	if err == nil && !shown || errors.Is(err, fs.ErrNotExist) {
+		err = backend.ErrSkipObj
+	}
+	size, changed := int64(m.Size), a.Ctime.Std()
+	return s3response.Object{Key: &key, ETag: quoted(m.ETag), Size: &size, LastModified: &changed, StorageClass: types.ObjectStorageClassStandard}, err
+}
+
+func (d *directory) describe(a *fs.Attr) (m metadata, shown bool, err error) {
+	if m, err = d.f.metadataOf(d.t, a); err != nil {
+		return m, false, err
+	}
+	switch {
+	case a.IsDir() && !m.stored:
+		shown, err = d.t.IsEmpty(d.f.life, a.Ino)
+		return m, shown, err
+	case !a.IsDir() && m.stored:
+		// A hash of the content is only for those who may read it.
+		if err = d.t.May(d.f.life, a, state.PermRead); errors.Is(err, fs.ErrAccess) {
+			m.ETag, err = versionTag(a), nil
+		}
+	}
+	return m, true, err
 }

@@ -1,33 +1,51 @@
 package s3server
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/versity/versitygw/backend"
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/vfs"
 )
 
 // metadataXattr is the extended attribute with what S3 knows of an object and a file does not have,
 // as JSON.
 const metadataXattr = "user.s3"
 
-// metadata is the value of metadataXattr. It belongs to the content that had this size and
-// modification time. If a mount or another protocol has written to the file since, it is ignored.
+// metadata is the value of metadataXattr. That of a file belongs to the content that had this size and
+// modification time. If a mount or another protocol has written to the file since, it is ignored. A
+// program can set the modification time back, but not the ctime. So the hashes count only while that
+// is the same, too.
 type metadata struct {
 	Size  uint64
 	Mtime fs.Time
-	ETag  string // as clients expect it: a hash of the content, without quotes
+	Ctime fs.Time `json:",omitempty"` // 0: written by a version that does not record it
+	ETag  string  // as clients expect it: a hash of the content, without quotes
 	headers
 	User map[string]string `json:",omitempty"` // x-amz-meta-…, in lower case
 
-	Key string `json:",omitempty"` // only of an unfinished upload
+	Checksum checksum `json:",omitzero"`  // only of a part
+	Implicit string   `json:",omitempty"` // only of a directory that is no object; see directories.go
+	// Only of an unfinished upload.
+	Key                  string  `json:",omitempty"`
+	IfMatch, IfNoneMatch *string `json:",omitempty"`
+
+	stored bool // ETag comes from the attribute
+}
+
+func (m metadata) encode() []byte {
+	text, _ := json.Marshal(m) // strings and numbers cannot fail
+	return text
 }
 
 // headers are the headers that S3 stores with an object.
@@ -58,31 +76,81 @@ func optional(s string) *string {
 // mtimeKey is where rclone and s3fs store the modification time of the original, in seconds.
 const mtimeKey = "mtime"
 
-// metadataOf returns the metadata of a file. A file that was not written by S3 has the ETag that
-// REST and WebDAV have, too.
+// metadataOf returns the metadata of a file or directory. A file that was not written by S3 has the
+// ETag that REST and WebDAV have, too.
 func (f *files) metadataOf(t *access.Tree, a *fs.Attr) (metadata, error) {
 	text, err := t.Files().Getxattr(f.life, a.Ino, metadataXattr)
 	if err != nil && !errors.Is(err, fs.ErrNoXattr) {
 		return metadata{}, err
 	}
-	m := metadata{}
-	if err == nil && json.Unmarshal(text, &m) == nil && m.ETag != "" && m.Size == a.Size && m.Mtime == a.Mtime {
-		return m, nil
+	var m metadata
+	found := err == nil && json.Unmarshal(text, &m) == nil && m.ETag != ""
+	switch {
+	case a.IsDir():
+		m.Size, m.ETag, m.ContentType, m.stored = 0, emptyMD5, backend.DirContentType, found
+	case !found || m.Size != a.Size || m.Mtime != a.Mtime:
+		m = metadata{
+			Size: a.Size, Ctime: m.Ctime, ETag: versionTag(a),
+			User: map[string]string{mtimeKey: fmt.Sprintf("%d.%09d", a.Mtime/1e9, a.Mtime%1e9)},
+		}
+	case m.Ctime != 0 && m.Ctime != a.Ctime:
+		m.ETag, m.Checksum = versionTag(a), checksum{}
+	default:
+		m.stored = true
 	}
-	return metadata{
-		Size: a.Size, Mtime: a.Mtime, ETag: strings.Trim(access.ETag(a), `"`),
-		User: map[string]string{mtimeKey: fmt.Sprintf("%d.%09d", a.Mtime/1e9, a.Mtime%1e9)},
-	}, nil
+	return m, nil
 }
 
-// setMetadata stores metadata for the present content of a file.
-func (f *files) setMetadata(t *access.Tree, a *fs.Attr, m metadata) error {
-	m.Size, m.Mtime = a.Size, a.Mtime
-	text, err := json.Marshal(m)
-	if err != nil {
-		return fmt.Errorf("encode metadata: %w", err)
+func versionTag(a *fs.Attr) string { return strings.Trim(access.ETag(a), `"`) }
+
+// currentMetadata is metadataOf that fails with errReplaced if the attribute belongs to an object that
+// has replaced the one with these attributes. Otherwise an answer would have the metadata of neither.
+func (f *files) currentMetadata(t *access.Tree, a *fs.Attr) (metadata, error) {
+	m, err := f.metadataOf(t, a)
+	if err != nil || m.stored || m.Ctime == 0 {
+		return m, err
 	}
-	return t.FS.Setxattr(f.life, a.Ino, metadataXattr, text, 0)
+	now, err := t.Files().Getattr(f.life, a.Ino)
+	if err == nil && now.Version != a.Version && (m.Ctime > a.Ctime || m.Ctime == now.Ctime) {
+		err = errReplaced
+	}
+	return m, err
+}
+
+var errReplaced = fmt.Errorf("the object was replaced while it was read: %w", fs.ErrConflict)
+
+// userMetadata adds to x-amz-meta-… from the headers those from the query.
+func userMetadata(ctx context.Context, fromHeaders map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, extrasOf(ctx).user)
+	maps.Copy(all, fromHeaders)
+	return all
+}
+
+// expand returns an If-Match with the ETag of an existing object in the place of "*".
+func (m *metadata) expand(match *string) *string {
+	if value(match) == "*" {
+		return &m.ETag
+	}
+	return match
+}
+
+// check evaluates the preconditions for reading an object.
+func (m *metadata) check(a *fs.Attr, pre backend.PreConditions) error {
+	if pre.IfUnmodeSince != nil { // clients know the time of a change only to the second
+		end := pre.IfUnmodeSince.Truncate(time.Second).Add(time.Second)
+		pre.IfUnmodeSince = &end
+	}
+	return backend.EvaluatePreconditions(m.ETag, a.Ctime.Std(), pre)
+}
+
+// put returns how a file of m.Size bytes is published with this metadata.
+func (m metadata) put() access.Put {
+	original, _ := m.original()
+	return access.Put{Mtime: original, Xattrs: func(mtime, ctime fs.Time) []vfs.Xattr {
+		m.Mtime, m.Ctime = mtime, ctime
+		return []vfs.Xattr{{Name: metadataXattr, Value: m.encode()}}
+	}}
 }
 
 // original returns the modification time of the original, if the client has sent it.

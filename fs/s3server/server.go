@@ -12,6 +12,7 @@ import (
 	"github.com/versity/versitygw/auth"
 	"github.com/versity/versitygw/embedgw"
 	"github.com/versity/versitygw/s3api"
+	"github.com/versity/versitygw/s3api/controllers"
 	"github.com/versity/versitygw/s3err"
 
 	"dfs/fs/access"
@@ -62,7 +63,9 @@ func Run(ctx context.Context, cfg Config) error {
 		RootUserAccess: rand.Text(), RootUserSecret: rand.Text() + rand.Text(),
 		IAMService: &iam{life, cfg.Accounts, cfg.Logger}, Ports: []string{cfg.Addr}, CertFile: cfg.Cert, KeyFile: cfg.Key, SigHup: reload,
 		MaxConnections: connectionsMax, MaxRequests: connectionsMax, MultipartMaxParts: partsMax, KeepAlive: true, Quiet: true,
-		DisableStrictBucketNames: true, S3Options: []s3api.Option{s3api.WithOnListen(cfg.Ready)},
+		DisableStrictBucketNames: true, S3Options: []s3api.Option{
+			s3api.WithOnListen(cfg.Ready), s3api.WithMiddleware("/", controllers.WrapMiddleware(screen, nil, nil)),
+		},
 	})
 }
 

@@ -21,6 +21,8 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/vfs"
+	"dfs/raftmeta/state"
 )
 
 // A multipart upload is a directory in uploadsDir, with the metadata of the future object. Each part
@@ -47,23 +49,24 @@ func (f *files) upload(ctx context.Context, bucket, key, id string) (*access.Tre
 		return nil, fs.Attr{}, metadata{}, missing
 	}
 	x, err := t.Resolve(f.life, uploadPath(bucket, id), false)
-	if err == nil && !x.Exists() || errors.Is(err, fs.ErrNotExist) {
-		return nil, fs.Attr{}, metadata{}, missing
+	if err == nil && !x.Attr.IsDir() { // including Ino 0
+		err = fs.ErrNotExist
 	}
 	m := metadata{}
 	if err == nil {
 		m, err = f.uploadMetadata(t, &x.Attr)
 	}
-	if err == nil && m.Key != key {
+	if err == nil && m.Key != key || errors.Is(err, fs.ErrNotExist) {
 		return nil, fs.Attr{}, metadata{}, missing
 	}
 	return t, x.Attr, m, f.failed(err)
 }
 
+// uploadMetadata returns the metadata of an upload. ErrNotExist: the directory is none.
 func (f *files) uploadMetadata(t *access.Tree, dir *fs.Attr) (m metadata, err error) {
-	text, err := t.FS.Getxattr(f.life, dir.Ino, metadataXattr)
-	if err == nil {
-		err = json.Unmarshal(text, &m)
+	text, err := t.Xattr(f.life, dir, metadataXattr)
+	if err == nil && (json.Unmarshal(text, &m) != nil || m.Key == "") {
+		err = fs.ErrNotExist
 	}
 	return m, err
 }
@@ -71,32 +74,42 @@ func (f *files) uploadMetadata(t *access.Tree, dir *fs.Attr) (m metadata, err er
 // CreateMultipartUpload implements backend.Backend.
 func (f *files) CreateMultipartUpload(ctx context.Context, in s3response.CreateMultipartUploadInput) (s3response.InitiateMultipartUploadResult, error) {
 	out := s3response.InitiateMultipartUploadResult{Bucket: *in.Bucket, Key: *in.Key, UploadId: uuid.NewString()}
-	t, _, err := f.bucket(ctx, *in.Bucket)
-	if err != nil {
-		return out, err
-	}
-	p, err := pathOf(*in.Bucket, *in.Key)
+	t, p, err := f.object(ctx, *in.Bucket, *in.Key)
 	if err != nil {
 		return out, err
 	}
 	if p.Dir {
 		return out, s3err.GetAPIError(s3err.ErrDirectoryObjectContainsData)
 	}
-	all := access.Path{Names: []string{*in.Bucket, uploadsDir}}
-	a, err := t.Mkdir(f.life, all, nil)
-	if err == nil { // other accounts of the bucket may have other users
-		_, err = t.FS.Setattr(f.life, a.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o777 | fs.ModeSticky})
-	} else if errors.Is(err, fs.ErrExist) {
-		err = f.removeOldUploads(t, all)
+	x := extrasOf(ctx)
+	if _, err := t.CheckPutWith(f.life, p, access.Put{If: f.condition(t, x.ifMatch, x.ifNoneMatch), Base: 1}); err != nil {
+		return out, f.failed(err)
 	}
-	if err == nil {
-		a, err = t.Mkdir(f.life, uploadPath(*in.Bucket, out.UploadId), nil)
+	if err := f.prepareUploads(t, *in.Bucket); err != nil {
+		return out, f.failed(err)
 	}
-	if err == nil {
-		m := metadata{Key: *in.Key, User: in.Metadata, headers: headers{value(in.ContentType), value(in.ContentEncoding), value(in.ContentDisposition), value(in.ContentLanguage), value(in.CacheControl), value(in.Expires)}}
-		err = f.setMetadata(t, &a, m)
-	}
+	text := metadata{
+		Key: *in.Key, IfMatch: x.ifMatch, IfNoneMatch: x.ifNoneMatch, User: userMetadata(ctx, in.Metadata),
+		headers: headers{value(in.ContentType), value(in.ContentEncoding), value(in.ContentDisposition), value(in.ContentLanguage), value(in.CacheControl), value(in.Expires)},
+	}.encode()
+	// The object's directory may admit fewer users than the bucket, so nobody else may read the parts.
+	_, err = t.MkdirWith(f.life, uploadPath(*in.Bucket, out.UploadId), nil, 0o700, vfs.Metadata{
+		Xattrs: func(fs.Time) []vfs.Xattr { return []vfs.Xattr{{Name: metadataXattr, Value: text}} },
+	})
 	return out, f.failed(err)
+}
+
+// prepareUploads creates the uploadsDir of a bucket, or removes the old uploads in it.
+func (f *files) prepareUploads(t *access.Tree, bucket string) error {
+	p := access.Path{Names: []string{bucket, uploadsDir}}
+	f.making.Lock()
+	// Other accounts of the bucket may have other users.
+	_, err := t.MkdirWith(f.life, p, nil, access.DirMode, vfs.Metadata{Attr: fs.Setattr{Set: fs.SetMode, Mode: 0o777 | fs.ModeSticky}})
+	f.making.Unlock()
+	if errors.Is(err, fs.ErrExist) {
+		return f.removeOldUploads(t, p)
+	}
+	return err
 }
 
 // removeOldUploads removes the uploads of a bucket that nobody has continued for uploadLife.
@@ -110,14 +123,26 @@ func (f *files) removeOldUploads(t *access.Tree, p access.Path) error {
 		return err
 	}
 	for _, e := range uploads {
-		if time.Since(e.Attr.Mtime.Std()) > uploadLife {
-			err = errors.Join(err, t.RemoveAll(f.life, access.Path{Names: append(slices.Clip(p.Names), e.Name)}, nil))
+		if time.Since(e.Attr.Mtime.Std()) <= uploadLife {
+			continue
+		}
+		if err := t.RemoveAll(f.life, p.Join(e.Name), nil); err != nil {
+			f.log.Warn("cannot remove an old multipart upload", "bucket", p.Names[0], "upload", e.Name, "err", err)
+		} else {
+			f.log.Info("removed a multipart upload that nobody has continued for a week", "bucket", p.Names[0], "upload", e.Name)
 		}
 	}
-	if err != nil {
-		f.log.Warn("cannot remove an old multipart upload", "err", err)
-	}
 	return nil
+}
+
+// removeUpload ends an upload at once, and then removes its parts.
+func (f *files) removeUpload(t *access.Tree, bucket, id string) error {
+	err := t.Delete(f.life, uploadPath(bucket, id), nil)
+	if errors.Is(err, access.ErrLeftover) {
+		f.log.Warn("cannot remove the parts of an upload that has ended; they are removed after a week", "err", err)
+		return nil
+	}
+	return err
 }
 
 // UploadPart implements backend.Backend.
@@ -126,55 +151,57 @@ func (f *files) UploadPart(ctx context.Context, in *s3.UploadPartInput) (*s3.Upl
 	if err != nil {
 		return nil, err
 	}
-	h, sum, err := f.receive(t, dir.Ino, in.Body, checksums{
-		in.ChecksumCRC32, in.ChecksumCRC32C, in.ChecksumCRC64NVME, in.ChecksumSHA1, in.ChecksumSHA256, in.ChecksumSHA512,
-		in.ChecksumMD5, in.ChecksumXXHASH64, in.ChecksumXXHASH3, in.ChecksumXXHASH128,
-	})
+	h, err := f.newPart(t, &dir)
 	if err != nil {
 		return nil, f.failed(err)
 	}
 	defer h.Release()
-	tag := hex.EncodeToString(sum.Sum(nil))
-	p := uploadPath(*in.Bucket, *in.UploadId)
-	p.Names = append(p.Names, partName(*in.PartNumber, tag))
-	if _, _, err := t.Publish(f.life, h, p, nil); err != nil {
-		return nil, f.failed(err)
+	m, err := f.receive(h, in.Body, in.ContentLength, checksums{
+		in.ChecksumCRC32, in.ChecksumCRC32C, in.ChecksumCRC64NVME, in.ChecksumSHA1, in.ChecksumSHA256, in.ChecksumSHA512,
+		in.ChecksumMD5, in.ChecksumXXHASH64, in.ChecksumXXHASH3, in.ChecksumXXHASH128,
+	})
+	if err == nil {
+		_, err = t.PublishWith(f.life, h, uploadPath(*in.Bucket, *in.UploadId).Join(partName(*in.PartNumber, m.ETag)), m.put())
 	}
-	return &s3.UploadPartOutput{ETag: quoted(tag)}, nil
+	return &s3.UploadPartOutput{ETag: quoted(m.ETag)}, f.failed(err)
+}
+
+// newPart creates a file without a name for a part of an upload.
+func (f *files) newPart(t *access.Tree, dir *fs.Attr) (*vfs.Handle, error) {
+	if err := t.MayAdd(f.life, dir); err != nil {
+		return nil, err
+	}
+	return t.NewFile(f.life, dir.Ino)
 }
 
 // UploadPartCopy implements backend.Backend. Its ETag is no hash of the content, because nobody reads
 // it.
-func (f *files) UploadPartCopy(ctx context.Context, in *s3.UploadPartCopyInput) (s3response.CopyPartResult, error) {
-	none := s3response.CopyPartResult{}
+func (f *files) UploadPartCopy(ctx context.Context, in *s3.UploadPartCopyInput) (out s3response.CopyPartResult, err error) {
 	t, dir, _, err := f.upload(ctx, *in.Bucket, *in.Key, *in.UploadId)
 	if err != nil {
-		return none, err
+		return out, err
 	}
-	_, src, _, err := f.copySource(ctx, *in.CopySource, backend.PreConditions{
-		IfMatch: in.CopySourceIfMatch, IfNoneMatch: in.CopySourceIfNoneMatch, IfModSince: in.CopySourceIfModifiedSince, IfUnmodeSince: in.CopySourceIfUnmodifiedSince,
-	})
+	h, err := f.newPart(t, &dir)
 	if err != nil {
-		return none, err
-	}
-	from, n, err := backend.ParseCopySourceRange(int64(src.Size), value(in.CopySourceRange))
-	if err != nil {
-		return none, err
-	}
-	n = min(n, int64(src.Size)-from)
-	h, err := t.NewFile(f.life, dir.Ino)
-	if err != nil {
-		return none, f.failed(err)
+		return out, f.failed(err)
 	}
 	defer h.Release()
-	if err := t.Append(f.life, h, 0, src.Ino, uint64(from), uint64(n)); err != nil {
-		return none, f.failed(err)
+	var tag string
+	err = f.copyFrom(ctx, *in.CopySource, backend.PreConditions{
+		IfMatch: in.CopySourceIfMatch, IfNoneMatch: in.CopySourceIfNoneMatch, IfModSince: in.CopySourceIfModifiedSince, IfUnmodeSince: in.CopySourceIfUnmodifiedSince,
+	}, func(src *fs.Attr, _ metadata) error {
+		from, n, err := backend.ParseCopySourceRange(int64(src.Size), value(in.CopySourceRange))
+		if err != nil {
+			return err
+		}
+		n = min(n, int64(src.Size)-from)
+		sum := md5.Sum(fmt.Appendf(nil, "%s %d %d", access.ETag(src), from, n))
+		tag = hex.EncodeToString(sum[:])
+		return t.AppendVersion(f.life, h, 0, src, uint64(from), uint64(n))
+	})
+	if err == nil {
+		_, _, err = t.Publish(f.life, h, uploadPath(*in.Bucket, *in.UploadId).Join(partName(*in.PartNumber, tag)), nil)
 	}
-	sum := md5.Sum(fmt.Appendf(nil, "%s %d %d", access.ETag(&src), from, n))
-	tag := hex.EncodeToString(sum[:])
-	p := uploadPath(*in.Bucket, *in.UploadId)
-	p.Names = append(p.Names, partName(*in.PartNumber, tag))
-	_, _, err = t.Publish(f.life, h, p, nil)
 	return s3response.CopyPartResult{ETag: quoted(tag), LastModified: time.Now()}, f.failed(err)
 }
 
@@ -205,58 +232,80 @@ func (f *files) complete(ctx context.Context, in *s3.CompleteMultipartUploadInpu
 	if err != nil {
 		return err
 	}
-	wanted := in.MultipartUpload.Parts
-	parts, err := f.parts(t, &dir)
-	if err != nil {
-		return f.failed(err)
-	}
-	h, err := t.NewFile(f.life, 0)
-	if err != nil {
-		return f.failed(err)
-	}
-	defer h.Release()
-	size := uint64(0)
-	for i, w := range wanted {
-		if i > 0 && *w.PartNumber <= *wanted[i-1].PartNumber {
-			return s3err.GetAPIError(s3err.ErrInvalidPartOrder)
-		}
-		at := slices.IndexFunc(parts, func(p part) bool { return p.number == *w.PartNumber && p.tag == strings.Trim(*w.ETag, `"`) })
-		if at < 0 {
-			return s3err.GetInvalidPartErr(*in.UploadId, *w.PartNumber, *w.ETag)
-		}
-		length := parts[at].attr.Size
-		if i < len(wanted)-1 && length < backend.MinPartSize {
-			return s3err.GetEntityTooSmallErr(int64(length), backend.MinPartSize)
-		}
-		if err := t.Append(f.life, h, size, parts[at].attr.Ino, 0, length); err != nil {
-			return f.failed(err)
-		}
-		size += length
-	}
-	if in.MpuObjectSize != nil && uint64(*in.MpuObjectSize) != size {
-		return s3err.GetIncorrectMpObjectSizeErr(int64(size), *in.MpuObjectSize)
-	}
 	p, err := pathOf(*in.Bucket, *in.Key)
 	if err != nil {
 		return err
 	}
-	m.ETag, m.Key = tag, ""
-	if _, err := f.publish(t, h, p, m, f.condition(t, in.IfMatch, in.IfNoneMatch)); err != nil {
+	parts, err := f.chosenParts(t, &dir, in)
+	if err == nil {
+		err = f.verifyParts(t, in, parts)
+	}
+	if err != nil {
 		return f.failed(err)
 	}
-	if err := t.RemoveAll(f.life, uploadPath(*in.Bucket, *in.UploadId), nil); err != nil {
+	pre := f.condition(t, m.IfMatch, m.IfNoneMatch).And(f.condition(t, in.IfMatch, in.IfNoneMatch))
+	h, err := f.newObject(t, p, pre)
+	if err != nil {
+		return f.failed(err)
+	}
+	defer h.Release()
+	m = metadata{ETag: tag, User: m.User, headers: m.headers}
+	for i := range parts {
+		a := &parts[i].attr
+		if err := t.AppendVersion(f.life, h, m.Size, a, 0, a.Size); err != nil {
+			return f.failed(err)
+		}
+		m.Size += a.Size
+	}
+	if in.MpuObjectSize != nil && uint64(*in.MpuObjectSize) != m.Size {
+		return s3err.GetIncorrectMpObjectSizeErr(int64(m.Size), *in.MpuObjectSize)
+	}
+	if _, err := f.publish(t, h, p, m, pre); err != nil {
+		return f.failed(err)
+	}
+	if err := f.removeUpload(t, *in.Bucket, *in.UploadId); err != nil {
 		f.log.Warn("cannot remove the parts of a completed upload; they are removed after a week", "err", err)
 	}
 	return nil
 }
 
+// chosenParts returns the parts with which a request completes an upload. The user must be allowed to
+// read them: he may have moved any file into the directory.
+func (f *files) chosenParts(t *access.Tree, dir *fs.Attr, in *s3.CompleteMultipartUploadInput) (chosen []part, err error) {
+	all, err := f.parts(t, dir)
+	if err != nil {
+		return nil, err
+	}
+	wanted := in.MultipartUpload.Parts
+	for i, w := range wanted {
+		if i > 0 && *w.PartNumber <= *wanted[i-1].PartNumber {
+			return nil, s3err.GetAPIError(s3err.ErrInvalidPartOrder)
+		}
+		at := slices.IndexFunc(all, func(p part) bool { return p.number == *w.PartNumber && p.tag == strings.Trim(*w.ETag, `"`) })
+		if at < 0 {
+			return nil, s3err.GetInvalidPartErr(*in.UploadId, *w.PartNumber, *w.ETag)
+		}
+		if length := all[at].attr.Size; i < len(wanted)-1 && length < backend.MinPartSize {
+			return nil, s3err.GetEntityTooSmallErr(int64(length), backend.MinPartSize)
+		}
+		if err := t.May(f.life, &all[at].attr, state.PermRead); err != nil {
+			return nil, err
+		}
+		chosen = append(chosen, all[at])
+	}
+	return chosen, nil
+}
+
 // AbortMultipartUpload implements backend.Backend.
 func (f *files) AbortMultipartUpload(ctx context.Context, in *s3.AbortMultipartUploadInput) error {
-	t, _, _, err := f.upload(ctx, *in.Bucket, *in.Key, *in.UploadId)
+	t, dir, _, err := f.upload(ctx, *in.Bucket, *in.Key, *in.UploadId)
 	if err != nil {
 		return err
 	}
-	return f.failed(t.RemoveAll(f.life, uploadPath(*in.Bucket, *in.UploadId), nil))
+	if at := in.IfMatchInitiatedTime; at != nil && at.Unix() != dir.Btime.Std().Unix() {
+		return s3err.GetPreconditionFailedErr(s3err.ConditionIfMatchInitiatedTime)
+	}
+	return f.failed(f.removeUpload(t, *in.Bucket, *in.UploadId))
 }
 
 // part is a part of an upload.
@@ -276,7 +325,7 @@ func (f *files) parts(t *access.Tree, dir *fs.Attr) ([]part, error) {
 	list := make([]part, 0, len(all))
 	for _, e := range all {
 		number, tag, _ := strings.Cut(e.Name, "-")
-		if n, err := strconv.ParseInt(number, 10, 32); err == nil {
+		if n, err := strconv.ParseInt(number, 10, 32); err == nil && e.Attr.Type == fs.TypeRegular {
 			list = append(list, part{int32(n), tag, e.Attr})
 		}
 	}
@@ -336,7 +385,13 @@ func (f *files) ListMultipartUploads(ctx context.Context, in *s3.ListMultipartUp
 	var uploads []s3response.Upload
 	for _, e := range all {
 		m, err := f.uploadMetadata(t, &e.Attr)
-		if err == nil && strings.HasPrefix(m.Key, out.Prefix) && m.Key > out.KeyMarker { // an upload without metadata has just begun or ended
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) || uuid.Validate(e.Name) != nil { // it has ended, or is another user's
+			continue
+		}
+		if err != nil {
+			return out, f.failed(err)
+		}
+		if strings.HasPrefix(m.Key, out.Prefix) && m.Key > out.KeyMarker {
 			uploads = append(uploads, s3response.Upload{Key: m.Key, UploadID: e.Name, Initiated: e.Attr.Btime.Std(), StorageClass: types.StorageClassStandard})
 		}
 	}

@@ -34,6 +34,8 @@ var world struct {
 	meta  *memleader.Cluster
 	mount *vfs.FS
 	addr  string
+	store *memstore.Store
+	known *access.Accounts
 }
 
 // accounts are those of the cluster. The secret of each is as in secretOf.
@@ -68,6 +70,7 @@ func serveWhile(run func() int) (code int, err error) {
 	}
 	defer world.meta.Close()
 	store := memstore.New(memstore.Config{Node: "n1"})
+	world.store, world.known = store, known
 	var engines [2]*vfs.FS
 	for i := range engines {
 		engines[i], err = vfs.New(context.Background(), vfs.Config{OpTimeout: 10 * time.Second, WriteThrough: i == 0}, world.meta.Mount(nil), store)

@@ -46,25 +46,33 @@ func (x *Xattr) op(ino fs.Ino, now fs.Time) fs.Op {
 	return &fs.Setxattr{Ino: ino, Name: x.Name, Value: bytes.Clone(x.Value), Time: now}
 }
 
-// CreateWith makes a directory or a symlink together with its metadata. The caller sets Parent,
-// Name, Type, Mode and Target of op.
-func (f *FS) CreateWith(ctx context.Context, who Caller, op fs.Create, m Metadata) (fs.Attr, error) {
-	if err := f.complete(ctx, who, &op); err != nil {
-		return fs.Attr{}, err
-	}
-	done, _, err := f.client.Acquire(ctx, op.Parent) // nobody has a lease on the new inode
+// CreateWith is LinkWith for a new directory or symlink. The caller sets Type, Mode and Target of op.
+func (f *FS) CreateWith(ctx context.Context, to NewName, op fs.Create, m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
+	ctx = f.client.Begin(ctx)
+	ops, parent, err := f.createDirs(ctx, &to)
 	if err != nil {
-		return fs.Attr{}, err
+		return fs.Attr{}, nil, err
+	}
+	op.Parent, op.Name = parent, to.Name
+	if err := f.complete(ctx, to.Maker, &op); err != nil {
+		return fs.Attr{}, nil, err
+	}
+	done, _, err := f.client.Acquire(ctx, to.Parent) // nobody has a lease on the new inodes
+	if err != nil {
+		return fs.Attr{}, nil, err
 	}
 	defer done()
-	r, err := writeback.Last(f.writer.DoAcquired(ctx, append([]fs.Op{&op}, m.ops(op.Ino, op.Time)...)...))
-	return r.Attr, err
+	results, err := f.writer.DoAcquired(ctx, append(append(ops, &op), m.ops(op.Ino, op.Time)...)...)
+	if err != nil {
+		return fs.Attr{}, nil, err
+	}
+	return results[len(results)-1].Attr, to.created(results), nil
 }
 
 // ChangeXattrIf changes an extended attribute in the namespace "user." of the inode that g names.
 // ErrConflict: g does not hold.
 func (f *FS) ChangeXattrIf(ctx context.Context, g Guard, x Xattr) error {
-	r, err := writeback.Last(f.writer.Do(ctx, Guards{g}.before(x.op(g.Ino, f.now()))...))
+	r, err := writeback.Last(f.writer.Do(f.client.Begin(ctx), Guards{g}.before(x.op(g.Ino, f.now()))...))
 	if err == nil {
 		f.writer.ObserveChange(r.Attr)
 	}

@@ -46,23 +46,39 @@ type NewName struct {
 	Parent  fs.Ino
 	Dirs    []string // directories to create: the first in Parent, each other in the one before
 	DirMode uint32   // of these directories, before the umask
-	Maker   Caller   // of these directories
+	Maker   Caller   // owns what is created
 	Name    string   // in the last of these directories, or else in Parent
+}
+
+// createDirs returns the operations that create the directories of a name, and the last directory.
+func (f *FS) createDirs(ctx context.Context, to *NewName) (ops []fs.Op, parent fs.Ino, err error) {
+	parent = to.Parent
+	for _, name := range to.Dirs {
+		op := &fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: to.DirMode}
+		if err := f.complete(ctx, to.Maker, op); err != nil {
+			return nil, 0, err
+		}
+		ops, parent = append(ops, op), op.Ino
+	}
+	return ops, parent, nil
+}
+
+// created returns the directories from the results of a transaction that begins with createDirs.
+func (to *NewName) created(results []fs.Result) (dirs []fs.Attr) {
+	for i := range to.Dirs {
+		dirs = append(dirs, results[i].Attr)
+	}
+	return dirs
 }
 
 // LinkWith is LinkNew that also sets metadata and creates directories, all in one transaction. It
 // returns the attributes of these directories, too. ErrExist: the first name is taken.
 func (h *Handle) LinkWith(ctx context.Context, to NewName, m Metadata) (file fs.Attr, dirs []fs.Attr, err error) {
-	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
+	ctx, cancel := context.WithTimeout(h.f.client.Begin(ctx), h.f.cfg.OpTimeout)
 	defer cancel()
-	var ops []fs.Op
-	parent := to.Parent
-	for _, name := range to.Dirs {
-		op := &fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: to.DirMode}
-		if err := h.f.complete(ctx, to.Maker, op); err != nil {
-			return fs.Attr{}, nil, err
-		}
-		ops, parent = append(ops, op), op.Ino
+	ops, parent, err := h.f.createDirs(ctx, &to)
+	if err != nil {
+		return fs.Attr{}, nil, err
 	}
 	done, _, err := h.f.client.Acquire(ctx, to.Parent, h.Ino())
 	if err != nil {
@@ -82,16 +98,13 @@ func (h *Handle) LinkWith(ctx context.Context, to NewName, m Metadata) (file fs.
 	if err != nil {
 		return fs.Attr{}, nil, h.orLost(ctx, err)
 	}
-	for i := range to.Dirs {
-		dirs = append(dirs, results[i].Attr)
-	}
-	return h.n.Observe(results[len(results)-1].Attr), dirs, nil
+	return h.n.Observe(results[len(results)-1].Attr), to.created(results), nil
 }
 
-// orLost returns err, or ErrStale if err says that something does not exist and that is the file
-// itself.
+// orLost returns err, or ErrStale if err says that something does not exist, or that the session has
+// ended, and the file itself is gone.
 func (h *Handle) orLost(ctx context.Context, err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrFenced) {
 		if _, lost := h.n.Refresh(ctx); lost != nil {
 			return lost
 		}
@@ -113,7 +126,7 @@ func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr,
 	if g.Ino == h.Ino() {
 		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", g.Ino, fs.ErrInvalid)
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
+	ctx, cancel := context.WithTimeout(h.f.client.Begin(ctx), h.f.cfg.OpTimeout)
 	defer cancel()
 	done, _, err := h.f.client.Acquire(ctx, g.Ino)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -210,6 +223,7 @@ func replaceOps(dst fs.Ino, old uint64, src fs.Ino, size, steps uint64, now fs.T
 // entries. The same transaction first gives that one the name aside, in its directory. Flags and
 // Time of op are set here.
 func (f *FS) RenameAside(ctx context.Context, g Guards, op fs.Rename, aside string) error {
+	ctx = f.client.Begin(ctx)
 	needs, err := f.prepareMove(ctx, op.Parent, op.Name)
 	if err != nil {
 		return err

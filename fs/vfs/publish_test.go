@@ -90,7 +90,7 @@ func TestLinkNew_OfAFileThatIsGoneSaysSo(t *testing.T) {
 		once.Do(func() { err = errors.Join(w.meta.ExpireAll(), w.meta.Reap()) })
 		return err
 	})
-	_, err := h.LinkNew(ctxT(t), fs.RootIno, "f") // sent again under the next session
+	_, err := h.LinkNew(ctxT(t), fs.RootIno, "f")
 	mustBeErr(t, err, fs.ErrStale)
 }
 

@@ -1,0 +1,78 @@
+package s3server
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3err"
+	"github.com/versity/versitygw/s3response"
+
+	"dfs/fs"
+	"dfs/fs/access"
+)
+
+// DeleteObject implements backend.Backend. Removing an object that does not exist is no error.
+func (f *files) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput) (*s3.DeleteObjectOutput, error) {
+	out := &s3.DeleteObjectOutput{}
+	if err := checkVersion(value(in.VersionId)); err != nil {
+		return nil, err
+	}
+	t, p, err := f.object(ctx, *in.Bucket, value(in.Key))
+	if err != nil {
+		return nil, err
+	}
+	x, err := t.Resolve(f.life, p, false)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) || err == nil && (!x.Exists() || x.Attr.IsDir() != p.Dir) {
+		return out, nil
+	}
+	if err == nil {
+		err = t.Remove(f.life, p, f.deleteCondition(t, in))
+	}
+	emptied := p.Names[:len(p.Names)-1]
+	if errors.Is(err, fs.ErrNotEmpty) {
+		emptied, err = p.Names, f.makeImplicit(t, &x) // its last entry may go at the same time
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, f.failed(err)
+	}
+	f.removeImplicit(t, emptied)
+	return out, nil
+}
+
+// deleteCondition returns the preconditions for deleting an object, or nil.
+func (f *files) deleteCondition(t *access.Tree, in *s3.DeleteObjectInput) access.Condition {
+	if in.IfMatch == nil && in.IfMatchLastModifiedTime == nil && in.IfMatchSize == nil {
+		return nil
+	}
+	return func(a *fs.Attr) error {
+		if a.Ino == 0 {
+			return fs.ErrNotExist
+		}
+		m, err := f.metadataOf(t, a)
+		if err != nil {
+			return err
+		}
+		return backend.EvaluateObjectDeletePreconditions(m.ETag, a.Ctime.Std(), int64(m.Size), backend.ObjectDeletePreconditions{
+			IfMatch: m.expand(in.IfMatch), IfMatchLastModTime: in.IfMatchLastModifiedTime, IfMatchSize: in.IfMatchSize,
+		})
+	}
+}
+
+// DeleteObjects implements backend.Backend.
+func (f *files) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (s3response.DeleteResult, error) {
+	out := s3response.DeleteResult{}
+	for _, x := range in.Delete.Objects {
+		_, err := f.DeleteObject(ctx, &s3.DeleteObjectInput{
+			Bucket: in.Bucket, Key: x.Key, VersionId: x.VersionId, IfMatch: backend.TrimEtag(x.ETag), IfMatchLastModifiedTime: x.LastModifiedTime, IfMatchSize: x.Size,
+		})
+		if err != nil {
+			out.Error = append(out.Error, s3err.ObjectDeleteError(x.Key, x.VersionId, err))
+			continue
+		}
+		out.Deleted = append(out.Deleted, types.DeletedObject{Key: x.Key, VersionId: x.VersionId})
+	}
+	return out, nil
+}

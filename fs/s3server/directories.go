@@ -1,0 +1,127 @@
+package s3server
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/access"
+	"dfs/fs/vfs"
+)
+
+// S3 has no directories, so clients expect that "a/" is gone with the last key that begins with it.
+// But a directory that somebody has made or set up must stay. So a directory is removed only if it is
+// implicit: this package has created it for an object, and has stored a fingerprint of it that still
+// matches.
+
+// emptyMD5 is the ETag of a directory.
+const emptyMD5 = "d41d8cd98f00b204e9800998ecf8427e"
+
+// putDirectory makes a directory an object of its own, with metadata. It creates it if it is missing.
+func (f *files) putDirectory(t *access.Tree, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
+	m.ETag = emptyMD5
+	text := m.encode()
+	put := access.Put{If: pre, Base: 1, Xattrs: func(_, _ fs.Time) []vfs.Xattr { return []vfs.Xattr{{Name: metadataXattr, Value: text}} }}
+	done, err := t.EnsureDir(f.life, p, put)
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	if done.Made {
+		f.markImplicit(t, p, done.Dirs)
+		return done.Attr, nil
+	}
+	err = t.UpdateXattr(f.life, done.Attr.Ino, metadataXattr, pre, func([]byte) ([]byte, error) { return text, nil })
+	if (errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrPermission)) && len(m.User) == 0 {
+		// As with "mkdir -p", it is enough that the directory is there and stays.
+		if old, failed := f.metadataOf(t, &done.Attr); failed == nil && old.Implicit == "" {
+			err = nil
+		}
+	}
+	return done.Attr, err
+}
+
+// markImplicit marks the directories that were just created for the object at p. After an error they
+// stay when they are empty, which loses nothing.
+func (f *files) markImplicit(t *access.Tree, p access.Path, dirs []fs.Attr) {
+	names := p.Names[len(p.Names)-1-len(dirs):]
+	for i := range dirs {
+		sum, err := f.fingerprint(t, &dirs[i], names[i])
+		if err == nil {
+			err = t.FS.Setxattr(f.life, dirs[i].Ino, metadataXattr, metadata{Implicit: sum}.encode(), fs.XattrCreate)
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) { // else it was put as an object meanwhile
+			f.log.Warn("cannot mark a new directory; it will stay after its last object is deleted", "name", names[i], "err", err)
+		}
+	}
+}
+
+// fingerprint returns a hash of what a user can set up in a directory. A copy has another one.
+func (f *files) fingerprint(t *access.Tree, dir *fs.Attr, name string) (string, error) {
+	h := sha256.New()
+	fmt.Fprintf(h, "%d %q %o %d %d", dir.Ino, name, dir.Mode, dir.UID, dir.GID)
+	names, err := t.FS.Listxattr(f.life, dir.Ino)
+	if err != nil {
+		return "", err
+	}
+	for _, name := range names {
+		if name == metadataXattr {
+			continue
+		}
+		value, err := t.FS.Getxattr(f.life, dir.Ino, name)
+		if err != nil {
+			return "", err
+		}
+		fmt.Fprintf(h, " %q %q", name, value)
+	}
+	return hex.EncodeToString(h.Sum(nil)[:16]), nil
+}
+
+// makeImplicit deletes the object of a directory that has entries. The directory goes with the last of
+// them. One that was not put as an object is not changed.
+func (f *files) makeImplicit(t *access.Tree, x *access.Target) error {
+	m, err := f.metadataOf(t, &x.Attr)
+	if err != nil || !m.stored {
+		return err
+	}
+	sum, err := f.fingerprint(t, &x.Attr, x.Name)
+	if err != nil {
+		return err
+	}
+	return t.UpdateXattr(f.life, x.Attr.Ino, metadataXattr, nil, func([]byte) ([]byte, error) { return metadata{Implicit: sum}.encode(), nil })
+}
+
+// removeImplicit removes the implicit directories at the end of a path that have become empty.
+func (f *files) removeImplicit(t *access.Tree, names []string) {
+	for ; len(names) > 1; names = names[:len(names)-1] {
+		p := access.Path{Names: names}
+		// It fails if the directory must stay, somebody has put a file there, or the user may not remove it.
+		if t.Remove(f.life, p, func(a *fs.Attr) error { return f.checkUnused(t, a, names[len(names)-1]) }) != nil {
+			return
+		}
+	}
+}
+
+var errInUse = errors.New("the directory is not implicit, or not empty")
+
+// checkUnused returns nil if nothing would be lost with a directory.
+func (f *files) checkUnused(t *access.Tree, dir *fs.Attr, name string) error {
+	if !dir.IsDir() {
+		return errInUse
+	}
+	if empty, err := t.IsEmpty(f.life, dir.Ino); !empty {
+		return errors.Join(errInUse, err)
+	}
+	m, err := f.metadataOf(t, dir)
+	if err != nil || m.Implicit == "" {
+		return errors.Join(errInUse, err)
+	}
+	if sum, err := f.fingerprint(t, dir, name); sum != m.Implicit {
+		return errors.Join(errInUse, err)
+	}
+	if quota, err := t.FS.MayHaveQuota(f.life, dir.Ino); quota || err != nil {
+		return errors.Join(errInUse, err)
+	}
+	return nil
+}
