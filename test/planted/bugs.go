@@ -40,7 +40,7 @@ var bugs = []bug{
 		"blob/replica/collect.go", "c.isOlder(g.Index, k.cfg.Grace)", "c != nil",
 		"./blob/replica", "TestCollect"},
 	{"a node that is behind deletes blobs that it does not know yet",
-		"blob/replica/settle.go", "complete: k.committed != 0 && at.Index >= k.committed", "complete: true",
+		"blob/catalog/local.go", "complete: c.Committed != 0 && at.Index >= c.Committed", "complete: true",
 		"./blob/replica", "TestInspect|TestRandom"},
 	{"a repair relies on a copy that its node is about to delete",
 		"blob/check.go", "return t.ID.Session == RepairSession", "return false",

@@ -56,17 +56,26 @@ func run(only string) error {
 	return nil
 }
 
+// source returns the file with the bug in it.
+func (b *bug) source() ([]byte, error) {
+	text, err := os.ReadFile(b.file)
+	if err != nil {
+		return nil, err
+	}
+	if n := strings.Count(string(text), b.code); n != 1 {
+		return nil, fmt.Errorf("%s contains %q %d times, want once; update bugs.go", b.file, b.code, n)
+	}
+	return []byte(strings.Replace(string(text), b.code, b.bad, 1)), nil
+}
+
 // plant runs the tests with one bug, and reports whether one of them fails.
 func plant(dir string, b *bug) (caught bool, err error) {
-	source, err := os.ReadFile(b.file)
+	source, err := b.source()
 	if err != nil {
 		return false, err
 	}
-	if n := strings.Count(string(source), b.code); n != 1 {
-		return false, fmt.Errorf("%s contains %q %d times, want once; update bugs.go", b.file, b.code, n)
-	}
 	changed := filepath.Join(dir, "changed.go")
-	if err := os.WriteFile(changed, []byte(strings.Replace(string(source), b.code, b.bad, 1)), 0o600); err != nil {
+	if err := os.WriteFile(changed, source, 0o600); err != nil {
 		return false, err
 	}
 	path, err := filepath.Abs(b.file)
@@ -81,7 +90,7 @@ func plant(dir string, b *bug) (caught bool, err error) {
 	if err := os.WriteFile(file, overlay, 0o600); err != nil {
 		return false, err
 	}
-	cmd := exec.Command("go", "test", "-count=1", "-vet=off", "-timeout", "5m", "-overlay", file, "-run", b.run, b.pkg)
+	cmd := exec.Command("go", "test", "-count=1", "-failfast", "-vet=off", "-timeout", "5m", "-overlay", file, "-run", b.run, b.pkg)
 	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=1") // the source tree stays as it is
 	out, err := cmd.CombinedOutput()
 	if err == nil {
