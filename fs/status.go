@@ -131,9 +131,7 @@ type Activity struct {
 	ReadBytes  uint64 // file data
 	WriteBytes uint64 // file data
 	// LostFiles counts the files whose unsynced changes a mount has lost in the last 24 hours.
-	// LostNames names some of them, for people.
 	LostFiles uint64
-	LostNames string
 }
 
 // Since returns what was counted after before. ok is false if the counters have restarted in between.

@@ -50,11 +50,15 @@ func (n *Node) CheckMetadata(ctx context.Context, lost []fs.BlobID, progress fun
 		case err != nil:
 			return err
 		}
-		if len(lost) > 0 {
-			report.Files, err = state.NewView(r).FilesUsing(lost, fs.LostFilesMax)
+		if len(lost) == 0 {
+			return nil
+		}
+		v := state.NewView(r)
+		if report.Files, err = v.FilesUsing(lost, fs.LostFilesMax); err != nil {
 			return err
 		}
-		return nil
+		report.SnapshotFiles, report.Snapshots, err = v.SnapshotsUsing(lost, fs.LostFilesMax)
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("check the metadata of node %s: %w", n.cfg.ID, err)
@@ -87,11 +91,19 @@ func (r cancelableReader) Scan(from, to []byte, fn func(key, value []byte) bool)
 	return errors.Join(err, context.Cause(r.ctx))
 }
 
+// MayDump returns ErrAccess if the caller may see only a subtree, and so gets no dump.
+func MayDump(ctx context.Context) error {
+	if fs.CallerOf(ctx).Owner.Scope.Subtree != "" {
+		return fmt.Errorf("dump the metadata: the certificate is restricted to a subtree: %w", fs.ErrAccess)
+	}
+	return nil
+}
+
 // DumpMetadata implements fs.Auditor, but it writes what this node has applied, which may be older
 // than the call. The writer must return an error when ctx ends.
 func (n *Node) DumpMetadata(ctx context.Context, to io.Writer) error {
-	if fs.CallerOf(ctx).Owner.Scope.Subtree != "" {
-		return fmt.Errorf("dump the metadata: the certificate is restricted to a subtree: %w", fs.ErrAccess)
+	if err := MayDump(ctx); err != nil {
+		return err
 	}
 	if err := n.needMetadata(); err != nil {
 		return err

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"dfs/fs"
+	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
@@ -58,5 +60,46 @@ func TestAuditor_ReadsTheWholeMetadata(t *testing.T) {
 	bound := fs.WithCaller(c.ctx(), fs.Caller{Owner: fs.Owner{Scope: fs.Scope{Subtree: "/d"}}})
 	if err := n.DumpMetadata(bound, &dump); !errors.Is(err, fs.ErrAccess) {
 		t.Errorf("a dump for a certificate that is restricted to a subtree: %v", err)
+	}
+}
+
+func TestCheckAndExplain_KnowWhatOnlySnapshotsHave(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	n, s := c.leader(), c.session()
+	snapshot := func(name string) {
+		if err := n.CreateSnapshot(c.ctx(), name, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.eventually("the cluster has the newest level", func() bool { return c.level(n.cfg.ID) == state.NewestLevel })
+	snapshot("before")
+	id := fs.BlobID{Session: s.ID, Counter: 9}
+	dir := fs.Create{Parent: fs.RootIno, Name: "d", Ino: s.next, Type: fs.TypeDir}
+	file := fs.Create{Parent: dir.Ino, Name: "f", Ino: s.next + 1, Type: fs.TypeRegular}
+	tx := s.tx(&dir, &file, &fs.Write{Ino: file.Ino, Extents: []fs.Extent{{Len: 100, Blob: id}}})
+	tx.Blobs = []fs.BlobInfo{{ID: id, Length: 100, Sum: 7, Replicas: []fs.NodeID{"n1"}}}
+	c.must(n, tx)
+	snapshot("monday")
+	snapshot("tuesday")
+	c.must(n, s.tx(&fs.Setattr{Ino: file.Ino, Set: fs.SetSize}))
+	snapshot("after")
+
+	r, err := n.CheckMetadata(c.ctx(), []fs.BlobID{id}, func(float64) {})
+	if err != nil || len(r.Files) != 0 || !slices.Equal(r.SnapshotFiles, []string{"/.snapshots/tuesday/d/f"}) || !slices.Equal(r.Snapshots, []string{"monday", "tuesday"}) {
+		t.Errorf("%+v, %v", r, err)
+	}
+	for _, path := range []string{"/.snapshots/monday/d/f", "/d/.snapshots/tuesday/f"} {
+		e, err := n.Explain(c.ctx(), path)
+		if err != nil || e.Attr.Ino != file.Ino || len(e.Blobs) != 1 || e.Blobs[0].SnapshotBytes != 100 {
+			t.Errorf("%s: %+v, %v", path, e, err)
+		}
+	}
+	for _, path := range []string{"/.snapshots/before/d/f", "/d/.snapshots/before", "/.snapshots/never/d"} {
+		if _, err := n.Explain(c.ctx(), path); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+	if status, err := n.Status(c.ctx()); err != nil || status.Snapshots.Manual != 4 || status.Snapshots.Bytes != 100 {
+		t.Errorf("%+v, %v", status, err)
 	}
 }

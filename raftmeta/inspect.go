@@ -2,6 +2,7 @@ package raftmeta
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/state"
 )
 
 // Raft implements fs.Admin.
@@ -91,10 +93,14 @@ func (n *Node) Explain(ctx context.Context, name string) (*fs.Explanation, error
 	e := &fs.Explanation{Path: path.Clean("/" + name), Node: n.cfg.ID, Quorum: n.quorum(ctx)}
 	err := n.local(func(s *snapshot) error {
 		e.Index = s.index
-		if err := s.resolve(e); err != nil {
-			return err
+		tree, err := s.resolveAnywhere(e)
+		if err == nil {
+			err = explainData(tree, e)
 		}
-		return s.explainData(e)
+		if err == nil {
+			err = state.NewView(cancelableReader{s.reader, ctx}).CountSnapshotBytes(e.Blobs)
+		}
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("explain %s: %w", e.Path, err)
@@ -103,33 +109,56 @@ func (n *Node) Explain(ctx context.Context, name string) (*fs.Explanation, error
 	return e, nil
 }
 
-// resolve finds the inode at e.Path.
+// resolve finds the inode at e.Path in the present tree.
 func (s *snapshot) resolve(e *fs.Explanation) (err error) {
-	if e.Attr, err = s.Getattr(fs.RootIno); err != nil {
-		return err
+	e.Attr, err = lookupPath(s.View, fs.RootIno, e.Path)
+	return err
+}
+
+// resolveAnywhere is resolve for a path that may lead into a snapshot. It returns the tree that has the
+// inode.
+func (s *snapshot) resolveAnywhere(e *fs.Explanation) (state.View, error) {
+	err := s.resolve(e)
+	dir, rest, found := strings.Cut(e.Path, "/"+fs.SnapshotDir+"/")
+	if !found || !errors.Is(err, fs.ErrNotExist) {
+		return s.View, err
 	}
-	for name := range strings.SplitSeq(strings.TrimPrefix(e.Path, "/"), "/") {
-		if name == "" {
-			continue // the root itself
-		}
-		if e.Attr, err = s.Lookup(e.Attr.Ino, name); err != nil {
-			return err
+	name, rest, _ := strings.Cut(rest, "/")
+	top, err := lookupPath(s.View, fs.RootIno, dir)
+	if err != nil {
+		return s.View, err
+	}
+	then, err := s.InSnapshot(name)
+	if err == nil {
+		e.Attr, err = lookupPath(then, top.Ino, rest)
+	}
+	return then, err
+}
+
+// lookupPath follows a path from a directory. The inode numbers of the result are those within v.
+func lookupPath(v state.View, dir fs.Ino, path string) (fs.Attr, error) {
+	a, err := v.Getattr(dir)
+	for name := range strings.SplitSeq(path, "/") {
+		if _, dir = a.Ino.Snapshot(); err == nil && name != "" {
+			a, err = v.Lookup(dir, name)
 		}
 	}
-	return nil
+	_, a.Ino = a.Ino.Snapshot()
+	_, a.Parent = a.Parent.Snapshot()
+	return a, err
 }
 
 // explainData adds the target of a symlink, or the extents and blobs of a file.
-func (s *snapshot) explainData(e *fs.Explanation) (err error) {
+func explainData(v state.View, e *fs.Explanation) (err error) {
 	switch e.Attr.Type {
 	case fs.TypeSymlink:
-		e.Target, err = s.Readlink(e.Attr.Ino)
+		e.Target, err = v.Readlink(e.Attr.Ino)
 		return err
 	case fs.TypeRegular:
 	default:
 		return nil
 	}
-	layout, err := s.Layout(e.Attr.Ino, 0, e.Attr.Size)
+	layout, err := v.Layout(e.Attr.Ino, 0, e.Attr.Size)
 	if err != nil {
 		return err
 	}
@@ -138,7 +167,7 @@ func (s *snapshot) explainData(e *fs.Explanation) (err error) {
 		e.Extents[i].Data = nil
 	}
 	for i := range layout.Blobs {
-		r, ok, err := s.BlobRecord(layout.Blobs[i].ID)
+		r, ok, err := v.BlobRecord(layout.Blobs[i].ID)
 		if err != nil {
 			return err
 		}

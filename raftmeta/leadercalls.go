@@ -158,9 +158,16 @@ func (n *Node) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool
 	})
 }
 
-// FlushMounts returns when all mounts have committed what programs have written before the call.
+// FlushMounts returns when all mounts have committed what programs have written before the call. Busy
+// mounts may need longer than other calls are allowed to take, so ctx must have a deadline.
 func (n *Node) FlushMounts(ctx context.Context) error {
-	return doAtLeader(ctx, n, func(ctx context.Context, l *leader.Leader) error { return l.FlushMounts(ctx) })
+	bounded, cancel := n.bound(ctx)
+	defer cancel()
+	r, err := n.leading(bounded)
+	if err != nil {
+		return err
+	}
+	return r.leader.FlushMounts(ctx)
 }
 
 // CreateSnapshot implements fs.Snapshots.

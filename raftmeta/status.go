@@ -45,6 +45,9 @@ func (n *Node) Status(ctx context.Context) (*fs.Status, error) {
 		}
 		s.Inodes, s.Blobs = stats.Inodes, fs.BlobsStatus{Count: stats.Blobs, Bytes: stats.BlobBytes,
 			LiveBytes: stats.LiveBytes, UnderReplicated: stats.UnderReplicated, Garbage: stats.Garbage, CodedBytes: stats.CodedBytes}
+		if s.Snapshots, err = v.SnapshotsStatus(); err != nil {
+			return err
+		}
 		if r, _ := n.leader.get(); r != nil {
 			s.Differing = n.adapter.Differing()
 			s.Sessions = r.leader.Sessions()

@@ -43,6 +43,7 @@ type sample struct {
 // collect runs one round: it deletes garbage blobs that are older than Grace on all nodes, and
 // removes them from the metadata.
 func (k *Keeper) collect(ctx context.Context) roundResult {
+	k.logDeletions()
 	term, leads := k.cfg.Meta.Leader()
 	if !leads {
 		k.collector = collector{}

@@ -111,6 +111,7 @@ type Keeper struct {
 	heals    catalog.Labels
 	repairs  catalog.Labels
 	parities catalog.Labels
+	logged   deletionsLogged
 	counts   counts
 
 	decided    chan decision // limited; if it is full, a sweep is requested instead
@@ -148,7 +149,7 @@ type Keeper struct {
 // Counts says what a Keeper has done since it was started.
 type Counts struct {
 	Committed uint64 // staged copies that became live
-	Dropped   uint64 // staged copies that were deleted
+	Dropped   uint64 // copies that were deleted because the metadata does not need them here
 	Collected uint64 // garbage blobs deleted from the metadata, as the leader
 	Repaired  uint64 // copies made on other nodes, as the leader
 	Healed    uint64 // missing or damaged copies of this node that were replaced

@@ -23,7 +23,8 @@ import (
 const fsckLong = `Checks the whole filesystem while it is in use. The command finds
 
     * copies of file data that are missing on a node, or differ from the metadata
-    * data that has fewer copies than it should have, or none any more; then it names the files
+    * data that has fewer copies than it should have, or none any more; then it names the files,
+      also those in snapshots
     * contradictions in the metadata
 
 It also counts copies that are not needed any more. These are no problem: the nodes delete them
@@ -180,6 +181,16 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 		line("Files that cannot be read completely:")
 		for _, path := range r.Metadata.Files {
 			line("    %q", path)
+		}
+	}
+	if len(r.Metadata.SnapshotFiles) > 0 {
+		line("Files in snapshots that cannot be read completely:")
+		for _, path := range r.Metadata.SnapshotFiles {
+			line("    %q", path)
+		}
+		line("These snapshots keep such files until they are removed (dfs snapshot rm); backups do not need them:")
+		for _, name := range r.Metadata.Snapshots {
+			line("    %q", name)
 		}
 	}
 	if r.Clean() {

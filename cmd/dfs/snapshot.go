@@ -105,12 +105,22 @@ func (a *admin) snapshotLsCommand() *cobra.Command {
 
 func writeSnapshots(w io.Writer, list []fs.Snapshot, schedule fs.SnapshotSchedule) error {
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NAME\tMADE\t\tONLY HERE")
+	fmt.Fprintln(t, "NAME\tMADE\t\tONLY HERE\tORIGIN")
 	for _, s := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()), humanize.IBytes(s.Bytes))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()), humanize.IBytes(s.Bytes), snapshotOrigin(&s))
 	}
 	fmt.Fprintln(t)
 	return errors.Join(t.Flush(), writeSchedule(w, schedule))
+}
+
+func snapshotOrigin(s *fs.Snapshot) string {
+	switch {
+	case s.Origin.Automatic():
+		return "schedule"
+	case s.By != "":
+		return fmt.Sprintf("%s, by %s", s.Origin, s.By)
+	}
+	return dash(string(s.Origin))
 }
 
 func writeSchedule(w io.Writer, s fs.SnapshotSchedule) error {
@@ -192,5 +202,9 @@ func (a *admin) snapshotScheduleCommand() *cobra.Command {
 
 const snapshotScheduleLong = `Show or set how many automatic snapshots are kept.
 
-The cluster makes a snapshot every hour and every day, and removes the oldest ones. While a disk is
-nearly full, it removes automatic snapshots earlier, because they keep the space of deleted files.`
+The cluster makes a snapshot every hour and every day, and removes the oldest ones. It never
+removes a snapshot that somebody else has made, whatever its name is.
+
+Snapshots keep the space of deleted files. So while too few nodes have free space for all replicas, or
+a node has none for metadata, the cluster makes no snapshots, and removes automatic ones early if that
+frees space. The leader logs each removal, and "dfs status" shows the last ones.`

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -20,7 +22,7 @@ func (a *admin) statusCommand() *cobra.Command {
 	asJSON := false
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the cluster on one screen: problems, nodes, mounts, blobs",
+		Short: "Show the cluster on one screen: problems, nodes, mounts, blobs, snapshots",
 		Long: `Shows the cluster according to the node that the first line names after "seen by". Problems follow
 in the next lines, the worst first. Without a majority the first line says NO QUORUM, and the rest
 is the last state that the node knows.`,
@@ -51,6 +53,8 @@ func writeStatus(w io.Writer, s *fs.Status) error {
 	writeNodes(out, s)
 	writeSessions(out, s.Sessions)
 	writeBlobs(out, s)
+	writeSnapshotsStatus(out, s)
+	writeDeletions(out, s)
 	writeRelocation(out, s)
 	_, err := io.WriteString(w, out.String())
 	return err
@@ -166,12 +170,41 @@ func writeSessions(out *strings.Builder, sessions []fs.SessionStatus) {
 func writeBlobs(out *strings.Builder, s *fs.Status) {
 	b := s.Blobs
 	fmt.Fprintf(out, "\n%s inodes; %s blobs of %s, %s of it in files; %d replicas, at least %s\n", humanize.Comma(int64(s.Inodes)),
-		humanize.Comma(int64(b.Count)), humanize.IBytes(b.Bytes), humanize.IBytes(b.LiveBytes), s.Replicas, minReplicas(s))
+		humanize.Comma(int64(b.Count)), humanize.IBytes(b.Bytes), humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes), s.Replicas, minReplicas(s))
 	if b.CodedBytes > 0 {
 		fmt.Fprintf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
 	}
 	fmt.Fprintf(out, "%d blobs lack replicas; %d are garbage and will be deleted; log applied to %d of %d; feature level %d\n",
 		b.UnderReplicated, b.Garbage, s.Applied, s.Commit, s.Level)
+}
+
+// writeSnapshotsStatus counts the snapshots, and names the last ones that the cluster has removed.
+func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
+	if n := &s.Snapshots; n.Manual+n.Automatic > 0 {
+		fmt.Fprintf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n", n.Manual, n.Automatic, humanize.IBytes(n.Bytes))
+	}
+	for _, early := range []bool{false, true} {
+		list := slices.DeleteFunc(slices.Clone(s.Snapshots.Expired), func(e fs.ExpiredSnapshot) bool { return e.Early != early })
+		if len(list) == 0 {
+			continue
+		}
+		last, how := list[len(list)-1], "removed"
+		if early {
+			how = "removed EARLY"
+		}
+		fmt.Fprintf(out, "snapshot %s was %s at %s, because %s", last.Name, how, last.Time.Std().Format(time.DateTime), last.Reason)
+		if early && len(list) > 1 {
+			fmt.Fprintf(out, "; --json lists %d before it", len(list)-1)
+		}
+		fmt.Fprintln(out)
+	}
+}
+
+// writeDeletions says what the answering node has deleted by itself.
+func writeDeletions(out *strings.Builder, s *fs.Status) {
+	if u := &s.Upkeep; u.Collected+u.Dropped > 0 {
+		fmt.Fprintf(out, "since its start, %s has deleted %d blobs that nothing uses, and %d copies that it does not need to keep\n", s.Node, u.Collected, u.Dropped)
+	}
 }
 
 // minReplicas returns how many copies fsync waits for, and how many it should wait for if that

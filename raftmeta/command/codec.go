@@ -158,6 +158,10 @@ func newCommand(k kind) Command {
 		return &SkipIDs{}
 	case kindCreateSnapshot:
 		return &CreateSnapshot{}
+	case kindMakeSnapshot:
+		return &MakeSnapshot{}
+	case kindExpireSnapshot:
+		return &ExpireSnapshot{}
 	case kindRemoveSnapshot:
 		return &RemoveSnapshot{}
 	case kindForgetHistory:
@@ -268,6 +272,13 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	case *CreateSnapshot:
 		c.String(&m.Name)
 		wire.Int(c, &m.Time)
+	case *MakeSnapshot:
+		c.String(&m.Name)
+		wire.Int(c, &m.Time)
+		c.String((*string)(&m.Origin))
+		c.String(&m.By)
+	case *ExpireSnapshot:
+		WireExpiredSnapshot(c, &m.ExpiredSnapshot)
 	case *RemoveSnapshot:
 		c.String(&m.Name)
 	case *ForgetHistory:
@@ -341,6 +352,14 @@ func wireResult(c *wire.Coder, r *fs.TxResult) {
 func WireSnapshotSchedule(c *wire.Coder, s *fs.SnapshotSchedule) {
 	wire.Int(c, &s.Hourly)
 	wire.Int(c, &s.Daily)
+}
+
+// WireExpiredSnapshot encodes or decodes the removal of an automatic snapshot.
+func WireExpiredSnapshot(c *wire.Coder, e *fs.ExpiredSnapshot) {
+	c.String(&e.Name)
+	wire.Int(c, &e.Time)
+	c.String(&e.Reason)
+	c.Bool(&e.Early)
 }
 
 // WireAccount encodes or decodes an account without its name.

@@ -126,6 +126,8 @@ var goldenCommands = []string{
 	"20010201",
 	"21022f700203322b31017a026f6e01",
 	"22010102030803" + "6f6666" + "017a03" + "6f6666" + "01",
+	"23016e02056461696c790162",
+	"24016e02017201",
 }
 
 const zeros31 = "00000000000000000000000000000000000000000000000000000000000000"
@@ -164,7 +166,7 @@ func TestDecode_TruncatedOrTooLongInputIsMalformed(t *testing.T) {
 func TestDecode_NewerCommandsAreUnknown(t *testing.T) {
 	for name, data := range map[string][]byte{
 		"kind 0":    {0},
-		"kind 35":   {35},
+		"kind 100":  {100},
 		"kind 255":  {255, 1},
 		"operation": Encode(&Tx{fs.Tx{Ops: []fs.Op{&fs.Remap{}}}}),
 	} {

@@ -120,7 +120,20 @@ type DrainNode struct {
 	Drain bool
 }
 
-// CreateSnapshot makes a snapshot of the whole tree. It needs feature level 4.
+// MakeSnapshot makes a snapshot of the whole tree, and records who has made it. It needs feature
+// level 8.
+type MakeSnapshot struct {
+	Name   string
+	Time   fs.Time
+	Origin fs.SnapshotOrigin
+	By     string // see fs.Snapshot
+}
+
+// ExpireSnapshot is RemoveSnapshot for an automatic snapshot that the cluster removes by itself. It
+// needs feature level 8.
+type ExpireSnapshot struct{ fs.ExpiredSnapshot }
+
+// CreateSnapshot is MakeSnapshot without an origin. It needs feature level 4.
 type CreateSnapshot struct {
 	Name string
 	Time fs.Time
@@ -258,6 +271,8 @@ const (
 	kindDissolveStripe
 	kindSetPolicy
 	kindSetBlobPolicies
+	kindMakeSnapshot
+	kindExpireSnapshot
 )
 
 func (*MakeStripe) kind() kind     { return kindMakeStripe }
@@ -272,6 +287,8 @@ func (*RemoveAccount) kind() kind { return kindRemoveAccount }
 
 func (*ScheduleSnapshots) kind() kind { return kindScheduleSnapshots }
 
+func (*MakeSnapshot) kind() kind   { return kindMakeSnapshot }
+func (*ExpireSnapshot) kind() kind { return kindExpireSnapshot }
 func (*CreateSnapshot) kind() kind { return kindCreateSnapshot }
 func (*RemoveSnapshot) kind() kind { return kindRemoveSnapshot }
 func (*ForgetHistory) kind() kind  { return kindForgetHistory }

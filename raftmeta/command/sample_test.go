@@ -72,6 +72,8 @@ func commands() []Command {
 		&DissolveStripe{Stripe: fs.BlobID{Session: 1, Counter: 2}, End: true},
 		&SetPolicy{Path: "/p", Policy: fs.Policy{Replicas: 1, Code: "2+1", Placement: "z", Compress: "on"}, Remove: true},
 		&SetBlobPolicies{Began: 1, Blobs: []BlobPolicy{{Blob: fs.BlobID{Session: 2, Counter: 3}, Policy: fs.Policy{Replicas: 4, Code: "off", Placement: "z", Compress: "off"}}}, Done: true},
+		&MakeSnapshot{Name: "n", Time: 1, Origin: fs.OriginDaily, By: "b"},
+		&ExpireSnapshot{fs.ExpiredSnapshot{Name: "n", Time: 1, Reason: "r", Early: true}},
 	}
 }
 

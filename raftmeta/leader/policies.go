@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +40,10 @@ type policyScanner struct {
 	l     *Leader
 	scan  *state.PolicyScan // nil: none is in progress
 	ended time.Time         // when the last one ended
+	// holding lists the snapshots at the beginning of the last scan. If some blobs have needed more for
+	// their sake (held), the removal of one of them makes another scan due.
+	holding []fs.Snapshot
+	held    bool
 }
 
 // applyPolicies makes policy scans whenever they are due. They take at most a quarter of the time of
@@ -64,8 +69,11 @@ func (s *policyScanner) step() error {
 	var results *command.SetBlobPolicies
 	err := s.l.local(func(now *snapshot) error {
 		if s.scan == nil {
-			raised, lowered, err := now.PolicyScanDue()
-			if err != nil || !raised && (!lowered || time.Since(s.ended) < policyScanRest) {
+			due, err := s.isDue(now)
+			if err != nil || !due {
+				return err
+			}
+			if s.holding, err = now.Snapshots(false); err != nil {
 				return err
 			}
 			s.scan = state.NewPolicyScan(now.index, 0)
@@ -80,12 +88,30 @@ func (s *policyScanner) step() error {
 		}
 	}
 	if err != nil || results != nil && results.Done {
+		s.held = s.scan != nil && s.scan.HeldBySnapshots()
 		s.scan, s.ended = nil, time.Now()
 	}
 	if errors.Is(err, fs.ErrStale) { // a policy was changed meanwhile; the next scan is due at once
 		return nil
 	}
 	return err
+}
+
+// isDue reports whether a scan should begin.
+func (s *policyScanner) isDue(now *snapshot) (bool, error) {
+	raised, lowered, err := now.PolicyScanDue()
+	if err != nil || raised || time.Since(s.ended) < policyScanRest {
+		return raised, err
+	}
+	if lowered || !s.held {
+		return lowered, nil
+	}
+	if busy, err := now.QuotaScanning(); err != nil || busy {
+		return false, err
+	}
+	list, err := now.Snapshots(false)
+	// New snapshots come last, so the old ones all exist if the list begins with them.
+	return len(list) < len(s.holding) || !slices.Equal(list[:len(s.holding)], s.holding), err
 }
 
 func aboutPolicy(what, path string, err error) error {

@@ -5269,7 +5269,6 @@ type Activity struct {
 	ReadBytes     uint64                 `protobuf:"varint,5,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`
 	WriteBytes    uint64                 `protobuf:"varint,6,opt,name=write_bytes,json=writeBytes,proto3" json:"write_bytes,omitempty"`
 	LostFiles     uint64                 `protobuf:"varint,7,opt,name=lost_files,json=lostFiles,proto3" json:"lost_files,omitempty"`
-	LostNames     []byte                 `protobuf:"bytes,8,opt,name=lost_names,json=lostNames,proto3" json:"lost_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5351,13 +5350,6 @@ func (x *Activity) GetLostFiles() uint64 {
 		return x.LostFiles
 	}
 	return 0
-}
-
-func (x *Activity) GetLostNames() []byte {
-	if x != nil {
-		return x.LostNames
-	}
-	return nil
 }
 
 type NodeStatus struct {
@@ -8524,7 +8516,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"scrub_done\x18\b \x01(\x01R\tscrubDone\x12\x1c\n" +
 	"\tcollected\x18\t \x01(\x04R\tcollected\x12\x18\n" +
 	"\adropped\x18\n" +
-	" \x01(\x04R\adropped\"\xee\x01\n" +
+	" \x01(\x04R\adropped\"\xcf\x01\n" +
 	"\bActivity\x12\x10\n" +
 	"\x03ops\x18\x01 \x01(\x04R\x03ops\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1d\n" +
@@ -8536,9 +8528,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\vwrite_bytes\x18\x06 \x01(\x04R\n" +
 	"writeBytes\x12\x1d\n" +
 	"\n" +
-	"lost_files\x18\a \x01(\x04R\tlostFiles\x12\x1d\n" +
-	"\n" +
-	"lost_names\x18\b \x01(\fR\tlostNames\"\xf3\x01\n" +
+	"lost_files\x18\a \x01(\x04R\tlostFiles\"\xf3\x01\n" +
 	"\n" +
 	"NodeStatus\x12)\n" +
 	"\x04info\x18\x01 \x01(\v2\x15.dfs.meta.v1.NodeInfoR\x04info\x12\x14\n" +

@@ -7,12 +7,12 @@ import (
 
 func toActivity(a fs.Activity) *metapb.Activity {
 	return &metapb.Activity{Ops: a.Ops, Errors: a.Errors, BusyNanos: a.BusyNanos, InFlight: a.InFlight,
-		ReadBytes: a.ReadBytes, WriteBytes: a.WriteBytes, LostFiles: a.LostFiles, LostNames: []byte(a.LostNames)}
+		ReadBytes: a.ReadBytes, WriteBytes: a.WriteBytes, LostFiles: a.LostFiles}
 }
 
 func fromActivity(a *metapb.Activity) fs.Activity {
 	return fs.Activity{Ops: a.GetOps(), Errors: a.GetErrors(), BusyNanos: a.GetBusyNanos(), InFlight: a.GetInFlight(),
-		ReadBytes: a.GetReadBytes(), WriteBytes: a.GetWriteBytes(), LostFiles: a.GetLostFiles(), LostNames: string(a.GetLostNames())}
+		ReadBytes: a.GetReadBytes(), WriteBytes: a.GetWriteBytes(), LostFiles: a.GetLostFiles()}
 }
 
 func toRaft(r *fs.RaftStatus) *metapb.RaftReply {

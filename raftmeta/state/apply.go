@@ -99,7 +99,11 @@ func (c *change) applyOther(cmd command.Command, answer *Answer) (err error) {
 	case *command.SkipIDs:
 		err = c.skipIDs()
 	case *command.CreateSnapshot:
-		err = c.createSnapshot(m)
+		err = c.createSnapshot(&snapshotRecord{name: m.Name, time: m.Time})
+	case *command.MakeSnapshot:
+		err = c.makeSnapshot(m)
+	case *command.ExpireSnapshot:
+		err = c.expireSnapshot(m)
 	case *command.RemoveSnapshot:
 		err = c.removeSnapshot(m)
 	case *command.ForgetHistory:

@@ -142,6 +142,8 @@ func (a *audit) global(key, value []byte) error {
 		return decode(value, a.accounting)
 	case keyPolicies:
 		return decode(value, &a.policies)
+	case keyExpiries:
+		return decode(value, &expiries{})
 	case keySchedule:
 		return decode(value, &schedule{})
 	}

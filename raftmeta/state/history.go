@@ -127,13 +127,37 @@ type snapshotRecord struct {
 	name    string
 	time    fs.Time
 	removed bool
+	origin  fs.SnapshotOrigin // empty: it was not recorded
+	by      string
 }
 
 func (r *snapshotRecord) wire(c *wire.Coder) {
 	c.String(&r.name)
 	wire.Int(c, &r.time)
 	c.Bool(&r.removed)
+	// Only records of version 2 have these fields.
+	if c.Decoding() && c.Left() > 0 || r.origin != "" {
+		c.String((*string)(&r.origin))
+		c.String(&r.by)
+	}
 }
+
+func (r *snapshotRecord) version() byte {
+	if r.origin != "" {
+		return 2
+	}
+	return recordVersion
+}
+
+// madeBy returns the origin of the snapshot, whether it was recorded or not.
+func (r *snapshotRecord) madeBy() fs.SnapshotOrigin {
+	if r.origin == "" {
+		return fs.OriginByName(r.name, r.time)
+	}
+	return r.origin
+}
+
+func (r *snapshotRecord) isAutomatic() bool { return r.madeBy().Automatic() }
 
 // numberedSnapshot is a snapshotRecord with its number.
 type numberedSnapshot struct {
@@ -156,13 +180,23 @@ func snapshots(r Reader, from fs.SnapshotID) (list []numberedSnapshot, err error
 	return list, err
 }
 
+func (c *change) makeSnapshot(m *command.MakeSnapshot) error {
+	if c.n.level < LevelSnapshotOrigins {
+		return refuse(fs.ErrNotSupported)
+	}
+	if m.Origin != fs.OriginManual && !m.Origin.Automatic() {
+		return refuse(fs.ErrInvalid)
+	}
+	return c.createSnapshot(&snapshotRecord{name: m.Name, time: m.Time, origin: m.Origin, by: m.By})
+}
+
 // createSnapshot makes a snapshot of the present tree. Nothing is copied: from now on, changes keep the
 // old values.
-func (c *change) createSnapshot(m *command.CreateSnapshot) error {
+func (c *change) createSnapshot(r *snapshotRecord) error {
 	if c.n.level < LevelSnapshots {
 		return refuse(fs.ErrNotSupported)
 	}
-	if err := checkName(m.Name); err != nil {
+	if err := checkName(r.name); err != nil {
 		return err
 	}
 	list, err := snapshots(c.kv, 0)
@@ -170,7 +204,7 @@ func (c *change) createSnapshot(m *command.CreateSnapshot) error {
 		return err
 	}
 	for _, s := range list {
-		if s.name == m.Name && !s.removed {
+		if s.name == r.name && !s.removed {
 			return refuse(fs.ErrExist)
 		}
 	}
@@ -179,7 +213,7 @@ func (c *change) createSnapshot(m *command.CreateSnapshot) error {
 	}
 	c.n.lastSnapshot++
 	c.n.newest = c.n.lastSnapshot
-	return c.kv.Set(snapshotKey(c.n.newest), encode(&snapshotRecord{name: m.Name, time: m.Time}))
+	return c.kv.Set(snapshotKey(c.n.newest), encode(r))
 }
 
 // removeSnapshot marks a snapshot as removed. forgetHistory does the rest.

@@ -9,7 +9,7 @@ import (
 // The first byte of a key is its kind. All keys lie in [keysFrom, keysTo). A store may have keys of
 // its own outside that range, which Digest and Check ignore.
 const (
-	keyGlobal          = '!' // !accounting, !config, !counters, !policies, !schedule
+	keyGlobal          = '!' // !accounting, !config, !counters, !expiries, !policies, !schedule
 	keyXattr           = 'a' // a<ino><name>
 	keyBlob            = 'b' // b<session><counter>
 	keyCookie          = 'c' // c<dir><cookie>
@@ -39,6 +39,7 @@ const (
 	keyCounters        = "!counters"
 
 	keyAccounting = "!accounting"
+	keyExpiries   = "!expiries"
 	keyPolicies   = "!policies"
 	keySchedule   = "!schedule"
 )

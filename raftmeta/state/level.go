@@ -37,8 +37,13 @@ const (
 	// LevelStorageOnly allows members that do not hold the metadata.
 	LevelStorageOnly = 7
 
-	// LevelSnapshotOrigins records which snapshots the schedule has made, and why it removes one.
+	// LevelSnapshotOrigins adds command.MakeSnapshot and command.ExpireSnapshot.
 	LevelSnapshotOrigins = 8
+	// levelSnapshotPolicies applies policies to the blobs of snapshots, and to blobs that are cloned
+	// from a snapshot after the last policy has gone.
+	levelSnapshotPolicies = 8
+	// LevelFlushMounts says that every leader can flush the mounts for a backup.
+	LevelFlushMounts = 8
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelSnapshotOrigins
@@ -71,6 +76,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelStripes
 	case *command.SetPolicy, *command.SetBlobPolicies:
 		needs = LevelPolicies
+	case *command.MakeSnapshot, *command.ExpireSnapshot:
+		needs = LevelSnapshotOrigins
 	default:
 		return nil
 	}
@@ -103,6 +110,9 @@ func (v View) Level() (uint64, error) {
 func (c *change) raiseLevel(m *command.RaiseLevel) error {
 	if err := checkLevel(m.Level); err != nil {
 		return err
+	}
+	if c.n.level < levelSnapshotPolicies && m.Level >= levelSnapshotPolicies && c.policies.raised > 0 && c.n.lastSnapshot > 0 {
+		c.raisePolicies() // earlier scans did not look at snapshots
 	}
 	c.n.level = max(c.n.level, m.Level)
 	return nil

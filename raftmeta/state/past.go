@@ -173,7 +173,7 @@ func (v View) Snapshots(sizes bool) ([]fs.Snapshot, error) {
 		if s.removed {
 			continue
 		}
-		one := fs.Snapshot{ID: s.id, Name: s.name, Time: s.time}
+		one := fs.Snapshot{ID: s.id, Name: s.name, Time: s.time, Origin: s.madeBy(), By: s.by}
 		if sizes {
 			if one.Bytes, err = v.ownBytes(s.id, older); err != nil {
 				return nil, err

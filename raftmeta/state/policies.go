@@ -69,7 +69,8 @@ func resultingPolicy(each func(func(*account) error) error) (p fs.Policy, err er
 
 // coverFile makes sure that a blob has at least the policy of a file that maps it.
 func (c *change) coverFile(b *blob, i *inode) error {
-	if !c.policies.matter() {
+	// A blob of a snapshot keeps its policy when the last directory with a policy is removed.
+	if !c.policies.matter() && (b.Policy.IsZero() || c.n.level < levelSnapshotPolicies) {
 		return nil
 	}
 	p, err := c.treePolicy(i.tree)

@@ -138,7 +138,7 @@ func (c *cluster) scanPolicies(want int, before ...func()) {
 	}
 	scan := state.NewPolicyScan(c.index, 0)
 	for steps := 0; ; steps++ {
-		if steps == 2 { // the blobs and the files are read
+		if steps == 2 { // the blobs and the present files are read
 			for _, fn := range before {
 				fn()
 			}

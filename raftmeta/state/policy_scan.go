@@ -12,9 +12,9 @@ const (
 	blobPoliciesMax = 1024
 )
 
-// PolicyScan finds the blobs whose policies are not those of the files that map them. It examines
-// the blob table in parts, and reads all extents for each part. The leader makes a PolicyScan in
-// small steps, while the state changes.
+// PolicyScan finds the blobs whose policies are not those of the files that map them, now or in
+// a snapshot. It examines the blob table in parts, and reads all extents for each part. The leader
+// makes a PolicyScan in small steps, while the state changes.
 type PolicyScan struct {
 	began uint64 // Raft index
 	part  int
@@ -30,12 +30,27 @@ type PolicyScan struct {
 	// The inode whose extents are being read.
 	ino    fs.Ino
 	policy fs.Policy
+
+	history         historyCursor
+	heldBySnapshots bool
 }
 
 // filePolicy joins the policies of the files that map a blob.
 type filePolicy struct {
 	fs.Policy
-	found bool // a file maps the blob
+	found bool // a file maps the blob, and Policy is valid
+	keep  bool // the policy of a file is unknown, so the blob must not get less than it has
+}
+
+// add joins the policy of another file.
+func (w *filePolicy) add(other filePolicy, replicas int) {
+	w.keep = w.keep || other.keep
+	switch {
+	case other.found && w.found:
+		w.Policy = w.Join(other.Policy, replicas)
+	case other.found:
+		w.Policy, w.found = other.Policy, true
+	}
 }
 
 type scanPhase int
@@ -43,6 +58,7 @@ type scanPhase int
 const (
 	scanBlobs scanPhase = iota
 	scanFiles
+	scanHistory
 	scanResults
 )
 
@@ -58,17 +74,19 @@ func NewPolicyScan(began uint64, part int) *PolicyScan {
 // Next looks at up to limit records. It returns a command if there are results. The scan is complete
 // when a command with Done has been applied.
 func (s *PolicyScan) Next(v View, limit int) (*command.SetBlobPolicies, error) {
+	config, _, err := v.Config()
+	if err != nil {
+		return nil, err
+	}
 	switch s.phase {
 	case scanBlobs:
 		return nil, s.readBlobs(v, limit)
 	case scanFiles:
-		config, _, err := v.Config()
-		if err != nil {
-			return nil, err
-		}
 		return nil, s.readExtents(v, limit, config.Replicas)
+	case scanHistory:
+		return nil, s.readHistory(v, limit, config.Replicas)
 	}
-	return s.results(v, min(limit, blobPoliciesMax))
+	return s.results(v, min(limit, blobPoliciesMax), config.Replicas)
 }
 
 func (s *PolicyScan) readBlobs(v View, limit int) error {
@@ -104,22 +122,19 @@ func (s *PolicyScan) readExtents(v View, limit, replicas int) error {
 			s.ino = fs.Ino(ino)
 			s.policy, err = v.policyOf(s.ino)
 		}
-		if !w.found {
-			w.Policy, w.found = s.policy, true
-		}
-		w.Policy = w.Join(s.policy, replicas)
+		w.add(filePolicy{Policy: s.policy, found: true}, replicas)
 		return n < limit, err
 	})
 	// The inode may go to another tree before the next step.
 	if s.ino = 0; n < limit {
-		s.phase, s.written = scanResults, s.past
+		s.phase, s.history = scanHistory, historyCursor{snapshot: fs.SnapshotIDMax}
 	}
 	return err
 }
 
-// results returns the next blobs whose policies have to be changed. Blobs that no file maps keep
-// theirs: they belong to snapshots, or are parity.
-func (s *PolicyScan) results(v View, limit int) (*command.SetBlobPolicies, error) {
+// results returns the next blobs whose policies have to be changed. Blobs that no file maps, such as
+// parity, keep theirs.
+func (s *PolicyScan) results(v View, limit, replicas int) (*command.SetBlobPolicies, error) {
 	m, n := &command.SetBlobPolicies{Began: s.began}, 0
 	err := v.each(keyBlob, blobKey(keyBlob, s.written), func(key, value []byte) (bool, error) {
 		id, err := keyBlobID(key)
@@ -132,6 +147,9 @@ func (s *PolicyScan) results(v View, limit int) (*command.SetBlobPolicies, error
 			b, err := DecodeBlob(value)
 			if err != nil {
 				return false, err
+			}
+			if w.keep {
+				w.Policy = w.Join(b.Policy, replicas)
 			}
 			if b.Policy != w.Policy {
 				m.Blobs = append(m.Blobs, command.BlobPolicy{Blob: id, Policy: w.Policy})

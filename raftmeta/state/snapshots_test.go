@@ -20,7 +20,7 @@ import (
 func TestSnapshots_StayAsTheTreeWas(t *testing.T) {
 	runs, steps := 12, 400
 	if testing.Short() {
-		runs = 2
+		runs = 5
 	}
 	compared := 0
 	for seed := range uint64(runs) {

@@ -4,15 +4,15 @@ import "dfs/fs"
 
 // Report is the result of a check. Its JSON form is public.
 type Report struct {
-	Blobs    uint64 // that files need
+	Blobs    uint64 // that files or snapshots need
 	Nodes    []NodeReport
 	Metadata *fs.MetadataReport
 
 	// TooFewCopies counts blobs that have had fewer copies than they should have for a while.
 	TooFewCopies uint64
 	// OnlyOnSilentNodes counts blobs that no node has, apart from nodes that do not answer or were
-	// removed. Lost counts blobs of which no node has an intact copy. Metadata.Files names files
-	// that need one of either.
+	// removed. Lost counts blobs of which no node has an intact copy. Metadata.Files and
+	// Metadata.SnapshotFiles name files that need one of either.
 	OnlyOnSilentNodes uint64
 	Lost              uint64
 

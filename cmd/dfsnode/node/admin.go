@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"dfs/blob/replica"
+	"dfs/cluster/pki"
 	"dfs/fs"
 	"dfs/raftmeta"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
 )
 
 // nodeAdmin is an fs.Admin that adds the activity and repairs of this node to the answers of the
@@ -38,7 +41,11 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	}
 	s.Activity, s.Disks = a.n.metrics.rpc.activity(), a.n.diskStatus(ctx)
 	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Lost, Unknown: k.Unknown, Missing: k.Missing, Whole: k.Whole,
-		ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone}
+		ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone, Collected: k.Collected, Dropped: k.Dropped}
+	s.Certificates = nil
+	if fs.CallerOf(ctx).Owner.Role == string(pki.RoleAdmin) {
+		s.Certificates = a.n.transport.CertificatesSeen()
+	}
 	return s, nil
 }
 
@@ -82,17 +89,50 @@ func (a nodeAdmin) Raft(ctx context.Context) (*fs.RaftStatus, error) {
 // nodeAuditor is an fs.Auditor whose dumps are up to date on every node.
 type nodeAuditor struct{ keeperMeta }
 
-// DumpMetadata implements fs.Auditor. It asks the leader for the commit index, and waits until this
-// node has applied the log up to there.
+// DumpMetadata implements fs.Auditor. It has the leader flush the mounts, and waits until this node has
+// applied what is committed then.
 func (a nodeAuditor) DumpMetadata(ctx context.Context, to io.Writer) error {
-	index, err := a.Committed(ctx)
-	if err == nil {
-		err = a.n.catalog.Local.Reach(ctx, index)
+	if err := raftmeta.MayDump(ctx); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := a.catchUp(ctx); err != nil { // for the feature level
+		return err
+	}
+	if err := a.flushMounts(ctx); err != nil {
+		return fmt.Errorf("wait until the mounts have stored what programs have written: %w", err)
+	}
+	if err := a.catchUp(ctx); err != nil {
 		return err
 	}
 	return a.Node.DumpMetadata(ctx, to)
+}
+
+// catchUp waits until this node has applied everything that was committed before the call.
+func (a nodeAuditor) catchUp(ctx context.Context) error {
+	index, err := a.Committed(ctx)
+	if err != nil {
+		return err
+	}
+	return a.n.catalog.Local.Reach(ctx, index)
+}
+
+// flushTimeout bounds how long a dump waits for mounts that have much to flush, or that hang.
+const flushTimeout = 5 * time.Minute
+
+// flushMounts does nothing while the leader may run an older version. The dump has the feature level, so
+// its reader can tell.
+func (a nodeAuditor) flushMounts(ctx context.Context) error {
+	s, err := a.Status(ctx)
+	if err != nil || s.Level < state.LevelFlushMounts {
+		return err
+	}
+	var peers []string
+	for i := range s.Nodes {
+		if s.Nodes[i].Voter {
+			peers = append(peers, s.Nodes[i].Addr)
+		}
+	}
+	return a.n.atLeaderOf(peers, flushTimeout, func(c *metarpc.Client) error { return c.FlushMounts(ctx) })
 }
 
 // keeperCounts returns what the keeper has done. All counts are zero before the node is a member.

@@ -1,0 +1,242 @@
+package leader
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+// scheduleEvery is how often the leader looks whether a snapshot is due.
+const scheduleEvery = time.Minute
+
+// scheduler makes automatic snapshots and removes old ones.
+type scheduler struct {
+	l *Leader
+	// shortSince is the Raft index at which the leader has first seen the shortage of space after the
+	// last removal; 0: there is no shortage. Garbage up to there is space that is about to be freed.
+	shortSince uint64
+	paused     bool // no snapshots are made, because of a shortage
+	hurried    bool // for tests: since the cluster was formed, each hour has taken five seconds
+}
+
+func (l *Leader) followSchedule() {
+	s := scheduler{l: l}
+	every := scheduleEvery
+	if l.cfg.Faults.At("schedule.hurry") != nil {
+		every, s.hurried = time.Second/2, true
+	}
+	retry.Every(l.ctx, every, func() {
+		if err := s.step(time.Now()); err != nil && l.ctx.Err() == nil {
+			l.logger.Warn("cannot make or remove an automatic snapshot; trying again", "err", err)
+		}
+	})
+}
+
+// step does what is due. It makes snapshots before it looks for old ones, so a snapshot goes only
+// after its successor exists.
+func (s *scheduler) step(now time.Time) error {
+	p, err := s.readPlan()
+	if err != nil || p.level < state.LevelSnapshots {
+		return err
+	}
+	if formed := p.config.Created.Std(); s.hurried {
+		now = formed.Add(720 * now.Sub(formed))
+	}
+	short := findShortage(s.l.logSpace.full.Load(), s.l.log.Nodes().Nodes, p.config.Replicas)
+	s.setPaused(short)
+	var failed error
+	if !s.paused {
+		for _, origin := range p.due(now) {
+			failed = errors.Join(failed, s.create(origin, now))
+		}
+		if p, err = s.readPlan(); err != nil {
+			return errors.Join(failed, err)
+		}
+	}
+	old := p.surplus()
+	if s.paused && len(old) == 0 {
+		old, err = s.toFreeSpace(short)
+		failed = errors.Join(failed, err)
+	}
+	for _, e := range old {
+		e.Time, s.shortSince = fs.TimeOf(now), 0
+		failed = errors.Join(failed, s.expire(e, p.level))
+	}
+	return failed
+}
+
+func (s *scheduler) setPaused(short shortage) {
+	paused := short != shortage{}
+	switch {
+	case paused && !s.paused:
+		s.l.logger.Warn("no automatic snapshots are made until there is more space", "reason", short.reason)
+	case !paused && s.paused:
+		s.l.logger.Info("there is space for automatic snapshots again")
+		s.shortSince = 0
+	}
+	s.paused = paused
+}
+
+func (s *scheduler) create(origin fs.SnapshotOrigin, now time.Time) error {
+	name := string(origin) + "-" + now.Format(fs.SnapshotTimeFormat)
+	if err := s.l.makeSnapshot(s.l.ctx, &command.MakeSnapshot{Name: name, Time: fs.TimeOf(now), Origin: origin}); err != nil {
+		return fmt.Errorf("create snapshot %q: %w", name, err)
+	}
+	return nil
+}
+
+func (s *scheduler) expire(e fs.ExpiredSnapshot, level uint64) error {
+	var cmd command.Command = &command.ExpireSnapshot{ExpiredSnapshot: e}
+	if level < state.LevelSnapshotOrigins {
+		cmd = &command.RemoveSnapshot{Name: e.Name}
+	}
+	if _, err := s.l.change(s.l.ctx, cmd); err != nil {
+		return fmt.Errorf("remove snapshot %q because %s: %w", e.Name, e.Reason, err)
+	}
+	if e.Early {
+		s.l.logger.Warn("removed an automatic snapshot early, to free space", "snapshot", e.Name, "reason", e.Reason)
+	} else {
+		s.l.logger.Info("removed an automatic snapshot", "snapshot", e.Name, "reason", e.Reason)
+	}
+	return nil
+}
+
+// toFreeSpace returns the snapshot to remove early. There is none while the space of earlier removals
+// is still being freed, or if no removal would free any.
+func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err error) {
+	err = s.l.local(func(v *snapshot) error {
+		if forgetting, err := v.ForgettingHistory(); err != nil || forgetting {
+			s.shortSince = 0
+			return err
+		}
+		if s.shortSince == 0 {
+			s.shortSince = v.index
+		}
+		if garbage, err := v.HasGarbageUpTo(s.shortSince); err != nil || garbage {
+			return err
+		}
+		name, err := v.OldestToFreeSpace(short.metadata)
+		if name != "" {
+			old = []fs.ExpiredSnapshot{{Name: name, Reason: short.reason, Early: true}}
+		}
+		return err
+	})
+	return old, err
+}
+
+// shortage describes why the cluster is nearly full. It is zero if there is enough space.
+type shortage struct {
+	reason   string
+	metadata bool // space for metadata is short; otherwise that for file data
+}
+
+// findShortage needs measured evidence: a node that takes no blobs may also be drained, or have a disk
+// that hangs or has failed. metaFull is a member without space for metadata, or nil.
+func findShortage(metaFull *fs.NodeID, nodes []fs.NodeInfo, replicas int) shortage {
+	var full []string
+	others := 0
+	for _, n := range nodes {
+		alive := n.State == fs.NodeAlive
+		switch {
+		case metaFull != nil && alive && n.Load.MetaFull:
+			return shortage{fmt.Sprintf("node %s has no space for metadata", n.ID), true}
+		case n.Draining:
+		case alive && isNearlyFull(&n.Load):
+			full = append(full, string(n.ID))
+		default:
+			others++
+		}
+	}
+	if len(full) == 0 || others >= replicas {
+		return shortage{}
+	}
+	const named = 5
+	if more := len(full) - named; more > 0 {
+		full = append(full[:named], fmt.Sprintf("and %d more nodes", more))
+	}
+	return shortage{reason: "the disks are nearly full on " + strings.Join(full, ", ")}
+}
+
+// isNearlyFull reports whether less than 5 % of a node's space is free. A very small store refuses blobs
+// earlier, when only a few would fit.
+func isNearlyFull(l *fs.Load) bool {
+	const fewBlobs = 6 * fs.BlobMax
+	return l.DiskFreeBytes < l.DiskTotalBytes/20 || l.ReadOnly && l.DiskTotalBytes > 0 && l.DiskFreeBytes < fewBlobs
+}
+
+// plan is the schedule, and the snapshots that exist.
+type plan struct {
+	level    uint64
+	config   state.Config
+	schedule fs.SnapshotSchedule
+	list     []fs.Snapshot
+}
+
+func (s *scheduler) readPlan() (p plan, err error) {
+	err = s.l.local(func(v *snapshot) (err error) {
+		if p.level, err = v.Level(); err != nil {
+			return err
+		}
+		if p.config, _, err = v.Config(); err != nil {
+			return err
+		}
+		if p.schedule, err = v.SnapshotSchedule(); err != nil {
+			return err
+		}
+		p.list, err = v.Snapshots(false)
+		return err
+	})
+	return p, err
+}
+
+// series is the automatic snapshots of one origin.
+type series struct {
+	origin fs.SnapshotOrigin
+	every  time.Duration
+	keep   int
+	list   []fs.Snapshot // oldest first
+}
+
+func (p *plan) series() []series {
+	all := []series{{origin: fs.OriginHourly, every: time.Hour, keep: p.schedule.Hourly}, {origin: fs.OriginDaily, every: 24 * time.Hour, keep: p.schedule.Daily}}
+	for i := range all {
+		for _, s := range p.list {
+			if s.Origin == all[i].origin {
+				all[i].list = append(all[i].list, s)
+			}
+		}
+	}
+	return all
+}
+
+// due returns the origins of the snapshots to be made. The first ones are made an hour and a day after
+// the cluster was formed.
+func (p *plan) due(now time.Time) (due []fs.SnapshotOrigin) {
+	for _, s := range p.series() {
+		last := p.config.Created
+		if len(s.list) > 0 {
+			last = s.list[len(s.list)-1].Time
+		}
+		// The clock may have been ahead when the last one was made.
+		if past := now.Sub(last.Std()); s.keep > 0 && (past >= s.every || past < -s.every) {
+			due = append(due, s.origin)
+		}
+	}
+	return due
+}
+
+// surplus returns the snapshots that are older than those which the schedule keeps.
+func (p *plan) surplus() (old []fs.ExpiredSnapshot) {
+	for _, s := range p.series() {
+		for _, one := range s.list[:max(0, len(s.list)-s.keep)] {
+			old = append(old, fs.ExpiredSnapshot{Name: one.Name, Reason: fmt.Sprintf("the schedule keeps the last %d %s snapshots", s.keep, s.origin)})
+		}
+	}
+	return old
+}

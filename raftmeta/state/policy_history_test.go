@@ -1,0 +1,208 @@
+package state_test
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+	"dfs/raftmeta/state/statetest"
+)
+
+// snapshotOfFile makes the file f (inode 10) in a directory, and then a snapshot. It returns the
+// file's blob.
+func (c *cluster) snapshotOfFile(dir fs.Ino) fs.BlobID {
+	info := c.info(10)
+	c.make(fs.TypeRegular, dir, 10, "f")
+	c.store(10, 0, info)
+	c.do(&command.CreateSnapshot{Name: "monday"})
+	return info.ID
+}
+
+func (c *cluster) removeFile(dir, ino fs.Ino, name string) {
+	c.ok(&fs.Unlink{Parent: dir, Name: name, Time: c.tick()})
+	c.do(&command.Reap{Inos: []fs.Ino{ino}, Extents: 10})
+}
+
+func TestPolicy_OfAFileInASnapshotCounts(t *testing.T) {
+	for name, toScratch := range map[string]func(c *cluster){
+		"copied and deleted": func(c *cluster) {
+			c.make(fs.TypeRegular, 2, 11, "copy")
+			c.ok(&fs.Clone{Src: 10, Dst: 11, Len: 10, Time: c.tick()})
+			c.removeFile(5, 10, "f")
+		},
+		"moved": func(c *cluster) { c.ok(&fs.Rename{Parent: 5, Name: "f", NewParent: 2, NewName: "f", Time: c.tick()}) },
+		"its directory moved, and got a policy": func(c *cluster) {
+			c.dir(6, "later")
+			c.ok(&fs.Rename{Parent: 4, Name: "d", NewParent: 6, NewName: "d", Time: c.tick()})
+			c.do(&command.SetPolicy{Path: "/later", Policy: fs.Policy{Replicas: 1}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := withPolicies(t)
+			c.make(fs.TypeDir, 4, 5, "d")
+			id := c.snapshotOfFile(5)
+			toScratch(c)
+			c.do(&command.CreateSnapshot{Name: "tuesday"})
+			c.scanPolicies(0)
+			c.wants(id, 3)
+			c.do(&command.RemoveSnapshot{Name: "monday"})
+			c.do(&command.ForgetHistory{Records: 1000})
+			c.scanPolicies(1)
+			c.wants(id, 1)
+		})
+	}
+}
+
+func TestPolicy_ReachesDataThatOnlyASnapshotHas(t *testing.T) {
+	c := withPolicies(t)
+	id := c.snapshotOfFile(4)
+	c.removeFile(4, 10, "f")
+	for _, replicas := range []int{4, 2} {
+		c.do(&command.SetPolicy{Path: "/plain", Policy: fs.Policy{Replicas: replicas}})
+		c.scanPolicies(1)
+		c.wants(id, replicas)
+	}
+}
+
+func TestPolicy_OfARemovedDirectoryStaysWithItsSnapshotsOnly(t *testing.T) {
+	for dir, replicas := range map[fs.Ino]int{2: 1, 3: 5} {
+		c := withPolicies(t)
+		id := c.snapshotOfFile(dir)
+		c.removeFile(dir, 10, "f")
+		c.ok(&fs.Rmdir{Parent: 1, Name: "one", Time: c.tick()}, &fs.Rmdir{Parent: 1, Name: "five", Time: c.tick()})
+		c.do(&command.Reap{Inos: []fs.Ino{2, 3}, Extents: 10})
+		c.scanPolicies(0)
+		c.wants(id, replicas)
+		c.make(fs.TypeRegular, 4, 11, "undeleted")
+		c.ok(&fs.Clone{Src: fs.Ino(10).In(1), Dst: 11, Len: 10, Time: c.tick()})
+		c.wants(id, max(replicas, 3))
+	}
+}
+
+func TestUpgrade_MakesAPolicyScanOfTheSnapshotsDue(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.EnableQuotas{})
+	c.do(&command.RaiseLevel{Level: state.LevelPolicies})
+	c.do(&command.SetPolicy{Policy: fs.Policy{Replicas: 2}})
+	c.snapshotOfFile(1)
+	c.scanPolicies(0)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	if raised, _, err := c.view().PolicyScanDue(); err != nil || !raised {
+		t.Errorf("a scan is due: %v, %v", raised, err)
+	}
+}
+
+// Scans run in small steps while random commands change files, policies and snapshots. Whenever no
+// scan is due, a walk through each snapshot must find no file with fewer replicas than it wants.
+func TestPolicies_ReachEveryBlobOfEverySnapshot(t *testing.T) {
+	runs, checked := 60, 0
+	if testing.Short() {
+		runs = 10
+	}
+	for seed := range uint64(runs) {
+		chance := rand.New(rand.NewPCG(seed, 11)).IntN
+		g := statetest.NewGenerator(chance)
+		g.EnableQuotas, g.Remaps, g.QuotaScanInodes = true, true, 8
+		c := &cluster{t: t, kv: state.NewMemory()}
+		var scan *state.PolicyScan
+		for n := range 600 {
+			cmd := g.Next()
+			switch k := chance(48); {
+			case n <= 8:
+				if n == 8 {
+					cmd = &command.RaiseLevel{Level: state.NewestLevel}
+				}
+			case k < 2:
+				cmd = g.Policy()
+			case k < 6:
+				cmd = &command.CreateSnapshot{Name: fmt.Sprint(chance(6))}
+			case k < 8:
+				cmd = &command.RemoveSnapshot{Name: fmt.Sprint(chance(6))}
+			case k < 14:
+				cmd = &command.ForgetHistory{Records: 1 + chance(40)}
+			case k < 22:
+				cmd = &command.QuotaScan{Inodes: 1 + chance(20)}
+			}
+			g.Observe(cmd, c.send(cmd))
+			for range chance(12) {
+				if scan == nil {
+					if busy, err := c.view().QuotaScanning(); err != nil || busy || n <= 8 {
+						break
+					}
+					scan = state.NewPolicyScan(c.index, 1+chance(40))
+				}
+				results, err := scan.Next(c.view(), 1+chance(30))
+				if err != nil {
+					t.Fatalf("seed %d, command %d: %v", seed, n, err)
+				}
+				if results == nil {
+					continue
+				}
+				if err := c.send(results).Err; err != fs.CodeOK || results.Done {
+					if scan = nil; err == fs.CodeOK {
+						checked += c.checkSnapshotReplicas(fmt.Sprintf("seed %d, command %d", seed, n))
+					}
+				}
+			}
+		}
+	}
+	if checked < 1000 {
+		t.Errorf("only %d blobs were checked", checked)
+	}
+}
+
+// checkSnapshotReplicas walks through all snapshots, and returns how many blobs it has looked at. It
+// leaves out removed directories, whose policies are unknown, and files with hard links.
+func (c *cluster) checkSnapshotReplicas(when string) (checked int) {
+	check := func(err error) {
+		if err != nil {
+			c.t.Fatalf("%s: %v", when, err)
+		}
+	}
+	config, _, err := c.view().Config()
+	check(err)
+	trees, err := c.view().Quotas(fs.QuotaID{}, fs.QuotasMax, true)
+	check(err)
+	var walk func(dir fs.Ino, replicas int)
+	walk = func(dir fs.Ino, replicas int) {
+		_, now := dir.Snapshot()
+		then, err := c.view().Whole().Getattr(dir)
+		check(err)
+		if a, err := c.view().Getattr(now); err != nil || a.Btime != then.Btime { // the generator uses numbers again
+			return
+		}
+		if i := slices.IndexFunc(trees, func(q fs.Quota) bool { return q.ID == fs.QuotaID{Number: uint64(now)} }); i >= 0 {
+			replicas = cmp.Or(trees[i].Policy.Replicas, replicas)
+		}
+		list, err := c.view().Whole().Readdir(dir, 0, fs.ReaddirMax)
+		check(err)
+		for _, e := range list.Entries {
+			if e.Attr.IsDir() {
+				walk(e.Attr.Ino, replicas)
+			}
+			if e.Attr.Type != fs.TypeRegular || e.Attr.Nlink > 1 {
+				continue
+			}
+			layout, err := c.view().Whole().Layout(e.Attr.Ino, 0, math.MaxUint64)
+			check(err)
+			for _, info := range layout.Blobs {
+				if p := c.blob(info.ID).Policy; cmp.Or(p.Replicas, config.Replicas) < replicas {
+					c.t.Fatalf("%s: blob %v of inode %x has the policy %+v, but needs %d replicas", when, info.ID, e.Attr.Ino, p, replicas)
+				}
+				checked++
+			}
+		}
+	}
+	list, err := c.view().Snapshots(false)
+	check(err)
+	for _, s := range list {
+		walk(fs.RootIno.In(s.ID), config.Replicas)
+	}
+	return checked
+}
