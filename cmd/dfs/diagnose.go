@@ -11,7 +11,8 @@ import (
 // examination holds everything that the doctor has examined.
 type examination struct {
 	diagnosis.Examination
-	Machine *machine // nil if it was not examined
+	Machine *machine               // nil if it was not examined
+	Reports map[string]mountReport // of the mounts on this machine, by their directories
 }
 
 const (
@@ -21,7 +22,7 @@ const (
 
 // diagnose returns all problems, those of the cluster first. The list is empty if there are none.
 func diagnose(x *examination) []diagnosis.Finding {
-	list := x.Findings()
+	list := append(x.Findings(), lossFindings(x)...)
 	if x.Machine != nil {
 		diagnoseMachine(x.Machine, func(name, cause, remedy string) {
 			list = append(list, diagnosis.Finding{Name: name, Cause: cause, Remedy: remedy})

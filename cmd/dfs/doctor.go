@@ -19,11 +19,12 @@ const doctorLong = `Checks the cluster and this machine. For each problem it pri
 nothing. The exit code is 0 if there are no problems and 1 otherwise.
 
 In the cluster it checks the quorum, redundancy, nodes that are dead or behind, full disks, missing
-and damaged replicas, different versions and clocks, mounts that do not answer, and traffic without
-TLS.
+and damaged replicas, different versions and clocks, mounts that do not answer or have lost unsynced
+changes, and traffic without TLS.
 
 On this machine it checks /dev/fuse, the limit for open files, dead mounts, and the filesystem of a
-node's data directory.`
+node's data directory. Notes at the end say what the mounts here lack, because of the kernel or without
+root. They are not problems.`
 
 // errFindings is returned after the findings have been printed, so that the exit code is 1.
 var errFindings = errors.New("there are problems")
@@ -63,7 +64,7 @@ func (a *admin) examine(ctx context.Context, dir string) (*examination, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &examination{Examination: diagnosis.Examination{Insecure: a.Insecure}, Machine: m}
+	x := &examination{Examination: diagnosis.Examination{Insecure: a.Insecure}, Machine: m, Reports: readMountReports(m.Mounts)}
 	x.Unreachable = a.connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
 		s, err := c.Status(ctx)
 		if err != nil {
@@ -94,6 +95,6 @@ func writeFindings(w io.Writer, x *examination, list []diagnosis.Finding) error 
 	if len(list) == 0 {
 		fmt.Fprintf(out, "no problems found on this machine and in cluster %s with %s\n", x.Status.Cluster, plural(len(x.Nodes), "node"))
 	}
-	_, err := io.WriteString(w, out.String())
+	_, err := io.WriteString(w, out.String()+limitNotes(x))
 	return err
 }

@@ -10,9 +10,14 @@ dfsmount returns when the filesystem can be used; the mount continues in the bac
 directory to replace it.
 
 UNMOUNTING
-After 'umount DIR' or SIGTERM the mount's process flushes all pending changes and ends. When it has
-ended, all changes are safe. umount may return earlier. A process that is killed loses changes that
-were not synced.
+'umount DIR' and SIGTERM commit all pending changes first. With the packages, umount fails if that is
+not possible. 'fusermount3 -u', 'umount --lazy' and programs that call umount(2) do not wait: run
+'dfs sync DIR' before them, or wait until the mount's process has ended. A process that is killed
+loses changes that were not synced.
+
+THE KERNEL
+dfs needs Linux 5.15 or later. DIR/.dfs/status and 'dfs doctor' say what this kernel, or a mount
+without root, lacks or makes slower.
 
 MOUNT OPTIONS
 Options for -o are comma-separated, as in fstab:
@@ -44,15 +49,15 @@ lock on the file (fcntl or flock). Without locks they see it after msync, munmap
 writes the page back.
 
 SQLite in WAL mode relies on this. It works from several mounts at once if all their machines run
-Linux 6.16 or later. Older kernels may write a page back after the lock was given up, and committed
-rows can be lost: there, use SQLite in WAL mode from one mount only.
+Linux 6.16 or later. Older kernels may write a page back after the lock was given up. There it works
+from one mount at a time: locks fail with ENOLCK while another mount has the file open.
 
 Atomic operations and futexes in a mapping work only within one mount. Programs that synchronize
 with them alone, such as LMDB with its lock file, must stay on one mount.
 
-If another mount makes a file longer or shorter, a mapping follows after the next stat or read of
-the file. A mount that is cut off or stopped for longer than its session timeout keeps showing old
-data in mappings until it is connected again.
+If another mount makes a file longer, a mapping follows within about a second, or at the next stat or
+read of the file. A mount that is cut off or stopped for longer than its session timeout keeps
+showing old data in mappings until it is connected again.
 
 TWO MOUNTS ON ONE MACHINE
 A filesystem that is mounted twice on one machine looks like two filesystems. So programs do not
@@ -65,7 +70,8 @@ named with --config ("flush-age: 1s"). Flags override the environment, and the e
 the file. Unknown names are errors.
 
 EXIT CODES
-0 after mounting (with --foreground: after a clean unmount), 1 after a failure, 2 after wrong usage.`
+0 after mounting (with --foreground: after a clean unmount), 1 after a failure or if unsynced changes
+were lost, 2 after wrong usage.`
 
 const examples = `  # the cluster on this machine
   dfsmount /mnt/x

@@ -21,6 +21,12 @@ func main() {
 	if isCallHelper(os.Args[0]) {
 		os.Exit(runCallHelper())
 	}
+	if isUmountHelper(os.Args[0]) {
+		if cli.Main(umountHelperCommand(), os.Args[1:], os.Stdout, os.Stderr) != cli.ExitOK {
+			os.Exit(exitMount)
+		}
+		return
+	}
 	cli.SetTimerSlack()
 	cli.RaiseProcs()
 	if isMountHelper(os.Args[0]) {

@@ -23,6 +23,9 @@ const (
 	flushMax = 40 * time.Second // to flush pending changes; after that they are lost, and an error says so
 )
 
+// lossReported is how long the mount tells the cluster, and so dfs doctor, of lost changes.
+const lossReported = 24 * time.Hour
+
 // serve mounts the filesystem and serves it until umount or a signal. It then flushes pending
 // changes.
 func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
@@ -44,13 +47,14 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
+	var server *fusefs.Server
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushMax)
 		defer cancel()
 		// Remove the pid file last, because scripts wait until it has disappeared.
-		err = errors.Join(err, client.Close(ctx), pidfile.Remove(m.PIDFile))
+		err = errors.Join(err, client.Close(ctx), lossError(server), pidfile.Remove(m.PIDFile))
 	}()
-	server, err := fusefs.Mount(fusefs.Config{
+	server, err = fusefs.Mount(fusefs.Config{
 		Dir: m.Dir, FS: client.FS, ReadOnly: client.FS.ReadOnly(), AllowOther: m.fuse.allowOther,
 		NoPermissionChecks: !m.fuse.defaultPermissions, Suid: m.fuse.suid, Dev: m.fuse.dev, NoExec: m.fuse.noExec,
 		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime,
@@ -61,7 +65,11 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 	}
 	client.CountBy(func() fs.Activity {
 		stats := server.Stats()
-		return stats.Activity()
+		activity := stats.Activity()
+		if lost := server.Losses(); time.Since(lost.Last) < lossReported {
+			activity.LostFiles = lost.Count
+		}
+		return activity
 	})
 	stopMetrics, err := m.serveMetrics(ctx, server.Stats, log)
 	if err != nil {
@@ -81,6 +89,14 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 		log.Info("unmounting after a signal; waiting for files in use", "timeout", busyMax)
 		return unmount(ctx, server)
 	}
+}
+
+// lossError returns an error if the mount has ever lost changes. server is nil if mounting has failed.
+func lossError(server *fusefs.Server) error {
+	if server == nil || server.Losses().Count == 0 {
+		return nil
+	}
+	return fmt.Errorf("changes that were not synced are lost: %s", server.Losses())
 }
 
 func unmount(ctx context.Context, server *fusefs.Server) error {

@@ -24,9 +24,8 @@ func (f *front) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.At
 		if file != nil {
 			file.h.Accessed(&a)
 		}
-		f.tell(&a)
-		if file != nil {
-			f.raiseSize(r, &a)
+		if err := f.tellCached(r, &a, file != nil); err != nil {
+			return err
 		}
 		f.fillAttrOut(out, &a, valid)
 		return nil
@@ -47,7 +46,7 @@ func (f *front) fileOf(in *fuse.GetAttrIn) *file {
 // must be at the right place in the kernel first; see DESIGN.md, "Moved directories".
 func (f *front) getattrPlaced(r *request) (fs.Attr, time.Duration, error) {
 	f.moveForRetry(r)
-	a, valid, err := f.getattrBetweenResizes(r)
+	a, valid, err := f.getattr(r)
 	if err != nil {
 		return a, 0, staleInode(err)
 	}
@@ -69,31 +68,30 @@ func (f *front) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxO
 		if err != nil {
 			return err
 		}
-		f.tell(&a)
+		if err := f.tellCached(r, &a, false); err != nil {
+			return err
+		}
 		out.SetTimeout(max(valid, f.cache))
 		fillStatx(&out.Statx, &a)
 		return nil
 	})
 }
 
-// SetAttr implements fuse.RawFileSystem, for chmod(2), chown(2), truncate(2) and utimensat(2).
+// SetAttr implements fuse.RawFileSystem, for chmod(2), chown(2), truncate(2) and utimensat(2). The
+// kernel may not cache the attributes in the answer, because it accepts them even if they were
+// invalidated on their way.
 func (f *front) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return f.do(OpSetattr, cancel, &in.InHeader, func(r *request) error {
-		set := setattrOf(in, time.Now())
-		if set.Set&fs.SetSize != 0 {
-			defer f.resizes.begin(r.pid, r.ino())()
+		if err := f.truncatesWithoutLock(in); err != nil {
+			return err
 		}
-		a, err := f.fs.Setattr(r, r.ino(), set)
+		a, err := f.fs.Setattr(r, r.ino(), setattrOf(in, time.Now()))
 		if err != nil {
 			return staleInode(err)
 		}
-		var valid time.Duration
-		if set.Set&fs.SetSize == 0 { // a truncation waits for READs in flight, and these would wait for it
-			valid = f.validWhenProcessed(r, &a)
-		}
 		f.pages.noteSize(&a)
 		f.pages.changed(&a)
-		f.fillAttrOut(out, &a, valid)
+		f.fillAttrOut(out, &a, 0)
 		return nil
 	})
 }
@@ -105,6 +103,7 @@ func (f *front) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fus
 // StatFs implements fuse.RawFileSystem.
 func (f *front) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return f.do(OpStatfs, cancel, in, func(r *request) error {
+		f.commitBeforeUmount(r)
 		s, err := f.fs.Statfs(r, r.ino())
 		if err != nil {
 			return staleInode(err)

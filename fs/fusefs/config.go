@@ -39,10 +39,13 @@ type Config struct {
 	// other value than 0, the default, programs may miss recent changes of other mounts.
 	CacheTimeout time.Duration
 
+	// OldKernel makes the mount use only what Linux 5.15 offers. It is for tests.
+	OldKernel bool
+
 	// StatusFiles maps names to functions that return the text of a status file. The files are in
-	// the directory fs.StatusDir of the root, together with "stats". A function is called whenever
-	// its file is opened, by any goroutine, and must not wait for the cluster. Nil: there is no
-	// such directory.
+	// the directory fs.StatusDir of the root, with "stats" and SyncFile. A function is called whenever
+	// its file is opened, by any goroutine, and must not wait for the cluster. The mount appends its
+	// limits and losses to the file "status". Nil: there is no such directory.
 	StatusFiles map[string]func() string
 
 	// Helper returns a command that runs RunHelper on its standard input and output. This helper

@@ -3,6 +3,7 @@ package fusefs
 import (
 	"time"
 
+	"dfs/fs"
 	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -18,15 +19,13 @@ func (f *front) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 		if err != nil {
 			return err
 		}
-		if f.unread.remove(file.ino) {
-			f.awaitProcessed(file.ino)
-		}
 		// A read(2) that bypasses the page cache; other READs fill pages.
 		if in.ReadFlags&fuse.READ_LOCKOWNER != 0 {
 			n, err := file.h.Read(r, buf, in.Offset)
 			data = [][]byte{buf[:n]}
 			return err
 		}
+		f.pages.reading(file.ino, fs.Range{From: in.Offset, To: in.Offset + uint64(len(buf))})
 		var covered bool
 		data, covered, err = file.h.ReadPages(r, buf, in.Offset)
 		f.noteRead(file, in.Offset, len(buf), time.Since(r.start))
@@ -55,23 +54,17 @@ func (f *front) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (wr
 		if err != nil {
 			return err
 		}
-		write := h.Write
-		switch {
-		case in.WriteFlags&fuse.WRITE_CACHE != 0:
-			write = h.WritePages
+		var n int
+		if in.WriteFlags&fuse.WRITE_CACHE != 0 {
 			f.pages.wroteBack(file.ino)
-		case in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0:
-			write = h.WriteKillPriv
+			n, err = h.WritePages(r, data, in.Offset)
+		} else {
+			n, err = f.writeCoherently(r, file, h, in, data)
 		}
-		n, err := write(r, data, in.Offset)
 		written = uint32(n)
 		f.stats.written.Add(uint64(n))
 		if err != nil {
 			return err
-		}
-		if in.WriteFlags&fuse.WRITE_CACHE == 0 {
-			f.pages.filled(file.ino, in.Offset, uint64(n))
-			f.dropOldAttr(file.ino)
 		}
 		return syncAfter(r, h, in.Flags)
 	})

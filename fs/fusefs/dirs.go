@@ -1,6 +1,8 @@
 package fusefs
 
 import (
+	"cmp"
+
 	"dfs/fs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -88,6 +90,6 @@ func (f *front) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 		if err != nil {
 			return err
 		}
-		return d.Fsync(r)
+		return cmp.Or(d.Fsync(r), f.losses.reportFor(d.Ino()))
 	})
 }

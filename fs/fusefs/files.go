@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -17,21 +16,31 @@ import (
 const openFlags = unix.O_ACCMODE | unix.O_APPEND | unix.O_TRUNC | unix.O_NOATIME
 
 // answerOpen registers the handle, and fills in the answer for the kernel.
-//
-// A handle that can write bypasses the page cache, for two reasons. During a cached write, the
-// kernel locks pages until the answer. The answer may wait for another mount, which may wait for
-// the release of a lease here, which needs these pages. And for an append, the kernel would use its
-// cached file size, which may be outdated.
 func (f *front) answerOpen(out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
 	out.Fh = f.files.add(&file{h: h, ino: a.Ino, flags: flags & openFlags})
 	f.pages.noteSize(a) // O_TRUNC
-	f.pages.opened(a)
+	f.pages.opened(a, canRead(flags))
 	if keepCache {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
-	if flags&unix.O_ACCMODE != unix.O_RDONLY {
+	if f.bypassesCache(flags) {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO
 	}
+}
+
+func canRead(flags uint32) bool { return flags&unix.O_ACCMODE != unix.O_WRONLY }
+
+// bypassesCache reports whether a file that is opened with these flags bypasses the page cache.
+//
+// A handle that can write should, for two reasons. During a cached write, the kernel locks a page
+// until the answer, which may wait for another mount. And for an append, the kernel would use its
+// cached file size, which may be outdated. But older kernels cannot map such a handle, so there
+// O_RDWR without O_APPEND uses the cache.
+func (f *front) bypassesCache(flags uint32) bool {
+	if flags&(unix.O_ACCMODE|unix.O_APPEND) == unix.O_RDWR {
+		return f.can.mapDirect
+	}
+	return flags&unix.O_ACCMODE != unix.O_RDONLY
 }
 
 // Open implements fuse.RawFileSystem.
@@ -49,14 +58,11 @@ func (f *front) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 			flags |= vfs.OpenNoReadAhead
 		}
 		a, h, keep, err := f.fs.Open(r, r.ino(), flags|vfs.OpenIfUsed)
-		if errors.Is(err, fs.ErrNotExist) && !opensByHandle(r.in.Pid) {
+		if errors.Is(err, fs.ErrNotExist) && !opensByHandle("/proc", r.in.Pid) {
 			a, h, keep, err = f.fs.Open(r, r.ino(), flags) // the name was removed after the kernel had found it
 		}
 		if err != nil {
 			return staleInode(err)
-		}
-		if in.Flags&unix.O_TRUNC != 0 {
-			f.awaitProcessed(r.ino())
 		}
 		keep = f.keepCache(r.ino(), keep)
 		if !keep && readsRegion && f.pages.isOpen(r.ino()) {
@@ -66,16 +72,11 @@ func (f *front) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 			keep = true
 		}
 		f.answerOpen(out, &a, h, in.Flags, keep)
+		if !keep && canRead(in.Flags) { // the file may have grown since the kernel asked for its size
+			f.keepSizeCurrent(&a, r.mayWait)
+		}
 		return nil
 	})
-}
-
-// opensByHandle reports whether a thread opens a file by its file handle, itself or for an NFS
-// client, and not by a path. The kernel sends the same request for both.
-func opensByHandle(thread uint32) bool {
-	stack := kernelStack("/proc", thread)
-	in := func(function string) bool { return bytes.Contains(stack, []byte(function)) }
-	return in("do_handle_open") || in("sys_open_by_handle_at") || in("nfsd")
 }
 
 // Create implements fuse.RawFileSystem. If another mount has just created the name, and O_EXCL is
@@ -93,6 +94,7 @@ func (f *front) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, o
 		}
 		f.fillCreated(r, name, &out.EntryOut, &a)
 		f.answerOpen(&out.OpenOut, &a, h, in.Flags, true)
+		f.pages.emptied(a.Ino)
 		return nil
 	})
 }
@@ -106,6 +108,7 @@ func (f *front) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.Cre
 		}
 		f.fillEntry(&out.EntryOut, &a, vfs.Validity{})
 		f.answerOpen(&out.OpenOut, &a, h, in.Flags, true)
+		f.pages.emptied(a.Ino)
 		return nil
 	})
 }
@@ -143,7 +146,7 @@ func (f *front) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
 	f.do(OpRelease, cancel, &in.InHeader, func(*request) error {
 		if file, ok := f.files.remove(in.Fh); ok {
 			file.release()
-			f.pages.released(file.ino)
+			f.pages.released(file.ino, canRead(file.flags))
 		}
 		return nil
 	})

@@ -22,15 +22,13 @@ import (
 type front struct {
 	fuse.RawFileSystem
 
-	fs    *vfs.FS
-	cache time.Duration // minimum time for which the kernel caches names and attributes; see Config
-	// noEpoch: the kernel cannot invalidate all names at once (FUSE_NOTIFY_INC_EPOCH), so it must
-	// not cache names.
-	noEpoch bool
-	acl     bool // the kernel checks ACLs
-	logger  *slog.Logger
-	errors  *errorLog
-	tracer  spans.Tracer // nil: no traces
+	fs     *vfs.FS
+	cache  time.Duration // minimum time for which the kernel caches names and attributes; see Config
+	can    features
+	acl    bool // the kernel checks ACLs
+	logger *slog.Logger
+	errors *errorLog
+	tracer spans.Tracer // nil: no traces
 
 	requests string // prefix of the request ids of this mount
 
@@ -42,7 +40,10 @@ type front struct {
 	// restorations has a *restoration for each directory to which a snapshot is being copied.
 	restorations sync.Map
 	pages        pages
-	unread       unread
+	names        toldNames
+	losses       lossRecord
+	followUps    followUps
+	growth       *growth
 	lateWrites   sync.Once // see front.warnOfLateWrites
 	kernel       notifier
 	root         root
@@ -52,8 +53,6 @@ type front struct {
 	mover        *mover        // nil: moved directories stay at their old place in the kernel
 	reader       *regionReader // nil: files that are read at random are not read ahead
 	dev          *device
-	unprocessed  *unprocessed
-	resizes      *resizes
 	mayWait      func(unique uint64) // see dispatch.Server.MayWait
 }
 
@@ -69,8 +68,8 @@ func newFront(cfg *Config, dev *device) *front {
 		dev:           dev,
 		kernel:        dev,
 		mayWait:       func(uint64) {},
-		unprocessed:   newUnprocessed("/proc", attrFunctions...),
-		resizes:       newResizes("/proc"),
+		can:           allFeatures,
+		growth:        newGrowth(),
 		requests:      "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
 		root: root{gone: func() bool {
 			_, gone := cfg.FS.SinceContact()
@@ -85,6 +84,7 @@ func (f *front) String() string { return "dfs" }
 // close releases the open files and directories. After an aborted connection the kernel sends no
 // RELEASE for them.
 func (f *front) close() {
+	f.growth.close()
 	for _, file := range f.files.drain() {
 		file.release()
 	}
@@ -127,50 +127,26 @@ func (f *front) nodeOf(ino fs.Ino) uint64 {
 	return uint64(ino)
 }
 
-// fillEntry fills in the answer for a name.
+// fillEntry fills in the answer for a name. The kernel may not cache the attributes in it: the
+// inode may not exist in the kernel yet, and then an invalidation finds nothing to invalidate.
 func (f *front) fillEntry(out *fuse.EntryOut, a *fs.Attr, v vfs.Validity) {
 	out.NodeId = f.nodeOf(a.Ino)
 	out.Generation = generation
 	out.SetEntryTimeout(f.entryTimeout(v))
-	out.SetAttrTimeout(max(v.Attr, f.cache))
+	out.SetAttrTimeout(f.cache)
 	fillAttr(&out.Attr, a)
 }
 
-// fillCreated fills in the answer for a name that this request has created. The kernel may cache
-// the attributes only after a CREATE, and otherwise asks for them again; see validWhenProcessed.
+// fillCreated fills in the answer for a name that this request has created.
 func (f *front) fillCreated(r *request, name string, out *fuse.EntryOut, a *fs.Attr) {
-	valid := vfs.Validity{Entry: f.fs.NameValid(r.ino(), name, a.Ino)}
-	if r.op == OpCreate {
-		f.unread.add(a.Ino)
-		valid.Attr = f.validWhenProcessed(r, a)
-	}
-	f.fillEntry(out, a, valid)
-}
-
-// validWhenProcessed returns how long the kernel may cache the attributes in the answer to a CREATE
-// or SETATTR, and updates them. The kernel accepts these attributes even if they were invalidated
-// before it processes the answer. So an invalidation waits until then (front.notify). If others
-// change the file meanwhile, they get their answers later, too. The kernel also does not notice
-// that its pages are older than these attributes, so it must have no pages. See DESIGN.md, "Answers
-// on their way".
-func (f *front) validWhenProcessed(r *request, a *fs.Attr) time.Duration {
-	if !f.unread.has(a.Ino) || !f.unprocessed.add(r.pid, a.Ino) {
-		return 0
-	}
-	f.pages.telling(a.Ino)
-	// Known answers under a lease, which an invalidation would end.
-	if now, left, ok := f.fs.Known(a.Ino); ok && f.unread.has(a.Ino) {
-		*a = now
-		return left
-	}
-	f.unprocessed.remove(r.pid, a.Ino)
-	return 0
+	f.noteOwnName(a, r.in.NodeId, name)
+	f.fillEntry(out, a, vfs.Validity{Entry: f.fs.NameValid(r.ino(), name, a.Ino)})
 }
 
 // entryTimeout returns how long the kernel may cache a name. Without the epoch it must not: the
 // other way to invalidate a name may wait for a request in flight.
 func (f *front) entryTimeout(v vfs.Validity) time.Duration {
-	if f.noEpoch {
+	if !f.can.epoch {
 		return f.cache
 	}
 	return max(v.Entry, f.cache)

@@ -15,7 +15,7 @@ var _ vfs.Kernel = (*front)(nil)
 // epoch. That also covers answers on their way, because the kernel compares the epoch at which the
 // request began.
 func (f *front) DropNames() {
-	if f.noEpoch {
+	if !f.can.epoch {
 		return
 	}
 	if err := f.dev.incEpoch(); err != nil && !f.dev.dead() {
@@ -23,16 +23,21 @@ func (f *front) DropNames() {
 	}
 }
 
-// DropAttr implements vfs.Kernel. It also invalidates answers on their way.
+// DropAttr implements vfs.Kernel. It also invalidates answers to GETATTR on their way.
 func (f *front) DropAttr(ino fs.Ino) {
-	f.pages.invalidated(ino)
+	f.invalidated(ino)
 	f.notify(ino, -1)
 }
 
-// dropPagesTimeout is how long DropPages waits for the kernel while that writes back no pages. To
-// drop pages, the kernel waits for READs in flight and for the write-back of dirty pages of shared
-// mappings. A truncation in progress can delay the write-back.
-const dropPagesTimeout = time.Second
+const (
+	// dropPagesTimeout is how long DropPages waits for the kernel while that writes back no pages. To
+	// drop pages, the kernel waits for READs in flight and for the write-back of dirty pages of shared
+	// mappings. A truncation in progress can delay the write-back.
+	dropPagesTimeout = time.Second
+	// lockedPageWait is how long the kernel gets to drop a page that a cached WRITE may have locked.
+	// If that takes longer, the page is locked, and then it has no valid data.
+	lockedPageWait = 5 * time.Millisecond
+)
 
 // DropPages implements vfs.Kernel. It returns false if the kernel did not drop all pages in time.
 //
@@ -41,18 +46,25 @@ const dropPagesTimeout = time.Second
 // returned. See fs/vfs/locks/DESIGN.md, "Stores through mappings".
 func (f *front) DropPages(ino fs.Ino) bool {
 	defer f.warnOfLateWrites(ino)
-	f.pages.invalidated(ino)
-	dropped := make(chan struct{})
-	go func() {
-		defer close(dropped)
-		f.notify(ino, 0)
-	}()
+	f.invalidated(ino)
+	dropped := inBackground(func() { f.notify(ino, 0) })
 	timeout := time.NewTicker(dropPagesTimeout)
 	defer timeout.Stop()
+	var skipped fs.Range
 	for written := f.pages.writtenBack(ino); ; {
+		var lookForLockedPage <-chan time.Time
+		if !f.can.mapDirect {
+			lookForLockedPage = time.After(lockedPageWait)
+		}
 		select {
 		case <-dropped:
 			return true
+		case <-lookForLockedPage:
+			// The WRITE that has locked the page may wait for the release that waits for this call.
+			if page := f.pages.lockedPage(ino); page != skipped && page.To > 0 {
+				skipped, dropped = page, inBackground(func() { f.dropAround(ino, page) })
+			}
+			continue
 		case <-timeout.C:
 		}
 		if now := f.pages.writtenBack(ino); now != written {
@@ -65,11 +77,36 @@ func (f *front) DropPages(ino fs.Ino) bool {
 	}
 }
 
+// dropAround drops all pages of a file, but does not wait for long for one that may be locked.
+func (f *front) dropAround(ino fs.Ino, page fs.Range) {
+	f.dropRange(ino, fs.Range{To: page.From})
+	f.dropRange(ino, fs.Range{From: page.To, To: fs.SizeMax})
+	awaitDrop(inBackground(func() { f.dropRange(ino, page) }), lockedPageWait)
+}
+
+// awaitDrop waits for a drop of pages that a cached WRITE may have locked.
+func awaitDrop(dropped <-chan struct{}, most time.Duration) {
+	select {
+	case <-dropped:
+	case <-time.After(most):
+	}
+}
+
+// inBackground calls fn in a goroutine, and returns a channel that is closed afterwards. fn is a
+// notification, which returns when the connection ends, at the latest.
+func inBackground(fn func()) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		fn()
+	}()
+	return done
+}
+
 // warnOfLateWrites logs a warning, once, if programs write through shared mappings and this kernel
-// may write the pages back too late. It uses noEpoch to detect such kernels: Linux 6.16 introduced
-// the epoch and fixed the late WRITEs.
+// may write the pages back too late.
 func (f *front) warnOfLateWrites(ino fs.Ino) {
-	if f.noEpoch && f.pages.writtenBack(ino) > 0 {
+	if f.can.lateWriteBack() && f.pages.writtenBack(ino) > 0 {
 		f.lateWrites.Do(func() {
 			f.logger.Warn("a program stores to a shared writable mapping, and this kernel is older than Linux 6.16: if other mounts store to the same "+
 				"file, stores can be lost; use SQLite in WAL mode from one mount only, or a newer kernel", "ino", ino)
@@ -96,36 +133,19 @@ func (f *front) uncovered(ino fs.Ino) {
 
 // notify invalidates the attributes of an inode in the kernel. With off 0 it also drops its pages,
 // with off -1 it does not.
-func (f *front) notify(ino fs.Ino, off int64) {
-	f.notifyOnce(ino, off)
-	if f.awaitProcessed(ino) {
-		f.notifyOnce(ino, -1)
+func (f *front) notify(ino fs.Ino, off int64) { f.invalidate(ino, off, 0) }
+
+// dropRange invalidates the attributes of a file, and drops the pages that overlap a range.
+func (f *front) dropRange(ino fs.Ino, r fs.Range) {
+	if r.From < r.To {
+		f.invalidate(ino, int64(r.From), int64(r.To-r.From))
 	}
 }
 
-// awaitProcessed waits until the kernel has processed an answer that it may accept too late; see
-// validWhenProcessed. It reports whether there was one.
-func (f *front) awaitProcessed(ino fs.Ino) bool {
-	found, sure := f.unprocessed.await(ino)
-	if !sure { // almost certainly it was processed all the same
-		time.AfterFunc(time.Second, func() { f.notifyOnce(ino, -1) })
-	}
-	return found
-}
-
-// dropOldAttr is called before a WRITE is answered. If the kernel may have attributes from before
-// the change, it makes the kernel ask again. After a write(2) the kernel would do so anyway, but
-// not after an io_submit(2).
-func (f *front) dropOldAttr(ino fs.Ino) {
-	if told, has := f.pages.attrsTold(ino); has {
-		f.notify(ino, -1)
-		f.pages.attrsDropped(ino, told)
-	}
-}
-
-func (f *front) notifyOnce(ino fs.Ino, off int64) {
-	switch st := f.kernel.InodeNotify(f.nodeOf(ino), off, 0); st {
-	case fuse.OK, fuse.ENOENT: // done, or the kernel has not cached the inode
+func (f *front) invalidate(ino fs.Ino, off, length int64) {
+	switch st := f.kernel.InodeNotify(f.nodeOf(ino), off, length); st {
+	case fuse.OK:
+	case fuse.ENOENT: // nothing is cached, and an answer that creates the inode has no validity
 	default:
 		if !f.dev.dead() {
 			f.logger.Error("cannot invalidate an inode in the kernel", "ino", ino, "status", st.String())

@@ -1,12 +1,10 @@
 package fusefs
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"time"
 
 	"dfs/fs"
@@ -22,8 +20,6 @@ const (
 	// turnRecheck is how often a request that waits for the mover checks whether an earlier request
 	// has moved its directory.
 	turnRecheck = 10 * time.Millisecond
-	// stackReads is how often kernelStack tries to read the kernel stack of a running thread.
-	stackReads = 100
 )
 
 // mover moves directories in the kernel's cache after another mount has moved them. Otherwise ".."
@@ -40,7 +36,7 @@ type mover struct {
 // follow returns when the kernel has the directory at the right place. ErrStale: that failed, and
 // the system call must fail, too, because ".." would lead to the old parent.
 func (f *front) follow(r *request, a *fs.Attr) error {
-	if f.mover == nil || !f.misplaced(a) || f.isMover(r) || holdsRenameLocks("/proc", r.in.Pid) {
+	if f.mover == nil || !f.misplaced(a) || f.isMover(r) || f.holdsRenameLocks(r) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(r, moveTimeout)
@@ -67,7 +63,7 @@ func (f *front) expectRetry(r *request, ino fs.Ino) {
 // it. If that fails, the system call fails with ESTALE.
 func (f *front) moveForRetry(r *request) {
 	ino := f.unmoved.take(r.in.Pid, r.in.NodeId)
-	if ino == 0 || holdsRenameLocks("/proc", r.in.Pid) {
+	if ino == 0 || f.holdsRenameLocks(r) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r, moveTimeout)
@@ -79,6 +75,13 @@ func (f *front) moveForRetry(r *request) {
 	if err != nil {
 		f.logger.Debug("the kernel did not move a directory that another mount has moved", "ino", ino, "err", err)
 	}
+}
+
+// holdsRenameLocks reports whether the thread of a request is in rename(2) and has locked the two
+// directories. Where kernel stacks cannot tell, it says no. Then a rename of a moved directory may
+// fail with ESTALE, but no program reaches a wrong parent.
+func (f *front) holdsRenameLocks(r *request) bool {
+	return f.can.stacks && holdsRenameLocks("/proc", r.in.Pid)
 }
 
 // isMover reports whether a request comes from the helper process of the mover.
@@ -98,7 +101,7 @@ func (f *front) misplaced(a *fs.Attr) bool {
 func (f *front) standIn(r *request, name string, a *fs.Attr, out *fuse.EntryOut) bool {
 	parent := placeOf(r, name)
 	if !a.IsDir() || parent == 0 || a.Ino >= 1<<standInShift || !f.places.elsewhere(f.nodeOf(a.Ino), parent) ||
-		!holdsRenameLocks("/proc", r.in.Pid) {
+		!f.holdsRenameLocks(r) {
 		return false
 	}
 	f.places.gaveStandIn(f.nodeOf(a.Ino), lookedUp{r.in.Pid, parent})
@@ -131,28 +134,6 @@ func (m *mover) follow(ctx context.Context, a *fs.Attr) error {
 			return err
 		}
 	}
-}
-
-// holdsRenameLocks reports whether a thread is in rename(2) and has locked the two directories. Then
-// the kernel can move no directory until the thread has its answer. While the kernel resolves the
-// paths, the thread holds no lock yet. proc is the path of /proc. The thread waits for an answer of
-// this mount, or is about to.
-func holdsRenameLocks(proc string, thread uint32) bool {
-	stack := kernelStack(proc, thread)
-	return bytes.Contains(stack, []byte("rename")) && !bytes.Contains(stack, []byte("link_path_walk"))
-}
-
-// kernelStack returns the functions of the kernel that a waiting thread is in, or nothing if that
-// cannot be read: only root may.
-func kernelStack(proc string, thread uint32) []byte {
-	for range stackReads {
-		stack, err := os.ReadFile(fmt.Sprintf("%s/%d/stack", proc, thread))
-		if err != nil || len(stack) > 0 {
-			return stack
-		}
-		time.Sleep(10 * time.Microsecond) // the file is empty while the thread runs: try again
-	}
-	return nil
 }
 
 // place moves a directory in the kernel. It moves the directories above it first: otherwise the

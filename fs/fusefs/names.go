@@ -23,16 +23,15 @@ func (f *front) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, o
 		if err != nil {
 			return err
 		}
+		if err := f.checkRenamed(r, name, &a); err != nil {
+			return err
+		}
 		f.tell(&a)
 		if f.standIn(r, name, &a, out) {
 			return nil
 		}
 		if a.IsDir() && f.places.answered(f.nodeOf(a.Ino), placeOf(r, name), f.isMover(r)) {
-			valid.Attr = 0 // the kernel must ask before it follows ".."; see front.follow
 			f.expectRetry(r, a.Ino)
-		}
-		if a.IsDir() && f.unmoved.has(r.in.Pid, f.nodeOf(a.Ino)) {
-			valid.Attr = 0 // this is the retry: moveForRetry needs a GETATTR
 		}
 		f.fillEntry(out, &a, valid)
 		return nil
@@ -45,15 +44,15 @@ func (f *front) lookup(r *request, name string) (fs.Attr, vfs.Validity, error) {
 	if name != "." && name != ".." {
 		return f.fs.LookupFor(r, r.ino(), name)
 	}
-	a, valid, err := f.fs.GetattrFor(r, r.ino())
+	a, err := f.fs.Getattr(r, r.ino())
 	if name == ".." && err == nil {
 		if !a.IsDir() {
 			return fs.Attr{}, vfs.Validity{}, fs.ErrNotDir
 		}
 		// The root is its own parent; a removed directory has parent 0, which is no inode.
-		a, valid, err = f.fs.GetattrFor(r, a.Parent)
+		a, err = f.fs.Getattr(r, a.Parent)
 	}
-	return a, vfs.Validity{Attr: valid}, err
+	return a, vfs.Validity{}, err
 }
 
 // placeOf returns the directory of a LOOKUP; 0 for "." and "..", which do not tell where an inode
@@ -161,7 +160,9 @@ func (f *front) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newName 
 		}
 		// The kernel moves its own entry itself.
 		f.places.renamed(f.nodeOf(done.Attr.Ino), lookedUp{r.in.Pid, in.NodeId}, in.Newdir)
+		f.noteOwnName(&done.Attr, in.Newdir, newName)
 		if flags == fs.RenameExchange {
+			f.noteOwnName(&done.Replaced, in.NodeId, name)
 			f.places.renamed(f.nodeOf(done.Replaced.Ino), lookedUp{r.in.Pid, in.Newdir}, in.NodeId)
 		}
 		return nil

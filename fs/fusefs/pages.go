@@ -20,6 +20,7 @@ type pages struct {
 
 type told struct {
 	opens   int
+	readers int    // how many of the opens can read
 	attrs   uint64 // how often the kernel was told attributes
 	dropped uint64 // how many of these it has certainly forgotten
 	written uint64 // WRITEs of pages of shared mappings
@@ -30,10 +31,12 @@ type told struct {
 	// GETATTR or LOOKUP never raises it, because the kernel may ignore these. front.raiseSize does.
 	sizeMin uint64
 	kernel  kernelSize
+	cached  cachedPages
+	follow  sizeFollowing
 }
 
 // opened counts an OPEN, after which pages are no older than a.
-func (p *pages) opened(a *fs.Attr) {
+func (p *pages) opened(a *fs.Attr, reads bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.open == nil {
@@ -41,10 +44,14 @@ func (p *pages) opened(a *fs.Attr) {
 	}
 	t := p.open[a.Ino]
 	if t == nil {
-		t = &told{version: a.Version, mtime: a.Mtime, size: a.Size, kernel: kernelSize{version: a.Version, size: a.Size}}
+		t = &told{version: a.Version, mtime: a.Mtime, size: a.Size, cached: cachedPages{older: true},
+			kernel: kernelSize{version: a.Version, size: a.Size, access: accessOf(a)}}
 		p.open[a.Ino] = t
 	}
 	t.opens++
+	if reads {
+		t.readers++
+	}
 	t.sizeMin = min(t.sizeMin, a.Size) // O_TRUNC
 }
 
@@ -88,10 +95,13 @@ func (p *pages) isOpen(ino fs.Ino) bool {
 }
 
 // released takes an OPEN back.
-func (p *pages) released(ino fs.Ino) {
+func (p *pages) released(ino fs.Ino, reads bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t := p.open[ino]; t != nil {
+		if reads {
+			t.readers--
+		}
 		if t.opens--; t.opens == 0 {
 			delete(p.open, ino)
 		}
@@ -134,6 +144,7 @@ func (p *pages) changed(a *fs.Attr) {
 	defer p.mu.Unlock()
 	if t := p.open[a.Ino]; t != nil {
 		t.mtime, t.size, t.sizeMin = a.Mtime, a.Size, a.Size
+		t.kernel.access = accessOf(a)
 	}
 }
 
@@ -145,16 +156,6 @@ func (p *pages) filled(ino fs.Ino, off, n uint64) {
 	if t := p.open[ino]; t != nil && n > 0 {
 		t.sizeMin = max(t.sizeMin, off+n)
 	}
-}
-
-// mayHaveGrown reports whether a file may be larger than the kernel knows.
-func (p *pages) mayHaveGrown(a *fs.Attr) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if t := p.open[a.Ino]; t != nil {
-		return a.Size > t.sizeMin
-	}
-	return a.Size > 0
 }
 
 // wroteBack counts a WRITE of pages of a shared mapping.
@@ -199,6 +200,22 @@ func (f *front) tell(a *fs.Attr) {
 	}
 	f.pages.noteSize(a)
 	f.dropOldPages(a)
+}
+
+// tellCached is tell for a GETATTR or STATX. After these answers the kernel trusts its pages and its
+// size of the file. beforeRead says that the request has a file handle.
+func (f *front) tellCached(r *request, a *fs.Attr, beforeRead bool) error {
+	if a.Type != fs.TypeRegular {
+		return nil
+	}
+	if err := f.awaitOverwritten(r, a.Ino); err != nil {
+		return err
+	}
+	f.tell(a)
+	if beforeRead || f.pages.mayRaiseForStat(a) {
+		f.raiseSize(a, r.mayWait)
+	}
+	return nil
 }
 
 // dropOldPages makes the kernel drop the old pages of a file before it is told the new attributes.

@@ -83,10 +83,10 @@ func TestPages_AreDroppedWhenOnlyTheVersionChanged(t *testing.T) {
 func TestPages_OfAFileOpenTwiceAreRememberedUntilTheLastClose(t *testing.T) {
 	var p pages
 	a := fs.Attr{Ino: 5, Version: 1}
-	p.opened(&a)
+	p.opened(&a, true)
 	a.Version = 2
-	p.opened(&a) // its pages are dropped only once the kernel has the answer: the version is not taken over
-	p.released(5)
+	p.opened(&a, true) // its pages are dropped only once the kernel has the answer: the version is not taken over
+	p.released(5, true)
 	if !p.look(&a) {
 		t.Error("pages of the first open are forgotten")
 	}
@@ -94,8 +94,8 @@ func TestPages_OfAFileOpenTwiceAreRememberedUntilTheLastClose(t *testing.T) {
 	if p.look(&a) {
 		t.Error("dropped pages are dropped again")
 	}
-	p.released(5)
-	p.released(5)
+	p.released(5, true)
+	p.released(5, true)
 	if len(p.open) != 0 {
 		t.Error("still remembered")
 	}
@@ -104,7 +104,7 @@ func TestPages_OfAFileOpenTwiceAreRememberedUntilTheLastClose(t *testing.T) {
 func TestLateWrites_AreWarnedOfOnceOnOldKernels(t *testing.T) {
 	for _, old := range []bool{true, false} {
 		r := newRig(t, nil)
-		r.kernel, r.noEpoch = &kernel{dropped: make(map[uint64]int)}, old
+		r.kernel, r.can.epoch = &kernel{dropped: make(map[uint64]int)}, !old
 		ino, fh, _ := r.create("f", 0)
 		r.DropPages(fs.Ino(ino))
 		if strings.Contains(r.logs.String(), "6.16") {

@@ -173,13 +173,6 @@ func (m *failedMoves) add(f failedMove) {
 	m.next = (m.next + 1) % len(m.moves)
 }
 
-// has reports whether there is an entry for the thread and parent.
-func (m *failedMoves) has(thread uint32, parent uint64) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.find(thread, parent) != nil
-}
-
 // take removes the entry for the thread and parent, and returns its directory; 0 if there is none.
 func (m *failedMoves) take(thread uint32, parent uint64) fs.Ino {
 	m.mu.Lock()

@@ -18,7 +18,6 @@ const copyMax = 1 << 30
 // Fallocate implements fuse.RawFileSystem.
 func (f *front) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	return f.do(OpFallocate, cancel, &in.InHeader, func(r *request) error {
-		defer f.resizes.begin(r.pid, r.ino())()
 		file, err := f.files.get(in.Fh)
 		if err != nil {
 			return err
@@ -73,7 +72,6 @@ func (f *front) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekO
 // copying data.
 func (f *front) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (written uint32, status fuse.Status) {
 	status = f.do(OpCopyFileRange, cancel, &in.InHeader, func(r *request) error {
-		defer f.resizes.begin(r.pid, f.inoOf(in.NodeIdOut))()
 		if in.Flags != 0 {
 			return fmt.Errorf("copy_file_range flags %#x: %w", in.Flags, fs.ErrInvalid)
 		}

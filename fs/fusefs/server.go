@@ -80,17 +80,19 @@ func (s *Server) start(fd int) error {
 		return errors.Join(fmt.Errorf("start serving %s: %w", s.dir, err), s.dev.close())
 	}
 	s.front.mayWait = s.fuse.MayWait
+	s.cfg.FS.SetQueue(s.fuse)
 	if s.cfg.Helper != nil {
 		hello := helperHello{Mount: s.dir, Dev: deviceNumber(s.id)}
 		s.front.mover = &mover{helper: newHelper(s.cfg.Helper, hello), front: s.front, logger: s.cfg.Logger}
 		s.front.reader = newRegionReader(newHelper(s.cfg.Helper, hello))
 	}
-	if err := s.dev.incEpoch(); err != nil {
-		s.front.noEpoch = true
-		s.cfg.Logger.Info("this kernel cannot invalidate cached names, so it does not cache any; Linux 6.16 can", "err", err)
+	s.fuse.Syncfs = s.front.syncfs
+	s.front.can = s.detectFeatures()
+	for _, limit := range s.limits() {
+		s.cfg.Logger.Info("this mount has a limit: " + limit)
 	}
 	s.cfg.FS.SetKernel(s.front)
-	s.setReadAhead()
+	s.cfg.FS.OnLoss(s.front.noteLoss)
 	go s.serve()
 	return nil
 }
@@ -151,6 +153,10 @@ func (s *Server) statusFiles() map[string]func() string {
 	files["stats"] = func() string {
 		stats := s.Stats()
 		return stats.String()
+	}
+	files[SyncFile] = func() string { return "fsync of this file commits all changes of the mount\n" }
+	if status := files["status"]; status != nil {
+		files["status"] = func() string { return status() + describeLimits(s.limits()) }
 	}
 	return files
 }
@@ -230,12 +236,13 @@ func (s *Server) options() *fuse.MountOptions {
 		EnableLocks:          true,
 		// The kernel would cache the names of such a listing even if they were invalidated after
 		// the request.
-		DisableReadDirPlus: true,
-		EnableAcl:          s.front.acl, // this also makes the kernel check permissions
-		ExtraCapabilities:  extraCapabilities,
-		PanicHandler:       s.front.panicked,
-		Debug:              s.cfg.Debug,
-		Logger:             slog.NewLogLogger(s.cfg.Logger.Handler(), level),
+		DisableReadDirPlus:   true,
+		EnableAcl:            s.front.acl, // this also makes the kernel check permissions
+		ExtraCapabilities:    extraCapabilities,
+		DisabledCapabilities: s.unusedCapabilities(),
+		PanicHandler:         s.front.panicked,
+		Debug:                s.cfg.Debug,
+		Logger:               slog.NewLogLogger(s.cfg.Logger.Handler(), level),
 	}
 }
 
@@ -249,18 +256,17 @@ func (s *Server) options() *fuse.MountOptions {
 //   - DONT_MASK: requests contain the umask, because a default ACL replaces it.
 //   - SETXATTR_EXT: SETXATTR says whether the set-gid bit must be cleared.
 //   - EXPORT_SUPPORT: file handles (name_to_handle_at(2)) stay valid after the mount has ended.
+//   - HAS_SYNCFS: sync(2) and syncfs(2) reach the mount.
 const extraCapabilities = fuse.CAP_ATOMIC_O_TRUNC | fuse.CAP_HANDLE_KILLPRIV_V2 | fuse.CAP_ASYNC_DIO |
-	fuse.CAP_DIRECT_IO_ALLOW_MMAP | fuse.CAP_DONT_MASK | fuse.CAP_SETXATTR_EXT | fuse.CAP_EXPORT_SUPPORT
+	fuse.CAP_DIRECT_IO_ALLOW_MMAP | fuse.CAP_DONT_MASK | fuse.CAP_SETXATTR_EXT | fuse.CAP_EXPORT_SUPPORT | capSyncfs
 
 // setReadAhead sets how far the kernel reads ahead. The FUSE handshake allows at most 128 KiB, so
 // it is set in /sys. Only root can do that; without it, the mount works, but reads sequentially at
-// a lower speed.
-func (s *Server) setReadAhead() {
+// a lower speed. setReadAhead returns false then.
+func (s *Server) setReadAhead() bool {
 	if s.cfg.ReadAhead < 0 || s.id == "" {
-		return
+		return true
 	}
 	knob := "/sys/class/bdi/" + s.id + "/read_ahead_kb"
-	if err := os.WriteFile(knob, []byte(strconv.Itoa(s.cfg.ReadAhead>>10)), 0); err != nil {
-		s.cfg.Logger.Info("cannot set the read-ahead", "err", err)
-	}
+	return os.WriteFile(knob, []byte(strconv.Itoa(s.cfg.ReadAhead>>10)), 0) == nil
 }

@@ -8,6 +8,12 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
+const (
+	// raisePoll is how often noteSize checks whether a raise has ended, and raiseWaitMax for how long.
+	raisePoll    = 100 * time.Microsecond
+	raiseWaitMax = 20 * time.Millisecond
+)
+
 // kernelSize is what the mount knows about the kernel's size of an open file. read(2) ends at that
 // size. The kernel sends a GETATTR first, but it ignores the answer if the inode changes meanwhile.
 // So the mount raises the size itself. See DESIGN.md, "The size for read(2)".
@@ -24,20 +30,33 @@ type kernelSize struct {
 
 	raises    int    // how many are in progress
 	raisingTo uint64 // the largest size among them
+
+	access access // what the kernel had at the first open, or got with the last SETATTR
 }
 
-// raiseSize is called after tell, before the answer to a GETATTR with a file handle. Afterwards the
-// kernel's size is at least the one in a, unless the file was truncated meanwhile.
-//
-// If the kernel's size was smaller, the kernel ignores the answer. So other GETATTRs must not raise
-// the size: the kernel may need their mode and owner to check a permission.
-func (f *front) raiseSize(r *request, a *fs.Attr) {
+// access is what the kernel checks permissions by.
+type access struct{ mode, uid, gid uint32 }
+
+func accessOf(a *fs.Attr) access { return access{a.Mode, a.UID, a.GID} }
+
+// mayRaiseForStat reports whether a GETATTR without a file handle should raise the size: during a
+// truncation or fallocate(2), Linux 7.3 limits the result of stat(2) to the kernel's size. A raise
+// makes the kernel ignore the answer. So there is none if the kernel needs a new mode or owner.
+func (p *pages) mayRaiseForStat(a *fs.Attr) (may bool) {
+	p.withOpen(a.Ino, func(t *told) { may = a.Size > t.sizeMin && t.kernel.access == accessOf(a) })
+	return may
+}
+
+// raiseSize is called after noteSize. Afterwards the kernel's size is at least the one in a, unless
+// the file was truncated meanwhile. If the size was smaller, the kernel ignores the answers to the
+// GETATTRs in flight. raiseSize calls mayWait before a step that may take long.
+func (f *front) raiseSize(a *fs.Attr, mayWait func()) {
 	s, open := f.pages.kernelSize(a.Ino)
 	if !open || s.current || s.shrunk {
 		return
 	}
 	if s.grown { // in place of the ignored answer; an old last page would end in zeros
-		f.mayWait(r.unique)
+		mayWait()
 		f.notify(a.Ino, 0)
 	}
 	size, invalidations := f.pages.beginRaise(a)
@@ -89,7 +108,7 @@ func (p *pages) noteSize(a *fs.Attr) {
 	if !p.recordSize(a) {
 		return
 	}
-	for end := time.Now().Add(processingMax); time.Now().Before(end); time.Sleep(processingPoll) {
+	for end := time.Now().Add(raiseWaitMax); time.Now().Before(end); time.Sleep(raisePoll) {
 		if s, _ := p.kernelSize(a.Ino); s.raisingTo <= a.Size {
 			return
 		}
@@ -114,11 +133,12 @@ func (p *pages) recordSize(a *fs.Attr) (raising bool) {
 }
 
 // invalidated notes that another mount may change a file from now on.
-func (p *pages) invalidated(ino fs.Ino) {
-	p.withOpen(ino, func(t *told) {
+func (f *front) invalidated(ino fs.Ino) {
+	f.pages.withOpen(ino, func(t *told) {
 		t.kernel.current = false
 		t.kernel.invalidations++
 	})
+	f.followSize(ino)
 }
 
 // withOpen calls fn under the lock, if the file is open.

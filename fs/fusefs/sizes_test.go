@@ -39,15 +39,15 @@ func TestNoteSize_ARaiseDoesNotUndoATruncation(t *testing.T) {
 			t.Helper()
 			start := time.Now()
 			p.noteSize(short)
-			if took := time.Since(start); took < want || took > want+processingPoll {
+			if took := time.Since(start); took < want || took > want+raisePoll {
 				t.Errorf("the truncation waited for %v, want %v", took, want)
 			}
 		}
-		p.opened(long)
+		p.opened(long, true)
 		size, invalidations := p.beginRaise(long)
-		waits(processingMax)
-		time.AfterFunc(processingMax/2, func() { p.endRaise(long.Ino, size, false, invalidations) })
-		waits(processingMax / 2)
+		waits(raiseWaitMax)
+		time.AfterFunc(raiseWaitMax/2, func() { p.endRaise(long.Ino, size, false, invalidations) })
+		waits(raiseWaitMax / 2)
 		if size, _ := p.beginRaise(long); size != short.Size {
 			t.Errorf("after the truncation, older attributes raise the size to %d", size)
 		}
@@ -67,7 +67,7 @@ func TestRaiseSize_DropsThePagesAfterAWriteOfThisMountToo(t *testing.T) {
 	}
 	r.tell(&a)
 	before := k.dropped[ino]
-	if r.raiseSize(&request{}, &a); len(k.raised) != 1 || k.dropped[ino] == before {
+	if r.raiseSize(&a, func() {}); len(k.raised) != 1 || k.dropped[ino] == before {
 		t.Errorf("the size was raised to %v, and the pages were not dropped", k.raised)
 	}
 }

@@ -2,6 +2,7 @@ package fusefs
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -154,7 +155,12 @@ func (d *statusDir) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.Open
 		case a.IsDir():
 			return fuse.Status(syscall.EISDIR)
 		}
-		out.Fh = d.open.add(d.text[in.NodeId-firstVirtual-1]())
+		i := in.NodeId - firstVirtual - 1
+		text := d.text[i]()
+		if d.names[i] == "status" {
+			text += d.front.losses.get().describe(in.Uid == 0 || int(in.Uid) == os.Geteuid())
+		}
+		out.Fh = d.open.add(text)
 		out.OpenFlags = fuse.FOPEN_DIRECT_IO | fuse.FOPEN_NOFLUSH
 		return fuse.OK
 	})
@@ -241,10 +247,10 @@ func (d *statusDir) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status 
 	return fuse.OK
 }
 
-// Fsync has nothing to flush.
+// Fsync commits all changes of the mount; see SyncFile.
 func (d *statusDir) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	if !isStatusNode(in.NodeId) {
 		return d.RawFileSystem.Fsync(cancel, in)
 	}
-	return fuse.OK
+	return d.front.syncAll(cancel, &in.InHeader)
 }

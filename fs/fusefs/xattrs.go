@@ -39,9 +39,6 @@ func (f *front) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string,
 			return err
 		}
 		value, err := f.getxattr(r, name)
-		if name == fs.CapabilityXattr {
-			f.announceResize(r)
-		}
 		if err != nil {
 			return staleInode(err)
 		}

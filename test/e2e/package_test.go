@@ -50,12 +50,15 @@ mount | grep '^127.0.0.1 on /mnt/x type fuse.dfs (rw,nosuid,nodev,'
 seq 1000000 >/mnt/x/f; seq 1000000 | cmp - /mnt/x/f
 code=0; mount -o remount,ro /mnt/x 2>/tmp/said || code=$?
 test $code = 1; grep -q 'umount it and mount again' /tmp/said
-umount /mnt/x
+mounted=$(sed -n 's/^process: //p' /mnt/x/.dfs/status)
+echo last >/mnt/x/last
+umount -c /mnt/x; kill -9 "$mounted" || true # as systemd unmounts; only the helper commits then
 test ! -e /mnt/x/f
 
 # Mount by a line in fstab, read-only.
 echo '127.0.0.1 /mnt/x dfs _netdev,nofail,noauto,user,x-systemd.automount,ro 0 0' >/etc/fstab
 mount /mnt/x
+grep -qx last /mnt/x/last
 test "$(sha256sum </mnt/x/f)" = "$(seq 1000000 | sha256sum)"
 code=0; touch /mnt/x/g 2>/tmp/said || code=$?
 test $code != 0; grep -q 'Read-only file system' /tmp/said

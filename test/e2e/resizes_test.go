@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -13,11 +12,8 @@ import (
 )
 
 // While a call extends a file, Linux 7.3 limits the size that stat(2) reports to the one that the
-// kernel had before. If the mount does not keep the two calls apart, one of ten rounds fails.
+// kernel had before. If the mount does not raise that size first, one of ten rounds fails.
 func TestStatAtTheStartOfAResize_SeesTheWriteOfAnotherMount(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root may read the kernel stacks of threads")
-	}
 	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	a, b := c.Mount(), c.Mount()
@@ -34,7 +30,7 @@ func TestStatAtTheStartOfAResize_SeesTheWriteOfAnotherMount(t *testing.T) {
 					wrong++
 				}
 			}
-			if wrong > 2 { // a round fails if a thread is delayed for 20 ms; see gap 5 in fs/fusefs/DESIGN.md
+			if wrong > 0 {
 				t.Errorf("in %d of 200 rounds, stat has reported less than %d bytes", wrong, resizedTo)
 			}
 		})

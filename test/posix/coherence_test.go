@@ -2,7 +2,6 @@ package posix
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -181,13 +180,8 @@ func TestReplacingByRename_NeverShowsAGap(t *testing.T) {
 			}
 		}
 	})
-	stale := 0
 	for range 300 {
 		got, err := os.ReadFile(b + "/f")
-		if errors.Is(err, unix.ESTALE) {
-			stale++ // replaced twice within one open(2); see DESIGN.md
-			continue
-		}
 		if err != nil {
 			t.Error(err)
 			break
@@ -199,9 +193,6 @@ func TestReplacingByRename_NeverShowsAGap(t *testing.T) {
 	}
 	close(stop)
 	writer.Wait()
-	if stale > 30 {
-		t.Errorf("%d of 300 opens were stale", stale)
-	}
 }
 
 func TestOtherMount_SeesChangeThatKeptTheTimes_ThroughAnOpenFile(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -22,6 +23,8 @@ const (
 	testTimeout  = 4 * time.Minute // of one test; then its server is killed
 	replyTimeout = 30 * time.Second
 )
+
+var oldKernel = flag.Bool("oldkernel", false, "all mounts use only what Linux 5.15 offers")
 
 func TestMain(m *testing.M) {
 	if env := os.Getenv(serverEnv); env != "" {
@@ -127,6 +130,7 @@ func launch(t *testing.T, opts options) *remote {
 
 func tryLaunch(t *testing.T, opts options, change func(*exec.Cmd)) (*remote, error) {
 	t.Helper()
+	opts.OldKernel = opts.OldKernel || *oldKernel
 	env, err := json.Marshal(opts)
 	must(t, err)
 	r := &remote{t: t, opts: opts, replies: make(chan *reply), exited: make(chan struct{}), log: &buffer{}}

@@ -33,7 +33,9 @@ type options struct {
 	OpTimeoutMillis    int
 	NoPermissionChecks bool
 	NoAtime            bool
-	StatusFiles        bool // one, "hello"
+	StatusFiles        bool // "hello", and an empty "status"
+	FlushNever         bool // nothing is committed because of its age
+	OldKernel          bool // use only what Linux 5.15 offers
 	Debug              bool
 }
 
@@ -97,9 +99,14 @@ type server struct {
 func (s *server) mount(i int) error {
 	opts, dir, logger := s.opts, s.opts.Dirs[i], s.logger
 	gate := newGate(s.cluster.Mount(nil))
+	var flushAge time.Duration
+	if opts.FlushNever {
+		flushAge = time.Hour
+	}
 	engine, err := vfs.New(context.Background(), vfs.Config{
 		Mount:     fs.Mount{Host: "test", PID: os.Getpid(), Path: dir},
 		OpTimeout: time.Duration(opts.OpTimeoutMillis) * time.Millisecond,
+		FlushAge:  flushAge,
 		ReadOnly:  opts.ReadOnly,
 		NoAtime:   opts.NoAtime,
 		Logger:    logger,
@@ -109,12 +116,15 @@ func (s *server) mount(i int) error {
 	}
 	var files map[string]func() string
 	if opts.StatusFiles {
-		files = map[string]func() string{"hello": func() string { return "hello, world\n" }}
+		files = map[string]func() string{
+			"hello":  func() string { return "hello, world\n" },
+			"status": func() string { return "" },
+		}
 	}
 	m, err := fusefs.Mount(fusefs.Config{
 		Dir: dir, FS: engine, ReadOnly: opts.ReadOnly, AllowOther: opts.AllowOther, Suid: opts.Suid, Debug: opts.Debug,
 		NoPermissionChecks: opts.NoPermissionChecks, NoAtime: opts.NoAtime, MaxWrite: opts.MaxWrite, StatusFiles: files, Logger: logger,
-		CacheTimeout: time.Duration(opts.CacheMillis) * time.Millisecond,
+		OldKernel: opts.OldKernel, CacheTimeout: time.Duration(opts.CacheMillis) * time.Millisecond,
 	})
 	if err != nil {
 		return err

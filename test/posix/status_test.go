@@ -17,7 +17,7 @@ func TestStatusFiles_AreThereButNotInTheWay(t *testing.T) {
 [ "$(ls -A)" = d ]
 [ "$(cat .dfs/hello)" = "hello, world" ]
 [ "$(head -c 5 .dfs/hello)" = hello ]
-[ "$(ls -A .dfs | tr '\n' ' ')" = "hello stats " ]
+[ "$(ls -A .dfs | tr '\n' ' ')" = "hello stats status sync " ]
 [ "$(stat -c '%a %F' .dfs)" = "555 directory" ]
 [ "$(stat -c '%a %F' .dfs/hello)" = "444 regular empty file" ]
 grep -q lookup .dfs/stats; grep -q 'bytes read' .dfs/stats

@@ -185,9 +185,7 @@ func (m *Files) Changed(ino fs.Ino, off uint64, p []byte) ([]fs.Range, error) {
 			t.differences(int(off%PageSize), part, func(from, to int) {
 				add(fs.Range{From: off + uint64(from), To: off + uint64(to)})
 			})
-			m.removeTwin(f, page)
-			t.set(int(off%PageSize), part)
-			m.addTwin(f, page, t)
+			m.setTwin(f, off, part)
 		} else {
 			add(fs.Range{From: off, To: off + uint64(len(part))})
 		}
@@ -238,6 +236,29 @@ func (t *twin) set(at int, p []byte) {
 	copy(data, t.data)
 	copy(data[at:], p)
 	t.data = data
+}
+
+// Wrote notes that the kernel has put the bytes of a write(2) into its pages.
+func (m *Files) Wrote(ino fs.Ino, off uint64, p []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := m.files[ino]
+	for f != nil && len(p) > 0 {
+		page := off / PageSize
+		part := p[:min(uint64(len(p)), (page+1)*PageSize-off)]
+		m.setTwin(f, off, part)
+		off, p = off+uint64(len(part)), p[len(part):]
+	}
+}
+
+// setTwin changes the bytes at off, which lie in one page, if that has a twin; mu is held.
+func (m *Files) setTwin(f *file, off uint64, p []byte) {
+	page := off / PageSize
+	if t, ok := f.twins[page]; ok {
+		m.removeTwin(f, page)
+		t.set(int(off%PageSize), p)
+		m.addTwin(f, page, t)
+	}
 }
 
 // Zeroed notes that the kernel has zeros in [from, to) of a file: the file was truncated, or a hole

@@ -1,8 +1,11 @@
 package writeback
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
+
+	"dfs/fs"
 )
 
 // errseq remembers the last late error of an inode, so that each handle reports it once. Linux has
@@ -50,19 +53,35 @@ func (n *Inode) LateError(c *ErrorCursor) error {
 // reportLoss has the inode's handles and Sync report an error; mu is held.
 func (n *Inode) reportLoss(err error) {
 	n.errs.set(err)
-	n.w.losses.set(err)
+	n.w.losses.set(err, n.ino)
 }
+
+// OnLoss implements vfs.FS.OnLoss.
+func (w *Writer) OnLoss(fn func(fs.Ino, error)) {
+	w.losses.mu.Lock()
+	defer w.losses.mu.Unlock()
+	w.losses.notify = fn
+}
+
+// Commit is Sync that does not report earlier losses.
+func (w *Writer) Commit(ctx context.Context) error { return w.flushAll(ctx) }
 
 // losses remembers for Sync that changes of some inode were lost.
 type losses struct {
-	mu  sync.Mutex
-	err error
+	mu     sync.Mutex
+	err    error
+	notify func(fs.Ino, error) // may be nil
 }
 
-func (l *losses) set(err error) {
+func (l *losses) set(err error, inos ...fs.Ino) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.err = err
+	if l.notify != nil {
+		for _, ino := range inos {
+			l.notify(ino, err)
+		}
+	}
 }
 
 // report returns the last loss, once.

@@ -7,9 +7,7 @@ import (
 	"sync"
 
 	"dfs/fs"
-	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/journal"
-	"dfs/fs/vfs/reservation"
 	"dfs/fs/vfs/session"
 )
 
@@ -20,31 +18,6 @@ type journalJobs struct {
 	jobs   []*job // the unfinished ones, in order; each is committed after the one before
 	open   *job   // takes further operations; nil: none does
 	closed *job   // takes no more, and is to be started; see startClosed
-}
-
-// applyOnce is cache.Apply for the open job. needs is data that must be durable before the
-// operations are. The caller must call startClosed later.
-func (w *Writer) applyOnce(ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
-	var reserved *reservation.Table
-	if w.client.Nodes.Limited() {
-		reserved = w.reserved
-	}
-	q := &w.journal
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	s := w.client.Session() // under mu, so that EndSession closes every job of that session
-	if s == nil {
-		return nil, &cache.Obstacle{}, nil
-	}
-	results, obstacle, err := w.cache.Apply(ops, reserved, func() *journal.Batch {
-		j := w.openJob(s)
-		j.needs = append(j.needs, needs...)
-		return j.batch
-	})
-	if q.open != nil && q.open.batch.IsFull() {
-		q.closeLocked()
-	}
-	return results, obstacle, err
 }
 
 // openJob returns the job that takes the next operation; journal.mu is held.
@@ -225,7 +198,7 @@ func (w *Writer) dropOps(j *job, err error, ops ...fs.Op) {
 // loseOps is called when operations on some inodes will never be committed, although programs rely
 // on them. fsync and close of these files report the error, and so does Sync.
 func (w *Writer) loseOps(inos []fs.Ino, err error) {
-	w.losses.set(err)
+	w.losses.set(err, inos...)
 	for _, ino := range inos {
 		w.ifInUse(ino, func(n *Inode) {
 			n.mu.Lock()

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+	"dfs/fs/fusefs"
+)
+
+// mountReport is what the status file of a mount on this machine says.
+type mountReport struct {
+	limits []string // what the kernel lacks, or the mount without root
+	lost   string   // which unsynced changes are lost, if any
+	pid    string
+}
+
+// readMountReports returns the reports of the mounts that answer, by their directories.
+func readMountReports(dirs []string) map[string]mountReport {
+	var mu sync.Mutex
+	read := map[string]string{}
+	probeMounts(dirs, func(dir string) error {
+		text, err := os.ReadFile(filepath.Join(dir, fs.StatusDir, "status"))
+		mu.Lock()
+		defer mu.Unlock()
+		read[dir] = string(text)
+		return err
+	})
+	mu.Lock() // a mount that hangs may still answer
+	defer mu.Unlock()
+	reports := map[string]mountReport{}
+	for dir, text := range read {
+		reports[dir] = parseMountReport(text)
+	}
+	return reports
+}
+
+func parseMountReport(text string) (r mountReport) {
+	for line := range strings.SplitSeq(text, "\n") {
+		if limit, ok := strings.CutPrefix(line, fusefs.LimitPrefix); ok {
+			r.limits = append(r.limits, limit)
+		} else if lost, ok := strings.CutPrefix(line, fusefs.LostPrefix); ok {
+			r.lost = lost
+		} else if pid, ok := strings.CutPrefix(line, "process: "); ok {
+			r.pid = pid
+		}
+	}
+	return r
+}
+
+// lossFindings returns a finding for each mount of the cluster that has lost unsynced changes. Only
+// a mount on this machine tells the names.
+func lossFindings(x *examination) (list []diagnosis.Finding) {
+	if x.Status == nil {
+		return nil
+	}
+	for _, s := range x.Status.Sessions {
+		if s.Activity.LostFiles == 0 {
+			continue
+		}
+		what := fmt.Sprintf("unsynced changes of %d files and directories", s.Activity.LostFiles)
+		if r := x.Reports[s.Mount.Path]; r.lost != "" && r.pid == fmt.Sprint(s.Mount.PID) {
+			what = r.lost
+		}
+		list = append(list, diagnosis.Finding{
+			Name:  "mount-lost-changes",
+			Cause: fmt.Sprintf("the mount at %s on %s has lost %s", s.Mount.Path, s.Mount.Host, what),
+			Remedy: fmt.Sprintf("write these files again; %s on that machine names them. This finding ends after a day, "+
+				"or when the filesystem is mounted again", filepath.Join(s.Mount.Path, fs.StatusDir, "status")),
+		})
+	}
+	return list
+}
+
+// limitNotes lists what the mounts of this machine lack. These are notes and not findings: the
+// mounts work, and often nobody can change the kernel.
+func limitNotes(x *examination) string {
+	if x.Machine == nil {
+		return ""
+	}
+	var text strings.Builder
+	said := map[string]bool{}
+	for _, dir := range x.Machine.Mounts {
+		for _, limit := range x.Reports[dir].limits {
+			if !said[limit] {
+				fmt.Fprintf(&text, "note about %s: %s\n", dir, limit)
+			}
+			said[limit] = true
+		}
+	}
+	return text.String()
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/config"
+	"dfs/fs/fusefs"
+)
+
+const syncLong = `Commits everything that programs have written through a mount on this machine, and returns when it is
+durable. DIR is any path in the mount. Without DIR, it commits all mounts of this machine.
+
+The command fails if the cluster does not answer, or if the mount has lost changes since the last
+sync. DIR/.dfs/status then names the files.
+
+sync(1) and "sync -f" do the same only on the newest kernels, and only for mounts of root. Other
+kernels do not pass them on to the mount; .dfs/status says so.`
+
+func syncCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "sync [DIR...]",
+		Short: "Make all changes of a mount durable",
+		Long:  syncLong,
+		RunE: func(_ *cobra.Command, args []string) error {
+			points, err := mountPointsOf(args)
+			if err != nil {
+				return err
+			}
+			for _, point := range points {
+				err = errors.Join(err, fusefs.Sync(point))
+			}
+			return err
+		},
+	}
+}
+
+// mountPointsOf returns the directories in which the mounts of some paths have their status files.
+// Without paths, it returns those of all mounts.
+func mountPointsOf(paths []string) (points []string, err error) {
+	if len(paths) == 0 {
+		mounts, err := readMounts()
+		for _, m := range mounts {
+			if m.dfs && m.root == "/" {
+				points = append(points, m.dir)
+			}
+		}
+		return points, err
+	}
+	for _, path := range paths {
+		l, err := locate(path)
+		if err != nil {
+			return nil, err
+		}
+		if l == nil {
+			return nil, fmt.Errorf("%w: %s is not in a mount of dfs on this machine", config.ErrUsage, path)
+		}
+		whole := slices.IndexFunc(l.mounts, func(m mountLine) bool { return m.device == l.mount.device && m.root == "/" })
+		if whole < 0 {
+			return nil, fmt.Errorf("%s is a bind mount of a part of a mount: run dfs sync where the whole mount is visible", path)
+		}
+		points = append(points, l.mounts[whole].dir)
+	}
+	return points, nil
+}

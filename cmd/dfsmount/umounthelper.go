@@ -1,0 +1,77 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/version"
+	"dfs/fs/fusefs"
+)
+
+// The kernel unmounts a FUSE filesystem without asking its process. So umount(8) runs dfsmount as the
+// helper for the filesystem type, and the helper commits all changes first.
+
+func isUmountHelper(argv0 string) bool { return filepath.Base(argv0) == "umount.fuse.dfs" }
+
+const umountHelperLong = `umount(8) runs umount.fuse.dfs for mounts of dfs. It commits all changes of the mount, and then
+unmounts it. If the changes cannot be committed, or some are lost, it fails and leaves the mount in
+place. With --lazy or --force it unmounts at once, and the mount's process tries to commit afterwards.`
+
+func umountHelperCommand() *cobra.Command {
+	var lazy, force bool
+	cmd := &cobra.Command{
+		Use:                   "umount.fuse.dfs DIRECTORY [-flnrv]",
+		Short:                 "Commit and unmount a dfs filesystem for umount(8)",
+		Long:                  umountHelperLong,
+		Version:               version.String(),
+		DisableFlagsInUseLine: true,
+		Args:                  cli.Args(cobra.ExactArgs(1)),
+		Annotations:           map[string]string{cli.Section: "8", cli.SeeAlso: "dfsmount(8), umount(8)"},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !lazy && !force {
+				// A mount that cannot be asked is dead, of an older version, or a bind mount.
+				if err := fusefs.Sync(args[0]); errors.Is(err, fusefs.ErrUncommitted) {
+					return fmt.Errorf("%w; it is still mounted: try again, or use umount --lazy", err)
+				}
+			}
+			argv := umountArgs(args[0], os.Geteuid() == 0, lazy, force)
+			umount := exec.CommandContext(cmd.Context(), argv[0], argv[1:]...)
+			umount.Stdout, umount.Stderr = cmd.OutOrStdout(), cmd.ErrOrStderr()
+			if err := umount.Run(); err != nil {
+				return fmt.Errorf("%s: %w", argv[0], err)
+			}
+			return nil
+		},
+	}
+	f := cmd.Flags()
+	f.BoolVarP(&lazy, "lazy", "l", false, "detach the mount now, even if it is in use")
+	f.BoolVarP(&force, "force", "f", false, "end the calls in flight with an error")
+	f.BoolP("no-mtab", "n", false, "accepted and ignored")
+	f.BoolP("read-only", "r", false, "accepted and ignored")
+	f.BoolP("verbose", "v", false, "accepted and ignored")
+	f.StringP("types", "t", "", "accepted and ignored")
+	return cmd
+}
+
+// umountArgs returns the command that unmounts dir without calling this helper again.
+func umountArgs(dir string, root, lazy, force bool) []string {
+	argv := []string{"/bin/umount", "--internal-only", "--no-canonicalize"}
+	switch {
+	case !root && lazy:
+		return []string{"/bin/fusermount3", "-u", "-z", "--", dir}
+	case !root:
+		return []string{"/bin/fusermount3", "-u", "--", dir}
+	case lazy:
+		argv = append(argv, "--lazy")
+	}
+	if force {
+		argv = append(argv, "--force")
+	}
+	return append(argv, "--", dir)
+}

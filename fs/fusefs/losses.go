@@ -1,0 +1,112 @@
+package fusefs
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/fs"
+)
+
+const (
+	// lostPathsMax is how many paths Losses has. The log has all.
+	lostPathsMax = 20
+	// oneLoss is the time within which further reports about an inode belong to the same loss.
+	oneLoss = 10 * time.Second
+)
+
+// LostPrefix begins the line of the status file that tells of losses.
+const LostPrefix = "LOST: "
+
+// Losses describes the changes that a mount has lost before they were synced, for example because
+// its session ended. A program that has closed its file cannot be told.
+type Losses struct {
+	Count uint64    // of files and directories, since the mount began
+	Paths []string  // the last ones, from the root of the mount; a directory ends with a slash
+	Last  time.Time // of the last loss
+}
+
+// String lists the paths, with quotes because they may contain any byte.
+func (l Losses) String() string {
+	quoted := make([]string, len(l.Paths))
+	for i, path := range l.Paths {
+		quoted[i] = fmt.Sprintf("%q", path)
+	}
+	if more := l.Count - uint64(len(l.Paths)); more > 0 {
+		quoted = append(quoted, fmt.Sprintf("and %d more, which the log of the mount names", more))
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// lossRecord keeps the Losses of a mount.
+type lossRecord struct {
+	mu       sync.Mutex
+	all      Losses
+	reported generations[fs.Ino, time.Time]
+	dirs     map[fs.Ino]error // losses that no fsync of the directory has reported yet
+}
+
+// noteLoss is the function for vfs.FS.OnLoss.
+func (f *front) noteLoss(ino fs.Ino, err error) {
+	if errors.Is(err, fs.ErrStale) { // the file was removed
+		return
+	}
+	path, dir := f.names.pathOf(ino, f.fs.Root())
+	if f.losses.add(ino, path, dir, err) {
+		f.logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
+	}
+}
+
+// add reports whether the loss is a new one.
+func (l *lossRecord) add(ino fs.Ino, path string, dir fs.Ino, err error) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dirs == nil {
+		l.dirs = map[fs.Ino]error{}
+	}
+	l.dirs[dir] = err
+	now := time.Now()
+	if last, ok := l.reported.get(ino); ok && now.Sub(last) < oneLoss {
+		return false
+	}
+	l.reported.put(ino, now)
+	kept := l.all.Paths[max(0, len(l.all.Paths)+1-lostPathsMax):]
+	l.all = Losses{Count: l.all.Count + 1, Paths: append(kept[:len(kept):len(kept)], path), Last: now}
+	return true
+}
+
+// reportFor returns an error, once, if changes of a directory or of files in it are lost.
+func (l *lossRecord) reportFor(dir fs.Ino) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	err := l.dirs[dir]
+	if err == nil {
+		return nil
+	}
+	delete(l.dirs, dir)
+	return fmt.Errorf("earlier changes in directory %d are lost: %w", dir, err)
+}
+
+func (l *lossRecord) get() Losses {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.all
+}
+
+// Losses returns what the mount has lost so far. The caller must not change the paths.
+func (s *Server) Losses() Losses { return s.front.losses.get() }
+
+// describe returns the line for the status file, if there are losses. The paths may lie in private
+// directories, so not every reader gets them.
+func (l Losses) describe(withPaths bool) string {
+	if l.Count == 0 {
+		return ""
+	}
+	line := LostPrefix + fmt.Sprintf("unsynced changes of %d files and directories, last at %s", l.Count, l.Last.Format(time.RFC3339))
+	if withPaths {
+		line += ": " + l.String()
+	}
+	return line + "\n"
+}

@@ -1,0 +1,74 @@
+package fusefs
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+
+	"dfs/fs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// The rig's requests come from thread 0, of which /proc says nothing. So each may be a rename.
+func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
+	r := newRig(t, nil)
+	lookup := func(dir uint64, name string, want fuse.Status) {
+		t.Helper()
+		in := header(dir)
+		if st := r.Lookup(nil, &in, name, new(fuse.EntryOut)); st != want {
+			t.Errorf("lookup of %s: %v, want %v", name, st, want)
+		}
+	}
+	rename := func(dir uint64, from, to string) { // as another mount does: past this front
+		t.Helper()
+		if err := r.fs.Rename(t.Context(), fs.Ino(dir), from, fs.Ino(dir), to, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const stale = fuse.Status(syscall.ESTALE)
+	dir := r.mkdir("d")
+	r.ok("mknod", r.Mknod(nil, &fuse.MknodIn{InHeader: header(dir), Mode: 0o644}, "f", new(fuse.EntryOut)))
+	rename(1, "d", "e")
+	rename(dir, "f", "g")
+	lookup(1, "e", stale)
+	lookup(1, "e", fuse.OK) // the kernel retries only once
+	lookup(dir, "g", fuse.OK)
+
+	rename(dir, "g", "h")
+	lookup(dir, "h", stale) // the thread's next call
+	lookup(dir, "h", fuse.OK)
+}
+
+func TestLookup_OfHardLinksAndOwnRenamesIsNotStale(t *testing.T) {
+	r := newRig(t, nil)
+	node, _, _ := r.create("f", 0)
+	root := header(1)
+	r.ok("link", r.Link(nil, &fuse.LinkIn{InHeader: root, Oldnodeid: node}, "g", new(fuse.EntryOut)))
+	r.ok("rename", r.Rename(nil, &fuse.RenameIn{InHeader: root, Newdir: 1}, "g", "h"))
+	for _, name := range []string{"h", "f", "h"} {
+		r.ok("lookup of "+name, r.Lookup(nil, &root, name, new(fuse.EntryOut)))
+	}
+}
+
+func TestToldNames_AreBoundedAndStillGivePaths(t *testing.T) {
+	var n toldNames
+	dir := fs.Attr{Ino: 2, Type: fs.TypeDir}
+	n.told(&dir, fs.RootIno, "d", false)
+	last, forgot := fs.Ino(2*generationMax+10), 0
+	for ino := fs.Ino(3); ino <= last; ino++ {
+		if _, dropped := n.told(&fs.Attr{Ino: ino}, dir.Ino, fmt.Sprint("f", ino), false); dropped {
+			forgot++
+		}
+	}
+	if size := len(n.inodes.young) + len(n.inodes.old); forgot != 2 || size > 2*generationMax {
+		t.Errorf("%d records after %d generations", size, forgot)
+	}
+	if path, _ := n.pathOf(last, fs.RootIno); path != fmt.Sprint("(inode 2)/f", last) {
+		t.Errorf("without the name of the directory: %s", path)
+	}
+	n.told(&dir, fs.RootIno, "d", false)
+	if path, in := n.pathOf(last, fs.RootIno); path != fmt.Sprint("/d/f", last) || in != dir.Ino {
+		t.Errorf("%s in %d", path, in)
+	}
+}

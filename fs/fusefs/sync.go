@@ -1,0 +1,69 @@
+package fusefs
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"dfs/fs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// SyncFile is the status file whose fsync(2) commits all changes of the mount, on every kernel.
+const SyncFile = "sync"
+
+// ErrUncommitted means that a mount could not commit all changes, or has lost some.
+var ErrUncommitted = errors.New("changes are lost or not committed")
+
+// Sync commits all changes of the dfs mount at mountPoint, which another process serves. It returns
+// ErrUncommitted if that fails, or if changes were lost since the last sync. Other errors mean that
+// the mount could not be asked.
+func Sync(mountPoint string) error {
+	dir := filepath.Join(mountPoint, fs.StatusDir)
+	file, err := os.Open(filepath.Join(dir, SyncFile))
+	if errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("the mount at %s runs an older version of dfs; sync each file instead: %w", mountPoint, fs.ErrNotSupported)
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close() // it has no data
+	// Only syncfs(2) writes back the pages of shared mappings.
+	if err = unix.Syncfs(int(file.Fd())); err == nil {
+		err = file.Sync()
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w, see %s: %w", mountPoint, ErrUncommitted, filepath.Join(dir, "status"), err)
+	}
+	return nil
+}
+
+// syncfs answers SYNCFS, which the kernel sends for sync(2) and syncfs(2) after it has written back
+// the pages of shared mappings.
+func (f *front) syncfs(in *fuse.InHeader) fuse.Status { return f.syncAll(nil, in) }
+
+// syncAll commits all changes of this mount. It fails if that is not possible, or if changes were
+// lost since the last call.
+func (f *front) syncAll(cancel <-chan struct{}, in *fuse.InHeader) fuse.Status {
+	return f.do(OpFsync, cancel, in, func(r *request) error { return f.fs.Sync(r) })
+}
+
+// commitBeforeUmount commits all changes if a STATFS comes from umount(8).
+//
+// The kernel ends a FUSE connection without a request, so umount(2) cannot wait for the mount. The
+// helper umount.fuse.dfs commits first, but only the packages install it. Without the helper, the
+// only sign is that umount(8) calls statfs(2) on the mount point before it unmounts.
+func (f *front) commitBeforeUmount(r *request) {
+	if r.in.NodeId != fuse.FUSE_ROOT_ID {
+		return
+	}
+	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", r.in.Pid)); err != nil || string(name) != "umount\n" {
+		return
+	}
+	if err := f.fs.Commit(r); err != nil {
+		f.logger.Error("changes are not committed, and umount goes on", "err", err)
+	}
+}

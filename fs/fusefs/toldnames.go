@@ -1,0 +1,114 @@
+package fusefs
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/fs"
+)
+
+const (
+	// generationMax is the number of keys in one generation of a generations map.
+	generationMax = 64 << 10
+	// pathDepthMax ends pathOf if old records form a loop.
+	pathDepthMax = 256
+)
+
+// toldNames records the name under which the kernel has last got each inode. The zero value is
+// ready to use.
+type toldNames struct {
+	mu      sync.Mutex
+	clock   uint64 // counts the names that the kernel has got
+	inodes  generations[fs.Ino, toldName]
+	retries generations[uint32, uint64] // for each thread, the clock at its last ESTALE
+}
+
+type toldName struct {
+	dir   fs.Ino
+	name  string
+	isDir bool
+	ctime fs.Time
+	clock uint64
+	old   *oldName // nil: no other mount has renamed the inode
+}
+
+// oldName is a name that the kernel has got for an inode, and that another mount has changed since.
+type oldName struct {
+	clock    uint64    // when the kernel last got it
+	replaced time.Time // when the kernel got the new one
+}
+
+// told records that the kernel gets an inode under a name, and returns its old name, if any. own
+// says that the kernel has changed the name itself. If forgot is true, older records were dropped.
+func (n *toldNames) told(a *fs.Attr, dir fs.Ino, name string, own bool) (old *oldName, forgot bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	t, known := n.inodes.get(a.Ino)
+	if t.dir != dir || t.name != name {
+		anotherLink := !a.IsDir() && a.Nlink > 1 && a.Ctime == t.ctime // a rename changes the ctime
+		if known && !own && !anotherLink {
+			t.old = &oldName{clock: t.clock, replaced: time.Now()}
+		}
+		t.dir, t.name = dir, strings.Clone(name)
+	}
+	n.clock++
+	t.isDir, t.ctime, t.clock = a.IsDir(), a.Ctime, n.clock
+	return t.old, n.inodes.put(a.Ino, t)
+}
+
+// retry reports whether a thread must look up its names again, because it may hold an old one. It
+// does not if it has had an ESTALE since the kernel got that name.
+func (n *toldNames) retry(thread uint32, old *oldName) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if last, _ := n.retries.get(thread); last >= old.clock {
+		return false
+	}
+	n.retries.put(thread, n.clock)
+	return true
+}
+
+// pathOf returns the path by which programs have reached an inode, for people. The path begins with
+// an inode number where a name is not known any more. dir is the inode itself if that is a
+// directory, and otherwise its parent.
+func (n *toldNames) pathOf(ino, root fs.Ino) (path string, dir fs.Ino) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	dir = ino
+	if t, known := n.inodes.get(ino); known && !t.isDir {
+		dir = t.dir
+	} else if known || ino == root {
+		path = "/"
+	}
+	for depth := 0; ino != root; depth++ {
+		t, known := n.inodes.get(ino)
+		if !known || depth == pathDepthMax {
+			return fmt.Sprintf("(inode %d)%s", ino, path), dir
+		}
+		ino, path = t.dir, "/"+t.name+path
+	}
+	return path, dir
+}
+
+// generations is a map that keeps the generationMax to 2*generationMax keys that were put last. The
+// zero value is empty.
+type generations[K comparable, V any] struct{ young, old map[K]V }
+
+func (g *generations[K, V]) get(k K) (V, bool) {
+	if v, ok := g.young[k]; ok {
+		return v, true
+	}
+	v, ok := g.old[k]
+	return v, ok
+}
+
+// put reports whether it has begun a new generation.
+func (g *generations[K, V]) put(k K, v V) (aged bool) {
+	if aged = len(g.young) >= generationMax; aged || g.young == nil {
+		g.old, g.young = g.young, make(map[K]V)
+	}
+	g.young[k] = v
+	return aged
+}
