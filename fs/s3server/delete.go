@@ -33,7 +33,7 @@ func (f *files) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput) (*s3
 	}
 	emptied := p.Names[:len(p.Names)-1]
 	if errors.Is(err, fs.ErrNotEmpty) {
-		emptied, err = p.Names, f.makeImplicit(t, &x) // its last entry may go at the same time
+		emptied, err = p.Names, f.makeImplicit(t, &x.Attr) // its last entry may go at the same time
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, f.failed(err)

@@ -29,7 +29,7 @@ func (f *files) putDirectory(t *access.Tree, p access.Path, m metadata, pre acce
 		return fs.Attr{}, err
 	}
 	if done.Made {
-		f.markImplicit(t, p, done.Dirs)
+		f.markImplicit(t, done.Dirs)
 		return done.Attr, nil
 	}
 	err = t.UpdateXattr(f.life, done.Attr.Ino, metadataXattr, pre, func([]byte) ([]byte, error) { return text, nil })
@@ -42,25 +42,24 @@ func (f *files) putDirectory(t *access.Tree, p access.Path, m metadata, pre acce
 	return done.Attr, err
 }
 
-// markImplicit marks the directories that were just created for the object at p. After an error they
+// markImplicit marks the directories that were just created for an object. After an error they
 // stay when they are empty, which loses nothing.
-func (f *files) markImplicit(t *access.Tree, p access.Path, dirs []fs.Attr) {
-	names := p.Names[len(p.Names)-1-len(dirs):]
+func (f *files) markImplicit(t *access.Tree, dirs []fs.Attr) {
 	for i := range dirs {
-		sum, err := f.fingerprint(t, &dirs[i], names[i])
+		sum, err := f.fingerprint(t, &dirs[i])
 		if err == nil {
 			err = t.FS.Setxattr(f.life, dirs[i].Ino, metadataXattr, metadata{Implicit: sum}.encode(), fs.XattrCreate)
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) { // else it was put as an object meanwhile
-			f.log.Warn("cannot mark a new directory; it will stay after its last object is deleted", "name", names[i], "err", err)
+			f.log.Warn("cannot mark a new directory; it will stay after its last object is deleted", "ino", dirs[i].Ino, "err", err)
 		}
 	}
 }
 
 // fingerprint returns a hash of what a user can set up in a directory. A copy has another one.
-func (f *files) fingerprint(t *access.Tree, dir *fs.Attr, name string) (string, error) {
+func (f *files) fingerprint(t *access.Tree, dir *fs.Attr) (string, error) {
 	h := sha256.New()
-	fmt.Fprintf(h, "%d %q %o %d %d", dir.Ino, name, dir.Mode, dir.UID, dir.GID)
+	fmt.Fprintf(h, "%d %o %d %d", dir.Ino, dir.Mode, dir.UID, dir.GID)
 	names, err := t.FS.Listxattr(f.life, dir.Ino)
 	if err != nil {
 		return "", err
@@ -80,24 +79,23 @@ func (f *files) fingerprint(t *access.Tree, dir *fs.Attr, name string) (string, 
 
 // makeImplicit deletes the object of a directory that has entries. The directory goes with the last of
 // them. One that was not put as an object is not changed.
-func (f *files) makeImplicit(t *access.Tree, x *access.Target) error {
-	m, err := f.metadataOf(t, &x.Attr)
+func (f *files) makeImplicit(t *access.Tree, dir *fs.Attr) error {
+	m, err := f.metadataOf(t, dir)
 	if err != nil || !m.stored {
 		return err
 	}
-	sum, err := f.fingerprint(t, &x.Attr, x.Name)
+	sum, err := f.fingerprint(t, dir)
 	if err != nil {
 		return err
 	}
-	return t.UpdateXattr(f.life, x.Attr.Ino, metadataXattr, nil, func([]byte) ([]byte, error) { return metadata{Implicit: sum}.encode(), nil })
+	return t.UpdateXattr(f.life, dir.Ino, metadataXattr, nil, func([]byte) ([]byte, error) { return metadata{Implicit: sum}.encode(), nil })
 }
 
 // removeImplicit removes the implicit directories at the end of a path that have become empty.
 func (f *files) removeImplicit(t *access.Tree, names []string) {
 	for ; len(names) > 1; names = names[:len(names)-1] {
-		p := access.Path{Names: names}
 		// It fails if the directory must stay, somebody has put a file there, or the user may not remove it.
-		if t.Remove(f.life, p, func(a *fs.Attr) error { return f.checkUnused(t, a, names[len(names)-1]) }) != nil {
+		if t.Remove(f.life, access.Path{Names: names}, func(a *fs.Attr) error { return f.checkUnused(t, a) }) != nil {
 			return
 		}
 	}
@@ -106,7 +104,7 @@ func (f *files) removeImplicit(t *access.Tree, names []string) {
 var errInUse = errors.New("the directory is not implicit, or not empty")
 
 // checkUnused returns nil if nothing would be lost with a directory.
-func (f *files) checkUnused(t *access.Tree, dir *fs.Attr, name string) error {
+func (f *files) checkUnused(t *access.Tree, dir *fs.Attr) error {
 	if !dir.IsDir() {
 		return errInUse
 	}
@@ -117,7 +115,7 @@ func (f *files) checkUnused(t *access.Tree, dir *fs.Attr, name string) error {
 	if err != nil || m.Implicit == "" {
 		return errors.Join(errInUse, err)
 	}
-	if sum, err := f.fingerprint(t, dir, name); sum != m.Implicit {
+	if sum, err := f.fingerprint(t, dir); sum != m.Implicit {
 		return errors.Join(errInUse, err)
 	}
 	if quota, err := t.FS.MayHaveQuota(f.life, dir.Ino); quota || err != nil {

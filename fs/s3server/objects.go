@@ -83,7 +83,7 @@ func (f *files) publish(t *access.Tree, h *vfs.Handle, p access.Path, m metadata
 	put.If, put.Base = pre, 1
 	done, err := t.PublishWith(f.life, h, p, put)
 	if err == nil {
-		f.markImplicit(t, p, done.Dirs)
+		f.markImplicit(t, done.Dirs)
 	}
 	return done.Attr, err
 }
