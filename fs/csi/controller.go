@@ -47,6 +47,18 @@ func checkCapabilities(list ...*csi.VolumeCapability) error {
 	return nil
 }
 
+// checkParameters returns an error for the parameters of a class: this driver has none.
+func checkParameters(lists ...map[string]string) error {
+	for _, list := range lists {
+		for name := range list {
+			if !strings.HasPrefix(name, "csi.storage.k8s.io/") { // information about the claim
+				return fmt.Errorf("unknown parameter %q: this driver has none: %w", name, fs.ErrInvalid)
+			}
+		}
+	}
+	return nil
+}
+
 // capacity is a CapacityRange. 0: no such bound.
 type capacity struct{ required, limit uint64 }
 
@@ -69,13 +81,8 @@ func (c *controller) CreateVolume(ctx context.Context, r *csi.CreateVolumeReques
 	if err := checkCapabilities(r.GetVolumeCapabilities()...); err != nil {
 		return nil, err
 	}
-	for name := range r.GetParameters() {
-		if !strings.HasPrefix(name, "csi.storage.k8s.io/") { // information about the claim
-			return nil, fmt.Errorf("unknown parameter %q: this driver has none: %w", name, fs.ErrInvalid)
-		}
-	}
-	if len(r.GetMutableParameters()) > 0 {
-		return nil, fmt.Errorf("this driver has no mutable_parameters: %w", fs.ErrInvalid)
+	if err := checkParameters(r.GetParameters(), r.GetMutableParameters()); err != nil {
+		return nil, err
 	}
 	want, err := capacityOf(r.GetCapacityRange())
 	if err != nil {
@@ -159,6 +166,9 @@ func (c *controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 		if err != nil {
 			return nil, err
 		}
+		if want.limit > 0 && (size == 0 || size > want.limit) {
+			return nil, fmt.Errorf("volume %s is larger than limit_bytes, and cannot shrink: %w", id, fs.ErrInvalid)
+		}
 		if size > 0 && size < want.required { // without a quota, there is room for everything
 			size = want.required
 			err = c.resize(ctx, id, size)
@@ -174,7 +184,7 @@ func (c *controller) ValidateVolumeCapabilities(ctx context.Context, r *csi.Vali
 	if _, err := c.find(ctx, r.GetVolumeId()); err != nil {
 		return nil, err
 	}
-	if err := checkCapabilities(r.GetVolumeCapabilities()...); err != nil {
+	if err := cmp.Or(checkCapabilities(r.GetVolumeCapabilities()...), checkParameters(r.GetParameters(), r.GetMutableParameters())); err != nil {
 		return &csi.ValidateVolumeCapabilitiesResponse{Message: err.Error()}, nil
 	}
 	return &csi.ValidateVolumeCapabilitiesResponse{Confirmed: &csi.ValidateVolumeCapabilitiesResponse_Confirmed{

@@ -49,8 +49,7 @@ func (n *node) mount(ctx context.Context, volume, dir string, capability *csi.Vo
 		return err
 	}
 	options := append([]string{"allow_other"}, capability.GetMount().GetMountFlags()...)
-	switch capability.GetAccessMode().GetMode() {
-	case csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY, csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY:
+	if onlyReads(capability) {
 		options = append(options, "ro")
 	}
 	args := append(slices.Clone(n.Mount[1:]), dir, "--subtree", subtree, "--log-file", n.logFile(volume))
@@ -71,6 +70,13 @@ func (n *node) mount(ctx context.Context, volume, dir string, capability *csi.Vo
 		return fmt.Errorf("mount volume %s: %w: %s: %w", volume, err, bytes.TrimSpace(out), fs.ErrUnavailable)
 	}
 	return nil
+}
+
+// onlyReads reports whether a volume is to be used without changing it.
+func onlyReads(capability *csi.VolumeCapability) bool {
+	mode := capability.GetAccessMode().GetMode()
+	return mode == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY || mode == csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY ||
+		slices.Contains(capability.GetMount().GetMountFlags(), "ro")
 }
 
 func openCgroup(dir string) (*os.File, error) {

@@ -45,6 +45,7 @@ func (n *node) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequ
 		csi.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME,
 		csi.NodeServiceCapability_RPC_GET_VOLUME_STATS,
 		csi.NodeServiceCapability_RPC_GET_VOLUME_HEALTH,
+		csi.NodeServiceCapability_RPC_VOLUME_MOUNT_GROUP,
 	} {
 		response.Capabilities = append(response.Capabilities, &csi.NodeServiceCapability{Type: &csi.NodeServiceCapability_Rpc{
 			Rpc: &csi.NodeServiceCapability_RPC{Type: t}}})
@@ -108,6 +109,10 @@ func (n *node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 	if err := checkCapabilities(r.GetVolumeCapability()); err != nil {
 		return nil, err
 	}
+	gid, err := parseGroup(r.GetVolumeCapability().GetMount().GetVolumeMountGroup())
+	if err != nil {
+		return nil, err
+	}
 	end, err := n.running.begin(r.GetVolumeId())
 	if err != nil {
 		return nil, err
@@ -117,7 +122,16 @@ func (n *node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 	if err != nil {
 		return nil, err
 	}
-	return &csi.NodePublishVolumeResponse{}, bind(staged, r.GetStagingTargetPath(), r.GetTargetPath(), r.GetReadonly())
+	readOnly := r.GetReadonly() || onlyReads(r.GetVolumeCapability())
+	// Only for a new pod: two with different groups would otherwise take turns every minute.
+	_, published, err := fusefs.MountedAt(r.GetTargetPath())
+	if err == nil && !published && !readOnly && gid >= 0 {
+		err = giveToGroup(ctx, r.GetStagingTargetPath(), gid)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &csi.NodePublishVolumeResponse{}, bind(staged, r.GetStagingTargetPath(), r.GetTargetPath(), readOnly)
 }
 
 func (n *node) NodeUnpublishVolume(_ context.Context, r *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {

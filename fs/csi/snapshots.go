@@ -50,6 +50,9 @@ func (c *controller) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRe
 	if r.GetName() == "" || r.GetSourceVolumeId() == "" {
 		return nil, fmt.Errorf("name or source_volume_id is missing: %w", fs.ErrInvalid)
 	}
+	if err := checkParameters(r.GetParameters()); err != nil {
+		return nil, err
+	}
 	name, volume := idOf(r.GetName()), r.GetSourceVolumeId()
 	return run(ctx, c, "snapshot "+name, func(ctx context.Context) (*csi.CreateSnapshotResponse, error) {
 		for made := false; ; made = true {

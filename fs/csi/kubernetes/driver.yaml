@@ -11,7 +11,7 @@ metadata:
   name: csi.dfs
 spec:
   attachRequired: false
-  fsGroupPolicy: File
+  fsGroupPolicy: None # the driver applies fsGroup; kubelet would change all files every minute
   requiresRepublish: true # replaces mounts whose process has died
 ---
 apiVersion: storage.k8s.io/v1
