@@ -150,3 +150,18 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 	account(t, c, "rm", "alice")
 	do("be logged out", chromedp.WaitVisible(with("h1", "Log in")))
 }
+
+// A picture that is opened in a tab of its own is a document, and an SVG then runs its scripts.
+func TestConsole_PreviewHasNotItsOrigin(t *testing.T) {
+	t.Parallel()
+	do := browse(t)
+	c := harness.StartCluster(t, 1)
+	c.Mount().Sh(time.Minute, `echo '<svg xmlns="http://www.w3.org/2000/svg" width="99" height="99"/>' >picture.svg; sync picture.svg`)
+	const check = `(async () => {
+		const picture = document.querySelector('dialog img')
+		await picture.decode()
+		if (picture.naturalWidth !== 99 || new URL(picture.src).origin !== 'null') throw new Error(picture.src)
+	})()`
+	do("look at the picture", chromedp.Navigate(c.Nodes[0].URL("/#/files/")), chromedp.Click(with("th/button", "picture.svg")),
+		chromedp.WaitVisible("//dialog//img"), chromedp.Evaluate[chromedp.Void](check, chromedp.EvalAwaitPromise))
+}

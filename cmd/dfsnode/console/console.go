@@ -65,7 +65,7 @@ func New(cfg Config) *Console { return &Console{cfg: cfg} }
 
 // policy is the Content-Security-Policy of all pages. They may use only what this server sends, and no
 // script can turn text, such as the name of a file, into HTML (trusted types).
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self'; " +
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 // Register adds the console's paths to mux: "/", and all below "/console/".

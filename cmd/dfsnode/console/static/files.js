@@ -1,6 +1,6 @@
 // The file browser. It uses the interface for files that all programs have: /v1/openapi.yaml.
 import { Component, createRef } from './lib/preact.js'
-import { ask, askJSON, exists, hasToken } from './api.js'
+import { ask, askJSON, hasToken } from './api.js'
 import { describe } from './preview.js'
 import { openSnapshots, snapshotList } from './snapshots.js'
 import { forgetUploaded, upload, uploads } from './uploads.js'
@@ -271,7 +271,6 @@ class Details extends Component {
 
   componentWillUnmount() {
     this.ended.abort()
-    if (this.state.about?.image) URL.revokeObjectURL(this.state.about.image)
   }
 
   render({ entry: e }, { mode, about }) {
@@ -317,10 +316,15 @@ class Details extends Component {
     const rename = async (event) => {
       event.preventDefault()
       const name = new FormData(event.target).get('name')
-      const url = `${root}${state.dir}/${encodeURIComponent(name)}`
+      const to = `${state.dir}/${encodeURIComponent(name)}`
       await change(async () => {
-        if (name !== e.name && (await exists(url))) throw new Error(`There is a file with the name “${name}” already.`)
-        await ask(`${e.href}?rename=${asParameter(url.slice(root.length))}`, { method: 'POST' })
+        if (name === e.name) return
+        if (name.includes('/')) throw new Error('A name cannot contain “/”.')
+        try {
+          await ask(`${e.href}?rename=${asParameter(to)}`, { method: 'POST', headers: { Overwrite: 'F' } })
+        } catch (error) {
+          throw error.code === 'precondition_failed' ? new Error(`There is a file with the name “${name}” already.`) : error
+        }
       })
     }
     return html`
@@ -362,7 +366,8 @@ async function removeAll(e) {
 // save downloads a file when links cannot, because they do not send the token.
 async function save(e) {
   await change(async () => {
-    const url = URL.createObjectURL(await (await ask(e.href)).blob())
+    // The URL has the origin of the console, so its type must be one that no browser shows.
+    const url = URL.createObjectURL(new Blob([await (await ask(e.href)).blob()], { type: 'application/octet-stream' }))
     const a = document.createElement('a')
     Object.assign(a, { href: url, download: e.name })
     a.click()

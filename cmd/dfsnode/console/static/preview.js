@@ -20,9 +20,17 @@ const ending = (name) => name.slice(name.lastIndexOf('.') + 1).toLowerCase()
 async function picture(e, signal) {
   if (e.size > imageMax) return null
   const answer = await ask(e.href, { signal })
-  // A picture runs no scripts, even if it is an SVG.
-  return { image: URL.createObjectURL(new Blob([await answer.arrayBuffer()], { type: `image/${images[ending(e.name)]}` })) }
+  return { image: await dataURL(new Blob([await answer.arrayBuffer()], { type: `image/${images[ending(e.name)]}` })) }
 }
+
+// The user can open the address of a picture in a tab of its own, and there an SVG runs its scripts. A data: URL has no
+// origin, so the node refuses their requests. A blob: URL would have the origin of the console.
+const dataURL = (blob) => new Promise((resolve, reject) => {
+  const reader = new FileReader()
+  reader.onload = () => resolve(reader.result)
+  reader.onerror = () => reject(reader.error)
+  reader.readAsDataURL(blob)
+})
 
 async function text(e, signal) {
   const answer = await ask(e.href, { signal, headers: { Range: `bytes=0-${textMax - 1}` } })
