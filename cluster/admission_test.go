@@ -116,7 +116,7 @@ func (h *testServer) peer(t *testing.T, role pki.Role, name string) *Dialer {
 // mustServe checks that the server still answers another peer in time.
 func (h *testServer) mustServe(t *testing.T) {
 	t.Helper()
-	if _, err := sayHello(testContext(t, 5*time.Second), h.peer(t, pki.RoleNode, "good"), h.tr.Addr(), Hello{}); err != nil {
+	if _, err := SayHello(testContext(t, 5*time.Second), h.peer(t, pki.RoleNode, "good"), h.tr.Addr(), Hello{}); err != nil {
 		t.Errorf("another peer is not served meanwhile: %v", err)
 	}
 }

@@ -251,12 +251,12 @@ func TestSayHello_IdentifiesTheNodeAndRefusesAnotherCluster(t *testing.T) {
 	d := dialer(t, DialerConfig{})
 	ctx := testContext(t, 10*time.Second)
 	for _, own := range []string{"", "one"} {
-		h, err := sayHello(ctx, d, tr.Addr(), Hello{Node: "b", Cluster: own})
-		if want := (Hello{"a", "one", "v7"}); err != nil || h != want {
+		h, err := SayHello(ctx, d, tr.Addr(), Hello{Node: "b", Cluster: own})
+		if want := (Hello{Node: "a", Cluster: "one", Version: "v7"}); err != nil || h != want {
 			t.Errorf("from a node of cluster %q: got %+v, %v", own, h, err)
 		}
 	}
-	if _, err := sayHello(ctx, d, tr.Addr(), Hello{Cluster: "two"}); !errors.Is(err, fs.ErrWrongCluster) || !strings.Contains(err.Error(), "belongs to cluster one, not to two") {
+	if _, err := SayHello(ctx, d, tr.Addr(), Hello{Cluster: "two"}); !errors.Is(err, fs.ErrWrongCluster) || !strings.Contains(err.Error(), "belongs to cluster one, not to two") {
 		t.Errorf("from a node of another cluster: %v", err)
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -267,7 +267,7 @@ func TestSayHello_IdentifiesTheNodeAndRefusesAnotherCluster(t *testing.T) {
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sayHello(ctx, d, closed, Hello{}); !errors.Is(err, fs.ErrUnavailable) {
+	if _, err := SayHello(ctx, d, closed, Hello{}); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("to a closed port: %v", err)
 	}
 	p := &Proposal{Cluster: "x", Founders: []Founder{{ID: "a", Addr: tr.Addr()}}}

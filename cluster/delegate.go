@@ -28,7 +28,10 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 		d.filter.refuse(fs.NodeID(n.Name), n.Address(), err)
 		return err
 	}
-	return d.filter.admit(fs.NodeID(n.Name), n.Address(), rep.cluster)
+	if err = d.filter.admit(fs.NodeID(n.Name), n.Address(), rep.cluster); err != nil {
+		d.table.sawForeign(fs.NodeID(n.Name), n.Address(), time.Now())
+	}
+	return err
 }
 
 // NotifyMerge rejects the whole exchange of state with a peer that knows foreign nodes. The peer

@@ -20,6 +20,8 @@ type gossipNet struct {
 	*memberlist.NetTransport
 	plaintext plaintextPolicy
 	ctx       context.Context // no more dials after it has ended
+	// isForeign reports whether nothing may be sent to an address; see table.sawForeign. It may be nil.
+	isForeign func(addr string) bool
 
 	log     *log.Logger // memberlist's logger, which limits its rate
 	streams chan net.Conn
@@ -159,6 +161,9 @@ func (g *gossipNet) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 }
 
 func (g *gossipNet) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	if g.isForeign != nil && g.isForeign(addr) {
+		return nil, fmt.Errorf("dial %s: %w", addr, fs.ErrWrongCluster)
+	}
 	d := net.Dialer{Timeout: timeout, Control: g.plaintext.control}
 	return d.DialContext(g.ctx, "tcp", addr)
 }
@@ -170,6 +175,9 @@ func (g *gossipNet) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 func (g *gossipNet) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err := g.plaintext.check(addr); err != nil {
 		return time.Time{}, err
+	}
+	if g.isForeign != nil && g.isForeign(addr) {
+		return time.Now(), nil // like a lost packet; after an error memberlist would not suspect the member
 	}
 	return g.NetTransport.WriteTo(b, addr)
 }

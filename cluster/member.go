@@ -47,7 +47,8 @@ type table struct {
 	members   map[fs.NodeID]*memberEntry
 	changed   broadcast.Change // see Ring.Changed
 	changedAt time.Time
-	interval  time.Duration // between two reports of a member; longer in clusters of more than reportsMax nodes
+	foreign   map[string]bool // gossip addresses; see sawForeign
+	interval  time.Duration   // between two reports of a member; longer in clusters of more than reportsMax nodes
 }
 
 type memberEntry struct {
@@ -57,7 +58,7 @@ type memberEntry struct {
 }
 
 func newTable() *table {
-	return &table{members: make(map[fs.NodeID]*memberEntry), interval: reportInterval}
+	return &table{members: make(map[fs.NodeID]*memberEntry), foreign: map[string]bool{}, interval: reportInterval}
 }
 
 // alive records a report from a living node and returns the node's previous state.
@@ -71,6 +72,8 @@ func (t *table) alive(id fs.NodeID, gossip string, r report, now time.Time) fs.N
 		t.evictGone(now)
 	}
 	before := e.Member
+	delete(t.foreign, before.Gossip)
+	delete(t.foreign, gossip)
 	e.Member = Member{
 		NodeInfo: fs.NodeInfo{ID: id, Addr: r.addr, Zone: r.zone, State: fs.NodeAlive, Load: r.load, Directory: r.directory},
 		Gossip:   gossip, Version: r.version, Cluster: r.cluster, Expect: int(r.expect), Applied: r.applied, Recovered: r.recovered,
@@ -95,6 +98,7 @@ func (t *table) markGone(id fs.NodeID, now time.Time) (Member, bool) {
 	if e == nil {
 		return Member{}, false
 	}
+	delete(t.foreign, e.Gossip)
 	e.State = fs.NodeDead
 	if e.leaving {
 		e.State = fs.NodeLeft
@@ -102,6 +106,24 @@ func (t *table) markGone(id fs.NodeID, now time.Time) (Member, bool) {
 	e.Since = now
 	t.notifyChange(now)
 	return e.Member, true
+}
+
+// sawForeign is called for a message about a node of another cluster. If that node has the name and the
+// address of a member that has become silent, it answers memberlist's probes in the member's place. The
+// member would never be declared dead, and could not return at another address. So nothing is sent to that
+// address until the member reports again, or is declared dead.
+func (t *table) sawForeign(id fs.NodeID, gossip string, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.members[id]; e != nil && e.Gossip == gossip && t.at(e, now).State == fs.NodeSuspect {
+		t.foreign[gossip] = true
+	}
+}
+
+func (t *table) isForeign(gossip string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.foreign[gossip]
 }
 
 // reportEvery returns the time between two reports of a member.

@@ -143,6 +143,7 @@ func (r *Ring) open(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
+	transport.isForeign = r.table.isForeign
 	conf, err := r.memberlistConfig(ctx, bind, transport)
 	if err == nil {
 		conf.Logger = mlog
@@ -256,6 +257,13 @@ func (r *Ring) SetCluster(id string) error {
 // Close tells the other nodes that this one leaves, and stops gossip. It takes over half a second.
 func (r *Ring) Close() error {
 	r.once.Do(func() { r.closed = r.close(true) })
+	return r.closed
+}
+
+// Abandon stops gossip without telling the others. They would take that for news of another process that
+// has this node's name. A later Close does nothing.
+func (r *Ring) Abandon() error {
+	r.once.Do(func() { r.closed = r.close(false) })
 	return r.closed
 }
 

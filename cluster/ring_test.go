@@ -336,3 +336,23 @@ func TestRing_RefusesPlaintextBeyondLoopback(t *testing.T) {
 		t.Errorf("packet: %v", err)
 	}
 }
+
+// The other node answers probes, because they contain only the name.
+func TestRing_MemberIsDeadIfANodeOfAnotherClusterHasItsNameAndAddress(t *testing.T) {
+	open := func(id, cluster, listen string, join ...string) *Ring {
+		cfg := ringConfig(t, id, join...)
+		cfg.Cluster, cfg.Listen = cluster, listen
+		return openRing(t, cfg)
+	}
+	a := open("a", "one", "127.0.0.1:0")
+	b := open("b", "one", "127.0.0.1:0", a.Gossip())
+	eventually(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
+	crash(t, b)
+	open("b", "two", b.Gossip())
+	eventually(t, 30*time.Second, "b is dead", func() bool { return member(a, "b").State == fs.NodeDead })
+	moved := open("b", "one", "127.0.0.1:0", a.Gossip())
+	eventually(t, 30*time.Second, "b is alive at its new address", func() bool {
+		m := member(a, "b")
+		return m.State == fs.NodeAlive && m.Gossip == moved.Gossip()
+	})
+}

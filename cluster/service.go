@@ -11,13 +11,6 @@ import (
 	"dfs/fs"
 )
 
-// Hello identifies a node.
-type Hello struct {
-	Node    fs.NodeID
-	Cluster string // id; empty if the node belongs to no cluster
-	Version string
-}
-
 // ServiceConfig configures the service through which nodes identify each other and found a cluster.
 type ServiceConfig struct {
 	Node    fs.NodeID
@@ -25,6 +18,10 @@ type ServiceConfig struct {
 	Cluster func() string // returns the id of the node's cluster, or ""
 	// Promise answers proposals; nil if the node is not a candidate.
 	Promise func(ctx context.Context, p *Proposal, bind bool) error
+
+	Addr, Directory string // see Hello
+	// Greeted is called when a node of this cluster is described to this one. It may be nil.
+	Greeted func(other, own Hello)
 }
 
 // RegisterService registers the service on a node's gRPC server.
@@ -35,10 +32,6 @@ func RegisterService(s grpc.ServiceRegistrar, cfg ServiceConfig) {
 type service struct {
 	clusterpb.UnimplementedClusterServer
 	cfg ServiceConfig
-}
-
-func (s *service) Hello(context.Context, *clusterpb.HelloRequest) (*clusterpb.HelloReply, error) {
-	return &clusterpb.HelloReply{Node: string(s.cfg.Node), Cluster: s.cfg.Cluster(), Version: s.cfg.Version}, nil
 }
 
 func (s *service) Promise(ctx context.Context, req *clusterpb.PromiseRequest) (*clusterpb.PromiseReply, error) {

@@ -76,7 +76,7 @@ func TestTLS_CarriesGRPCAndRaft(t *testing.T) {
 	a := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
 	serveHello(t, a, &logBuffer{})
 	b := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
-	if h, err := sayHello(testContext(t, 10*time.Second), b.Dialer, a.Addr(), Hello{}); err != nil || h.Node != "n" {
+	if h, err := SayHello(testContext(t, 10*time.Second), b.Dialer, a.Addr(), Hello{}); err != nil || h.Node != "n" {
 		t.Fatalf("%v, %v", h, err)
 	}
 	echo := RaftLayer[string](a)

@@ -37,7 +37,10 @@ type Config struct {
 	Metadata fs.MetadataWish
 	// Reach returns nil if a member without metadata serves requests at its address. Nil: no such member
 	// ever counts for min-replicas.
-	Reach   func(ctx context.Context, addr string) error
+	Reach func(ctx context.Context, addr string) error
+	// RunsAt reports whether another process answers at addr as this node of this cluster, with the same
+	// metadata directory. Nil: nobody is asked.
+	RunsAt  func(ctx context.Context, addr string, node fs.NodeInfo, cluster string) bool
 	Timings Timings
 
 	SnapshotEntries  uint64        // no snapshot is taken before this many log entries; default 65536. See also snapshotDue
@@ -52,8 +55,8 @@ type Config struct {
 
 	Keys *keyring.Keys // encrypt everything in Dir; nil: nothing is encrypted
 
-	// NoLease disables read leases: the leader proves its leadership by messages for every read. Read leases
-	// depend on the clocks; see consensus/DESIGN.md.
+	// NoLease disables read leases: while this node leads, it proves that by messages for every read. Read
+	// leases depend on the leader's clock; see consensus/DESIGN.md.
 	NoLease bool
 
 	Observer Observer

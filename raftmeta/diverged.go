@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"dfs/fs"
 	"dfs/fs/durable"
 	"dfs/raftmeta/storage"
 )
@@ -51,8 +50,8 @@ func (n *Node) handleVerdicts() {
 
 // compare compares this node's state with the one that a majority of the nodes has after the same
 // log entry. If they differ, the node stops, and rebuilds the state from its own snapshot and log
-// at the next start. If it has already done so, or if the log itself differs, its data is damaged,
-// and the node must be replaced.
+// at the next start. If it has already done so, or if the log itself differs, it has applied other
+// entries than the majority, and keeps them.
 //
 // compare may be called repeatedly. It writes to the disk.
 func (n *Node) compare(majority storage.Checkpoint) {
@@ -67,9 +66,9 @@ func (n *Node) compare(majority storage.Checkpoint) {
 	cause := fmt.Errorf("after log entry %d it is not what a majority of the nodes has", majority.Index)
 	switch {
 	case own.Term != majority.Term:
-		n.fail(fmt.Errorf("log entry %d is of term %d here, and of term %d on a majority of the nodes: %w", own.Index, own.Term, majority.Term, fs.ErrCorrupt))
+		n.keepDropped(fmt.Errorf("log entry %d is of term %d here, and of term %d on a majority of the nodes", own.Index, own.Term, majority.Term))
 	case n.rebuilt.Load() > 0:
-		n.fail(fmt.Errorf("the state was rebuilt from this node's snapshot and log, and %w: %w", cause, fs.ErrCorrupt))
+		n.keepDropped(fmt.Errorf("the state was rebuilt from this node's snapshot and log, and %w", cause))
 	default:
 		note := append(binary.BigEndian.AppendUint64(nil, majority.Index), n.store.State.DatabaseName()...)
 		if err := durable.WriteFile(n.rebuiltPath(), note, 0o600); err != nil {

@@ -3,13 +3,14 @@ package raftmeta
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
@@ -85,8 +86,8 @@ func TestDivergedNode_StopsAndIsRebuilt(t *testing.T) {
 }
 
 // If a rebuilt state is wrong again, the snapshot or the log is wrong, and rebuilding it once more
-// would not help.
-func TestDivergedNode_IsReplacedIfItsLogIsWrong(t *testing.T) {
+// would not help. They match their checksums, so they may have changes that the others have lost.
+func TestDivergedNode_KeepsItsDataIfItsLogDiffers(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	s := c.session()
 	c.must(c.leader(), s.tx(s.create("a")))
@@ -95,7 +96,7 @@ func TestDivergedNode_IsReplacedIfItsLogIsWrong(t *testing.T) {
 	n.rebuilt.Store(n.store.State.Applied() + 1) // so that it is not found to agree meanwhile
 	corrupt(t, n)
 	c.must(c.leader(), s.tx(s.create("b")))
-	if err := c.stopped(n); !errors.Is(err, fs.ErrCorrupt) || !strings.Contains(err.Error(), "delete that directory") {
+	if err := c.stopped(n); !isDropped(err) || strings.Contains(err.Error(), "delete") {
 		t.Errorf("%s has stopped with %v", n.cfg.ID, err)
 	}
 }
@@ -106,8 +107,13 @@ func unopenedNode(t *testing.T, dir string) *Node {
 	if err := os.MkdirAll(filepath.Join(dir, "state"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	n := newNode(Config{ID: "n1", Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	_, transport := raft.NewInmemTransport("n1:1")
+	cfg := Config{ID: "n1", Dir: dir, Transport: transport}
+	cfg.setDefaults()
+	n := newNode(cfg)
+	n.cluster = &clusterID{}
 	n.store = &storage.Store{State: &storage.StateDB{}}
+	n.adapter = n.newAdapter()
 	return n
 }
 
@@ -162,7 +168,7 @@ func TestDivergedNode_IsNotTrustedForAgreeingAboutOlderEntries(t *testing.T) {
 	n.compare(at(700, 1))
 	select {
 	case err := <-n.Failed():
-		if !errors.Is(err, fs.ErrCorrupt) {
+		if !isDropped(err) {
 			t.Error(err)
 		}
 	default:

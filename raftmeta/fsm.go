@@ -2,6 +2,7 @@ package raftmeta
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -54,7 +55,8 @@ type fsm struct {
 	recorder *changeRecorder
 
 	checkpoints *consensus.Checkpoints
-	synced      func(index uint64) error // see storage.Log.WaitSynced
+	synced      func(index uint64) error                            // see storage.Log.WaitSynced
+	reached     func(storage.Position, ...storage.TermChange) error // see storage.History.Advance
 
 	newest func() ([]*raft.SnapshotMeta, error) // lists the snapshots, the newest first
 
@@ -149,7 +151,7 @@ func (f *fsm) applyGroup(logs []*raft.Log, responses []any) (int, error) {
 	if err != nil {
 		return 0, f.stop(err)
 	}
-	g := &group{Overlay: state.NewOverlay(snap.Reader()), bytesMax: f.db.WriteBytes()}
+	g := &group{Overlay: state.NewOverlay(snap.Reader()), bytesMax: f.db.WriteBytes(), before: snap.Position}
 	defer snap.Close()
 	n := 0
 	for _, l := range logs {
@@ -227,6 +229,9 @@ func (f *fsm) write(g *group) error {
 	if err := f.db.Write(g.Overlay, g.last, f.members); err != nil {
 		return err
 	}
+	if err := f.reached(g.last, g.changes...); err != nil {
+		return err
+	}
 	f.checkpoints.Add(f.db.Checkpoint())
 	return f.faults.At("apply.after")
 }
@@ -244,6 +249,8 @@ type group struct {
 	bytesMax int              // the group is full when it has this many
 	last     storage.Position // of the last entry; zero for none
 	commands map[uint64][]command.Command
+	before   storage.Position // of the last command before the group
+	changes  []storage.TermChange
 }
 
 func (g *group) Set(key, value []byte) error {
@@ -259,6 +266,9 @@ func (g *group) Delete(key []byte) error {
 func (g *group) add(at storage.Position, cmds []command.Command) {
 	if g.commands == nil {
 		g.commands = make(map[uint64][]command.Command)
+	}
+	if last := cmp.Or(g.last, g.before); last.Index > 0 && last.Term != at.Term {
+		g.changes = append(g.changes, storage.TermChange{Last: last, First: at})
 	}
 	g.commands[at.Index], g.last = cmds, at
 }
@@ -334,6 +344,9 @@ func (f *fsm) Restore(from io.ReadCloser) error {
 	}
 	f.checkpoints.Clear()
 	if err := next.Install(); err != nil {
+		return f.stop(err)
+	}
+	if err := f.reached(next.Position); err != nil {
 		return f.stop(err)
 	}
 	f.checkpoints.Add(f.db.Checkpoint())

@@ -35,7 +35,8 @@ func newTestFSM(t *testing.T, s *storage.StateDB) (*fsm, *error) {
 	var failure error
 	return &fsm{ctx: t.Context(), db: s, progress: newProgress(), checkpoints: &consensus.Checkpoints{}, synced: func(uint64) error { return nil }, fail: func(err error) { failure = err },
 		decided: func(uint64, command.Command, *state.Answer) {}, restored: func() {}, recorder: newChangeRecorder(changes.NewFeed(), slog.New(slog.DiscardHandler)),
-		newest: func() ([]*raft.SnapshotMeta, error) { return nil, nil }, awaited: func() bool { return true }}, &failure
+		reached: func(storage.Position, ...storage.TermChange) error { return nil },
+		newest:  func() ([]*raft.SnapshotMeta, error) { return nil, nil }, awaited: func() bool { return true }}, &failure
 }
 
 func entryOf(index uint64, cmds ...command.Command) *raft.Log {

@@ -80,14 +80,14 @@ func TestTransferLeadership_WaitsForAFollowerThatLearnsOfItLate(t *testing.T) {
 }
 
 // A restarted node does not know whether it had promised to follow a leader. It must wait until
-// such a promise would have ended.
+// such a promise would have ended, even if it uses no leases itself: the leader may.
 func TestRestart_WaitsOutThePromiseOfALease(t *testing.T) {
 	for _, noLease := range []bool{false, true} {
 		c := newCluster(t, 1, func(cfg *Config) { cfg.NoLease, cfg.Timings.Heartbeat = noLease, 700*time.Millisecond })
 		c.stop("n1")
 		began := time.Now()
 		c.start("n1")
-		if d := time.Since(began); (d < 700*time.Millisecond) != noLease {
+		if d := time.Since(began); d < 700*time.Millisecond {
 			t.Errorf("noLease %v: the node took part again after %v", noLease, d)
 		}
 	}

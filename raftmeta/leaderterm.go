@@ -54,6 +54,7 @@ func (r *leaderTerm) run() {
 		}
 		return
 	}
+	r.n.adapter.Leads()
 	r.n.logger.Info("leading", "term", r.term)
 	for _, loop := range []func(){r.verifyLoop, r.leader.Run, r.keepMembers, r.runAutopilot} {
 		r.loops.Go(loop)

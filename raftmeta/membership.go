@@ -3,6 +3,7 @@ package raftmeta
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -62,6 +63,9 @@ func (n *Node) join(ctx context.Context, node fs.NodeInfo, cluster string) (fs.J
 	if err := r.refuseOlder(node); err != nil {
 		return fs.Joined{}, err
 	}
+	if err := n.refuseClone(ctx, node); err != nil {
+		return fs.Joined{}, err
+	}
 	if err := r.replaceServer(ctx, node); err != nil {
 		return fs.Joined{}, err
 	}
@@ -103,7 +107,11 @@ func (n *Node) clearAddress(ctx context.Context, node fs.NodeInfo) error {
 
 // goneAddr returns an address that no resolver knows (RFC 2606). It is different for each node,
 // because Raft requires that.
-func goneAddr(id fs.NodeID) string { return string(id) + ".invalid:0" }
+func goneAddr(id fs.NodeID) string { return string(id) + goneSuffix }
+
+const goneSuffix = ".invalid:0"
+
+func isGoneAddr(addr string) bool { return strings.HasSuffix(addr, goneSuffix) }
 
 // putNode records a node in the state, unless the same record exists.
 func (n *Node) putNode(ctx context.Context, node fs.NodeInfo) error {

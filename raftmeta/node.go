@@ -66,7 +66,8 @@ type Node struct {
 // belongs to. A node without a state waits until Bootstrap is called, or until another node's Join
 // makes the leader contact it.
 //
-// If the log or the snapshot is damaged, the error is fs.ErrCorrupt, and its text says what to do.
+// If the log or the snapshot is damaged, the error is fs.ErrCorrupt, and its text says what to do. It is
+// fs.ErrExist if the node still runs at another address, and may be a *DroppedError.
 func Open(cfg Config) (*Node, error) {
 	opened := time.Now()
 	if err := cfg.Validate(); err != nil {
@@ -125,7 +126,7 @@ func (n *Node) openDir() (err error) {
 	n.cfg.fit(n.store.Disk.Unit())
 	n.fsm = &fsm{ctx: n.ctx, db: n.store.State, progress: n.progress, faults: n.cfg.Faults, fail: n.fail, decided: n.onDecided,
 		restored: n.onRestored, recorder: newChangeRecorder(n.changes, n.logger), checkpoints: n.checkpoints, synced: n.store.Log.WaitSynced,
-		newest: n.store.Snapshots.List, awaited: func() bool { return n.isRaftLeader() || n.proposer.waiting() }}
+		reached: n.store.History.Advance, newest: n.store.Snapshots.List, awaited: func() bool { return n.isRaftLeader() || n.proposer.waiting() }}
 	n.progress.advance(n.store.State.Applied())
 	n.checkpoints.Add(n.store.State.Checkpoint())
 	if _, err := n.fsm.level(); errors.Is(err, state.ErrTooOld) { // other errors mean damage, see Recover
@@ -157,6 +158,9 @@ func (n *Node) closeDir() error {
 
 // start starts Raft and the loops.
 func (n *Node) start(opened time.Time) error {
+	if err := n.checkDropped(); err != nil {
+		return err
+	}
 	recovery, err := n.store.Recover()
 	if err != nil {
 		return err
@@ -164,8 +168,14 @@ func (n *Node) start(opened time.Time) error {
 	if err := n.identify(recovery.HasState); err != nil {
 		return err
 	}
+	if err := n.checkNotClone(recovery); err != nil {
+		return err
+	}
+	if n.Restored() {
+		n.logger.Warn("the metadata directory is a copy, which may be old: until this node has caught up with a leader, it votes only while all other voters answer")
+	}
 	n.adapter = n.newAdapter()
-	if recovery.HasState && !n.cfg.NoLease {
+	if recovery.HasState {
 		// Before it was restarted, this node may have promised to vote for no other leader for one heartbeat
 		// time-out. It does not know when, so it waits for the whole time. See consensus/DESIGN.md, "Read leases".
 		time.Sleep(time.Until(opened.Add(n.cfg.Timings.Heartbeat)))
@@ -189,10 +199,18 @@ func (n *Node) newAdapter() *consensus.Adapter {
 	t := &n.cfg.Timings
 	return consensus.New(n.ctx, consensus.Config{
 		Self: n.server, Transport: n.cfg.Transport, Raft: n.raft.Load, Checkpoints: n.checkpoints, Level: n.cfg.newestLevel(),
-		Logger: n.logger, Compared: n.queueVerdict,
+		Logger: n.logger, Compared: n.queueVerdict, Locate: n.locate, History: n.store.History, Dropped: n.keepDropped,
 		Timings:     consensus.Timings{Heartbeat: t.Heartbeat, Election: t.Election, LeaderLease: t.LeaderLease, ReadLease: t.ReadLease},
 		NoReadLease: n.cfg.NoLease, Log: n.store.Log,
 	})
+}
+
+// Restored reports whether this node runs on a copy of its metadata directory, and has not caught up with a
+// leader since; see consensus/DESIGN.md, "Old copies of a voter".
+func (n *Node) Restored() bool {
+	applied, _ := n.progress.now()
+	last, err := n.store.Log.LastIndex()
+	return n.store.Log.Restored() && (applied > 0 || err == nil && last > 0) // a node without metadata has no vote
 }
 
 // fail stops the node permanently. It does not block, and may be called from Raft's goroutines.

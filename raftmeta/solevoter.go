@@ -57,13 +57,40 @@ func (n *Node) Recovered() uint64 { return recoveredAt(n.raft.Load().CurrentTerm
 // directory gets a new identity, so that messages from the old cluster do not reach this node. After a
 // crash in between, the node cannot lead until MakeSoleVoter is repeated.
 func MakeSoleVoter(cfg Config) (others []fs.NodeID, err error) {
+	others, _, err = MakeSoleVoterAsOf(cfg)
+	return others, err
+}
+
+// MakeSoleVoterAsOf is MakeSoleVoter, and also returns the node's LastTime. All later changes are lost.
+func MakeSoleVoterAsOf(cfg Config) (others []fs.NodeID, last fs.Time, err error) {
 	cfg.setDefaults()
 	n := newNode(cfg)
 	defer n.cancel()
 	if err = n.openDir(); err == nil {
 		others, err = n.makeSoleVoter()
 	}
-	return others, errors.Join(err, n.closeDir())
+	if err == nil {
+		last, err = n.LastTime()
+	}
+	return others, last, errors.Join(err, n.closeDir())
+}
+
+// LastTime returns when a leader wrote the last entry of this node's log, by that leader's clock. The node
+// has all changes before that time, and no later ones. It is 0 if the log has no such entry, as after the
+// node has received a snapshot.
+func (n *Node) LastTime() (fs.Time, error) {
+	last, err := n.store.Log.LastIndex()
+	for i := last; err == nil && i > 0; i-- {
+		var entry raft.Log
+		// The first entries of a cluster, and those of MakeSoleVoter, have no time.
+		if err = n.store.Log.GetLog(i, &entry); err == nil && !entry.AppendedAt.IsZero() {
+			return fs.TimeOf(entry.AppendedAt), nil
+		}
+	}
+	if errors.Is(err, raft.ErrLogNotFound) {
+		err = nil
+	}
+	return 0, err
 }
 
 func (n *Node) makeSoleVoter() ([]fs.NodeID, error) {
@@ -106,6 +133,9 @@ func (n *Node) makeSoleVoter() ([]fs.NodeID, error) {
 	})
 	if err == nil {
 		err = n.store.Log.Set([]byte(keyDirectory), []byte(directory))
+	}
+	if err == nil {
+		err = errors.Join(n.store.Log.Adopt(), n.clearDropped())
 	}
 	if err != nil {
 		return nil, err

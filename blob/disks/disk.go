@@ -120,6 +120,8 @@ func (s *Set) opened(d *disk, store Store) error {
 	if err != nil {
 		return err
 	}
+	s.binding.Lock()
+	defer s.binding.Unlock()
 	s.mu.RLock()
 	cluster := s.cluster
 	s.mu.RUnlock()

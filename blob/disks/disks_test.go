@@ -105,6 +105,9 @@ func (m *machine) open() *Set {
 		m.t.Fatal(err)
 	}
 	m.t.Cleanup(func() { _ = s.Close() })
+	if err := s.SetCluster("test"); err != nil {
+		m.t.Fatal(err)
+	}
 	return s
 }
 

@@ -46,6 +46,12 @@ func (s *Set) moveLoop(ctx context.Context) {
 }
 
 func (s *Set) drainDisks(ctx context.Context) {
+	s.mu.RLock()
+	checked := s.cluster != ""
+	s.mu.RUnlock()
+	if !checked {
+		return // a disk may have the blobs of another cluster
+	}
 	open, _ := s.working()
 	for _, m := range open {
 		if !m.draining {

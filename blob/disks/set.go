@@ -21,7 +21,8 @@ type Store interface {
 	Staged(ctx context.Context) ([]blob.Entry, error)
 	// Compress rewrites blobs so that they are compressed or not; see badgerstore.Store.
 	Compress(ctx context.Context, ids []fs.BlobID, on bool) error
-	// SetCluster records to which cluster the disk belongs.
+	// SetCluster records to which cluster the disk belongs. If it belongs to another one, the error is
+	// ErrWrongCluster, and the store of a disk of Config.Paths has failed.
 	SetCluster(id string) error
 	// Failed returns a channel that receives one error when the store can be used no longer.
 	Failed() <-chan error
@@ -66,6 +67,8 @@ const openWait = 20 * time.Second
 type Set struct {
 	cfg Config
 	log *slog.Logger
+
+	binding sync.Mutex // held while the clusters of disks are checked, and a disk is added
 
 	mu      sync.RWMutex // guards the fields of all disks that say so, and:
 	disks   []*disk      // the home disk first; the list never changes
@@ -175,17 +178,19 @@ func (s *Set) Close() error {
 }
 
 // SetCluster records on all disks to which cluster they belong. A disk of another cluster leaves
-// the Set, unless it is the home disk; then SetCluster returns ErrWrongCluster.
+// the Set, unless it is the home disk; then SetCluster returns ErrWrongCluster. Until it is called, no
+// disk is drained.
 func (s *Set) SetCluster(id string) error {
-	s.mu.Lock()
-	s.cluster = id
-	s.mu.Unlock()
+	s.binding.Lock()
+	defer s.binding.Unlock()
 	open, _ := s.working()
 	for _, m := range open {
 		if err := m.store.SetCluster(id); err != nil && m.home {
 			return err
 		}
 	}
+	s.setState(func() { s.cluster = id })
+	s.wakeMover()
 	return nil
 }
 

@@ -22,8 +22,8 @@ import (
 )
 
 const recoverLong = `For a cluster that has lost most of its voters for good, so that nothing can be changed any more. The
-command asks the members that are left, and finds the one with the newest metadata. It says what may
-be missing if the cluster continues from there, and changes nothing.
+command asks the members that are left, and finds the one with the newest metadata. It says since when
+changes are missing if the cluster continues from there, and changes nothing.
 
 With --accept-loss the cluster does continue from there: the other members that are left copy the
 metadata of that one, and then all files are checked as with "dfs fsck". Mounts go on working.
@@ -117,6 +117,7 @@ func planRecovery(members []survivor) *recovery {
 	p := &recovery{}
 	var lost, answer []string
 	voters, alive := 0, 0
+	var copies []string // voters that answer, but vote only together with all others
 	for _, m := range members {
 		if m.Voter {
 			voters++
@@ -133,9 +134,12 @@ func planRecovery(members []survivor) *recovery {
 		if m.Voter {
 			alive++
 		}
+		if m.Voter && m.Raft.Restored {
+			copies = append(copies, string(m.ID))
+		}
 	}
 	switch {
-	case alive > voters/2:
+	case alive == voters && alive > 0, alive-len(copies) > voters/2:
 		p.text = fmt.Sprintf("%d of %d voters answer, which is a majority: there is nothing to recover. \"dfs status\" shows the cluster.\n", alive, voters)
 		return p
 	case len(p.left) == 0:
@@ -145,17 +149,16 @@ func planRecovery(members []survivor) *recovery {
 	best := slices.MaxFunc(p.left, func(a, b survivor) int { return a.Raft.End().Compare(b.Raft.End()) })
 	p.from = &best
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "%d of %d voters answer, which is no majority. These members are missing: %s.\n\n", alive, voters, strings.Join(lost, ", "))
+	without := ""
+	if len(copies) > 0 {
+		without = fmt.Sprintf(" without those that run on a copy of their data\ndirectory, which may be old (%s)", strings.Join(copies, ", "))
+	}
+	fmt.Fprintf(out, "%d of %d voters answer, which is no majority%s. These members are missing: %s.\n\n", alive, voters, without, strings.Join(lost, ", "))
 	fmt.Fprintf(out, "If you can start them with the data that they had, do that, and stop here: then nothing is lost.\n\n")
 	fmt.Fprintf(out, "Otherwise the cluster can continue from node %s. Of the nodes that answer (%s), it has the newest\nmetadata: up to log entry %d of term %d.\n",
 		best.ID, strings.Join(answer, ", "), best.Raft.Last, best.Raft.LastTerm)
-	if silent := best.Raft.ContactMillis; silent < 0 {
-		fmt.Fprintf(out, "May be missing: the last changes before the majority was lost, even if they were synced.\n")
-	} else if silent > 0 {
-		heard := time.Now().Add(-time.Duration(silent) * time.Millisecond)
-		fmt.Fprintf(out, "May be missing: changes that were made just before %s, when it last heard from a\nleader, even if they were synced. Older changes are there.\n", heard.Format(time.DateTime))
-	}
-	fmt.Fprintf(out, "Also files whose data is on no node that is left, or was moved since: \"dfs fsck\" lists these.\n")
+	fmt.Fprintln(out, diagnosis.MissingSince(best.Raft.LastTime, time.Now()))
+	fmt.Fprintf(out, "Also missing: files whose data is on no node that is left, or was moved since: \"dfs fsck\" lists these.\n")
 	p.text = out.String()
 	return p
 }

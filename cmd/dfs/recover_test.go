@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/fs"
 )
@@ -16,6 +17,7 @@ func TestRecoveryPlan_NamesTheNodeThatKnowsMost(t *testing.T) {
 	}
 	empty := member("b", true, &fs.RaftStatus{})
 	empty.VoteLost = true
+	stopped := time.Now().Add(-73 * time.Hour)
 	for name, c := range map[string]struct {
 		members []survivor
 		want    string
@@ -28,6 +30,15 @@ func TestRecoveryPlan_NamesTheNodeThatKnowsMost(t *testing.T) {
 			"missing: a, b (has lost its metadata).\n"},
 		"another node answers for a learner that has got nothing yet": {[]survivor{member("a", true, nil), member("b", false, &fs.RaftStatus{Node: "c", LastTerm: 5, Last: 90}),
 			member("c", true, &fs.RaftStatus{LastTerm: 5, Last: 90}), member("d", true, nil)}, "continue from node c"},
+		"a node that was off for long": {[]survivor{member("a", true, nil), member("b", true, nil),
+			member("c", true, &fs.RaftStatus{Last: 90, ContactMillis: -1, LastTime: fs.TimeOf(stopped)})}, "all changes since " + stopped.Format(time.DateTime)},
+		"a node that has heard the leader, but lags": {[]survivor{member("a", true, nil), member("b", true, nil),
+			member("c", true, &fs.RaftStatus{Last: 90, ContactMillis: 2000, LastTime: fs.TimeOf(stopped)})}, "(3 days ago)"},
+		"a node that does not tell the time": {[]survivor{member("a", true, nil), member("b", true, nil), member("c", true, &fs.RaftStatus{Last: 90})},
+			"all changes since an unknown time"},
+		"the majority needs a copy": {[]survivor{member("a", true, nil), member("b", true, &fs.RaftStatus{Last: 80, Restored: true}),
+			member("c", true, &fs.RaftStatus{Last: 90})}, "continue from node c"},
+		"all are copies":      {[]survivor{member("a", true, &fs.RaftStatus{Restored: true}), member("b", true, &fs.RaftStatus{Restored: true})}, "nothing to recover"},
 		"there is a majority": {[]survivor{member("a", true, nil), member("b", true, &fs.RaftStatus{}), member("c", true, &fs.RaftStatus{})}, "nothing to recover"},
 		"nobody answers":      {[]survivor{member("a", true, nil)}, "No member answers"},
 	} {

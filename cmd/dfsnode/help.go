@@ -106,6 +106,29 @@ If a node's disk was replaced, start the node with an empty data directory, its 
 --join. Its old vote is lost. While a majority of the other voters is alive, the node joins as a new
 member, copies its data back from the others, and votes again.
 
+NEW ADDRESSES AND COPIES
+Nodes may get new addresses, even all at once, if --join leads them to each other.
+
+To move a node to another disk or machine, stop it and copy its data directory. A node that runs on a
+copy cannot know whether the copy is old. Until it has caught up with a leader, it votes only while
+all other voters answer. A copy that is started while its original runs is refused.
+
+Never roll back a snapshot of a node's disk or virtual machine: the node cannot notice that, and the
+cluster may lose synced changes. Start the node with an empty data directory instead.
+
+If the clock of a virtual machine stops while it is suspended, start its node with --no-read-lease.
+Otherwise the node may answer reads with old metadata for half a second after it is resumed.
+
+DROPPED CHANGES
+If a node finds that the cluster lacks changes that were committed, it stops and keeps them, and
+"dfs doctor" says so. The node and the cluster then have two histories. Choose one:
+
+  * The node's. Run "dfsnode --dir DIR --sole-voter" on it, and start it. The other nodes follow it,
+    and set aside what was changed in the cluster while this node was away. Copy what you need of
+    that from a mount first.
+  * The cluster's. Start the node with an empty data directory, and empty disks for --store. Keep the
+    old ones until you are sure that nothing is missing.
+
 LOST MAJORITY
 If most voters are lost for good, including their disks, nothing can be changed any more, and no
 node can be removed. "dfs recover" lets the cluster continue with what the best of the remaining

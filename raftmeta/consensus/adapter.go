@@ -32,6 +32,13 @@ type Config struct {
 	Level       uint64       // the newest feature level that this node knows
 	Logger      *slog.Logger
 
+	// Locate returns the address at which gossip hears a server now, or "". It must not block. It may
+	// be nil.
+	Locate func(raft.ServerID) raft.ServerAddress
+	// History is that of this node's state. Dropped is called if a leader lacks entries in it, and must
+	// stop the node. If History is nil, every leader is believed.
+	History *storage.History
+	Dropped func(cause error)
 	// Compared gets the state that a majority of the nodes has, about once a second. It is called
 	// while a heartbeat is handled, so it must not block.
 	Compared func(majority storage.Checkpoint)
@@ -52,6 +59,7 @@ type Adapter struct {
 	cfg        Config
 	ctx        context.Context // ends when the node stops
 	contacts   *contacts
+	routes     routes
 	receiver   *receiver
 	preVotes   *preVotes
 	delays     *delays
@@ -83,12 +91,18 @@ type Addressed interface {
 func New(ctx context.Context, cfg Config) *Adapter {
 	d := newDelays(cfg.Timings.Heartbeat)
 	a := &Adapter{Transport: cfg.Transport, cfg: cfg, ctx: ctx, contacts: newContacts(), preVotes: newPreVotes(&cfg.Timings, d), delays: d, wake: make(chan struct{}, 1)}
+	a.routes.locate = cfg.Locate
 	a.comparison = &comparison{self: cfg.Self, own: cfg.Checkpoints, servers: a.Servers, logger: cfg.Logger, compared: cfg.Compared}
 	a.receiver = newReceiver(cfg.Transport.Consumer(), cfg.Raft, d, cfg.Timings.Heartbeat)
 	a.receiver.pause = func() time.Duration { return max(cfg.Timings.Heartbeat/idleHeartbeats, a.patience()) }
 	a.receiver.onPreVote = func(m *raft.RequestPreVoteRequest) {
 		a.stir() // its sender hears no leader
 		a.preVotes.saw(m)
+		a.receiver.restored.saw(m)
+	}
+	a.receiver.restored = &restored{log: cfg.Log, self: cfg.Self, voters: a.Voters, logger: cfg.Logger}
+	if cfg.History != nil {
+		a.receiver.checkEntries, a.receiver.checkSnapshot = a.checkEntries, a.checkSnapshot
 	}
 	if cfg.Log != nil {
 		a.receiver.synced = func() error { return cfg.Log.WaitSynced(math.MaxUint64) }
@@ -215,13 +229,6 @@ func (a *Adapter) HandOver(term uint64) {
 	a.receiver.release(term) // the successor may need this node's vote
 }
 
-func (a *Adapter) addressOf(id raft.ServerID, at raft.ServerAddress) raft.ServerAddress {
-	if t, ok := a.Transport.(Addressed); ok {
-		return t.AddressOf(id, at)
-	}
-	return at
-}
-
 // AppendEntries implements raft.Transport.
 func (a *Adapter) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
@@ -232,7 +239,7 @@ func (a *Adapter) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *ra
 		req = a.comparison.ask(id, req)
 	}
 	sent := time.Now()
-	err := a.Transport.AppendEntries(id, a.addressOf(id, at), req, resp)
+	err := a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.AppendEntries(id, to, req, resp) })
 	if err == nil && resp.Success && resp.Term == req.Term && isHeartbeat(req) {
 		a.contacts.answered(req.Term, id, sent, Report{resp.LastLog, parseLevel(resp.ID), resp.NoRetryBackoff})
 		if !resp.NoRetryBackoff {
@@ -246,7 +253,11 @@ func (a *Adapter) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *ra
 
 // AppendEntriesPipeline implements raft.Transport.
 func (a *Adapter) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := a.Transport.AppendEntriesPipeline(id, a.addressOf(id, at))
+	var p raft.AppendPipeline
+	err := a.call(id, at, func(to raft.ServerAddress) (err error) {
+		p, err = a.Transport.AppendEntriesPipeline(id, to)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -272,6 +283,7 @@ func (p pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appen
 // a copy.
 func (a *Adapter) prepare(req *raft.AppendEntriesRequest) {
 	limitEntries(req)
+	a.describeTerm(req)
 	if r := a.cfg.Raft(); r != nil && len(req.Entries) > 0 {
 		a.stir()
 		r.setCommitTimeout(1, 0)
@@ -289,7 +301,10 @@ func (a *Adapter) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft
 	if !req.LeadershipTransfer && a.receiver.promisedAgainst(raft.ServerID(req.ID)) {
 		return fmt.Errorf("no candidacy against a leader whose heartbeat was just answered: %w", fs.ErrBusy)
 	}
-	return a.Transport.RequestVote(id, a.addressOf(id, at), req, resp)
+	if !a.receiver.restored.supports(req.LastLogIndex, req.LastLogTerm) {
+		return fmt.Errorf("no candidacy with a copied log that may lack entries of other voters: %w", fs.ErrBusy)
+	}
+	return a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.RequestVote(id, to, req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote. It repeats the request until the answer is final; see
@@ -305,20 +320,24 @@ func (a *Adapter) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *r
 		return r == nil || r.State() == raft.Candidate && r.CurrentTerm() < req.Term
 	}
 	return a.preVotes.request(a.ctx, req, resp, isCandidate, func(resp *raft.RequestPreVoteResponse) error {
-		return t.RequestPreVote(id, a.addressOf(id, at), req, resp)
+		err := a.call(id, at, func(to raft.ServerAddress) error { return t.RequestPreVote(id, to, req, resp) })
+		// A restored node asks in any case, because the others may be restored, too.
+		resp.Granted = resp.Granted && a.receiver.restored.supports(req.LastLogIndex, req.LastLogTerm)
+		return err
 	})
 }
 
 // InstallSnapshot implements raft.Transport.
 func (a *Adapter) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, req *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return a.Transport.InstallSnapshot(id, a.addressOf(id, at), req, resp, data)
+	a.describeTerms(req)
+	return a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.InstallSnapshot(id, to, req, resp, data) })
 }
 
 // TimeoutNow implements raft.Transport.
 func (a *Adapter) TimeoutNow(id raft.ServerID, at raft.ServerAddress, req *raft.TimeoutNowRequest,
 	resp *raft.TimeoutNowResponse) error {
-	return a.Transport.TimeoutNow(id, a.addressOf(id, at), req, resp)
+	return a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.TimeoutNow(id, to, req, resp) })
 }
 
 // Consumer implements raft.Transport. Received messages pass the receiver first.

@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,11 @@ type receiver struct {
 	in   <-chan raft.RPC
 	out  chan raft.RPC
 
+	// These return an error if a leader's message must not reach Raft. They may be nil.
+	checkEntries  func(*raft.AppendEntriesRequest) error
+	checkSnapshot func(*raft.InstallSnapshotRequest) error
+	restored      *restored
+
 	onPreVote   func(*raft.RequestPreVoteRequest)                             // gets each request for a pre-vote; may be nil
 	onHeartbeat func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) // may add to the answer; may be nil
 	synced      func() error                                                  // waits until this node has synced its log
@@ -52,7 +58,7 @@ type promise struct {
 const handoverMark = "handover"
 
 func newReceiver(in <-chan raft.RPC, current func() *Raft, d *delays, hold time.Duration) *receiver {
-	return &receiver{synced: func() error { return nil }, pause: func() time.Duration { return hold / idleHeartbeats }, in: in, out: make(chan raft.RPC), raft: current, delays: d, hold: hold}
+	return &receiver{synced: func() error { return nil }, pause: func() time.Duration { return hold / idleHeartbeats }, in: in, out: make(chan raft.RPC), raft: current, delays: d, hold: hold, restored: &restored{}}
 }
 
 // run handles messages until ctx ends.
@@ -77,8 +83,25 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 		g.readMark(m)
 		// The answer tells the new leader that this node has all entries up to some index. This
 		// node may have led before, and still be writing some of them.
-		if err := g.synced(); err != nil {
+		err := g.synced()
+		if err == nil && g.checkEntries != nil {
+			err = g.checkEntries(m)
+		}
+		if err != nil {
 			rpc.Respond(&raft.AppendEntriesResponse{}, err)
+			return
+		}
+		if g.restored.applies() && completes(m) {
+			g.catchUp(ctx, rpc)
+			return
+		}
+	case *raft.InstallSnapshotRequest:
+		if g.checkSnapshot == nil {
+			break
+		}
+		if err := g.checkSnapshot(m); err != nil {
+			_, _ = io.Copy(io.Discard, rpc.Reader) // as Raft does, because the next message follows
+			rpc.Respond(&raft.InstallSnapshotResponse{}, err)
 			return
 		}
 	case *raft.RequestVoteRequest:
@@ -106,13 +129,13 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 }
 
 // refusePreVote refuses a pre-vote without Raft while a promise lasts, because candidates repeat
-// their requests. It returns false if Raft must answer.
+// their requests, and if this node is restored. It returns false if Raft must answer.
 func (g *receiver) refusePreVote(rpc raft.RPC, m *raft.RequestPreVoteRequest) bool {
 	if g.onPreVote != nil {
 		g.onPreVote(m)
 	}
 	r := g.raft()
-	if r == nil || !g.promisedAgainst(raft.ServerID(m.ID)) {
+	if r == nil || !g.promisedAgainst(raft.ServerID(m.ID)) && g.restored.supports(m.LastLogIndex, m.LastLogTerm) {
 		return false
 	}
 	rpc.Respond(&raft.RequestPreVoteResponse{Term: r.CurrentTerm()}, nil)
@@ -150,7 +173,7 @@ func (g *receiver) vote(ctx context.Context, r *Raft, rpc raft.RPC, m *raft.Requ
 func (g *receiver) tryVote(ctx context.Context, r *Raft, rpc raft.RPC, m *raft.RequestVoteRequest) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !m.LeadershipTransfer && g.promisedAgainst(raft.ServerID(m.ID)) {
+	if !m.LeadershipTransfer && g.promisedAgainst(raft.ServerID(m.ID)) || !g.restored.supports(m.LastLogIndex, m.LastLogTerm) {
 		rpc.Respond(&raft.RequestVoteResponse{Term: r.CurrentTerm()}, nil)
 		return true
 	}

@@ -113,6 +113,11 @@ func (l *Log) copyTo(dir string, c Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, to.Close(), durable.SyncDir(dir)) }()
+	if l.Restored() {
+		if err := to.writeOrigin(origin{}); err != nil { // which no file has
+			return err
+		}
+	}
 	for _, key := range stableKeys {
 		value, err := l.get([]byte(key))
 		if err == nil && len(value) > 0 {

@@ -45,6 +45,7 @@ type Log struct {
 	raftRunning atomic.Bool // see SetRaftRunning
 	isLeader    func() bool // see Config.IsLeader
 	own         atomic.Pointer[ownWrite]
+	restored    atomic.Bool // see Restored
 
 	failOnce sync.Once
 	failed   atomic.Bool
@@ -101,6 +102,9 @@ func openLogFiles(dir string, c *Config) (*Log, error) {
 	}
 	if err = syncNewest(dir, ".wal", 1); err == nil {
 		err = l.verify(synced)
+	}
+	if err == nil {
+		err = l.checkOrigin()
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close())

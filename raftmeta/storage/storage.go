@@ -61,6 +61,7 @@ const (
 type Store struct {
 	Log       *Log
 	State     *StateDB
+	History   *History
 	Snapshots *SnapshotStore
 	Disk      *space.Disk
 }
@@ -106,6 +107,12 @@ func (s *Store) open(c *Config) (err error) {
 	if s.State, fresh, err = openStateDB(filepath.Join(c.Dir, stateDir), c); err != nil {
 		return err
 	}
+	if s.History, err = openHistory(filepath.Join(c.Dir, stateDir)); err != nil {
+		return fmt.Errorf("open the record of applied entries: %w", err)
+	}
+	if err := s.History.Advance(s.State.Checkpoint().Position); err != nil {
+		return err
+	}
 	if fresh {
 		c.Logger.Debug("the state is empty")
 	} else if s.State.Size() == 0 {
@@ -128,6 +135,9 @@ func (s *Store) Close() error {
 	var errs []error
 	if s.State != nil {
 		errs = append(errs, s.State.Close())
+	}
+	if s.History != nil {
+		errs = append(errs, s.History.close())
 	}
 	if s.Log != nil {
 		errs = append(errs, s.Log.Close())

@@ -151,6 +151,15 @@ func (x *LocalNode) Crash() {
 	copied := fmt.Sprintf("%s.%d", x.config.Dir, x.starts)
 	Eventually(x.local.t, 30*time.Second, func() error { return copyAtRest(x.config.Dir, copied) })
 	x.end()
+	// The node recognizes a copied directory by this file. After a crash it is still the same file.
+	mark := filepath.Join("meta", "wal", "mark")
+	content, err := os.ReadFile(filepath.Join(copied, mark))
+	if err == nil {
+		err = errors.Join(os.WriteFile(filepath.Join(x.config.Dir, mark), content, 0o600), os.Rename(filepath.Join(x.config.Dir, mark), filepath.Join(copied, mark)))
+	}
+	if err != nil {
+		x.local.t.Fatal(err)
+	}
 	if err := os.RemoveAll(x.config.Dir); err != nil {
 		x.local.t.Fatal(err)
 	}

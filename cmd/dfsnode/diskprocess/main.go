@@ -136,7 +136,7 @@ func (s *server) probe(store *badgerstore.Store) error {
 		if err != nil {
 			return err
 		}
-		s.report(&report{Usage: &u})
+		s.report(&report{Usage: &u, Cluster: store.Cluster()})
 	}
 }
 

@@ -34,10 +34,11 @@ type Process struct {
 	ended  chan struct{} // closed when the process has ended, or was given up
 	failed chan error    // receives the reason
 
-	mu    sync.Mutex
-	heard time.Time // when the last report arrived
-	usage blob.Usage
-	crash string // the first line that the process has written about its crash
+	mu      sync.Mutex
+	heard   time.Time // when the last report arrived
+	usage   blob.Usage
+	cluster string // the id in the store; empty: none yet
+	crash   string // the first line that the process has written about its crash
 }
 
 // Start starts a process and waits until it has opened its store.
@@ -141,7 +142,7 @@ func (p *Process) watch(reports <-chan report, logged <-chan struct{}) error {
 				reason = &processError{r.Error, fs.FromCode(r.Code)}
 			}
 			silence.Reset(hangMax)
-			p.heardFrom(r.Usage)
+			p.heardFrom(&r)
 		case <-silence.C:
 			go func() { // receive must not block
 				for range reports {
@@ -152,14 +153,14 @@ func (p *Process) watch(reports <-chan report, logged <-chan struct{}) error {
 	}
 }
 
-func (p *Process) heardFrom(u *blob.Usage) {
+func (p *Process) heardFrom(r *report) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.heard = time.Now()
-	if u == nil {
+	if r.Usage == nil {
 		return
 	}
-	p.usage = *u
+	p.usage, p.cluster = *r.Usage, r.Cluster
 	select {
 	case <-p.opened:
 	default:
@@ -251,8 +252,19 @@ func (p *Process) Usage(context.Context) (blob.Usage, error) {
 	return p.usage, nil
 }
 
-// SetCluster implements disks.Store. If the disk belongs to another cluster, the process ends.
-func (p *Process) SetCluster(id string) error { return p.send(&command{Cluster: id}) }
+// SetCluster implements disks.Store. If the disk belongs to another cluster, it returns when the process has
+// ended.
+func (p *Process) SetCluster(id string) error {
+	p.mu.Lock()
+	own := p.cluster
+	p.mu.Unlock()
+	err := p.send(&command{Cluster: id})
+	if own == "" || own == id {
+		return err
+	}
+	<-p.ended
+	return &processError{fmt.Sprintf("it has the file data of cluster %s, not of this one (%s)", own, id), fs.ErrWrongCluster}
+}
 
 // Close makes the process close its store and end. If that takes too long, the process is killed.
 func (p *Process) Close() error {

@@ -41,8 +41,8 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.watchWrongJoin(ctx) })
 	g.Go(func() error { return n.watchOldCluster(ctx) })
 	g.Go(func() error { return n.becomeMember(ctx) })
-	g.Go(func() error { return n.runKeeper(ctx) })
-	g.Go(func() error { return n.runCompactor(ctx) })
+	g.Go(n.onceBound(ctx, n.runKeeper))
+	g.Go(n.onceBound(ctx, n.runCompactor))
 	return g.Wait()
 }
 
@@ -52,7 +52,7 @@ func (n *Node) watchParts(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case err := <-n.meta.Failed():
-		return fmt.Errorf("metadata failed: %w", err)
+		return fmt.Errorf("metadata failed: %w", n.reportDropped(ctx, err))
 	case err := <-n.store.Failed():
 		return fmt.Errorf("blob store failed: %w", err)
 	case err := <-n.failures:
@@ -63,15 +63,18 @@ func (n *Node) watchParts(ctx context.Context) error {
 // becomeMember forms or joins a cluster, or returns to the one that the node belongs to. It then
 // tells the leader this node's address, and stays until the node is removed or ctx ends.
 func (n *Node) becomeMember(ctx context.Context) error {
-	id := n.meta.ClusterID()
+	id := n.boundCluster()
 	if id == "" {
 		var err error
 		if id, err = n.findCluster(ctx); err != nil {
 			return err
 		}
-	}
-	if err := errors.Join(n.ring.SetCluster(id), n.store.SetCluster(id)); err != nil {
-		return err
+		if err := n.bind(id); err != nil {
+			return err
+		}
+		if err := n.ring.SetCluster(id); err != nil {
+			return err
+		}
 	}
 	if err := n.announce(ctx, id); err != nil {
 		return err
@@ -299,7 +302,7 @@ func (w *wrongJoin) persists(last *cluster.Rejection, now time.Time) bool {
 // --join, or nil if there is none.
 func (n *Node) wrongClusterPeer() *cluster.Rejection {
 	for _, r := range n.ring.Rejected() {
-		if errors.Is(r.Reason, fs.ErrWrongCluster) && slices.Contains(n.addrs.join, r.Gossip) && n.meta.ClusterID() != "" {
+		if errors.Is(r.Reason, fs.ErrWrongCluster) && slices.Contains(n.addrs.join, r.Gossip) && n.boundCluster() != "" {
 			return &r
 		}
 	}

@@ -77,6 +77,10 @@ type Node struct {
 	// knowsRevoked is false until the node has read the revoked certificates.
 	knowsRevoked atomic.Bool
 
+	bound     chan struct{} // closed by bind
+	cluster   string        // the id; set by bind
+	incidents incidents
+
 	leave    func() error // closes ring, once
 	closers  []closer     // in the order of opening
 	failures chan error
@@ -91,7 +95,7 @@ type closer struct {
 // only after Run. cfg must be valid.
 func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n := &Node{cfg: cfg, deps: deps, metrics: newNodeMetrics(deps.Logger), failures: make(chan error, 8),
-		files: filesSession{lock: make(chan struct{}, 1)}, revoking: make(chan struct{}, 1)}
+		files: filesSession{lock: make(chan struct{}, 1)}, revoking: make(chan struct{}, 1), bound: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close())
@@ -106,7 +110,8 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n.onClose("data directory", n.dir.Close)
 	n.log = deps.Logger
 	for _, step := range []func(context.Context) error{
-		n.openKeys, n.getCertificate, n.openTLS, n.openTransport, n.openHTTP, n.openSpace, n.openHome, n.openDisks, n.openMeta, n.openCatalog, n.openRing, n.openBootstrap, n.followRevoked, n.serve, n.openFiles,
+		n.openKeys, n.getCertificate, n.openTLS, n.openTransport, n.openHTTP, n.openSpace, n.openHome, n.openDisks, n.openMeta, n.bindKnown,
+		n.openIncidents, n.openCatalog, n.openRing, n.openBootstrap, n.followRevoked, n.serve, n.openFiles,
 		n.keepCertificate, n.recordHistory,
 	} {
 		if err := step(ctx); err != nil {
@@ -165,7 +170,7 @@ func (n *Node) Gossip() string { return n.ring.Gossip() }
 func (n *Node) Break(addr string) { n.transport.Break(addr) }
 
 // Admin returns the interface for status requests.
-func (n *Node) Admin() fs.Admin { return nodeAdmin{n.meta, n} }
+func (n *Node) Admin() fs.Admin { return identityAdmin{nodeAdmin{n.meta, n}} }
 
 // Membership returns the interface for adding and removing nodes.
 func (n *Node) Membership() fs.Membership { return n.meta }

@@ -105,7 +105,7 @@ func (n *Node) fenced(epoch fs.Epoch, session fs.SessionID) bool {
 	return !catalog.IsReserved(session) && n.meta.Fenced(epoch, session)
 }
 
-func (n *Node) openMeta(context.Context) (err error) {
+func (n *Node) openMeta(ctx context.Context) (err error) {
 	n.raft = consensus.NewTransport(cluster.RaftLayer[raft.ServerAddress](n.transport), n.log)
 	n.meta, err = raftmeta.Open(raftmeta.Config{
 		ID: n.dir.id, Dir: n.dir.sub(metaName), Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version,
@@ -116,9 +116,13 @@ func (n *Node) openMeta(context.Context) (err error) {
 			Committed: func(d time.Duration) { n.metrics.commit.Observe(d.Seconds()) },
 		},
 		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.reach, Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log,
+		RunsAt: n.runsAt, NoLease: n.cfg.NoReadLease,
 	})
+	if errors.Is(err, fs.ErrExist) {
+		return n.nameTaken(err)
+	}
 	if err != nil {
-		return err
+		return n.reportDropped(ctx, err)
 	}
 	n.onClose("metadata", n.meta.Close)
 	return nil
@@ -140,7 +144,7 @@ func (n *Node) openRing(ctx context.Context) (err error) {
 	n.ring, err = cluster.OpenRing(ctx, cluster.RingConfig{
 		Node: n.dir.id, Listen: n.addrs.gossip, Advertise: n.addrs.advertiseGossip, Join: slices.Concat(n.addrs.join, n.deps.Peers),
 		Insecure: n.cfg.Insecure, SecretKey: n.gossipKey, Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version,
-		Cluster: n.meta.ClusterID(), Expect: n.cfg.BootstrapExpect, Directory: n.meta.Directory(),
+		Cluster: n.boundCluster(), Expect: n.cfg.BootstrapExpect, Directory: n.meta.Directory(),
 		Load: n.load, Applied: n.applied, Recovered: n.meta.Recovered, Resting: n.meta.Resting, Dialer: n.transport.Dialer, Log: n.log,
 	})
 	if err != nil {
@@ -152,11 +156,11 @@ func (n *Node) openRing(ctx context.Context) (err error) {
 	return nil
 }
 
-// openBootstrap prepares for forming a cluster, unless the node has state already or may only join.
+// openBootstrap prepares for forming a cluster, unless the node belongs to one or may only join.
 // It reads the promises that the node has made to other candidates.
 func (n *Node) openBootstrap(context.Context) error {
 	has, err := n.meta.HasState()
-	if err != nil || has || n.cfg.BootstrapExpect == 0 {
+	if err != nil || has || n.cfg.BootstrapExpect == 0 || n.boundCluster() != "" {
 		return err
 	}
 	n.bootstrap, err = cluster.NewBootstrap(cluster.BootstrapConfig{
@@ -169,7 +173,7 @@ func (n *Node) openBootstrap(context.Context) error {
 
 // serve starts the gRPC services.
 func (n *Node) serve(context.Context) error {
-	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer,
+	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer, Cluster: n.boundCluster,
 		Interceptors: []grpc.UnaryServerInterceptor{n.metrics.rpc.unary}})
 	n.rpc = metarpc.Register(n.grpc, metarpc.Services{Meta: n.meta, Admin: n.Admin(), Scrub: n.tellKeeper((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.recover, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Certificates: nodeCertificates{n.meta, n}, Locks: n.meta,
 		Quotas: n.meta, Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, Auditor: nodeAuditor{keeperMeta{n.meta, n}}, Logger: n.log})
@@ -177,7 +181,8 @@ func (n *Node) serve(context.Context) error {
 	blobs.Register(n.grpc)
 	n.blobsNow.Store(blobs)
 	catalog.NewServer(keeperMeta{n.meta, n}, catalog.WaitMax).Register(n.grpc)
-	service := cluster.ServiceConfig{Node: n.dir.id, Version: n.deps.Version, Cluster: n.meta.ClusterID}
+	service := cluster.ServiceConfig{Node: n.dir.id, Version: n.deps.Version, Cluster: n.knownCluster,
+		Addr: n.transport.Addr(), Directory: n.meta.Directory(), Greeted: n.greeted}
 	if n.bootstrap != nil {
 		service.Promise = n.bootstrap.Promise
 	}

@@ -38,6 +38,7 @@ func (n *Node) self() (fs.NodeInfo, error) {
 func (n *Node) stayMember(ctx context.Context, id string) error {
 	leaderSeen := time.Now()
 	for retry.Sleep(ctx, retry.NextTick(removedInterval)) == nil {
+		n.expireIncidents()
 		removed := n.removedHere(ctx)
 		// Every leader has to know that this node does not want the metadata.
 		if s, err := n.meta.Status(ctx); err == nil && s.Quorum && n.cfg.Metadata != fs.MetadataNo {
@@ -73,9 +74,12 @@ func (n *Node) removedHere(ctx context.Context) bool {
 }
 
 // nameTaken returns the error with which this process ends if another process runs with the same
-// node name and another data directory. If both went on, they would replace each other for ever.
+// node name. If both went on, they would replace each other for ever.
 func (n *Node) nameTaken(err error) error {
 	n.log.Error("stopping: another process has this node's name", "node", n.dir.id, "err", err)
+	if ring := n.ringNow.Load(); ring != nil {
+		_ = ring.Abandon() // Close returns the error again
+	}
 	return fmt.Errorf("%w; the data directory %s is not part of the cluster: if the other process is the wrong one, stop it and start this one "+
 		"again; if it is the right one, start this node with an empty directory under another --name, and keep this directory, which may hold "+
 		"the last copies of file data, until dfs doctor reports no blobs that lack replicas", err, n.dir.path)

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta"
 )
@@ -24,15 +26,16 @@ func MakeSoleVoter(ctx context.Context, cfg Config, deps Deps, out io.Writer) (e
 	if err != nil {
 		return err
 	}
-	others, err := raftmeta.MakeSoleVoter(raftmeta.Config{ID: dir.id, Dir: dir.sub(metaName), Keys: keys, Faults: deps.Faults, Logger: deps.Logger})
+	others, last, err := raftmeta.MakeSoleVoterAsOf(raftmeta.Config{ID: dir.id, Dir: dir.sub(metaName), Keys: keys, Faults: deps.Faults, Logger: deps.Logger})
 	if err != nil {
 		return fmt.Errorf("make node %s the only voter: %w", dir.id, err)
 	}
-	_, err = fmt.Fprintf(out, soleVoterDone, dir.id, names(others))
+	_, err = fmt.Fprintf(out, soleVoterDone, dir.id, diagnosis.MissingSince(last, time.Now()), names(others))
 	return err
 }
 
 const soleVoterDone = `Node %s is now the only voter of its cluster. Everything that it did not know is lost.
+%s
 Next:
   1. Start this node as usual, without --sole-voter.
   2. Start the other members (%s), if they still exist. They set their old metadata aside and copy

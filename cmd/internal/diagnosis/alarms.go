@@ -33,6 +33,9 @@ func Alarms(s *fs.Status) []Finding {
 	add := func(name, remedy, cause string, args ...any) {
 		list = append(list, Finding{name, fmt.Sprintf(cause, args...), remedy})
 	}
+	for _, in := range s.Incidents {
+		list = append(list, incidentFindings(in, s.Quorum)...)
+	}
 	if !s.Quorum {
 		add("no-quorum", quorumRemedy(s), "NO QUORUM according to node %s: unless other nodes see one, nothing can be changed, and this report may be out of date", s.Node)
 	}
@@ -42,7 +45,7 @@ func Alarms(s *fs.Status) []Finding {
 			names = append(names, string(id))
 		}
 		add("metadata-differs", "start the nodes that are down: with a majority the cluster finds the damaged node by itself. Otherwise look for damage in the logs and on the disks "+
-			"of these nodes, stop the damaged one, delete its metadata directory, and start it again", "METADATA DIFFERS between the nodes %s, and no majority agrees on one version", shorten(names, 4))
+			"of these nodes, stop the damaged one, move its metadata directory away, and start it again", "METADATA DIFFERS between the nodes %s, and no majority agrees on one version", shorten(names, 4))
 	}
 	if able := writable(s); able < s.MinReplicas {
 		add("writes-fail", "start or add nodes, or free space on those that are full",
@@ -99,7 +102,7 @@ func slowMountAlarm(m *fs.SessionStatus, add func(name, remedy, cause string, ar
 func quorumRemedy(s *fs.Status) string {
 	voters, alive := s.Electorate()
 	if alive > voters/2 {
-		return fmt.Sprintf("wait for an election: %d of %d voters are alive; if it takes long, check the network between them", alive, voters)
+		return fmt.Sprintf("wait for an election: %d of %d voters are alive; if it takes long, check the network between them, and whether \"dfs doctor\" names a voter that runs on a copy", alive, voters)
 	}
 	var down, lost []string
 	for i := range s.Nodes {
@@ -163,6 +166,8 @@ func nodeAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any))
 		l := &n.Load
 		lag := lag(s, n)
 		switch {
+		case n.State.IsGone() && keepsDropped(s.Incidents, n.ID):
+			continue // it must not be replaced before the operator has decided
 		case n.State.IsGone():
 			cause, remedy := "NODE %s is dead", fmt.Sprintf("start dfsnode on its machine (%s)", n.Addr)
 			if n.State == fs.NodeLeft {

@@ -47,7 +47,7 @@ func (x *Examination) Findings() []Finding {
 	case x.Status.Cluster == "":
 		add("no-cluster", fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node), "start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
 	default:
-		list = append(list, Alarms(x.Status)...)
+		list = append(list, Alarms(x.withAllIncidents())...)
 		for i := range x.Down {
 			if d := &x.Down[i]; d.Last > 0 && !d.Alive {
 				add("data-unavailable", fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, which does not work, and on no node that works", d.Last, d.Node),

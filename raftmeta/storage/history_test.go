@@ -1,0 +1,82 @@
+package storage
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
+	dir := t.TempDir()
+	h, err := openHistory(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, ahead := TermChange{Position{4, 1}, Position{6, 2}}, TermChange{Position{20, 2}, Position{22, 5}}
+	if err := errors.Join(h.Advance(Position{9, 2}, first), h.Advance(Position{7, 2}, first), h.Learn([]TermChange{ahead}), h.close()); err != nil {
+		t.Fatal(err)
+	}
+	if h, err = openHistory(dir); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = h.close() }()
+	if got, want := h.Applied(), (Applied{Position{9, 2}, []TermChange{first}}); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// A node must never stop because of a leader that has its entries.
+func TestApplied_ExcludesNothingOfItsOwnLog(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var entries, commands []Position
+		var changes []TermChange
+		term := uint64(1)
+		for i := range uint64(rapid.IntRange(1, 30).Draw(t, "length")) {
+			term += rapid.SampledFrom([]uint64{0, 0, 1, 2}).Draw(t, "terms")
+			p := Position{i + 1, term}
+			if entries = append(entries, p); i > 0 && rapid.Bool().Draw(t, "no command") {
+				continue
+			}
+			if n := len(commands); n > 0 && commands[n-1].Term != term {
+				changes = append(changes, TermChange{commands[n-1], p})
+			}
+			commands = append(commands, p)
+		}
+		a := Applied{Last: rapid.SampledFrom(commands).Draw(t, "applied")}
+		for _, c := range changes {
+			if c.First.Index <= a.Last.Index && rapid.Bool().Draw(t, "known") {
+				a.Changes = append(a.Changes, c)
+			}
+		}
+		for _, p := range append(entries, Position{}) {
+			if a.ExcludesEntry(p) {
+				t.Fatalf("%v excludes the entry %v", a, p)
+			}
+		}
+		for _, c := range changes {
+			if a.ExcludesChange(c) {
+				t.Fatalf("%v excludes the change %v", a, c)
+			}
+		}
+	})
+}
+
+func TestApplied_ExcludesOtherHistories(t *testing.T) {
+	a := Applied{Position{30, 4}, []TermChange{{Position{20, 2}, Position{23, 4}}}}
+	for _, p := range []Position{{30, 3}, {30, 5}, {25, 5}, {31, 3}, {15, 4}, {24, 2}} {
+		if !a.ExcludesEntry(p) {
+			t.Errorf("the entry %v is possible", p)
+		}
+	}
+	for name, c := range map[string]TermChange{
+		"another leader of the same term": {Position{20, 2}, Position{22, 4}},
+		"the term ends earlier":           {Position{28, 4}, Position{35, 5}},
+		"the term does not exist":         {Position{10, 2}, Position{12, 6}},
+	} {
+		if !a.ExcludesChange(c) {
+			t.Errorf("%s: the change %v is possible", name, c)
+		}
+	}
+}
