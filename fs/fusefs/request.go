@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"syscall"
@@ -38,7 +39,8 @@ type request struct {
 func (f *front) do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r *request) error) fuse.Status {
 	r := &request{front: f, op: op, in: in, pid: in.Pid, unique: in.Unique, interrupt: interrupt, start: time.Now()}
 	r.waiting.Make = r
-	r.origin = f.fs.OriginOf(in.Unique)
+	inherited := f.followUps.take(followUp{in.Pid, in.NodeId})
+	r.origin = cmp.Or(inherited, f.fs.OriginOf(in.Unique))
 	r.Context = vfs.WithOrigin(&r.waiting, r.origin)
 	defer r.waiting.End()
 	var traced *spans.Span
@@ -50,7 +52,9 @@ func (f *front) do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(
 	if err == nil {
 		err = fn(r)
 	}
-	failed = err != nil
+	if failed = err != nil; failed && inherited == nil && r.origin.MayRead() != nil {
+		f.followUps.expect(op, in, r.origin)
+	}
 	traced.End(err)
 	return f.status(r, err)
 }

@@ -69,6 +69,7 @@ func calls(name string) func(*world, *request) ([]byte, error) {
 		"unload":    func(w *world, _ *request) ([]byte, error) { return w.load.end() },
 		"exec":      func(_ *world, r *request) ([]byte, error) { return exec.Command(r.Path).Output() },
 		"ftruncate": func(w *world, r *request) ([]byte, error) { return nil, unix.Ftruncate(w.fd(r), r.Off) },
+		"flock":     func(w *world, r *request) ([]byte, error) { return nil, unix.Flock(w.fd(r), r.Flags) },
 		"repeat":    repeat,
 	}[name]
 }

@@ -193,8 +193,9 @@ func TestLostSession_MakesHandlesUseless(t *testing.T) {
 	eventually(t, "the mount knows", func() bool { a.tell("read"); return <-a.out == "EIO" })
 	a.do("write y", "EIO")
 	a.do("set r 0 1", "EIO")
-	free.do("read", "ok")
+	free.do("write y", "EIO") // it may rely on the lock, too
 	a.do("close", "EIO")
+	newLocker(t, first).do("write y", "ok")
 }
 
 func TestFailover_KeepsLocksAndWaits(t *testing.T) {

@@ -19,6 +19,12 @@ func (m *Manager) Lock(ctx context.Context, h *Handle, l *fs.Lock, wait bool) (f
 	}
 	o := m.table.Use(l)
 	defer m.table.Release(o)
+	switch refused, err := m.mayLoseStores(ctx, o, h); {
+	case err != nil:
+		return 0, err
+	case refused:
+		return fs.LockFull, nil
+	}
 	if l.Type == fs.LockRead && !m.hasSharedAll(h.Inode, o, l) { // it may replace a write lock
 		if err := m.shareWritten(h.Inode, o, l); err != nil {
 			return 0, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,9 @@ type Manager struct {
 	client *client.Client
 	tasks  *tasks.Group
 	life   context.Context // ends when the mount gives up on what is left
+
+	lateWriteBack atomic.Bool // see SetLateWriteBack
+	lateLogged    sync.Once
 }
 
 // New returns a Manager.

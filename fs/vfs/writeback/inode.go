@@ -35,6 +35,7 @@ type Inode struct {
 	durable        bool // the dirty data is in the metadata already; see offload.go
 	writingThrough bool // the writer is about to flush the dirty data, and reports its errors
 	unreserved     bool // pages of a mapping are unflushed for which no space was reserved
+	hadStores      bool // the kernel has written back pages of a mapping since the file was opened
 	strayPages     bool // pages of a mapping were flushed, and other mounts may still cache what they replace
 }
 

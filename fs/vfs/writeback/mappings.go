@@ -23,6 +23,9 @@ import (
 // not wait for free space either; the flush reports if there was none.
 func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone bool) ([]byte, []fs.Range, error)) error {
 	w := n.w
+	n.mu.Lock()
+	n.hadStores = true
+	n.mu.Unlock()
 	change, _, _ := w.cache.BeginChange([]fs.Ino{n.ino}, nil)
 	defer w.cache.EndChange(change)
 	if err := n.writeChanged(ctx, off, change != nil, changed); err != nil {
@@ -167,8 +170,16 @@ func (n *Inode) ForgetMappings() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.handles == 0 {
+		n.hadStores = false
 		n.w.cfg.Mappings.Forget(n.ino)
 	}
+}
+
+// HasHadStores reports whether the kernel has written back pages of a mapping since the file was opened.
+func (n *Inode) HasHadStores() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.hadStores
 }
 
 func (n *Inode) setStrayPages(on bool) (before bool) {

@@ -1,0 +1,76 @@
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"log"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// slowFiles is a filesystem whose READs and RELEASEs each wait for a token.
+type slowFiles struct {
+	fuse.RawFileSystem
+	reads, releases chan struct{}
+}
+
+func (f *slowFiles) Read(<-chan struct{}, *fuse.ReadIn, []byte) (fuse.ReadResult, fuse.Status) {
+	<-f.reads
+	return fuse.ReadResultData(nil), fuse.OK
+}
+
+func (f *slowFiles) Release(<-chan struct{}, *fuse.ReleaseIn) { <-f.releases }
+
+// newStoppedRig returns a rig whose worker reads nothing, as if the process were stopped.
+func newStoppedRig(t *testing.T) (*rig, *slowFiles) {
+	r, files := &rig{t: t}, &slowFiles{fuse.NewDefaultRawFileSystem(), make(chan struct{}), make(chan struct{})}
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+	r.must(err)
+	r.kernel = os.NewFile(uintptr(pair[0]), "kernel")
+	r.send(opInit, bytesOf(&fuse.InitIn{Major: 7, Minor: 40}))
+	r.server, err = New(pair[1], files, &fuse.MountOptions{MaxWrite: largeBytes, MaxBackground: 8, Logger: log.New(t.Output(), "", 0)})
+	r.must(err)
+	r.expect(r.unique, fuse.OK)
+	t.Cleanup(func() {
+		close(files.reads)
+		close(files.releases)
+		r.kernel.Close()
+		r.server.Serve()
+		unix.Close(pair[1])
+	})
+	return r, files
+}
+
+func TestDrain_ServesWhatWaitsAndReturnsTheNewestNumber(t *testing.T) {
+	r, _ := newStoppedRig(t)
+	r.send(opRead, bytesOf(&fuse.ReadIn{Size: 1}))
+	last := r.access(0)
+	if got := r.server.Drain(); got != last {
+		t.Errorf("the newest request is %d, want %d", got, last)
+	}
+	r.expect(last, fuse.ENOSYS)
+}
+
+func TestAwaitReleases_WaitsForTheReleaseThatFollowsAReadAhead(t *testing.T) {
+	r, files := newStoppedRig(t)
+	read := r.send(opRead, bytesOf(&fuse.ReadIn{Size: 1}))
+	r.must(r.server.AwaitReleases(t.Context(), 3)) // another file
+	waits := func(what string) {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		if err := r.server.AwaitReleases(ctx, 2); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("no wait for the %s: %v", what, err)
+		}
+	}
+	waits("READ")
+	files.reads <- struct{}{}
+	r.expect(read, fuse.OK)
+	r.send(opRelease, bytesOf(&fuse.ReleaseIn{}))
+	waits("RELEASE")
+	files.releases <- struct{}{}
+	r.must(r.server.AwaitReleases(t.Context(), 2))
+}
