@@ -22,6 +22,8 @@ import (
 type helperHello struct {
 	Mount string // the mount point
 	Dev   uint64 // st_dev of the mount, to detect another mount at the same place
+	// Generation is that of all inodes; see generationOf.
+	Generation uint32
 }
 
 // helperReply is the answer to each message.
@@ -108,9 +110,9 @@ func (h *helperHello) make(e *helperCall) error {
 	}
 	switch e.Kind {
 	case callLookup:
-		return lookUpMoved(&open, root, e)
+		return h.lookUpMoved(&open, root, e)
 	case callReadAhead:
-		return readRegion(&open, root, e)
+		return h.readRegion(&open, root, e)
 	}
 	dir, err := h.dir(&open, root, e.Dir, e.ByNode)
 	if err != nil {
@@ -128,7 +130,7 @@ func (h *helperHello) make(e *helperCall) error {
 		if err != nil || e.Node == 0 || e.Type == fs.TypeDir {
 			return err
 		}
-		return forgetRemoved(root, e.Node)
+		return h.forgetRemoved(root, e.Node)
 	case callRename:
 		to, err := h.dir(&open, root, e.ToDir, false)
 		if err != nil {
@@ -137,7 +139,7 @@ func (h *helperHello) make(e *helperCall) error {
 		err = unix.Renameat(dir, e.Name, to, e.ToName)
 		return rejoin(dir, e.Name, e, rejoin(to, e.ToName, e, err))
 	}
-	return touch(&open, root, dir, e)
+	return h.touch(&open, root, dir, e)
 }
 
 // dir opens a directory by its node id, or the hidden directory if node is 0. The kernel has the
@@ -153,7 +155,7 @@ func (h *helperHello) dir(open *fds, root int, node uint64, none bool) (int, err
 		}
 		return fd, nil
 	}
-	return byNode(open, root, node)
+	return h.byNode(open, root, node)
 }
 
 // fuseHandle is the type of FUSE's file handles, FILEID_INO64_GEN: the node id, high half first,
@@ -161,9 +163,9 @@ func (h *helperHello) dir(open *fds, root int, node uint64, none bool) (int, err
 const fuseHandle = 0x81
 
 // byNode opens an inode by its node id. The kernel must have it in memory.
-func byNode(open *fds, root int, node uint64) (int, error) {
+func (h *helperHello) byNode(open *fds, root int, node uint64) (int, error) {
 	b := make([]byte, 12)
-	for i, half := range []uint32{uint32(node >> 32), uint32(node), generation} {
+	for i, half := range []uint32{uint32(node >> 32), uint32(node), max(h.Generation, generation)} {
 		binary.NativeEndian.PutUint32(b[4*i:], half)
 	}
 	fd, err := open.keep(unix.OpenByHandleAt(root, unix.NewFileHandle(fuseHandle, b), unix.O_PATH|unix.O_CLOEXEC))
@@ -198,10 +200,10 @@ func refreshName(dir int, name string) {
 // forgetRemoved makes the kernel report to watching programs that a file was removed. The kernel
 // does this only when the file's link count is 0 and none of its names is cached. So the kernel is
 // made to request the link count, and to check each name that it has cached.
-func forgetRemoved(root int, node uint64) error {
+func (h *helperHello) forgetRemoved(root int, node uint64) error {
 	last := ""
 	for {
-		name, err := refreshLinks(root, node)
+		name, err := h.refreshLinks(root, node)
 		if err != nil || name == "" || name == last {
 			return err
 		}
@@ -217,10 +219,10 @@ const linksTries = 50
 // refreshLinks makes the kernel request the attributes of a removed file until its link count is 0.
 // It returns a path of the file that the kernel has cached, relative to the root of the mount, or
 // "" if there is none.
-func refreshLinks(root int, node uint64) (string, error) {
+func (h *helperHello) refreshLinks(root int, node uint64) (string, error) {
 	var open fds
 	defer open.close()
-	fd, err := byNode(&open, root, node)
+	fd, err := h.byNode(&open, root, node)
 	if errors.Is(err, unix.ESTALE) {
 		return "", nil // the kernel has no inode in memory
 	}
@@ -257,14 +259,14 @@ const placeTries = 50
 
 // lookUpMoved looks up a directory under its new name. This makes the kernel move the directory in
 // its cache, for all programs that use it.
-func lookUpMoved(open *fds, root int, e *helperCall) (err error) {
+func (h *helperHello) lookUpMoved(open *fds, root int, e *helperCall) (err error) {
 	to := root
 	if e.Dir != fuse.FUSE_ROOT_ID {
-		if to, err = byNode(open, root, e.Dir); err != nil {
+		if to, err = h.byNode(open, root, e.Dir); err != nil {
 			return err
 		}
 	}
-	moved, err := byNode(open, root, e.Node)
+	moved, err := h.byNode(open, root, e.Node)
 	if err != nil {
 		return err
 	}
@@ -291,8 +293,8 @@ func lookUpMoved(open *fds, root int, e *helperCall) (err error) {
 
 // readRegion makes the kernel read a region of a file into its page cache, and waits for the end of
 // it.
-func readRegion(open *fds, root int, e *helperCall) error {
-	fd, err := byNode(open, root, e.Node)
+func (h *helperHello) readRegion(open *fds, root int, e *helperCall) error {
+	fd, err := h.byNode(open, root, e.Node)
 	if err != nil {
 		return err
 	}
@@ -313,10 +315,10 @@ func readRegion(open *fds, root int, e *helperCall) error {
 }
 
 // touch replays a write, or a change of attributes.
-func touch(open *fds, root, dir int, e *helperCall) (err error) {
+func (h *helperHello) touch(open *fds, root, dir int, e *helperCall) (err error) {
 	fd := -1
 	if e.ByNode {
-		fd, err = byNode(open, root, e.Node)
+		fd, err = h.byNode(open, root, e.Node)
 	} else {
 		fd, err = open.keep(unix.Openat(dir, e.Name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0))
 	}

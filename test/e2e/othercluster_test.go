@@ -1,0 +1,58 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/test/harness"
+)
+
+// A cluster is lost, and another one is formed at its addresses. There, the same inode numbers and
+// blob ids mean other things.
+func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(testing.TB, int, ...string) *harness.Cluster{
+		"this version":     harness.StartCluster,
+		"previous version": harness.StartPreviousCluster,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := start(t, 1, "--session-timeout", shortSession.String())
+			old, ag := c.Mount(), newAgent(t)
+			old.Sh(patience, "mkdir scratch && echo old > scratch/f && sync scratch/f")
+			ag.do(in(old, request{Do: "open", Path: "scratch/f", To: "f", Flags: unix.O_RDWR}))
+			old.Signal(unix.SIGSTOP)
+			node := c.Nodes[0]
+			node.Kill()
+			if err := os.RemoveAll(node.Data); err != nil {
+				t.Fatal(err)
+			}
+			node.Restart()
+			c.WaitFormed(1)
+			if name == "previous version" { // its nodes would take the old mount's session for the one with the same numbers
+				c.Mount().Unmount()
+			}
+			fresh := c.Mount()
+			fresh.Sh(patience, "mkdir important && echo new > important/f && sync important/f")
+			old.Signal(unix.SIGCONT)
+
+			harness.Eventually(t, patience, func() error {
+				if !old.Logged("mount it again") && !old.Logged("until it is mounted again") {
+					return errorf("the mount does not say what has happened")
+				}
+				return nil
+			})
+			for _, r := range []request{{Do: "pwrite", Handle: "f", Data: []byte("OLD")}, {Do: "pread", Handle: "f", Len: 9},
+				{Do: "unlink", Path: "scratch/f"}, {Do: "list", Path: "."}, {Do: "mkdir", Path: "d"}} {
+				if got := ag.begin(in(old, r)).end(); got.Errno != unix.EHOSTUNREACH && got.Errno != unix.EIO {
+					t.Errorf("%s on the old mount: %q, %q", r.Do, got.Data, got.Err)
+				}
+			}
+			if got := fresh.Sh(patience, "ls; cat important/f"); got != "important\nnew\n" {
+				t.Errorf("the new cluster has %q", got)
+			}
+		})
+	}
+}
