@@ -148,6 +148,9 @@ func (f *FS) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (
 		for _, e := range l.Entries {
 			after = e.Cookie
 			e.Attr, err = f.Getattr(ctx, e.Attr.Ino)
+			if errors.Is(err, fs.ErrNotExist) { // a rename may have put another file in its place
+				e.Attr, err = f.Lookup(ctx, dir, e.Name)
+			}
 			if errors.Is(err, fs.ErrNotExist) { // it has been removed since
 				continue
 			}

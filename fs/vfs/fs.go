@@ -118,7 +118,12 @@ func (f *FS) Sync(ctx context.Context) error { return f.writer.Sync(ctx) }
 
 // SetKernel sets the cache that must be told of revocations. It is called before the front end uses
 // anything else.
-func (f *FS) SetKernel(k Kernel) { f.cache.SetKernel(k) }
+func (f *FS) SetKernel(k Kernel) {
+	if k != nil {
+		k = guardedKernel{k, f}
+	}
+	f.cache.SetKernel(k)
+}
 
 // Root returns the directory that the mount shows as its root. It can change: if the directory has
 // been replaced by another one of that name, the next session shows the new one.

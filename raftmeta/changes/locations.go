@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	entriesMax = 16       // reported names of an inode; it may have more
+	entriesMax = 64       // reported names of an inode; it may have more
 	depthMax   = 4096     // directory levels
 	pathMax    = 16 << 10 // bytes of a path; longer ones lose their upper part
 )

@@ -91,6 +91,13 @@ func (w *Watcher) selectChanges(b batch) fs.Changes {
 	bytes := 0
 	for i, e := range b.list {
 		told, ok := w.filter(e)
+		if !ok && e.mayLackLocations() {
+			if len(c.List) > 0 { // a message is complete, so the gap comes after this one
+				c.Upto = b.list[i-1].Position
+				break
+			}
+			c.From, c.Missing = e.Position, true
+		}
 		if !ok {
 			continue
 		}
@@ -103,6 +110,10 @@ func (w *Watcher) selectChanges(b batch) fs.Changes {
 	w.at = c.Upto
 	return c
 }
+
+// mayLackLocations reports whether the inode has names that were not looked up. One of them may be
+// below any watched directory.
+func (e *event) mayLackLocations() bool { return len(e.at) >= entriesMax && int(e.Nlink) > len(e.at) }
 
 // filter returns the change as this watcher may see it, and whether it concerns the watched inode
 // or its subtree.
