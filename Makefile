@@ -7,7 +7,7 @@ STATICCHECK := go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # With -trimpath, all builds and tests share the build cache.
 export GOFLAGS := $(GOFLAGS) -trimpath
 
-.PHONY: help build packages demo demo-down test quick race fuzz torture powercut chaos bitrot deadnode planted check format vet staticcheck bench microbench generate
+.PHONY: help build packages demo demo-down test quick race fuzz torture powercut chaos bitrot deadnode kernels planted check format vet staticcheck bench microbench generate
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
@@ -70,10 +70,14 @@ bitrot: ## flip CYCLES single bits in each kind of file that a node stores, one 
 deadnode: ## kill one of five nodes for good while writers work, with GIB of data, and measure how long the others copy it
 	$(CHAOS) -run TestDeadNode
 
+kernels: ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, mapping, lock and SQLite tests there
+	.ci/kernels
+
 planted: ## plant bugs that lose data, one after the other, and see that the tests fail; about five minutes
 	$(SCRATCH) go run ./test/planted
 
 check: format vet staticcheck test ## what CI runs
+	.ci/kernels -short
 
 format:
 	@bad=$$(gofmt -l cmd fs cluster blob raftmeta test); if [ -n "$$bad" ]; then echo "not formatted by gofmt:" $$bad; exit 1; fi

@@ -16,7 +16,7 @@ const (
 
 // kernelSize is what the mount knows about the kernel's size of an open file. read(2) ends at that
 // size. The kernel sends a GETATTR first, but it ignores the answer if the inode changes meanwhile.
-// So the mount raises the size itself. See DESIGN.md, "The size for read(2)".
+// So the mount raises the size itself. See DESIGN.md, "The kernel's size".
 type kernelSize struct {
 	version uint64 // of the newest attributes in any answer
 	size    uint64 // in these attributes

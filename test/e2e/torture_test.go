@@ -95,8 +95,8 @@ func TestTorture_TwoMountsAreAsOneMachine(t *testing.T) {
 	took := time.Since(began)
 	s.result.CheckAgain()
 	s.report()
-	t.Logf("%d operations in %s, %.0f per second, %d rounds; %d calls returned ESTALE, %d histories need a double rename, %d calls have an unknown outcome, %d histories were not checked in time", s.result.Total(), took.Round(time.Millisecond),
-		float64(s.result.Total())/took.Seconds(), s.rounds, s.result.Stale, s.result.Twice, s.result.InDoubt, len(s.result.Undecided()))
+	t.Logf("%d operations in %s, %.0f per second, %d rounds; %d calls returned ESTALE, %d calls have an unknown outcome, %d histories were not checked in time", s.result.Total(), took.Round(time.Millisecond),
+		float64(s.result.Total())/took.Seconds(), s.rounds, s.result.Stale, s.result.InDoubt, len(s.result.Undecided()))
 	t.Logf("operations: %v", s.result.Ops)
 	t.Logf("faults: %v", s.faults)
 	t.Logf("violations: %d", len(s.result.Violations))

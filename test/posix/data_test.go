@@ -132,7 +132,7 @@ func TestAppend_OfManyLosesNothing(t *testing.T) {
 }
 
 func TestAppendHandle_ReadsAndMaps(t *testing.T) {
-	d := start(t, 1, options{}).dir()
+	d := start(t, 1, options{StatusFiles: true}).dir()
 	must(t, os.WriteFile(d+"/f", []byte("head "), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_APPEND|os.O_RDWR, 0)
 	must(t, err)
@@ -145,9 +145,12 @@ func TestAppendHandle_ReadsAndMaps(t *testing.T) {
 	got := make([]byte, 10)
 	_, err = f.ReadAt(got, 0)
 	must(t, err)
-	m, err := unix.Mmap(int(f.Fd()), 0, 10, unix.PROT_READ, unix.MAP_SHARED)
-	must(t, err)
-	defer unix.Munmap(m)
+	if hasLimit(t, d, "ENODEV") { // only a handle without O_APPEND can be mapped
+		_, err := unix.Mmap(int(f.Fd()), 0, 10, unix.PROT_READ, unix.MAP_SHARED)
+		want(t, "mmap", err, unix.ENODEV)
+		f = openFile(t, d+"/f", os.O_RDWR)
+	}
+	m := mapFile(t, f, 10, unix.PROT_READ)
 	if string(got) != "head tail!" || string(m) != "head tail!" {
 		t.Errorf("read %q, mapped %q", got, m)
 	}

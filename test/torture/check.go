@@ -39,7 +39,6 @@ type Result struct {
 	Ops        map[Kind]int // number of operations
 	Stale      int          // calls that returned ESTALE, see DESIGN.md
 	InDoubt    int          // failed operations that may or may not have taken effect
-	Twice      int          // histories explained by Linux's rename, see DESIGN.md
 	Violations []string
 
 	undecided []history
@@ -56,7 +55,6 @@ func (t *Result) Add(other Result) {
 	t.Stale += other.Stale
 	t.InDoubt += other.InDoubt
 	t.undecided = append(t.undecided, other.undecided...)
-	t.Twice += other.Twice
 	t.Violations = append(t.Violations, other.Violations...)
 }
 
@@ -121,10 +119,6 @@ func (t *Result) judge(h history, most time.Duration) {
 	case porcupine.Unknown:
 		t.undecided = append(t.undecided, h)
 	case porcupine.Illegal:
-		if h.allowTwice() && h.check(most) == porcupine.Ok {
-			t.Twice++
-			return
-		}
 		_, info := porcupine.CheckOperationsVerbose(h.model, h.ops, checkMax)
 		t.Violations = append(t.Violations, fmt.Sprintf("%s: no order of these operations can produce their results:\n%s", h.of, explain(h.ops, info)))
 	}
@@ -139,31 +133,6 @@ type history struct {
 
 func (h *history) check(most time.Duration) porcupine.CheckResult {
 	return porcupine.CheckOperationsTimeout(h.model, h.ops, most)
-}
-
-// allowTwice marks all renames that may have found the same inode for both names. It returns false
-// if there are none.
-func (h *history) allowTwice() bool {
-	any := false
-	for _, op := range h.ops {
-		r := op.Input.(*Record)
-		if r.moves() && r.Kind != NoReplace && slices.ContainsFunc(h.ops, func(o porcupine.Operation) bool { return r.meets(o.Input.(*Record)) }) {
-			r.twice, any = true, true
-		}
-	}
-	return any
-}
-
-// moves reports whether r is a rename that has succeeded.
-func (r *Record) moves() bool {
-	return (r.Kind == Rename || r.Kind == NoReplace || r.Kind == Exchange) && r.Errno == 0
-}
-
-// meets reports whether o is a rename between r's two names, made on another mount at the same
-// time.
-func (r *Record) meets(o *Record) bool {
-	return o.moves() && o.Mount != r.Mount && o.Call <= r.Return && r.Call <= o.Return &&
-		(o.Name == r.Name && o.To == r.To || o.Name == r.To && o.To == r.Name)
 }
 
 // histories splits a round into parts that can be checked separately.

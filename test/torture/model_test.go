@@ -203,15 +203,15 @@ func TestSettle_ChecksUndecidedHistoriesAgain(t *testing.T) {
 	}
 }
 
-func TestTwoRenamesOfOneName_AreCountedOnlyIfTheKernelCanHaveDoneIt(t *testing.T) {
+func TestTwoRenamesOfOneName_AreAViolation(t *testing.T) {
 	onto := func(second Name) Result {
 		return Check(Coherent, &Round{Fault: Fault{Ends: -1}, Records: []Record{
 			at("1-2", 0, created(a, 11)), at("3-9", 0, two(Rename, a, b)), at("4-8", 1, two(Rename, a, second))}})
 	}
-	if result := onto(b); result.Twice != 1 || len(result.Violations) != 0 {
+	if result := onto(b); len(result.Violations) != 1 {
 		t.Errorf("two renames to the same name: %+v", result)
 	}
-	if result := onto(c); result.Twice != 0 || len(result.Violations) != 1 {
+	if result := onto(c); len(result.Violations) != 1 {
 		t.Errorf("two renames to different names: %+v", result)
 	}
 }

@@ -128,12 +128,8 @@ func outcomes(t tree, r *Record) []tree {
 	if r.Kind == Link {
 		return t.link(r)
 	}
-	var all []tree
 	if next, ok := t.apply(r); ok {
-		all = append(all, next)
+		return []tree{next}
 	}
-	if r.twice && r.Errno == 0 { // the rename may have done nothing
-		all = append(all, t)
-	}
-	return all
+	return nil
 }

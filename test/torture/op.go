@@ -112,10 +112,6 @@ type Record struct {
 	Values []uint32 `json:",omitempty"`
 	Wrong  string   `json:",omitempty"` // describes an answer that no filesystem may give
 	Names  []Entry  `json:",omitempty"` // the entries of a listing
-
-	// twice allows a rename to do nothing, because the kernel may have found the same inode for
-	// both names. See DESIGN.md.
-	twice bool
 }
 
 // Entry is a name in a listing.
