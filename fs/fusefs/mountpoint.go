@@ -84,7 +84,7 @@ func probe(dir string) (dead bool, err error) {
 	select {
 	case err = <-answer:
 	case <-time.After(probeTimeout):
-		return false, fmt.Errorf("the filesystem mounted at %s does not answer: %w", dir, fs.ErrBusy)
+		return false, fmt.Errorf("the filesystem mounted at %s does not answer (if its process has ended, use: umount -f %s): %w", dir, dir, fs.ErrBusy)
 	}
 	// Other errors, such as EACCES for another user's mount, mean that the process is alive.
 	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED), nil
