@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// generation is the same for all inodes, because inode numbers are never reused.
+	// generation is that of all inodes in a cluster that an older version has formed; see generationOf.
 	generation = 1
 	// blksize is the recommended I/O size (st_blksize), bytes. cp and cat use it if it is larger
 	// than their own. A much larger one would slow down programs that read small pieces through

@@ -22,13 +22,14 @@ import (
 type front struct {
 	fuse.RawFileSystem
 
-	fs     *vfs.FS
-	cache  time.Duration // minimum time for which the kernel caches names and attributes; see Config
-	can    features
-	acl    bool // the kernel checks ACLs
-	logger *slog.Logger
-	errors *errorLog
-	tracer spans.Tracer // nil: no traces
+	fs         *vfs.FS
+	cache      time.Duration // minimum time for which the kernel caches names and attributes; see Config
+	generation uint32        // of all inodes
+	can        features
+	acl        bool // the kernel checks ACLs
+	logger     *slog.Logger
+	errors     *errorLog
+	tracer     spans.Tracer // nil: no traces
 
 	requests string // prefix of the request ids of this mount
 
@@ -44,7 +45,6 @@ type front struct {
 	losses       lossRecord
 	followUps    followUps
 	growth       *growth
-	lateWrites   sync.Once // see front.warnOfLateWrites
 	kernel       notifier
 	root         root
 	places       places
@@ -68,6 +68,7 @@ func newFront(cfg *Config, dev *device) *front {
 		dev:           dev,
 		kernel:        dev,
 		mayWait:       func(uint64) {},
+		generation:    generationOf(cfg.FS.Cluster()),
 		can:           allFeatures,
 		growth:        newGrowth(),
 		requests:      "m" + strconv.FormatUint(uint64(rand.Uint32()), 36) + "-",
@@ -131,7 +132,7 @@ func (f *front) nodeOf(ino fs.Ino) uint64 {
 // inode may not exist in the kernel yet, and then an invalidation finds nothing to invalidate.
 func (f *front) fillEntry(out *fuse.EntryOut, a *fs.Attr, v vfs.Validity) {
 	out.NodeId = f.nodeOf(a.Ino)
-	out.Generation = generation
+	out.Generation = uint64(f.generation)
 	out.SetEntryTimeout(f.entryTimeout(v))
 	out.SetAttrTimeout(f.cache)
 	fillAttr(&out.Attr, a)

@@ -45,7 +45,6 @@ const (
 // does not wait for that WRITE when it drops the page. So the WRITE may arrive after DropPages has
 // returned. See fs/vfs/locks/DESIGN.md, "Stores through mappings".
 func (f *front) DropPages(ino fs.Ino) bool {
-	defer f.warnOfLateWrites(ino)
 	f.invalidated(ino)
 	dropped := inBackground(func() { f.notify(ino, 0) })
 	timeout := time.NewTicker(dropPagesTimeout)
@@ -101,17 +100,6 @@ func inBackground(fn func()) <-chan struct{} {
 		fn()
 	}()
 	return done
-}
-
-// warnOfLateWrites logs a warning, once, if programs write through shared mappings and this kernel
-// may write the pages back too late.
-func (f *front) warnOfLateWrites(ino fs.Ino) {
-	if f.can.lateWriteBack() && f.pages.writtenBack(ino) > 0 {
-		f.lateWrites.Do(func() {
-			f.logger.Warn("a program stores to a shared writable mapping, and this kernel is older than Linux 6.16: if other mounts store to the same "+
-				"file, stores can be lost; use SQLite in WAL mode from one mount only, or a newer kernel", "ino", ino)
-		})
-	}
 }
 
 // uncoveredPages is how long the kernel may keep pages that no lease covers.

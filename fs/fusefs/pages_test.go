@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"strings"
 	"sync"
 	"testing"
 
@@ -98,29 +97,5 @@ func TestPages_OfAFileOpenTwiceAreRememberedUntilTheLastClose(t *testing.T) {
 	p.released(5, true)
 	if len(p.open) != 0 {
 		t.Error("still remembered")
-	}
-}
-
-func TestLateWrites_AreWarnedOfOnceOnOldKernels(t *testing.T) {
-	for _, old := range []bool{true, false} {
-		r := newRig(t, nil)
-		r.kernel, r.can.epoch = &kernel{dropped: make(map[uint64]int)}, !old
-		ino, fh, _ := r.create("f", 0)
-		r.DropPages(fs.Ino(ino))
-		if strings.Contains(r.logs.String(), "6.16") {
-			t.Error("warned although no program has stored to a mapping")
-		}
-		if _, st := r.Write(nil, &fuse.WriteIn{InHeader: header(ino), Fh: fh, WriteFlags: fuse.WRITE_CACHE}, []byte("a")); st != fuse.OK {
-			t.Fatal(st)
-		}
-		r.DropPages(fs.Ino(ino))
-		r.DropPages(fs.Ino(ino))
-		want := 0
-		if old {
-			want = 1
-		}
-		if got := strings.Count(r.logs.String(), "6.16"); got != want {
-			t.Errorf("old kernel %v: %d warnings", old, got)
-		}
 	}
 }

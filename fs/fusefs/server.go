@@ -82,12 +82,15 @@ func (s *Server) start(fd int) error {
 	s.front.mayWait = s.fuse.MayWait
 	s.cfg.FS.SetQueue(s.fuse)
 	if s.cfg.Helper != nil {
-		hello := helperHello{Mount: s.dir, Dev: deviceNumber(s.id)}
+		hello := helperHello{Mount: s.dir, Dev: deviceNumber(s.id), Generation: s.front.generation}
 		s.front.mover = &mover{helper: newHelper(s.cfg.Helper, hello), front: s.front, logger: s.cfg.Logger}
 		s.front.reader = newRegionReader(newHelper(s.cfg.Helper, hello))
 	}
 	s.fuse.Syncfs = s.front.syncfs
 	s.front.can = s.detectFeatures()
+	if s.front.can.lateWriteBack() {
+		s.cfg.FS.SetLateWriteBack()
+	}
 	for _, limit := range s.limits() {
 		s.cfg.Logger.Info("this mount has a limit: " + limit)
 	}
