@@ -135,6 +135,11 @@ func (h *history) check(most time.Duration) porcupine.CheckResult {
 	return porcupine.CheckOperationsTimeout(h.model, h.ops, most)
 }
 
+// moves reports whether r is a rename that has succeeded.
+func (r *Record) moves() bool {
+	return (r.Kind == Rename || r.Kind == NoReplace || r.Kind == Exchange) && r.Errno == 0
+}
+
 // histories splits a round into parts that can be checked separately.
 func (round *Round) histories(promise Promise) []history {
 	namesFenced := round.Fault.Ends
