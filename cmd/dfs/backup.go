@@ -1,35 +1,40 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cluster/pki"
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/version"
-	"dfs/raftmeta/metarpc"
 )
 
 const backupLong = `Copies the whole filesystem, as it is at one moment, to PLACE: a directory on this machine, or
-s3://BUCKET/PREFIX. The cluster can be used meanwhile. What programs have written but not synced
-during the last second may be missing.
+s3://BUCKET/PREFIX. The cluster can be used meanwhile. The backup has everything that programs on
+any mount have written before the command began, synced or not. It does not have the snapshots.
 
 The first backup copies all data. Further backups to the same place copy only what is new, and share
 the rest. Old data also counts as new if the cluster has moved it to save disk space (dfsnode
 --compact-every). If a backup is interrupted, the earlier ones are still complete, and the next one
 continues it. A directory must be on a local disk or another reliable filesystem, but not in the
 cluster itself.
+
+Each backup also reads a share of the data that PLACE has already (--check), at least 256 MiB, and
+copies damaged data again. With the default, all data is checked within 20 backups. "dfs backup verify"
+checks all of it at once.
 
 If some data cannot be read from any node, the backup is made without it and marked as incomplete,
 and the exit code is 1. Older backups are not deleted then, because they may have the data.
@@ -52,20 +57,10 @@ programs use:
     AWS_REGION                                 the region of the bucket
     AWS_ENDPOINT_URL                           the address, if the storage is not that of AWS
 
-The metadata is first written to a file in $TMPDIR or /tmp.`
+The metadata is first written to files in $TMPDIR or /tmp. If the bucket moves old objects to an
+archive from which they cannot be read at once, use --check 0.`
 
-const restoreLong = `Restores a backup that "dfs backup" has made into a new, empty cluster: all files with their data,
-owners, permissions, times, extended attributes and links, and the quotas and policies. All data is
-checked against its checksums. Files whose data is damaged are reported and left incomplete; the exit
-code is then 1. If the command is interrupted, remove the restored files before you start it again.
-
-PLACE is a directory, or s3://BUCKET/PREFIX; see "dfs backup --help" for the credentials.
-
-Files that shared data (cp --reflink) take their own space after that. To restore single files,
-restore into a cluster of one node and copy them from there.
-
-The restored cluster needs a new place for its own backups. With TLS, --tls-dir must have two
-certificates, one with the role mount for the files and one with the role admin for the quotas.`
+const tempDirHelp = "local directory for a copy of the metadata, which is deleted at the end (default: $TMPDIR or /tmp)"
 
 var (
 	errIncomplete = errors.New("the backup is incomplete")
@@ -73,14 +68,15 @@ var (
 )
 
 func (a *admin) backupCommand() *cobra.Command {
-	keep, every := 7, time.Duration(0)
+	keep, check, every := 7, percentFlag(backup.DefaultCheckPercent), time.Duration(0)
 	cmd := &cobra.Command{
 		Use:   "backup PLACE",
 		Short: "Copy the whole filesystem to a local directory or to S3",
 		Long:  backupLong,
 		Example: `  dfs backup /backups/dfs --keep 30
   dfs backup s3://backups/dfs --every 24h
-  dfs backup ls s3://backups/dfs`,
+  dfs backup ls s3://backups/dfs
+  dfs backup verify /backups/dfs`,
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keep < 1 {
@@ -95,7 +91,7 @@ func (a *admin) backupCommand() *cobra.Command {
 			}
 			create := func(ctx context.Context) error {
 				return a.withMount(ctx, "dfs backup", mount.Deps{ReadOnly: true}, cmd.ErrOrStderr(), func(c *mount.Client, _ *slog.Logger) error {
-					return makeBackup(ctx, c, r, keep, cmd.OutOrStdout(), cmd.ErrOrStderr())
+					return makeBackup(ctx, c, r, backup.CreateConfig{Keep: keep, CheckPercent: cmp.Or(int(check), -1)}, cmd.OutOrStdout(), cmd.ErrOrStderr())
 				})
 			}
 			if every == 0 {
@@ -107,8 +103,24 @@ func (a *admin) backupCommand() *cobra.Command {
 	}
 	cmd.Flags().IntVar(&keep, "keep", keep, "how many backups to keep; older ones are deleted")
 	cmd.Flags().DurationVar(&every, "every", 0, "keep running, and make a backup whenever the newest one is older than this")
-	cmd.AddCommand(backupLsCommand())
+	cmd.Flags().Var(&check, "check", "how much of the data that is stored already to read and check; 0: only what is known to be damaged")
+	cmd.AddCommand(backupLsCommand(), backupVerifyCommand())
 	return cmd
+}
+
+// percentFlag is the value of a flag, 0 … 100.
+type percentFlag int
+
+func (p *percentFlag) String() string { return strconv.Itoa(int(*p)) }
+func (p *percentFlag) Type() string   { return "percent" }
+
+func (p *percentFlag) Set(text string) error {
+	n, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(text, "%")))
+	if err != nil || n < 0 || n > 100 {
+		return errors.New("want a whole number from 0 to 100")
+	}
+	*p = percentFlag(n)
+	return nil
 }
 
 func backupLsCommand() *cobra.Command {
@@ -159,61 +171,43 @@ func (a *admin) withMount(ctx context.Context, name string, deps mount.Deps, std
 	return errors.Join(err, c.Close(ctx))
 }
 
-func makeBackup(ctx context.Context, c *mount.Client, to *backup.Repository, keep int, stdout, stderr io.Writer) error {
+func makeBackup(ctx context.Context, c *mount.Client, to *backup.Repository, cfg backup.CreateConfig, stdout, stderr io.Writer) error {
 	p := newProgress(stderr, "backup", -1)
-	r, err := to.Create(ctx, backup.CreateConfig{Cluster: c.Cluster, From: c, Keep: keep, Progress: p.update})
+	cfg.Cluster, cfg.From, cfg.Progress = c.Cluster, c, p.update
+	r, err := to.Create(ctx, cfg)
 	p.end()
 	if r == nil {
 		return err
 	}
-	state := "complete"
 	if len(r.Missing) > 0 {
-		state = "incomplete"
 		err = errors.Join(err, fmt.Errorf("%w: %d blobs could not be read from the cluster; \"dfs fsck\" names their files; no backups are deleted until these files are readable again or removed", errIncomplete, len(r.Missing)))
 	}
-	_, printed := fmt.Fprintf(stdout, "backup %s is %s: %s of file data, of which %s were copied now\n", r.Name, state, humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
+	_, printed := io.WriteString(stdout, describeBackup(r, cfg.Keep))
 	return errors.Join(err, printed)
 }
 
-func (a *admin) restoreCommand() *cobra.Command {
-	name, temp := "", ""
-	cmd := &cobra.Command{
-		Use:     "restore PLACE",
-		Short:   "Copy a backup into a new cluster",
-		Long:    restoreLong,
-		Example: "  dfs restore /backups/dfs\n  dfs restore s3://backups/dfs --backup 2026-03-01T04-00-00.000Z",
-		Args:    cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(func(quotas *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) error {
-				return a.withMount(cmd.Context(), "dfs restore", mount.Deps{}, cmd.ErrOrStderr(), func(c *mount.Client, log *slog.Logger) error {
-					cfg := backup.RestoreConfig{Name: name, To: c.FS, Quotas: quotas, Temp: temp, Logger: log}
-					return restoreBackup(cmd.Context(), args[0], cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
-				})
-			})
-		},
+// describeBackup says what a backup has copied, checked and deleted.
+func describeBackup(r *backup.Result, keep int) string {
+	state := "complete"
+	if len(r.Missing) > 0 {
+		state = "incomplete"
 	}
-	cmd.Flags().StringVar(&name, "backup", "", "name of the backup, from \"dfs backup ls\" (default: the newest complete one)")
-	cmd.Flags().StringVar(&temp, "temp-dir", "", "local directory for a copy of the metadata, which is deleted at the end (default: $TMPDIR or /tmp)")
-	return cmd
-}
-
-func restoreBackup(ctx context.Context, place string, cfg backup.RestoreConfig, stdout, stderr io.Writer) error {
-	from, err := backup.Open(ctx, place)
-	if err != nil {
-		return err
+	out := &strings.Builder{}
+	fmt.Fprintf(out, "backup %s is %s: %s of file data, of which %s were copied now\n", r.Name, state, humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
+	if r.Unflushed {
+		fmt.Fprintln(out, "it may lack the last second's writes that were not synced, because some nodes run an older version of dfs")
 	}
-	p := newProgress(stderr, "restore", -1)
-	p.units = count
-	cfg.Progress = p.update
-	cfg.Report = func(err error) { _, _ = fmt.Fprintf(stderr, "\rdamaged: %v\n", err) } // the exit code tells it, too
-	r, err := from.Restore(ctx, cfg)
-	p.end()
-	if err != nil {
-		return err
+	if r.CheckedBytes > 0 {
+		fmt.Fprintf(out, "checked %s that earlier backups have stored\n", humanize.IBytes(r.CheckedBytes))
 	}
-	_, err = fmt.Fprintf(stdout, "backup %s is restored: %s files and directories\n", r.Name, count(r.Inodes))
-	if r.Damaged > 0 {
-		err = errors.Join(err, fmt.Errorf("%w: %d files are incomplete", errDamaged, r.Damaged))
+	if r.Mended > 0 {
+		fmt.Fprintf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n", plural(int(r.Mended), "blob"))
 	}
-	return err
+	for _, name := range r.Deleted {
+		fmt.Fprintf(out, "deleted backup %s, because of --keep %d\n", name, keep)
+	}
+	if r.DeletedBlobs > 0 {
+		fmt.Fprintf(out, "deleted %s that no backup needs\n", plural(int(r.DeletedBlobs), "blob"))
+	}
+	return out.String()
 }

@@ -119,8 +119,9 @@ func (v View) InSnapshot(name string) (View, error) {
 // be the state of a node. All records must go through Count in the order of their keys, and then
 // through Filter. The memory grows with the number of blobs that the dropped extents map.
 type NamedFiles struct {
-	orphans map[uint64]bool
-	dropped map[fs.BlobID]uint64 // bytes
+	orphans  map[uint64]bool
+	dropped  map[fs.BlobID]uint64 // bytes
+	counters counters
 }
 
 // NewNamedFiles returns a NamedFiles that has counted nothing.
@@ -133,6 +134,8 @@ func (f *NamedFiles) Count(key, value []byte) error {
 	switch {
 	case len(key) == 0:
 		return corrupt("a key is empty")
+	case string(key) == keyCounters:
+		return decode(value, &f.counters)
 	case key[0] == keyOrphan:
 		ino, err := keyNumber(key, 1)
 		f.orphans[ino] = true
@@ -148,6 +151,9 @@ func (f *NamedFiles) Count(key, value []byte) error {
 	}
 	return err
 }
+
+// Level returns the feature level of the records that were counted.
+func (f *NamedFiles) Level() uint64 { return f.counters.level }
 
 // isOfOrphan reports whether a key is that of an extent of an orphan.
 func (f *NamedFiles) isOfOrphan(key []byte) bool {

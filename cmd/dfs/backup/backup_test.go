@@ -307,7 +307,9 @@ func TestIncompleteBackup_DeletesNoOlderOnes(t *testing.T) {
 			t.Errorf("the backups are %v, want %v", all, want)
 		}
 		old := newWorld(t)
-		old.restore(d.Repository, "") // the newest complete one
+		if done, _ := old.restore(d.Repository, ""); done.Name != complete.Name || done.Newer != incomplete.Name {
+			t.Errorf("without a name: %+v", done)
+		}
 		requireEqual(t, old.list(), before)
 		if done, _ := newWorld(t).restore(d.Repository, incomplete.Name); done.Name != incomplete.Name || done.Damaged != 1 {
 			t.Errorf("the incomplete backup: %+v", done)
@@ -374,26 +376,13 @@ func TestDamageInABackup_IsReported(t *testing.T) {
 		w := newWorld(t)
 		w.write(w.fs.Root(), "f", 0o644, 0, make([]byte, 100_000))
 		r := create(t, d, w, 1)
-		flip := func(path string) {
-			f, err := os.OpenFile(path, os.O_RDWR, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			b := make([]byte, 1)
-			_, _ = f.ReadAt(b, 50)
-			b[0] ^= 1
-			if _, err := f.WriteAt(b, 50); err != nil {
-				t.Fatal(err)
-			}
-			_ = f.Close()
-		}
 		for _, path := range blobFiles(t, d) {
-			flip(path)
+			flipBit(t, path)
 		}
 		if done, damaged := newWorld(t).restore(d.Repository, ""); done.Damaged != 1 || !errors.Is(damaged[0], fs.ErrCorrupt) {
 			t.Errorf("a damaged blob: %+v, %v", done, damaged)
 		}
-		flip(filepath.Join(d.path, dumpsDir, r.Name))
+		flipBit(t, filepath.Join(d.path, dumpsDir, r.Name))
 		if _, err := d.Restore(t.Context(), RestoreConfig{To: newWorld(t).fs, Temp: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}); !errors.Is(err, fs.ErrCorrupt) {
 			t.Errorf("a damaged dump: %v", err)
 		}

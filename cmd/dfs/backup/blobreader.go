@@ -2,10 +2,8 @@ package backup
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
-	"dfs/blob"
 	"dfs/fs"
 )
 
@@ -43,13 +41,9 @@ func (r *blobReader) blob(ctx context.Context, id fs.BlobID, blobs []fs.BlobInfo
 		return b.data, nil
 	}
 	info := &blobs[slices.IndexFunc(blobs, func(b fs.BlobInfo) bool { return b.ID == id })]
-	name := blobName(info)
-	data, err := r.r.read(ctx, name)
+	data, err := r.r.readBlob(ctx, info)
 	if err != nil {
 		return nil, err
-	}
-	if uint32(len(data)) != info.Length || blob.SumsOf(data).Root() != info.Sum {
-		return nil, fmt.Errorf("%s does not match its checksum: %w", name, fs.ErrCorrupt)
 	}
 	if len(r.recent) == recentMax {
 		r.recent = slices.Delete(r.recent, 0, 1)

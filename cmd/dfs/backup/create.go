@@ -19,6 +19,7 @@ import (
 	"dfs/blob"
 	"dfs/fs"
 	"dfs/fs/retry"
+	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
@@ -50,6 +51,15 @@ type Result struct {
 	// Missing are blobs that could not be read from the cluster. Files that need them will be
 	// damaged after a restore.
 	Missing []fs.BlobID
+	// Unflushed says that the cluster has nodes of an older version, so the backup may lack what
+	// programs have written but not synced.
+	Unflushed bool
+
+	CheckedBytes uint64 // of blobs that were in the repository already, and were read and checked
+	Mended       uint64 // blobs that were damaged in the repository, and were copied again
+
+	Deleted      []string // older backups
+	DeletedBlobs uint64
 }
 
 // CreateConfig is what Create needs.
@@ -57,12 +67,16 @@ type CreateConfig struct {
 	Cluster string // id of the cluster
 	From    Source
 	Keep    int // how many backups are left; older ones are deleted
+	// CheckPercent is the share of the stored blobs that is checked. 0: DefaultCheckPercent; negative:
+	// only those that are known to be damaged.
+	CheckPercent int
 	// Progress is called often with the bytes of blobs that the backup has, and needs.
 	Progress func(done, all uint64)
 }
 
 // Create makes a backup and then deletes old ones. If blobs are missing, it deletes none: an older
-// backup may have them.
+// backup may have them. It checks a share of the blobs that are stored already, and replaces damaged
+// ones.
 //
 // After an error, all earlier backups are intact. The next Create uses what was copied already. If
 // there is also a result, the backup is made, but something after that has failed.
@@ -75,15 +89,17 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	if err := r.claim(ctx, cfg.Cluster); err != nil {
 		return nil, err
 	}
-	dump, err := os.CreateTemp(r.temp, "dfs-backup-")
-	if err != nil {
+	c := &creation{CreateConfig: cfg, r: r}
+	if c.earlier, err = r.Backups(ctx); err != nil {
 		return nil, err
 	}
-	defer dump.Close() // the content is not needed any more
-	if err := os.Remove(dump.Name()); err != nil {
+	if c.checks, err = r.readChecks(ctx); err != nil {
 		return nil, err
 	}
-	c := &creation{CreateConfig: cfg, r: r, dump: dump}
+	if c.dump, err = r.tempFile(); err != nil {
+		return nil, err
+	}
+	defer c.dump.Close() // the content is not needed any more
 	if err := c.copyAll(ctx); err != nil {
 		return nil, err
 	}
@@ -93,21 +109,36 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	if len(c.result.Missing) > 0 {
 		return &c.result, nil
 	}
-	if err := r.prune(ctx, cfg.Keep); err != nil {
+	if err := c.prune(ctx); err != nil {
 		return &c.result, fmt.Errorf("the backup %s is made, but older ones could not be deleted: %w", c.result.Name, err)
 	}
 	return &c.result, nil
 }
 
+// tempFile returns a new file without a name.
+func (r *Repository) tempFile() (*os.File, error) {
+	f, err := os.CreateTemp(r.temp, "dfs-backup-")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
 // creation is one call of Create.
 type creation struct {
 	CreateConfig
-	r    *Repository
-	dump *os.File // the newest dump; the file has no name
-	size int64    // of the dump
+	r       *Repository
+	earlier []Backup // as listed at the beginning
+	checked bool     // a round has checked its whole share
+	dump    *os.File // the newest dump; the file has no name
+	size    int64    // of the dump
 
 	mu     sync.Mutex
 	result Result
+	checks *checks
 	done   uint64              // bytes of blobs that are in the repository, of this round
 	failed map[fs.BlobID]error // blobs that could not be copied in this round
 }
@@ -165,12 +196,22 @@ func (c *creation) writeDump(ctx context.Context) (err error) {
 	if c.result.Name, err = c.r.nextName(ctx); err != nil {
 		return err
 	}
+	whole, err := c.r.tempFile()
+	if err != nil {
+		return err
+	}
+	defer whole.Close() // the content is not needed any more
 	if err := c.dump.Truncate(0); err != nil {
 		return err
 	}
-	if err := c.From.DumpMetadata(ctx, io.NewOffsetWriter(c.dump, 0)); err != nil {
+	if err := c.From.DumpMetadata(ctx, io.NewOffsetWriter(whole, 0)); err != nil {
 		return err
 	}
+	level, err := storage.TrimDump(io.NewOffsetWriter(c.dump, 0), whole)
+	if err != nil {
+		return err
+	}
+	c.result.Unflushed = level < state.LevelFlushMounts
 	c.size, err = c.dump.Seek(0, io.SeekEnd)
 	return err
 }
@@ -191,8 +232,8 @@ func (c *creation) eachBlob(fn func(info *fs.BlobInfo) error) error {
 	return nil
 }
 
-// copyBlobs copies the blobs that are missing. It returns nil even if some could not be read; see
-// failed.
+// copyBlobs copies the blobs that are missing, or are found damaged. It returns nil even if some could
+// not be read; see failed.
 func (c *creation) copyBlobs(ctx context.Context) error {
 	c.result.Blobs, c.result.Bytes, c.done, c.failed = 0, 0, 0, map[fs.BlobID]error{}
 	err := c.eachBlob(func(info *fs.BlobInfo) error {
@@ -203,36 +244,70 @@ func (c *creation) copyBlobs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	share := uint64(0)
+	if !c.checked {
+		share = c.checks.shareSize(cmp.Or(c.CheckPercent, DefaultCheckPercent), c.result.Bytes)
+	}
+	if err := c.copyMissing(ctx, share); err != nil {
+		return err
+	}
+	c.checked, c.checks.All, c.checks.Next = true, false, c.checks.Next+uint32(share)
+	return nil
+}
+
+// copyMissing goes through the blobs of the dump. share is that of checks.isDue.
+func (c *creation) copyMissing(ctx context.Context, share uint64) error {
 	copies, ctx := errgroup.WithContext(ctx)
 	copies.SetLimit(copiesMax)
 	present := newLookup(c.r.list(ctx, blobsDir))
 	defer present.stop()
-	err = c.eachBlob(func(info *fs.BlobInfo) error {
-		// An object appears after its content was stored, so the content need not be read.
-		o, ok, err := present.find(blobName(info))
+	err := c.eachBlob(func(info *fs.BlobInfo) error {
+		name := blobName(info)
+		o, ok, err := present.find(name)
 		if err != nil {
 			return err
 		}
-		if ok && o.size == int64(info.Length) {
-			c.add(info, false)
-			return nil
+		c.mu.Lock()
+		due := c.checks.isDue(name, share)
+		c.mu.Unlock()
+		switch {
+		case !ok:
+			copies.Go(func() error { return c.copy(ctx, info) })
+		case due || o.size != int64(info.Length):
+			copies.Go(func() error { return c.check(ctx, info) })
+		default: // an object appears only after its content was stored
+			c.add(info, func(*Result) {})
 		}
-		copies.Go(func() error { return c.copy(ctx, info) })
 		return context.Cause(ctx)
 	})
 	return cmp.Or(copies.Wait(), err)
 }
 
-// add counts a blob that is in the repository now.
-func (c *creation) add(info *fs.BlobInfo, copied bool) {
+// add counts a blob that is in the repository now. count may change the result.
+func (c *creation) add(info *fs.BlobInfo, count func(*Result)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if copied {
-		c.result.Copied++
-		c.result.CopiedBytes += uint64(info.Length)
-	}
+	count(&c.result)
+	delete(c.checks.Damaged, blobName(info))
 	c.done += uint64(info.Length)
 	c.Progress(c.done, c.result.Bytes)
+}
+
+// check reads a stored blob, and copies it again if it is damaged.
+func (c *creation) check(ctx context.Context, info *fs.BlobInfo) error {
+	_, err := c.r.readBlob(ctx, info)
+	if err == nil {
+		c.add(info, func(r *Result) { r.CheckedBytes += uint64(info.Length) })
+		return nil
+	}
+	if !isDamage(err) {
+		return fmt.Errorf("check the stored data: %w", err)
+	}
+	c.mu.Lock()
+	c.checks.Damaged[blobName(info)] = true // until it is replaced
+	c.result.CheckedBytes += uint64(info.Length)
+	c.mu.Unlock()
+	return c.copy(ctx, info)
 }
 
 func (c *creation) copy(ctx context.Context, info *fs.BlobInfo) error {
@@ -243,10 +318,17 @@ func (c *creation) copy(ctx context.Context, info *fs.BlobInfo) error {
 	if err != nil {
 		return c.fail(info, err)
 	}
-	if err := c.r.put(ctx, blobName(info), bytes.NewReader(data)); err != nil {
+	name := blobName(info)
+	if err := c.r.put(ctx, name, bytes.NewReader(data)); err != nil {
 		return err
 	}
-	c.add(info, true)
+	c.add(info, func(r *Result) {
+		r.Copied++
+		r.CopiedBytes += uint64(info.Length)
+		if c.checks.Damaged[name] {
+			r.Mended++
+		}
+	})
 	return nil
 }
 
@@ -270,9 +352,12 @@ func (c *creation) fail(info *fs.BlobInfo, err error) error {
 }
 
 // finish verifies the dump, and stores it when everything that it needs is stored for good. That
-// includes the mark of an incomplete backup.
+// includes the mark of an incomplete backup, and the names of damaged blobs.
 func (c *creation) finish(ctx context.Context) error {
 	if _, err := storage.VerifyDump(c.readDump()); err != nil {
+		return err
+	}
+	if err := c.r.writeChecks(ctx, *c.checks); err != nil {
 		return err
 	}
 	name := path.Join(dumpsDir, c.result.Name)

@@ -96,7 +96,7 @@ func findOtherLock(ctx context.Context, o objects, own string) error {
 	}
 	for _, l := range locks {
 		if age := now.Sub(l.modified); age < lockDeadAfter {
-			return fmt.Errorf("%s is used by another dfs backup or dfs restore; if that has died, try again in %v: %w",
+			return fmt.Errorf("%s is used by another dfs backup, dfs backup verify or dfs restore; if that has died, try again in %v: %w",
 				o, (lockDeadAfter - age).Round(time.Second), fs.ErrBusy)
 		}
 		if err := o.remove(ctx, l.name); err != nil {

@@ -1,22 +1,28 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/state"
+	"dfs/raftmeta/storage"
 )
 
 // Names in a repository; see DESIGN.md.
 const (
 	clusterFile = "cluster"
+	checksFile  = "checks"
 	dumpsDir    = "metadata"
 	blobsDir    = "blobs"
 
@@ -27,7 +33,8 @@ const (
 	oldUnfinished    = "unfinished"  // in dumpsDir; earlier versions wrote their dumps to this file
 )
 
-// Repository has the backups of one cluster. Create and Restore lock it against other processes.
+// Repository has the backups of one cluster. Create, Restore and Verify lock it against other
+// processes.
 type Repository struct {
 	objects
 	temp string // directory for a dump while its backup is made; empty: the system's
@@ -84,7 +91,7 @@ func (r *Repository) Backups(ctx context.Context) ([]Backup, error) {
 		if err != nil {
 			return nil, err
 		}
-		name := path.Base(o.name)
+		name := strings.TrimPrefix(o.name, dumpsDir+"/")
 		if _, err := time.Parse(nameFormat, name); err == nil {
 			all = append(all, Backup{Name: name})
 		} else if last := len(all) - 1; last >= 0 && name == all[last].Name+incompleteSuffix {
@@ -92,6 +99,27 @@ func (r *Repository) Backups(ctx context.Context) ([]Backup, error) {
 		}
 	}
 	return all, nil
+}
+
+// choose returns the backup with a name, or all for "". ErrNotExist: there is none.
+func (r *Repository) choose(ctx context.Context, name string) ([]Backup, error) {
+	all, err := r.Backups(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(all) == 0:
+		return nil, fmt.Errorf("%s has no finished backup: %w", r, fs.ErrNotExist)
+	case name == "":
+		return all, nil
+	}
+	var names []string
+	for _, b := range all {
+		if b.Name == name {
+			return []Backup{b}, nil
+		}
+		names = append(names, b.Name)
+	}
+	return nil, fmt.Errorf("%s has no backup %q, but %v: %w", r, name, names, fs.ErrNotExist)
 }
 
 // nextName returns the name of a backup whose dump begins now. It is greater than all others, even
@@ -108,6 +136,31 @@ func (r *Repository) nextName(ctx context.Context) (string, error) {
 		}
 	}
 	return now.Format(nameFormat), nil
+}
+
+// withMetadata calls fn with the metadata of a backup, which it loads into a new directory in temp.
+func (r *Repository) withMetadata(ctx context.Context, name, temp string, log *slog.Logger, fn func(state.View) error) (err error) {
+	if temp, err = os.MkdirTemp(temp, "dfs-restore-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
+	f, err := r.get(ctx, path.Join(dumpsDir, name))
+	if err != nil {
+		return fmt.Errorf("backup %s: %w", name, err)
+	}
+	from := &watchedReader{Reader: f}
+	dump, err := storage.OpenDump(temp, from, log)
+	_ = f.Close() // it was only read
+	if err != nil {
+		return fmt.Errorf("backup %s: %w", name, cmp.Or(from.failure, err))
+	}
+	defer func() { err = errors.Join(err, dump.Close()) }()
+	snap, err := dump.Read()
+	if err != nil {
+		return err
+	}
+	defer snap.Close()
+	return fn(snap.View)
 }
 
 // claim records the cluster in a new repository, or compares it. ErrWrongCluster: the repository
@@ -163,3 +216,6 @@ func blobName(info *fs.BlobInfo) string {
 	const perDir = 12 // bits of the counter
 	return fmt.Sprintf("%s/%016x/%013x/%016x-%08x", blobsDir, uint64(info.ID.Session), info.ID.Counter>>perDir, info.ID.Counter, info.Sum)
 }
+
+// blobNames matches what blobName returns, and the names of blobs that are being written.
+var blobNames = regexp.MustCompile(`^` + blobsDir + `/[0-9a-f]{16}/[0-9a-f]{13}/[0-9a-f]{16}-[0-9a-f]{8}(` + regexp.QuoteMeta(tempSuffix) + `)?$`)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path"
 	"slices"
 
@@ -13,18 +12,21 @@ import (
 	"dfs/fs/treecopy"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
-	"dfs/raftmeta/storage"
 )
 
 // RestoreConfig is what Restore needs in addition to the backup.
 type RestoreConfig struct {
-	Name   string      // of the backup; empty: the newest complete one
-	To     *vfs.FS     // a mount of the whole filesystem, whose root directory must be empty
-	Quotas fs.Quotas   // sets the quotas; nil: they are not restored
-	Temp   string      // directory for a copy of the metadata; empty: the system's
-	Report func(error) // gets the error of each file that cannot be restored; called often if there are many
-	Logger *slog.Logger
-	// Progress is called often with the number of restored inodes, and of those in the backup.
+	Name string  // of the backup; empty: the newest complete one
+	To   *vfs.FS // a mount of the whole filesystem
+	// Path is the file or directory to restore, from the root; empty: everything. As is its new path,
+	// which must not exist; empty: Path. If both are the root, the filesystem must be empty.
+	Path, As string
+	Quotas   fs.Quotas   // sets the quotas; nil: they are not restored
+	Temp     string      // directory for a copy of the metadata; empty: the system's
+	Report   func(error) // gets the error of each file that cannot be restored; called often if there are many
+	Logger   *slog.Logger
+	// Progress is called often with the number of restored inodes, and of those in the backup; the
+	// second is 0 if only a part is restored.
 	Progress func(done, all uint64)
 }
 
@@ -33,101 +35,82 @@ type Restored struct {
 	Name    string
 	Inodes  uint64
 	Damaged uint64 // files that could not be restored completely; see RestoreConfig.Report
+	// Newer names the newest backup if it was passed over because it is incomplete.
+	Newer string
 }
 
 // Restore copies all files of a backup into a cluster: with data, holes, owners, modes, times,
 // extended attributes, flags, ACLs and hard links, and then the quotas. Files whose data is missing
 // or damaged in the backup are reported and left incomplete. ErrNotEmpty: the filesystem has files.
+//
+// With cfg.Path it copies one file or tree, and the directories above it that are missing. ErrExist: the
+// new path is in use. ErrNotExist: the backup does not have the path.
 func (r *Repository) Restore(ctx context.Context, cfg RestoreConfig) (done *Restored, err error) {
 	ctx, unlock, err := r.hold(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock(&err)
-	name, err := r.find(ctx, cfg.Name, cfg.Logger)
+	work := &restoration{RestoreConfig: cfg, blobs: blobReader{r: r}}
+	if work.done.Name, work.done.Newer, err = r.find(ctx, cfg.Name, cfg.Logger); err != nil {
+		return nil, err
+	}
+	if work.part, err = findPart(ctx, &cfg); err == nil && work.part == nil {
+		err = requireEmpty(ctx, cfg.To)
+	}
 	if err != nil {
 		return nil, err
 	}
-	l, err := cfg.To.List(ctx, cfg.To.Root(), 0, 1)
+	err = r.withMetadata(ctx, work.done.Name, cfg.Temp, cfg.Logger, func(from state.View) error {
+		work.from = from
+		return work.run(ctx)
+	})
 	if err != nil {
-		return nil, err
-	}
-	if len(l.Entries) > 0 {
-		return nil, fmt.Errorf("the filesystem contains %q: restore into a new cluster, or remove all files first: %w", l.Entries[0].Name, fs.ErrNotEmpty)
-	}
-	temp, err := os.MkdirTemp(cfg.Temp, "dfs-restore-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	dump, err := r.load(ctx, name, temp, cfg.Logger)
-	if err != nil {
-		return nil, fmt.Errorf("backup %s: %w", name, err)
-	}
-	defer func() { err = errors.Join(err, dump.Close()) }()
-	snap, err := dump.Read()
-	if err != nil {
-		return nil, err
-	}
-	defer snap.Close()
-	work := &restoration{RestoreConfig: cfg, from: snap.View, blobs: blobReader{r: r}, done: Restored{Name: name}}
-	if err := work.run(ctx); err != nil {
 		return nil, err
 	}
 	return &work.done, nil
 }
 
-// find returns the name of a backup that exists. If none is wanted, it chooses the newest complete
-// one, or the newest if all are incomplete.
-func (r *Repository) find(ctx context.Context, name string, log *slog.Logger) (string, error) {
-	all, err := r.Backups(ctx)
-	if err != nil {
-		return "", err
+func requireEmpty(ctx context.Context, f *vfs.FS) error {
+	l, err := f.List(ctx, f.Root(), 0, 1)
+	if err == nil && len(l.Entries) > 0 {
+		err = fmt.Errorf("the filesystem contains %q: restore into a new cluster, remove all files first, or restore a part with --path: %w", l.Entries[0].Name, fs.ErrNotEmpty)
 	}
-	if len(all) == 0 {
-		return "", fmt.Errorf("%s has no finished backup: %w", r, fs.ErrNotExist)
-	}
-	newest := all[len(all)-1].Name
-	var complete, names []string
-	for _, b := range all {
-		names = append(names, b.Name)
-		if !b.Incomplete {
-			complete = append(complete, b.Name)
-		}
-	}
-	switch {
-	case name != "" && !slices.Contains(names, name):
-		return "", fmt.Errorf("%s has no backup %q, but %v: %w", r, name, names, fs.ErrNotExist)
-	case name != "":
-		return name, nil
-	case len(complete) == 0:
-		log.Warn("All backups are incomplete; restoring the newest. Files will be damaged", "backup", newest)
-		return newest, nil
-	}
-	name = complete[len(complete)-1]
-	if name != newest {
-		log.Warn("The newest backup is incomplete; restoring the newest complete one. For the other, use --backup", "newest", newest, "restoring", name)
-	}
-	return name, nil
+	return err
 }
 
-// load makes a backup's metadata readable.
-func (r *Repository) load(ctx context.Context, name, temp string, log *slog.Logger) (*storage.StateDB, error) {
-	f, err := r.get(ctx, path.Join(dumpsDir, name))
-	if err != nil {
-		return nil, err
+// find returns the name of a backup that exists. If none is wanted, it chooses the newest complete
+// one, or the newest if all are incomplete. newer is that of Restored.
+func (r *Repository) find(ctx context.Context, wanted string, log *slog.Logger) (name, newer string, err error) {
+	all, err := r.choose(ctx, wanted)
+	if err != nil || wanted != "" {
+		return wanted, "", err
 	}
-	defer f.Close() // errors do not matter after reading
-	return storage.OpenDump(temp, f, log)
+	newest := all[len(all)-1].Name
+	complete := slices.DeleteFunc(all, func(b Backup) bool { return b.Incomplete })
+	if len(complete) == 0 {
+		log.Warn("All backups are incomplete; restoring the newest. Files will be damaged", "backup", newest)
+		return newest, "", nil
+	}
+	if name = complete[len(complete)-1].Name; name == newest {
+		return name, "", nil
+	}
+	log.Warn("The newest backup is incomplete; restoring the newest complete one. For the other, use --backup", "newest", newest, "restoring", name)
+	return name, newest, nil
 }
 
 // restoration is one call of Restore. It implements treecopy.Source.
 type restoration struct {
 	RestoreConfig
-	from  state.View
-	blobs blobReader
-	done  Restored
-	flags []flagged
+	from   state.View
+	blobs  blobReader
+	done   Restored
+	flags  []flagged
+	inodes uint64 // to be restored; 0: unknown
+
+	part  *part                // nil: everything is restored
+	only  map[fs.Ino]fs.Dirent // the one entry to restore of each directory above the part
+	above string               // the path of the directory that the part is restored into
 }
 
 // flagged is a restored file or directory that gets flags of chattr(1) when everything is restored:
@@ -137,30 +120,22 @@ type flagged struct {
 	flags fs.InodeFlags
 }
 
-func (r *restoration) run(ctx context.Context) error {
-	stats, err := r.from.Stats()
+func (r *restoration) run(ctx context.Context) (err error) {
+	if r.part != nil {
+		err = r.copyPart(ctx, r.part)
+	} else {
+		err = r.copyAll(ctx)
+	}
 	if err != nil {
 		return err
-	}
-	root, err := r.from.Getattr(fs.RootIno)
-	if err != nil {
-		return err
-	}
-	c := treecopy.Copier{From: r, To: r.To, Copied: func(from, to fs.Ino) error {
-		flags, err := r.flagsOf(from)
-		if flags != 0 {
-			r.flags = append(r.flags, flagged{to, flags})
-		}
-		r.done.Inodes++
-		r.Progress(r.done.Inodes, stats.Inodes-stats.Orphans)
-		return err
-	}}
-	if err := c.Dir(ctx, &root, r.To.Root()); err != nil {
-		return fmt.Errorf("restore: %w", err)
 	}
 	for _, x := range r.flags {
 		if err := r.To.SetFlags(ctx, x.ino, x.flags); err != nil {
+			if !errors.Is(err, fs.ErrNotSupported) {
+				return fmt.Errorf("set the flags of a restored file: %w", err)
+			}
 			r.Report(err) // nodes of an older version know no flags
+			r.done.Damaged++
 		}
 	}
 	if err := r.To.Sync(ctx); err != nil {
@@ -172,7 +147,38 @@ func (r *restoration) run(ctx context.Context) error {
 	return r.setQuotas(ctx)
 }
 
+func (r *restoration) copyAll(ctx context.Context) error {
+	stats, err := r.from.Stats()
+	if err != nil {
+		return err
+	}
+	root, err := r.from.Getattr(fs.RootIno)
+	if err != nil {
+		return err
+	}
+	r.inodes = stats.Inodes - stats.Orphans
+	if err := r.copier().Dir(ctx, &root, r.To.Root()); err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	return nil
+}
+
+func (r *restoration) copier() *treecopy.Copier {
+	return &treecopy.Copier{From: r, To: r.To, Copied: func(from, to fs.Ino) error {
+		flags, err := r.flagsOf(from)
+		if flags != 0 {
+			r.flags = append(r.flags, flagged{to, flags})
+		}
+		r.done.Inodes++
+		r.Progress(r.done.Inodes, r.inodes)
+		return err
+	}}
+}
+
 func (r *restoration) List(_ context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
+	if e, ok := r.only[dir]; ok {
+		return fs.Listing{Entries: []fs.Dirent{e}}, nil
+	}
 	return r.from.Readdir(dir, after, limit)
 }
 
@@ -189,7 +195,7 @@ func (r *restoration) Getxattr(_ context.Context, ino fs.Ino, name string) ([]by
 }
 
 // CopyData writes the extents of a file. What is between them stays a hole.
-func (r *restoration) CopyData(ctx context.Context, a *fs.Attr, h *vfs.Handle, path string) error {
+func (r *restoration) CopyData(ctx context.Context, a *fs.Attr, h *vfs.Handle, name string) error {
 	end, damaged := uint64(0), false
 	for off := uint64(0); off < a.Size; {
 		l, err := r.from.Layout(a.Ino, off, a.Size-off)
@@ -199,9 +205,12 @@ func (r *restoration) CopyData(ctx context.Context, a *fs.Attr, h *vfs.Handle, p
 		for i := range l.Extents {
 			x := &l.Extents[i]
 			data, err := r.blobs.read(ctx, x, l.Blobs)
+			if err != nil && !isDamage(err) {
+				return err // the backup may be intact, so no file is left incomplete for this
+			}
 			if err != nil {
 				if !damaged {
-					r.Report(fmt.Errorf("%s, from offset %d: %w", path, x.Off, err))
+					r.Report(fmt.Errorf("%s, from offset %d: %w", path.Join(r.above, name), x.Off, err))
 				}
 				damaged = true
 				continue
@@ -260,6 +269,11 @@ func (r *restoration) setQuotas(ctx context.Context) error {
 			after = q.ID
 			if q.State == fs.QuotaLeaving || !q.ID.User && q.Path == "" {
 				continue // it was removed, or its directory was
+			}
+			if r.part != nil {
+				if q.Path = r.part.restoredAs(q.Path); q.ID.User || q.Path == "" {
+					continue
+				}
 			}
 			if !q.Policy.IsZero() {
 				if err := r.Quotas.SetPolicy(ctx, q.Path, q.Policy); err != nil {

@@ -62,7 +62,7 @@ func openBucket(ctx context.Context, url string) (*bucket, error) {
 		}
 		if o.BaseEndpoint != nil { // not AWS: use only what all servers understand
 			o.UsePathStyle = true
-			if o.RequestChecksumCalculation == aws.RequestChecksumCalculationUnset {
+			if !choosesChecksums(&cfg) {
 				o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 			}
 		}
@@ -76,6 +76,24 @@ func openBucket(ctx context.Context, url string) (*bucket, error) {
 		o.FailTimeout = s3AbortTimeout
 	})
 	return &bucket{client, uploads, name, prefix}, nil
+}
+
+// choosesChecksums reports whether the user has said which requests get checksums. The configuration
+// itself does not tell, because it has a default.
+func choosesChecksums(cfg *aws.Config) bool {
+	for _, source := range cfg.ConfigSources {
+		choice := aws.RequestChecksumCalculationUnset
+		switch s := source.(type) {
+		case config.EnvConfig:
+			choice = s.RequestChecksumCalculation
+		case config.SharedConfig:
+			choice = s.RequestChecksumCalculation
+		}
+		if choice != aws.RequestChecksumCalculationUnset {
+			return true
+		}
+	}
+	return false
 }
 
 func (b *bucket) String() string { return s3Scheme + b.name + "/" + strings.TrimSuffix(b.prefix, "/") }
@@ -123,6 +141,9 @@ func (b *bucket) list(ctx context.Context, below string) iter.Seq2[object, error
 		pages := s3.NewListObjectsV2Paginator(b.client, &s3.ListObjectsV2Input{Bucket: &b.name, Prefix: b.key(below)})
 		for pages.HasMorePages() {
 			page, err := pages.NextPage(ctx)
+			if err == nil {
+				err = checkPage(page, b.prefix+below)
+			}
 			if err != nil {
 				yield(object{}, b.explain("list", below, err))
 				return
@@ -138,6 +159,23 @@ func (b *bucket) list(ctx context.Context, below string) iter.Seq2[object, error
 			}
 		}
 	}
+}
+
+// checkPage fails for a page that cannot be a part of the list of a prefix. A server or a proxy may
+// answer "200 OK" without a list, which the client of AWS takes for an empty one.
+func checkPage(page *s3.ListObjectsV2Output, prefix string) error {
+	switch {
+	case page.IsTruncated == nil:
+		return errors.New("the server has answered without a list")
+	case *page.IsTruncated && aws.ToString(page.NextContinuationToken) == "":
+		return errors.New("the server has sent a part of the list, but not where it continues")
+	}
+	for _, o := range page.Contents {
+		if key := aws.ToString(o.Key); !strings.HasPrefix(key, prefix) {
+			return fmt.Errorf("the server has listed %q, which was not asked for", key)
+		}
+	}
+	return nil
 }
 
 func (b *bucket) remove(ctx context.Context, name string) error {

@@ -1,0 +1,107 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"syscall"
+
+	"dfs/blob"
+	"dfs/fs"
+)
+
+const (
+	// DefaultCheckPercent is the share of the stored blobs that each backup reads and checks.
+	DefaultCheckPercent = 5
+	// checkBytesMin is about how much a backup checks at least. So small repositories are checked as a
+	// whole each time.
+	checkBytesMin = 256 << 20
+	// ringSize is the number of positions on the ring; see checks.Next.
+	ringSize = 1 << 32
+)
+
+// checks is the content of checksFile: which stored blobs the next backup must check.
+type checks struct {
+	// Next is where the next share begins. Each blob has a fixed position on a ring, by a hash of its
+	// name. So all blobs get their turn, however many are added meanwhile.
+	Next uint32
+	// Damaged has the names of blobs that were found damaged, and are not replaced yet.
+	Damaged map[string]bool
+	// All says that Damaged is incomplete, so all blobs must be checked.
+	All bool
+}
+
+// readChecks returns what earlier calls have recorded. If that is damaged itself, any blob may be.
+func (r *Repository) readChecks(ctx context.Context) (*checks, error) {
+	data, err := r.read(ctx, checksFile)
+	if err != nil && !isDamage(err) {
+		return nil, err
+	}
+	c := &checks{}
+	if !errors.Is(err, os.ErrNotExist) {
+		text, _, _ := bytes.Cut(data, []byte("\n"))
+		if !bytes.Equal(data, withSum(text)) || json.Unmarshal(text, c) != nil {
+			c = &checks{All: true}
+		}
+	}
+	if c.Damaged == nil {
+		c.Damaged = map[string]bool{}
+	}
+	return c, nil
+}
+
+func (r *Repository) writeChecks(ctx context.Context, c checks) error {
+	if len(c.Damaged) > failuresMax {
+		c.Damaged, c.All = nil, true
+	}
+	text, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	return r.put(ctx, checksFile, bytes.NewReader(withSum(text)))
+}
+
+// withSum returns two lines: a text, and its checksum.
+func withSum(text []byte) []byte {
+	return fmt.Appendf(nil, "%s\n%08x\n", text, crc32.ChecksumIEEE(text))
+}
+
+// shareSize returns how many positions of the ring a backup of so many bytes checks.
+func (c *checks) shareSize(percent int, bytes uint64) uint64 {
+	switch {
+	case c.All:
+		return ringSize
+	case percent < 0:
+		return 0
+	}
+	share := max(float64(percent)/100, checkBytesMin/float64(max(bytes, 1)))
+	return min(uint64(min(share, 1)*ringSize)+1, ringSize)
+}
+
+// isDue reports whether a blob must be checked, if the share has a size.
+func (c *checks) isDue(name string, size uint64) bool {
+	return c.Damaged[name] || uint64(crc32.ChecksumIEEE([]byte(name))-c.Next) < size
+}
+
+// readBlob reads a stored blob, and verifies it.
+func (r *Repository) readBlob(ctx context.Context, info *fs.BlobInfo) ([]byte, error) {
+	name := blobName(info)
+	data, err := r.read(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if uint32(len(data)) != info.Length || blob.SumsOf(data).Root() != info.Sum {
+		return nil, fmt.Errorf("%s does not match its checksum: %w", name, fs.ErrCorrupt)
+	}
+	return data, nil
+}
+
+// isDamage reports whether the error of a read proves that an object is missing or damaged. Filesystems
+// with checksums return EIO or EBADMSG for that.
+func isDamage(err error) bool {
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, fs.ErrCorrupt) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+}

@@ -1,0 +1,135 @@
+package backup
+
+import (
+	"context"
+	"io"
+	"iter"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"dfs/fs"
+)
+
+// forgetful leaves objects out of one list of the dumps.
+type forgetful struct {
+	objects
+	spoils int // the number of that list
+	omits  func(name string) bool
+	lists  *int
+}
+
+func (f forgetful) list(ctx context.Context, dir string) iter.Seq2[object, error] {
+	if dir == dumpsDir {
+		*f.lists++
+	}
+	spoiled := dir == dumpsDir && *f.lists == f.spoils
+	return func(yield func(object, error) bool) {
+		for o, err := range f.objects.list(ctx, dir) {
+			if !(spoiled && f.omits(o.name)) && !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
+func TestIncompleteListInAnyStep_LosesNoBackup(t *testing.T) {
+	w, first := newWorld(t), openDir(t)
+	w.write(w.fs.Root(), "old", 0o644, 0, make([]byte, 100_000))
+	old := create(t, first, w, 3).Name
+	w.remove(w.fs.Root(), "old")
+	w.write(w.fs.Root(), "new", 0o644, 0, make([]byte, 100_001))
+	create(t, first, w, 3)
+	for _, omits := range []func(string) bool{func(string) bool { return true }, func(name string) bool { return strings.HasSuffix(name, old) }} {
+		for n, lists := 1, 1; n <= lists; n++ {
+			d := openDir(t)
+			w.check(os.CopyFS(d.path, os.DirFS(first.path)))
+			lists = 0
+			_, err := tryCreate(t.Context(), &Repository{forgetful{d.objects, n, omits, &lists}, d.temp}, w, 3)
+			if names := backups(t, d); len(names) != 3 {
+				t.Errorf("after list %d was incomplete, the backups are %v; %v", n, names, err)
+			}
+			requireWhole(t, d)
+		}
+	}
+}
+
+func TestS3_AnswerThatIsNoListIsAnError(t *testing.T) {
+	place, _ := startS3(t)
+	var body atomic.Value
+	proxy(t, func(w http.ResponseWriter, _ *http.Request) bool {
+		_, _ = io.WriteString(w, body.Load().(string)) // the client may have gone
+		return true
+	})
+	for _, text := range []string{
+		"", "<html><body>Please log in</body></html>",
+		"<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Key>some/backups/meta",
+		"<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
+		"<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Key>some/backups/cluster</Key></Contents></ListBucketResult>",
+	} {
+		body.Store(text)
+		if all, err := openS3(t, place).Backups(t.Context()); err == nil {
+			t.Errorf("the answer %q is taken for the list %v", text, all)
+		}
+	}
+}
+
+func TestS3_OtherServersGetChecksumsOnlyIfAsked(t *testing.T) {
+	place, _ := startS3(t)
+	var sent atomic.Bool
+	proxy(t, func(_ http.ResponseWriter, r *http.Request) bool {
+		for name := range r.Header {
+			if strings.Contains(name, "Checksum") || strings.Contains(name, "Trailer") {
+				sent.Store(true)
+			}
+		}
+		return false
+	})
+	for _, choice := range []string{"", "when_supported"} {
+		t.Setenv("AWS_REQUEST_CHECKSUM_CALCULATION", choice)
+		if err := putText(t.Context(), openS3(t, place), "f", "text"); err != nil || sent.Load() != (choice != "") {
+			t.Errorf("with the setting %q, checksums were sent: %v, %v", choice, sent.Load(), err)
+		}
+	}
+}
+
+// spoiling stores other bytes for each dump than it was given.
+type spoiling struct{ objects }
+
+func (s spoiling) put(ctx context.Context, name string, content io.ReadSeeker) error {
+	if strings.HasPrefix(name, dumpsDir) {
+		content = strings.NewReader("not the dump")
+	}
+	return s.objects.put(ctx, name, content)
+}
+
+func TestDumpThatWasStoredDamaged_DeletesNoOlderBackup(t *testing.T) {
+	w, d := newWorld(t), openDir(t)
+	old := create(t, d, w, 1).Name
+	if _, err := tryCreate(t.Context(), &Repository{spoiling{d.objects}, d.temp}, w, 1); fs.CodeOf(err) != fs.CodeCorrupt || !slices.Contains(backups(t, d), old) {
+		t.Errorf("%v, and the backups are %v", err, backups(t, d))
+	}
+}
+
+func TestPrune_SaysWhatItDeletesAndLeavesOtherFiles(t *testing.T) {
+	w, d := newWorld(t), openDir(t)
+	w.write(w.fs.Root(), "f", 0o644, 0, make([]byte, 100_000))
+	old := create(t, d, w, 1).Name
+	others := []string{filepath.Join(d.path, blobsDir, "notes"), filepath.Join(d.path, dumpsDir, old+".copy")}
+	for _, name := range others {
+		w.check(os.WriteFile(name, nil, 0o600))
+	}
+	w.remove(w.fs.Root(), "f")
+	if r := create(t, d, w, 1); !slices.Equal(r.Deleted, []string{old}) || r.DeletedBlobs != 1 {
+		t.Errorf("%+v", r)
+	}
+	for _, name := range others {
+		if _, err := os.Stat(name); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -1,0 +1,99 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/test/harness"
+)
+
+// The mount would keep the files for a minute, and another program writes all the time.
+func TestBackup_HasClosedFilesThatWereNotSynced(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 3)
+	m, dir := c.Mount("--flush-age", "1m"), filepath.Join(t.TempDir(), "backups")
+	stop, writer := filepath.Join(t.TempDir(), "stop"), make(chan error, 1)
+	go func() {
+		const write = `mkdir busy; n=0; while [ ! -e "$STOP" ]; do n=$((n + 1)); head -c 300000 /dev/urandom > busy/$((n % 50)); done`
+		writer <- harness.Command{Argv: []string{"sh", "-eu", "-c", write}, Env: []string{"STOP=" + stop}, Dir: m.Dir, Timeout: 5 * time.Minute}.Exec().Failure()
+	}()
+	const sums = "find . -type f | sort | xargs sha256sum"
+	want := m.Sh(time.Minute, "mkdir -p new/a/b; cd new; head -c 5M /dev/urandom > a/dump; for n in $(seq 100); do echo $n > a/b/$n; done;"+sums)
+	operate(t, c, 0, "backup", dir, "--addr", c.Follower().RPC)
+	if err := os.WriteFile(stop, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-writer; err != nil {
+		t.Fatal(err)
+	}
+	m.Sh(time.Minute, "rm -r new")
+	operate(t, c, 0, "restore", dir, "--path", filepath.Join(m.Dir, "new"))
+	if got := m.Sh(time.Minute, "cd new;"+sums); got != want {
+		t.Errorf("the restored files differ:\n%s", differences(want, got))
+	}
+	operate(t, c, 1, "restore", dir, "--path", "/new")
+	operate(t, c, 2, "restore", dir, "--path", "")
+}
+
+func TestBackup_CommandsTellOfDamageAndOfAnOlderRestore(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1)
+	m, dir := c.Mount(), filepath.Join(t.TempDir(), "backups")
+	m.Sh(time.Minute, "head -c 1M /dev/urandom > f")
+	operate(t, c, 0, "backup", dir)
+	operate(t, c, 0, "backup", "verify", dir)
+	m.Sh(time.Minute, "for f in $(find "+dir+"/blobs -type f); do printf damage | dd of=$f conv=notrunc status=none; done")
+	if out := operate(t, c, 1, "backup", "verify", dir); !strings.Contains(out, `"/f"`) {
+		t.Errorf("verify does not name the file:\n%s", out)
+	}
+	if out := operate(t, c, 0, "backup", dir, "--check", "0%"); !strings.Contains(out, "DAMAGED and copied again") {
+		t.Errorf("the backup does not tell of the damage:\n%s", out)
+	}
+	operate(t, c, 0, "backup", "verify", dir)
+
+	m.Sh(time.Minute, "cd "+dir+"/metadata; touch $(ls | tail -n 1).incomplete")
+	operate(t, c, 1, "restore", dir, "--path", "/f", "--to", "/older")
+	m.Sh(time.Minute, "cmp f older")
+}
+
+// The schedule makes the snapshots, with an hour in five seconds.
+func TestDrain_LeavesAutomaticSnapshots(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 4)
+	for _, n := range c.Nodes {
+		n.Kill()
+		n.Restart("DFS_FAILPOINTS=schedule.hurry=error")
+	}
+	c.WaitFormed(4)
+	m := c.Mount()
+	hourly := func(n int) {
+		t.Helper()
+		harness.Eventually(t, time.Minute, func() error {
+			if got := strings.Count(m.Sh(time.Minute, "ls .snapshots/*/report 2>/dev/null || true"), "hourly-"); got < n {
+				return errorf("%d hourly snapshots have the file, want %d", got, n)
+			}
+			return nil
+		})
+	}
+	operate(t, c, 0, "snapshot", "schedule", "--hourly", "500")
+	operate(t, c, 0, "snapshot", "create", "hourly-by-hand")
+	m.Sh(time.Minute, "head -c 1M /dev/urandom > report; sync report")
+	hourly(2)
+	m.Sh(time.Minute, "head -c 1M /dev/urandom > report; sync report")
+	operate(t, c, 0, "node", "drain", c.Follower().Name)
+	hourly(1 + strings.Count(operate(t, c, 0, "snapshot", "ls"), "hourly-"))
+	if out := operate(t, c, 0, "status"); strings.Contains(out, "was removed") {
+		t.Errorf("the status is\n%s", out)
+	}
+
+	operate(t, c, 0, "snapshot", "schedule", "--hourly", "0", "--daily", "0")
+	harness.Eventually(t, time.Minute, func() error {
+		if out := operate(t, c, 0, "status"); !strings.Contains(out, "1 manual and 0 automatic") || !strings.Contains(out, "because the schedule keeps the last 0") {
+			return errorf("the status is\n%s", out)
+		}
+		return nil
+	})
+}
