@@ -25,8 +25,8 @@ type Config struct {
 	OpTimeout time.Duration
 	// AttemptTimeout limits the first attempt of a call; default 2.5 s.
 	AttemptTimeout time.Duration
-	// SetCluster is called with the cluster's id when the first leader is found, before a call is sent
-	// to it; see cluster.Dialer.SetCluster. It may be nil.
+	// SetCluster is called with the cluster's id before the first call to a leader, and before a
+	// watch begins; see cluster.Dialer.SetCluster. It may be nil.
 	SetCluster func(id string) error
 	Logger     *slog.Logger // nil: no logging
 }
@@ -114,13 +114,22 @@ func (c *Client) bind(ctx context.Context, addr string) error {
 		return nil
 	}
 	status, err := c.Admin(addr).Status(ctx)
-	if err == nil {
-		err = c.cfg.SetCluster(status.Cluster)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		c.bound.Store(true)
+	return c.bindTo(status.Cluster)
+}
+
+// bindTo calls Config.SetCluster. cluster is empty if the node that was asked has none.
+func (c *Client) bindTo(cluster string) error {
+	if c.cfg.SetCluster == nil || cluster == "" {
+		return nil
 	}
-	return err
+	if err := c.cfg.SetCluster(cluster); err != nil {
+		return err
+	}
+	c.bound.Store(true)
+	return nil
 }
 
 func callOptions() []grpc.CallOption {

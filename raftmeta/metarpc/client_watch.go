@@ -31,6 +31,9 @@ func (c *Client) Watch(ctx context.Context, r fs.WatchRequest) (fs.ChangeStream,
 		return nil, err
 	}
 	if status, err := c.Status(ctx); err == nil {
+		if err := c.bindTo(status.Cluster); err != nil {
+			return nil, err
+		}
 		var nodes []fs.NodeInfo
 		for i := range status.Nodes {
 			nodes = append(nodes, status.Nodes[i].NodeInfo)
