@@ -45,9 +45,9 @@ type digest struct {
 	want   []byte
 }
 
-// VerifiedBody returns a reader for the content of a file in an HTTP request. It fails with ErrDigest
-// instead of io.EOF if a checksum in the headers is wrong. ErrInvalid: a header has no checksum that
-// can be verified, or the body is compressed.
+// VerifiedBody returns a reader for the content of a file in an HTTP request. It fails with
+// ErrDigest instead of io.EOF if a checksum in the headers is wrong. ErrInvalid: a header has no
+// checksum that can be verified, or the body is compressed.
 func VerifiedBody(h http.Header, body io.Reader) (io.Reader, error) {
 	if coding := h.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
 		return nil, fmt.Errorf("Content-Encoding is not supported: send the bytes that the file shall have, without this header: %w", fs.ErrInvalid)
@@ -65,7 +65,8 @@ func VerifiedBody(h http.Header, body io.Reader) (io.Reader, error) {
 	return v, nil
 }
 
-// parseDigests returns the checksums in a header. It skips unknown algorithms if there is a known one.
+// parseDigests returns the checksums in a header. It skips unknown algorithms if there is a known
+// one.
 func parseDigests(header, separator, text string) (found []digest, err error) {
 	for _, item := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' || c == ' ' }) {
 		algorithm, value := "md5", item

@@ -99,8 +99,8 @@ func (t *Tree) MkdirWith(ctx context.Context, p Path, pre Condition, mode uint32
 	return a, err
 }
 
-// EnsureDir creates a directory as PublishWith creates a file. If it exists, EnsureDir only checks the
-// precondition. ErrNotDir: there is something else.
+// EnsureDir creates a directory as PublishWith creates a file. If it exists, EnsureDir only checks
+// the precondition. ErrNotDir: there is something else.
 func (t *Tree) EnsureDir(ctx context.Context, p Path, o Put) (Published, error) {
 	p.Dir = true
 	return publishing(ctx, func() (done Published, err error) {

@@ -80,10 +80,10 @@ func (t *Tree) openSource(ctx context.Context, ino fs.Ino) (source, error) {
 	return h, err
 }
 
-// Copy copies a file, or a directory with what ListFiles shows of it. The copy takes the place of the
-// destination in one transaction, when it is complete. As with cp(1), new files get the permissions of
-// their originals, less the umask, and an existing file keeps its own. made is true if the
-// destination did not exist. See ErrLeftover.
+// Copy copies a file, or a directory with what ListFiles shows of it. The copy takes the place of
+// the destination in one transaction, when it is complete. As with cp(1), new files get the
+// permissions of their originals, less the umask, and an existing file keeps its own. made is true
+// if the destination did not exist. See ErrLeftover.
 func (t *Tree) Copy(ctx context.Context, from, to Path, o Transfer) (made bool, err error) {
 	src, err := t.Resolve(ctx, from, true)
 	if err == nil {
@@ -106,6 +106,9 @@ func (t *Tree) Copy(ctx context.Context, from, to Path, o Transfer) (made bool, 
 		return t.copyFile(ctx, &src.Attr, to, &o)
 	}
 	if err := o.Destination.check(&dst.Attr); err != nil {
+		return false, err
+	}
+	if err := t.MayAdd(ctx, &dst.Dir); err != nil {
 		return false, err
 	}
 	if err := t.isNotFixed(ctx, dst.Dir.Ino); err != nil { // the copy could not be renamed or removed
@@ -180,16 +183,20 @@ func (t *Tree) copyFile(ctx context.Context, src *fs.Attr, to Path, o *Transfer)
 	return false, errChanging
 }
 
-// fillCopy gives an empty file the present content of another, and returns the copiedXattrs of that.
+// fillCopy gives an empty file the present content of another, and returns the copiedXattrs of
+// that.
 func (t *Tree) fillCopy(ctx context.Context, h *vfs.Handle, ino fs.Ino, o *Transfer) ([]vfs.Xattr, error) {
 	src, err := t.Files().Getattr(ctx, ino)
 	if err == nil {
 		err = o.Source.check(&src)
 	}
-	if err != nil {
-		return nil, err
+	var xattrs []vfs.Xattr
+	if err == nil {
+		xattrs, err = t.copiedXattrs(ctx, &src, o.Xattrs)
 	}
-	xattrs, err := t.copiedXattrs(ctx, &src, o.Xattrs)
+	if errors.Is(err, fs.ErrNotExist) { // its name may still exist
+		err = fmt.Errorf("the file was removed or replaced while it was copied: %w", fs.ErrConflict)
+	}
 	if err != nil {
 		return nil, err
 	}

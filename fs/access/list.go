@@ -32,6 +32,9 @@ func (t *Tree) List(ctx context.Context, dir *fs.Attr) ([]fs.Dirent, error) {
 	kept := all[:0]
 	for _, e := range all {
 		e.Attr, err = t.FS.Getattr(ctx, e.Attr.Ino)
+		if errors.Is(err, fs.ErrNotExist) { // a rename may have put another file in its place
+			e.Attr, err = t.FS.Lookup(ctx, dir.Ino, e.Name)
+		}
 		if errors.Is(err, fs.ErrNotExist) { // it has been removed since
 			continue
 		}

@@ -18,8 +18,8 @@ var (
 // Transfer says how a file or directory is moved or copied.
 type Transfer struct {
 	Source, Destination Condition
-	// ReplaceAll makes Move replace a destination of any type, and a directory with everything in it.
-	// Without it, Move replaces what rename(2) does. Copy always replaces all.
+	// ReplaceAll makes Move replace a destination of any type, and a directory with everything in
+	// it. Without it, Move replaces what rename(2) does. Copy always replaces all.
 	ReplaceAll bool
 	// Shallow makes Copy leave out the entries of a directory.
 	Shallow bool
@@ -99,7 +99,7 @@ func (t *Tree) rename(ctx context.Context, g vfs.Guards, x, dst *Target, o *Tran
 // checkMoveApart is checkApart for a name and, if it is a symlink, also for its target: a symlink
 // that is moved over its target would destroy the file that clients take it for.
 func (t *Tree) checkMoveApart(ctx context.Context, from Path, x, dst *Target) error {
-	if err := t.checkApart(ctx, x, dst); err != nil || x.Attr.Type != fs.TypeSymlink {
+	if err := t.checkApart(ctx, x, dst); err != nil || x.Attr.Type != fs.TypeSymlink || !dst.Exists() {
 		return err
 	}
 	target, err := t.Resolve(ctx, from, true)

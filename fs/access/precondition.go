@@ -14,7 +14,8 @@ import (
 // Errors of Preconditions.
 var (
 	ErrPrecondition = errors.New("does not hold")
-	// ErrNoneMatch is the ErrPrecondition of If-None-Match. For GET and HEAD it means "not modified".
+	// ErrNoneMatch is the ErrPrecondition of If-None-Match. For GET and HEAD it means "not
+	// modified".
 	ErrNoneMatch = fmt.Errorf("If-None-Match %w", ErrPrecondition)
 )
 
@@ -140,7 +141,8 @@ func NoOverwrite(h http.Header) (Condition, error) {
 	return nil, fmt.Errorf("the header Overwrite must be T or F: %w", fs.ErrInvalid)
 }
 
-// notForChanges are headers with which a client expects another effect of a change than it has here.
+// notForChanges are headers with which a client expects another effect of a change than it has
+// here.
 var notForChanges = []struct{ header, advice string }{
 	{"Content-Range", "send the whole file"},
 	{"Range", "send the whole file"},

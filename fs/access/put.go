@@ -36,8 +36,8 @@ func OnlyRegular(a *fs.Attr) error {
 // Put says how a new file is published.
 type Put struct {
 	If Condition
-	// Base is how many names at the beginning of the path must exist. Missing directories behind them
-	// are created together with the file. 0: all directories must exist.
+	// Base is how many names at the beginning of the path must exist. Missing directories behind
+	// them are created together with the file. 0: all directories must exist.
 	Base int
 	// Mtime is the file's modification time; zero: the present. As on a mount, only the owner of an
 	// existing file may choose it.
@@ -63,18 +63,23 @@ type destination struct {
 // destination resolves the path, and checks permissions and preconditions for the file that is
 // there now.
 func (t *Tree) destination(ctx context.Context, p Path, o *Put) (d destination, err error) {
-	if d, err = t.resolveNew(ctx, p, o.Base); err != nil {
-		return d, err
+	for range changeTries {
+		if d, err = t.resolveNew(ctx, p, o.Base); err != nil {
+			return d, err
+		}
+		if !d.Exists() {
+			err = t.MayAdd(ctx, &d.Dir)
+		} else if err = OnlyRegular(&d.Attr); err == nil {
+			err = t.May(ctx, &d.Attr, state.PermWrite)
+		}
+		if err == nil {
+			return d, o.If.check(&d.Attr)
+		}
+		if !errors.Is(err, fs.ErrNotExist) { // else it was removed or replaced after the lookup
+			return d, err
+		}
 	}
-	if !d.Exists() {
-		err = t.MayAdd(ctx, &d.Dir)
-	} else if err = OnlyRegular(&d.Attr); err == nil {
-		err = t.May(ctx, &d.Attr, state.PermWrite)
-	}
-	if err != nil {
-		return d, err
-	}
-	return d, o.If.check(&d.Attr)
+	return d, errChanging
 }
 
 // resolveNew is Resolve for a path in which directories may be missing; see Put.Base.
@@ -109,8 +114,8 @@ func (t *Tree) CheckPut(ctx context.Context, p Path, pre Condition) (dir fs.Ino,
 	return t.CheckPutWith(ctx, p, Put{If: pre})
 }
 
-// CheckPutWith is CheckPut for PublishWith. If directories are missing, it returns the last one that
-// exists. They will pass on what that one passes on.
+// CheckPutWith is CheckPut for PublishWith. If directories are missing, it returns the last one
+// that exists. They will pass on what that one passes on.
 func (t *Tree) CheckPutWith(ctx context.Context, p Path, o Put) (dir fs.Ino, err error) {
 	d, err := t.destination(ctx, p, &o)
 	return d.Dir.Ino, err

@@ -20,8 +20,8 @@ var ErrLeftover = errors.New("deleted files still take space, and can be removed
 func asideName() string { return ".dfs-deleted-" + rand.Text() }
 
 // Delete removes a file, or a directory with everything in it, or else changes nothing. It checks
-// that the user may remove everything, takes the name away in one transaction, and only then removes
-// the entries. See ErrLeftover.
+// that the user may remove everything, takes the name away in one transaction, and only then
+// removes the entries. See ErrLeftover.
 func (t *Tree) Delete(ctx context.Context, p Path, pre Condition) error {
 	var aside Target
 	err := t.retry(ctx, p, pre, func(x Target, g vfs.Guards) error {
@@ -123,8 +123,8 @@ func (t *Tree) listToRemove(ctx context.Context, dir *fs.Attr) ([]fs.Dirent, err
 // transaction, and the leader commits those that arrive together in one step.
 const removals = 16
 
-// RemoveAll removes a file, or a directory with everything in it. It does not follow symlinks. If it
-// fails, a part of the directory may be gone; see Delete.
+// RemoveAll removes a file, or a directory with everything in it. It does not follow symlinks. If
+// it fails, a part of the directory may be gone; see Delete.
 func (t *Tree) RemoveAll(ctx context.Context, p Path, pre Condition) error {
 	x, err := t.ResolveName(ctx, p)
 	if err == nil {

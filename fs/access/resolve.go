@@ -119,6 +119,9 @@ func (w *walk) step(ctx context.Context, name string) (t Target, done bool, err 
 		if err == nil {
 			err = w.follow(ctx, t.Attr.Ino)
 		}
+		if errors.Is(err, fs.ErrNotExist) { // a rename may have replaced the symlink; w.links bounds this
+			w.pending, err = append([]string{name}, w.pending...), nil
+		}
 		return Target{}, false, err
 	case end:
 		return t, true, nil

@@ -82,8 +82,8 @@ var errChanging = fmt.Errorf("it keeps changing: %w", fs.ErrBusy)
 func guard(a *fs.Attr) vfs.Guard { return vfs.Guard{Ino: a.Ino, Version: a.Version} }
 
 // ETag returns the strong ETag of a file, with its quotes: an inode with the same Version has the
-// same data, attributes and names. It has the ctime, too, because a cluster that was restored from a
-// backup uses the later inode numbers and Versions again.
+// same data, attributes and names. It has the ctime, too, because a cluster that was restored from
+// a backup uses the later inode numbers and Versions again.
 func ETag(a *fs.Attr) string {
 	return fmt.Sprintf(`"%x.%x-%x"`, uint64(a.Ino), uint64(a.Ctime), a.Version)
 }

@@ -29,8 +29,8 @@ func parseGroup(text string) (gid int, err error) {
 }
 
 // giveToGroup lets a group read and write everything in a volume, and makes new files inherit the
-// group. It does nothing if the volume's directory is like that already. That one is changed last, so
-// the next call completes an interrupted one.
+// group. It does nothing if the volume's directory is like that already. That one is changed last,
+// so the next call completes an interrupted one.
 func giveToGroup(ctx context.Context, volume string, gid int) error {
 	root, err := os.OpenRoot(volume) // pods may replace files with symlinks meanwhile
 	if err != nil {

@@ -43,8 +43,9 @@ func (c checksums) given() (list []checksum) {
 	return list
 }
 
-// verified returns a reader that fails at the end of a body if its checksum is wrong, and a function
-// that returns the checksum afterwards. The library itself checks one that comes after the body.
+// verified returns a reader that fails at the end of a body if its checksum is wrong, and a
+// function that returns the checksum afterwards. The library itself checks one that comes after the
+// body.
 func (c checksums) verified(body io.Reader) (io.Reader, func() checksum, error) {
 	if r, ok := body.(middlewares.ChecksumReader); ok && r.Algorithm() != "" {
 		return body, func() checksum { return checksum{utils.HashType(r.Algorithm()), r.Checksum()} }, nil
@@ -60,8 +61,8 @@ func (c checksums) verified(body io.Reader) (io.Reader, func() checksum, error) 
 	return body, func() checksum { return last }, nil
 }
 
-// verifyParts checks the checksums in a request that completes an upload: those of single parts, and
-// that of the whole object. parts are those that the request names, in its order.
+// verifyParts checks the checksums in a request that completes an upload: those of single parts,
+// and that of the whole object. parts are those that the request names, in its order.
 func (f *files) verifyParts(t *access.Tree, in *s3.CompleteMultipartUploadInput, parts []part) error {
 	for i, p := range in.MultipartUpload.Parts {
 		for _, want := range (checksums{
@@ -88,8 +89,8 @@ func (f *files) verifyParts(t *access.Tree, in *s3.CompleteMultipartUploadInput,
 	return nil
 }
 
-// verifyWhole checks the checksum of an object. S3 has two kinds: a CRC of the content, and a checksum
-// of the checksums of the parts, which may end in their number.
+// verifyWhole checks the checksum of an object. S3 has two kinds: a CRC of the content, and a
+// checksum of the checksums of the parts, which may end in their number.
 func (f *files) verifyWhole(t *access.Tree, parts []part, want checksum) error {
 	ofSums, noSums := utils.NewCompositeChecksumReader(want.Algorithm) // CRC-64 has only the first kind
 	ofContent := ""

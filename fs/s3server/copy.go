@@ -13,8 +13,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// copyFrom checks the preconditions of the object that a request copies, and calls use with it. If the
-// object changes meanwhile, it begins again.
+// copyFrom checks the preconditions of the object that a request copies, and calls use with it. If
+// the object changes meanwhile, it begins again.
 func (f *files) copyFrom(ctx context.Context, name string, pre backend.PreConditions, use func(*fs.Attr, metadata) error) error {
 	bucket, key, version, err := backend.ParseCopySource(name)
 	if err == nil {

@@ -12,15 +12,25 @@ import (
 )
 
 // S3 has no directories, so clients expect that "a/" is gone with the last key that begins with it.
-// But a directory that somebody has made or set up must stay. So a directory is removed only if it is
-// implicit: this package has created it for an object, and has stored a fingerprint of it that still
-// matches.
+// But a directory that somebody has made or set up must stay. So a directory is removed only if it
+// is implicit: this package has created it for an object, and has stored a fingerprint of it that
+// still matches.
 
 // emptyMD5 is the ETag of a directory.
 const emptyMD5 = "d41d8cd98f00b204e9800998ecf8427e"
 
-// putDirectory makes a directory an object of its own, with metadata. It creates it if it is missing.
+// putDirectory makes a directory an object of its own, with metadata. It creates it if it is
+// missing.
 func (f *files) putDirectory(t *access.Tree, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
+	for try := 1; ; try++ {
+		// An implicit directory is removed if its last object is deleted just now.
+		if a, err := f.putDirectoryOnce(t, p, m, pre); !errors.Is(err, fs.ErrNotExist) || try == tries {
+			return a, err
+		}
+	}
+}
+
+func (f *files) putDirectoryOnce(t *access.Tree, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
 	m.ETag = emptyMD5
 	text := m.encode()
 	put := access.Put{If: pre, Base: 1, Xattrs: func(_, _ fs.Time) []vfs.Xattr { return []vfs.Xattr{{Name: metadataXattr, Value: text}} }}
@@ -77,8 +87,8 @@ func (f *files) fingerprint(t *access.Tree, dir *fs.Attr) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)[:16]), nil
 }
 
-// makeImplicit deletes the object of a directory that has entries. The directory goes with the last of
-// them. One that was not put as an object is not changed.
+// makeImplicit deletes the object of a directory that has entries. The directory goes with the last
+// of them. One that was not put as an object is not changed.
 func (f *files) makeImplicit(t *access.Tree, dir *fs.Attr) error {
 	m, err := f.metadataOf(t, dir)
 	if err != nil || !m.stored {
@@ -94,7 +104,8 @@ func (f *files) makeImplicit(t *access.Tree, dir *fs.Attr) error {
 // removeImplicit removes the implicit directories at the end of a path that have become empty.
 func (f *files) removeImplicit(t *access.Tree, names []string) {
 	for ; len(names) > 1; names = names[:len(names)-1] {
-		// It fails if the directory must stay, somebody has put a file there, or the user may not remove it.
+		// It fails if the directory must stay, somebody has put a file there, or the user may not
+		// remove it.
 		if t.Remove(f.life, access.Path{Names: names}, func(a *fs.Attr) error { return f.checkUnused(t, a) }) != nil {
 			return
 		}

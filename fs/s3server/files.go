@@ -27,9 +27,9 @@ type files struct {
 	fs       *vfs.FS
 	accounts *access.Accounts
 	log      *slog.Logger
-	// making is held while an uploadsDir is created. If two requests create one at the same time, the
-	// second is told that it exists. Until the first has its answer, too, this session would still
-	// say that it does not.
+	// making is held while an uploadsDir is created. If two requests create one at the same time,
+	// the second is told that it exists. Until the first has its answer, too, this session would
+	// still say that it does not.
 	making sync.Mutex
 }
 

@@ -79,8 +79,8 @@ func (e *entry) Mode() iofs.FileMode {
 	return 0
 }
 
-// resolve returns the directory with a name that Walk uses. Its only error that says that there is none
-// is io/fs.ErrNotExist.
+// resolve returns the directory with a name that Walk uses. Its only error that says that there is
+// none is io/fs.ErrNotExist.
 func (d *directory) resolve(name string) (p access.Path, a fs.Attr, err error) {
 	p = access.Path{Names: []string{d.bucket}}
 	if name != "." {
@@ -139,8 +139,8 @@ func (d *directory) matters(name string) bool {
 	return name == "." || strings.HasPrefix(d.prefix, name+"/") || below && (d.delimiter == "" || !strings.Contains(rest, d.delimiter))
 }
 
-// object returns what a listing says about a file. Of the directories, it shows those that are empty
-// or were put as objects.
+// object returns what a listing says about a file. Of the directories, it shows those that are
+// empty or were put as objects.
 func (d *directory) object(key string, e iofs.DirEntry) (s3response.Object, error) {
 	info, err := e.Info()
 	if err != nil {

@@ -22,10 +22,10 @@ import (
 // as JSON.
 const metadataXattr = "user.s3"
 
-// metadata is the value of metadataXattr. That of a file belongs to the content that had this size and
-// modification time. If a mount or another protocol has written to the file since, it is ignored. A
-// program can set the modification time back, but not the ctime. So the hashes count only while that
-// is the same, too.
+// metadata is the value of metadataXattr. That of a file belongs to the content that had this size
+// and modification time. If a mount or another protocol has written to the file since, it is
+// ignored. A program can set the modification time back, but not the ctime. So the hashes count
+// only while that is the same, too.
 type metadata struct {
 	Size  uint64
 	Mtime fs.Time
@@ -103,8 +103,9 @@ func (f *files) metadataOf(t *access.Tree, a *fs.Attr) (metadata, error) {
 
 func versionTag(a *fs.Attr) string { return strings.Trim(access.ETag(a), `"`) }
 
-// currentMetadata is metadataOf that fails with errReplaced if the attribute belongs to an object that
-// has replaced the one with these attributes. Otherwise an answer would have the metadata of neither.
+// currentMetadata is metadataOf that fails with errReplaced if the attribute belongs to an object
+// that has replaced the one with these attributes. Otherwise an answer would have the metadata of
+// neither.
 func (f *files) currentMetadata(t *access.Tree, a *fs.Attr) (metadata, error) {
 	m, err := f.metadataOf(t, a)
 	if err != nil || m.stored || m.Ctime == 0 {

@@ -41,8 +41,8 @@ func (f *files) newObject(t *access.Tree, p access.Path, pre access.Condition) (
 // tries bounds how often a request begins again because others change its object or directory.
 const tries = 32
 
-// receive writes a body to a new file, and returns its size and hashes. length is what the client has
-// announced, or nil: the library does not report that a connection has ended before that.
+// receive writes a body to a new file, and returns its size and hashes. length is what the client
+// has announced, or nil: the library does not report that a connection has ended before that.
 func (f *files) receive(h *vfs.Handle, body io.Reader, length *int64, sums checksums) (m metadata, err error) {
 	body, verified, err := sums.verified(body)
 	if err != nil {
@@ -76,8 +76,8 @@ func (f *files) condition(t *access.Tree, match, noneMatch *string) access.Condi
 	}
 }
 
-// publish makes a new file of m.Size bytes visible as an object. One transaction sets its content and
-// its metadata, and creates missing directories.
+// publish makes a new file of m.Size bytes visible as an object. One transaction sets its content
+// and its metadata, and creates missing directories.
 func (f *files) publish(t *access.Tree, h *vfs.Handle, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
 	put := m.put()
 	put.If, put.Base = pre, 1
@@ -128,8 +128,8 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 	return s3response.PutObjectOutput{ETag: *quoted(m.ETag), Size: in.ContentLength}, f.failed(err)
 }
 
-// read calls use with an object that the user may read, and again if that fails with ErrConflict. Each
-// directory is an object without content, whose key ends in a slash.
+// read calls use with an object that the user may read, and again if that fails with ErrConflict.
+// Each directory is an object without content, whose key ends in a slash.
 func (f *files) read(ctx context.Context, bucket, key string, use func(*access.Tree, *fs.Attr) error) error {
 	t, p, err := f.object(ctx, bucket, key)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/versity/versitygw/s3err"
 )
 
-// The library ignores the headers and query parameters that it does not know, and conditions that it
-// cannot parse. screen looks at each request first, so that none is carried out in part.
+// The library ignores the headers and query parameters that it does not know, and conditions that
+// it cannot parse. screen looks at each request first, so that none is carried out in part.
 
 // extras are the parts of a request that the library does not pass to its backend.
 type extras struct {
@@ -51,6 +51,8 @@ func screen(c fiber.Ctx) error {
 		name, value := strings.ToLower(string(key)), string(text)
 		if user, ok := strings.CutPrefix(name, "x-amz-meta-"); ok {
 			x.user[user] = value
+		} else if selects(c, string(key)) {
+			continue
 		} else if err := checkParameter(name, value, reads); err != nil {
 			return err
 		}
@@ -59,8 +61,8 @@ func screen(c fiber.Ctx) error {
 	return nil
 }
 
-// missingFeatures are the beginnings of the names of headers and form fields that ask for what files
-// do not have. Some values ask for nothing.
+// missingFeatures are the beginnings of the names of headers and form fields that ask for what
+// files do not have. Some values ask for nothing.
 var missingFeatures = []struct {
 	prefix   string
 	harmless []string
@@ -78,7 +80,8 @@ var missingFeatures = []struct {
 	{"x-amz-rename-source", nil, "copy the object, and delete the original"},
 }
 
-// checkFeature refuses a header or form field that asks for a missing feature. name is in lower case.
+// checkFeature refuses a header or form field that asks for a missing feature. name is in lower
+// case.
 func checkFeature(name, value string) error {
 	for _, row := range missingFeatures {
 		if strings.HasPrefix(name, row.prefix) && value != "" && !slices.Contains(row.harmless, strings.ToLower(value)) {
@@ -110,19 +113,20 @@ func invalidArgument(text string) error {
 	return s3err.APIError{Code: "InvalidArgument", Description: text + ".", HTTPStatusCode: http.StatusBadRequest}
 }
 
-// honouredConditions returns the headers with a condition or a range that a request's operation obeys.
+// honouredConditions returns the headers with a condition or a range that a request's operation
+// obeys.
 func honouredConditions(c fiber.Ctx) (names []string) {
 	query, method := c.Request().URI().QueryArgs(), c.Method()
-	isObject, isUpload := strings.Contains(strings.Trim(c.Path(), "/"), "/"), query.Has("uploadId")
+	isUpload := query.Has("uploadId")
 	if method == http.MethodGet || method == http.MethodHead {
 		names = []string{"if-none-match", "if-modified-since", "if-range", "range"} // the whole answer is always right
-		if isObject && !isUpload && !query.Has("attributes") && !query.Has("tagging") {
+		if isObject(c) && !isUpload && !query.Has("attributes") && !query.Has("tagging") {
 			names = append(names, "if-match", "if-unmodified-since")
 		}
 		return names
 	}
 	switch {
-	case !isObject:
+	case !isObject(c):
 		return nil
 	case method == http.MethodDelete && isUpload:
 		return []string{"x-amz-if-match-initiated-time"}
@@ -141,8 +145,8 @@ func honouredConditions(c fiber.Ctx) (names []string) {
 	return names
 }
 
-// checkCondition refuses a header with a condition or a range, unless it is honoured and the library
-// can parse it. name is in lower case.
+// checkCondition refuses a header with a condition or a range, unless it is honoured and the
+// library can parse it. name is in lower case.
 func checkCondition(name, value string, honoured []string, reads bool) error {
 	kind := strings.TrimPrefix(strings.TrimPrefix(name, "x-amz-"), "copy-source-")
 	if kind != "if" && !strings.HasPrefix(kind, "if-") && (value == "" || kind != "range" && kind != "content-range") {
@@ -173,10 +177,29 @@ func checkCondition(name, value string, honoured []string, reads bool) error {
 	return nil
 }
 
-// parameters are the query parameters that a change may have, in lower case. The library would take
-// a request with any other for an upload or a deletion of the object or bucket itself.
+// selects reports whether the library chooses the operation of a change by a query parameter.
+func selects(c fiber.Ctx, key string) bool {
+	switch key {
+	case "uploadId":
+		return isObject(c)
+	case "uploads":
+		return isObject(c) && c.Method() == http.MethodPost
+	case "partNumber":
+		return isObject(c) && c.Method() == http.MethodPut
+	case "delete":
+		return !isObject(c) && c.Method() == http.MethodPost
+	}
+	return false
+}
+
+// isObject reports whether the path of a request has a key after the bucket.
+func isObject(c fiber.Ctx) bool { return strings.Contains(strings.Trim(c.Path(), "/"), "/") }
+
+// parameters are the other query parameters that a change may have, in lower case. The library
+// would take a request with an unknown one for an upload or a deletion of the object or bucket
+// itself.
 var parameters = []string{
-	"uploads", "uploadid", "partnumber", "delete", "versionid",
+	"content-type", "content-length", "content-disposition", "content-encoding", "content-language", "cache-control", // SDKs repeat these headers
 	"awsaccesskeyid", "signature", "expires", // signatures of version 2, which the library refuses
 	"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-expires", "x-amz-signedheaders", "x-amz-signature", "x-amz-security-token",
 	"x-amz-content-sha256", "x-amz-user-agent", "x-amz-sdk-checksum-algorithm", "x-amz-checksum-algorithm", "x-amz-acl", "x-amz-storage-class",

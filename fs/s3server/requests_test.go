@@ -24,8 +24,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
-// signed returns a request of the account root for a path in the bucket. Headers have the form "Name:
-// value".
+// signed returns a request of the account root for a path in the bucket. Headers have the form
+// "Name: value".
 func (b *bucket) signed(method, path, body string, headers ...string) *http.Request {
 	b.t.Helper()
 	r, err := http.NewRequestWithContext(b.t.Context(), method, "http://"+world.addr+"/"+*b.name+path, strings.NewReader(body))
@@ -82,7 +82,9 @@ func TestMissingProtections_AreRefused(t *testing.T) {
 	for _, query := range []string{"renameObject", "encryption", "x-amz-server-side-encryption=AES256", "x-amz-copy-source=a/b"} {
 		b.expect(501, b.signed("PUT", "/f?"+query, ""))
 	}
-	b.expect(501, b.signed("DELETE", "/f?retention", ""))
+	for _, query := range []string{"retention", "uploads", "uploadid=1", "partNumber=1"} {
+		b.expect(501, b.signed("DELETE", "/f?"+query, ""))
+	}
 	b.expect(400, b.signed("DELETE", "/f?versionId=3", ""))
 	b.expect(400, b.signed("GET", "/f?versionId=3", ""))
 	b.expect(400, b.signed("PUT", "/f", "", "X-Amz-Copy-Source: "+*b.name+"/source?versionId=3"))

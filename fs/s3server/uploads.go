@@ -92,7 +92,8 @@ func (f *files) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 		Key: *in.Key, IfMatch: x.ifMatch, IfNoneMatch: x.ifNoneMatch, User: userMetadata(ctx, in.Metadata),
 		headers: headers{value(in.ContentType), value(in.ContentEncoding), value(in.ContentDisposition), value(in.ContentLanguage), value(in.CacheControl), value(in.Expires)},
 	}.encode()
-	// The object's directory may admit fewer users than the bucket, so nobody else may read the parts.
+	// The object's directory may admit fewer users than the bucket, so nobody else may read the
+	// parts.
 	_, err = t.MkdirWith(f.life, uploadPath(*in.Bucket, out.UploadId), nil, 0o700, vfs.Metadata{
 		Xattrs: func(fs.Time) []vfs.Xattr { return []vfs.Xattr{{Name: metadataXattr, Value: text}} },
 	})
@@ -269,8 +270,8 @@ func (f *files) complete(ctx context.Context, in *s3.CompleteMultipartUploadInpu
 	return nil
 }
 
-// chosenParts returns the parts with which a request completes an upload. The user must be allowed to
-// read them: he may have moved any file into the directory.
+// chosenParts returns the parts with which a request completes an upload. The user must be allowed
+// to read them: he may have moved any file into the directory.
 func (f *files) chosenParts(t *access.Tree, dir *fs.Attr, in *s3.CompleteMultipartUploadInput) (chosen []part, err error) {
 	all, err := f.parts(t, dir)
 	if err != nil {

@@ -46,7 +46,8 @@ func (x *Xattr) op(ino fs.Ino, now fs.Time) fs.Op {
 	return &fs.Setxattr{Ino: ino, Name: x.Name, Value: bytes.Clone(x.Value), Time: now}
 }
 
-// CreateWith is LinkWith for a new directory or symlink. The caller sets Type, Mode and Target of op.
+// CreateWith is LinkWith for a new directory or symlink. The caller sets Type, Mode and Target of
+// op.
 func (f *FS) CreateWith(ctx context.Context, to NewName, op fs.Create, m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
 	ctx = f.client.Begin(ctx)
 	ops, parent, err := f.createDirs(ctx, &to)

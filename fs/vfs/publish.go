@@ -101,8 +101,8 @@ func (h *Handle) LinkWith(ctx context.Context, to NewName, m Metadata) (file fs.
 	return h.n.Observe(results[len(results)-1].Attr), to.created(results), nil
 }
 
-// orLost returns err, or ErrStale if err says that something does not exist, or that the session has
-// ended, and the file itself is gone.
+// orLost returns err, or ErrStale if err says that something does not exist, or that the session
+// has ended, and the file itself is gone.
 func (h *Handle) orLost(ctx context.Context, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrFenced) {
 		if _, lost := h.n.Refresh(ctx); lost != nil {
@@ -219,9 +219,9 @@ func replaceOps(dst fs.Ino, old uint64, src fs.Ino, size, steps uint64, now fs.T
 	return ops
 }
 
-// RenameAside is RenameIf for a new name that is taken by a file of any type, or by a directory with
-// entries. The same transaction first gives that one the name aside, in its directory. Flags and
-// Time of op are set here.
+// RenameAside is RenameIf for a new name that is taken by a file of any type, or by a directory
+// with entries. The same transaction first gives that one the name aside, in its directory. Flags
+// and Time of op are set here.
 func (f *FS) RenameAside(ctx context.Context, g Guards, op fs.Rename, aside string) error {
 	ctx = f.client.Begin(ctx)
 	needs, err := f.prepareMove(ctx, op.Parent, op.Name)

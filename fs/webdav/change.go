@@ -15,8 +15,8 @@ import (
 )
 
 // The methods that change names and content. The library would take several steps for each, and
-// begin COPY and MOVE by deleting the destination. Package access needs one transaction. Each method
-// returns the status for success.
+// begin COPY and MOVE by deleting the destination. Package access needs one transaction. Each
+// method returns the status for success.
 
 // put creates a file, or replaces the content of an existing one.
 func (q *request) put() (int, error) {

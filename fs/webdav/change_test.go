@@ -181,6 +181,23 @@ func TestFailureAtAnyStep_ChangesAllOrNothing(t *testing.T) {
 	}
 }
 
+func TestDeleteOfAFolder_WorksInAFullCluster(t *testing.T) {
+	var left atomic.Int32
+	w := newWorld(t, func(step string) error {
+		if step == "commit" && left.Add(-1) == 0 {
+			return fs.ErrNoSpace
+		}
+		return nil
+	})
+	before := w.tree()
+	w.build("root", "/d/", "/d/f")
+	left.Store(2) // the rename, which comes after an rmdir
+	w.ask("root", "DELETE", "/d", nil).is(t, 204)
+	if after := w.tree(); left.Load() > 0 || !maps.Equal(before, after) {
+		t.Errorf("there are %q", after)
+	}
+}
+
 func TestMovesWithoutOverwrite_HaveOneWinner(t *testing.T) {
 	var w *world
 	var race atomic.Bool
@@ -263,14 +280,22 @@ func TestConcurrentChangesOfProperties_AreAllKept(t *testing.T) {
 	w := newWorld(t, nil)
 	w.build("root", "/f")
 	var writers sync.WaitGroup
+	var accepted atomic.Int32
 	for i := range 8 {
 		name := fmt.Sprint("link", i) // as with several servers, no lock orders the requests
 		w.symlink(fs.RootIno, name, "f")
-		writers.Go(func() { w.ask("root", "PROPPATCH", "/"+name, setProperty("from-"+name)) })
+		writers.Go(func() {
+			for n := range 10 {
+				if w.ask("root", "PROPPATCH", "/"+name, setProperty(fmt.Sprint("from-", name, "-", n))).StatusCode == 207 {
+					accepted.Add(1)
+				}
+			}
+		})
 	}
 	writers.Wait()
-	if got := w.ask("root", "PROPFIND", "/f", nil, "Depth: 0").is(t, 207).text; strings.Count(got, "<from-link") != 8 {
-		t.Errorf("properties are missing: %s", got)
+	got := w.ask("root", "PROPFIND", "/f", nil, "Depth: 0").is(t, 207).text
+	if n := strings.Count(got, "<from-link"); n == 0 || n != int(accepted.Load()) {
+		t.Errorf("the file has %d of %d properties", n, accepted.Load())
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 	"dfs/fs/access"
 )
 
-// The header If (RFC 4918, section 10.4) holds if one of its lists does. The library would look only
-// at the lock tokens in it, and ignore ETags and "Not".
+// The header If (RFC 4918, section 10.4) holds if one of its lists does. The library would look
+// only at the lock tokens in it, and ignore ETags and "Not".
 
 // stateList is a list of the header If. It holds if all of its terms do.
 type stateList struct {
@@ -69,8 +69,9 @@ func cutTerms(s string) (terms []term, rest string, err error) {
 	return nil, "", errIfSyntax
 }
 
-// checkConditions evaluates all conditional headers. It sets q.pre and q.destinationPre, with which a
-// change checks them again in its transaction. It returns the lock tokens that the client has shown.
+// checkConditions evaluates all conditional headers. It sets q.pre and q.destinationPre, with which
+// a change checks them again in its transaction. It returns the lock tokens that the client has
+// shown.
 func (q *request) checkConditions() (tokens []string, err error) {
 	for _, name := range []string{"If-Match", "If-None-Match"} {
 		for i, tag := range q.r.Header[name] {
@@ -124,7 +125,7 @@ func (q *request) holds(l *stateList) (_ bool, err error) {
 			return false, nil // nothing is known of other servers
 		}
 	}
-	if slices.ContainsFunc(l.terms, func(t term) bool { return t.token != "" && q.locks.covers(name, t.token) == t.not }) {
+	if slices.ContainsFunc(l.terms, func(t term) bool { return t.token != "" && !q.tokenHolds(name, t) }) {
 		return false, nil
 	}
 	if !slices.ContainsFunc(l.terms, func(t term) bool { return t.etag != "" }) {
@@ -141,6 +142,16 @@ func (q *request) holds(l *stateList) (_ bool, err error) {
 		q.destinationPre = l.checkETags
 	}
 	return true, nil
+}
+
+// tokenHolds evaluates a term with a lock token. A lock cannot be examined while another request of
+// its holder uses it, and neither reading nor refreshing a lock must fail because of that. The
+// library checks the token of a refresh.
+func (q *request) tokenHolds(name string, t term) bool {
+	if !t.not && (q.reads() || q.r.Method == "LOCK" && q.r.ContentLength == 0) {
+		return true
+	}
+	return q.locks.covers(name, t.token) != t.not
 }
 
 func (l *stateList) checkETags(a *fs.Attr) error {

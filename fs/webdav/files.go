@@ -82,20 +82,32 @@ func (q *request) Stat(ctx context.Context, name string) (os.FileInfo, error) {
 	return &info{path.Base(name), &a}, nil
 }
 
-// OpenFile implements webdav.FileSystem. The library creates a file only for LOCK, after any error of
-// Stat. So that must never replace one.
+// OpenFile implements webdav.FileSystem. The library creates a file only for LOCK, after any error
+// of Stat. So that must never replace one.
 func (q *request) OpenFile(ctx context.Context, name string, flag int, _ os.FileMode) (webdav.File, error) {
 	if flag&os.O_CREATE != 0 {
 		if _, err := q.write(q.path, http.NoBody, access.Put{If: isFree}); err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, q.failed(name, err)
 		}
 	}
-	f, err := q.open(ctx, name)
-	if err != nil {
-		return nil, q.failed(name, err)
+	for range openTries {
+		a, err := q.find(ctx, name)
+		if err != nil {
+			return nil, q.failed(name, err)
+		}
+		f, err := q.open(ctx, name, &a)
+		if err == nil {
+			return f, nil
+		}
+		if !errors.Is(err, fs.ErrNotExist) { // else a rename may have replaced the file
+			return nil, q.failed(name, err)
+		}
 	}
-	return f, nil
+	return nil, q.failed(name, fs.ErrBusy)
 }
+
+// openTries bounds how often a name is looked up again because its file has disappeared.
+const openTries = 16
 
 func isFree(a *fs.Attr) error {
 	if a.Ino != 0 {
@@ -104,16 +116,12 @@ func isFree(a *fs.Attr) error {
 	return nil
 }
 
-func (q *request) open(ctx context.Context, name string) (*download, error) {
-	a, err := q.find(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	f := &download{ctx: ctx, request: q, name: name, attr: a}
+func (q *request) open(ctx context.Context, name string, a *fs.Attr) (f *download, err error) {
+	f = &download{ctx: ctx, request: q, name: name, attr: *a}
 	if a.IsDir() || q.r.Method != http.MethodGet && q.r.Method != http.MethodHead { // others only want the attributes
 		return f, nil
 	}
-	if err := q.tree.May(ctx, &a, state.PermRead); err != nil {
+	if err := q.tree.May(ctx, a, state.PermRead); err != nil {
 		return nil, err
 	}
 	if f.content, err = q.tree.FS.Snapshot(ctx, a.Ino); err != nil {

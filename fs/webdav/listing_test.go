@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -66,6 +67,40 @@ func TestListing_IsCompleteOrAnError(t *testing.T) {
 		succeeded := err == nil && resp.StatusCode < 300
 		if succeeded && strings.Count(string(text), "<D:href>") != 3 || !succeeded && !reached {
 			t.Fatalf("call %d failed: %v, %s", step, err, text)
+		}
+	}
+}
+
+// Editors save a file by renaming a new one over it.
+func TestFileThatIsReplacedByRenames_NeverLooksMissing(t *testing.T) {
+	w := newWorld(t, nil)
+	w.build("root", "/d/", "/d/f")
+	dir := w.attr("/d").Ino
+	var done atomic.Bool
+	var editor sync.WaitGroup
+	defer editor.Wait()
+	defer done.Store(true)
+	editor.Go(func() {
+		for !done.Load() {
+			_, err := w.mount.Mknod(t.Context(), vfs.Caller{}, fs.RootIno, "new", fs.TypeRegular, 0o644, 0)
+			if err == nil {
+				err = w.mount.Rename(t.Context(), fs.RootIno, "new", dir, "f", 0)
+			}
+			if err == nil {
+				err = w.mount.Sync(t.Context())
+			}
+			if err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for range 200 {
+		if got := w.ask("nobody", "PROPFIND", "/d", nil, "Depth: 1").is(t, 207).text; !strings.Contains(got, ">/d/f<") {
+			t.Fatalf("the file is missing in %s", got)
+		}
+		if status := w.ask("nobody", "GET", "/d/f", nil).StatusCode; status == 404 {
+			t.Fatal("GET does not find the file")
 		}
 	}
 }

@@ -91,7 +91,8 @@ func (l *locks) covers(name, token string) bool {
 }
 
 // hold keeps others from locking or changing two paths until release is called. An empty one is
-// ignored. webdav.ErrLocked: one has a lock whose token is not among those that the client has shown.
+// ignored. webdav.ErrLocked: one has a lock whose token is not among those that the client has
+// shown.
 func (l *locks) hold(name0, name1 string, tokens []string) (release func(), err error) {
 	var shown []webdav.Condition
 	for _, token := range tokens {

@@ -31,11 +31,11 @@ func decode(text []byte) map[xml.Name]webdav.Property {
 	return found
 }
 
-// DeadProps implements webdav.DeadPropsHolder. A file that the user may not read shows none, so that
-// its directory can be listed.
+// DeadProps implements webdav.DeadPropsHolder. A file that the user may not read shows none, and so
+// does one that a rename has just replaced: the library would leave it out of the listing.
 func (f *download) DeadProps() (map[xml.Name]webdav.Property, error) {
 	text, err := f.request.tree.Xattr(f.ctx, &f.attr, propertiesXattr)
-	if errors.Is(err, fs.ErrAccess) {
+	if errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return decode(text), f.request.failed(f.name, err)

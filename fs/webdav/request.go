@@ -65,11 +65,18 @@ func (q *request) serve() error {
 	return nil
 }
 
+// reads reports whether the request changes nothing.
+func (q *request) reads() bool {
+	m := q.r.Method
+	return m == http.MethodGet || m == http.MethodHead || m == http.MethodOptions || m == "PROPFIND"
+}
+
 // checkHeaders refuses a request of which a part would be ignored.
 func (q *request) checkHeaders() (err error) {
-	switch q.r.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, "PROPFIND":
+	if q.reads() {
 		return nil
+	}
+	switch q.r.Method {
 	case http.MethodPost: // the library would send the file, and ignore the body
 		if q.r.ContentLength != 0 {
 			return &refusal{http.StatusMethodNotAllowed, "upload files with PUT"}

@@ -1,8 +1,8 @@
 // Package webdav serves the files of a cluster with WebDAV (RFC 4918), for file managers, rclone and
-// the like. Downloads, properties and locks come from golang.org/x/net/webdav. This package gives it
-// the files, with the permissions of the user, and corrects its answers where they would mislead
-// clients. It makes changes itself, so that a request that fails changes nothing.
-// Locks are kept in memory: they are known to this server only, and end with it.
+// the like. Downloads, properties and locks come from golang.org/x/net/webdav. This package gives
+// it the files, with the permissions of the user, and corrects its answers where they would mislead
+// clients. It makes changes itself, so that a request that fails changes nothing. Locks are kept in
+// memory: they are known to this server only, and end with it.
 package webdav
 
 import (
