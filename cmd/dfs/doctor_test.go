@@ -198,16 +198,16 @@ func TestDoctorJSON_IsAlwaysAList(t *testing.T) {
 }
 
 func TestMountPoints_AreReadFromMountinfo(t *testing.T) {
-	for line, want := range map[string]string{
-		`62 29 0:51 / /mnt/x rw,nosuid - fuse.dfs 127.0.0.1 rw,user_id=0`: "/mnt/x",
-		`62 29 0:51 / /mnt/a\040b rw - fuse.dfs a rw`:                     "/mnt/a b",
-		`62 29 0:51 / /mnt/y rw - fuse.sshfs a rw`:                        "",
-		`62 29 0:51 /`: "",
-		``:             "",
-	} {
-		if got, ok := mountPoint(line); got != want || ok != (want != "") {
-			t.Errorf("%q: %q, %v", line, got, ok)
-		}
+	defer func(old string) { mountinfo = old }(mountinfo)
+	mountinfo = t.TempDir() + "/mountinfo"
+	writeFile(t, mountinfo, `62 29 0:51 / /mnt/x rw,nosuid - fuse.dfs 127.0.0.1 rw,user_id=0
+62 29 0:51 / /mnt/a\040b rw - fuse.dfs a rw
+62 29 0:51 / /mnt/y rw - fuse.sshfs a rw
+62 29 0:51 /
+
+`)
+	if got, err := localMounts(); strings.Join(got, ",") != "/mnt/x,/mnt/a b" || err != nil {
+		t.Errorf("%q, %v", got, err)
 	}
 }
 

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -105,32 +103,13 @@ func filesystemName(magic int64) string {
 	return names[magic]
 }
 
-// mountinfo lists the mounts of this machine. Tests replace it.
-var mountinfo = "/proc/self/mountinfo"
-
 // localMounts returns the mount points of dfs on this machine.
 func localMounts() (list []string, err error) {
-	f, err := os.Open(mountinfo)
-	if err != nil {
-		return nil, fmt.Errorf("list the mounts: %w", err)
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		if dir, ok := mountPoint(lines.Text()); ok {
-			list = append(list, dir)
+	mounts, err := readMounts()
+	for _, m := range mounts {
+		if m.dfs {
+			list = append(list, m.dir)
 		}
 	}
-	return list, lines.Err()
-}
-
-// mountPoint returns the mount point in a line of mountinfo, see proc_pid_mountinfo(5). It returns
-// false if the line is not for a dfs mount.
-func mountPoint(line string) (string, bool) {
-	head, tail, ok := strings.Cut(line, " - ")
-	fields := strings.Fields(head)
-	if !ok || len(fields) < 5 || !strings.HasPrefix(tail, "fuse.dfs ") {
-		return "", false
-	}
-	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(fields[4]), true
+	return list, err
 }

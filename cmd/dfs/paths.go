@@ -45,8 +45,8 @@ func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 }
 
 // checkDir checks the name of a directory that a command is to change, before it asks the cluster.
-// A name that is empty or ends with a slash may come from an unset variable in a script, so it does
-// not mean the directory above.
+// A path from the root that is empty or ends with a slash may come from an unset variable in a
+// script, so it does not mean the directory above.
 func checkDir(arg string) error {
 	if local, err := locate(arg); err != nil || local != nil {
 		return err
@@ -177,6 +177,9 @@ func isBelow(name, dir string) bool {
 	return name == dir || strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/")
 }
 
+// mountinfo lists the mounts of this machine. Tests replace it.
+var mountinfo = "/proc/self/mountinfo"
+
 // readMounts returns all mounts of this machine.
 func readMounts() (list []mountLine, err error) {
 	f, err := os.Open(mountinfo)
@@ -190,8 +193,7 @@ func readMounts() (list []mountLine, err error) {
 	for lines.Scan() {
 		head, tail, _ := strings.Cut(lines.Text(), " - ")
 		if fields := strings.Fields(head); len(fields) >= 5 {
-			kind, _, _ := strings.Cut(tail, " ")
-			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]), kind == "fuse.dfs" || kind == "fuseblk.dfs"})
+			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]), strings.HasPrefix(tail, "fuse.dfs ")})
 		}
 	}
 	return list, lines.Err()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -39,6 +40,9 @@ func parseOptions(list []string, flags *pflag.FlagSet, sloppy bool) (fuseOptions
 			continue
 		}
 		if o.set(name) {
+			if on, _ := strconv.ParseBool(value); hasValue && !on { // allow_other=0 must not allow anybody
+				return o, fmt.Errorf("%w: mount option %q takes no value: write %s, or leave it out", config.ErrUsage, item, name)
+			}
 			continue
 		}
 		if name == "strictatime" || name == "norelatime" {

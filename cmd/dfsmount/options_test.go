@@ -119,3 +119,11 @@ func TestAtimeOptions_SelectWhichReadsAreRecorded(t *testing.T) {
 		}
 	}
 }
+
+func TestSwitchWithAValue_IsNotTakenForItsOpposite(t *testing.T) {
+	for _, option := range []string{"allow_other=0", "suid=no", "ro=false"} {
+		if _, err := parse(t, nil, "/x", "-o", option); !errors.Is(err, config.ErrUsage) {
+			t.Errorf("%s: %v", option, err)
+		}
+	}
+}
