@@ -165,7 +165,7 @@ const fuseHandle = 0x81
 // byNode opens an inode by its node id. The kernel must have it in memory.
 func (h *helperHello) byNode(open *fds, root int, node uint64) (int, error) {
 	b := make([]byte, 12)
-	for i, half := range []uint32{uint32(node >> 32), uint32(node), max(h.Generation, generation)} {
+	for i, half := range []uint32{uint32(node >> 32), uint32(node), h.Generation} {
 		binary.NativeEndian.PutUint32(b[4*i:], half)
 	}
 	fd, err := open.keep(unix.OpenByHandleAt(root, unix.NewFileHandle(fuseHandle, b), unix.O_PATH|unix.O_CLOEXEC))

@@ -67,7 +67,7 @@ func (e *replayer) start(dir string) error {
 	if err := unix.Stat(dir, &st); err != nil {
 		return fmt.Errorf("stat %s: %w", dir, err)
 	}
-	e.hello = helperHello{Mount: dir, Dev: st.Dev, Generation: generationOf(e.front.front.fs.Cluster())}
+	e.hello = helperHello{Mount: dir, Dev: st.Dev, Generation: e.front.front.generation}
 	e.loops.Go(func() { e.scanWatches(e.ctx, kernelDev(st.Dev)) })
 	e.loops.Go(func() { e.run(e.ctx) })
 	return nil

@@ -118,7 +118,7 @@ func fakeAttr(node uint64, t fs.FileType) *fs.Attr {
 
 // fill fills in the answer for a name. The kernel may not cache any of it.
 func (f *replayFront) fill(out *fuse.EntryOut, node uint64, a *fs.Attr) {
-	*out = fuse.EntryOut{NodeId: node, Generation: uint64(generationOf(f.front.fs.Cluster()))}
+	*out = fuse.EntryOut{NodeId: node, Generation: uint64(f.front.generation)}
 	fillAttr(&out.Attr, a)
 }
 
