@@ -96,9 +96,12 @@ func newNode(cfg Config) *Node {
 	return n
 }
 
-// advise adds to an error about damaged data what the operator can do.
+// advise adds to an error about stored data what the operator can do.
 func (n *Node) advise(err error) error {
-	if err == nil || !errors.Is(err, fs.ErrCorrupt) {
+	if e := fs.AsSystemError(err); e != nil && fs.CodeOf(err) == fs.CodeInternal { // errors with a code have their own advice
+		return e
+	}
+	if !errors.Is(err, fs.ErrCorrupt) {
 		return err
 	}
 	return fmt.Errorf("node %s must not serve from %s: %w; if the other nodes have a majority without it (see \"dfs doctor\"), "+

@@ -40,7 +40,7 @@ type Config struct {
 	// for demonstrations and tests.
 	MaxBytes uint64
 	// ValueLogFileBytes is the size of one value-log file. Space is freed one such file at a time.
-	// 0: 16 to 256 MiB, depending on the size of the disk.
+	// 0: 16 to 512 MiB, depending on the size of the disk.
 	ValueLogFileBytes int64
 
 	// ReclaimEvery is how often the reclaimer checks whether there is space to free; 0: 10 s.
@@ -124,8 +124,10 @@ func defaultValueLogFileBytes(diskBytes uint64) int64 {
 		return 64 << 20
 	case diskBytes < 4<<40:
 		return 128 << 20
+	case diskBytes < 12<<40:
+		return 256 << 20
 	}
-	return 256 << 20
+	return valueLogFileMax
 }
 
 // reserveMin returns the space that Badger needs in the worst case: for the rewritten half of a

@@ -1,11 +1,14 @@
 package badgerstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	iofs "io/fs"
+	"math"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -23,23 +26,43 @@ func statfs(dir string) (total, free uint64, err error) {
 	return st.Blocks * block, st.Bavail * block, nil
 }
 
-// checkOpenFiles logs a warning if the process may not open as many files as a full disk contains.
-// Badger keeps all of them open. If a compaction cannot open its new table, Badger continues
-// without that table.
-func checkOpenFiles(cfg Config, diskBytes uint64) {
-	var limit unix.Rlimit
-	need := diskBytes/uint64(cfg.ValueLogFileBytes) + 1024
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err == nil && limit.Cur < need {
-		cfg.Logger.Warn("the limit of open files is too low for a full disk; raise it (ulimit -n, LimitNOFILE)",
-			"limit", limit.Cur, "needed", need, "dir", cfg.Dir)
+// filesWithin returns how many files the store may have within a limit of the whole process.
+func filesWithin(limit uint64) uint64 { return limit - limit/8 }
+
+// checkFileLimits returns how many files the store may have. Badger keeps each of them open and
+// mapped, and cannot open a store that has more. It logs a warning for each limit that is too low for a
+// full disk.
+func checkFileLimits(cfg Config, diskBytes uint64) uint64 {
+	files := uint64(math.MaxUint32)
+	need := min(diskBytes, cmp.Or(cfg.MaxBytes, diskBytes)) / uint64(cfg.ValueLogFileBytes)
+	apply := func(setting string, limit uint64) {
+		if files = min(files, filesWithin(limit)); filesWithin(limit) < need {
+			cfg.Logger.Warn("a limit of this process is too low for the disk, which will count as full too early; raise the limit and restart the node",
+				"setting", setting, "limit", limit, "needed", 2*need, "dir", cfg.Dir)
+		}
 	}
+	var open unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &open); err == nil {
+		apply("ulimit -n, LimitNOFILE", open.Cur)
+	}
+	text, _ := os.ReadFile("/proc/sys/vm/max_map_count") // without it, the default applies
+	maps, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	if err != nil {
+		maps = mapCountDefault
+	}
+	apply("sysctl vm.max_map_count", maps)
+	return files
 }
+
+// mapCountDefault is Linux's default of vm.max_map_count.
+const mapCountDefault = 65530
 
 // diskUsage is the disk space that the files of a directory take. It counts allocated blocks, not
 // file lengths, because Badger's active files are sparse.
 type diskUsage struct {
-	all  uint64
-	vlog uint64 // value-log files only
+	files uint64 // their number
+	all   uint64
+	vlog  uint64 // value-log files only
 }
 
 // measureDir returns the disk usage of dir. Files may appear and disappear meanwhile. Badger's
@@ -49,7 +72,7 @@ func measureDir(dir string) (diskUsage, error) {
 	if err != nil {
 		return diskUsage{}, fmt.Errorf("measure the disk usage of %s: %w", dir, err)
 	}
-	var u diskUsage
+	u := diskUsage{files: uint64(len(list))}
 	for _, e := range list {
 		n, err := allocatedBytes(filepath.Join(dir, e.Name()))
 		if err != nil {

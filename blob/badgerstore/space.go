@@ -18,11 +18,14 @@ type space struct {
 	reserve uint64
 	shared  SharedDisk
 	max     uint64 // limit for the store's own files; 0: no limit
+	// filesMax limits the number of the store's files, which have about fileBytes each; 0: no limit.
+	filesMax, fileBytes uint64
 
 	mu       sync.Mutex
 	inFlight uint64 // admitted and not written yet
 	readOnly bool
 	used     uint64 // size of the store's files when last measured
+	files    uint64 // and their number
 	written  uint64 // written since then
 	at       time.Time
 }
@@ -85,6 +88,9 @@ func (s *space) stateLocked() (spaceState, error) {
 		r.total = min(total, s.max)
 		r.free = min(r.free, subtract(s.max, r.used))
 	}
+	if s.filesMax > 0 {
+		r.free = min(r.free, subtract(subtract(s.filesMax, s.files)*s.fileBytes, s.written))
+	}
 	r.free = subtract(r.free, s.inFlight)
 	stop := min(2*fs.BlobMax, r.total/16)
 	if s.readOnly {
@@ -106,7 +112,7 @@ func (s *space) remeasure(now time.Time) error {
 	if err != nil {
 		return err
 	}
-	s.used, s.written, s.at = u.all, 0, now
+	s.used, s.files, s.written, s.at = u.all, u.files, 0, now
 	return nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
@@ -95,14 +94,18 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	return s, nil
 }
 
-// openError converts an error that Badger returned when it was opened. It is either a system error
-// or damaged files.
+// openError converts an error that Badger returned when it was opened. It advises to remove the store
+// only if a check has proven damage.
 func (s *Store) openError(err error) error {
-	if _, ok := errors.AsType[syscall.Errno](err); ok {
-		return addSentinel(err)
+	if e := fs.AsSystemError(err); e != nil {
+		return addSentinel(e)
 	}
-	return fmt.Errorf("its files are damaged (%w); if the other nodes work, remove the directory %s and restart this node: "+
-		"it then copies its blobs from the other nodes: %w", err, s.cfg.Dir, fs.ErrCorrupt)
+	if errors.Is(err, fs.ErrCorrupt) {
+		return fmt.Errorf("its files are damaged (%w); if the other nodes work, and \"dfs fsck\" finds no data that only this node has, remove the directory %s "+
+			"and restart this node: it then copies its blobs from the other nodes", err, s.cfg.Dir)
+	}
+	return fmt.Errorf("%w; if you find no other cause, its files may be damaged: move the directory %s away and restart this node, which then copies its blobs "+
+		"from the other nodes, and keep the directory until \"dfs fsck\" finds no problem", err, s.cfg.Dir)
 }
 
 func newStore(cfg Config, lock *os.File) (*Store, error) {
@@ -123,7 +126,7 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 		return nil, fmt.Errorf("a reserve of %d MiB (--reserve) on the disk of %s is too small, at least %d MiB are needed: %w",
 			cfg.ReserveBytes>>20, cfg.Dir, (least+1<<20-1)>>20, fs.ErrInvalid)
 	}
-	checkOpenFiles(cfg, total)
+	filesMax := checkFileLimits(cfg, total)
 	dir := filepath.Join(cfg.Dir, badgerDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create %s: %w", dir, addSentinel(err))
@@ -131,7 +134,7 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 	closed, cancel := context.WithCancel(context.Background())
 	return &Store{
 		cfg: cfg, codec: codec, lock: lock, format: f,
-		space:   space{dir: dir, reserve: cfg.ReserveBytes, shared: cfg.Shared, max: cfg.MaxBytes},
+		space:   space{dir: dir, reserve: cfg.ReserveBytes, shared: cfg.Shared, max: cfg.MaxBytes, filesMax: filesMax, fileBytes: uint64(cfg.ValueLogFileBytes)},
 		staged:  stagedSet{ids: map[fs.BlobID]struct{}{}},
 		failure: newFailure(),
 		dirSync: dirSyncer{dir: dir},

@@ -67,12 +67,12 @@ func dataKeys(dir string, key []byte) (map[uint64]*pb.DataKey, error) {
 	defer func() { _ = manifest.Close() }() // it was only read
 	m, _, err := badger.ReplayManifestFile(manifest, 0, badger.DefaultOptions(dir))
 	if err != nil {
-		return nil, fmt.Errorf("check the tables: %w: %w", err, fs.ErrCorrupt)
+		return nil, fmt.Errorf("check the tables: %w", fs.Unreadable(err))
 	}
 	registry := &badger.KeyRegistry{} // has no keys
 	if len(key) > 0 {
 		if registry, err = badger.OpenKeyRegistry(badger.KeyRegistryOptions{Dir: dir, ReadOnly: true, EncryptionKey: key}); err != nil {
-			return nil, fmt.Errorf("read the keys of the tables: %w: %w", err, fs.ErrCorrupt)
+			return nil, fmt.Errorf("read the keys of the tables: %w", fs.Unreadable(err))
 		}
 	}
 	keys := map[uint64]*pb.DataKey{}
@@ -168,8 +168,16 @@ func catchPanics(path string, check func() error) (err error) {
 			err = fmt.Errorf("%v", p)
 		}
 		if err != nil {
-			err = fmt.Errorf("a Badger table is damaged (%s): %w: %w", path, err, fs.ErrCorrupt)
+			err = unreadable(path, err)
 		}
 	}()
 	return check()
+}
+
+// unreadable returns the error for tables that cannot be read.
+func unreadable(path string, err error) error {
+	if e := fs.AsSystemError(err); e != nil {
+		return fmt.Errorf("read a Badger table (%s): %w", path, e)
+	}
+	return fmt.Errorf("a Badger table is damaged (%s): %w: %w", path, err, fs.ErrCorrupt)
 }

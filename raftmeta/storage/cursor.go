@@ -2,6 +2,8 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
+	"math"
 
 	badger "github.com/dgraph-io/badger/v4"
 )
@@ -25,15 +27,53 @@ type cursor struct {
 	deleted *deletedRanges // nil: the cursor looks at each deleted key
 	key     []byte         // the key that skipKey has skipped last
 	steps   int            // how many entries of Badger it has read; for tests
+
+	check *readCheck
+	from  []byte // the key of the last seek; nil: the way from there is verified
+	err   error  // of the first verification that has failed
 }
 
 // newCursor returns a cursor for the keys with a prefix. The prefix lets Badger leave out most tables.
-func newCursor(txn *badger.Txn, prefix []byte, deleted *deletedRanges) *cursor {
+func newCursor(check *readCheck, txn *badger.Txn, prefix []byte, deleted *deletedRanges) *cursor {
 	o := badger.DefaultIteratorOptions
 	o.PrefetchValues = false // almost all values are stored in the tree, beside their keys
 	o.AllVersions = true
 	o.Prefix = prefix
-	return &cursor{it: txn.NewIterator(o), prefix: prefix, at: txn.ReadTs(), deleted: deleted}
+	return &cursor{it: txn.NewIterator(o), prefix: prefix, at: txn.ReadTs(), deleted: deleted, check: check}
+}
+
+// seek moves to the first key at or after key, which it keeps. The caller must call finish in the end.
+func (c *cursor) seek(key []byte) {
+	c.verify(nil)
+	c.from = key
+	c.it.Seek(key)
+}
+
+// verify checks that the cursor has missed nothing since the last seek, up to its position. end counts
+// instead if the cursor has gone beyond it, or has no position. It may be nil if there is a position.
+func (c *cursor) verify(end []byte) {
+	if c.from == nil || c.err != nil {
+		return
+	}
+	if end == nil || c.isBefore(end) {
+		item := c.it.Item()
+		c.err = c.check.scanned(c.from, c.at, item.Key(), item.Version())
+	} else {
+		c.err = c.check.scanned(c.from, c.at, end, math.MaxUint64)
+	}
+}
+
+// finish ends a scan of the keys before end, and returns its error. panicked and err are its result so far.
+func (c *cursor) finish(panicked any, err error, end []byte) error {
+	if panicked != nil && c.err == nil { // the position is unknown
+		c.err = c.check.scanned(c.from, c.at, end, math.MaxUint64)
+	}
+	if panicked != nil && c.err == nil {
+		panic(panicked) // damage does not explain it
+	}
+	c.verify(end)
+	err, c.from, c.err = cmp.Or(c.err, err), nil, nil
+	return err
 }
 
 // skipKey moves to the newest version of the next key, which may be deleted.
@@ -45,7 +85,7 @@ func (c *cursor) skipKey() {
 			return
 		}
 	}
-	c.it.Seek(keyAfter(c.key))
+	c.seek(keyAfter(c.key))
 }
 
 // skipDeleted moves on until it finds an existing key, and reports whether there is one before end.
@@ -56,14 +96,16 @@ func (c *cursor) skipDeleted(end []byte) bool {
 			skipped.from = c.it.Item().KeyCopy(nil)
 		}
 		if skipped.to = c.knownDeleted(); skipped.to != nil {
-			c.it.Seek(skipped.to)
+			c.seek(skipped.to)
 			continue
 		}
 		c.skipKey()
 		skipped.to = keyAfter(c.key)
 	}
 	if run >= deletedRunMin && c.deleted != nil {
-		c.deleted.add(skipped)
+		if c.verify(end); c.err == nil { // other readers rely on it at once
+			c.deleted.add(skipped)
+		}
 	}
 	return c.isBefore(end)
 }

@@ -28,8 +28,12 @@ func (s *StateDB) markDamaged(d *database, cause error) {
 	if d.damaged.Swap(true) || !d.opened.Load() {
 		return // already marked, or still in openDB, which returns an error
 	}
-	err := fmt.Errorf("the state on this node's disk is damaged (%v); nothing is lost: start the node again, and the state is rebuilt "+
-		"from the snapshot and the log: %w", cause, fs.ErrUnavailable)
+	what := "is damaged"
+	if e := fs.AsSystemError(cause); e != nil {
+		what, cause = "could not be written or read", e
+	}
+	err := fmt.Errorf("the state on this node's disk %s (%v); nothing is lost: start the node again, and the state is rebuilt "+
+		"from the snapshot and the log: %w", what, cause, fs.ErrUnavailable)
 	s.fail(errors.Join(err, s.writeDamaged(d)))
 }
 

@@ -28,6 +28,7 @@ const memtableBytesMax = 64 << 20
 type database struct {
 	db      *badger.DB
 	compact *compactors
+	check   *readCheck
 	name    string
 	opened  atomic.Bool // openDB has completed; see markDamaged
 	damaged atomic.Bool
@@ -63,6 +64,7 @@ func (s *StateDB) openDB(name string, verify time.Duration) (*database, error) {
 		return nil, fmt.Errorf("open the state %s: %w", name, err)
 	}
 	fitIndexCache(d.db)
+	d.check = &readCheck{tables.NewGuard(d.db), func(err error) { s.markDamaged(d, err) }}
 	d.compact = manageCompactors(d.db)
 	d.applied, d.size, err = d.readApplied()
 	d.needed.Store(d.applied.Index + 1)
@@ -77,7 +79,7 @@ func (s *StateDB) openDB(name string, verify time.Duration) (*database, error) {
 
 func (d *database) close() error {
 	d.compact.close()
-	return d.db.Close()
+	return errors.Join(d.check.close(), d.db.Close())
 }
 
 // readApplied returns what encodeApplied has encoded, and sets members. The size is 0 if an older
@@ -85,11 +87,11 @@ func (d *database) close() error {
 func (d *database) readApplied() (at Checkpoint, size int64, err error) {
 	txn := d.db.NewTransactionAt(math.MaxUint64, false)
 	defer txn.Discard()
-	b, err := getValue(txn, []byte(keyApplied))
+	b, err := getValue(d.check, txn, []byte(keyApplied))
 	if err != nil || b == nil {
 		return Checkpoint{}, 0, err
 	}
-	members, err := readMembers(txn)
+	members, err := readMembers(d.check, txn)
 	if err != nil {
 		return Checkpoint{}, 0, err
 	}

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"encoding/binary"
 
 	badger "github.com/dgraph-io/badger/v4"
 )
@@ -13,6 +14,7 @@ import (
 // It belongs to one transaction, which always sees the same state. Only one goroutine may use it.
 type emptyRanges struct {
 	txn    *badger.Txn
+	check  *readCheck
 	byKind map[byte]*emptyRange // by the first byte of the state machine's keys
 }
 
@@ -53,15 +55,20 @@ func (r *emptyRanges) missed(key []byte) {
 	if e.from != nil && e.hits < e.wait {
 		wait = 2 * e.wait // the last search did not pay
 	}
-	*e = emptyRange{from: bytes.Clone(key), to: r.next(key), wait: wait}
+	*e = emptyRange{wait: wait}
+	if to, err := r.next(key); err == nil { // otherwise the look-ups that meet the damage fail
+		e.from, e.to = bytes.Clone(key), to
+	}
 }
 
 // next returns the next Badger key of the same kind, or nil. It may have been deleted.
-func (r *emptyRanges) next(key []byte) []byte {
-	c := newCursor(r.txn, key[:2], nil)
+func (r *emptyRanges) next(key []byte) (next []byte, err error) {
+	c := newCursor(r.check, r.txn, key[:2], nil)
 	defer c.it.Close()
-	if c.it.Seek(keyAfter(key)); !c.it.Valid() {
-		return nil
+	nextKind := binary.BigEndian.AppendUint16(nil, binary.BigEndian.Uint16(key)+1)
+	defer func() { err = c.finish(recover(), err, nextKind) }()
+	if c.seek(keyAfter(key)); !c.it.Valid() {
+		return nil, nil
 	}
-	return c.it.Item().KeyCopy(nil)
+	return c.it.Item().KeyCopy(nil), nil
 }

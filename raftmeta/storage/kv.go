@@ -31,6 +31,7 @@ func stateKey(key []byte) []byte {
 // not match its checksum, after it has called onCorrupt. Only one goroutine may use it.
 type txnReader struct {
 	txn       *badger.Txn
+	check     *readCheck
 	recent    *recentValues
 	empty     *emptyRanges
 	deleted   *deletedRanges // may be nil
@@ -50,7 +51,7 @@ func (r *txnReader) Get(key []byte) ([]byte, error) {
 			return nil, nil
 		}
 		var err error
-		if stored, err = getStored(r.txn, k); err != nil {
+		if stored, err = getStored(r.check, r.txn, k); err != nil {
 			return nil, err
 		}
 		if stored == nil {
@@ -69,8 +70,8 @@ func (r *txnReader) Get(key []byte) ([]byte, error) {
 }
 
 // getValue returns a copy of the value of a Badger key, or nil if the key does not exist.
-func getValue(txn *badger.Txn, key []byte) ([]byte, error) {
-	stored, err := getStored(txn, key)
+func getValue(check *readCheck, txn *badger.Txn, key []byte) ([]byte, error) {
+	stored, err := getStored(check, txn, key)
 	if stored == nil || err != nil {
 		return nil, err
 	}
@@ -78,23 +79,21 @@ func getValue(txn *badger.Txn, key []byte) ([]byte, error) {
 }
 
 // getStored is getValue without verifying and removing the checksum.
-func getStored(txn *badger.Txn, key []byte) ([]byte, error) {
-	item, err := txn.Get(key)
-	if errors.Is(err, badger.ErrKeyNotFound) {
-		return nil, nil
-	}
-	if err != nil {
+func getStored(check *readCheck, txn *badger.Txn, key []byte) ([]byte, error) {
+	item, err := check.get(txn, key)
+	if item == nil || err != nil {
 		return nil, err
 	}
 	return item.ValueCopy(nil) // never nil
 }
 
-// Scan implements state.Reader.
-func (r *txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) error {
+// Scan implements state.Reader. After an error, fn may have missed keys or got old values.
+func (r *txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) (err error) {
 	begin, end := stateKey(from), stateKey(to)
 	c := r.takeCursor(commonPrefix(begin, end))
 	defer r.keepCursor(c)
-	for c.it.Seek(begin); c.skipDeleted(end); c.skipKey() {
+	defer func() { err = c.finish(recover(), err, end) }()
+	for c.seek(begin); c.skipDeleted(end); c.skipKey() {
 		item, more := c.it.Item(), true
 		err := item.Value(func(stored []byte) error {
 			value, err := decodeValue(item.Key(), stored)
@@ -120,7 +119,7 @@ func (r *txnReader) Scan(from, to []byte, fn func(key, value []byte) bool) error
 func (r *txnReader) takeCursor(prefix []byte) *cursor {
 	c := r.spare
 	if c == nil || !bytes.Equal(c.prefix, prefix) {
-		return newCursor(r.txn, prefix, r.deleted)
+		return newCursor(r.check, r.txn, prefix, r.deleted)
 	}
 	r.spare = nil
 	return c
@@ -175,7 +174,7 @@ type batchWriter struct {
 func newBatchWriter(d *database, from Checkpoint, to Position, size int64, members *Members, split func() error) *batchWriter {
 	d.recent.begin(to.Index)
 	old := d.db.NewTransactionAt(from.Index, false)
-	return &batchWriter{d: d, old: old, empty: emptyRanges{txn: old}, to: Checkpoint{to, from.StateChecksum},
+	return &batchWriter{d: d, old: old, empty: emptyRanges{txn: old, check: d.check}, to: Checkpoint{to, from.StateChecksum},
 		size: size, members: members, split: split}
 }
 
@@ -221,13 +220,13 @@ func (w *batchWriter) subtractOld(key, stored []byte) error {
 	if w.empty.contain(key) {
 		return nil
 	}
-	item, err := w.old.Get(key)
-	if errors.Is(err, badger.ErrKeyNotFound) {
-		w.empty.missed(key)
-		return nil
-	}
+	item, err := w.d.check.get(w.old, key)
 	if err != nil {
 		return err
+	}
+	if item == nil {
+		w.empty.missed(key)
+		return nil
 	}
 	return item.Value(subtract)
 }

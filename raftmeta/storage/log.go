@@ -93,7 +93,7 @@ func openLogFiles(dir string, c *Config) (*Log, error) {
 		return nil, errors.Join(fmt.Errorf("open the log: %w: %w", err, fs.ErrNoSpace), index.close()) // nothing is damaged
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open the log: %w: %w", err, fs.ErrCorrupt), index.close())
+		return nil, errors.Join(fmt.Errorf("open the log: %w", fs.Unreadable(err)), index.close())
 	}
 	l := &Log{wal: w, keys: c.Keys, syncedIndex: index, cache: newLogCache(cmp.Or(c.LogCacheBytes, logCacheBytes)), fail: c.Fail, disk: c.Disk, faults: c.Faults,
 		observeSync: c.synced, isLeader: c.IsLeader, opened: time.Now()}
@@ -168,14 +168,14 @@ func (l *Log) verifySome() (bytes int, more bool, err error) {
 }
 
 // VerifyRest verifies the entries for which there was no time when the log was opened, until ctx ends.
-// It reads about startBytes per second. Damage is reported to Config.Fail.
+// It reads about startBytes per second. Errors are reported to Config.Fail.
 func (l *Log) VerifyRest(ctx context.Context) {
 	for more := true; more; {
 		var bytes int
 		var err error
 		bytes, more, err = l.verifySome()
 		switch {
-		case errors.Is(err, fs.ErrCorrupt):
+		case errors.Is(err, fs.ErrCorrupt), fs.AsSystemError(err) != nil:
 			_ = l.setFailed(err, false)
 			return
 		case errors.Is(err, raft.ErrLogNotFound): // Raft has deleted the entry meanwhile
@@ -254,7 +254,7 @@ func (l *Log) read(index uint64, entry *raft.Log) error {
 	if gone := l.checkExists(index); gone != nil { // the entry was deleted, or the log closed, meanwhile
 		return gone
 	}
-	return fmt.Errorf("read log entry %d: %w: %w", index, err, fs.ErrCorrupt)
+	return fmt.Errorf("read log entry %d: %w", index, fs.Unreadable(err))
 }
 
 // decode reads an entry from raft-wal. It turns panics into errors, because raft-wal's decoder

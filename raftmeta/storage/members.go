@@ -38,12 +38,12 @@ func (m *Members) encode() []byte {
 }
 
 // readMembers returns nil if the database does not know the members. It has applied something.
-func readMembers(txn *badger.Txn) (*Members, error) {
+func readMembers(check *readCheck, txn *badger.Txn) (*Members, error) {
 	item, err := txn.Get([]byte(keyApplied))
 	if err != nil || item.UserMeta() == 0 {
 		return nil, err
 	}
-	b, err := getValue(txn, []byte(keyMembers))
+	b, err := getValue(check, txn, []byte(keyMembers))
 	if err != nil {
 		return nil, err
 	}

@@ -110,7 +110,7 @@ func (s *Store) checkVotes() error {
 func (s *Store) checkSnapshot(id string) error {
 	_, file, err := s.Snapshots.Open(id)
 	if err != nil {
-		return fmt.Errorf("open snapshot %s: %w: %w", id, err, fs.ErrCorrupt)
+		return fmt.Errorf("open snapshot %s: %w", id, fs.Unreadable(err))
 	}
 	return file.Close()
 }

@@ -101,7 +101,7 @@ func TestDelete_HidesOlderVersions(t *testing.T) {
 		}
 		for ts := uint64(1); ts <= 2*round+2; ts++ {
 			txn := db.NewTransactionAt(ts, false)
-			if got, err := getValue(txn, stateKey([]byte("k"))); err != nil || (got == nil) != (ts%2 == 0) {
+			if got, err := getValue(nil, txn, stateKey([]byte("k"))); err != nil || (got == nil) != (ts%2 == 0) {
 				t.Errorf("round %d, timestamp %d: got %q, %v", round, ts, got, err)
 			}
 			txn.Discard()

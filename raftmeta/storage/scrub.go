@@ -2,9 +2,11 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"os"
 	"time"
 
+	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/fs/tables"
 )
@@ -66,10 +68,15 @@ func (s *StateDB) scrubTable(ctx context.Context, of *database, file string, lim
 	if err := s.readSlowly(ctx, file, limit); err != nil {
 		return err
 	}
-	if err = tables.VerifyFile(d.db, file); err != nil {
+	err = tables.VerifyFile(d.db, file)
+	if errors.Is(err, fs.ErrCorrupt) {
 		s.markDamaged(d, err)
+		return err
 	}
-	return err
+	if err != nil {
+		s.logger.Warn("a table of the state cannot be verified in this pass", "err", err)
+	}
+	return nil
 }
 
 // readSlowly reads a file into the kernel's page cache, where VerifyFile finds it. The

@@ -38,7 +38,7 @@ func (s *StateDB) Read() (*Snapshot, error) {
 		return nil, err
 	}
 	txn := d.db.NewTransactionAt(at.Index, false)
-	r := &txnReader{txn: txn, deleted: &d.deleted, recent: d.recent, empty: &emptyRanges{txn: txn}, onCorrupt: func(err error) { s.markDamaged(d, err) }}
+	r := &txnReader{txn: txn, check: d.check, deleted: &d.deleted, recent: d.recent, empty: &emptyRanges{txn: txn, check: d.check}, onCorrupt: d.check.onCorrupt}
 	return &Snapshot{state.NewView(r), at, s, d, s.size.Load(), r}, nil
 }
 

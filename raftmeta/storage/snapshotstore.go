@@ -103,20 +103,28 @@ func (s *SnapshotStore) Verify() error {
 // from older versions of dfs have no checksum.
 func (s *SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	list, listErr := s.FileSnapshotStore.List()
-	paths, err := filepath.Glob(s.checksumFile("*")) // not by the ids in list, which may be damaged
-	for _, path := range paths {
-		id := filepath.Base(filepath.Dir(path))
-		sum, sumErr := s.checksum(id)
-		want, wantErr := os.ReadFile(path)
-		switch readErr := errors.Join(sumErr, wantErr); {
-		case errors.Is(readErr, iofs.ErrNotExist): // the snapshot was deleted meanwhile
-		case readErr != nil:
-			err = errors.Join(err, readErr)
-		case string(want) != string(sum):
-			err = errors.Join(err, fmt.Errorf("the description of snapshot %s is damaged: %w", id, fs.ErrCorrupt))
+	dirs, err := os.ReadDir(s.dir) // not by the ids in list: they may be damaged, and Raft omits what it cannot read
+	for _, dir := range dirs {
+		if dir.IsDir() {
+			err = errors.Join(err, s.verifyDescription(dir.Name()))
 		}
 	}
 	return list, errors.Join(listErr, err)
+}
+
+func (s *SnapshotStore) verifyDescription(id string) error {
+	var want []byte
+	sum, err := s.checksum(id)
+	if err == nil {
+		want, err = os.ReadFile(s.checksumFile(id))
+	}
+	switch {
+	case errors.Is(err, iofs.ErrNotExist): // it has no checksum, or was deleted meanwhile
+		return nil
+	case err == nil && string(want) != string(sum):
+		return fmt.Errorf("the description of snapshot %s is damaged: %w", id, fs.ErrCorrupt)
+	}
+	return err
 }
 
 // checksum returns the checksum of a snapshot's description.

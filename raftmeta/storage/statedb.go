@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"dfs/fs"
@@ -67,7 +68,12 @@ func openStateDB(dir string, c *Config) (s *StateDB, fresh bool, err error) {
 		return nil, false, err
 	}
 	if cur != nil {
-		if s.live, err = s.reopen(cur); err != nil {
+		s.live, err = s.reopen(cur)
+		// A new state avoids bad sectors, and may need less space. Other limits would stop it, too.
+		if e := fs.AsSystemError(err); e != nil && e.Errno != syscall.EIO && e.Errno != syscall.ENOSPC {
+			return nil, false, e
+		}
+		if err != nil {
 			s.logger.Warn("the state is incomplete, damaged, or was written before encryption was switched on: it is rebuilt from the snapshot and the log",
 				"phase", cur.Phase, "err", err)
 		}

@@ -40,7 +40,7 @@ func openSyncedIndex(path string) (*syncedIndex, uint64, error) {
 	}
 	var b [syncedIndexSize]byte
 	if _, err := f.ReadAt(b[:], 0); err != nil {
-		return nil, 0, errors.Join(fmt.Errorf("read %s: %w", path, dfs.ErrCorrupt), err, f.Close())
+		return nil, 0, errors.Join(fmt.Errorf("read %s: %w", path, dfs.Unreadable(err)), f.Close())
 	}
 	if crc32.Checksum(b[:8], castagnoli()) != binary.BigEndian.Uint32(b[8:]) {
 		return nil, 0, errors.Join(fmt.Errorf("read %s: %w", path, dfs.ErrCorrupt), f.Close())

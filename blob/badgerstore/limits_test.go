@@ -1,0 +1,66 @@
+package badgerstore
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/blob"
+	"dfs/fs"
+)
+
+func TestOpen_WithoutDescriptorsCallsNothingDamaged(t *testing.T) {
+	const vlogs, size = 20, 4096
+	cfg := testConfig(t, t.TempDir())
+	var blobs []*blob.Blob
+	for session := range uint64(vlogs) { // each start adds a value-log file
+		s := openStore(t, cfg)
+		blobs = append(blobs, fill(t, s, session+1, 1, size)...)
+		closeStore(t, s)
+	}
+	var old syscall.Rlimit
+	open, err := os.ReadDir("/proc/self/fd")
+	if err = errors.Join(err, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old)); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: uint64(len(open) + vlogs), Max: old.Max}); err != nil {
+		t.Fatal(err)
+	}
+	_, err = Open(t.Context(), cfg)
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(err, syscall.EMFILE) || errors.Is(err, fs.ErrCorrupt) || strings.Contains(err.Error(), "move the directory") {
+		t.Errorf("got %v", err)
+	}
+	s := openStore(t, cfg)
+	checkAll(t, s, blobs, size, all)
+}
+
+func TestDefaultLimits_AreEnoughForADiskOf24TiB(t *testing.T) {
+	for _, disk := range []uint64{1 << 40, 12<<40 - 1, 16 << 40, 24 << 40} {
+		if files := disk / uint64(defaultValueLogFileBytes(disk)); files > filesWithin(mapCountDefault) {
+			t.Errorf("a disk of %d GiB has %d files", disk>>30, files)
+		}
+	}
+}
+
+func TestSpace_IsFullBeforeTheStoreHasTooManyFiles(t *testing.T) {
+	s := &space{dir: t.TempDir(), shared: unsharedDisk{}, filesMax: 3, fileBytes: 16 << 20}
+	for files := range 3 {
+		if err := s.admit(fs.BlobMax); err != nil {
+			t.Fatalf("with %d files: %v", files, err)
+		}
+		s.release(fs.BlobMax, true)
+		f, err := os.CreateTemp(s.dir, "*.vlog")
+		if err = errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		s.expire()
+	}
+	if err := s.admit(fs.BlobMax); !errors.Is(err, fs.ErrNoSpace) {
+		t.Errorf("got %v, want %v", err, fs.ErrNoSpace)
+	}
+}

@@ -1,0 +1,144 @@
+package tables
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/binary"
+	"errors"
+	"os"
+	"sort"
+	"sync"
+
+	"github.com/dgraph-io/badger/v4/fb"
+	"github.com/dgraph-io/badger/v4/pb"
+	"github.com/dgraph-io/badger/v4/y"
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+)
+
+// blocks verifies single blocks of a table that is not compressed. Badger's package table can only verify
+// all of them. A table file consists of:
+//
+//	blocks    each: entries, checksum, length of the checksum
+//	index     the first key, the position and the length of each block, and a Bloom filter of the keys
+//	footer    length of the index, its checksum, length of the checksum
+//
+// If the table is encrypted, so are the index and each block, and their initialization vector follows them.
+// The methods may panic if the file is damaged; see catchPanics.
+type blocks struct {
+	file   []byte         // mapped
+	cipher cipher.Block   // nil: the table is not encrypted
+	index  *fb.TableIndex // in file, unless that is encrypted
+	count  int            // of blocks
+	filter filter
+}
+
+// openBlocks maps a table, and verifies its index.
+func openBlocks(path string, key *pb.DataKey) (b *blocks, err error) {
+	b = &blocks{}
+	if key != nil {
+		if b.cipher, err = aes.NewCipher(key.GetData()); err != nil {
+			return nil, err
+		}
+	}
+	if b.file, err = mapFile(path); err != nil {
+		return nil, unreadable(path, err)
+	}
+	if err := catchPanics(path, b.readIndex); err != nil {
+		return nil, errors.Join(err, b.close())
+	}
+	return b, nil
+}
+
+func mapFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	return unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
+}
+
+func (b *blocks) close() error { return unix.Munmap(b.file) }
+
+func (b *blocks) readIndex() error {
+	rest, sum := cutLast(b.file)
+	_, index := cutLast(rest)
+	if err := verifySum(index, sum); err != nil {
+		return err
+	}
+	b.index = fb.GetRootAsTableIndex(b.decrypt(nil, index), 0)
+	b.count, b.filter = b.index.OffsetsLength(), newFilter(b.index.BloomFilterBytes())
+	return nil
+}
+
+// cutLast splits data that ends with a field and the length of that field.
+func cutLast(data []byte) (rest, field []byte) {
+	end := len(data) - 4
+	begin := end - int(binary.BigEndian.Uint32(data[end:]))
+	return data[:begin], data[begin:end]
+}
+
+func verifySum(data, encoded []byte) error {
+	var sum pb.Checksum
+	if err := proto.Unmarshal(encoded, &sum); err != nil {
+		return err
+	}
+	return y.VerifyChecksum(data, &sum)
+}
+
+// decrypt returns data itself if the table is not encrypted. Otherwise it uses the space of buf.
+func (b *blocks) decrypt(buf, data []byte) []byte {
+	if b.cipher == nil {
+		return data
+	}
+	n := len(data) - aes.BlockSize
+	buf = append(buf[:0], data[:n]...)
+	cipher.NewCTR(b.cipher, data[n:]).XORKeyStream(buf, buf)
+	return buf
+}
+
+// plainBlock has the space for one decrypted block of the usual size.
+type plainBlock [8 << 10]byte
+
+var plainBlocks = sync.Pool{New: func() any { return new(plainBlock) }}
+
+// verify verifies the block in which the key from would be, and the following ones that begin at or before
+// the key to, but no more than limit. The keys have timestamps.
+//
+// A damaged index may lead Badger to the wrong block. So verify compares what the index says about these
+// blocks, and about the next one, with the blocks themselves.
+func (b *blocks) verify(from, to []byte, limit int) error {
+	var block fb.BlockOffset
+	beginsAfter := func(i int, key []byte) bool {
+		b.index.Offsets(&block, i)
+		return y.CompareKeys(block.KeyBytes(), key) > 0
+	}
+	buf := plainBlocks.Get().(*plainBlock)
+	defer plainBlocks.Put(buf)
+	first := max(sort.Search(b.count, func(i int) bool { return beginsAfter(i, from) })-1, 0)
+	for i, next := first, uint32(0); i < b.count && i-first < limit; i++ {
+		beyond := beginsAfter(i, to)
+		data := b.file[block.Offset():][:block.Len()]
+		if (i == 0 || i > first) && block.Offset() != next || b.cipher == nil && !bytes.Equal(firstKey(data), block.KeyBytes()) {
+			return errIndex
+		}
+		if beyond {
+			break
+		}
+		if err := verifySum(cutLast(b.decrypt(buf[:], data))); err != nil {
+			return err
+		}
+		next = block.Offset() + block.Len()
+	}
+	return nil
+}
+
+// firstKey returns the key of the first entry in a block. An entry begins with the length of the prefix that
+// it shares with that key, and the length of the rest.
+func firstKey(block []byte) []byte { return block[4:][:binary.NativeEndian.Uint16(block[2:])] }
