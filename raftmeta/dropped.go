@@ -1,15 +1,18 @@
 package raftmeta
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/durable"
+	"dfs/fs/retry"
 )
 
 // droppedFile exists in the directory of the state databases if the cluster has dropped changes that this
@@ -55,6 +58,22 @@ func (n *Node) keepDropped(cause error) {
 		err = durable.WriteFile(n.droppedPath(), text, 0o600)
 	}
 	n.fail(errors.Join(e, err))
+}
+
+// agreedPause is the time between two checks of WaitAgreed.
+const agreedPause = 100 * time.Millisecond
+
+// WaitAgreed returns nil when this node knows that its cluster has all changes that the node had applied
+// before it was opened. Until then the node must delete nothing because of what other nodes say.
+func (n *Node) WaitAgreed(ctx context.Context) error {
+	// Raft begins without a commit index. It gets one from a leader whose message has passed the checks of
+	// package consensus, or when it leads.
+	for n.store.History.Applied().Last.Index > 0 && n.raft.Load().CommitIndex() == 0 || n.ctx.Err() != nil {
+		if err := retry.Sleep(ctx, agreedPause); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkDropped returns the error with which keepDropped has stopped the node before, if it has.

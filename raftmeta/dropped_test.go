@@ -1,6 +1,7 @@
 package raftmeta
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -67,15 +68,23 @@ func (c *testCluster) mustHave(name string) {
 	}
 }
 
+// mustElectNobody watches two nodes for many rounds of elections.
+func (c *testCluster) mustElectNobody(a, b *Node) {
+	c.t.Helper()
+	end := time.Now().Add(10 * fast.Heartbeat)
+	c.eventually("the rounds are over", func() bool {
+		if a.isRaftLeader() || b.isRaftLeader() {
+			c.t.Fatal("the old copy has elected a leader")
+		}
+		return time.Now().After(end)
+	})
+}
+
 func TestRestoredVoter_ElectsNoLeaderThatLacksCommittedEntries(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.forget(c.session(), false)
 	n2, n3 := c.start("n2"), c.start("n3")
-	for end := time.Now().Add(10 * fast.Heartbeat); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if n2.isRaftLeader() || n3.isRaftLeader() {
-			t.Fatal("the old copy has elected a leader")
-		}
-	}
+	c.mustElectNobody(n2, n3)
 	if !n2.Restored() || n3.Restored() {
 		t.Errorf("restored: n2 %v, n3 %v", n2.Restored(), n3.Restored())
 	}
@@ -87,6 +96,25 @@ func TestRestoredVoter_ElectsNoLeaderThatLacksCommittedEntries(t *testing.T) {
 	c.stop("n2")
 	c.start("n2")
 	c.mustHave("acked9") // n2 votes again
+}
+
+// Such a copy does not even know who the voters are.
+func TestRestoredVoter_WithoutALogDoesNotVote(t *testing.T) {
+	c := newCluster(t, 0, nil)
+	var servers []fs.NodeInfo
+	for i := range 3 {
+		c.start(nodeID(i))
+		servers = append(servers, c.info(nodeID(i), ""))
+	}
+	empty := c.backUp("n2")
+	if err := c.node("n1").Bootstrap(servers, testInit()); err != nil {
+		t.Fatal(err)
+	}
+	c.forget(c.session(), false)
+	c.restore("n2", empty, false)
+	c.mustElectNobody(c.start("n2"), c.start("n3"))
+	c.start("n1")
+	c.mustHave("acked9")
 }
 
 func TestRestoredVoters_ElectALeaderWhenAllAnswer(t *testing.T) {
@@ -146,8 +174,16 @@ func TestDroppedEntries_TheNodeThatHasThemKeepsThem(t *testing.T) {
 				c.start(id)
 				c.leader()
 			}
-			if err := c.stopped(c.start("n1")); !isDropped(err) || errors.Is(err, fs.ErrCorrupt) {
+			n1 := c.start("n1")
+			agreed := make(chan error, 1)
+			ctx, cancel := context.WithCancel(c.ctx())
+			go func() { agreed <- n1.WaitAgreed(ctx) }()
+			err := c.stopped(n1)
+			if cancel(); !isDropped(err) || errors.Is(err, fs.ErrCorrupt) {
 				t.Fatalf("n1 has stopped with %v", err)
+			}
+			if <-agreed == nil {
+				t.Error("n1 has agreed with the cluster, so it may have deleted blobs")
 			}
 			c.stop("n1")
 			if _, err := c.open("n1"); !isDropped(err) {

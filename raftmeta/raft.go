@@ -102,6 +102,9 @@ func (n *Node) Bootstrap(servers []fs.NodeInfo, init command.Init) error {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	n.store.Log.SetRaftRunning(false)
+	if err := n.store.Log.Adopt(); err != nil { // even a copy has forgotten nothing of a new cluster
+		return fmt.Errorf("bootstrap: %w", err)
+	}
 	first := &firstEntries{n.store.Log, command.EncodeBatch(command.Batch{command.Encode(&init), command.Encode(&command.EnableQuotas{}),
 		command.Encode(&command.RaiseLevel{Level: n.cfg.newestLevel()})})}
 	if err := raft.BootstrapCluster(n.raftConfig(), first, n.store.Log, n.store.Snapshots, n.adapter, configuration); err != nil {

@@ -129,6 +129,9 @@ If a node finds that the cluster lacks changes that were committed, it stops and
   * The cluster's. Start the node with an empty data directory, and empty disks for --store. Keep the
     old ones until you are sure that nothing is missing.
 
+If several nodes have stopped like this, choose the history of one, and give the others empty data
+directories.
+
 LOST MAJORITY
 If most voters are lost for good, including their disks, nothing can be changed any more, and no
 node can be removed. "dfs recover" lets the cluster continue with what the best of the remaining

@@ -27,6 +27,9 @@ type restored struct {
 	ends map[raft.ServerID]fs.LogEnd
 }
 
+// foundingTerm is the term of the entries with which a cluster is formed, before it has had a leader.
+const foundingTerm = 1
+
 func (r *restored) applies() bool { return r.log != nil && r.log.Restored() }
 
 // saw records the end of a candidate's log.
@@ -48,6 +51,9 @@ func (r *restored) supports(index, term uint64) bool {
 		return true
 	}
 	voters := r.voters()
+	if len(voters) == 0 {
+		return term <= foundingTerm // the copy is from before the node had a log, and does not know the voters
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range voters {

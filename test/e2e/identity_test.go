@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/fs"
 	"dfs/test/harness"
 )
 
@@ -40,7 +41,7 @@ func waitAddresses(t *testing.T, c *harness.Cluster) {
 
 func TestNewAddresses_TheNodesFindEachOther(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, 3)
+	c := harness.StartCluster(t, 3, "--no-read-lease")
 	m := c.Mount()
 	sums := writeFiles(m, 3)
 	m.Unmount()
@@ -144,6 +145,84 @@ func TestDroppedChanges_DoctorTellsAndTheOperatorGetsThemBack(t *testing.T) {
 	n1.Restart()
 	harness.Eventually(t, time.Minute, func() error { return votes(c, n1, 3) })
 	if got := c.Mount().Sh(time.Minute, "sha256sum f*"); got != sums {
+		t.Errorf("the files were\n%snow they are\n%s", sums, got)
+	}
+}
+
+// Each node's log then names the addresses of the other cluster's nodes, which have the same names.
+func TestTwoClusters_StayApartWhenTheyExchangeTheirAddresses(t *testing.T) {
+	t.Parallel()
+	clusters := []*harness.Cluster{harness.StartCluster(t, 3), harness.StartCluster(t, 3)}
+	var sums []string
+	for _, c := range clusters {
+		m := c.Mount()
+		sums = append(sums, writeFiles(m, 3))
+		m.Unmount()
+		killNodes(c)
+	}
+	for i, n := range clusters[0].Nodes {
+		n.SwapAddresses(clusters[1].Nodes[i])
+	}
+	for _, c := range clusters {
+		for _, n := range c.Nodes {
+			n.Restart()
+		}
+	}
+	for i, c := range clusters {
+		waitAddresses(t, c)
+		if got := c.Mount().Sh(time.Minute, "sha256sum f*"); got != sums[i] {
+			t.Errorf("the files were\n%snow they are\n%s", sums[i], got)
+		}
+		harness.Eventually(t, time.Minute, func() error { return dfs(c, c.Addrs(), 0, []string{"no problems"}, "fsck") })
+	}
+}
+
+// The nodes of both clusters have the same name, and their blobs the same ids.
+func TestBlobsOfAnotherCluster_AreNeitherUsedNorDeleted(t *testing.T) {
+	t.Parallel()
+	own, other := harness.StartCluster(t, 1, "--garbage-grace", "0s"), harness.StartCluster(t, 1)
+	n, foreign := own.Nodes[0], other.Nodes[0]
+	m := other.Mount()
+	sums := writeFiles(m, 3)
+	m.Unmount()
+	foreign.Stop(time.Minute)
+	rename := func(from, to string) {
+		t.Helper()
+		if err := os.Rename(from, to); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	n.Stop(time.Minute)
+	n.Flags = []string{"--store", foreign.Data}
+	n.Restart()
+	awaitDisk(t, own, n, foreign.Data, "is refused", func(d fs.DiskStatus) bool {
+		return d.State == fs.DiskFailed && strings.Contains(d.Error, "cluster")
+	})
+	n.Stop(time.Minute)
+	n.Flags = nil
+
+	blobs, foreignBlobs := filepath.Join(n.Data, "blobs"), filepath.Join(foreign.Data, "blobs")
+	rename(blobs, blobs+".own")
+	rename(foreignBlobs, blobs)
+	n.Restart()
+	if code := n.Wait(time.Minute); code != 1 || !n.Logged("belongs to cluster") {
+		t.Errorf("with the blobs of another cluster the node has ended with code %d:\n%s", code, n.Tail(5))
+	}
+
+	rename(filepath.Join(n.Data, "meta"), filepath.Join(n.Data, "meta.own"))
+	n.Restart()
+	harness.Eventually(t, time.Minute, func() error {
+		if !n.Logged("it forms no new cluster") {
+			return errors.New("without metadata the node does not wait for the cluster of its blobs")
+		}
+		return dfs(own, n.RPC, 1, []string{"belongs to no cluster"}, "doctor")
+	})
+	n.Stop(time.Minute)
+
+	rename(blobs, foreignBlobs)
+	foreign.Restart()
+	if got := other.Mount().Sh(time.Minute, "sha256sum f*"); got != sums {
 		t.Errorf("the files were\n%snow they are\n%s", sums, got)
 	}
 }

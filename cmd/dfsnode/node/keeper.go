@@ -30,8 +30,11 @@ const (
 )
 
 // runKeeper runs the keeper, which commits, repairs and deletes blobs, until ctx ends. It first
-// waits until the node has the cluster's configuration.
+// waits until the node agrees with its cluster, and has the cluster's configuration.
 func (n *Node) runKeeper(ctx context.Context) (err error) {
+	if err := n.meta.WaitAgreed(ctx); err != nil {
+		return err
+	}
 	config, err := n.waitConfig(ctx)
 	if err != nil {
 		return err
