@@ -83,6 +83,11 @@ func (a *admin) checkFiles(ctx context.Context, c *metarpc.Client, credentials *
 	}
 	dialer := cluster.NewDialer(cluster.DialerConfig{Insecure: a.Insecure, TLS: credentials})
 	defer func() { err = errors.Join(err, dialer.Close()) }()
+	if s.Cluster != "" { // another cluster's node may have a member's address by now
+		if err := dialer.SetCluster(s.Cluster); err != nil {
+			return nil, err
+		}
+	}
 	p := newProgress(stderr, "", -1)
 	p.units = count
 	cfg := fsck.Config{Metadata: c, Total: s.Blobs.Count, Patience: fsckPatience, Progress: func(step string, done, all uint64) {
@@ -192,6 +197,9 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 		for _, name := range r.Metadata.Snapshots {
 			line("    %q", name)
 		}
+	}
+	if r.Lost+r.OnlyOnSilentNodes > fs.LostBlobsMax || max(len(r.Metadata.Files), len(r.Metadata.SnapshotFiles)) == fs.LostFilesMax {
+		line("These are only the first such files. After you have restored or removed them, this command names the next ones.")
 	}
 	if r.Clean() {
 		line("no problems")

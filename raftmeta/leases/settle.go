@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"dfs/fs"
 )
 
@@ -19,31 +21,37 @@ const settleSize = 4096
 // still be uncommitted. So the next round recalls those. Each round commits at least one transaction of a
 // session's journal, and in the end the data of files.
 func (m *Manager) Settle(ctx context.Context) error {
-	for range fs.JournalMax + 2 {
-		if more, err := m.recallExclusive(ctx); err != nil || !more {
-			return err
-		}
-	}
-	return nil // the rest was changed after the call
-}
-
-// recallExclusive recalls the exclusive leases of all sessions, and reports whether there were any.
-func (m *Manager) recallExclusive(ctx context.Context) (found bool, err error) {
 	var live []fs.SessionID
 	if err := m.do(func() error { live = slices.Collect(maps.Keys(m.sessions)); return nil }); err != nil {
-		return false, err
+		return err
 	}
+	all, ctx := errgroup.WithContext(ctx)
 	for _, s := range live {
+		all.Go(func() error { return m.settleSession(ctx, s) })
+	}
+	return all.Wait()
+}
+
+// settleSession recalls each lease of a session at most once. If the session has acquired it again, that
+// is for later changes, and a program that writes all the time would make each round wait.
+func (m *Manager) settleSession(ctx context.Context, s fs.SessionID) error {
+	recalled := map[fs.Ino]bool{}
+	for range fs.JournalMax + 2 {
 		var held []fs.Ino
 		if err := m.do(func() error { held = m.table.Exclusive(s); return nil }); err != nil {
-			return false, err
+			return err
 		}
-		found = found || len(held) > 0
+		if held = slices.DeleteFunc(held, func(ino fs.Ino) bool { return recalled[ino] }); len(held) == 0 {
+			return nil
+		}
+		for _, ino := range held {
+			recalled[ino] = true
+		}
 		for part := range slices.Chunk(held, settleSize) {
 			if _, err := m.Read(ctx, 0, fs.LeaseNone, part...); err != nil {
-				return false, err
+				return err
 			}
 		}
 	}
-	return found, nil
+	return nil // the rest was changed after the call
 }

@@ -162,3 +162,21 @@ func TestBackup_NeedsNoDataOfSnapshotsAndOrphans(t *testing.T) {
 	fresh.restore(d.Repository, "")
 	requireEqual(t, fresh.list(), w.list())
 }
+
+func TestCommandsOfRoot_LeaveThePlaceToItsOwner(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give files to other users")
+	}
+	w, d := newWorld(t), openDir(t)
+	w.write(w.fs.Root(), "f", 0o644, 0, make([]byte, 100_000))
+	w.check(errors.Join(os.Mkdir(d.path, 0o700), os.Chown(d.path, 7, 8)))
+	create(t, d, w, 1)
+	flipBit(t, blobFiles(t, d)[0])
+	verify(t, d, "")
+	w.check(filepath.Walk(d.path, func(path string, info os.FileInfo, err error) error {
+		if err == nil && info.Sys().(*syscall.Stat_t).Uid != 7 {
+			t.Errorf("%s belongs to another user", path)
+		}
+		return err
+	}))
+}

@@ -47,10 +47,14 @@ func (d dir) put(_ context.Context, name string, content io.ReadSeeker) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path+tempSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err := os.Remove(path + tempSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	f, err := os.OpenFile(path+tempSuffix, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
+	d.giveToOwner(f, name)
 	_, err = io.Copy(f, content)
 	if err == nil {
 		err = f.Sync()
@@ -62,6 +66,25 @@ func (d dir) put(_ context.Context, name string, content io.ReadSeeker) error {
 		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(f.Name()))
 	}
 	return nil
+}
+
+// giveToOwner gives a new file, and the directories above it, to the owner of d. Otherwise one command
+// of root would lock out the service that makes the regular backups.
+func (d dir) giveToOwner(f *os.File, name string) {
+	var top unix.Stat_t
+	if os.Geteuid() != 0 || unix.Stat(string(d), &top) != nil || top.Uid == 0 {
+		return
+	}
+	// Errors do not matter: some filesystems have no owners, or take root for another user.
+	_ = f.Chown(int(top.Uid), int(top.Gid))
+	root, err := os.OpenRoot(string(d))
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	for above := filepath.Dir(name); above != "."; above = filepath.Dir(above) {
+		_ = root.Lchown(above, int(top.Uid), int(top.Gid))
+	}
 }
 
 func (d dir) get(_ context.Context, name string) (io.ReadCloser, error) { return os.Open(d.in(name)) }

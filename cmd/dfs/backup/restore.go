@@ -205,8 +205,8 @@ func (r *restoration) CopyData(ctx context.Context, a *fs.Attr, h *vfs.Handle, n
 		for i := range l.Extents {
 			x := &l.Extents[i]
 			data, err := r.blobs.read(ctx, x, l.Blobs)
-			if err != nil && !isDamage(err) {
-				return err // the backup may be intact, so no file is left incomplete for this
+			if err != nil && !isDamage(err) && r.part != nil {
+				return err // the backup may be intact, and a part is easy to restore again
 			}
 			if err != nil {
 				if !damaged {

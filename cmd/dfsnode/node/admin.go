@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -116,8 +117,12 @@ func (a nodeAuditor) catchUp(ctx context.Context) error {
 	return a.n.catalog.Local.Reach(ctx, index)
 }
 
-// flushTimeout bounds how long a dump waits for mounts that have much to flush, or that hang.
-const flushTimeout = 5 * time.Minute
+const (
+	// flushTimeout bounds how long a dump waits for mounts that have much to flush, or that hang.
+	flushTimeout = 10 * time.Minute
+	// flushAttemptTimeout is long, because each attempt waits for what was written during the last one.
+	flushAttemptTimeout = 2 * time.Minute
+)
 
 // flushMounts does nothing while the leader may run an older version. The dump has the feature level, so
 // its reader can tell.
@@ -132,7 +137,12 @@ func (a nodeAuditor) flushMounts(ctx context.Context) error {
 			peers = append(peers, s.Nodes[i].Addr)
 		}
 	}
-	return a.n.atLeaderOf(peers, flushTimeout, func(c *metarpc.Client) error { return c.FlushMounts(ctx) })
+	c, err := metarpc.NewClient(metarpc.Config{Peers: peers, OpTimeout: flushTimeout, AttemptTimeout: flushAttemptTimeout, Logger: a.n.log,
+		Dial: func(addr string) (grpc.ClientConnInterface, error) { return a.n.transport.DialGRPC(addr) }})
+	if err != nil {
+		return err
+	}
+	return errors.Join(c.FlushMounts(ctx), c.Close())
 }
 
 // keeperCounts returns what the keeper has done. All counts are zero before the node is a member.
