@@ -16,10 +16,10 @@ type Auditor interface {
 	// blobs, of which there may be LostBlobsMax. It calls progress from time to time with the share
 	// of the work that is done, 0 … 1.
 	CheckMetadata(ctx context.Context, lost []BlobID, progress func(share float64)) (*MetadataReport, error)
-	// DumpMetadata writes all metadata as it is at one log index, with everything that programs
-	// on any mount have written before the call. The format is that of package raftmeta/storage. It
-	// contains checksums: without an error, the dump is complete. ErrAccess: the caller's certificate
-	// allows only a subtree.
+	// DumpMetadata writes all metadata as it is at one log index, with everything that programs on
+	// any mount have written before the call. The format is that of package raftmeta/storage. It
+	// contains checksums: without an error, the dump is complete. ErrAccess: the caller's
+	// certificate allows only a subtree.
 	DumpMetadata(ctx context.Context, to io.Writer) error
 }
 
@@ -30,8 +30,8 @@ type MetadataReport struct {
 	Faults []string // violated invariants; the first ones, if there are many
 	// Files lists paths of files that need a lost blob; at most LostFilesMax.
 	Files []string
-	// SnapshotFiles lists files that need a lost blob in a snapshot, but not in the present tree, as
-	// /.snapshots/NAME/PATH; at most LostFilesMax.
+	// SnapshotFiles lists files that need a lost blob in a snapshot, but not in the present tree,
+	// as /.snapshots/NAME/PATH; at most LostFilesMax.
 	SnapshotFiles []string
 	// Snapshots names all snapshots that have such files, oldest first.
 	Snapshots []string

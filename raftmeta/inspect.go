@@ -115,8 +115,8 @@ func (s *snapshot) resolve(e *fs.Explanation) (err error) {
 	return err
 }
 
-// resolveAnywhere is resolve for a path that may lead into a snapshot. It returns the tree that has the
-// inode.
+// resolveAnywhere is resolve for a path that may lead into a snapshot. It returns the tree that has
+// the inode.
 func (s *snapshot) resolveAnywhere(e *fs.Explanation) (state.View, error) {
 	err := s.resolve(e)
 	dir, rest, found := strings.Cut(e.Path, "/"+fs.SnapshotDir+"/")

@@ -158,8 +158,8 @@ func (n *Node) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool
 	})
 }
 
-// FlushMounts returns when all mounts have committed what programs have written before the call. Busy
-// mounts may need longer than other calls are allowed to take, so ctx must have a deadline.
+// FlushMounts returns when all mounts have committed what programs have written before the call.
+// Busy mounts may need longer than other calls are allowed to take, so ctx must have a deadline.
 func (n *Node) FlushMounts(ctx context.Context) error {
 	bounded, cancel := n.bound(ctx)
 	defer cancel()

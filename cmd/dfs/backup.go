@@ -24,7 +24,8 @@ import (
 
 const backupLong = `Copies the whole filesystem, as it is at one moment, to PLACE: a directory on this machine, or
 s3://BUCKET/PREFIX. The cluster can be used meanwhile. The backup has everything that programs on
-any mount have written before the command began, synced or not. It does not have the snapshots.
+any mount have written before the command began, synced or not; it waits until the mounts have stored
+that. It does not have the snapshots.
 
 The first backup copies all data. Further backups to the same place copy only what is new, and share
 the rest. Old data also counts as new if the cluster has moved it to save disk space (dfsnode

@@ -40,8 +40,8 @@ type policyScanner struct {
 	l     *Leader
 	scan  *state.PolicyScan // nil: none is in progress
 	ended time.Time         // when the last one ended
-	// holding lists the snapshots at the beginning of the last scan. If some blobs have needed more for
-	// their sake (held), the removal of one of them makes another scan due.
+	// holding lists the snapshots at the beginning of the last scan. If some blobs have needed more
+	// for their sake (held), the removal of one of them makes another scan due.
 	holding []fs.Snapshot
 	held    bool
 }

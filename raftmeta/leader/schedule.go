@@ -18,8 +18,9 @@ const scheduleEvery = time.Minute
 // scheduler makes automatic snapshots and removes old ones.
 type scheduler struct {
 	l *Leader
-	// shortSince is the Raft index at which the leader has first seen the shortage of space after the
-	// last removal; 0: there is no shortage. Garbage up to there is space that is about to be freed.
+	// shortSince is the Raft index at which the leader has first seen the shortage of space after
+	// the last removal; 0: there is no shortage. Garbage up to there is space that is about to be
+	// freed.
 	shortSince uint64
 	paused     bool // no snapshots are made, because of a shortage
 	hurried    bool // for tests: since the cluster was formed, each hour has taken five seconds
@@ -107,8 +108,8 @@ func (s *scheduler) expire(e fs.ExpiredSnapshot, level uint64) error {
 	return nil
 }
 
-// toFreeSpace returns the snapshot to remove early. There is none while the space of earlier removals
-// is still being freed, or if no removal would free any.
+// toFreeSpace returns the snapshot to remove early. There is none while the space of earlier
+// removals is still being freed, or if no removal would free any.
 func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err error) {
 	err = s.l.local(func(v *snapshot) error {
 		if forgetting, err := v.ForgettingHistory(); err != nil || forgetting {
@@ -136,8 +137,8 @@ type shortage struct {
 	metadata bool // space for metadata is short; otherwise that for file data
 }
 
-// findShortage needs measured evidence: a node that takes no blobs may also be drained, or have a disk
-// that hangs or has failed. metaFull is a member without space for metadata, or nil.
+// findShortage needs measured evidence: a node that takes no blobs may also be drained, or have a
+// disk that hangs or has failed. metaFull is a member without space for metadata, or nil.
 func findShortage(metaFull *fs.NodeID, nodes []fs.NodeInfo, replicas int) shortage {
 	var full []string
 	others := 0
@@ -163,8 +164,8 @@ func findShortage(metaFull *fs.NodeID, nodes []fs.NodeInfo, replicas int) shorta
 	return shortage{reason: "the disks are nearly full on " + strings.Join(full, ", ")}
 }
 
-// isNearlyFull reports whether less than 5 % of a node's space is free. A very small store refuses blobs
-// earlier, when only a few would fit.
+// isNearlyFull reports whether less than 5 % of a node's space is free. A very small store refuses
+// blobs earlier, when only a few would fit.
 func isNearlyFull(l *fs.Load) bool {
 	const fewBlobs = 6 * fs.BlobMax
 	return l.DiskFreeBytes < l.DiskTotalBytes/20 || l.ReadOnly && l.DiskTotalBytes > 0 && l.DiskFreeBytes < fewBlobs
@@ -215,8 +216,8 @@ func (p *plan) series() []series {
 	return all
 }
 
-// due returns the origins of the snapshots to be made. The first ones are made an hour and a day after
-// the cluster was formed.
+// due returns the origins of the snapshots to be made. The first ones are made an hour and a day
+// after the cluster was formed.
 func (p *plan) due(now time.Time) (due []fs.SnapshotOrigin) {
 	for _, s := range p.series() {
 		last := p.config.Created

@@ -28,8 +28,8 @@ func (r *expiries) add(e fs.ExpiredSnapshot) {
 	}
 }
 
-// expireSnapshot removes an automatic snapshot, and records why. It refuses to remove any other: the
-// name may belong to a manual snapshot by now.
+// expireSnapshot removes an automatic snapshot, and records why. It refuses to remove any other:
+// the name may belong to a manual snapshot by now.
 func (c *change) expireSnapshot(m *command.ExpireSnapshot) error {
 	if c.n.level < LevelSnapshotOrigins {
 		return refuse(fs.ErrNotSupported)
@@ -76,8 +76,9 @@ func (v View) SnapshotsStatus() (status fs.SnapshotsStatus, err error) {
 }
 
 // OldestToFreeSpace returns the name of the oldest automatic snapshot that keeps something which
-// neither the present tree nor a manual snapshot has: bytes in blobs, or, with metadata, any record.
-// It returns "" if the removal of all automatic snapshots would free nothing. It reads the history.
+// neither the present tree nor a manual snapshot has: bytes in blobs, or, with metadata, any
+// record. It returns "" if the removal of all automatic snapshots would free nothing. It reads the
+// history.
 func (v View) OldestToFreeSpace(metadata bool) (string, error) {
 	list, err := snapshots(v.r, 0)
 	if err != nil {
@@ -118,7 +119,8 @@ func (v View) OldestToFreeSpace(metadata bool) (string, error) {
 	return list[oldest].name, nil
 }
 
-// HasGarbageUpTo reports whether a blob that became garbage up to a Raft index is still to be deleted.
+// HasGarbageUpTo reports whether a blob that became garbage up to a Raft index is still to be
+// deleted.
 func (v View) HasGarbageUpTo(index uint64) (found bool, err error) {
 	err = v.each(keyGarbage, nil, func(_, value []byte) (bool, error) {
 		var g garbage

@@ -9,8 +9,8 @@ import (
 	"dfs/fs"
 )
 
-// These functions tell operators and backups which blobs the snapshots keep. They read all extents in
-// the history.
+// These functions tell operators and backups which blobs the snapshots keep. They read all extents
+// in the history.
 
 // eachPastExtent calls fn for the extents in the history of a snapshot that are in blobs.
 func (v View) eachPastExtent(s fs.SnapshotID, fn func(ino fs.Ino, e *fs.Extent, era fs.SnapshotID) error) error {
@@ -114,10 +114,11 @@ func (v View) InSnapshot(name string) (View, error) {
 	return inPast(v.r, list[n:]), nil
 }
 
-// NamedFiles filters the records of a state down to what a restore reads: it leaves out the snapshots
-// and the data of orphans, and subtracts their extents from the live bytes of blobs. The result cannot
-// be the state of a node. All records must go through Count in the order of their keys, and then
-// through Filter. The memory grows with the number of blobs that the dropped extents map.
+// NamedFiles filters the records of a state down to what a restore reads: it leaves out the
+// snapshots and the data of orphans, and subtracts their extents from the live bytes of blobs. The
+// result cannot be the state of a node. All records must go through Count in the order of their
+// keys, and then through Filter. The memory grows with the number of blobs that the dropped extents
+// map.
 type NamedFiles struct {
 	orphans  map[uint64]bool
 	dropped  map[fs.BlobID]uint64 // bytes

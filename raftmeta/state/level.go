@@ -39,8 +39,8 @@ const (
 
 	// LevelSnapshotOrigins adds command.MakeSnapshot and command.ExpireSnapshot.
 	LevelSnapshotOrigins = 8
-	// levelSnapshotPolicies applies policies to the blobs of snapshots, and to blobs that are cloned
-	// from a snapshot after the last policy has gone.
+	// levelSnapshotPolicies applies policies to the blobs of snapshots, and to blobs that are
+	// cloned from a snapshot after the last policy has gone.
 	levelSnapshotPolicies = 8
 	// LevelFlushMounts says that every leader can flush the mounts for a backup.
 	LevelFlushMounts = 8

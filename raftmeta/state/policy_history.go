@@ -55,9 +55,9 @@ func (s *PolicyScan) readHistory(v View, limit, replicas int) error {
 	return err
 }
 
-// readReplaced reads the inodes and then the extents in the history of a snapshot. It returns what is
-// left of limit. It stops at an inode whose policy differs in the next snapshot: extents that both
-// snapshots have are not in this history, and want more here, or less.
+// readReplaced reads the inodes and then the extents in the history of a snapshot. It returns what
+// is left of limit. It stops at an inode whose policy differs in the next snapshot: extents that
+// both snapshots have are not in this history, and want more here, or less.
 func (s *PolicyScan) readReplaced(v View, then, later *treePolicies, limit int) (int, error) {
 	h := &s.history
 	kind, more := h.key[0], true
@@ -113,8 +113,8 @@ func movedExtents(then, later *treePolicies, key []byte) (from, to []byte, err e
 	return from, prefixEnd(from), nil
 }
 
-// readRange reads the extents of the cursor's range as the snapshot has them, and returns what is left
-// of limit.
+// readRange reads the extents of the cursor's range as the snapshot has them, and returns what is
+// left of limit.
 func (s *PolicyScan) readRange(then *treePolicies, limit int) (int, error) {
 	h := &s.history
 	err := scan(then.tree.r, bytes.Clone(h.from), h.to, func(key, value []byte) (bool, error) {
@@ -146,8 +146,8 @@ func (s *PolicyScan) coverPast(then *treePolicies, key, value []byte) error {
 	return err
 }
 
-// HeldBySnapshots reports whether the scan has found a blob that needs a stronger policy because of a
-// snapshot. If so, another scan is worthwhile after a snapshot was removed.
+// HeldBySnapshots reports whether the scan has found a blob that needs a stronger policy because of
+// a snapshot. If so, another scan is worthwhile after a snapshot was removed.
 func (s *PolicyScan) HeldBySnapshots() bool { return s.heldBySnapshots }
 
 // treePolicies finds the policies of inodes in a snapshot, or in the present tree: those that the
@@ -225,8 +225,8 @@ func (t *treePolicies) ofDir(dir fs.Ino) (p filePolicy, err error) {
 	return p, err
 }
 
-// isRemovedTree reports whether a directory was the root of a quota tree, and has been removed since.
-// Its policy has gone with it.
+// isRemovedTree reports whether a directory was the root of a quota tree, and has been removed
+// since. Its policy has gone with it.
 func (t *treePolicies) isRemovedTree(dir fs.Ino) (bool, error) {
 	i, err := t.tree.inode(dir)
 	if err != nil || i.tree != dir {

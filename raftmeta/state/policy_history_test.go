@@ -157,8 +157,8 @@ func TestPolicies_ReachEveryBlobOfEverySnapshot(t *testing.T) {
 	}
 }
 
-// checkSnapshotReplicas walks through all snapshots, and returns how many blobs it has looked at. It
-// leaves out removed directories, whose policies are unknown, and files with hard links.
+// checkSnapshotReplicas walks through all snapshots, and returns how many blobs it has looked at.
+// It leaves out removed directories, whose policies are unknown, and files with hard links.
 func (c *cluster) checkSnapshotReplicas(when string) (checked int) {
 	check := func(err error) {
 		if err != nil {

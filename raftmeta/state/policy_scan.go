@@ -132,8 +132,8 @@ func (s *PolicyScan) readExtents(v View, limit, replicas int) error {
 	return err
 }
 
-// results returns the next blobs whose policies have to be changed. Blobs that no file maps, such as
-// parity, keep theirs.
+// results returns the next blobs whose policies have to be changed. Blobs that no file maps, such
+// as parity, keep theirs.
 func (s *PolicyScan) results(v View, limit, replicas int) (*command.SetBlobPolicies, error) {
 	m, n := &command.SetBlobPolicies{Began: s.began}, 0
 	err := v.each(keyBlob, blobKey(keyBlob, s.written), func(key, value []byte) (bool, error) {

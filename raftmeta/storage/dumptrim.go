@@ -7,8 +7,8 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// TrimDump copies a dump without what a restore does not read; see state.NamedFiles. It reads the dump
-// twice, and verifies it. It returns the feature level of the state.
+// TrimDump copies a dump without what a restore does not read; see state.NamedFiles. It reads the
+// dump twice, and verifies it. It returns the feature level of the state.
 func TrimDump(to io.Writer, from io.ReadSeeker) (level uint64, err error) {
 	files, at := state.NewNamedFiles(), Position{}
 	if err := readDump(from, func(p Position) { at = p }, files.Count); err != nil {

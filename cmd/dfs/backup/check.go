@@ -17,8 +17,8 @@ import (
 const (
 	// DefaultCheckPercent is the share of the stored blobs that each backup reads and checks.
 	DefaultCheckPercent = 5
-	// checkBytesMin is about how much a backup checks at least. So small repositories are checked as a
-	// whole each time.
+	// checkBytesMin is about how much a backup checks at least. So small repositories are checked
+	// as a whole each time.
 	checkBytesMin = 256 << 20
 	// ringSize is the number of positions on the ring; see checks.Next.
 	ringSize = 1 << 32
@@ -26,8 +26,8 @@ const (
 
 // checks is the content of checksFile: which stored blobs the next backup must check.
 type checks struct {
-	// Next is where the next share begins. Each blob has a fixed position on a ring, by a hash of its
-	// name. So all blobs get their turn, however many are added meanwhile.
+	// Next is where the next share begins. Each blob has a fixed position on a ring, by a hash of
+	// its name. So all blobs get their turn, however many are added meanwhile.
 	Next uint32
 	// Damaged has the names of blobs that were found damaged, and are not replaced yet.
 	Damaged map[string]bool
@@ -100,8 +100,8 @@ func (r *Repository) readBlob(ctx context.Context, info *fs.BlobInfo) ([]byte, e
 	return data, nil
 }
 
-// isDamage reports whether the error of a read proves that an object is missing or damaged. Filesystems
-// with checksums return EIO or EBADMSG for that.
+// isDamage reports whether the error of a read proves that an object is missing or damaged.
+// Filesystems with checksums return EIO or EBADMSG for that.
 func isDamage(err error) bool {
 	return errors.Is(err, os.ErrNotExist) || errors.Is(err, fs.ErrCorrupt) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
 }

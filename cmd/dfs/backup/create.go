@@ -67,16 +67,16 @@ type CreateConfig struct {
 	Cluster string // id of the cluster
 	From    Source
 	Keep    int // how many backups are left; older ones are deleted
-	// CheckPercent is the share of the stored blobs that is checked. 0: DefaultCheckPercent; negative:
-	// only those that are known to be damaged.
+	// CheckPercent is the share of the stored blobs that is checked. 0: DefaultCheckPercent;
+	// negative: only those that are known to be damaged.
 	CheckPercent int
 	// Progress is called often with the bytes of blobs that the backup has, and needs.
 	Progress func(done, all uint64)
 }
 
 // Create makes a backup and then deletes old ones. If blobs are missing, it deletes none: an older
-// backup may have them. It checks a share of the blobs that are stored already, and replaces damaged
-// ones.
+// backup may have them. It checks a share of the blobs that are stored already, and replaces
+// damaged ones.
 //
 // After an error, all earlier backups are intact. The next Create uses what was copied already. If
 // there is also a result, the backup is made, but something after that has failed.
@@ -232,8 +232,8 @@ func (c *creation) eachBlob(fn func(info *fs.BlobInfo) error) error {
 	return nil
 }
 
-// copyBlobs copies the blobs that are missing, or are found damaged. It returns nil even if some could
-// not be read; see failed.
+// copyBlobs copies the blobs that are missing, or are found damaged. It returns nil even if some
+// could not be read; see failed.
 func (c *creation) copyBlobs(ctx context.Context) error {
 	c.result.Blobs, c.result.Bytes, c.done, c.failed = 0, 0, 0, map[fs.BlobID]error{}
 	err := c.eachBlob(func(info *fs.BlobInfo) error {

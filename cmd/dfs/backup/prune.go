@@ -17,8 +17,8 @@ import (
 	"dfs/raftmeta/storage"
 )
 
-// prune deletes the oldest backups, so that Keep are left, and then all blobs that no backup needs. It
-// deletes nothing unless the storage lists what it must have, and returns the new dump intact.
+// prune deletes the oldest backups, so that Keep are left, and then all blobs that no backup needs.
+// It deletes nothing unless the storage lists what it must have, and returns the new dump intact.
 func (c *creation) prune(ctx context.Context) error {
 	all, err := c.r.Backups(ctx)
 	if err != nil {
@@ -53,8 +53,8 @@ func (c *creation) prune(ctx context.Context) error {
 	return err
 }
 
-// deleteLeftovers deletes the files in dumpsDir that deleted backups and interrupted calls have left. It
-// fails if it finds a backup that is not known, whose blobs would be deleted next.
+// deleteLeftovers deletes the files in dumpsDir that deleted backups and interrupted calls have
+// left. It fails if it finds a backup that is not known, whose blobs would be deleted next.
 func (r *Repository) deleteLeftovers(ctx context.Context, kept map[string]bool) error {
 	for o, err := range r.list(ctx, dumpsDir) {
 		if err != nil {
@@ -85,8 +85,8 @@ func isNeeded(name string, kept map[string]bool) bool {
 }
 
 // deleteUnneeded deletes the blobs that none of the given backups needs, and counts them. It goes
-// through the stored blobs and the lists of blobs in the dumps at the same time, all in the order of
-// their names. If a dump is damaged, it stops.
+// through the stored blobs and the lists of blobs in the dumps at the same time, all in the order
+// of their names. If a dump is damaged, it stops.
 func (r *Repository) deleteUnneeded(ctx context.Context, backups map[string]bool) (uint64, error) {
 	removals, ctx := errgroup.WithContext(ctx)
 	removals.SetLimit(copiesMax)

@@ -18,8 +18,8 @@ import (
 type RestoreConfig struct {
 	Name string  // of the backup; empty: the newest complete one
 	To   *vfs.FS // a mount of the whole filesystem
-	// Path is the file or directory to restore, from the root; empty: everything. As is its new path,
-	// which must not exist; empty: Path. If both are the root, the filesystem must be empty.
+	// Path is the file or directory to restore, from the root; empty: everything. As is its new
+	// path, which must not exist; empty: Path. If both are the root, the filesystem must be empty.
 	Path, As string
 	Quotas   fs.Quotas   // sets the quotas; nil: they are not restored
 	Temp     string      // directory for a copy of the metadata; empty: the system's
@@ -43,8 +43,8 @@ type Restored struct {
 // extended attributes, flags, ACLs and hard links, and then the quotas. Files whose data is missing
 // or damaged in the backup are reported and left incomplete. ErrNotEmpty: the filesystem has files.
 //
-// With cfg.Path it copies one file or tree, and the directories above it that are missing. ErrExist: the
-// new path is in use. ErrNotExist: the backup does not have the path.
+// With cfg.Path it copies one file or tree, and the directories above it that are missing.
+// ErrExist: the new path is in use. ErrNotExist: the backup does not have the path.
 func (r *Repository) Restore(ctx context.Context, cfg RestoreConfig) (done *Restored, err error) {
 	ctx, unlock, err := r.hold(ctx, false)
 	if err != nil {

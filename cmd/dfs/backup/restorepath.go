@@ -13,16 +13,16 @@ import (
 	"dfs/fs/vfs"
 )
 
-// stagingPrefix begins the name of the directory in which a file or tree is restored before it gets its
-// name.
+// stagingPrefix begins the name of the directory in which a file or tree is restored before it gets
+// its name.
 const stagingPrefix = ".dfs-restore-"
 
 // part says how one file or tree of a backup goes into a filesystem that is in use.
 type part struct {
 	from, to string // clean paths in the backup and in the filesystem
 	parent   fs.Ino // the deepest directory above to that exists
-	// missing has the names from parent down to to. All but the last are directories to be restored,
-	// without their other entries.
+	// missing has the names from parent down to to. All but the last are directories to be
+	// restored, without their other entries.
 	missing []string
 }
 
@@ -67,8 +67,8 @@ func (p *part) restoredAs(dir string) string {
 	return ""
 }
 
-// copyPart restores a part in a private directory, and then gives it its name. So others see all of it
-// or nothing, and nothing is overwritten.
+// copyPart restores a part in a private directory, and then gives it its name. So others see all of
+// it or nothing, and nothing is overwritten.
 func (r *restoration) copyPart(ctx context.Context, p *part) error {
 	top, err := r.selectPart(p)
 	if err != nil {
@@ -96,8 +96,8 @@ func (r *restoration) copyPart(ctx context.Context, p *part) error {
 	return nil
 }
 
-// selectPart finds the part in the backup, and returns the first inode to restore. Of the directories on
-// the way, List then returns only the next entry.
+// selectPart finds the part in the backup, and returns the first inode to restore. Of the
+// directories on the way, List then returns only the next entry.
 func (r *restoration) selectPart(p *part) (top fs.Attr, err error) {
 	names := splitPath(p.from)
 	if top, err = r.from.Getattr(fs.RootIno); err != nil {

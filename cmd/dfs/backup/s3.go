@@ -78,8 +78,8 @@ func openBucket(ctx context.Context, url string) (*bucket, error) {
 	return &bucket{client, uploads, name, prefix}, nil
 }
 
-// choosesChecksums reports whether the user has said which requests get checksums. The configuration
-// itself does not tell, because it has a default.
+// choosesChecksums reports whether the user has said which requests get checksums. The
+// configuration itself does not tell, because it has a default.
 func choosesChecksums(cfg *aws.Config) bool {
 	for _, source := range cfg.ConfigSources {
 		choice := aws.RequestChecksumCalculationUnset

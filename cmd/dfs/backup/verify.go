@@ -49,9 +49,9 @@ type VerifiedBackup struct {
 // Intact reports whether all files of the backup can be restored.
 func (b *VerifiedBackup) Intact() bool { return b.Dump == nil && b.Blobs == 0 }
 
-// Verify reads everything that a restore would read, each blob once, and checks it. It needs no cluster.
-// It records damaged blobs, so that the next Create replaces them. An error means that the check could
-// not be completed.
+// Verify reads everything that a restore would read, each blob once, and checks it. It needs no
+// cluster. It records damaged blobs, so that the next Create replaces them. An error means that the
+// check could not be completed.
 func (r *Repository) Verify(ctx context.Context, cfg VerifyConfig) (done *Verified, err error) {
 	ctx, unlock, err := r.hold(ctx, false)
 	if err != nil {
@@ -101,7 +101,8 @@ func (r *Repository) verifyDump(ctx context.Context, name string) error {
 	return nil
 }
 
-// watchedReader remembers the failure of a read, which the reader of a dump takes for a missing end.
+// watchedReader remembers the failure of a read, which the reader of a dump takes for a missing
+// end.
 type watchedReader struct {
 	io.Reader
 	failure error

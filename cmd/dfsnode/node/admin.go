@@ -90,8 +90,8 @@ func (a nodeAdmin) Raft(ctx context.Context) (*fs.RaftStatus, error) {
 // nodeAuditor is an fs.Auditor whose dumps are up to date on every node.
 type nodeAuditor struct{ keeperMeta }
 
-// DumpMetadata implements fs.Auditor. It has the leader flush the mounts, and waits until this node has
-// applied what is committed then.
+// DumpMetadata implements fs.Auditor. It has the leader flush the mounts, and waits until this node
+// has applied what is committed then.
 func (a nodeAuditor) DumpMetadata(ctx context.Context, to io.Writer) error {
 	if err := raftmeta.MayDump(ctx); err != nil {
 		return err
@@ -124,8 +124,8 @@ const (
 	flushAttemptTimeout = 2 * time.Minute
 )
 
-// flushMounts does nothing while the leader may run an older version. The dump has the feature level, so
-// its reader can tell.
+// flushMounts does nothing while the leader may run an older version. The dump has the feature
+// level, so its reader can tell.
 func (a nodeAuditor) flushMounts(ctx context.Context) error {
 	s, err := a.Status(ctx)
 	if err != nil || s.Level < state.LevelFlushMounts {
