@@ -50,7 +50,7 @@ func (a *admin) restoreCommand() *cobra.Command {
 		Long:  restoreLong,
 		Example: `  dfs restore /backups/dfs
   dfs restore s3://backups/dfs --backup 2026-03-01T04-00-00.000Z
-  dfs restore /backups/dfs --path /home/alice/report.pdf --to /home/alice/report.old.pdf`,
+  dfs restore /backups/dfs --path /projects/report.pdf --to /projects/report.old.pdf`,
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for name, value := range map[string]string{"path": cfg.Path, "to": cfg.As} {
