@@ -20,7 +20,8 @@ type gossipNet struct {
 	*memberlist.NetTransport
 	plaintext plaintextPolicy
 	ctx       context.Context // no more dials after it has ended
-	// isForeign reports whether nothing may be sent to an address; see table.sawForeign. It may be nil.
+	// isForeign reports whether nothing may be sent to an address; see table.sawForeign. It may be
+	// nil.
 	isForeign func(addr string) bool
 
 	log     *log.Logger // memberlist's logger, which limits its rate

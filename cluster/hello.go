@@ -16,19 +16,21 @@ type Hello struct {
 	// Addr is the address that the process advertises, and Directory the identity of its metadata
 	// directory. Older versions of dfs tell neither.
 	Addr, Directory string
-	// Dropped says that the node stops, because it has committed changes that its cluster has dropped.
+	// Dropped says that the node stops, because it has committed changes that its cluster has
+	// dropped.
 	Dropped bool
 }
 
-// IsCloneOf reports whether h and other are two processes that run with copies of one data directory.
+// IsCloneOf reports whether h and other are two processes that run with copies of one data
+// directory.
 func (h Hello) IsCloneOf(other Hello) bool {
 	return h.Node == other.Node && h.Cluster == other.Cluster && h.Directory == other.Directory &&
 		h.Addr != other.Addr && h.Addr != "" && other.Addr != ""
 }
 
-// SayHello describes a node to the one at addr, and asks that one to identify itself. If they belong to
-// different clusters, it returns the answer and fs.ErrWrongCluster. If nobody answers, the error is
-// fs.ErrUnavailable.
+// SayHello describes a node to the one at addr, and asks that one to identify itself. If they
+// belong to different clusters, it returns the answer and fs.ErrWrongCluster. If nobody answers,
+// the error is fs.ErrUnavailable.
 func SayHello(ctx context.Context, d *Dialer, addr string, about Hello) (Hello, error) {
 	conn, err := d.DialGRPC(addr)
 	if err != nil {

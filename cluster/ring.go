@@ -260,8 +260,8 @@ func (r *Ring) Close() error {
 	return r.closed
 }
 
-// Abandon stops gossip without telling the others. They would take that for news of another process that
-// has this node's name. A later Close does nothing.
+// Abandon stops gossip without telling the others. They would take that for news of another process
+// that has this node's name. A later Close does nothing.
 func (r *Ring) Abandon() error {
 	r.once.Do(func() { r.closed = r.close(false) })
 	return r.closed

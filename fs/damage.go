@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// systemErrors are the errors that say nothing about the content of a file, each with its remedy. A file
-// that does not exist is not among them, because it is lost.
+// systemErrors are the errors that say nothing about the content of a file, each with its remedy. A
+// file that does not exist is not among them, because it is lost.
 var systemErrors = []struct {
 	errnos []syscall.Errno
 	remedy string
@@ -61,8 +61,8 @@ func AsSystemError(err error) *SystemError {
 	return nil
 }
 
-// Unreadable classifies the error with which a library has refused to read stored data. It returns a
-// *SystemError if the machine has caused it, and otherwise adds ErrCorrupt. err must not be nil.
+// Unreadable classifies the error with which a library has refused to read stored data. It returns
+// a *SystemError if the machine has caused it, and otherwise adds ErrCorrupt. err must not be nil.
 func Unreadable(err error) error {
 	if e := AsSystemError(err); e != nil {
 		return e

@@ -38,8 +38,8 @@ type Config struct {
 	// Reach returns nil if a member without metadata serves requests at its address. Nil: no such member
 	// ever counts for min-replicas.
 	Reach func(ctx context.Context, addr string) error
-	// RunsAt reports whether another process answers at addr as this node of this cluster, with the same
-	// metadata directory. Nil: nobody is asked.
+	// RunsAt reports whether another process answers at addr as this node of this cluster, with the
+	// same metadata directory. Nil: nobody is asked.
 	RunsAt  func(ctx context.Context, addr string, node fs.NodeInfo, cluster string) bool
 	Timings Timings
 
@@ -55,8 +55,8 @@ type Config struct {
 
 	Keys *keyring.Keys // encrypt everything in Dir; nil: nothing is encrypted
 
-	// NoLease disables read leases: while this node leads, it proves that by messages for every read. Read
-	// leases depend on the leader's clock; see consensus/DESIGN.md.
+	// NoLease disables read leases: while this node leads, it proves that by messages for every
+	// read. Read leases depend on the leader's clock; see consensus/DESIGN.md.
 	NoLease bool
 
 	Observer Observer

@@ -15,14 +15,14 @@ import (
 	"dfs/fs/retry"
 )
 
-// droppedFile exists in the directory of the state databases if the cluster has dropped changes that this
-// node has. It contains a DroppedError. The node does not start while it exists.
+// droppedFile exists in the directory of the state databases if the cluster has dropped changes
+// that this node has. It contains a DroppedError. The node does not start while it exists.
 const droppedFile = "DROPPED"
 
 func (n *Node) droppedPath() string { return filepath.Join(n.cfg.Dir, "state", droppedFile) }
 
-// DroppedError means that a node has stopped because it has committed changes that the rest of its cluster
-// lacks. It may have the only copy of them. It is an fs.ErrConflict.
+// DroppedError means that a node has stopped because it has committed changes that the rest of its
+// cluster lacks. It may have the only copy of them. It is an fs.ErrConflict.
 type DroppedError struct {
 	Node    fs.NodeID
 	Cluster string   // id
@@ -38,8 +38,9 @@ func (e *DroppedError) Error() string {
 // Unwrap returns fs.ErrConflict.
 func (e *DroppedError) Unwrap() error { return fs.ErrConflict }
 
-// keepDropped stops the node for good, because other nodes lack changes that it has. It does not advise to
-// replace the node: the others are the majority, but their history is the one with the loss.
+// keepDropped stops the node for good, because other nodes lack changes that it has. It does not
+// advise to replace the node: the others are the majority, but their history is the one with the
+// loss.
 func (n *Node) keepDropped(cause error) {
 	if n.ctx.Err() != nil {
 		return
@@ -63,11 +64,12 @@ func (n *Node) keepDropped(cause error) {
 // agreedPause is the time between two checks of WaitAgreed.
 const agreedPause = 100 * time.Millisecond
 
-// WaitAgreed returns nil when this node knows that its cluster has all changes that the node had applied
-// before it was opened. Until then the node must delete nothing because of what other nodes say.
+// WaitAgreed returns nil when this node knows that its cluster has all changes that the node had
+// applied before it was opened. Until then the node must delete nothing because of what other nodes
+// say.
 func (n *Node) WaitAgreed(ctx context.Context) error {
-	// Raft begins without a commit index. It gets one from a leader whose message has passed the checks of
-	// package consensus, or when it leads.
+	// Raft begins without a commit index. It gets one from a leader whose message has passed the
+	// checks of package consensus, or when it leads.
 	for n.store.History.Applied().Last.Index > 0 && n.raft.Load().CommitIndex() == 0 || n.ctx.Err() != nil {
 		if err := retry.Sleep(ctx, agreedPause); err != nil {
 			return err

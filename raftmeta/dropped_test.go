@@ -29,8 +29,8 @@ func (c *testCluster) backUp(id fs.NodeID) string {
 	return copied
 }
 
-// restore replaces the directory of a stopped node by a copy. If unnoticed is set, the node cannot tell, as
-// after a snapshot of its disk was rolled back.
+// restore replaces the directory of a stopped node by a copy. If unnoticed is set, the node cannot
+// tell, as after a snapshot of its disk was rolled back.
 func (c *testCluster) restore(id fs.NodeID, copied string, unnoticed bool) {
 	c.t.Helper()
 	dir := filepath.Join(c.dir, string(id))
@@ -43,7 +43,8 @@ func (c *testCluster) restore(id fs.NodeID, copied string, unnoticed bool) {
 	}
 }
 
-// forget commits files on n1 and n2 only, stops all nodes, and restores n2 from a copy that lacks the files.
+// forget commits files on n1 and n2 only, stops all nodes, and restores n2 from a copy that lacks
+// the files.
 func (c *testCluster) forget(s *testSession, unnoticed bool) {
 	c.t.Helper()
 	c.retry(s.tx(s.create("old")))
@@ -168,7 +169,8 @@ func TestDroppedEntries_TheNodeThatHasThemKeepsThem(t *testing.T) {
 				snapshotNow(t, c.node("n2"))
 				snapshotNow(t, c.node("n3"))
 			}
-			// The term of n1 may be higher. Then the others must elect a leader first, which n1 can be.
+			// The term of n1 may be higher. Then the others must elect a leader first, which n1 can
+			// be.
 			for _, id := range []fs.NodeID{"n2", "n3", "n2", "n3"} {
 				c.stop(id)
 				c.start(id)

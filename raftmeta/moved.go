@@ -29,8 +29,9 @@ func (n *Node) locate(id raft.ServerID) raft.ServerAddress {
 	return ""
 }
 
-// checkNotClone returns fs.ErrExist if this node still runs at the address that its log has for it. It is
-// called before Raft starts, because two processes with one identity could vote twice in a term.
+// checkNotClone returns fs.ErrExist if this node still runs at the address that its log has for it.
+// It is called before Raft starts, because two processes with one identity could vote twice in a
+// term.
 func (n *Node) checkNotClone(from storage.Recovery) error {
 	_, configuration, err := n.endOfLog(from)
 	if err != nil {
@@ -43,8 +44,8 @@ func (n *Node) checkNotClone(from storage.Recovery) error {
 	return n.askOldAddress(n.ctx, string(configuration.Servers[i].Address), fs.NodeInfo{ID: n.cfg.ID, Addr: n.cfg.Addr, Directory: n.directory})
 }
 
-// refuseClone returns fs.ErrExist if a member that joins with a new address still runs at the old one, and
-// fs.ErrBusy as long as it may.
+// refuseClone returns fs.ErrExist if a member that joins with a new address still runs at the old
+// one, and fs.ErrBusy as long as it may.
 func (n *Node) refuseClone(ctx context.Context, node fs.NodeInfo) error {
 	members := n.members()
 	i := slices.IndexFunc(members, func(m fs.NodeInfo) bool { return m.ID == node.ID })

@@ -66,8 +66,8 @@ type Node struct {
 // belongs to. A node without a state waits until Bootstrap is called, or until another node's Join
 // makes the leader contact it.
 //
-// If the log or the snapshot is damaged, the error is fs.ErrCorrupt, and its text says what to do. It is
-// fs.ErrExist if the node still runs at another address, and may be a *DroppedError.
+// If the log or the snapshot is damaged, the error is fs.ErrCorrupt, and its text says what to do.
+// It is fs.ErrExist if the node still runs at another address, and may be a *DroppedError.
 func Open(cfg Config) (*Node, error) {
 	opened := time.Now()
 	if err := cfg.Validate(); err != nil {
@@ -208,8 +208,8 @@ func (n *Node) newAdapter() *consensus.Adapter {
 	})
 }
 
-// Restored reports whether this node runs on a copy of its metadata directory, and has not caught up with a
-// leader since; see consensus/DESIGN.md, "Old copies of a voter".
+// Restored reports whether this node runs on a copy of its metadata directory, and has not caught
+// up with a leader since; see consensus/DESIGN.md, "Old copies of a voter".
 func (n *Node) Restored() bool {
 	applied, _ := n.progress.now()
 	last, err := n.store.Log.LastIndex()

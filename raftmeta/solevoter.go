@@ -61,7 +61,8 @@ func MakeSoleVoter(cfg Config) (others []fs.NodeID, err error) {
 	return others, err
 }
 
-// MakeSoleVoterAsOf is MakeSoleVoter, and also returns the node's LastTime. All later changes are lost.
+// MakeSoleVoterAsOf is MakeSoleVoter, and also returns the node's LastTime. All later changes are
+// lost.
 func MakeSoleVoterAsOf(cfg Config) (others []fs.NodeID, last fs.Time, err error) {
 	cfg.setDefaults()
 	n := newNode(cfg)
@@ -75,9 +76,9 @@ func MakeSoleVoterAsOf(cfg Config) (others []fs.NodeID, last fs.Time, err error)
 	return others, last, errors.Join(err, n.closeDir())
 }
 
-// LastTime returns when a leader wrote the last entry of this node's log, by that leader's clock. The node
-// has all changes before that time, and no later ones. It is 0 if the log has no such entry, as after the
-// node has received a snapshot.
+// LastTime returns when a leader wrote the last entry of this node's log, by that leader's clock.
+// The node has all changes before that time, and no later ones. It is 0 if the log has no such
+// entry, as after the node has received a snapshot.
 func (n *Node) LastTime() (fs.Time, error) {
 	last, err := n.store.Log.LastIndex()
 	for i := last; err == nil && i > 0; i-- {

@@ -30,8 +30,8 @@ func statfs(dir string) (total, free uint64, err error) {
 func filesWithin(limit uint64) uint64 { return limit - limit/8 }
 
 // checkFileLimits returns how many files the store may have. Badger keeps each of them open and
-// mapped, and cannot open a store that has more. It logs a warning for each limit that is too low for a
-// full disk.
+// mapped, and cannot open a store that has more. It logs a warning for each limit that is too low
+// for a full disk.
 func checkFileLimits(cfg Config, diskBytes uint64) uint64 {
 	files := uint64(math.MaxUint32)
 	need := min(diskBytes, cmp.Or(cfg.MaxBytes, diskBytes)) / uint64(cfg.ValueLogFileBytes)

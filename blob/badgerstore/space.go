@@ -18,7 +18,8 @@ type space struct {
 	reserve uint64
 	shared  SharedDisk
 	max     uint64 // limit for the store's own files; 0: no limit
-	// filesMax limits the number of the store's files, which have about fileBytes each; 0: no limit.
+	// filesMax limits the number of the store's files, which have about fileBytes each; 0: no
+	// limit.
 	filesMax, fileBytes uint64
 
 	mu       sync.Mutex

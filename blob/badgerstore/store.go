@@ -94,8 +94,8 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	return s, nil
 }
 
-// openError converts an error that Badger returned when it was opened. It advises to remove the store
-// only if a check has proven damage.
+// openError converts an error that Badger returned when it was opened. It advises to remove the
+// store only if a check has proven damage.
 func (s *Store) openError(err error) error {
 	if e := fs.AsSystemError(err); e != nil {
 		return addSentinel(e)

@@ -21,8 +21,8 @@ type Store interface {
 	Staged(ctx context.Context) ([]blob.Entry, error)
 	// Compress rewrites blobs so that they are compressed or not; see badgerstore.Store.
 	Compress(ctx context.Context, ids []fs.BlobID, on bool) error
-	// SetCluster records to which cluster the disk belongs. If it belongs to another one, the error is
-	// ErrWrongCluster, and the store of a disk of Config.Paths has failed.
+	// SetCluster records to which cluster the disk belongs. If it belongs to another one, the error
+	// is ErrWrongCluster, and the store of a disk of Config.Paths has failed.
 	SetCluster(id string) error
 	// Failed returns a channel that receives one error when the store can be used no longer.
 	Failed() <-chan error
@@ -178,8 +178,8 @@ func (s *Set) Close() error {
 }
 
 // SetCluster records on all disks to which cluster they belong. A disk of another cluster leaves
-// the Set, unless it is the home disk; then SetCluster returns ErrWrongCluster. Until it is called, no
-// disk is drained.
+// the Set, unless it is the home disk; then SetCluster returns ErrWrongCluster. Until it is called,
+// no disk is drained.
 func (s *Set) SetCluster(id string) error {
 	s.binding.Lock()
 	defer s.binding.Unlock()

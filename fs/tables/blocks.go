@@ -17,15 +17,15 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// blocks verifies single blocks of a table that is not compressed. Badger's package table can only verify
-// all of them. A table file consists of:
+// blocks verifies single blocks of a table that is not compressed. Badger's package table can only
+// verify all of them. A table file consists of:
 //
 //	blocks    each: entries, checksum, length of the checksum
 //	index     the first key, the position and the length of each block, and a Bloom filter of the keys
 //	footer    length of the index, its checksum, length of the checksum
 //
-// If the table is encrypted, so are the index and each block, and their initialization vector follows them.
-// The methods may panic if the file is damaged; see catchPanics.
+// If the table is encrypted, so are the index and each block, and their initialization vector
+// follows them. The methods may panic if the file is damaged; see catchPanics.
 type blocks struct {
 	file   []byte         // mapped
 	cipher cipher.Block   // nil: the table is not encrypted
@@ -108,11 +108,11 @@ type plainBlock [8 << 10]byte
 
 var plainBlocks = sync.Pool{New: func() any { return new(plainBlock) }}
 
-// verify verifies the block in which the key from would be, and the following ones that begin at or before
-// the key to, but no more than limit. The keys have timestamps.
+// verify verifies the block in which the key from would be, and the following ones that begin at or
+// before the key to, but no more than limit. The keys have timestamps.
 //
-// A damaged index may lead Badger to the wrong block. So verify compares what the index says about these
-// blocks, and about the next one, with the blocks themselves.
+// A damaged index may lead Badger to the wrong block. So verify compares what the index says about
+// these blocks, and about the next one, with the blocks themselves.
 func (b *blocks) verify(from, to []byte, limit int) error {
 	var block fb.BlockOffset
 	beginsAfter := func(i int, key []byte) bool {
@@ -139,6 +139,6 @@ func (b *blocks) verify(from, to []byte, limit int) error {
 	return nil
 }
 
-// firstKey returns the key of the first entry in a block. An entry begins with the length of the prefix that
-// it shares with that key, and the length of the rest.
+// firstKey returns the key of the first entry in a block. An entry begins with the length of the
+// prefix that it shares with that key, and the length of the rest.
 func firstKey(block []byte) []byte { return block[4:][:binary.NativeEndian.Uint16(block[2:])] }

@@ -9,8 +9,9 @@ import (
 	"github.com/dgraph-io/badger/v4/y"
 )
 
-// filter is the Bloom filter of a table. If one of its bits is lost, Badger does not look for the keys that
-// have set it. The filter is too large to be verified for each key, so it has a checksum for each piece.
+// filter is the Bloom filter of a table. If one of its bits is lost, Badger does not look for the
+// keys that have set it. The filter is too large to be verified for each key, so it has a checksum
+// for each piece.
 type filter struct {
 	bits   []byte // usually in the mapped file
 	probes int    // how many bits a key sets
@@ -21,7 +22,8 @@ const filterPiece = 256 // bytes
 
 var errIndex = errors.New("its index is damaged")
 
-// newFilter takes an intact filter as Badger stores it: the bits, and a byte with the number of probes.
+// newFilter takes an intact filter as Badger stores it: the bits, and a byte with the number of
+// probes.
 func newFilter(stored []byte) filter {
 	if len(stored) < 2 {
 		return filter{}
@@ -33,8 +35,8 @@ func newFilter(stored []byte) filter {
 	return f
 }
 
-// excludes reports whether the table lacks a key, given the filter as Badger reads it now. It returns an error
-// if Badger skips the table, and the intact filter has no reason for that.
+// excludes reports whether the table lacks a key, given the filter as Badger reads it now. It
+// returns an error if Badger skips the table, and the intact filter has no reason for that.
 func (f *filter) excludes(now y.Filter, key []byte) (bool, error) {
 	hash := y.Hash(key)
 	if f.probes == 0 || now.MayContain(hash) {

@@ -17,15 +17,16 @@ import (
 	"dfs/fs"
 )
 
-// Guard tells after each read of an open database whether Badger has skipped a damaged block. It verifies the
-// blocks, and the parts of indexes, that the read has needed. Damage does not heal, so if they are intact now, they were intact then.
+// Guard tells after each read of an open database whether Badger has skipped a damaged block. It
+// verifies the blocks, and the parts of indexes, that the read has needed. Damage does not heal, so
+// if they are intact now, they were intact then.
 //
-// A compaction drops what follows a damaged block, and writes intact tables. So the Guard keeps an iterator
-// open, which prevents the deletion of tables, and verifies those that a compaction has replaced before it
-// answers again.
+// A compaction drops what follows a damaged block, and writes intact tables. So the Guard keeps an
+// iterator open, which prevents the deletion of tables, and verifies those that a compaction has
+// replaced before it answers again.
 //
-// The database must be in managed mode, without compression. If it is encrypted, its cache must hold all
-// indexes of tables. Any goroutine may call the methods.
+// The database must be in managed mode, without compression. If it is encrypted, its cache must
+// hold all indexes of tables. Any goroutine may call the methods.
 type Guard struct {
 	db     *badger.DB
 	damage atomic.Pointer[error] // the first that was found
@@ -56,8 +57,8 @@ type guarded struct {
 // NewGuard returns a Guard, which must be closed before db.
 func NewGuard(db *badger.DB) *Guard { return &Guard{db: db} }
 
-// Key must be called after a key was looked up at a timestamp. ErrCorrupt: the result may be wrong, and so
-// may all later ones. After another error the result is not verified.
+// Key must be called after a key was looked up at a timestamp. ErrCorrupt: the result may be wrong,
+// and so may all later ones. After another error the result is not verified.
 func (g *Guard) Key(key []byte, ts uint64) error {
 	from, to := y.KeyWithTs(key, ts), y.KeyWithTs(key, 0)
 	return g.check(from, to, func(b *blocks) error {

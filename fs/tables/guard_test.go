@@ -19,8 +19,8 @@ const guardedKeys = 500
 
 func guardedKey(i int) []byte { return fmt.Appendf(nil, "key-%04d", i) }
 
-// openGuarded returns a database with one table in level 0 for each of the timestamps 1 to versions. Each
-// table has all keys. Only Flatten compacts them.
+// openGuarded returns a database with one table in level 0 for each of the timestamps 1 to
+// versions. Each table has all keys. Only Flatten compacts them.
 func openGuarded(t *testing.T, key []byte, versions uint64) *badger.DB {
 	t.Helper()
 	o := badger.DefaultOptions(t.TempDir()).WithLogger(nil).WithCompression(options.None).WithNumCompactors(0).WithNumLevelZeroTables(2).

@@ -32,11 +32,11 @@ type Config struct {
 	Level       uint64       // the newest feature level that this node knows
 	Logger      *slog.Logger
 
-	// Locate returns the address at which gossip hears a server now, or "". It must not block. It may
-	// be nil.
+	// Locate returns the address at which gossip hears a server now, or "". It must not block. It
+	// may be nil.
 	Locate func(raft.ServerID) raft.ServerAddress
-	// History is that of this node's state. Dropped is called if a leader lacks entries in it, and must
-	// stop the node. If History is nil, every leader is believed.
+	// History is that of this node's state. Dropped is called if a leader lacks entries in it, and
+	// must stop the node. If History is nil, every leader is believed.
 	History *storage.History
 	Dropped func(cause error)
 	// Compared gets the state that a majority of the nodes has, about once a second. It is called

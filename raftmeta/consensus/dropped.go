@@ -11,12 +11,13 @@ import (
 	"dfs/raftmeta/storage"
 )
 
-// A leader has all committed entries, unless a voter that has forgotten some has elected it. Raft does
-// not check that, and would replace this node's entries with the leader's. The code here refuses the
-// messages of such a leader before Raft sees them. See DESIGN.md, "Old copies of a voter".
+// A leader has all committed entries, unless a voter that has forgotten some has elected it. Raft
+// does not check that, and would replace this node's entries with the leader's. The code here
+// refuses the messages of such a leader before Raft sees them. See DESIGN.md, "Old copies of a
+// voter".
 
-// changesMark begins a list of term changes. The leader sends it in a field that only older versions of
-// hashicorp/raft read.
+// changesMark begins a list of term changes. The leader sends it in a field that only older
+// versions of hashicorp/raft read.
 const changesMark = "terms="
 
 func encodeChanges(changes ...storage.TermChange) []byte {
@@ -30,9 +31,9 @@ func parseChanges(field []byte) []storage.TermChange {
 	return nil
 }
 
-// describeTerm adds to a message with log entries where the term of the entry before them begins. A voter
-// that has forgotten its vote may have elected two leaders in one term, and then equal indexes and terms
-// do not prove that two logs are equal.
+// describeTerm adds to a message with log entries where the term of the entry before them begins. A
+// voter that has forgotten its vote may have elected two leaders in one term, and then equal
+// indexes and terms do not prove that two logs are equal.
 func (a *Adapter) describeTerm(req *raft.AppendEntriesRequest) {
 	if a.cfg.History == nil || isHeartbeat(req) {
 		return
@@ -43,14 +44,16 @@ func (a *Adapter) describeTerm(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// describeTerms adds all term changes to a snapshot, which does not show the entries that it contains.
+// describeTerms adds all term changes to a snapshot, which does not show the entries that it
+// contains.
 func (a *Adapter) describeTerms(req *raft.InstallSnapshotRequest) {
 	if a.cfg.History != nil {
 		req.Leader = encodeChanges(a.cfg.History.Applied().Changes...)
 	}
 }
 
-// checkEntries returns an error if m shows that its leader lacks entries that this node has applied.
+// checkEntries returns an error if m shows that its leader lacks entries that this node has
+// applied.
 func (a *Adapter) checkEntries(m *raft.AppendEntriesRequest) error {
 	entries := []storage.Position{{Index: m.PrevLogEntry, Term: m.PrevLogTerm}}
 	for _, e := range m.Entries {
@@ -60,8 +63,8 @@ func (a *Adapter) checkEntries(m *raft.AppendEntriesRequest) error {
 	return a.checkLeader(raft.ServerID(m.ID), m.Term, entries, parseChanges(m.Leader))
 }
 
-// checkSnapshot is checkEntries for a snapshot. This node will never apply the entries in the snapshot, so
-// it takes over the leader's term changes.
+// checkSnapshot is checkEntries for a snapshot. This node will never apply the entries in the
+// snapshot, so it takes over the leader's term changes.
 func (a *Adapter) checkSnapshot(m *raft.InstallSnapshotRequest) error {
 	changes := parseChanges(m.Leader)
 	if err := a.checkLeader(raft.ServerID(m.ID), m.Term, []storage.Position{{Index: m.LastLogIndex, Term: m.LastLogTerm}}, changes); err != nil {
@@ -71,7 +74,8 @@ func (a *Adapter) checkSnapshot(m *raft.InstallSnapshotRequest) error {
 }
 
 func (a *Adapter) checkLeader(leader raft.ServerID, term uint64, entries []storage.Position, changes []storage.TermChange) error {
-	// The term is read second, so that it is at least the one in which the applied entries were committed.
+	// The term is read second, so that it is at least the one in which the applied entries were
+	// committed.
 	applied := a.cfg.History.Applied()
 	if r := a.cfg.Raft(); r == nil || term < r.CurrentTerm() {
 		return nil // an old leader need not have them, and Raft refuses it

@@ -12,11 +12,12 @@ import (
 )
 
 // restored keeps a node that runs on a copy of its log from electing a leader that lacks committed
-// entries. The copy may be old. Then the node has forgotten entries that only one other voter has. So
-// it supports a candidate, itself included, only if it knows the logs of all other voters, and none of
-// them ends later. Without a leader, all voters tell that in their requests for pre-votes.
+// entries. The copy may be old. Then the node has forgotten entries that only one other voter has.
+// So it supports a candidate, itself included, only if it knows the logs of all other voters, and
+// none of them ends later. Without a leader, all voters tell that in their requests for pre-votes.
 //
-// This ends when the node has caught up with a leader, or leads. See DESIGN.md, "Old copies of a voter".
+// This ends when the node has caught up with a leader, or leads. See DESIGN.md, "Old copies of a
+// voter".
 type restored struct {
 	log    *storage.Log // nil: the node is not restored
 	self   raft.ServerID
@@ -27,7 +28,8 @@ type restored struct {
 	ends map[raft.ServerID]fs.LogEnd
 }
 
-// foundingTerm is the term of the entries with which a cluster is formed, before it has had a leader.
+// foundingTerm is the term of the entries with which a cluster is formed, before it has had a
+// leader.
 const foundingTerm = 1
 
 func (r *restored) applies() bool { return r.log != nil && r.log.Restored() }
@@ -45,7 +47,8 @@ func (r *restored) saw(m *raft.RequestPreVoteRequest) {
 	r.ends[raft.ServerID(m.ID)] = fs.LogEnd{Last: m.LastLogIndex, LastTerm: m.LastLogTerm}
 }
 
-// supports reports whether this node may help to elect a candidate whose log ends at an index and term.
+// supports reports whether this node may help to elect a candidate whose log ends at an index and
+// term.
 func (r *restored) supports(index, term uint64) bool {
 	if !r.applies() {
 		return true
@@ -76,8 +79,8 @@ func (r *restored) end() {
 	r.logger.Info("the copied metadata directory is up to date, and this node votes as usual")
 }
 
-// completes reports whether a node that has accepted m has all committed entries: those of earlier terms,
-// because it has one of this term, and those of this term.
+// completes reports whether a node that has accepted m has all committed entries: those of earlier
+// terms, because it has one of this term, and those of this term.
 func completes(m *raft.AppendEntriesRequest) bool {
 	index, term := m.PrevLogEntry, m.PrevLogTerm
 	if n := len(m.Entries); n > 0 {

@@ -42,15 +42,17 @@ func newCursor(check *readCheck, txn *badger.Txn, prefix []byte, deleted *delete
 	return &cursor{it: txn.NewIterator(o), prefix: prefix, at: txn.ReadTs(), deleted: deleted, check: check}
 }
 
-// seek moves to the first key at or after key, which it keeps. The caller must call finish in the end.
+// seek moves to the first key at or after key, which it keeps. The caller must call finish in the
+// end.
 func (c *cursor) seek(key []byte) {
 	c.verify(nil)
 	c.from = key
 	c.it.Seek(key)
 }
 
-// verify checks that the cursor has missed nothing since the last seek, up to its position. end counts
-// instead if the cursor has gone beyond it, or has no position. It may be nil if there is a position.
+// verify checks that the cursor has missed nothing since the last seek, up to its position. end
+// counts instead if the cursor has gone beyond it, or has no position. It may be nil if there is a
+// position.
 func (c *cursor) verify(end []byte) {
 	if c.from == nil || c.err != nil {
 		return
@@ -63,7 +65,8 @@ func (c *cursor) verify(end []byte) {
 	}
 }
 
-// finish ends a scan of the keys before end, and returns its error. panicked and err are its result so far.
+// finish ends a scan of the keys before end, and returns its error. panicked and err are its result
+// so far.
 func (c *cursor) finish(panicked any, err error, end []byte) error {
 	if panicked != nil && c.err == nil { // the position is unknown
 		c.err = c.check.scanned(c.from, c.at, end, math.MaxUint64)

@@ -43,7 +43,8 @@ type History struct {
 	changes []TermChange // ascending; never changed in place
 }
 
-// TermChange describes two committed commands of different terms, with no other command between them.
+// TermChange describes two committed commands of different terms, with no other command between
+// them.
 type TermChange struct {
 	Last  Position // the last command of the earlier term
 	First Position // the first command of the later term

@@ -10,11 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// origin identifies a file, so that a copy of it can be recognized. The file "mark" contains its own
-// origin, after the index. Each write of the log changes that file, so even a program that copies only
-// what has changed replaces it.
+// origin identifies a file, so that a copy of it can be recognized. The file "mark" contains its
+// own origin, after the index. Each write of the log changes that file, so even a program that
+// copies only what has changed replaces it.
 //
-// A snapshot of a whole disk or filesystem keeps the origin, and so does overwriting a file in place.
+// A snapshot of a whole disk or filesystem keeps the origin, and so does overwriting a file in
+// place.
 type origin struct {
 	inode uint64
 	born  uint64 // creation time, Unix nanoseconds; 0: the filesystem does not tell
@@ -35,8 +36,8 @@ func originOf(f *os.File) (origin, error) {
 	return o, nil
 }
 
-// Restored reports whether the log is a copy of the one that this node has written, and Adopt was not
-// called since. The copy may be old, and lack entries that the node has acknowledged.
+// Restored reports whether the log is a copy of the one that this node has written, and Adopt was
+// not called since. The copy may be old, and lack entries that the node has acknowledged.
 func (l *Log) Restored() bool { return l.restored.Load() }
 
 // Adopt records that the log has everything that this node has ever acknowledged and that is still
@@ -52,7 +53,8 @@ func (l *Log) Adopt() error {
 	return err
 }
 
-// checkOrigin sets restored. It adopts a log that is new, or that an older version of dfs has written.
+// checkOrigin sets restored. It adopts a log that is new, or that an older version of dfs has
+// written.
 func (l *Log) checkOrigin() error {
 	var b [originSize]byte
 	if _, err := l.syncedIndex.file.ReadAt(b[:], syncedIndexSize); errors.Is(err, io.EOF) {

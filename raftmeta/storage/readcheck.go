@@ -10,8 +10,8 @@ import (
 	"dfs/fs/tables"
 )
 
-// readCheck makes a read fail that has met a damaged block. Badger would answer as if the block had no
-// keys. A nil readCheck checks nothing.
+// readCheck makes a read fail that has met a damaged block. Badger would answer as if the block had
+// no keys. A nil readCheck checks nothing.
 type readCheck struct {
 	guard     *tables.Guard
 	onCorrupt func(error)
@@ -43,8 +43,8 @@ func (c *readCheck) scanned(from []byte, fromTs uint64, to []byte, toTs uint64) 
 	return c.after(nil, nil, c.guard.Range(from, fromTs, to, toTs))
 }
 
-// after returns the error of a read, given the Guard's verdict. Badger panics if the lengths in a block are
-// damaged. The panic goes on if damage does not explain it.
+// after returns the error of a read, given the Guard's verdict. Badger panics if the lengths in a
+// block are damaged. The panic goes on if damage does not explain it.
 func (c *readCheck) after(panicked any, err, verdict error) error {
 	if errors.Is(verdict, fs.ErrCorrupt) {
 		c.onCorrupt(verdict)

@@ -97,8 +97,8 @@ func TestClone_IsRefusedWhileItsOriginalRuns(t *testing.T) {
 	}
 }
 
-// A snapshot of a virtual machine's disk is rolled back while the only other node with the last files is
-// down.
+// A snapshot of a virtual machine's disk is rolled back while the only other node with the last
+// files is down.
 func TestDroppedChanges_DoctorTellsAndTheOperatorGetsThemBack(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 3)

@@ -12,14 +12,15 @@ func (n *Node) Move() {
 	n.RPC = n.addr(0)
 }
 
-// SwapAddresses exchanges the addresses of two stopped nodes, which may belong to different clusters.
+// SwapAddresses exchanges the addresses of two stopped nodes, which may belong to different
+// clusters.
 func (n *Node) SwapAddresses(other *Node) {
 	n.ports, other.ports = other.ports, n.ports
 	n.RPC, other.RPC = n.addr(0), other.addr(0)
 }
 
-// Clone returns a node with the name of a stopped one, a copy of its data directory, and other addresses. It
-// is not started, and is not among the cluster's Nodes.
+// Clone returns a node with the name of a stopped one, a copy of its data directory, and other
+// addresses. It is not started, and is not among the cluster's Nodes.
 func (n *Node) Clone() *Node {
 	n.cluster.t.Helper()
 	dir, err := os.MkdirTemp(n.cluster.Dir, "clone")

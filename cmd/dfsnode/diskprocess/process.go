@@ -252,8 +252,8 @@ func (p *Process) Usage(context.Context) (blob.Usage, error) {
 	return p.usage, nil
 }
 
-// SetCluster implements disks.Store. If the disk belongs to another cluster, it returns when the process has
-// ended.
+// SetCluster implements disks.Store. If the disk belongs to another cluster, it returns when the
+// process has ended.
 func (p *Process) SetCluster(id string) error {
 	p.mu.Lock()
 	own := p.cluster

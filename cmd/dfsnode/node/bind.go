@@ -4,8 +4,9 @@ import (
 	"context"
 )
 
-// The ids of nodes, sessions and blobs are the same in every cluster. So a node uses its blobs only after
-// it has checked that they, and its metadata, belong to one cluster: it is then bound to that cluster.
+// The ids of nodes, sessions and blobs are the same in every cluster. So a node uses its blobs only
+// after it has checked that they, and its metadata, belong to one cluster: it is then bound to that
+// cluster.
 
 // knownCluster returns the id of the cluster that the data directory belongs to, or "". If only the
 // metadata was lost, the blobs tell it.
@@ -29,9 +30,9 @@ func (n *Node) bindKnown(context.Context) error {
 	return n.bind(id)
 }
 
-// bind records in the stores that they belong to a cluster, and names it in all calls to other nodes. It is
-// called once. fs.ErrWrongCluster: the blobs in the data directory are those of another cluster. Other disks
-// with such blobs fail.
+// bind records in the stores that they belong to a cluster, and names it in all calls to other
+// nodes. It is called once. fs.ErrWrongCluster: the blobs in the data directory are those of
+// another cluster. Other disks with such blobs fail.
 func (n *Node) bind(id string) error {
 	if err := n.store.SetCluster(id); err != nil {
 		return err

@@ -23,15 +23,15 @@ const (
 
 	// cloneShown is how long the status shows a clone after its last start.
 	cloneShown = time.Hour
-	// A node that reports dropped changes ends within droppedEnds. If it is alive later, the operator has
-	// dealt with it.
+	// A node that reports dropped changes ends within droppedEnds. If it is alive later, the
+	// operator has dealt with it.
 	droppedEnds = 3 * closeMax
 	// reportTimeout limits telling the other nodes of dropped changes.
 	reportTimeout = 5 * time.Second
 )
 
-// incidents are what processes that could not run as members have told this node. These processes have
-// ended, so the others report them in their status. The list survives a restart.
+// incidents are what processes that could not run as members have told this node. These processes
+// have ended, so the others report them in their status. The list survives a restart.
 type incidents struct {
 	path string
 
@@ -153,7 +153,8 @@ func (a identityAdmin) Status(ctx context.Context) (*fs.Status, error) {
 		s.Incidents = append(s.Incidents, fs.Incident{Kind: fs.IncidentRestored, Node: s.Node, Addr: a.n.Addr(), Time: s.Time})
 	}
 	for i := range s.Nodes {
-		// Without a leader nobody records new addresses, and "dfs doctor" and "dfs recover" need them.
+		// Without a leader nobody records new addresses, and "dfs doctor" and "dfs recover" need
+		// them.
 		if m := a.n.member(s.Nodes[i].ID); !s.Quorum && m.State.Works() {
 			s.Nodes[i].Addr = cmp.Or(m.Addr, s.Nodes[i].Addr)
 		}

@@ -10,7 +10,8 @@ import (
 	"dfs/fs"
 )
 
-// timeLayout has the zone, because the operator compares the time with those in logs of other machines.
+// timeLayout has the zone, because the operator compares the time with those in logs of other
+// machines.
 const timeLayout = time.DateTime + " MST"
 
 // incidentFindings describes an incident. It returns nothing for one that needs no attention.
@@ -33,7 +34,8 @@ func incidentFindings(in fs.Incident, quorum bool) []Finding {
 	return nil
 }
 
-// keepsDropped reports whether a node has stopped because it has changes that the cluster has dropped.
+// keepsDropped reports whether a node has stopped because it has changes that the cluster has
+// dropped.
 func keepsDropped(incidents []fs.Incident, id fs.NodeID) bool {
 	return slices.ContainsFunc(incidents, func(in fs.Incident) bool { return in.Kind == fs.IncidentDropped && in.Node == id })
 }
@@ -56,8 +58,8 @@ func (x *Examination) withAllIncidents() *fs.Status {
 	return &s
 }
 
-// MissingSince says what is lost if a cluster continues from a node whose last log entry was written at
-// last; see fs.RaftStatus.LastTime.
+// MissingSince says what is lost if a cluster continues from a node whose last log entry was
+// written at last; see fs.RaftStatus.LastTime.
 func MissingSince(last fs.Time, now time.Time) string {
 	if last == 0 {
 		return "Missing: all changes since an unknown time, even if they were synced. The node cannot tell how old its\nmetadata is; see in its log when it last had a leader."
