@@ -221,7 +221,8 @@ func (r *run) propose(ctx context.Context) (time.Duration, error) {
 // ask sends the proposal to all founders without binding them. If all agree, this node promises it.
 func (r *run) ask(ctx context.Context, founders []Founder) (time.Duration, error) {
 	if r.proposal == nil || !slices.Equal(r.proposal.Founders, founders) {
-		r.proposal = &Proposal{Cluster: uuid.NewString(), Founders: slices.Clone(founders)}
+		// Mounts tell by the UUID's version that the cluster's file handles may depend on its id.
+		r.proposal = &Proposal{Cluster: uuid.Must(uuid.NewV7()).String(), Founders: slices.Clone(founders)}
 	}
 	prop := r.proposal
 	start := time.Now()

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"os"
 	"testing"
 
@@ -23,6 +24,10 @@ func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
 			old, ag := c.Mount(), newAgent(t)
 			old.Sh(patience, "mkdir scratch && echo old > scratch/f && sync scratch/f")
 			ag.do(in(old, request{Do: "open", Path: "scratch/f", To: "f", Flags: unix.O_RDWR}))
+			handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, old.Path("scratch/f"), 0)
+			if err != nil {
+				t.Fatal(err)
+			}
 			old.Signal(unix.SIGSTOP)
 			node := c.Nodes[0]
 			node.Kill()
@@ -53,6 +58,22 @@ func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
 			if got := fresh.Sh(patience, "ls; cat important/f"); got != "important\nnew\n" {
 				t.Errorf("the new cluster has %q", got)
 			}
+			if err := openByHandle(fresh, handle); name == "this version" && !errors.Is(err, unix.ESTALE) {
+				t.Errorf("a file handle of the lost cluster: %v, want ESTALE", err)
+			}
 		})
 	}
+}
+
+func openByHandle(m *harness.Mount, handle unix.FileHandle) error {
+	root, err := os.Open(m.Dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	fd, err := unix.OpenByHandleAt(int(root.Fd()), handle, unix.O_RDONLY|unix.O_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	return unix.Close(fd)
 }
