@@ -13,8 +13,9 @@ import (
 	"dfs/fs"
 )
 
-// Addresses are not identities: a node of another cluster may listen where one of ours did. The ids of
-// inodes, blobs and sessions in a call would mean something else there. So calls name their cluster.
+// Addresses are not identities: a node of another cluster may listen where one of ours did. The ids
+// of inodes, blobs and sessions in a call would mean something else there. So calls name their
+// cluster.
 
 // clusterHeader carries the id of the cluster that a call is meant for.
 const clusterHeader = "dfs-cluster"
@@ -46,8 +47,9 @@ func (d *Dialer) sendClusterStream(ctx context.Context, desc *grpc.StreamDesc, c
 	return open(d.withClusterHeader(ctx), desc, cc, method, opts...)
 }
 
-// checkCluster returns a gRPC status if a call is meant for another cluster than this node's. Callers
-// that know no cluster yet, or are of an older version, name none. Any node may ask who this one is.
+// checkCluster returns a gRPC status if a call is meant for another cluster than this node's.
+// Callers that know no cluster yet, or are of an older version, name none. Any node may ask who
+// this one is.
 func (s *Server) checkCluster(ctx context.Context, method string) error {
 	named := metadata.ValueFromIncomingContext(ctx, clusterHeader)
 	if s.cluster == nil || len(named) == 0 || strings.HasPrefix(method, "/"+clusterpb.Cluster_ServiceDesc.ServiceName+"/") {

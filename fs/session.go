@@ -124,8 +124,8 @@ type Keepalive struct {
 	// Late says that the mount has accepted something more than ReservationLate ago, and has not
 	// flushed it yet. So the leader keeps the session's reservations.
 	Late bool
-	// ChecksLocks says that the mount answers Event.LockChecks. Only the first keepalive of a stream
-	// has it.
+	// ChecksLocks says that the mount answers Event.LockChecks. Only the first keepalive of a
+	// stream has it.
 	ChecksLocks bool
 }
 
@@ -144,8 +144,8 @@ type Event struct {
 	// LockRecalls lists files about whose locks the leader has to decide again. The mount answers
 	// with a LockCancel for each, even if it does not know of a delegation (LockAnswer.Delegated).
 	LockRecalls []Ino
-	// LockChecks lists files on which a lock of this mount is in the way of another mount's request.
-	// The mount answers with a LockChecked for each, which has the number LockCheck.
+	// LockChecks lists files on which a lock of this mount is in the way of another mount's
+	// request. The mount answers with a LockChecked for each, which has the number LockCheck.
 	LockChecks []Ino
 	LockCheck  uint64
 	// Limits, sent with Nodes, says that space is limited: there are quotas, or the disks are

@@ -22,7 +22,8 @@ func mayBegin(op Op, o *vfs.Origin) error {
 	return o.MayRead()
 }
 
-// truncatesWithoutLock returns an error for ftruncate(2) of a file whose user may rely on a lost lock.
+// truncatesWithoutLock returns an error for ftruncate(2) of a file whose user may rely on a lost
+// lock.
 func (f *front) truncatesWithoutLock(in *fuse.SetAttrIn) error {
 	fh, ok := in.GetFh()
 	if !ok {

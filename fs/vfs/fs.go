@@ -79,8 +79,8 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 	return f, nil
 }
 
-// endSession implements client.Hooks.EndSession. Cached blobs go, too: if the cluster was reset to an
-// earlier state, their ids are given out again.
+// endSession implements client.Hooks.EndSession. Cached blobs go, too: if the cluster was reset to
+// an earlier state, their ids are given out again.
 func (f *FS) endSession(end func() bool) {
 	f.writer.EndSession(func() bool {
 		ended := end()

@@ -65,7 +65,7 @@ func (h *Handle) LockLost() error {
 	return h.locks.Lost()
 }
 
-// SetLateWriteBack says that the front end's kernel may write back stores to a mapping after DropPages
-// has returned. Then Lock returns LockFull for a file that programs store to while another mount has it
-// open.
+// SetLateWriteBack says that the front end's kernel may write back stores to a mapping after
+// DropPages has returned. Then Lock returns LockFull for a file that programs store to while
+// another mount has it open.
 func (f *FS) SetLateWriteBack() { f.locks.SetLateWriteBack() }

@@ -23,7 +23,8 @@ type Queue interface {
 func (f *FS) SetQueue(q Queue) { f.queue.set.Store(&q) }
 
 // Origin is the session under which a request began. After that session has ended the request
-// changes nothing, and fails with ErrFenced. If the session had file locks, it reads nothing either.
+// changes nothing, and fails with ErrFenced. If the session had file locks, it reads nothing
+// either.
 type Origin = session.Origin
 
 // OriginOf returns the origin of the request with a number in the Queue.

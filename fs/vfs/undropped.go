@@ -11,9 +11,9 @@ import (
 // twinTime bounds the reading of a file for its twins. Another mount waits meanwhile.
 const twinTime = 2 * time.Second
 
-// guardedKernel is the front end's Kernel. If that keeps pages of a mapping although their exclusive
-// lease is being released, it will write them back later, when other mounts may have changed the file.
-// guardedKernel sees to it that this does not undo their changes.
+// guardedKernel is the front end's Kernel. If that keeps pages of a mapping although their
+// exclusive lease is being released, it will write them back later, when other mounts may have
+// changed the file. guardedKernel sees to it that this does not undo their changes.
 type guardedKernel struct {
 	Kernel
 	f *FS

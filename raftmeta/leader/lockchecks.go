@@ -9,8 +9,8 @@ import (
 )
 
 // close(2) returns before the mount has released the locks of the open file description. So before
-// the leader refuses a request because of a lock, it asks the holder's mount to release the locks of
-// closed files. That is a lock check.
+// the leader refuses a request because of a lock, it asks the holder's mount to release the locks
+// of closed files. That is a lock check.
 
 // checkMax bounds how long a call waits for lock checks. After that, the caller gets LockLater and
 // repeats the call.
@@ -25,7 +25,8 @@ type lockCheck struct {
 }
 
 // checkLocks starts a lock check if another session's lock is in the way of a call of s, and that
-// session is not among those that have been checked for the call. Otherwise it returns nil. mu is held.
+// session is not among those that have been checked for the call. Otherwise it returns nil. mu is
+// held.
 func (t *sessionTable) checkLocks(s *session, c *fs.LockCall, checked []*session) *lockCheck {
 	if _, pinned := s.pins[c.Lock.Ino]; !pinned || c.Action != fs.LockTry && c.Action != fs.LockTest {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"dfs/test/harness"
 )
 
-// A program guards files with a lock file. Its mount is stopped, another mount gets the lock, and the
-// program's calls wait in the kernel meanwhile.
+// A program guards files with a lock file. Its mount is stopped, another mount gets the lock, and
+// the program's calls wait in the kernel meanwhile.
 func TestStoppedLockHolder_ChangesNothingOfItsSuccessor(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1, "--session-timeout", shortSession.String())

@@ -25,8 +25,8 @@ const (
 	guardKinds
 )
 
-// guardedWrite locks the file To, writes Data at the end of the file Path, and returns the offset. It
-// finds the end with fstat(2), so only the lock keeps writers apart. Closing releases the lock.
+// guardedWrite locks the file To, writes Data at the end of the file Path, and returns the offset.
+// It finds the end with fstat(2), so only the lock keeps writers apart. Closing releases the lock.
 func guardedWrite(_ *world, r *request) ([]byte, error) {
 	var open fileSet
 	defer open.close()
@@ -75,8 +75,9 @@ func (s *fileSet) close() {
 	}
 }
 
-// Processes on two mounts write to a file under a lock, while the faults of the torture happen. No write
-// whose fsync has succeeded may be overwritten, not even by a process whose mount has lost the lock.
+// Processes on two mounts write to a file under a lock, while the faults of the torture happen. No
+// write whose fsync has succeeded may be overwritten, not even by a process whose mount has lost
+// the lock.
 func TestTorture_LocksKeepWritersApart(t *testing.T) {
 	s := newTorment(t)
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())

@@ -63,8 +63,8 @@ func (q *queue) answered(opcode uint32, unique uint64) {
 	delete(q.open, unique)
 }
 
-// await waits for the answers to the open requests that pass a test. The second argument of the test
-// is the number of all open requests.
+// await waits for the answers to the open requests that pass a test. The second argument of the
+// test is the number of all open requests.
 func (q *queue) await(ctx context.Context, test func(openRequest, int) bool) error {
 	var answers []chan struct{}
 	q.mu.Lock()
@@ -118,7 +118,8 @@ func (s *Server) Drain() uint64 {
 }
 
 // AwaitReleases returns when the RELEASEs are answered of all files of an inode that programs have
-// closed before. close(2) does not wait for that. The node id of a regular file is its inode number.
+// closed before. close(2) does not wait for that. The node id of a regular file is its inode
+// number.
 func (s *Server) AwaitReleases(ctx context.Context, ino fs.Ino) error {
 	// The kernel sends a RELEASE only when its read-ahead of the file is answered, and only while
 	// fewer than MaxBackground such requests are open.

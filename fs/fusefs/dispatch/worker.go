@@ -89,8 +89,8 @@ func (s *Server) serve(in *[]byte) bool {
 	return s.answer(in, s.turn.retake)
 }
 
-// answer answers a request and frees its buffer. It calls handled with the request's number before it
-// sends the answer, and reports whether this goroutine has the turn afterwards.
+// answer answers a request and frees its buffer. It calls handled with the request's number before
+// it sends the answer, and reports whether this goroutine has the turn afterwards.
 func (s *Server) answer(in *[]byte, handled func(unique uint64)) bool {
 	r := request(*in)
 	opcode, unique, out := r.header().Opcode, r.header().Unique, s.buffers.Get(r.answerBytes())

@@ -49,8 +49,8 @@ type Hooks struct {
 	// Recall is called when the leader wants to decide the locks of some files again. It must not
 	// block.
 	Recall func([]fs.Ino)
-	// CheckLocks is called with Event.LockChecks and Event.LockCheck. It must not block. If it is nil,
-	// the leader makes no lock checks.
+	// CheckLocks is called with Event.LockChecks and Event.LockCheck. It must not block. If it is
+	// nil, the leader makes no lock checks.
 	CheckLocks func([]fs.Ino, uint64)
 	// Drain is that method of vfs.Queue. It may be nil.
 	Drain func() uint64

@@ -7,7 +7,8 @@ import (
 	"dfs/fs/lazycontext"
 )
 
-// When close(2) has returned, the file's locks must be in nobody's way. See DESIGN.md, "Closed files".
+// When close(2) has returned, the file's locks must be in nobody's way. See DESIGN.md, "Closed
+// files".
 
 // DescriptorClosed is called for each close(2) of a descriptor of h. It may have been the last one.
 func (m *Manager) DescriptorClosed(h *Handle) { m.table.DescriptorClosed(h) }

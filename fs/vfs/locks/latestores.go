@@ -7,13 +7,13 @@ import (
 	"dfs/fs/vfs/locktable"
 )
 
-// SetLateWriteBack says that the kernel may send stores to a mapping after it has reported the pages
-// as dropped. Then an unlock cannot pass them on to another mount.
+// SetLateWriteBack says that the kernel may send stores to a mapping after it has reported the
+// pages as dropped. Then an unlock cannot pass them on to another mount.
 func (m *Manager) SetLateWriteBack() { m.lateWriteBack.Store(true) }
 
 // mayLoseStores reports whether a lock must be refused, because stores to mappings of the file that
-// are made under it could be lost: the kernel writes back late, programs here store to the file, and
-// another mount has it open.
+// are made under it could be lost: the kernel writes back late, programs here store to the file,
+// and another mount has it open.
 func (m *Manager) mayLoseStores(ctx context.Context, o *locktable.Owner, h *Handle) (bool, error) {
 	if !m.lateWriteBack.Load() || !h.Inode.HasHadStores() {
 		return false, nil

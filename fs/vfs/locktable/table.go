@@ -277,7 +277,8 @@ func (o *Owner) surelyHeld(exact bool) (list []fs.Lock) {
 	return list
 }
 
-// SessionEnded forgets the locks that were held under a session, and reports whether there were any.
+// SessionEnded forgets the locks that were held under a session, and reports whether there were
+// any.
 func (t *Table) SessionEnded(s *session.Session) (hadLocks bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,8 +12,8 @@ func (m *Files) TwinsFit(bytes uint64) bool {
 	return bytes <= uint64(max(twinBytesMax-m.bytes, 0))
 }
 
-// AddTwins gives a twin to each page of a file that has none. content is the whole file, which only this
-// mount has changed since the kernel has read these pages. Files keeps it.
+// AddTwins gives a twin to each page of a file that has none. content is the whole file, which only
+// this mount has changed since the kernel has read these pages. Files keeps it.
 func (m *Files) AddTwins(ino fs.Ino, content []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -29,8 +29,8 @@ func (m *Files) AddTwins(ino fs.Ino, content []byte) {
 	}
 }
 
-// RefuseWithoutTwins makes Changed return ErrFenced for the pages of a file that the kernel has now,
-// unless they have twins.
+// RefuseWithoutTwins makes Changed return ErrFenced for the pages of a file that the kernel has
+// now, unless they have twins.
 func (m *Files) RefuseWithoutTwins(ino fs.Ino) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -115,8 +115,8 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 	return nil, false, nil
 }
 
-// tryApply is cache.Apply for the open job of the journal. needs is data that must be durable before
-// the operations are. The caller must call startClosed later.
+// tryApply is cache.Apply for the open job of the journal. needs is data that must be durable
+// before the operations are. The caller must call startClosed later.
 func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
 	var reserved *reservation.Table
 	if w.client.Nodes.Limited() {

@@ -175,7 +175,8 @@ func (n *Inode) ForgetMappings() {
 	}
 }
 
-// HasHadStores reports whether the kernel has written back pages of a mapping since the file was opened.
+// HasHadStores reports whether the kernel has written back pages of a mapping since the file was
+// opened.
 func (n *Inode) HasHadStores() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
