@@ -32,6 +32,9 @@ func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }
 func TestChaos_LosesNothingSynced(t *testing.T) {
 	t.Parallel()
 	mustRun(t)
+	if !slices.ContainsFunc(everyFault(), func(f fault) bool { return strings.Contains(f.name, *only) }) {
+		return // it may be the name of an operator's task
+	}
 	c, fabric := harness.StartNetnsClusterOnDisks(t, 3, diskBytes, "--garbage-grace", "1s", "--session-timeout", "3s", "--scrub-interval", "1s")
 	x := &chaos{run: newRun(t, c, c.MountAt(mountHost(0)), c.MountAt(mountHost(1))), fabric: fabric, impact: map[string]*impact{}}
 	for range cmp.Or(*cycles, 3) {

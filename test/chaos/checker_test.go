@@ -14,7 +14,7 @@ import (
 func TestCheck_FindsWhatIsLostOrWrong(t *testing.T) {
 	t.Parallel()
 	mount := t.TempDir()
-	c := startCrew(t, mount, filepath.Join(t.TempDir(), "r1"))
+	c := startCrew(t, mount, filepath.Join(t.TempDir(), "r1"), 0)
 	victim, first := "", 0
 	harness.Eventually(t, patience, func() error {
 		for file, p := range c.read().files {

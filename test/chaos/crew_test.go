@@ -25,9 +25,10 @@ type crew struct {
 	ended chan error
 }
 
-func startCrew(t *testing.T, mount, notes string) *crew {
+// startCrew starts writers that pause after each acknowledged record.
+func startCrew(t *testing.T, mount, notes string, pause time.Duration) *crew {
 	t.Helper()
-	cmd := exec.Command("/proc/self/exe", mount, notes)
+	cmd := exec.Command("/proc/self/exe", mount, notes, pause.String())
 	cmd.Env = append(os.Environ(), jobEnv+"=write")
 	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()

@@ -1,5 +1,5 @@
 // Package chaos tests that nothing that was synced is lost, whatever fails: the power of all machines
-// at once, again and again, or single nodes, mounts, disks, links and bits.
+// at once, again and again, or single nodes, mounts, disks, links and bits; and whatever operators do.
 //
 // Writers number their records, and note outside the cluster which ones were acknowledged. After the
 // failures a checker compares the notes with what a new mount shows. DESIGN.md describes both.
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	"dfs/test/harness"
 )
@@ -40,7 +41,11 @@ func TestMain(m *testing.M) {
 func runJob(job string, args []string) error {
 	mount, notes := args[0], args[1]
 	if job == "write" {
-		return writeUntilEOF(mount, notes)
+		pause, err := time.ParseDuration(args[2])
+		if err != nil {
+			return err
+		}
+		return writeUntilEOF(mount, notes, pause)
 	}
 	switch job {
 	case "metadata":

@@ -23,7 +23,7 @@ func TestPowerCut_LosesNothingSynced(t *testing.T) {
 	r := newRun(t, c, c.Mount(), c.Mount())
 	cuts, pending, lostLocal := cmp.Or(*cycles, 2), 0, 0
 	for range cuts {
-		control := startCrew(t, disk.Dir, filepath.Join(r.notes, fmt.Sprint(local, r.round)))
+		control := startCrew(t, disk.Dir, filepath.Join(r.notes, fmt.Sprint(local, r.round)), 0)
 		var kept *notes
 		r.during(func() {
 			control.waitForProgress()

@@ -26,6 +26,7 @@ type run struct {
 	mounts  []*harness.Mount // of the writers
 	checker *harness.Mount   // mounted only while the files are checked
 	chance  *rand.Rand
+	pause   time.Duration // of the writers, after each acknowledged record
 
 	crews []*crew // of the current round, one for each mount
 	old   []*crew // of the last rounds; their files still exist
@@ -72,7 +73,7 @@ func (r *run) during(failure func()) {
 	r.round++
 	r.crews = nil
 	for i, m := range r.mounts {
-		r.crews = append(r.crews, startCrew(r.t, m.Dir, filepath.Join(r.notes, fmt.Sprintf("r%d-%d", r.round, i))))
+		r.crews = append(r.crews, startCrew(r.t, m.Dir, filepath.Join(r.notes, fmt.Sprintf("r%d-%d", r.round, i)), r.pause))
 	}
 	for _, c := range r.crews {
 		c.waitForProgress()

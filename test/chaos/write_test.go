@@ -20,17 +20,19 @@ type writer struct {
 	mount string
 	dir   string // below mount
 	notes *os.File
+	pause time.Duration // after each acknowledged record
+	began time.Time
 	stop  atomic.Bool
 }
 
 // writeUntilEOF writes files in all ways until the standard input ends. The directory has the same
 // name as the file for the notes.
-func writeUntilEOF(mount, notesPath string) error {
+func writeUntilEOF(mount, notesPath string, pause time.Duration) error {
 	notes, err := os.OpenFile(notesPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	w := &writer{mount: mount, dir: filepath.Base(notesPath), notes: notes}
+	w := &writer{mount: mount, dir: filepath.Base(notesPath), notes: notes, pause: pause, began: time.Now()}
 	if err := errors.Join(os.Mkdir(w.path(w.dir), 0o755), w.syncDir(w.dir), w.syncDir(".")); err != nil {
 		return err
 	}
@@ -140,5 +142,8 @@ func (w *writer) path(name string) string { return filepath.Join(w.mount, name) 
 func (w *writer) note(event, file string, n int) {
 	if _, err := fmt.Fprintln(w.notes, event, file, n); err != nil {
 		panic(err) // without notes there is nothing to check
+	}
+	if event == "acked" && w.pause > 0 {
+		time.Sleep(w.pause + time.Since(w.began)/10) // on a busy machine, more data would make the round longer still
 	}
 }

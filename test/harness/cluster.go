@@ -20,7 +20,8 @@ type Cluster struct {
 	Dir    string     // for data, logs and mounts
 	Nodes  []*Node
 	flags  []string
-	prefix string // beginning of the nodes' names
+	env    []string // of all nodes
+	prefix string   // beginning of the nodes' names
 	mounts int
 	net    *Fabric // nil: all nodes use the loopback interface
 
@@ -53,6 +54,16 @@ func StartClusterNamed(t testing.TB, prefix string, n int, flags ...string) *Clu
 	t.Helper()
 	c := newCluster(t, flags)
 	c.prefix = prefix
+	c.form(n)
+	return c
+}
+
+// StartClusterWith is StartCluster with additional environment variables for all nodes, also for those
+// that are added or restarted later.
+func StartClusterWith(t testing.TB, env []string, n int, flags ...string) *Cluster {
+	t.Helper()
+	c := newCluster(t, flags)
+	c.env = env
 	c.form(n)
 	return c
 }
@@ -132,7 +143,7 @@ func (n *Node) Start(env ...string) {
 	if n.cluster.net != nil {
 		argv = n.cluster.net.within(n.Name, append(argv, "--insecure"))
 	}
-	n.Process = start(n.cluster.root, n.Name, filepath.Join(n.cluster.Dir, n.Name+".log"), env, argv...)
+	n.Process = start(n.cluster.root, n.Name, filepath.Join(n.cluster.Dir, n.Name+".log"), slices.Concat(n.cluster.env, env), argv...)
 }
 
 // Restart starts a node whose process has ended.

@@ -139,20 +139,23 @@ func (d *Disk) Pull() {
 // Replace mounts a new, empty disk in the place of one that was pulled.
 func (d *Disk) Replace() {
 	d.t.Helper()
-	info, err := os.Stat(d.image)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.image += ".new"
-	for _, r := range []Result{
-		Command{Argv: []string{"truncate", "-s", fmt.Sprint(info.Size()), d.image}}.Exec(),
-		Command{Argv: []string{"mkfs.ext4", "-q", "-F", "-m", "0", d.image}}.Exec(),
-		d.mount(),
-	} {
-		if err := r.Failure(); err != nil {
-			d.t.Fatalf("replace the disk on %s: %v", d.Dir, err)
-		}
-	}
+	d.insert(`truncate -r "$0" "$1"; mkfs.ext4 -q -F -m 0 "$1"`)
+}
+
+// PutBack mounts a disk that was pulled again, with what was synced before.
+func (d *Disk) PutBack() {
+	d.t.Helper()
+	d.insert(`cp --sparse=always "$0" "$1"`)
+}
+
+// insert mounts the image $1 that a script makes from the old one, $0. The old one cannot be mounted
+// again while a process or another mount namespace still has its filesystem.
+func (d *Disk) insert(script string) {
+	d.t.Helper()
+	old := d.image
+	d.image = fmt.Sprintf("%s.%x.disk", d.Dir, rand.Uint64())
+	Run(d.t, "sh", "-ec", script+`; rm "$0"`, old, d.image)
+	d.Mount()
 }
 
 // RestorePower mounts the disk again after CutPower; ext4 then replays its journal. The processes
