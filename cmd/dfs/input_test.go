@@ -125,7 +125,7 @@ func TestPath_MeansWhatTheUserSeesThere(t *testing.T) {
 	mountinfo = dir + "/mountinfo"
 	writeFile(t, mountinfo, `1 0 8:1 / / rw - ext4 /dev/a rw
 2 1 0:51 / /all rw - fuse.dfs a rw
-3 1 0:52 / /sub rw - fuse.dfs a rw
+3 1 0:52 / /sub rw - fuseblk.dfs a rw
 4 1 0:52 /in\040side /bound rw - fuse.dfs a rw
 5 1 0:53 / /foreign rw - fuse.dfs b rw
 6 1 0:54 / /moved rw - fuse.dfs a rw

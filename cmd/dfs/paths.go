@@ -193,7 +193,7 @@ func readMounts() (list []mountLine, err error) {
 	for lines.Scan() {
 		head, tail, _ := strings.Cut(lines.Text(), " - ")
 		if fields := strings.Fields(head); len(fields) >= 5 {
-			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]), strings.HasPrefix(tail, "fuse.dfs ")})
+			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]), strings.HasPrefix(tail, "fuse.dfs ") || strings.HasPrefix(tail, "fuseblk.dfs ")})
 		}
 	}
 	return list, lines.Err()
