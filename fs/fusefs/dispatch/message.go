@@ -14,6 +14,7 @@ const (
 	opListxattr   = 23
 	opReaddir     = 28
 	opInterrupt   = 36
+	opDestroy     = 38
 	opIoctl       = 39
 	opReaddirplus = 44
 	opSyncfs      = 50

@@ -23,6 +23,9 @@ import (
 type Server struct {
 	// Syncfs answers SYNCFS, which go-fuse does not know. It may be set before Serve; nil: ENOSYS.
 	Syncfs func(in *fuse.InHeader) fuse.Status
+	// Destroy is called before DESTROY is answered, for which umount(2) of a fuseblk mount waits. It
+	// may be set before Serve, and may be nil.
+	Destroy func(in *fuse.InHeader)
 
 	offered  uint64
 	fd       int

@@ -111,6 +111,9 @@ func (s *Server) handle(r request, out []byte) []byte {
 	if h := r.header(); h.Opcode == opSyncfs && s.Syncfs != nil {
 		return answerHeader(h.Unique, s.Syncfs(h), 0)
 	}
+	if h := r.header(); h.Opcode == opDestroy && s.Destroy != nil {
+		s.Destroy(h)
+	}
 	n, status := s.protocol.HandleRequest([][]byte{r}, [][]byte{out})
 	switch {
 	case !status.Ok(): // go-fuse has logged why
