@@ -80,24 +80,27 @@ func (x *operator) moveNode() func() {
 	}
 }
 
-// moveAll switches all machines off, and starts them in another network.
+// moveAll switches one machine off, later the others, and starts all in another network.
 func (x *operator) moveAll() func() {
-	x.awaitBackup() // it would not find the cluster again
-	for _, m := range x.mounts {
-		m.Kill()
+	x.backups.disturbed = true
+	x.takeNode().Kill()
+	return func() {
+		x.awaitBackup() // it would not find the cluster again
+		for _, m := range x.mounts {
+			m.Kill()
+		}
+		for _, n := range x.nodes {
+			n.Kill()
+			n.Move()
+		}
+		for _, n := range x.nodes {
+			n.Restart()
+		}
+		x.awaitAddresses()
+		for _, m := range x.mounts {
+			m.Start(nil)
+		}
 	}
-	for _, n := range x.nodes {
-		n.Kill()
-		n.Move()
-	}
-	for _, n := range x.nodes {
-		n.Restart()
-	}
-	x.awaitAddresses()
-	for _, m := range x.mounts {
-		m.Start(nil)
-	}
-	return func() {}
 }
 
 // awaitAddresses waits until all nodes work, and each knows the present addresses of all.

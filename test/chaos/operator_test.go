@@ -89,6 +89,9 @@ func TestChaos_OperatorLosesNothing(t *testing.T) {
 		t.Logf("round %d took %.1fs", x.round, time.Since(began).Seconds())
 	}
 	x.checkAll()
+	if x.took["new addresses for all nodes"] != nil && x.findings == 0 {
+		t.Error("fsck has found nothing while a node was down, so doctor was not tested")
+	}
 	for _, k := range slices.Concat(chores, risks) {
 		if took := x.took[k.name]; took != nil {
 			slices.Sort(took)
@@ -213,7 +216,7 @@ func (x *operator) examine() error {
 		return decode[[]finding](x.t, x.cluster.Dfs(x.addrs(), "doctor", "--json"))
 	}
 	before := doctor()
-	r := x.command("fsck", "--json", "--timeout", "3s").Exec() // it waits that long for a node that is down
+	r := x.command("fsck", "--json", "--timeout", "2s").Exec() // it waits that long for a node that is down
 	if r.Out == "" {
 		return fmt.Errorf("fsck has no result: %w", r.Failure())
 	}

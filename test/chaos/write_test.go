@@ -23,6 +23,7 @@ type writer struct {
 	pause time.Duration // after each acknowledged record
 	began time.Time
 	stop  atomic.Bool
+	ended chan struct{} // closed when stop is set
 }
 
 // writeUntilEOF writes files in all ways until the standard input ends. The directory has the same
@@ -32,7 +33,7 @@ func writeUntilEOF(mount, notesPath string, pause time.Duration) error {
 	if err != nil {
 		return err
 	}
-	w := &writer{mount: mount, dir: filepath.Base(notesPath), notes: notes, pause: pause, began: time.Now()}
+	w := &writer{mount: mount, dir: filepath.Base(notesPath), notes: notes, pause: pause, began: time.Now(), ended: make(chan struct{})}
 	if err := errors.Join(os.Mkdir(w.path(w.dir), 0o755), w.syncDir(w.dir), w.syncDir(".")); err != nil {
 		return err
 	}
@@ -44,6 +45,7 @@ func writeUntilEOF(mount, notesPath string, pause time.Duration) error {
 	}
 	_, _ = io.Copy(io.Discard, os.Stdin) // an error ends the work, too
 	w.stop.Store(true)
+	close(w.ended)
 	all.Wait()
 	return notes.Close()
 }
@@ -144,6 +146,9 @@ func (w *writer) note(event, file string, n int) {
 		panic(err) // without notes there is nothing to check
 	}
 	if event == "acked" && w.pause > 0 {
-		time.Sleep(w.pause + time.Since(w.began)/10) // on a busy machine, more data would make the round longer still
+		select {
+		case <-time.After(w.pause + time.Since(w.began)/20): // on a busy machine, more data would make the round longer still
+		case <-w.ended:
+		}
 	}
 }
