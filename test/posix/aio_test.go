@@ -40,7 +40,7 @@ func TestAsynchronousWrite_ChangesTheMtime(t *testing.T) {
 		st := lstat(t, path)
 		return st.Mtim.Nano()
 	}
-	for n := range 3000 {
+	for n := range rounds(3000) {
 		before := mtime()
 		op := &iocb{opcode: pwrite, fd: uint32(f.Fd()), buf: uint64(uintptr(unsafe.Pointer(&data[0]))), n: uint64(len(data))}
 		if _, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, queue, 1, uintptr(unsafe.Pointer(&op))); errno != 0 {

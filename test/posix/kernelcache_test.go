@@ -28,6 +28,14 @@ func onBothKernels(t *testing.T, test func(t *testing.T, a, b string)) {
 	}
 }
 
+// rounds returns how often a test repeats a race. An emulated machine needs -short.
+func rounds(n int) int {
+	if testing.Short() {
+		return n / 5
+	}
+	return n
+}
+
 func openFile(t *testing.T, path string, flags int) *os.File {
 	t.Helper()
 	f, err := os.OpenFile(path, flags, 0o644)
@@ -57,7 +65,8 @@ func hasLimit(t *testing.T, mount, text string) bool {
 
 // countUp writes rising numbers to w, and checks that no read of r shows less than a write that had
 // returned before the read began.
-func countUp(t *testing.T, w, r *os.File, writes uint64) {
+func countUp(t *testing.T, w, r *os.File, count int) {
+	writes := uint64(rounds(count))
 	var written atomic.Uint64
 	write := func(n uint64) error {
 		_, err := w.WriteAt(binary.LittleEndian.AppendUint64(nil, n), 0)
@@ -134,7 +143,7 @@ func TestKernelCache_StoresAndWritesToOnePageAreBothKept(t *testing.T) {
 // lease waited for that page, each turn would take a second and leave a warning.
 func TestKernelCache_WritersOnTwoMountsDoNotBlockEachOther(t *testing.T) {
 	r := start(t, 2, options{OldKernel: true})
-	const writes = 200
+	writes := rounds(200)
 	var all sync.WaitGroup
 	for i, dir := range r.opts.Dirs {
 		f := openFile(t, dir+"/f", os.O_RDWR|os.O_CREATE)
@@ -162,7 +171,7 @@ func TestKernelCache_WritersOnTwoMountsDoNotBlockEachOther(t *testing.T) {
 // that moment finds nothing.
 func TestKernelCache_FirstLookupLeavesNoOldAttributes(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
-		for i := range 100 {
+		for i := range rounds(100) {
 			name := fmt.Sprint("/", i)
 			w := openFile(t, a+name, os.O_WRONLY|os.O_CREATE)
 			_, err := w.WriteString("one")
@@ -224,7 +233,7 @@ func TestKernelCache_SpliceSeesTheAppendOfAnotherMount(t *testing.T) {
 func TestKernelCache_RenameHasOneWinner(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
 		must(t, os.Mkdir(a+"/cur", 0o755))
-		for i := range 120 {
+		for i := range rounds(120) {
 			from, to := fmt.Sprint("/", i), fmt.Sprint("/cur/", i)
 			switch i % 3 {
 			case 0:
