@@ -17,8 +17,8 @@ durable. DIR is any path in the mount. Without DIR, it commits all mounts of thi
 The command fails if the cluster does not answer, or if the mount has lost changes since the last
 sync. DIR/.dfs/status then names the files.
 
-sync(1) and "sync -f" do the same only on the newest kernels, and only for mounts of root. Other
-kernels do not pass them on to the mount; .dfs/status says so.`
+sync(1) and "sync -f" do the same only from Linux 6.18 on, and only for mounts of root. Otherwise
+the kernel does not pass them on to the mount; .dfs/status says so.`
 
 func syncCommand() *cobra.Command {
 	return &cobra.Command{

@@ -11,9 +11,10 @@ directory to replace it.
 
 UNMOUNTING
 'umount DIR' and SIGTERM commit all pending changes first. With the packages, umount fails if that is
-not possible. 'fusermount3 -u', 'umount --lazy' and programs that call umount(2) do not wait: run
-'dfs sync DIR' before them, or wait until the mount's process has ended. A process that is killed
-loses changes that were not synced.
+not possible. Without them it waits only for a mount of the type fuseblk.dfs, which root gets unless
+there is no loop device or --block-device=false is given. Other mounts have the type fuse.dfs. Before
+'fusermount3 -u', run 'dfs sync DIR'. If the mount's process hangs, use 'umount -f DIR'. A process
+that is killed loses changes that were not synced.
 
 THE KERNEL
 dfs needs Linux 5.15 or later. DIR/.dfs/status and 'dfs doctor' say what this kernel, or a mount
@@ -128,4 +129,4 @@ const mountHelperExamples = `  # mount by hand
   a,b,c  /mnt/x  dfs  _netdev,nofail,tls_dir=/etc/dfs/tls,allow_other  0 0
 
   # list the mounts
-  findmnt -t fuse.dfs`
+  findmnt -t fuse.dfs,fuseblk.dfs`

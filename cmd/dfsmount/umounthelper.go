@@ -14,14 +14,17 @@ import (
 	"dfs/fs/fusefs"
 )
 
-// The kernel unmounts a FUSE filesystem without asking its process. So umount(8) runs dfsmount as the
-// helper for the filesystem type, and the helper commits all changes first.
+// A FUSE filesystem cannot make umount(2) fail, and only one of the type fuseblk can delay it. So
+// umount(8) runs dfsmount as the helper for the filesystem type, which commits all changes first.
 
-func isUmountHelper(argv0 string) bool { return filepath.Base(argv0) == "umount.fuse.dfs" }
+func isUmountHelper(argv0 string) bool {
+	name := filepath.Base(argv0)
+	return name == "umount.fuse.dfs" || name == "umount.fuseblk.dfs"
+}
 
-const umountHelperLong = `umount(8) runs umount.fuse.dfs for mounts of dfs. It commits all changes of the mount, and then
-unmounts it. If the changes cannot be committed, or some are lost, it fails and leaves the mount in
-place. With --lazy or --force it unmounts at once, and the mount's process tries to commit afterwards.`
+const umountHelperLong = `umount(8) runs umount.fuse.dfs, or umount.fuseblk.dfs, for mounts of dfs. It commits all changes of
+the mount, and then unmounts it. If the changes cannot be committed, or some are lost, it fails and
+leaves the mount in place. With --lazy or --force it unmounts in any case.`
 
 func umountHelperCommand() *cobra.Command {
 	var lazy, force bool

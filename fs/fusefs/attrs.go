@@ -103,7 +103,6 @@ func (f *front) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fus
 // StatFs implements fuse.RawFileSystem.
 func (f *front) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return f.do(OpStatfs, cancel, in, func(r *request) error {
-		f.commitBeforeUmount(r)
 		s, err := f.fs.Statfs(r, r.ino())
 		if err != nil {
 			return staleInode(err)

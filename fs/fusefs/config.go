@@ -30,6 +30,10 @@ type Config struct {
 	FsName  string // first column of df(1); default "dfs"
 	Subtype string // the file system type is fuse.Subtype; default "dfs"
 
+	// BlockDevice mounts with the type fuseblk.Subtype if that is possible, which needs root and a loop
+	// device. Then umount(2) waits until all changes are committed, and so does sync(2) from Linux 6.18 on.
+	BlockDevice bool
+
 	MaxBackground int // concurrent read-ahead requests; default 128
 	MaxWrite      int // bytes in one read or write request; default 1 MiB, at least 4 KiB
 	// Bytes that the kernel reads ahead; default 4 MiB; negative: unchanged. Needs root.

@@ -48,6 +48,7 @@ const (
 	notifyInvalInode = 2
 	notifyStore      = 4
 	notifyIncEpoch   = 8
+	notifyPrune      = 9
 )
 
 // incEpoch invalidates all names of the mount in the kernel. Unlike EntryNotify, it never waits for
@@ -58,6 +59,9 @@ func (d *device) incEpoch() error {
 	}
 	return nil
 }
+
+// knowsPrune reports whether the kernel has FUSE_NOTIFY_PRUNE. It prunes no inode.
+func (d *device) knowsPrune() bool { return d.notify(notifyPrune, 0, 0) == nil }
 
 // InodeNotify implements notifier.
 func (d *device) InodeNotify(node uint64, off, length int64) fuse.Status {

@@ -39,10 +39,12 @@ func (s *Server) unusedCapabilities() uint64 {
 // detectFeatures is called after INIT, and before any other request is served.
 func (s *Server) detectFeatures() features {
 	flags := s.fuse.Offered() &^ s.unusedCapabilities()
+	// No flag says that a fuseblk mount gets SYNCFS. That came with Linux 6.18, as did the notification.
+	blockSyncfs := s.block && !s.cfg.OldKernel && s.dev.knowsPrune()
 	return features{
 		epoch:     !s.cfg.OldKernel && s.dev.incEpoch() == nil,
 		mapDirect: flags&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0,
-		syncfs:    flags&capSyncfs != 0,
+		syncfs:    flags&capSyncfs != 0 || blockSyncfs,
 		stacks:    s.cfg.Helper != nil && stacksTellRenames("/proc"),
 		readAhead: s.setReadAhead(),
 	}
@@ -56,7 +58,9 @@ func (s *Server) limits() (list []string) {
 		text    string
 	}{
 		{!can.syncfs, "sync and sync -f do not reach this mount, because the kernel does not pass them on " +
-			"(only the newest do, and only for root); use dfs sync DIR"},
+			"(Linux 6.18 does, for root with a loop device); use dfs sync DIR"},
+		{!s.block, "without root and a loop device, umount waits for the commit only if the package's helper is " +
+			"installed, and fusermount3 -u never does; run dfs sync DIR before"},
 		{!can.epoch, "the kernel caches no names, so work on many files is several times slower; Linux 6.16 caches them"},
 		{can.lateWriteBack(), "only one mount at a time may store to a shared mapping of a file (SQLite in WAL mode), " +
 			"and its locks fail while another mount has that file open; Linux 6.16 allows several"},

@@ -41,6 +41,13 @@ func (direct) mount(dir string, cfg *Config) (int, error) {
 		fmt.Sprintf("user_id=%d", os.Geteuid()),
 		fmt.Sprintf("group_id=%d", os.Getegid()),
 	}, cfg.kernelOptions()...), ",")
+	if cfg.BlockDevice {
+		err := mountOnBlockDevice(dir, cfg, data)
+		if err == nil {
+			return fd, nil
+		}
+		cfg.Logger.Info("cannot mount on a loop device; mounting without one", "err", err)
+	}
 	if err := unix.Mount(cfg.FsName, dir, "fuse."+cfg.Subtype, cfg.mountFlags(), data); err != nil {
 		return -1, errors.Join(mountError(dir, err), unix.Close(fd))
 	}

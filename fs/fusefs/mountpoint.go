@@ -54,14 +54,15 @@ func prepare(dir string, cfg *Config, mounter mounter) error {
 			return checkDir(dir)
 		}
 		dead, err := probe(dir)
+		ours := top.fsType == "fuse."+cfg.Subtype || top.fsType == blockType+"."+cfg.Subtype
 		switch {
 		case err != nil:
 			return err
-		case !dead && top.fsType == "fuse."+cfg.Subtype:
+		case !dead && ours:
 			return fmt.Errorf("%s is already mounted by a running dfs: %w", dir, fs.ErrBusy)
 		case !dead:
 			return fmt.Errorf("%s is already the mount point of a %s: %w", dir, top.fsType, fs.ErrBusy)
-		case top.fsType != "fuse."+cfg.Subtype:
+		case !ours:
 			return fmt.Errorf("%s has a dead mount of type %s, which dfs does not remove (use: umount -l %s): %w", dir, top.fsType, dir, fs.ErrBusy)
 		}
 		cfg.Logger.Warn("detaching a dead mount", "dir", dir, "device", top.device)

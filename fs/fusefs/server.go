@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,7 @@ type Server struct {
 	cfg     Config
 	dir     string // absolute, no symlinks
 	id      string // device number (major:minor), which distinguishes mounts at the same place
+	block   bool   // the mount has the type fuseblk
 	mounter mounter
 	front   *front
 	dev     *device
@@ -75,7 +77,7 @@ func (s *Server) start(fd int) error {
 	if err != nil {
 		return errors.Join(err, s.dev.close())
 	}
-	s.id = top.device
+	s.id, s.block = top.device, strings.HasPrefix(top.fsType, blockType)
 	if s.fuse, err = dispatch.New(fd, raw, s.options()); err != nil {
 		return errors.Join(fmt.Errorf("start serving %s: %w", s.dir, err), s.dev.close())
 	}
@@ -86,7 +88,7 @@ func (s *Server) start(fd int) error {
 		s.front.mover = &mover{helper: newHelper(s.cfg.Helper, hello), front: s.front, logger: s.cfg.Logger}
 		s.front.reader = newRegionReader(newHelper(s.cfg.Helper, hello))
 	}
-	s.fuse.Syncfs = s.front.syncfs
+	s.fuse.Syncfs, s.fuse.Destroy = s.front.syncfs, s.front.destroy
 	s.front.can = s.detectFeatures()
 	if s.front.can.lateWriteBack() {
 		s.cfg.FS.SetLateWriteBack()
@@ -270,6 +272,10 @@ func (s *Server) setReadAhead() bool {
 	if s.cfg.ReadAhead < 0 || s.id == "" {
 		return true
 	}
-	knob := "/sys/class/bdi/" + s.id + "/read_ahead_kb"
+	name := s.id
+	if s.block {
+		name += "-" + blockType
+	}
+	knob := "/sys/class/bdi/" + name + "/read_ahead_kb"
 	return os.WriteFile(knob, []byte(strconv.Itoa(s.cfg.ReadAhead>>10)), 0) == nil
 }

@@ -43,7 +43,14 @@ func Sync(mountPoint string) error {
 
 // syncfs answers SYNCFS, which the kernel sends for sync(2) and syncfs(2) after it has written back
 // the pages of shared mappings.
-func (f *front) syncfs(in *fuse.InHeader) fuse.Status { return f.syncAll(nil, in) }
+func (f *front) syncfs(in *fuse.InHeader) fuse.Status {
+	return f.do(OpFsync, nil, in, func(r *request) error {
+		if call := systemCallOf("/proc", in.Pid); call.known && call.number == unix.SYS_SYNC {
+			return f.fs.Commit(r) // sync(2) returns no error, so it must leave a loss for the next caller
+		}
+		return f.fs.Sync(r)
+	})
+}
 
 // syncAll commits all changes of this mount. It fails if that is not possible, or if changes were
 // lost since the last call.
@@ -51,19 +58,8 @@ func (f *front) syncAll(cancel <-chan struct{}, in *fuse.InHeader) fuse.Status {
 	return f.do(OpFsync, cancel, in, func(r *request) error { return f.fs.Sync(r) })
 }
 
-// commitBeforeUmount commits all changes if a STATFS comes from umount(8).
-//
-// The kernel ends a FUSE connection without a request, so umount(2) cannot wait for the mount. The
-// helper umount.fuse.dfs commits first, but only the packages install it. Without the helper, the
-// only sign is that umount(8) calls statfs(2) on the mount point before it unmounts.
-func (f *front) commitBeforeUmount(r *request) {
-	if r.in.NodeId != fuse.FUSE_ROOT_ID {
-		return
-	}
-	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", r.in.Pid)); err != nil || string(name) != "umount\n" {
-		return
-	}
-	if err := f.fs.Commit(r); err != nil {
-		f.logger.Error("changes are not committed, and umount goes on", "err", err)
-	}
+// destroy is called before the answer to DESTROY, for which umount(2) waits if the type is fuseblk.
+// It has no way to fail.
+func (f *front) destroy(in *fuse.InHeader) {
+	f.do(OpFsync, nil, in, func(r *request) error { return f.fs.Commit(r) })
 }

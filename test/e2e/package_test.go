@@ -45,14 +45,14 @@ i=0; until test -s /run/dfsnode.pid; do i=$((i + 1)); test $i -lt 100 || { cat /
 # Mount manually.
 mkdir -p /mnt/x
 mount -v -t dfs 127.0.0.1 /mnt/x -o allow_other,connect_timeout=20s | grep 'mounted on /mnt/x'
-findmnt -n -o SOURCE,FSTYPE /mnt/x | grep -q '^127.0.0.1 *fuse.dfs$'
-mount | grep '^127.0.0.1 on /mnt/x type fuse.dfs (rw,nosuid,nodev,'
+findmnt -n -o SOURCE,FSTYPE /mnt/x | grep -q '^127.0.0.1 *fuse\(blk\)\?.dfs$'
+mount | grep '^127.0.0.1 on /mnt/x type fuse\(blk\)\?.dfs (rw,nosuid,nodev,'
 seq 1000000 >/mnt/x/f; seq 1000000 | cmp - /mnt/x/f
 code=0; mount -o remount,ro /mnt/x 2>/tmp/said || code=$?
 test $code = 1; grep -q 'umount it and mount again' /tmp/said
 mounted=$(sed -n 's/^process: //p' /mnt/x/.dfs/status)
 echo last >/mnt/x/last
-umount -c /mnt/x; kill -9 "$mounted" || true # as systemd unmounts; only the helper commits then
+umount -c /mnt/x; kill -9 "$mounted" || true # as systemd unmounts
 test ! -e /mnt/x/f
 
 # Mount by a line in fstab, read-only.
@@ -69,7 +69,7 @@ code=0; mount -t dfs 127.0.0.1:1 /mnt/x -o connect_timeout=1s 2>/tmp/said || cod
 test $code = 32; grep -q 'no cluster at 127.0.0.1:1' /tmp/said
 code=0; mount -t dfs 127.0.0.1 /mnt/x -o nosuch 2>/tmp/said || code=$?
 test $code = 1; grep -q nosuch /tmp/said
-if grep fuse.dfs /proc/mounts; then exit 1; fi
+if grep -E 'fuse(blk)?.dfs' /proc/mounts; then exit 1; fi
 
 kill "$(cat /run/dfsnode.pid)"; wait
 dpkg -r dfs

@@ -120,7 +120,7 @@ func (m *Mount) Unmount() {
 // detach removes all mounts on dir, even if their process is dead or hangs.
 func detach(t testing.TB, dir string) {
 	for isMounted(dir) {
-		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+		if err := unix.Unmount(dir, unix.MNT_DETACH|unix.MNT_FORCE); err != nil {
 			Run(t, "fusermount3", "-uz", dir)
 		}
 	}
@@ -176,6 +176,6 @@ func withoutMounts(argv []string) []string {
 	if os.Geteuid() != 0 {
 		return argv
 	}
-	const script = `umount --all --lazy --no-canonicalize --types fuse.dfs 2>/dev/null; exec "$@"`
+	const script = `umount --all --lazy --no-canonicalize --types fuse.dfs,fuseblk.dfs 2>/dev/null; exec "$@"`
 	return append([]string{"unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh"}, argv...)
 }

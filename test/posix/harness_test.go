@@ -83,7 +83,7 @@ func leftovers() string {
 	var left []string
 	for line := range strings.Lines(string(info)) {
 		fields := strings.Fields(line)
-		if strings.Contains(line, " - fuse.dfs ") && strings.HasPrefix(fields[4], filepath.Join(os.TempDir(), prefix())) {
+		if strings.Contains(line, ".dfs ") && strings.HasPrefix(fields[4], filepath.Join(os.TempDir(), prefix())) {
 			left = append(left, fields[4])
 		}
 	}

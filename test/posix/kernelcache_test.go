@@ -22,7 +22,7 @@ import (
 func onBothKernels(t *testing.T, test func(t *testing.T, a, b string)) {
 	for _, old := range []bool{false, true} {
 		t.Run(fmt.Sprint("old=", old), func(t *testing.T) {
-			r := start(t, 2, options{OldKernel: old, StatusFiles: true})
+			r := start(t, 2, options{OldKernel: old, StatusFiles: true, BlockDevice: true})
 			test(t, r.opts.Dirs[0], r.opts.Dirs[1])
 		})
 	}
@@ -272,7 +272,7 @@ for writer in $writers; do wait "$writer"; done`)
 
 func TestKernelCache_StatusNamesWhatTheKernelLacks(t *testing.T) {
 	dir := start(t, 1, options{OldKernel: true, StatusFiles: true}).dir()
-	for _, limit := range []string{"dfs sync", "caches no names", "WAL", "ENODEV"} {
+	for _, limit := range []string{"sync -f", "umount", "caches no names", "WAL", "ENODEV"} {
 		if !hasLimit(t, dir, limit) {
 			t.Errorf("no limit mentions %q", limit)
 		}

@@ -34,6 +34,7 @@ type options struct {
 	NoPermissionChecks bool
 	NoAtime            bool
 	StatusFiles        bool // "hello", and an empty "status"
+	BlockDevice        bool
 	FlushNever         bool // nothing is committed because of its age
 	OldKernel          bool // use only what Linux 5.15 offers
 	Debug              bool
@@ -124,7 +125,7 @@ func (s *server) mount(i int) error {
 	m, err := fusefs.Mount(fusefs.Config{
 		Dir: dir, FS: engine, ReadOnly: opts.ReadOnly, AllowOther: opts.AllowOther, Suid: opts.Suid, Debug: opts.Debug,
 		NoPermissionChecks: opts.NoPermissionChecks, NoAtime: opts.NoAtime, MaxWrite: opts.MaxWrite, StatusFiles: files, Logger: logger,
-		OldKernel: opts.OldKernel, CacheTimeout: time.Duration(opts.CacheMillis) * time.Millisecond,
+		BlockDevice: opts.BlockDevice, OldKernel: opts.OldKernel, CacheTimeout: time.Duration(opts.CacheMillis) * time.Millisecond,
 	})
 	if err != nil {
 		return err

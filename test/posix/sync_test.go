@@ -3,7 +3,6 @@ package posix
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -22,10 +21,10 @@ func syncfs(dir string) error {
 }
 
 func TestSync_ReturnsOnlyWhenClosedFilesAreCommitted(t *testing.T) {
-	r := start(t, 2, options{StatusFiles: true, FlushNever: true})
+	r := start(t, 2, options{StatusFiles: true, FlushNever: true, BlockDevice: true})
 	a, b := r.opts.Dirs[0], r.opts.Dirs[1]
 	ways := map[string]func(string) error{"dfs sync": fusefs.Sync}
-	if !hasLimit(t, a, "dfs sync") {
+	if !hasLimit(t, a, "sync -f") {
 		ways["syncfs"] = syncfs
 	}
 	for name, sync := range ways {
@@ -38,14 +37,13 @@ func TestSync_ReturnsOnlyWhenClosedFilesAreCommitted(t *testing.T) {
 }
 
 func TestUmount_ReturnsOnlyWhenClosedFilesAreCommitted(t *testing.T) {
-	need(t, "umount")
 	if os.Geteuid() != 0 {
-		t.Skip("only root may use umount(8)")
+		t.Skip("only root gets a loop device")
 	}
-	r := start(t, 2, options{FlushNever: true})
+	r := start(t, 2, options{FlushNever: true, BlockDevice: true})
 	a, b := r.opts.Dirs[0], r.opts.Dirs[1]
 	must(t, os.WriteFile(a+"/f", noise(1, 100<<10), 0o644))
-	must(t, exec.Command("umount", a).Run())
+	must(t, unix.Unmount(a, 0))
 	r.must(command{Do: "expire"})
 	eventually(t, "the other mount has the file", func() bool { return stat(b+"/f") == nil })
 	wantContent(t, b+"/f", noise(1, 100<<10))

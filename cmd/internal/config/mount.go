@@ -41,6 +41,7 @@ type Mount struct {
 	JoinToken      string // or @FILE
 	Debug          bool
 	Inotify        bool
+	BlockDevice    bool
 
 	Trace Trace
 	Log   Log
@@ -77,6 +78,8 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	m.TLS.register(flags)
 	flags.StringVar(&m.JoinToken, "join-token", "", "token from \"dfs join-token --role mount\", or @FILE with the token in it: gets this machine's certificate and stores it in --tls-dir; ignored if there already is one")
 	flags.BoolVar(&m.Debug, "debug-fuse", false, "log every FUSE request")
+	flags.BoolVar(&m.BlockDevice, "block-device", true,
+		"as root, mount on an empty loop device (type fuseblk.dfs), so that umount and sync wait for the commit")
 	flags.BoolVar(&m.Inotify, "inotify", false, "report changes by other mounts to programs that use inotify(7); needs root, and not for read-only mounts")
 	m.Trace.register(flags)
 	m.Log.register(flags)
