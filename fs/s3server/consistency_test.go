@@ -90,10 +90,8 @@ func TestTwoServers_NeverShowTheETagOfAnotherContent(t *testing.T) {
 	b.put("f", "first")
 	f, ctx := secondServer(t, nil)
 	var writers sync.WaitGroup
-	var done atomic.Bool
 	defer writers.Wait()
-	defer done.Store(true)
-	for writer, put := range []func(string) error{
+	servers := []func(string) error{
 		func(s string) error {
 			_, err := f.PutObject(ctx, s3response.PutObjectInput{Bucket: b.name, Key: aws.String("f"), Body: strings.NewReader(s)})
 			return err
@@ -102,23 +100,26 @@ func TestTwoServers_NeverShowTheETagOfAnotherContent(t *testing.T) {
 			_, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("f"), Body: strings.NewReader(s)})
 			return err
 		},
-	} {
-		writers.Go(func() {
-			for n := 0; !done.Load(); n++ {
-				if err := put(fmt.Sprintf("%d %08d", writer, n)); err != nil {
-					t.Error(err)
-					return
-				}
-			}
-		})
 	}
-	for range 50 {
-		b.expect(200, b.signed("PUT", "/copy", "", "X-Amz-Copy-Source: "+*b.name+"/f"))
-		for _, key := range []string{"f", "copy"} {
+	for round := range 50 {
+		for writer, put := range servers {
+			writers.Go(func() {
+				for n := range 4 { // so a reader cannot lose so often that it gives up; see tries
+					if err := put(fmt.Sprintf("%d %04d %d", writer, round, n)); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		for _, key := range []string{"f", "copy", "f"} {
+			if key == "copy" {
+				b.expect(200, b.signed("PUT", "/copy", "", "X-Amz-Copy-Source: "+*b.name+"/f"))
+			}
 			if out, got := b.get(key); *out.ETag != fmt.Sprintf(`"%x"`, md5.Sum([]byte(got))) {
 				t.Fatalf("%s has %q and the ETag %s", key, got, *out.ETag)
 			}
 		}
+		writers.Wait()
 	}
 }
 

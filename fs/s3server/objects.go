@@ -171,6 +171,12 @@ func (f *files) GetObject(ctx context.Context, in *s3.GetObjectInput) (out *s3.G
 		}
 		body.to = body.from + uint64(*out.ContentLength)
 		s.Until(body.to)
+		// The first read finds the extents, and fails if the object has been replaced by then. Before
+		// the answer has begun, the request can begin again.
+		if _, err := s.Read(f.life, make([]byte, 1), body.from); err != nil {
+			s.Release()
+			return err
+		}
 		out.Body = body
 		return nil
 	})
