@@ -25,6 +25,10 @@ const (
 	guardKinds
 )
 
+// guardedThinking is the time between a guardedWrite's look at the file and its write. It is long,
+// so that most faults begin there.
+const guardedThinking = 50 * time.Millisecond
+
 // guardedWrite locks the file To, writes Data at the end of the file Path, and returns the offset.
 // It finds the end with fstat(2), so only the lock keeps writers apart. Closing releases the lock.
 func guardedWrite(_ *world, r *request) ([]byte, error) {
@@ -53,6 +57,7 @@ func guardedWrite(_ *world, r *request) ([]byte, error) {
 	if err := unix.Fstat(data, &st); err != nil {
 		return nil, err
 	}
+	time.Sleep(guardedThinking)
 	if _, err := unix.Pwrite(data, r.Data, st.Size); err != nil {
 		return nil, err
 	}
