@@ -64,3 +64,11 @@ func TestSpace_IsFullBeforeTheStoreHasTooManyFiles(t *testing.T) {
 		t.Errorf("got %v, want %v", err, fs.ErrNoSpace)
 	}
 }
+
+// The leader removes automatic snapshots if only a small share of the total is free.
+func TestSpace_EmptyStoreWithFewFilesIsAllFree(t *testing.T) {
+	s := &space{dir: t.TempDir(), shared: unsharedDisk{}, filesMax: 2, fileBytes: 16 << 20}
+	if got, err := s.state(); err != nil || got.total != 32<<20 || got.free != got.total {
+		t.Errorf("got %+v, %v; want 32 MiB, all free", got, err)
+	}
+}

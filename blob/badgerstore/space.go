@@ -89,7 +89,8 @@ func (s *space) stateLocked() (spaceState, error) {
 		r.total = min(total, s.max)
 		r.free = min(r.free, subtract(s.max, r.used))
 	}
-	if s.filesMax > 0 {
+	if s.filesMax > 0 { // with the total of the disk, even an empty store could look nearly full
+		r.total = min(r.total, s.filesMax*s.fileBytes)
 		r.free = min(r.free, subtract(subtract(s.filesMax, s.files)*s.fileBytes, s.written))
 	}
 	r.free = subtract(r.free, s.inFlight)
