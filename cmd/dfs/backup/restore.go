@@ -121,6 +121,9 @@ type flagged struct {
 }
 
 func (r *restoration) run(ctx context.Context) (err error) {
+	if err := r.checkRoot(); err != nil {
+		return err
+	}
 	if r.part != nil {
 		err = r.copyPart(ctx, r.part)
 	} else {
@@ -145,6 +148,19 @@ func (r *restoration) run(ctx context.Context) (err error) {
 		return nil
 	}
 	return r.setQuotas(ctx)
+}
+
+// checkRoot refuses a mount of a subtree if the restore needs paths from the root of the
+// filesystem. The files would go to one place, and their quotas and policies to another.
+func (r *restoration) checkRoot() error {
+	if r.To.Root() == fs.RootIno {
+		return nil
+	}
+	quotas, err := r.from.Quotas(fs.QuotaID{}, 1, true)
+	if err != nil || r.part == nil && (r.Quotas == nil || len(quotas) == 0) {
+		return err
+	}
+	return fmt.Errorf("--path, quotas and policies need a certificate for mounts that is not restricted to a directory: %w", fs.ErrAccess)
 }
 
 func (r *restoration) copyAll(ctx context.Context) error {

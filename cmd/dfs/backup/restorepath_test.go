@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs"
@@ -108,4 +110,29 @@ func TestRestorePath_ChangesNothingIfItFails(t *testing.T) {
 		}
 	}
 	w.wantPaths("/d", "/d/f", "/d/g", "/e", "/e/f", "/e/g", "/link")
+}
+
+func TestRestore_IntoASubtreeChangesNoDirectoryOutside(t *testing.T) {
+	old, d := newWorld(t), openDir(t)
+	old.fill()
+	create(t, d, old, 1)
+	w := newWorld(t)
+	for _, name := range []string{"dir", "sub"} {
+		must[fs.Attr](t)(w.fs.Mkdir(t.Context(), vfs.Caller{}, w.fs.Root(), name, 0o755))
+	}
+	w.check(w.fs.Sync(t.Context()))
+	cfg := vfs.Config{OpTimeout: 10 * time.Second, FlushAge: time.Hour}
+	cfg.Mount.Subtree = "/sub"
+	inner := *w
+	inner.fs = must[*vfs.FS](t)(vfs.New(t.Context(), cfg, w.Mount(nil), w.Store))
+	t.Cleanup(func() { w.check(inner.fs.Close(context.Background())) })
+	for _, path := range []string{"", "/dir/small"} {
+		if err := inner.restorePath(d.Repository, path, ""); !errors.Is(err, fs.ErrAccess) {
+			t.Errorf("restore %q: %v, want %v", path, err, fs.ErrAccess)
+		}
+	}
+	if got := w.quotas(); len(got) > 0 {
+		t.Errorf("the quotas are %q", got)
+	}
+	w.wantPaths("/dir", "/sub")
 }
