@@ -9,6 +9,7 @@ import (
 // Opcodes, from linux/fuse.h.
 const (
 	opRead        = 15
+	opWrite       = 16
 	opRelease     = 18
 	opGetxattr    = 22
 	opListxattr   = 23

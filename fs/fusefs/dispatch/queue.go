@@ -2,7 +2,11 @@ package dispatch
 
 import (
 	"context"
+	"fmt"
 	"sync"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/fs"
 )
@@ -16,13 +20,13 @@ type queue struct {
 	closed  bool       // fd must not be used any more
 
 	mu   sync.Mutex
-	open map[uint64]openRequest // the READs and RELEASEs that are not answered, by their numbers
+	open map[uint64]openRequest // those that are not answered, by their numbers
 }
 
-// openRequest is a RELEASE, or a READ, which can delay one.
+// openRequest is a RELEASE, or what can delay one: a READ, or a WRITE of a mapping's pages.
 type openRequest struct {
 	node     uint64
-	isRead   bool
+	opcode   uint32
 	answered chan struct{} // closed after the answer; nil: nobody waits
 }
 
@@ -40,15 +44,17 @@ func (q *queue) readLocked(buf []byte) (int, error) {
 	}
 	h := request(buf).header()
 	q.newest = max(q.newest, h.Unique)
-	if isTracked(h.Opcode) {
+	if isTracked(h.Opcode) && (h.Opcode != opWrite || (*fuse.WriteIn)(unsafe.Pointer(h)).WriteFlags&fuse.WRITE_CACHE != 0) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		q.open[h.Unique] = openRequest{node: h.NodeId, isRead: h.Opcode == opRead}
+		q.open[h.Unique] = openRequest{node: h.NodeId, opcode: h.Opcode}
 	}
 	return n, nil
 }
 
-func isTracked(opcode uint32) bool { return opcode == opRead || opcode == opRelease }
+func isTracked(opcode uint32) bool {
+	return opcode == opRead || opcode == opWrite || opcode == opRelease
+}
 
 // answered is called when the answer to a request has been sent.
 func (q *queue) answered(opcode uint32, unique uint64) {
@@ -129,5 +135,32 @@ func (s *Server) AwaitReleases(ctx context.Context, ino fs.Ino) error {
 		return err
 	}
 	s.Drain()
-	return s.queue.await(ctx, func(r openRequest, _ int) bool { return r.node == uint64(ino) && !r.isRead })
+	return s.queue.await(ctx, func(r openRequest, _ int) bool { return r.node == uint64(ino) && r.opcode == opRelease })
+}
+
+// writeBackRounds bounds AwaitWriteBack, because programs may go on storing. Each round takes up to
+// MaxBackground requests.
+const writeBackRounds = 1024
+
+// AwaitWriteBack returns when the WRITEs of mapped pages are answered that the kernel has queued.
+// Before Linux 6.16, syncfs(2) does not wait for them. ErrBusy: the kernel keeps sending more.
+func (s *Server) AwaitWriteBack(ctx context.Context) error {
+	// An answer lets the kernel queue more, perhaps just after a Drain. So two rounds must be quiet.
+	for round, quiet := 0, 0; quiet < 2; round++ {
+		if round == writeBackRounds {
+			return fmt.Errorf("the kernel keeps writing back mapped pages: %w", fs.ErrBusy)
+		}
+		s.Drain()
+		quiet++
+		err := s.queue.await(ctx, func(r openRequest, _ int) bool {
+			if r.opcode == opWrite {
+				quiet = 0
+			}
+			return r.opcode == opWrite
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -23,6 +23,12 @@ func (f *slowFiles) Read(<-chan struct{}, *fuse.ReadIn, []byte) (fuse.ReadResult
 	return fuse.ReadResultData(nil), fuse.OK
 }
 
+// Write takes a token of the READs.
+func (f *slowFiles) Write(<-chan struct{}, *fuse.WriteIn, []byte) (uint32, fuse.Status) {
+	<-f.reads
+	return 0, fuse.OK
+}
+
 func (f *slowFiles) Release(<-chan struct{}, *fuse.ReleaseIn) { <-f.releases }
 
 // newStoppedRig returns a rig whose worker reads nothing, as if the process were stopped.
@@ -73,4 +79,17 @@ func TestAwaitReleases_WaitsForTheReleaseThatFollowsAReadAhead(t *testing.T) {
 	waits("RELEASE")
 	files.releases <- struct{}{}
 	r.must(r.server.AwaitReleases(t.Context(), 2))
+}
+
+func TestAwaitWriteBack_WaitsForWritesOfMappedPages(t *testing.T) {
+	r, files := newStoppedRig(t)
+	r.send(opWrite, bytesOf(&fuse.WriteIn{WriteFlags: fuse.WRITE_CACHE}))
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if err := r.server.AwaitWriteBack(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("no wait: %v", err)
+	}
+	files.reads <- struct{}{}
+	r.send(opWrite, bytesOf(&fuse.WriteIn{})) // of write(2)
+	r.must(r.server.AwaitWriteBack(t.Context()))
 }

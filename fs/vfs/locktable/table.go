@@ -114,13 +114,12 @@ func (t *Table) lose(o *Owner) {
 
 // loseHandles is called with mu held.
 func (t *Table) loseHandles(o *Owner) {
-	t.losses.Add(1)
 	for h := range o.handles {
 		h.LoseLock()
 	}
 }
 
-// Losses returns a number that grows whenever a lock is lost.
+// Losses returns a number that grows whenever locks are lost with their session.
 func (t *Table) Losses() uint64 { return t.losses.Load() }
 
 // Requesting is called before l is requested. Until Requested, a leader may have turned write locks
@@ -286,6 +285,7 @@ func (t *Table) SessionEnded(s *session.Session) (hadLocks bool) {
 		for _, o := range owners {
 			if o.session == s && len(o.held) > 0 {
 				hadLocks = true
+				t.losses.Add(1)
 				t.lose(o)
 				t.removeUnused(o)
 			}
