@@ -1,16 +1,20 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/version"
+	"dfs/fs"
 	"dfs/fs/fusefs"
 )
 
@@ -27,7 +31,7 @@ the mount, and then unmounts it. If the changes cannot be committed, or some are
 leaves the mount in place. With --lazy or --force it unmounts in any case.`
 
 func umountHelperCommand() *cobra.Command {
-	var lazy, force bool
+	var lazy, force, commitOnly bool
 	cmd := &cobra.Command{
 		Use:                   "umount.fuse.dfs DIRECTORY [-flnrv]",
 		Short:                 "Commit and unmount a dfs filesystem for umount(8)",
@@ -37,9 +41,11 @@ func umountHelperCommand() *cobra.Command {
 		Args:                  cli.Args(cobra.ExactArgs(1)),
 		Annotations:           map[string]string{cli.Section: "8", cli.SeeAlso: "dfsmount(8), umount(8)"},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if commitOnly {
+				return commit(cmd.Context(), args[0])
+			}
 			if !lazy && !force {
-				// A mount that cannot be asked is dead, of an older version, or a bind mount.
-				if err := fusefs.Sync(args[0]); errors.Is(err, fusefs.ErrUncommitted) {
+				if err := commit(cmd.Context(), args[0]); err != nil {
 					return fmt.Errorf("%w; it is still mounted: try again, or use umount --lazy", err)
 				}
 			}
@@ -55,11 +61,43 @@ func umountHelperCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVarP(&lazy, "lazy", "l", false, "detach the mount now, even if it is in use")
 	f.BoolVarP(&force, "force", "f", false, "end the calls in flight with an error")
+	f.BoolVar(&commitOnly, "commit-only", false, "commit, and do not unmount")
 	f.BoolP("no-mtab", "n", false, "accepted and ignored")
 	f.BoolP("read-only", "r", false, "accepted and ignored")
 	f.BoolP("verbose", "v", false, "accepted and ignored")
 	f.StringP("types", "t", "", "accepted and ignored")
 	return cmd
+}
+
+// commit commits the changes of the mount on dir. It returns nil if there is nothing that it could
+// commit: the mount is dead, of an older version, or a bind mount of a part.
+func commit(ctx context.Context, dir string) error {
+	err := fusefs.Sync(dir)
+	switch {
+	case errors.Is(err, fusefs.ErrUncommitted):
+		return err
+	case errors.Is(err, syscall.ENOTCONN), errors.Is(err, syscall.ECONNABORTED), errors.Is(err, syscall.ENOTDIR),
+		errors.Is(err, fs.ErrNotSupported):
+		return nil
+	case errors.Is(err, os.ErrPermission) && os.Geteuid() == 0:
+		return commitAsOwner(ctx, dir, err)
+	}
+	return err
+}
+
+// commitAsOwner runs this helper as the user who has mounted dir. refusal is what root has got.
+func commitAsOwner(ctx context.Context, dir string, refusal error) error {
+	uid, gid, err := fusefs.OwnerOf(dir)
+	if err != nil || uid == 0 {
+		return errors.Join(refusal, err)
+	}
+	cmd := exec.CommandContext(ctx, "/proc/self/exe", "--commit-only", "--", dir)
+	cmd.Args[0] = "umount.fuse.dfs"
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: gid}}
+	if said, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("commit as user %d: %s: %w", uid, bytes.TrimSpace(said), err)
+	}
+	return nil
 }
 
 // umountArgs returns the command that unmounts dir without calling this helper again.

@@ -45,6 +45,7 @@ func (f *front) fileOf(in *fuse.GetAttrIn) *file {
 // the attributes of a directory, it follows ".." from there without a request. So the directory
 // must be at the right place in the kernel first; see DESIGN.md, "Moved directories".
 func (f *front) getattrPlaced(r *request) (fs.Attr, time.Duration, error) {
+	f.names.takeRefused(r.in.Pid)
 	f.moveForRetry(r)
 	a, valid, err := f.getattr(r)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 
@@ -100,4 +101,26 @@ func inDirectory(dir string, fn func() error) error {
 		result <- err
 	}()
 	return <-result
+}
+
+// byUmount unmounts by the program umount(8). The last umount(2) of a fuseblk mount waits for the
+// answer to DESTROY, and no signal ends that. If this process were killed during its own call, the
+// waiting thread would keep the connection open for ever, and block every sync(2).
+type byUmount struct{ direct }
+
+func (u byUmount) unmount(dir string, lazy bool) error {
+	program, err := exec.LookPath("umount")
+	if err != nil {
+		return u.direct.unmount(dir, lazy)
+	}
+	args := []string{"-i", "-c", dir} // no helper, and no request to the mount
+	if lazy {
+		args = append([]string{"-l"}, args...)
+	}
+	cmd := exec.Command(program, args...)
+	cmd.Env = append(os.Environ(), "LC_ALL=C") // fusermountError reads the message
+	if err := run(cmd); err != nil {
+		return fmt.Errorf("unmount %s: %w", dir, fusermountError(err))
+	}
+	return nil
 }

@@ -99,6 +99,9 @@ func (f *front) askForSize(ctx context.Context, ino fs.Ino) {
 	switch {
 	case err == nil:
 		f.pages.noteSize(&a)
+		f.pages.withOpen(ino, func(t *told) { // a short READ may have lowered the kernel's size
+			t.sizeMin, t.kernel.shrunk = min(t.sizeMin, a.Size), false
+		})
 		f.keepSizeCurrent(&a, func() {})
 	case !errors.Is(err, fs.ErrNotExist):
 		f.followSize(ino)

@@ -46,6 +46,7 @@ type lossRecord struct {
 	all      Losses
 	reported generations[fs.Ino, time.Time]
 	dirs     map[fs.Ino]error // losses that no fsync of the directory has reported yet
+	unknown  error            // the last loss, until reportToUnknown has returned it
 }
 
 // noteLoss is the function for vfs.FS.OnLoss.
@@ -66,7 +67,7 @@ func (l *lossRecord) add(ino fs.Ino, path string, dir fs.Ino, err error) bool {
 	if l.dirs == nil {
 		l.dirs = map[fs.Ino]error{}
 	}
-	l.dirs[dir] = err
+	l.dirs[dir], l.unknown = err, err
 	now := time.Now()
 	if last, ok := l.reported.get(ino); ok && now.Sub(last) < oneLoss {
 		return false
@@ -87,6 +88,14 @@ func (l *lossRecord) reportFor(dir fs.Ino) error {
 	}
 	delete(l.dirs, dir)
 	return fmt.Errorf("earlier changes in directory %d are lost: %w", dir, err)
+}
+
+// reportToUnknown returns the last loss, once, to a caller that may ignore it.
+func (l *lossRecord) reportToUnknown() (err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	err, l.unknown = l.unknown, nil
+	return err
 }
 
 func (l *lossRecord) get() Losses {

@@ -25,9 +25,9 @@ broken
 
 func TestMountinfo_FindsTheTopmost(t *testing.T) {
 	for dir, want := range map[string]mountEntry{
-		"/proc":           {"0:21", "/proc", "proc"},
-		"/mnt/a b":        {"0:41", "/mnt/a b", "fuse.other"},
-		`/mnt/back\slash`: {"0:42", `/mnt/back\slash`, "ext4"},
+		"/proc":           {"0:21", "/proc", "proc", "rw"},
+		"/mnt/a b":        {"0:41", "/mnt/a b", "fuse.other", "rw"},
+		`/mnt/back\slash`: {"0:42", `/mnt/back\slash`, "ext4", "rw"},
 	} {
 		got, found, err := topmost(strings.NewReader(mountinfo), dir)
 		if got != want || !found || err != nil {

@@ -1,5 +1,12 @@
 package fusefs
 
+import (
+	"fmt"
+	"strings"
+
+	"dfs/fs"
+)
+
 // Mounted describes the topmost mount on a directory.
 type Mounted struct {
 	Device string // major:minor, which is different for each mounted filesystem
@@ -15,4 +22,18 @@ func MountedAt(dir string) (m Mounted, found bool, err error) {
 	}
 	dead, err := probe(dir)
 	return Mounted{Device: top.device, Dead: dead}, true, err
+}
+
+// OwnerOf returns the user and the group that have mounted the FUSE filesystem on dir. Without
+// allow_other, not even root may use it.
+func OwnerOf(dir string) (uid, gid uint32, err error) {
+	top, _, err := mountAt(dir)
+	if err != nil {
+		return 0, 0, err
+	}
+	_, ids, _ := strings.Cut(top.options, "user_id=")
+	if _, err := fmt.Sscanf(ids, "%d,group_id=%d", &uid, &gid); err != nil {
+		return 0, 0, fmt.Errorf("no FUSE filesystem is mounted on %s: %w", dir, fs.ErrNotExist)
+	}
+	return uid, gid, nil
 }

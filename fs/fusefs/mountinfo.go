@@ -13,9 +13,10 @@ import (
 
 // mountEntry is one line of /proc/self/mountinfo; see proc_pid_mountinfo(5).
 type mountEntry struct {
-	device string // major:minor
-	dir    string
-	fsType string
+	device  string // major:minor
+	dir     string
+	fsType  string
+	options string // of the filesystem
 }
 
 // mountAt returns the topmost mount at dir, and whether there is one. dir must be absolute and
@@ -46,7 +47,7 @@ func parseMount(line string) (mountEntry, bool) {
 	if !ok || len(head) < 5 || len(tail) < 1 {
 		return mountEntry{}, false
 	}
-	return mountEntry{device: head[2], dir: unescape(head[4]), fsType: tail[0]}, true
+	return mountEntry{device: head[2], dir: unescape(head[4]), fsType: tail[0], options: tail[len(tail)-1]}, true
 }
 
 // deviceNumber returns the device of a mountEntry as st_dev; see stat(2).

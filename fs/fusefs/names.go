@@ -15,6 +15,9 @@ import (
 // cache that a name does not exist.
 func (f *front) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	return f.do(OpLookup, cancel, in, func(r *request) error {
+		if err := f.checkRepeated(r, name); err != nil {
+			return err
+		}
 		a, valid, err := f.lookup(r, name)
 		if keep := f.entryTimeout(valid); keep > 0 && errors.Is(err, fs.ErrNotExist) {
 			out.SetEntryTimeout(keep)

@@ -43,9 +43,20 @@ func (f *front) checkRenamed(r *request, name string, a *fs.Attr) error {
 	if a.IsDir() && f.places.elsewhere(f.nodeOf(a.Ino), dir) { // see front.standIn
 		return nil
 	}
-	if !mayRename("/proc", r.in.Pid) || !f.names.retry(r.in.Pid, old) {
+	if !mayRename("/proc", r.in.Pid) || !f.names.retry(r.in.Pid, old, lookupOf{dir, name}) {
 		return nil
 	}
-	f.DropNames() // so the thread's next rename, too, uses only names from after this moment
+	f.DropNames()         // so the thread's next rename, too, uses only names from after this moment
+	f.notify(r.ino(), -1) // see checkRepeated
 	return fmt.Errorf("another mount has renamed inode %d to %q: %w", a.Ino, name, fs.ErrStale)
+}
+
+// checkRepeated is called first for each LOOKUP. If the kernel has only checked a cached name, it
+// ignores the ESTALE of checkRenamed and repeats that LOOKUP at once, which needs ESTALE, too. If it
+// resolves the path again, it first sends a GETATTR to check the permission to search the directory.
+func (f *front) checkRepeated(r *request, name string) error {
+	if f.names.takeRefused(r.in.Pid) == (lookupOf{r.in.NodeId, name}) && f.acl {
+		return fmt.Errorf("another mount has renamed an inode to %q: %w", name, fs.ErrStale)
+	}
+	return nil
 }

@@ -31,12 +31,18 @@ func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
 	r.ok("mknod", r.Mknod(nil, &fuse.MknodIn{InHeader: header(dir), Mode: 0o644}, "f", new(fuse.EntryOut)))
 	rename(1, "d", "e")
 	rename(dir, "f", "g")
+	search := func(dir uint64) {
+		r.ok("getattr", r.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(dir)}, new(fuse.AttrOut)))
+	}
 	lookup(1, "e", stale)
+	search(1)
 	lookup(1, "e", fuse.OK) // the kernel retries only once
 	lookup(dir, "g", fuse.OK)
 
 	rename(dir, "g", "h")
 	lookup(dir, "h", stale) // the thread's next call
+	lookup(dir, "h", stale) // the kernel has only checked a cached name, and goes on
+	search(dir)
 	lookup(dir, "h", fuse.OK)
 }
 

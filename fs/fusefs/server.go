@@ -78,6 +78,9 @@ func (s *Server) start(fd int) error {
 		return errors.Join(err, s.dev.close())
 	}
 	s.id, s.block = top.device, strings.HasPrefix(top.fsType, blockType)
+	if s.block {
+		s.mounter = byUmount{}
+	}
 	if s.fuse, err = dispatch.New(fd, raw, s.options()); err != nil {
 		return errors.Join(fmt.Errorf("start serving %s: %w", s.dir, err), s.dev.close())
 	}
@@ -88,7 +91,7 @@ func (s *Server) start(fd int) error {
 		s.front.mover = &mover{helper: newHelper(s.cfg.Helper, hello), front: s.front, logger: s.cfg.Logger}
 		s.front.reader = newRegionReader(newHelper(s.cfg.Helper, hello))
 	}
-	s.fuse.Syncfs, s.fuse.Destroy = s.front.syncfs, s.front.destroy
+	s.fuse.Syncfs, s.fuse.Destroy = s.front.syncfs, s.destroy
 	s.front.can = s.detectFeatures()
 	if s.front.can.lateWriteBack() {
 		s.cfg.FS.SetLateWriteBack()

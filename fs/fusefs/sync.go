@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -45,8 +46,12 @@ func Sync(mountPoint string) error {
 // the pages of shared mappings.
 func (f *front) syncfs(in *fuse.InHeader) fuse.Status {
 	return f.do(OpFsync, nil, in, func(r *request) error {
-		if call := systemCallOf("/proc", in.Pid); call.known && call.number == unix.SYS_SYNC {
-			return f.fs.Commit(r) // sync(2) returns no error, so it must leave a loss for the next caller
+		// sync(2) returns no error, so it must leave a loss for the next caller.
+		switch call := systemCallOf("/proc", in.Pid); {
+		case !call.known:
+			return cmp.Or(f.fs.Commit(r), f.losses.reportToUnknown())
+		case call.number == unix.SYS_SYNC:
+			return f.fs.Commit(r)
 		}
 		return f.fs.Sync(r)
 	})
@@ -60,6 +65,8 @@ func (f *front) syncAll(cancel <-chan struct{}, in *fuse.InHeader) fuse.Status {
 
 // destroy is called before the answer to DESTROY, for which umount(2) waits if the type is fuseblk.
 // It has no way to fail.
-func (f *front) destroy(in *fuse.InHeader) {
-	f.do(OpFsync, nil, in, func(r *request) error { return f.fs.Commit(r) })
+func (s *Server) destroy(in *fuse.InHeader) {
+	if !s.leaving.Load() { // Unmount has tried already, within its caller's time limit
+		s.front.do(OpFsync, nil, in, func(r *request) error { return s.cfg.FS.Commit(r) })
+	}
 }

@@ -23,6 +23,13 @@ type toldNames struct {
 	clock   uint64 // counts the names that the kernel has got
 	inodes  generations[fs.Ino, toldName]
 	retries generations[uint32, uint64] // for each thread, the clock at its last ESTALE
+	refused map[uint32]lookupOf         // LOOKUPs that got ESTALE, while they are the last request of their thread
+}
+
+// lookupOf is a name in the directory with a node id.
+type lookupOf struct {
+	dir  uint64
+	name string
 }
 
 type toldName struct {
@@ -60,14 +67,27 @@ func (n *toldNames) told(a *fs.Attr, dir fs.Ino, name string, own bool) (old *ol
 
 // retry reports whether a thread must look up its names again, because it may hold an old one. It
 // does not if it has had an ESTALE since the kernel got that name.
-func (n *toldNames) retry(thread uint32, old *oldName) bool {
+func (n *toldNames) retry(thread uint32, old *oldName, l lookupOf) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if last, _ := n.retries.get(thread); last >= old.clock {
 		return false
 	}
-	n.retries.put(thread, n.clock)
+	if n.retries.put(thread, n.clock) || n.refused == nil {
+		n.refused = map[uint32]lookupOf{}
+	}
+	n.refused[thread] = lookupOf{l.dir, strings.Clone(l.name)}
 	return true
+}
+
+// takeRefused is called for each LOOKUP and GETATTR. It returns the LOOKUP that has got ESTALE if that
+// was the thread's request before.
+func (n *toldNames) takeRefused(thread uint32) lookupOf {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l := n.refused[thread]
+	delete(n.refused, thread)
+	return l
 }
 
 // pathOf returns the path by which programs have reached an inode, for people. The path begins with

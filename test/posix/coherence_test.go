@@ -49,7 +49,7 @@ func TestOtherMount_SeesEachChangeAtItsNextCall(t *testing.T) {
 // changed the file again. The old attributes must not stay.
 func TestOtherMount_ChangesAFileWhileItIsCreated(t *testing.T) {
 	a, b := two(t)
-	for i := range 100 {
+	for i := range rounds(100) {
 		name := fmt.Sprint("/", i)
 		var all sync.WaitGroup
 		all.Go(func() {
@@ -180,7 +180,7 @@ func TestReplacingByRename_NeverShowsAGap(t *testing.T) {
 			}
 		}
 	})
-	for range 300 {
+	for range rounds(300) {
 		got, err := os.ReadFile(b + "/f")
 		if err != nil {
 			t.Error(err)

@@ -226,6 +226,19 @@ func TestKernelCache_SpliceSeesTheAppendOfAnotherMount(t *testing.T) {
 			}
 		}
 		wantContent(t, a+"/out", []byte("abcabcabcabc"))
+
+		must(t, os.WriteFile(a+"/log", make([]byte, 9000), 0o644))
+		in := int(openFile(t, b+"/log", os.O_RDONLY).Fd())
+		w := openFile(t, a+"/log", os.O_WRONLY|os.O_TRUNC)
+		_, err = unix.Sendfile(out, in, nil, 99) // the kernel finds the file empty
+		must(t, err)
+		_, err = w.WriteString("abc")
+		must(t, err)
+		eventually(t, "sendfile returns what was appended after a truncation", func() bool {
+			n, err := unix.Sendfile(out, in, nil, 99)
+			must(t, err)
+			return n == 3
+		})
 	})
 }
 
@@ -233,9 +246,9 @@ func TestKernelCache_SpliceSeesTheAppendOfAnotherMount(t *testing.T) {
 func TestKernelCache_RenameHasOneWinner(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
 		must(t, os.Mkdir(a+"/cur", 0o755))
-		for i := range rounds(120) {
+		for i := range rounds(160) {
 			from, to := fmt.Sprint("/", i), fmt.Sprint("/cur/", i)
-			switch i % 3 {
+			switch i % 4 {
 			case 0:
 				must(t, os.WriteFile(a+from, nil, 0o644))
 			case 1:
@@ -243,6 +256,8 @@ func TestKernelCache_RenameHasOneWinner(t *testing.T) {
 			case 2:
 				must(t, os.Mkdir(a+from, 0o755))
 				to = from + ".taken"
+			case 3:
+				must(t, errors.Join(os.WriteFile(a+from, nil, 0o644), os.WriteFile(a+to, nil, 0o644), stat(b+to)))
 			}
 			must(t, errors.Join(stat(a+from), stat(b+from)))
 			results := make(chan error, 2)
@@ -277,4 +292,18 @@ func TestKernelCache_StatusNamesWhatTheKernelLacks(t *testing.T) {
 			t.Errorf("no limit mentions %q", limit)
 		}
 	}
+}
+
+// Such a page reaches the kernel's cache without a READ.
+func TestKernelCache_WrittenPageIsNotStoredAfterItsSession(t *testing.T) {
+	r := start(t, 2, options{OldKernel: true})
+	a, b := r.opts.Dirs[0], r.opts.Dirs[1]
+	f := openFile(t, a+"/f", os.O_RDWR|os.O_CREATE)
+	page := noise(1, os.Getpagesize())
+	_, err := f.Write(page)
+	must(t, errors.Join(err, f.Sync()))
+	mapFile(t, f, len(page), unix.PROT_READ|unix.PROT_WRITE)[0]++
+	r.must(command{Do: "expire"})
+	eventually(t, "the mount refuses the page", func() bool { return strings.Contains(r.log.String(), "write back a mapping") })
+	wantContent(t, b+"/f", page)
 }
