@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"context"
 	"log/slog"
 	"math/rand/v2"
 	"runtime/debug"
@@ -39,21 +40,22 @@ type front struct {
 	unleased sync.Map // inodes whose pages will be dropped soon; see front.uncovered
 	stale    sync.Map // inodes whose pages the next OPEN must drop; see front.handle
 	// restorations has a *restoration for each directory to which a snapshot is being copied.
-	restorations sync.Map
-	pages        pages
-	names        toldNames
-	losses       lossRecord
-	followUps    followUps
-	growth       *growth
-	kernel       notifier
-	root         root
-	places       places
-	unmoved      failedMoves
-	standIns     atomic.Uint64
-	mover        *mover        // nil: moved directories stay at their old place in the kernel
-	reader       *regionReader // nil: files that are read at random are not read ahead
-	dev          *device
-	mayWait      func(unique uint64) // see dispatch.Server.MayWait
+	restorations   sync.Map
+	pages          pages
+	names          toldNames
+	losses         lossRecord
+	followUps      followUps
+	growth         *growth
+	kernel         notifier
+	root           root
+	places         places
+	unmoved        failedMoves
+	standIns       atomic.Uint64
+	mover          *mover        // nil: moved directories stay at their old place in the kernel
+	reader         *regionReader // nil: files that are read at random are not read ahead
+	dev            *device
+	awaitWriteBack func(context.Context) error // see dispatch.Server.AwaitWriteBack
+	mayWait        func(unique uint64)         // see dispatch.Server.MayWait
 }
 
 func newFront(cfg *Config, dev *device) *front {

@@ -84,7 +84,7 @@ func (s *Server) start(fd int) error {
 	if s.fuse, err = dispatch.New(fd, raw, s.options()); err != nil {
 		return errors.Join(fmt.Errorf("start serving %s: %w", s.dir, err), s.dev.close())
 	}
-	s.front.mayWait = s.fuse.MayWait
+	s.front.mayWait, s.front.awaitWriteBack = s.fuse.MayWait, s.fuse.AwaitWriteBack
 	s.cfg.FS.SetQueue(s.fuse)
 	if s.cfg.Helper != nil {
 		hello := helperHello{Mount: s.dir, Dev: deviceNumber(s.id), Generation: s.front.generation}

@@ -60,7 +60,14 @@ func (f *front) syncfs(in *fuse.InHeader) fuse.Status {
 // syncAll commits all changes of this mount. It fails if that is not possible, or if changes were
 // lost since the last call.
 func (f *front) syncAll(cancel <-chan struct{}, in *fuse.InHeader) fuse.Status {
-	return f.do(OpFsync, cancel, in, func(r *request) error { return f.fs.Sync(r) })
+	return f.do(OpFsync, cancel, in, func(r *request) error {
+		if f.can.lateWriteBack() { // syncfs(2) has only queued the WRITEs of mapped pages
+			if err := f.awaitWriteBack(r); err != nil {
+				return err
+			}
+		}
+		return f.fs.Sync(r)
+	})
 }
 
 // destroy is called before the answer to DESTROY, for which umount(2) waits if the type is fuseblk.
