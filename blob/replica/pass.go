@@ -16,6 +16,11 @@ const (
 	// rebalanceEvery is the shortest time between two looks at how full the disks are. The nodes must
 	// first have deleted what was moved away, and reported the free space.
 	rebalanceEvery = 15 * time.Minute
+	// drainPause is the first pause between passes while a node is drained: an operator waits for it.
+	drainPause = 2 * time.Second
+	// drainWatch is how long passes are repeated after a drain has begun, even if they find nothing.
+	// Transactions that were under way may still add replicas on the node.
+	drainWatch = 30 * time.Second
 )
 
 // pass is one examination of the whole blob table, to find replicas that are not in the right
@@ -38,6 +43,8 @@ type pass struct {
 	// pause is the time until then if some replicas are still not in the right places. It grows while
 	// nothing can be done about them.
 	pause    time.Duration
+	changed  time.Time // when the first pass with this key began
+	again    bool      // another pass follows, even if this one finds nothing
 	balanced time.Time // when the leader last looked how full the disks are
 }
 
@@ -77,7 +84,9 @@ func (k *Keeper) relocate(ctx context.Context, term uint64, s sites) roundResult
 	case p.key != key:
 		k.beginPass(key, s)
 	case p.next.IsZero() || len(p.todo) > 0:
-	case time.Now().Before(p.next) || p.found == 0 && len(s.excesses()) == 0:
+	case k.repairer.returned && p.found > 0:
+		k.beginPass(key, s)
+	case time.Now().Before(p.next) || p.found == 0 && !p.again && len(s.excesses()) == 0:
 		return idle
 	default:
 		k.beginPass(key, s)
@@ -95,7 +104,13 @@ func (k *Keeper) relocate(ctx context.Context, term uint64, s sites) roundResult
 
 func (k *Keeper) beginPass(key string, s sites) {
 	r := &k.repairer
-	p := pass{key: key, first: anyBlob, balanced: r.pass.balanced, pause: retryFailedAfter}
+	p := pass{key: key, first: anyBlob, balanced: r.pass.balanced, changed: r.pass.changed, pause: retryFailedAfter}
+	if key != r.pass.key {
+		p.changed = time.Now()
+	}
+	if s.anyDraining() {
+		p.pause, p.again = drainPause, time.Since(p.changed) < drainWatch
+	}
 	if key == r.pass.key && r.pass.repaired == 0 {
 		p.pause = min(2*r.pass.pause, rebalanceEvery)
 	}
@@ -118,6 +133,8 @@ func (k *Keeper) beginPass(key string, s sites) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	clear(r.postponed) // the pause of a blob that failed in the last pass ends a moment after that of the pass
+	r.returned = false
 	r.pass, r.progress = p, fs.Relocation{Running: true, Began: fs.TimeOf(time.Now())}
 }
 
@@ -183,7 +200,7 @@ func (p *pass) endPhase() {
 		p.after, p.found = fs.BlobID{}, 0
 		return
 	}
-	if p.found == 0 {
+	if p.found == 0 && !p.again {
 		p.pause = rebalanceEvery
 	}
 	p.next = time.Now().Add(p.pause)

@@ -267,6 +267,7 @@ func (k *Keeper) isConfirmed(ctx context.Context, info *fs.BlobInfo, except []fs
 // hasBlob reports whether a node returns the first byte of a blob.
 func (k *Keeper) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo) bool {
 	if !k.cfg.Set.health.good(n.ID) {
+		k.cfg.Set.probe(n) // no other call of this node may find out that it works again
 		return false
 	}
 	store, err := k.open(n)

@@ -23,6 +23,7 @@ type repairer struct {
 	afterMisplaced fs.BlobID
 	placed         uint64                  // when policies last changed in which zones blobs may be: a Raft index
 	deadSince      map[fs.NodeID]time.Time // when this leader noticed that a node does not work
+	returned       bool                    // a node works again, so what the last pass had to leave may be possible now
 	pass           pass
 	excess         map[fs.NodeID]*atomic.Int64 // site.excess
 
@@ -44,6 +45,8 @@ func (r *repairer) begin(term uint64) {
 // deadFor returns for how long this leader has known that a node does not work.
 func (r *repairer) deadFor(id fs.NodeID, works bool) time.Duration {
 	if works {
+		_, was := r.deadSince[id]
+		r.returned = r.returned || was
 		delete(r.deadSince, id)
 		return 0
 	}

@@ -68,6 +68,15 @@ func (s sites) key() string {
 	return b.String()
 }
 
+func (s sites) anyDraining() bool {
+	for _, n := range s {
+		if n.Draining {
+			return true
+		}
+	}
+	return false
+}
+
 // zones returns the number of different zones.
 func (s sites) zones() int {
 	zones := map[string]bool{}
