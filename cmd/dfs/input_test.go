@@ -88,10 +88,10 @@ func TestRevoke_SucceedsOnlyForAKnownName(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer own.Close()
-	for name, want := range map[string]struct{ succeeds, revokes bool }{"laptop": {true, true}, "Laptop": {}, "laptpo": {}, "phone": {false, true}} {
+	for name, want := range map[string]bool{"laptop": true, "Laptop": false, "laptop-2": false, "phone": false} {
 		c := &revokedNames{}
 		err := revokeName(t.Context(), c, name, namesIn(ca, own.Leaf()), io.Discard)
-		if (err == nil) != want.succeeds || (c.names != nil) != want.revokes || err != nil && !strings.Contains(err.Error(), "laptop") {
+		if (err == nil) != want || !slices.Equal(c.names, []string{name}) || err != nil && !strings.Contains(err.Error(), "laptop") {
 			t.Errorf("%s: %v; revoked: %q", name, err, c.names)
 		}
 	}

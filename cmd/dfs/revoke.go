@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/pem"
@@ -36,7 +37,7 @@ Without --name, "dfs ca issue" uses the role as the name, which many certificate
 The cluster has no list of all certificates. The command knows those that the nodes have seen since
 they were started, and those in the directories in --dir and beside --tls-dir. It fails for any other
 name, because that may be misspelt; give --force if it is right. So that no stolen certificate stays
-valid for this reason, such a name is revoked all the same, unless it resembles a known one.
+valid for this reason, such a name is revoked all the same.
 
 A node whose certificate is revoked stays a member of the cluster, but cannot take part any more.
 Stop it, and remove it with "dfs node remove NODE".
@@ -83,15 +84,12 @@ func (a *admin) caRevokeCommand() *cobra.Command {
 // revokeName revokes a name, and fails if it is not among the known ones. If none is known, any name
 // is accepted.
 func revokeName(ctx context.Context, c fs.Certificates, name string, known []string, w io.Writer) error {
-	unknown := len(known) > 0 && !slices.Contains(known, name)
-	if hint := config.Suggest(name, known); unknown && hint != "" {
-		return fmt.Errorf("nothing was revoked: no known certificate has the name %q%s; if the name is right, give --force", name, hint)
-	}
 	if err := c.RevokeCertificate(ctx, name); err != nil {
 		return err
 	}
-	if unknown {
-		return fmt.Errorf("no known certificate has the name %q, so check its spelling; the cluster refuses this name from now on, until --undo. Known names: %s", name, strings.Join(known, ", "))
+	if len(known) > 0 && !slices.Contains(known, name) {
+		hint := cmp.Or(config.Suggest(name, known), " (known names: "+strings.Join(known, ", ")+")")
+		return fmt.Errorf("no known certificate has the name %q%s; the cluster refuses this name from now on, until --undo, but no other", name, hint)
 	}
 	_, err := fmt.Fprintf(w, "certificates with the name %s are revoked\n", name)
 	return err
