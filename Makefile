@@ -61,7 +61,7 @@ CHAOS  = $(SCRATCH) go test -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES
 powercut: ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
 	$(CHAOS) -run TestPowerCut
 
-chaos: ## CYCLES rounds with random faults, and the same check; needs root; SEED repeats the faults of a run, FAULT=killed selects some
+chaos: ## CYCLES rounds with random faults, as many with operators' tasks, and the same check; needs root; SEED repeats the faults of a run, FAULT=killed selects some
 	$(CHAOS) -run TestChaos
 
 bitrot: ## flip CYCLES single bits in each kind of file that a node stores, one after the other; needs root; FAULT=log selects a kind
