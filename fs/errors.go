@@ -109,10 +109,6 @@ var (
 	ErrInternal       = &Error{CodeInternal, "internal error"}
 )
 
-// ErrForeignNode is an ErrUnavailable: the node at an address has refused a call, because it
-// belongs to another cluster than the caller. The caller's own cluster may be at other addresses.
-var ErrForeignNode = fmt.Errorf("the node belongs to another cluster: %w", ErrUnavailable)
-
 // sentinels contains each sentinel at the index of its code.
 var sentinels = func() (t [CodeInternal + 1]*Error) {
 	for _, e := range []*Error{ErrNotExist, ErrExist, ErrNotDir, ErrIsDir, ErrNotEmpty, ErrPermission, ErrAccess,
