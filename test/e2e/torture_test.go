@@ -101,10 +101,7 @@ func TestTorture_TwoMountsAreAsOneMachine(t *testing.T) {
 	t.Logf("faults: %v", s.faults)
 	t.Logf("violations: %d", len(s.result.Violations))
 	for _, h := range s.result.Undecided() {
-		t.Logf("not checked in time: %s", h)
-	}
-	if len(s.result.Undecided()) > 1+s.rounds/200 {
-		t.Errorf("%d histories could not be checked in time", len(s.result.Undecided()))
+		t.Errorf("not checked in time: %s", h)
 	}
 	if s.result.Stale > s.result.Total()/50 {
 		t.Errorf("%d calls have returned ESTALE, more than 2%%", s.result.Stale)

@@ -207,7 +207,7 @@ func (r *Record) parts() []*Record {
 		links.Kind = linked
 		return []*Record{r, &links}
 	case r.Kind == ReadAll && r.File != log:
-		return r.slots()
+		return r.scan()
 	case r.Kind == Link && r.Ino == 0, r.Kind == Reopen:
 		return nil
 	case r.Kind == ReadMap && r.Errno == syscall.EFAULT:
@@ -228,21 +228,6 @@ func (r *Record) listing() []*Record {
 		one.Kind, one.Names, one.Name = listed, nil, Name{r.Name.Dir, n}
 		if i := slices.IndexFunc(r.Names, func(e Entry) bool { return e.Name == one.Name.base() }); i >= 0 {
 			one.There, one.IsDir = true, r.Names[i].IsDir
-		}
-		all = append(all, &one)
-	}
-	return all
-}
-
-// slots returns one part per slot, because a read is not a snapshot while others write. The first
-// missing slot shows the end of the file.
-func (r *Record) slots() []*Record {
-	var all []*Record
-	for slot := range len(r.Values) + 1 {
-		one := *r
-		one.Kind, one.Slot, one.Values = part, slot, nil
-		if slot < len(r.Values) {
-			one.Values = r.Values[slot : slot+1]
 		}
 		all = append(all, &one)
 	}

@@ -56,14 +56,21 @@ type contentModel struct {
 func (m contentModel) model() porcupine.Model {
 	seed := maphash.MakeSeed()
 	n := porcupine.NondeterministicModel{
-		Init: func() []any { return []any{contentState{{}}} },
-		Step: func(state, input, _ any) []any { return m.step(state.(contentState), input.(*Record)) },
-		Equal: func(a, b any) bool {
-			return slices.Equal(a.(contentState), b.(contentState))
+		Init: func() []any { return []any{fileState{versions: contentState{{}}}} },
+		Step: func(state, input, _ any) []any {
+			var next []any
+			for _, s := range m.stepFile(state.(fileState), input.(*Record)) {
+				next = append(next, s)
+			}
+			return next
 		},
-		Hash: func(s any) uint64 {
-			now := s.(contentState).now()
-			return maphash.String(seed, now.values) + uint64(now.size) + uint64(len(s.(contentState)))<<32
+		Equal: func(a, b any) bool {
+			x, y := a.(fileState), b.(fileState)
+			return slices.Equal(x.versions, y.versions) && slices.Equal(x.scans, y.scans)
+		},
+		Hash: func(state any) uint64 {
+			s := state.(fileState).versions
+			return maphash.String(seed, s.now().values) + uint64(s.now().size) + uint64(len(s))<<32
 		},
 	}
 	return n.ToModel()
@@ -75,9 +82,9 @@ func (s contentState) now() content { return s[len(s)-1] }
 func (s contentState) persist() contentState { return s[len(s)-1:] }
 
 // step returns the possible states after r; none if r cannot have had its result.
-func (m contentModel) step(s contentState, r *Record) []any {
+func (m contentModel) step(s contentState, r *Record) []contentState {
 	if r.Kind == fence {
-		var left []any
+		var left []contentState
 		for i := range s {
 			left = append(left, s[i:i+1])
 		}
@@ -95,18 +102,18 @@ func (m contentModel) step(s contentState, r *Record) []any {
 	if r.Kind == Sync {
 		s = s.persist()
 	}
-	return []any{s}
+	return []contentState{s}
 }
 
 // change returns the state after a change. If the change has failed, it may never take effect. The
 // checker then places it after all other operations.
-func (m contentModel) change(s contentState, r *Record) []any {
+func (m contentModel) change(s contentState, r *Record) []contentState {
 	next := m.apply(s.now(), r.Op)
 	after := contentState{next}
 	if r.Mount == m.fenced && (!r.Op.Sync || r.Errno != 0) {
 		after = append(slices.Clone(s), next)
 	}
-	return []any{after}
+	return []contentState{after}
 }
 
 // apply returns the content after a change.
@@ -125,7 +132,7 @@ func (m contentModel) apply(c content, op Op) content {
 func (m contentModel) matches(c content, r *Record) bool {
 	at := int64(r.Slot) * m.stride
 	switch r.Kind {
-	case Read, part:
+	case Read:
 		if len(r.Values) == 0 {
 			return c.size <= at
 		}

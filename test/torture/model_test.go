@@ -109,6 +109,13 @@ var histories = []struct {
 	{"an append at an old end of the file", bad, false, []Record{at("1-2", 0, Record{Op: Op{Kind: Append, File: cutLog, Value: 1}}),
 		at("3-4", 1, Record{Op: Op{Kind: Truncate, File: cutLog}}), at("5-6", 0, Record{Op: Op{Kind: Append, File: cutLog, Value: 2}}), at("7-8", 1, size(cutLog, 16))}},
 
+	{"a scan that sees each slot at another moment", good, false, []Record{at("1-2", 0, write(0, 1)), at("3-9", 1, scanned(1, 3)), at("4-5", 0, write(0, 2)), at("6-7", 0, write(1, 3))}},
+	{"a scan that sees a slot from before its call", bad, false, []Record{at("1-2", 0, write(0, 1)), at("6-9", 1, scanned(1, 3)), at("4-5", 0, write(0, 2)), at("6-7", 0, write(1, 3))}},
+	{"a scan that sees a slot from after its return", bad, false, []Record{at("1-2", 0, write(0, 1)), at("3-5", 1, scanned(1, 3)), at("6-7", 0, write(1, 3))}},
+	{"a scan that ends too early", bad, false, []Record{at("1-2", 0, write(1, 1)), at("3-5", 1, scanned(0))}},
+	{"what a scan of another mount has seen is lost", bad, true, []Record{at("1-2", 1, write(0, 1)), at("3-4", 0, scanned(1)), at("61-62", 0, read(0))}},
+	{"a scan that waits until work is lost", good, true, []Record{at("1-2", 1, synced(write(0, 1))), at("3-4", 1, write(1, 2)), at("51-62", 0, scanned(1))}},
+
 	{"unsynced work is lost from its end", good, true, []Record{at("1-2", 1, write(0, 1)), at("3-4", 1, write(0, 2)), at("55-70", 0, read(0, 1)), at("71-72", 1, read(0, 1))}},
 	{"unsynced work is lost from its beginning", bad, true, []Record{at("1-2", 1, write(0, 1)), at("3-4", 1, write(1, 2)), at("61-62", 0, read(0, 0)), at("63-64", 0, read(1, 2))}},
 	{"synced work is lost", bad, true, []Record{at("1-2", 1, synced(write(0, 1))), at("3-4", 1, write(0, 2)), at("61-62", 0, read(0))}},
@@ -176,6 +183,10 @@ var histories = []struct {
 	{"a failed create that never takes effect", good, true, []Record{at("61-62", 1, failed(on(Create, a), syscall.EHOSTUNREACH)), at("63-64", 0, created(a, 12))}},
 	{"a failed create that has created another file's inode", bad, true, []Record{at("51-55", 1, failed(on(Create, a), syscall.EHOSTUNREACH)), at("61-62", 0, created(c, 11)), at("63-64", 0, stat(a, 11, 1))}},
 	{"a failed create that has created two inodes", bad, true, []Record{at("51-55", 1, failed(on(Create, a), syscall.EHOSTUNREACH)), at("61-62", 0, stat(a, 11, 1)), at("63-64", 0, stat(a, 12, 1))}},
+}
+
+func scanned(values ...uint32) Record {
+	return Record{Op: Op{Kind: ReadAll, File: narrow}, Values: values, Size: int64(8 * len(values))}
 }
 
 func TestModels_AcceptGoodAndRejectBadHistories(t *testing.T) {

@@ -41,10 +41,11 @@ const (
 // Kinds that occur only in histories: parts of the operations above that take effect at separate
 // moments, and the effect of a fault.
 const (
-	listed Kind = "listed" // one name in a listing
-	linked Kind = "linked" // the link count in a stat
-	part   Kind = "part"   // one slot in a read of a whole file
-	fence  Kind = "fence"  // the session of a mount has ended
+	listed    Kind = "listed" // one name in a listing
+	linked    Kind = "linked" // the link count in a stat
+	scanBegin Kind = "begin"  // a read of a whole file begins; see scan.go
+	scanEnd   Kind = "end"    // it returns
+	fence     Kind = "fence"  // the session of a mount has ended
 )
 
 // Name is one of the few names that operations use.
@@ -87,7 +88,7 @@ func (o Op) changes() bool {
 // onContent reports whether the operation is about the content of a file, and not about names.
 func (o Op) onContent() bool {
 	switch o.Kind {
-	case Write, Append, Truncate, Read, ReadAll, ReadMap, Size, Sync, Reopen, part:
+	case Write, Append, Truncate, Read, ReadAll, ReadMap, Size, Sync, Reopen, scanBegin, scanEnd:
 		return true
 	}
 	return false
@@ -112,6 +113,8 @@ type Record struct {
 	Values []uint32 `json:",omitempty"`
 	Wrong  string   `json:",omitempty"` // describes an answer that no filesystem may give
 	Names  []Entry  `json:",omitempty"` // the entries of a listing
+
+	begin *Record // for scanEnd: the scanBegin of the same read
 }
 
 // Entry is a name in a listing.
@@ -140,7 +143,7 @@ func (r *Record) String() string {
 	case r.onContent():
 		fmt.Fprintf(b, " f%d", r.File)
 		switch r.Kind {
-		case Write, Truncate, Read, ReadMap, part:
+		case Write, Truncate, Read, ReadMap:
 			fmt.Fprintf(b, "[%d]", r.Slot)
 		}
 		if r.Value != 0 {
@@ -178,7 +181,7 @@ func (r *Record) answer() string {
 	if r.Kind == Size || r.Kind == ReadAll {
 		fmt.Fprintf(b, " size %d", r.Size)
 	}
-	if r.Kind == Read || r.Kind == ReadAll || r.Kind == ReadMap || r.Kind == part {
+	if r.Kind == Read || r.Kind == ReadAll || r.Kind == ReadMap || r.Kind == scanEnd {
 		fmt.Fprintf(b, " %v", r.Values)
 	}
 	return b.String()
