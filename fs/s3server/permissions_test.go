@@ -174,3 +174,16 @@ func TestListing_IsCompleteOrAnError(t *testing.T) {
 		t.Errorf("the listing has a hash of what the user may not read: %v", err)
 	}
 }
+
+func TestUpload_GetsNoPartsInADirectoryOfAnotherUser(t *testing.T) {
+	b := newBucket(t)
+	b.setattr("", fs.Setattr{Set: fs.SetMode, Mode: 0o777})
+	user := b.as("nobody")
+	u := b.begin("f")
+	b.setattr(uploadsDir+"/"+*u.UploadId, fs.Setattr{Set: fs.SetUID, UID: 65534})
+	u.add(user, "the first part")
+	b.setattr(uploadsDir+"/"+*u.UploadId, fs.Setattr{Set: fs.SetUID | fs.SetMode, UID: 1000, Mode: 0o777})
+	_, err := user.UploadPart(t.Context(), &s3.UploadPartInput{Bucket: b.name, Key: u.Key, UploadId: u.UploadId,
+		PartNumber: aws.Int32(2), Body: strings.NewReader("secret")})
+	refused(t, "upload a part", err, "AccessDenied")
+}

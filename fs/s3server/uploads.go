@@ -52,6 +52,11 @@ func (f *files) upload(ctx context.Context, bucket, key, id string) (*access.Tre
 	if err == nil && !x.Attr.IsDir() { // including Ino 0
 		err = fs.ErrNotExist
 	}
+	// The owner of uploadsDir could put a directory of his own in the place of an upload, and so read
+	// its next parts. Only the owner can open a real upload to others.
+	if err == nil && !t.User.Root && x.Attr.UID != t.User.UID {
+		err = fs.ErrAccess
+	}
 	m := metadata{}
 	if err == nil {
 		m, err = f.uploadMetadata(t, &x.Attr)
