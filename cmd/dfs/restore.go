@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
 
@@ -36,6 +37,9 @@ Without --backup, the command takes the newest complete backup. If there is a ne
 the exit code is 1, because the restored files are not the newest ones.
 
 Backups have no snapshots. Files that shared data (cp --reflink) take their own space after a restore.
+
+Certificates that were revoked are revoked in the new cluster, too, unless it already uses their names.
+Backups have no accounts.
 
 A restored cluster needs a new place for its own backups. With TLS, --tls-dir must have two
 certificates, one with the role mount for the files and one with the role admin for the quotas.`
@@ -61,7 +65,7 @@ func (a *admin) restoreCommand() *cobra.Command {
 			if cfg.As != "" && cfg.Path == "" {
 				return fmt.Errorf("%w: --to needs --path", config.ErrUsage)
 			}
-			return a.withClient(func(client *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) (err error) {
+			return a.withClient(func(client *metarpc.Client, self *pki.Credentials, _ func(context.Context)) (err error) {
 				for _, name := range []*string{&cfg.Path, &cfg.As} {
 					if *name, err = treePath(cmd.Context(), client, *name); err != nil {
 						return err
@@ -69,6 +73,11 @@ func (a *admin) restoreCommand() *cobra.Command {
 				}
 				return a.withMount(cmd.Context(), "dfs restore", mount.Deps{}, cmd.ErrOrStderr(), func(c *mount.Client, log *slog.Logger) error {
 					cfg.To, cfg.Quotas, cfg.Logger = c.FS, client, log
+					if self != nil {
+						cfg.Revoke = func(ctx context.Context, list []fs.RevokedCertificate) error {
+							return revokeAgain(ctx, client, self, list, cmd.ErrOrStderr())
+						}
+					}
 					return restoreBackup(cmd.Context(), args[0], cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
 				})
 			})

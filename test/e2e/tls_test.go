@@ -110,6 +110,23 @@ func (w *tlsWorld) revocation() {
 	}
 }
 
+// restoreRevocations restores a backup that lists a revoked name into the cluster, which is still empty.
+func (w *tlsWorld) restoreRevocations() {
+	w.t.Helper()
+	for _, role := range []pki.Role{pki.RoleAdmin, pki.RoleMount} {
+		dir := filepath.Join(w.t.TempDir(), "tls")
+		w.must(pki.Issue(filepath.Join(w.root, "dfs-ca"), dir, pki.Request{Role: role, Name: "vault-" + string(role)}))
+		harness.Shell(w.t, time.Minute, dir, "mkdir -p "+w.tls("vault")+"; cp -p * "+w.tls("vault"))
+	}
+	r := w.fabric.Shell("vault", w.here("vault", `export DFS_TLS_DIR=/etc/dfs/tls
+		dfs ca revoke --addr a,b,c --force thief; dfs backup --addr a,b,c $PLACE; dfs ca revoke --addr a,b,c --undo thief
+		dfs restore --addr a,b,c $PLACE; dfs ca revoke --addr a,b,c --undo thief`), w.env("PLACE="+filepath.Join(w.root, "backups"))...)
+	w.must(r.Failure())
+	if n := strings.Count(r.Out+r.Err, "thief are revoked"); n != 2 {
+		w.t.Errorf("the restore has not revoked the name: %s%s", r.Out, r.Err)
+	}
+}
+
 func TestTLS_FromTheAuthorityToAMountAsInTheREADME(t *testing.T) {
 	t.Parallel()
 	w := newTLSWorld(t)
@@ -129,6 +146,7 @@ func TestTLS_FromTheAuthorityToAMountAsInTheREADME(t *testing.T) {
 		}
 		return want(r.Out, "quorum ok", "a ", "b ", "c ", "\nok\n")
 	})
+	w.restoreRevocations()
 	dir := harness.MountPoint(t)
 	mount := w.fabric.StartShell("laptop", strings.Replace(w.here("laptop", blocks[2]), "/mnt/x", dir, 1), w.env("DFS_FOREGROUND=true")...)
 	harness.Eventually(t, 30*time.Second, func() error {

@@ -21,10 +21,13 @@ type RestoreConfig struct {
 	// Path is the file or directory to restore, from the root; empty: everything. As is its new
 	// path, which must not exist; empty: Path. If both are the root, the filesystem must be empty.
 	Path, As string
-	Quotas   fs.Quotas   // sets the quotas; nil: they are not restored
-	Temp     string      // directory for a copy of the metadata; empty: the system's
-	Report   func(error) // gets the error of each file that cannot be restored; called often if there are many
-	Logger   *slog.Logger
+	Quotas   fs.Quotas // sets the quotas; nil: they are not restored
+	// Revoke gets the names whose certificates were revoked, before the first file is restored. It is
+	// not called if only a part is restored, and may be nil.
+	Revoke func(context.Context, []fs.RevokedCertificate) error
+	Temp   string      // directory for a copy of the metadata; empty: the system's
+	Report func(error) // gets the error of each file that cannot be restored; called often if there are many
+	Logger *slog.Logger
 	// Progress is called often with the number of restored inodes, and of those in the backup; the
 	// second is 0 if only a part is restored.
 	Progress func(done, all uint64)
@@ -164,6 +167,13 @@ func (r *restoration) checkRoot() error {
 }
 
 func (r *restoration) copyAll(ctx context.Context) error {
+	revoked, err := r.from.RevokedCertificates()
+	if err == nil && len(revoked) > 0 && r.Revoke != nil {
+		err = r.Revoke(ctx, revoked)
+	}
+	if err != nil {
+		return fmt.Errorf("revoke the certificates that the backup lists as revoked: %w", err)
+	}
 	stats, err := r.from.Stats()
 	if err != nil {
 		return err
