@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"dfs/cluster/pki"
 	"dfs/fs"
@@ -99,9 +100,9 @@ func (t *Transport) CertificatesSeen() []string {
 // CheckRevoked returns fs.ErrPermission if a peer's certificate is revoked.
 func (t *Transport) CheckRevoked(peer *pki.Peer) error { return t.mux.revoked.check(peer) }
 
-// AdmitHTTP returns fs.ErrPermission if the client of an [HTTPServer] has shown a revoked
-// certificate. If the certificate is revoked later, but before the caller calls done, the connection
-// ends.
+// AdmitHTTP returns fs.ErrPermission if the client of an [HTTPServer] has shown a revoked or
+// expired certificate. If the certificate is revoked later, but before the caller calls done, the
+// connection ends.
 func (t *Transport) AdmitHTTP(r *http.Request) (done func(), err error) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return func() {}, nil
@@ -109,6 +110,9 @@ func (t *Transport) AdmitHTTP(r *http.Request) (done func(), err error) {
 	peer, err := pki.PeerOf(*r.TLS)
 	if err != nil {
 		return nil, err
+	}
+	if time.Now().After(peer.Leaf.NotAfter) { // TLS checks that only when the connection is made
+		return nil, fmt.Errorf("the certificate of the %s %q has expired: %w", peer.Role, peer.Name, fs.ErrPermission)
 	}
 	done = func() {}
 	if conn, ok := r.Context().Value(tlsClientKey{}).(*tls.Conn); ok {

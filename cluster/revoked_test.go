@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net/http"
@@ -119,5 +120,19 @@ func TestRevokedCertificate_EndsRunningHTTPRequests(t *testing.T) {
 	defer a.mux.revoked.mu.Unlock()
 	if n := len(a.mux.revoked.open); n > 0 {
 		t.Errorf("%d connections are registered after their requests", n)
+	}
+}
+
+func TestExpiredCertificate_IsRefusedOnAnOpenHTTPConnection(t *testing.T) {
+	ca := testCA(t)
+	a := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
+	leaf := *credentialsFor(t, ca, pki.RoleMount).Leaf()
+	r := &http.Request{TLS: &tls.ConnectionState{PeerCertificates: []*x509.Certificate{&leaf}}}
+	if _, err := a.AdmitHTTP(r); err != nil {
+		t.Fatal(err)
+	}
+	leaf.NotAfter = time.Now().Add(-time.Second)
+	if _, err := a.AdmitHTTP(r); !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("after the certificate has expired: %v", err)
 	}
 }

@@ -32,6 +32,10 @@ type Account struct {
 	UID, GID uint32
 	Groups   []uint32
 	Expires  Time // 0: never
+	// CertificatesFrom is when an account was last removed before this one was added; 0: never. A
+	// certificate that was issued earlier may be that of the removed account, so it does not count for
+	// this one. The cluster sets the field.
+	CertificatesFrom Time `json:",omitempty"`
 }
 
 // Accounts manages the accounts of a cluster. Its methods run on the leader.

@@ -2,6 +2,7 @@ package raftmeta
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -26,7 +27,10 @@ func (n *Node) ResetAccount(ctx context.Context, name string, secret fs.Secret) 
 
 // RemoveAccount implements fs.Accounts.
 func (n *Node) RemoveAccount(ctx context.Context, name string) error {
-	_, err := n.change(ctx, &command.RemoveAccount{Name: name})
+	_, err := n.change(ctx, &command.RemoveAccountAt{Name: name, Now: fs.TimeOf(time.Now())})
+	if errors.Is(err, fs.ErrNotSupported) { // some nodes still run an older version
+		_, err = n.change(ctx, &command.RemoveAccount{Name: name})
+	}
 	return accountError("remove", name, err)
 }
 

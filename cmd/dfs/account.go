@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/fs"
@@ -33,8 +32,9 @@ with REST, the web console, WebDAV and S3, on all machines at once:
 An account may be limited to a directory, which it sees as the root, and to reading. It has the
 permissions of a user, or those of root. If it is removed or reset, it stops working within a second
 on all machines. Downloads that have begun continue. A reset does not affect a certificate that names
-the account; "dfs ca revoke" does. After a removal, such a certificate works again if an account with
-its name is added.
+the account; "dfs ca revoke" does. The certificate of a removed account does not work for a new
+account with its name. So issue a certificate after adding its account: an older one is refused if any
+account was removed in between.
 
 The cluster has to store the secrets as they are, because S3 needs them. Nodes can read them, and so
 can mounts with an unrestricted certificate, which "dfs serve" uses. Backups do not have them.`
@@ -183,14 +183,11 @@ func (a *admin) accountRmCommand() *cobra.Command {
 		Short: "Remove an account; it stops working within a second",
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.connectAs(cmd.Context(), func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
+			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
 				if err := c.RemoveAccount(ctx, args[0]); err != nil {
 					return noAccount(args[0], err)
 				}
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "account %s is removed\n", args[0])
-				if err == nil && self != nil {
-					_, err = fmt.Fprintf(cmd.OutOrStdout(), "if it has a certificate, end that with \"dfs ca revoke %s\": it would work for a new account with this name\n", args[0])
-				}
 				return err
 			})
 		},

@@ -22,6 +22,8 @@ type Account struct {
 	User      User
 	NoFiles   bool // may see the state of the cluster, but no files
 
+	certificatesFrom fs.Time // of the fs.Account
+
 	valid func(context.Context) error // returns an error once the fs.Account is removed or changed; nil without one
 }
 
@@ -123,7 +125,7 @@ func (a *Accounts) ask(ctx context.Context) {
 func (a *Accounts) account(of *fs.Account) *Account {
 	return &Account{
 		Name: of.Name, Secret: of.Secret, Directory: of.Directory, ReadOnly: of.ReadOnly,
-		User: User{UID: of.UID, GID: of.GID, Groups: of.Groups, Root: of.Root},
+		User: User{UID: of.UID, GID: of.GID, Groups: of.Groups, Root: of.Root}, certificatesFrom: of.CertificatesFrom,
 		valid: func(ctx context.Context) error {
 			same := false
 			_, err := a.find(ctx, func() *fs.Account {

@@ -181,3 +181,21 @@ func TestRevokedAccount_MayFinishADownloadButNoUpload(t *testing.T) {
 		t.Errorf("write: %v", err)
 	}
 }
+
+func TestCertificateOfARemovedAccount_DoesNotCountForItsSuccessor(t *testing.T) {
+	removed := time.Date(2026, 3, 1, 12, 0, 0, 5e8, time.UTC)
+	successor := alice()
+	successor.CertificatesFrom = fs.TimeOf(removed)
+	l := &Login{Accounts: NewAccounts((&directory{list: []fs.Account{successor}}).source)}
+	for after, want := range map[time.Duration]error{-time.Minute: fs.ErrPermission, -time.Second: fs.ErrPermission, 1: nil, time.Minute: nil} {
+		issued := removed.Add(after).Truncate(time.Second)
+		leaf := &x509.Certificate{URIs: []*url.URL{{Scheme: "dfs", Host: "ca", Path: "/role/account"}},
+			NotBefore: issued.Add(-time.Hour), NotAfter: issued.AddDate(0, 0, 90)}
+		leaf.Subject.CommonName = "alice"
+		r := httptest.NewRequest("GET", "https://127.0.0.1/", nil)
+		r.TLS.PeerCertificates = []*x509.Certificate{leaf}
+		if _, err := l.Account(r); !errors.Is(err, want) {
+			t.Errorf("issued %s after the removal: %v, want %v", after, err, want)
+		}
+	}
+}

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"dfs/cluster/pki"
+	"dfs/fs"
 	"dfs/fs/vfs"
 )
 
@@ -32,7 +34,8 @@ var (
 
 // Account returns who sends a request: the account whose secret it shows, or else the holder of the
 // certificate, or else a user of this machine. A request with a wrong secret is refused, even if it
-// would be accepted without one. The errors are those above, or fs.ErrUnavailable.
+// would be accepted without one. The errors are those above, fs.ErrPermission or
+// fs.ErrUnavailable.
 func (l *Login) Account(r *http.Request) (*Account, error) {
 	if name, secret, ok := shown(r); ok {
 		return l.check(l.bySecret(r, name, secret))
@@ -108,11 +111,21 @@ func (l *Login) byCertificate(r *http.Request) (*Account, error) {
 		return nil, err
 	}
 	if peer.Role == pki.RoleAccount {
-		a, err := l.check(l.Accounts.Find(r.Context(), peer.Name))
-		if err != nil {
-			err = fmt.Errorf("the certificate is for the account %q: %w", peer.Name, err)
-		}
-		return a, err
+		return l.byAccountCertificate(r, &peer)
 	}
 	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: l.root(), NoFiles: peer.Role == pki.RoleAdmin}, nil
+}
+
+// byAccountCertificate returns the account that a certificate names, unless the certificate may be
+// that of a removed account with the same name.
+func (l *Login) byAccountCertificate(r *http.Request, peer *pki.Peer) (*Account, error) {
+	a, err := l.check(l.Accounts.Find(r.Context(), peer.Name))
+	if err != nil {
+		return nil, fmt.Errorf("the certificate is for the account %q: %w", peer.Name, err)
+	}
+	if from := a.certificatesFrom; from != 0 && pki.IssuedAt(peer.Leaf).Before(from.Std().Truncate(time.Second)) {
+		return nil, fmt.Errorf("the certificate is older than the account %q, and may be that of one that was removed at %s; "+
+			"issue a new one: %w", peer.Name, from.Std().Format(time.RFC3339), fs.ErrPermission)
+	}
+	return a, nil
 }

@@ -174,6 +174,8 @@ func newCommand(k kind) Command {
 		return &ResetAccount{}
 	case kindRemoveAccount:
 		return &RemoveAccount{}
+	case kindRemoveAccountAt:
+		return &RemoveAccountAt{}
 	case kindRevokeCertificate:
 		return &RevokeCertificate{}
 	case kindRestoreCertificate:
@@ -294,6 +296,9 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.String((*string)(&m.Secret))
 	case *RemoveAccount:
 		c.String(&m.Name)
+	case *RemoveAccountAt:
+		c.String(&m.Name)
+		wire.Int(c, &m.Now)
 	case *RevokeCertificate:
 		c.String(&m.Name)
 		wire.Int(c, &m.Time)

@@ -74,7 +74,8 @@ func TestSamples_HaveAValueInEveryField(t *testing.T) {
 func filled(t *testing.T, v reflect.Value, path string) {
 	t.Helper()
 	leftOut := map[string]bool{"*command.PutNode.Node.State": true, "*command.PutNode.Node.Load": true, "*command.PutNode.Node.Directory": true,
-		"*command.PutNode.Node.Level": true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true, "*command.PutNode.Node.Draining": true}
+		"*command.PutNode.Node.Level": true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true, "*command.PutNode.Node.Draining": true,
+		"*command.PutAccount.Account.CertificatesFrom": true}
 	for n := range v.NumField() {
 		name, f := path+"."+v.Type().Field(n).Name, v.Field(n)
 		switch {
@@ -128,6 +129,7 @@ var goldenCommands = []string{
 	"22010102030803" + "6f6666" + "017a03" + "6f6666" + "01",
 	"23016e02056461696c790162",
 	"24016e02017201",
+	"25016e02",
 }
 
 const zeros31 = "00000000000000000000000000000000000000000000000000000000000000"

@@ -182,6 +182,12 @@ type ResetAccount struct {
 // RemoveAccount deletes an account.
 type RemoveAccount struct{ Name string }
 
+// RemoveAccountAt deletes an account and records the time. It needs feature level 8.
+type RemoveAccountAt struct {
+	Name string
+	Now  fs.Time
+}
+
 // RevokeCertificate revokes the certificates with a name and ends their sessions. It needs feature
 // level 5, like RestoreCertificate.
 type RevokeCertificate struct {
@@ -273,6 +279,7 @@ const (
 	kindSetBlobPolicies
 	kindMakeSnapshot
 	kindExpireSnapshot
+	kindRemoveAccountAt
 )
 
 func (*MakeStripe) kind() kind     { return kindMakeStripe }
@@ -284,6 +291,8 @@ func (*RestoreCertificate) kind() kind { return kindRestoreCertificate }
 func (*PutAccount) kind() kind    { return kindPutAccount }
 func (*ResetAccount) kind() kind  { return kindResetAccount }
 func (*RemoveAccount) kind() kind { return kindRemoveAccount }
+
+func (*RemoveAccountAt) kind() kind { return kindRemoveAccountAt }
 
 func (*ScheduleSnapshots) kind() kind { return kindScheduleSnapshots }
 

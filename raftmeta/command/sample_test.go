@@ -74,6 +74,7 @@ func commands() []Command {
 		&SetBlobPolicies{Began: 1, Blobs: []BlobPolicy{{Blob: fs.BlobID{Session: 2, Counter: 3}, Policy: fs.Policy{Replicas: 4, Code: "off", Placement: "z", Compress: "off"}}}, Done: true},
 		&MakeSnapshot{Name: "n", Time: 1, Origin: fs.OriginDaily, By: "b"},
 		&ExpireSnapshot{fs.ExpiredSnapshot{Name: "n", Time: 1, Reason: "r", Early: true}},
+		&RemoveAccountAt{Name: "n", Now: 1},
 	}
 }
 

@@ -344,18 +344,19 @@ func (x *RedeemTokenRequest) GetKey() []byte {
 
 // Account lets users log in over HTTP.
 type Account struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Secret        string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"` // only in PutAccount, and in the reply to AccountSecrets
-	Directory     []byte                 `protobuf:"bytes,3,opt,name=directory,proto3" json:"directory,omitempty"`
-	ReadOnly      bool                   `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	Root          bool                   `protobuf:"varint,5,opt,name=root,proto3" json:"root,omitempty"`
-	Uid           uint32                 `protobuf:"varint,6,opt,name=uid,proto3" json:"uid,omitempty"`
-	Gid           uint32                 `protobuf:"varint,7,opt,name=gid,proto3" json:"gid,omitempty"`
-	Groups        []uint32               `protobuf:"varint,8,rep,packed,name=groups,proto3" json:"groups,omitempty"`
-	Expires       int64                  `protobuf:"fixed64,9,opt,name=expires,proto3" json:"expires,omitempty"` // nanoseconds since the Unix epoch; 0: never
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Secret           string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"` // only in PutAccount, and in the reply to AccountSecrets
+	Directory        []byte                 `protobuf:"bytes,3,opt,name=directory,proto3" json:"directory,omitempty"`
+	ReadOnly         bool                   `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	Root             bool                   `protobuf:"varint,5,opt,name=root,proto3" json:"root,omitempty"`
+	Uid              uint32                 `protobuf:"varint,6,opt,name=uid,proto3" json:"uid,omitempty"`
+	Gid              uint32                 `protobuf:"varint,7,opt,name=gid,proto3" json:"gid,omitempty"`
+	Groups           []uint32               `protobuf:"varint,8,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	Expires          int64                  `protobuf:"fixed64,9,opt,name=expires,proto3" json:"expires,omitempty"`                                            // nanoseconds since the Unix epoch; 0: never
+	CertificatesFrom int64                  `protobuf:"fixed64,10,opt,name=certificates_from,json=certificatesFrom,proto3" json:"certificates_from,omitempty"` // only in replies; see fs.Account
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Account) Reset() {
@@ -447,6 +448,13 @@ func (x *Account) GetGroups() []uint32 {
 func (x *Account) GetExpires() int64 {
 	if x != nil {
 		return x.Expires
+	}
+	return 0
+}
+
+func (x *Account) GetCertificatesFrom() int64 {
+	if x != nil {
+		return x.CertificatesFrom
 	}
 	return 0
 }
@@ -8104,7 +8112,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03key\x18\x04 \x01(\fR\x03key\"\xda\x01\n" +
+	"\x03key\x18\x04 \x01(\fR\x03key\"\x87\x02\n" +
 	"\aAccount\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x1c\n" +
@@ -8114,7 +8122,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03uid\x18\x06 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\a \x01(\rR\x03gid\x12\x16\n" +
 	"\x06groups\x18\b \x03(\rR\x06groups\x12\x18\n" +
-	"\aexpires\x18\t \x01(\x10R\aexpires\"A\n" +
+	"\aexpires\x18\t \x01(\x10R\aexpires\x12+\n" +
+	"\x11certificates_from\x18\n" +
+	" \x01(\x10R\x10certificatesFrom\"A\n" +
 	"\x13ResetAccountRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"!\n" +

@@ -115,7 +115,9 @@ func (c *change) applyOther(cmd command.Command, answer *Answer) (err error) {
 	case *command.ResetAccount:
 		err = c.resetLogin(m)
 	case *command.RemoveAccount:
-		err = c.removeLogin(m)
+		err = c.removeLogin(m.Name, 0)
+	case *command.RemoveAccountAt:
+		err = c.removeLogin(m.Name, m.Now)
 	case *command.RevokeCertificate:
 		err = c.revokeCertificate(m)
 	case *command.RestoreCertificate:

@@ -144,6 +144,8 @@ func (a *audit) global(key, value []byte) error {
 		return decode(value, &a.policies)
 	case keyExpiries:
 		return decode(value, &expiries{})
+	case keyLastRemoval:
+		return decode(value, &lastRemoval{})
 	case keySchedule:
 		return decode(value, &schedule{})
 	}

@@ -9,7 +9,7 @@ import (
 // The first byte of a key is its kind. All keys lie in [keysFrom, keysTo). A store may have keys of
 // its own outside that range, which Digest and Check ignore.
 const (
-	keyGlobal          = '!' // !accounting, !config, !counters, !expiries, !policies, !schedule
+	keyGlobal          = '!' // !accounting, !config, !counters, !expiries, !lastremoval, !policies, !schedule
 	keyXattr           = 'a' // a<ino><name>
 	keyBlob            = 'b' // b<session><counter>
 	keyCookie          = 'c' // c<dir><cookie>
@@ -38,10 +38,11 @@ const (
 	keyConfig          = "!config"
 	keyCounters        = "!counters"
 
-	keyAccounting = "!accounting"
-	keyExpiries   = "!expiries"
-	keyPolicies   = "!policies"
-	keySchedule   = "!schedule"
+	keyAccounting  = "!accounting"
+	keyExpiries    = "!expiries"
+	keyLastRemoval = "!lastremoval"
+	keyPolicies    = "!policies"
+	keySchedule    = "!schedule"
 )
 
 // key1 and key2 append numbers in big-endian order, so that keys sort like the numbers.

@@ -44,6 +44,8 @@ const (
 	levelSnapshotPolicies = 8
 	// LevelFlushMounts says that every leader can flush the mounts for a backup.
 	LevelFlushMounts = 8
+	// LevelAccountRemovals adds command.RemoveAccountAt; see fs.Account.CertificatesFrom.
+	LevelAccountRemovals = 8
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelSnapshotOrigins
@@ -78,6 +80,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelPolicies
 	case *command.MakeSnapshot, *command.ExpireSnapshot:
 		needs = LevelSnapshotOrigins
+	case *command.RemoveAccountAt:
+		needs = LevelAccountRemovals
 	default:
 		return nil
 	}

@@ -10,7 +10,27 @@ import (
 // package, an account is that of a quota.
 type login struct{ fs.Account }
 
-func (r *login) wire(c *wire.Coder) { command.WireAccount(c, &r.Account) }
+func (r *login) wire(c *wire.Coder) {
+	command.WireAccount(c, &r.Account)
+	if c.Decoding() && c.Left() > 0 || r.CertificatesFrom != 0 {
+		if wire.Int(c, &r.CertificatesFrom); r.CertificatesFrom == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
+}
+
+func (r *login) version() byte {
+	if r.CertificatesFrom != 0 {
+		return 2
+	}
+	return recordVersion
+}
+
+// lastRemoval is the latest time at which any login was removed or has expired. One time for all
+// names keeps the state bounded.
+type lastRemoval struct{ time fs.Time }
+
+func (r *lastRemoval) wire(c *wire.Coder) { wire.Int(c, &r.time) }
 
 func (c *change) putLogin(m *command.PutAccount) error {
 	if err := m.Account.Validate(); err != nil || m.Account.Expires != 0 && m.Account.Expires <= m.Now {
@@ -20,17 +40,40 @@ func (c *change) putLogin(m *command.PutAccount) error {
 	if err != nil {
 		return err
 	}
-	key, fresh := loginKey(m.Account.Name), encode(&login{m.Account})
-	old, err := c.kv.Get(key)
-	switch {
-	case err != nil:
+	var old login
+	key, fresh := loginKey(m.Account.Name), login{m.Account}
+	found, err := get(c.kv, key, &old)
+	if err != nil {
 		return err
-	case old != nil && string(old) != string(fresh):
-		return refuse(fs.ErrExist)
-	case old == nil && left >= fs.AccountsMax:
+	}
+	if found {
+		if fresh.CertificatesFrom = old.CertificatesFrom; string(encode(&old)) != string(encode(&fresh)) {
+			return refuse(fs.ErrExist)
+		}
+		return nil
+	}
+	if left >= fs.AccountsMax {
 		return refuse(fs.ErrBusy)
 	}
-	return c.kv.Set(key, fresh)
+	var last lastRemoval
+	if _, err := get(c.kv, []byte(keyLastRemoval), &last); err != nil {
+		return err
+	}
+	fresh.CertificatesFrom = last.time
+	return c.kv.Set(key, encode(&fresh))
+}
+
+// deleteLogin deletes a login that was removed, or has expired, at a time.
+func (c *change) deleteLogin(name string, at fs.Time) error {
+	var last lastRemoval
+	_, err := get(c.kv, []byte(keyLastRemoval), &last)
+	if err == nil && c.n.level >= LevelAccountRemovals && at > last.time {
+		err = c.kv.Set([]byte(keyLastRemoval), encode(&lastRemoval{at}))
+	}
+	if err != nil {
+		return err
+	}
+	return c.kv.Delete(loginKey(name))
 }
 
 // expireLogins deletes expired logins and returns the number of the others.
@@ -41,7 +84,7 @@ func (c *change) expireLogins(now fs.Time) (left int, err error) {
 		case list[i].Expires == 0 || list[i].Expires > now:
 			left++
 		case err == nil:
-			err = c.kv.Delete(loginKey(list[i].Name))
+			err = c.deleteLogin(list[i].Name, list[i].Expires)
 		}
 	}
 	return left, err
@@ -63,15 +106,15 @@ func (c *change) resetLogin(m *command.ResetAccount) error {
 	return c.kv.Set(loginKey(m.Name), encode(&l))
 }
 
-func (c *change) removeLogin(m *command.RemoveAccount) error {
-	found, err := has(c.kv, loginKey(m.Name))
+func (c *change) removeLogin(name string, at fs.Time) error {
+	found, err := has(c.kv, loginKey(name))
 	if err == nil && !found {
 		err = refuse(fs.ErrNotExist)
 	}
 	if err != nil {
 		return err
 	}
-	return c.kv.Delete(loginKey(m.Name))
+	return c.deleteLogin(name, at)
 }
 
 // Accounts returns the accounts by name, with their secrets. It includes expired accounts that have

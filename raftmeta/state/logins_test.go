@@ -103,3 +103,22 @@ func TestWithoutAccounts_HidesOnlyTheAccounts(t *testing.T) {
 		t.Errorf("%d accounts, %d tokens, %v, %v", len(accounts), len(tokens), err, failed)
 	}
 }
+
+func TestNewAccount_KnowsWhenTheLastOneWasRemovedOrHasExpired(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelAccountRemovals})
+	add := func(now, want fs.Time) {
+		t.Helper()
+		m := putAccount(func(a *fs.Account) { a.Expires = now + 100 })
+		m.Now = now
+		c.do(m)
+		c.do(m) // the command is repeated
+		if list, err := c.view().Accounts(); err != nil || len(list) != 1 || list[0].CertificatesFrom != want {
+			t.Fatalf("the accounts are %+v (%v), want one with certificates from %d", list, err, want)
+		}
+	}
+	add(1, 0)
+	c.do(&command.RemoveAccountAt{Name: "alice", Now: 5})
+	add(10, 5)
+	add(200, 110)
+}

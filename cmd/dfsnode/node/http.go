@@ -89,12 +89,13 @@ func (n *Node) newClient(timeout time.Duration) (*metarpc.Client, error) {
 	return client, err
 }
 
-// refuseRevoked refuses requests with a revoked certificate, and cuts off those that are running when
-// it is revoked.
+// refuseRevoked refuses requests with a revoked or expired certificate, and cuts off those that are
+// running when it is revoked.
 func (n *Node) refuseRevoked(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		done, err := n.transport.AdmitHTTP(r)
 		if err != nil {
+			w.Header().Set("Connection", "close") // the client may have a new certificate for the next one
 			forbid(w, err.Error())
 			return
 		}

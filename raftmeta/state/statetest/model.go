@@ -25,6 +25,7 @@ type Model struct {
 	level       uint64
 	tokens      map[string]*token
 	accounts    map[string]fs.Account
+	lastRemoval fs.Time            // of an account
 	revoked     map[string]fs.Time // names of certificates
 	index       uint64
 	quotas      quotas
@@ -185,7 +186,9 @@ func (m *Model) apply(cmd command.Command) state.Answer {
 	case *command.ResetAccount:
 		return state.Answer{Err: m.changeAccount(c.Name, func(a fs.Account) { a.Secret = c.Secret; m.accounts[a.Name] = a })}
 	case *command.RemoveAccount:
-		return state.Answer{Err: m.changeAccount(c.Name, func(a fs.Account) { delete(m.accounts, a.Name) })}
+		return state.Answer{Err: m.changeAccount(c.Name, func(a fs.Account) { m.removeAccount(a.Name, 0) })}
+	case *command.RemoveAccountAt:
+		return state.Answer{Err: m.changeAccount(c.Name, func(a fs.Account) { m.removeAccount(a.Name, c.Now) })}
 	case *command.RevokeCertificate:
 		if _, revoked := m.revoked[c.Name]; !revoked {
 			m.revoked[c.Name] = c.Time

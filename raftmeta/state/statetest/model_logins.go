@@ -21,12 +21,28 @@ func (m *Model) putAccount(c *command.PutAccount) fs.Code {
 	}
 	alive := maps.Clone(m.accounts)
 	maps.DeleteFunc(alive, func(_ string, a fs.Account) bool { return a.Expires != 0 && a.Expires <= c.Now })
-	if old, ok := alive[a.Name]; ok && !reflect.DeepEqual(old, a) {
+	old, exists := alive[a.Name]
+	if a.CertificatesFrom = old.CertificatesFrom; exists && !reflect.DeepEqual(old, a) {
 		return fs.CodeExist
+	}
+	for name, other := range m.accounts {
+		if _, ok := alive[name]; !ok {
+			m.removeAccount(name, other.Expires)
+		}
+	}
+	if !exists {
+		a.CertificatesFrom = m.lastRemoval
 	}
 	alive[a.Name] = a
 	m.accounts = alive
 	return fs.CodeOK
+}
+
+func (m *Model) removeAccount(name string, at fs.Time) {
+	delete(m.accounts, name)
+	if m.level >= state.LevelAccountRemovals {
+		m.lastRemoval = max(m.lastRemoval, at)
+	}
 }
 
 func (m *Model) changeAccount(name string, change func(fs.Account)) fs.Code {
@@ -73,6 +89,9 @@ func (g *Generator) account() command.Command {
 	name := []string{"a", "b", "c", ""}[g.choose(4)]
 	switch g.choose(4) {
 	case 0:
+		if g.choose(2) == 0 {
+			return &command.RemoveAccountAt{Name: name, Now: g.tick()}
+		}
 		return &command.RemoveAccount{Name: name}
 	case 1:
 		return &command.ResetAccount{Name: name, Secret: secret[:20+g.choose(3)]}
