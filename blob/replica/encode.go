@@ -205,7 +205,7 @@ func (k *Keeper) makeStripe(ctx context.Context, term uint64, p *stripePlan) err
 	var data [][]byte
 	var staged []abandoned // unless the stripe is made
 	stage := func(node fs.NodeInfo, label blob.Tx, b *blob.Blob) error {
-		staged = append(staged, abandoned{node, blob.Staged{ID: b.ID, Tx: label.ID}})
+		staged = append(staged, abandoned{node.ID, blob.Staged{ID: b.ID, Tx: label.ID}})
 		return k.stageOn(ctx, term, node, label, b)
 	}
 	giveUp := func(err error) error {

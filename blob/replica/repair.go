@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -236,7 +235,7 @@ func (k *Keeper) takeStep(ctx context.Context, term uint64, s sites, id fs.BlobI
 	}
 	for _, target := range k.bestTargets(s, step.copyTo) {
 		label := k.repairs.Next(blob.RepairSession, at, term)
-		copied := abandoned{target, blob.Staged{ID: id, Tx: label.ID}}
+		copied := abandoned{target.ID, blob.Staged{ID: id, Tx: label.ID}}
 		if err = k.stageOn(ctx, term, target, label, b); err == nil {
 			err = k.recordReplica(ctx, term, copied, &r.BlobInfo, step.remove)
 			if err == nil {
@@ -367,7 +366,7 @@ func (k *Keeper) stageOn(ctx context.Context, term uint64, target fs.NodeInfo, l
 // recordReplica adds a staged copy to the metadata, and removes replicas that are not needed any
 // more. If there is no answer, the command may still be applied, so the copy is not touched.
 func (k *Keeper) recordReplica(ctx context.Context, term uint64, c abandoned, info *fs.BlobInfo, remove []fs.NodeID) error {
-	err := k.setReplicas(ctx, term, &command.SetReplicas{Blob: info.ID, Add: []fs.NodeID{c.node.ID}, Remove: remove})
+	err := k.setReplicas(ctx, term, &command.SetReplicas{Blob: info.ID, Add: []fs.NodeID{c.node}, Remove: remove})
 	if errors.Is(err, errRefused) {
 		k.repairer.addAbandoned(c)
 	}
@@ -376,7 +375,7 @@ func (k *Keeper) recordReplica(ctx context.Context, term uint64, c abandoned, in
 	}
 	k.counts.repaired.Add(1)
 	k.repairer.copied(info.Length)
-	k.log.Debug("copied a blob to another node", "blob", info.ID.String(), "on", c.node.ID, "instead of", remove)
+	k.log.Debug("copied a blob to another node", "blob", info.ID.String(), "on", c.node, "instead of", remove)
 	return nil
 }
 
@@ -417,14 +416,16 @@ func (k *Keeper) dropAbandoned(ctx context.Context) {
 	for _, a := range k.repairer.takeAbandoned() {
 		// Another leader may have made the same replica since, and our delayed request may have put our
 		// label on it.
-		if r, _, err := k.neededBlob(a.staged.ID); err == nil && (r == nil || !slices.Contains(r.Replicas, a.node.ID)) {
-			byNode[a.node.ID] = append(byNode[a.node.ID], a)
+		if r, _, err := k.neededBlob(a.staged.ID); err == nil && (r == nil || !slices.Contains(r.Replicas, a.node)) {
+			byNode[a.node] = append(byNode[a.node], a)
 		}
 	}
 	set := k.cfg.Set
-	for _, id := range slices.Sorted(maps.Keys(byNode)) {
-		copies := byNode[id]
-		node := copies[len(copies)-1].node // with its newest address
+	for _, node := range set.nodes() { // copies on a removed node need no dropping
+		id, copies := node.ID, byNode[node.ID]
+		if len(copies) == 0 {
+			continue
+		}
 		if !set.health.good(id) {
 			set.probe(node)
 		} else if err := k.dropOn(ctx, node, copies); err == nil {

@@ -34,7 +34,7 @@ func TestAbandonedCopiesOnAHungNode_DelayOnlyOneRound(t *testing.T) {
 		w.nodes["a"].set.cfg.Open = func(fs.NodeInfo) (blob.Store, error) { return hung{&remote{w.nodes["c"]}}, nil }
 		const copies = 5
 		for i := range uint64(copies) {
-			k.repairer.addAbandoned(abandoned{fs.NodeInfo{ID: "c"}, blob.Staged{ID: fs.BlobID{Session: 1, Counter: i + 1}}})
+			k.repairer.addAbandoned(abandoned{"c", blob.Staged{ID: fs.BlobID{Session: 1, Counter: i + 1}}})
 		}
 		start := time.Now()
 		k.dropAbandoned(t.Context())
@@ -44,6 +44,36 @@ func TestAbandonedCopiesOnAHungNode_DelayOnlyOneRound(t *testing.T) {
 		}
 		if n := len(k.repairer.abandoned); n != copies {
 			t.Errorf("the keeper remembers %d copies, want %d", n, copies)
+		}
+	})
+}
+
+// If the keeper called the old address, it would take the node for failed for ever, and no drain could end.
+func TestAbandonedCopy_IsDroppedAtTheNewAddressOfItsNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		set, k, addr := w.nodes["a"].set, w.nodes["a"].keeper, "old"
+		set.cfg.Nodes = func() []fs.NodeInfo {
+			nodes := w.view()
+			nodes[slices.IndexFunc(nodes, func(n fs.NodeInfo) bool { return n.ID == "c" })].Addr = addr
+			return nodes
+		}
+		set.cfg.Open = func(n fs.NodeInfo) (blob.Store, error) {
+			if n.Addr == "old" {
+				return nil, fs.ErrUnavailable
+			}
+			return w.open(n)
+		}
+		k.repairer.addAbandoned(abandoned{"c", blob.Staged{ID: fs.BlobID{Session: 1, Counter: 1}}})
+		k.dropAbandoned(t.Context())
+		addr = "new"
+		time.Sleep(coolDownMin)
+		k.dropAbandoned(t.Context()) // begins a probe
+		synctest.Wait()
+		k.dropAbandoned(t.Context())
+		if !set.health.good("c") || len(k.repairer.abandoned) > 0 {
+			t.Errorf("the node counts as good: %v; copies left: %v", set.health.good("c"), k.repairer.abandoned)
 		}
 	})
 }

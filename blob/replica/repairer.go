@@ -76,7 +76,7 @@ func (r *repairer) copied(bytes uint32) {
 // abandoned is a copy for which no SetReplicas will be applied: none was proposed, or it was
 // refused.
 type abandoned struct {
-	node   fs.NodeInfo
+	node   fs.NodeID // its address may change before the copy is dropped
 	staged blob.Staged
 }
 
