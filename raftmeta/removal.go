@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
 )
@@ -147,6 +148,13 @@ func (n *Node) Removal(ctx context.Context, id fs.NodeID) (*fs.Removal, error) {
 func (r *leaderTerm) removal(ctx context.Context, id fs.NodeID, count bool) (*fs.Removal, error) {
 	plan := &fs.Removal{Node: id}
 	member := r.countVoters(plan)
+	for plan.VotersAlive < plan.VotersLeft && r.isFresh() {
+		if err := retry.Sleep(ctx, firstRepliesPoll); err != nil {
+			return nil, err
+		}
+		plan = &fs.Removal{Node: id}
+		member = r.countVoters(plan)
+	}
 	heard := r.n.gossip()
 	alive := func(id fs.NodeID) bool { return r.answers(id) || heard[id].State == fs.NodeAlive }
 	err := r.n.local(func(s *snapshot) error {
@@ -158,8 +166,7 @@ func (r *leaderTerm) removal(ctx context.Context, id fs.NodeID, count bool) (*fs
 			return fs.ErrNotExist
 		}
 		plan.Removed = removed
-		fresh := time.Since(r.began) < r.n.adapter.SilenceMax() // this leader does not know yet whether the node is silent
-		plan.Alive = !plan.Removed && (fresh || alive(id))
+		plan.Alive = !plan.Removed && (r.isFresh() || alive(id))
 		if !count {
 			return nil
 		}
@@ -167,6 +174,12 @@ func (r *leaderTerm) removal(ctx context.Context, id fs.NodeID, count bool) (*fs
 	})
 	return plan, err
 }
+
+// firstRepliesPoll is how often a new leader looks whether the voters have replied to it.
+const firstRepliesPoll = 10 * time.Millisecond
+
+// isFresh reports whether the term is too young to tell which nodes are silent.
+func (r *leaderTerm) isFresh() bool { return time.Since(r.began) < r.n.adapter.SilenceMax() }
 
 // countVoters counts the other voters for plan. It reports whether the node is in Raft's
 // configuration.

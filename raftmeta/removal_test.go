@@ -235,3 +235,22 @@ func TestBusyMachine_SlowMembersCountAsAlive(t *testing.T) {
 		})
 	}
 }
+
+// A leader that is to be removed hands over, and the caller asks its successor at once.
+func TestRemoveNode_AtANewLeaderWaitsForTheFirstRepliesOfTheVoters(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	old, slow := c.leader(), c.follower()
+	c.setCut(slow.cfg.ID, true)
+	c.session() // so that the other follower has the longer log
+	old.transferLeadership()
+	c.eventually("another one leads", func() bool { return c.leader() != old })
+	if _, err := c.leader().leading(c.ctx()); err != nil {
+		t.Fatal(err)
+	}
+	heal := time.AfterFunc(20*time.Millisecond, func() { c.setCut(slow.cfg.ID, false) })
+	defer heal.Stop()
+	if err := c.leader().RemoveNode(c.ctx(), old.cfg.ID, true); err != nil {
+		t.Fatal(err)
+	}
+	c.isOut(old.cfg.ID)
+}
