@@ -27,7 +27,6 @@ func main() {
 		}
 		return
 	}
-	cli.SetTimerSlack()
 	cli.RaiseProcs()
 	if isMountHelper(os.Args[0]) {
 		h := &mountHelper{}
