@@ -23,32 +23,22 @@ func sleepOr(ctx context.Context, d time.Duration, stop <-chan struct{}) error {
 	}
 }
 
-// Every calls fn once per period until ctx ends, at the times that NextTick returns.
+// Every waits for a period and calls fn, again and again, until ctx ends.
 func Every(ctx context.Context, period time.Duration, fn func()) {
-	for Sleep(ctx, NextTick(period)) == nil {
+	for Sleep(ctx, period) == nil {
 		fn()
 	}
 }
 
-// phase is different in each process, so that not all mounts call the leader at the same moment.
-var phase = time.Duration(rand.Int64N(int64(time.Hour)))
+// TickTogether does nothing.
+//
+// Deprecated: Ticks are not aligned. Remove the call.
+func TickTogether() {}
 
-// TickTogether gives this process the same ticks as all others that call it, as far as the clocks of
-// their machines agree. Then the messages that they send each other at their ticks arrive while the
-// receiver is awake anyway. Only periods of several seconds end at another second in each process,
-// because such work is more than a few messages. Call it before any other function of this package.
-func TickTogether() { phase = phase.Truncate(time.Second) }
-
-// NextTick returns the time until the next tick of this process: there is one per period, at the
-// same times for all callers. Waking an idle process costs more than most periodic work. Loops that
-// wait for the same ticks share that cost.
-func NextTick(period time.Duration) time.Duration {
-	left := period - (time.Duration(time.Now().UnixNano())+phase)%period
-	if left < period/100 { // the clock is being set, and the timer for this tick has just fired early
-		left += period
-	}
-	return left
-}
+// NextTick returns period.
+//
+// Deprecated: Ticks are not aligned. Use the period itself, or a time.Ticker.
+func NextTick(period time.Duration) time.Duration { return period }
 
 // Backoff waits longer after each attempt: the delay doubles from Min to Max. The zero delay of a
 // new Backoff means that no attempt has failed yet. It is not safe for concurrent use.

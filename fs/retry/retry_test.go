@@ -3,7 +3,7 @@ package retry
 import (
 	"context"
 	"errors"
-	"sync"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,33 +37,15 @@ func TestBackoff_DoublesBetweenItsBounds(t *testing.T) {
 	}
 }
 
-// Loops with the same period wake the process together, whenever they were started.
-func TestEvery_CallsAllLoopsAtTheSameTicks(t *testing.T) {
+func TestEvery_CallsOncePerPeriodUntilItsContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
 		defer cancel()
 		began := time.Now()
-		calls := map[time.Duration]int{}
-		var mu sync.Mutex
-		for range 3 {
-			go Every(ctx, time.Second, func() {
-				mu.Lock()
-				defer mu.Unlock()
-				calls[time.Since(began)]++
-			})
-			time.Sleep(300 * time.Millisecond)
-		}
-		time.Sleep(1200 * time.Millisecond)
-		synctest.Wait()
-		mu.Lock()
-		defer mu.Unlock()
-		for at, n := range calls {
-			if at >= 900*time.Millisecond && n != 3 { // all loops run by then
-				t.Errorf("the loops were called at different times: %v", calls)
-			}
-		}
-		if len(calls) < 2 {
-			t.Errorf("the loops were called only at %v", calls)
+		var calls []time.Duration
+		Every(ctx, time.Second, func() { calls = append(calls, time.Since(began)) })
+		if !slices.Equal(calls, []time.Duration{time.Second, 2 * time.Second}) {
+			t.Errorf("called at %v", calls)
 		}
 	})
 }
