@@ -87,7 +87,7 @@ func (h *Handle) cloneAt(ctx context.Context, src fs.Ino, op fs.Clone) (total ui
 }
 
 // CopyTo is Handle.CopyTo for a file in a snapshot of the cluster.
-func (s *Snapshot) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
+func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
 	ctx, err := dst.beginWrite(ctx)
 	if err != nil {
 		return 0, err

@@ -40,7 +40,7 @@ func TestClusterSnapshot_HasWhatMountsHaveNotCommitted(t *testing.T) {
 	}
 	h.mustWrite(t, []byte("THE"), 0)
 	h.Release()
-	s, err := m.Snapshot(ctxT(t), file.Ino.In(1))
+	s, err := m.OpenReader(ctxT(t), file.Ino.In(1))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -409,7 +409,7 @@ func TestCompaction_OfAFileThatIsClonedLater(t *testing.T) {
 }
 
 // A long download goes on while the file is compacted.
-func TestCompaction_OfAFileWithASnapshot(t *testing.T) {
+func TestCompaction_OfAFileWithAFileReader(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m, node := w.leased(t, Config{CacheSize: 1, ReadAhead: -1}), w.leased(t, Config{})
 	h, content := m.create("f"), pattern(1, 300_000)
@@ -418,7 +418,7 @@ func TestCompaction_OfAFileWithASnapshot(t *testing.T) {
 	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}); err != nil {
 		t.Fatal(err)
 	}
-	s, err := m.Snapshot(ctxT(t), h.Ino())
+	s, err := m.OpenReader(ctxT(t), h.Ino())
 	if err != nil {
 		t.Fatal(err)
 	}

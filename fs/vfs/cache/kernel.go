@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 )
 
 const (
@@ -152,9 +151,9 @@ func (c *Cache) WatchExpiry(ctx context.Context) {
 func (c *Cache) untilExpiryCheck() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	tick := retry.NextTick(expiryTick)
+	tick := expiryTick
 	if time.Now().After(c.kernelUntil) {
-		tick = retry.NextTick(expiryIdle)
+		tick = expiryIdle
 	}
 	if left := c.holder.Until() - c.cfg.Boottime(); left > 0 {
 		return min(left, tick)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 	"dfs/fs/vfs/session"
 )
 
@@ -94,12 +93,11 @@ func (c *Client) keepAlive(ctx context.Context, st *stream) (answered bool, err 
 	silenceMax, period := st.session.Timeout()/2, st.session.Timeout()/keepalivesPerTimeout
 	silence := time.AfterFunc(silenceMax, st.cancel)
 	defer silence.Stop()
-	tick := time.NewTimer(retry.NextTick(period))
+	tick := time.NewTicker(period)
 	defer tick.Stop()
 	for err = c.sendKeepalive(st); err == nil; {
 		select {
 		case <-tick.C:
-			tick.Reset(retry.NextTick(period))
 			err = c.sendKeepalive(st)
 		case <-c.Pins.Due:
 			err = c.sendKeepalive(st)

@@ -72,7 +72,7 @@ func (w *Writer) flushAll(ctx context.Context) error {
 
 // FlushLoop flushes what is old enough, until ctx ends.
 func (w *Writer) FlushLoop(ctx context.Context) {
-	for period := w.cfg.FlushAge / 4; retry.Sleep(ctx, retry.NextTick(max(period, time.Millisecond))) == nil; {
+	for period := w.cfg.FlushAge / 4; retry.Sleep(ctx, max(period, time.Millisecond)) == nil; {
 		w.flushOld()
 		w.offload(ctx, w.offloads.due(w.cfg.Now())...)
 		if period = w.cfg.FlushAge / 4; w.journal.current() == nil && !w.AnyUnflushed() && w.offloads.empty() {

@@ -10,13 +10,13 @@ import (
 	"dfs/raftmeta/state"
 )
 
-func TestSnapshot_ShowsOneVersion(t *testing.T) {
+func TestFileReader_ShowsOneVersion(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m, other := w.mount(t, Config{ReadAhead: -1}), w.mount(t, Config{})
 	old := pattern(1, 6<<20)
 	f := m.create("f")
 	f.mustWrite(t, old, 0) // not flushed yet
-	s, err := m.Snapshot(ctxT(t), f.Ino())
+	s, err := m.OpenReader(ctxT(t), f.Ino())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,6 +45,6 @@ func TestSnapshot_ShowsOneVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = m.Snapshot(ctxT(t), d.Ino)
+	_, err = m.OpenReader(ctxT(t), d.Ino)
 	mustBeErr(t, err, fs.ErrIsDir)
 }

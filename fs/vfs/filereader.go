@@ -13,13 +13,13 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// Snapshot is the content of a regular file at one Version. It does not change when the file does:
+// FileReader is the content of a regular file at one Version. It does not change when the file does:
 // blobs are immutable, and those of replaced content are kept for the cluster's garbage grace time.
 // After that time, reads fail with ErrConflict. They also do if they need extents that the mount
 // did not learn before the file changed. A read never mixes two Versions. If the file has not
 // changed and no node has a blob, the error is ErrCorrupt. Only one goroutine at a time may use a
-// Snapshot. Release is called once, as the last method.
-type Snapshot struct {
+// FileReader. Release is called once, as the last method.
+type FileReader struct {
 	f      *FS
 	ino    fs.Ino
 	pinned *writeback.Inode // nil: the file is in a snapshot of the cluster, and cannot change
@@ -29,15 +29,15 @@ type Snapshot struct {
 	ahead  blobcache.ReadAhead
 }
 
-// Snapshot opens the current content of a regular file, including what this mount has written to
+// OpenReader opens the current content of a regular file, including what this mount has written to
 // it.
-func (f *FS) Snapshot(ctx context.Context, ino fs.Ino) (*Snapshot, error) {
+func (f *FS) OpenReader(ctx context.Context, ino fs.Ino) (*FileReader, error) {
 	if s, _ := ino.Snapshot(); s != 0 {
 		a, err := ReadPast(ctx, f, ino, func(ctx context.Context, r fs.Reader) (fs.Attr, error) { return r.Getattr(ctx, ino) })
 		if err != nil {
 			return nil, fmt.Errorf("open inode %d: %w", ino, err)
 		}
-		return f.SnapshotOf(a)
+		return f.OpenReaderOf(a)
 	}
 	n, a, err := f.hold(ctx, ino, false)
 	if err == nil {
@@ -53,32 +53,49 @@ func (f *FS) Snapshot(ctx context.Context, ino fs.Ino) (*Snapshot, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open inode %d: %w", ino, err)
 	}
-	return &Snapshot{f: f, ino: ino, pinned: n, attr: a, until: a.Size, layout: state.NewPartial()}, nil
+	return &FileReader{f: f, ino: ino, pinned: n, attr: a, until: a.Size, layout: state.NewPartial()}, nil
 }
 
-// SnapshotOf is FS.Snapshot for an inode in a snapshot of the cluster, whose attributes are known.
-func (f *FS) SnapshotOf(a fs.Attr) (*Snapshot, error) {
+// OpenReaderOf is OpenReader for an inode in a snapshot of the cluster, whose attributes are known.
+func (f *FS) OpenReaderOf(a fs.Attr) (*FileReader, error) {
 	if err := openable(a); err != nil {
 		return nil, fmt.Errorf("open inode %d: %w", a.Ino, err)
 	}
-	return &Snapshot{f: f, ino: a.Ino, attr: a, until: a.Size, layout: state.NewPartial()}, nil
+	return &FileReader{f: f, ino: a.Ino, attr: a, until: a.Size, layout: state.NewPartial()}, nil
 }
 
-// Attr returns the file's attributes at the time of the snapshot.
-func (s *Snapshot) Attr() fs.Attr { return s.attr }
+// Snapshot is the old name of FileReader.
+//
+// Deprecated: Use FileReader.
+type Snapshot = FileReader
+
+// Snapshot is the old name of OpenReader.
+//
+// Deprecated: Use OpenReader.
+func (f *FS) Snapshot(ctx context.Context, ino fs.Ino) (*FileReader, error) {
+	return f.OpenReader(ctx, ino)
+}
+
+// SnapshotOf is the old name of OpenReaderOf.
+//
+// Deprecated: Use OpenReaderOf.
+func (f *FS) SnapshotOf(a fs.Attr) (*FileReader, error) { return f.OpenReaderOf(a) }
+
+// Attr returns the file's attributes at the time when it was opened.
+func (s *FileReader) Attr() fs.Attr { return s.attr }
 
 // Until says that nothing from end on will be read.
-func (s *Snapshot) Until(end uint64) { s.until = min(end, s.attr.Size) }
+func (s *FileReader) Until(end uint64) { s.until = min(end, s.attr.Size) }
 
-// Release closes the snapshot.
-func (s *Snapshot) Release() {
+// Release closes the reader.
+func (s *FileReader) Release() {
 	if s.pinned != nil {
 		s.f.unhold(s.pinned)
 	}
 }
 
 // Read fills p from off on, up to the end of the file, and returns the number of bytes.
-func (s *Snapshot) Read(ctx context.Context, p []byte, off uint64) (int, error) {
+func (s *FileReader) Read(ctx context.Context, p []byte, off uint64) (int, error) {
 	if off >= s.until {
 		return 0, nil
 	}
@@ -104,7 +121,7 @@ func (s *Snapshot) Read(ctx context.Context, p []byte, off uint64) (int, error) 
 	}
 }
 
-func (s *Snapshot) read(ctx context.Context, p []byte, off uint64) error {
+func (s *FileReader) read(ctx context.Context, p []byte, off uint64) error {
 	want := fs.Range{From: off, To: off + uint64(len(p))}
 	clear(p)
 	for want.From < want.To {
@@ -123,9 +140,9 @@ func (s *Snapshot) read(ctx context.Context, p []byte, off uint64) error {
 	return nil
 }
 
-// learn asks for extents from an offset on. It accepts only those of the snapshot's Version, so
+// learn asks for extents from an offset on. It accepts only those of the reader's Version, so
 // that a read never mixes two.
-func (s *Snapshot) learn(ctx context.Context, from uint64) error {
+func (s *FileReader) learn(ctx context.Context, from uint64) error {
 	lay, err := client.Read(ctx, s.f.client, func(ctx context.Context, m fs.Meta) (*fs.Layout, error) {
 		return m.Layout(ctx, s.ino, from, s.until-from)
 	})
@@ -144,7 +161,7 @@ func (s *Snapshot) learn(ctx context.Context, from uint64) error {
 
 // readAhead starts to fetch what a sequential reader wants next, as far as the extents are known.
 // It does not wait.
-func (s *Snapshot) readAhead(off, n uint64) {
+func (s *FileReader) readAhead(off, n uint64) {
 	if s.f.cfg.ReadAhead <= 0 {
 		return
 	}
