@@ -27,7 +27,6 @@ const memtableBytesMax = 64 << 20
 // database is one Badger database. StateDB.mu guards the fields from applied on.
 type database struct {
 	db      *badger.DB
-	compact *compactors
 	check   *readCheck
 	name    string
 	opened  atomic.Bool // openDB has completed; see markDamaged
@@ -38,6 +37,7 @@ type database struct {
 	unverified bool
 	members    atomic.Pointer[Members] // at the applied position; nil: unknown
 	log        memtableLog             // only for the goroutine that writes
+	fitted     time.Time               // see fitIndexCache; only for the goroutine that writes
 	recent     *recentValues
 	deleted    deletedRanges
 
@@ -63,9 +63,8 @@ func (s *StateDB) openDB(name string, verify time.Duration) (*database, error) {
 	if d.db, err = badger.OpenManaged(s.badgerOptions(d)); err != nil {
 		return nil, fmt.Errorf("open the state %s: %w", name, err)
 	}
-	fitIndexCache(d.db)
+	d.fitIndexCache()
 	d.check = &readCheck{tables.NewGuard(d.db), func(err error) { s.markDamaged(d, err) }}
-	d.compact = manageCompactors(d.db)
 	d.applied, d.size, err = d.readApplied()
 	d.needed.Store(d.applied.Index + 1)
 	if d.opened.Store(true); err == nil && d.damaged.Load() {
@@ -78,7 +77,6 @@ func (s *StateDB) openDB(name string, verify time.Duration) (*database, error) {
 }
 
 func (d *database) close() error {
-	d.compact.close()
 	return errors.Join(d.check.close(), d.db.Close())
 }
 
@@ -172,7 +170,7 @@ func (s *StateDB) badgerOptions(d *database) badger.Options {
 	o.NumMemtables = 2
 	o.ValueThreshold = min(1<<20, s.memtableBytes*15/100)
 	o.ValueLogFileSize = 16 << 20
-	o.NumCompactors = 2     // see compactors
+	o.NumCompactors = 2     // the fewest that Badger allows
 	o.NumVersionsToKeep = 1 // of those at or below the timestamp of SetDiscardTs; newer ones are kept
 	o.Compression = options.None
 	o.BlockCacheSize = 0

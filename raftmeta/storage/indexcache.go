@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"time"
+
 	badger "github.com/dgraph-io/badger/v4"
 )
 
@@ -18,13 +20,15 @@ const indexCacheSpare = 8 << 20
 // it is full.
 //
 // Badger does not need the cache if the tables are not encrypted, because it maps them into memory.
-func fitIndexCache(db *badger.DB) {
-	if len(db.Opts().EncryptionKey) == 0 {
+// The writer calls fitIndexCache after each batch; it looks at the tables once a second at most.
+func (d *database) fitIndexCache() {
+	if len(d.db.Opts().EncryptionKey) == 0 || time.Since(d.fitted) < time.Second {
 		return
 	}
+	d.fitted = time.Now()
 	size := int64(0)
-	for _, t := range db.Tables() {
+	for _, t := range d.db.Tables() {
 		size += int64(t.IndexSz)
 	}
-	_, _ = db.CacheMaxCost(badger.IndexCache, 2*size+indexCacheSpare) // fails only for unknown caches
+	_, _ = d.db.CacheMaxCost(badger.IndexCache, 2*size+indexCacheSpare) // fails only for unknown caches
 }

@@ -2,11 +2,8 @@ package storage
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
-	_ "unsafe" // for go:linkname
 
 	badger "github.com/dgraph-io/badger/v4"
 
@@ -22,9 +19,8 @@ const prefixState = 's'
 const keyApplied = "!applied"
 
 // stateKey returns the Badger key of a key of the state machine.
-// It has capacity for a timestamp.
 func stateKey(key []byte) []byte {
-	return append(append(make([]byte, 0, 1+len(key)+timestampSize), prefixState), key...)
+	return append(append(make([]byte, 0, 1+len(key)), prefixState), key...)
 }
 
 // txnReader reads the state in a Badger transaction. It returns ErrCorrupt for a value that does
@@ -147,10 +143,7 @@ func commonPrefix(a, b []byte) []byte {
 // batchWriter writes a set of changes at one commit timestamp and updates the checksum of the
 // state. Each key may be written only once.
 //
-// It does not use Badger's transactions for writing. They would pass the keys to the memtable in
-// random order, and it finds the places of sorted keys much faster. Badger writes a batch as a whole,
-// like a transaction.
-//
+// A batch is one Badger transaction, and Badger puts all of a transaction into the same memtable.
 // Usually all changes fit into one batch. If they do not, they are written in several. Before it
 // commits the first of these, batchWriter calls split: until the last one is committed, the database
 // holds only a part of the changes.
@@ -159,7 +152,8 @@ type batchWriter struct {
 	old   *badger.Txn // reads the state before the changes
 	empty emptyRanges // in that state
 	to    Checkpoint  // after the changes
-	batch []*badger.Entry
+	batch *badger.Txn
+	count int64 // entries in the batch
 	bytes int64 // in the batch, as Badger counts them
 	split func() error
 	torn  bool  // split was called
@@ -175,7 +169,7 @@ func newBatchWriter(d *database, from Checkpoint, to Position, size int64, membe
 	d.recent.begin(to.Index)
 	old := d.db.NewTransactionAt(from.Index, false)
 	return &batchWriter{d: d, old: old, empty: emptyRanges{txn: old, check: d.check}, to: Checkpoint{to, from.StateChecksum},
-		size: size, members: members, split: split}
+		batch: d.db.NewTransactionAt(to.Index, true), size: size, members: members, split: split}
 }
 
 // Set writes a key of the state.
@@ -197,7 +191,7 @@ func (w *batchWriter) Delete(key []byte) error {
 	if err := w.subtractOld(k, nil); err != nil {
 		return err
 	}
-	return w.add(&badger.Entry{Key: k, Value: deleted, ExpiresAt: longAgo})
+	return w.add(&badger.Entry{Key: k})
 }
 
 // subtractOld removes the previous value of a key, if it has one, from the checksum and the size.
@@ -231,18 +225,29 @@ func (w *batchWriter) subtractOld(key, stored []byte) error {
 	return item.Value(subtract)
 }
 
-// add adds an entry to the batch. If there is no space in it, add commits it first, and begins
-// another one.
+// Badger's limits, and how it counts the size of a transaction, in bytes.
+const (
+	keyLenMax    = 65000
+	headerBytes  = 12 // beside key and value
+	pointerBytes = 12 // instead of a large value
+	endMarkBytes = 64 // at most, for the entry that Badger adds at the commit
+)
+
+// add adds an entry to the batch; an entry without a value deletes its key. If the batch is full, add
+// commits it first, and begins another one.
+//
+// It does not wait for ErrTxnTooBig from SetEntry, which counts too little for the last entry: the
+// commit of a transaction with a few long values could then fail.
 func (w *batchWriter) add(e *badger.Entry) error {
-	if len(e.Key) > keyLenMax || int64(len(e.Value)) > w.d.db.Opts().ValueLogFileSize {
+	db := w.d.db
+	if len(e.Key) > keyLenMax || int64(len(e.Value)) > db.Opts().ValueLogFileSize {
 		return fmt.Errorf("a key of %d bytes with %d bytes: %w", len(e.Key), len(e.Value), fs.ErrTooLarge)
 	}
-	const metas, pointer = 2, 12 // bytes
-	n, large := int64(len(e.Key)+timestampSize+len(e.Value)+metas), int64(len(e.Value)) >= w.d.db.Opts().ValueThreshold
+	n, large := int64(len(e.Key)+len(e.Value)+headerBytes), int64(len(e.Value)) >= db.Opts().ValueThreshold
 	if large {
-		n = int64(len(e.Key) + timestampSize + pointer + metas)
+		n = int64(len(e.Key) + pointerBytes + headerBytes)
 	}
-	if int64(len(w.batch)+1) >= w.d.db.MaxBatchCount() || w.bytes+n >= w.d.db.MaxBatchSize() {
+	if w.count+2 >= db.MaxBatchCount() || w.bytes+n+endMarkBytes >= db.MaxBatchSize() {
 		if !w.torn {
 			if err := w.split(); err != nil {
 				return err
@@ -252,10 +257,13 @@ func (w *batchWriter) add(e *badger.Entry) error {
 		if err := w.commitBatch(); err != nil {
 			return err
 		}
+		w.batch = db.NewTransactionAt(w.to.Index, true)
 	}
-	e.Key = binary.BigEndian.AppendUint64(e.Key, math.MaxUint64-w.to.Index) // like Badger's y.KeyWithTs
-	w.batch, w.bytes, w.large = append(w.batch, e), w.bytes+n, w.large || large
-	return nil
+	w.count, w.bytes, w.large = w.count+1, w.bytes+n, w.large || large
+	if e.Value == nil {
+		return w.batch.Delete(e.Key)
+	}
+	return w.batch.SetEntry(e)
 }
 
 // commit commits the last batch, which also contains the new Checkpoint, and new members.
@@ -279,39 +287,24 @@ func (w *batchWriter) commit() error {
 const ownBytes = 4 << 10
 
 func (w *batchWriter) commitBatch() error {
-	if err := w.d.log.reserve(w.bytes + int64(len(w.batch))*entryOverhead + ownBytes); err != nil {
+	if err := w.d.log.reserve(w.bytes + w.count*entryOverhead + ownBytes); err != nil {
 		return err
 	}
-	w.d.compact.wake()
-	if err := batchSet(w.d.db, w.batch); err != nil || !w.large {
-		w.batch, w.bytes = nil, 0
-		return err
+	err := w.batch.CommitAt(w.to.Index, nil)
+	if err == nil && w.large {
+		err = w.d.syncValueLog()
 	}
-	w.batch, w.bytes, w.large = nil, 0, false
-	return w.d.syncValueLog()
+	w.count, w.bytes, w.large = 0, 0, false
+	w.d.fitIndexCache()
+	return err
 }
-
-const (
-	timestampSize = 8 // bytes at the end of each key in Badger
-	keyLenMax     = 65000
-)
-
-// A deleted key gets an entry that has expired long ago. Badger treats it like a mark that the key was
-// deleted, which only its transactions can write. The value must not be empty: in some places Badger
-// takes an entry with neither a value nor a mark for a missing one.
-const longAgo = 1 // Unix time, seconds
-
-var deleted = []byte{0}
-
-// batchSet writes entries as a whole, and waits for that. Badger uses it when it rewrites value logs.
-// TestBadger_HasBatchSet checks that a new version of Badger still has it.
-//
-//go:linkname batchSet github.com/dgraph-io/badger/v4.(*DB).batchSet
-func batchSet(*badger.DB, []*badger.Entry) error
 
 // discard ends the writer. It must always be called, also after commit; without commit the changes
 // are dropped.
-func (w *batchWriter) discard() { w.old.Discard() }
+func (w *batchWriter) discard() {
+	w.old.Discard()
+	w.batch.Discard()
+}
 
 // Get is unsupported. Get and Scan exist only because state.Overlay.Flush wants a state.KV.
 func (w *batchWriter) Get([]byte) ([]byte, error) { return nil, errors.ErrUnsupported }

@@ -84,7 +84,6 @@ type loader struct {
 }
 
 func newLoader(d *database, at Position, admit func(int) error) *loader {
-	d.compact.close() // the StreamWriter stops the compactors, and starts them again at the end
 	f := &loader{d: d, at: at, stream: d.db.NewStreamWriter(), buf: z.NewBuffer(2*streamBytes, "loader"), admit: admit}
 	f.refused = f.stream.Prepare()
 	return f
@@ -124,10 +123,7 @@ func (f *loader) flush() error {
 // finish writes the checkpoint and the members, and flushes everything. If err is not nil, the state is
 // incomplete: then finish drops what is not written yet and returns err.
 func (f *loader) finish(err error) error {
-	defer func() {
-		_ = f.buf.Release() // it is memory of Go
-		f.d.compact = manageCompactors(f.d.db)
-	}()
+	defer func() { _ = f.buf.Release() }() // it is memory of Go
 	if err == nil {
 		e := appliedEntry(Checkpoint{f.at, f.StateChecksum}, f.d.size, f.members)
 		err = f.write(&pb.KV{Key: e.Key, Value: e.Value, UserMeta: []byte{e.UserMeta}, StreamId: 2})

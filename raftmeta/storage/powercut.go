@@ -162,7 +162,6 @@ func (s *StateDB) fill(d *database, value []byte) (live bool, err error) {
 	if err := d.log.reserve(int64(len(value)) + ownBytes); err != nil {
 		return true, err
 	}
-	d.compact.wake()
 	txn := d.db.NewTransactionAt(at, true)
 	defer txn.Discard()
 	if err := txn.Set([]byte(keyFill), value); err != nil {

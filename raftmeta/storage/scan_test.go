@@ -27,7 +27,7 @@ func TestScan_SeesTheNewestVersionOfLiveKeysOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &database{db: db, recent: newRecentValues(1 << 20), log: memtableLog{dir: dir}, compact: manageCompactors(db)}
+	d := &database{db: db, recent: newRecentValues(1 << 20), log: memtableLog{dir: dir}}
 	t.Cleanup(func() {
 		if err := d.close(); err != nil {
 			t.Error(err)
@@ -86,7 +86,7 @@ func TestDelete_HidesOlderVersions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := &database{db: db, recent: newRecentValues(0), log: memtableLog{dir: dir}, compact: manageCompactors(db)}
+		d := &database{db: db, recent: newRecentValues(0), log: memtableLog{dir: dir}}
 		for ts := 2*round + 1; ts <= 2*round+2; ts++ {
 			w := newBatchWriter(d, Checkpoint{Position: Position{Index: ts - 1}}, Position{Index: ts}, 0, nil, func() error { return nil })
 			if ts%2 == 0 {
@@ -119,7 +119,7 @@ func BenchmarkScan_BeforeTombstones(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	d := &database{db: db, recent: newRecentValues(1 << 20), log: memtableLog{dir: dir}, compact: manageCompactors(db)}
+	d := &database{db: db, recent: newRecentValues(1 << 20), log: memtableLog{dir: dir}}
 	defer d.close()
 	for _, del := range []bool{false, true} {
 		w := newBatchWriter(d, Checkpoint{}, Position{Index: 1}, 0, nil, func() error { return nil })

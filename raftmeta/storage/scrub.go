@@ -93,7 +93,7 @@ func (s *StateDB) readSlowly(ctx context.Context, file string, limit *rate) erro
 			return nil
 		}
 		if limit.left -= n; limit.left <= 0 {
-			if err := retry.Sleep(ctx, retry.NextTick(time.Second)); err != nil {
+			if err := retry.Sleep(ctx, time.Second); err != nil {
 				return err
 			}
 			limit.left = limit.perSecond

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"dfs/fs"
@@ -278,11 +279,9 @@ func TestStateDB_ReadersKeepTheirSnapshotOverAReplacement(t *testing.T) {
 // flatten removes all versions that nobody can read. Flatten starts and stops the compactors, too.
 func flatten(t *testing.T, s *StateDB) {
 	t.Helper()
-	s.live.compact.close()
 	if err := s.live.db.Flatten(1); err != nil {
 		t.Fatal(err)
 	}
-	s.live.compact = manageCompactors(s.live.db)
 }
 
 // Versions that nobody can read any more must be deleted, so that a key that is written often does
@@ -325,5 +324,20 @@ func TestStateDB_KeepsVersionsThatAreBeingRead(t *testing.T) {
 	snap.Close()
 	if err := s.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// Badger accepts entries for a transaction that it then refuses to commit, if a few long values
+// nearly fill it and the timestamp has many digits.
+func TestStateDB_WritesChangesThatNearlyFillABatch(t *testing.T) {
+	s, _ := openTestDB(t, t.TempDir())
+	defer func() { _ = s.Close() }()
+	index, limit := uint64(1e18), int(s.live.db.MaxBatchSize())
+	for n := limit - 250; n < limit-80; n += 10 {
+		index++
+		put(t, s, index, "k", strings.Repeat("v", n))
+		if got := get(t, s, "k"); len(got) != n {
+			t.Fatalf("wrote %d bytes, read %d", n, len(got))
+		}
 	}
 }
