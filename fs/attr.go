@@ -95,7 +95,7 @@ type Dirent struct {
 	Attr   Attr
 }
 
-// Listing is the answer of one Readdir call.
+// Listing is the reply of one Readdir call.
 type Listing struct {
 	Entries []Dirent // by rising cookie
 	// End is the cookie that the next new entry of the directory will get. All present entries have
@@ -103,7 +103,7 @@ type Listing struct {
 	End Cookie
 }
 
-// Statfs is the answer of statfs(2). It describes the whole cluster or, in a directory tree with a
+// Statfs is the reply of statfs(2). It describes the whole cluster or, in a directory tree with a
 // quota, that tree. Bytes are as users can use them: raw disk space divided by the number of
 // replicas.
 type Statfs struct {
@@ -111,4 +111,20 @@ type Statfs struct {
 	FreeBytes   uint64
 	Inodes      uint64 // in use
 	InodesLimit uint64 // the tree's quota; 0: no limit
+}
+
+// groupExec is the group's execute permission. Without it the set-gid bit of a file does not mean
+// set-gid, but mandatory locking; see inode(7).
+const groupExec = 0o010
+
+// KillPriv removes the set-id bits from a program's mode, as write(2) and chown(2) do: always the
+// set-uid bit, and the set-gid bit unless it means mandatory locking. Directories keep theirs.
+func (a *Attr) KillPriv() {
+	if a.IsDir() {
+		return
+	}
+	a.Mode &^= ModeSetuid
+	if a.Mode&groupExec != 0 {
+		a.Mode &^= ModeSetgid
+	}
 }

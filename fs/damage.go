@@ -16,15 +16,19 @@ var systemErrors = []struct {
 	{[]syscall.Errno{syscall.EACCES, syscall.EPERM}, "check the owner and the permissions of the files"},
 	{[]syscall.Errno{syscall.ENFILE}, "raise the limit of open files (sysctl fs.file-max)"},
 	{[]syscall.Errno{syscall.EMFILE}, "raise the limit of open files (ulimit -n, LimitNOFILE)"},
-	{[]syscall.Errno{syscall.ENOMEM}, "free memory, or raise the limit of mapped files (sysctl vm.max_map_count) or of address space (ulimit -v)"},
-	{[]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG}, "free space on the disk, or raise its quota or the limit of file sizes (ulimit -f)"},
-	{[]syscall.Errno{syscall.EAGAIN, syscall.EBUSY, syscall.ENOLCK, syscall.EINTR}, "check whether another process uses the files, and try again"},
-	{[]syscall.Errno{syscall.EIO, syscall.EROFS, syscall.ENODEV, syscall.ENXIO, syscall.ESTALE, syscall.ENOTCONN, syscall.ETIMEDOUT},
+	{[]syscall.Errno{syscall.ENOMEM},
+		"free memory, or raise the limit of mapped files (sysctl vm.max_map_count) or of address space (ulimit -v)"},
+	{[]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG},
+		"free space on the disk, or raise its quota or the limit of file sizes (ulimit -f)"},
+	{[]syscall.Errno{syscall.EAGAIN, syscall.EBUSY, syscall.ENOLCK, syscall.EINTR},
+		"check whether another process uses the files, and try again"},
+	{[]syscall.Errno{syscall.EIO, syscall.EROFS, syscall.ENODEV, syscall.ENXIO, syscall.ESTALE,
+		syscall.ENOTCONN, syscall.ETIMEDOUT},
 		"check the disk, its cable and its mount (dmesg); replace the disk only if it has failed for good"},
 }
 
 // SystemError means that stored data could not be used because of the machine: its permissions, its
-// limits, or a disk that does not answer. The data may be intact, so nobody should delete it.
+// limits, or a disk that does not respond. The data may be intact, so nobody should delete it.
 type SystemError struct {
 	Errno  syscall.Errno
 	err    error

@@ -15,7 +15,7 @@
 //   - A blob ([BlobID], [BlobInfo]) has at most [BlobMax] bytes and never changes. An [Extent] maps
 //     a range of a file to a range of a blob. Package blob stores blobs.
 //   - A mount registers with the cluster as a [Session]. The cluster ends ("fences") the session of
-//     a mount that does not answer any more, and refuses whatever that mount sends later.
+//     a mount that does not respond any more, and refuses whatever that mount sends later.
 //   - A mount translates system calls to operations ([Op]) and sends them as transactions ([Tx]).
 //     Either all operations of a transaction are applied, or none.
 //   - A [Lease] is a session's right to cache an inode (shared) or to change it (exclusive). The

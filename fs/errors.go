@@ -68,7 +68,7 @@ func (e *Error) Error() string { return e.text }
 //   - ErrFenced: the session has ended, and the cluster refuses all requests that carry its id.
 //   - ErrConflict: a [Check] failed; read again and retry.
 //   - ErrNotLeader: ask the leader instead; [NotLeaderError] may have its address.
-//   - ErrUnavailable: no majority of the voters answered in time, another mount did not release a
+//   - ErrUnavailable: no majority of the voters responded in time, another mount did not release a
 //     lease in time, or the node could not be reached.
 //     A change may have been applied nevertheless; repeat the call to learn it.
 //   - ErrInternal: an error that wraps no sentinel.
@@ -198,3 +198,17 @@ func (e *NotLeaderError) Error() string {
 
 // Unwrap makes errors.Is(err, ErrNotLeader) hold.
 func (e *NotLeaderError) Unwrap() error { return ErrNotLeader }
+
+// Faults lets tests inject failures. Protocol code calls At before and after each step of a
+// protocol, with the name of the step ("flush.decide.before"). In production Faults is nil, and At
+// does nothing.
+type Faults func(step string) error
+
+// At runs the fault of a step, if there is one. The fault may return an error, block, or kill the
+// process.
+func (f Faults) At(step string) error {
+	if f == nil {
+		return nil
+	}
+	return f(step)
+}

@@ -47,10 +47,10 @@ type Layout struct {
 	Attr    Attr
 	Extents []Extent   // by rising offset; the first and the last may extend beyond the range
 	Blobs   []BlobInfo // one for each blob that Extents refer to
-	// More is 0 if the answer is complete. Otherwise the answer was cut at LayoutMax extents, and
+	// More is 0 if the reply is complete. Otherwise the reply was cut at LayoutMax extents, and
 	// More is the offset at which to continue.
 	More uint64
-	// Index is the Raft index of the state that the answer was read from; see blob.FileRef.
+	// Index is the Raft index of the state that the reply was read from; see blob.FileRef.
 	Index uint64
 }
 

@@ -32,7 +32,7 @@ const AlsoMax = 64
 // fs/lease describes the protocol.
 type Lease struct {
 	Ino  Ino
-	Mode LeaseMode // LeaseNone: the call succeeded, but the mount must not cache its answer
+	Mode LeaseMode // LeaseNone: the call succeeded, but the mount must not cache its reply
 	// Seq distinguishes the leases that one leader has granted on the inode; later ones have
 	// greater numbers, from 1 up. 0 means that the session held the lease before this leader's
 	// term.
@@ -63,7 +63,7 @@ type LeaseRelease struct {
 var ErrStillFlushing = fmt.Errorf("another mount is still flushing what it has written: %w", ErrUnavailable)
 
 // LeaseCall is attached to the context of a call to [Meta]. It tells the leader which session makes
-// the call and which leases the session would like to get with the answer. The call fills in Term,
+// the call and which leases the session would like to get with the reply. The call fills in Term,
 // Got and Records.
 //
 // A call without a LeaseCall, or without a session, gets no leases. It still waits until
@@ -79,8 +79,8 @@ type LeaseCall struct {
 	//   - Commit: on all inodes that the transaction creates, if Want is LeaseExclusive.
 	//   - Other reads: on the inode.
 	Want LeaseMode
-	// Page is for a Getattr whose answer allows a page of the file into the kernel's page cache,
-	// where memory mappings read it without asking the mount. Instead of being answered without a
+	// Page is for a Getattr whose reply allows a page of the file into the kernel's page cache,
+	// where memory mappings read it without asking the mount. Instead of getting a reply without a
 	// lease, the call waits behind the sessions that want to change the inode, for a bounded time.
 	Page bool
 	// Stray is for a Commit of pages that were changed through a shared memory mapping. The leader
@@ -118,7 +118,7 @@ type LeaseCall struct {
 	// Got lists the leases that were granted, in no order. A wanted lease that is missing, or has
 	// the mode LeaseNone, was not granted.
 	Got []Lease
-	// Records has the records of the inodes in Got, as of the answer, and where the bytes of small
+	// Records has the records of the inodes in Got, as of the reply, and where the bytes of small
 	// files are stored. For a Lookup it also has the record of the name. A Commit, and leaders of
 	// older versions, send none.
 	Records []Record

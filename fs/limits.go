@@ -16,12 +16,12 @@ const (
 	ExtentsMax   = 16 << 10  // extents that one operation may touch; see ErrTooManyExtents
 	TxExtentsMax = 256 << 10 // extents that all operations of one transaction may touch together
 	JournalMax   = 8         // transactions of a mount's journal that are not committed; while there are as many, changes wait
-	ReaddirMax   = 4096      // entries in one answer of Readdir
-	LayoutMax    = 4096      // extents in one answer of Layout
+	ReaddirMax   = 4096      // entries in one reply of Readdir
+	LayoutMax    = 4096      // extents in one reply of Layout
 	InoRangeMax  = 1 << 16   // inode numbers allocated by one call
 	GiveUpMax    = 1024      // blobs in one call of Membership.GiveUpReplicas
 
-	BlobsListedMax = 1024 // blobs in one answer of Auditor.Blobs
+	BlobsListedMax = 1024 // blobs in one reply of Auditor.Blobs
 	LostBlobsMax   = 1024 // blobs whose files Auditor.CheckMetadata can look for
-	LostFilesMax   = 1000 // files in its answer
+	LostFilesMax   = 1000 // files in its reply
 )

@@ -71,20 +71,20 @@ const (
 	LockUnlock                       // release the owner's locks in the range
 	LockCancel                       // stop waiting
 	LockTest                         // report a conflicting lock, and take none
-	// LockChecked answers Event.LockChecks for one inode: the locks of all files that programs had
+	// LockChecked replies to Event.LockChecks for one inode: the locks of all files that programs had
 	// closed when the event arrived are released. Ticket is Event.LockCheck. The call has no Seq.
 	LockChecked
 )
 
 // LockCall is a request about one file lock.
 //
-// Calls may be repeated: a repetition has the same Seq and gets the first answer again. The leader
-// remembers the answers to the calls in Open, which the mount may still repeat. It refuses
+// Calls may be repeated: a repetition has the same Seq and gets the first reply again. The leader
+// remembers the replies to the calls in Open, which the mount may still repeat. It refuses
 // (LockStale) every other call with a Seq lower than the highest that it has seen: the mount has
 // given these up.
 type LockCall struct {
 	Seq    uint64   // number of the call in its session, rising
-	Open   []uint64 // lower numbers of unanswered calls, rising; at most LockOpenMax
+	Open   []uint64 // lower numbers of calls without a reply, rising; at most LockOpenMax
 	Action LockAction
 	Ticket uint64 // for LockWait and LockCancel, not 0: identifies the wait within the session
 	Lock   Lock   // LockUnlock ignores Type
@@ -101,12 +101,12 @@ type LockCall struct {
 
 // Bounds of file locks.
 const (
-	LockOpenMax    = 512     // unanswered calls of one session
+	LockOpenMax    = 512     // calls without a reply of one session
 	LocksMax       = 16384   // locked ranges of one session
 	LocksHereMax   = 1024    // locked ranges of a session that decides about locks itself
 	LockWaitsMax   = 4096    // waiting calls of one session
 	LocksTotalMax  = 1 << 20 // locked ranges of all sessions
-	LocksListedMax = 4096    // entries in one answer of LockLister
+	LocksListedMax = 4096    // entries in one reply of LockLister
 )
 
 // LockState is the outcome of a LockCall.
@@ -123,7 +123,7 @@ const (
 	// LockQueued: the call waits in the queue. Event.Tickets tells the mount when to repeat it.
 	LockQueued
 	// LockLater: some sessions have not told the leader their locks yet, because the leader is new
-	// or has delegated the file, or has not got the answer to a lock check (Event.LockChecks).
+	// or has delegated the file, or has not got the reply to a lock check (Event.LockChecks).
 	// Repeat the call after a moment.
 	LockLater
 	// LockDeadlock: the owners of the conflicting locks wait for this owner.
@@ -134,7 +134,7 @@ const (
 	LockStale
 )
 
-// LockAnswer is the answer to a LockCall.
+// LockAnswer is the reply to a LockCall.
 type LockAnswer struct {
 	State    LockState
 	Conflict Lock // if a LockTest found LockBusy: a conflicting lock
@@ -146,7 +146,7 @@ type LockAnswer struct {
 
 	// Delegated says that the mount decides about all locks of the file from now on, until it makes
 	// the next call about them (LockCall.Returns). The leader asks for that with Event.LockRecalls.
-	// The first answer to a call may say so, but none to a repetition.
+	// The first reply to a call may say so, but none to a repetition.
 	Delegated bool
 }
 
@@ -175,7 +175,7 @@ type LockStatus struct {
 	Path    string // the mount point
 }
 
-// LockList is the answer of a LockLister.
+// LockList is the reply of a LockLister.
 type LockList struct {
 	Locks      []LockStatus // by inode; granted locks first, then the queue in its order
 	More       int          // how many locks were left out

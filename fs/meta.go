@@ -1,12 +1,15 @@
 package fs
 
-import "context"
+import (
+	"context"
+	"io"
+)
 
 // Meta is the interface to the replicated metadata. raftmeta.Node implements it on the nodes, and
 // metarpc.Client is a client of it.
 //
 // All calls are linearizable and may come from any goroutine. Each call ends within a bounded time:
-// with ErrUnavailable if no majority of the voters answers, or earlier with the error of ctx. The
+// with ErrUnavailable if no majority of the voters responds, or earlier with the error of ctx. The
 // caller owns the values that a call returns.
 type Meta interface {
 	Committer
@@ -18,7 +21,7 @@ type Meta interface {
 
 // Committer decides transactions.
 type Committer interface {
-	// Commit decides tx. Repeating the call with the same ID returns the first answer again.
+	// Commit decides tx. Repeating the call with the same ID returns the first reply again.
 	//
 	// If the transaction was decided, the error is nil, and TxResult.Err says whether it was
 	// applied or refused. The errors are ErrUnavailable, ErrFenced, ErrAborted and ErrTooLarge.
@@ -44,7 +47,7 @@ type Reader interface {
 	// the directory.
 	//
 	// New entries get greater cookies than all present ones. To list a directory in several calls,
-	// stop at the Listing.End of the first answer: a directory that is being filled might never
+	// stop at the Listing.End of the first reply: a directory that is being filled might never
 	// end.
 	Readdir(ctx context.Context, dir Ino, after Cookie, limit int) (Listing, error)
 	// Readlink returns the target of a symlink. ErrInvalid: the inode is not a symlink.
@@ -63,3 +66,35 @@ type Reader interface {
 // Record is a record of the replicated metadata, as package raftmeta/state stores it. A mount gets
 // the records of the inodes on which it holds leases.
 type Record struct{ Key, Value []byte }
+
+// Auditor reads the metadata as a whole, for `dfs fsck` and `dfs backup`.
+type Auditor interface {
+	// Blobs returns at most limit blobs (1 … BlobsListedMax) with ids above after, by id. Garbage
+	// is included; it has no live bytes. Only the leader responds, and its reply contains every
+	// change that was acknowledged before the call.
+	Blobs(ctx context.Context, after BlobID, limit int) ([]BlobOrigin, error)
+	// CheckMetadata verifies the invariants of the responding node's metadata as they are at one log
+	// index, while the node continues to work. It also looks for files that need one of the lost
+	// blobs, of which there may be LostBlobsMax. It calls progress from time to time with the share
+	// of the work that is done, 0 … 1.
+	CheckMetadata(ctx context.Context, lost []BlobID, progress func(share float64)) (*MetadataReport, error)
+	// DumpMetadata writes all metadata as it is at one log index, with everything that programs on
+	// any mount have written before the call. The format is that of package raftmeta/storage. It
+	// contains checksums: without an error, the dump is complete. ErrAccess: the caller's
+	// certificate allows only a subtree.
+	DumpMetadata(ctx context.Context, to io.Writer) error
+}
+
+// MetadataReport is the result of Auditor.CheckMetadata.
+type MetadataReport struct {
+	Node   NodeID   // the responding node
+	Index  uint64   // the log index of the state that was checked
+	Faults []string // violated invariants; the first ones, if there are many
+	// Files lists paths of files that need a lost blob; at most LostFilesMax.
+	Files []string
+	// SnapshotFiles lists files that need a lost blob in a snapshot, but not in the present tree,
+	// as /.snapshots/NAME/PATH; at most LostFilesMax.
+	SnapshotFiles []string
+	// Snapshots names all snapshots that have such files, oldest first.
+	Snapshots []string
+}

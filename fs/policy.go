@@ -30,7 +30,8 @@ func (p Policy) IsZero() bool { return p == Policy{} }
 
 // Over returns p with the settings of outer in place of those that p does not have.
 func (p Policy) Over(outer Policy) Policy {
-	return Policy{cmp.Or(p.Replicas, outer.Replicas), cmp.Or(p.Code, outer.Code), cmp.Or(p.Placement, outer.Placement), cmp.Or(p.Compress, outer.Compress)}
+	return Policy{cmp.Or(p.Replicas, outer.Replicas), cmp.Or(p.Code, outer.Code),
+		cmp.Or(p.Placement, outer.Placement), cmp.Or(p.Compress, outer.Compress)}
 }
 
 // Zones returns the zones that may have the copies; nil: all of them.
@@ -62,7 +63,8 @@ func ParseCode(s string) (data, parity int, err error) {
 	}
 	_, err = fmt.Sscanf(s, "%d+%d", &data, &parity)
 	if err != nil || s != fmt.Sprintf("%d+%d", data, parity) || data < 2 || parity < 1 || data+parity > StripeMax {
-		return 0, 0, fmt.Errorf("code %q: want data and parity blobs, such as 4+2, with at least 2+1 and at most %d in all, or %s: %w", s, StripeMax, PolicyOff, ErrInvalid)
+		return 0, 0, fmt.Errorf("code %q: want data and parity blobs, such as 4+2, "+
+			"with at least 2+1 and at most %d in all, or %s: %w", s, StripeMax, PolicyOff, ErrInvalid)
 	}
 	return data, parity, nil
 }

@@ -21,13 +21,16 @@ func ParseSubtree(p string) (string, error) {
 	case p == "" || p == "/":
 		return "", nil
 	case len(p) > PathMax:
-		return "", fmt.Errorf("the path has %d bytes, at most %d are allowed: %w", len(p), PathMax, ErrNameTooLong)
+		return "", fmt.Errorf("the path has %d bytes, at most %d are allowed: %w",
+			len(p), PathMax, ErrNameTooLong)
 	case p[0] != '/' || path.Clean(p) != p || strings.ContainsRune(p, 0):
-		return "", fmt.Errorf("the path %q must begin with a slash, and must not contain \".\", \"..\" or needless slashes: %w", p, ErrInvalid)
+		return "", fmt.Errorf("the path %q must begin with a slash, and must not contain \".\", \"..\" or needless slashes: %w",
+			p, ErrInvalid)
 	}
 	for name := range strings.SplitSeq(p[1:], "/") {
 		if len(name) > NameMax {
-			return "", fmt.Errorf("the path contains a name of %d bytes, at most %d are allowed: %w", len(name), NameMax, ErrNameTooLong)
+			return "", fmt.Errorf("the path contains a name of %d bytes, at most %d are allowed: %w",
+				len(name), NameMax, ErrNameTooLong)
 		}
 	}
 	return p, nil
@@ -38,7 +41,8 @@ func ParseSubtree(p string) (string, error) {
 // that of s.
 func (s Scope) Narrow(asked Scope) (Scope, error) {
 	if asked.Subtree != "" && asked.Subtree != s.Subtree && !strings.HasPrefix(asked.Subtree, s.Subtree+"/") {
-		return Scope{}, fmt.Errorf("%s does not lie within %s, the subtree that the certificate is bound to: %w", asked.Subtree, s.Subtree, ErrAccess)
+		return Scope{}, fmt.Errorf("%s does not lie within %s, the subtree that the certificate is bound to: %w",
+			asked.Subtree, s.Subtree, ErrAccess)
 	}
 	if asked.Subtree == "" {
 		asked.Subtree = s.Subtree

@@ -47,7 +47,7 @@ type Mount struct {
 	Version string
 	Opened  Time
 	// Subtree and ReadOnly restrict the session; see Scope. OpenSession gets what the mount asks
-	// for. In answers they also contain the restrictions of the mount's certificate.
+	// for. In replies they also contain the restrictions of the mount's certificate.
 	Subtree  string
 	ReadOnly bool
 }
@@ -57,9 +57,9 @@ type Session struct {
 	ID      SessionID
 	Epoch   Epoch
 	Cluster string // the cluster's id
-	// TimeoutMillis is how long the session lives without an answered keepalive, milliseconds. The
+	// TimeoutMillis is how long the session lives without an acknowledged keepalive, milliseconds. The
 	// mount counts this time from the moment in which it *sent* the last keepalive that was
-	// answered. After that it must not use its leases.
+	// acknowledged. After that it must not use its leases.
 	TimeoutMillis int64
 	// Replicas is how many copies a blob should have. MinReplicas is how many it must have when its
 	// transaction is committed; it rises when nodes join, see Event.MinReplicas.
@@ -103,7 +103,7 @@ type Stream interface {
 // Keepalive is a keepalive. A mount sends it periodically to keep its session, and to tell the leader
 // what it has opened, closed and released.
 type Keepalive struct {
-	Seq uint64 // rises; the answer has the same number in Event.Ack
+	Seq uint64 // rises; the reply has the same number in Event.Ack
 	// Pins lists the inodes that the mount has opened without a call to the leader, under a lease
 	// that protects the inode from removal. The leader registers them before it handles Releases, which
 	// may end that protection. The first keepalive of a stream also lists the inodes that the mount
@@ -124,28 +124,28 @@ type Keepalive struct {
 	// Late says that the mount has accepted something more than ReservationLate ago, and has not
 	// flushed it yet. So the leader keeps the session's reservations.
 	Late bool
-	// ChecksLocks says that the mount answers Event.LockChecks. Only the first keepalive of a
+	// ChecksLocks says that the mount replies to Event.LockChecks. Only the first keepalive of a
 	// stream has it.
 	ChecksLocks bool
 }
 
 // Event is an event that the leader sends to a mount. Fields without news are zero.
 type Event struct {
-	Ack         uint64       // the Seq of the latest keepalive that is answered; 0: none
+	Ack         uint64       // the Seq of the latest keepalive that is acknowledged; 0: none
 	Term        uint64       // the leader's Raft term; leases that were granted in another one are ignored
 	Revocations []Revocation // leases that the mount must release
 	// Extended gives the session another time-out, from now on, to release the leases that the
-	// leader has revoked before. It is sent before the answer to any later keepalive.
+	// leader has revoked before. It is sent before the reply to any later keepalive.
 	Extended bool
 	Nodes    []NodeInfo // the members of the cluster; nil: no news
 	// MinReplicas, sent with Nodes, is how many copies a blob must have at commit from now on.
 	MinReplicas int
 	Tickets     []uint64 // waiting lock calls (LockWait) that the mount should repeat now
-	// LockRecalls lists files about whose locks the leader has to decide again. The mount answers
+	// LockRecalls lists files about whose locks the leader has to decide again. The mount responds
 	// with a LockCancel for each, even if it does not know of a delegation (LockAnswer.Delegated).
 	LockRecalls []Ino
 	// LockChecks lists files on which a lock of this mount is in the way of another mount's
-	// request. The mount answers with a LockChecked for each, which has the number LockCheck.
+	// request. The mount responds with a LockChecked for each, which has the number LockCheck.
 	LockChecks []Ino
 	LockCheck  uint64
 	// Limits, sent with Nodes, says that space is limited: there are quotas, or the disks are

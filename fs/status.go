@@ -5,7 +5,7 @@ import (
 	"context"
 )
 
-// Admin answers questions of operators. Unlike [Meta], a node answers them without a quorum, too,
+// Admin serves the queries of operators. Unlike [Meta], a node serves them without a quorum, too,
 // from its own state; Status.Quorum and its like say so.
 type Admin interface {
 	// Status returns the node's view of the cluster.
@@ -26,14 +26,14 @@ type Admin interface {
 // --json` and the node's HTTP status page print it. So renamed fields keep their old name in a tag.
 type Status struct {
 	Cluster string // the cluster's id; empty before the cluster is formed
-	Node    NodeID // the answering node
+	Node    NodeID // the responding node
 	Version string
 	Leader  NodeID // empty: unknown
 	Term    uint64
-	Quorum  bool   // the answering node has just verified that there is a leader
-	Applied uint64 // Raft index up to which the answering node has applied the log
+	Quorum  bool   // the responding node has just verified that there is a leader
+	Applied uint64 // Raft index up to which the responding node has applied the log
 	Commit  uint64 // Raft index up to which the log is committed
-	// Changed is the Raft index of the last entry that has changed the metadata, as far as the answering
+	// Changed is the Raft index of the last entry that has changed the metadata, as far as the responding
 	// node has applied the log; 0 from nodes of older versions.
 	Changed  uint64 `json:"Changed"`
 	Nodes    []NodeStatus
@@ -50,17 +50,17 @@ type Status struct {
 	// Differing lists nodes whose metadata differs after the same log entry, when no majority tells
 	// which copy is right. Only the leader knows.
 	Differing []NodeID `json:"Differing"`
-	// Relocation is zero unless the answering node is the leader.
+	// Relocation is zero unless the responding node is the leader.
 	Relocation Relocation
-	// These describe only the answering node: its clock, and its work since it was started.
+	// These describe only the responding node: its clock, and its work since it was started.
 	Time     Time
 	Activity Activity
 	Upkeep   Upkeep
 	Disks    []DiskStatus `json:"Disks"`
-	// Certificates lists the names in the certificates that the answering node has seen since it was
+	// Certificates lists the names in the certificates that the responding node has seen since it was
 	// started. Only operators get it; it is empty without TLS and from nodes of older versions.
 	Certificates []string `json:",omitempty"`
-	// Incidents are those that the answering node knows of.
+	// Incidents are those that the responding node knows of.
 	Incidents []Incident `json:"Incidents"`
 	// Snapshots is zero from nodes of older versions.
 	Snapshots SnapshotsStatus
@@ -122,10 +122,10 @@ type BlobsStatus struct {
 	CodedBytes      uint64 // of Bytes, erasure-coded file data; without the parity
 }
 
-// Activity counts the requests that a node or a mount has answered since it was started.
+// Activity counts the requests that a node or a mount has served since it was started.
 type Activity struct {
 	Ops        uint64
-	Errors     uint64 // requests that were answered with an error, including "no such file"
+	Errors     uint64 // requests that ended with an error, including "no such file"
 	BusyNanos  uint64 // total time that the requests took, nanoseconds
 	InFlight   uint64 // requests that are being served now
 	ReadBytes  uint64 // file data
@@ -137,10 +137,12 @@ type Activity struct {
 // Since returns what was counted after before. ok is false if the counters have restarted in between.
 // InFlight is the present value.
 func (a Activity) Since(before Activity) (d Activity, ok bool) {
-	if a.Ops < before.Ops || a.Errors < before.Errors || a.BusyNanos < before.BusyNanos || a.ReadBytes < before.ReadBytes || a.WriteBytes < before.WriteBytes {
+	if a.Ops < before.Ops || a.Errors < before.Errors || a.BusyNanos < before.BusyNanos ||
+		a.ReadBytes < before.ReadBytes || a.WriteBytes < before.WriteBytes {
 		return Activity{}, false
 	}
-	return Activity{Ops: a.Ops - before.Ops, Errors: a.Errors - before.Errors, BusyNanos: a.BusyNanos - before.BusyNanos, InFlight: a.InFlight,
+	return Activity{Ops: a.Ops - before.Ops, Errors: a.Errors - before.Errors, BusyNanos: a.BusyNanos - before.BusyNanos,
+		InFlight:  a.InFlight,
 		ReadBytes: a.ReadBytes - before.ReadBytes, WriteBytes: a.WriteBytes - before.WriteBytes}, true
 }
 
@@ -171,7 +173,7 @@ type DiskState string
 const (
 	DiskWorks   DiskState = "works"
 	DiskOpening DiskState = "opening" // the node reads the index; the disk takes part soon
-	DiskHangs   DiskState = "hangs"   // it has not answered for some seconds, and gets no new blobs
+	DiskHangs   DiskState = "hangs"   // it has not responded for some seconds, and gets no new blobs
 	DiskFailed  DiskState = "failed"  // the node continues without it
 )
 
@@ -214,11 +216,11 @@ type Relocation struct {
 // RaftStatus is one node's view of Raft. Only the leader knows the logs of other members.
 type RaftStatus struct {
 	Cluster  string
-	Node     NodeID // the answering node
+	Node     NodeID // the responding node
 	State    string // leader, follower, candidate or shutdown
 	Term     uint64
 	Leader   NodeID // empty: unknown
-	Quorum   bool   // the answering node has just verified that there is a leader
+	Quorum   bool   // the responding node has just verified that there is a leader
 	Commit   uint64 // index up to which the log is committed
 	Applied  uint64 // index up to which the node has applied the log
 	First    uint64 // index of the first log entry that is still stored; 0: none
@@ -232,7 +234,7 @@ type RaftStatus struct {
 	// LastTime is when a leader wrote the last log entry, by that leader's clock; 0: unknown.
 	LastTime Time `json:"LastTime"`
 	// Restored says that the node runs on a copy of its metadata directory, and has not caught up
-	// with a leader since. Until then it votes only while all other voters answer.
+	// with a leader since. Until then it votes only while all other voters respond.
 	Restored bool `json:"Restored"`
 }
 
@@ -256,23 +258,23 @@ type RaftServer struct {
 	Voter   bool
 	Last    uint64 // index of its last log entry, as the leader knows it; 0: unknown
 	Applied uint64 // index up to which it has applied the log, by gossip; 0: unknown
-	// ContactMillis is the age of the last heartbeat of this leader that the member answered,
+	// ContactMillis is the age of the last heartbeat of this leader that the member acknowledged,
 	// milliseconds; 0 for the leader itself, -1: unknown.
 	ContactMillis int64
 }
 
-// Explanation is everything that the answering node's state says about the inode at a path.
+// Explanation is everything that the responding node's state says about the inode at a path.
 type Explanation struct {
 	Path   string // cleaned; symlinks in it are not followed
-	Node   NodeID // the answering node
+	Node   NodeID // the responding node
 	Quorum bool   // see Status.Quorum
-	Index  uint64 // Raft index of the state that the answer was read from
+	Index  uint64 // Raft index of the state that the reply was read from
 
 	Attr    Attr
 	Target  string       // target of a symlink
 	Extents []Extent     // by rising offset; the Data of inline extents is left out
 	Blobs   []BlobOrigin // one for each blob that Extents refer to, in the same order
-	More    uint64       // 0, or the offset at which to continue: the answer was cut
+	More    uint64       // 0, or the offset at which to continue: the reply was cut
 	Nodes   []NodeInfo   // the nodes that store these blobs, by id
 }
 
@@ -290,3 +292,26 @@ type BlobOrigin struct {
 
 // Needed reports whether the blob must be kept, for files or for other blobs of its stripe.
 func (b *BlobOrigin) Needed() bool { return b.LiveBytes > 0 || !b.Stripe.IsZero() }
+
+// Incident is a problem with the identity or the history of a node.
+type Incident struct {
+	Kind IncidentKind
+	Node NodeID
+	Addr string // HOST:PORT of the process that it is about
+	Time Time   // when it was noticed
+}
+
+// IncidentKind says what has happened in an Incident.
+type IncidentKind string
+
+// The kinds of incidents.
+const (
+	// IncidentClone means that a second process was started with a copy of the node's data
+	// directory, and was refused.
+	IncidentClone IncidentKind = "clone"
+	// IncidentDropped means that the node has committed changes that the leader lacks. The node
+	// has stopped, and keeps them.
+	IncidentDropped IncidentKind = "dropped"
+	// IncidentRestored means the same as RaftStatus.Restored.
+	IncidentRestored IncidentKind = "restored"
+)

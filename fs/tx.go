@@ -7,7 +7,7 @@ type Tx struct {
 	ID    TxID
 	Epoch Epoch
 	// Done is a promise: the session will not ask again about a transaction whose Seq is below
-	// Done. The state machine deletes the answers to these.
+	// Done. The state machine deletes the replies to these.
 	Done  uint64
 	Ops   []Op
 	Blobs []BlobInfo // the new blobs; BlobInfo.Replicas names the nodes that voted yes
@@ -25,7 +25,7 @@ type TxResult struct {
 	Index   uint64   // Raft index of the decision
 }
 
-// Result is the answer to one Op. Attributes are those after the operation.
+// Result is the reply to one Op. Attributes are those after the operation.
 type Result struct {
 	// Attr is the inode that was created, linked, unlinked, moved, changed, written or cloned into.
 	// An inode that no longer exists has Nlink 0.
@@ -57,5 +57,5 @@ type TxStatus struct {
 	Ops    []string
 	Blobs  []BlobInfo
 	Staged []NodeID // nodes on which blobs of the transaction are still staged
-	Time   Time     // when the answering node learned of the transaction
+	Time   Time     // when the responding node learned of the transaction
 }

@@ -66,11 +66,11 @@ type WatchRequest struct {
 	After Position
 }
 
-// Changes is one answer of a ChangeStream. An answer without changes reports progress only.
+// Changes is one reply of a ChangeStream. A reply without changes reports progress only.
 type Changes struct {
 	Watched Ino // the inode that is watched
 	// List contains all changes after From, up to and including Upto, that the watcher may see. The
-	// next answer begins at Upto, unless changes are lost in between.
+	// next reply begins at Upto, unless changes are lost in between.
 	From, Upto Position
 	List       []Change // in the order of the log
 	// Missing says that changes before List were lost, because the watcher was too slow or the node

@@ -1,5 +1,7 @@
 package fs
 
+import "encoding/binary"
+
 // Extended attributes that contain POSIX ACLs (acl(5)), in the format of Linux. The state machine
 // validates them, keeps the permission bits of the mode equal to the access ACL, and lets new
 // inodes inherit the default ACL of their directory.
@@ -15,24 +17,39 @@ func IsACL(name string) bool { return name == XattrACLAccess || name == XattrACL
 // capabilities(7).
 const CapabilityXattr = "security.capability"
 
-// Changed returns the file whose data op changes, and 0 for an operation that changes no data. Such
-// a change removes the file's capabilities, whoever makes it.
-//
-// chown(2) removes them, too, but there the kernel sends the removal itself, before the chown. The
-// state machine must not do it as well: when overlayfs copies a program and sets the owner of the
-// copy, the copy keeps its capabilities.
-func Changed(op Op) Ino {
-	switch o := op.(type) {
-	case *Write:
-		return o.Ino
-	case *Allocate:
-		return o.Ino
-	case *Clone:
-		return o.Dst
-	case *Setattr:
-		if o.Set&SetSize != 0 {
-			return o.Ino
-		}
+// InodeFlags are the flags of files and directories that chattr(1) sets, with the values of
+// ioctl_iflags(2). The state machine enforces the first two, so they hold for every client.
+type InodeFlags uint32
+
+const (
+	// Immutable forbids every change: of data, attributes, extended attributes, names, and entries.
+	Immutable InodeFlags = 0x10
+	// AppendOnly allows a file only to grow, and a directory only to get entries. Attributes other
+	// than times do not change.
+	AppendOnly InodeFlags = 0x20
+	// NoAtime means that reads do not change the atime.
+	NoAtime InodeFlags = 0x80
+
+	// InodeFlagsAll has all flags that can be set.
+	InodeFlagsAll = Immutable | AppendOnly | NoAtime
+)
+
+// XattrInodeFlags is the extended attribute that contains the flags of an inode, if it has any. It is
+// not listed, and only a Setxattr with XattrSetFlags can change it.
+const XattrInodeFlags = "system.dfs_flags"
+
+// Encode returns the value of XattrInodeFlags.
+func (f InodeFlags) Encode() []byte { return binary.LittleEndian.AppendUint32(nil, uint32(f)) }
+
+// DecodeInodeFlags is the inverse of Encode. If the value is malformed or has unknown flags, it
+// returns no flags, and false.
+func DecodeInodeFlags(value []byte) (InodeFlags, bool) {
+	if len(value) != 4 {
+		return 0, false
 	}
-	return 0
+	f := InodeFlags(binary.LittleEndian.Uint32(value))
+	if f&^InodeFlagsAll != 0 {
+		return 0, false
+	}
+	return f, true
 }

@@ -2,39 +2,9 @@ package changes
 
 import "dfs/fs"
 
-// changedInodes returns the inodes whose paths have to be known before an operation: those that it
-// changes, and the directories in which it changes names. Inodes that it refers to by name are
-// known from its result.
-func changedInodes(op fs.Op) []fs.Ino {
-	switch o := op.(type) {
-	case *fs.Create:
-		return []fs.Ino{o.Parent}
-	case *fs.Link:
-		return []fs.Ino{o.Ino, o.Parent}
-	case *fs.Unlink:
-		return []fs.Ino{o.Parent}
-	case *fs.Rmdir:
-		return []fs.Ino{o.Parent}
-	case *fs.Rename:
-		return []fs.Ino{o.Parent, o.NewParent}
-	case *fs.Setattr:
-		return []fs.Ino{o.Ino}
-	case *fs.Write:
-		return []fs.Ino{o.Ino}
-	case *fs.Allocate:
-		return []fs.Ino{o.Ino}
-	case *fs.Clone:
-		return []fs.Ino{o.Dst}
-	case *fs.Setxattr:
-		return []fs.Ino{o.Ino}
-	case *fs.Removexattr:
-		return []fs.Ino{o.Ino}
-	}
-	return nil
-}
-
 // emitOp emits the changes that one operation made.
 func (s *Step) emitOp(op fs.Op, r *fs.Result, written map[fs.Ino]bool) {
+	// partial: the default clause reports any other operation by its effects
 	switch o := op.(type) {
 	case *fs.Create:
 		s.emitCreated(createKind(o.Type), r, dirEntry{o.Parent, o.Name}, o.Time)
@@ -48,16 +18,16 @@ func (s *Step) emitOp(op fs.Op, r *fs.Result, written map[fs.Ino]bool) {
 		s.emitRenamed(o, r)
 	case *fs.Setattr:
 		s.emitSetattr(o, r)
-	case *fs.Write:
-		s.emitWrite(o.Time, r, written)
-	case *fs.Allocate:
-		s.emitWrite(o.Time, r, written)
-	case *fs.Clone:
-		s.emitWrite(o.Time, r, written)
 	case *fs.Setxattr:
 		s.emitInode(fs.Change{Kind: fs.ChangeXattr, Time: o.Time, Xattr: o.Name}, r)
 	case *fs.Removexattr:
 		s.emitInode(fs.Change{Kind: fs.ChangeXattr, Time: o.Time, Xattr: o.Name}, r)
+	default:
+		if e := op.Effects(); e.Data != 0 {
+			s.emitWrite(e.Time, r, written)
+		} else if len(e.Changes) > 0 {
+			s.emitInode(fs.Change{Kind: fs.ChangeAttr, Time: e.Time}, r)
+		}
 	}
 	s.versions[r.Attr.Ino] = r.Attr.Version
 	s.versions[r.Replaced.Ino] = r.Replaced.Version

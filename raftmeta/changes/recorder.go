@@ -72,7 +72,7 @@ func (e *Entry) Before(v state.View, tx *fs.Tx) (*Step, error) {
 	s := &Step{e: e, tx: tx, entries: entries{}, mount: session.Mount, versions: map[fs.Ino]uint64{}}
 	e.t.names.scansLeft = scanMax
 	for _, op := range tx.Ops {
-		for _, ino := range changedInodes(op) {
+		for _, ino := range op.Effects().Changes { // inodes that it finds by name are known from its result
 			if err := s.entries.load(v, e.t.names, ino); err != nil {
 				return nil, err
 			}

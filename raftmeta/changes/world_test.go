@@ -28,14 +28,14 @@ func newWorld(t *testing.T) *world {
 }
 
 // apply applies one log entry.
-func (w *world) apply(cmds ...command.Command) []state.Answer {
+func (w *world) apply(cmds ...command.Command) []state.Reply {
 	w.t.Helper()
 	w.index++
 	var entries []*Entry
 	if w.recorder.Watching() {
 		entries = append(entries, w.recorder.Entry(w.index))
 	}
-	var answers []state.Answer
+	var replies []state.Reply
 	for _, cmd := range cmds {
 		var step *Step
 		if tx, ok := cmd.(*command.Tx); ok && entries != nil {
@@ -44,17 +44,17 @@ func (w *world) apply(cmds ...command.Command) []state.Answer {
 				w.t.Fatal(err)
 			}
 		}
-		answer, err := state.Apply(w.kv, w.index, cmd)
+		reply, err := state.Apply(w.kv, w.index, cmd)
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		step.After(answer.Tx)
-		answers = append(answers, answer)
+		step.After(reply.Tx)
+		replies = append(replies, reply)
 	}
 	if entries != nil {
 		w.feed.Publish(entries, w.index)
 	}
-	return answers
+	return replies
 }
 
 // opened returns a world with a cluster that has one session, number 1.

@@ -3,6 +3,8 @@ package command
 import (
 	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/wire"
@@ -21,7 +23,7 @@ type Batch [][]byte
 // Encode encodes one command.
 func Encode(cmd Command) []byte {
 	c := wire.Encoder(make([]byte, 0, sizeOf(cmd)))
-	k := cmd.kind()
+	k := kind(kindIn(commandTypes, cmd))
 	wire.Uint(c, &k)
 	wireCommand(c, cmd)
 	return c.Bytes()
@@ -112,84 +114,23 @@ func DecodeResult(data []byte) (*fs.TxResult, error) {
 	return r, nil
 }
 
-func newCommand(k kind) Command {
-	switch k {
-	case kindTx:
-		return &Tx{}
-	case kindInit:
-		return &Init{}
-	case kindOpenSession:
-		return &OpenSession{}
-	case kindEndSession:
-		return &EndSession{}
-	case kindAllocInos:
-		return &AllocInos{}
-	case kindAbort:
-		return &Abort{}
-	case kindReap:
-		return &Reap{}
-	case kindDeleteBlobs:
-		return &DeleteBlobs{}
-	case kindSetReplicas:
-		return &SetReplicas{}
-	case kindPutNode:
-		return &PutNode{}
-	case kindRemoveNode:
-		return &RemoveNode{}
-	case kindPutToken:
-		return &PutToken{}
-	case kindRedeemToken:
-		return &RedeemToken{}
-	case kindRevokeToken:
-		return &RevokeToken{}
-	case kindEnableQuotas:
-		return &EnableQuotas{}
-	case kindSetQuota:
-		return &SetQuota{}
-	case kindQuotaScan:
-		return &QuotaScan{}
-	case kindRaiseLevel:
-		return &RaiseLevel{}
-	case kindDrainNode:
-		return &DrainNode{}
-	case kindForgetReplicas:
-		return &ForgetReplicas{}
-	case kindSkipIDs:
-		return &SkipIDs{}
-	case kindCreateSnapshot:
-		return &CreateSnapshot{}
-	case kindMakeSnapshot:
-		return &MakeSnapshot{}
-	case kindExpireSnapshot:
-		return &ExpireSnapshot{}
-	case kindRemoveSnapshot:
-		return &RemoveSnapshot{}
-	case kindForgetHistory:
-		return &ForgetHistory{}
-	case kindScheduleSnapshots:
-		return &ScheduleSnapshots{}
-	case kindPutAccount:
-		return &PutAccount{}
-	case kindResetAccount:
-		return &ResetAccount{}
-	case kindRemoveAccount:
-		return &RemoveAccount{}
-	case kindRemoveAccountAt:
-		return &RemoveAccountAt{}
-	case kindRevokeCertificate:
-		return &RevokeCertificate{}
-	case kindRestoreCertificate:
-		return &RestoreCertificate{}
-	case kindMakeStripe:
-		return &MakeStripe{}
-	case kindDissolveStripe:
-		return &DissolveStripe{}
-	case kindSetPolicy:
-		return &SetPolicy{}
-	case kindSetBlobPolicies:
-		return &SetBlobPolicies{}
+func newCommand(k kind) Command { return newOfKind[Command](commandTypes, int(k)) }
+
+// newOfKind returns a pointer to a new value of a kind, and nil for an unknown kind.
+func newOfKind[T any](types []reflect.Type, k int) (p T) {
+	if k == 0 || k >= len(types) {
+		return p
 	}
-	return nil
+	return reflect.New(types[k]).Interface().(T)
+}
+
+// kindIn is the inverse of newOfKind.
+func kindIn(types []reflect.Type, p any) int {
+	k := slices.Index(types, reflect.TypeOf(p).Elem())
+	if k < 0 {
+		panic(fmt.Sprintf("command: no kind for %T", p))
+	}
+	return k
 }
 
 func wireCommand(c *wire.Coder, cmd Command) {

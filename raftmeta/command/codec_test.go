@@ -56,7 +56,7 @@ func TestSamples_HaveAValueInEveryField(t *testing.T) {
 		if cmd == nil {
 			break
 		}
-		if !seen[reflect.TypeOf(cmd)] || cmd.kind() != k {
+		if !seen[reflect.TypeOf(cmd)] || kind(kindIn(commandTypes, cmd)) != k {
 			t.Errorf("%T has no sample or another kind", cmd)
 		}
 	}
@@ -173,8 +173,8 @@ func TestDecode_NewerCommandsAreUnknown(t *testing.T) {
 		"operation": Encode(&Tx{fs.Tx{Ops: []fs.Op{&fs.Remap{}}}}),
 	} {
 		if name == "operation" {
-			at := bytes.IndexByte(data, byte(opRemap))
-			data[at] = byte(opRemap) + 1
+			at := bytes.IndexByte(data, byte(opKind(len(ops()))))
+			data[at] = byte(opKind(len(ops()))) + 1
 		}
 		if cmd, err := Decode(data); !errors.Is(err, ErrUnknown) {
 			t.Errorf("%s: %+v, %v", name, cmd, err)

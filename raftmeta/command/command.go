@@ -9,10 +9,14 @@
 // differ from the other nodes'.
 package command
 
-import "dfs/fs"
+import (
+	"reflect"
+
+	"dfs/fs"
+)
 
 // Command is one entry of a batch.
-type Command interface{ kind() kind }
+type Command interface{ isCommand() }
 
 // Tx is a transaction of a mount. It is applied only if its session is alive and has the same
 // epoch.
@@ -31,7 +35,7 @@ type Init struct {
 	Founders []fs.NodeInfo
 }
 
-// OpenSession registers a mount. The answer is an fs.Session, whose epoch is the index of this
+// OpenSession registers a mount. The reply is an fs.Session, whose epoch is the index of this
 // entry. The leader has already restricted Mount.Subtree and Mount.ReadOnly to what the owner's
 // certificate allows.
 type OpenSession struct {
@@ -54,7 +58,7 @@ type AllocInos struct {
 	N       int
 }
 
-// Abort aborts a transaction if it is undecided. The answer is the transaction's result.
+// Abort aborts a transaction if it is undecided. The reply is the transaction's result.
 type Abort struct {
 	Tx    fs.TxID
 	Epoch fs.Epoch
@@ -241,88 +245,82 @@ type RaiseLevel struct{ Level uint64 }
 
 type kind uint8
 
-// Kinds are stored on disk, so their numbers must not change.
-const (
-	kindTx kind = iota + 1
-	kindInit
-	kindOpenSession
-	kindEndSession
-	kindAllocInos
-	kindAbort
-	kindReap
-	kindDeleteBlobs
-	kindSetReplicas
-	kindPutNode
-	kindRemoveNode
-	kindPutToken
-	kindRedeemToken
-	kindRevokeToken
-	kindEnableQuotas
-	kindSetQuota
-	kindQuotaScan
-	kindRaiseLevel
-	kindDrainNode
-	kindForgetReplicas
-	kindSkipIDs
-	kindCreateSnapshot
-	kindRemoveSnapshot
-	kindForgetHistory
-	kindScheduleSnapshots
-	kindPutAccount
-	kindResetAccount
-	kindRemoveAccount
-	kindRevokeCertificate
-	kindRestoreCertificate
-	kindMakeStripe
-	kindDissolveStripe
-	kindSetPolicy
-	kindSetBlobPolicies
-	kindMakeSnapshot
-	kindExpireSnapshot
-	kindRemoveAccountAt
-)
+// commandTypes has the type of each kind of command. Kinds are stored on disk, so their numbers must
+// not change.
+var commandTypes = []reflect.Type{
+	1:  reflect.TypeFor[Tx](),
+	2:  reflect.TypeFor[Init](),
+	3:  reflect.TypeFor[OpenSession](),
+	4:  reflect.TypeFor[EndSession](),
+	5:  reflect.TypeFor[AllocInos](),
+	6:  reflect.TypeFor[Abort](),
+	7:  reflect.TypeFor[Reap](),
+	8:  reflect.TypeFor[DeleteBlobs](),
+	9:  reflect.TypeFor[SetReplicas](),
+	10: reflect.TypeFor[PutNode](),
+	11: reflect.TypeFor[RemoveNode](),
+	12: reflect.TypeFor[PutToken](),
+	13: reflect.TypeFor[RedeemToken](),
+	14: reflect.TypeFor[RevokeToken](),
+	15: reflect.TypeFor[EnableQuotas](),
+	16: reflect.TypeFor[SetQuota](),
+	17: reflect.TypeFor[QuotaScan](),
+	18: reflect.TypeFor[RaiseLevel](),
+	19: reflect.TypeFor[DrainNode](),
+	20: reflect.TypeFor[ForgetReplicas](),
+	21: reflect.TypeFor[SkipIDs](),
+	22: reflect.TypeFor[CreateSnapshot](),
+	23: reflect.TypeFor[RemoveSnapshot](),
+	24: reflect.TypeFor[ForgetHistory](),
+	25: reflect.TypeFor[ScheduleSnapshots](),
+	26: reflect.TypeFor[PutAccount](),
+	27: reflect.TypeFor[ResetAccount](),
+	28: reflect.TypeFor[RemoveAccount](),
+	29: reflect.TypeFor[RevokeCertificate](),
+	30: reflect.TypeFor[RestoreCertificate](),
+	31: reflect.TypeFor[MakeStripe](),
+	32: reflect.TypeFor[DissolveStripe](),
+	33: reflect.TypeFor[SetPolicy](),
+	34: reflect.TypeFor[SetBlobPolicies](),
+	35: reflect.TypeFor[MakeSnapshot](),
+	36: reflect.TypeFor[ExpireSnapshot](),
+	37: reflect.TypeFor[RemoveAccountAt](),
+}
 
-func (*MakeStripe) kind() kind     { return kindMakeStripe }
-func (*DissolveStripe) kind() kind { return kindDissolveStripe }
-
-func (*RevokeCertificate) kind() kind  { return kindRevokeCertificate }
-func (*RestoreCertificate) kind() kind { return kindRestoreCertificate }
-
-func (*PutAccount) kind() kind    { return kindPutAccount }
-func (*ResetAccount) kind() kind  { return kindResetAccount }
-func (*RemoveAccount) kind() kind { return kindRemoveAccount }
-
-func (*RemoveAccountAt) kind() kind { return kindRemoveAccountAt }
-
-func (*ScheduleSnapshots) kind() kind { return kindScheduleSnapshots }
-
-func (*MakeSnapshot) kind() kind   { return kindMakeSnapshot }
-func (*ExpireSnapshot) kind() kind { return kindExpireSnapshot }
-func (*CreateSnapshot) kind() kind { return kindCreateSnapshot }
-func (*RemoveSnapshot) kind() kind { return kindRemoveSnapshot }
-func (*ForgetHistory) kind() kind  { return kindForgetHistory }
-
-func (*SkipIDs) kind() kind        { return kindSkipIDs }
-func (*ForgetReplicas) kind() kind { return kindForgetReplicas }
-func (*Tx) kind() kind             { return kindTx }
-func (*Init) kind() kind           { return kindInit }
-func (*OpenSession) kind() kind    { return kindOpenSession }
-func (*EndSession) kind() kind     { return kindEndSession }
-func (*AllocInos) kind() kind      { return kindAllocInos }
-func (*Abort) kind() kind          { return kindAbort }
-func (*Reap) kind() kind           { return kindReap }
-func (*DeleteBlobs) kind() kind    { return kindDeleteBlobs }
-func (*SetReplicas) kind() kind    { return kindSetReplicas }
-func (*PutNode) kind() kind        { return kindPutNode }
-func (*RemoveNode) kind() kind     { return kindRemoveNode }
-func (*PutToken) kind() kind       { return kindPutToken }
-func (*RedeemToken) kind() kind    { return kindRedeemToken }
-func (*RevokeToken) kind() kind    { return kindRevokeToken }
-
-func (*EnableQuotas) kind() kind    { return kindEnableQuotas }
-func (*SetQuota) kind() kind        { return kindSetQuota }
-func (*QuotaScan) kind() kind       { return kindQuotaScan }
-func (*RaiseLevel) kind() kind      { return kindRaiseLevel }
-func (*DrainNode) kind() kind       { return kindDrainNode }
-func (*SetPolicy) kind() kind       { return kindSetPolicy }
-func (*SetBlobPolicies) kind() kind { return kindSetBlobPolicies }
+func (*Tx) isCommand()                 {}
+func (*Init) isCommand()               {}
+func (*OpenSession) isCommand()        {}
+func (*EndSession) isCommand()         {}
+func (*AllocInos) isCommand()          {}
+func (*Abort) isCommand()              {}
+func (*Reap) isCommand()               {}
+func (*DeleteBlobs) isCommand()        {}
+func (*SetReplicas) isCommand()        {}
+func (*PutNode) isCommand()            {}
+func (*RemoveNode) isCommand()         {}
+func (*PutToken) isCommand()           {}
+func (*RedeemToken) isCommand()        {}
+func (*RevokeToken) isCommand()        {}
+func (*EnableQuotas) isCommand()       {}
+func (*SetQuota) isCommand()           {}
+func (*QuotaScan) isCommand()          {}
+func (*RaiseLevel) isCommand()         {}
+func (*DrainNode) isCommand()          {}
+func (*ForgetReplicas) isCommand()     {}
+func (*SkipIDs) isCommand()            {}
+func (*CreateSnapshot) isCommand()     {}
+func (*RemoveSnapshot) isCommand()     {}
+func (*ForgetHistory) isCommand()      {}
+func (*ScheduleSnapshots) isCommand()  {}
+func (*PutAccount) isCommand()         {}
+func (*ResetAccount) isCommand()       {}
+func (*RemoveAccount) isCommand()      {}
+func (*RevokeCertificate) isCommand()  {}
+func (*RestoreCertificate) isCommand() {}
+func (*MakeStripe) isCommand()         {}
+func (*DissolveStripe) isCommand()     {}
+func (*SetPolicy) isCommand()          {}
+func (*SetBlobPolicies) isCommand()    {}
+func (*MakeSnapshot) isCommand()       {}
+func (*ExpireSnapshot) isCommand()     {}
+func (*RemoveAccountAt) isCommand()    {}

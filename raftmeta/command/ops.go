@@ -2,6 +2,8 @@ package command
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/wire"
@@ -9,91 +11,31 @@ import (
 
 type opKind uint8
 
-// Kinds are stored on disk, so their numbers must not change.
-const (
-	opCreate opKind = iota + 1
-	opLink
-	opUnlink
-	opRmdir
-	opRename
-	opSetattr
-	opWrite
-	opAllocate
-	opClone
-	opSetxattr
-	opRemovexattr
-	opCheck
-	opAccess
-	opRemap
-)
-
-func kindOf(op fs.Op) opKind {
-	switch op.(type) {
-	case *fs.Create:
-		return opCreate
-	case *fs.Link:
-		return opLink
-	case *fs.Unlink:
-		return opUnlink
-	case *fs.Rmdir:
-		return opRmdir
-	case *fs.Rename:
-		return opRename
-	case *fs.Setattr:
-		return opSetattr
-	case *fs.Write:
-		return opWrite
-	case *fs.Allocate:
-		return opAllocate
-	case *fs.Clone:
-		return opClone
-	case *fs.Setxattr:
-		return opSetxattr
-	case *fs.Removexattr:
-		return opRemovexattr
-	case *fs.Check:
-		return opCheck
-	case *fs.Access:
-		return opAccess
-	case *fs.Remap:
-		return opRemap
-	}
-	panic(fmt.Sprintf("command: no kind for %T", op))
+// opTypes has the type of each kind of operation. Kinds are stored on disk, so their numbers must
+// not change.
+var opTypes = []reflect.Type{
+	1:  reflect.TypeFor[fs.Create](),
+	2:  reflect.TypeFor[fs.Link](),
+	3:  reflect.TypeFor[fs.Unlink](),
+	4:  reflect.TypeFor[fs.Rmdir](),
+	5:  reflect.TypeFor[fs.Rename](),
+	6:  reflect.TypeFor[fs.Setattr](),
+	7:  reflect.TypeFor[fs.Write](),
+	8:  reflect.TypeFor[fs.Allocate](),
+	9:  reflect.TypeFor[fs.Clone](),
+	10: reflect.TypeFor[fs.Setxattr](),
+	11: reflect.TypeFor[fs.Removexattr](),
+	12: reflect.TypeFor[fs.Check](),
+	13: reflect.TypeFor[fs.UpdateAtime](),
+	14: reflect.TypeFor[fs.Remap](),
 }
 
-func newOp(k opKind) fs.Op {
-	switch k {
-	case opCreate:
-		return &fs.Create{}
-	case opLink:
-		return &fs.Link{}
-	case opUnlink:
-		return &fs.Unlink{}
-	case opRmdir:
-		return &fs.Rmdir{}
-	case opRename:
-		return &fs.Rename{}
-	case opSetattr:
-		return &fs.Setattr{}
-	case opWrite:
-		return &fs.Write{}
-	case opAllocate:
-		return &fs.Allocate{}
-	case opClone:
-		return &fs.Clone{}
-	case opSetxattr:
-		return &fs.Setxattr{}
-	case opRemovexattr:
-		return &fs.Removexattr{}
-	case opCheck:
-		return &fs.Check{}
-	case opAccess:
-		return &fs.Access{}
-	case opRemap:
-		return &fs.Remap{}
-	}
-	return nil
-}
+// OpTypes returns the struct types of all operations, for tests that must cover each of them.
+func OpTypes() []reflect.Type { return slices.Clone(opTypes[1:]) }
+
+func kindOf(op fs.Op) opKind { return opKind(kindIn(opTypes, op)) }
+
+func newOp(k opKind) fs.Op { return newOfKind[fs.Op](opTypes, int(k)) }
 
 func wireOp(c *wire.Coder, p *fs.Op) {
 	var k opKind
@@ -182,7 +124,7 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 	case *fs.Check:
 		wire.Uint(c, &o.Ino)
 		c.Uint64(&o.Version)
-	case *fs.Access:
+	case *fs.UpdateAtime:
 		wire.Uint(c, &o.Ino)
 		wire.Int(c, &o.Seen)
 		wire.Int(c, &o.Time)

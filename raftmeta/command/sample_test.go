@@ -22,7 +22,7 @@ func ops() []fs.Op {
 		&fs.Setxattr{Ino: 1, Name: "a", Value: []byte("v"), Flags: fs.XattrReplace, Time: 2, KillSetgid: true},
 		&fs.Removexattr{Ino: 1, Name: "a", Time: 2},
 		&fs.Check{Ino: 1, Version: 2},
-		&fs.Access{Ino: 1, Seen: 2, Time: 3},
+		&fs.UpdateAtime{Ino: 1, Seen: 2, Time: 3},
 		&fs.Remap{Ino: 1, Blob: fs.BlobID{Session: 2, Counter: 3}, BlobOff: 4, From: []fs.Extent{
 			{Off: 1, Len: 2, Blob: fs.BlobID{Session: 3, Counter: 4}, BlobOff: 5}, {Off: 6, Len: 2, Data: []byte("xy")}}},
 	}

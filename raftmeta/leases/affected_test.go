@@ -18,16 +18,20 @@ import (
 )
 
 // all is everything that a transaction may change.
-func all(tx *fs.Tx, stray bool, now Resolver) (map[fs.Ino]bool, error) {
-	t := touch(tx, stray)
+func all(tx *fs.Tx, mapped bool, now Resolver) (map[fs.Ino]bool, error) {
+	t := touch(tx, mapped)
 	found, err := resolve(tx, now)
 	set := maps.Clone(t.changes)
 	maps.Copy(set, found)
-	maps.Copy(set, t.born)
+	maps.Copy(set, t.created)
 	return set, err
 }
 
 func TestTouch_ListsWhatEachOperationChanges(t *testing.T) {
+	type name struct {
+		dir  fs.Ino
+		name string
+	}
 	dirs := map[name]fs.Ino{{1, "a"}: 10, {1, "b"}: 11, {1, "c"}: 10, {2, "x"}: 20}
 	for _, x := range []struct {
 		ops  []fs.Op
@@ -46,7 +50,7 @@ func TestTouch_ListsWhatEachOperationChanges(t *testing.T) {
 		{[]fs.Op{&fs.Clone{Src: 11, Dst: 10}}, []fs.Ino{10}},
 		{[]fs.Op{&fs.Setattr{Ino: 10}, &fs.Allocate{Ino: 11}, &fs.Setxattr{Ino: 20}, &fs.Removexattr{Ino: 21}}, []fs.Ino{10, 11, 20, 21}},
 		{[]fs.Op{&fs.Check{Ino: 10}}, nil},
-		{[]fs.Op{&fs.Access{Ino: 10}}, nil},
+		{[]fs.Op{&fs.UpdateAtime{Ino: 10}}, nil},
 		// What went before counts.
 		{[]fs.Op{&fs.Create{Parent: 1, Name: "n", Ino: 30}, &fs.Unlink{Parent: 1, Name: "n"}}, []fs.Ino{1, 30}},
 		{[]fs.Op{&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "n"}, &fs.Rename{Parent: 1, Name: "n", NewParent: 2, NewName: "x"}},
@@ -63,16 +67,16 @@ func TestTouch_ListsWhatEachOperationChanges(t *testing.T) {
 }
 
 func TestTouch_ListsWhatIsOnlyRead(t *testing.T) {
-	got := touch(&fs.Tx{Ops: []fs.Op{&fs.Clone{Src: 1, Dst: 2}, &fs.Check{Ino: 3}, &fs.Create{Near: 4, Ino: 9}, &fs.Access{Ino: 5}}}, false).looks
+	got := touch(&fs.Tx{Ops: []fs.Op{&fs.Clone{Src: 1, Dst: 2}, &fs.Check{Ino: 3}, &fs.Create{Near: 4, Ino: 9}, &fs.UpdateAtime{Ino: 5}}}, false).looks
 	if want := map[fs.Ino]bool{1: true, 3: true, 4: true}; !maps.Equal(got, want) {
 		t.Errorf("reads %v, want %v", got, want)
 	}
 }
 
-func TestTouch_AStrayIsOneOnlyIfNothingElseIsDoneToTheInode(t *testing.T) {
+func TestTouch_OnlyMappedPagesCountIfNothingElseIsDoneToTheInode(t *testing.T) {
 	got := touch(&fs.Tx{Ops: []fs.Op{&fs.Write{Ino: 1}, &fs.Write{Ino: 2}, &fs.Setattr{Ino: 2}, &fs.Setattr{Ino: 3}, &fs.Write{Ino: 3}}}, true).changes
 	if want := map[fs.Ino]bool{1: true, 2: false, 3: false}; !maps.Equal(got, want) {
-		t.Errorf("strays %v, want %v", got, want)
+		t.Errorf("mapped pages %v, want %v", got, want)
 	}
 }
 
@@ -98,6 +102,7 @@ func follow(t rapid.TB, g *statetest.Generator, steps int) (changes int) {
 	for index := range uint64(steps) {
 		cmd := g.Next()
 		may := func(ino fs.Ino) bool { return false }
+		// partial: the other commands must change no inode
 		switch m := cmd.(type) {
 		case *command.Init:
 			may = func(ino fs.Ino) bool { return true }
@@ -116,12 +121,12 @@ func follow(t rapid.TB, g *statetest.Generator, steps int) (changes int) {
 			}
 			may = func(ino fs.Ino) bool { _, ok := set[ino]; return ok }
 		}
-		answer, err := state.Apply(kv, index+1, cmd)
+		reply, err := state.Apply(kv, index+1, cmd)
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.Observe(cmd, answer)
-		end = max(end, answer.Inos.From+fs.Ino(answer.Inos.N))
+		g.Observe(cmd, reply)
+		end = max(end, reply.Inos.From+fs.Ino(reply.Inos.N))
 		after := inodes(t, state.NewView(kv), end)
 		for ino := range union(before, after) {
 			if reflect.DeepEqual(before[ino], after[ino]) {

@@ -27,10 +27,9 @@ func WithoutCapabilities(tx *fs.Tx, changed []fs.Ino, now View) (*fs.Tx, error) 
 	}
 	var removals []fs.Op
 	for _, op := range tx.Ops {
-		if o, ok := op.(*fs.Create); ok {
-			delete(left, o.Ino) // it has none
-		}
-		ino := fs.Changed(op)
+		e := op.Effects()
+		delete(left, e.Creates) // a new file has no capabilities
+		ino := e.Data
 		if !left[ino] {
 			continue
 		}
@@ -62,23 +61,8 @@ func capable(now View, ino fs.Ino) (bool, error) {
 // lastChange is the ctime that tx leaves a file with, which the removal must not set back.
 func lastChange(tx *fs.Tx, ino fs.Ino) (last fs.Time) {
 	for _, op := range tx.Ops {
-		switch o := op.(type) {
-		case *fs.Write:
-			if o.Ino == ino {
-				last = o.Time
-			}
-		case *fs.Allocate:
-			if o.Ino == ino {
-				last = o.Time
-			}
-		case *fs.Clone:
-			if o.Dst == ino {
-				last = o.Time
-			}
-		case *fs.Setattr:
-			if o.Ino == ino {
-				last = o.Time
-			}
+		if e := op.Effects(); e.Time != 0 && slices.Contains(e.Changes, ino) {
+			last = e.Time
 		}
 	}
 	return last

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Clock is the leader's clock for everything that mounts must answer in time. It stands still while
+// Clock is the leader's clock for everything that mounts must acknowledge in time. It stands still while
 // the leader does not run: after SIGSTOP, in a suspended virtual machine, or during a long stall.
 // In that time the leader hears nobody, so it must not count it as silence of the mounts.
 //

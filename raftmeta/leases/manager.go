@@ -24,22 +24,22 @@ type Manager struct {
 	table    *lease.Table
 	sessions map[fs.SessionID]*session // the live ones; empty once done is closed
 	waiters  map[*lease.Request]chan struct{}
-	names    map[name]*nameLock
+	names    map[fs.Name]*nameLock
 	fresh    fresh
 }
 
 // session is a live session.
 type session struct {
 	push  func([]fs.Revocation) // puts recalls on its newest stream; nil: it has none
-	limit time.Duration         // how long it may take to answer a recall
-	asked map[fs.Ino]asked      // its recalls that are not answered
+	limit time.Duration         // how long it may take to acknowledge a recall
+	asked map[fs.Ino]asked      // its recalls that are not acknowledged
 }
 
 // New begins a term. The live sessions may hold leases from earlier terms, until they have told
 // them (Attach, Told) or have ended (Drop).
 func New(term uint64, clock *Clock, live []fs.SessionID) *Manager {
 	m := &Manager{term: term, clock: clock, done: make(chan struct{}), table: lease.NewTable(live), sessions: map[fs.SessionID]*session{},
-		waiters: map[*lease.Request]chan struct{}{}, names: map[name]*nameLock{}, fresh: newFresh()}
+		waiters: map[*lease.Request]chan struct{}{}, names: map[fs.Name]*nameLock{}, fresh: newFresh()}
 	for _, s := range live {
 		m.Open(s)
 	}
@@ -57,10 +57,10 @@ func (m *Manager) Open(s fs.SessionID) {
 }
 
 // Attach gives a session a stream. push queues recalls on it; it must not block, and may drop them
-// if the stream has ended. limit is how long the session may take to answer one. All recalls that
-// the session has not answered are sent again.
+// if the stream has ended. limit is how long the session may take to acknowledge one. All recalls that
+// the session has not acknowledged are sent again.
 //
-// ErrFenced: there is no such session. ErrUnavailable: the session has neither answered a recall
+// ErrFenced: there is no such session. ErrUnavailable: the session has neither acknowledged a recall
 // nor made progress (Extend) for longer than limit, and should end.
 func (m *Manager) Attach(s fs.SessionID, limit time.Duration, push func([]fs.Revocation)) error {
 	return m.do(func() error {
@@ -106,7 +106,7 @@ func (m *Manager) Told(s fs.SessionID, held []fs.Lease) error {
 func (m *Manager) Ack(s fs.SessionID, acks []fs.LeaseRelease) {
 	_ = inSteps(m, s, acks, func(a fs.LeaseRelease) error { // an error: it has ended, and holds nothing any more
 		m.table.Ack(s, a)
-		m.answered(s, m.sessions[s], a.Ino)
+		m.acknowledged(s, m.sessions[s], a.Ino)
 		return nil
 	})
 }
@@ -178,7 +178,7 @@ func (m *Manager) Close(err error) {
 	}
 }
 
-// Counts returns the number of a session's leases, the number of its unanswered recalls, and the
+// Counts returns the number of a session's leases, the number of its unacknowledged recalls, and the
 // age of the oldest of these.
 func (m *Manager) Counts(s fs.SessionID) (leases, recalls int, oldest time.Duration) {
 	m.mu.Lock()

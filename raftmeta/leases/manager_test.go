@@ -14,10 +14,10 @@ import (
 	"dfs/fs"
 )
 
-// limit is how long the sessions may take to answer a recall.
+// limit is how long the sessions may take to acknowledge a recall.
 const limit = 10 * time.Second
 
-// office is a desk with two sessions, 1 and 2, whose mounts answer when the test says so.
+// office is a desk with two sessions, 1 and 2, whose mounts reply when the test says so.
 type office struct {
 	*Manager
 	t     *testing.T
@@ -77,7 +77,7 @@ func (o *office) hold(s fs.SessionID, mode fs.LeaseMode, ino fs.Ino) fs.Lease {
 	return list[0]
 }
 
-// giveBack answers a recall, or comes unasked.
+// giveBack acknowledges a recall, or comes unasked.
 func (o *office) giveBack(s fs.SessionID, l fs.Lease, keep fs.LeaseMode) {
 	o.Ack(s, []fs.LeaseRelease{{Ino: l.Ino, Seq: l.Seq, Mode: keep}})
 }
@@ -267,11 +267,11 @@ func TestBorn_AreKeptIfMadeAndOnlyThen(t *testing.T) {
 				t.Fatalf("it waits, or %v", w.err)
 			}
 			if b := w.work.Born(); len(b) != 1 || b[0].Ino != 9 || b[0].Mode != fs.LeaseExclusive {
-				t.Errorf("born: %v", b)
+				t.Errorf("created: %v", b)
 			}
 			r := o.read(t.Context(), 2, fs.LeaseNone, 9)
 			if !r.waits() {
-				t.Error("a read of what is born does not wait")
+				t.Error("a read of what is created does not wait")
 			}
 			w.work.End(done)
 			if r.waits() != done {

@@ -9,14 +9,8 @@ import (
 	"dfs/fs"
 )
 
-// name is a place in a directory.
-type name struct {
-	dir  fs.Ino
-	name string
-}
-
-func compareNames(a, b name) int {
-	return cmp.Or(cmp.Compare(a.dir, b.dir), cmp.Compare(a.name, b.name))
+func compareNames(a, b fs.Name) int {
+	return cmp.Or(cmp.Compare(a.Dir, b.Dir), cmp.Compare(a.Name, b.Name))
 }
 
 // nameLock is held by the transaction that may change what a name means.
@@ -26,7 +20,7 @@ type nameLock struct {
 }
 
 // lockNames locks names in a fixed order, so that there are no deadlocks.
-func (m *Manager) lockNames(ctx context.Context, names []name) error {
+func (m *Manager) lockNames(ctx context.Context, names []fs.Name) error {
 	for k, n := range names {
 		if err := m.lockName(ctx, n); err != nil {
 			m.unlockNames(names[:k])
@@ -36,7 +30,7 @@ func (m *Manager) lockNames(ctx context.Context, names []name) error {
 	return nil
 }
 
-func (m *Manager) lockName(ctx context.Context, n name) (err error) {
+func (m *Manager) lockName(ctx context.Context, n fs.Name) (err error) {
 	m.mu.Lock()
 	l := m.names[n]
 	if l == nil {
@@ -51,7 +45,7 @@ func (m *Manager) lockName(ctx context.Context, n name) (err error) {
 	case <-m.done:
 		err = m.closed
 	case <-ctx.Done():
-		err = fmt.Errorf("wait for a transaction on %q in directory %d: %w", n.name, n.dir, context.Cause(ctx))
+		err = fmt.Errorf("wait for a transaction on %q in directory %d: %w", n.Name, n.Dir, context.Cause(ctx))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,7 +53,7 @@ func (m *Manager) lockName(ctx context.Context, n name) (err error) {
 	return err
 }
 
-func (m *Manager) unlockNames(names []name) {
+func (m *Manager) unlockNames(names []fs.Name) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, n := range names {
@@ -70,14 +64,14 @@ func (m *Manager) unlockNames(names []name) {
 }
 
 // leaveName removes a lock that has no more users. mu is held.
-func (m *Manager) leaveName(n name, l *nameLock) {
+func (m *Manager) leaveName(n fs.Name, l *nameLock) {
 	if l.users--; l.users == 0 {
 		delete(m.names, n)
 	}
 }
 
 // sorted sorts names and removes duplicates.
-func sorted(names []name) []name {
+func sorted(names []fs.Name) []fs.Name {
 	slices.SortFunc(names, compareNames)
 	return slices.Compact(names)
 }

@@ -11,7 +11,7 @@ import (
 // the stream it could arrive first, and make the grant useless.
 const overtaking = 2 * time.Millisecond
 
-// asked is an unanswered recall. Its times are those of Manager.clock.
+// asked is an unacknowledged recall. Its times are those of Manager.clock.
 type asked struct {
 	seq   uint64
 	first time.Duration // when the table wanted it
@@ -65,7 +65,7 @@ func (m *Manager) recall(send map[*session]*sending, recalls []fs.Revocation, no
 	}
 }
 
-// sendLate sends delayed recalls to a session, without those that have been answered.
+// sendLate sends delayed recalls to a session, without those that have been acknowledged.
 func (m *Manager) sendLate(s fs.SessionID, recalls []fs.Revocation) {
 	m.mu.Lock()
 	var due []fs.Revocation
@@ -85,19 +85,19 @@ func (m *Manager) sendLate(s fs.SessionID, recalls []fs.Revocation) {
 	push(due)
 }
 
-// answered removes a recall that the table no longer waits for. mu is held.
-func (m *Manager) answered(s fs.SessionID, one *session, ino fs.Ino) {
+// acknowledged removes a recall that the table no longer waits for. mu is held.
+func (m *Manager) acknowledged(s fs.SessionID, one *session, ino fs.Ino) {
 	if a, ok := one.asked[ino]; ok && !m.table.Recalled(s, ino, a.seq) {
 		delete(one.asked, ino)
 	}
 }
 
-// oldest returns the age of a session's oldest unanswered recall, counted from the time that when
+// oldest returns the age of a session's oldest unacknowledged recall, counted from the time that when
 // selects. mu is held.
 func (m *Manager) oldest(s fs.SessionID, one *session, when func(asked) time.Duration) (age time.Duration) {
 	now := m.clock.Now()
 	for ino, a := range one.asked {
-		m.answered(s, one, ino)
+		m.acknowledged(s, one, ino)
 		if _, ok := one.asked[ino]; ok {
 			age = max(age, now-when(a))
 		}
@@ -113,7 +113,7 @@ const extensionsMax = 12
 
 // Extend lets the time limit of a session's recalls begin anew, since it makes progress with what
 // it has to flush for them. It reports whether there are any; the session's mount must then be
-// told, before any later answer (fs.Event.Extended). A recall that is older than extensionsMax
+// told, before any later reply (fs.Event.Extended). A recall that is older than extensionsMax
 // limits is not extended: a mount that flushes slowly must not hold up others for ever.
 func (m *Manager) Extend(s fs.SessionID) bool {
 	m.mu.Lock()
@@ -131,7 +131,7 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 	return len(one.asked) > 0
 }
 
-// extended reports whether the recall of an inode has been extended and is still unanswered.
+// extended reports whether the recall of an inode has been extended and is still unacknowledged.
 func (m *Manager) extended(ino fs.Ino) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -143,7 +143,7 @@ func (m *Manager) extended(ino fs.Ino) bool {
 	return false
 }
 
-// Overdue lists the sessions that have left a recall unanswered for longer than they may. The
+// Overdue lists the sessions that have left a recall unacknowledged for longer than they may. The
 // time counts from when the recall was last sent or extended: until then the mount may have
 // received other acknowledgements, which prolong its leases.
 func (m *Manager) Overdue() (list []fs.SessionID) {

@@ -17,8 +17,8 @@ type Transaction struct {
 	manager *Manager
 	session fs.SessionID
 	let     []pending // ended by End
-	names   []name    // locked
-	born    []fs.Lease
+	names   []fs.Name // locked
+	created []fs.Lease
 }
 
 // Begin waits until a session's transaction may be proposed in this term. End must follow. call
@@ -63,7 +63,7 @@ func (w *Transaction) begin(ctx context.Context, tx *fs.Tx, call fs.LeaseCall, n
 	if call.Want != fs.LeaseExclusive {
 		return nil
 	}
-	if w.bear(slices.Sorted(maps.Keys(t.born)), call.Journal); call.Journal && len(w.born) < len(t.born) {
+	if w.grantCreated(slices.Sorted(maps.Keys(t.created)), call.Journal); call.Journal && len(w.created) < len(t.created) {
 		return fmt.Errorf("session %d cannot get the leases on what it has created yet: %w", w.session, fs.ErrUnavailable)
 	}
 	return nil
@@ -74,13 +74,13 @@ func (w *Transaction) begin(ctx context.Context, tx *fs.Tx, call fs.LeaseCall, n
 func (w *Transaction) wait(ctx context.Context, t *touched, changes, looks []fs.Ino) error {
 	inos := make([]fs.Ino, 0, len(changes)+len(looks))
 	for _, ino := range changes {
-		if !t.born[ino] {
+		if !t.created[ino] {
 			inos = append(inos, ino)
 		}
 	}
 	n := len(inos)
 	for _, ino := range looks {
-		if _, changed := t.changes[ino]; !changed && !t.born[ino] {
+		if _, changed := t.changes[ino]; !changed && !t.created[ino] {
 			inos = append(inos, ino)
 		}
 	}
@@ -103,7 +103,7 @@ func (w *Transaction) wait(ctx context.Context, t *touched, changes, looks []fs.
 	return w.manager.wait(ctx, list)
 }
 
-func (w *Transaction) lock(ctx context.Context, names []name) error {
+func (w *Transaction) lock(ctx context.Context, names []fs.Name) error {
 	if err := w.manager.lockNames(ctx, names); err != nil {
 		return err
 	}
@@ -111,16 +111,16 @@ func (w *Transaction) lock(ctx context.Context, names []name) error {
 	return nil
 }
 
-// bear grants leases on the inodes that the transaction is about to create. used: the session works
+// grantCreated grants leases on the inodes that the transaction is about to create. used: the session works
 // with them already.
-func (w *Transaction) bear(inos []fs.Ino, used bool) {
+func (w *Transaction) grantCreated(inos []fs.Ino, used bool) {
 	_ = w.manager.do(func() error {
 		for _, ino := range inos {
 			if one := w.manager.sessions[w.session]; one == nil || one.push == nil || w.manager.table.Count(w.session) >= fs.LeasesMax {
 				break
 			}
 			if g := w.manager.table.Born(w.session, ino, used); g.Mode > fs.LeaseNone {
-				w.born = append(w.born, g)
+				w.created = append(w.created, g)
 			}
 		}
 		return nil
@@ -128,13 +128,13 @@ func (w *Transaction) bear(inos []fs.Ino, used bool) {
 }
 
 // Born returns the leases on the inodes that the transaction has created, if it was carried out.
-func (w *Transaction) Born() []fs.Lease { return w.born }
+func (w *Transaction) Born() []fs.Lease { return w.created }
 
 // End must be called when the transaction has been applied, or never will be in this term. done:
 // this attempt has carried it out. If not, the leases on the inodes that it would have created are
 // void.
 func (w *Transaction) End(done bool) {
-	w.manager.end(w.born, w.session, done)
+	w.manager.end(w.created, w.session, done)
 	w.manager.abandon(w.let)
 	w.manager.unlockNames(w.names)
 	w.let, w.names = nil, nil
@@ -142,9 +142,9 @@ func (w *Transaction) End(done bool) {
 
 // end removes the leases on inodes that were not created. The others are on their way to the
 // session from now on.
-func (m *Manager) end(born []fs.Lease, s fs.SessionID, done bool) {
+func (m *Manager) end(created []fs.Lease, s fs.SessionID, done bool) {
 	_ = m.do(func() error {
-		for _, g := range born {
+		for _, g := range created {
 			if done {
 				m.fresh.add(g.Seq, time.Now())
 			} else {

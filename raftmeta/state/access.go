@@ -2,9 +2,9 @@ package state
 
 import "dfs/fs"
 
-// access records the atime of a read; see fs.Access. The inode keeps its Version, because its
+// access records the atime of a read; see fs.UpdateAtime. The inode keeps its Version, because its
 // cached attributes and pages stay valid elsewhere.
-func (c *change) access(s *SessionRecord, o *fs.Access) (opResult, error) {
+func (c *change) access(s *SessionRecord, o *fs.UpdateAtime) (opResult, error) {
 	if s.bound() {
 		in, err := c.ancestry().within(o.Ino, s.Root)
 		if err != nil || !in {

@@ -8,8 +8,8 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// Answer is the result of a command.
-type Answer struct {
+// Reply is the result of a command.
+type Reply struct {
 	// Err is the reason why the command was refused. For a Tx or an Abort it means that there is no
 	// result to return: ErrFenced (the session has ended), ErrStale (the transaction was decided,
 	// but its result has been deleted), ErrReadOnly, or ErrUnavailable (the cluster is not
@@ -27,47 +27,48 @@ type Answer struct {
 //
 // An error means that the store is broken or that the command is unknown. The node must then stop,
 // and kv must be discarded. Apply keeps no reference to cmd.
-func Apply(kv KV, index uint64, cmd command.Command) (Answer, error) {
-	answer, err := apply(kv, index, cmd)
+func Apply(kv KV, index uint64, cmd command.Command) (Reply, error) {
+	reply, err := apply(kv, index, cmd)
 	if refused, ok := errors.AsType[refusal](err); ok {
-		return Answer{Err: refused.sentinel.Code}, nil
+		return Reply{Err: refused.sentinel.Code}, nil
 	}
 	if err != nil {
-		return Answer{}, fmt.Errorf("apply %T at index %d: %w", cmd, index, err)
+		return Reply{}, fmt.Errorf("apply %T at index %d: %w", cmd, index, err)
 	}
-	return answer, nil
+	return reply, nil
 }
 
-func apply(kv KV, index uint64, cmd command.Command) (Answer, error) {
+func apply(kv KV, index uint64, cmd command.Command) (Reply, error) {
 	c, err := newChange(kv, index)
 	if err != nil {
-		return Answer{}, err
+		return Reply{}, err
 	}
 	if first, ok := cmd.(*command.Init); ok {
-		return Answer{}, c.commit(kv, c.initCluster(first))
+		return Reply{}, c.commit(kv, c.initCluster(first))
 	}
 	if !c.initialized {
-		return Answer{}, refuse(fs.ErrUnavailable)
+		return Reply{}, refuse(fs.ErrUnavailable)
 	}
+	// partial: applyOther has the other commands
 	switch m := cmd.(type) {
 	case *command.Tx:
 		return applyTx(kv, c, &m.Tx)
 	case *command.Abort:
 		return applyAbort(kv, c, m)
 	}
-	answer := Answer{}
-	return answer, c.commit(kv, c.applyOther(cmd, &answer))
+	reply := Reply{}
+	return reply, c.commit(kv, c.applyOther(cmd, &reply))
 }
 
 // applyOther executes every command but Init, Tx and Abort.
-func (c *change) applyOther(cmd command.Command, answer *Answer) (err error) {
+func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 	switch m := cmd.(type) {
 	case *command.OpenSession:
-		answer.Session, err = c.openSession(m)
+		reply.Session, err = c.openSession(m)
 	case *command.EndSession:
 		err = c.endSession(m)
 	case *command.AllocInos:
-		answer.Inos, err = c.allocInos(m)
+		reply.Inos, err = c.allocInos(m)
 	case *command.Reap:
 		err = c.reap(m)
 	case *command.DeleteBlobs:
@@ -145,3 +146,8 @@ func (r refusal) Error() string { return r.sentinel.Error() }
 func (r refusal) Unwrap() error { return r.sentinel }
 
 func refuse(sentinel *fs.Error) error { return refusal{sentinel} }
+
+// Answer is the former name of Reply.
+//
+// Deprecated: Use Reply.
+type Answer = Reply

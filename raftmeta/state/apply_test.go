@@ -70,11 +70,11 @@ func TestApply_EqualCommandsProduceEqualDigests(t *testing.T) {
 		g, kv := statetest.NewGenerator(rand.New(rand.NewPCG(1, 2)).IntN), state.NewMemory()
 		for index := range uint64(300) {
 			cmd := g.Next()
-			answer, err := state.Apply(kv, index+1, cmd)
+			reply, err := state.Apply(kv, index+1, cmd)
 			if err != nil {
 				t.Fatal(err)
 			}
-			g.Observe(cmd, answer)
+			g.Observe(cmd, reply)
 			d, err := state.Digest(kv)
 			if err != nil {
 				t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 func BenchmarkApply_Creates(b *testing.B) {
 	kv := state.NewMemory()
 	index := uint64(0)
-	do := func(cmd command.Command) state.Answer {
+	do := func(cmd command.Command) state.Reply {
 		index++
 		a, err := state.Apply(kv, index, cmd)
 		if err != nil || a.Err != fs.CodeOK || a.Tx != nil && a.Tx.Err != fs.CodeOK {

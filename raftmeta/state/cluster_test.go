@@ -37,24 +37,24 @@ func newCluster(t *testing.T) *cluster {
 }
 
 // send applies a command, which may be refused.
-func (c *cluster) send(cmd command.Command) state.Answer {
+func (c *cluster) send(cmd command.Command) state.Reply {
 	c.t.Helper()
 	c.index++
-	answer, err := state.Apply(c.kv, c.index, cmd)
+	reply, err := state.Apply(c.kv, c.index, cmd)
 	if err != nil {
 		c.t.Fatalf("apply %+v: %v", cmd, err)
 	}
-	return answer
+	return reply
 }
 
 // do applies a command that must succeed.
-func (c *cluster) do(cmd command.Command) state.Answer {
+func (c *cluster) do(cmd command.Command) state.Reply {
 	c.t.Helper()
-	answer := c.send(cmd)
-	if answer.Err != fs.CodeOK {
-		c.t.Fatalf("%+v is refused: %v", cmd, fs.FromCode(answer.Err))
+	reply := c.send(cmd)
+	if reply.Err != fs.CodeOK {
+		c.t.Fatalf("%+v is refused: %v", cmd, fs.FromCode(reply.Err))
 	}
-	return answer
+	return reply
 }
 
 // newTx returns a new transaction of the session.

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	diffMax    = 1 << 16 // changes in one answer, roughly
+	diffMax    = 1 << 16 // changes in one reply, roughly
 	diffWindow = 4096    // names of one directory that are compared at once
 )
 

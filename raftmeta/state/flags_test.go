@@ -92,7 +92,7 @@ func TestFlags_AreNoOrdinaryAttribute(t *testing.T) {
 		t.Errorf("listed %q, %v", names, err)
 	}
 	before := c.attr(2).Atime
-	c.ok(&fs.Access{Ino: 2, Seen: before, Time: before + 1})
+	c.ok(&fs.UpdateAtime{Ino: 2, Seen: before, Time: before + 1})
 	if a := c.attr(2); a.Atime != before {
 		t.Error("a read has changed the atime")
 	}

@@ -67,7 +67,12 @@ func checkLevel(level uint64) error {
 // feature level of the cluster.
 func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 	needs := uint64(0)
-	switch cmd.(type) {
+	// partial: nodes of all versions know the other commands
+	switch m := cmd.(type) {
+	case *command.Tx:
+		for _, op := range m.Ops {
+			needs = max(needs, levelOf(op))
+		}
 	case *command.DrainNode:
 		needs = levelPlacement
 	case *command.CreateSnapshot, *command.RemoveSnapshot, *command.ScheduleSnapshots:
@@ -82,7 +87,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelSnapshotOrigins
 	case *command.RemoveAccountAt:
 		needs = LevelAccountRemovals
-	default:
+	}
+	if needs == 0 {
 		return nil
 	}
 	now, err := level()
@@ -90,6 +96,19 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		err = fmt.Errorf("this needs feature level %d, and the cluster has level %d until all its nodes run the new version of dfs: %w", needs, now, fs.ErrNotSupported)
 	}
 	return err
+}
+
+// levelOf returns the feature level that an operation needs before it may be written to the log.
+func levelOf(op fs.Op) uint64 {
+	switch op.(type) {
+	case *fs.Create, *fs.Link, *fs.Unlink, *fs.Rmdir, *fs.Rename, *fs.Setattr, *fs.Write, *fs.Allocate, *fs.Clone,
+		*fs.Setxattr, *fs.Removexattr, *fs.Check, *fs.UpdateAtime:
+		return 0
+	case *fs.Remap: // the state machine checks levelPlacement
+		return 0
+	default:
+		panic(fmt.Sprintf("state: no feature level for %T", op))
+	}
 }
 
 // readCounters reads the counters, and reports whether they exist. It returns ErrTooOld if the

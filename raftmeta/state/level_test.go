@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"errors"
+	"reflect"
 	"testing"
 
 	"dfs/fs"
@@ -20,8 +21,8 @@ func TestRaiseLevel_NeverLowersTheLevel(t *testing.T) {
 		{&command.RaiseLevel{Level: 0}, state.NewestLevel},
 		{&command.PutNode{Node: fs.NodeInfo{ID: "n", Addr: "a:1"}}, state.NewestLevel},
 	} {
-		if answer, err := state.Apply(kv, uint64(index+1), step.cmd); err != nil || answer.Err != fs.CodeOK {
-			t.Fatalf("%T: %+v, %v", step.cmd, answer, err)
+		if reply, err := state.Apply(kv, uint64(index+1), step.cmd); err != nil || reply.Err != fs.CodeOK {
+			t.Fatalf("%T: %+v, %v", step.cmd, reply, err)
 		}
 		if level, err := state.NewView(kv).Level(); err != nil || level != step.level {
 			t.Errorf("after %+v the level is %d, %v; want %d", step.cmd, level, err, step.level)
@@ -47,6 +48,15 @@ func TestVersions_CountTheChangesOfEachInodeFromLevel1On(t *testing.T) {
 	for ino, want := range map[fs.Ino]uint64{1: before[1] + 1, 2: before[2], 3: before[3] + 2, 4: 1} {
 		if got := c.attr(ino).Version; got != want {
 			t.Errorf("inode %d has version %d, want %d", ino, got, want)
+		}
+	}
+}
+
+func TestCheckKnown_EveryOperationHasALevel(t *testing.T) {
+	for _, typ := range command.OpTypes() {
+		tx := &command.Tx{Tx: fs.Tx{Ops: []fs.Op{reflect.New(typ).Interface().(fs.Op)}}}
+		if err := state.CheckKnown(tx, func() (uint64, error) { return state.NewestLevel, nil }); err != nil {
+			t.Errorf("%v: %v", typ, err)
 		}
 	}
 }

@@ -26,12 +26,12 @@ func newWorld() *world {
 	return &world{kv: state.NewMemory(), model: statetest.NewModel(), history: history{}}
 }
 
-// apply applies a command to both, checks everything, and returns the answer of the state machine.
-func (w *world) apply(cmd command.Command) (state.Answer, error) {
+// apply applies a command to both, checks everything, and returns the reply of the state machine.
+func (w *world) apply(cmd command.Command) (state.Reply, error) {
 	w.index++
 	cmd, err := command.Decode(command.Encode(cmd)) // the log would contain it in this form
 	if err != nil {
-		return state.Answer{}, err
+		return state.Reply{}, err
 	}
 	got, err := state.Apply(w.kv, w.index, cmd)
 	if err != nil {
@@ -64,8 +64,8 @@ func (w *world) scanPolicies() (changed int, err error) {
 		if cmd == nil {
 			continue
 		}
-		if answer, err := w.apply(cmd); err != nil || answer.Err != fs.CodeOK {
-			return changed, fmt.Errorf("%+v: %+v, %w", cmd, answer, err)
+		if reply, err := w.apply(cmd); err != nil || reply.Err != fs.CodeOK {
+			return changed, fmt.Errorf("%+v: %+v, %w", cmd, reply, err)
 		}
 		if changed += len(cmd.Blobs); cmd.Done {
 			return changed, nil
@@ -80,11 +80,11 @@ func TestApply_AgreesWithTheModel(t *testing.T) {
 		w := newWorld()
 		for range 60 {
 			cmd := g.Next()
-			answer, err := w.apply(cmd)
+			reply, err := w.apply(cmd)
 			if err != nil {
 				t.Fatalf("command %d, %+v: %v", w.index, cmd, err)
 			}
-			g.Observe(cmd, answer)
+			g.Observe(cmd, reply)
 		}
 	})
 }
@@ -103,12 +103,12 @@ func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
 		w := newWorld()
 		for range steps {
 			cmd := g.Next()
-			answer, err := w.apply(cmd)
+			reply, err := w.apply(cmd)
 			if err != nil {
 				t.Fatalf("seed %d, command %d, %+v: %v", seed, w.index, cmd, err)
 			}
-			g.Observe(cmd, answer)
-			countOutcomes(codes, cmd, answer)
+			g.Observe(cmd, reply)
+			countOutcomes(codes, cmd, reply)
 			if w.index%8 == 0 {
 				n, err := w.scanPolicies()
 				if err != nil {
@@ -119,8 +119,13 @@ func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
 		}
 	}
 	t.Log(codes)
-	for _, op := range []string{"Create", "Link", "Unlink", "Rmdir", "Rename", "Setattr", "Write", "Allocate", "Clone",
-		"Setxattr", "Removexattr", "Access", "Remap", "MakeStripe", "DissolveStripe", "end of a stripe", "changed policies of blobs"} {
+	wanted := []string{"MakeStripe", "DissolveStripe", "end of a stripe", "changed policies of blobs"}
+	for _, op := range command.OpTypes() {
+		if op != reflect.TypeFor[fs.Check]() { // it changes nothing
+			wanted = append(wanted, op.Name())
+		}
+	}
+	for _, op := range wanted {
 		if codes[op] == 0 {
 			t.Errorf("no %s has succeeded: the generator does not test it", op)
 		}
@@ -128,28 +133,29 @@ func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
 }
 
 // countOutcomes counts the successful operations of each type, and the refusals by error.
-func countOutcomes(codes map[string]int, cmd command.Command, answer state.Answer) {
+func countOutcomes(codes map[string]int, cmd command.Command, reply state.Reply) {
+	// partial: only the commands for stripes are counted
 	switch cmd.(type) {
 	case *command.MakeStripe, *command.DissolveStripe:
 		what := reflect.TypeOf(cmd).Elem().Name()
 		if end, ok := cmd.(*command.DissolveStripe); ok && end.End {
 			what = "end of a stripe"
 		}
-		if answer.Err != fs.CodeOK {
-			what += " refused: " + fs.FromCode(answer.Err).Error()
+		if reply.Err != fs.CodeOK {
+			what += " refused: " + fs.FromCode(reply.Err).Error()
 		}
 		codes[what]++
 	}
 	tx, ok := cmd.(*command.Tx)
-	if !ok || answer.Tx == nil {
+	if !ok || reply.Tx == nil {
 		return
 	}
-	if answer.Tx.Err != fs.CodeOK {
-		codes["refused: "+fs.FromCode(answer.Tx.Err).Error()]++
+	if reply.Tx.Err != fs.CodeOK {
+		codes["refused: "+fs.FromCode(reply.Tx.Err).Error()]++
 		return
 	}
 	for n, op := range tx.Ops {
-		if _, ok := op.(*fs.Remap); ok && answer.Tx.Results[n].N == 0 {
+		if _, ok := op.(*fs.Remap); ok && reply.Tx.Results[n].N == 0 {
 			continue // the bytes were changed before
 		}
 		codes[reflect.TypeOf(op).Elem().Name()]++

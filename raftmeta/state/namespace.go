@@ -92,8 +92,9 @@ func (ns *namespace) apply(op fs.Op, home fs.Ino) (opResult, error) {
 		return ns.removexattr(o)
 	case *fs.Check:
 		return ns.check(o)
+	default:
+		return opResult{}, command.ErrUnknown
 	}
-	return opResult{}, command.ErrUnknown
 }
 
 // store writes the changed inodes to the buffer.

@@ -9,7 +9,7 @@ import (
 	"dfs/fs"
 )
 
-// ErrUnknown means that a Partial does not have a record that decides the answer.
+// ErrUnknown means that a Partial does not have a record that decides the reply.
 var ErrUnknown = errors.New("the record is not known here")
 
 // XattrsBundled bounds the extended attributes that InodeRecords includes, bytes.
@@ -20,7 +20,7 @@ const parentsBundled = 64
 
 // Partial holds some of the cluster's records: those that a mount may use under its leases. It can
 // be read with a [View], and Apply changes it by the same rules as the cluster's state. Where the
-// answer depends on a record that is missing, both return ErrUnknown. That is different from a
+// reply depends on a record that is missing, both return ErrUnknown. That is different from a
 // record that does not exist in the cluster.
 //
 // A Partial is not safe for concurrent use.

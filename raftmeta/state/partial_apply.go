@@ -88,6 +88,7 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 		p.limit(i)
 	}
 	for _, op := range ops {
+		// partial: the other operations add no directory and no extents
 		switch o := op.(type) {
 		case *fs.Create:
 			if o.Type == fs.TypeDir {
@@ -123,6 +124,7 @@ func (p *Partial) countExtents(ino fs.Ino, n int) {
 }
 
 func appliesLocally(op fs.Op) bool {
+	// partial: the leader decides all other operations
 	switch o := op.(type) {
 	case *fs.Create:
 		return o.Parent != 0

@@ -15,7 +15,7 @@ const fileExtentsMax = 64 << 10
 type fileMap struct {
 	known   []fs.Range // sorted, and neither overlapping nor adjacent
 	extents int        // an upper bound of the number of extents here
-	index   uint64     // the Raft index of the newest answer that was learned
+	index   uint64     // the Raft index of the newest reply that was learned
 }
 
 // knownUntil returns the end of the known range that contains off, and off if there is none.
@@ -30,7 +30,7 @@ func (m *fileMap) knownUntil(off uint64) uint64 {
 	return off
 }
 
-// LearnLayout adds the extents and blobs of a file from the cluster's answer to a Layout call for
+// LearnLayout adds the extents and blobs of a file from the cluster's reply to a Layout call for
 // the range [from, to).
 func (p *Partial) LearnLayout(from, to uint64, l *fs.Layout) {
 	ino := l.Attr.Ino
@@ -51,7 +51,7 @@ func (p *Partial) LearnLayout(from, to uint64, l *fs.Layout) {
 		for old := p.extents(ino, e.Off, e.End()); len(old) > 0; old = p.extents(ino, e.Off, e.End()) {
 			p.dropExtents(ino, old, refs)
 		}
-		if refs.change(e, 1) != nil { // the answer lacks the blob
+		if refs.change(e, 1) != nil { // the reply lacks the blob
 			p.ForgetLayout(ino)
 			return
 		}
@@ -87,7 +87,7 @@ func (p *Partial) extents(ino fs.Ino, from, to uint64) (list []fs.Extent) {
 }
 
 // Layout returns the extents and blobs of the range [from, to) of a file with the attributes a. Like
-// the cluster's answer, it may be cut, and More then says where to continue. If not all extents of
+// the cluster's reply, it may be cut, and More then says where to continue. If not all extents of
 // the range are here, Layout returns false and the first offset that is not known.
 func (p *Partial) Layout(a *fs.Attr, from, to uint64) (l *fs.Layout, unknown uint64, ok bool) {
 	l = &fs.Layout{Attr: *a}

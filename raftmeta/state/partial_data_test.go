@@ -9,7 +9,7 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// A Partial learns random ranges of a file, as the cluster answers them. It must give back each range
+// A Partial learns random ranges of a file, as the cluster returns them. It must give back each range
 // that it knows completely, and name the first unknown offset of the others.
 func TestPartial_GivesBackTheLayoutsThatItWasTold(t *testing.T) {
 	const size = 1000

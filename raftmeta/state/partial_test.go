@@ -80,15 +80,15 @@ func TestPartial_GivesTheResultsOfTheCluster(t *testing.T) {
 				follower = knowSome(t, kv, []float64{1, 0.9, 0.5}[seed%3])
 				got, local = p.Apply(tx.Ops)
 			}
-			answer, err := state.Apply(kv, index+1, cmd)
+			reply, err := state.Apply(kv, index+1, cmd)
 			if err != nil {
 				t.Fatal(err)
 			}
-			g.Observe(cmd, answer)
-			if !isTx || answer.Tx == nil || answer.Tx.Index != index+1 {
+			g.Observe(cmd, reply)
+			if !isTx || reply.Tx == nil || reply.Tx.Index != index+1 {
 				continue
 			}
-			if answer.Tx.Err == fs.CodeOK && follower.Follow(tx.Ops, tx.Blobs, answer.Tx.Index) == nil {
+			if reply.Tx.Err == fs.CodeOK && follower.Follow(tx.Ops, tx.Blobs, reply.Tx.Index) == nil {
 				followed++
 				if err := follower.Differs(kv); err != nil {
 					t.Fatalf("seed %d, command %d: after following %+v: %v", seed, index, tx.Ops, err)
@@ -98,18 +98,18 @@ func TestPartial_GivesTheResultsOfTheCluster(t *testing.T) {
 			switch {
 			case errors.Is(local, state.ErrUnknown):
 				unknown++
-			case answer.Tx.Err == fs.CodeOK && local == nil:
+			case reply.Tx.Err == fs.CodeOK && local == nil:
 				applied++
-				if want := statetest.WithoutVersions(answer.Tx).Results; len(got) > 0 && !reflect.DeepEqual(statetest.WithoutVersions(&fs.TxResult{Results: got}).Results, want) {
+				if want := statetest.WithoutVersions(reply.Tx).Results; len(got) > 0 && !reflect.DeepEqual(statetest.WithoutVersions(&fs.TxResult{Results: got}).Results, want) {
 					t.Fatalf("seed %d, command %d: %+v\nthe mount gets %+v\nthe cluster    %+v", seed, index, tx.Ops, got, want)
 				}
 				if err := p.Differs(kv); err != nil {
 					t.Fatalf("seed %d, command %d: %+v: %v", seed, index, tx.Ops, err)
 				}
-			case code == answer.Tx.Err:
+			case code == reply.Tx.Err:
 				refused++
-			case !own[answer.Tx.Err]:
-				t.Fatalf("seed %d, command %d: %+v\nthe mount gets %v, the cluster %v", seed, index, tx.Ops, local, answer.Tx.Err)
+			case !own[reply.Tx.Err]:
+				t.Fatalf("seed %d, command %d: %+v\nthe mount gets %v, the cluster %v", seed, index, tx.Ops, local, reply.Tx.Err)
 			}
 		}
 	}

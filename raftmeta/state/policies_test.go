@@ -24,16 +24,16 @@ func TestPolicies_ReachEveryBlobWhileFilesChange(t *testing.T) {
 		g := statetest.NewGenerator(chance)
 		g.EnableQuotas, g.Remaps, g.QuotaScanInodes = true, true, 8
 		kv, index := state.NewMemory(), uint64(0)
-		do := func(cmd command.Command) state.Answer {
+		do := func(cmd command.Command) state.Reply {
 			index++
-			answer, err := state.Apply(kv, index, cmd)
+			reply, err := state.Apply(kv, index, cmd)
 			if err == nil {
 				err = state.Check(kv)
 			}
 			if err != nil {
 				t.Fatalf("seed %d, command %d, %T %+v: %v", seed, index, cmd, cmd, err)
 			}
-			return answer
+			return reply
 		}
 		var scan *state.PolicyScan
 		step := func(part, records int) {
@@ -51,11 +51,11 @@ func TestPolicies_ReachEveryBlobWhileFilesChange(t *testing.T) {
 			if cmd == nil {
 				return
 			}
-			answer := do(cmd)
-			if saw["blobs"] += len(cmd.Blobs); answer.Err != fs.CodeOK {
+			reply := do(cmd)
+			if saw["blobs"] += len(cmd.Blobs); reply.Err != fs.CodeOK {
 				saw["stale scans"]++
 			}
-			if answer.Err != fs.CodeOK || cmd.Done {
+			if reply.Err != fs.CodeOK || cmd.Done {
 				saw["scans"]++
 				scan = nil
 			}

@@ -24,23 +24,23 @@ func TestQuotas_UsageEqualsARecountAfterEveryCommand(t *testing.T) {
 		g.EnableQuotas = chance(3) > 0 // otherwise an older state, whose inodes the quota scan must count
 		g.QuotaScanInodes = 1 + chance(3)
 		kv, index := state.NewMemory(), uint64(0)
-		do := func(cmd command.Command) state.Answer {
+		do := func(cmd command.Command) state.Reply {
 			index++
-			answer, err := state.Apply(kv, index, cmd)
+			reply, err := state.Apply(kv, index, cmd)
 			if err == nil {
 				err = state.Check(kv)
 			}
 			if err != nil {
 				t.Fatalf("seed %d, command %d, %T %+v: %v", seed, index, cmd, cmd, err)
 			}
-			return answer
+			return reply
 		}
 		for range steps {
 			cmd := g.Next()
-			answer := do(cmd)
-			g.Observe(cmd, answer)
-			if answer.Tx != nil && answer.Tx.Err != fs.CodeOK {
-				saw[fs.FromCode(answer.Tx.Err).Error()]++
+			reply := do(cmd)
+			g.Observe(cmd, reply)
+			if reply.Tx != nil && reply.Tx.Err != fs.CodeOK {
+				saw[fs.FromCode(reply.Tx.Err).Error()]++
 			}
 			list, err := state.NewView(kv).Quotas(fs.QuotaID{}, fs.QuotasMax, true)
 			if err != nil {

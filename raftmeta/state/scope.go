@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"dfs/fs"
-	"dfs/raftmeta/command"
 )
 
 // What a session that is bound to a subtree may access; see DESIGN.md, "Bound sessions".
@@ -53,11 +52,8 @@ func (c *change) checkScope(s *SessionRecord, op fs.Op) error {
 	if !s.bound() {
 		return nil
 	}
-	inos, err := inodesOf(op)
-	if err != nil {
-		return err
-	}
-	for _, ino := range inos {
+	e := op.Effects()
+	for _, ino := range slices.Concat(e.Reads, e.Changes) { // inodes that it finds by name lie below these
 		in, err := c.ancestry().within(ino, s.Root)
 		if err != nil {
 			return err
@@ -72,53 +68,11 @@ func (c *change) checkScope(s *SessionRecord, op fs.Op) error {
 	return nil
 }
 
-// inodesOf returns the inodes that an operation refers to by number, except the one that a Create
-// makes. Inodes that it refers to by name lie below one of these.
-func inodesOf(op fs.Op) ([]fs.Ino, error) {
-	switch o := op.(type) {
-	case *fs.Create:
-		switch {
-		case o.Parent != 0:
-			return []fs.Ino{o.Parent}, nil
-		case o.Near != 0:
-			return []fs.Ino{o.Near}, nil
-		}
-		return nil, nil
-	case *fs.Link:
-		return []fs.Ino{o.Ino, o.Parent}, nil
-	case *fs.Unlink:
-		return []fs.Ino{o.Parent}, nil
-	case *fs.Rmdir:
-		return []fs.Ino{o.Parent}, nil
-	case *fs.Rename:
-		return []fs.Ino{o.Parent, o.NewParent}, nil
-	case *fs.Setattr:
-		return []fs.Ino{o.Ino}, nil
-	case *fs.Write:
-		return []fs.Ino{o.Ino}, nil
-	case *fs.Allocate:
-		return []fs.Ino{o.Ino}, nil
-	case *fs.Clone:
-		return []fs.Ino{o.Src, o.Dst}, nil
-	case *fs.Setxattr:
-		return []fs.Ino{o.Ino}, nil
-	case *fs.Removexattr:
-		return []fs.Ino{o.Ino}, nil
-	case *fs.Check:
-		return []fs.Ino{o.Ino}, nil
-	case *fs.Remap:
-		return []fs.Ino{o.Ino}, nil
-	case *fs.Access:
-		// access checks the scope itself, because it ignores inodes outside instead of refusing
-		return nil, nil
-	}
-	return nil, command.ErrUnknown
-}
-
 // ownsIDs reports whether the session may use the new inode number and the blob ids in an
 // operation. Another session's inode number could be in use soon, and another session's blob could
 // hold data of files outside the subtree.
 func (r *SessionRecord) ownsIDs(op fs.Op) bool {
+	// partial: the other operations contain no new inode number and no blob id
 	switch o := op.(type) {
 	case *fs.Create:
 		return r.allocated(o.Ino)

@@ -315,12 +315,12 @@ func keys(t interface{ Fatal(...any) }, kv *state.Memory) map[string]string {
 // checkConfined compares the records before and after a transaction of a bound session. It returns
 // an error if a record of an inode outside the subtree was changed. beneath lists the inodes
 // inside.
-func checkConfined(w *world, cmd command.Command, before map[string]string, beneath map[fs.Ino]bool, answer state.Answer, after map[string]string) error {
+func checkConfined(w *world, cmd command.Command, before map[string]string, beneath map[fs.Ino]bool, reply state.Reply, after map[string]string) error {
 	for key := range after {
 		ino := fs.Ino(binary.BigEndian.Uint64([]byte(key[1:])))
 		_, existed := before[string(binary.BigEndian.AppendUint64([]byte("i"), uint64(ino)))]
 		if after[key] != before[key] && existed && !beneath[ino] {
-			return fmt.Errorf("key %q of inode %d, which lies outside the subtree, was changed by %+v (%+v)", key, ino, cmd, answer.Tx)
+			return fmt.Errorf("key %q of inode %d, which lies outside the subtree, was changed by %+v (%+v)", key, ino, cmd, reply.Tx)
 		}
 	}
 	for key := range before {
@@ -361,18 +361,18 @@ func confined(t interface{ Fatal(...any) }, choose statetest.Chooser, steps int)
 				}
 			}
 		}
-		answer, err := w.apply(cmd)
+		reply, err := w.apply(cmd)
 		if err != nil {
 			t.Fatal(err)
 		}
-		g.Observe(cmd, answer)
+		g.Observe(cmd, reply)
 		if root == 0 {
 			continue
 		}
-		if err := checkConfined(w, cmd, before, beneath, answer, keys(t, w.kv)); err != nil {
+		if err := checkConfined(w, cmd, before, beneath, reply, keys(t, w.kv)); err != nil {
 			t.Fatal(err)
 		}
-		if answer.Tx != nil && answer.Tx.Err == fs.CodeOK {
+		if reply.Tx != nil && reply.Tx.Err == fs.CodeOK {
 			done++
 		}
 	}
@@ -423,8 +423,8 @@ func TestBoundSession_ScopeChecksOfATransactionAreLimited(t *testing.T) {
 	}
 }
 
-// An operation that inodesOf does not know could be used on any inode.
-func TestInodesOf_KnowsEveryOperation(t *testing.T) {
+// An operation whose effects omit its inode could be used on any inode.
+func TestScope_BindsEveryOperation(t *testing.T) {
 	for _, op := range []fs.Op{&fs.Create{Parent: 99}, &fs.Link{}, &fs.Unlink{}, &fs.Rmdir{}, &fs.Rename{}, &fs.Setattr{}, &fs.Write{}, &fs.Allocate{},
 		&fs.Clone{}, &fs.Setxattr{}, &fs.Removexattr{}, &fs.Check{}, &fs.Remap{}} {
 		c := grove(t)

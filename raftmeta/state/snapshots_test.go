@@ -30,8 +30,8 @@ func TestSnapshots_StayAsTheTreeWas(t *testing.T) {
 		w := &snapshots{kv: state.NewMemory(), copies: map[string]*state.Memory{}}
 		for step := range steps {
 			cmd := g.Next()
-			answer := w.apply(t, cmd)
-			g.Observe(cmd, answer)
+			reply := w.apply(t, cmd)
+			g.Observe(cmd, reply)
 			switch name := fmt.Sprint(step); random.IntN(12) {
 			case 0:
 				if w.apply(t, &command.CreateSnapshot{Name: name, Time: fs.Time(step)}).Err == fs.CodeOK {
@@ -40,8 +40,8 @@ func TestSnapshots_StayAsTheTreeWas(t *testing.T) {
 			case 1:
 				for name := range w.copies {
 					delete(w.copies, name)
-					if answer := w.apply(t, &command.RemoveSnapshot{Name: name}); answer.Err != fs.CodeOK {
-						t.Fatalf("remove snapshot %s: %v", name, answer.Err)
+					if reply := w.apply(t, &command.RemoveSnapshot{Name: name}); reply.Err != fs.CodeOK {
+						t.Fatalf("remove snapshot %s: %v", name, reply.Err)
 					}
 					break
 				}
@@ -65,17 +65,17 @@ type snapshots struct {
 	copies map[string]*state.Memory // by the snapshot's name
 }
 
-func (w *snapshots) apply(t *testing.T, cmd command.Command) state.Answer {
+func (w *snapshots) apply(t *testing.T, cmd command.Command) state.Reply {
 	t.Helper()
 	w.index++
-	answer, err := state.Apply(w.kv, w.index, cmd)
+	reply, err := state.Apply(w.kv, w.index, cmd)
 	if err == nil {
 		err = state.Check(w.kv)
 	}
 	if err != nil {
 		t.Fatalf("command %d, %T %+v: %v", w.index, cmd, cmd, err)
 	}
-	return answer
+	return reply
 }
 
 func (w *snapshots) compare(t *testing.T) int {

@@ -9,13 +9,13 @@ import (
 
 // applyTx executes a transaction. If the transaction was decided before, it returns the stored
 // result instead.
-func applyTx(kv KV, c *change, tx *fs.Tx) (Answer, error) {
+func applyTx(kv KV, c *change, tx *fs.Tx) (Reply, error) {
 	session, found, err := c.findResult(tx.ID, tx.Epoch)
 	if err != nil || found != nil {
-		return Answer{Tx: found}, err
+		return Reply{Tx: found}, err
 	}
 	if err := session.checkWritable(); err != nil {
-		return Answer{}, err
+		return Reply{}, err
 	}
 	result := &fs.TxResult{Index: c.index}
 	result.Results, result.Failed, err = c.applyOps(session, tx)
@@ -23,29 +23,29 @@ func applyTx(kv KV, c *change, tx *fs.Tx) (Answer, error) {
 		result = &fs.TxResult{Err: refused.sentinel.Code, Failed: result.Failed, Index: c.index}
 		// discard what the transaction has changed so far
 		if c, err = newChange(kv, c.index); err != nil {
-			return Answer{}, err
+			return Reply{}, err
 		}
 	}
 	if err != nil {
-		return Answer{}, err
+		return Reply{}, err
 	}
 	if err := c.storeResult(tx.ID, result); err != nil {
-		return Answer{}, err
+		return Reply{}, err
 	}
-	return Answer{Tx: result}, c.commit(kv, c.raiseDone(session, min(tx.Done, tx.ID.Seq)))
+	return Reply{Tx: result}, c.commit(kv, c.raiseDone(session, min(tx.Done, tx.ID.Seq)))
 }
 
 // applyAbort aborts a transaction, unless it is already decided.
-func applyAbort(kv KV, c *change, m *command.Abort) (Answer, error) {
+func applyAbort(kv KV, c *change, m *command.Abort) (Reply, error) {
 	session, found, err := c.findResult(m.Tx, m.Epoch)
 	if err != nil || found != nil {
-		return Answer{Tx: found}, err
+		return Reply{Tx: found}, err
 	}
 	if err := session.checkWritable(); err != nil { // a read-only session has no transactions
-		return Answer{}, err
+		return Reply{}, err
 	}
 	result := &fs.TxResult{Err: fs.CodeAborted, Index: c.index}
-	return Answer{Tx: result}, c.commit(kv, c.storeResult(m.Tx, result))
+	return Reply{Tx: result}, c.commit(kv, c.storeResult(m.Tx, result))
 }
 
 // findResult checks the session and returns the stored result of the transaction, or nil if it is
@@ -187,8 +187,9 @@ func (a opResult) result() fs.Result {
 }
 
 func (c *change) applyOp(s *SessionRecord, op fs.Op) (opResult, error) {
+	// partial: the other operations need only the records of the tree
 	switch o := op.(type) {
-	case *fs.Access:
+	case *fs.UpdateAtime:
 		return c.access(s, o)
 	case *fs.Remap:
 		return c.remap(o)

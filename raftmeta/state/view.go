@@ -217,7 +217,7 @@ func (v View) Getxattr(ino fs.Ino, name string) ([]byte, error) {
 		return nil, fmt.Errorf("xattr %q of inode %d: %w", name, ino, err)
 	}
 	if !ok {
-		return nil, fs.ErrNoXattr // without details, which would cost more than the answer: "ls -l" asks twice for each file
+		return nil, fs.ErrNoXattr // without details, which would cost more than the reply: "ls -l" asks twice for each file
 	}
 	return x.value, nil
 }

@@ -6,7 +6,7 @@ import "dfs/fs"
 type MappedExtent struct {
 	Ino fs.Ino
 	fs.Extent
-	Stored *BlobRecord // shared by extents of one answer; nil for an inline extent
+	Stored *BlobRecord // shared by extents of one reply; nil for an inline extent
 }
 
 // MappedExtents returns at most limit extents, in the order of inodes and offsets, of all files. It

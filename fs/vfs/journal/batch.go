@@ -28,12 +28,14 @@ type Batch struct {
 
 // Add adds an operation that has been applied with a result. The batch keeps op.
 func (b *Batch) Add(op fs.Op, result *fs.Result) {
-	names := NamesOf(op)
-	b.Ops, b.Names = append(b.Ops, op), append(b.Names, names...)
-	b.bytes += encodedBytes(op, names)
-	switch op := op.(type) {
-	case *fs.Create:
+	e := op.Effects()
+	b.Ops, b.Names = append(b.Ops, op), append(b.Names, e.Names...)
+	b.bytes += encodedBytes(op, e.Names)
+	if e.Creates != 0 {
 		b.Creates++
+	}
+	// partial: only these give a name to an existing inode
+	switch op := op.(type) {
 	case *fs.Link:
 		b.addNamed(op, op.Ino, 0)
 	case *fs.Rename:
@@ -84,9 +86,9 @@ func (b *Batch) Drop(ops ...fs.Op) (dropped []fs.Op, inos []fs.Ino) {
 		}
 		dropped, inos = append(dropped, op), append(inos, changed...)
 		delete(b.named, op)
-		if create, ok := op.(*fs.Create); ok {
-			uncreated[create.Ino] = true
-			inos = append(inos, create.Ino)
+		if ino := op.Effects().Creates; ino != 0 {
+			uncreated[ino] = true
+			inos = append(inos, ino)
 		}
 	}
 	b.Ops = kept
@@ -99,6 +101,7 @@ func encodedBytes(op fs.Op, names []Name) int {
 	for _, name := range names {
 		n += len(name.Name)
 	}
+	// partial: the other operations of a journal have no long fields
 	switch op := op.(type) {
 	case *fs.Create:
 		n += len(op.Target)

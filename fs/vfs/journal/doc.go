@@ -1,4 +1,4 @@
-// Package journal collects the operations that a mount has answered and not committed yet.
+// Package journal collects the operations that a mount has acknowledged and not committed yet.
 //
 // The unit is a [Batch]: the operations of one transaction, in the order in which the mount has
 // applied them to its own records. Package cache fills batches, and package writeback commits them,

@@ -12,9 +12,9 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// CompareAnswers reports a difference between the answers of the state machine and the model. It
+// CompareAnswers reports a difference between the replies of the state machine and the model. It
 // ignores Versions, which the model does not have.
-func CompareAnswers(got, want state.Answer) error {
+func CompareAnswers(got, want state.Reply) error {
 	got.Tx = WithoutVersions(got.Tx)
 	if !reflect.DeepEqual(got, want) {
 		return fmt.Errorf("answered\n%+v %+v, the model\n%+v %+v", got, got.Tx, want, want.Tx)

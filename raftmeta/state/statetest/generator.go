@@ -15,7 +15,7 @@ import (
 type Chooser func(n int) int
 
 // Generator produces random commands, most of them valid. It learns session ids and inode numbers
-// from the answers, so pass every answer to Observe. The same Chooser and the same answers produce
+// from the replies, so pass every reply to Observe. The same Chooser and the same replies produce
 // the same commands.
 type Generator struct {
 	// EnableQuotas makes it start quota accounting with the first command instead of the first
@@ -112,27 +112,28 @@ func (g *Generator) Next() command.Command {
 	return g.housekeeping(c)
 }
 
-// Observe passes the answer to a command to the Generator.
-func (g *Generator) Observe(cmd command.Command, answer state.Answer) {
+// Observe passes the reply to a command to the Generator.
+func (g *Generator) Observe(cmd command.Command, reply state.Reply) {
+	// partial: later commands do not depend on the others
 	switch m := cmd.(type) {
 	case *command.OpenSession:
-		if answer.Err == fs.CodeOK {
-			g.sessions = append(g.sessions, &client{Session: answer.Session})
+		if reply.Err == fs.CodeOK {
+			g.sessions = append(g.sessions, &client{Session: reply.Session})
 		}
 	case *command.RaiseLevel:
 		g.level = max(g.level, m.Level)
 	case *command.MakeStripe:
-		if answer.Err == fs.CodeOK {
+		if reply.Err == fs.CodeOK {
 			g.stripes = append(g.stripes, m.Parity[0].ID)
 			g.blobs = append(g.blobs, m.Parity...)
 		}
 	case *command.Tx:
-		g.trackNames(&m.Tx, answer.Tx)
-		g.trackBlobs(&m.Tx, answer.Tx)
+		g.trackNames(&m.Tx, reply.Tx)
+		g.trackBlobs(&m.Tx, reply.Tx)
 	case *command.AllocInos:
 		for _, c := range g.sessions {
-			if c.ID == m.Session && answer.Err == fs.CodeOK {
-				c.inos = answer.Inos
+			if c.ID == m.Session && reply.Err == fs.CodeOK {
+				c.inos = reply.Inos
 			}
 		}
 	}

@@ -20,6 +20,7 @@ func (g *Generator) trackNames(tx *fs.Tx, r *fs.TxResult) {
 		return
 	}
 	for n, op := range tx.Ops {
+		// partial: the other operations change no names
 		switch o := op.(type) {
 		case *fs.Create:
 			if o.Parent != 0 {

@@ -7,47 +7,6 @@ import (
 	"dfs/fs"
 )
 
-// op returns an operation.
-func (g *Generator) op(c *client) fs.Op {
-	switch g.choose(27) {
-	case 0, 1, 2, 3, 4, 5:
-		return g.create(c)
-	case 6, 7:
-		return &fs.Link{Ino: g.pickEntry(fs.TypeRegular, fs.TypeSymlink, fs.TypeFIFO).ino, Parent: g.dir(), Name: g.name(),
-			Time: g.tick()}
-	case 8, 9:
-		s := g.pickEntry(fs.TypeRegular, fs.TypeSymlink, fs.TypeFIFO, fs.TypeChar)
-		return &fs.Unlink{Parent: s.dir, Name: s.name, Time: g.tick()}
-	case 10:
-		s := g.pickEntry(fs.TypeDir)
-		return &fs.Rmdir{Parent: s.dir, Name: s.name, Time: g.tick()}
-	case 11, 12, 13:
-		return g.rename()
-	case 14:
-		return g.setattr()
-	case 15, 16, 17, 18:
-		return g.write()
-	case 19:
-		return &fs.Allocate{Ino: g.file(), Off: g.offset(), Len: uint64(g.choose(sizeMax / 2)),
-			Mode: fs.AllocateMode(g.choose(4)), KeepSize: g.choose(2) == 0, Time: g.tick(),
-			KillPriv: g.choose(2) == 0}
-	case 20, 21:
-		return &fs.Clone{Src: g.file(), SrcOff: g.offset() / 2, Dst: g.file(), DstOff: g.offset(),
-			Len: uint64(g.choose(sizeMax)), Time: g.tick(), KillPriv: g.choose(2) == 0}
-	case 22:
-		return &fs.Removexattr{Ino: g.anyEntry().ino, Name: "user." + names[g.choose(2)], Time: g.tick()}
-	case 23, 24:
-		if g.choose(6) == 0 {
-			return &fs.Removexattr{Ino: g.anyEntry().ino, Name: []string{fs.XattrACLAccess, fs.XattrACLDefault}[g.choose(2)], Time: g.tick()}
-		}
-		return g.setACL()
-	case 25:
-		return &fs.Access{Ino: g.anyEntry().ino, Seen: g.now - fs.Time(g.choose(40)), Time: g.tick()}
-	}
-	return &fs.Setxattr{Ino: g.anyEntry().ino, Name: "user." + names[g.choose(2)], Value: make([]byte, g.choose(5)),
-		Flags: fs.XattrFlags(g.choose(3)), Time: g.tick()}
-}
-
 // anyEntry returns an entry of any type.
 func (g *Generator) anyEntry() dirEntry {
 	return g.pickEntry(fs.TypeRegular, fs.TypeDir, fs.TypeSymlink, fs.TypeFIFO, fs.TypeChar)

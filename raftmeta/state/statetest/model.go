@@ -87,27 +87,28 @@ func BlobByte(id fs.BlobID, off uint64) byte {
 	return byte(uint64(id.Session)*131 + id.Counter*31 + off*7 + 1)
 }
 
-// Apply executes a command and returns the answer that state.Apply should give, with all Versions
+// Apply executes a command and returns the reply that state.Apply should give, with all Versions
 // 0.
-func (m *Model) Apply(index uint64, cmd command.Command) state.Answer {
+func (m *Model) Apply(index uint64, cmd command.Command) state.Reply {
 	m.index = index
 	if first, ok := cmd.(*command.Init); ok {
-		return state.Answer{Err: m.initCluster(first)}
+		return state.Reply{Err: m.initCluster(first)}
 	}
 	if !m.initialized {
-		return state.Answer{Err: fs.CodeUnavailable}
+		return state.Reply{Err: fs.CodeUnavailable}
 	}
-	answer := m.apply(cmd)
+	reply := m.apply(cmd)
 	for _, b := range m.blobs {
 		b.dead = b.dead || m.live(b.info.ID) == 0
 		if b.dead && !b.stripe.IsZero() {
 			b.wanted = 1
 		}
 	}
-	return answer
+	return reply
 }
 
-func (m *Model) apply(cmd command.Command) state.Answer {
+func (m *Model) apply(cmd command.Command) state.Reply {
+	// partial: the generator makes no other commands that change what the model records
 	switch c := cmd.(type) {
 	case *command.Tx:
 		return m.tx(&c.Tx)
@@ -115,11 +116,11 @@ func (m *Model) apply(cmd command.Command) state.Answer {
 		return m.abort(c)
 	case *command.OpenSession:
 		if _, revoked := m.revoked[c.Owner.Name]; revoked {
-			return state.Answer{Err: fs.CodePermission}
+			return state.Reply{Err: fs.CodePermission}
 		}
 		root, code := m.resolve(c.Mount.Subtree)
 		if code != fs.CodeOK {
-			return state.Answer{Err: code}
+			return state.Reply{Err: code}
 		}
 		s := &session{owner: c.Owner, mount: c.Mount, done: 1, results: map[uint64]*fs.TxResult{}}
 		s.Session = fs.Session{ID: m.nextSession, Epoch: fs.Epoch(m.index), Cluster: m.config.Cluster,
@@ -127,7 +128,7 @@ func (m *Model) apply(cmd command.Command) state.Answer {
 			Root: root, ReadOnly: c.Mount.ReadOnly, NeedsFileRef: c.Owner.Scope.Subtree != ""}
 		m.sessions[s.ID] = s
 		m.nextSession++
-		return state.Answer{Session: s.Session}
+		return state.Reply{Session: s.Session}
 	case *command.EndSession:
 		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch {
 			delete(m.sessions, c.Session)
@@ -135,13 +136,13 @@ func (m *Model) apply(cmd command.Command) state.Answer {
 	case *command.AllocInos:
 		s := m.sessions[c.Session]
 		if s == nil || s.Epoch != c.Epoch {
-			return state.Answer{Err: fs.CodeFenced}
+			return state.Reply{Err: fs.CodeFenced}
 		}
 		if s.ReadOnly {
-			return state.Answer{Err: fs.CodeReadOnly}
+			return state.Reply{Err: fs.CodeReadOnly}
 		}
 		if c.N < 1 || c.N > fs.InoRangeMax {
-			return state.Answer{Err: fs.CodeInvalid}
+			return state.Reply{Err: fs.CodeInvalid}
 		}
 		m.nextIno += fs.Ino(c.N)
 		r := fs.InoRange{From: m.nextIno - fs.Ino(c.N), N: c.N}
@@ -149,7 +150,7 @@ func (m *Model) apply(cmd command.Command) state.Answer {
 			s.inos = append(s.inos, r)
 			s.inos = s.inos[max(0, len(s.inos)-8):]
 		}
-		return state.Answer{Inos: r}
+		return state.Reply{Inos: r}
 	case *command.Reap:
 		m.reap(c)
 	case *command.DeleteBlobs:
@@ -159,36 +160,36 @@ func (m *Model) apply(cmd command.Command) state.Answer {
 			}
 		}
 	case *command.SetReplicas:
-		return state.Answer{Err: m.setReplicas(c)}
+		return state.Reply{Err: m.setReplicas(c)}
 	case *command.MakeStripe:
-		return state.Answer{Err: m.makeStripe(c)}
+		return state.Reply{Err: m.makeStripe(c)}
 	case *command.DissolveStripe:
-		return state.Answer{Err: m.dissolveStripe(c)}
+		return state.Reply{Err: m.dissolveStripe(c)}
 	case *command.PutNode:
-		return state.Answer{Err: m.putNode(c.Node, c.Storing)}
+		return state.Reply{Err: m.putNode(c.Node, c.Storing)}
 	case *command.RemoveNode:
 		m.removeNode(c.Node)
 	case *command.DrainNode:
-		return state.Answer{Err: m.drainNode(c)}
+		return state.Reply{Err: m.drainNode(c)}
 	case *command.RaiseLevel:
 		m.level = max(m.level, c.Level)
 	case *command.PutToken:
-		return state.Answer{Err: m.putToken(c)}
+		return state.Reply{Err: m.putToken(c)}
 	case *command.RedeemToken:
-		return state.Answer{Err: m.redeemToken(c)}
+		return state.Reply{Err: m.redeemToken(c)}
 	case *command.RevokeToken:
 		if m.tokens[c.ID] == nil {
-			return state.Answer{Err: fs.CodeNotExist}
+			return state.Reply{Err: fs.CodeNotExist}
 		}
 		delete(m.tokens, c.ID)
 	case *command.PutAccount:
-		return state.Answer{Err: m.putAccount(c)}
+		return state.Reply{Err: m.putAccount(c)}
 	case *command.ResetAccount:
-		return state.Answer{Err: m.changeAccount(c.Name, func(a fs.Account) { a.Secret = c.Secret; m.accounts[a.Name] = a })}
+		return state.Reply{Err: m.changeAccount(c.Name, func(a fs.Account) { a.Secret = c.Secret; m.accounts[a.Name] = a })}
 	case *command.RemoveAccount:
-		return state.Answer{Err: m.changeAccount(c.Name, func(a fs.Account) { m.removeAccount(a.Name, 0) })}
+		return state.Reply{Err: m.changeAccount(c.Name, func(a fs.Account) { m.removeAccount(a.Name, 0) })}
 	case *command.RemoveAccountAt:
-		return state.Answer{Err: m.changeAccount(c.Name, func(a fs.Account) { m.removeAccount(a.Name, c.Now) })}
+		return state.Reply{Err: m.changeAccount(c.Name, func(a fs.Account) { m.removeAccount(a.Name, c.Now) })}
 	case *command.RevokeCertificate:
 		if _, revoked := m.revoked[c.Name]; !revoked {
 			m.revoked[c.Name] = c.Time
@@ -196,20 +197,20 @@ func (m *Model) apply(cmd command.Command) state.Answer {
 		}
 	case *command.RestoreCertificate:
 		if _, revoked := m.revoked[c.Name]; !revoked {
-			return state.Answer{Err: fs.CodeNotExist}
+			return state.Reply{Err: fs.CodeNotExist}
 		}
 		delete(m.revoked, c.Name)
 	case *command.EnableQuotas:
 		m.quotas.on = true
 	case *command.SetQuota:
-		return state.Answer{Err: m.setQuota(c)}
+		return state.Reply{Err: m.setQuota(c)}
 	case *command.SetPolicy:
-		return state.Answer{Err: m.setPolicy(c)}
+		return state.Reply{Err: m.setPolicy(c)}
 	case *command.QuotaScan:
 		m.usageBefore = usages{}
 		m.quotaScan()
 	}
-	return state.Answer{}
+	return state.Reply{}
 }
 
 func (m *Model) initCluster(c *command.Init) fs.Code {

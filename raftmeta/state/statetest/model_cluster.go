@@ -12,39 +12,39 @@ import (
 
 // findResult returns the stored result of a transaction. If there is none and the transaction may
 // be decided, ok is true.
-func (m *Model) findResult(id fs.TxID, epoch fs.Epoch) (s *session, answer state.Answer, ok bool) {
+func (m *Model) findResult(id fs.TxID, epoch fs.Epoch) (s *session, reply state.Reply, ok bool) {
 	s = m.sessions[id.Session]
 	if s == nil || s.Epoch != epoch {
-		return nil, state.Answer{Err: fs.CodeFenced}, false
+		return nil, state.Reply{Err: fs.CodeFenced}, false
 	}
 	if exists := s.results[id.Seq]; exists != nil {
-		return s, state.Answer{Tx: exists}, false
+		return s, state.Reply{Tx: exists}, false
 	}
 	if id.Seq < s.done {
-		return s, state.Answer{Err: fs.CodeStale}, false
+		return s, state.Reply{Err: fs.CodeStale}, false
 	}
-	return s, state.Answer{}, true
+	return s, state.Reply{}, true
 }
 
-func (m *Model) abort(c *command.Abort) state.Answer {
-	s, answer, ok := m.findResult(c.Tx, c.Epoch)
+func (m *Model) abort(c *command.Abort) state.Reply {
+	s, reply, ok := m.findResult(c.Tx, c.Epoch)
 	if ok && s.ReadOnly {
-		return state.Answer{Err: fs.CodeReadOnly}
+		return state.Reply{Err: fs.CodeReadOnly}
 	}
 	if ok {
-		answer.Tx = &fs.TxResult{Err: fs.CodeAborted, Index: m.index}
-		s.results[c.Tx.Seq] = answer.Tx
+		reply.Tx = &fs.TxResult{Err: fs.CodeAborted, Index: m.index}
+		s.results[c.Tx.Seq] = reply.Tx
 	}
-	return answer
+	return reply
 }
 
-func (m *Model) tx(t *fs.Tx) state.Answer {
-	s, answer, ok := m.findResult(t.ID, t.Epoch)
+func (m *Model) tx(t *fs.Tx) state.Reply {
+	s, reply, ok := m.findResult(t.ID, t.Epoch)
 	if !ok {
-		return answer
+		return reply
 	}
 	if s.ReadOnly {
-		return state.Answer{Err: fs.CodeReadOnly}
+		return state.Reply{Err: fs.CodeReadOnly}
 	}
 	inodes, blobs := m.copyTree()
 	result := m.applyOps(s, t)
@@ -58,7 +58,7 @@ func (m *Model) tx(t *fs.Tx) state.Answer {
 			delete(s.results, seq)
 		}
 	}
-	return state.Answer{Tx: result}
+	return state.Reply{Tx: result}
 }
 
 func (m *Model) applyOps(s *session, t *fs.Tx) *fs.TxResult {

@@ -6,45 +6,6 @@ import (
 	"dfs/fs"
 )
 
-// applyOp executes an operation for a session that is bound to root.
-func (m *Model) applyOp(root fs.Ino, op fs.Op) (fs.Result, fs.Code) {
-	switch o := op.(type) {
-	case *fs.Create:
-		return m.create(o)
-	case *fs.Link:
-		return m.link(o)
-	case *fs.Unlink:
-		return m.remove(o.Parent, o.Name, o.Time, false)
-	case *fs.Rmdir:
-		return m.remove(o.Parent, o.Name, o.Time, true)
-	case *fs.Rename:
-		return m.rename(o)
-	case *fs.Setattr:
-		return m.setattr(o)
-	case *fs.Write:
-		return m.write(o)
-	case *fs.Allocate:
-		return m.allocate(o)
-	case *fs.Clone:
-		return m.clone(o)
-	case *fs.Setxattr:
-		return m.setxattr(o)
-	case *fs.Removexattr:
-		return m.removexattr(o)
-	case *fs.Remap:
-		return m.remap(o)
-	case *fs.Access:
-		if f := m.inodes[o.Ino]; f != nil && (root == fs.RootIno || root == o.Ino || m.below(root)[o.Ino]) {
-			if f.attr.Atime == o.Seen {
-				f.attr.Atime = o.Time
-			}
-			return m.result(f, nil, nil), fs.CodeOK
-		}
-		return fs.Result{}, fs.CodeOK
-	}
-	panic("statetest: the model does not know this operation")
-}
-
 // dir returns a directory and the inode that name refers to in it, nil if the name does not exist.
 func (m *Model) dir(ino fs.Ino, name string) (dir, child *file, code fs.Code) {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") {

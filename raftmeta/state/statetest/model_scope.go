@@ -29,54 +29,6 @@ func (m *Model) resolve(p string) (fs.Ino, fs.Code) {
 	return at.attr.Ino, fs.CodeOK
 }
 
-// inScope reports whether a session may execute an operation.
-func (m *Model) inScope(s *session, op fs.Op) bool {
-	if s.Root == fs.RootIno {
-		return true
-	}
-	below := m.below(s.Root)
-	in := func(inos ...fs.Ino) bool {
-		for _, ino := range inos {
-			if !below[ino] && ino != s.Root {
-				return false
-			}
-		}
-		return true
-	}
-	switch o := op.(type) {
-	case *fs.Create:
-		return (o.Parent == 0 || in(o.Parent)) && (o.Parent != 0 || o.Near == 0 || in(o.Near)) && s.allocated(o.Ino)
-	case *fs.Link:
-		return in(o.Ino, o.Parent)
-	case *fs.Unlink:
-		return in(o.Parent)
-	case *fs.Rmdir:
-		return in(o.Parent)
-	case *fs.Rename:
-		return in(o.Parent, o.NewParent)
-	case *fs.Setattr:
-		return in(o.Ino)
-	case *fs.Write:
-		for _, e := range o.Extents {
-			if !e.Inline() && e.Blob.Session != s.ID {
-				return false
-			}
-		}
-		return in(o.Ino)
-	case *fs.Allocate:
-		return in(o.Ino)
-	case *fs.Clone:
-		return in(o.Src, o.Dst)
-	case *fs.Setxattr:
-		return in(o.Ino)
-	case *fs.Removexattr:
-		return in(o.Ino)
-	case *fs.Access:
-		return true
-	}
-	return false
-}
-
 func (s *session) allocated(ino fs.Ino) bool {
 	for _, r := range s.inos {
 		if ino >= r.From && ino < r.From+fs.Ino(r.N) {
