@@ -50,7 +50,7 @@ func (r *Ring) joinLoop(ctx context.Context) {
 		}
 		wait.Reset()
 		// random, so that nodes started together do not call at the same moments
-		_ = retry.Sleep(ctx, rand.N(rejoinDelay).Truncate(time.Second)+retry.NextTick(time.Second))
+		_ = retry.Sleep(ctx, rand.N(rejoinDelay))
 	}
 }
 

@@ -32,8 +32,6 @@ const (
 	// reportsMax is how many reports all nodes together make in a second. The rounds of gossip have no
 	// space for more, and members whose reports come late would be taken for suspect.
 	reportsMax = 25
-	// newsTime is how long the nodes gossip more often after a change.
-	newsTime = 2 * time.Second
 	// forgetAfter is how long dead members stay in the list.
 	forgetAfter = 24 * time.Hour
 	membersMax  = 1024 // if there are more, those dead for longest are removed first
@@ -43,12 +41,11 @@ const (
 //
 // Invariant: it has at most membersMax entries, unless all of them are alive.
 type table struct {
-	mu        sync.Mutex
-	members   map[fs.NodeID]*memberEntry
-	changed   broadcast.Change // see Ring.Changed
-	changedAt time.Time
-	foreign   map[string]bool // gossip addresses; see sawForeign
-	interval  time.Duration   // between two reports of a member; longer in clusters of more than reportsMax nodes
+	mu       sync.Mutex
+	members  map[fs.NodeID]*memberEntry
+	changed  broadcast.Change // see Ring.Changed
+	foreign  map[string]bool  // gossip addresses; see sawForeign
+	interval time.Duration    // between two reports of a member; longer in clusters of more than reportsMax nodes
 }
 
 type memberEntry struct {
@@ -84,7 +81,7 @@ func (t *table) alive(id fs.NodeID, gossip string, r report, now time.Time) fs.N
 		e.Since = now
 	}
 	if before.State != e.State || before.Addr != e.Addr || before.Zone != e.Zone || before.Directory != e.Directory || before.Cluster != e.Cluster || before.Expect != e.Expect {
-		t.notifyChange(now)
+		t.notifyChange()
 	}
 	return before.State
 }
@@ -104,7 +101,7 @@ func (t *table) markGone(id fs.NodeID, now time.Time) (Member, bool) {
 		e.State = fs.NodeLeft
 	}
 	e.Since = now
-	t.notifyChange(now)
+	t.notifyChange()
 	return e.Member, true
 }
 
@@ -172,9 +169,8 @@ func (t *table) watch() <-chan struct{} {
 	return t.changed.Next()
 }
 
-func (t *table) notifyChange(now time.Time) {
+func (t *table) notifyChange() {
 	t.changed.Announce()
-	t.changedAt = now
 	alive := 0
 	for _, e := range t.members {
 		if e.State == fs.NodeAlive {
@@ -182,27 +178,6 @@ func (t *table) notifyChange(now time.Time) {
 		}
 	}
 	t.interval = max(reportInterval, time.Duration(alive)*time.Second/reportsMax)
-}
-
-// gossipsOften reports whether one round of gossip for each report is not enough: a member has just
-// changed, or is late and may soon be declared dead, or there are more members than one round reaches.
-func (t *table) gossipsOften(now time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if now.Sub(t.changedAt) < newsTime {
-		return true
-	}
-	others := -1 // without this node
-	for _, e := range t.members {
-		if e.State != fs.NodeAlive {
-			continue
-		}
-		if now.Sub(e.reportedAt) > t.interval*3/2 {
-			return true
-		}
-		others++
-	}
-	return others > roundNodes
 }
 
 // evictGone removes members that have been dead or left for long. If there are still too many

@@ -99,45 +99,6 @@ func TestTable_SignalsChangesOfAddressZoneAndCluster(t *testing.T) {
 	}
 }
 
-func TestTable_GossipsOftenWhileOneRoundPerReportIsNotEnough(t *testing.T) {
-	tab, now := newTable(), time.Unix(1000, 0)
-	often := func(want bool, when string) {
-		t.Helper()
-		if got := tab.gossipsOften(now); got != want {
-			t.Errorf("%s: the node gossips often: %v", when, got)
-		}
-	}
-	report := func(members ...fs.NodeID) {
-		for _, id := range members {
-			tab.alive(id, "g", report{}, now)
-		}
-	}
-	few := []fs.NodeID{"self", "a", "b", "c", "d"} // one round reaches the other four
-	often(false, "nobody is known")
-	report(few...)
-	often(true, "members have just appeared")
-	for range 3 {
-		now = now.Add(reportInterval)
-		report(few...)
-	}
-	often(false, "all report in time")
-	now = now.Add(reportInterval*3/2 + 1)
-	report(few[1:]...)
-	often(true, "one is silent")
-	report("self")
-	often(false, "it reports again")
-	tab.markGone("a", now)
-	often(true, "one has just died")
-	now = now.Add(newsTime)
-	report(few[2:]...)
-	report("self")
-	often(false, "one has been dead for a while")
-	report("e", "f")
-	now = now.Add(newsTime)
-	report("self", "b", "c", "d", "e", "f")
-	often(true, "there are six members")
-}
-
 func TestTable_RemovesLongDeadMembersAndStaysBounded(t *testing.T) {
 	tab, now := newTable(), time.Unix(1000, 0)
 	for i := range membersMax {

@@ -9,24 +9,22 @@ import (
 	"net/netip"
 	"sync"
 	"time"
-	_ "unsafe" // for go:linkname
 
 	"github.com/hashicorp/memberlist"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 )
 
 // Timing of the gossip. A dead node is detected within three to five seconds. A machine with two
 // busy cores may answer a probe up to two seconds late without being declared dead.
 const (
-	reportInterval = time.Second            // between two reports of a node, in clusters of up to reportsMax nodes
-	newsInterval   = 200 * time.Millisecond // between two rounds of gossip while they matter; see gossipLoop
+	reportInterval = time.Second            // between two reports of a node, with up to reportsMax nodes
+	roundInterval  = 200 * time.Millisecond // between two rounds of gossip
 	roundNodes     = 4                      // number of random members that get each round
-	probeEvery     = 400 * time.Millisecond // between two probes; see probeLoop
-	probeTime      = 750 * time.Millisecond // for one probe, and its repetition over other members and TCP
-	probeTimeout   = 400 * time.Millisecond // until it is repeated
-	// × probeTime: silence after the first missed probe until a node is declared dead
+	leaveTime      = 450 * time.Millisecond // for each of the two last messages: two rounds, because packets get lost
+	probeInterval  = 750 * time.Millisecond // for one probe, and its repetition over other members and TCP
+	probeTimeout   = 400 * time.Millisecond // until a probe is repeated
+	// × probeInterval: silence after the first missed probe until a node is declared dead
 	suspicionMult    = 3
 	suspicionMaxMult = 2 // × that, as long as no other node confirms the suspicion
 	pushPullEvery    = 10 * time.Second
@@ -55,7 +53,7 @@ type RingConfig struct {
 	// Member with these names.
 	Load               func() fs.Load
 	Applied, Recovered func() uint64
-	// Resting reports whether nobody uses the cluster. It must not block. Nil means false.
+	// Deprecated: Resting is ignored.
 	Resting func() bool
 	// Dialer, if set, closes its connections to members that are declared dead.
 	Dialer *Dialer
@@ -99,7 +97,7 @@ type Ring struct {
 
 	cancel    context.CancelFunc
 	loops     sync.WaitGroup
-	reportNow chan struct{} // asks gossipLoop for a report at once
+	reportNow chan struct{} // asks reportLoop for a report at once
 	once      sync.Once
 	closed    error
 
@@ -125,11 +123,8 @@ func OpenRing(ctx context.Context, cfg RingConfig) (*Ring, error) {
 		cancel()
 		return nil, err
 	}
-	r.loops.Go(func() { r.gossipLoop(life) })
+	r.loops.Go(func() { r.reportLoop(life) })
 	r.loops.Go(func() { r.joinLoop(life) })
-	// Close does not wait for these two, because they wait for answers of other nodes.
-	go r.probeLoop(life)
-	go r.pushPullLoop(life)
 	return r, nil
 }
 
@@ -152,7 +147,6 @@ func (r *Ring) open(ctx, life context.Context) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("start gossip: %w", err), transport.Shutdown())
 	}
-	stopTickers(r.list)
 	r.gossip = r.list.LocalNode().Address()
 	return nil
 }
@@ -174,15 +168,15 @@ func (r *Ring) memberlistConfig(ctx context.Context, bind netip.AddrPort, transp
 	conf.BindAddr, conf.BindPort = bind.Addr().String(), port
 	conf.AdvertiseAddr, conf.AdvertisePort = own.Addr().String(), int(own.Port())
 	conf.SecretKey = r.cfg.SecretKey
-	conf.ProbeInterval, conf.ProbeTimeout = probeTime, probeTimeout // see probeLoop
+	conf.ProbeInterval, conf.ProbeTimeout = probeInterval, probeTimeout
 	conf.SuspicionMult, conf.SuspicionMaxTimeoutMult = suspicionMult, suspicionMaxMult
 	conf.AwarenessMaxMultiplier = 4
-	conf.GossipInterval, conf.GossipNodes = 0, roundNodes // see gossipLoop
+	conf.GossipInterval, conf.GossipNodes = roundInterval, roundNodes
+	conf.PushPullInterval = pushPullEvery
 	conf.TCPTimeout = streamTimeout
 	conf.DeadNodeReclaimTime = reclaimAfter
 	conf.EnableCompression = false // reports are small, and CPU time is scarce
 	d := (*delegate)(r)
-	conf.QueueCheckInterval = 24 * time.Hour // only for a metric that nobody reads
 	conf.Delegate, conf.Events, conf.Alive, conf.Merge, conf.Conflict = d, d, d, d, d
 	return conf, nil
 }
@@ -254,7 +248,7 @@ func (r *Ring) SetCluster(id string) error {
 	return nil
 }
 
-// Close tells the other nodes that this one leaves, and stops gossip. It takes over half a second.
+// Close tells the other nodes that this one leaves, and stops gossip. It takes up to a second.
 func (r *Ring) Close() error {
 	r.once.Do(func() { r.closed = r.close(true) })
 	return r.closed
@@ -274,10 +268,8 @@ func (r *Ring) close(tellOthers bool) error {
 		r.mu.Lock()
 		r.leaving = true
 		r.mu.Unlock()
-		r.announce()
-		r.spread()
-		_ = r.list.Leave(time.Nanosecond) // the error says that spread has yet to send it
-		r.spread()
+		r.announce(leaveTime)
+		_ = r.list.Leave(leaveTime) // an error only says that not all repetitions were sent
 	}
 	if err := r.list.Shutdown(); err != nil {
 		return fmt.Errorf("stop gossip: %w", err)
@@ -285,93 +277,25 @@ func (r *Ring) close(tellOthers bool) error {
 	return nil
 }
 
-// gossipLoop makes reports about this node, and gossips every reportInterval. While that is not enough,
-// it gossips every newsInterval, and at once after a change. To do so always would be most of what an
-// idle node does.
-func (r *Ring) gossipLoop(ctx context.Context) {
-	tick := time.NewTimer(0)
-	defer tick.Stop()
-	var reported time.Time
+// reportLoop makes reports about this node until ctx ends.
+func (r *Ring) reportLoop(ctx context.Context) {
 	for {
-		changed := r.table.watch()
+		r.announce(time.Nanosecond)
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
-		case <-changed:
+		case <-time.After(r.table.reportEvery()):
 		case <-r.reportNow:
-			reported = time.Time{}
-		}
-		if now := time.Now(); now.Sub(reported) > r.table.reportEvery()-newsInterval/2 {
-			reported = now
-			r.announce()
-		}
-		gossip(r.list)
-		if r.table.gossipsOften(time.Now()) {
-			tick.Reset(retry.NextTick(newsInterval))
-		} else {
-			tick.Reset(retry.NextTick(reportInterval))
 		}
 	}
 }
 
-// probeLoop asks the other members whether they are alive, until ctx ends. If nobody uses the
-// cluster, it only does so while a report is late, or gossip is frequent for another reason.
-func (r *Ring) probeLoop(ctx context.Context) {
-	for pause := probeEvery; retry.Sleep(ctx, retry.NextTick(pause)) == nil; {
-		if r.cfg.Resting != nil && r.cfg.Resting() && !r.table.gossipsOften(time.Now()) {
-			pause = reportInterval
-			continue
-		}
-		pause = probeEvery
-		probe(r.list)
-	}
-}
-
-// pushPullLoop exchanges the complete lists of members with one random member after the other, until
-// ctx ends.
-func (r *Ring) pushPullLoop(ctx context.Context) {
-	for retry.Sleep(ctx, retry.NextTick(pushPullScale(pushPullEvery, r.list.NumMembers()))) == nil {
-		pushPull(r.list)
-	}
-}
-
-// memberlist does its periodic work at intervals of its own, and would wake an idle process for each.
-// So stopTickers stops that, and the loops here call its methods at the ticks of this process. If a new
-// version of memberlist lacks one of them, the linker fails.
-//
-// gossip sends what is new to a few random members, probe asks the next member whether it is alive, and
-// pushPull exchanges lists with a random one. pushPullScale makes that rarer in large clusters.
-//
-//go:linkname stopTickers github.com/hashicorp/memberlist.(*Memberlist).deschedule
-func stopTickers(*memberlist.Memberlist)
-
-//go:linkname gossip github.com/hashicorp/memberlist.(*Memberlist).gossip
-func gossip(*memberlist.Memberlist)
-
-//go:linkname probe github.com/hashicorp/memberlist.(*Memberlist).probe
-func probe(*memberlist.Memberlist)
-
-//go:linkname pushPull github.com/hashicorp/memberlist.(*Memberlist).pushPull
-func pushPull(*memberlist.Memberlist)
-
-//go:linkname pushPullScale github.com/hashicorp/memberlist.pushPullScale
-func pushPullScale(time.Duration, int) time.Duration
-
-// spread gossips repeatedly, because packets may be lost.
-func (r *Ring) spread() {
-	for range 3 {
-		gossip(r.list)
-		time.Sleep(newsInterval / 2)
-	}
-}
-
-// announce makes a new report about this node, for the next rounds of gossip.
-func (r *Ring) announce() {
+// announce makes a new report about this node, and waits at most wait until gossip has sent it.
+func (r *Ring) announce(wait time.Duration) {
 	r.mu.Lock()
 	r.reportSeq++
 	r.mu.Unlock()
-	_ = r.list.UpdateNode(time.Nanosecond) // the error says that it has yet to be sent
+	_ = r.list.UpdateNode(wait) // the error says that it has yet to be sent
 }
 
 // report returns the present report about this node.

@@ -14,8 +14,8 @@ import (
 // be too slow: gRPC allows one every ten seconds at most. These timeouts do not detect a process
 // that hangs while its kernel still answers. Gossip and deadlines do; see Dialer.Break.
 const (
-	peerTimeout   = 3 * time.Second
-	probeInterval = time.Second
+	peerTimeout       = 3 * time.Second
+	keepaliveInterval = time.Second
 )
 
 // raftPeerTimeout is longer, because a follower with a slow disk may not read for a while. Its TCP
@@ -34,7 +34,7 @@ func tune(conn *net.TCPConn, proto Protocol) error {
 	if proto == ProtocolRaft {
 		timeout, unsent = raftPeerTimeout, 0 // 0: the system's default
 	}
-	probes := net.KeepAliveConfig{Enable: true, Idle: probeInterval, Interval: probeInterval, Count: int(timeout / probeInterval)}
+	probes := net.KeepAliveConfig{Enable: true, Idle: keepaliveInterval, Interval: keepaliveInterval, Count: int(timeout / keepaliveInterval)}
 	if err := conn.SetKeepAliveConfig(probes); err != nil {
 		return fmt.Errorf("set TCP keep-alive: %w", err)
 	}

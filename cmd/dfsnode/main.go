@@ -19,16 +19,13 @@ import (
 	"dfs/cmd/internal/pidfile"
 	"dfs/cmd/internal/tracing"
 	"dfs/cmd/internal/version"
-	"dfs/fs/retry"
 )
 
 func main() {
 	if diskprocess.Requested() {
 		os.Exit(diskprocess.Main())
 	}
-	cli.SetTimerSlack()
 	cli.RaiseProcs()
-	retry.TickTogether()
 	os.Exit(cli.Main(command(os.Environ()), os.Args[1:], os.Stdout, os.Stderr))
 }
 

@@ -15,7 +15,6 @@ import (
 	"dfs/blob/stripe"
 	"dfs/cmd/internal/balance"
 	"dfs/fs"
-	"dfs/fs/retry"
 	"dfs/raftmeta"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -94,7 +93,7 @@ func (n *Node) codeOf(replicas int) func(*state.BlobRecord) stripe.Code {
 // feedKeeper passes decisions about transactions to the keeper, and updates the balancer's list of
 // nodes, until ctx ends.
 func (n *Node) feedKeeper(ctx context.Context, keeper *replica.Keeper, b *balance.Balancer) {
-	tick := time.NewTimer(retry.NextTick(nodesInterval))
+	tick := time.NewTicker(nodesInterval)
 	defer tick.Stop()
 	var swept time.Time
 	var failed error // of the last update of the nodes
@@ -105,7 +104,6 @@ func (n *Node) feedKeeper(ctx context.Context, keeper *replica.Keeper, b *balanc
 		case d := <-n.meta.Decisions():
 			keeper.Decided(blob.Tx{ID: d.Tx, Epoch: d.Epoch}, d.Blobs)
 		case <-tick.C:
-			tick.Reset(retry.NextTick(nodesInterval))
 			nodes, minReplicas, err := n.storageNodes(ctx)
 			if err == nil {
 				b.Update(nodes, minReplicas)

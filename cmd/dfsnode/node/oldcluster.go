@@ -17,7 +17,7 @@ const oldClusterInterval = time.Second // between two checks
 // a cluster with files may be in use, and the old members also contact a node that --sole-voter has
 // separated from them.
 func (n *Node) watchOldCluster(ctx context.Context) error {
-	for retry.Sleep(ctx, retry.NextTick(oldClusterInterval)) == nil {
+	for retry.Sleep(ctx, oldClusterInterval) == nil {
 		if !n.raft.IsFormerMember() || !n.leadsEmptyCluster(ctx) {
 			continue
 		}

@@ -145,7 +145,7 @@ func (n *Node) openRing(ctx context.Context) (err error) {
 		Node: n.dir.id, Listen: n.addrs.gossip, Advertise: n.addrs.advertiseGossip, Join: slices.Concat(n.addrs.join, n.deps.Peers),
 		Insecure: n.cfg.Insecure, SecretKey: n.gossipKey, Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version,
 		Cluster: n.boundCluster(), Expect: n.cfg.BootstrapExpect, Directory: n.meta.Directory(),
-		Load: n.load, Applied: n.applied, Recovered: n.meta.Recovered, Resting: n.meta.Resting, Dialer: n.transport.Dialer, Log: n.log,
+		Load: n.load, Applied: n.applied, Recovered: n.meta.Recovered, Dialer: n.transport.Dialer, Log: n.log,
 	})
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func (n *Node) self() (fs.NodeInfo, error) {
 // to stop, because Raft may still need this node's vote to remove it from the configuration.
 func (n *Node) stayMember(ctx context.Context, id string) error {
 	leaderSeen := time.Now()
-	for retry.Sleep(ctx, retry.NextTick(removedInterval)) == nil {
+	for retry.Sleep(ctx, removedInterval) == nil {
 		n.expireIncidents()
 		removed := n.removedHere(ctx)
 		// Every leader has to know that this node does not want the metadata.

@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
-
-	"dfs/fs/retry"
 )
 
 const (
@@ -80,7 +78,7 @@ func (m *Manager) Run(ctx context.Context, n Node) {
 		ready, m.patient = fmt.Sprintf("%s\nWATCHDOG_USEC=%d", ready, m.watchdog.Microseconds()), false
 	}
 	m.send(ready, "serving")
-	tick := time.NewTimer(retry.NextTick(m.interval()))
+	tick := time.NewTicker(m.interval())
 	defer tick.Stop()
 	results := make(chan result, 1)
 	start := func() time.Time {
@@ -99,7 +97,6 @@ func (m *Manager) Run(ctx context.Context, n Node) {
 			checking = false
 			m.report(ctx, r)
 		case <-tick.C:
-			tick.Reset(retry.NextTick(m.interval()))
 			if checking {
 				m.send("", fmt.Sprintf("hangs: the disks, the blob store or the metadata have not answered for %s", time.Since(began).Round(time.Second)))
 			} else {

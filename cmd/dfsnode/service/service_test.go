@@ -10,8 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"dfs/fs/retry"
 )
 
 // fakeNode is a node whose probe can be changed by the test.
@@ -81,7 +79,6 @@ func managed(t *testing.T, watchdog time.Duration, p *fakeNode, test func(h *fak
 		h := &fakeManager{}
 		m := &Manager{notify: h.notify, watchdog: watchdog, log: slog.New(slog.DiscardHandler)}
 		ctx, cancel := context.WithCancel(t.Context())
-		time.Sleep(retry.NextTick(m.interval())) // a start just before a tick would skip that tick
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
