@@ -2,13 +2,16 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 
+	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
 )
 
@@ -55,7 +58,7 @@ func parseAddr(item string, defaultPort int) (string, error) {
 	if host == "" {
 		return "", fmt.Errorf("address %q has no host: %w", item, fs.ErrInvalid)
 	}
-	if strings.ContainsAny(host, "/[] \t\"'@") || len(host) > hostMax {
+	if strings.ContainsAny(host, "/[] \t\"'@") || len(host) > endpoint.HostMax {
 		return "", fmt.Errorf("address %q: %q is not a host name: %w", item, host, fs.ErrInvalid)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
@@ -64,9 +67,6 @@ func parseAddr(item string, defaultPort int) (string, error) {
 	}
 	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
 }
-
-// hostMax is the maximum length of a DNS name (RFC 1035).
-const hostMax = 253
 
 func splitAddr(item string, defaultPort int) (host, port string, err error) {
 	port = strconv.Itoa(defaultPort)
@@ -93,7 +93,7 @@ func splitAddr(item string, defaultPort int) (host, port string, err error) {
 // this. Without such an address the result is 127.0.0.1, or an error if a join address could not be
 // resolved.
 func AdvertiseFor(ctx context.Context, join []string, bind string) (string, error) {
-	if bind != "" && !isWildcard(bind) {
+	if bind != "" && !endpoint.IsWildcard(bind) {
 		return bind, nil
 	}
 	var failed error
@@ -128,7 +128,27 @@ func routeTo(ctx context.Context, addr string) (netip.Addr, error) {
 	return local.Addr().Unmap(), nil
 }
 
-func isWildcard(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.IsUnspecified()
+// ListenSocket opens a Unix socket at path, for programs of the same user and of root. It replaces
+// a socket that an earlier process has left, or still uses.
+func ListenSocket(ctx context.Context, path string) (net.Listener, error) {
+	info, err := os.Lstat(path)
+	switch {
+	case err == nil && info.Mode().Type() != os.ModeSocket:
+		return nil, fmt.Errorf("listen on %s: there is a file that is not a socket: %w", path, fs.ErrExist)
+	case err == nil:
+		err = os.Remove(path)
+	case errors.Is(err, os.ErrNotExist):
+		err = nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("listen on %s: %w", path, err)
+	}
+	ln, err := new(net.ListenConfig).Listen(ctx, "unix", path)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(path, 0o600); err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	return ln, nil
 }

@@ -1,13 +1,13 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"dfs/cluster/internal/clustertest"
 	"dfs/fs"
 )
 
@@ -48,7 +48,7 @@ func TestParseAddrs_RefusesMalformedListsAndQuotesThem(t *testing.T) {
 }
 
 func TestAdvertiseFor_PicksAnAddressThatOthersCanReach(t *testing.T) {
-	local := localAddress(t)
+	local := clustertest.LocalAddress(t)
 	for name, c := range map[string]struct {
 		join []string
 		bind string
@@ -71,14 +71,4 @@ func TestAdvertiseFor_PicksAnAddressThatOthersCanReach(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "--listen") || !strings.Contains(err.Error(), "no-such-host.invalid") {
 		t.Errorf("only an unknown name: %v", err)
 	}
-}
-
-// localAddress returns an address of this machine that is not on loopback.
-func localAddress(t *testing.T) string {
-	t.Helper()
-	ip, err := routeTo(context.Background(), "203.0.113.1:9")
-	if err != nil || ip.IsLoopback() {
-		t.Skipf("this machine has only loopback addresses (%v)", err)
-	}
-	return ip.String()
 }

@@ -1,9 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,6 +14,7 @@ import (
 	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/shirou/gopsutil/v4/mem"
 
+	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
 	"dfs/fs/retry"
 )
@@ -51,7 +55,7 @@ func StartSampler(dir string, log *slog.Logger) *Sampler {
 
 func startSampler(dir string, log *slog.Logger, g gauges) *Sampler {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Sampler{dir: dir, log: logger(log), gauges: g, cancel: cancel}
+	s := &Sampler{dir: dir, log: endpoint.Logger(log), gauges: g, cancel: cancel}
 	s.loop.Go(func() { s.run(ctx) })
 	return s
 }
@@ -96,9 +100,9 @@ func (s *Sampler) sample(ctx context.Context) {
 	if diskErr == nil {
 		s.load.DiskTotalBytes, s.load.DiskFreeBytes = total, free
 	}
-	err := joinErrors([]error{cpuErr, memErr, diskErr})
+	err := errors.Join(cpuErr, memErr, diskErr)
 	if err != nil && !s.failed && ctx.Err() == nil {
-		s.log.Warn("cannot measure this machine's load", "err", err)
+		s.log.Warn("cannot measure this machine's load", "err", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	s.failed = err != nil
 }
@@ -108,7 +112,7 @@ func systemGauges() gauges {
 		cpu: func(ctx context.Context) (float64, error) {
 			all, err := cpu.PercentWithContext(ctx, 0, false)
 			if err != nil || len(all) == 0 {
-				return 0, fmt.Errorf("cpu: %w", unavailableIfNil(err))
+				return 0, fmt.Errorf("cpu: %w", cmp.Or[error](err, fs.ErrUnavailable))
 			}
 			return all[0] / 100, nil
 		},
@@ -127,11 +131,4 @@ func systemGauges() gauges {
 			return u.Total, u.Free, nil
 		},
 	}
-}
-
-func unavailableIfNil(err error) error {
-	if err == nil {
-		return fs.ErrUnavailable
-	}
-	return err
 }

@@ -8,13 +8,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/cluster/internal/clustertest"
 )
 
 func TestSampler_SmoothsCPUAndKeepsValuesThatItCannotMeasure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var busy, fail atomic.Bool
-		log := &logBuffer{}
-		s := startSampler("/data", log.logger(), gauges{
+		log := &clustertest.LogBuffer{}
+		s := startSampler("/data", log.Logger(), gauges{
 			cpu: func(context.Context) (float64, error) {
 				if busy.Load() {
 					return 1, nil
@@ -46,16 +48,16 @@ func TestSampler_SmoothsCPUAndKeepsValuesThatItCannotMeasure(t *testing.T) {
 		if l := s.Load(); math.Abs(l.CPU-0.51) > 1e-9 || l.Memory != 0.5 {
 			t.Errorf("after two busy seconds: %+v, want CPU 0.51", l)
 		}
-		if !log.contains("no meminfo") {
+		if !log.Contains("no meminfo") {
 			t.Error("the failure is not logged")
 		}
 	})
 }
 
 func TestSampler_MeasuresThisMachine(t *testing.T) {
-	s := StartSampler(t.TempDir(), testLog(t))
+	s := StartSampler(t.TempDir(), clustertest.Log(t))
 	defer s.Close()
-	eventually(t, 5*time.Second, "memory and disk are measured", func() bool {
+	clustertest.Eventually(t, 5*time.Second, "memory and disk are measured", func() bool {
 		l := s.Load()
 		return l.Memory > 0 && l.Memory < 1 && l.DiskTotalBytes > 0 && l.DiskFreeBytes <= l.DiskTotalBytes && l.CPU >= 0 && l.CPU <= 1
 	})

@@ -213,7 +213,7 @@ func TestEveryRPC_HasAnAccessRule(t *testing.T) {
 	ruled := strings.Fields(allowed[pki.RoleNode] + allowed[pki.RoleMount] + allowed[pki.RoleAdmin])
 	for _, method := range methods(n) {
 		if !slices.Contains(ruled, method) {
-			t.Errorf("nobody may call %s: add it to the table in cluster/access.go, and here", method)
+			t.Errorf("nobody may call %s: add it to the table in cluster/internal/rpc/roles.go, and here", method)
 		}
 	}
 }

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"dfs/cluster/internal/endpoint"
+	"dfs/cluster/internal/httpserver"
+	"dfs/cluster/internal/rpc"
+	"dfs/cluster/pki"
+)
+
+// HTTPClient returns a client for ports opened by [ListenHTTP]. The plaintext policy applies to
+// http addresses. An https address must belong to a node: the client checks the role in the
+// certificate and not the host name. credentials may be nil; then https works as in any client. The
+// client follows no redirects, because nodes send none. It has no timeout for the body, because
+// files may be large. Call CloseIdleConnections when the client is no longer needed.
+func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
+	dialer := &net.Dialer{Timeout: rpc.ConnectTimeout, Control: endpoint.PlaintextPolicy{Insecure: insecure}.Control}
+	transport := &http.Transport{
+		DialContext: dialer.DialContext, ResponseHeaderTimeout: time.Minute, ExpectContinueTimeout: time.Second,
+		MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute, DisableCompression: true,
+	}
+	if credentials != nil {
+		transport.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			return dialHTTPS(ctx, network, addr, credentials)
+		}
+	}
+	return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+}
+
+func dialHTTPS(ctx context.Context, network, addr string, credentials *pki.Credentials) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, rpc.ConnectTimeout)
+	defer cancel()
+	raw, err := (&net.Dialer{}).DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(raw, credentials.Client())
+	err = conn.HandshakeContext(ctx)
+	if err == nil {
+		return conn, nil
+	}
+	endpoint.Drop(raw)
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		return nil, rpc.ErrOffersPlain
+	}
+	return nil, fmt.Errorf("TLS: %w", err)
+}
+
+// OffersPlain reports whether err says that the other side does not use TLS.
+func OffersPlain(err error) bool { return errors.Is(err, rpc.ErrOffersPlain) }
+
+// IsLoopback reports whether a listener's IP:PORT can be reached from this machine only.
+func IsLoopback(bound string) bool { return endpoint.PlaintextPolicy{}.Check(bound) == nil }
+
+// ListenHTTP opens a port for HTTP; see [httpserver.Listen].
+func ListenHTTP(ctx context.Context, addr string, insecure bool, credentials *pki.Credentials, flag string,
+	log *slog.Logger) (net.Listener, error) {
+	return httpserver.Listen(ctx, addr, insecure, credentials, flag, log)
+}
+
+// HTTPServer returns a server for a port opened by [ListenHTTP]. The handler has to limit the body.
+func HTTPServer(h http.Handler, log *slog.Logger) *http.Server { return httpserver.New(h, log) }
+
+// HTTPLog returns an http.Server's ErrorLog that writes at most one line a second on average.
+func HTTPLog(l *slog.Logger) *log.Logger { return httpserver.ErrorLog(l) }
+
+// LocalUser returns the user who sent a plaintext request to an [HTTPServer]; see [httpserver.LocalUser].
+func LocalUser(r *http.Request) (uid uint32, local bool, err error) { return httpserver.LocalUser(r) }

@@ -1,0 +1,111 @@
+package gossip
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+)
+
+// Joining never stops. memberlist forgets dead nodes after half a minute, so after a longer
+// partition no node would contact the other side again.
+const (
+	joinDelayMin      = 200 * time.Millisecond
+	joinDelayMax      = 3 * time.Second // while no other member is alive
+	rejoinDelay       = 5 * time.Second // while other members are alive
+	joinTargetsMax    = 8               // addresses tried in one round
+	lookupTimeout     = 2 * time.Second
+	aloneWarnAfter    = 10 * time.Second // joins fail normally while the other nodes are starting
+	aloneWarnInterval = time.Minute      // between two warnings
+)
+
+// joinLoop contacts the configured addresses and dead members until ctx ends.
+func (r *Ring) joinLoop(ctx context.Context) {
+	wait := retry.Backoff{Min: joinDelayMin, Max: joinDelayMax}
+	complain := time.Now().Add(aloneWarnAfter)
+	for ctx.Err() == nil {
+		targets := r.joinTargets(ctx)
+		joined := 0
+		for _, addr := range targets {
+			if ctx.Err() != nil {
+				return
+			}
+			n, err := r.list.Join([]string{addr})
+			joined += n
+			if err != nil {
+				r.log.Debug("join failed, trying again later", "gossip", addr, "err", err)
+				if now := time.Now(); now.After(complain) && r.alone() {
+					complain = now.Add(aloneWarnInterval)
+					r.log.Warn("no other node answers yet, trying again; if the error is EOF, the other node may have another gossip key",
+						"gossip", addr, "err", err)
+				}
+			}
+		}
+		if joined < len(targets) && r.alone() {
+			_ = wait.Sleep(ctx)
+			continue
+		}
+		wait.Reset()
+		// random, so that nodes started together do not call at the same moments
+		_ = retry.Sleep(ctx, rand.N(rejoinDelay))
+	}
+}
+
+// joinTargets returns addresses to contact, in random order: those configured and those of dead
+// members, unless a living member is known there.
+func (r *Ring) joinTargets(ctx context.Context) []string {
+	covered := map[string]bool{r.gossip: true}
+	var wanted []string
+	for _, m := range r.Details() {
+		switch m.State {
+		case fs.NodeAlive, fs.NodeSuspect:
+			covered[m.Gossip] = true
+		case fs.NodeDead:
+			wanted = append(wanted, m.Gossip)
+		}
+	}
+	for _, addr := range r.cfg.Join {
+		wanted = append(wanted, lookup(ctx, addr)...)
+	}
+	var targets []string
+	for _, addr := range wanted {
+		if !covered[addr] {
+			covered[addr] = true
+			targets = append(targets, addr)
+		}
+	}
+	rand.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
+	return targets[:min(len(targets), joinTargetsMax)]
+}
+
+// lookup resolves host:port to ip:port. It returns nothing if the name cannot be resolved now.
+func lookup(ctx context.Context, hostport string) []string {
+	host, port, err := net.SplitHostPort(hostport)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil {
+		return nil
+	}
+	var addrs []string
+	for _, ip := range ips {
+		addrs = append(addrs, net.JoinHostPort(ip.Unmap().String(), port))
+	}
+	return addrs
+}
+
+// alone reports whether no other member is alive.
+func (r *Ring) alone() bool {
+	for _, m := range r.Details() {
+		if m.ID != r.cfg.Node && m.State.Works() {
+			return false
+		}
+	}
+	return true
+}

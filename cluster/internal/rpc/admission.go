@@ -1,0 +1,253 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"dfs/cluster/rpcerr"
+	"dfs/fs"
+)
+
+// class is a kind of message with a memory budget of its own. A class whose budget is used up does
+// not delay the others.
+type class int
+
+const (
+	smallRequests class = iota // all requests not listed in methodLimits
+	blobRequests               // file data; held until it is on disk
+	txRequests                 // transactions
+	blobReplies                // file data
+	otherReplies               // all other replies
+	classCount                 // number of classes
+)
+
+// budgets limit the bytes of requests and replies in memory, per peer and in total. A request
+// counts as receiveMax bytes until it has been received, and then as its real size until the call
+// ends. A call beyond the budget waits. HTTP/2 flow control then keeps its request in the client,
+// apart from the first requestWindow bytes. Replies are explained at replyBudget.
+var budgets = [classCount]struct{ peer, all int64 }{
+	smallRequests: {64 << 20, 512 << 20},
+	blobRequests:  {64 << 20, 256 << 20},
+	txRequests:    {32 << 20, 256 << 20},
+
+	blobReplies:  {64 << 20, 256 << 20},
+	otherReplies: {64 << 20, 512 << 20},
+}
+
+const (
+	// receiveMax limits the size of any request: a blob or a transaction, and its envelope.
+	receiveMax = max(fs.BlobMax, fs.TxBytesMax) + 64<<10
+	// requestMax limits a request that contains only names and numbers.
+	requestMax = 16 << 10
+	// listMax limits a request that is a list of blob ids.
+	listMax = 512 << 10
+
+	// messageTimeout limits the time to receive an admitted request. A peer whose bytes keep
+	// arriving gets more time; see progressTimeout.
+	messageTimeout = 30 * time.Second
+	// streamSilenceMax limits the time between two messages of a long stream. Mounts send four
+	// keepalives per session timeout, which is at most an hour.
+	streamSilenceMax = 20 * time.Minute
+)
+
+// methodLimits lists the methods whose requests may be larger than requestMax.
+var methodLimits = map[string]struct {
+	class class
+	max   int
+}{
+	"/dfs.blob.v1.Blobs/Stage":  {blobRequests, receiveMax},
+	"/dfs.meta.v1.Meta/Commit":  {txRequests, receiveMax},
+	"/dfs.meta.v1.Meta/Attach":  {smallRequests, receiveMax},
+	"/dfs.blob.v1.Blobs/Commit": {smallRequests, listMax},
+	"/dfs.blob.v1.Blobs/Drop":   {smallRequests, listMax},
+	"/dfs.blob.v1.Blobs/Delete": {smallRequests, listMax},
+}
+
+func limitOf(method string) (class, int) {
+	if l, ok := methodLimits[method]; ok {
+		return l.class, l.max
+	}
+	return smallRequests, requestMax
+}
+
+// admission decides when the server receives a request, so that peers cannot exhaust the node's
+// memory. A server has one.
+type admission struct {
+	log      *slog.Logger
+	logLimit *rate.Limiter // of log lines
+	total    [classCount]*semaphore.Weighted
+
+	messageTimeout   time.Duration
+	streamSilenceMax time.Duration
+	replyTimeout     time.Duration
+}
+
+func newAdmission(log *slog.Logger) *admission {
+	in := &admission{log: log, logLimit: rate.NewLimiter(1, 20), messageTimeout: messageTimeout, streamSilenceMax: streamSilenceMax, replyTimeout: replyTimeout}
+	for c := range in.total {
+		in.total[c] = semaphore.NewWeighted(budgets[c].all)
+	}
+	return in
+}
+
+// requestBudget is the memory that one call's request takes from the budgets.
+type requestBudget struct {
+	admission *admission
+	caller    caller
+	budgets   [2]*semaphore.Weighted
+	held      int64
+	method    string
+	max       int
+}
+
+// admit waits until the budgets allow another request.
+func (in *admission) admit(ctx context.Context, method string) (*requestBudget, error) {
+	cl, most := limitOf(method)
+	from := callerFrom(ctx)
+	t := &requestBudget{admission: in, caller: from, method: method, max: most, held: receiveMax,
+		budgets: [2]*semaphore.Weighted{from.usage.memory[cl], in.total[cl]}}
+	if err := acquire(ctx, t.budgets, t.held); err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	return t, nil
+}
+
+// release returns all of it when the call ends.
+func (t *requestBudget) release() { t.shrinkTo(0) }
+
+func (t *requestBudget) shrinkTo(to int64) {
+	for _, s := range t.budgets {
+		s.Release(t.held - to)
+	}
+	t.held = to
+}
+
+// receive receives the request and returns the part of the budget that it does not need.
+func (t *requestBudget) receive(ss grpc.ServerStream, msg any) error {
+	request := &boundedRequest{msg: msg, max: t.max}
+	err := t.admission.receive(ss, request, t.method, t.caller, t.admission.messageTimeout, t.caller.received)
+	if err == nil {
+		t.shrinkTo(int64(min(request.n, receiveMax)))
+	}
+	return err
+}
+
+// receive receives one message. It closes the peer's connection if the message is not complete
+// after limit and bytesMoved does not grow (see progressTimeout). A message that is too large or
+// malformed is refused with the reason.
+func (in *admission) receive(ss grpc.ServerStream, request *boundedRequest, method string, from caller, limit time.Duration, bytesMoved func() int64) error {
+	cut := newProgressTimeout(limit, bytesMoved, func() {
+		in.warn(from, "connection closed: a request was not received completely in time", "method", method, "within", limit)
+		from.disconnect()
+	})
+	err := ss.RecvMsg(request)
+	cut.stop()
+	switch {
+	case request.err != nil:
+		in.warn(from, "request refused", "method", method, "err", request.err)
+		return rpcerr.ToStatus(request.err)
+	case err != nil && status.Code(err) == codes.ResourceExhausted: // larger than receiveMax
+		err = fmt.Errorf("%s: %w", status.Convert(err).Message(), fs.ErrTooLarge)
+		in.warn(from, "request refused", "method", method, "err", err)
+		return rpcerr.ToStatus(err)
+	}
+	return err
+}
+
+func (in *admission) warn(from caller, msg string, args ...any) {
+	if in.logLimit.Allow() {
+		in.log.Warn(msg, append(args, "from", from.usage.name, "peer", from.addr)...)
+	}
+}
+
+// refuse logs why a call is refused, and returns the error to send.
+func (in *admission) refuse(from caller, method string, why error) error {
+	in.warn(from, "call refused", "method", method, "err", why)
+	return rpcerr.ToStatus(why)
+}
+
+// count adds a call to its peer's usage until uncount.
+func (in *admission) count(from caller, method string) (uncount func(), err error) {
+	counters := []struct {
+		of   *atomic.Int32
+		most int32
+		what string
+	}{{&from.usage.calls, callsMax, "calls"}, {&from.usage.longStreams, longStreamsMax, "streams"}}
+	if !isLongStream(method) {
+		counters = counters[:1]
+	}
+	uncount = func() {
+		for _, c := range counters {
+			c.of.Add(-1)
+		}
+	}
+	for i, c := range counters {
+		if c.of.Add(1) > c.most {
+			counters = counters[:i+1]
+			uncount()
+			return nil, in.refuse(from, method, fmt.Errorf("the peer has more than %d %s in progress: %w", c.most, c.what, fs.ErrUnavailable))
+		}
+	}
+	return uncount, nil
+}
+
+// isLongStream reports whether a method is a stream that stays open for as long as the peer wants.
+func isLongStream(method string) bool {
+	switch method {
+	case "/dfs.meta.v1.Meta/Attach", "/dfs.meta.v1.Cluster/Watch", "/dfs.meta.v1.Cluster/CheckMetadata", "/dfs.meta.v1.Cluster/DumpMetadata":
+		return true
+	}
+	return false
+}
+
+// longStream limits the messages of a long-lived stream. The first message takes memory from the
+// budgets like any request. Later ones do not, because the server waits for them almost all of the
+// time; longStreamsMax limits how many there can be.
+type longStream struct {
+	grpc.ServerStream
+	admission *admission
+	method    string
+	started   bool // RecvMsg is called by one goroutine only
+}
+
+// Context includes the id of the request that opened the stream.
+func (l *longStream) Context() context.Context { return receiveRequestID(l.ServerStream.Context()) }
+
+func (l *longStream) RecvMsg(msg any) error {
+	if !l.started {
+		l.started = true
+		budget, err := l.admission.admit(l.Context(), l.method)
+		if err != nil {
+			return err
+		}
+		defer budget.release()
+		return budget.receive(l.ServerStream, msg)
+	}
+	_, most := limitOf(l.method)
+	return l.admission.receive(l.ServerStream, &boundedRequest{msg: msg, max: most}, l.method, callerFrom(l.Context()), l.admission.streamSilenceMax, func() int64 { return 0 })
+}
+
+// callerFrom returns who makes a call. If the mux has not accepted the connection, the caller gets
+// a usage record of its own.
+func callerFrom(ctx context.Context) caller {
+	p, ok := peer.FromContext(ctx)
+	if !ok {
+		return caller{usage: newPeerUsage("nobody")}
+	}
+	c, ok := p.AuthInfo.(caller)
+	if !ok {
+		return caller{usage: newPeerUsage("nobody")}
+	}
+	c.addr = p.Addr
+	return c
+}

@@ -1,0 +1,137 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/credentials"
+
+	"dfs/cluster/internal/endpoint"
+	"dfs/cluster/pki"
+	"dfs/cluster/rpcerr"
+	"dfs/fs"
+)
+
+// These tables say which certificate role may use which protocol and method. A method that is not
+// listed is forbidden to all. Without TLS there are no roles, and everything is allowed: plaintext
+// is used only on loopback and on networks that the operator trusts.
+//
+// A node may do what a mount may, because its HTTP front end acts as a mount. Only an operator may
+// remove a node.
+var (
+	forNodes   = []pki.Role{pki.RoleNode}
+	forAdmins  = []pki.Role{pki.RoleAdmin}
+	forClients = []pki.Role{pki.RoleMount, pki.RoleNode}
+	forAll     = []pki.Role{pki.RoleNode, pki.RoleMount, pki.RoleAdmin} // accounts only use HTTP
+	// forWatchers: mounts watch the cluster to replay remote changes for inotify. A mount whose
+	// certificate is limited to a subtree receives only events below it.
+	forWatchers = []pki.Role{pki.RoleMount, pki.RoleAdmin}
+
+	protocolRoles = map[Protocol][]pki.Role{ProtocolRaft: forNodes, ProtocolGRPC: forAll, ProtocolCalls: forAll}
+
+	methodRoles = map[string]map[string][]pki.Role{
+		"dfs.cluster.v1.Cluster":      {"Hello": forNodes, "Promise": forNodes},
+		"dfs.cluster.v1.Certificates": {"Renew": forAll},
+		"dfs.meta.v1.Meta": {
+			"Commit": forClients, "Abort": forClients,
+			"Getattr": forAll /* by it the leader is found */, "Lookup": forAll, "Readdir": forAll, /* "dfs policy" counts bytes with these */
+			"Readlink": forClients, "Layout": forClients,
+			"Getxattr": forClients, "Listxattr": forClients, "Statfs": forClients,
+			"OpenSession": forClients, "CloseSession": forClients, "Attach": forClients, "Pin": forClients, "AllocInos": forClients,
+			"Lock": forClients, "Room": forClients,
+		},
+		"dfs.meta.v1.Cluster": {
+			"Join": forNodes, "Removal": forAdmins, "RemoveNode": forAdmins, "DrainNode": forAdmins, "ChangeDisk": forAdmins, "GiveUpReplicas": {pki.RoleNode, pki.RoleAdmin},
+			"PutToken": forAdmins, "Tokens": forAdmins, "RevokeToken": forAdmins, "RedeemToken": forNodes, "FlushMounts": forNodes,
+			"PutAccount": forAdmins, "ResetAccount": forAdmins, "RemoveAccount": forAdmins, "Accounts": forAdmins, "AccountSecrets": forClients, /* they serve HTTP */
+			"RevokeCertificate": forAdmins, "RestoreCertificate": forAdmins, "RevokedCertificates": forAdmins,
+			"Status": forAll, "Scrub": forAdmins, "Recover": forAdmins, "Transactions": forAdmins, "Transaction": forAdmins, "Raft": forAdmins, "Explain": forAdmins, "Locks": forAdmins,
+			"SetQuota": forAdmins, "RemoveQuota": forAdmins, "Quotas": forAdmins, "SetPolicy": forAdmins,
+			"CreateSnapshot": forAdmins, "RemoveSnapshot": forAdmins, "Snapshots": forAdmins, "ScheduleSnapshots": forAdmins, "SnapshotDiff": forAdmins,
+			"Watch": forWatchers,
+			"Blobs": forAdmins, "CheckMetadata": forAdmins, "DumpMetadata": forClients, /* it contains data of files */
+		},
+		"grpc.health.v1.Health": {"Check": forAll, "List": forAll, "Watch": forAll},
+		"dfs.blob.v1.Blobs": {
+			"Stage": forClients, "Get": forClients, "Usage": forClients,
+			"Commit": forNodes, "Drop": forNodes, "Delete": forNodes, "Compress": forNodes, "List": {pki.RoleNode, pki.RoleAdmin},
+		},
+		"dfs.blob.v1.Catalog": {"Judge": forNodes, "Expected": forNodes, "Blob": forNodes, "Committed": forNodes, "MayStage": forNodes, "MayGet": forNodes, "Overview": forNodes},
+	}
+)
+
+// maySpeak returns fs.ErrPermission if a peer may not open a connection of a protocol. p is nil
+// without TLS.
+func maySpeak(p *pki.Peer, proto Protocol) error {
+	if p == nil || slices.Contains(protocolRoles[proto], p.Role) {
+		return nil
+	}
+	return fmt.Errorf("%q has the role %q and may not use %s: %w", p.Name, p.Role, proto, fs.ErrPermission)
+}
+
+// mayCall reports whether a peer may call a method, given by its full name. p is nil without TLS.
+func mayCall(p *pki.Peer, method string) bool {
+	if p == nil {
+		return true
+	}
+	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
+	return slices.Contains(methodRoles[service][name], p.Role)
+}
+
+// callerOf returns the peer that made a call, given the handler's context; nil without TLS.
+func callerOf(ctx context.Context) *pki.Peer { return callerFrom(ctx).peer }
+
+// check returns fs.ErrPermission, as a gRPC status, if the call is not allowed. The reason is only
+// logged.
+func (g *callFilter) check(from caller, method string) error {
+	p := from.peer
+	if mayCall(p, method) {
+		return nil
+	}
+	g.admission.warn(from, "call refused: the certificate's role does not allow it", "method", method, "role", p.Role, "name", p.Name)
+	return rpcerr.ToStatus(fmt.Errorf("this certificate does not allow this call: %w", fs.ErrPermission))
+}
+
+// accepted are the gRPC server's transport credentials. The mux has done the handshake already, so
+// they only pass on who is at the other end.
+type accepted struct{}
+
+// caller identifies who makes a call. It is the credentials.AuthInfo of the call's connection.
+type caller struct {
+	peer  *pki.Peer // nil without TLS
+	usage *peerUsage
+	conn  net.Conn // nil if the connection cannot be closed
+	addr  net.Addr // for the log
+}
+
+// callerOn returns who makes the calls on an accepted connection.
+func callerOn(g *peerConn) caller { return caller{peer: g.peer, usage: g.usage, conn: g} }
+
+// disconnect closes the connection and thereby ends all calls on it.
+func (c caller) disconnect() {
+	if c.conn != nil {
+		endpoint.Drop(c.conn)
+	}
+}
+
+func (caller) AuthType() string { return "dfs" }
+
+func (accepted) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if g, ok := conn.(*peerConn); ok {
+		return conn, callerOn(g), nil
+	}
+	return conn, caller{usage: newPeerUsage("nobody"), conn: conn}, nil
+}
+
+func (accepted) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return nil, nil, fmt.Errorf("these credentials are for servers only: %w", fs.ErrNotSupported)
+}
+
+func (accepted) Info() credentials.ProtocolInfo {
+	return credentials.ProtocolInfo{SecurityProtocol: "dfs"}
+}
+func (a accepted) Clone() credentials.TransportCredentials { return a }
+func (accepted) OverrideServerName(string) error           { return nil }
