@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -83,7 +84,8 @@ func (r *Request) validate() error {
 // Issue issues a certificate with the authority in dir, and writes everything that its holder needs
 // to the directory out: ca.crt, NAME.crt and NAME.key. A node also gets gossip.key and, unless
 // r.NoIssuer is set, the issuer's certificate and key. If one of the files exists, nothing is
-// written, and the error is fs.ErrExist.
+// written, and the error is fs.ErrExist. Only a ca.crt of this authority may exist, so that one
+// directory can hold certificates of several roles.
 func Issue(dir, out string, r Request) error {
 	if err := r.validate(); err != nil {
 		return err
@@ -104,7 +106,10 @@ func Issue(dir, out string, r Request) error {
 	if err != nil {
 		return err
 	}
-	files := []newFile{{r.Name + keySuffix, private, secretMode}, {r.Name + certSuffix, chain, publicMode}, {CACertFile, issuer.Root(), publicMode}}
+	files := []newFile{{r.Name + keySuffix, private, secretMode}, {r.Name + certSuffix, chain, publicMode}}
+	if old, err := readFile(filepath.Join(out, CACertFile)); err != nil || !bytes.Contains(old, issuer.Root()) {
+		files = append(files, newFile{CACertFile, issuer.Root(), publicMode})
+	}
 	if r.Role == RoleNode {
 		gossip, err := readFile(filepath.Join(dir, GossipKeyFile))
 		if err != nil {
