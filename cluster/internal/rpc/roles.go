@@ -26,6 +26,8 @@ var (
 	forAdmins  = []pki.Role{pki.RoleAdmin}
 	forClients = []pki.Role{pki.RoleMount, pki.RoleNode}
 	forAll     = []pki.Role{pki.RoleNode, pki.RoleMount, pki.RoleAdmin} // accounts only use HTTP
+	// forOperators: on a node, the dfs command has only the node's certificate.
+	forOperators = []pki.Role{pki.RoleNode, pki.RoleAdmin}
 	// forWatchers: mounts watch the cluster to replay remote changes for inotify. A mount whose
 	// certificate is limited to a subtree receives only events below it.
 	forWatchers = []pki.Role{pki.RoleMount, pki.RoleAdmin}
@@ -36,30 +38,39 @@ var (
 		"dfs.cluster.v1.Cluster":      {"Hello": forNodes, "Promise": forNodes},
 		"dfs.cluster.v1.Certificates": {"Renew": forAll},
 		"dfs.meta.v1.Meta": {
-			"Commit": forClients, "Abort": forClients,
-			"Getattr": forAll /* by it the leader is found */, "Lookup": forAll, "Readdir": forAll, /* "dfs policy" counts bytes with these */
-			"Readlink": forClients, "Layout": forClients,
-			"Getxattr": forClients, "Listxattr": forClients, "Statfs": forClients,
-			"OpenSession": forClients, "CloseSession": forClients, "Attach": forClients, "Pin": forClients, "AllocInos": forClients,
-			"Lock": forClients, "Room": forClients,
+			// Clients find the leader by Getattr, and "dfs policy" counts bytes with these three.
+			"Getattr": forAll, "Lookup": forAll, "Readdir": forAll,
+			"Commit": forClients, "Abort": forClients, "Readlink": forClients, "Layout": forClients,
+			"Getxattr": forClients, "Listxattr": forClients, "Statfs": forClients, "Lock": forClients,
+			"OpenSession": forClients, "CloseSession": forClients, "Attach": forClients, "Pin": forClients,
+			"AllocInos": forClients, "Room": forClients,
 		},
 		"dfs.meta.v1.Cluster": {
-			"Join": forNodes, "Removal": forAdmins, "RemoveNode": forAdmins, "DrainNode": forAdmins, "ChangeDisk": forAdmins, "GiveUpReplicas": {pki.RoleNode, pki.RoleAdmin},
-			"PutToken": forAdmins, "Tokens": forAdmins, "RevokeToken": forAdmins, "RedeemToken": forNodes, "FlushMounts": forNodes,
-			"PutAccount": forAdmins, "ResetAccount": forAdmins, "RemoveAccount": forAdmins, "Accounts": forAdmins, "AccountSecrets": forClients, /* they serve HTTP */
+			"Join": forNodes, "RedeemToken": forNodes, "FlushMounts": forNodes, "GiveUpReplicas": forOperators,
+			"Status": forAll, "Watch": forWatchers,
+			// These reports change nothing, and a node may dump all metadata anyway.
+			"Removal": forOperators, "Transactions": forOperators, "Transaction": forOperators, "Raft": forOperators,
+			"Explain": forOperators, "Locks": forOperators, "Quotas": forOperators, "Snapshots": forOperators,
+			"RemoveNode": forAdmins, "DrainNode": forAdmins, "ChangeDisk": forAdmins, "Recover": forAdmins,
+			"Scrub": forAdmins, "Blobs": forAdmins, "CheckMetadata": forAdmins,
+			"PutToken": forAdmins, "Tokens": forAdmins, "RevokeToken": forAdmins,
+			"PutAccount": forAdmins, "ResetAccount": forAdmins, "RemoveAccount": forAdmins, "Accounts": forAdmins,
 			"RevokeCertificate": forAdmins, "RestoreCertificate": forAdmins, "RevokedCertificates": forAdmins,
-			"Status": forAll, "Scrub": forAdmins, "Recover": forAdmins, "Transactions": forAdmins, "Transaction": forAdmins, "Raft": forAdmins, "Explain": forAdmins, "Locks": forAdmins,
-			"SetQuota": forAdmins, "RemoveQuota": forAdmins, "Quotas": forAdmins, "SetPolicy": forAdmins,
-			"CreateSnapshot": forAdmins, "RemoveSnapshot": forAdmins, "Snapshots": forAdmins, "ScheduleSnapshots": forAdmins, "SnapshotDiff": forAdmins,
-			"Watch": forWatchers,
-			"Blobs": forAdmins, "CheckMetadata": forAdmins, "DumpMetadata": forClients, /* it contains data of files */
+			"SetQuota": forAdmins, "RemoveQuota": forAdmins, "SetPolicy": forAdmins,
+			"CreateSnapshot": forAdmins, "RemoveSnapshot": forAdmins, "ScheduleSnapshots": forAdmins,
+			"SnapshotDiff":   forAdmins,
+			"AccountSecrets": forClients, // they serve HTTP
+			"DumpMetadata":   forClients, // it contains data of files
 		},
 		"grpc.health.v1.Health": {"Check": forAll, "List": forAll, "Watch": forAll},
 		"dfs.blob.v1.Blobs": {
-			"Stage": forClients, "Get": forClients, "Usage": forClients,
-			"Commit": forNodes, "Drop": forNodes, "Delete": forNodes, "Compress": forNodes, "List": {pki.RoleNode, pki.RoleAdmin},
+			"Stage": forClients, "Get": forClients, "Usage": forClients, "List": forOperators,
+			"Commit": forNodes, "Drop": forNodes, "Delete": forNodes, "Compress": forNodes,
 		},
-		"dfs.blob.v1.Catalog": {"Judge": forNodes, "Expected": forNodes, "Blob": forNodes, "Committed": forNodes, "MayStage": forNodes, "MayGet": forNodes, "Overview": forNodes},
+		"dfs.blob.v1.Catalog": {
+			"Judge": forNodes, "Expected": forNodes, "Blob": forNodes, "Committed": forNodes,
+			"MayStage": forNodes, "MayGet": forNodes, "Overview": forNodes,
+		},
 	}
 )
 
