@@ -21,6 +21,7 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobpb"
 	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 )
@@ -161,7 +162,7 @@ func TestSettle_KeepsUnlistedBlobsOfANewNodeAfterARecovery(t *testing.T) {
 		defer w.close()
 		n := w.nodes["c"]
 		w.catchUp()
-		if err := n.keeper.sweepStaged(t.Context()); err != nil {
+		if err := n.keeper.settler.Sweep(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		p := written(w, w.newWriter(), 1, w.ids...)
@@ -189,7 +190,7 @@ func TestSettle_KeepsUnlistedBlobsIfTheClusterWasRecoveredMeanwhile(t *testing.T
 		recoverCluster(w)
 		for _, term := range []uint64{2 << 20, 1, 1<<20 + 1} {
 			n.restart()
-			cfg := n.keeper.cfg
+			cfg := n.keeper.env.KeeperConfig
 			cfg.Term = term
 			var err error
 			if n.keeper, err = newKeeper(cfg); err != nil {
@@ -221,7 +222,7 @@ func TestKeeper_WarnsOnceWhileTheMetadataCannotBeReached(t *testing.T) {
 		if _, err := n.disk.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}, Epoch: 1}, blob.New(fs.BlobID{Session: 1, Counter: 1}, []byte("x"))); err != nil {
 			t.Fatal(err)
 		}
-		cfg := n.keeper.cfg
+		cfg := n.keeper.env.KeeperConfig
 		cfg.Catalog, cfg.Logger = unreachable{cfg.Catalog}, slog.New(slog.NewTextHandler(log, nil))
 		k, err := StartKeeper(cfg)
 		if err != nil {
@@ -272,7 +273,7 @@ func TestKeeper_ListsItsBlobsLessOftenIfThereAreMany(t *testing.T) {
 		min     int64
 		max     int64
 	}{
-		"busy":       {100_000, 10, int64(10*time.Hour/(10_000_000*inspectRest)) + 1},
+		"busy":       {100_000, 10, int64(10*time.Hour/(10_000_000*reconcile.InspectRest)) + 1},
 		"little use": {200, 5, 10},
 		"idle":       {0, 1, 1},
 	} {
@@ -280,7 +281,7 @@ func TestKeeper_ListsItsBlobsLessOftenIfThereAreMany(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, "a", "b", "c")
 				defer w.close()
-				cfg := w.nodes["c"].keeper.cfg
+				cfg := w.nodes["c"].keeper.env.KeeperConfig
 				large := &largeCatalog{Catalog: cfg.Catalog, began: time.Now(), perHour: c.perHour}
 				cfg.Catalog, cfg.ScrubFile = large, filepath.Join(t.TempDir(), "scrub")
 				if err := os.WriteFile(cfg.ScrubFile, fmt.Appendf(nil, `{"Began":%q,"Done":true}`, time.Now().Format(time.RFC3339)), 0o600); err != nil {

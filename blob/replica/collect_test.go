@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blob/replica/internal/repair"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
@@ -32,15 +33,15 @@ func TestCollect_WaitsForTheGrace(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.close()
 		k := w.nodes["a"].keeper
-		k.cfg.Grace = 30 * time.Second
+		k.env.Grace = 30 * time.Second
 		list := written(w, w.newWriter(), 2, w.ids...)
 		discard(w, list[:1])
-		k.collect(t.Context())
+		k.collector.Round(t.Context())
 		time.Sleep(10 * time.Second)
 		discard(w, list[1:]) // so these may be deleted ten seconds later
 		var freed []int
 		for range 45 {
-			k.collect(t.Context())
+			k.collector.Round(t.Context())
 			freed = append(freed, 2-w.garbage())
 			time.Sleep(time.Second)
 		}
@@ -58,22 +59,22 @@ func TestCollect_GivesANewLeaderTheWholeGrace(t *testing.T) {
 			w := newWorld(t, "a", "b", "c")
 			defer w.close()
 			k := w.nodes["a"].keeper
-			k.cfg.Grace = 30 * time.Second
+			k.env.Grace = 30 * time.Second
 			discard(w, written(w, w.newWriter(), 1, w.ids...))
-			k.collect(t.Context())
+			k.collector.Round(t.Context())
 			time.Sleep(29 * time.Second)
 			w.lead("b")
 			if runsRound {
-				k.collect(t.Context())
+				k.collector.Round(t.Context())
 			}
 			w.lead("a")
-			k.collect(t.Context())
+			k.collector.Round(t.Context())
 			time.Sleep(29 * time.Second)
-			if k.collect(t.Context()); w.garbage() != 1 {
+			if k.collector.Round(t.Context()); w.garbage() != 1 {
 				t.Error("the blob was deleted before the grace period of this term was over")
 			}
 			time.Sleep(time.Second)
-			if k.collect(t.Context()); w.garbage() != 0 {
+			if k.collector.Round(t.Context()); w.garbage() != 0 {
 				t.Error("the blob was not deleted after the grace period")
 			}
 		})
@@ -86,8 +87,8 @@ func TestCollect_DoesNotWaitForADeadNode_WhichCleansUpLater(t *testing.T) {
 	list := written(w, w.newWriter(), 3, w.ids...)
 	w.nodes["c"].down = true
 	discard(w, list)
-	if got := w.nodes["a"].keeper.collect(t.Context()); got != progressed || w.garbage() != 0 {
-		t.Errorf("with a node down: result %v, %d garbage blobs; want %v and none", got, w.garbage(), progressed)
+	if got := w.nodes["a"].keeper.collector.Round(t.Context()); got != repair.Progressed || w.garbage() != 0 {
+		t.Errorf("with a node down: result %v, %d garbage blobs; want %v and none", got, w.garbage(), repair.Progressed)
 	}
 	w.nodes["c"].down = false
 	if !w.nodes["c"].has(list[0].id) {
@@ -108,11 +109,12 @@ func TestCollect_FindsGarbageBehindBlobsThatAreNotDueYet(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.close()
 		k := w.nodes["a"].keeper
+		k.collector.Round(t.Context()) // begins the term
 		list := written(w, w.newWriter(), 1, w.ids...)
 		discard(w, list)
-		k.collector = collector{term: w.term, after: list[0].id} // the last round has stopped here
-		k.collect(t.Context())
-		if k.collect(t.Context()); w.garbage() != 0 {
+		k.collector.After = list[0].id // the last round has stopped here
+		k.collector.Round(t.Context())
+		if k.collector.Round(t.Context()); w.garbage() != 0 {
 			t.Error("a round does not begin again at the start of the list")
 		}
 	})
@@ -126,7 +128,7 @@ func TestCollect_DoesNotWaitForANodeThatWasRemoved(t *testing.T) {
 	w.ids = []fs.NodeID{"a", "b"} // gossip does not list c any more
 	w.decide(&command.RemoveNode{Node: "c"})
 	w.catchUp()
-	if w.nodes["a"].keeper.collect(t.Context()); w.garbage() != 0 {
+	if w.nodes["a"].keeper.collector.Round(t.Context()); w.garbage() != 0 {
 		t.Error("a blob that only a removed node may have is still garbage")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
 )
 
@@ -32,7 +33,7 @@ func testCompressFollowsThePolicy(t *testing.T, from metadataAt) {
 	w := newWorldWith(t, from, "a", "b", "c")
 	defer w.close()
 	disk := &countingStore{LocalStore: w.nodes["b"].disk}
-	w.nodes["b"].keeper.cfg.Store = disk
+	w.nodes["b"].keeper.env.Store = disk
 	old := written(w, w.newWriter(), 5, "a", "b", "c")
 	w.round()
 	if disk.n > 0 {
@@ -69,13 +70,13 @@ func TestCompress_TakesNewCopiesAtOnce(t *testing.T) {
 	p.decide()
 	w.setPolicy(fs.Policy{Compress: fs.PolicyOn})
 	n := w.nodes["b"]
-	if err := n.keeper.settleDecided(t.Context(), decision{blob.Tx{ID: p.tx, Epoch: p.m.session.Epoch}, []fs.BlobID{p.id}}); err != nil {
+	if err := n.keeper.settler.SettleDecided(t.Context(), reconcile.Decision{Tx: blob.Tx{ID: p.tx, Epoch: p.m.session.Epoch}, Blobs: []fs.BlobID{p.id}}); err != nil {
 		t.Fatal(err)
 	}
-	if len(n.keeper.compressor.waiting) != 1 {
+	if len(n.keeper.compressor.Queue) != 1 {
 		t.Fatal("nothing waits for the compress loop")
 	}
-	if err := n.keeper.compressBatch(t.Context(), <-n.keeper.compressor.waiting); err != nil || !n.disk.Compressed(p.id) {
+	if err := n.keeper.compressor.Apply(t.Context(), <-n.keeper.compressor.Queue); err != nil || !n.disk.Compressed(p.id) {
 		t.Errorf("the new copy is not compressed: %v", err)
 	}
 }

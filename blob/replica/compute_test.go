@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/replica/internal/nodeset"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -27,7 +28,7 @@ func striped(w *world, list []*write, on ...fs.NodeID) (ids []fs.BlobID) {
 	for i, p := range list {
 		b := blobOf(p.id)
 		others := slices.DeleteFunc(slices.Clone(p.voters), func(id fs.NodeID) bool { return id == on[i] })
-		m.Data, m.Sums = append(m.Data, command.SetReplicas{Blob: p.id, Remove: others}), append(m.Sums, encodeSums(b.Sums))
+		m.Data, m.Sums = append(m.Data, command.SetReplicas{Blob: p.id, Remove: others}), append(m.Sums, nodeset.EncodeSums(b.Sums))
 		data, ids = append(data, b.Data), append(ids, p.id)
 	}
 	parity, err := stripe.Code{Data: len(list), Parity: 2}.Encode(data)
@@ -48,7 +49,7 @@ func striped(w *world, list []*write, on ...fs.NodeID) (ids []fs.BlobID) {
 	}
 	w.catchUp()
 	for _, id := range w.ids {
-		if err := errors.Join(w.nodes[id].keeper.sweepStaged(context.Background()), w.nodes[id].keeper.inspectStore(context.Background())); err != nil {
+		if err := errors.Join(w.nodes[id].keeper.settler.Sweep(context.Background()), w.nodes[id].keeper.inspector.InspectStore(context.Background())); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -122,9 +123,9 @@ func TestConfirmation_NeedsTheCopyItself(t *testing.T) {
 	w, ids := newStripe(t)
 	_ = w.nodes["a"].disk.Delete(t.Context(), ids[:1])
 	asked := false
-	w.nodes["b"].set.cfg.Open = func(n fs.NodeInfo) (blob.Store, error) { return ownCopies{&remote{w.nodes[n.ID]}, &asked}, nil }
+	w.nodes["b"].pool.Open = func(n fs.NodeInfo) (blob.Store, error) { return ownCopies{&remote{w.nodes[n.ID]}, &asked}, nil }
 	info := blobOf(ids[0]).Info([]fs.NodeID{"a"})
-	if w.nodes["b"].keeper.isConfirmed(t.Context(), &info, nil, 1) || !asked {
+	if w.nodes["b"].keeper.env.IsConfirmed(t.Context(), &info, nil, 1) || !asked {
 		t.Errorf("a node without the blob has confirmed it; asked for the copy itself: %v", asked)
 	}
 }
@@ -194,7 +195,7 @@ func TestHeal_ReadsNoMoreFromSlowNodes(t *testing.T) {
 		w, ids := newStripe(t)
 		_ = w.nodes["a"].disk.Delete(t.Context(), ids[:1])
 		var gets atomic.Int64
-		w.nodes["a"].set.cfg.Open = func(n fs.NodeInfo) (blob.Store, error) { return slowLinks{&remote{w.nodes[n.ID]}, &gets}, nil }
+		w.nodes["a"].pool.Open = func(n fs.NodeInfo) (blob.Store, error) { return slowLinks{&remote{w.nodes[n.ID]}, &gets}, nil }
 		if err := w.nodes["a"].keeper.inspectOnce(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -210,7 +211,7 @@ func TestRepair_ComputesTheBlobsOfDeadNodes(t *testing.T) {
 	w, ids := newStripe(t, "g", "h")
 	w.nodes["b"].down, w.nodes["f"].down = true, true
 	for range 10 {
-		w.nodes["a"].keeper.repair(t.Context())
+		w.nodes["a"].keeper.repairer.Round(t.Context())
 	}
 	w.catchUp()
 	var on []fs.NodeID
@@ -231,7 +232,7 @@ func TestRepair_ReplacesAReplicaThatItsNodeGaveUp(t *testing.T) {
 	if err := w.nodes["a"].GiveUpReplicas(t.Context(), ids[:1]); err != nil || len(w.replicas(ids[0])) != 0 {
 		t.Fatalf("after node a gave up its replica: %v, %v", w.replicas(ids[0]), err)
 	}
-	w.nodes["a"].keeper.repair(t.Context())
+	w.nodes["a"].keeper.repairer.Round(t.Context())
 	if got := w.replicas(ids[0]); len(got) != 1 {
 		t.Errorf("the blob is on %v", got)
 	}
@@ -242,7 +243,7 @@ func TestDrain_MovesBlobsOfAStripe(t *testing.T) {
 	w, ids := newStripe(t, "g")
 	w.nodes["c"].drains, w.nodes["c"].load.ReadOnly = true, true
 	for range 3 {
-		w.nodes["a"].keeper.repair(t.Context())
+		w.nodes["a"].keeper.repairer.Round(t.Context())
 	}
 	if got := w.replicas(ids[2]); !slices.Equal(got, []fs.NodeID{"g"}) {
 		t.Errorf("the blob of the drained node is on %v, want g", got)

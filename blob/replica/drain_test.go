@@ -12,7 +12,7 @@ import (
 // repairFor runs the leader's repair once a second.
 func repairFor(t *testing.T, w *world, d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second) {
-		w.nodes["a"].keeper.repair(t.Context())
+		w.nodes["a"].keeper.repairer.Round(t.Context())
 		w.catchUp()
 	}
 }
@@ -21,7 +21,7 @@ func TestDrain_GoesOnWhenADeadNodeReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c", "d")
 		defer w.close()
-		w.nodes["a"].keeper.cfg.ReplaceAfter = time.Hour
+		w.nodes["a"].keeper.env.ReplaceAfter = time.Hour
 		p := written(w, w.newWriter(), 1, "a", "b", "c")[0]
 		w.nodes["b"].down, w.nodes["c"].drains, w.nodes["c"].load.ReadOnly = true, true, true
 		repairFor(t, w, 5*time.Minute)
@@ -36,13 +36,13 @@ func TestDrain_GoesOnWhenADeadNodeReturns(t *testing.T) {
 	})
 }
 
-func TestDrain_NoticesThatAFailedNodeAnswersAgain(t *testing.T) {
+func TestDrain_NoticesThatAFailedNodeRespondsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c", "d")
 		defer w.close()
 		p := written(w, w.newWriter(), 1, w.ids...)[0]
 		w.nodes["c"].drains, w.nodes["c"].load.ReadOnly = true, true
-		w.nodes["a"].set.recordFailures([]failure{{node: "b", err: fs.ErrUnavailable}})
+		w.nodes["a"].pool.RecordFailure("b", fs.ErrUnavailable)
 		repairFor(t, w, time.Minute)
 		if got := w.replicas(p.id); !slices.Equal(got, []fs.NodeID{"a", "b", "d"}) {
 			t.Errorf("the blob is on %v", got)

@@ -2,13 +2,13 @@ package replica
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/repair"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -41,7 +41,7 @@ func newCoding(t testing.TB) (w *world, m *writer, list []*write) {
 	}
 	w.catchUp()
 	for _, id := range w.ids {
-		if err := w.nodes[id].keeper.sweepStaged(context.Background()); err != nil {
+		if err := w.nodes[id].keeper.settler.Sweep(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -67,7 +67,7 @@ func TestEncode_TakesHalfOfTheSpace(t *testing.T) {
 // encodeEvery runs rounds of the leader's task, with a pause after each.
 func encodeEvery(t *testing.T, k *Keeper, pause time.Duration, rounds int) {
 	for range rounds {
-		k.encode(t.Context())
+		k.encoder.Round(t.Context())
 		time.Sleep(pause)
 	}
 }
@@ -77,13 +77,13 @@ func TestEncode_WaitsUntilBlobsAreOld(t *testing.T) {
 		w, _, _ := newCoding(t)
 		defer w.close()
 		k := w.nodes["a"].keeper
-		k.cfg.CodeAfter = time.Hour
+		k.env.CodeAfter = time.Hour
 		encodeEvery(t, k, 10*time.Minute, 5)
 		if n := len(w.stripes()); n != 0 {
 			t.Errorf("%d stripes were made after 50 minutes", n)
 		}
 		time.Sleep(11 * time.Minute)
-		k.encode(t.Context())
+		k.encoder.Round(t.Context())
 		if n := len(w.stripes()); n != 2 {
 			t.Errorf("%d stripes were made after an hour, want 2", n)
 		}
@@ -97,16 +97,16 @@ func TestEncode_WaitsForChanges(t *testing.T) {
 		w, m, _ := newCoding(t)
 		defer w.close()
 		k := w.nodes["a"].keeper
-		k.cfg.CodeAfter = time.Hour
+		k.env.CodeAfter = time.Hour
 		day := func() (blobs, stripes int) {
 			const mark = 9999 // a pass begins to count anew
-			k.encoder.pass.Records, k.encoder.tended.Records = mark, mark
+			k.encoder.BlobPass.Records, k.encoder.StripePass.Records = mark, mark
 			for range 24 * 6 {
-				k.encode(t.Context())
+				k.encoder.Round(t.Context())
 				w.catchUp()
 				time.Sleep(10 * time.Minute)
 			}
-			return mark - int(k.encoder.pass.Records), mark - int(k.encoder.tended.Records)
+			return mark - int(k.encoder.BlobPass.Records), mark - int(k.encoder.StripePass.Records)
 		}
 		day()
 		day()
@@ -138,9 +138,9 @@ func TestEncode_GoesOnAfterTheMetadataCouldNotBeRead(t *testing.T) {
 	w, _, _ := newCoding(t)
 	defer w.close()
 	k := w.nodes["a"].keeper
-	k.cfg.Meta = &failing{k.cfg.Meta, 4}
+	k.env.Meta = &failing{k.env.Meta, 4}
 	for range 5 {
-		k.encode(t.Context())
+		k.encoder.Round(t.Context())
 	}
 	if n := len(w.stripes()); n != 2 {
 		t.Errorf("there are %d stripes, want 2", n)
@@ -165,9 +165,9 @@ func TestEncode_GoesOnWhenANodeReturns(t *testing.T) {
 
 func TestEncode_LeavesOutWhatItShould(t *testing.T) {
 	for name, change := range map[string]func(w *world, k *Keeper){
-		"coding is off":       func(w *world, k *Keeper) { k.cfg.Code = nil },
+		"coding is off":       func(w *world, k *Keeper) { k.env.Code = nil },
 		"no blob wants it":    func(w *world, k *Keeper) { w.code = stripe.Code{} },
-		"short blobs":         func(w *world, k *Keeper) { k.encodeMin = blobLength + 1 },
+		"short blobs":         func(w *world, k *Keeper) { k.encoder.MinLength = blobLength + 1 },
 		"a node is down":      func(w *world, k *Keeper) { w.nodes["f"].down = true },
 		"a node is drained":   func(w *world, k *Keeper) { w.nodes["f"].drains = true },
 		"a node is full":      func(w *world, k *Keeper) { w.nodes["f"].load.ReadOnly = true },
@@ -179,7 +179,7 @@ func TestEncode_LeavesOutWhatItShould(t *testing.T) {
 			defer w.close()
 			k := w.nodes["a"].keeper
 			change(w, k)
-			k.encode(t.Context())
+			k.encoder.Round(t.Context())
 			if n := len(w.stripes()); n != 0 {
 				t.Errorf("%d stripes were made", n)
 			}
@@ -192,13 +192,13 @@ func TestEncode_ForgetsBlobsThatItCannotCode(t *testing.T) {
 	w, _, _ := newCoding(t)
 	defer w.close()
 	k := w.nodes["a"].keeper
-	k.cfg.Code = nil
-	k.encode(t.Context()) // begins the term
-	k.cfg.Code = func(*state.BlobRecord) stripe.Code { return w.code }
+	k.env.Code = nil
+	k.encoder.Round(t.Context()) // begins the term
+	k.env.Code = func(*state.BlobRecord) stripe.Code { return w.code }
 	gone := state.BlobRecord{BlobInfo: fs.BlobInfo{Length: blobLength, Replicas: []fs.NodeID{"gone"}}}
-	k.encoder.waiting, k.encoder.after = slices.Repeat([]state.BlobRecord{gone}, encodeWaiting), fs.BlobID{Counter: 1}
+	k.encoder.Waiting, k.encoder.After = slices.Repeat([]state.BlobRecord{gone}, repair.WaitingMax), fs.BlobID{Counter: 1}
 	for range 4 {
-		k.encode(t.Context())
+		k.encoder.Round(t.Context())
 	}
 	if n := len(w.stripes()); n != 2 {
 		t.Errorf("%d stripes were made, want 2", n)
@@ -206,7 +206,7 @@ func TestEncode_ForgetsBlobsThatItCannotCode(t *testing.T) {
 }
 
 // Most of the data in a stripe is removed. What is left is replicated before the parity is deleted.
-func TestTend_ReplicatesTheRestOfASparseStripe(t *testing.T) {
+func TestDissolve_ReplicatesTheRestOfASparseStripe(t *testing.T) {
 	w, m, list := newCoding(t)
 	defer w.close()
 	w.settle()
@@ -270,50 +270,5 @@ func TestEncode_SpreadsAStripeOverZones(t *testing.T) {
 	}
 	if len(stripes) != 4 {
 		t.Errorf("16 blobs are in %d stripes, want 4", len(stripes))
-	}
-}
-
-func TestSpread_UsesAsManyZonesAsPossible(t *testing.T) {
-	var nodes []fs.NodeInfo
-	for i, zone := range []string{"x", "x", "x", "x", "y", "y", "y", "z"} {
-		nodes = append(nodes, fs.NodeInfo{ID: fs.NodeID(fmt.Sprint(i)), Zone: zone})
-	}
-	zones := map[string]int{}
-	for _, n := range spread(nodes, 6) {
-		zones[n.Zone]++
-	}
-	if zones["x"] != 3 || zones["y"] != 2 || zones["z"] != 1 {
-		t.Errorf("six nodes are in the zones %v", zones)
-	}
-}
-
-// Each blob has its replicas on the same three of six nodes.
-func TestPlanOf_CopiesBlobsOnlyIfNecessary(t *testing.T) {
-	var nodes []fs.NodeInfo
-	for _, id := range six {
-		nodes = append(nodes, fs.NodeInfo{ID: id})
-	}
-	var list []state.BlobRecord
-	for i := range uint64(4) {
-		b := state.BlobRecord{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: i + 1}, Replicas: []fs.NodeID{"a", "b", "c"}}}
-		list = append(list, b)
-	}
-	code := stripe.Code{Data: 4, Parity: 2}
-	if p := planOf(code, list, nodes, false); p != nil {
-		t.Errorf("four blobs on three nodes became the stripe %+v", p)
-	}
-	p := planOf(code, list, nodes, true)
-	copied := 0
-	for _, d := range p.data {
-		if !slices.Contains(d.Replicas, d.node.ID) {
-			copied++
-		}
-	}
-	if copied != 1 || len(p.data) != 4 || len(p.parity) != 2 {
-		t.Errorf("%d blobs are copied for the stripe %+v, want 1", copied, p)
-	}
-	list[3].Replicas = []fs.NodeID{"c", "f"}
-	if p := planOf(code, list, nodes, false); p == nil {
-		t.Error("four blobs on four nodes are no stripe")
 	}
 }

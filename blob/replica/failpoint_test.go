@@ -46,12 +46,12 @@ func everyStep(t *testing.T, from metadataAt, fault func(step string) error) {
 	put(4, "c", "d")
 	w.catchUp()
 	for _, id := range w.ids {
-		_ = w.nodes[id].keeper.sweepStaged(ctx) // a failpoint may end it, here and below
+		_ = w.nodes[id].keeper.settler.Sweep(ctx) // a failpoint may end it, here and below
 	}
 	_ = w.nodes["b"].disk.Delete(ctx, []fs.BlobID{lost.id})
 	discard(w, []*write{old})
 	full := w.nodes["a"].disk
-	w.nodes["a"].disk, w.nodes["a"].keeper.cfg.Store = full, &fullStore{full}
+	w.nodes["a"].disk, w.nodes["a"].keeper.env.Store = full, &fullStore{full}
 	_ = full.Delete(ctx, []fs.BlobID{lost.id})
 	stray := m.prepare(5, []fs.NodeID{"d"})
 	_ = w.nodes["d"].disk.Commit(ctx, []fs.BlobID{stray.id})
@@ -59,17 +59,17 @@ func everyStep(t *testing.T, from metadataAt, fault func(step string) error) {
 		for _, id := range w.ids {
 			_ = w.nodes[id].keeper.inspectAndScrub(ctx)
 		}
-		w.nodes["a"].keeper.collect(ctx)
-		w.nodes["a"].keeper.repair(ctx)
+		w.nodes["a"].keeper.collector.Round(ctx)
+		w.nodes["a"].keeper.repairer.Round(ctx)
 	}
-	w.nodes["a"].keeper.cfg.Store = full
+	w.nodes["a"].keeper.env.Store = full
 	for range 3 { // now everything can be repaired, and then coded
-		w.nodes["a"].keeper.repair(ctx)
+		w.nodes["a"].keeper.repairer.Round(ctx)
 		w.catchUp()
 		for _, id := range w.ids {
-			_ = w.nodes[id].keeper.sweepStaged(ctx)
+			_ = w.nodes[id].keeper.settler.Sweep(ctx)
 		}
-		w.nodes["a"].keeper.encode(ctx)
+		w.nodes["a"].keeper.encoder.Round(ctx)
 	}
 	w.endSession(m)
 	w.catchUp()

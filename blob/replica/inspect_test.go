@@ -28,7 +28,7 @@ func TestInspect_SoonFollowsOneThatHasReplacedBlobs(t *testing.T) {
 		m := w.newWriter()
 		list := written(w, m, 1, w.ids...)
 		n := w.nodes["b"]
-		cfg := n.keeper.cfg
+		cfg := n.keeper.env.KeeperConfig
 		cfg.Store = slowStage{n.disk}
 		if err := n.disk.Delete(t.Context(), []fs.BlobID{list[0].id}); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/memstore"
+	"dfs/blob/replica/internal/reconcile"
+	"dfs/blob/replica/internal/repair"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
@@ -27,7 +29,7 @@ func written(w *world, m *writer, n int, on ...fs.NodeID) []*write {
 	}
 	w.catchUp()
 	for _, id := range w.ids {
-		if err := w.nodes[id].keeper.sweepStaged(context.Background()); err != nil {
+		if err := w.nodes[id].keeper.settler.Sweep(context.Background()); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -55,7 +57,7 @@ func TestKeeper_SettlesDecidedTransactions(t *testing.T) {
 		defer w.close()
 		m := w.newWriter()
 		n := w.nodes["a"]
-		k, err := StartKeeper(n.keeper.cfg)
+		k, err := StartKeeper(n.keeper.env.KeeperConfig)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +70,7 @@ func TestKeeper_SettlesDecidedTransactions(t *testing.T) {
 		n.apply(w.end())
 		k.Decided(blob.Tx{ID: p.tx, Epoch: m.session.Epoch}, []fs.BlobID{p.id})
 		k.Decided(blob.Tx{ID: refused, Epoch: m.session.Epoch}, []fs.BlobID{aborted.id})
-		time.Sleep(settleDelay)
+		time.Sleep(reconcile.SettleDelay)
 		synctest.Wait()
 		if err := n.holdsExactly([]fs.BlobID{p.id}); err != nil {
 			t.Error(err)
@@ -84,7 +86,7 @@ func TestKeeper_SweepsBlobsOfMissedDecisions(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.close()
 		n, m := w.nodes["a"], w.newWriter()
-		k, err := StartKeeper(n.keeper.cfg)
+		k, err := StartKeeper(n.keeper.env.KeeperConfig)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,24 +95,12 @@ func TestKeeper_SweepsBlobsOfMissedDecisions(t *testing.T) {
 		p := m.prepare(0, w.ids)
 		p.decide()
 		n.apply(w.end())
-		time.Sleep(k.cfg.SweepEvery)
+		time.Sleep(k.env.SweepEvery)
 		synctest.Wait()
 		if err := n.holdsExactly([]fs.BlobID{p.id}); err != nil {
 			t.Error(err)
 		}
 	})
-}
-
-func TestDecidedOverflow_AsksForASweep(t *testing.T) {
-	w := newWorld(t, "a", "b", "c")
-	defer w.close()
-	k := w.nodes["a"].keeper
-	for range decidedMax + 1 {
-		k.Decided(blob.Tx{}, nil)
-	}
-	if len(k.sweep) != 1 {
-		t.Error("no sweep was requested")
-	}
 }
 
 func TestSweep_DeletesNothingWhenItsListFails(t *testing.T) {
@@ -120,8 +110,8 @@ func TestSweep_DeletesNothingWhenItsListFails(t *testing.T) {
 	p := m.prepare(0, w.ids)
 	p.abort()
 	w.catchUp()
-	n.keeper.cfg.Store = &failingList{n.disk}
-	if err := n.keeper.sweepStaged(t.Context()); !errors.Is(err, fs.ErrUnavailable) {
+	n.keeper.env.Store = &failingList{n.disk}
+	if err := n.keeper.settler.Sweep(t.Context()); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("sweep: %v", err)
 	}
 	if err := n.keeper.inspectAndScrub(t.Context()); !errors.Is(err, fs.ErrUnavailable) {
@@ -145,16 +135,16 @@ func TestRepair_BeginsWithTheFewestReplicas(t *testing.T) {
 	two := written(w, m, 3, "a", "b")
 	one := written(w, m, 1, "c", "d")[0]
 	w.nodes["d"].down = true // now only one replica can be reached
-	s, err := w.nodes["a"].keeper.sites()
+	s, err := w.nodes["a"].keeper.repairer.Topology()
 	if err != nil {
 		t.Fatal(err)
 	}
-	blobs, err := w.nodes["a"].keeper.underReplicated(s)
+	blobs, err := w.nodes["a"].keeper.repairer.UnderReplicated(s)
 	if err != nil || len(blobs) != 4 || blobs[0] != one.id {
 		t.Fatalf("under-replicated blobs are %v, %v; want %v first", blobs, err, one.id)
 	}
-	if got := w.nodes["a"].keeper.repair(t.Context()); got != progressed {
-		t.Errorf("the result of the round is %v, want %v", got, progressed)
+	if got := w.nodes["a"].keeper.repairer.Round(t.Context()); got != repair.Progressed {
+		t.Errorf("the result of the round is %v, want %v", got, repair.Progressed)
 	}
 	for _, p := range append(two, one) {
 		if got := w.replicas(p.id); len(got) != 3 {
@@ -173,11 +163,11 @@ func TestRepair_WithoutATargetIsLeftForLater(t *testing.T) {
 	defer w.close()
 	w.nodes["c"].down = true
 	p := written(w, w.newWriter(), 1, "a", "b")[0]
-	got := progressed
-	for range phases + 1 {
-		got = w.nodes["a"].keeper.repair(t.Context())
+	got := repair.Progressed
+	for range repair.Phases + 1 {
+		got = w.nodes["a"].keeper.repairer.Round(t.Context())
 	}
-	if got == progressed || len(w.replicas(p.id)) != 2 {
+	if got == repair.Progressed || len(w.replicas(p.id)) != 2 {
 		t.Errorf("the result of the last round is %v, and the blob is on %v", got, w.replicas(p.id))
 	}
 	if p := w.nodes["a"].keeper.Relocation(); p.Running || p.Done != 1 || p.Stuck != 1 {
@@ -191,7 +181,7 @@ func TestRepair_NeverCopiesDamagedBytes(t *testing.T) {
 	p := written(w, w.newWriter(), 1, "a", "b")[0]
 	w.nodes["a"].disk.Damage(p.id, 3)
 	w.nodes["b"].disk.Damage(p.id, 4)
-	if w.nodes["a"].keeper.repair(t.Context()); w.nodes["c"].has(p.id) || len(w.replicas(p.id)) != 2 {
+	if w.nodes["a"].keeper.repairer.Round(t.Context()); w.nodes["c"].has(p.id) || len(w.replicas(p.id)) != 2 {
 		t.Error("a damaged blob was copied")
 	}
 }
@@ -276,14 +266,14 @@ func TestInspect_OnAFullLeaderGivesUpTheReplica(t *testing.T) {
 	p := written(w, w.newWriter(), 1, "a", "b", "c")[0]
 	// The new disk is empty, but has no free space.
 	n.disk = memstore.New(memstore.Config{Node: "a", CapacityBytes: 1})
-	n.keeper.cfg.Store = n.disk
+	n.keeper.env.Store = n.disk
 	if err := n.keeper.inspectOnce(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := w.replicas(p.id); !slices.Equal(got, []fs.NodeID{"b", "c"}) {
 		t.Errorf("replicas are %v", got)
 	}
-	n.keeper.repair(t.Context())
+	n.keeper.repairer.Round(t.Context())
 	if got := w.replicas(p.id); !slices.Equal(got, []fs.NodeID{"b", "c", "d"}) {
 		t.Errorf("after the repair, replicas are %v", got)
 	}
@@ -328,7 +318,7 @@ func TestInspect_KeepsBlobsOfMetadataThatWasSetAside(t *testing.T) {
 	n.restart()
 	n.apply(w.end())
 	for _, keep := range []bool{true, false} {
-		n.keeper.keepUnlisted = keep
+		n.keeper.env.KeepUnlisted = keep
 		if err := n.keeper.inspectOnce(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -344,7 +334,7 @@ func TestKeeper_SettlesCollectsAndRepairsByItself(t *testing.T) {
 		defer w.close()
 		var keepers []*Keeper
 		for _, id := range w.ids {
-			k, err := StartKeeper(w.nodes[id].keeper.cfg)
+			k, err := StartKeeper(w.nodes[id].keeper.env.KeeperConfig)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -379,7 +369,7 @@ func TestInspect_ReplacesLostCopiesAtOnce(t *testing.T) {
 		defer w.close()
 		blobs := written(w, w.newWriter(), 3, "a", "b", "c")
 		n := w.nodes["a"]
-		k, err := StartKeeper(n.keeper.cfg)
+		k, err := StartKeeper(n.keeper.env.KeeperConfig)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -410,8 +400,8 @@ func TestInspect_ReplacesSeveralCopiesAtATime(t *testing.T) {
 		defer w.close()
 		blobs := written(w, w.newWriter(), 80, "a", "b", "c")
 		n := w.nodes["a"]
-		n.keeper.cfg.RepairParallel = 8
-		n.keeper.cfg.Faults = func(step string) error {
+		n.keeper.env.RepairParallel = 8
+		n.keeper.env.Faults = func(step string) error {
 			if step == "keeper.heal.stage.before" {
 				time.Sleep(10 * time.Millisecond)
 			}

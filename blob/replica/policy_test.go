@@ -4,43 +4,12 @@ import (
 	"slices"
 	"testing"
 
+	"dfs/blob/replica/internal/repair"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 )
-
-// Two replicas are wanted in the zones 1 and 2.
-func TestSites_NextInTheZonesOfAPolicy(t *testing.T) {
-	all := map[fs.NodeID]string{"a": "1", "b": "1", "c": "2", "x": "3", "y": "3", "z": "3"}
-	for name, c := range map[string]struct {
-		without      []fs.NodeID // nodes that the cluster does not have
-		on           []fs.NodeID
-		copyTo, drop []fs.NodeID
-	}{
-		"all is well":                       {nil, []fs.NodeID{"a", "c"}, nil, nil},
-		"one is missing":                    {nil, []fs.NodeID{"a"}, []fs.NodeID{"c"}, nil},
-		"one is elsewhere":                  {nil, []fs.NodeID{"a", "x"}, []fs.NodeID{"c"}, []fs.NodeID{"x"}},
-		"both are elsewhere":                {nil, []fs.NodeID{"x", "y"}, []fs.NodeID{"a", "b", "c"}, []fs.NodeID{"y"}},
-		"too many":                          {nil, []fs.NodeID{"a", "c", "x", "y"}, nil, []fs.NodeID{"y", "x"}},
-		"too many, and most elsewhere":      {nil, []fs.NodeID{"a", "x", "y", "z"}, nil, []fs.NodeID{"z", "y"}},
-		"two in one of the zones":           {nil, []fs.NodeID{"a", "b"}, []fs.NodeID{"c"}, []fs.NodeID{"b"}},
-		"missing, and no node in the zones": {[]fs.NodeID{"b", "c"}, []fs.NodeID{"a"}, []fs.NodeID{"x", "y", "z"}, nil},
-		"elsewhere, as there is no other":   {[]fs.NodeID{"b", "c"}, []fs.NodeID{"a", "x"}, nil, nil},
-	} {
-		s := newSites(all)
-		for _, id := range c.without {
-			delete(s, id)
-		}
-		r := &state.BlobRecord{Wanted: 2, Policy: fs.Policy{Placement: "1,2"}}
-		r.Replicas = c.on
-		step := s.next(r, nil)
-		slices.Sort(step.copyTo)
-		if !slices.Equal(step.copyTo, c.copyTo) || !slices.Equal(step.remove, c.drop) {
-			t.Errorf("%s: copy to %v and remove %v; want %v and %v", name, step.copyTo, step.remove, c.copyTo, c.drop)
-		}
-	}
-}
 
 // setPolicy gives all blobs a policy.
 func (w *world) setPolicy(p fs.Policy) {
@@ -68,14 +37,14 @@ func TestRepair_GivesBlobsTheReplicasOfTheirPolicy(t *testing.T) {
 	w.settle()
 	for i, p := range []fs.Policy{{Replicas: 5}, {Replicas: 1}, {Replicas: 2, Placement: "3"}, {}} {
 		k := w.nodes["a"].keeper // a new one after settle
-		for k.repair(t.Context()) != idle {
+		for k.repairer.Round(t.Context()) != repair.Idle {
 		}
 		w.setPolicy(p)
-		began := k.repairer.progress.Began
-		for range 2 * phases {
-			k.repair(t.Context())
+		began := k.Relocation().Began
+		for range 2 * repair.Phases {
+			k.repairer.Round(t.Context())
 		}
-		if again := k.repairer.progress.Began != began; again && i < 2 {
+		if again := k.Relocation().Began != began; again && i < 2 {
 			t.Errorf("%+v: the leader has examined the blob table", p)
 		}
 		want := p.Replicas

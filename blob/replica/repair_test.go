@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"dfs/blob"
+	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/replica/internal/repair"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 )
@@ -31,18 +33,18 @@ func TestAbandonedCopiesOnAHungNode_DelayOnlyOneRound(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.close()
 		k := w.nodes["a"].keeper
-		w.nodes["a"].set.cfg.Open = func(fs.NodeInfo) (blob.Store, error) { return hung{&remote{w.nodes["c"]}}, nil }
+		w.nodes["a"].pool.Open = func(fs.NodeInfo) (blob.Store, error) { return hung{&remote{w.nodes["c"]}}, nil }
 		const copies = 5
 		for i := range uint64(copies) {
-			k.repairer.addAbandoned(abandoned{"c", blob.Staged{ID: fs.BlobID{Session: 1, Counter: i + 1}}})
+			k.repairer.Abandon(repair.Copy{Node: "c", Staged: blob.Staged{ID: fs.BlobID{Session: 1, Counter: i + 1}}})
 		}
 		start := time.Now()
-		k.dropAbandoned(t.Context())
-		k.dropAbandoned(t.Context())
-		if took := time.Since(start); took > deleteTimeout {
-			t.Errorf("two rounds took %v, want at most %v", took, deleteTimeout)
+		k.repairer.DropAbandoned(t.Context())
+		n := k.repairer.DropAbandoned(t.Context())
+		if took := time.Since(start); took > repair.DeleteTimeout {
+			t.Errorf("two rounds took %v, want at most %v", took, repair.DeleteTimeout)
 		}
-		if n := len(k.repairer.abandoned); n != copies {
+		if n != copies {
 			t.Errorf("the keeper remembers %d copies, want %d", n, copies)
 		}
 	})
@@ -53,27 +55,27 @@ func TestAbandonedCopy_IsDroppedAtTheNewAddressOfItsNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.close()
-		set, k, addr := w.nodes["a"].set, w.nodes["a"].keeper, "old"
-		set.cfg.Nodes = func() []fs.NodeInfo {
+		pool, k, addr := w.nodes["a"].pool, w.nodes["a"].keeper, "old"
+		pool.Nodes = func() []fs.NodeInfo {
 			nodes := w.view()
 			nodes[slices.IndexFunc(nodes, func(n fs.NodeInfo) bool { return n.ID == "c" })].Addr = addr
 			return nodes
 		}
-		set.cfg.Open = func(n fs.NodeInfo) (blob.Store, error) {
+		pool.Open = func(n fs.NodeInfo) (blob.Store, error) {
 			if n.Addr == "old" {
 				return nil, fs.ErrUnavailable
 			}
 			return w.open(n)
 		}
-		k.repairer.addAbandoned(abandoned{"c", blob.Staged{ID: fs.BlobID{Session: 1, Counter: 1}}})
-		k.dropAbandoned(t.Context())
+		k.repairer.Abandon(repair.Copy{Node: "c", Staged: blob.Staged{ID: fs.BlobID{Session: 1, Counter: 1}}})
+		k.repairer.DropAbandoned(t.Context())
 		addr = "new"
-		time.Sleep(coolDownMin)
-		k.dropAbandoned(t.Context()) // begins a probe
+		time.Sleep(nodeset.CoolDownMin)
+		k.repairer.DropAbandoned(t.Context()) // begins a probe
 		synctest.Wait()
-		k.dropAbandoned(t.Context())
-		if !set.health.good("c") || len(k.repairer.abandoned) > 0 {
-			t.Errorf("the node counts as good: %v; copies left: %v", set.health.good("c"), k.repairer.abandoned)
+		left := k.repairer.DropAbandoned(t.Context())
+		if !pool.IsHealthy("c") || left > 0 {
+			t.Errorf("the node counts as good: %v; copies left: %v", pool.IsHealthy("c"), left)
 		}
 	})
 }
@@ -82,19 +84,19 @@ func TestRepair_ReplacesAHungNodeAndAvoidsItNextTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c", "d")
 		defer w.close()
-		set, k := w.nodes["a"].set, w.nodes["a"].keeper
-		set.cfg.WriteOrder = func(nodes []fs.NodeInfo) []fs.NodeInfo { return nodes }
-		set.cfg.Open = func(n fs.NodeInfo) (blob.Store, error) {
+		pool, k := w.nodes["a"].pool, w.nodes["a"].keeper
+		pool.WriteOrder = func(nodes []fs.NodeInfo) []fs.NodeInfo { return nodes }
+		pool.Open = func(n fs.NodeInfo) (blob.Store, error) {
 			if n.ID == "c" {
 				return hung{&remote{w.nodes["c"]}}, nil
 			}
 			return w.open(n)
 		}
 		m := w.newWriter()
-		for i, tookMax := range []time.Duration{set.cfg.StageTimeout, 0} {
+		for i, tookMax := range []time.Duration{pool.StageTimeout, 0} {
 			p := written(w, m, 1, "a", "b")[0]
 			start := time.Now()
-			k.repair(t.Context())
+			k.repairer.Round(t.Context())
 			if got := w.replicas(p.id); !slices.Equal(got, []fs.NodeID{"a", "b", "d"}) {
 				t.Errorf("blob %d: replicas on %v", i, got)
 			}
@@ -112,18 +114,18 @@ func TestRepair_KeepsACopyOnANodeThatIsBehind(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	defer w.close()
 	p := written(w, w.newWriter(), 1, w.ids...)[0]
-	if err := w.nodes["c"].keeper.inspectStore(t.Context()); err != nil { // it has caught up since its start
+	if err := w.nodes["c"].keeper.inspector.InspectStore(t.Context()); err != nil { // it has caught up since its start
 		t.Fatal(err)
 	}
 	old := w.end()
 	w.decide(&command.SetReplicas{Blob: p.id, Remove: []fs.NodeID{"c"}})
 	removed := w.end()
 	w.nodes["a"].apply(removed)
-	w.nodes["a"].keeper.repair(t.Context())
+	w.nodes["a"].keeper.repairer.Round(t.Context())
 	for _, index := range []int{old, removed, w.end()} {
 		w.nodes["c"].apply(index)
 		k := w.nodes["c"].keeper
-		if err := errors.Join(k.sweepStaged(t.Context()), k.inspectStore(t.Context())); err != nil {
+		if err := errors.Join(k.settler.Sweep(t.Context()), k.inspector.InspectStore(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		if !w.nodes["c"].intact(p.id) {
@@ -147,11 +149,11 @@ func TestRepair_KeepsACopyThatItsNodeIsAboutToDelete(t *testing.T) {
 	w.at = func(step string) error {
 		if step == "keeper.repair.propose.before" {
 			inspected = true
-			return w.nodes["c"].keeper.inspectStore(t.Context())
+			return w.nodes["c"].keeper.inspector.InspectStore(t.Context())
 		}
 		return nil
 	}
-	w.nodes["a"].keeper.repair(t.Context())
+	w.nodes["a"].keeper.repairer.Round(t.Context())
 	if got := w.replicas(p.id); !inspected || !slices.Equal(got, w.ids) || !w.nodes["c"].intact(p.id) {
 		t.Errorf("the blob is on %v; c has it: %v; c was inspected in between: %v", got, w.nodes["c"].intact(p.id), inspected)
 	}

@@ -8,6 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"dfs/blob/replica/internal/reconcile"
+	"dfs/blob/replica/internal/repair"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -69,7 +71,7 @@ func randomSchedule(t *rapid.T, from metadataAt) []entry {
 	c.writers = append(c.writers, w.newWriter(), w.newWriter())
 	actions := []func(){c.write, c.write, c.write, c.decideOne, c.decideOne, c.abortOne, c.restage, c.deliver, c.deliver,
 		c.endSession, c.applySome, c.applySome, c.applySome, c.elect, c.sweepOne, c.sweepOne, c.sweepOne, c.settleRecent, c.inspectOne,
-		c.leaderRound, c.leaderRound, c.leaderRound, c.leaderRound, c.tend, c.tend, c.compressOne, c.compressOne, c.truncate, c.policy, c.spoil, c.crash, c.fail, c.recover}
+		c.leaderRound, c.leaderRound, c.leaderRound, c.leaderRound, c.encodeStripes, c.encodeStripes, c.compressOne, c.compressOne, c.truncate, c.policy, c.spoil, c.crash, c.fail, c.recover}
 	for range rapid.IntRange(20, 150).Draw(t, "steps") {
 		actions[c.pick("action", len(actions))]()
 		c.check()
@@ -197,7 +199,7 @@ func (c *chaos) elect() { c.lead(c.anyNode().id) }
 
 func (c *chaos) sweepOne() {
 	if n := c.anyNode(); !n.down {
-		_ = n.keeper.sweepStaged(context.Background()) // failpoints may end it
+		_ = n.keeper.settler.Sweep(context.Background()) // failpoints may end it
 	}
 }
 
@@ -208,9 +210,9 @@ func (c *chaos) settleRecent() {
 		return
 	}
 	for _, p := range c.written[max(0, len(c.written)-3):] {
-		d := decision{blobs: []fs.BlobID{p.id}}
-		d.tx.ID, d.tx.Epoch = p.tx, p.m.session.Epoch
-		_ = n.keeper.settleDecided(context.Background(), d) // failpoints may end it
+		d := reconcile.Decision{Blobs: []fs.BlobID{p.id}}
+		d.Tx.ID, d.Tx.Epoch = p.tx, p.m.session.Epoch
+		_ = n.keeper.settler.SettleDecided(context.Background(), d) // failpoints may end it
 	}
 }
 
@@ -229,13 +231,13 @@ func (c *chaos) inspectOne() {
 func (c *chaos) leaderRound() {
 	if n := c.nodes[c.leader]; !n.down {
 		n.apply(len(c.log))
-		rounds := []func(context.Context) roundResult{n.keeper.collect, n.keeper.repair, n.keeper.encode}
+		rounds := []func(context.Context) repair.Result{n.keeper.collector.Round, n.keeper.repairer.Round, n.keeper.encoder.Round}
 		rounds[c.pick("round", len(rounds))](context.Background())
 	}
 }
 
 // tend lets the cluster code what it can.
-func (c *chaos) tend() {
+func (c *chaos) encodeStripes() {
 	for range 2 {
 		c.catchUp()
 		for range 2 {
@@ -243,11 +245,11 @@ func (c *chaos) tend() {
 		}
 		for _, n := range c.nodes {
 			if !n.down {
-				_ = n.keeper.sweepStaged(context.Background()) // failpoints may end it
+				_ = n.keeper.settler.Sweep(context.Background()) // failpoints may end it
 			}
 		}
 		if n := c.nodes[c.leader]; !n.down {
-			n.keeper.encode(context.Background())
+			n.keeper.encoder.Round(context.Background())
 		}
 	}
 }

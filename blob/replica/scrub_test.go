@@ -18,7 +18,7 @@ func TestSuspect_IsReplacedAtOnce(t *testing.T) {
 		defer w.close()
 		list := written(w, w.newWriter(), 2, w.ids...)
 		n := w.nodes["b"]
-		k, err := StartKeeper(n.keeper.cfg)
+		k, err := StartKeeper(n.keeper.env.KeeperConfig)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +52,7 @@ func TestScrub_ContinuesAfterRestarts(t *testing.T) {
 		list := written(w, w.newWriter(), 3*512, w.ids...)
 		last := list[len(list)-1].id
 		n := w.nodes["b"]
-		cfg := n.keeper.cfg
+		cfg := n.keeper.env.KeeperConfig
 		cfg.ScrubFile = filepath.Join(t.TempDir(), "scrub")
 		cfg.Store = slowStore{n.disk} // the whole takes about 26 minutes
 		began := time.Now()
@@ -94,7 +94,7 @@ func TestScrubOfCompressedBlobs_IsFastEnoughForTheirContent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.close()
-		cfg := w.nodes["b"].keeper.cfg
+		cfg := w.nodes["b"].keeper.env.KeeperConfig
 		cfg.Store = compressingStore{w.nodes["b"].disk}
 		k, err := StartKeeper(cfg)
 		if err != nil {
@@ -102,7 +102,7 @@ func TestScrubOfCompressedBlobs_IsFastEnoughForTheirContent(t *testing.T) {
 		}
 		defer func() { _ = k.Close() }()
 		synctest.Wait()
-		if speed := float64(k.scrubRate.Limit()); speed*k.cfg.ScrubEvery.Seconds() < 1<<40 {
+		if speed := float64(k.scrubber.Rate.Limit()); speed*k.env.ScrubEvery.Seconds() < 1<<40 {
 			t.Errorf("the scrub reads %.0f bytes per second", speed)
 		}
 	})
@@ -114,7 +114,7 @@ func TestScrub_OnDemand_BeginsAtOnce(t *testing.T) {
 		defer w.close()
 		p := written(w, w.newWriter(), 1, w.ids...)[0]
 		n := w.nodes["b"]
-		k, err := StartKeeper(n.keeper.cfg)
+		k, err := StartKeeper(n.keeper.env.KeeperConfig)
 		if err != nil {
 			t.Fatal(err)
 		}

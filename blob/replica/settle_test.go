@@ -9,6 +9,7 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/badgerstore"
+	"dfs/blob/replica/internal/reconcile"
 	"dfs/fs"
 )
 
@@ -29,7 +30,7 @@ func TestKeeper_SettlesAStreamOfDecisionsInFewSyncs(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = disk.Close() }()
-		cfg := n.keeper.cfg
+		cfg := n.keeper.env.KeeperConfig
 		cfg.Store = disk
 		k, err := StartKeeper(cfg)
 		if err != nil {
@@ -53,7 +54,7 @@ func TestKeeper_SettlesAStreamOfDecisionsInFewSyncs(t *testing.T) {
 			k.Decided(blob.Tx{ID: p.tx, Epoch: m.session.Epoch}, []fs.BlobID{p.id})
 			time.Sleep(apart)
 		}
-		time.Sleep(settleDelay)
+		time.Sleep(reconcile.SettleDelay)
 		synctest.Wait()
 		if u, err := disk.Usage(t.Context()); err != nil || u.Staged > 0 || u.Blobs != decisions {
 			t.Errorf("%+v, %v; want %d blobs, all live", u, err, decisions)

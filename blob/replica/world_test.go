@@ -12,6 +12,8 @@ import (
 	"dfs/blob"
 	"dfs/blob/catalog"
 	"dfs/blob/memstore"
+	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/replica/internal/reconcile"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -64,6 +66,7 @@ type node struct {
 	applied int
 	keeper  *Keeper
 	set     *Set
+	pool    *nodeset.Pool // of set
 }
 
 func two() int { return 2 }
@@ -93,19 +96,21 @@ func (n *node) restart() {
 		_ = n.set.Close()
 	}
 	var err error
-	n.set, err = NewSet(Config{Nodes: n.w.view, Open: n.w.open, Replicas: 3, MinReplicas: two, Faults: n.w.fault, hedgeDelayMin: time.Minute})
+	n.set, err = NewSet(Config{Nodes: n.w.view, Open: n.w.open, Replicas: 3, MinReplicas: two, Faults: n.w.fault})
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
+	n.pool = nodeset.PoolOf(n.set)
+	n.pool.HedgeDelayMin = time.Minute
 	n.keeper, err = newKeeper(KeeperConfig{Node: n.id, Store: n.disk, Set: n.set, Catalog: n.catalog(), Meta: n, Faults: n.w.fault,
 		RepairParallel: 1})
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	n.keeper.settleDelay = 0
-	n.keeper.cfg.Grace, n.keeper.cfg.ReplaceAfter = 0, 0
-	n.keeper.cfg.Code = func(*state.BlobRecord) stripe.Code { return n.w.code }
-	n.keeper.cfg.CodeAfter, n.keeper.cfg.LeadEvery, n.keeper.encodeMin = 0, 0, 1
+	n.keeper.settler.Delay = 0
+	n.keeper.env.Grace, n.keeper.env.ReplaceAfter = 0, 0
+	n.keeper.env.Code = func(*state.BlobRecord) stripe.Code { return n.w.code }
+	n.keeper.env.CodeAfter, n.keeper.env.LeadEvery, n.keeper.encoder.MinLength = 0, 0, 1
 }
 
 func (w *world) close() {
@@ -146,8 +151,8 @@ func (w *world) fault(step string) error {
 	if step == "keeper.repair.propose.before" && w.oneIn(2) { // the other nodes do not wait for the leader
 		for _, id := range w.ids {
 			if n := w.nodes[id]; !n.down {
-				_ = n.keeper.sweepStaged(context.Background()) // failpoints may end it
-				_ = n.keeper.inspectStore(context.Background())
+				_ = n.keeper.settler.Sweep(context.Background()) // failpoints may end it
+				_ = n.keeper.inspector.InspectStore(context.Background())
 			}
 		}
 	}
@@ -448,38 +453,38 @@ func (w *world) round() {
 	w.catchUp()
 	for _, id := range w.ids {
 		k := w.nodes[id].keeper
-		if err := errors.Join(k.sweepStaged(ctx), k.inspectAndScrub(ctx), k.compressAll(ctx)); err != nil {
+		if err := errors.Join(k.settler.Sweep(ctx), k.inspectAndScrub(ctx), k.compressAll(ctx)); err != nil {
 			w.t.Fatalf("node %s: %v", id, err)
 		}
-		k.collect(ctx)
-		k.repair(ctx)
-		k.encode(ctx)
+		k.collector.Round(ctx)
+		k.repairer.Round(ctx)
+		k.encoder.Round(ctx)
 		w.catchUp()
 	}
 }
 
-// compressAll does what compressLoop does, without its pauses.
+// compressAll does what Compressor.Run does, without its pauses.
 func (k *Keeper) compressAll(ctx context.Context) error {
-	for len(k.compressor.waiting) > 0 {
-		if err := k.compressBatch(ctx, <-k.compressor.waiting); err != nil {
+	for len(k.compressor.Queue) > 0 {
+		if err := k.compressor.Apply(ctx, <-k.compressor.Queue); err != nil {
 			return err
 		}
 	}
-	k.compressor.next = time.Time{}
-	return k.compressPass(ctx)
+	k.compressor.NextPass = time.Time{}
+	return k.compressor.Pass(ctx)
 }
 
 // inspectOnce is inspect without its result.
 func (k *Keeper) inspectOnce(ctx context.Context) error {
-	_, err := k.inspect(ctx)
+	_, err := k.inspector.Inspect(ctx)
 	return err
 }
 
 // inspectAndScrub checks everything that the node has.
 func (k *Keeper) inspectAndScrub(ctx context.Context) error {
 	err := k.inspectOnce(ctx)
-	for s := (scrub{}); err == nil && !s.Done; {
-		err = k.scrubPage(ctx, &s)
+	for s := (reconcile.Scrub{}); err == nil && !s.Done; {
+		err = k.scrubber.ScrubPage(ctx, &s)
 	}
 	return err
 }

@@ -1,0 +1,121 @@
+package nodeset
+
+import (
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"dfs/blob"
+	"dfs/fs"
+)
+
+// Config configures a Set.
+type Config struct {
+	// Nodes returns the storage nodes as they are known now. It must not block.
+	Nodes func() []fs.NodeInfo
+	// Open returns the store of a node, without waiting for a connection. The Set keeps and reuses
+	// it. Calls of the store must end soon after their ctx.
+	Open func(fs.NodeInfo) (blob.Store, error)
+	// Replicas is the number of copies that a blob should have.
+	Replicas int
+	// MinReplicas returns how many copies a Stage must make at least, from 1 to Replicas. It must
+	// not block.
+	MinReplicas func() int
+
+	WriteOrder, ReadOrder Order    // nil: random
+	Observer              Observer // may be nil
+
+	// StageTimeout ends a Stage when no node has made progress for so long; default 10 s.
+	StageTimeout time.Duration
+	GetTimeout   time.Duration // time limit of a Get; default 10 s
+	// Bad is called when a replica is missing or damaged; it may be nil. It must not block.
+	Bad func(node fs.NodeID, id fs.BlobID, err error)
+
+	Faults fs.Faults
+	Logger *slog.Logger // may be nil
+}
+
+// Validate checks c and fills in the defaults.
+func (c *Config) Validate() error {
+	if c.Nodes == nil || c.Open == nil || c.MinReplicas == nil {
+		return fmt.Errorf("replica set: Nodes, Open and MinReplicas must be set: %w", fs.ErrInvalid)
+	}
+	if c.Replicas < 1 {
+		return fmt.Errorf("replica set: %d replicas: %w", c.Replicas, fs.ErrInvalid)
+	}
+	if c.WriteOrder == nil {
+		c.WriteOrder = shuffled
+	}
+	if c.ReadOrder == nil {
+		c.ReadOrder = shuffled
+	}
+	if c.Observer == nil {
+		c.Observer = noObserver{}
+	}
+	if c.StageTimeout <= 0 {
+		c.StageTimeout = 10 * time.Second
+	}
+	if c.GetTimeout <= 0 {
+		c.GetTimeout = 10 * time.Second
+	}
+	if c.Bad == nil {
+		c.Bad = func(fs.NodeID, fs.BlobID, error) {}
+	}
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return nil
+}
+
+// Order returns nodes in the order in which they should be tried, best first. Nodes that it leaves
+// out are tried last. It may change and return its argument. Package cluster/placement has the
+// policies.
+type Order func([]fs.NodeInfo) []fs.NodeInfo
+
+// Request is a kind of request. Each kind has its own typical duration.
+type Request uint8
+
+// The kinds of requests.
+const (
+	StageRequest Request = iota
+	GetRequest
+)
+
+// Observer learns how each request to a node goes, so that policies can prefer fast nodes. It must
+// not block.
+type Observer interface {
+	// Begin is called when a request starts. The returned function is called once, when the request
+	// has ended. Its argument is nil unless the node is to blame: it is also nil if we cancelled
+	// the request, or if every node would have refused it.
+	Begin(node fs.NodeID, kind Request) (end func(error))
+}
+
+type noObserver struct{}
+
+func (noObserver) Begin(fs.NodeID, Request) func(error) { return func(error) {} }
+
+// shuffled is the default Order.
+func shuffled(nodes []fs.NodeInfo) []fs.NodeInfo {
+	out := slices.Clone(nodes)
+	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
+	return out
+}
+
+// Sorted applies an Order. It appends the nodes that the Order left out, and removes unknown and
+// repeated ones.
+func Sorted(order Order, nodes []fs.NodeInfo) []fs.NodeInfo {
+	byID := make(map[fs.NodeID]fs.NodeInfo, len(nodes))
+	for _, n := range nodes {
+		byID[n.ID] = n
+	}
+	out := make([]fs.NodeInfo, 0, len(nodes))
+	for _, n := range slices.Concat(order(slices.Clone(nodes)), nodes) {
+		if known, ok := byID[n.ID]; ok {
+			out = append(out, known)
+			delete(byID, n.ID)
+		}
+	}
+	return out
+}

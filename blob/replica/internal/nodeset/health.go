@@ -1,0 +1,119 @@
+package nodeset
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"dfs/fs"
+)
+
+// The time between two probes of a failed node doubles from CoolDownMin to coolDownMax.
+const (
+	CoolDownMin = time.Second
+	coolDownMax = 15 * time.Second
+)
+
+// health remembers which nodes have failed recently: it is a circuit breaker for each node. A
+// failed node is used again after a request to it has succeeded. Usually that is a probe, which is
+// sent when the node's cool-down is over.
+type health struct {
+	mu  sync.Mutex
+	bad map[fs.NodeID]*badNode
+}
+
+type badNode struct {
+	coolDown time.Duration
+	probeAt  time.Time // the next probe may start then
+	probing  bool      // a probe is under way
+}
+
+func newHealth() *health { return &health{bad: map[fs.NodeID]*badNode{}} }
+
+func (h *health) good(id fs.NodeID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.bad[id] == nil
+}
+
+// failed marks a node as failed. It does nothing if the node is marked already.
+func (h *health) failed(id fs.NodeID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.bad[id] == nil {
+		h.bad[id] = &badNode{coolDown: CoolDownMin, probeAt: time.Now().Add(CoolDownMin)}
+	}
+}
+
+func (h *health) succeeded(id fs.NodeID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.bad, id)
+}
+
+// startProbe reports whether the caller should probe the node now. The caller must then call probed
+// with the result.
+func (h *health) startProbe(id fs.NodeID) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a := h.bad[id]
+	if a == nil || a.probing || time.Now().Before(a.probeAt) {
+		return false
+	}
+	a.probing = true
+	return true
+}
+
+func (h *health) probed(id fs.NodeID, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	a := h.bad[id]
+	switch {
+	case a == nil:
+	case err == nil:
+		delete(h.bad, id)
+	default:
+		a.probing = false
+		a.coolDown = min(2*a.coolDown, coolDownMax)
+		a.probeAt = time.Now().Add(a.coolDown)
+	}
+}
+
+// retain removes the nodes that do not exist any more.
+func (h *health) retain(nodes []fs.NodeInfo) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.bad) <= len(nodes) {
+		return
+	}
+	known := make(map[fs.NodeID]bool, len(nodes))
+	for _, n := range nodes {
+		known[n.ID] = true
+	}
+	for id := range h.bad {
+		if !known[id] {
+			delete(h.bad, id)
+		}
+	}
+}
+
+// isExpected reports errors that do not count in the load statistics of the node: the request was
+// cancelled, or every other node would have returned the same.
+func isExpected(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, fs.ErrNotExist) || isRequestError(err)
+}
+
+// isNodeFault reports errors after which the node gets fewer requests: it could not be reached, did
+// not answer, or is another node than expected. Some errors, such as fs.ErrNoSpace, are neither
+// expected nor a fault of the node.
+func isNodeFault(err error) bool {
+	if errors.Is(err, context.Canceled) {
+		return false // by us
+	}
+	switch fs.CodeOf(err) {
+	case fs.CodeUnavailable, fs.CodeTimeout, fs.CodeClosed, fs.CodeInternal, fs.CodeWrongCluster:
+		return true
+	}
+	return errors.Is(err, fs.ErrBusy)
+}

@@ -1,0 +1,133 @@
+package nodeset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"dfs/blob"
+	"dfs/fs"
+)
+
+const (
+	stageHedgeDelayMin = 200 * time.Millisecond
+	stageHedgeDelayMax = 2 * time.Second
+	// stageLastDelay is how long to wait for a slow node when there is no other node to ask. If the
+	// node's disk is slow just once, waiting is cheaper than a repair.
+	stageLastDelay = time.Second
+)
+
+// Stage implements blob.Store; see DESIGN.md. It returns the nodes that have voted yes in time, at
+// least MinReplicas. It returns ErrNoSpace if all nodes are full, and otherwise ErrUnavailable with
+// the reason of each node.
+func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	p := s.pool
+	if err := p.Faults.At("replica.stage.before"); err != nil {
+		return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)
+	}
+	queue, reserve := p.splitByHealth(p.Members(), p.WriteOrder, func(n *fs.NodeInfo) bool { return !n.Load.ReadOnly })
+	call := hedgedCall[fs.NodeID]{
+		want: p.Replicas, min: min(max(p.MinReplicas(), 1), p.Replicas),
+		hedgeDelay:   max(stageHedgeDelay(p.stages.of(len(b.Data)).p95(stageHedgeDelayMax/3)), p.HedgeDelayMin),
+		lastDelay:    stageLastDelay,
+		stallTimeout: p.StageTimeout,
+		queue:        queue, fallback: reserve,
+		try:   func(ctx context.Context, n fs.NodeInfo) (fs.NodeID, error) { return p.vote(ctx, n, tx, b) },
+		fatal: isRequestError,
+	}
+	err := call.run(ctx)
+	p.recordFailures(call.failures)
+	if err := p.Faults.At("replica.stage.after"); err != nil {
+		return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)
+	}
+	voters, err := stageResult(ctx, b.ID, &call, err)
+	if err != nil { // each node has checked the blob; if they refused it, was it damaged here or on the way?
+		if invalid := b.Check(); invalid != nil {
+			return nil, fmt.Errorf("stage: %w", invalid)
+		}
+	}
+	return voters, err
+}
+
+// stageHedgeDelay returns how long a request may make no progress, if most requests take p95 in
+// all. After the last bytes have been sent, a slow link still needs a while to deliver them.
+func stageHedgeDelay(p95 time.Duration) time.Duration {
+	return clamp(3*p95, stageHedgeDelayMin, max(stageHedgeDelayMax, p95/2))
+}
+
+// vote stages the blob on one node.
+func (p *Pool) vote(ctx context.Context, n fs.NodeInfo, tx blob.Tx, b *blob.Blob) (fs.NodeID, error) {
+	store, err := p.Store(n)
+	if err != nil {
+		return "", err
+	}
+	voters, err := p.StageOn(ctx, n.ID, store, tx, b)
+	if err != nil {
+		return "", err
+	}
+	if len(voters) != 1 || voters[0] != n.ID {
+		return "", fmt.Errorf("the store at %s belongs to node %q, not to %s: %w", n.Addr, voters, n.ID, fs.ErrWrongCluster)
+	}
+	return n.ID, p.Faults.At("replica.stage.vote")
+}
+
+// StageOn stages a blob in the store of one node, and records the duration and the outcome.
+func (p *Pool) StageOn(ctx context.Context, id fs.NodeID, to blob.Store, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	return observeCall(p, id, p.stages.of(len(b.Data)), func() ([]fs.NodeID, error) { return to.Stage(ctx, tx, b) })
+}
+
+// isRequestError reports errors that are caused by the request, not by the node. Every other node
+// would return the same.
+func isRequestError(err error) bool {
+	for _, refusal := range []error{fs.ErrFenced, fs.ErrInvalid, fs.ErrTooLarge, fs.ErrAccess, fs.ErrReadOnly} {
+		if errors.Is(err, refusal) {
+			return true
+		}
+	}
+	return false
+}
+
+// stageResult returns the nodes that have voted yes, or the error of Stage.
+func stageResult(ctx context.Context, id fs.BlobID, call *hedgedCall[fs.NodeID], err error) ([]fs.NodeID, error) {
+	switch {
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("stage blob %s: %w", id, ctx.Err())
+	case err != nil && isRequestError(err):
+		return nil, fmt.Errorf("stage blob %s: %w", id, err)
+	case len(call.successes) < call.min:
+		return nil, fmt.Errorf("stage blob %s: %d of %d votes needed (%s): %w",
+			id, len(call.successes), call.min, reasons(call.failures), shortageError(call.failures))
+	}
+	voters := make([]fs.NodeID, 0, len(call.successes))
+	for _, w := range call.successes {
+		voters = append(voters, w.value)
+	}
+	return voters, nil
+}
+
+// shortageError returns the error of a Stage that has too few votes.
+func shortageError(failures []failure) error {
+	for _, f := range failures {
+		if !errors.Is(f.err, fs.ErrNoSpace) {
+			return fs.ErrUnavailable
+		}
+	}
+	if len(failures) == 0 {
+		return fs.ErrUnavailable
+	}
+	return fs.ErrNoSpace
+}
+
+// reasons describes why each node has failed.
+func reasons(failures []failure) string {
+	if len(failures) == 0 {
+		return "no nodes are known, or the time was up"
+	}
+	var parts []string
+	for _, f := range failures {
+		parts = append(parts, fmt.Sprintf("%s: %v", f.node, f.err))
+	}
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,171 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/blob"
+	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/task"
+	"dfs/fs"
+)
+
+const (
+	compressQueue = 64 // batches of copies that wait
+	compressPage  = 256
+	// compressRest is how long no pass begins after one, as a multiple of the time that its decisions
+	// took.
+	compressRest = 20
+	// compressRetry is the pause after a failure, such as a full disk.
+	compressRetry = 5 * time.Minute
+)
+
+// Recoding lists copies by whether the store should compress them.
+type Recoding struct{ on, off []fs.BlobID }
+
+func (r *Recoding) add(id fs.BlobID, compress string) {
+	switch compress {
+	case fs.PolicyOn:
+		r.on = append(r.on, id)
+	case fs.PolicyOff:
+		r.off = append(r.off, id)
+	}
+}
+
+// Compressor makes the local store compress or decompress copies, as their policies say.
+type Compressor struct {
+	*task.Env
+	Queue  chan Recoding // new live copies
+	missed chan struct{} // signalled if some new copies are not in Queue
+
+	// Only the goroutine of Run uses these.
+	NextPass time.Time     // no pass begins earlier
+	due      bool          // a pass is needed, because some copies were skipped
+	seen     uint64        // Overview.CompressChanged at the beginning of the last complete pass
+	took     time.Duration // for the metadata lookups of this pass, without the rewriting
+}
+
+// NewCompressor returns a Compressor.
+func NewCompressor(env *task.Env) *Compressor {
+	return &Compressor{Env: env, Queue: make(chan Recoding, compressQueue), missed: make(chan struct{}, 1)}
+}
+
+// enqueue has new copies compressed, or not, as their policies say. It never blocks.
+func (c *Compressor) enqueue(r Recoding) {
+	if len(r.on)+len(r.off) == 0 {
+		return
+	}
+	select {
+	case c.Queue <- r:
+	default:
+		c.RequestPass()
+	}
+}
+
+// RequestPass makes Run check all copies soon. It never blocks.
+func (c *Compressor) RequestPass() { notify(c.missed) }
+
+// Run makes the store follow the policies about compression. Copies that have just become live
+// come at once, and all others in passes.
+func (c *Compressor) Run(ctx context.Context) {
+	tick := time.NewTicker(c.SweepEvery)
+	defer tick.Stop()
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return
+		case r := <-c.Queue:
+			err = c.Apply(ctx, r)
+		case <-tick.C:
+			err = c.Pass(ctx)
+		}
+		if err != nil && ctx.Err() == nil {
+			c.Log.Warn("this node cannot compress or decompress all blobs as their policies say; it tries again later", "err", err)
+		}
+	}
+}
+
+// Apply compresses and decompresses a batch of copies.
+func (c *Compressor) Apply(ctx context.Context, r Recoding) error {
+	if len(r.on)+len(r.off) == 0 {
+		return nil
+	}
+	err := c.Step("compress", func() error {
+		return errors.Join(c.compressIDs(ctx, r.on, true), c.compressIDs(ctx, r.off, false))
+	})
+	c.due = c.due || err != nil
+	return err
+}
+
+func (c *Compressor) compressIDs(ctx context.Context, ids []fs.BlobID, on bool) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	return c.Store.Compress(ctx, ids, on)
+}
+
+// Pass goes through all live copies if policies have changed whether to compress some, or if
+// new copies were left out.
+func (c *Compressor) Pass(ctx context.Context) error {
+	if time.Now().Before(c.NextPass) {
+		return nil
+	}
+	select {
+	case <-c.missed:
+		c.due = true
+	default:
+	}
+	o, err := c.Catalog.Overview(ctx, c.Node)
+	if err != nil {
+		c.Log.Debug("this node does not know now whether to compress blobs; it asks again soon", "err", err)
+		return nil
+	}
+	if o.CompressChanged == 0 || !c.due && o.CompressChanged == c.seen {
+		return nil
+	}
+	c.due, c.took = false, 0
+	err = eachPage(ctx, c.Store, func(page []blob.Entry) error {
+		for part := range slices.Chunk(page, compressPage) {
+			if err := c.compressPart(ctx, part); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		c.due, c.NextPass = true, time.Now().Add(compressRetry)
+		return err
+	}
+	c.seen, c.NextPass = o.CompressChanged, time.Now().Add(compressRest*c.took)
+	return nil
+}
+
+// compressPart handles a part of a pass, and then the new copies that wait.
+func (c *Compressor) compressPart(ctx context.Context, part []blob.Entry) error {
+	began := time.Now()
+	j, err := c.Catalog.Judge(ctx, &catalog.Copies{Node: c.Node, List: part})
+	c.took += time.Since(began)
+	if err != nil {
+		return fmt.Errorf("read the metadata: %w", err)
+	}
+	var r Recoding
+	for i := range part {
+		if !part[i].Staged { // others come when they are live
+			r.add(part[i].ID, j.Verdicts[i].Compress)
+		}
+	}
+	err = c.Apply(ctx, r)
+	for err == nil {
+		select {
+		case r = <-c.Queue:
+			err = c.Apply(ctx, r)
+		default:
+			return nil
+		}
+	}
+	return err
+}

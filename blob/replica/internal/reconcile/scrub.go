@@ -1,0 +1,192 @@
+package reconcile
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"dfs/blob/replica/internal/task"
+	"dfs/fs"
+	"dfs/fs/durable"
+	"dfs/fs/retry"
+)
+
+const (
+	suspectsMax = 256              // copies that wait to be checked
+	scrubPause  = time.Minute      // between two looks whether a scrub is due, and after errors
+	scrubSave   = 30 * time.Second // how often the position is saved
+	// scrubBytesMin is the lowest speed, per second, so that small stores are checked within a day.
+	scrubBytesMin = 1 << 20
+)
+
+// Scrubber reads and verifies all bytes in the local store, and copies that readers report as bad.
+type Scrubber struct {
+	*task.Env
+	Rate *rate.Limiter // bytes per second
+
+	inspector *Inspector
+	suspects  chan fs.BlobID
+	requested chan struct{}
+	progress  atomic.Pointer[Scrub] // a copy
+}
+
+// NewScrubber returns a Scrubber that heals copies with in.
+func NewScrubber(in *Inspector) *Scrubber {
+	return &Scrubber{Env: in.Env, Rate: rate.NewLimiter(rate.Limit(in.ScrubBytesPerSecond), fs.BlobMax), inspector: in,
+		suspects: make(chan fs.BlobID, suspectsMax), requested: make(chan struct{}, 1)}
+}
+
+// Scrub is a check of all bytes in the store. Its position is in KeeperConfig.ScrubFile, so that a
+// node that is restarted often still gets to the end.
+type Scrub struct {
+	Began time.Time
+	After fs.BlobID // the copies up to here were checked
+	Done  bool
+	// Examined is how many blobs of the metadata were looked at, of total.
+	Examined, total uint64
+	saved           time.Time
+}
+
+// Suspect tells the Keeper that a reader has found this node's copy of a blob missing or damaged. It
+// never blocks.
+func (sc *Scrubber) Suspect(id fs.BlobID) {
+	select {
+	case sc.suspects <- id:
+	default: // an inspection or the next scrub finds it
+	}
+}
+
+// Request makes Run begin a new scrub at once, at full speed. It never blocks.
+func (sc *Scrubber) Request() { notify(sc.requested) }
+
+// Progress returns when the last scrub began, and the share of the blobs that it has reached.
+func (sc *Scrubber) Progress() (began time.Time, done float64) {
+	s := sc.progress.Load()
+	switch {
+	case s == nil:
+		return time.Time{}, 0
+	case s.Done:
+		return s.Began, 1
+	}
+	return s.Began, min(float64(s.Examined)/float64(max(s.total, 1)), 1)
+}
+
+// Run checks suspects at once, and all copies every ScrubEvery.
+func (sc *Scrubber) Run(ctx context.Context) {
+	s := sc.loadScrub()
+	hurry := false
+	for {
+		pause := scrubPause
+		if !s.Done || time.Since(s.Began) >= sc.ScrubEvery {
+			if s.Done {
+				s, hurry = Scrub{Began: time.Now()}, false
+			}
+			pause = 0
+		}
+		wait := time.NewTimer(pause)
+		select {
+		case <-ctx.Done():
+		case id := <-sc.suspects:
+			sc.checkSuspect(ctx, id)
+		case <-sc.requested:
+			s, hurry = Scrub{Began: time.Now()}, true
+		case <-wait.C:
+			if pause == 0 {
+				sc.continueScrub(ctx, &s, hurry)
+			}
+		}
+		wait.Stop()
+		if ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// continueScrub checks the next copies.
+func (sc *Scrubber) continueScrub(ctx context.Context, s *Scrub, hurry bool) {
+	speed := float64(sc.ScrubBytesPerSecond)
+	if u, err := sc.Store.Usage(ctx); err == nil && !hurry {
+		// Twice as fast as necessary, because the node may be switched off for half of the time.
+		bytes := max(u.UsedBytes, u.Content)
+		speed = min(speed, max(2*float64(bytes)/sc.ScrubEvery.Seconds(), scrubBytesMin))
+	}
+	sc.Rate.SetLimit(rate.Limit(speed))
+	if err := sc.ScrubPage(ctx, s); err != nil && ctx.Err() == nil {
+		sc.Log.Warn("the check of this node's blobs is interrupted; it continues soon", "err", err)
+		_ = retry.Sleep(ctx, scrubPause) // the loop checks ctx
+	}
+	if s.Done {
+		sc.Log.Info("all blobs of this node were checked", "took", time.Since(s.Began).Round(time.Second))
+		sc.inspector.Request() // the scrub has not looked for copies that the metadata does not list
+	}
+	if s.Done || time.Since(s.saved) >= scrubSave {
+		sc.saveScrub(s)
+	}
+}
+
+// ScrubPage checks all bytes of the copies in the next page of the metadata's list of blobs, and
+// replaces missing and damaged ones.
+func (sc *Scrubber) ScrubPage(ctx context.Context, s *Scrub) error {
+	page, err := sc.Catalog.Expected(ctx, sc.Node, s.After)
+	if err != nil {
+		return fmt.Errorf("read the list of blobs: %w", err)
+	}
+	if len(page.Blobs) > 0 {
+		if _, err := sc.inspector.inspectPage(ctx, page.Blobs, sc.Rate); err != nil {
+			return err
+		}
+	}
+	s.After, s.Done = page.Last, page.End
+	s.Examined, s.total = s.Examined+page.Examined, page.Total
+	sc.progress.Store(new(*s))
+	return nil
+}
+
+// checkSuspect checks one copy, and replaces it if it is missing or damaged.
+func (sc *Scrubber) checkSuspect(ctx context.Context, id fs.BlobID) {
+	r, _, err := sc.inspector.expectedHere(ctx, id)
+	if err == nil && r != nil {
+		_, err = sc.inspector.inspectPage(ctx, []fs.BlobInfo{r.BlobInfo}, sc.Rate)
+	}
+	if err != nil && ctx.Err() == nil {
+		sc.Log.Warn("a copy that a reader found missing or damaged cannot be checked now", "blob", id.String(), "err", err)
+	}
+}
+
+// loadScrub returns where the last process has stopped.
+func (sc *Scrubber) loadScrub() Scrub {
+	s := Scrub{Began: time.Now()}
+	if sc.ScrubFile == "" {
+		return s
+	}
+	data, err := os.ReadFile(sc.ScrubFile)
+	if err == nil {
+		err = json.Unmarshal(data, &s)
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		sc.Log.Warn("the check of all blobs begins anew, because its position cannot be read", "file", sc.ScrubFile, "err", err)
+		return Scrub{Began: time.Now()}
+	}
+	sc.progress.Store(&Scrub{Began: s.Began, Done: s.Done, Examined: s.Examined})
+	return s
+}
+
+func (sc *Scrubber) saveScrub(s *Scrub) {
+	s.saved = time.Now()
+	if sc.ScrubFile == "" {
+		return
+	}
+	data, err := json.Marshal(s)
+	if err == nil {
+		err = durable.WriteFile(sc.ScrubFile, data, 0o600)
+	}
+	if err != nil {
+		sc.Log.Warn("the position of the check of all blobs cannot be saved; after a restart it is repeated in part", "err", err)
+	}
+}

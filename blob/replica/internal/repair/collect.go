@@ -1,0 +1,204 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/task"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+const (
+	garbagePage   = 1024 // blobs in one page
+	garbagePages  = 64   // pages in one round
+	DeleteTimeout = 10 * time.Second
+)
+
+// Collector deletes garbage blobs on all nodes, and then in the metadata.
+type Collector struct {
+	*task.Env
+	After fs.BlobID // the next round continues after this blob
+
+	term   uint64
+	ages   ages
+	logged deletionsLogged
+}
+
+// ages tells how old log entries are at least, by the leader's clock. A new leader begins to count
+// again.
+type ages struct {
+	// samples are in the order of time. The first one is the newest that is older than the age that
+	// add was called with, if any is.
+	samples []sample
+}
+
+// sample is the Raft index that was applied at a time, by the leader's clock.
+type sample struct {
+	at    time.Time
+	index uint64
+}
+
+// Round deletes garbage blobs that are older than Grace on all nodes, and
+// removes them from the metadata.
+func (c *Collector) Round(ctx context.Context) Result {
+	c.logDeletions()
+	term, leads := c.Meta.Leader()
+	if !leads {
+		*c = Collector{Env: c.Env, logged: c.logged}
+		return Idle
+	}
+	if c.term != term {
+		*c = Collector{Env: c.Env, logged: c.logged, term: term}
+	}
+	did, err := c.collectRound(ctx, term)
+	if err != nil && ctx.Err() == nil {
+		c.Log.Warn("some garbage blobs could not be deleted; the next round tries again", "err", err)
+		return Blocked
+	}
+	return did
+}
+
+func (c *Collector) collectRound(ctx context.Context, term uint64) (Result, error) {
+	did := Idle
+	for range garbagePages {
+		page, due, err := c.dueGarbage(c.After)
+		if err != nil {
+			return did, err
+		}
+		if len(due) > 0 {
+			if err := c.deleteEverywhere(ctx, due); err != nil {
+				return did, err
+			}
+			if err := c.forget(ctx, term, due); err != nil {
+				return did, err
+			}
+			did = Progressed
+		}
+		if len(page) < garbagePage {
+			c.After = fs.BlobID{}
+			return did, nil
+		}
+		c.After = page[len(page)-1].ID
+	}
+	return did, nil
+}
+
+// dueGarbage returns a page of garbage, and the blobs in it that are older than Grace.
+func (c *Collector) dueGarbage(after fs.BlobID) (page []state.GarbageRecord, due []fs.BlobID, err error) {
+	err = c.Meta.View(func(v state.View, at catalog.Position) error {
+		page, err = v.Garbage(after, garbagePage)
+		c.ages.add(at.Index, c.Grace)
+		return err
+	})
+	if err != nil {
+		return nil, nil, fmt.Errorf("read the list of garbage: %w", err)
+	}
+	for _, g := range page {
+		if c.ages.isOlder(g.Index, c.Grace) {
+			due = append(due, g.ID)
+		}
+	}
+	return page, due, nil
+}
+
+// add notes that the leader has just applied the entry at index. age is what isOlder is asked for.
+func (a *ages) add(index uint64, age time.Duration) {
+	s := sample{time.Now(), index}
+	if n := len(a.samples); n == 0 || s.index > a.samples[n-1].index && s.at.Sub(a.samples[n-1].at) >= age/64 {
+		a.samples = append(a.samples, s)
+	}
+	for len(a.samples) > 1 && s.at.Sub(a.samples[1].at) >= age {
+		a.samples = a.samples[1:]
+	}
+}
+
+// isOlder reports whether the entry at index is known to be older than age.
+func (a *ages) isOlder(index uint64, age time.Duration) bool { return index <= a.oldest(age) }
+
+// oldest returns the newest entry that is known to be older than age; 0: none is.
+func (a *ages) oldest(age time.Duration) uint64 {
+	if len(a.samples) > 0 && time.Since(a.samples[0].at) >= age {
+		return a.samples[0].index
+	}
+	return 0
+}
+
+// deleteEverywhere deletes the blobs on all nodes that work, also on those that have no replica
+// according to the metadata. A node that cannot be reached deletes them in its next inspection,
+// because the metadata does not list them any more.
+func (c *Collector) deleteEverywhere(ctx context.Context, ids []fs.BlobID) error {
+	var deletes errgroup.Group
+	deletes.SetLimit(c.RepairParallel)
+	for _, n := range c.Pool.Members() {
+		if !c.Pool.CheckHealth(n) || n.State.IsGone() {
+			continue
+		}
+		deletes.Go(func() error {
+			if err := c.deleteOn(ctx, n, ids); err != nil && ctx.Err() == nil {
+				c.Log.Warn("a node deletes its garbage blobs later, in its next inspection", "on", n.ID, "blobs", len(ids), "err", err)
+				c.Pool.RecordFailure(n.ID, err)
+			}
+			return nil
+		})
+	}
+	return cmp.Or(deletes.Wait(), ctx.Err())
+}
+
+func (c *Collector) deleteOn(ctx context.Context, node fs.NodeInfo, ids []fs.BlobID) error {
+	ctx, cancel := context.WithTimeout(ctx, DeleteTimeout)
+	defer cancel()
+	store, err := c.StoreOf(node)
+	if err != nil {
+		return err
+	}
+	return c.Step("collect.delete", func() error { return store.Delete(ctx, ids) })
+}
+
+// forget removes deleted blobs from the metadata.
+func (c *Collector) forget(ctx context.Context, term uint64, ids []fs.BlobID) error {
+	err := c.Step("collect.forget", func() error {
+		reply, err := c.Meta.ProposeIn(ctx, term, &command.DeleteBlobs{Blobs: ids})
+		if err == nil {
+			err = fs.FromCode(reply.Err)
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("remove %d deleted blobs from the metadata: %w", len(ids), err)
+	}
+	c.Counters.Collected.Add(uint64(len(ids)))
+	return nil
+}
+
+// deletionsLogEvery is the shortest time between two log lines about deletions of the same kind.
+const deletionsLogEvery = time.Minute
+
+// deletionsLogged is how far the log tells of the keeper's deletions. Only collect uses it.
+type deletionsLogged struct {
+	at                 time.Time
+	collected, dropped uint64
+}
+
+// logDeletions logs what the keeper has deleted since the last time, and why. A line for each blob
+// would flood the log.
+func (c *Collector) logDeletions() {
+	last := &c.logged
+	now := deletionsLogged{time.Now(), c.Counters.Collected.Load(), c.Counters.Dropped.Load()}
+	if now.at.Sub(last.at) < deletionsLogEvery || now.collected == last.collected && now.dropped == last.dropped {
+		return
+	}
+	if n := now.collected - last.collected; n > 0 {
+		c.Log.Info("deleted blobs that no file or snapshot uses any more", "count", n)
+	}
+	if n := now.dropped - last.dropped; n > 0 {
+		c.Log.Info("deleted copies that the metadata does not need on this node: surplus or moved replicas, garbage, or data of aborted writes", "count", n)
+	}
+	*last = now
+}

@@ -1,0 +1,108 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/blob/catalog"
+	"dfs/blob/stripe"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+// dissolution is a stripe that is to be dissolved.
+type dissolution struct {
+	command.DissolveStripe
+	live []state.BlobRecord // which must have all their replicas before the stripe ends
+}
+
+// dissolveRound looks at the next stripes. It dissolves those of which files use at most half of the
+// bytes, and those with blobs whose policies want something else. It ends those that are dissolved.
+func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, err error) {
+	if time.Now().Before(e.nextStripePass) {
+		return Idle, nil
+	}
+	var found []dissolution
+	err = e.Meta.View(func(v state.View, at catalog.Position) error {
+		if e.afterStripe.IsZero() {
+			if !e.StripePass.IsDue(at) {
+				return nil
+			}
+			e.StripePass = catalog.BeginPass(at)
+		}
+		page, err := v.Stripes(e.afterStripe, encodePage)
+		if err != nil {
+			return fmt.Errorf("read the stripes: %w", err)
+		}
+		if e.afterStripe.IsZero() {
+			e.StripePass.Unfinished = false // from now on, errors do not end the pass
+		}
+		e.StripePass.Records += uint64(len(page))
+		for i := range page {
+			d, err := e.dissolve(v, &page[i])
+			if err != nil {
+				return err
+			}
+			if d != nil {
+				found = append(found, *d)
+			}
+			e.StripePass.Unfinished = e.StripePass.Unfinished || d != nil || page[i].Dissolving
+		}
+		if e.afterStripe = (fs.BlobID{}); len(page) == encodePage {
+			e.afterStripe = page[len(page)-1].ID()
+		} else {
+			e.nextStripePass = time.Now().Add(min(e.encodePause(), dissolvePauseMax))
+		}
+		return nil
+	})
+	for i := range found {
+		d := &found[i]
+		if d.End && slices.ContainsFunc(d.live, func(b state.BlobRecord) bool { return !e.IsConfirmed(ctx, &b.BlobInfo, nil, len(b.Replicas)) }) {
+			continue // a node may have a new disk, and still be copying its data back
+		}
+		failed := propose(ctx, e.Env, "encode.propose", term, &d.DissolveStripe)
+		if failed == nil {
+			did = Progressed
+		}
+		err = errors.Join(err, failed)
+	}
+	return did, err
+}
+
+// dissolve returns what to do about a stripe, nil if it is to stay as it is.
+func (e *Encoder) dissolve(v state.View, s *state.StripeRecord) (*dissolution, error) {
+	d := &dissolution{DissolveStripe: command.DissolveStripe{Stripe: s.ID(), End: true}}
+	bytes, used, unwanted := uint64(0), uint64(0), false
+	code := stripe.Code{Data: s.Data, Parity: len(s.Blobs) - s.Data}
+	for _, id := range s.Blobs[:s.Data] {
+		b, _, err := v.BlobRecord(id)
+		if err != nil {
+			return nil, err
+		}
+		bytes += uint64(b.Length)
+		used += min(b.LiveBytes, uint64(b.Length))
+		if b.LiveBytes > 0 {
+			d.live = append(d.live, b)
+			unwanted = unwanted || decidesCode(b.Policy) && e.codeOf(&b) != code
+		}
+	}
+	if !s.Dissolving {
+		if d.End = used == 0; used > bytes/2 && !unwanted {
+			return nil, nil
+		}
+		return d, nil
+	}
+	records, err := v.NodeRecords()
+	if err != nil {
+		return nil, err
+	}
+	storing := len(slices.DeleteFunc(records, func(n state.NodeRecord) bool { return !n.Storing }))
+	if slices.ContainsFunc(d.live, func(b state.BlobRecord) bool { return len(b.Replicas) < min(b.Wanted, storing) }) {
+		return nil, nil // the repair of these is under way
+	}
+	return d, nil
+}

@@ -1,0 +1,318 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"dfs/blob"
+	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/replica/internal/task"
+	"dfs/blob/stripe"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+const (
+	// encodeMin is the length from which on a blob is coded. Coding smaller ones saves little
+	// space, and each stripe costs a record.
+	encodeMin = 1 << 20
+	// WaitingMax is how many blobs may wait for others to form a stripe.
+	WaitingMax  = 1024
+	encodePage  = 1024 // blobs or stripes read at a time
+	encodePages = 16   // pages read in one round
+	// encodePauseMax is the longest pause between two passes through the blob table.
+	encodePauseMax = 10 * time.Minute
+	// dissolvePauseMax is the longest pause between two passes through the stripes. It is shorter,
+	// because the space of deleted files waits for it.
+	dissolvePauseMax = 30 * time.Second
+)
+
+// Encoder makes stripes of blobs that should be erasure-coded, and dissolves stripes.
+type Encoder struct {
+	*Copier
+	MinLength uint32 // encodeMin, except in tests
+	rate      *rate.Limiter
+	parities  catalog.Labels
+	encoderTerm
+}
+
+// encoderTerm is the state of an Encoder in one leader term.
+type encoderTerm struct {
+	ages
+	term uint64
+
+	BlobPass     catalog.Pass       // through the blob table
+	After        fs.BlobID          // BlobPass has examined the blobs up to here
+	Waiting      []state.BlobRecord // found by BlobPass, and not coded yet
+	nextBlobPass time.Time          // no BlobPass begins earlier
+	aged         catalog.Position   // blobs from later log entries were too young for BlobPass
+
+	StripePass     catalog.Pass // through the stripes
+	afterStripe    fs.BlobID    // StripePass has examined the stripes up to here
+	nextStripePass time.Time    // no StripePass begins earlier
+}
+
+// NewEncoder returns an Encoder that makes copies with c.
+func NewEncoder(c *Copier) *Encoder {
+	return &Encoder{Copier: c, MinLength: encodeMin, rate: rate.NewLimiter(rate.Limit(c.CodeBytesPerSecond), fs.BlobMax)}
+}
+
+// Round makes stripes of blobs that want a code, and dissolves stripes that are
+// mostly unused.
+func (e *Encoder) Round(ctx context.Context) Result {
+	term, leads := e.Meta.Leader()
+	if !leads {
+		return Idle
+	}
+	if e.term != term {
+		e.encoderTerm = encoderTerm{term: term}
+	}
+	dissolved, err := e.dissolveRound(ctx, term)
+	if err != nil && ctx.Err() == nil {
+		e.Log.Warn("could not dissolve stripes of which little is used; the next round tries again", "err", err)
+	}
+	did, err := e.encodeRound(ctx, term)
+	if err != nil && ctx.Err() == nil {
+		e.Log.Warn("could not code blobs; the next round tries again", "err", err)
+		return Blocked
+	}
+	return max(did, dissolved)
+}
+
+// encodePause returns how long to wait between two passes through the blob table.
+func (e *Encoder) encodePause() time.Duration {
+	return min(max(e.CodeAfter/6, e.LeadEvery), encodePauseMax)
+}
+
+// encodeRound makes one stripe after the other, until none is left to make or the time repairRound
+// is over.
+func (e *Encoder) encodeRound(ctx context.Context, term uint64) (did Result, err error) {
+	began := time.Now()
+	for time.Since(began) < repairRound {
+		more, err := e.findBlobs()
+		if err != nil {
+			return did, err
+		}
+		p := e.planStripe(!more)
+		if p == nil {
+			if len(e.Waiting) >= WaitingMax {
+				e.Waiting, e.BlobPass.Unfinished = nil, true // the next pass finds them again, perhaps on other nodes
+			}
+			return did, nil
+		}
+		e.Waiting = slices.DeleteFunc(e.Waiting, func(r state.BlobRecord) bool {
+			return slices.ContainsFunc(p.data, func(d placed) bool { return d.ID == r.ID })
+		})
+		if err := e.makeStripe(ctx, term, p); err != nil {
+			e.BlobPass.Unfinished = true
+			return did, err
+		}
+		did = Progressed
+	}
+	return did, nil
+}
+
+// beginPass reports whether the blob table is to be examined again, because it has changed, or because
+// blobs are old enough now.
+func (e *Encoder) beginPass(at catalog.Position, age time.Duration) bool {
+	aged, old := catalog.Position{Index: e.oldest(age), Term: at.Term}, e.BlobPass
+	old.At = e.aged
+	if !e.BlobPass.IsDue(at) && !old.IsDue(aged) {
+		return false
+	}
+	e.BlobPass, e.aged = catalog.BeginPass(at), aged
+	e.Waiting = nil // what was left over may have changed
+	return true
+}
+
+// findBlobs looks for blobs that want a code, in the next pages of the blob table. It returns false
+// when it has reached the end, or when enough are waiting.
+func (e *Encoder) findBlobs() (more bool, err error) {
+	for range encodePages {
+		if time.Now().Before(e.nextBlobPass) || len(e.Waiting) >= WaitingMax {
+			return false, nil
+		}
+		var page []state.BlobRecord
+		err := e.Meta.View(func(v state.View, at catalog.Position) error {
+			e.add(at.Index, e.CodeAfter)
+			level, err := v.Level()
+			if err != nil || level < state.LevelStripes { // a member does not know what a stripe is
+				return err
+			}
+			wanted := e.Code != nil
+			if !wanted {
+				wanted, err = v.HasPolicies()
+			}
+			if err == nil && wanted && (!e.After.IsZero() || e.beginPass(at, e.CodeAfter)) {
+				page, err = v.Blobs(e.After, encodePage)
+			}
+			return err
+		})
+		if err != nil {
+			return false, fmt.Errorf("read the blob table: %w", err)
+		}
+		if e.After.IsZero() {
+			e.BlobPass.Unfinished = false // from now on, errors do not end the pass
+		}
+		e.BlobPass.Records += uint64(len(page))
+		for i := range page {
+			if e.wantsCode(&page[i]) {
+				e.Waiting = append(e.Waiting, page[i])
+			}
+		}
+		if len(page) < encodePage {
+			e.After, e.nextBlobPass = fs.BlobID{}, time.Now().Add(e.encodePause())
+			return false, nil
+		}
+		e.After = page[len(page)-1].ID
+	}
+	return true, nil
+}
+
+// wantsCode reports whether a blob is to be coded: it is large, old, replicated as it should be,
+// and at least three quarters of it are in use.
+func (e *Encoder) wantsCode(r *state.BlobRecord) bool {
+	return !r.InStripe() && r.Length >= e.MinLength && r.LiveBytes >= uint64(r.Length)/4*3 && len(r.Replicas) >= r.Wanted &&
+		e.isOlder(r.Index, e.CodeAfter) && !e.codeOf(r).IsZero()
+}
+
+// codeOf returns the erasure code that a blob should have, or the zero Code if it should stay
+// replicated. If the blob's policy has a say in this, the code must survive the loss of as many nodes
+// as the replicas do.
+func (e *Encoder) codeOf(r *state.BlobRecord) (code stripe.Code) {
+	switch {
+	case r.Policy.Code != "":
+		code, _ = stripe.Parse(r.Policy.Code) // the state machine has checked it
+	case e.Code != nil && r.Policy.Replicas != 1: // a single replica takes less space than a stripe
+		code = e.Code(r)
+	}
+	if decidesCode(r.Policy) && code.Parity < cmp.Or(r.Policy.Replicas, e.Pool.Replicas)-1 {
+		return stripe.Code{}
+	}
+	return code
+}
+
+// decidesCode reports whether the erasure code of a blob depends on its policy.
+func decidesCode(p fs.Policy) bool { return p.Code != "" || p.Replicas > 0 }
+
+// makeStripe reads the data blobs, stages parity blobs, and proposes the stripe.
+//
+// Each data blob is read from the disk of the node that keeps it. So it is certain that this copy
+// exists and is intact when the others are given up.
+func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) error {
+	m := &command.MakeStripe{}
+	var at catalog.Position
+	if err := e.Meta.View(func(_ state.View, now catalog.Position) error { at = now; return nil }); err != nil {
+		return err
+	}
+	var data [][]byte
+	var staged []Copy // unless the stripe is made
+	stage := func(node fs.NodeInfo, label blob.Tx, b *blob.Blob) error {
+		staged = append(staged, Copy{node.ID, blob.Staged{ID: b.ID, Tx: label.ID}})
+		return e.stageOn(ctx, term, node, label, b)
+	}
+	giveUp := func(err error) error {
+		e.Abandon(staged...)
+		return err
+	}
+	for i := range p.data {
+		d := &p.data[i]
+		if err := e.rate.WaitN(ctx, int(d.Length)); err != nil {
+			return giveUp(err)
+		}
+		b, err := e.readForStripe(ctx, d)
+		if err != nil {
+			return giveUp(fmt.Errorf("read blob %s on node %s: %w", d.ID, d.node.ID, err))
+		}
+		change := command.SetReplicas{Blob: d.ID, Remove: slices.DeleteFunc(slices.Clone(d.Replicas), func(id fs.NodeID) bool { return id == d.node.ID })}
+		if err := e.checkLive(ctx, d.ID, change.Remove); err != nil {
+			return giveUp(err)
+		}
+		if !slices.Contains(d.Replicas, d.node.ID) {
+			change.Add = []fs.NodeID{d.node.ID}
+			if err := stage(d.node, e.labels.Next(blob.RepairSession, at, term), b); err != nil {
+				return giveUp(fmt.Errorf("copy blob %s to node %s: %w", d.ID, d.node.ID, err))
+			}
+		}
+		m.Data, m.Sums, data = append(m.Data, change), append(m.Sums, nodeset.EncodeSums(b.Sums)), append(data, b.Data)
+	}
+	parity, err := p.code.Encode(data)
+	if err != nil {
+		return giveUp(err)
+	}
+	for i, node := range p.parity {
+		label := e.parities.Next(fs.ParitySession, at, term)
+		b := blob.New(fs.BlobID{Session: fs.ParitySession, Counter: label.ID.Seq}, parity[i])
+		if err := stage(node, label, b); err != nil {
+			return giveUp(fmt.Errorf("stage a parity blob on node %s: %w", node.ID, err))
+		}
+		m.Parity = append(m.Parity, b.Info([]fs.NodeID{node.ID}))
+	}
+	err = propose(ctx, e.Env, "encode.propose", term, m)
+	if errors.Is(err, errRefused) {
+		return giveUp(err)
+	}
+	if err != nil {
+		return err // the stripe may still be made
+	}
+	e.Counters.Coded.Add(uint64(len(m.Data)))
+	e.Log.Debug("coded blobs", "stripe", m.Parity[0].ID.String(), "code", p.code.String(), "first", m.Data[0].Blob.String())
+	return nil
+}
+
+// readForStripe reads a data blob of a new stripe, from the node that keeps it if that has it
+// already.
+func (e *Encoder) readForStripe(ctx context.Context, d *placed) (*blob.Blob, error) {
+	from := d.BlobInfo
+	if slices.Contains(d.Replicas, d.node.ID) {
+		from.Replicas = []fs.NodeID{d.node.ID}
+	}
+	var r *blob.Range
+	err := e.Step("encode.read", func() (err error) {
+		ctx, cancel := context.WithTimeout(blob.WithOwnCopy(ctx), e.Pool.GetTimeout)
+		defer cancel()
+		if len(from.Replicas) > 1 {
+			r, err = e.Set.Get(ctx, &from, 0, from.Length)
+			return err
+		}
+		r, err = e.Pool.Read(ctx, d.node, &from, 0, from.Length)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &blob.Blob{ID: d.ID, Data: r.Data, Sums: r.Sums}, nil
+}
+
+// checkLive returns an error if the copy of one of the nodes is not live yet, because it has just
+// been made by a repair. If it was given up now, the node would keep it until the next term; see
+// DESIGN.md, "Settle".
+func (e *Encoder) checkLive(ctx context.Context, id fs.BlobID, nodes []fs.NodeID) error {
+	ctx, cancel := context.WithTimeout(ctx, e.Pool.GetTimeout)
+	defer cancel()
+	for _, n := range e.Pool.Members() {
+		if !slices.Contains(nodes, n.ID) {
+			continue
+		}
+		store, err := e.StoreOf(n)
+		if err != nil {
+			return err
+		}
+		list, err := store.List(ctx, task.JustBelow(id), 1)
+		if err != nil {
+			return fmt.Errorf("ask node %s for its copy of blob %s: %w", n.ID, id, err)
+		}
+		if len(list) > 0 && list[0].ID == id && list[0].Staged {
+			return fmt.Errorf("blob %s is not live yet on node %s: %w", id, n.ID, fs.ErrBusy)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package repair
+
+import (
+	"cmp"
+	"slices"
+
+	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/stripe"
+	"dfs/fs"
+	"dfs/raftmeta/state"
+)
+
+// placed is a data blob of a new stripe, and the node that keeps it.
+type placed struct {
+	state.BlobRecord
+	node fs.NodeInfo
+}
+
+// stripePlan says which blobs form a new stripe, and where they are.
+type stripePlan struct {
+	code   stripe.Code
+	data   []placed
+	parity []fs.NodeInfo
+}
+
+// planStripe chooses waiting blobs for a stripe. It returns nil if there are too few of them or of
+// the nodes. Usually the blobs have similar lengths, and each stays on one of its nodes. If last is
+// true, no further blobs are to be found now. Then planStripe rather mixes lengths, and has blobs
+// copied to other nodes, than leave them out.
+func (e *Encoder) planStripe(last bool) *stripePlan {
+	if len(e.Waiting) == 0 {
+		return nil
+	}
+	var nodes []fs.NodeInfo // that can keep a blob of the stripe
+	works := map[fs.NodeID]bool{}
+	for _, n := range nodeset.Sorted(e.Pool.WriteOrder, e.Pool.Members()) {
+		works[n.ID] = n.State == fs.NodeAlive && e.Pool.IsHealthy(n.ID)
+		if works[n.ID] && !n.Draining && !n.Load.ReadOnly {
+			nodes = append(nodes, n)
+		}
+	}
+	type kind struct {
+		stripe.Code
+		placement string
+	}
+	byKind := map[kind][]state.BlobRecord{}
+	for _, r := range e.Waiting {
+		if slices.ContainsFunc(r.Replicas, func(id fs.NodeID) bool { return !works[id] }) {
+			continue // its node may return, or the blob is repaired first
+		}
+		kind := kind{e.codeOf(&r), r.Policy.Placement}
+		byKind[kind] = append(byKind[kind], r)
+	}
+	for kind, list := range byKind {
+		code, nodes := kind.Code, nodes
+		if zones := (fs.Policy{Placement: kind.placement}).Zones(); zones != nil {
+			nodes = slices.DeleteFunc(slices.Clone(nodes), func(n fs.NodeInfo) bool { return !slices.Contains(zones, n.Zone) })
+		}
+		if code.Blobs() > len(nodes) {
+			continue
+		}
+		slices.SortStableFunc(list, func(a, b state.BlobRecord) int { return cmp.Compare(b.Length, a.Length) })
+		chosen := spread(nodes, code.Blobs())
+		for from := 0; from < len(list); {
+			to := from + 1
+			for to < len(list) && list[to].Length >= list[from].Length/4*3 {
+				to++
+			}
+			if p := planOf(code, list[from:to], chosen, false); p != nil {
+				return p
+			}
+			from = to
+		}
+		if last {
+			if p := planOf(code, list, chosen, true); p != nil {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
+// spread returns n of the nodes, in as many zones as possible, and rather the first ones.
+func spread(nodes []fs.NodeInfo, n int) (chosen []fs.NodeInfo) {
+	zones := map[string]int{}
+	left := slices.Clone(nodes)
+	for len(chosen) < n && len(left) > 0 {
+		best := 0
+		for i := range left {
+			if zones[left[i].Zone] < zones[left[best].Zone] {
+				best = i
+			}
+		}
+		zones[left[best].Zone]++
+		chosen = append(chosen, left[best])
+		left = slices.Delete(left, best, best+1)
+	}
+	return chosen
+}
+
+// planOf makes a stripe of the first blobs that can each stay on another one of the nodes. With
+// copy, it also takes blobs that have to be copied to a node first, if there are too few others.
+func planOf(code stripe.Code, list []state.BlobRecord, nodes []fs.NodeInfo, copy bool) *stripePlan {
+	m := matching{list: list, nodes: nodes, on: make([]int, len(nodes))}
+	for n := range m.on {
+		m.on[n] = free
+	}
+	taken := 0
+	for i := 0; i < len(list) && taken < code.Data; i++ {
+		if m.place(i, make([]bool, len(nodes))) {
+			taken++
+		}
+	}
+	for i := 0; copy && i < len(list) && taken < code.Data; i++ {
+		if !slices.Contains(m.on, i) {
+			m.on[slices.Index(m.on, free)] = i
+			taken++
+		}
+	}
+	if taken < code.Data {
+		return nil
+	}
+	p := &stripePlan{code: code}
+	for n, i := range m.on {
+		if i == free {
+			p.parity = append(p.parity, nodes[n])
+		} else {
+			p.data = append(p.data, placed{list[i], nodes[n]})
+		}
+	}
+	return p
+}
+
+// matching assigns blobs to nodes that have replicas of them, at most one to each node.
+type matching struct {
+	list  []state.BlobRecord
+	nodes []fs.NodeInfo
+	on    []int // for each node, the number of its blob in list, or free
+}
+
+const free = -1
+
+// place assigns a node to blob i. Other blobs may have to move for that (an augmenting path of a
+// bipartite matching). tried marks the nodes that need no second look.
+func (m *matching) place(i int, tried []bool) bool {
+	for n := range m.nodes {
+		if tried[n] || !slices.Contains(m.list[i].Replicas, m.nodes[n].ID) {
+			continue
+		}
+		tried[n] = true
+		if m.on[n] == free || m.place(m.on[n], tried) {
+			m.on[n] = i
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,114 @@
+package task
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"dfs/blob"
+	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/stripe"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+// KeeperConfig configures a Keeper. Zero durations and rates mean the defaults.
+type KeeperConfig struct {
+	Node  fs.NodeID
+	Store LocalStore // the store of this node
+	// Set gives access to all nodes, including this one. The Keeper does not close it.
+	Set *nodeset.Set
+	// Catalog has the metadata for what every node does, and Meta that for what only the leader does.
+	Catalog catalog.Catalog
+	Meta    Metadata
+
+	SweepEvery   time.Duration // between two checks of all staged blobs of this node; default 30 s
+	LeadEvery    time.Duration // between two rounds of the leader's tasks; default 1 s
+	Grace        time.Duration // from when a blob becomes garbage to its deletion; default 30 s
+	InspectEvery time.Duration // between two comparisons of store and metadata; default 10 min
+	ScrubEvery   time.Duration // between the beginnings of two checks of all bytes in the store; default 7 days
+	ReplaceAfter time.Duration // a dead node's replicas are copied to others after this time; default 10 min
+
+	// RepairParallel is how many blobs are repaired or healed at the same time, and on how many nodes
+	// garbage is deleted at the same time; default 8.
+	RepairParallel       int
+	RepairBytesPerSecond int64 // default 64 MiB
+	ScrubBytesPerSecond  int64 // the most for a check of all bytes; default 64 MiB
+
+	// Code returns the erasure code of a blob whose policy names none, or the zero Code if it should
+	// stay replicated. Nil: only blobs whose policy names a code are coded. Only the leader calls it.
+	Code               func(*state.BlobRecord) stripe.Code
+	CodeAfter          time.Duration // the age from which on blobs are coded; default 1 h
+	CodeBytesPerSecond int64         // how much is read to code it; default 32 MiB
+
+	// KeepUnlisted keeps copies of blobs that are not in the metadata, because older metadata, which
+	// was set aside, may list them.
+	KeepUnlisted bool
+	// Term is the Raft term of the metadata that the node had or followed when it was started; 0: it was no
+	// member before.
+	Term uint64
+	// ScrubFile keeps the position of that check. Empty: after a restart it begins anew.
+	ScrubFile string
+
+	Faults fs.Faults
+	Logger *slog.Logger // may be nil
+}
+
+// Validate checks c and fills in the defaults.
+func (c *KeeperConfig) Validate() error {
+	if c.Node == "" || c.Store == nil || c.Set == nil || c.Catalog == nil || c.Meta == nil {
+		return fmt.Errorf("keeper: Node, Store, Set, Catalog and Meta must be set: %w", fs.ErrInvalid)
+	}
+	setDefault(&c.SweepEvery, 30*time.Second)
+	setDefault(&c.LeadEvery, time.Second)
+	setDefault(&c.Grace, 30*time.Second)
+	setDefault(&c.InspectEvery, 10*time.Minute)
+	setDefault(&c.ScrubEvery, 7*24*time.Hour)
+	setDefault(&c.ReplaceAfter, 10*time.Minute)
+	setDefault(&c.CodeAfter, time.Hour)
+	setDefault(&c.RepairParallel, 8)
+	setDefault(&c.RepairBytesPerSecond, 64<<20)
+	setDefault(&c.ScrubBytesPerSecond, 64<<20)
+	setDefault(&c.CodeBytesPerSecond, 32<<20)
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	return nil
+}
+
+func setDefault[T ~int | ~int64](v *T, def T) {
+	if *v <= 0 {
+		*v = def
+	}
+}
+
+// LocalStore is the store of a node, for its Keeper.
+type LocalStore interface {
+	blob.Store
+	// Staged returns all staged blobs, without a look at the others.
+	Staged(ctx context.Context) ([]blob.Entry, error)
+	// Compress makes the store keep blobs compressed or uncompressed. It ignores unknown ids and blobs
+	// that are as they should be. It works slowly, until ctx ends, and may be repeated. ErrNoSpace: it
+	// has changed only some of the blobs.
+	Compress(ctx context.Context, ids []fs.BlobID, on bool) error
+}
+
+// Metadata is the node's own replica of the cluster's metadata, and the way to change the metadata.
+type Metadata interface {
+	// View runs fn on a snapshot of the metadata. Only the leader's tasks call it: other nodes may not
+	// have the metadata.
+	View(fn func(v state.View, at catalog.Position) error) error
+	// Leader reports whether this node is the leader and has applied everything that earlier
+	// leaders have committed. It also returns the term; 0: unknown.
+	Leader() (term uint64, leads bool)
+	// GiveUpReplicas tells the leader that this node does not have intact copies of these blobs, and
+	// cannot store them. The leader removes the node from their replicas, unless it is the last one.
+	GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error
+	// ProposeIn proposes a housekeeping command in a term that Leader has returned. The command
+	// enters the log in that term or not at all, even if ProposeIn returns an error. If the command
+	// is refused, the answer says so. ErrNotLeader: the term is over.
+	ProposeIn(ctx context.Context, term uint64, cmd command.Command) (state.Answer, error)
+}

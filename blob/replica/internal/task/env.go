@@ -1,0 +1,63 @@
+// Package task has what all tasks of a keeper share: the configuration, counters, failpoints, and
+// reads of blobs from other nodes.
+package task
+
+import (
+	"log/slog"
+	"math"
+	"sync/atomic"
+
+	"dfs/blob"
+	"dfs/blob/replica/internal/nodeset"
+	"dfs/fs"
+)
+
+// Env is the environment of a keeper's tasks. It is safe for concurrent use.
+type Env struct {
+	KeeperConfig
+	Pool     *nodeset.Pool // of Set
+	Log      *slog.Logger
+	Counters Counters
+
+	// Semaphores for computations. Repairs have their own, so that they do not delay readers.
+	computing, computingWhole chan struct{}
+}
+
+// Counters are the source of replica.Counts, which describes them.
+type Counters struct {
+	Committed, Dropped, Collected, Repaired, Healed, Lost, Coded, Computed atomic.Uint64
+	Unknown, Missing, Whole                                                atomic.Uint64
+}
+
+// NewEnv returns the Env for a valid configuration.
+func NewEnv(cfg KeeperConfig) *Env {
+	return &Env{KeeperConfig: cfg, Pool: nodeset.PoolOf(cfg.Set), Log: cfg.Logger.With("node", cfg.Node),
+		computing: make(chan struct{}, computeMax), computingWhole: make(chan struct{}, computeWholeMax)}
+}
+
+// Step runs one step of a protocol, with a failpoint before and after it.
+func (e *Env) Step(name string, f func() error) error {
+	if err := e.Faults.At("keeper." + name + ".before"); err != nil {
+		return err
+	}
+	if err := f(); err != nil {
+		return err
+	}
+	return e.Faults.At("keeper." + name + ".after")
+}
+
+// StoreOf returns the store of a node. The keeper's own store needs no connection.
+func (e *Env) StoreOf(n fs.NodeInfo) (blob.Store, error) {
+	if n.ID == e.Node {
+		return e.Store, nil
+	}
+	return e.Pool.Store(n)
+}
+
+// JustBelow returns the greatest id that is smaller than id. List(JustBelow(id)) begins with id.
+func JustBelow(id fs.BlobID) fs.BlobID {
+	if id.Counter == 0 {
+		return fs.BlobID{Session: id.Session - 1, Counter: math.MaxUint64}
+	}
+	return fs.BlobID{Session: id.Session, Counter: id.Counter - 1}
+}

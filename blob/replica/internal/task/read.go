@@ -1,0 +1,122 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/blob"
+	"dfs/blob/replica/internal/nodeset"
+	"dfs/fs"
+)
+
+const (
+	// computeMax is how many blobs are computed for readers at the same time. Each needs up to 6 times its
+	// size in memory, with the code 4+2.
+	computeMax = 8
+	// computeWholeMax is the same for repairs.
+	computeWholeMax = 4
+)
+
+// Compute returns a range of a blob that is in a stripe, from the same range of other blobs of the
+// stripe. It does not need any copy of the blob itself. The answer is like that of blob.Store.Get.
+// ErrNotExist: the blob is in no stripe.
+func (e *Env) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+	if err := blob.CheckRange(info, off, n); err != nil {
+		return nil, fmt.Errorf("compute: %w", err)
+	}
+	j, err := e.newComputation(ctx, info.ID)
+	if err != nil {
+		return nil, err
+	}
+	r, err := j.Run(ctx, e.computing, off, n)
+	if err == nil {
+		e.Counters.Computed.Add(1)
+	}
+	return r, err
+}
+
+// computeWhole returns a whole blob of a stripe. Repairs use it, and have a limit of their own, so
+// that they do not delay readers. Nobody waits for them, so they do not ask further nodes as soon as one
+// is slow: when a node was replaced, all links are busy, and that would only add to it.
+func (e *Env) computeWhole(ctx context.Context, info *fs.BlobInfo) (*blob.Range, error) {
+	j, err := e.newComputation(ctx, info.ID)
+	if err != nil {
+		return nil, err
+	}
+	j.HedgeDelay, j.Timeout = j.Timeout/2, j.Timeout*time.Duration(j.Code.Data)
+	return j.Run(ctx, e.computingWhole, 0, info.Length)
+}
+
+// newComputation looks up the stripe of a blob.
+func (e *Env) newComputation(ctx context.Context, id fs.BlobID) (*nodeset.Computation, error) {
+	b, _, err := e.Catalog.Blob(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if b == nil || b.Stripe == nil {
+		return nil, fmt.Errorf("blob %s is in no stripe: %w", id, fs.ErrNotExist)
+	}
+	return e.Pool.NewComputation(b.Stripe, id)
+}
+
+// ReadWhole reads a whole blob from its replicas and verifies it. A blob in a stripe can also be
+// computed from others. That comes first if no node works that should have it; then a node that the
+// metadata does not list any more may still have a copy.
+func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inStripe bool) (*blob.Blob, error) {
+	var r *blob.Range
+	get := func() (*blob.Range, error) { return e.Set.Get(blob.WithOwnCopy(ctx), info, 0, info.Length) }
+	ways := []func() (*blob.Range, error){get}
+	if inStripe {
+		ways = append(ways, func() (*blob.Range, error) { return e.computeWhole(ctx, info) })
+		if !e.Pool.HasWorkingReplica(info) {
+			slices.Reverse(ways)
+		}
+	}
+	err := e.Step(step, func() error {
+		var failed error
+		for _, read := range ways {
+			var err error
+			if r, err = read(); err == nil {
+				return nil
+			}
+			failed = errors.Join(failed, err)
+		}
+		return failed
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &blob.Blob{ID: info.ID, Data: r.Data, Sums: r.Sums}, nil
+}
+
+// IsConfirmed reports whether at least want of a blob's replicas really exist, apart from those that
+// are to be removed. A node may be listed although its disk is new and still empty.
+func (e *Env) IsConfirmed(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
+	for _, n := range e.Pool.Members() {
+		if want > 0 && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) && e.hasBlob(ctx, n, info) {
+			want--
+		}
+	}
+	return want <= 0
+}
+
+// hasBlob reports whether a node returns the first byte of a blob.
+func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo) bool {
+	if !e.Pool.CheckHealth(n) { // without this probe, nothing may notice that the node works again
+		return false
+	}
+	store, err := e.StoreOf(n)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(blob.WithOwnCopy(ctx), e.Pool.GetTimeout)
+	defer cancel()
+	got, err := store.Get(ctx, info, 0, 1)
+	if err == nil {
+		_, err = got.Verify(info, 0, 1)
+	}
+	return err == nil
+}
