@@ -4,13 +4,11 @@ import (
 	"context"
 	"strconv"
 	"time"
-	_ "unsafe" // for go:linkname
 
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/hclogger"
 )
@@ -24,23 +22,13 @@ func (r *leaderTerm) runAutopilot() {
 	period := min(max(t.Stable/3, 20*time.Millisecond), time.Second)
 	ap := autopilot.New(&boundRaft{r.n.raft.Load().Raft, r.ctx}, &pilot{r},
 		autopilot.WithLogger(hclogger.New(r.n.logger, "raft")),
-		autopilot.WithPromoter(&promoter{voters: r.n.cfg.Voters, failed: t.Failed, zone: r.zones, unwilling: r.unwilling}))
-	for retry.Sleep(r.ctx, r.n.adapter.NextTick(period)) == nil {
-		updateState(ap, r.ctx)
-		if err := reconcile(ap); err != nil && r.ctx.Err() == nil {
-			r.n.logger.Warn("cannot change who votes; trying again", "err", err)
-		}
-	}
+		autopilot.WithUpdateInterval(period), autopilot.WithReconcileInterval(period/2),
+		autopilot.WithPromoter(&promoter{voters: r.n.cfg.Voters, failed: t.Failed, zone: r.zones, unwilling: r.unwilling,
+			servers: r.n.adapter.Servers}))
+	ap.Start(r.ctx)
+	<-r.ctx.Done()
+	<-ap.Stop()
 }
-
-// raft-autopilot's own loops use tickers, which would wake an idle process between its ticks. If a new
-// version lacks these methods, the linker fails.
-//
-//go:linkname updateState github.com/hashicorp/raft-autopilot.(*Autopilot).updateState
-func updateState(*autopilot.Autopilot, context.Context)
-
-//go:linkname reconcile github.com/hashicorp/raft-autopilot.(*Autopilot).reconcile
-func reconcile(*autopilot.Autopilot) error
 
 // zones returns the zone of each server.
 func (r *leaderTerm) zones() map[raft.ServerID]string {

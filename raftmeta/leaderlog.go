@@ -47,9 +47,7 @@ func (l leaderLog) NotLeader() error { return l.r.n.notLeader() }
 func (l leaderLog) Nodes() fs.Event { return l.r.n.news() }
 
 // NextTick implements leader.Log.
-func (l leaderLog) NextTick(period time.Duration) time.Duration {
-	return l.r.n.adapter.NextTick(period)
-}
+func (leaderLog) NextTick(period time.Duration) time.Duration { return period }
 
 // LogSpace implements leader.Log. Members tell how much space they have by gossip, which is late.
 // Those that gossip does not see alive, or that do not tell (older versions), are left out.

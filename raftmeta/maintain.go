@@ -7,14 +7,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 )
 
 // reclaimSpace frees space on the disk. It hangs when the disk does.
 func (n *Node) reclaimSpace() {
-	tend := time.NewTimer(retry.NextTick(time.Second))
-	defer tend.Stop()
-	consider := time.NewTimer(retry.NextTick(n.cfg.SnapshotInterval))
+	disk := time.NewTicker(time.Second)
+	defer disk.Stop()
+	consider := time.NewTicker(n.cfg.SnapshotInterval)
 	defer consider.Stop()
 	t := &reclaimer{n: n}
 	if err := n.store.Snapshots.Verify(); err != nil {
@@ -25,13 +24,11 @@ func (n *Node) reclaimSpace() {
 	}
 	for {
 		select {
-		case <-tend.C:
-			tend.Reset(retry.NextTick(time.Second))
+		case <-disk.C:
 			if err := n.store.Disk.Maintain(); err != nil {
 				n.logger.Warn("cannot keep space for the metadata", "err", err)
 			}
 		case <-consider.C:
-			consider.Reset(retry.NextTick(n.cfg.SnapshotInterval))
 			if t.snapshotDue() {
 				t.snapshot()
 			}

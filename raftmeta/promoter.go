@@ -23,6 +23,8 @@ type promoter struct {
 	zone   func() map[raft.ServerID]string
 	// unwilling reports whether a member should only vote if there is no other. Nil: none.
 	unwilling func(raft.ServerID) bool
+	// servers returns Raft's present configuration. Nil: it is as autopilot has seen it.
+	servers func() []raft.Server
 
 	members int       // in the last round
 	changed time.Time // when the number of members changed
@@ -51,6 +53,9 @@ func (p *promoter) willing(s *autopilot.State) (count int) {
 
 // CalculatePromotionsAndDemotions implements autopilot.Promoter.
 func (p *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, s *autopilot.State) (changes autopilot.RaftChanges) {
+	if p.servers != nil && !describes(s, p.servers()) {
+		return changes
+	}
 	e := p.electorate(c, s)
 	if len(s.Servers) != p.members {
 		p.members, p.changed = len(s.Servers), time.Now()
@@ -76,6 +81,15 @@ func (p *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, s *autop
 		changes.Promotions = []raft.ServerID{learner} // the next round demotes a voter of the crowded zone
 	}
 	return changes
+}
+
+// describes reports whether autopilot's state has the present servers. The state is up to one period
+// old, and a promotion from an older one could bring back a removed server, or an old address.
+func describes(s *autopilot.State, servers []raft.Server) bool {
+	return len(servers) == len(s.Servers) && !slices.ContainsFunc(servers, func(now raft.Server) bool {
+		seen := s.Servers[now.ID]
+		return seen == nil || seen.Server.Address != now.Address || seen.HasVotingRights() != (now.Suffrage == raft.Voter)
+	})
 }
 
 // electorate are the members by their role and health.

@@ -33,9 +33,7 @@ func (n *Node) read(ctx context.Context, fn func(*snapshot) error) error {
 // readIn is read in one leader term. ctx must have a deadline.
 func (n *Node) readIn(ctx context.Context, r *leaderTerm, fn func(*snapshot) error) error {
 	arrival := time.Now()
-	n.adapter.NoteRead()
 	if !n.adapter.HasReadLease(r.term) {
-		n.adapter.MissedReadLease()
 		r.requestHeartbeats()
 	}
 	if err := n.progress.wait(ctx, n.raft.Load().CommitIndex()); err != nil {

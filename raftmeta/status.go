@@ -70,8 +70,10 @@ func (n *Node) Status(ctx context.Context) (*fs.Status, error) {
 	return s, nil
 }
 
-// Resting reports whether nobody uses the cluster; see consensus/DESIGN.md, "Idle clusters".
-func (n *Node) Resting() bool { return n.adapter.Resting() }
+// Resting returns false.
+//
+// Deprecated: a node works in the same way whether or not the cluster is used.
+func (n *Node) Resting() bool { return false }
 
 // quorum reports whether there was a leader with a majority a moment ago. The leader proves that.
 // Another node only checks when it last heard from the leader.

@@ -13,7 +13,7 @@ import (
 // keepMembers records which members store blobs, completes removals, chooses who holds the metadata,
 // and raises the feature level, until the leader term ends.
 func (r *leaderTerm) keepMembers() {
-	for retry.Sleep(r.ctx, r.n.adapter.NextTick(min(r.n.cfg.Timings.Heartbeat, 400*time.Millisecond))) == nil {
+	for retry.Sleep(r.ctx, min(r.n.cfg.Timings.Heartbeat, 400*time.Millisecond)) == nil {
 		if err := r.recordStoring(); err != nil && r.ctx.Err() == nil {
 			r.n.logger.Debug("cannot record that a member stores blobs", "err", err)
 		}

@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 	"dfs/raftmeta/storage"
 )
 
@@ -65,13 +64,7 @@ type Adapter struct {
 	delays     *delays
 	comparison *comparison
 	handover   atomic.Uint64 // the term in which this node hands over its leadership, and has no read lease any more
-
-	wake        chan struct{} // makes watchLeader look again
-	read        atomic.Bool   // somebody has read since watchLeader looked last
-	leaseMissed atomic.Bool   // and had to wait
-	stirred     atomic.Bool   // stir was called since then
-	resting     atomic.Bool   // a leader sends a heartbeat each restPause; a follower tells its leader that this is enough
-	patient     atomic.Bool   // others may be silent for a restPause longer; lasts a little longer than resting
+	heartbeats sync.Map      // the *heartbeatState of each raft.ServerID
 }
 
 var _ raft.WithPreVote = (*Adapter)(nil)
@@ -80,8 +73,7 @@ var _ raft.WithPreVote = (*Adapter)(nil)
 type Addressed interface {
 	// ServeAs sets the id of this server. It is called once, before Raft is started.
 	ServeAs(raft.ServerID)
-	// OnEnd sets a function that is called when another server has closed a connection to this one. The
-	// kernel closes them when the server's process dies.
+	// Deprecated: OnEnd is never called.
 	OnEnd(func())
 	// AddressOf returns the address for messages to the server id, which listens at an address.
 	AddressOf(id raft.ServerID, at raft.ServerAddress) raft.ServerAddress
@@ -90,13 +82,12 @@ type Addressed interface {
 // New returns an Adapter that works until ctx ends. Run must be called, too.
 func New(ctx context.Context, cfg Config) *Adapter {
 	d := newDelays(cfg.Timings.Heartbeat)
-	a := &Adapter{Transport: cfg.Transport, cfg: cfg, ctx: ctx, contacts: newContacts(), preVotes: newPreVotes(&cfg.Timings, d), delays: d, wake: make(chan struct{}, 1)}
+	a := &Adapter{Transport: cfg.Transport, cfg: cfg, ctx: ctx, contacts: newContacts(),
+		preVotes: newPreVotes(&cfg.Timings, d), delays: d}
 	a.routes.locate = cfg.Locate
 	a.comparison = &comparison{self: cfg.Self, own: cfg.Checkpoints, servers: a.Servers, logger: cfg.Logger, compared: cfg.Compared}
 	a.receiver = newReceiver(cfg.Transport.Consumer(), cfg.Raft, d, cfg.Timings.Heartbeat)
-	a.receiver.pause = func() time.Duration { return max(cfg.Timings.Heartbeat/idleHeartbeats, a.patience()) }
 	a.receiver.onPreVote = func(m *raft.RequestPreVoteRequest) {
-		a.stir() // its sender hears no leader
 		a.preVotes.saw(m)
 		a.receiver.restored.saw(m)
 	}
@@ -110,12 +101,8 @@ func New(ctx context.Context, cfg Config) *Adapter {
 	a.receiver.onHeartbeat = func(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 		a.comparison.reply(m, resp)
 		resp.ID = levelAnswer(cfg.Level)
-		if resp.NoRetryBackoff = a.resting.Load(); resp.NoRetryBackoff { // see Report.Resting
-			a.lookNow()
-		}
 	}
 	if t, ok := cfg.Transport.(Addressed); ok {
-		t.OnEnd(a.stir)
 		t.ServeAs(cfg.Self)
 	}
 	return a
@@ -174,22 +161,6 @@ func (a *Adapter) HasReadLease(term uint64) bool {
 		a.handover.Load() != term
 }
 
-// NoteRead tells that somebody reads: the cluster is in use.
-func (a *Adapter) NoteRead() {
-	if !a.read.Load() {
-		a.read.Store(true)
-	}
-}
-
-// MissedReadLease tells that a read found no read lease. The leader then sends more heartbeats, if the
-// cluster was idle.
-func (a *Adapter) MissedReadLease() {
-	a.leaseMissed.Store(true)
-	if a.resting.Load() {
-		a.lookNow()
-	}
-}
-
 // FollowedAt returns the latest time at which a majority of the voters certainly followed this node
 // as the leader of a term; zero if there is none. The channel is closed when the next heartbeat is
 // answered.
@@ -204,19 +175,7 @@ func (a *Adapter) LastContact(term uint64, id raft.ServerID) (sent time.Time, la
 }
 
 // SilenceMax returns how long another node may be silent and still count as alive.
-func (a *Adapter) SilenceMax() time.Duration { return a.delays.silence() + a.patience() }
-
-// Resting reports whether nobody uses the cluster. It is always false on a node without metadata.
-func (a *Adapter) Resting() bool { return a.resting.Load() }
-
-// NextTick is retry.NextTick for periodic work. While nobody uses the cluster, the period is at least
-// the time between two heartbeats.
-func (a *Adapter) NextTick(period time.Duration) time.Duration {
-	if a.resting.Load() {
-		period = max(period, a.cfg.Timings.restPause())
-	}
-	return retry.NextTick(period)
-}
+func (a *Adapter) SilenceMax() time.Duration { return a.delays.silence() }
 
 // Differing returns the nodes whose states differ while no majority shows which state is right. Only
 // the leader knows them.
@@ -238,17 +197,10 @@ func (a *Adapter) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *ra
 	} else if isHeartbeat(req) {
 		req = a.comparison.ask(id, req)
 	}
-	sent := time.Now()
-	err := a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.AppendEntries(id, to, req, resp) })
-	if err == nil && resp.Success && resp.Term == req.Term && isHeartbeat(req) {
-		a.contacts.answered(req.Term, id, sent, Report{resp.LastLog, parseLevel(resp.ID), resp.NoRetryBackoff})
-		if !resp.NoRetryBackoff {
-			a.stir()
-		}
-		a.delays.add(time.Since(sent))
-		a.comparison.answered(id, resp)
+	if isHeartbeat(req) {
+		return a.heartbeat(id, at, *req, resp)
 	}
-	return err
+	return a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.AppendEntries(id, to, req, resp) })
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -272,9 +224,6 @@ type pipeline struct {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if len(req.Entries) == 0 && p.adapter.resting.Load() {
-		return nil, nil // it repeats what is committed, and all members know that; Raft does not use the result
-	}
 	p.adapter.prepare(req)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
@@ -284,10 +233,6 @@ func (p pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appen
 func (a *Adapter) prepare(req *raft.AppendEntriesRequest) {
 	limitEntries(req)
 	a.describeTerm(req)
-	if r := a.cfg.Raft(); r != nil && len(req.Entries) > 0 {
-		a.stir()
-		r.setCommitTimeout(1, 0)
-	}
 	// A heartbeat has no commit index. It must not be written to, because Raft sends the same message
 	// again while the last one may still be read.
 	if a.cfg.Log != nil && req.LeaderCommitIndex > 0 {

@@ -36,12 +36,11 @@ type member struct {
 type testNetwork struct {
 	*raft.InmemTransport
 	onHeartbeat atomic.Pointer[func(raft.RPC)]
-	onEnd       func()
 }
 
 func (*testNetwork) ServeAs(raft.ServerID) {}
 
-func (n *testNetwork) OnEnd(fn func()) { n.onEnd = fn }
+func (*testNetwork) OnEnd(func()) {}
 
 func (*testNetwork) AddressOf(_ raft.ServerID, at raft.ServerAddress) raft.ServerAddress { return at }
 
@@ -145,16 +144,6 @@ func (c *testCluster) connect() {
 func (c *testCluster) setCut(m *member, cut bool) {
 	m.cut = cut
 	c.connect()
-}
-
-// kill does what the others notice when a member's process dies: the kernel closes its connections.
-func (c *testCluster) kill(dead *member) {
-	c.setCut(dead, true)
-	for _, m := range c.members {
-		if m != dead {
-			m.network.onEnd()
-		}
-	}
 }
 
 // leader waits for a leader that a majority follows.

@@ -30,8 +30,7 @@ type contacts struct {
 type Report struct {
 	LastLog uint64 // index of its last log entry
 	Level   uint64 // the newest feature level that it knows; see level.go
-	// Resting says that the server gives up its leader a restPause later than usual. In the answer it
-	// is NoRetryBackoff, which Raft does not read there. It is false in those of older versions.
+	// Deprecated: Resting is always false.
 	Resting bool
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"dfs/fs/retry"
 )
 
 // delays measures how late this process's timers fire, a leader's heartbeats arrive, and heartbeats
@@ -64,15 +66,9 @@ func (d *delays) extra() time.Duration {
 // silence returns how long another node may be silent and still count as alive.
 func (d *delays) silence() time.Duration { return 2*d.heartbeat + d.extra() }
 
-// sleep waits for a pause, or until ctx ends or there is an element in wake. It records how late the
-// timer fires.
-func (d *delays) sleep(ctx context.Context, pause time.Duration, wake <-chan struct{}) {
-	began, timer := time.Now(), time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
+// sleep waits for a pause, or until ctx ends. It records how late the timer fires.
+func (d *delays) sleep(ctx context.Context, pause time.Duration) {
+	if began := time.Now(); retry.Sleep(ctx, pause) == nil {
 		d.add(time.Since(began) - pause)
-	case <-wake:
-	case <-ctx.Done():
 	}
 }

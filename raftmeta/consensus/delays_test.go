@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,33 +40,11 @@ func TestDelays_TimeoutsFollowTheWorstForAMinute(t *testing.T) {
 func TestDelays_SleepNoticesLateTimers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDelays(600 * time.Millisecond)
-		d.sleep(t.Context(), 60*time.Millisecond, nil)
+		d.sleep(t.Context(), 60*time.Millisecond)
 		if d.worst[0] != 0 {
 			t.Errorf("a timer on time counts as %v late", d.worst[0])
 		}
 	})
-}
-
-// setTimeouts must change the field of the library that Raft reads.
-func TestSetTimeouts_AreRafts(t *testing.T) {
-	c := newCluster(t, 3, testHeartbeat)
-	leader, follower := c.leader(), c.follower()
-	const extra = time.Second
-	for _, m := range []*member{leader, follower} {
-		r := m.raft.Load()
-		if err := r.setTimeouts(&m.cfg.Timings, extra, false, false); err != nil {
-			t.Fatal(err)
-		}
-		if err := r.checkLeader(); err != nil { // Raft refuses time-outs that do not fit together
-			t.Fatal(err)
-		}
-	}
-	if got := leader.raft.Load().leaderLease(); got != testHeartbeat+extra {
-		t.Errorf("the leader's lease is %v", got)
-	}
-	if got := leader.raft.Load().ReloadableConfig().HeartbeatTimeout; got != testHeartbeat {
-		t.Errorf("the leader sends heartbeats in every tenth of %v", got)
-	}
 }
 
 // If all messages are late, a leader that is silent for a few times as long is not dead, and does not
@@ -78,7 +57,7 @@ func TestBusyMachine_SilentLeaderKeepsLeading(t *testing.T) {
 	busy := func() {
 		for _, m := range c.members {
 			m.delays.add(heartbeat)
-			eventually(t, "the time-outs have grown", func() bool { return m.raft.Load().leaderLease() >= delayFactor*heartbeat })
+			eventually(t, "the time-outs have grown", func() bool { return m.raft.Load().ReloadableConfig().ElectionTimeout >= delayFactor*heartbeat })
 		}
 	}
 	for range 3 {
@@ -98,5 +77,47 @@ func TestBusyMachine_SilentLeaderKeepsLeading(t *testing.T) {
 	c.leader()
 	if took, most := time.Since(began), 4*timeoutMax*heartbeat; took > most {
 		t.Errorf("a dead leader was replaced after %v, later than %v", took, most)
+	}
+}
+
+// Raft is told that silent followers have replied. That must prove nothing, and must end.
+func TestBusyMachine_SilentFollowersProveNothing(t *testing.T) {
+	const heartbeat = 600 * time.Millisecond
+	c := newCluster(t, 3, heartbeat)
+	leader := c.leader()
+	r := leader.raft.Load()
+	term := r.CurrentTerm()
+	leader.delays.add(heartbeat)
+	c.setCut(leader, true)
+	cut := time.Now()
+	time.Sleep(2 * heartbeat)
+	if r.State() != raft.Leader {
+		t.Errorf("the leader is %v", r.State())
+	}
+	if at, _ := leader.FollowedAt(term); at.After(cut) || leader.HasReadLease(term) {
+		t.Errorf("followed %v after the cut; read lease: %v", at.Sub(cut), leader.HasReadLease(term))
+	}
+	if got := r.ReloadableConfig().HeartbeatTimeout; got != heartbeat {
+		t.Errorf("the leader sends heartbeats in every tenth of %v", got)
+	}
+	eventually(t, "the leader steps down", func() bool { return r.State() != raft.Leader })
+}
+
+// Adapter.heartbeat need not excuse silent servers any more when this test fails.
+func TestLibrary_CannotReloadTheLeaderLease(t *testing.T) {
+	if _, ok := reflect.TypeFor[raft.ReloadableConfig]().FieldByName("LeaderLeaseTimeout"); ok {
+		t.Error("hashicorp/raft can reload LeaderLeaseTimeout: set it in setTimeouts")
+	}
+}
+
+// A leader of an older version sends only one heartbeat a second if all replies have NoRetryBackoff.
+func TestHeartbeatReply_DoesNotLetAnOlderLeaderPause(t *testing.T) {
+	c := newCluster(t, 3, testHeartbeat)
+	leader, follower := c.leader(), c.follower()
+	req := &raft.AppendEntriesRequest{Term: leader.raft.Load().CurrentTerm(), RPCHeader: raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(addrOf(leader.id))}}
+	reply := leader.sendHeartbeat(follower.id, addrOf(follower.id), req)
+	if reply.err != nil || !reply.resp.Success || reply.resp.NoRetryBackoff {
+		t.Errorf("the reply is %+v", reply)
 	}
 }

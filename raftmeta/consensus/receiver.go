@@ -40,7 +40,6 @@ type receiver struct {
 	onHeartbeat func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) // may add to the answer; may be nil
 	synced      func() error                                                  // waits until this node has synced its log
 	hold        time.Duration                                                 // how long a promise lasts
-	pause       func() time.Duration                                          // how long the leader may wait between two heartbeats
 	delays      *delays
 	promised    atomic.Pointer[promise]
 	released    atomic.Uint64 // the newest term whose leader hands over
@@ -51,14 +50,18 @@ type receiver struct {
 type promise struct {
 	leader raft.ServerID
 	at     time.Time
-	pause  time.Duration // until the next heartbeat, if it is not late
 }
+
+// heartbeatsMin is how many heartbeats a leader sends at least in one heartbeat time-out. Only idle
+// leaders of older versions send so few.
+const heartbeatsMin = 3
 
 // handoverMark is sent in a field of heartbeats that only older versions of hashicorp/raft read.
 const handoverMark = "handover"
 
 func newReceiver(in <-chan raft.RPC, current func() *Raft, d *delays, hold time.Duration) *receiver {
-	return &receiver{synced: func() error { return nil }, pause: func() time.Duration { return hold / idleHeartbeats }, in: in, out: make(chan raft.RPC), raft: current, delays: d, hold: hold, restored: &restored{}}
+	return &receiver{synced: func() error { return nil }, in: in, out: make(chan raft.RPC),
+		raft: current, delays: d, hold: hold, restored: &restored{}}
 }
 
 // run handles messages until ctx ends.
@@ -192,9 +195,9 @@ func (g *receiver) promisedAgainst(id raft.ServerID) bool {
 // The promise is recorded before the state of Raft is read. A candidate first changes its state and
 // then looks for a promise (Adapter.RequestVote). So one of the two always sees the other.
 func (g *receiver) promise(m *raft.AppendEntriesRequest) bool {
-	p := &promise{raft.ServerID(m.ID), time.Now(), g.pause()}
+	p := &promise{raft.ServerID(m.ID), time.Now()}
 	if last := g.promised.Swap(p); last != nil && last.leader == p.leader {
-		g.delays.add(p.at.Sub(last.at) - last.pause)
+		g.delays.add(p.at.Sub(last.at) - g.hold/heartbeatsMin)
 	}
 	r := g.raft()
 	return r == nil || r.State() != raft.Candidate && r.CurrentTerm() == m.Term

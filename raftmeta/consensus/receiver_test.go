@@ -186,7 +186,7 @@ func TestReceiver_RefusesPreVotesDuringAPromise(t *testing.T) {
 	f := newCluster(t, 3, testHeartbeat).follower()
 	own := newReceiver(nil, f.raft.Load, newDelays(time.Second), time.Second)
 	own.onPreVote = f.preVotes.saw
-	own.promised.Store(&promise{"n9", time.Now().Add(time.Hour), 0})
+	own.promised.Store(&promise{"n9", time.Now().Add(time.Hour)})
 	answer := make(chan raft.RPCResponse, 1)
 	rpc := raft.RPC{RespChan: answer}
 	if !own.refusePreVote(rpc, candidate("x", 100)) {

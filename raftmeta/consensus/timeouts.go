@@ -2,9 +2,8 @@ package consensus
 
 import (
 	"fmt"
-	"reflect"
+	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,70 +13,37 @@ import (
 type Raft struct {
 	*raft.Raft
 	shutdown  func() raft.Future
-	commit    time.Duration // the configured CommitTimeout
-	reloading sync.Mutex    // held while the configuration is changed
+	reloading sync.Mutex // held while the configuration is changed
 }
 
 // NewRaft returns the Raft for a library's one.
-func NewRaft(r *raft.Raft) *Raft {
-	own := &Raft{Raft: r, shutdown: sync.OnceValue(r.Shutdown)}
-	own.commit = own.config().CommitTimeout
-	return own
-}
+func NewRaft(r *raft.Raft) *Raft { return &Raft{Raft: r, shutdown: sync.OnceValue(r.Shutdown)} }
 
 // Shutdown begins to stop Raft. It may be called repeatedly, and returns the same future each time.
 func (r *Raft) Shutdown() raft.Future { return r.shutdown() }
 
-// setTimeouts adds extra to three time-outs: that after which a follower gives up its leader, that
-// after which a leader without a majority steps down, and that of an election round. The leader's
-// HeartbeatTimeout stays as configured, because Raft derives from it how often it sends heartbeats.
-// In an idle cluster the HeartbeatTimeout of all nodes is longer than watchLeader lets it get: on the
-// leader, watchLeader asks for heartbeats before Raft sends them by itself, and on followers it looks
-// for a silent leader before Raft does. patient says that heartbeats may be a restPause apart.
-func (r *Raft) setTimeouts(t *Timings, extra time.Duration, idle, patient bool) error {
-	heartbeat, election, lease := t.Heartbeat+extra, t.Election+extra, t.LeaderLease+extra
-	leads := r.State() == raft.Leader
-	if leads {
-		heartbeat = t.Heartbeat
-	}
-	switch {
-	case leads && idle && patient:
-		heartbeat *= 25 // Raft sends heartbeats by itself after a tenth of it
-	case idle || patient && !leads:
-		heartbeat *= 5
-	}
-	if patient {
-		lease += 4 * t.restPause() // Raft looks at it as often
-	}
-	election = max(election, heartbeat) // Raft insists on it, and uses it only in an election
-	now := r.ReloadableConfig()
-	if now.HeartbeatTimeout == heartbeat && now.ElectionTimeout == election && r.leaderLease() == lease {
-		return nil
-	}
-	if err := r.Reload(func(rc *raft.ReloadableConfig) { rc.HeartbeatTimeout, rc.ElectionTimeout = heartbeat, election }); err != nil {
-		return err
-	}
+// Reload changes a part of the configuration of the running Raft.
+func (r *Raft) Reload(change func(*raft.ReloadableConfig)) error {
 	r.reloading.Lock()
 	defer r.reloading.Unlock()
-	r.setLeaderLease(lease)
+	rc := r.ReloadableConfig()
+	change(&rc)
+	if err := r.ReloadConfig(rc); err != nil {
+		return fmt.Errorf("change Raft's configuration: %w", err)
+	}
 	return nil
 }
 
-// setCommitTimeout sets how long a leader without new entries waits until it tells a follower again up
-// to where the log is committed. In an idle cluster the followers know that, so it waits several times
-// as long. The cluster is not idle any more if there are entries after logged. The Adapter calls this
-// before it sends entries, too, because Raft begins to wait right after it has sent them.
-func (r *Raft) setCommitTimeout(times time.Duration, logged uint64) {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
-	timeout := r.commit
-	if r.LastIndex() == logged {
-		timeout *= times
-	}
-	if c := r.config(); c.CommitTimeout != timeout {
-		c.CommitTimeout = timeout
-		r.conf().Store(c)
-	}
+// setTimeouts adds extra to the time-out after which a follower gives up its leader, and to that of
+// an election round. On the leader of the present term, HeartbeatTimeout stays as configured: Raft
+// derives from it how often it sends heartbeats, and how soon it stands again after stepping down.
+func (r *Raft) setTimeouts(t *Timings, extra time.Duration, led bool) error {
+	return r.Reload(func(rc *raft.ReloadableConfig) {
+		rc.HeartbeatTimeout, rc.ElectionTimeout = t.Heartbeat+extra, t.Election+extra
+		if led {
+			rc.HeartbeatTimeout = t.Heartbeat
+		}
+	})
 }
 
 // checkLeader makes a follower check now whether it has heard from its leader within the time-out.
@@ -95,44 +61,62 @@ func (r *Raft) checkLeader() error {
 	return nil
 }
 
-// Reload changes the configuration of the running Raft. Raft refuses all changes while
-// LeaderLeaseTimeout is greater than HeartbeatTimeout, as it is on the leader of busy machines. So
-// Reload reduces it for that moment.
-func (r *Raft) Reload(change func(*raft.ReloadableConfig)) error {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
-	rc := r.ReloadableConfig()
-	change(&rc)
-	if lease := r.leaderLease(); lease > rc.HeartbeatTimeout {
-		r.setLeaderLease(rc.HeartbeatTimeout)
-		defer r.setLeaderLease(lease)
+// checkSpread is the part of the time-out (1/checkSpread) within which the followers of a leader
+// check at random whether it is silent. So two of them rarely check at the same moment.
+const checkSpread = 4
+
+// watchLeader adapts Raft's time-outs to the measured delays, and makes a follower check whether its
+// leader is silent as soon as the time-out has passed. It returns when the Adapter's context ends.
+// See DESIGN.md, "Elections".
+func (a *Adapter) watchLeader() {
+	var extra time.Duration
+	var ledTerm uint64 // the last term in which this node has led
+	spread := rand.Float64() / checkSpread
+	for a.ctx.Err() == nil {
+		r, pause := a.cfg.Raft(), a.cfg.Timings.Heartbeat/2
+		if now := a.delays.extra(); now != extra {
+			a.logTimeouts(extra, now)
+			extra = now
+		}
+		term, role := r.CurrentTerm(), r.State()
+		if role == raft.Leader {
+			ledTerm = term
+		}
+		if err := r.setTimeouts(&a.cfg.Timings, extra, term == ledTerm); err != nil {
+			a.cfg.Logger.Warn("cannot change Raft's time-outs", "err", err)
+		}
+		if leader, _ := r.LeaderWithID(); leader != "" && role == raft.Follower {
+			timeout := time.Duration(float64(a.cfg.Timings.Heartbeat+extra) * (1 + spread))
+			if left := timeout - time.Since(a.heardLeader(r)); left > 0 {
+				pause = min(pause, left)
+			} else if err := r.checkLeader(); err != nil {
+				a.cfg.Logger.Warn("cannot make Raft check whether its leader is silent", "err", err)
+			}
+		} else {
+			spread = rand.Float64() / checkSpread
+		}
+		a.delays.sleep(a.ctx, pause)
 	}
-	if err := r.ReloadConfig(rc); err != nil {
-		return fmt.Errorf("change Raft's configuration: %w", err)
+}
+
+// logTimeouts logs that the time-outs begin to differ from the configured ones, or end to do so.
+func (a *Adapter) logTimeouts(before, now time.Duration) {
+	configured := a.cfg.Timings.Heartbeat
+	switch {
+	case before == 0:
+		a.cfg.Logger.Warn("heartbeats or timers are late, because this machine or another node's is busy: a silent leader is replaced later than usual",
+			"after", (configured + now).String(), "usually", configured.String())
+	case now == 0:
+		a.cfg.Logger.Info("heartbeats and timers are on time again: a silent leader is replaced as soon as usual", "after", configured.String())
 	}
-	return nil
 }
 
-func (r *Raft) leaderLease() time.Duration {
-	return r.config().LeaderLeaseTimeout
-}
-
-// setLeaderLease changes Raft's LeaderLeaseTimeout. The caller holds reloading.
-func (r *Raft) setLeaderLease(d time.Duration) {
-	c := r.config()
-	c.LeaderLeaseTimeout = d
-	r.conf().Store(c)
-}
-
-func (r *Raft) config() raft.Config { return r.conf().Load().(raft.Config) }
-
-// conf returns the variable in which Raft keeps its configuration. Raft reads it again at each
-// use.
-//
-// It is a private field of the library, found by reflection, because ReloadConfig does not change
-// LeaderLeaseTimeout and CommitTimeout (hashicorp/raft 1.7). With a constant LeaderLeaseTimeout, a leader
-// steps down whenever it gets no processor for that long. If a new version of the library has no such
-// field, TestSetTimeouts_AreRafts fails.
-func (r *Raft) conf() *atomic.Value {
-	return (*atomic.Value)(reflect.ValueOf(r.Raft).Elem().FieldByName("conf").Addr().UnsafePointer())
+// heardLeader returns when this node last heard from its leader. This includes its last promise,
+// because the node cannot vote before that has ended.
+func (a *Adapter) heardLeader(r *Raft) time.Time {
+	last := r.LastContact()
+	if p := a.receiver.promised.Load(); p != nil && p.at.After(last) {
+		return p.at
+	}
+	return last
 }

@@ -74,9 +74,6 @@ func (t *Transport) IsFormerMember() bool { return t.layer.formerMember.Load() }
 // ServeAs implements Addressed.
 func (t *Transport) ServeAs(id raft.ServerID) { t.layer.self.Store(&id) }
 
-// OnEnd implements Addressed.
-func (t *Transport) OnEnd(fn func()) { t.layer.onEnd.Store(&fn) }
-
 // AddressOf implements Addressed.
 func (t *Transport) AddressOf(id raft.ServerID, at raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(id) + "@" + at
@@ -85,9 +82,8 @@ func (t *Transport) AddressOf(id raft.ServerID, at raft.ServerAddress) raft.Serv
 // namedLayer dials addresses of the form id@host:port, and sends the id first on each connection.
 type namedLayer struct {
 	raft.StreamLayer
-	self  atomic.Pointer[raft.ServerID] // nil: not known yet
-	onEnd atomic.Pointer[func()]        // see Addressed; may be nil
-	log   *slog.Logger                  // with limitedHandler
+	self atomic.Pointer[raft.ServerID] // nil: not known yet
+	log  *slog.Logger                  // with limitedHandler
 
 	formerMember atomic.Bool
 
@@ -176,9 +172,6 @@ func (c *namedConn) Read(p []byte) (int, error) {
 	n, err := c.read(p)
 	if err != nil && !isEnd(err) {
 		c.layer.log.Warn("Raft connection closed", "peer", c.RemoteAddr(), "err", err)
-	}
-	if onEnd := c.layer.onEnd.Load(); err != nil && c.checked && onEnd != nil {
-		(*onEnd)()
 	}
 	return n, err
 }

@@ -102,33 +102,3 @@ func TestTransport_CloseEndsMessagesUnderWay(t *testing.T) {
 		t.Error("the port is still open")
 	}
 }
-
-// The connections of a process that dies are closed. So a follower learns that its leader is dead
-// before the next heartbeat is due.
-func TestTransport_NoticesWhenAServerClosesItsConnections(t *testing.T) {
-	ln := listen(t)
-	b := NewTransport(layer{ln}, nil)
-	ended := make(chan struct{}, 10)
-	b.OnEnd(func() { ended <- struct{}{} })
-	b.ServeAs("b")
-	b.SetHeartbeatHandler(func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{}, nil) })
-	defer func() { _ = b.Close() }()
-	a := NewTransport(layer{listen(t)}, nil)
-	at := a.AddressOf("b", raft.ServerAddress(ln.Addr().String()))
-	if err := a.AppendEntries("b", at, &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("a")}, Term: 1}, &raft.AppendEntriesResponse{}); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-ended:
-		t.Error("the connection counts as closed while it is open")
-	case <-time.After(50 * time.Millisecond):
-	}
-	if err := a.Close(); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-ended:
-	case <-time.After(TransportTimeout):
-		t.Error("b has not noticed that a is gone")
-	}
-}

@@ -23,7 +23,7 @@ type Log interface {
 	ProveLeader(ctx context.Context, since time.Time) error
 
 	// AwaitProof is like ProveLeader, but has no heartbeats sent. It waits until the next regular
-	// ones are answered, which takes up to a second if nobody uses the cluster.
+	// ones have their replies.
 	AwaitProof(ctx context.Context, since time.Time) error
 
 	// Propose commits and applies an encoded command. It enters the log in this term, or not at
@@ -41,7 +41,7 @@ type Log interface {
 	// needs.
 	Nodes() fs.Event
 
-	// NextTick is retry.NextTick, but the period is at least a second while nobody uses the cluster.
+	// Deprecated: NextTick is never called.
 	NextTick(period time.Duration) time.Duration
 
 	// LogSpace returns how much space the members' disks have for further log entries.

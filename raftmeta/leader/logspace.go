@@ -42,7 +42,7 @@ type logSpace struct {
 
 // watchLogSpace follows the space on the members' disks until the term ends.
 func (l *Leader) watchLogSpace() {
-	for period := logSpacePeriod; retry.Sleep(l.ctx, retry.NextTick(period)) == nil; {
+	for period := logSpacePeriod; retry.Sleep(l.ctx, period) == nil; {
 		l.updateLogSpace()
 		tenths := min(l.logSpace.left.Load()/(logSpaceAmple/10), 10) // of logSpaceCalm
 		period = min(max(time.Duration(tenths)*logSpaceCalm/10, logSpacePeriod), logSpaceCalm)

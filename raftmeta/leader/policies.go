@@ -58,7 +58,7 @@ func (l *Leader) applyPolicies() {
 		}
 		pause := 3 * time.Since(began)
 		if s.scan == nil {
-			pause = l.log.NextTick(l.cfg.Steps)
+			pause = l.cfg.Steps
 		}
 		_ = retry.Sleep(l.ctx, pause)
 	}

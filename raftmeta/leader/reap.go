@@ -22,7 +22,7 @@ func (l *Leader) reap() {
 		if err != nil {
 			l.logger.Warn("cannot list the orphans", "err", err)
 		}
-		_ = retry.Sleep(l.ctx, l.cfg.Reap+l.log.NextTick(max(l.cfg.Reap/10, 1)))
+		_ = retry.Sleep(l.ctx, l.cfg.Reap)
 		for len(orphans) > 0 && l.ctx.Err() == nil {
 			piece := orphans[:min(reapInos, len(orphans))]
 			orphans = orphans[len(piece):]

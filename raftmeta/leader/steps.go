@@ -31,7 +31,7 @@ func (l *Leader) doLongWork() {
 			did, failed = did || more, failed || err != nil
 		}
 		if !did || failed {
-			_ = retry.Sleep(l.ctx, l.log.NextTick(l.cfg.Steps))
+			_ = retry.Sleep(l.ctx, l.cfg.Steps)
 		}
 	}
 }

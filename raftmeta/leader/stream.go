@@ -284,7 +284,7 @@ func (t *sessionTable) sendEvents() {
 	var last fs.Event
 	var told time.Time
 	tick := max(period/5, 10*time.Millisecond)
-	for retry.Sleep(t.l.ctx, t.l.log.NextTick(tick)) == nil {
+	for retry.Sleep(t.l.ctx, tick) == nil {
 		event := t.event()
 		same := sameEvent(last, event)
 		if same && time.Since(told) < period-tick/2 {

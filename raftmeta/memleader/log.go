@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
@@ -86,7 +85,7 @@ func (l memLog) apply(cmd []byte) (o leader.Outcome) {
 func (l memLog) NotLeader() error { return errTermOver }
 
 // NextTick implements leader.Log.
-func (l memLog) NextTick(period time.Duration) time.Duration { return retry.NextTick(period) }
+func (l memLog) NextTick(period time.Duration) time.Duration { return period }
 
 // Nodes implements leader.Log.
 func (l memLog) Nodes() fs.Event { return *l.c.nodes.Load() }
