@@ -59,6 +59,10 @@ type Config struct {
 	// read. Read leases depend on the leader's clock; see consensus/DESIGN.md.
 	NoLease bool
 
+	// MaxLevel holds the feature level during an upgrade: the node reports no higher one, so the
+	// cluster does not rise above it. Open fails if the metadata has a higher level already. 0: no limit.
+	MaxLevel uint64
+
 	Observer Observer
 	Faults   fs.Faults
 	Logger   *slog.Logger

@@ -192,3 +192,55 @@ func TestJoin_RefusesAnOlderNodeWhileItIsUnknownWhetherTheLevelRises(t *testing.
 		t.Errorf("join: %v", err)
 	}
 }
+
+func TestMaxLevel_HoldsTheLevelUntilTheLastMemberIsReleased(t *testing.T) {
+	const held = state.NewestLevel - 1
+	var released sync.Map
+	c := newCluster(t, 3, func(cfg *Config) {
+		if _, ok := released.Load(cfg.ID); !ok {
+			cfg.MaxLevel = held
+		}
+	})
+	release := func(id fs.NodeID) {
+		released.Store(id, true)
+		c.stop(id)
+		c.start(id)
+		c.leader()
+	}
+	release("n1")
+	release("n2")
+	c.eventually("all members reply to the leader, which tries to raise the level", func() bool {
+		r, _ := c.leader().leader.get()
+		return r != nil && r.commonLevel() == held && r.raiseLevel() == nil
+	})
+	if level := c.level(c.leader().cfg.ID); level != held {
+		t.Fatalf("with a member that holds it the level is %d", level)
+	}
+	release("n3")
+	c.eventually("the level rises", func() bool { return c.level("n3") == state.NewestLevel })
+
+	released.Delete(fs.NodeID("n3"))
+	c.stop("n3")
+	if _, err := c.open("n3"); !errors.Is(err, fs.ErrInvalid) || !strings.Contains(err.Error(), "never falls") {
+		t.Errorf("holding a level that the cluster has left: %v", err)
+	}
+}
+
+func TestMaxLevel_HoldsInARecovery(t *testing.T) {
+	const held = state.NewestLevel - 1
+	c := newCluster(t, 1, func(cfg *Config) { cfg.MaxLevel = held })
+	cfg := c.leader().cfg
+	c.stop(cfg.ID)
+	tooLow := cfg
+	tooLow.MaxLevel = 1 // too low for the commands of a recovery
+	if _, err := MakeSoleVoter(tooLow); !errors.Is(err, fs.ErrInvalid) {
+		t.Errorf("a recovery at level 1: %v", err)
+	}
+	if _, err := MakeSoleVoter(cfg); err != nil {
+		t.Fatal(err)
+	}
+	c.start(cfg.ID)
+	if level := c.level(c.leader().cfg.ID); level != held {
+		t.Errorf("after the recovery the level is %d", level)
+	}
+}

@@ -17,7 +17,6 @@ import (
 	"dfs/fs/durable"
 	"dfs/raftmeta/changes"
 	"dfs/raftmeta/consensus"
-	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
@@ -132,7 +131,7 @@ func (n *Node) openDir() (err error) {
 		reached: n.store.History.Advance, newest: n.store.Snapshots.List, awaited: func() bool { return n.isRaftLeader() || n.proposer.waiting() }}
 	n.progress.advance(n.store.State.Applied())
 	n.checkpoints.Add(n.store.State.Checkpoint())
-	if _, err := n.fsm.level(); errors.Is(err, state.ErrTooOld) { // other errors mean damage, see Recover
+	if err := n.checkLevel(); err != nil {
 		return fmt.Errorf("open the metadata in %s: %w", n.cfg.Dir, err)
 	}
 	var correctErr error

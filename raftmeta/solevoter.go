@@ -11,7 +11,6 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
-	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
@@ -51,8 +50,8 @@ func (n *Node) Recovered() uint64 { return recoveredAt(n.raft.Load().CurrentTerm
 // node of the recovered cluster, they stop (see Recovered), and they cannot join it.
 //
 // MakeSoleVoter appends a configuration to the log, which Raft uses from its next start on, and a
-// command because of the numbers that others have given out. That needs the newest feature level, which
-// this node, the only member, knows. The entries have a new term, because another member may have a
+// command because of the numbers that others have given out. For that it raises the feature level, as
+// far as Config.MaxLevel allows. The entries have a new term, because another member may have a
 // command at the same index, and Raft considers entries with the same index and term equal. The metadata
 // directory gets a new identity, so that messages from the old cluster do not reach this node. After a
 // crash in between, the node cannot lead until MakeSoleVoter is repeated.
@@ -130,7 +129,7 @@ func (n *Node) makeSoleVoter() ([]fs.NodeID, error) {
 	err = n.store.Log.StoreLogs([]*raft.Log{
 		{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{sole}})},
 		{Index: last + 2, Term: term, Type: raft.LogCommand, Data: command.EncodeBatch(command.Batch{
-			command.Encode(&command.RaiseLevel{Level: state.NewestLevel}), command.Encode(&command.SkipIDs{})})},
+			command.Encode(&command.RaiseLevel{Level: n.cfg.allowedLevel()}), command.Encode(&command.SkipIDs{})})},
 	})
 	if err == nil {
 		err = n.store.Log.Set([]byte(keyDirectory), []byte(directory))
