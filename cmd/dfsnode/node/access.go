@@ -17,7 +17,7 @@ var errRevokedUnknown = fmt.Errorf("this node has just been started, and does no
 // authorizeStage checks that the caller may stage a blob. With TLS, the session must belong to the
 // caller and must not be read-only, and the blob's id must belong to the session. Reserved sessions
 // are for the nodes themselves. Without TLS everybody may stage blobs.
-func (n *Node) authorizeStage(ctx context.Context, tx blob.Tx, id fs.BlobID) error {
+func (cs *certificates) authorizeStage(ctx context.Context, tx blob.Tx, id fs.BlobID) error {
 	caller, reserved := fs.CallerOf(ctx).Owner, catalog.IsReserved(tx.ID.Session)
 	switch {
 	case caller == fs.Owner{}:
@@ -26,12 +26,12 @@ func (n *Node) authorizeStage(ctx context.Context, tx blob.Tx, id fs.BlobID) err
 		return fmt.Errorf("stage: session %d is reserved for nodes: %w", tx.ID.Session, fs.ErrPermission)
 	case !reserved && id.Session != tx.ID.Session:
 		return fmt.Errorf("stage: blob %s does not belong to session %d: %w", id, tx.ID.Session, fs.ErrPermission)
-	case !n.knowsRevoked.Load():
+	case !cs.knowsRevoked.Load():
 		return errRevokedUnknown
 	case reserved:
 		return nil
 	}
-	if err := n.catalog.MayStage(ctx, caller, tx); err != nil {
+	if err := cs.n.catalog.MayStage(ctx, caller, tx); err != nil {
 		return fmt.Errorf("stage: %w", err)
 	}
 	return nil
@@ -40,19 +40,19 @@ func (n *Node) authorizeStage(ctx context.Context, tx blob.Tx, id fs.BlobID) err
 // authorizeGet checks that the caller may read a range of a blob. A certificate that is restricted
 // to a subtree may only read data that a file in the subtree maps; ref names that file. For
 // these callers it returns what the metadata knows about the blob. Others may read everything.
-func (n *Node) authorizeGet(ctx context.Context, ref *blob.FileRef, id fs.BlobID, off, length uint32) (*fs.BlobInfo, error) {
+func (cs *certificates) authorizeGet(ctx context.Context, ref *blob.FileRef, id fs.BlobID, off, length uint32) (*fs.BlobInfo, error) {
 	caller := fs.CallerOf(ctx).Owner
 	switch {
 	case caller == fs.Owner{}:
 		return nil, nil
-	case !n.knowsRevoked.Load():
+	case !cs.knowsRevoked.Load():
 		return nil, errRevokedUnknown
 	case caller.Scope.Subtree == "":
 		return nil, nil
 	case ref == nil:
 		return nil, fmt.Errorf("a certificate that is restricted to a subtree must name the file that it reads: %w", fs.ErrAccess)
 	}
-	g, err := n.catalog.MayGet(ctx, &catalog.Read{Caller: caller, File: *ref, Blob: id, Off: off, N: length})
+	g, err := cs.n.catalog.MayGet(ctx, &catalog.Read{Caller: caller, File: *ref, Blob: id, Off: off, N: length})
 	if err != nil {
 		return nil, err
 	}

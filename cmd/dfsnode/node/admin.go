@@ -1,18 +1,18 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"dfs/blob/replica"
 	"dfs/cluster/pki"
 	"dfs/fs"
 	"dfs/raftmeta"
@@ -36,24 +36,41 @@ func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := a.n.keeperCounts()
-	if keeper := a.n.keeperNow.Load(); keeper != nil && s.Leader == s.Node {
+	k := a.n.keeper.counts()
+	if keeper := a.n.keeper.running.Load(); keeper != nil && s.Leader == s.Node {
 		s.Relocation = keeper.Relocation()
 	}
-	s.Activity, s.Disks = a.n.metrics.rpc.activity(), a.n.diskStatus(ctx)
+	s.Activity, s.Disks = a.n.metrics.RPC.Activity(), a.n.diskStatus(ctx)
 	s.Upkeep = fs.Upkeep{Repaired: k.Repaired, Healed: k.Healed, Lost: k.Lost, Unknown: k.Unknown, Missing: k.Missing, Whole: k.Whole,
 		ScrubBegan: fs.TimeOf(k.ScrubBegan), ScrubDone: k.ScrubDone, Collected: k.Collected, Dropped: k.Dropped}
 	s.Certificates = nil
 	if fs.CallerOf(ctx).Owner.Role == string(pki.RoleAdmin) {
 		s.Certificates = a.n.transport.CertificatesSeen()
 	}
+	a.addIdentities(s)
 	return s, nil
+}
+
+// addIdentities adds what this node knows about the identities and addresses of nodes.
+func (a nodeAdmin) addIdentities(s *fs.Status) {
+	s.Incidents = slices.DeleteFunc(a.n.incidents.All(), func(in fs.Incident) bool {
+		return !slices.ContainsFunc(s.Nodes, func(m fs.NodeStatus) bool { return m.ID == in.Node && m.Member })
+	})
+	if a.n.meta.Restored() {
+		s.Incidents = append(s.Incidents, fs.Incident{Kind: fs.IncidentRestored, Node: s.Node, Addr: a.n.Addr(), Time: s.Time})
+	}
+	for i := range s.Nodes {
+		// Without a leader nobody records new addresses, and "dfs doctor" and "dfs recover" need them.
+		if m := a.n.peers.Member(s.Nodes[i].ID); !s.Quorum && m.State.Works() {
+			s.Nodes[i].Addr = cmp.Or(m.Addr, s.Nodes[i].Addr)
+		}
+	}
 }
 
 // statusWithout returns the status of a node without metadata: what another node knows about the cluster.
 // own is what this node knows itself.
 func (n *Node) statusWithout(ctx context.Context, own *fs.Status) (s *fs.Status, err error) {
-	err = n.atLeaderOf(n.metadataPeers(), statusTimeout, func(c *metarpc.Client) error {
+	err = n.peers.AtLeaderOf(n.peers.WithMetadata(), statusTimeout, func(c *metarpc.Client) error {
 		s, err = c.Status(ctx)
 		return err
 	})
@@ -79,12 +96,19 @@ func (n *Node) statusWithout(ctx context.Context, own *fs.Status) (s *fs.Status,
 // names a node that does take part.
 func (a nodeAdmin) Raft(ctx context.Context) (*fs.RaftStatus, error) {
 	s, err := a.Node.Raft(ctx)
-	if err == nil && s.Term == 0 && s.Cluster != "" {
-		if peers := a.n.metadataPeers(); len(peers) > 0 {
+	if err != nil {
+		return nil, err
+	}
+	if s.Term == 0 && s.Cluster != "" {
+		if peers := a.n.peers.WithMetadata(); len(peers) > 0 {
 			return nil, &fs.NotLeaderError{Leader: peers[0]}
 		}
 	}
-	return s, err
+	s.Restored = a.n.meta.Restored()
+	if s.LastTime, err = a.n.meta.LastTime(); err != nil {
+		return nil, fmt.Errorf("raft status: %w", err)
+	}
+	return s, nil
 }
 
 // nodeAuditor is an fs.Auditor whose dumps are up to date on every node.
@@ -137,20 +161,11 @@ func (a nodeAuditor) flushMounts(ctx context.Context) error {
 			peers = append(peers, s.Nodes[i].Addr)
 		}
 	}
-	c, err := metarpc.NewClient(metarpc.Config{Peers: peers, OpTimeout: flushTimeout, AttemptTimeout: flushAttemptTimeout, Logger: a.n.log,
-		Dial: func(addr string) (grpc.ClientConnInterface, error) { return a.n.transport.DialGRPC(addr) }})
+	c, err := a.n.peers.Client(metarpc.Config{Peers: peers, OpTimeout: flushTimeout, AttemptTimeout: flushAttemptTimeout})
 	if err != nil {
 		return err
 	}
 	return errors.Join(c.FlushMounts(ctx), c.Close())
-}
-
-// keeperCounts returns what the keeper has done. All counts are zero before the node is a member.
-func (n *Node) keeperCounts() replica.Counts {
-	if k := n.keeperNow.Load(); k != nil {
-		return k.Counts()
-	}
-	return replica.Counts{}
 }
 
 // ready returns nil if this node can serve mounts, and otherwise the reason why not.
@@ -187,4 +202,14 @@ func (h *health) Check(ctx context.Context, r *grpc_health_v1.HealthCheckRequest
 		return serving, nil
 	}
 	return nil, status.Error(codes.NotFound, "unknown service: this node has \"\" and \"ready\"")
+}
+
+// currentStatus returns the node's status, or ErrUnavailable while the node is starting.
+func (n *Node) currentStatus(ctx context.Context) (*fs.Status, error) {
+	if !n.opened() {
+		return nil, errStarting
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return n.Admin().Status(ctx)
 }

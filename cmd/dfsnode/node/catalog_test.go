@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"dfs/blob"
-	"dfs/cluster"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/fs"
 )
@@ -68,7 +67,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	}
 	eventually(t, "the nodes are members", func() error {
 		for _, n := range nodes {
-			if o, err := n.overview(t.Context()); err != nil || len(o.Nodes) != 3 || o.MinReplicas != 2 || n.keeperNow.Load() == nil {
+			if o, err := n.overview(t.Context()); err != nil || len(o.Nodes) != 3 || o.MinReplicas != 2 || n.keeper.running.Load() == nil {
 				return fmt.Errorf("node %s: %+v, %w", n.ID(), o, err)
 			}
 		}
@@ -101,7 +100,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	if err := lost.store.Delete(t.Context(), []fs.BlobID{info.ID}); err != nil {
 		t.Fatal(err)
 	}
-	lost.suspect(info.ID)
+	lost.keeper.suspect(info.ID)
 	eventually(t, "the lost copy is replaced", func() error { return isLive(lost) })
 	// No decision of Raft tells the node that nobody needs these copies. Inspections, which also drop them,
 	// are 5 s, 10 s, 20 s … apart.
@@ -164,24 +163,5 @@ func TestNodeWithoutMetadata_ShowsNoMountsToCallersOfASubtree(t *testing.T) {
 	limited := fs.WithCaller(t.Context(), fs.Caller{Owner: fs.Owner{Name: "laptop", Role: "mount", Scope: fs.Scope{Subtree: "/in"}}})
 	if s, err := n.Admin().Status(limited); err != nil || len(s.Sessions) > 0 {
 		t.Errorf("a caller who is restricted to a subtree gets %+v, %v", s, err)
-	}
-}
-
-func TestMetadataPeers_AreThoseOfTheSameZoneFirst(t *testing.T) {
-	var first []string
-	for i := range 20 {
-		var peers []cluster.Member
-		for j := range 6 {
-			peers = append(peers, cluster.Member{NodeInfo: fs.NodeInfo{ID: fs.NodeID(fmt.Sprint("m", j)), Zone: []string{"east", "west"}[j%2]}})
-		}
-		got := sortPeers(peers, fs.NodeID(fmt.Sprint("n", i)), "west")
-		if slices.ContainsFunc(got[:3], func(m cluster.Member) bool { return m.Zone != "west" }) {
-			t.Errorf("%+v", got)
-		}
-		first = append(first, string(got[0].ID))
-	}
-	slices.Sort(first)
-	if first = slices.Compact(first); len(first) != 3 {
-		t.Errorf("20 nodes ask only %v first", first)
 	}
 }

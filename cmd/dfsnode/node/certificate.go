@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"strconv"
+	"sync/atomic"
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
@@ -15,33 +15,43 @@ import (
 	"dfs/fs"
 )
 
-// getCertificate gets this machine's certificate from the cluster if there is a join token and no
+// certificates has the node's part in TLS: it obtains and renews the node's certificate, enrols new machines,
+// follows the revocations, and checks what the certificate of a caller allows for blobs.
+type certificates struct {
+	n            *Node
+	tls          *pki.Credentials // nil: plaintext
+	gossipKey    []byte           // nil: plaintext
+	revoking     chan struct{}    // capacity 1; held while a certificate is revoked
+	knowsRevoked atomic.Bool      // the node has read the revoked certificates
+}
+
+// obtain gets this machine's certificate from the cluster if there is a join token and no
 // certificate yet.
-func (n *Node) getCertificate(ctx context.Context) error {
-	if n.cfg.JoinToken == "" {
+func (cs *certificates) obtain(ctx context.Context) error {
+	if cs.n.cfg.JoinToken == "" {
 		return nil
 	}
-	nodes, err := n.enrolAddrs()
+	nodes, err := cs.enrolAddrs()
 	if err != nil {
 		return err
 	}
 	return enrol.Ensure(ctx, enrol.Config{
-		Token: n.cfg.JoinToken, Dir: n.cfg.TLS.Dir, Role: pki.RoleNode, Name: string(n.dir.id), Hosts: n.ownHosts(), Nodes: nodes, Log: n.log,
+		Token: cs.n.cfg.JoinToken, Dir: cs.n.cfg.TLS.Dir, Role: pki.RoleNode, Name: string(cs.n.dir.ID), Hosts: cs.ownHosts(), Nodes: nodes, Log: cs.n.log,
 	})
 }
 
 // enrolAddrs returns the RPC addresses of the nodes to ask for a certificate: those of --enrol, or
 // else the hosts of --join.
-func (n *Node) enrolAddrs() ([]string, error) {
-	if n.cfg.Enrol != "" {
-		addrs, err := cluster.ParseAddrs(n.cfg.Enrol, cluster.PortRPC)
+func (cs *certificates) enrolAddrs() ([]string, error) {
+	if cs.n.cfg.Enrol != "" {
+		addrs, err := cluster.ParseAddrs(cs.n.cfg.Enrol, cluster.PortRPC)
 		if err != nil {
 			return nil, fmt.Errorf("%w: --enrol: %v", config.ErrUsage, err)
 		}
 		return addrs, nil
 	}
 	var addrs []string
-	for _, gossip := range n.addrs.join {
+	for _, gossip := range cs.n.addrs.join {
 		host, _, err := net.SplitHostPort(gossip)
 		if err != nil {
 			return nil, err
@@ -53,11 +63,11 @@ func (n *Node) enrolAddrs() ([]string, error) {
 
 // ownHosts returns the names and addresses for this node's certificate, under which clients of its
 // HTTP ports can reach it.
-func (n *Node) ownHosts() (hosts []string) {
+func (cs *certificates) ownHosts() (hosts []string) {
 	if name, err := os.Hostname(); err == nil && pki.ValidName(name) {
 		hosts = append(hosts, name)
 	}
-	for _, addr := range []string{n.addrs.advertise, n.addrs.rpc} {
+	for _, addr := range []string{cs.n.addrs.advertise, cs.n.addrs.rpc} {
 		host, _, err := net.SplitHostPort(addr)
 		ip := net.ParseIP(host)
 		if err == nil && host != "" && (ip == nil && pki.ValidName(host) || ip != nil && !ip.IsUnspecified()) {
@@ -68,31 +78,34 @@ func (n *Node) ownHosts() (hosts []string) {
 }
 
 // issuer returns the certificate issuer whose key this node has, or fs.ErrNotExist if it has none.
-func (n *Node) issuer() (*pki.Issuer, error) {
-	if n.cfg.TLS.Dir == "" {
+func (cs *certificates) issuer() (*pki.Issuer, error) {
+	if cs.n.cfg.TLS.Dir == "" {
 		return nil, fmt.Errorf("this node has no --tls-dir, where an issuer's key could be: %w", fs.ErrNotExist)
 	}
-	return pki.OpenIssuer(n.cfg.TLS.Dir)
+	return pki.OpenIssuer(cs.n.cfg.TLS.Dir)
 }
 
-// keepCertificate starts to renew the node's certificate when that is due. The node signs it itself
+// keepRenewed starts to renew the node's certificate when that is due. The node signs it itself
 // if it has an issuer's key, and otherwise asks the other nodes.
-func (n *Node) keepCertificate(context.Context) error {
-	if n.tls == nil {
+func (cs *certificates) keepRenewed(context.Context) error {
+	if cs.tls == nil {
 		return nil
 	}
-	stop := n.tls.KeepRenewed(cluster.SignBy(n.issuer, cluster.RenewAt(n.transport.Dialer, n.otherNodes)))
-	n.onClose("renewal", stop)
+	stop := cs.tls.KeepRenewed(cluster.SignBy(cs.issuer, cluster.RenewAt(cs.n.transport.Dialer, cs.n.peers.Others)))
+	cs.n.onClose("renewal", stop)
 	return nil
 }
 
-// otherNodes returns the RPC addresses of the other live nodes in random order.
-func (n *Node) otherNodes() (addrs []string) {
-	for _, m := range n.members() {
-		if m.ID != n.dir.id && m.State == fs.NodeAlive {
-			addrs = append(addrs, m.Addr)
-		}
+// open reads the certificate and the gossip key, if the options name them.
+func (cs *certificates) open(context.Context) (err error) {
+	if cs.tls, err = cs.n.cfg.TLS.Open(pki.RoleNode, cs.n.log); err != nil {
+		return err
 	}
-	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	return addrs
+	if cs.tls != nil {
+		cs.n.onClose("TLS", cs.tls.Close)
+	}
+	if cs.n.cfg.GossipKey != "" {
+		cs.gossipKey, err = pki.GossipKey(cs.n.cfg.GossipKey)
+	}
+	return err
 }

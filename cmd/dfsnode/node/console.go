@@ -19,30 +19,30 @@ import (
 )
 
 // newConsole makes the web console.
-func (n *Node) newConsole(files *rest.Server, client *metarpc.Client) *console.Console {
+func (h *httpPorts) newConsole(files *rest.Server, client *metarpc.Client) *console.Console {
 	return console.New(console.Config{
-		Node: n.dir.id,
+		Node: h.n.dir.ID,
 		Examine: func(ctx context.Context) (*diagnosis.Examination, error) {
-			s, err := n.currentStatus(ctx)
+			s, err := h.n.currentStatus(ctx)
 			if err != nil {
 				return nil, err
 			}
-			x := &diagnosis.Examination{Nodes: diagnosis.AskMembers(ctx, client, s), Insecure: n.cfg.Insecure}
+			x := &diagnosis.Examination{Nodes: diagnosis.AskMembers(ctx, client, s), Insecure: h.n.cfg.Insecure}
 			x.Status = diagnosis.BestStatus(s, x.Nodes)
-			err = n.meta.Local(func(v state.View, _ uint64) (err error) {
+			err = h.n.meta.Local(func(v state.View, _ uint64) (err error) {
 				x.Policies, err = diagnosis.Policies(v.Quotas)
 				return err
 			})
 			return x, err
 		},
 		Leader: func(ctx context.Context) (*fs.Status, error) {
-			s, err := n.currentStatus(ctx)
+			s, err := h.n.currentStatus(ctx)
 			if err != nil {
 				return nil, err
 			}
 			return diagnosis.FromLeader(ctx, client, s), nil
 		},
-		Snapshots: n.snapshots,
+		Snapshots: h.snapshots,
 		Protect:   func(next http.Handler) http.Handler { return forCluster(files, next) },
 		Account: files.Protect(func(w http.ResponseWriter, r *http.Request, a *access.Account) error {
 			w.Header().Set("Content-Type", "application/json")
@@ -51,23 +51,23 @@ func (n *Node) newConsole(files *rest.Server, client *metarpc.Client) *console.C
 			_ = json.NewEncoder(w).Encode(console.Account{Name: nameOf(r, a), Directory: a.Directory, ReadOnly: a.ReadOnly, Files: !a.NoFiles, Cluster: seesCluster(a)})
 			return nil
 		}),
-		Logger: n.log,
+		Logger: h.n.log,
 	})
 }
 
 // snapshots lists the snapshots that the local state knows, or, without one, the leader.
-func (n *Node) snapshots(ctx context.Context) (list []fs.Snapshot, schedule fs.SnapshotSchedule, err error) {
-	if !n.opened() {
+func (h *httpPorts) snapshots(ctx context.Context) (list []fs.Snapshot, schedule fs.SnapshotSchedule, err error) {
+	if !h.n.opened() {
 		return nil, schedule, errStarting
 	}
-	if n.applied() == 0 {
-		err = n.atLeader(n.meta.ClusterID(), statusTimeout, func(c *metarpc.Client) error {
+	if h.n.applied() == 0 {
+		err = h.n.peers.AtLeader(h.n.meta.ClusterID(), statusTimeout, func(c *metarpc.Client) error {
 			list, schedule, err = c.Snapshots(ctx)
 			return err
 		})
 		return list, schedule, err
 	}
-	err = n.meta.Local(func(v state.View, _ uint64) (err error) {
+	err = h.n.meta.Local(func(v state.View, _ uint64) (err error) {
 		if list, err = v.Snapshots(true); err == nil {
 			schedule, err = v.SnapshotSchedule()
 		}
@@ -108,20 +108,10 @@ func nameOf(r *http.Request, a *access.Account) string {
 }
 
 // recordHistory records the activity of the mounts for the web console, until Close.
-func (n *Node) recordHistory(context.Context) error {
-	if n.console == nil {
+func (h *httpPorts) recordHistory(context.Context) error {
+	if h.console == nil {
 		return nil
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
-		n.console.Record(ctx)
-	}()
-	n.onClose("history of the web console", func() error {
-		cancel()
-		<-stopped
-		return nil
-	})
+	h.n.background("history of the web console", h.console.Record)
 	return nil
 }

@@ -13,16 +13,16 @@ import (
 // The console shows all mounts, which an account for a part of the tree must not see.
 func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
 	w := newBoundWorld(t)
-	client, err := w.node.newClient(statusTimeout)
+	client, err := w.node.http.newClient(statusTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := w.node.restFront(client)
+	files, err := w.node.http.newREST(client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	w.node.newConsole(files, client).Register(mux)
+	w.node.http.newConsole(files, client).Register(mux)
 	cases := []struct {
 		account fs.Account
 		want    console.Account
@@ -65,12 +65,12 @@ func TestRequireAccount_AlsoProtectsTheStatus(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	client, err := w.node.newClient(statusTimeout)
+	client, err := w.node.http.newClient(statusTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.node.cfg.REST.RequireAccount = true
-	files, err := w.node.restFront(client)
+	files, err := w.node.http.newREST(client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestRequireAccount_AlsoProtectsTheStatus(t *testing.T) {
 		if name != "" {
 			r.SetBasicAuth(name, name+"-has-a-secret-here")
 		}
-		if w.node.statusHandler(files).ServeHTTP(a, r); a.Code != want {
+		if w.node.http.statusHandler(files).ServeHTTP(a, r); a.Code != want {
 			t.Errorf("%q gets %d, want %d: %.200s", name, a.Code, want, a.Body)
 		}
 	}

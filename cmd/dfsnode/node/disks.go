@@ -9,6 +9,7 @@ import (
 	"dfs/blob/disks"
 	"dfs/blob/replica"
 	"dfs/cmd/dfsnode/diskprocess"
+	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/fs"
 )
 
@@ -34,8 +35,8 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 	if len(n.cfg.Stores) == 0 {
 		return nil
 	}
-	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.sub(blobsName), Record: n.dir.sub(disksName), Open: n.openDisk,
-		Fence: n.fenced, Lost: n.tellKeeper((*replica.Keeper).Inspect), Bad: n.suspect, Moved: n.tellKeeper((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
+	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.Sub(datadir.Blobs), Record: n.dir.Sub(datadir.Disks), Open: n.openDisk,
+		Fence: n.fenced, Lost: n.keeper.tell((*replica.Keeper).Inspect), Bad: n.keeper.suspect, Moved: n.keeper.tell((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
 	if n.home != nil {
 		cfg.Home = homeStore{n.home}
 	}
@@ -48,7 +49,7 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 }
 
 func (n *Node) openDisk(ctx context.Context, path string, create bool) (disks.Store, error) {
-	p, err := diskprocess.Start(ctx, diskprocess.Config{Path: path, Node: n.dir.id, Create: create, Apart: n.dir.path, Keys: n.keys.Plain(), Compress: n.cfg.Compress,
+	p, err := diskprocess.Start(ctx, diskprocess.Config{Path: path, Node: n.dir.ID, Create: create, Apart: n.dir.Path, Keys: n.keys.Plain(), Compress: n.cfg.Compress,
 		ReserveBytes: uint64(n.cfg.Reserve), MaxBytes: uint64(n.cfg.MaxBytes), Debug: n.log.Enabled(ctx, slog.LevelDebug)}, n.log)
 	if err != nil {
 		return nil, err // not p, which is nil but would not be as a disks.Store
@@ -61,7 +62,7 @@ func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
 	if n.disks != nil {
 		return n.disks.Disks(ctx)
 	}
-	d := fs.DiskStatus{Path: n.dir.sub(blobsName), State: fs.DiskWorks}
+	d := fs.DiskStatus{Path: n.dir.Sub(datadir.Blobs), State: fs.DiskWorks}
 	if u, err := n.home.Usage(ctx); err == nil {
 		d.TotalBytes, d.FreeBytes, d.Blobs, d.ReadOnly = u.TotalBytes, u.FreeBytes, u.Blobs, u.ReadOnly
 	}

@@ -19,11 +19,11 @@ const redeemTimeout = 7 * time.Second
 // enrol is the node's cluster.Enroller. It issues a certificate to a new machine in exchange for
 // one use of a join token. It signs the certificate first, so that nothing can fail after it has
 // counted the use.
-func (n *Node) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pki.Grant, error) {
-	if !n.opened() || n.meta.ClusterID() == "" {
+func (cs *certificates) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pki.Grant, error) {
+	if !cs.n.opened() || cs.n.meta.ClusterID() == "" {
 		return nil, fmt.Errorf("this node belongs to no cluster yet: %w", fs.ErrUnavailable)
 	}
-	issuer, err := n.issuer()
+	issuer, err := cs.issuer()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, fs.ErrUnavailable)
 	}
@@ -34,7 +34,7 @@ func (n *Node) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pki.Grant, 
 	if r.Role != pki.RoleNode && r.Role != pki.RoleMount {
 		return nil, fmt.Errorf("a join token cannot give the role %q: %w", r.Role, fs.ErrPermission)
 	}
-	if err := n.transport.CheckRevoked(&pki.Peer{Role: r.Role, Name: r.Name}); err != nil {
+	if err := cs.n.transport.CheckRevoked(&pki.Peer{Role: r.Role, Name: r.Name}); err != nil {
 		return nil, err
 	}
 	chain, err := issuer.Issue(pki.Request{Role: r.Role, Name: r.Name, Hosts: r.Hosts}, key)
@@ -44,7 +44,7 @@ func (n *Node) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pki.Grant, 
 	g := &pki.Grant{Chain: chain, Root: issuer.Root()}
 	if r.Role == pki.RoleNode {
 		g.IssuerCert, g.IssuerKey = issuer.Files()
-		if g.GossipKey, err = pki.GossipKeyText(n.cfg.GossipKey); err != nil {
+		if g.GossipKey, err = pki.GossipKeyText(cs.n.cfg.GossipKey); err != nil {
 			return nil, fmt.Errorf("%w: %w", err, fs.ErrUnavailable)
 		}
 	}
@@ -55,18 +55,18 @@ func (n *Node) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pki.Grant, 
 	// The hash includes the name, so that one use does not serve several machines with the same
 	// key.
 	machine := append([]byte(r.Name+"\x00"), public...)
-	err = n.redeem(ctx, fs.Redemption{ID: r.Token, Secret: pki.HashSecret(r.Secret), Role: string(r.Role), Key: sha256.Sum256(machine)})
+	err = cs.redeem(ctx, fs.Redemption{ID: r.Token, Secret: pki.HashSecret(r.Secret), Role: string(r.Role), Key: sha256.Sum256(machine)})
 	if err != nil {
 		return nil, err
 	}
-	n.log.Info("issued a certificate for a join token", "name", r.Name, "role", r.Role, "token", r.Token)
+	cs.n.log.Info("issued a certificate for a join token", "name", r.Name, "role", r.Role, "token", r.Token)
 	return g, nil
 }
 
 // redeem counts one use of the join token at the leader. Its errors say what is wrong with the
 // token.
-func (n *Node) redeem(ctx context.Context, r fs.Redemption) error {
-	err := n.atLeader(n.meta.ClusterID(), redeemTimeout, func(c *metarpc.Client) error { return c.RedeemToken(ctx, r) })
+func (cs *certificates) redeem(ctx context.Context, r fs.Redemption) error {
+	err := cs.n.peers.AtLeader(cs.n.meta.ClusterID(), redeemTimeout, func(c *metarpc.Client) error { return c.RedeemToken(ctx, r) })
 	switch fs.CodeOf(err) {
 	case fs.CodeOK, fs.CodeInvalid:
 		return err

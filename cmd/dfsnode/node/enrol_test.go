@@ -60,7 +60,7 @@ func csr(t *testing.T) []byte {
 func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {
 	n, _ := formed(t)
 	ctx := t.Context()
-	token, err := n.tls.NewToken(pki.RoleNode)
+	token, err := n.certs.tls.NewToken(pki.RoleNode)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,12 +80,12 @@ func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {
 	} {
 		r := good
 		change(&r)
-		if g, err := n.enrol(ctx, &r); err == nil || errors.Is(err, fs.ErrUnavailable) {
+		if g, err := n.certs.enrol(ctx, &r); err == nil || errors.Is(err, fs.ErrUnavailable) {
 			t.Errorf("%s: %v, %v", name, g, err)
 		}
 	}
 	for range 3 {
-		g, err := n.enrol(ctx, &good)
+		g, err := n.certs.enrol(ctx, &good)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -95,12 +95,12 @@ func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {
 	}
 	second := good
 	second.CSR = csr(t)
-	if _, err := n.enrol(ctx, &second); !errors.Is(err, fs.ErrQuota) {
+	if _, err := n.certs.enrol(ctx, &second); !errors.Is(err, fs.ErrQuota) {
 		t.Errorf("a second key: %v", err)
 	}
 	renamed := good
 	renamed.Name = "newer"
-	if _, err := n.enrol(ctx, &renamed); !errors.Is(err, fs.ErrQuota) {
+	if _, err := n.certs.enrol(ctx, &renamed); !errors.Is(err, fs.ErrQuota) {
 		t.Errorf("the same key under a second name: %v", err)
 	}
 }
@@ -108,7 +108,7 @@ func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {
 // Mounts must not get the issuer's key.
 func TestEnrol_AMountGetsOnlyItsCertificate(t *testing.T) {
 	n, _ := formed(t)
-	token, err := n.tls.NewToken(pki.RoleMount)
+	token, err := n.certs.tls.NewToken(pki.RoleMount)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestEnrol_AMountGetsOnlyItsCertificate(t *testing.T) {
 	if err := n.meta.PutToken(t.Context(), known, pki.HashSecret(token.Secret())); err != nil {
 		t.Fatal(err)
 	}
-	g, err := n.enrol(t.Context(), &cluster.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: pki.RoleMount, CSR: csr(t), Name: "m"})
+	g, err := n.certs.enrol(t.Context(), &cluster.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: pki.RoleMount, CSR: csr(t), Name: "m"})
 	if err != nil || len(g.Chain) == 0 || g.GossipKey != nil || g.IssuerKey != nil || g.IssuerCert != nil {
 		t.Errorf("%+v, %v", g, err)
 	}
@@ -125,12 +125,12 @@ func TestEnrol_AMountGetsOnlyItsCertificate(t *testing.T) {
 func TestEnrol_WithoutIssuerOrClusterIsUnavailable(t *testing.T) {
 	n, _ := tlsNode(t, true) // does not run: it belongs to no cluster
 	r := &cluster.EnrolRequest{Role: pki.RoleMount, CSR: csr(t), Name: "m"}
-	if _, err := n.enrol(t.Context(), r); !errors.Is(err, fs.ErrUnavailable) {
+	if _, err := n.certs.enrol(t.Context(), r); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("without a cluster: %v", err)
 	}
 	m, _ := formed(t)
 	m.cfg.TLS.Dir = t.TempDir()
-	if _, err := m.enrol(t.Context(), r); !errors.Is(err, fs.ErrUnavailable) {
+	if _, err := m.certs.enrol(t.Context(), r); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("without an issuer: %v", err)
 	}
 }

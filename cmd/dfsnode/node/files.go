@@ -4,15 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"dfs/cmd/dfsmount/mount"
 	"dfs/fs"
-	"dfs/fs/access"
-	"dfs/fs/rest"
 	"dfs/fs/vfs"
-	"dfs/raftmeta/metarpc"
 )
 
 const (
@@ -21,30 +17,12 @@ const (
 	filesCloseMax = 3 * time.Second  // to flush uploads when the node stops
 )
 
-// restFront makes the HTTP front end for files.
-func (n *Node) restFront(client *metarpc.Client) (*rest.Server, error) {
-	cfg, err := n.cfg.REST.Front()
-	if err != nil {
-		return nil, err
-	}
-	owner := cfg.Login.Owner
-	cfg.Login.Local = func(r *http.Request) (rest.User, error) { return access.LocalUser(r, owner) }
-	cfg.Login.Accounts = access.NewAccounts(client.AccountSecrets)
-	cfg.FS, cfg.Observe, cfg.Logger = n.files.get, n.metrics.rest.observe, n.log
-	return rest.New(cfg), nil
-}
-
-func forbid(w http.ResponseWriter, why string) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusForbidden)
-	_, _ = fmt.Fprintf(w, `{"code":"forbidden","message":%q}`+"\n", why) // fails only if the client has disconnected
-}
-
 // filesSession is the session of the HTTP front end with the cluster, which the compactor uses, too.
 // The first request opens it, so that an unused front end is not listed as a mount.
 type filesSession struct {
+	n      *Node
 	lock   chan struct{}                                // capacity 1; held while opening or closing
-	open   func(context.Context) (*mount.Client, error) // nil while the node is starting
+	open   func(context.Context) (*mount.Client, error) // openSession; nil while the node is starting
 	client *mount.Client
 	closed bool
 }
@@ -85,46 +63,46 @@ func (s *filesSession) get(ctx context.Context) (*vfs.FS, error) {
 	return c.FS, nil
 }
 
-// openFiles lets requests open the session from now on. Close ends the session before it stops the
+// enable lets requests open the session from now on. Close ends the session before it stops the
 // services that the session needs.
-func (n *Node) openFiles(ctx context.Context) error {
-	if err := n.files.acquire(ctx); err != nil {
+func (s *filesSession) enable(ctx context.Context) error {
+	if err := s.acquire(ctx); err != nil {
 		return err
 	}
-	n.files.open = n.openSession
-	<-n.files.lock
-	n.onClose("REST session", n.closeFiles)
+	s.open = s.openSession
+	<-s.lock
+	s.n.onClose("REST session", s.close)
 	return nil
 }
 
 // openSession opens a session like a mount, but uses this node's connections and its own disk.
-func (n *Node) openSession(ctx context.Context) (*mount.Client, error) {
+func (s *filesSession) openSession(ctx context.Context) (*mount.Client, error) {
 	c, err := mount.Open(ctx, mount.Config{
-		Hosts: n.transport.Addr(), Dir: fs.RestPath + string(n.dir.id), WritePolicy: n.cfg.Placement, ReadPolicy: "p2c", Zone: n.cfg.Zone,
-		DirtyMax: 64 << 20, FlushAge: time.Second, ConnectTimeout: filesConnect, OpTimeout: filesOp, Insecure: n.cfg.Insecure,
-	}, mount.Deps{Version: n.deps.Version, Faults: n.deps.Faults, Logger: n.log, Dialer: n.transport.Dialer, OpenStore: n.openPeer,
+		Hosts: s.n.transport.Addr(), Dir: fs.RestPath + string(s.n.dir.ID), WritePolicy: s.n.cfg.Placement, ReadPolicy: "p2c", Zone: s.n.cfg.Zone,
+		DirtyMax: 64 << 20, FlushAge: time.Second, ConnectTimeout: filesConnect, OpTimeout: filesOp, Insecure: s.n.cfg.Insecure,
+	}, mount.Deps{Version: s.n.deps.Version, Faults: s.n.deps.Faults, Logger: s.n.log, Dialer: s.n.transport.Dialer, OpenStore: s.n.openPeer,
 		WriteThrough: true}) // what a client has been answered is durable
 	if err != nil {
 		return nil, err
 	}
-	c.CountBy(n.metrics.rest.activity)
+	c.CountBy(s.n.metrics.REST.Activity)
 	return c, nil
 }
 
-func (n *Node) closeFiles() error {
+func (s *filesSession) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), filesCloseMax)
 	defer cancel()
-	if err := n.files.acquire(ctx); err != nil {
+	if err := s.acquire(ctx); err != nil {
 		return err
 	}
-	defer func() { <-n.files.lock }()
-	n.files.closed = true
-	if n.files.client == nil {
+	defer func() { <-s.lock }()
+	s.closed = true
+	if s.client == nil {
 		return nil
 	}
-	err := n.files.client.Close(ctx)
+	err := s.client.Close(ctx)
 	if errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrFenced) {
-		n.log.Warn("unfinished uploads are lost; they were never acknowledged", "err", err)
+		s.n.log.Warn("unfinished uploads are lost; they were never acknowledged", "err", err)
 		return nil
 	}
 	return err

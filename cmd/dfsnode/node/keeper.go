@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"dfs/blob"
 	"dfs/blob/blobrpc"
 	"dfs/blob/catalog"
+	"dfs/blob/compact"
 	"dfs/blob/replica"
 	"dfs/blob/stripe"
+	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/internal/balance"
 	"dfs/fs"
 	"dfs/raftmeta"
@@ -28,71 +31,77 @@ const (
 	sweepInterval = 2 * time.Second
 )
 
-// runKeeper runs the keeper, which commits, repairs and deletes blobs, until ctx ends. It first
+// keeperHost runs the node's replica.Keeper, and passes the requests of other parts to it.
+type keeperHost struct {
+	n       *Node
+	running atomic.Pointer[replica.Keeper] // nil before the node is a member
+}
+
+// run runs the keeper, which commits, repairs and deletes blobs, until ctx ends. It first
 // waits until the node agrees with its cluster, and has the cluster's configuration.
-func (n *Node) runKeeper(ctx context.Context) (err error) {
-	if err := n.meta.WaitAgreed(ctx); err != nil {
+func (kh *keeperHost) run(ctx context.Context) (err error) {
+	if err := kh.n.meta.WaitAgreed(ctx); err != nil {
 		return err
 	}
-	config, err := n.waitConfig(ctx)
+	config, err := kh.waitConfig(ctx)
 	if err != nil {
 		return err
 	}
-	b, err := balance.New(n.cfg.Placement, "p2c", n.cfg.Zone, rand.Uint64())
+	b, err := balance.New(kh.n.cfg.Placement, "p2c", kh.n.cfg.Zone, rand.Uint64())
 	if err != nil {
 		return err
 	}
-	nodes, minReplicas, err := n.storageNodes(ctx)
+	nodes, minReplicas, err := kh.storageNodes(ctx)
 	if err == nil {
-		b.Update(nodes, minReplicas) // otherwise feedKeeper does it
+		b.Update(nodes, minReplicas) // otherwise feed does it
 	}
 	set, err := replica.NewSet(replica.Config{
-		Nodes: b.Nodes, Open: n.openPeer, Replicas: config.Replicas, MinReplicas: b.MinReplicas,
-		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: n.deps.Faults, Logger: n.log,
+		Nodes: b.Nodes, Open: kh.n.openPeer, Replicas: config.Replicas, MinReplicas: b.MinReplicas,
+		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: kh.n.deps.Faults, Logger: kh.n.log,
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, set.Close()) }()
-	term, err := n.meta.Term() // before HasAside, because rejoin may change both now
+	term, err := kh.n.meta.Term() // before HasAside, because rejoin may change both now
 	if err != nil {
 		return err
 	}
-	aside, err := storage.HasAside(n.dir.sub(metaName))
+	aside, err := storage.HasAside(kh.n.dir.Sub(datadir.Meta))
 	if err != nil {
 		return fmt.Errorf("look for old metadata: %w", err)
 	}
 	keeper, err := replica.StartKeeper(replica.KeeperConfig{
-		Node: n.dir.id, Store: n.store, Set: set, Catalog: n.catalog, Meta: keeperMeta{n.meta, n}, ScrubFile: n.dir.sub(scrubName), KeepUnlisted: aside, Term: term,
-		Grace: n.cfg.GarbageGrace, ReplaceAfter: n.cfg.ReplaceAfter, SweepEvery: n.cfg.SweepInterval, ScrubEvery: n.cfg.ScrubInterval,
-		Code: n.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter,
-		Faults: n.deps.Faults, Logger: n.log,
+		Node: kh.n.dir.ID, Store: kh.n.store, Set: set, Catalog: kh.n.catalog, Meta: keeperMeta{kh.n.meta, kh.n}, ScrubFile: kh.n.dir.Sub(datadir.Scrub), KeepUnlisted: aside, Term: term,
+		Grace: kh.n.cfg.GarbageGrace, ReplaceAfter: kh.n.cfg.ReplaceAfter, SweepEvery: kh.n.cfg.SweepInterval, ScrubEvery: kh.n.cfg.ScrubInterval,
+		Code: kh.codeOf(config.Replicas), CodeAfter: kh.n.cfg.CodeAfter,
+		Faults: kh.n.deps.Faults, Logger: kh.n.log,
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, keeper.Close()) }()
-	n.keeperNow.Store(keeper)
-	n.feedKeeper(ctx, keeper, b)
+	kh.running.Store(keeper)
+	kh.feed(ctx, keeper, b)
 	return ctx.Err()
 }
 
 // codeOf returns the function that says which erasure code a blob should have; nil: none has any.
-func (n *Node) codeOf(replicas int) func(*state.BlobRecord) stripe.Code {
-	code := n.cfg.Code
+func (kh *keeperHost) codeOf(replicas int) func(*state.BlobRecord) stripe.Code {
+	code := kh.n.cfg.Code
 	if code.IsZero() {
 		return nil
 	}
 	if code.Parity < replicas-1 {
-		n.log.Error("file data is not erasure-coded, because it would survive the loss of fewer nodes than now; set another --code", "code", code.String(), "replicas", replicas)
+		kh.n.log.Error("file data is not erasure-coded, because it would survive the loss of fewer nodes than now; set another --code", "code", code.String(), "replicas", replicas)
 		return nil
 	}
 	return func(*state.BlobRecord) stripe.Code { return code }
 }
 
-// feedKeeper passes decisions about transactions to the keeper, and updates the balancer's list of
+// feed passes decisions about transactions to the keeper, and updates the balancer's list of
 // nodes, until ctx ends.
-func (n *Node) feedKeeper(ctx context.Context, keeper *replica.Keeper, b *balance.Balancer) {
+func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balance.Balancer) {
 	tick := time.NewTicker(nodesInterval)
 	defer tick.Stop()
 	var swept time.Time
@@ -101,17 +110,17 @@ func (n *Node) feedKeeper(ctx context.Context, keeper *replica.Keeper, b *balanc
 		select {
 		case <-ctx.Done():
 			return
-		case d := <-n.meta.Decisions():
+		case d := <-kh.n.meta.Decisions():
 			keeper.Decided(blob.Tx{ID: d.Tx, Epoch: d.Epoch}, d.Blobs)
 		case <-tick.C:
-			nodes, minReplicas, err := n.storageNodes(ctx)
+			nodes, minReplicas, err := kh.storageNodes(ctx)
 			if err == nil {
 				b.Update(nodes, minReplicas)
 			} else if failed == nil && ctx.Err() == nil {
-				n.log.Warn("the node continues with the list of nodes that it has", "err", err)
+				kh.n.log.Warn("the node continues with the list of nodes that it has", "err", err)
 			}
 			failed = err
-			if n.meta.MissedDecisions() || !n.catalog.UsesLocal() && time.Since(swept) >= sweepInterval {
+			if kh.n.meta.MissedDecisions() || !kh.n.catalog.UsesLocal() && time.Since(swept) >= sweepInterval {
 				keeper.Sweep()
 				swept = time.Now()
 			}
@@ -119,36 +128,44 @@ func (n *Node) feedKeeper(ctx context.Context, keeper *replica.Keeper, b *balanc
 	}
 }
 
+// counts returns what the keeper has done. All counts are zero before the node is a member.
+func (kh *keeperHost) counts() replica.Counts {
+	if k := kh.running.Load(); k != nil {
+		return k.Counts()
+	}
+	return replica.Counts{}
+}
+
 // suspect has a copy checked that a reader has found missing or damaged.
-func (n *Node) suspect(id fs.BlobID) {
-	if k := n.keeperNow.Load(); k != nil {
+func (kh *keeperHost) suspect(id fs.BlobID) {
+	if k := kh.running.Load(); k != nil {
 		k.Suspect(id)
 	}
 }
 
 // compute returns a range of a blob that this node does not have, from others of its stripe.
-func (n *Node) compute(ctx context.Context, info *fs.BlobInfo, off, length uint32) (*blob.Range, error) {
-	if k := n.keeperNow.Load(); k != nil {
+func (kh *keeperHost) compute(ctx context.Context, info *fs.BlobInfo, off, length uint32) (*blob.Range, error) {
+	if k := kh.running.Load(); k != nil {
 		return k.Compute(ctx, info, off, length)
 	}
 	return nil, fmt.Errorf("this node has just been started: %w", fs.ErrUnavailable)
 }
 
-// tellKeeper returns a function that passes a request to the keeper. If there is none yet, it does nothing:
+// tell returns a function that passes a request to the keeper. If there is none yet, it does nothing:
 // a new keeper looks at all blobs of the node soon after its start.
-func (n *Node) tellKeeper(request func(*replica.Keeper)) func() {
+func (kh *keeperHost) tell(request func(*replica.Keeper)) func() {
 	return func() {
-		if k := n.keeperNow.Load(); k != nil {
+		if k := kh.running.Load(); k != nil {
 			request(k)
 		}
 	}
 }
 
 // waitConfig waits until the node has the cluster's configuration.
-func (n *Node) waitConfig(ctx context.Context) (*state.Config, error) {
+func (kh *keeperHost) waitConfig(ctx context.Context) (*state.Config, error) {
 	for {
-		_, advanced := n.meta.AppliedNotify()
-		o, err := n.overview(ctx)
+		_, advanced := kh.n.meta.AppliedNotify()
+		o, err := kh.n.overview(ctx)
 		if err == nil && o.Config != nil {
 			return o.Config, nil
 		}
@@ -166,14 +183,14 @@ func (n *Node) waitConfig(ctx context.Context) (*state.Config, error) {
 
 // storageNodes returns the cluster's nodes, with their health and load from gossip, and the number of
 // replicas that a new blob must have.
-func (n *Node) storageNodes(ctx context.Context) (nodes []fs.NodeInfo, minReplicas int, err error) {
-	o, err := n.overview(ctx)
+func (kh *keeperHost) storageNodes(ctx context.Context) (nodes []fs.NodeInfo, minReplicas int, err error) {
+	o, err := kh.n.overview(ctx)
 	if err != nil {
 		return nil, 0, fmt.Errorf("read the list of nodes: %w", err)
 	}
 	nodes = o.Nodes
 	gossiped := map[fs.NodeID]fs.NodeInfo{}
-	for _, m := range n.members() {
+	for _, m := range kh.n.peers.Members() {
 		gossiped[m.ID] = m
 	}
 	for i := range nodes {
@@ -187,7 +204,7 @@ func (n *Node) storageNodes(ctx context.Context) (nodes []fs.NodeInfo, minReplic
 
 // openPeer returns the blob store of a node. It reaches its own store without the network.
 func (n *Node) openPeer(peer fs.NodeInfo) (blob.Store, error) {
-	if peer.ID == n.dir.id {
+	if peer.ID == n.dir.ID {
 		return n.store, nil
 	}
 	conn, err := n.transport.DialGRPC(peer.Addr)
@@ -224,7 +241,7 @@ func (m keeperMeta) Committed(ctx context.Context) (index uint64, err error) {
 	if i < 0 {
 		return 0, fmt.Errorf("the leader is not known: %w", fs.ErrUnavailable)
 	}
-	err = m.n.atLeader(own.Cluster, committedTimeout, func(c *metarpc.Client) error {
+	err = m.n.peers.AtLeader(own.Cluster, committedTimeout, func(c *metarpc.Client) error {
 		s, err := c.Admin(own.Nodes[i].Addr).Status(ctx)
 		if err == nil {
 			index, err = committed(s)
@@ -236,7 +253,7 @@ func (m keeperMeta) Committed(ctx context.Context) (index uint64, err error) {
 
 // GiveUpReplicas implements replica.Metadata.
 func (m keeperMeta) GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error {
-	return m.n.atLeader(m.n.ring.Cluster(), committedTimeout, func(c *metarpc.Client) error { return c.GiveUpReplicas(ctx, m.n.dir.id, blobs) })
+	return m.n.peers.AtLeader(m.n.ring.Cluster(), committedTimeout, func(c *metarpc.Client) error { return c.GiveUpReplicas(ctx, m.n.dir.ID, blobs) })
 }
 
 // committed returns, from the answer of a leader, the last committed entry that has changed the
@@ -251,4 +268,14 @@ func committed(s *fs.Status) (uint64, error) {
 		return 0, fmt.Errorf("the leader %s has not applied the whole log yet: %w", s.Node, fs.ErrUnavailable)
 	}
 	return s.Changed, nil
+}
+
+// runCompactor compacts the data of all files while this node leads, until ctx ends.
+func (n *Node) runCompactor(ctx context.Context) error {
+	if n.cfg.CompactEvery > 0 {
+		c := compact.New(compact.Config{Meta: n.meta, Every: n.cfg.CompactEvery, Logger: n.log,
+			Files: func(ctx context.Context) (compact.Files, error) { return n.files.get(ctx) }})
+		c.Run(ctx)
+	}
+	return nil
 }

@@ -3,37 +3,23 @@ package node
 import (
 	"context"
 
-	"dfs/cluster"
+	"dfs/cmd/dfsnode/node/internal/nodemetrics"
 	"dfs/fs"
 	"dfs/raftmeta"
 )
 
-// members returns the nodes that gossip knows. It returns nil before gossip has started.
-func (n *Node) members() []fs.NodeInfo {
-	if ring := n.ringNow.Load(); ring != nil {
-		return ring.Members()
-	}
-	return nil
-}
-
 // details returns the facts about a node that only gossip knows.
 func (n *Node) details(id fs.NodeID) raftmeta.NodeDetails {
-	m := n.member(id)
+	m := n.peers.Member(id)
 	return raftmeta.NodeDetails{Applied: m.Applied, Version: m.Version}
-}
-
-func (n *Node) member(id fs.NodeID) cluster.Member {
-	ring := n.ringNow.Load()
-	if ring == nil {
-		return cluster.Member{}
-	}
-	return ring.Member(id)
 }
 
 // load returns the load that this node reports by gossip.
 func (n *Node) load() fs.Load {
 	l := n.sampler.Load()
-	l.InFlight = n.inFlight()
+	if s := n.blobsNow.Load(); s != nil {
+		l.InFlight = s.InFlight()
+	}
 	// On an error the leader gets no value. If the disk has failed, this node stops at its next
 	// write.
 	if free, full, err := n.space.Free(); err == nil {
@@ -53,14 +39,6 @@ func (n *Node) applied() uint64 {
 	return index
 }
 
-// inFlight returns how many blob requests this node is serving.
-func (n *Node) inFlight() uint32 {
-	if s := n.blobsNow.Load(); s != nil {
-		return s.InFlight()
-	}
-	return 0
-}
-
 // staged returns the transactions that still have staged blobs on this node's disk.
 func (n *Node) staged() []fs.TxStatus {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
@@ -75,15 +53,37 @@ func (n *Node) staged() []fs.TxStatus {
 	for _, e := range list {
 		tx := byTx[e.Tx.ID]
 		if tx == nil {
-			tx = &fs.TxStatus{ID: e.Tx.ID, State: fs.TxPrepared, Staged: []fs.NodeID{n.dir.id}}
+			tx = &fs.TxStatus{ID: e.Tx.ID, State: fs.TxPrepared, Staged: []fs.NodeID{n.dir.ID}}
 			byTx[e.Tx.ID] = tx
 			order = append(order, e.Tx.ID)
 		}
-		tx.Blobs = append(tx.Blobs, fs.BlobInfo{ID: e.ID, Length: e.Length, Sum: e.Sum, Replicas: []fs.NodeID{n.dir.id}})
+		tx.Blobs = append(tx.Blobs, fs.BlobInfo{ID: e.ID, Length: e.Length, Sum: e.Sum, Replicas: []fs.NodeID{n.dir.ID}})
 	}
 	all := make([]fs.TxStatus, 0, len(order))
 	for _, id := range order {
 		all = append(all, *byTx[id])
 	}
 	return all
+}
+
+// metricsState reads the state for one scrape. It returns nil if it cannot.
+func (n *Node) metricsState() *nodemetrics.State {
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
+	defer cancel()
+	var s nodemetrics.State
+	var err error
+	if s.Status, err = n.currentStatus(ctx); err == nil {
+		s.Raft, err = n.meta.Raft(ctx)
+	}
+	if err != nil {
+		n.log.Debug("cannot read the state for metrics", "err", err)
+		return nil
+	}
+	s.Load, s.Keeper, s.IsLeader, s.LeaderChanges = n.load(), n.keeper.counts(), n.meta.IsLeader(), n.meta.LeaderChanges()
+	for _, m := range n.peers.Members() {
+		if m.State == fs.NodeAlive {
+			s.AliveNodes++
+		}
+	}
+	return &s
 }

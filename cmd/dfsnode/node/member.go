@@ -4,17 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
 
 	"dfs/cluster"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
 )
 
 const (
@@ -25,76 +22,64 @@ const (
 	// After takenPeriod the leader has noticed that an earlier process with this node's name has
 	// ended.
 	takenPeriod = 5 * time.Second
-
-	// wrongJoinPeriod is the time after the start in which a wrong --join ends the node. The node
-	// ends only after --join has led to another cluster for wrongJoinGrace, which is about the
-	// interval at which gossip tries the addresses.
-	wrongJoinPeriod = 15 * time.Second
-	wrongJoinGrace  = 5 * time.Second
 )
 
-// Run makes the node a member of its cluster, and forms the cluster if needed. It returns when ctx
-// ends or a part fails, with the cause.
-func (n *Node) Run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return n.watchParts(ctx) })
-	g.Go(func() error { return n.watchWrongJoin(ctx) })
-	g.Go(func() error { return n.watchOldCluster(ctx) })
-	g.Go(func() error { return n.becomeMember(ctx) })
-	g.Go(n.onceBound(ctx, n.runKeeper))
-	g.Go(n.onceBound(ctx, n.runCompactor))
-	return g.Wait()
+// membership makes the node a member of its cluster, and ends or restarts it when it no longer belongs there.
+type membership struct {
+	n         *Node
+	bootstrap *cluster.Bootstrap // nil if the node only joins clusters
 }
 
-// watchParts returns the error of the first part that fails.
-func (n *Node) watchParts(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case err := <-n.meta.Failed():
-		return fmt.Errorf("metadata failed: %w", n.reportDropped(ctx, err))
-	case err := <-n.store.Failed():
-		return fmt.Errorf("blob store failed: %w", err)
-	case err := <-n.failures:
+// openBootstrap prepares for forming a cluster, unless the node belongs to one or may only join.
+// It reads the promises that the node has made to other candidates.
+func (ms *membership) openBootstrap(context.Context) error {
+	has, err := ms.n.meta.HasState()
+	if err != nil || has || ms.n.cfg.BootstrapExpect == 0 || ms.n.boundCluster() != "" {
 		return err
 	}
+	ms.bootstrap, err = cluster.NewBootstrap(cluster.BootstrapConfig{
+		Node: ms.n.dir.ID, Addr: ms.n.transport.Addr(), Directory: ms.n.meta.Directory(), Expect: ms.n.cfg.BootstrapExpect, Dir: ms.n.dir.Path, View: ms.n.ring,
+		FormerMember: ms.n.raft.IsFormerMember,
+		Promise:      cluster.PromiseOver(ms.n.transport.Dialer), FormCluster: ms.formCluster, Faults: ms.n.deps.Faults, Log: ms.n.log,
+	})
+	return err
 }
 
-// becomeMember forms or joins a cluster, or returns to the one that the node belongs to. It then
+// run forms or joins a cluster, or returns to the one that the node belongs to. It then
 // tells the leader this node's address, and stays until the node is removed or ctx ends.
-func (n *Node) becomeMember(ctx context.Context) error {
-	id := n.boundCluster()
+func (ms *membership) run(ctx context.Context) error {
+	id := ms.n.boundCluster()
 	if id == "" {
 		var err error
-		if id, err = n.findCluster(ctx); err != nil {
+		if id, err = ms.findCluster(ctx); err != nil {
 			return err
 		}
-		if err := n.bind(id); err != nil {
+		if err := ms.n.bind(id); err != nil {
 			return err
 		}
-		if err := n.ring.SetCluster(id); err != nil {
+		if err := ms.n.ring.SetCluster(id); err != nil {
 			return err
 		}
 	}
-	if err := n.announce(ctx, id); err != nil {
+	if err := ms.announce(ctx, id); err != nil {
 		return err
 	}
-	return n.stayMember(ctx, id)
+	return ms.stayMember(ctx, id)
 }
 
 // findCluster waits until there is a cluster to join and returns its id. With --bootstrap-expect it
 // forms one together with the other new nodes.
-func (n *Node) findCluster(ctx context.Context) (string, error) {
-	if n.bootstrap != nil {
-		out, err := n.bootstrap.Run(ctx)
+func (ms *membership) findCluster(ctx context.Context) (string, error) {
+	if ms.bootstrap != nil {
+		out, err := ms.bootstrap.Run(ctx)
 		return out.Cluster, err
 	}
 	for {
-		changed := n.ring.Changed()
-		if id := n.ring.SeenCluster(); id != "" {
+		changed := ms.n.ring.Changed()
+		if id := ms.n.ring.SeenCluster(); id != "" {
 			return id, nil
 		}
-		n.log.Info("looking for a cluster to join", "join", n.addrs.join)
+		ms.n.log.Info("looking for a cluster to join", "join", ms.n.addrs.join)
 		select {
 		case <-ctx.Done():
 			return "", ctx.Err()
@@ -105,30 +90,30 @@ func (n *Node) findCluster(ctx context.Context) (string, error) {
 }
 
 // formCluster bootstraps Raft with the nodes of a proposal. After a crash it may be called again.
-func (n *Node) formCluster(_ context.Context, p *cluster.Proposal) error {
+func (ms *membership) formCluster(_ context.Context, p *cluster.Proposal) error {
 	var servers []fs.NodeInfo
 	for _, f := range p.Founders {
-		servers = append(servers, fs.NodeInfo{ID: f.ID, Addr: f.Addr, Zone: n.member(f.ID).Zone, Directory: f.Directory})
+		servers = append(servers, fs.NodeInfo{ID: f.ID, Addr: f.Addr, Zone: ms.n.peers.Member(f.ID).Zone, Directory: f.Directory})
 	}
-	return n.meta.Bootstrap(servers, command.Init{
-		Cluster: p.Cluster, Time: fs.TimeOf(time.Now()), Replicas: n.cfg.Replicas, MinReplicas: n.cfg.MinReplicas,
-		InlineMax: fs.InlineMax, SessionTimeout: n.cfg.SessionTimeout.Milliseconds(),
+	return ms.n.meta.Bootstrap(servers, command.Init{
+		Cluster: p.Cluster, Time: fs.TimeOf(time.Now()), Replicas: ms.n.cfg.Replicas, MinReplicas: ms.n.cfg.MinReplicas,
+		InlineMax: fs.InlineMax, SessionTimeout: ms.n.cfg.SessionTimeout.Milliseconds(),
 	})
 }
 
 // announce tells the leader this node's address, zone and data directory. It tries until it has
 // succeeded once.
-func (n *Node) announce(ctx context.Context, id string) error {
+func (ms *membership) announce(ctx context.Context, id string) error {
 	logged := ""
 	began := time.Now()
 	wait := retry.Backoff{Min: joinPause, Max: joinPauseMax}
 	for {
-		err := n.join(ctx, id)
+		err := ms.join(ctx, id)
 		switch {
 		case errors.Is(err, fs.ErrRemoved):
-			return n.removedError(id)
+			return ms.removedError(id)
 		case err == nil:
-			n.log.Info("this node is a member of the cluster", "cluster", id)
+			ms.n.log.Info("this node is a member of the cluster", "cluster", id)
 			return nil
 		case isRestart(err):
 			return err
@@ -137,14 +122,14 @@ func (n *Node) announce(ctx context.Context, id string) error {
 		case errors.Is(err, fs.ErrWrongCluster):
 			return err
 		case errors.Is(err, fs.ErrConflict):
-			if err := n.rejoin(err); err != nil {
+			if err := ms.rejoin(err); err != nil {
 				return err
 			}
 		case errors.Is(err, fs.ErrExist) && time.Since(began) > takenPeriod:
-			return n.nameTaken(err)
+			return ms.nameTaken(err)
 		case err.Error() != logged:
 			logged = err.Error()
-			n.log.Warn("cannot join through the leader; retrying", "cluster", id, "err", err)
+			ms.n.log.Warn("cannot join through the leader; retrying", "cluster", id, "err", err)
 		}
 		if err := wait.Sleep(ctx); err != nil {
 			return err
@@ -155,16 +140,16 @@ func (n *Node) announce(ctx context.Context, id string) error {
 // join asks the leader to make this node a member, and tells it the node's address. It first asks the
 // members that know of a later recovery of the cluster than this node: the others may be old members
 // with a leader of their own.
-func (n *Node) join(ctx context.Context, id string) error {
-	self, err := n.self()
+func (ms *membership) join(ctx context.Context, id string) error {
+	self, err := ms.self()
 	if err != nil {
 		return err
 	}
 	ask := func(peers []string) error {
-		return n.atLeaderOf(peers, joinTimeout, func(c *metarpc.Client) error {
+		return ms.n.peers.AtLeaderOf(peers, joinTimeout, func(c *metarpc.Client) error {
 			joined, err := c.Join(ctx, self, id)
 			if err == nil {
-				return n.joined(joined)
+				return ms.joined(joined)
 			}
 			if errors.Is(err, fs.ErrInvalid) && self.Directory != "" {
 				err = fmt.Errorf("%w; the leader runs an older version, which cannot accept a new data directory: this node joins when a node with this version leads", err)
@@ -172,26 +157,26 @@ func (n *Node) join(ctx context.Context, id string) error {
 			return err
 		})
 	}
-	if newer := n.newerPeers(id); len(newer) > 0 {
+	if newer := ms.newerPeers(id); len(newer) > 0 {
 		if err := ask(newer); !errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrTimeout) {
 			return err
 		}
 	}
-	return ask(n.peers(id, 0))
+	return ask(ms.n.peers.MayLead(id, 0))
 }
 
 // joined stores what the leader has answered. The error is a *Restart if this node has metadata that it
 // does not need any more: nobody updates it.
-func (n *Node) joined(j fs.Joined) error {
-	if err := n.meta.Joined(j); err != nil || j.Metadata {
+func (ms *membership) joined(j fs.Joined) error {
+	if err := ms.n.meta.Joined(j); err != nil || j.Metadata {
 		return err
 	}
-	has, err := n.meta.HasState()
+	has, err := ms.n.meta.HasState()
 	if err != nil || !has {
 		return err
 	}
-	n.log.Info("enough other members hold the metadata; this node deletes its own, and only stores file data from now on", "node", n.dir.id)
-	return n.restart(deleteMetadata, errors.New("it only stores file data from now on"))
+	ms.n.log.Info("enough other members hold the metadata; this node deletes its own, and only stores file data from now on", "node", ms.n.dir.ID)
+	return ms.restart(deleteMetadata, errors.New("it only stores file data from now on"))
 }
 
 // isRestart reports whether an error of join must end Run.
@@ -203,108 +188,87 @@ func isRestart(err error) bool {
 // newerPeers returns the addresses of the members that know of a later recovery of the cluster than
 // this node. If it has metadata, that contradicts theirs, even if a majority of the old members is
 // alive. Gossip is only a hint; the leader decides (see raftmeta.ErrOutdated).
-func (n *Node) newerPeers(id string) []string { return n.peers(id, n.meta.Recovered()+1) }
-
-// peers returns the addresses of the nodes to ask for the leader: live members whose Recovered is at
-// least recovered.
-func (n *Node) peers(id string, recovered uint64) []string {
-	return mayLead(slices.DeleteFunc(n.ring.Details(), func(m cluster.Member) bool {
-		return m.Cluster != id || !m.State.Works() || m.Recovered < recovered
-	}))
+func (ms *membership) newerPeers(id string) []string {
+	return ms.n.peers.MayLead(id, ms.n.meta.Recovered()+1)
 }
 
-// mayLead returns the addresses of the members with metadata, because no other one can lead. If gossip
-// knows none, it returns those of all members. Every storage node looks for the leader regularly. If they
-// asked each other, there would be connections between all of them, and the kernel probes each
-// connection once a second.
-func mayLead(members []cluster.Member) (addrs []string) {
-	known := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Applied > 0 })
-	for _, m := range members {
-		if m.Applied > 0 || !known {
-			addrs = append(addrs, m.Addr)
-		}
-	}
-	return addrs
+const (
+	removedInterval = time.Second // between two checks whether the local state lists this node as removed
+
+	// After noLeaderPeriod without a leader the node asks whether it is still a member. A node without
+	// metadata never has a leader, so it asks regularly. The leader gives the metadata only to nodes that
+	// have asked (package raftmeta, calledMax).
+	noLeaderPeriod = 10 * time.Second
+)
+
+// self describes this node to the leader.
+func (ms *membership) self() (fs.NodeInfo, error) {
+	term, err := ms.n.meta.Term()
+	return fs.NodeInfo{ID: ms.n.dir.ID, Addr: ms.n.transport.Addr(), Zone: ms.n.cfg.Zone, Directory: ms.n.meta.Directory(), Level: state.NewestLevel, Term: term,
+		Metadata: ms.n.cfg.Metadata}, err
 }
 
-// atLeader calls fn with a client for the cluster with this id. Each call of the client takes at
-// most timeout.
-func (n *Node) atLeader(id string, timeout time.Duration, fn func(*metarpc.Client) error) error {
-	return n.atLeaderOf(n.peers(id, 0), timeout, fn)
-}
-
-func (n *Node) atLeaderOf(peers []string, timeout time.Duration, fn func(*metarpc.Client) error) (err error) {
-	if len(peers) == 0 {
-		return fmt.Errorf("gossip knows no live node of this cluster: %w", fs.ErrUnavailable)
-	}
-	client, err := metarpc.NewClient(metarpc.Config{
-		Peers:     peers,
-		Dial:      func(addr string) (grpc.ClientConnInterface, error) { return n.transport.DialGRPC(addr) },
-		OpTimeout: timeout,
-		Logger:    n.log,
-	})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, client.Close()) }()
-	return fn(client)
-}
-
-// watchWrongJoin ends the node with an error if --join leads to another cluster than its own, so
-// that the operator notices the mistake. It checks this only for wrongJoinPeriod after the start.
-// If a node of another cluster appears at one of the addresses later, that is no reason to stop
-// this one.
+// stayMember returns when ctx ends or this node does not belong to the cluster any more: it was
+// removed, another process has its name, its metadata is from before a recovery of the cluster, or it is
+// to delete its metadata. In the last two cases the error is a *Restart, after which the node joins again.
 //
-// Before it ends the node, it waits for wrongJoinGrace. The other node may be a member that has
-// lost its disk and formed a new cluster. In that case this node's Raft contacts the other node,
-// and that one ends (see watchOldCluster).
-func (n *Node) watchWrongJoin(ctx context.Context) error {
-	began := time.Now()
-	var wrong wrongJoin
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		peer := n.wrongClusterPeer()
-		if wrong.persists(peer, time.Now()) {
-			return fmt.Errorf("--join leads to another cluster: %w; keep the data directory %s. If node %s has lost its disk and formed a new cluster, "+
-				"stop it, and start it with an empty data directory and --join; otherwise correct --join", peer.Reason, n.dir.path, peer.Node)
+// The node asks the leader by joining again, which changes nothing for a member. It does so when
+// the log says that the node was removed, or when it has had no leader for noLeaderPeriod: a node
+// that was cut off during its removal does not get that log entry. The log entry alone is no reason
+// to stop, because Raft may still need this node's vote to remove it from the configuration.
+func (ms *membership) stayMember(ctx context.Context, id string) error {
+	leaderSeen := time.Now()
+	for retry.Sleep(ctx, removedInterval) == nil {
+		ms.n.incidents.Expire(ms.n.peers.Member)
+		removed := ms.removedHere(ctx)
+		// Every leader has to know that this node does not want the metadata.
+		if s, err := ms.n.meta.Status(ctx); err == nil && s.Quorum && ms.n.cfg.Metadata != fs.MetadataNo {
+			leaderSeen = time.Now()
 		}
-		if wrong.since.IsZero() && time.Since(began) > wrongJoinPeriod {
-			return nil
+		outdated := ms.n.applied() > 0 && len(ms.newerPeers(id)) > 0
+		if !removed && time.Since(leaderSeen) < noLeaderPeriod && !outdated {
+			continue
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-	}
-}
-
-// wrongJoin decides whether --join keeps leading to another cluster.
-type wrongJoin struct {
-	since time.Time // when gossip first met a node of another cluster; zero if there is none now
-}
-
-// persists takes gossip's last rejection of a node of another cluster, or nil. It returns true when
-// such rejections have gone on for longer than wrongJoinGrace. Gossip remembers old rejections, so
-// one that is older than twice that time counts as none.
-func (w *wrongJoin) persists(last *cluster.Rejection, now time.Time) bool {
-	switch {
-	case last == nil || now.Sub(last.Time) > 2*wrongJoinGrace:
-		w.since = time.Time{}
-	case w.since.IsZero():
-		w.since = last.Time
-	}
-	return !w.since.IsZero() && last.Time.Sub(w.since) > wrongJoinGrace
-}
-
-// wrongClusterPeer returns the rejection of a node of another cluster at one of the addresses of
-// --join, or nil if there is none.
-func (n *Node) wrongClusterPeer() *cluster.Rejection {
-	for _, r := range n.ring.Rejected() {
-		if errors.Is(r.Reason, fs.ErrWrongCluster) && slices.Contains(n.addrs.join, r.Gossip) && n.boundCluster() != "" {
-			return &r
+		leaderSeen = time.Now()
+		switch err := ms.join(ctx, id); {
+		case isRestart(err):
+			return err
+		case errors.Is(err, fs.ErrRemoved):
+			return ms.removedError(id)
+		case errors.Is(err, fs.ErrExist):
+			return ms.nameTaken(err)
+		case errors.Is(err, fs.ErrConflict):
+			if err := ms.rejoin(err); err != nil {
+				return err
+			}
+			leaderSeen = time.Time{} // join at once
 		}
 	}
-	return nil
+	return ctx.Err()
+}
+
+// removedHere reports whether the metadata lists this node as removed. It is false if that cannot be
+// determined now.
+func (ms *membership) removedHere(ctx context.Context) bool {
+	o, err := ms.n.overview(ctx)
+	return err == nil && o.Removed
+}
+
+// nameTaken returns the error with which this process ends if another process runs with the same
+// node name. If both went on, they would replace each other for ever.
+func (ms *membership) nameTaken(err error) error {
+	ms.n.log.Error("stopping: another process has this node's name", "node", ms.n.dir.ID, "err", err)
+	if ring := ms.n.peers.Ring(); ring != nil {
+		_ = ring.Abandon() // Close returns the error again
+	}
+	return fmt.Errorf("%w; the data directory %s is not part of the cluster: if the other process is the wrong one, stop it and start this one "+
+		"again; if it is the right one, start this node with an empty directory under another --name, and keep this directory, which may hold "+
+		"the last copies of file data, until dfs doctor reports no blobs that lack replicas", err, ms.n.dir.Path)
+}
+
+// removedError returns the error with which a removed node ends.
+func (ms *membership) removedError(id string) error {
+	ms.n.log.Error("stopping: this node was removed from its cluster", "node", ms.n.dir.ID, "cluster", id)
+	return fmt.Errorf("node %s, cluster %s: %w; to use this machine again, delete %s and start dfsnode with another --name, or without",
+		ms.n.dir.ID, id, fs.ErrRemoved, ms.n.dir.Path)
 }

@@ -14,15 +14,16 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"dfs/cmd/dfsmount/fusemetrics"
+	"dfs/cmd/dfsnode/node/internal/nodemetrics"
 	"dfs/fs/fusefs"
 )
 
 // known returns the metrics of a node and a mount with their labels.
 func known(t *testing.T) map[string][]string {
 	t.Helper()
-	n := &Node{metrics: newNodeMetrics(slog.New(slog.DiscardHandler))}
+	node := nodemetrics.New(slog.New(slog.DiscardHandler)).Registry("v", nil)
 	names := map[string][]string{"up": {"job", "instance"}} // Prometheus's own
-	for _, r := range []*prometheus.Registry{n.registry(), fusemetrics.NewRegistry("v", func() fusefs.Stats { return fusefs.Stats{} })} {
+	for _, r := range []*prometheus.Registry{node, fusemetrics.NewRegistry("v", func() fusefs.Stats { return fusefs.Stats{} })} {
 		descs := make(chan *prometheus.Desc)
 		go func() {
 			defer close(descs)

@@ -1,3 +1,10 @@
+// Package node assembles a node of the cluster from its parts: data directory, network, blob store,
+// metadata, gossip and membership. It opens them in this order and closes them in reverse. The
+// parts themselves live in other packages.
+//
+// Open opens all parts, and returns the errors that show at once, such as a port in use. Run makes
+// the node a member of its cluster and returns when the context ends or a part fails. Close stops
+// the node. DESIGN.md describes the data directory and the order of the steps.
 package node
 
 import (
@@ -5,17 +12,21 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"dfs/blob/badgerstore"
 	"dfs/blob/blobrpc"
 	"dfs/blob/catalog"
 	"dfs/blob/disks"
-	"dfs/blob/replica"
 	"dfs/cluster"
-	"dfs/cluster/pki"
-	"dfs/cmd/dfsnode/console"
+	"dfs/cmd/dfsnode/node/internal/datadir"
+	"dfs/cmd/dfsnode/node/internal/incidents"
+	"dfs/cmd/dfsnode/node/internal/nodemetrics"
+	"dfs/cmd/dfsnode/node/internal/peers"
 	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/fs/keyring"
@@ -50,10 +61,8 @@ type Node struct {
 	log   *slog.Logger
 	addrs *addresses
 
-	dir       *directory
-	keys      *keyring.Keys    // nil: the data on disk is not encrypted
-	tls       *pki.Credentials // nil: plaintext
-	gossipKey []byte           // nil: plaintext
+	dir       *datadir.Dir
+	keys      *keyring.Keys // nil: the data on disk is not encrypted
 	transport *cluster.Transport
 	raft      *consensus.Transport
 	sampler   *cluster.Sampler
@@ -64,22 +73,21 @@ type Node struct {
 	meta      *raftmeta.Node
 	catalog   *catalog.Switch // answers of the metadata, of this node or others
 	ring      *cluster.Ring
-	ringNow   atomic.Pointer[cluster.Ring] // the same as ring, for goroutines that run before it is set
-	bootstrap *cluster.Bootstrap           // nil if the node only joins clusters
+	peers     *peers.Peers // has the same ring, for goroutines that run before it is set
 	grpc      *cluster.Server
 	rpc       *metarpc.Server
 	blobsNow  atomic.Pointer[blobrpc.Server] // nil before the node serves
-	keeperNow atomic.Pointer[replica.Keeper] // nil before the node is a member
-	metrics   *nodeMetrics
-	files     filesSession
-	console   *console.Console // nil without --http
-	revoking  chan struct{}    // capacity 1; held while a certificate is revoked
-	// knowsRevoked is false until the node has read the revoked certificates.
-	knowsRevoked atomic.Bool
+	metrics   *nodemetrics.Metrics
+
+	member *membership
+	keeper *keeperHost
+	certs  *certificates
+	http   *httpPorts
+	files  *filesSession
 
 	bound     chan struct{} // closed by bind
 	cluster   string        // the id; set by bind
-	incidents incidents
+	incidents *incidents.List
 
 	leave    func() error // closes ring, once
 	closers  []closer     // in the order of opening
@@ -94,8 +102,11 @@ type closer struct {
 // Open opens all parts of the node and starts to serve requests. The node takes part in a cluster
 // only after Run. cfg must be valid.
 func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
-	n := &Node{cfg: cfg, deps: deps, metrics: newNodeMetrics(deps.Logger), failures: make(chan error, 8),
-		files: filesSession{lock: make(chan struct{}, 1)}, revoking: make(chan struct{}, 1), bound: make(chan struct{})}
+	n := &Node{cfg: cfg, deps: deps, log: deps.Logger, metrics: nodemetrics.New(deps.Logger),
+		failures: make(chan error, 8), bound: make(chan struct{})}
+	n.member, n.keeper, n.http = &membership{n: n}, &keeperHost{n: n}, &httpPorts{n: n}
+	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
+	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close())
@@ -104,26 +115,65 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	if n.addrs, err = resolveAddresses(ctx, &cfg); err != nil {
 		return nil, err
 	}
-	if n.dir, err = openDirectory(cfg.Dir, cfg.Name); err != nil {
+	if n.dir, err = datadir.Open(cfg.Dir, cfg.Name); err != nil {
 		return nil, err
 	}
 	n.onClose("data directory", n.dir.Close)
-	n.log = deps.Logger
+	n.peers = &peers.Peers{Self: n.dir.ID, Zone: cfg.Zone, Log: n.log}
 	for _, step := range []func(context.Context) error{
-		n.openKeys, n.getCertificate, n.openTLS, n.openTransport, n.openHTTP, n.openSpace, n.openHome, n.openDisks, n.openMeta, n.bindKnown,
-		n.openIncidents, n.openCatalog, n.openRing, n.openBootstrap, n.followRevoked, n.serve, n.openFiles,
-		n.keepCertificate, n.recordHistory,
+		n.openKeys, n.certs.obtain, n.certs.open, n.openTransport, n.http.open, n.openSpace, n.openHome, n.openDisks, n.openMeta, n.bindKnown,
+		n.openIncidents, n.openCatalog, n.openRing, n.member.openBootstrap, n.certs.followRevoked, n.serve, n.files.enable,
+		n.certs.keepRenewed, n.http.recordHistory,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
-	n.log.Info("node is up", "node", n.dir.id, "dir", cfg.Dir, "rpc", n.transport.Addr(), "gossip", n.ring.Gossip(), "version", deps.Version)
+	n.log.Info("node is up", "node", n.dir.ID, "dir", cfg.Dir, "rpc", n.transport.Addr(), "gossip", n.ring.Gossip(), "version", deps.Version)
 	return n, nil
+}
+
+// Run makes the node a member of its cluster, and forms the cluster if needed. It returns when ctx
+// ends or a part fails, with the cause.
+func (n *Node) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return n.watchParts(ctx) })
+	g.Go(func() error { return n.member.watchWrongJoin(ctx) })
+	g.Go(func() error { return n.member.watchOldCluster(ctx) })
+	g.Go(func() error { return n.member.run(ctx) })
+	g.Go(n.onceBound(ctx, n.keeper.run))
+	g.Go(n.onceBound(ctx, n.runCompactor))
+	return g.Wait()
+}
+
+// watchParts returns the error of the first part that fails.
+func (n *Node) watchParts(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case err := <-n.meta.Failed():
+		return fmt.Errorf("metadata failed: %w", n.reportDropped(ctx, err))
+	case err := <-n.store.Failed():
+		return fmt.Errorf("blob store failed: %w", err)
+	case err := <-n.failures:
+		return err
+	}
 }
 
 func (n *Node) onClose(name string, f func() error) {
 	n.closers = append(n.closers, closer{name, f})
+}
+
+// background runs a loop until Close cancels its context.
+func (n *Node) background(name string, loop func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { loop(ctx) })
+	n.onClose(name, func() error {
+		cancel()
+		running.Wait()
+		return nil
+	})
 }
 
 // fail makes Run return err. It drops the error if n.failures is full, because only the first ones
@@ -158,7 +208,7 @@ func (n *Node) Close() error {
 }
 
 // ID returns the node's name.
-func (n *Node) ID() fs.NodeID { return n.dir.id }
+func (n *Node) ID() fs.NodeID { return n.dir.ID }
 
 // Addr returns the address for RPC and Raft that other machines use.
 func (n *Node) Addr() string { return n.transport.Addr() }
@@ -170,7 +220,12 @@ func (n *Node) Gossip() string { return n.ring.Gossip() }
 func (n *Node) Break(addr string) { n.transport.Break(addr) }
 
 // Admin returns the interface for status requests.
-func (n *Node) Admin() fs.Admin { return identityAdmin{nodeAdmin{n.meta, n}} }
+func (n *Node) Admin() fs.Admin { return nodeAdmin{n.meta, n} }
 
 // Membership returns the interface for adding and removing nodes.
 func (n *Node) Membership() fs.Membership { return n.meta }
+
+// opened reports whether Open has opened the metadata, so that it can be read.
+func (n *Node) opened() bool { return n.peers.Ring() != nil }
+
+var errStarting = fmt.Errorf("the node is starting: %w", fs.ErrUnavailable)

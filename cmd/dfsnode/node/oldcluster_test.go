@@ -35,7 +35,7 @@ func TestEmptyClusterOfOne_EndsWhenTheOldClusterCalls(t *testing.T) {
 	}()
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(t.Context()) }()
-	for end := time.Now().Add(time.Minute); !n.leadsEmptyCluster(t.Context()); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); !n.member.leadsEmptyCluster(t.Context()); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("no cluster is formed")
 		}

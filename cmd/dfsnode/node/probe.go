@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/service"
 	"dfs/fs"
 )
@@ -16,9 +17,9 @@ import (
 // any other error of a disk the node must not write to it any more, so Probe also makes Run return
 // the error.
 func (n *Node) Probe(ctx context.Context) error {
-	dirs := []string{n.dir.path, n.dir.sub(metaName)}
+	dirs := []string{n.dir.Path, n.dir.Sub(datadir.Meta)}
 	if n.home != nil {
-		dirs = append(dirs, n.dir.sub(blobsName))
+		dirs = append(dirs, n.dir.Sub(datadir.Blobs))
 	}
 	for _, dir := range dirs {
 		if err := service.ProbeDisk(dir, n.deps.Faults); err != nil {
@@ -41,33 +42,25 @@ func (n *Node) Probe(ctx context.Context) error {
 // Describe returns the node's state in one line, for the service manager.
 func (n *Node) Describe(ctx context.Context) string {
 	s, err := n.currentStatus(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return "status unknown: " + err.Error()
+	}
+	members, alive := 0, 0
+	for _, m := range s.Nodes {
+		if m.Member {
+			members++
+			if m.State == fs.NodeAlive {
+				alive++
+			}
+		}
+	}
+	switch {
 	case s.Cluster == "" && n.cfg.BootstrapExpect > 0:
 		return fmt.Sprintf("belongs to no cluster yet; forms one when %d new nodes see each other", n.cfg.BootstrapExpect)
 	case s.Cluster == "":
 		return "belongs to no cluster yet; looks for one at " + n.cfg.Join
 	case !s.Quorum:
-		return fmt.Sprintf("in cluster %s, NO QUORUM: %d of %d nodes are alive", s.Cluster, aliveMembers(s), members(s))
+		return fmt.Sprintf("in cluster %s, NO QUORUM: %d of %d nodes are alive", s.Cluster, alive, members)
 	}
-	return fmt.Sprintf("in cluster %s, led by %s; %d of %d nodes are alive", s.Cluster, s.Leader, aliveMembers(s), members(s))
-}
-
-func members(s *fs.Status) (count int) {
-	for _, m := range s.Nodes {
-		if m.Member {
-			count++
-		}
-	}
-	return count
-}
-
-func aliveMembers(s *fs.Status) (count int) {
-	for _, m := range s.Nodes {
-		if m.Member && m.State == fs.NodeAlive {
-			count++
-		}
-	}
-	return count
+	return fmt.Sprintf("in cluster %s, led by %s; %d of %d nodes are alive", s.Cluster, s.Leader, alive, members)
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/dfsnode/service"
 )
 
@@ -21,8 +22,8 @@ func TestProbe_WritesToEveryDirectoryThatMayBeOnItsOwnDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, dir := range []string{"", blobsName, metaName} {
-		info, err := os.Stat(filepath.Join(n.dir.path, dir, service.ProbeName))
+	for _, dir := range []string{"", datadir.Blobs, datadir.Meta} {
+		info, err := os.Stat(filepath.Join(n.dir.Path, dir, service.ProbeName))
 		if err != nil || info.Size() == 0 || time.Since(info.ModTime()) > time.Minute {
 			t.Errorf("%q: %+v, %v", dir, info, err)
 		}
@@ -31,7 +32,7 @@ func TestProbe_WritesToEveryDirectoryThatMayBeOnItsOwnDisk(t *testing.T) {
 
 func TestFullDisk_DoesNotFailTheProbe(t *testing.T) {
 	n, _ := tlsNode(t, false)
-	if err := os.Symlink("/dev/full", filepath.Join(n.dir.sub(blobsName), service.ProbeName)); err != nil {
+	if err := os.Symlink("/dev/full", filepath.Join(n.dir.Sub(datadir.Blobs), service.ProbeName)); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Probe(t.Context()); err != nil {
@@ -53,7 +54,7 @@ func TestFailedDisk_EndsTheNode(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	if err := n.watchParts(ctx); !errors.Is(err, unix.EIO) || !strings.Contains(err.Error(), n.dir.path) {
+	if err := n.watchParts(ctx); !errors.Is(err, unix.EIO) || !strings.Contains(err.Error(), n.dir.Path) {
 		t.Errorf("the node ends with %v", err)
 	}
 }

@@ -1,12 +1,18 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
+	"time"
 
+	"dfs/cmd/dfsnode/node/internal/datadir"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
+	"dfs/raftmeta"
 	"dfs/raftmeta/storage"
 )
 
@@ -33,12 +39,12 @@ func becomeSoleVoter(ctx context.Context, cfg Config, deps *Deps) error {
 
 // setMetadataAside is a change for Restart, after which the node joins its cluster as a new member.
 func setMetadataAside(_ context.Context, cfg Config, deps *Deps) (err error) {
-	dir, err := openDirectory(cfg.Dir, cfg.Name)
+	dir, err := datadir.Open(cfg.Dir, cfg.Name)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	old, err := storage.SetAside(dir.sub(metaName))
+	old, err := storage.SetAside(dir.Sub(datadir.Meta))
 	if err != nil {
 		return fmt.Errorf("set the old metadata aside: %w", err)
 	}
@@ -49,12 +55,12 @@ func setMetadataAside(_ context.Context, cfg Config, deps *Deps) (err error) {
 
 // deleteMetadata is a change for Restart, after which the node only stores file data.
 func deleteMetadata(_ context.Context, cfg Config, _ *Deps) (err error) {
-	dir, err := openDirectory(cfg.Dir, cfg.Name)
+	dir, err := datadir.Open(cfg.Dir, cfg.Name)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	if err := storage.Discard(dir.sub(metaName)); err != nil {
+	if err := storage.Discard(dir.Sub(datadir.Meta)); err != nil {
 		return fmt.Errorf("delete the metadata, which this node does not need any more: %w", err)
 	}
 	return nil
@@ -62,43 +68,78 @@ func deleteMetadata(_ context.Context, cfg Config, _ *Deps) (err error) {
 
 // recover makes this node the only voter of its cluster, if it has no leader, and its log still ends
 // where the caller believes.
-func (n *Node) recover(ctx context.Context, end fs.LogEnd) error {
-	s, err := n.meta.Raft(ctx)
+func (ms *membership) recover(ctx context.Context, end fs.LogEnd) error {
+	s, err := ms.n.meta.Raft(ctx)
 	switch {
 	case err != nil:
 		return err
 	case s.Quorum:
-		return fmt.Errorf("node %s has a leader, so there is nothing to recover: %w", n.dir.id, fs.ErrConflict)
+		return fmt.Errorf("node %s has a leader, so there is nothing to recover: %w", ms.n.dir.ID, fs.ErrConflict)
 	case s.End() != end:
-		return fmt.Errorf("the log of node %s has changed; try again: %w", n.dir.id, fs.ErrConflict)
+		return fmt.Errorf("the log of node %s has changed; try again: %w", ms.n.dir.ID, fs.ErrConflict)
 	}
-	n.log.Warn("an operator makes this node the only voter of its cluster", "last", end.Last, "term", end.LastTerm)
-	n.fail(n.restart(becomeSoleVoter, errors.New("it becomes the only voter")))
+	ms.n.log.Warn("an operator makes this node the only voter of its cluster", "last", end.Last, "term", end.LastTerm)
+	ms.n.fail(ms.restart(becomeSoleVoter, errors.New("it becomes the only voter")))
 	return nil
 }
 
 // rejoin prepares a node whose cluster was recovered without it for the next Join. If it has metadata, that
 // must be replaced, and the error is a *Restart.
-func (n *Node) rejoin(reason error) error {
-	n.log.Warn("the cluster was recovered without this node", "node", n.dir.id, "err", reason)
-	if has, err := n.meta.HasState(); err != nil || has {
-		return errors.Join(err, n.restart(setMetadataAside, reason))
+func (ms *membership) rejoin(reason error) error {
+	ms.n.log.Warn("the cluster was recovered without this node", "node", ms.n.dir.ID, "err", reason)
+	if has, err := ms.n.meta.HasState(); err != nil || has {
+		return errors.Join(err, ms.restart(setMetadataAside, reason))
 	}
-	marker, err := storage.SetFollowedAside(n.dir.sub(metaName))
+	marker, err := storage.SetFollowedAside(ms.n.dir.Sub(datadir.Meta))
 	if err != nil {
 		return fmt.Errorf("note that the cluster was recovered: %w", err)
 	}
-	n.log.Warn("this node keeps all file data, because the recovered metadata may lack some; delete this directory when you are sure that nothing is missing: "+
+	ms.n.log.Warn("this node keeps all file data, because the recovered metadata may lack some; delete this directory when you are sure that nothing is missing: "+
 		"the node then deletes what the metadata does not list, after its next start", "directory", marker)
 	return nil
 }
 
-func (n *Node) restart(change func(context.Context, Config, *Deps) error, reason error) error {
+func (ms *membership) restart(change func(context.Context, Config, *Deps) error, reason error) error {
 	r := &Restart{change: change, reason: reason}
-	for _, m := range n.ring.Details() {
-		if m.ID != n.dir.id {
+	for _, m := range ms.n.ring.Details() {
+		if m.ID != ms.n.dir.ID {
 			r.peers = append(r.peers, m.Gossip)
 		}
 	}
 	return r
 }
+
+// MakeSoleVoter makes the node with this data directory the only voter of its cluster, for use
+// after a majority was lost for good. It writes the next steps to out. The node must not be
+// running.
+func MakeSoleVoter(ctx context.Context, cfg Config, deps Deps, out io.Writer) (err error) {
+	dir, err := datadir.Open(cfg.Dir, cfg.Name)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	keys, err := dir.ReadKeys(ctx, cfg.Encryption, deps.Logger)
+	if err != nil {
+		return err
+	}
+	others, last, err := raftmeta.MakeSoleVoterAsOf(raftmeta.Config{ID: dir.ID, Dir: dir.Sub(datadir.Meta), Keys: keys, Faults: deps.Faults, Logger: deps.Logger})
+	if err != nil {
+		return fmt.Errorf("make node %s the only voter: %w", dir.ID, err)
+	}
+	var names []string
+	for _, id := range others {
+		names = append(names, string(id))
+	}
+	_, err = fmt.Fprintf(out, soleVoterDone, dir.ID, diagnosis.MissingSince(last, time.Now()), cmp.Or(strings.Join(names, ", "), "none"))
+	return err
+}
+
+const soleVoterDone = `Node %s is now the only voter of its cluster. Everything that it did not know is lost.
+%s
+Next:
+  1. Start this node as usual, without --sole-voter.
+  2. Start the other members (%s), if they still exist. They set their old metadata aside and copy
+     that of this node. If they cannot find it, add --join and its address.
+  3. Remove the members that will not come back:   dfs node remove NODE --force
+  4. Check which files have lost data:   dfs fsck
+`

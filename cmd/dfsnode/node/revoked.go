@@ -21,29 +21,26 @@ const (
 // followRevoked keeps up with the list of revoked certificates until Close. A node that has metadata
 // reads the list before it serves others. Another one does not let anybody use its blobs before it has
 // got the list from others.
-func (n *Node) followRevoked(ctx context.Context) error {
-	if n.tls == nil {
+func (cs *certificates) followRevoked(ctx context.Context) error {
+	if cs.tls == nil {
 		return nil
 	}
-	if err := n.readRevoked(ctx); err != nil && !errors.Is(err, fs.ErrUnavailable) {
+	if err := cs.readRevoked(ctx); err != nil && !errors.Is(err, fs.ErrUnavailable) {
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
+	cs.n.background("revoked certificates", func(ctx context.Context) {
 		var failed error // of the last attempt
 		for pause := revokedFirst; retry.Sleep(ctx, pause) == nil; {
-			_, advanced := n.meta.AppliedNotify()
-			err := n.readRevoked(ctx)
-			if !n.knowsRevoked.Load() {
+			_, advanced := cs.n.meta.AppliedNotify()
+			err := cs.readRevoked(ctx)
+			if !cs.knowsRevoked.Load() {
 				continue
 			}
 			if err != nil && failed == nil && ctx.Err() == nil {
-				n.log.Warn("cannot read the revoked certificates; those that were read before stay revoked", "err", err)
+				cs.n.log.Warn("cannot read the revoked certificates; those that were read before stay revoked", "err", err)
 			}
 			pause, failed = revokedEvery, err
-			if !n.catalog.UsesLocal() {
+			if !cs.n.catalog.UsesLocal() {
 				continue
 			}
 			select {
@@ -51,22 +48,17 @@ func (n *Node) followRevoked(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		}
-	}()
-	n.onClose("revoked certificates", func() error {
-		cancel()
-		<-stopped
-		return nil
 	})
 	return nil
 }
 
-func (n *Node) readRevoked(ctx context.Context) error {
-	o, err := n.overview(ctx)
+func (cs *certificates) readRevoked(ctx context.Context) error {
+	o, err := cs.n.overview(ctx)
 	if err != nil {
 		return err
 	}
-	n.transport.Revoke(o.Revoked)
-	n.knowsRevoked.Store(true)
+	cs.n.transport.Revoke(o.Revoked)
+	cs.knowsRevoked.Store(true)
 	return nil
 }
 
@@ -79,16 +71,16 @@ type nodeCertificates struct {
 // RevokeCertificate implements fs.Certificates. A leader that revokes its own certificate would cut
 // itself off from the cluster. If all nodes have the same name, it would cut off all of them.
 func (c nodeCertificates) RevokeCertificate(ctx context.Context, name string) error {
-	if c.n.tls == nil {
+	if c.n.certs.tls == nil {
 		return fmt.Errorf("the cluster does not use TLS, so there are no certificates: %w", fs.ErrNotSupported)
 	}
-	if own := c.n.tls.Leaf().Subject.CommonName; own == name {
-		return fmt.Errorf("%q is the certificate of the leader, node %s: stop that node first: %w", name, c.n.dir.id, fs.ErrBusy)
+	if own := c.n.certs.tls.Leaf().Subject.CommonName; own == name {
+		return fmt.Errorf("%q is the certificate of the leader, node %s: stop that node first: %w", name, c.n.dir.ID, fs.ErrBusy)
 	}
 	// Held until the name is revoked, so that two calls cannot revoke a majority together.
 	select {
-	case c.n.revoking <- struct{}{}:
-		defer func() { <-c.n.revoking }()
+	case c.n.certs.revoking <- struct{}{}:
+		defer func() { <-c.n.certs.revoking }()
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", fs.ErrUnavailable, ctx.Err())
 	}
@@ -121,7 +113,7 @@ func (c nodeCertificates) keepsQuorum(ctx context.Context, name string) error {
 		switch {
 		case at == name:
 			lost = v.ID
-		case v.ID == c.n.dir.id || at != "" && !revoked:
+		case v.ID == c.n.dir.ID || at != "" && !revoked:
 			left++
 		}
 	}

@@ -449,16 +449,16 @@ func TestHTTPOverTLS_PermitsWhatCertificatesAndAccountsPermit(t *testing.T) {
 	if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: "alice", Secret: secret, Directory: "/in", ReadOnly: true, Root: true}); err != nil {
 		t.Fatal(err)
 	}
-	client, err := w.node.newClient(statusTimeout)
+	client, err := w.node.http.newClient(statusTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := w.node.restFront(client)
+	files, err := w.node.http.newREST(client)
 	if err != nil {
 		t.Fatal(err)
 	}
 	front := httptest.NewUnstartedServer(files.Before(http.NotFoundHandler()))
-	front.TLS = w.node.tls.ServerForAll()
+	front.TLS = w.node.certs.tls.ServerForAll()
 	front.StartTLS()
 	t.Cleanup(front.Close)
 
@@ -531,7 +531,7 @@ func TestHTTPStatus_HidesSessionsFromRestrictedCertificates(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/status", nil)
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{credentials.Leaf()}}
 		reply := httptest.NewRecorder()
-		w.node.serveStatus(reply, r)
+		w.node.http.serveStatus(reply, r)
 		var status fs.Status
 		if err := errors.Join(json.Unmarshal(reply.Body.Bytes(), &status), credentials.Close()); err != nil || len(status.Nodes) == 0 {
 			t.Fatalf("%s: %d, %s, %v", name, reply.Code, reply.Body, err)
@@ -543,7 +543,7 @@ func TestHTTPStatus_HidesSessionsFromRestrictedCertificates(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/status", nil)
 	r.TLS = &tls.ConnectionState{}
 	reply := httptest.NewRecorder()
-	if w.node.serveStatus(reply, r); reply.Code != http.StatusForbidden {
+	if w.node.http.serveStatus(reply, r); reply.Code != http.StatusForbidden {
 		t.Errorf("nobody: %d", reply.Code)
 	}
 }
@@ -579,7 +579,7 @@ func TestRevokedMount_LosesItsSessionAndCannotConnect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.node.readRevoked(t.Context()); err != nil { // as it does twice a second
+	if err := w.node.certs.readRevoked(t.Context()); err != nil { // as it does twice a second
 		t.Fatal(err)
 	}
 	own := config.TLS{Dir: laptop}
@@ -600,7 +600,7 @@ func TestRevokedMount_LosesItsSessionAndCannotConnect(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/readyz", nil)
 	r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{credentials.Leaf()}}
 	a := httptest.NewRecorder()
-	w.node.refuseRevoked(http.HandlerFunc(w.node.serveReady)).ServeHTTP(a, r)
+	w.node.http.refuseRevoked(http.HandlerFunc(w.node.http.serveReady)).ServeHTTP(a, r)
 	if a.Code != http.StatusForbidden {
 		t.Errorf("HTTP on a connection that was open: %d", a.Code)
 	}

@@ -1,4 +1,4 @@
-package node
+package nodemetrics
 
 import (
 	"context"
@@ -19,10 +19,10 @@ func (m *dataMessage) GetData() []byte { return m.data }
 
 func TestCalls_AreCountedByKind(t *testing.T) {
 	logs := &strings.Builder{}
-	m := newRPCMetrics(slog.New(slog.NewTextHandler(logs, nil)))
+	m := newRPC(slog.New(slog.NewTextHandler(logs, nil)))
 	call := func(method string, req, rep any, err error) {
-		_, got := m.unary(fs.WithRequestID(t.Context(), "m1-7"), req, &grpc.UnaryServerInfo{FullMethod: method}, func(context.Context, any) (any, error) {
-			if m.activity().InFlight != 1 && !strings.Contains(method, "Cluster") {
+		_, got := m.Unary(fs.WithRequestID(t.Context(), "m1-7"), req, &grpc.UnaryServerInfo{FullMethod: method}, func(context.Context, any) (any, error) {
+			if m.Activity().InFlight != 1 && !strings.Contains(method, "Cluster") {
 				t.Error("a call that is being answered is not in flight")
 			}
 			return rep, err
@@ -40,7 +40,7 @@ func TestCalls_AreCountedByKind(t *testing.T) {
 	}
 	call("/dfs.meta.v1.Cluster/Status", nil, nil, nil) // status requests are not counted
 	call("/dfs.cluster.v1.Cluster/Hello", nil, nil, errors.New("no"))
-	a := m.activity()
+	a := m.Activity()
 	if a.Ops != 4 || a.Errors != 2 || a.InFlight != 0 || a.WriteBytes != 10 || a.ReadBytes != 7 {
 		t.Errorf("%+v", a)
 	}

@@ -1,45 +1,56 @@
-package node
+// Package datadir opens a node's data directory: it locks it, and reads the node's name and the keys that encrypt
+// the data. ../../DESIGN.md lists the files.
+package datadir
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/durable"
+	"dfs/fs/keyring"
+	"dfs/fs/retry"
 )
 
 const (
 	lockName = "LOCK"
 	nodeName = "NODE"
 	format   = "dfs-node 1"
+)
 
-	blobsName = "blobs" // directory of the blob store
-	metaName  = "meta"  // directory of the metadata
-	disksName = "DISKS" // file that lists the disks of --store
-	scrubName = "scrub" // file with the position of the check of all blobs
+// Names in the data directory.
+const (
+	Blobs     = "blobs"     // directory of the blob store
+	Meta      = "meta"      // directory of the metadata
+	Disks     = "DISKS"     // file that lists the disks of --store
+	Incidents = "INCIDENTS" // file of package incidents
+	Scrub     = "scrub"     // file with the position of the check of all blobs
 )
 
 // validName restricts the names of nodes, which appear in status tables, in logs and on disk.
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// directory is a node's data directory. It stays locked until Close.
-type directory struct {
-	path string
-	id   fs.NodeID
+// Dir is a node's data directory. It stays locked until Close.
+type Dir struct {
+	Path string
+	ID   fs.NodeID
 	lock *os.File
 }
 
-// openDirectory creates or opens the data directory and locks it. name is the value of --name. If
+// Open creates or opens the data directory and locks it. name is the value of --name. If
 // it is empty, the node keeps the name in the directory, or gets a random one if the directory is
 // new.
-func openDirectory(path, name string) (*directory, error) {
+func Open(path, name string) (*Dir, error) {
 	if name != "" && !validName.MatchString(name) {
 		return nil, fmt.Errorf("node name %q: want up to 63 letters, digits, dots, dashes or underscores: %w", name, fs.ErrInvalid)
 	}
@@ -47,7 +58,7 @@ func openDirectory(path, name string) (*directory, error) {
 		return nil, fmt.Errorf("data directory %s is a file: choose another with --dir: %w", path, fs.ErrNotDir)
 	}
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, dirError(path, err)
+		return nil, Unusable(path, err)
 	}
 	if err := checkOwner(path); err != nil { // before writing anything there
 		return nil, err
@@ -56,14 +67,15 @@ func openDirectory(path, name string) (*directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &directory{path: path, lock: lock}
-	if d.id, err = readName(path, name); err != nil {
+	d := &Dir{Path: path, lock: lock}
+	if d.ID, err = readName(path, name); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return d, nil
 }
 
-func dirError(path string, err error) error {
+// Unusable returns the error for a data directory that cannot be read or written.
+func Unusable(path string, err error) error {
 	return fmt.Errorf("data directory %s cannot be used: %w (choose another with --dir)", path, err)
 }
 
@@ -73,7 +85,7 @@ func lockDirectory(path string) (*os.File, error) {
 	case errors.Is(err, fs.ErrBusy):
 		return nil, fmt.Errorf("data directory %s is in use by another dfsnode: stop that one, or choose another directory with --dir: %w", path, fs.ErrBusy)
 	case err != nil:
-		return nil, dirError(path, err)
+		return nil, Unusable(path, err)
 	}
 	return lock, nil
 }
@@ -86,7 +98,7 @@ func readName(path, name string) (fs.NodeID, error) {
 		return initDirectory(path, name)
 	}
 	if err != nil {
-		return "", dirError(path, err)
+		return "", Unusable(path, err)
 	}
 	head, id, _ := strings.Cut(strings.TrimSpace(string(data)), "\n")
 	if head != format {
@@ -113,7 +125,7 @@ func adviseDamaged(path, name string) string {
 func checkOwner(path string) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return dirError(path, err)
+		return Unusable(path, err)
 	}
 	foreign := ""
 	for _, e := range entries {
@@ -136,19 +148,16 @@ func initDirectory(path, name string) (fs.NodeID, error) {
 		return "", err
 	}
 	if name == "" {
-		var err error
-		if name, err = chooseName(); err != nil {
-			return "", err
-		}
+		name = chooseName()
 	}
 	if err := durable.WriteFile(filepath.Join(path, nodeName), []byte(format+"\n"+name+"\n"), 0o600); err != nil {
-		return "", dirError(path, err)
+		return "", Unusable(path, err)
 	}
 	return fs.NodeID(name), nil
 }
 
 // chooseName returns the host name with a random suffix, because two nodes may run on one host.
-func chooseName() (string, error) {
+func chooseName() string {
 	host, err := os.Hostname()
 	if err != nil || !validName.MatchString(host) {
 		host = "node"
@@ -156,14 +165,37 @@ func chooseName() (string, error) {
 	host, _, _ = strings.Cut(host, ".")
 	host = host[:min(len(host), 40)]
 	var random [4]byte
-	if _, err := rand.Read(random[:]); err != nil {
-		return "", fmt.Errorf("choose a node name: %w", err)
-	}
-	return host + "-" + hex.EncodeToString(random[:]), nil
+	_, _ = rand.Read(random[:]) // never fails
+	return host + "-" + hex.EncodeToString(random[:])
 }
 
-// sub returns the path of a subdirectory.
-func (d *directory) sub(name string) string { return filepath.Join(d.path, name) }
+// Sub returns the path of a name in the directory.
+func (d *Dir) Sub(name string) string { return filepath.Join(d.Path, name) }
 
 // Close unlocks the directory.
-func (d *directory) Close() error { return d.lock.Close() }
+func (d *Dir) Close() error { return d.lock.Close() }
+
+// keyCommandRetryTime is how long --encryption-key-command is repeated if it fails: after a power cut,
+// a key server may start later than the nodes. It is so long that systemd never reaches the limit of
+// five starts in ten minutes, after which it would give up.
+const keyCommandRetryTime = 3 * time.Minute
+
+// ReadKeys reads the keys with which the data on disk is encrypted.
+func (d *Dir) ReadKeys(ctx context.Context, source keyring.Source, log *slog.Logger) (keys *keyring.Keys, err error) {
+	masters, err := source.Read(ctx)
+	wait := retry.Backoff{Min: time.Second, Max: 10 * time.Second}
+	for began := time.Now(); err != nil && ctx.Err() == nil && source.Command != "" && time.Since(began) < keyCommandRetryTime; {
+		log.Warn("the node cannot start without its encryption key, and tries again", "err", err)
+		if err := wait.Sleep(ctx); err != nil {
+			return nil, err
+		}
+		masters, err = source.Read(ctx)
+	}
+	if err == nil {
+		keys, err = keyring.Open(d.Path, masters)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w (set --encryption-key or --encryption-key-command)", err)
+	}
+	return keys, err
+}

@@ -1,10 +1,7 @@
-package node
+package nodemetrics
 
 import (
-	"encoding/json"
 	"maps"
-	"net/http"
-	"net/http/httptest"
 	"testing"
 
 	"dfs/fs"
@@ -19,16 +16,5 @@ func TestFollowerLag_IsReportedOnlyByTheLeader(t *testing.T) {
 	s.Leader = "b"
 	if got := followerLags(s); len(got) != 0 {
 		t.Errorf("a follower tells %v", got)
-	}
-}
-
-func TestStatusOverHTTP_IncludesTheNodesActivity(t *testing.T) {
-	n, _ := tlsNode(t, false)
-	n.metrics.rpc.ops.Add(7)
-	answer := httptest.NewRecorder()
-	n.serveStatus(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/status", nil))
-	s := fs.Status{}
-	if err := json.Unmarshal(answer.Body.Bytes(), &s); err != nil || s.Node != "n1" || s.Activity.Ops != 7 {
-		t.Errorf("%v: %s", err, answer.Body)
 	}
 }

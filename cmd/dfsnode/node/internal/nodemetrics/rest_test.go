@@ -1,4 +1,4 @@
-package node
+package nodemetrics
 
 import (
 	"testing"
@@ -11,12 +11,12 @@ import (
 )
 
 func TestRequestsForFiles_AreCountedByKind(t *testing.T) {
-	m, r := newRESTMetrics(), prometheus.NewRegistry()
+	m, r := newREST(), prometheus.NewRegistry()
 	m.register(r)
-	m.observe(rest.Done{Operation: "put", Took: time.Second, Written: 10})
-	m.observe(rest.Done{Operation: "get", Took: time.Second, Read: 7, Code: "aborted"})
-	m.observe(rest.Done{Operation: "get", Took: time.Second, Code: "not_found"})
-	if got, want := m.activity(), (fs.Activity{Ops: 3, Errors: 2, BusyNanos: 3e9, ReadBytes: 7, WriteBytes: 10}); got != want {
+	m.Observe(rest.Done{Operation: "put", Took: time.Second, Written: 10})
+	m.Observe(rest.Done{Operation: "get", Took: time.Second, Read: 7, Code: "aborted"})
+	m.Observe(rest.Done{Operation: "get", Took: time.Second, Code: "not_found"})
+	if got, want := m.Activity(), (fs.Activity{Ops: 3, Errors: 2, BusyNanos: 3e9, ReadBytes: 7, WriteBytes: 10}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	families, err := r.Gather()

@@ -1,4 +1,4 @@
-package node
+package nodemetrics
 
 import (
 	"sync/atomic"
@@ -10,8 +10,8 @@ import (
 	"dfs/fs/rest"
 )
 
-// restMetrics counts the requests for files over HTTP.
-type restMetrics struct {
+// REST counts the requests for files over HTTP.
+type REST struct {
 	seconds *prometheus.HistogramVec
 	errors  *prometheus.CounterVec
 	bytes   *prometheus.CounterVec
@@ -19,8 +19,8 @@ type restMetrics struct {
 	ops, failed, nanos, read, written atomic.Uint64
 }
 
-func newRESTMetrics() *restMetrics {
-	return &restMetrics{
+func newREST() *REST {
+	return &REST{
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "dfs_rest_request_seconds", Buckets: metrics.Seconds(),
 			Help: "Time to answer an HTTP request for files, its body included, by kind."}, []string{"operation"}),
 		errors: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dfs_rest_errors_total",
@@ -30,12 +30,12 @@ func newRESTMetrics() *restMetrics {
 	}
 }
 
-func (m *restMetrics) register(r prometheus.Registerer) {
+func (m *REST) register(r prometheus.Registerer) {
 	r.MustRegister(m.seconds, m.errors, m.bytes)
 }
 
-// observe records a request. It is the rest.Config.Observe of the front end.
-func (m *restMetrics) observe(d rest.Done) {
+// Observe records a request. It is the rest.Config.Observe of the front end.
+func (m *REST) Observe(d rest.Done) {
 	m.seconds.WithLabelValues(d.Operation).Observe(d.Took.Seconds())
 	m.bytes.WithLabelValues("in").Add(float64(d.Written))
 	m.bytes.WithLabelValues("out").Add(float64(d.Read))
@@ -49,8 +49,8 @@ func (m *restMetrics) observe(d rest.Done) {
 	}
 }
 
-// activity returns the sum over all requests. The front end reports it to the cluster as a mount
+// Activity returns the sum over all requests. The front end reports it to the cluster as a mount
 // does.
-func (m *restMetrics) activity() fs.Activity {
+func (m *REST) Activity() fs.Activity {
 	return fs.Activity{Ops: m.ops.Load(), Errors: m.failed.Load(), BusyNanos: m.nanos.Load(), ReadBytes: m.read.Load(), WriteBytes: m.written.Load()}
 }

@@ -1,4 +1,4 @@
-package node
+package nodemetrics
 
 import (
 	"context"
@@ -16,9 +16,9 @@ import (
 	"dfs/fs"
 )
 
-// rpcMetrics counts the RPCs that this node answers, by service and method. It does not measure
+// RPC counts the RPCs that this node answers, by service and method. It does not measure
 // streams, which last as long as a mount.
-type rpcMetrics struct {
+type RPC struct {
 	log     *slog.Logger
 	seconds *prometheus.HistogramVec
 	errors  *prometheus.CounterVec
@@ -28,9 +28,9 @@ type rpcMetrics struct {
 	inFlight                          atomic.Int64
 }
 
-func newRPCMetrics(log *slog.Logger) *rpcMetrics {
+func newRPC(log *slog.Logger) *RPC {
 	labels := []string{"service", "operation"}
-	return &rpcMetrics{
+	return &RPC{
 		log: log,
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "dfs_rpc_seconds", Buckets: metrics.Seconds(),
 			Help: "Time to answer a call, by service (meta, blobs, admin, peer) and kind."}, labels),
@@ -41,13 +41,13 @@ func newRPCMetrics(log *slog.Logger) *rpcMetrics {
 	}
 }
 
-func (m *rpcMetrics) register(r prometheus.Registerer) { r.MustRegister(m.seconds, m.errors, m.bytes) }
+func (m *RPC) register(r prometheus.Registerer) { r.MustRegister(m.seconds, m.errors, m.bytes) }
 
 // withData is a request or a response with file data.
 type withData interface{ GetData() []byte }
 
-// unary is a gRPC interceptor that counts an RPC.
-func (m *rpcMetrics) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+// Unary is a gRPC interceptor that counts an RPC.
+func (m *RPC) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	service, operation := split(info.FullMethod)
 	began := time.Now()
 	if servesFiles(service) {
@@ -82,7 +82,7 @@ func servesFiles(service string) bool { return service == "meta" || service == "
 
 // report logs a failed RPC with the request id that is also in the caller's log: internal errors
 // and damaged data at level error, all others at level debug.
-func (m *rpcMetrics) report(ctx context.Context, service, operation string, err error) {
+func (m *RPC) report(ctx context.Context, service, operation string, err error) {
 	level := slog.LevelDebug
 	switch fs.CodeOf(rpcerr.FromStatus(err)) {
 	case fs.CodeInternal, fs.CodeCorrupt:
@@ -94,7 +94,7 @@ func (m *rpcMetrics) report(ctx context.Context, service, operation string, err 
 }
 
 // data counts the file data in a message and returns its length.
-func (m *rpcMetrics) data(msg any, direction string) uint64 {
+func (m *RPC) data(msg any, direction string) uint64 {
 	carrier, ok := msg.(withData)
 	if !ok {
 		return 0
@@ -104,8 +104,8 @@ func (m *rpcMetrics) data(msg any, direction string) uint64 {
 	return uint64(n)
 }
 
-// activity returns the sum over the RPCs for files.
-func (m *rpcMetrics) activity() fs.Activity {
+// Activity returns the sum over the RPCs for files.
+func (m *RPC) Activity() fs.Activity {
 	return fs.Activity{Ops: m.ops.Load(), Errors: m.failed.Load(), BusyNanos: m.nanos.Load(), InFlight: uint64(max(0, m.inFlight.Load())),
 		ReadBytes: m.read.Load(), WriteBytes: m.written.Load()}
 }

@@ -1,18 +1,20 @@
-package node
+package datadir
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"dfs/fs"
+	"dfs/fs/keyring"
 )
 
-func open(t *testing.T, path, name string) (*directory, error) {
+func open(t *testing.T, path, name string) (*Dir, error) {
 	t.Helper()
-	d, err := openDirectory(path, name)
+	d, err := Open(path, name)
 	if err == nil {
 		t.Cleanup(func() { _ = d.Close() }) // some tests close it themselves
 	}
@@ -25,14 +27,14 @@ func TestDirectory_KeepsItsName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !validName.MatchString(string(first.id)) {
-		t.Errorf("the chosen name %q is not valid", first.id)
+	if !validName.MatchString(string(first.ID)) {
+		t.Errorf("the chosen name %q is not valid", first.ID)
 	}
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	second, err := open(t, path, string(first.id))
-	if err != nil || second.id != first.id {
+	second, err := open(t, path, string(first.ID))
+	if err != nil || second.ID != first.ID {
 		t.Errorf("opened again: %v, %v", second, err)
 	}
 }
@@ -43,8 +45,8 @@ func TestDirectoriesOfOneHost_GetDifferentNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, err := open(t, t.TempDir(), "")
-	if err != nil || a.id == b.id {
-		t.Errorf("%s and %s, %v", a.id, b.id, err)
+	if err != nil || a.ID == b.ID {
+		t.Errorf("%s and %s, %v", a.ID, b.ID, err)
 	}
 }
 
@@ -96,7 +98,7 @@ func TestCrashWhileTheNameWasWritten_LeavesAnEmptyDirectory(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(path, nodeName+".123"), []byte("dfs-n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if d, err := open(t, path, "a"); err != nil || d.id != "a" {
+	if d, err := open(t, path, "a"); err != nil || d.ID != "a" {
 		t.Errorf("got %v, %v", d, err)
 	}
 }
@@ -110,5 +112,18 @@ func TestUnusablePath_IsNamedInTheErrorWithAdvice(t *testing.T) {
 		if _, err := open(t, path, ""); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "--dir") {
 			t.Errorf("%s: got %v", path, err)
 		}
+	}
+}
+
+// After a power cut, a key server may start later than the nodes.
+func TestKeyCommandThatFails_IsRepeated(t *testing.T) {
+	dir, err := open(t, t.TempDir(), "n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	started := filepath.Join(t.TempDir(), "started")
+	source := keyring.Source{Command: "[ -e " + started + " ] || { touch " + started + "; exit 1; }; echo " + strings.Repeat("0a", 32)}
+	if keys, err := dir.ReadKeys(t.Context(), source, slog.New(slog.DiscardHandler)); err != nil || keys == nil {
+		t.Errorf("got %v, %v", keys, err)
 	}
 }

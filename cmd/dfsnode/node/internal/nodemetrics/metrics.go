@@ -1,0 +1,182 @@
+// Package nodemetrics defines a node's Prometheus metrics. RPCs, HTTP requests and writes to Raft's log are recorded
+// as they happen. All other metrics are read from the node's [State] at each scrape.
+package nodemetrics
+
+import (
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"dfs/blob/replica"
+	"dfs/cmd/internal/metrics"
+	"dfs/fs"
+)
+
+// Metrics holds the metrics that are recorded as events happen.
+type Metrics struct {
+	RPC          *RPC
+	REST         *REST
+	Commit, Sync prometheus.Histogram
+}
+
+// New returns the metrics of one node. Failed RPCs are logged to log.
+func New(log *slog.Logger) *Metrics {
+	return &Metrics{
+		RPC: newRPC(log), REST: newREST(),
+		Commit: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "dfs_raft_commit_seconds", Buckets: metrics.Seconds(),
+			Help: "Time from the proposal of a log entry at this node until it was committed and applied."}),
+		Sync: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "dfs_raft_fsync_seconds", Buckets: metrics.Seconds(),
+			Help: "Time of a write of entries to the Raft log, its sync included."}),
+	}
+}
+
+// Registry returns a registry with all metrics of the node. Each scrape calls read, which returns nil while the node
+// is starting or its state cannot be read. The scrape then omits these metrics, because zeros would be wrong.
+func (m *Metrics) Registry(version string, read func() *State) *prometheus.Registry {
+	r := metrics.NewRegistry(version)
+	r.MustRegister(m.Commit, m.Sync, stateCollector(read))
+	m.RPC.register(r)
+	m.REST.register(r)
+	return r
+}
+
+// State is what one scrape reads. All values are from about the same time.
+type State struct {
+	Status        *fs.Status
+	Raft          *fs.RaftStatus
+	Load          fs.Load
+	Keeper        replica.Counts
+	IsLeader      bool
+	LeaderChanges uint64
+	AliveNodes    int // according to gossip
+}
+
+// An emitter gets the name, the value and the description of a metric.
+type emitter func(name string, value float64, help string)
+
+func nodeValues(s *State, gauge, counter emitter) {
+	voters, alive := s.Status.Electorate()
+	gauge("dfs_raft_term", float64(s.Raft.Term), "Raft term.")
+	gauge("dfs_raft_is_leader", flag(s.IsLeader), "1 while this node leads.")
+	gauge("dfs_raft_quorum", flag(s.Raft.Quorum), "1 while this node knows that there is a leader with a majority.")
+	gauge("dfs_raft_commit_index", float64(s.Raft.Commit),
+		"Raft index up to which this node knows the log to be committed.")
+	gauge("dfs_raft_applied_index", float64(s.Raft.Applied), "Raft index that the local state has applied.")
+	gauge("dfs_raft_applied_lag_entries", float64(s.Raft.Commit-min(s.Raft.Applied, s.Raft.Commit)),
+		"Log entries committed and not applied here yet.")
+	gauge("dfs_raft_leader_contact_seconds", max(-1, float64(s.Raft.ContactMillis)/1000),
+		"Time since this node heard from the leader; 0 at the leader, -1 for never.")
+	gauge("dfs_metadata_differing_nodes", float64(len(s.Status.Differing)),
+		"Nodes whose metadata differs while no majority agrees on one version; known at the leader.")
+	counter("dfs_raft_leader_changes_total", float64(s.LeaderChanges),
+		"How often the leader has changed, as seen by this node.")
+	gauge("dfs_gossip_alive_nodes", float64(s.AliveNodes), "Nodes that are alive according to gossip, including this one.")
+	gauge("dfs_members", float64(len(s.Raft.Servers)), "Nodes in Raft's configuration.")
+	gauge("dfs_raft_voters", float64(voters), "Nodes that vote in Raft.")
+	gauge("dfs_raft_voters_alive", float64(alive), "Voters that are alive according to gossip.")
+	gauge("dfs_sessions", float64(len(s.Status.Sessions)), "Mounts with a live session.")
+	gauge("dfs_inodes", float64(s.Status.Inodes), "Inodes in the metadata.")
+	gauge("dfs_replicas_wanted", float64(s.Status.Replicas), "Copies that every blob should have.")
+	gauge("dfs_min_replicas", float64(s.Status.MinReplicas), "Copies that a blob must currently have before fsync returns.")
+	gauge("dfs_min_replicas_wanted", float64(s.Status.MinReplicasWanted),
+		"Copies that a blob must have before fsync returns once enough nodes store blobs.")
+	gauge("dfs_blobs", float64(s.Status.Blobs.Count), "Blobs in the metadata.")
+	gauge("dfs_blob_bytes", float64(s.Status.Blobs.Bytes), "Total length of all blobs, each counted once.")
+	gauge("dfs_blob_live_bytes", float64(s.Status.Blobs.LiveBytes), "Bytes in blobs that files use.")
+	gauge("dfs_blob_coded_bytes", float64(s.Status.Blobs.CodedBytes),
+		"Bytes of file data that are erasure-coded, without the parity.")
+	gauge("dfs_blobs_under_replicated", float64(s.Status.Blobs.UnderReplicated), "Blobs with fewer replicas than wanted.")
+	gauge("dfs_blobs_garbage", float64(s.Status.Blobs.Garbage), "Blobs that no file uses and that will be deleted.")
+	counter("dfs_blobs_collected_total", float64(s.Keeper.Collected),
+		"Garbage blobs that this node has deleted from the metadata as the leader.")
+	counter("dfs_replicas_repaired_total", float64(s.Keeper.Repaired),
+		"Replacements for lost replicas that this node has ordered as the leader.")
+	counter("dfs_blobs_coded_total", float64(s.Keeper.Coded), "Blobs that this node has erasure-coded as the leader.")
+	counter("dfs_blobs_computed_total", float64(s.Keeper.Computed),
+		"Reads that this node has answered from other blobs of a stripe, because a replica was missing or damaged.")
+	counter("dfs_replicas_healed_total", float64(s.Keeper.Healed),
+		"This node's replicas that were missing or damaged and have been repaired.")
+	counter("dfs_replicas_corrupt_total", float64(s.Keeper.Lost),
+		"Failed attempts to repair missing or damaged replicas of this node.")
+	gauge("dfs_replicas_unknown", float64(s.Keeper.Unknown),
+		"This node's live replicas that the metadata did not list at the last inspection.")
+	gauge("dfs_relocation_running", flag(s.Status.Relocation.Running),
+		"At the leader: 1 while it looks for replicas that are not in the right places, and moves them.")
+	gauge("dfs_relocation_done", s.Status.Relocation.Done, "At the leader: share of that work that is done, 0 to 1.")
+	gauge("dfs_blobs_without_place", float64(s.Status.Relocation.Stuck),
+		"At the leader: blobs with too few replicas, for which no node can take another one.")
+	gauge("dfs_scrub_done", s.Keeper.ScrubDone,
+		"Share of this node's blobs that the last check of all bytes has reached, 0 to 1.")
+	gauge("dfs_scrub_began_timestamp_seconds", float64(s.Keeper.ScrubBegan.Unix()), "When that check began.")
+	gauge("dfs_blob_requests_in_flight", float64(s.Load.InFlight), "Blob requests being served.")
+	gauge("dfs_disk_free_bytes", float64(s.Load.DiskFreeBytes), "Disk space that blobs may still use.")
+	gauge("dfs_disk_total_bytes", float64(s.Load.DiskTotalBytes), "Size of the disks with the blobs.")
+	gauge("dfs_metadata_full", flag(s.Load.MetaFull),
+		"1 while the disk has no space for more metadata. Then no file can be created or written on any node.")
+	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly), "1 while this node accepts no new blobs.")
+}
+
+func diskValues(d *fs.DiskStatus, gauge emitter) {
+	gauge("dfs_store_works", flag(d.State == fs.DiskWorks),
+		"1 while the node uses this disk for file data, 0 if the disk has failed, hangs or is being opened.")
+	gauge("dfs_store_failures", float64(d.Failures), "How often the disk has failed since the node was started.")
+	gauge("dfs_store_blobs", float64(d.Blobs), "Blobs on the disk.")
+	gauge("dfs_store_free_bytes", float64(d.FreeBytes), "Space on the disk that blobs may still use.")
+	gauge("dfs_store_total_bytes", float64(d.TotalBytes), "Size of the disk.")
+}
+
+// stateCollector is a prometheus.Collector that reads a node's state at each scrape.
+type stateCollector func() *State
+
+// Describe implements prometheus.Collector. An empty state with one disk and one follower has all metrics.
+func (stateCollector) Describe(ch chan<- *prometheus.Desc) {
+	s := &State{Status: &fs.Status{Disks: make([]fs.DiskStatus, 1)}, Raft: &fs.RaftStatus{}}
+	collect(s, map[fs.NodeID]uint64{"": 0}, func(m prometheus.Metric) { ch <- m.Desc() })
+}
+
+// Collect implements prometheus.Collector.
+func (read stateCollector) Collect(ch chan<- prometheus.Metric) {
+	if s := read(); s != nil {
+		collect(s, followerLags(s.Raft), func(m prometheus.Metric) { ch <- m })
+	}
+}
+
+func collect(s *State, lags map[fs.NodeID]uint64, send func(prometheus.Metric)) {
+	emit := func(kind prometheus.ValueType, labelNames []string, labels ...string) emitter {
+		return func(name string, value float64, help string) {
+			send(prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, labelNames, nil), kind, value, labels...))
+		}
+	}
+	nodeValues(s, emit(prometheus.GaugeValue, nil), emit(prometheus.CounterValue, nil))
+	for i := range s.Status.Disks {
+		d := &s.Status.Disks[i]
+		diskValues(d, emit(prometheus.GaugeValue, []string{"disk"}, d.Path))
+	}
+	for node, lag := range lags {
+		emit(prometheus.GaugeValue, []string{"node"}, string(node))("dfs_raft_follower_lag_entries", float64(lag),
+			"At the leader: log entries that a node has not received yet. Only nodes that answer the leader are listed.")
+	}
+}
+
+// replyAgeMaxMillis is the age up to which a node's last reply tells the leader how long the node's
+// log is.
+const replyAgeMaxMillis = 5000
+
+// followerLags returns how many log entries each other node has not received yet. Only the leader
+// knows; other nodes return nothing.
+func followerLags(s *fs.RaftStatus) map[fs.NodeID]uint64 {
+	lags := map[fs.NodeID]uint64{}
+	for i := range s.Servers {
+		if m := &s.Servers[i]; s.Leader == s.Node && m.ID != s.Node && m.Last > 0 && m.ContactMillis >= 0 && m.ContactMillis < replyAgeMaxMillis {
+			lags[m.ID] = s.Last - min(m.Last, s.Last)
+		}
+	}
+	return lags
+}
+
+func flag(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
