@@ -11,7 +11,6 @@ import (
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/metarpc"
-	"dfs/raftmeta/state"
 )
 
 const (
@@ -204,7 +203,7 @@ const (
 // self describes this node to the leader.
 func (ms *membership) self() (fs.NodeInfo, error) {
 	term, err := ms.n.meta.Term()
-	return fs.NodeInfo{ID: ms.n.dir.ID, Addr: ms.n.transport.Addr(), Zone: ms.n.cfg.Zone, Directory: ms.n.meta.Directory(), Level: state.NewestLevel, Term: term,
+	return fs.NodeInfo{ID: ms.n.dir.ID, Addr: ms.n.transport.Addr(), Zone: ms.n.cfg.Zone, Directory: ms.n.meta.Directory(), Level: ms.n.meta.Level(), Term: term,
 		Metadata: ms.n.cfg.Metadata}, err
 }
 

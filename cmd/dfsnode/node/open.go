@@ -91,7 +91,7 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 			Committed: func(d time.Duration) { n.metrics.Commit.Observe(d.Seconds()) },
 		},
 		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach, Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log,
-		RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease,
+		RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease, MaxLevel: n.cfg.MaxFeatureLevel,
 	})
 	if errors.Is(err, fs.ErrExist) {
 		return n.member.nameTaken(err)

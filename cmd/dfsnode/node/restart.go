@@ -122,7 +122,8 @@ func MakeSoleVoter(ctx context.Context, cfg Config, deps Deps, out io.Writer) (e
 	if err != nil {
 		return err
 	}
-	others, last, err := raftmeta.MakeSoleVoterAsOf(raftmeta.Config{ID: dir.ID, Dir: dir.Sub(datadir.Meta), Keys: keys, Faults: deps.Faults, Logger: deps.Logger})
+	others, last, err := raftmeta.MakeSoleVoterAsOf(raftmeta.Config{ID: dir.ID, Dir: dir.Sub(datadir.Meta), Keys: keys,
+		MaxLevel: cfg.MaxFeatureLevel, Faults: deps.Faults, Logger: deps.Logger})
 	if err != nil {
 		return fmt.Errorf("make node %s the only voter: %w", dir.ID, err)
 	}

@@ -39,6 +39,7 @@ type Node struct {
 	Metadata        fs.MetadataWish
 	SoleVoter       bool
 	NoReadLease     bool
+	MaxFeatureLevel uint64 // 0: no limit
 	Replicas        int
 	MinReplicas     int // 0: a majority of Replicas
 	SessionTimeout  time.Duration
@@ -88,6 +89,9 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.Var((*wish)(&n.Metadata), "metadata", "whether this node holds the metadata, which only the voters and two more nodes need: auto, yes (rather this node than others) or no (only if there are not three others)")
 	flags.BoolVar(&n.SoleVoter, "sole-voter", false, "after a majority was lost for good: make this node the only voter, then exit (see LOST MAJORITY above)")
 	flags.BoolVar(&n.NoReadLease, "no-read-lease", false, "for a virtual machine whose clock stops while it is suspended: when this node leads, it asks a majority before it answers a read, which takes one more round trip")
+	flags.Uint64Var(&n.MaxFeatureLevel, "max-feature-level", 0,
+		"do not let the cluster rise above this feature level, so that the nodes can go back to the older version; "+
+			"set it to the level in \"dfs status\" before an upgrade, and remove it afterwards (0: no limit)")
 	flags.IntVar(&n.Replicas, "replicas", 3, "copies of all file data; only used when the cluster is formed")
 	flags.IntVar(&n.MinReplicas, "min-replicas", 0, "copies that must be on disk before fsync returns, at most one for each node; only used when the cluster is formed (default: a majority of --replicas)")
 	flags.DurationVar(&n.SessionTimeout, "session-timeout", 10*time.Second, "fence a mount that the cluster has not heard from for this time; only used when the cluster is formed")
