@@ -39,7 +39,7 @@ func (m *mount) awaitLeases() {
 func (m *mount) learnCommit(op fs.Op, r fs.Result) {
 	tx := &fs.Tx{Ops: []fs.Op{op}}
 	commit, result := m.cache.BeginCommit(tx, 0), &fs.TxResult{Results: []fs.Result{r}}
-	_ = m.cache.EndCall(m.cache.BeginCall(), &fs.LeaseCall{}, func(a cache.Answer) { a.LearnCommit(commit, tx.Ops, result) })
+	_ = m.cache.EndCall(m.cache.BeginCall(), &fs.LeaseCall{}, func(a cache.Reply) { a.LearnCommit(commit, tx.Ops, result) })
 }
 
 // forgetRecords leaves the mount with the leases on what an operation changes, but without the records.

@@ -119,21 +119,6 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 	}
 }
 
-// Pending returns the last uncommitted batch that changes an inode, or nil. Apply may change the
-// batch at the same time.
-func (c *Cache) Pending(ino fs.Ino) *journal.Batch {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.pending[ino]
-}
-
-// IsCommitted reports whether the journal has no operations on an inode. at is the present moment.
-func (c *Cache) IsCommitted(ino fs.Ino) (at Stamp, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.now, c.pending[ino] == nil
-}
-
 // EndBatch is called when a batch is committed or lost.
 func (c *Cache) EndBatch(b *journal.Batch) {
 	c.mu.Lock()

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"container/list"
 	"log/slog"
-	"sync"
+	"maps"
+	"slices"
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/broadcast"
 	"dfs/fs/lease"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/mapped"
@@ -36,50 +36,18 @@ type Tuning struct {
 // has a higher stamp. It tells whether an answer may be older than the records.
 type Stamp uint64
 
-// Cache is the metadata cache of one mount. Its methods may be called from any goroutine.
+// Cache is the metadata cache of one mount. Its methods may be called from any goroutine. Cache
+// itself changes the records: by replies of the leader, by the journal, and by eviction. Each part
+// uses only the parts above it in this list.
 type Cache struct {
-	cfg       Config
-	hooks     Hooks
-	answering chan struct{} // has a token when the kernel gets the first answer after kernelUntil
-	due       chan struct{} // has a token when releases are waiting to be sent
+	*table
+	*kernelCache
+	*keepalives
+	*reader
+	*releaser
 
-	// mu is held for short times only. Unexported methods expect it to be held, unless they say
-	// otherwise.
-	mu      sync.Mutex
-	holder  *lease.Holder
-	entries map[fs.Ino]*entry // one for each lease
-	lru     *list.List        // of *entry, the least recently used in front
-	records *state.Partial    // of the inodes in entries, and of no others
-	evictAt int64             // the size of records at which some are evicted
-	now     Stamp
-	calls   callsInFlight
-	changed broadcast.Change // announced when a change has ended, and at each step of a release
-
-	batches []*journal.Batch          // the uncommitted batches of the journal
-	pending map[fs.Ino]*journal.Batch // the last of them that changes an inode
-
-	kernel      Kernel
-	kernelUntil time.Time // until then the kernel may use answers, by the monotonic clock
-	expired     bool      // the leases have expired, and the kernel was told
-	drops       uint64    // how often the kernel has been told to drop pages
-
-	releasing  map[fs.Ino]*release
-	released   []fs.LeaseRelease        // for the next keepalive
-	keepalives map[uint64]time.Duration // when each unanswered keepalive was sent
-}
-
-// entry is a lease that the mount has. The records that it covers are removed with it.
-type entry struct {
-	ino      fs.Ino
-	elem     *list.Element
-	since    Stamp         // when the lease came
-	cleared  Stamp         // answers to earlier calls may be outdated
-	changed  Stamp         // when this mount last changed the inode
-	inKernel bool          // the kernel may have cached something
-	opened   fs.Time       // the file's ctime at the last open under this lease; 0 before the first
-	lookups  lookups       // of a directory: which names the leader was asked for
-	located  time.Duration // no extent among the records is older, by Boottime
-	stale    bool          // the records may be wrong, so the lease is being released
+	evictAt int64            // the size of records at which some are evicted
+	batches []*journal.Batch // the uncommitted batches of the journal
 }
 
 // New returns a cache without leases. SetHooks must be called before it gets any.
@@ -89,75 +57,90 @@ func New(cfg Config) *Cache {
 	}
 	cfg.LargeDir = cmp.Or(cfg.LargeDir, 1024)
 	cfg.LookupsMissing = cmp.Or(cfg.LookupsMissing, lookupsMissing)
-	return &Cache{
-		cfg:        cfg,
-		answering:  make(chan struct{}, 1),
-		due:        make(chan struct{}, 1),
-		holder:     lease.NewHolder(),
-		entries:    map[fs.Ino]*entry{},
-		lru:        list.New(),
-		records:    state.NewPartial(),
-		evictAt:    cfg.BytesMax,
-		calls:      newCallsInFlight(),
-		pending:    map[fs.Ino]*journal.Batch{},
-		releasing:  map[fs.Ino]*release{},
-		keepalives: map[uint64]time.Duration{},
-	}
+	t := &table{cfg: cfg, holder: lease.NewHolder(), entries: map[fs.Ino]*entry{}, lru: list.New(),
+		records: state.NewPartial(), pending: map[fs.Ino]*journal.Batch{}, calls: newCallsInFlight()}
+	kernel := &kernelCache{table: t}
+	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
+	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel}, evictAt: cfg.BytesMax,
+		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{}}}
 }
 
-// Now returns the stamp of the present moment.
-func (c *Cache) Now() Stamp {
+// HandleEvent takes in what the leader says about leases. It does not wait for the releases.
+func (c *Cache) HandleEvent(event *fs.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.now
-}
-
-// usable returns the entry of an inode if its records may be used now, and nil otherwise.
-func (c *Cache) usable(ino fs.Ino) *entry {
-	e := c.entries[ino]
-	if e == nil || e.stale || c.remaining(ino) == 0 {
-		return nil
-	}
-	c.lru.MoveToBack(e.elem)
-	return e
-}
-
-// remaining returns for how long the records of an inode may be used without asking the leader.
-func (c *Cache) remaining(ino fs.Ino) time.Duration { return c.holder.Readable(ino, c.cfg.Boottime()) }
-
-// addEntry adds an entry for a new lease.
-func (c *Cache) addEntry(ino fs.Ino) {
-	if c.entries[ino] == nil {
-		c.now++
-		e := &entry{ino: ino, since: c.now, cleared: c.calls.changed[ino], located: c.cfg.Boottime()}
-		e.elem = c.lru.PushBack(e)
-		c.entries[ino] = e
+	c.holder.Attached(event.Term)
+	c.revoke(event.Revocations)
+	if event.Extended {
+		c.holder.Extended()
 	}
 }
 
-// removeEntry removes the entry and the records of an inode whose lease is gone.
-func (c *Cache) removeEntry(e *entry) {
-	c.calls.noteChange(e.ino, max(e.changed, e.cleared))
-	c.lru.Remove(e.elem)
-	delete(c.entries, e.ino)
-	c.records.Forget(e.ino)
-}
+// LoseAll forgets all leases and records, because the session has ended. It returns when the kernel
+// has dropped what it has cached.
+func (c *Cache) LoseAll() {
+	c.mu.Lock()
+	inos := slices.Collect(maps.Keys(c.entries))
+	c.mu.Unlock()
+	open := c.openAmong(inos)
 
-// markChanged notes that this mount has changed an inode. Answers to earlier calls do not contain
-// the change.
-func (c *Cache) markChanged(ino fs.Ino) {
-	c.now++
-	if e := c.entries[ino]; e != nil {
-		e.changed = c.now
-	} else {
-		c.calls.noteChange(ino, c.now)
+	c.mu.Lock()
+	var cached []kernelInode
+	for _, e := range c.entries {
+		if is, asked := open[e.ino]; e.inKernel || is || !asked { // not asked: the lease is newer than the list
+			cached = append(cached, c.kernelInode(e))
+		}
 	}
+	c.holder.Lose()
+	clear(c.entries)
+	c.lru.Init()
+	c.records = state.NewPartial()
+	clear(c.sentAt)
+	c.released = nil
+	c.drops++
+	drop := c.drops
+	c.changed.Announce()
+	c.mu.Unlock()
+	c.dropWithPages(cached, drop)
 }
 
-// signal puts a token into a channel with room for one, unless it has one.
-func signal(token chan<- struct{}) {
-	select {
-	case token <- struct{}{}:
-	default:
+// evict releases the least recently used leases if there are too many, or if their records take too
+// much memory. Those that are being released already do not count.
+func (c *Cache) evict() {
+	count := 0
+	if len(c.entries)-len(c.releasing) > c.cfg.LeasesMax {
+		count = c.cfg.LeasesMax/16 + 1
+	}
+	if limit := c.cfg.BytesMax; c.records.Bytes() > c.evictAt {
+		c.forgetNames()
+		if c.records.Bytes() > limit {
+			count = max(count, len(c.entries)/4) // never those that a call has just asked for
+		}
+		c.evictAt = max(limit, c.records.Bytes()+limit/4) // it takes a moment until leases are released
+	}
+	var inos []fs.Ino
+	for elem := c.lru.Front(); elem != nil && len(inos) < count; elem = elem.Next() {
+		if ino := elem.Value.(*entry).ino; c.releasing[ino] == nil {
+			inos = append(inos, ino)
+		}
+	}
+	c.release(inos)
+}
+
+// forgetNames forgets the names in large directories, whose own leases may be in use all the time.
+// It keeps those names that the leader does not know yet.
+func (c *Cache) forgetNames() {
+	keep := map[fs.Ino][]string{}
+	for _, b := range c.batches {
+		for _, n := range b.Names {
+			keep[n.Dir] = append(keep[n.Dir], n.Name)
+		}
+	}
+	for _, dir := range c.records.LargeDirs(c.cfg.LargeDir) {
+		c.records.ForgetNames(dir, keep[dir])
+		if e := c.entries[dir]; e != nil {
+			c.now++
+			e.cleared = c.now // earlier answers may contain names that have been removed since
+		}
 	}
 }

@@ -24,7 +24,7 @@ func (c *Cache) grant(ino fs.Ino, mode fs.LeaseMode) {
 	c.BeginKeepalive(1)
 	c.HandleEvent(&fs.Event{Term: 1})
 	c.Renew(1, time.Hour)
-	_ = c.EndCall(c.BeginCall(), &fs.LeaseCall{Term: 1, Got: []fs.Lease{{Ino: ino, Mode: mode, Seq: 1}}}, func(Answer) {})
+	_ = c.EndCall(c.BeginCall(), &fs.LeaseCall{Term: 1, Got: []fs.Lease{{Ino: ino, Mode: mode, Seq: 1}}}, func(Reply) {})
 }
 
 // A file is opened while its lease is being released. Its pages are dropped, although the kernel

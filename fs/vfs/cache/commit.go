@@ -30,8 +30,8 @@ func (c *Cache) BeginCommit(tx *fs.Tx, applied int) Commit {
 
 // LearnCommit takes in a committed transaction. ops are its operations, followed by those that the
 // leader has added. result has one Result for each.
-func (a Answer) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
-	c := a.c
+func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
+	c := re.c
 	c.learnVersions(result.Results[:commit.applied])
 	for i := commit.applied; i < len(ops); i++ {
 		r := &result.Results[i]
@@ -159,29 +159,10 @@ func (c *Cache) forgetChanged(op fs.Op) {
 	}
 }
 
-// Invalidate stops using the records of inodes, because they may be wrong, and releases their
-// leases.
-func (c *Cache) Invalidate(inos []fs.Ino) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.invalidate(inos)
-}
-
 // InvalidateChanged is Invalidate for the inodes that operations with an unknown outcome may have
 // changed.
 func (c *Cache) InvalidateChanged(ops []fs.Op) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.invalidate(c.changedBy(ops...))
-}
-
-func (c *Cache) invalidate(inos []fs.Ino) {
-	for _, ino := range inos {
-		c.markChanged(ino)
-		if e := c.entries[ino]; e != nil {
-			e.stale = true
-		}
-		c.records.Forget(ino)
-	}
-	c.release(inos)
 }

@@ -16,8 +16,6 @@ const (
 	// expiryTick is how often the mount checks whether its leases have expired while the machine
 	// slept. Otherwise it knows when they expire.
 	expiryTick = 250 * time.Millisecond
-	// expiryIdle is the same while the kernel has no answers that it may still use.
-	expiryIdle = time.Second
 )
 
 // Kernel is a front end's cache of the mount's answers. It is told to drop them before a lease is
@@ -46,38 +44,38 @@ type Validity struct {
 	Attr  time.Duration
 }
 
+// kernelCache tracks what the kernel may have cached, and invalidates it.
+type kernelCache struct {
+	*table
+	kernel  Kernel
+	expired bool // the leases have expired, and the kernel was told
+}
+
 // SetKernel sets the cache of the front end.
-func (c *Cache) SetKernel(k Kernel) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.kernel = k
+func (kc *kernelCache) SetKernel(k Kernel) {
+	kc.mu.Lock()
+	defer kc.mu.Unlock()
+	kc.kernel = k
 }
 
 // Kernel returns the cache of the front end. It is never nil.
-func (c *Cache) Kernel() Kernel {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.kernel == nil {
+func (kc *kernelCache) Kernel() Kernel {
+	kc.mu.Lock()
+	defer kc.mu.Unlock()
+	if kc.kernel == nil {
 		return noKernel{}
 	}
-	return c.kernel
+	return kc.kernel
 }
 
-// validity returns how long the front end may use an answer about an inode: not at all while the
+// validity returns how long the front end may cache a reply about an inode: not at all while the
 // lease is being released.
-func (c *Cache) validity(e *entry) time.Duration {
-	if c.isLeaving(e.ino) {
+func (kc *kernelCache) validity(e *entry) time.Duration {
+	if kc.isLeaving(e.ino) {
 		return 0
 	}
 	e.inKernel = true
-	left, now := c.remaining(e.ino), time.Now()
-	if now.After(c.kernelUntil) {
-		signal(c.answering)
-	}
-	if until := now.Add(left); until.After(c.kernelUntil) {
-		c.kernelUntil = until
-	}
-	return left
+	return kc.remaining(e.ino)
 }
 
 // kernelInode is an inode of which the kernel may have cached something.
@@ -86,8 +84,8 @@ type kernelInode struct {
 	attr fs.Attr // Ino is 0 if the attributes are not known
 }
 
-func (c *Cache) kernelInode(e *entry) kernelInode {
-	a, _ := c.records.Attr(e.ino)
+func (kc *kernelCache) kernelInode(e *entry) kernelInode {
+	a, _ := kc.records.Attr(e.ino)
 	return kernelInode{e.ino, a}
 }
 
@@ -98,8 +96,8 @@ func (k kernelInode) mayHavePages() bool { return k.attr.Ino == 0 || k.attr.Type
 
 // dropAttrs has the kernel drop the attributes of inodes, and the names in directories. mu is not
 // held.
-func (c *Cache) dropAttrs(cached []kernelInode) {
-	kernel := c.Kernel()
+func (kc *kernelCache) dropAttrs(cached []kernelInode) {
+	kernel := kc.Kernel()
 	if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {
 		kernel.DropNames()
 	}
@@ -109,8 +107,8 @@ func (c *Cache) dropAttrs(cached []kernelInode) {
 }
 
 // dropWithPages is dropAttrs that also drops the pages of files, in the drop with a number.
-func (c *Cache) dropWithPages(cached []kernelInode, drop uint64) {
-	kernel := c.Kernel()
+func (kc *kernelCache) dropWithPages(cached []kernelInode, drop uint64) {
+	kernel := kc.Kernel()
 	if slices.ContainsFunc(cached, kernelInode.mayHaveNames) {
 		kernel.DropNames()
 	}
@@ -125,7 +123,7 @@ func (c *Cache) dropWithPages(cached []kernelInode, drop uint64) {
 		slots <- struct{}{}
 		dropping.Go(func() {
 			if kernel.DropPages(k.ino) {
-				c.cfg.Mappings.Dropped(k.ino, drop)
+				kc.cfg.Mappings.Dropped(k.ino, drop)
 			}
 			<-slots
 		})
@@ -135,12 +133,11 @@ func (c *Cache) dropWithPages(cached []kernelInode, drop uint64) {
 // WatchExpiry has the kernel drop names and attributes when the leases expire, until ctx ends. The
 // kernel's entries have expired by then, too, unless this process was stopped between the
 // calculation of their validity and the answer.
-func (c *Cache) WatchExpiry(ctx context.Context) {
+func (kc *kernelCache) WatchExpiry(ctx context.Context) {
 	for {
 		select {
-		case <-time.After(c.untilExpiryCheck()):
-			c.dropAttrs(c.newlyExpired())
-		case <-c.answering:
+		case <-time.After(kc.untilExpiryCheck()):
+			kc.dropAttrs(kc.newlyExpired())
 		case <-ctx.Done():
 			return
 		}
@@ -148,32 +145,28 @@ func (c *Cache) WatchExpiry(ctx context.Context) {
 }
 
 // untilExpiryCheck takes mu.
-func (c *Cache) untilExpiryCheck() time.Duration {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	tick := expiryTick
-	if time.Now().After(c.kernelUntil) {
-		tick = expiryIdle
+func (kc *kernelCache) untilExpiryCheck() time.Duration {
+	kc.mu.Lock()
+	defer kc.mu.Unlock()
+	if left := kc.holder.Until() - kc.cfg.Boottime(); left > 0 {
+		return min(left, expiryTick)
 	}
-	if left := c.holder.Until() - c.cfg.Boottime(); left > 0 {
-		return min(left, tick)
-	}
-	return tick
+	return expiryTick
 }
 
 // newlyExpired returns what the kernel may have cached if the leases have just expired, and nothing
 // otherwise. Answers to later requests are not affected, because the kernel ignores answers that
 // are older than an invalidation. It takes mu.
-func (c *Cache) newlyExpired() (cached []kernelInode) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	before := c.expired
-	if c.expired = !c.valid(); !c.expired || before {
+func (kc *kernelCache) newlyExpired() (cached []kernelInode) {
+	kc.mu.Lock()
+	defer kc.mu.Unlock()
+	before := kc.expired
+	if kc.expired = !kc.valid(); !kc.expired || before {
 		return nil
 	}
-	for _, e := range c.entries {
+	for _, e := range kc.entries {
 		if e.inKernel {
-			cached = append(cached, c.kernelInode(e))
+			cached = append(cached, kc.kernelInode(e))
 		}
 	}
 	return cached

@@ -9,30 +9,13 @@ import (
 	"dfs/fs"
 )
 
-// An idle mount rarely looks whether its leases have expired while the machine slept. It must look more
-// often as soon as the kernel has an answer that it may still use after the sleep.
-func TestExpiryChecks_AreFrequentWhileTheKernelUsesAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCache()
-		check := func(want time.Duration) {
-			t.Helper()
-			time.Sleep(c.untilExpiryCheck()) // to the next tick
-			if got := c.untilExpiryCheck(); got != want {
-				t.Errorf("the mount looks again after %v, not %v", got, want)
-			}
-		}
-		check(expiryIdle)
-		c.validity(&entry{ino: 1})
-		select {
-		case <-c.answering:
-		default:
-			t.Error("the first answer after a pause does not wake the loop that looks")
-		}
-		c.kernelUntil = time.Now().Add(3 * time.Second)
-		check(expiryTick)
-		time.Sleep(4 * time.Second)
-		check(expiryIdle)
-	})
+// The monotonic clock stands still while the machine sleeps, so the mount must not wait for the leases' end in one go.
+func TestExpiryChecks_AreFrequent(t *testing.T) {
+	c := newCache()
+	c.grant(5, fs.LeaseShared)
+	if got := c.untilExpiryCheck(); got != expiryTick {
+		t.Errorf("the mount looks again after %v, not %v", got, expiryTick)
+	}
 }
 
 // slowKernel needs a second to drop the pages of a file.

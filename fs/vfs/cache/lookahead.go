@@ -114,20 +114,20 @@ func (c *Cache) BeginLookAhead(dir fs.Ino) (_ LookAhead, end func()) {
 }
 
 // LearnLookAhead takes in the names that a look-ahead has listed.
-func (a Answer) LearnLookAhead(ahead LookAhead, entries []fs.Dirent) {
-	if !a.areNamesCurrent(ahead.dir, ahead.at) {
+func (re Reply) LearnLookAhead(ahead LookAhead, entries []fs.Dirent) {
+	if !re.areNamesCurrent(ahead.dir, ahead.at) {
 		return
 	}
 	if ahead.After == 0 && len(entries) < ahead.Limit {
 		// Without their order, so readdir(3) still asks the leader, and gets exclusive leases for
 		// rm -r.
-		a.c.records.LearnNames(ahead.dir, entries)
+		re.c.records.LearnNames(ahead.dir, entries)
 	} else {
 		for n := range entries {
-			a.c.records.LearnEntry(ahead.dir, &entries[n])
+			re.c.records.LearnEntry(ahead.dir, &entries[n])
 		}
 	}
-	if k := &a.c.entries[ahead.dir].lookups; len(entries) < ahead.Limit {
+	if k := &re.c.entries[ahead.dir].lookups; len(entries) < ahead.Limit {
 		k.inOrder = 0 // nothing follows
 	} else {
 		k.last = entries[len(entries)-1].Cookie

@@ -21,73 +21,73 @@ const releaseWait = 2 * time.Millisecond
 type Lease struct{ e *entry }
 
 // DropsBegun returns how many drops have begun. It is called when a request for pages arrives.
-func (c *Cache) DropsBegun() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.drops
+func (rl *releaser) DropsBegun() uint64 {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	return rl.drops
 }
 
 // LeasedAttr returns the lease on a file, also while that is being released. If ok is true, the
 // lease may be used, and a has the file's attributes.
-func (c *Cache) LeasedAttr(ino fs.Ino) (_ Lease, a fs.Attr, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	a, ok = c.records.Attr(ino)
-	return c.lease(ino), a, c.usable(ino) != nil && ok
+func (rl *releaser) LeasedAttr(ino fs.Ino) (_ Lease, a fs.Attr, ok bool) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	a, ok = rl.records.Attr(ino)
+	return rl.lease(ino), a, rl.usable(ino) != nil && ok
 }
 
 // Lease returns the lease under which the answer is current: the one that came with it, or the one
 // that the mount had before the call and still has.
-func (a Answer) Lease(ino fs.Ino, before Lease) Lease {
-	if now := a.c.lease(ino); now == before || a.granted[ino] {
+func (re Reply) Lease(ino fs.Ino, before Lease) Lease {
+	if now := re.c.lease(ino); now == before || re.granted[ino] {
 		return now
 	}
 	return Lease{}
 }
 
-func (c *Cache) lease(ino fs.Ino) Lease {
-	if r := c.releasing[ino]; r != nil && c.entries[ino] == nil {
+func (rl *releaser) lease(ino fs.Ino) Lease {
+	if r := rl.releasing[ino]; r != nil && rl.entries[ino] == nil {
 		return Lease{r.entry}
 	}
-	return Lease{c.entries[ino]}
+	return Lease{rl.entries[ino]}
 }
 
 // Covers reports whether the kernel may get a page that was read under a lease. dropsBegun is the
 // result of DropsBegun when the request arrived. The kernel may not get the page if the lease has
 // been released.
-func (c *Cache) Covers(ctx context.Context, l Lease, dropsBegun uint64) bool {
+func (rl *releaser) Covers(ctx context.Context, l Lease, dropsBegun uint64) bool {
 	if l.e == nil {
 		return false
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for patient := true; ; {
-		r := c.releasing[l.e.ino]
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	for mayWait := true; ; {
+		r := rl.releasing[l.e.ino]
 		switch {
-		case c.entries[l.e.ino] == l.e: // its pages will be dropped
+		case rl.entries[l.e.ino] == l.e: // its pages will be dropped
 			return true
 		case r == nil || r.entry != l.e:
 			return false
 		case r.drop > dropsBegun:
 			return true
-		case r.drop == 0 || !patient: // perhaps nothing was dropped
+		case r.drop == 0 || !mayWait: // perhaps nothing was dropped
 			r.again = true
 			return true
 		}
-		patient = c.awaitStep(ctx, r)
+		mayWait = rl.awaitStep(ctx, r)
 	}
 }
 
 // awaitStep unlocks mu until the next step of any release. It returns false if it has given up
 // waiting.
-func (c *Cache) awaitStep(ctx context.Context, r *release) bool {
+func (rl *releaser) awaitStep(ctx context.Context, r *release) bool {
 	var limit <-chan time.Time // between two drops nothing waits for the page, and the lease is released soon
 	if r.dropping {
 		limit = time.After(releaseWait)
 	}
-	changed := c.changed.Next()
-	c.mu.Unlock()
-	defer c.mu.Lock()
+	changed := rl.changed.Next()
+	rl.mu.Unlock()
+	defer rl.mu.Lock()
 	select {
 	case <-changed:
 		return true
@@ -99,46 +99,46 @@ func (c *Cache) awaitStep(ctx context.Context, r *release) bool {
 
 // DropPages has the kernel write back and drop its pages of one file, and reports whether they are
 // all gone.
-func (c *Cache) DropPages(ino fs.Ino) bool {
-	drop := c.beginDrop(nil)
-	if !c.Kernel().DropPages(ino) {
+func (rl *releaser) DropPages(ino fs.Ino) bool {
+	drop := rl.beginDrop(nil)
+	if !rl.kernel.Kernel().DropPages(ino) {
 		return false
 	}
-	c.cfg.Mappings.Dropped(ino, drop)
+	rl.cfg.Mappings.Dropped(ino, drop)
 	return true
 }
 
 // beginDrop notes that the kernel is about to drop the pages of inodes whose leases are being
 // released, and returns the number of that drop. It takes mu.
-func (c *Cache) beginDrop(cached []kernelInode) (drop uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.drops++
+func (rl *releaser) beginDrop(cached []kernelInode) (drop uint64) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	rl.drops++
 	for _, k := range cached {
-		r := c.releasing[k.ino]
-		r.drop, r.dropping, r.again = c.drops, true, false
+		r := rl.releasing[k.ino]
+		r.drop, r.dropping, r.again = rl.drops, true, false
 	}
-	c.changed.Announce()
-	return c.drops
+	rl.changed.Announce()
+	return rl.drops
 }
 
 // endDrop notes that the kernel has dropped the pages as far as it could. It takes mu.
-func (c *Cache) endDrop(cached []kernelInode) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (rl *releaser) endDrop(cached []kernelInode) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
 	for _, k := range cached {
-		c.releasing[k.ino].dropping = false
+		rl.releasing[k.ino].dropping = false
 	}
-	c.changed.Announce()
+	rl.changed.Announce()
 }
 
 // Opened is called when a file is opened that has the attributes a. It reports whether the kernel
 // may keep the pages that it has of the file: nobody has changed the file since the last open, this
 // mount included. Others cannot under the lease, and each change sets the ctime.
-func (c *Cache) Opened(a fs.Attr) (keepPages bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if e := c.usable(a.Ino); e != nil {
+func (rl *releaser) Opened(a fs.Attr) (keepPages bool) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	if e := rl.usable(a.Ino); e != nil {
 		keepPages, e.opened = e.opened == a.Ctime, a.Ctime
 	}
 	return keepPages

@@ -28,8 +28,18 @@ type Hooks struct {
 	Released func(fs.Ino)
 }
 
+// releaser takes leases through the steps of their release.
+type releaser struct {
+	*table
+	kernel     *kernelCache
+	keepalives *keepalives
+	hooks      Hooks
+	releasing  map[fs.Ino]*release
+	drops      uint64 // how often the kernel has been told to drop pages
+}
+
 // SetHooks sets all hooks, once, before other goroutines use the cache.
-func (c *Cache) SetHooks(h Hooks) { c.hooks = h }
+func (rl *releaser) SetHooks(h Hooks) { rl.hooks = h }
 
 // release is the release of a lease that is in progress.
 type release struct {
@@ -43,129 +53,129 @@ type release struct {
 
 // Release begins to release leases that were not revoked. If lazy is true, the leader learns of it
 // with the next regular keepalive, unless it revokes one of them before.
-func (c *Cache) Release(inos []fs.Ino, lazy bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, ino := range c.release(inos) {
-		c.releasing[ino].lazy = lazy
+func (rl *releaser) Release(inos []fs.Ino, lazy bool) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	for _, ino := range rl.release(inos) {
+		rl.releasing[ino].lazy = lazy
 	}
 }
 
 // ReleaseIfCommitted begins to release a lease, unless the journal has operations on the inode.
-func (c *Cache) ReleaseIfCommitted(ino fs.Ino) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.pending[ino] == nil {
-		c.release([]fs.Ino{ino})
+func (rl *releaser) ReleaseIfCommitted(ino fs.Ino) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	if rl.pending[ino] == nil {
+		rl.release([]fs.Ino{ino})
 	}
 }
 
 // release returns the leases whose release begins with this call.
-func (c *Cache) release(inos []fs.Ino) (begun []fs.Ino) {
+func (rl *releaser) release(inos []fs.Ino) (begun []fs.Ino) {
 	for _, ino := range inos {
-		c.holder.Unwanted(ino, fs.LeaseNone)
+		rl.holder.Unwanted(ino, fs.LeaseNone)
 	}
-	return c.beginRelease(inos)
+	return rl.beginRelease(inos)
 }
 
 // revoke takes in revocations from the leader.
-func (c *Cache) revoke(list []fs.Revocation) {
+func (rl *releaser) revoke(list []fs.Revocation) {
 	var held []fs.Ino
 	for _, r := range list {
-		if answer, notHeld := c.holder.Recalled(r); notHeld {
-			c.queueRelease(answer, false)
+		if ack, notHeld := rl.holder.Recalled(r); notHeld {
+			rl.keepalives.queueRelease(ack, false)
 			continue
 		}
-		if running := c.releasing[r.Ino]; running != nil {
+		if running := rl.releasing[r.Ino]; running != nil {
 			running.lazy = false
 		}
-		if c.cfg.Mappings.Has(r.Ino) { // programs may store to the pages that the kernel has, so none may stay
-			c.holder.Unwanted(r.Ino, fs.LeaseNone)
+		if rl.cfg.Mappings.Has(r.Ino) { // programs may store to the pages that the kernel has, so none may stay
+			rl.holder.Unwanted(r.Ino, fs.LeaseNone)
 		}
 		held = append(held, r.Ino)
 	}
-	c.beginRelease(held)
+	rl.beginRelease(held)
 }
 
 // beginRelease begins to release those of some leases that have to be released, and are not being
 // released already. It returns these.
-func (c *Cache) beginRelease(inos []fs.Ino) (begun []fs.Ino) {
+func (rl *releaser) beginRelease(inos []fs.Ino) (begun []fs.Ino) {
 	for _, ino := range inos {
-		if c.isLeaving(ino) && c.releasing[ino] == nil {
-			c.releasing[ino] = &release{}
+		if rl.isLeaving(ino) && rl.releasing[ino] == nil {
+			rl.releasing[ino] = &release{}
 			begun = append(begun, ino)
 		}
 	}
 	if len(begun) > 0 {
-		c.changed.Announce()
-		c.hooks.Release(begun)
+		rl.changed.Announce()
+		rl.hooks.Release(begun)
 	}
 	return begun
 }
 
 // IsReleasing reports whether the lease on an inode is being released.
-func (c *Cache) IsReleasing(ino fs.Ino) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.releasing[ino] != nil
+func (rl *releaser) IsReleasing(ino fs.Ino) bool {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	return rl.releasing[ino] != nil
 }
 
 // AnyReleasing reports whether any lease is being released.
-func (c *Cache) AnyReleasing() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.releasing) > 0
+func (rl *releaser) AnyReleasing() bool {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	return len(rl.releasing) > 0
 }
 
 // IsUnused reports whether no change is in progress under a lease that has to be released. If there
 // is one, retry is closed when it is worth looking again.
-func (c *Cache) IsUnused(ino fs.Ino) (unused bool, retry <-chan struct{}) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.isLeaving(ino) || c.holder.Closable(ino), c.changed.Next()
+func (rl *releaser) IsUnused(ino fs.Ino) (unused bool, retry <-chan struct{}) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	return !rl.isLeaving(ino) || rl.holder.Closable(ino), rl.changed.Next()
 }
 
 // TryClose prevents further use of a lease before it is released. It returns false if a change is
 // in progress, or if the inode still needs a flush. isClean reports whether no data is unflushed.
 // It is called without the cache's lock, and only when no change can leave further data.
-func (c *Cache) TryClose(ino fs.Ino, isClean func(fs.Ino) bool) bool {
-	if unused, _ := c.IsUnused(ino); !unused {
+func (rl *releaser) TryClose(ino fs.Ino, isClean func(fs.Ino) bool) bool {
+	if unused, _ := rl.IsUnused(ino); !unused {
 		return false
 	}
 	clean := isClean(ino)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	clean = clean && c.pending[ino] == nil
-	if keep, leaving := c.holder.Leaving(ino); leaving && (!c.holder.Closable(ino) || keep < fs.LeaseExclusive && !clean) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	clean = clean && rl.pending[ino] == nil
+	if keep, leaving := rl.holder.Leaving(ino); leaving && (!rl.holder.Closable(ino) || keep < fs.LeaseExclusive && !clean) {
 		return false
 	}
-	c.holder.Close(ino)
+	rl.holder.Close(ino)
 	return true
 }
 
 // FinishRelease has the kernel drop what it has cached under closed leases, and then releases them.
-func (c *Cache) FinishRelease(inos []fs.Ino) {
-	ended, lowered := c.forgetReleased(inos, c.openAmong(inos))
+func (rl *releaser) FinishRelease(inos []fs.Ino) {
+	ended, lowered := rl.forgetReleased(inos, rl.openAmong(inos))
 	// Answers to this mount's own changes may be on their way to the kernel. They were given under
 	// the exclusive leases, so the kernel drops names and attributes also of inodes that the mount
 	// keeps in a weaker mode.
-	c.dropAttrs(lowered)
+	rl.kernel.dropAttrs(lowered)
 	for try := 1; len(inos) > 0; try++ {
-		c.dropWithPages(ended, c.beginDrop(ended))
-		c.endDrop(ended)
+		rl.kernel.dropWithPages(ended, rl.beginDrop(ended))
+		rl.endDrop(ended)
 		for _, k := range ended {
-			c.hooks.FlushStores(k.ino)
+			rl.hooks.FlushStores(k.ino)
 		}
-		inos, ended = c.releaseDropped(inos, try == dropsMax)
+		inos, ended = rl.releaseDropped(inos, try == dropsMax)
 	}
 }
 
 // openAmong reports which inodes are open. The kernel may have pages of these even if no answer was
 // valid for any time, because they are mapped. mu is not held.
-func (c *Cache) openAmong(inos []fs.Ino) map[fs.Ino]bool {
+func (rl *releaser) openAmong(inos []fs.Ino) map[fs.Ino]bool {
 	open := make(map[fs.Ino]bool, len(inos))
 	for _, ino := range inos {
-		open[ino] = c.hooks.IsOpen(ino)
+		open[ino] = rl.hooks.IsOpen(ino)
 	}
 	return open
 }
@@ -173,16 +183,16 @@ func (c *Cache) openAmong(inos []fs.Ino) map[fs.Ino]bool {
 // forgetReleased forgets the records under leases that are being released. It returns what the
 // kernel may have cached of inodes whose leases end, and of those that the mount keeps in a weaker
 // mode. It takes mu.
-func (c *Cache) forgetReleased(inos []fs.Ino, open map[fs.Ino]bool) (ended, lowered []kernelInode) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (rl *releaser) forgetReleased(inos []fs.Ino, open map[fs.Ino]bool) (ended, lowered []kernelInode) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
 	for _, ino := range inos {
-		e := c.entries[ino]
-		keep, leaving := c.holder.Leaving(ino)
+		e := rl.entries[ino]
+		keep, leaving := rl.holder.Leaving(ino)
 		if e == nil || !leaving { // the session has ended, and this may be a lease of the next one
 			continue
 		}
-		k, cached := c.kernelInode(e), e.inKernel || open[ino]
+		k, cached := rl.kernel.kernelInode(e), e.inKernel || open[ino]
 		e.inKernel = false // until the next answer
 		if keep > fs.LeaseNone {
 			if cached {
@@ -193,41 +203,53 @@ func (c *Cache) forgetReleased(inos []fs.Ino, open map[fs.Ino]bool) (ended, lowe
 		if cached {
 			ended = append(ended, k)
 		}
-		c.releasing[ino].entry, c.releasing[ino].attr = e, k.attr
-		c.removeEntry(e)
+		rl.releasing[ino].entry, rl.releasing[ino].attr = e, k.attr
+		rl.removeEntry(e)
 	}
 	return ended, lowered
 }
 
 // releaseDropped releases the leases whose pages the kernel has dropped completely. It returns the
 // others, unless this was the last attempt. It takes mu.
-func (c *Cache) releaseDropped(inos []fs.Ino, last bool) (left []fs.Ino, cached []kernelInode) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (rl *releaser) releaseDropped(inos []fs.Ino, last bool) (left []fs.Ino, cached []kernelInode) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
 	for _, ino := range inos {
-		r := c.releasing[ino]
+		r := rl.releasing[ino]
 		if r.again && !last {
 			left, cached = append(left, ino), append(cached, kernelInode{ino, r.attr})
 			continue
 		}
 		if r.again {
-			c.cfg.Logger.Warn("a program reads a mapped file faster than the kernel drops it; releasing its lease nevertheless", "ino", ino)
+			rl.cfg.Logger.Warn("a program reads a mapped file faster than the kernel drops it; releasing its lease nevertheless",
+				"ino", ino)
 		}
-		delete(c.releasing, ino)
-		c.hooks.Released(ino)
-		if answer, ok := c.holder.GiveBack(ino); ok {
-			c.queueRelease(answer, r.lazy)
+		delete(rl.releasing, ino)
+		rl.hooks.Released(ino)
+		if ack, ok := rl.holder.GiveBack(ino); ok {
+			rl.keepalives.queueRelease(ack, r.lazy)
 		}
 	}
-	c.changed.Announce()
-	c.beginRelease(inos) // some may have been revoked once more meanwhile, to a weaker mode
+	rl.changed.Announce()
+	rl.beginRelease(inos) // some may have been revoked once more meanwhile, to a weaker mode
 	return left, cached
 }
 
-// queueRelease has the next keepalive tell the leader that a lease is released. That keepalive is
-// sent at once, unless lazy is true.
-func (c *Cache) queueRelease(r fs.LeaseRelease, lazy bool) {
-	if c.released = append(c.released, r); !lazy || len(c.released) >= releasedMax {
-		signal(c.due)
+// Invalidate stops using the records of inodes, because they may be wrong, and releases their
+// leases.
+func (rl *releaser) Invalidate(inos []fs.Ino) {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	rl.invalidate(inos)
+}
+
+func (rl *releaser) invalidate(inos []fs.Ino) {
+	for _, ino := range inos {
+		rl.markChanged(ino)
+		if e := rl.entries[ino]; e != nil {
+			e.stale = true
+		}
+		rl.records.Forget(ino)
 	}
+	rl.release(inos)
 }

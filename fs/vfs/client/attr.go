@@ -25,7 +25,7 @@ func (c *Client) FetchAttr(ctx context.Context, ino fs.Ino) (attr fs.Attr, valid
 	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // the leader may not know the inode yet
 		return fs.Attr{}, 0, err
 	}
-	_, err = c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared}, func(a cache.Answer, answered fs.Attr) {
+	_, err = c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared}, func(a cache.Reply, answered fs.Attr) {
 		attr, valid = a.AttrFor(answered)
 	}).do(ctx, c)
 	return attr, valid, err
@@ -40,18 +40,18 @@ func (c *Client) LeasedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, cache.Lea
 		return attr, before, nil
 	}
 	var lease cache.Lease
-	_, err := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared, Page: true}, func(a cache.Answer, answered fs.Attr) {
+	_, err := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared, Page: true}, func(a cache.Reply, answered fs.Attr) {
 		attr, lease = a.Attr(answered), a.Lease(ino, before)
 	}).do(ctx, c)
 	return attr, lease, err
 }
 
 // attrRequest returns a Getattr at the leader. learn is called if it succeeds.
-func (c *Client) attrRequest(ino fs.Ino, leases fs.LeaseCall, learn func(cache.Answer, fs.Attr)) request[fs.Attr] {
+func (c *Client) attrRequest(ino fs.Ino, leases fs.LeaseCall, learn func(cache.Reply, fs.Attr)) request[fs.Attr] {
 	return request[fs.Attr]{
 		leases: leases,
 		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Getattr(ctx, ino) },
-		learn: func(a cache.Answer, answered fs.Attr, err error) {
+		learn: func(a cache.Reply, answered fs.Attr, err error) {
 			if err == nil {
 				learn(a, answered)
 			}

@@ -62,7 +62,7 @@ type request[T any] struct {
 	leases fs.LeaseCall
 	send   func(context.Context) (T, error)
 	// learn adds the rest of the answer to the cache. It may be nil.
-	learn func(cache.Answer, T, error)
+	learn func(cache.Reply, T, error)
 }
 
 // do sends the request until it has an answer; see Bounded and inSession.
@@ -82,7 +82,7 @@ func (r request[T]) once(ctx context.Context, c *Client, s *session.Session) (v 
 	if err != nil {
 		leases.Got, leases.Records = nil, nil
 	}
-	undecodable := c.cache.EndCall(call, &leases, func(a cache.Answer) {
+	undecodable := c.cache.EndCall(call, &leases, func(a cache.Reply) {
 		if r.learn != nil {
 			r.learn(a, v, err)
 		}

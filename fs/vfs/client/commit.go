@@ -76,7 +76,7 @@ func (c *Client) commitOnce(ctx context.Context, tx *Tx) (result *fs.TxResult, s
 	result, _, err = request[*fs.TxResult]{
 		leases: tx.Leases,
 		send:   func(ctx context.Context) (*fs.TxResult, error) { return c.meta.Commit(ctx, tx.Tx) },
-		learn: func(a cache.Answer, result *fs.TxResult, err error) {
+		learn: func(a cache.Reply, result *fs.TxResult, err error) {
 			if err == nil && result.Err == fs.CodeOK {
 				a.LearnCommit(commit, withRemovals(tx.Ops, result), result)
 				result.Results = result.Results[:len(tx.Ops)]

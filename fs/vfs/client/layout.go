@@ -54,7 +54,7 @@ func (c *Client) FetchLayout(ctx context.Context, ino fs.Ino, from uint64) (*fs.
 		send: func(ctx context.Context) (*fs.Layout, error) {
 			return c.meta.Layout(ctx, ino, from, fs.SizeMax-min(from, fs.SizeMax))
 		},
-		learn: func(a cache.Answer, layout *fs.Layout, err error) {
+		learn: func(a cache.Reply, layout *fs.Layout, err error) {
 			if err == nil {
 				a.LearnLayout(ino, from, layout, at)
 			}

@@ -36,7 +36,7 @@ func (c *Client) FetchName(ctx context.Context, dir fs.Ino, name string) (attr f
 	_, err = request[fs.Attr]{
 		leases: fs.LeaseCall{Want: fs.LeaseShared},
 		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Lookup(ctx, dir, name) },
-		learn: func(a cache.Answer, answered fs.Attr, err error) {
+		learn: func(a cache.Reply, answered fs.Attr, err error) {
 			if err == nil {
 				valid.Entry = a.LearnName(call, answered.Ino)
 				attr, valid.Attr = a.AttrFor(answered)
@@ -61,7 +61,7 @@ func (c *Client) lookAhead(ctx context.Context, dir fs.Ino) bool {
 		send: func(ctx context.Context) (fs.Listing, error) {
 			return c.meta.Readdir(ctx, dir, ahead.After, ahead.Limit)
 		},
-		learn: func(a cache.Answer, list fs.Listing, err error) {
+		learn: func(a cache.Reply, list fs.Listing, err error) {
 			if err == nil {
 				a.LearnLookAhead(ahead, list.Entries)
 			}

@@ -13,12 +13,17 @@ type Call struct {
 	sent Stamp
 }
 
-// Answer adds the rest of an answer to the cache, after its leases and records. It is valid only in
+// Reply adds the rest of an answer to the cache, after its leases and records. It is valid only in
 // the function that EndCall calls. That function must not use the Cache itself.
-type Answer struct {
+type Reply struct {
 	c       *Cache
 	granted map[fs.Ino]bool // the leases that came with the answer
 }
+
+// Answer is the old name of Reply.
+//
+// Deprecated: Use Reply.
+type Answer = Reply
 
 // BeginCall is called before a call is sent. EndCall must follow.
 func (c *Cache) BeginCall() Call {
@@ -30,23 +35,23 @@ func (c *Cache) BeginCall() Call {
 
 // EndCall takes in the leases and records that came with an answer. learn takes in the rest, in the
 // same step. After an error, some records could not be decoded, and the others were learned.
-func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Answer)) error {
+func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Reply)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	a := Answer{c, make(map[fs.Ino]bool, len(got.Got))}
+	re := Reply{c, make(map[fs.Ino]bool, len(got.Got))}
 	for _, grant := range got.Got {
 		if c.holder.Granted(call.mark, got.Term, grant) {
-			a.granted[grant.Ino] = true
+			re.granted[grant.Ino] = true
 			c.addEntry(grant.Ino)
 		}
 	}
 	err := c.records.Learn(got.Records, func(ino fs.Ino, isName bool) bool {
 		if isName {
-			return a.areNamesCurrent(ino, call.sent)
+			return re.areNamesCurrent(ino, call.sent)
 		}
-		return a.isCurrent(ino, call.sent) && c.pending[ino] == nil
+		return re.isCurrent(ino, call.sent) && c.pending[ino] == nil
 	})
-	learn(a)
+	learn(re)
 	c.holder.Back()
 	c.calls.end(call.sent)
 	if len(got.Got) > 0 {
@@ -58,27 +63,27 @@ func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Answer)) error 
 // isCurrent reports whether the answer to a call that was sent at a stamp may be added to the
 // records of an inode: the mount has had the lease since then, or got it with this answer, and has
 // not changed the inode meanwhile.
-func (a Answer) isCurrent(ino fs.Ino, at Stamp) bool {
-	return a.areNamesCurrent(ino, at) && a.c.entries[ino].changed <= at
+func (re Reply) isCurrent(ino fs.Ino, at Stamp) bool {
+	return re.areNamesCurrent(ino, at) && re.c.entries[ino].changed <= at
 }
 
 // areNamesCurrent is isCurrent for the names in a directory. Names that this mount has changed are
 // in the cache as long as the directory's record is, so they do not matter.
-func (a Answer) areNamesCurrent(dir fs.Ino, at Stamp) bool {
-	e := a.c.entries[dir]
-	return e != nil && !e.stale && e.cleared <= at && (e.since <= at || a.granted[dir])
+func (re Reply) areNamesCurrent(dir fs.Ino, at Stamp) bool {
+	e := re.c.entries[dir]
+	return e != nil && !e.stale && e.cleared <= at && (e.since <= at || re.granted[dir])
 }
 
 // Attr returns the attributes to use for those in the answer. It prefers the cached ones: this
 // mount may have changed some that the leader does not know yet.
-func (a Answer) Attr(answered fs.Attr) fs.Attr { return a.c.cachedOr(answered) }
+func (re Reply) Attr(replied fs.Attr) fs.Attr { return re.c.cachedOr(replied) }
 
 // AttrFor is Attr that also returns for how long the front end may use the attributes.
-func (a Answer) AttrFor(answered fs.Attr) (fs.Attr, time.Duration) {
-	if cached, valid, ok := a.c.attr(answered.Ino); ok {
+func (re Reply) AttrFor(replied fs.Attr) (fs.Attr, time.Duration) {
+	if cached, valid, ok := re.c.attr(replied.Ino); ok {
 		return cached, valid
 	}
-	return answered, 0
+	return replied, 0
 }
 
 // NameCall is a lookup of a name at the leader.
@@ -104,9 +109,9 @@ func (c *Cache) BeginLookup(dir fs.Ino, name string) NameCall {
 
 // LearnName takes in the answer to a lookup. ino is 0 if the name does not exist. It returns for
 // how long the front end may use that answer.
-func (a Answer) LearnName(call NameCall, ino fs.Ino) (valid time.Duration) {
-	c := a.c
-	if _, exists := c.records.Attr(call.dir); ino == 0 && exists && a.areNamesCurrent(call.dir, call.at) {
+func (re Reply) LearnName(call NameCall, ino fs.Ino) (valid time.Duration) {
+	c := re.c
+	if _, exists := c.records.Attr(call.dir); ino == 0 && exists && re.areNamesCurrent(call.dir, call.at) {
 		c.records.LearnAbsent(call.dir, call.name)
 	}
 	d := c.usable(call.dir)
@@ -120,4 +125,13 @@ func (a Answer) LearnName(call NameCall, ino fs.Ino) (valid time.Duration) {
 		return 0
 	}
 	return c.validity(d)
+}
+
+// LearnListing caches a complete listing of a directory, whose first part was requested at a stamp.
+func (c *Cache) LearnListing(dir fs.Ino, at Stamp, all []fs.Dirent) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if (Reply{c: c}).isCurrent(dir, at) && c.pending[dir] == nil && len(all) <= ListingMax {
+		c.records.LearnEntries(dir, all)
+	}
 }

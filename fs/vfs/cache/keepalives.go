@@ -1,0 +1,73 @@
+package cache
+
+import (
+	"maps"
+	"time"
+
+	"dfs/fs"
+)
+
+// releasesMax bounds the released leases in one keepalive.
+const releasesMax = 16384
+
+// keepalives renews the leases, and queues released ones for the next keepalive.
+type keepalives struct {
+	*table
+	due      chan struct{}            // has a token when releases are waiting to be sent
+	released []fs.LeaseRelease        // for the next keepalive
+	sentAt   map[uint64]time.Duration // of each keepalive without a reply
+}
+
+// KeepaliveDue returns a channel that has a token when a keepalive should be sent at once, to tell
+// the leader of released leases.
+func (k *keepalives) KeepaliveDue() <-chan struct{} { return k.due }
+
+// BeginKeepalive is called before a keepalive is sent. It returns the released leases for it.
+func (k *keepalives) BeginKeepalive(seq uint64) []fs.LeaseRelease {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.sentAt[seq] = k.cfg.Boottime()
+	n := min(len(k.released), releasesMax)
+	list := k.released[:n:n]
+	if k.released = k.released[n:]; len(k.released) > 0 {
+		signal(k.due)
+	}
+	return list
+}
+
+// Renew records that a keepalive, and so all earlier ones, were answered. That prolongs all leases.
+// timeout is that of the session.
+func (k *keepalives) Renew(seq uint64, timeout time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if sent, ok := k.sentAt[seq]; ok {
+		k.holder.Renew(sent, timeout)
+	}
+	maps.DeleteFunc(k.sentAt, func(other uint64, _ time.Duration) bool { return other <= seq })
+}
+
+// Reclaim returns the leases for a leader that may not know them. Only leases from that leader
+// count from now on, and none before its first event.
+func (k *keepalives) Reclaim() []fs.Lease {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	clear(k.sentAt)
+	k.released = nil // they are not in the list, and their numbers would mean something else to another leader
+	return k.holder.Reclaim()
+}
+
+// queueRelease has the next keepalive tell the leader that a lease is released. That keepalive is
+// sent at once, unless lazy is true.
+func (k *keepalives) queueRelease(r fs.LeaseRelease, lazy bool) {
+	if k.released = append(k.released, r); !lazy || len(k.released) >= releasedMax {
+		signal(k.due)
+	}
+}
+
+// signal puts a token into a channel with room for one, unless it has one.
+func signal(token chan<- struct{}) {
+	select {
+	case token <- struct{}{}:
+	default:
+	}
+}
