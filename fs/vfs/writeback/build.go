@@ -48,21 +48,20 @@ type attemptPart struct {
 }
 
 // build returns the next attempt of a job: one blob with a new id, and the operations that map it.
-func (w *Writer) build(j *job) *attempt {
+func (c *committer) build(j *job) *attempt {
 	a := &attempt{parts: j.nextParts(), applied: len(j.journalOps())}
 	for _, op := range j.journalOps() {
 		a.add(nil, op)
 	}
-	b := blobBuilder{id: j.session.NextBlob(), size: w.chooseInline(j, a.parts)}
+	b := blobBuilder{id: j.session.NextBlob(), size: c.chooseInline(j, a.parts)}
 	for _, p := range a.parts {
-		fl := p.flight
 		for _, run := range p.runs {
-			a.add(p.part, &fs.Write{Ino: p.n.ino, Extents: b.extents(run, p.inline), Time: fl.mtime, KillPriv: fl.removes&SetID != 0})
+			a.add(p.part, &fs.Write{Ino: p.n.ino, Extents: b.extents(run, p.inline), Time: p.mtime, KillPriv: p.removes&SetID != 0})
 			a.writes++
 			a.longest = max(a.longest, run.End()-run[0].Off)
 		}
-		if (p.whole || fl.isOffload) && fl.set != nil {
-			set := *fl.set // encoding changes the copy, while readers look at the original
+		if (p.whole || p.isOffload) && p.set != nil {
+			set := *p.set // encoding changes the copy, while readers look at the original
 			a.add(p.part, &set)
 		}
 	}
@@ -84,7 +83,7 @@ func (j *job) nextParts() (list []*attemptPart) {
 		if left == 0 {
 			break
 		}
-		runs := p.flight.segs.From(p.committed).Runs(span, extentsPerOp)
+		runs := p.segs.From(p.committed).Runs(span, extentsPerOp)
 		k := min(len(runs), left)
 		list = append(list, &attemptPart{part: p, runs: runs[:k], whole: k == len(runs)})
 		left -= k
@@ -109,16 +108,16 @@ func (j *job) divide(a *attempt) bool {
 
 // chooseInline decides which parts go into the transaction, and returns how many bytes the others
 // have.
-func (w *Writer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64) {
-	all, left := j.sync && j.bytes <= w.inlineSyncMax(), int64(InlineBytesMax)
+func (c *committer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64) {
+	all, left := j.sync && j.bytes <= c.inlineSyncMax(), int64(InlineBytesMax)
 	for _, p := range parts {
 		bytes := int64(0)
 		for _, run := range p.runs {
 			bytes += run.Bytes()
 		}
-		mayStay := w.isSmall(p.size) || bytes <= int64(min(inlinePiece, w.cfg.InlineMax))
-		if p.inline = (mayStay || all || p.small) && bytes <= left; p.inline {
-			p.toOffload, left = !mayStay, left-bytes
+		staysInline := c.isSmall(p.size) || bytes <= int64(min(inlinePiece, c.cfg.InlineMax))
+		if p.inline = (staysInline || all || p.small) && bytes <= left; p.inline {
+			p.toOffload, left = !staysInline, left-bytes
 		} else {
 			blobBytes += bytes
 		}
@@ -177,11 +176,24 @@ func (b *blobBuilder) share(parts []*attemptPart) {
 			continue
 		}
 		p.n.mu.Lock() // readers use the segments meanwhile
-		for i := range p.flight.segs {
-			s := &p.flight.segs[i]
+		for i := range p.segs {
+			s := &p.segs[i]
 			s.Data = b.data[at : at+len(s.Data)]
 			at += len(s.Data)
 		}
 		p.n.mu.Unlock()
 	}
+}
+
+// losingCapabilities returns the files whose capabilities an attempt removes.
+func (a *attempt) losingCapabilities() (inos []fs.Ino) {
+	for i, op := range a.ops {
+		if _, write := op.(*fs.Write); write && a.owners[i] != nil && a.owners[i].removes&Capabilities == 0 {
+			continue
+		}
+		if ino := fs.Changed(op); ino != 0 && !slices.Contains(inos, ino) {
+			inos = append(inos, ino)
+		}
+	}
+	return inos
 }

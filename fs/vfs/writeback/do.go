@@ -96,7 +96,7 @@ func (w *Writer) Apply(ctx context.Context, ops ...fs.Op) (results []fs.Result, 
 }
 
 func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []fs.Result, done bool, err error) {
-	if !w.mayApply(ops...) {
+	if !w.mayJournal(ops...) {
 		return nil, false, nil
 	}
 	for range applyTries {
@@ -108,7 +108,7 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 			w.startClosed()
 			return results, true, err
 		}
-		if !w.overcome(ctx, obstacle) {
+		if !w.resolveObstacle(ctx, obstacle) {
 			break
 		}
 	}
@@ -120,7 +120,7 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
 	var reserved *reservation.Table
 	if w.client.Nodes.Limited() {
-		reserved = w.reserved
+		reserved = w.space.table
 	}
 	origin, q := session.OriginOf(ctx), &w.journal
 	q.mu.Lock()
@@ -143,13 +143,6 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 	return results, obstacle, err
 }
 
-// mayApply reports whether operations may be applied here before the leader knows them. If space is
-// tight, the leader must say whether there is room for something new.
-func (w *Writer) mayApply(ops ...fs.Op) bool {
-	nodes := &w.client.Nodes
-	return !w.cfg.WriteThrough && nodes.AcceptJournal() && !(slices.ContainsFunc(ops, takesSpace) && nodes.Tight())
-}
-
 func takesSpace(op fs.Op) bool {
 	switch op := op.(type) {
 	case *fs.Create, *fs.Link, *fs.Rename, *fs.Setxattr:
@@ -160,9 +153,9 @@ func takesSpace(op fs.Op) bool {
 	return false
 }
 
-// overcome asks the leader for what is missing. It returns false if the leader must decide the
-// operation. After an error that is so, too: the call to the leader will then return the error.
-func (w *Writer) overcome(ctx context.Context, o *cache.Obstacle) bool {
+// resolveObstacle asks the leader for what is missing. It returns false if the leader must decide
+// the operation. After an error that is so, too: the call to the leader will then return the error.
+func (w *Writer) resolveObstacle(ctx context.Context, o *cache.Obstacle) bool {
 	switch {
 	case o.Lease != 0:
 		done, held, err := w.client.Acquire(ctx, o.Lease)
@@ -177,7 +170,7 @@ func (w *Writer) overcome(ctx context.Context, o *cache.Obstacle) bool {
 		_, _, err := w.client.FetchName(ctx, o.Name.Dir, o.Name.Name)
 		return err == nil || errors.Is(err, fs.ErrNotExist)
 	case o.Space != nil:
-		return w.reserveForJournal(ctx, o.Space)
+		return w.space.reserveForJournal(ctx, o.Space)
 	}
 	return false
 }
@@ -189,24 +182,24 @@ func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (resul
 	if w.client.ReadOnly() {
 		return nil, fs.ErrReadOnly
 	}
-	for try := 0; try < applyTries && w.mayApply(ops...); try++ {
+	for try := 0; try < applyTries && w.mayJournal(ops...); try++ {
 		results, obstacle, err := w.tryApply(ctx, ops, needs)
 		if obstacle == nil {
 			w.startClosed()
 			return results, err
 		}
-		if obstacle.Space == nil || !w.reserveNow(ctx, obstacle.Space) {
+		if obstacle.Space == nil || !w.space.reserveNow(ctx, obstacle.Space) {
 			break
 		}
-		w.reserved.PutBack(obstacle.Space)
+		w.space.table.PutBack(obstacle.Space)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	for _, fl := range needs {
-		w.start(ctx, fl.job)
+	for _, p := range needs {
+		w.start(ctx, p.job)
 	}
-	if lost, err := w.awaitFlowing(ctx, needs); cmp.Or(err, lost) != nil {
+	if lost, err := w.awaitWithProgress(ctx, needs); cmp.Or(err, lost) != nil {
 		return nil, cmp.Or(err, lost)
 	}
 	if !w.tasks.Run(func() { results, err = w.transact(ctx, ops) }) {

@@ -1,7 +1,6 @@
 package writeback
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 
@@ -57,14 +56,11 @@ func (n *Inode) reportLoss(err error) {
 }
 
 // OnLoss implements vfs.FS.OnLoss.
-func (w *Writer) OnLoss(fn func(fs.Ino, error)) {
-	w.losses.mu.Lock()
-	defer w.losses.mu.Unlock()
-	w.losses.notify = fn
+func (t *inodeTable) OnLoss(fn func(fs.Ino, error)) {
+	t.losses.mu.Lock()
+	defer t.losses.mu.Unlock()
+	t.losses.notify = fn
 }
-
-// Commit is Sync that does not report earlier losses.
-func (w *Writer) Commit(ctx context.Context) error { return w.flushAll(ctx) }
 
 // losses remembers for Sync that changes of some inode were lost.
 type losses struct {

@@ -6,17 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/lazycontext"
-	"dfs/fs/retry"
 	"dfs/fs/vfs/client"
 )
 
-// flightsByAge is the number of jobs under way from which on a file is not flushed because of its
+// inFlightMax is the number of jobs under way from which on a file is not flushed because of its
 // age.
-const flightsByAge = 4
+const inFlightMax = 4
+
+// flusher packs dirty data into jobs, starts jobs in the right order, and waits for them.
+type flusher struct {
+	*shared
+	inodes    *inodeTable
+	committer *committer
+	packMu    sync.Mutex // held while jobs are made, filled or started; see DESIGN.md, invariant 2
+}
 
 // Flush makes durable what this mount has changed of the file so far. An error says that some of it
 // is not durable yet, or is lost.
@@ -33,12 +41,12 @@ func (n *Inode) flush(ctx context.Context) (lost, err error) {
 	if !n.IsUnflushed() {
 		return nil, w.CommitJournal(ctx, n.ino)
 	}
-	if err := w.whileFlowing(ctx, n.Lock); err != nil {
+	if err := w.waitWithProgress(ctx, n.Lock); err != nil {
 		return nil, err
 	}
-	flights := w.launchFor(ctx, n)
+	parts := w.launchFor(ctx, n)
 	n.Unlock()
-	if lost, err = w.awaitFlowing(ctx, flights); err == nil {
+	if lost, err = w.awaitWithProgress(ctx, parts); err == nil {
 		err = w.CommitJournal(ctx, n.ino)
 	}
 	return lost, err
@@ -50,7 +58,7 @@ func (n *Inode) Drain(ctx context.Context) (lost, err error) {
 	if !n.IsUnflushed() {
 		return nil, nil
 	}
-	return n.w.awaitFlowing(ctx, n.w.launchFor(ctx, n))
+	return n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
 }
 
 // DrainAll is Drain for callers to whom lost data is an error, too.
@@ -61,95 +69,86 @@ func (n *Inode) DrainAll(ctx context.Context) error {
 
 // Sync flushes everything that this mount has changed. An error says that some of it is not durable
 // yet, or that some was lost since the last Sync.
-func (w *Writer) Sync(ctx context.Context) error {
-	return cmp.Or(w.flushAll(ctx), w.losses.report())
+func (f *flusher) Sync(ctx context.Context) error {
+	return cmp.Or(f.flushAll(ctx), f.inodes.losses.report())
 }
 
-func (w *Writer) flushAll(ctx context.Context) error {
-	lost, err := w.awaitFlowing(ctx, w.launchFor(ctx, w.dirty.all()...))
-	return cmp.Or(err, w.commitWholeJournal(ctx), lost)
-}
+// Commit is Sync that does not report earlier losses.
+func (f *flusher) Commit(ctx context.Context) error { return f.flushAll(ctx) }
 
-// FlushLoop flushes what is old enough, until ctx ends.
-func (w *Writer) FlushLoop(ctx context.Context) {
-	for period := w.cfg.FlushAge / 4; retry.Sleep(ctx, max(period, time.Millisecond)) == nil; {
-		w.flushOld()
-		w.offload(ctx, w.offloads.due(w.cfg.Now())...)
-		if period = w.cfg.FlushAge / 4; w.journal.current() == nil && !w.AnyUnflushed() && w.offloads.empty() {
-			// Data that comes now is at most FlushAge old at the next tick.
-			period = max(period, min(w.cfg.FlushAge, time.Second))
-		}
-	}
+func (f *flusher) flushAll(ctx context.Context) error {
+	lost, err := f.awaitWithProgress(ctx, f.launchFor(ctx, f.inodes.dirty.all()...))
+	return cmp.Or(err, f.commitWholeJournal(ctx), lost)
 }
 
 // flushOld starts to flush what has been dirty for FlushAge, many inodes in one job.
-func (w *Writer) flushOld() {
-	limit := w.cfg.Now().Add(-w.cfg.FlushAge)
-	old := slices.DeleteFunc(w.dirty.all(), func(n *Inode) bool {
+func (f *flusher) flushOld() {
+	limit := f.cfg.Now().Add(-f.cfg.FlushAge)
+	old := slices.DeleteFunc(f.inodes.dirty.all(), func(n *Inode) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return !n.waiting() || n.born.After(limit) || len(n.flights) >= flightsByAge
+		return !n.isDirty() || n.dirtiedAt.After(limit) || len(n.inFlight) >= inFlightMax
 	})
 	if len(old) > 0 {
-		w.launch(old, takeAll)
+		f.launch(old, takeAll)
 	}
-	if j := w.journal.current(); j != nil && !j.born.After(limit) {
-		w.start(w.life, j)
+	if j := f.journal.current(); j != nil && !j.openedAt.After(limit) {
+		f.start(f.life, j)
 	}
 }
 
 // flushForMemory is called by a writer that has to wait for memory. It starts to flush everything,
 // unless a flush is under way: that frees memory soon, and full blobs are better.
-func (w *Writer) flushForMemory() {
-	w.StartCommit() // the journal may hold data of new files
-	flushing := slices.ContainsFunc(w.dirty.all(), func(n *Inode) bool {
+func (f *flusher) flushForMemory() {
+	f.StartCommit() // the journal may hold data of new files
+	flushing := slices.ContainsFunc(f.inodes.dirty.all(), func(n *Inode) bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return len(n.flights) > 0
+		return len(n.inFlight) > 0
 	})
 	if !flushing {
-		w.StartFlush()
+		f.StartFlush()
 	}
 }
 
 // StartFlush starts to flush all dirty data. It does not wait.
-func (w *Writer) StartFlush() { w.launch(w.dirty.all(), takeAll) }
+func (f *flusher) StartFlush() { f.launch(f.inodes.dirty.all(), takeAll) }
 
 // MemoryInUse returns how many bytes of memory the unflushed data takes.
-func (w *Writer) MemoryInUse() int64 { return w.budget.InUse() }
+func (f *flusher) MemoryInUse() int64 { return f.budget.InUse() }
 
-// awaitFlowing is await for at most OpTimeout, or longer while data keeps flowing.
-func (w *Writer) awaitFlowing(ctx context.Context, flights []*flight) (lost, err error) {
-	err = w.whileFlowing(ctx, func(ctx context.Context) (err error) {
-		lost, err = await(ctx, flights)
+// awaitWithProgress is await for at most OpTimeout, or longer while data keeps flowing.
+func (f *flusher) awaitWithProgress(ctx context.Context, parts []*part) (lost, err error) {
+	err = f.waitWithProgress(ctx, func(ctx context.Context) (err error) {
+		lost, err = awaitParts(ctx, parts)
 		return err
 	})
 	return lost, err
 }
 
 // await waits until each flight is committed or lost; see Drain.
-func await(ctx context.Context, flights []*flight) (lost, err error) {
-	for _, fl := range flights {
-		if err := fl.job.awaitDone(ctx); err != nil {
-			return lost, fmt.Errorf("flush inode %d: %w", fl.n.ino, err)
+func awaitParts(ctx context.Context, parts []*part) (lost, err error) {
+	for _, p := range parts {
+		if err := p.job.awaitDone(ctx); err != nil {
+			return lost, fmt.Errorf("flush inode %d: %w", p.n.ino, err)
 		}
-		lost = cmp.Or(lost, fl.whyLost())
+		lost = cmp.Or(lost, p.lossCause())
 	}
 	return lost, nil
 }
 
-func (fl *flight) whyLost() error {
-	fl.n.mu.Lock()
-	defer fl.n.mu.Unlock()
-	return fl.lost
+func (p *part) lossCause() error {
+	p.n.mu.Lock()
+	defer p.n.mu.Unlock()
+	return p.lost
 }
 
-// whileFlowing runs a wait that depends on flushes, with a context that ends after OpTimeout. If
-// flushes made progress meanwhile, it runs the wait again: a slow link is no error. It gives up
+// waitWithProgress runs a wait that depends on flushes, with a context that ends after OpTimeout.
+// If flushes made progress meanwhile, it runs the wait again: a slow link is no error. It gives up
 // after WaitsMax times OpTimeout in any case.
-func (w *Writer) whileFlowing(ctx context.Context, wait func(context.Context) error) error {
+func (f *flusher) waitWithProgress(ctx context.Context, wait func(context.Context) error) error {
 	began := time.Now()
-	for left := w.cfg.OpTimeout; ; {
+	for left := f.cfg.OpTimeout; ; {
 		step, cancel := lazycontext.WithTimeout(ctx, left)
 		err := wait(step)
 		over := err != nil && step.Err() != nil && ctx.Err() == nil
@@ -157,11 +156,11 @@ func (w *Writer) whileFlowing(ctx context.Context, wait func(context.Context) er
 		if !over {
 			return err
 		}
-		silence := w.uplink.Silence()
+		silence := f.uplink.Silence()
 		if errors.Is(err, fs.ErrStillFlushing) { // another mount, which this call waits for, makes progress
 			silence = 0
 		}
-		left = min(w.cfg.OpTimeout-silence, client.WaitsMax*w.cfg.OpTimeout-time.Since(began))
+		left = min(f.cfg.OpTimeout-silence, client.WaitsMax*f.cfg.OpTimeout-time.Since(began))
 		if left <= 0 {
 			return err
 		}

@@ -16,7 +16,7 @@ import (
 func TestWaitForAFlush_EndsBySilenceNotBySize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = time.Second
-		w := &Writer{cfg: Config{OpTimeout: limit}, uplink: uplink.New(0, func(int64) {})}
+		w := &flusher{shared: &shared{cfg: Config{OpTimeout: limit}, uplink: uplink.New(0, func(int64) {})}}
 		flowFor := func(d time.Duration) {
 			for range d / (limit / 4) {
 				time.Sleep(limit / 4)
@@ -26,7 +26,7 @@ func TestWaitForAFlush_EndsBySilenceNotBySize(t *testing.T) {
 		}
 		wait := func(d time.Duration) (took time.Duration, err error) {
 			began := time.Now()
-			err = w.whileFlowing(t.Context(), func(ctx context.Context) error {
+			err = w.waitWithProgress(t.Context(), func(ctx context.Context) error {
 				select {
 				case <-time.After(d - time.Since(began)):
 					return nil
@@ -64,7 +64,7 @@ func TestFinestFlush_FitsOneTransaction(t *testing.T) {
 	j.spanMax = spanMin
 	for off, data := uint64(0), make([]byte, fs.BlobMax-jobOpsMax); j.fits(int64(len(data)), fs.BlobMax); data = data[:1] {
 		n.dirty = dirty.Segments{{Off: off, Data: data}}
-		n.load(takeAll, func(int64, uint64) (*job, bool) { return j, false })
+		n.moveDirtyToJobs(takeAll, func(int64, uint64) (*job, bool) { return j, false })
 		off += uint64(len(data)) + 2*spanMin
 	}
 	if a := r.build(j); len(a.ops) > fs.TxOpsMax || j.ops != jobOpsMax {

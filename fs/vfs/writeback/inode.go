@@ -4,54 +4,32 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"dfs/fs"
-	"dfs/fs/vfs/dirty"
 )
 
-// Inode is what this mount knows of a file in use, beyond its records: unflushed data, attributes
-// that wait for that data, and late errors. Its methods may be called from any goroutine.
+// Inode is the mount's state of a file that is in use, apart from its cached records: unflushed
+// changes, open handles and late errors. Its methods may be called from any goroutine.
 type Inode struct {
 	w     *Writer
 	ino   fs.Ino
 	op    chan struct{} // the operation lock
-	users int           // guarded by inodeTable.mu
+	users int           // guarded by inodeTable.usersMu
 
-	mu      sync.Mutex     // never held during I/O
-	attr    fs.Attr        // with the highest Version seen; Ino is 0 before the first answer
-	dirty   dirty.Segments // written, and not part of a flight yet
-	pending *fs.Setattr    // attributes that were set after the dirty data was written; see pending.go
-	flights []*flight      // in the order of their jobs
-	removes Privileges     // what the dirty data takes from the file
-	mtime   fs.Time        // of the last write, while something is unflushed
-	born    time.Time      // of the oldest dirty byte, or of pending
+	unreserved atomic.Bool // pages of a mapping are unflushed for which no space was reserved
+	stalePages atomic.Bool // pages of a mapping were flushed, and other mounts may still cache the old ones
+
+	mu sync.Mutex // never held during I/O
+	changes
 	handles int
 	writers int // handles that may write
 	errs    errseq
 
-	held           bool // something is unflushed, which counts as one user, one pin and one place in the dirty set
-	gone           bool // deleted by the leader: the inode number means nothing any more
-	durable        bool // the dirty data is in the metadata already; see offload.go
-	writingThrough bool // the writer is about to flush the dirty data, and reports its errors
-	unreserved     bool // pages of a mapping are unflushed for which no space was reserved
+	tracked        bool // something is unflushed, so the inode has one more user, a pin and a place in the dirty set
+	gone           bool // the leader has deleted the inode
+	writingThrough bool // the writer is about to flush the dirty data, and returns its errors itself
 	hadStores      bool // the kernel has written back pages of a mapping since the file was opened
-	strayPages     bool // pages of a mapping were flushed, and other mounts may still cache what they replace
-}
-
-// flight is what one job carries of one inode.
-type flight struct {
-	n       *Inode
-	job     *job
-	segs    dirty.Segments // immutable
-	mtime   fs.Time        // of the last write in segs
-	removes Privileges     // what segs take from the file
-	set     *fs.Setattr    // attributes set after segs were written, in the same transaction; nil if there are none
-	born    time.Time      // when the oldest of it was written or set
-	lost    error          // why the data was given up; guarded by the inode's mu
-
-	isOffload   bool // the data is in the metadata already, so a failure loses nothing
-	lossIsKnown bool // a loss need not be reported later: the writer waits for the flight, or the data is durable elsewhere
 }
 
 // Ino returns the number of the inode.
@@ -99,7 +77,7 @@ func LockBoth(ctx context.Context, a, b *Inode) (unlock func(), err error) {
 func (n *Inode) Attr() fs.Attr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.view()
+	return n.mergedAttr()
 }
 
 // Observe records what the leader or the cache said of the inode, and returns what Attr does.
@@ -107,7 +85,7 @@ func (n *Inode) Observe(a fs.Attr) fs.Attr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.keepIfNewest(n.w.cache.Latest(a))
-	return n.view()
+	return n.mergedAttr()
 }
 
 // Refresh observes the current attributes. It returns ErrStale if the inode is gone.
@@ -127,67 +105,6 @@ func (n *Inode) observeCached() {
 	n.keepIfNewest(n.w.cache.Latest(n.attr))
 }
 
-// Observe is Inode.Observe for any inode. It returns a as this mount must show it.
-func (w *Writer) Observe(a fs.Attr) fs.Attr {
-	if a.Type == fs.TypeRegular {
-		w.ifInUse(a.Ino, func(n *Inode) { a = n.Observe(a) })
-	}
-	return a
-}
-
-// ObserveChange is Observe for the result of an operation that has changed the inode's ctime. If
-// this mount has older data that is not flushed yet, its flush must not turn the ctime back.
-func (w *Writer) ObserveChange(a fs.Attr) fs.Attr {
-	if a.Type == fs.TypeRegular {
-		w.ifInUse(a.Ino, func(n *Inode) {
-			n.setLater(fs.Setattr{Ino: a.Ino, Time: a.Ctime}, nil)
-			a = n.Observe(a)
-		})
-	}
-	return a
-}
-
-// keepIfNewest keeps a unless this mount has newer attributes; mu is held.
-func (n *Inode) keepIfNewest(a fs.Attr) {
-	if a.Version >= n.attr.Version {
-		n.attr = a
-	}
-}
-
-// view returns the attributes with all that is unflushed merged in (DESIGN.md, invariants 4 and 5);
-// mu is held.
-func (n *Inode) view() fs.Attr {
-	a := n.attr
-	if !n.unflushed() {
-		return a
-	}
-	bytes := n.dirty.Bytes()
-	for _, fl := range n.flights {
-		applyWrites(&a, fl.segs, fl.mtime, fl.removes)
-		applyPending(&a, fl.set)
-		bytes += fl.segs.Bytes()
-	}
-	applyWrites(&a, n.dirty, n.mtime, n.removes)
-	applyPending(&a, n.pending)
-	a.Size = n.size()
-	// Unflushed data may replace what is mapped already. So this is an estimate, but never 0 if
-	// there are bytes.
-	a.Used = max(a.Used, min(a.Size, a.Used+uint64(bytes)))
-	return a
-}
-
-// size returns the size that this mount shows; mu is held.
-func (n *Inode) size() uint64 { return max(n.attr.Size, n.end()) }
-
-// end returns the offset behind the last unflushed byte; mu is held.
-func (n *Inode) end() uint64 {
-	end := n.dirty.End()
-	for _, fl := range n.flights {
-		end = max(end, fl.segs.End())
-	}
-	return end
-}
-
 // Missing is what a read still needs after Overlay.
 type Missing struct {
 	Ranges  []fs.Range // in order; the extents must supply them
@@ -202,19 +119,13 @@ func (n *Inode) Overlay(p []byte, off uint64, rest func(Missing)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	left := n.dirty.Overlay(p, off, []fs.Range{{From: off, To: off + uint64(len(p))}})
-	for i := len(n.flights) - 1; i >= 0; i-- {
-		left = n.flights[i].segs.Overlay(p, off, left)
+	for i := len(n.inFlight) - 1; i >= 0; i-- {
+		left = n.inFlight[i].segs.Overlay(p, off, left)
 	}
 	if len(left) > 0 {
 		rest(Missing{left, n.end(), n.attr.Version})
 	}
 }
-
-// waiting reports whether the next job has something to carry; mu is held.
-func (n *Inode) waiting() bool { return len(n.dirty) > 0 || n.pending != nil }
-
-// unflushed reports whether anything of the inode is not flushed yet; mu is held.
-func (n *Inode) unflushed() bool { return n.waiting() || len(n.flights) > 0 }
 
 // IsUnflushed reports whether data, or attributes that go with it, are not committed yet.
 func (n *Inode) IsUnflushed() bool {
@@ -223,18 +134,12 @@ func (n *Inode) IsUnflushed() bool {
 	return n.unflushed()
 }
 
-// IsUnflushed is Inode.IsUnflushed for any inode.
-func (w *Writer) IsUnflushed(ino fs.Ino) (is bool) {
-	w.ifInUse(ino, func(n *Inode) { is = n.IsUnflushed() })
-	return is
-}
-
-// updateHeld makes held true exactly while something is unflushed; mu is held.
-func (n *Inode) updateHeld() {
-	if n.held == n.unflushed() {
+// updateTracked makes held true exactly while something is unflushed; mu is held.
+func (n *Inode) updateTracked() {
+	if n.tracked == n.unflushed() {
 		return
 	}
-	if n.held = !n.held; n.held {
+	if n.tracked = !n.tracked; n.tracked {
 		n.Retain()
 		n.w.client.Pins.HoldAgain(n.ino)
 		n.w.dirty.add(n)
@@ -249,10 +154,10 @@ func (n *Inode) updateHeld() {
 func (n *Inode) loseDirty(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.waiting() {
+	if !n.isDirty() {
 		return
 	}
-	if !n.durable {
+	if !n.offloading {
 		n.reportLoss(err)
 	}
 	n.dropDirty()
@@ -262,5 +167,82 @@ func (n *Inode) loseDirty(err error) {
 func (n *Inode) dropDirty() {
 	n.w.budget.Give(n.dirty.Cost())
 	n.dirty, n.pending, n.removes = nil, nil, 0
-	n.updateHeld()
+	n.updateTracked()
+}
+
+// This file counts the handles of an inode. A file without names and handles is an orphan: nobody
+// can reach it any more, so its dirty data is dropped, and its lease released.
+
+// Open adds a handle.
+func (n *Inode) Open(writable bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.handles++
+	if writable {
+		n.writers++
+	}
+}
+
+// Close removes a handle.
+func (n *Inode) Close(writable bool) {
+	n.mu.Lock()
+	n.handles--
+	if writable {
+		n.writers--
+	}
+	orphan := n.dropIfOrphan() && n.attr.Ino != 0
+	n.mu.Unlock()
+	if orphan {
+		n.w.cache.ReleaseIfCommitted(n.ino) // otherwise releaseUnnamed does that
+	}
+}
+
+// HasWriters reports whether a handle may write. Then programs can store to mappings of the file.
+func (n *Inode) HasWriters() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.writers > 0
+}
+
+// Usable returns ErrStale for an inode that was deleted while it had handles.
+func (n *Inode) Usable() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.gone {
+		return fmt.Errorf("inode %d is gone: %w", n.ino, fs.ErrStale)
+	}
+	return nil
+}
+
+// NameRemoved is called with the attributes of an inode that has just lost a name.
+func (w *Writer) NameRemoved(a fs.Attr) {
+	if a.Nlink > 0 {
+		w.ObserveChange(a)
+		return
+	}
+	if w.client.Pins.IsUnreported(a.Ino) { // it was opened meanwhile, and the leader keeps it for a moment only
+		w.client.Pins.ReportNow()
+	}
+	open := a.IsDir() && w.client.Pins.IsHeld(a.Ino)
+	if !a.IsDir() {
+		w.ifInUse(a.Ino, func(n *Inode) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.keepIfNewest(a)
+			n.dropIfOrphan()
+			open = n.handles > 0
+		})
+	}
+	if !open {
+		w.cache.ReleaseIfCommitted(a.Ino)
+	}
+}
+
+// dropIfOrphan drops the dirty data of an orphan, and reports whether the file is one; mu is held.
+func (n *Inode) dropIfOrphan() bool {
+	orphan := n.handles == 0 && n.attr.Nlink == 0
+	if orphan && n.isDirty() {
+		n.dropDirty()
+	}
+	return orphan
 }

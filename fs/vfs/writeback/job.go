@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -14,7 +13,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/spans"
-	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
@@ -46,25 +45,33 @@ type job struct {
 	done    chan struct{}
 
 	// Only jobs of the journal have these.
-	batch  *journal.Batch // the operations, which come before the data
-	born   time.Time
-	sealed bool
-	needs  Data  // must be durable before the operations
-	lost   error // why operations were lost; read it only when done is closed
+	batch    *journal.Batch // the operations, which come before the data
+	openedAt time.Time
+	sealed   bool
+	needs    Data  // must be durable before the operations
+	lost     error // why operations were lost; read it only when done is closed
 
-	mu    sync.Mutex
-	delay error // why the job has not finished yet
+	mu       sync.Mutex
+	retryErr error // the last failure after which the job tried again
 }
 
-// part is what a job carries of one inode.
+// part is the share of one inode in a job: data, attributes, or both. It is in flight from the
+// moment it is packed until it is committed or lost.
 type part struct {
-	n      *Inode
-	flight *flight
-	size   uint64 // of the file when it was packed
-	small  bool   // the data goes into the transaction instead of a blob
-	// committed says up to which offset the flight's data is committed, if the job takes several
-	// transactions.
-	committed uint64
+	n         *Inode
+	job       *job
+	segs      dirty.Segments // immutable
+	mtime     fs.Time        // of the last write in segs
+	removes   Privileges     // that the commit of segs removes from the file
+	set       *fs.Setattr    // attributes set after segs were written, for the same transaction; may be nil
+	dirtiedAt time.Time      // of the oldest change in the part
+	size      uint64         // of the file when the part was packed
+	small     bool           // the data goes into the transaction instead of a blob
+	committed uint64         // the offset up to which segs are committed, if the job takes several transactions
+	lost      error          // why the data was dropped; guarded by the inode's mu
+
+	isOffload  bool // the data is in the metadata already, so a failure loses nothing
+	skipReport bool // a failure is no late error: the writer waits for the part, or it is an offload
 }
 
 func newJob(s *session.Session) *job { return &job{session: s, done: make(chan struct{})} }
@@ -79,92 +86,51 @@ func (j *job) journalOps() []fs.Op {
 
 // start has a job run, as a part of the request that ctx belongs to. It may be called more than
 // once.
-func (w *Writer) start(ctx context.Context, j *job) {
-	w.packMu.Lock()
-	defer w.packMu.Unlock()
+func (f *flusher) start(ctx context.Context, j *job) {
+	f.packMu.Lock()
+	defer f.packMu.Unlock()
 	if !j.started {
 		j.parent = spans.Parent(ctx)
 	}
-	w.startLocked(j)
+	f.startLocked(j)
 }
 
 // startLocked starts a job and those that must come before it; packMu is held.
-func (w *Writer) startLocked(j *job) {
+func (f *flusher) startLocked(j *job) {
 	if j.started {
 		return
 	}
 	j.started = true
 	for _, earlier := range j.after {
-		w.startLocked(earlier)
+		f.startLocked(earlier)
 	}
-	if !w.tasks.Go(func() { w.run(j) }) {
-		w.journal.seal(j)
-		w.finish(j, errClosing)
+	if !f.tasks.Go(func() { f.run(j) }) {
+		f.journal.seal(j)
+		f.committer.finish(j, errClosing)
 	}
 }
 
 // run runs a job to its end.
-func (w *Writer) run(j *job) {
+func (f *flusher) run(j *job) {
 	if j.batch != nil {
-		w.sealInTurn(j)
-		_ = j.awaitEarlier(w.life) // if life has ended, commitAll fails
-		w.dropNamesOfLostData(j)
+		f.sealAfterEarlier(j)
+		_ = j.awaitEarlier(f.life) // if life has ended, commitAll fails
+		f.committer.dropNamesOfLostData(j)
 	}
-	err := w.commitAll(w.life, j)
-	if w.life.Err() != nil && err != nil {
+	err := f.committer.commitAll(f.life, j)
+	if f.life.Err() != nil && err != nil {
 		err = errClosing
 	}
-	w.finish(j, err)
-}
-
-// commitAll works on a job until nothing of it is left. An error concerns all that is left.
-func (w *Writer) commitAll(ctx context.Context, j *job) (err error) {
-	if j.session == nil {
-		if j.session, err = w.client.AwaitSession(ctx); err != nil {
-			return err
-		}
-	}
-	wait := client.Backoff()
-	for aborts := 0; len(j.parts)+len(j.journalOps()) > 0; {
-		a := w.build(j)
-		o, staged := w.send(ctx, j, a)
-		switch {
-		case errors.Is(o.Err, fs.ErrAborted) && aborts < abortsMax:
-			aborts++
-			w.log.Warn("a flush was aborted by somebody else; flushing under a new id", "err", o.Err)
-		case errors.Is(o.Err, fs.ErrFenced):
-			w.client.Fenced(j.session)
-			return o.Err
-		case !staged && len(j.journalOps()) > 0 && ctx.Err() == nil:
-			w.loseBlob(j, a, o.Err)
-		case o.Err != nil:
-			return o.Err
-		case o.Result.Err == fs.CodeOK:
-			w.committed(j, a, o.Result)
-		case o.Result.Failed < len(a.ops):
-			w.refused(j, a, o.Result)
-		case o.Result.Err == fs.CodeConflict:
-			// A storage node was removed since it voted, or one was added and more votes are
-			// needed. The leader will tell soon.
-			w.delayed(j, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict))
-			_ = wait.SleepOr(ctx, j.session.Over())
-		case o.Result.Err == fs.CodeNoXattr:
-			// The leader was to remove capabilities that another client has removed first. It does
-			// not try that again.
-		default:
-			return fmt.Errorf("the flush was refused: %w", fs.FromCode(o.Result.Err))
-		}
-	}
-	return nil
+	f.committer.finish(j, err)
 }
 
 // awaitEarlier waits until everything is finished that must come before j, which takes nothing
 // more.
 func (j *job) awaitEarlier(ctx context.Context) error {
 	earlier := slices.Clone(j.after)
-	for _, fl := range j.needs {
-		if fl.job != j {
-			earlier = append(earlier, fl.job)
+	for _, p := range j.needs {
+		if p.job != j {
+			earlier = append(earlier, p.job)
 		}
 	}
 	return awaitJobs(ctx, earlier)
@@ -181,25 +147,13 @@ func awaitJobs(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// awaitDone waits until j is finished. If ctx times out first, the error says what has delayed j.
+// awaitDone waits until j is finished. If ctx times out first, the error says what has noteRetry j.
 func (j *job) awaitDone(ctx context.Context) error {
 	err := awaitJobs(ctx, []*job{j})
 	if err != nil && !errors.Is(err, context.Canceled) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		err = cmp.Or(j.delay, err)
+		err = cmp.Or(j.retryErr, err)
 	}
 	return fs.Unavailable(err)
-}
-
-// delayed records why j has not finished yet, for those who wait for it.
-func (w *Writer) delayed(j *job, cause error) {
-	j.mu.Lock()
-	level := slog.LevelDebug
-	if j.delay == nil { // one warning for each job is enough
-		level = slog.LevelWarn
-	}
-	j.delay = cause
-	j.mu.Unlock()
-	w.log.Log(w.life, level, "a flush fails and is tried again", "bytes", j.bytes, "err", cause)
 }

@@ -21,11 +21,11 @@ type journalJobs struct {
 }
 
 // openJob returns the job that takes the next operation; journal.mu is held.
-func (w *Writer) openJob(s *session.Session) *job {
-	q := &w.journal
+func (sh *shared) openJob(s *session.Session) *job {
+	q := &sh.journal
 	if q.open == nil {
 		q.open = newJob(s)
-		q.open.batch, q.open.born = new(journal.Batch), w.cfg.Now()
+		q.open.batch, q.open.openedAt = new(journal.Batch), sh.cfg.Now()
 		if k := len(q.jobs); k > 0 {
 			q.open.after = []*job{q.jobs[k-1]}
 		}
@@ -55,16 +55,16 @@ func (q *journalJobs) takeClosed() (j *job) {
 }
 
 // startClosed starts the job that was closed last. That also starts all earlier ones.
-func (w *Writer) startClosed() {
-	if j := w.journal.takeClosed(); j != nil {
-		w.start(w.life, j)
+func (f *flusher) startClosed() {
+	if j := f.journal.takeClosed(); j != nil {
+		f.start(f.life, j)
 	}
 }
 
 // StartCommit starts to commit the whole journal. It does not wait.
-func (w *Writer) StartCommit() {
-	if j := w.journal.current(); j != nil {
-		w.start(w.life, j)
+func (f *flusher) StartCommit() {
+	if j := f.journal.current(); j != nil {
+		f.start(f.life, j)
 	}
 }
 
@@ -102,20 +102,20 @@ func (q *journalJobs) uncommittedInodes() (n uint64) {
 }
 
 // awaitJournal waits while too much of the journal is unfinished.
-func (w *Writer) awaitJournal(ctx context.Context) error {
-	if j := w.journal.oldest(fs.JournalMax); j != nil {
-		return w.whileFlowing(ctx, j.awaitDone)
+func (f *flusher) awaitJournal(ctx context.Context) error {
+	if j := f.journal.oldest(fs.JournalMax); j != nil {
+		return f.waitWithProgress(ctx, j.awaitDone)
 	}
 	return nil
 }
 
 // pendingJob returns the last job with an operation on an inode, or nil.
-func (w *Writer) pendingJob(ino fs.Ino) *job {
-	b := w.cache.Pending(ino)
+func (sh *shared) pendingJob(ino fs.Ino) *job {
+	b := sh.cache.Pending(ino)
 	if b == nil {
 		return nil
 	}
-	q := &w.journal
+	q := &sh.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if i := slices.IndexFunc(q.jobs, func(j *job) bool { return j.batch == b }); i >= 0 {
@@ -126,24 +126,24 @@ func (w *Writer) pendingJob(ino fs.Ino) *job {
 
 // CommitJournal commits the journal up to the last operation on some inodes. An error says that it
 // is not committed yet, or never will be.
-func (w *Writer) CommitJournal(ctx context.Context, inos ...fs.Ino) error {
+func (f *flusher) CommitJournal(ctx context.Context, inos ...fs.Ino) error {
 	var last []*job
 	for _, ino := range inos {
-		if j := w.pendingJob(ino); j != nil && !slices.Contains(last, j) {
+		if j := f.pendingJob(ino); j != nil && !slices.Contains(last, j) {
 			last = append(last, j)
 		}
 	}
-	return w.commitJobs(ctx, last)
+	return f.commitJobs(ctx, last)
 }
 
-func (w *Writer) commitWholeJournal(ctx context.Context) error {
-	return w.commitJobs(ctx, w.journal.all())
+func (f *flusher) commitWholeJournal(ctx context.Context) error {
+	return f.commitJobs(ctx, f.journal.all())
 }
 
-func (w *Writer) commitJobs(ctx context.Context, jobs []*job) error {
+func (f *flusher) commitJobs(ctx context.Context, jobs []*job) error {
 	for _, j := range jobs {
-		w.start(ctx, j)
-		if err := w.whileFlowing(ctx, j.awaitDone); err != nil {
+		f.start(ctx, j)
+		if err := f.waitWithProgress(ctx, j.awaitDone); err != nil {
 			return fmt.Errorf("commit the journal: %w", err)
 		}
 		if j.lost != nil {
@@ -153,17 +153,17 @@ func (w *Writer) commitJobs(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// sealInTurn seals a job of the journal when the jobs before it have finished. Until then it can
-// take more at no cost.
-func (w *Writer) sealInTurn(j *job) {
-	w.packMu.Lock()
+// sealAfterEarlier seals a job of the journal when the jobs before it have finished. Until then it
+// can take more at no cost.
+func (f *flusher) sealAfterEarlier(j *job) {
+	f.packMu.Lock()
 	earlier := slices.Clone(j.after)
-	w.packMu.Unlock()
-	_ = awaitJobs(w.life, earlier) // if life has ended, the job fails later
+	f.packMu.Unlock()
+	_ = awaitJobs(f.life, earlier) // if life has ended, the job fails later
 
-	w.packMu.Lock()
-	defer w.packMu.Unlock()
-	w.journal.seal(j)
+	f.packMu.Lock()
+	defer f.packMu.Unlock()
+	f.journal.seal(j)
 }
 
 // seal makes a job take nothing more; packMu is held.
@@ -177,46 +177,10 @@ func (q *journalJobs) seal(j *job) {
 }
 
 // removeFromJournal is called when a job of the journal is committed or lost.
-func (w *Writer) removeFromJournal(j *job) {
-	q := &w.journal
+func (sh *shared) removeFromJournal(j *job) {
+	q := &sh.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	w.cache.EndBatch(j.batch)
+	sh.cache.EndBatch(j.batch)
 	q.jobs = slices.DeleteFunc(q.jobs, func(other *job) bool { return other == j })
-}
-
-// dropOps drops operations of a sealed job: the leader refuses them, or they need data that is
-// lost. The leader refuses one only if something has changed since, for example a quota.
-func (w *Writer) dropOps(j *job, err error, ops ...fs.Op) {
-	dropped, inos := j.batch.Drop(ops...)
-	for _, op := range dropped {
-		w.log.Error("an operation that was answered before is lost", "op", fmt.Sprintf("%T", op), "err", err)
-	}
-	w.loseOps(inos, err)
-}
-
-// loseOps is called when operations on some inodes will never be committed, although programs rely
-// on them. fsync and close of these files report the error, and so does Sync.
-func (w *Writer) loseOps(inos []fs.Ino, err error) {
-	w.losses.set(err, inos...)
-	for _, ino := range inos {
-		w.ifInUse(ino, func(n *Inode) {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.errs.set(err)
-		})
-	}
-	w.cache.Invalidate(inos)
-}
-
-// releaseUnnamed releases the leases on inodes that a committed job has removed and that are not
-// open here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which
-// removes a file in each transaction, would cause a keepalive each time. A revocation is still
-// answered at once.
-func (w *Writer) releaseUnnamed(j *job) {
-	pins := w.client.Pins
-	gone := slices.DeleteFunc(slices.Clone(j.batch.Unnamed), pins.IsHeld)
-	// A pin keeps the leader from freeing the file's space, and with limits a writer may wait for
-	// that.
-	w.cache.Release(gone, !w.client.Nodes.Limited() && !slices.ContainsFunc(gone, pins.IsReported))
 }

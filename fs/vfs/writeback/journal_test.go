@@ -26,8 +26,8 @@ func TestJournal_KeepsNoFinishedJobs(t *testing.T) {
 	follow = func(j *job) {
 		if !kept[j] {
 			kept[j] = true
-			for _, fl := range j.needs {
-				follow(fl.job)
+			for _, p := range j.needs {
+				follow(p.job)
 			}
 		}
 	}

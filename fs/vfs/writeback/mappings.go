@@ -33,7 +33,7 @@ func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone 
 	}
 	switch {
 	case w.client.Nodes.Limited():
-		n.setUnreserved(true)
+		n.unreserved.Store(true)
 		w.launch([]*Inode{n}, takeAll)
 	case change == nil && !w.cache.AllExclusive(n.ino) && !w.cache.IsReleasing(n.ino): // otherwise the data is flushed before the lease is released
 		n.WriteBackSoon()
@@ -46,13 +46,13 @@ func (n *Inode) writeChanged(ctx context.Context, off uint64, alone bool, change
 		return err
 	}
 	defer n.Unlock()
-	origin := session.OriginOf(n.w.client.Begin(ctx))
+	wr := write{n: n, origin: session.OriginOf(n.w.client.Begin(ctx)), yielded: true}
 	p, ranges, err := changed(alone)
 	if err != nil {
 		return fmt.Errorf("write back a mapping of inode %d: %w", n.ino, err)
 	}
 	for _, r := range ranges {
-		if _, err := n.writeLocked(ctx, p[r.From-off:r.To-off], r.From, &write{origin: origin, yielded: true}); err != nil {
+		if _, err := wr.writeLocked(ctx, p[r.From-off:r.To-off], r.From); err != nil {
 			return err
 		}
 	}
@@ -83,7 +83,7 @@ func (n *Inode) WriteBackSoon() {
 func (w *Writer) FlushMappings(ctx context.Context, ino fs.Ino) (err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		if err = w.writeBack(ctx, ino); err == nil {
-			err = n.flushLast(ctx)
+			err = n.flushAfterOthers(ctx)
 		}
 	})
 	return err
@@ -113,7 +113,7 @@ func (w *Writer) writeBack(ctx context.Context, ino fs.Ino) error {
 func (w *Writer) flushStores(ino fs.Ino) {
 	w.ifInUse(ino, func(n *Inode) {
 		for wait := client.Backoff(); n.IsUnflushed() && w.life.Err() == nil; _ = wait.Sleep(w.life) {
-			err := n.flushLast(w.life)
+			err := n.flushAfterOthers(w.life)
 			if err == nil {
 				return
 			}
@@ -122,15 +122,15 @@ func (w *Writer) flushStores(ino fs.Ino) {
 	})
 }
 
-// flushLast flushes first what this mount has written to other files, and then n. Programs use a
-// mapping to tell others what they have written elsewhere: SQLite's says how much of the log is
-// valid. If this mount dies in between, others must not find the second without the first. Lost
+// flushAfterOthers flushes first what this mount has written to other files, and then n. Programs
+// use a mapping to tell others what they have written elsewhere: SQLite's says how much of the log
+// is valid. If this mount dies in between, others must not find the second without the first. Lost
 // data is reported by fsync.
-func (n *Inode) flushLast(ctx context.Context) error {
+func (n *Inode) flushAfterOthers(ctx context.Context) error {
 	others := slices.DeleteFunc(n.w.dirty.all(), func(other *Inode) bool { return other == n })
 	ctx, cancel := context.WithTimeout(ctx, n.w.cfg.OpTimeout)
 	defer cancel()
-	if _, err := await(ctx, n.w.launchFor(ctx, others...)); err != nil {
+	if _, err := awaitParts(ctx, n.w.launchFor(ctx, others...)); err != nil {
 		return err
 	}
 	_, err := n.flush(ctx)
@@ -139,14 +139,14 @@ func (n *Inode) flushLast(ctx context.Context) error {
 
 // AwaitStrayPages waits until no other mount caches pages that flushed stores have replaced.
 func (n *Inode) AwaitStrayPages(ctx context.Context) error {
-	if !n.setStrayPages(false) {
+	if !n.stalePages.Swap(false) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.w.cfg.OpTimeout)
 	defer cancel()
 	done, err := n.w.client.AwaitExclusive(ctx, n.ino)
 	if err != nil {
-		n.setStrayPages(true)
+		n.stalePages.Store(true)
 		return fmt.Errorf("wait for others to drop what was mapped: %w", fs.StaleIfGone(err))
 	}
 	done()
@@ -160,7 +160,7 @@ func (n *Inode) IsFlushedForOthers() bool {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.unflushed() && !n.strayPages
+	return !n.unflushed() && !n.stalePages.Load()
 }
 
 // ForgetMappings drops the records of the file's mmap(2) pages if the file is no longer open,
@@ -181,24 +181,4 @@ func (n *Inode) HasHadStores() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.hadStores
-}
-
-func (n *Inode) setStrayPages(on bool) (before bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	before, n.strayPages = n.strayPages, on
-	return before
-}
-
-func (n *Inode) setUnreserved(on bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.unreserved = on
-}
-
-// hasUnreserved reports whether unflushed data may find no space.
-func (n *Inode) hasUnreserved() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.unreserved
 }

@@ -12,7 +12,7 @@ import (
 // lost, the name is not changed.
 
 // Data is unflushed data that an operation depends on.
-type Data []*flight
+type Data []*part
 
 // PrepareName is called before an operation that gives a file a name. It returns the unflushed data
 // of the file, for DoAfter. If no space is reserved for the data, it waits for the flush, so that
@@ -28,10 +28,10 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 
 func (n *Inode) prepareName(ctx context.Context) (Data, error) {
 	w := n.w
-	if !w.mayApply() || w.client.Nodes.Tight() || n.hasUnreserved() {
+	if !w.mayJournal() || w.client.Nodes.Tight() || n.unreserved.Load() {
 		err := n.Flush(ctx)
 		if err == nil {
-			n.setUnreserved(false)
+			n.unreserved.Store(false)
 		}
 		return nil, err
 	}
@@ -39,9 +39,9 @@ func (n *Inode) prepareName(ctx context.Context) (Data, error) {
 	if needs := n.packIntoOpenJob(); needs != nil {
 		return needs, nil
 	}
-	p := packer{w: w, keepJournalOpen: true}
+	p := packer{f: w.flusher, keepJournalOpen: true}
 	needs := p.launch([]*Inode{n}, takeAll)
-	if slices.ContainsFunc(needs, func(fl *flight) bool { return fl.job.batch == nil }) {
+	if slices.ContainsFunc(needs, func(p *part) bool { return p.job.batch == nil }) {
 		w.closeJobBeforeName()
 	}
 	return needs, nil
@@ -57,27 +57,27 @@ func (n *Inode) packIntoOpenJob() Data {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	bytes, blobSize := n.dirty.Bytes(), int64(w.cfg.BlobSize)
-	if len(n.flights) > 0 || n.gone || !n.waiting() || bytes > blobSize {
+	if len(n.inFlight) > 0 || n.gone || !n.isDirty() || bytes > blobSize {
 		return nil
 	}
 	q := &w.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.open != nil && !q.open.hasRoom(bytes, blobSize) {
+	if q.open != nil && !q.open.acceptsData(bytes, blobSize) {
 		q.closeLocked()
 	}
 	j := w.openJob(w.client.Session())
-	n.load(takeAll, func(int64, uint64) (*job, bool) { return j, false })
-	return slices.Clone(n.flights)
+	n.moveDirtyToJobs(takeAll, func(int64, uint64) (*job, bool) { return j, false })
+	return slices.Clone(n.inFlight)
 }
 
 // closeJobBeforeName is called before an operation that needs the data of other jobs. If the open
 // job has been started, some of that data may have to come after it. And operations that need no
 // data do not have to wait for it.
-func (w *Writer) closeJobBeforeName() {
-	w.packMu.Lock()
-	defer w.packMu.Unlock()
-	q := &w.journal
+func (f *flusher) closeJobBeforeName() {
+	f.packMu.Lock()
+	defer f.packMu.Unlock()
+	q := &f.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if j := q.open; j != nil && (j.started || len(j.needs) == 0) {
@@ -87,18 +87,18 @@ func (w *Writer) closeJobBeforeName() {
 
 // dropNamesOfLostData drops the operations of a sealed job that would give a name to a file whose
 // data is lost. If the name was to replace another file, that file stays.
-func (w *Writer) dropNamesOfLostData(j *job) {
+func (c *committer) dropNamesOfLostData(j *job) {
 	var inos []fs.Ino
 	var cause error
-	for _, fl := range j.needs {
-		if lost := fl.whyLost(); lost != nil {
-			inos, cause = append(inos, fl.n.ino), lost
+	for _, p := range j.needs {
+		if lost := p.lossCause(); lost != nil {
+			inos, cause = append(inos, p.n.ino), lost
 		}
 	}
 	if cause == nil {
 		return
 	}
 	if ops := j.batch.Naming(inos...); len(ops) > 0 {
-		w.dropOps(j, cause, ops...)
+		c.dropOps(j, cause, ops...)
 	}
 }

@@ -25,15 +25,6 @@ const (
 	offloadTotal = 8 << 20
 )
 
-// inlineSyncMax is inlineSyncBytes, or 0 where the second copy, or the new Version that comes with
-// it, would do harm.
-func (w *Writer) inlineSyncMax() int64 {
-	if w.cfg.InlineMax < 0 || w.cfg.WriteThrough || w.client.Nodes.Tight() {
-		return 0
-	}
-	return inlineSyncBytes
-}
-
 // Offload begins to move a file's data out of the metadata, if small fsyncs have left some there.
 func (w *Writer) Offload(ctx context.Context, ino fs.Ino) {
 	if w.offloads.has(ino) {
@@ -52,7 +43,7 @@ func (w *Writer) OffloadIfFull(ctx context.Context, ino fs.Ino) {
 	}
 }
 
-// offload skips files whose leases are being released: offloadForOthers does those.
+// offload skips files whose leases are being released: offloadForRelease does those.
 func (w *Writer) offload(ctx context.Context, inos ...fs.Ino) {
 	w.offloadIf(inos, func(n *Inode) bool {
 		change, _, _ := w.cache.BeginChange([]fs.Ino{n.ino}, nil)
@@ -60,27 +51,27 @@ func (w *Writer) offload(ctx context.Context, inos ...fs.Ino) {
 			return false
 		}
 		defer w.cache.EndChange(change)
-		return n.reload(ctx)
+		return n.redirty(ctx)
 	})
 }
 
-// offloadForOthers offloads files whose leases are being released, unless a change is in progress.
-func (w *Writer) offloadForOthers(inos []fs.Ino) {
+// offloadForRelease offloads files whose leases are being released, unless a change is in progress.
+func (w *Writer) offloadForRelease(inos []fs.Ino) {
 	inos = slices.DeleteFunc(slices.Clone(inos), func(ino fs.Ino) bool { return !w.offloads.has(ino) })
 	w.offloadIf(inos, func(n *Inode) bool {
 		unused, _ := w.cache.IsUnused(n.ino)
-		return unused && n.reload(w.life)
+		return unused && n.redirty(w.life)
 	})
 }
 
-// offloadIf flushes the files for which reload returns true. Their data goes into common blobs, so
+// offloadIf flushes the files for which redirty returns true. Their data goes into common blobs, so
 // that other mounts can read it together.
-func (w *Writer) offloadIf(inos []fs.Ino, reload func(*Inode) bool) {
+func (w *Writer) offloadIf(inos []fs.Ino, redirty func(*Inode) bool) {
 	var ready []*Inode
 	for _, ino := range inos {
 		n := w.Use(ino)
 		defer n.Release()
-		if reload(n) {
+		if redirty(n) {
 			ready = append(ready, n)
 		}
 	}
@@ -89,10 +80,10 @@ func (w *Writer) offloadIf(inos []fs.Ino, reload func(*Inode) bool) {
 	}
 }
 
-// reload reads the data that is to leave the metadata, and makes it dirty once more. The mount has
+// redirty reads the data that is to leave the metadata, and makes it dirty once more. The mount has
 // an exclusive lease on the file. It returns false if there is no such data, if the data stays, or
 // if it is to be tried again.
-func (n *Inode) reload(ctx context.Context) bool {
+func (n *Inode) redirty(ctx context.Context) bool {
 	w := n.w
 	if err := n.Lock(ctx); err != nil {
 		return false
@@ -119,13 +110,13 @@ func (n *Inode) reload(ctx context.Context) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.keepIfNewest(a)
-	n.dirty, n.durable = segs, true
+	n.dirty, n.offloading = segs, true
 	w.budget.Give(-segs.Cost()) // writers wait for this memory to become free
-	n.born, n.mtime = w.cfg.Now(), a.Ctime
+	n.dirtiedAt, n.mtime = w.cfg.Now(), a.Ctime
 	if a.Mtime != a.Ctime { // a write sets both
 		n.pending = &fs.Setattr{Ino: n.ino, Set: fs.SetMtime, Mtime: a.Mtime, Time: a.Ctime}
 	}
-	n.updateHeld()
+	n.updateTracked()
 	if s.Ended() { // EndSession may have missed the data, and other mounts may have replaced it
 		n.dropDirty()
 		return false
@@ -227,12 +218,6 @@ func (o *offloads) isFull(ino fs.Ino) bool {
 	defer o.mu.Unlock()
 	file := o.files[ino]
 	return file != nil && file.bytes >= offloadBytes
-}
-
-func (o *offloads) empty() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.files) == 0
 }
 
 func (o *offloads) clear() {

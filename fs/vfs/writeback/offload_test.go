@@ -25,7 +25,7 @@ func TestFlush_SucceedsAfterWaitingForAnOffloadThatFails(t *testing.T) {
 	n := r.syncedLarge()
 	r.full.Store(true)
 	cursor := n.NewCursor()
-	if !n.reload(t.Context()) {
+	if !n.redirty(t.Context()) {
 		t.Fatal("there is no data to move")
 	}
 	r.must(n.Flush(t.Context()))
@@ -45,7 +45,7 @@ func TestOffload_DoesNotBringBackWhatAnotherMountHasReplaced(t *testing.T) {
 	_, done, err := n.acquire(t.Context())
 	r.must(err)
 	defer done()
-	if !n.reload(t.Context()) || n.dirty[0].Off != 96_000 || n.dirty.Bytes() != 100 || !bytes.Equal(n.dirty[0].Data, theirs) {
+	if !n.redirty(t.Context()) || n.dirty[0].Off != 96_000 || n.dirty.Bytes() != 100 || !bytes.Equal(n.dirty[0].Data, theirs) {
 		t.Errorf("%d bytes are to be written, and not only those of the other mount", n.dirty.Bytes())
 	}
 }

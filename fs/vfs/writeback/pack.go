@@ -27,55 +27,55 @@ const (
 
 // take removes segments from an inode's dirty data and returns them. max is the size of a full
 // segment.
-type take func(l *dirty.Segments, max int) dirty.Segments
+type picker func(l *dirty.Segments, max int) dirty.Segments
 
 func takeAll(l *dirty.Segments, max int) dirty.Segments { return l.TakeAll(max) }
 
 // launch packs what pick takes from each inode into jobs, and starts them. Small files share jobs,
 // and so blobs.
-func (w *Writer) launch(inodes []*Inode, pick take) { (&packer{w: w}).launch(inodes, pick) }
+func (f *flusher) launch(inodes []*Inode, pick picker) { (&packer{f: f}).launch(inodes, pick) }
 
 // launchFor launches all dirty data for a request that waits for the flush, which becomes a part of
-// its trace. It returns all flights of the inodes, including earlier ones.
-func (w *Writer) launchFor(ctx context.Context, inodes ...*Inode) []*flight {
-	return (&packer{w: w, parent: spans.Parent(ctx), sync: true}).launch(inodes, takeAll)
+// its trace. It returns all parts of the inodes, including earlier ones.
+func (f *flusher) launchFor(ctx context.Context, inodes ...*Inode) []*part {
+	return (&packer{f: f, parent: spans.Parent(ctx), sync: true}).launch(inodes, takeAll)
 }
 
 // packer fills jobs, once.
 type packer struct {
-	w               *Writer
+	f               *flusher
 	set             *fs.Setattr     // to follow the data of the one inode; nil once a flight carries it
 	origin          *session.Origin // of the request for set
 	parent          trace.SpanContext
 	sync            bool // a program waits for what is packed
 	keepJournalOpen bool // do not start jobs of the journal for their own sake
 
-	jobs    []*job // the new ones, which have data only
-	flights []*flight
-	into    *job // the job of the journal that takes the data of the current inode; nil if there is none yet
+	jobs  []*job // the new ones, which have data only
+	parts []*part
+	into  *job // the job of the journal that takes the data of the current inode; nil if there is none yet
 }
 
-// launch returns all flights of the inodes, including earlier ones.
-func (p *packer) launch(inodes []*Inode, pick take) []*flight {
+// launch returns all parts of the inodes, including earlier ones.
+func (p *packer) launch(inodes []*Inode, pick picker) []*part {
 	slices.SortFunc(inodes, func(a, b *Inode) int { return cmp.Compare(a.ino, b.ino) }) // what was created together is stored together
-	p.w.packMu.Lock()
-	defer p.w.packMu.Unlock()
+	p.f.packMu.Lock()
+	defer p.f.packMu.Unlock()
 	for _, n := range inodes {
 		p.pack(n, pick)
 	}
 	for _, j := range p.jobs {
-		p.w.startLocked(j)
+		p.f.startLocked(j)
 	}
 	if !p.keepJournalOpen {
-		for _, fl := range p.flights {
-			p.w.startLocked(fl.job)
+		for _, pt := range p.parts {
+			p.f.startLocked(pt.job)
 		}
 	}
-	return p.flights
+	return p.parts
 }
 
 // pack moves what pick takes of n into jobs.
-func (p *packer) pack(n *Inode, pick take) {
+func (p *packer) pack(n *Inode, pick picker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.gone {
@@ -84,31 +84,31 @@ func (p *packer) pack(n *Inode, pick take) {
 			p.set = nil
 		}
 		p.into = nil
-		n.load(pick, func(bytes int64, size uint64) (*job, bool) {
+		n.moveDirtyToJobs(pick, func(bytes int64, size uint64) (*job, bool) {
 			j := p.jobFor(n, bytes, size)
 			return j, j.batch != nil
 		})
 	}
-	p.flights = append(p.flights, n.flights...)
+	p.parts = append(p.parts, n.inFlight...)
 }
 
 // load moves what pick takes of the dirty segments into jobs, and pending attributes with the last
 // of them; packMu and mu are held. into returns the job for so many bytes of a file of that size,
 // and whether they go into the transaction instead of a blob.
-func (n *Inode) load(pick take, into func(bytes int64, size uint64) (j *job, inline bool)) {
+func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64) (j *job, inline bool)) {
 	size := n.size()
 	for _, s := range pick(&n.dirty, n.w.cfg.BlobSize) {
 		j, inline := into(int64(len(s.Data)), size)
 		p := j.partOf(n, size)
-		p.flight.segs, p.small = append(p.flight.segs, s), inline
+		p.segs, p.small = append(p.segs, s), inline
 		j.bytes += int64(len(s.Data))
 		j.ops++
 	}
-	n.updateRemoves() // a flight and the remaining dirty data may both clear permission bits
+	n.resetRemovesIfClean() // a flight and the remaining dirty data may both clear permission bits
 	if n.pending != nil && len(n.dirty) == 0 {
 		j, _ := into(0, size)
 		p := j.partOf(n, size)
-		p.flight.set, n.pending = n.pending, nil
+		p.set, n.pending = n.pending, nil
 		j.ops++
 	}
 }
@@ -117,16 +117,16 @@ func (n *Inode) load(pick take, into func(bytes int64, size uint64) (j *job, inl
 // on n, that is the job with these operations if the file is small, and otherwise one that comes
 // after it.
 func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
-	w := p.w
-	pending := w.pendingJob(n.ino)
-	sync := p.sync && !n.durable && w.cache.Flags(n.ino)&fs.AppendOnly == 0 // offloading replaces data
-	small := bytes == 0 || w.isSmall(size) || sync && bytes <= w.inlineSyncMax()
-	if pending != nil && small && (len(n.flights) == 0 || p.into == pending) && pending.hasRoom(bytes, journalDataMax) {
+	f := p.f
+	pending := f.pendingJob(n.ino)
+	sync := p.sync && !n.offloading && f.cache.Flags(n.ino)&fs.AppendOnly == 0 // offloading replaces data
+	small := bytes == 0 || f.isSmall(size) || sync && bytes <= f.inlineSyncMax()
+	if pending != nil && small && (len(n.inFlight) == 0 || p.into == pending) && pending.acceptsData(bytes, journalDataMax) {
 		p.into = pending
 		return pending
 	}
-	if k := len(p.jobs); k == 0 || p.jobs[k-1].sync != sync || !p.jobs[k-1].fits(bytes, int64(w.cfg.BlobSize)) {
-		j := newJob(w.client.Session())
+	if k := len(p.jobs); k == 0 || p.jobs[k-1].sync != sync || !p.jobs[k-1].fits(bytes, int64(f.cfg.BlobSize)) {
+		j := newJob(f.client.Session())
 		j.sync, j.parent = sync, p.parent
 		p.jobs = append(p.jobs, j)
 	}
@@ -137,16 +137,13 @@ func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
 	return j
 }
 
-// isSmall reports whether a file of some size keeps its data in the metadata.
-func (w *Writer) isSmall(size uint64) bool { return size <= uint64(max(w.cfg.InlineMax, 0)) }
-
 // fits reports whether a job can take so many more bytes, if it may have max.
 func (j *job) fits(bytes, max int64) bool {
 	return j.bytes+bytes <= max && j.ops < jobOpsMax && len(j.parts) < jobPartsMax
 }
 
-// hasRoom is fits for a job of the journal.
-func (j *job) hasRoom(bytes, max int64) bool {
+// acceptsData is fits for a job of the journal.
+func (j *job) acceptsData(bytes, max int64) bool {
 	return !j.sealed && j.fits(bytes, max) && j.ops < jobOpsMax-journal.OpsMax
 }
 
@@ -155,16 +152,15 @@ func (j *job) partOf(n *Inode, size uint64) *part {
 	if k := len(j.parts) - 1; k >= 0 && j.parts[k].n == n {
 		return j.parts[k]
 	}
-	if last := len(n.flights) - 1; last >= 0 {
-		j.after = append(j.after, n.flights[last].job)
+	if last := len(n.inFlight) - 1; last >= 0 {
+		j.after = append(j.after, n.inFlight[last].job)
 	}
-	fl := &flight{n: n, job: j, mtime: n.mtime, removes: n.removes, born: n.born,
-		isOffload: n.durable, lossIsKnown: n.writingThrough || n.durable}
-	if fl.isOffload && n.pending != nil { // each transaction restores the mtime, because the next may fail
-		fl.set = n.pending
+	p := &part{n: n, job: j, size: size, mtime: n.mtime, removes: n.removes, dirtiedAt: n.dirtiedAt,
+		isOffload: n.offloading, skipReport: n.writingThrough || n.offloading}
+	if p.isOffload && n.pending != nil { // each transaction restores the mtime, because the next may fail
+		p.set = n.pending
 		j.ops++
 	}
-	p := &part{n: n, flight: fl, size: size}
-	j.parts, n.flights = append(j.parts, p), append(n.flights, fl)
+	j.parts, n.inFlight = append(j.parts, p), append(n.inFlight, p)
 	return p
 }

@@ -12,7 +12,7 @@ import (
 func (w *Writer) releaseSoon(inos []fs.Ino) {
 	w.tasks.Go(func() {
 		left := w.releaseClean(inos)
-		w.offloadForOthers(left)
+		w.offloadForRelease(left)
 		if len(left) > 0 && w.CommitJournal(w.life, left...) == nil { // one transaction for all
 			left = w.releaseClean(left)
 		}
@@ -51,7 +51,7 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 			continue
 		}
 		if w.offloads.has(ino) {
-			n.reload(w.life)
+			n.redirty(w.life)
 		}
 		if _, err := n.flush(w.life); err != nil {
 			w.log.Warn("what another mount waits for cannot be flushed yet", "ino", ino, "err", err)

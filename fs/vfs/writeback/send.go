@@ -20,16 +20,16 @@ const stagesMax = 4
 
 // send runs the two-phase commit of one attempt: first PREPARE at the storage nodes, then the
 // decision at the leader. staged is false if the first phase has failed.
-func (w *Writer) send(ctx context.Context, j *job, a *attempt) (o client.Outcome, staged bool) {
+func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outcome, staged bool) {
 	id := j.session.Begin()
 	defer j.session.End(id) // the transaction has an outcome or was never sent, or the session is over
 	ctx = fs.WithRequestID(spans.Under(ctx, j.parent), "tx-"+id.String())
-	ctx, whole := spans.Begin(ctx, w.cfg.Tracer, "flush transaction", trace.SpanKindInternal)
+	ctx, whole := spans.Begin(ctx, c.cfg.Tracer, "flush transaction", trace.SpanKindInternal)
 	whole.Number("bytes", j.bytes)
 	defer func() { whole.End(o.Err) }()
 
 	preparing, span := spans.Start(ctx, "prepare", trace.SpanKindInternal)
-	blobs, err := w.prepare(preparing, j, id, a.blob)
+	blobs, err := c.prepare(preparing, j, id, a.blob)
 	span.End(err)
 	if err != nil {
 		return client.Outcome{Err: err}, false
@@ -39,35 +39,35 @@ func (w *Writer) send(ctx context.Context, j *job, a *attempt) (o client.Outcome
 	}
 
 	ctx, span = spans.Start(ctx, "decide", trace.SpanKindInternal)
-	o = w.client.Commit(ctx, &client.Tx{Tx: j.session.Tx(id, a.ops, blobs), Session: j.session, Leases: w.leasesFor(j, a),
-		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { w.delayed(j, err) }})
+	o = c.client.Commit(ctx, &client.Tx{Tx: j.session.Tx(id, a.ops, blobs), Session: j.session, Leases: c.leasesFor(j, a),
+		Applied: a.applied, Failpoint: "flush.decide", Delayed: func(err error) { c.noteRetry(j, err) }})
 	span.End(o.Err)
 	return o, true
 }
 
 // leasesFor returns what the leader must know about the leases under which an attempt is sent.
-func (w *Writer) leasesFor(j *job, a *attempt) fs.LeaseCall {
-	c := fs.LeaseCall{Stray: !w.cache.AllExclusive(journal.InosOf(a.ops...)...), Changed: a.losingCapabilities()}
-	if c.Stray { // data of a mapping goes to the leader before other mounts have dropped their pages
+func (c *committer) leasesFor(j *job, a *attempt) fs.LeaseCall {
+	call := fs.LeaseCall{Stray: !c.cache.AllExclusive(journal.InosOf(a.ops...)...), Changed: a.losingCapabilities()}
+	if call.Stray { // data of a mapping goes to the leader before other mounts have dropped their pages
 		for _, p := range a.parts {
-			p.n.setStrayPages(true)
+			p.n.stalePages.Store(true)
 		}
 	}
 	if a.applied > 0 {
-		c.Want, c.Journal = fs.LeaseExclusive, true
-		c.Open = slices.DeleteFunc(slices.Clone(j.batch.Unnamed), func(ino fs.Ino) bool { return !w.client.Pins.IsHeld(ino) })
+		call.Want, call.Journal = fs.LeaseExclusive, true
+		call.Open = slices.DeleteFunc(slices.Clone(j.batch.Unnamed), func(ino fs.Ino) bool { return !c.client.Pins.IsHeld(ino) })
 	}
-	return c
+	return call
 }
 
 // prepare stages a blob until enough storage nodes have voted yes. b may be nil.
-func (w *Writer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blob) ([]fs.BlobInfo, error) {
+func (c *committer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blob) ([]fs.BlobInfo, error) {
 	if b == nil {
 		return nil, nil
 	}
 	wait := client.Backoff()
 	for try := 1; ; try++ {
-		nodes, err := w.Stage(ctx, j.session, id, b, try)
+		nodes, err := c.Stage(ctx, j.session, id, b, try)
 		switch {
 		case err == nil:
 			return []fs.BlobInfo{b.Info(nodes)}, nil
@@ -78,32 +78,32 @@ func (w *Writer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blob) 
 		case ctx.Err() != nil:
 			return nil, err
 		}
-		w.delayed(j, err)
+		c.noteRetry(j, err)
 		_ = wait.SleepOr(ctx, j.session.Over())
 	}
 }
 
 // Stage is one attempt to store the blob of a transaction, and returns the nodes that have it. try
 // counts the attempts from 1. Only a few run at the same time.
-func (w *Writer) Stage(ctx context.Context, s *session.Session, id fs.TxID, b *blob.Blob, try int) (nodes []fs.NodeID, err error) {
+func (c *committer) Stage(ctx context.Context, s *session.Session, id fs.TxID, b *blob.Blob, try int) (nodes []fs.NodeID, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("stage blob %s: %w", b.ID, err)
 		}
 	}()
 	select {
-	case w.stages <- struct{}{}:
-		defer func() { <-w.stages }()
+	case c.stages <- struct{}{}:
+		defer func() { <-c.stages }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if err := w.cfg.Faults.At("flush.prepare.before"); err != nil {
+	if err := c.cfg.Faults.At("flush.prepare.before"); err != nil {
 		return nil, err
 	}
-	ctx, done := w.uplink.Stage(ctx, len(b.Data), s.Replicas, try)
-	nodes, err = w.cfg.Store.Stage(ctx, blob.Tx{ID: id, Epoch: s.Epoch}, b)
+	ctx, done := c.uplink.Stage(ctx, len(b.Data), s.Replicas, try)
+	nodes, err = c.cfg.Store.Stage(ctx, blob.Tx{ID: id, Epoch: s.Epoch}, b)
 	if done(err); err != nil {
 		return nil, err
 	}
-	return nodes, w.cfg.Faults.At("flush.prepare.after")
+	return nodes, c.cfg.Faults.At("flush.prepare.after")
 }

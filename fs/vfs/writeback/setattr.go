@@ -14,7 +14,7 @@ import (
 // acquired the inode, and held is what client.Acquire has returned. Only then may the change wait
 // in memory for the data. A truncation that cuts very many extents takes several transactions.
 func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr, error) {
-	n := w.peek(s.Ino)
+	n := w.useIfPresent(s.Ino)
 	if n == nil {
 		return w.setattrInSteps(ctx, s)
 	}
@@ -29,7 +29,7 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 		return fs.Attr{}, err
 	}
 	n.observeCached()
-	if a, done, err := n.setUnflushed(ctx, s, held); done || err != nil {
+	if a, done, err := n.setattrInMemory(ctx, s, held); done || err != nil {
 		return a, err
 	}
 	// Lost data is reported by fsync. The change asked for here can be made nevertheless.
@@ -43,36 +43,36 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	return n.Observe(a), nil
 }
 
-// setUnflushed changes attributes together with the file's unflushed data; the operation lock is
+// setattrInMemory changes attributes together with the file's unflushed data; the operation lock is
 // held. done is false if that data must be flushed first, or if there is none.
-func (n *Inode) setUnflushed(ctx context.Context, s fs.Setattr, held bool) (a fs.Attr, done bool, err error) {
+func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a fs.Attr, done bool, err error) {
 	w := n.w
 	switch {
 	case s.Set == fs.SetSize:
-		if a, done = n.cutDirty(s); done {
+		if a, done = n.truncateDirty(s); done {
 			return a, true, nil
 		}
-		n.learnExtents(ctx, s.Size)
+		n.fetchExtents(ctx, s.Size)
 		defer w.startClosed()
 		return n.truncateInJournal(ctx, s)
 	case s.Set&fs.SetSize != 0:
 		return fs.Attr{}, false, nil
-	case held && (onlyTimes(&s) || w.mayApply() && !w.cache.MayHaveXattrs(s.Ino) && n.mayChown(ctx, &s)): // chmod changes the ACL, too
-		a, done = n.setLater(s, session.OriginOf(ctx))
+	case held && (onlyTimes(&s) || w.mayJournal() && !w.cache.MayHaveXattrs(s.Ino) && n.reserveForChown(ctx, &s)): // chmod changes the ACL, too
+		a, done = n.deferSetattr(s, session.OriginOf(ctx))
 		return a, done, nil
 	}
-	return n.setWithData(ctx, s)
+	return n.flushWithSetattr(ctx, s)
 }
 
-// cutDirty truncates a file to a size at which only unflushed data ends, as a linker does that has
-// written too much. Then it is enough to drop the data behind that. done is false if there is more
-// to do.
-func (n *Inode) cutDirty(s fs.Setattr) (a fs.Attr, done bool) {
+// truncateDirty truncates a file to a size at which only unflushed data ends, as a linker does that
+// has written too much. Then it is enough to drop the data behind that. done is false if there is
+// more to do.
+func (n *Inode) truncateDirty(s fs.Setattr) (a fs.Attr, done bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w := n.w
 	flushed, _, ok := w.cache.Attr(n.ino)
-	if !ok || !w.cache.Holds(n.ino, fs.LeaseExclusive) || !w.mayApply() || n.durable || len(n.flights) > 0 ||
+	if !ok || !w.cache.Holds(n.ino, fs.LeaseExclusive) || !w.mayJournal() || n.offloading || len(n.inFlight) > 0 ||
 		max(flushed.Size, n.attr.Size) > s.Size || s.Size == 0 || !n.dirty.Has(s.Size-1) {
 		return fs.Attr{}, false
 	}
@@ -80,14 +80,14 @@ func (n *Inode) cutDirty(s fs.Setattr) (a fs.Attr, done bool) {
 	if n.removePrivileges(Capabilities); s.KillPriv {
 		n.removePrivileges(SetID)
 	}
-	n.changedAt(s.Time)
-	return n.view(), true
+	n.noteModified(s.Time)
+	return n.mergedAttr(), true
 }
 
-// learnExtents asks the leader for the extents from an offset on, if this mount does not know them.
+// fetchExtents asks the leader for the extents from an offset on, if this mount does not know them.
 // With them the mount can truncate the file itself, which is much faster than a commit at the
 // leader.
-func (n *Inode) learnExtents(ctx context.Context, from uint64) {
+func (n *Inode) fetchExtents(ctx context.Context, from uint64) {
 	w := n.w
 	layout, unknown, _ := w.cache.Layout(n.ino, fs.Range{From: from, To: fs.SizeMax})
 	if layout == nil && w.cache.Holds(n.ino, fs.LeaseShared) { // the answer also brings a missing record
@@ -107,7 +107,7 @@ func (n *Inode) truncateInJournal(ctx context.Context, s fs.Setattr) (a fs.Attr,
 	defer w.packMu.Unlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.flights) > 0 || len(n.dirty) == 0 || n.dirty[0].Off < s.Size || !w.mayApply() {
+	if len(n.inFlight) > 0 || len(n.dirty) == 0 || n.dirty[0].Off < s.Size || !w.mayJournal() {
 		return fs.Attr{}, false, nil
 	}
 	s.KillPriv = s.KillPriv || n.removes&SetID != 0 // the write that would clear the bits is dropped
@@ -120,10 +120,10 @@ func (n *Inode) truncateInJournal(ctx context.Context, s fs.Setattr) (a fs.Attr,
 		n.clearPendingSetID()
 	}
 	w.budget.Give(n.dirty.Cut(s.Size))
-	n.updateRemoves()
-	n.changedAt(s.Time) // times that wait for a flush must not turn mtime back
-	n.updateHeld()
-	return n.view(), true, nil
+	n.resetRemovesIfClean()
+	n.noteModified(s.Time) // times that wait for a flush must not turn mtime back
+	n.updateTracked()
+	return n.mergedAttr(), true, nil
 }
 
 // setattrInSteps changes the attributes of an inode without unflushed data. If a truncation is too
@@ -190,7 +190,7 @@ func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, 
 		mode.Ino, mode.Set, later.Set = n.ino, p.Set&^times, p.Set&times
 		ops, rest = []fs.Op{&mode, op}, &later
 	}
-	if len(n.flights) > 0 || len(ops) > 1 && n.removes&SetID != 0 || !n.w.mayApply(ops...) {
+	if len(n.inFlight) > 0 || len(ops) > 1 && n.removes&SetID != 0 || !n.w.mayJournal(ops...) {
 		return fs.Result{}, false, nil
 	}
 	results, obstacle, err := n.w.tryApply(ctx, ops, nil)
@@ -201,4 +201,39 @@ func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, 
 	n.keepIfNewest(r.Attr)
 	n.pending = rest
 	return r, true, nil
+}
+
+// onlyTimes reports whether s changes nothing but times, as utimes(2) does. tar and rsync do that
+// to every file that they write.
+func onlyTimes(s *fs.Setattr) bool { return s.Set != 0 && s.Set&^times == 0 && !s.KillPriv }
+
+// deferSetattr leaves the attributes of s, without the size, for the data's flush. ok is false if
+// nothing is unflushed, or if the session under which the request began has ended.
+func (n *Inode) deferSetattr(s fs.Setattr, origin *session.Origin) (a fs.Attr, ok bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.gone || !n.unflushed() || origin.MayChange() != nil {
+		return fs.Attr{}, false
+	}
+	if !n.isDirty() {
+		n.dirtiedAt = n.w.cfg.Now()
+	}
+	s.Time = max(s.Time, n.mtime) // the answer to a change may arrive after a later write
+	n.setPending(s)
+	return n.mergedAttr(), true
+}
+
+// flushWithSetattr flushes the dirty data together with s, and waits for that; the operation lock
+// is held. done is false if s must be sent alone: nothing is unflushed, or the data was lost, and s
+// with it.
+func (n *Inode) flushWithSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool, err error) {
+	p := packer{f: n.w.flusher, set: &s, origin: session.OriginOf(ctx)}
+	parts := p.launch([]*Inode{n}, takeAll)
+	if p.set != nil {
+		return fs.Attr{}, false, nil
+	}
+	if lost, err := awaitParts(ctx, parts[len(parts)-1:]); lost != nil || err != nil {
+		return fs.Attr{}, false, err
+	}
+	return n.Attr(), true, nil
 }

@@ -8,33 +8,34 @@ import (
 	"dfs/fs"
 )
 
-// inodeTable contains the inodes that are in use. Handles, running calls and unflushed data are
-// users.
+// inodeTable has the inodes that are in use, by handles, running calls or unflushed data.
 type inodeTable struct {
-	mu     sync.Mutex
-	inodes map[fs.Ino]*Inode
+	w      *Writer // only for new Inodes
+	dirty  dirtySet
+	losses losses
+
+	usersMu sync.Mutex
+	inUse   map[fs.Ino]*Inode
 }
 
 // Use returns the Inode with a number. The caller must release it.
-func (w *Writer) Use(ino fs.Ino) *Inode {
-	t := &w.inodes
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	n := t.inodes[ino]
+func (t *inodeTable) Use(ino fs.Ino) *Inode {
+	t.usersMu.Lock()
+	defer t.usersMu.Unlock()
+	n := t.inUse[ino]
 	if n == nil {
-		n = &Inode{w: w, ino: ino, op: make(chan struct{}, 1)}
-		t.inodes[ino] = n
+		n = &Inode{w: t.w, ino: ino, op: make(chan struct{}, 1)}
+		t.inUse[ino] = n
 	}
 	n.users++
 	return n
 }
 
-// peek is Use for an inode that is in use already. Otherwise it returns nil.
-func (w *Writer) peek(ino fs.Ino) *Inode {
-	t := &w.inodes
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	n := t.inodes[ino]
+// useIfPresent is Use for an inode that is in use already. Otherwise it returns nil.
+func (t *inodeTable) useIfPresent(ino fs.Ino) *Inode {
+	t.usersMu.Lock()
+	defer t.usersMu.Unlock()
+	n := t.inUse[ino]
 	if n != nil {
 		n.users++
 	}
@@ -42,8 +43,8 @@ func (w *Writer) peek(ino fs.Ino) *Inode {
 }
 
 // ifInUse calls fn with an inode if that is in use.
-func (w *Writer) ifInUse(ino fs.Ino, fn func(*Inode)) {
-	if n := w.peek(ino); n != nil {
+func (t *inodeTable) ifInUse(ino fs.Ino, fn func(*Inode)) {
+	if n := t.useIfPresent(ino); n != nil {
 		defer n.Release()
 		fn(n)
 	}
@@ -51,20 +52,20 @@ func (w *Writer) ifInUse(ino fs.Ino, fn func(*Inode)) {
 
 // Retain adds a user, who must release the inode.
 func (n *Inode) Retain() {
-	t := &n.w.inodes
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	t := n.w.inodeTable
+	t.usersMu.Lock()
+	defer t.usersMu.Unlock()
 	n.users++
 }
 
 // Release removes a user. An inode without users is kept only if an error has to be reported to the
 // next one.
 func (n *Inode) Release() {
-	t := &n.w.inodes
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	t := n.w.inodeTable
+	t.usersMu.Lock()
+	defer t.usersMu.Unlock()
 	if n.users--; n.users == 0 && !n.errs.unreported.Load() {
-		delete(t.inodes, n.ino)
+		delete(t.inUse, n.ino)
 	}
 }
 
@@ -75,10 +76,10 @@ type dirtySet struct {
 }
 
 // AnyUnflushed reports whether any file has unflushed data.
-func (w *Writer) AnyUnflushed() bool {
-	w.dirty.mu.Lock()
-	defer w.dirty.mu.Unlock()
-	return len(w.dirty.inodes) > 0
+func (t *inodeTable) AnyUnflushed() bool {
+	t.dirty.mu.Lock()
+	defer t.dirty.mu.Unlock()
+	return len(t.dirty.inodes) > 0
 }
 
 func (d *dirtySet) add(n *Inode) {
@@ -98,4 +99,78 @@ func (d *dirtySet) all() []*Inode {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.AppendSeq(make([]*Inode, 0, len(d.inodes)), maps.Keys(d.inodes))
+}
+
+// Observe is Inode.Observe for any inode. It returns a as this mount must show it.
+func (t *inodeTable) Observe(a fs.Attr) fs.Attr {
+	if a.Type == fs.TypeRegular {
+		t.ifInUse(a.Ino, func(n *Inode) { a = n.Observe(a) })
+	}
+	return a
+}
+
+// ObserveChange is Observe for the result of an operation that has changed the inode's ctime. If
+// this mount has older data that is not flushed yet, its flush must not turn the ctime back.
+func (t *inodeTable) ObserveChange(a fs.Attr) fs.Attr {
+	if a.Type == fs.TypeRegular {
+		t.ifInUse(a.Ino, func(n *Inode) {
+			n.deferSetattr(fs.Setattr{Ino: a.Ino, Time: a.Ctime}, nil)
+			a = n.Observe(a)
+		})
+	}
+	return a
+}
+
+// IsUnflushed is Inode.IsUnflushed for any inode.
+func (t *inodeTable) IsUnflushed(ino fs.Ino) (is bool) {
+	t.ifInUse(ino, func(n *Inode) { is = n.IsUnflushed() })
+	return is
+}
+
+func (t *inodeTable) isOpen(ino fs.Ino) (open bool) {
+	t.ifInUse(ino, func(n *Inode) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		open = n.handles > 0
+	})
+	return open
+}
+
+// Gone implements client.Hooks.Gone. From now on the handles of the inode return ErrStale.
+func (t *inodeTable) Gone(ino fs.Ino) {
+	t.ifInUse(ino, func(n *Inode) {
+		n.loseDirty(fs.ErrStale)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.gone = true
+	})
+}
+
+// HasLostCapabilities reports whether a file has lost its capabilities here, although the leader
+// may still have them.
+func (t *inodeTable) HasLostCapabilities(ino fs.Ino) (lost bool) {
+	t.ifInUse(ino, func(n *Inode) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		lost = n.removes&Capabilities != 0 ||
+			slices.ContainsFunc(n.inFlight, func(p *part) bool { return p.removes&Capabilities != 0 })
+	})
+	return lost
+}
+
+// UnflushedBytes returns how many bytes would be lost if this mount ended now.
+func (t *inodeTable) UnflushedBytes() (bytes int64) {
+	for _, n := range t.dirty.all() {
+		n.mu.Lock()
+		if !n.offloading {
+			bytes += n.dirty.Bytes()
+		}
+		for _, p := range n.inFlight {
+			if !p.skipReport {
+				bytes += p.segs.Bytes()
+			}
+		}
+		n.mu.Unlock()
+	}
+	return bytes
 }

@@ -17,10 +17,11 @@ const stepMax = 1 << 20
 // write is the state of one call that writes. It lasts even if the call has to acquire the file's
 // lease again.
 type write struct {
+	n       *Inode
 	removes Privileges
 	origin  *session.Origin
 	session *session.Session // of the exclusive lease; nil for pages of a mapping, which need none
-	reserve reserveTry
+	reserve reserveWait
 	yielded bool // the write has let another mount have the file once; see takeMemory
 }
 
@@ -30,10 +31,10 @@ type write struct {
 // ErrFileTooBig; ErrQuota and ErrNoSpace; ErrPermission if flags forbid it; ErrUnavailable if
 // nothing can be flushed; ErrFenced if the session ends meanwhile.
 func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, removes Privileges) (done int, err error) {
-	wr := write{removes: removes, origin: session.OriginOf(n.w.client.Begin(ctx))}
-	err = n.w.whileFlowing(ctx, func(ctx context.Context) (err error) {
+	wr := write{n: n, removes: removes, origin: session.OriginOf(n.w.client.Begin(ctx))}
+	err = n.w.waitWithProgress(ctx, func(ctx context.Context) (err error) {
 		for {
-			done, err = n.writeExclusive(ctx, p, off, appends, &wr)
+			done, err = wr.writeExclusive(ctx, p, off, appends)
 			switch {
 			case done > 0:
 				return nil // as write(2) does: if the error lasts, the next call returns it
@@ -47,7 +48,8 @@ func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, r
 
 // writeExclusive is one attempt. It returns ErrWanted if it stopped so that another mount can have
 // the lease first.
-func (n *Inode) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool, wr *write) (int, error) {
+func (wr *write) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool) (int, error) {
+	n := wr.n
 	s, done, err := n.acquire(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("write inode %d: %w", n.ino, fs.StaleIfGone(err))
@@ -70,7 +72,7 @@ func (n *Inode) writeExclusive(ctx context.Context, p []byte, off uint64, append
 		n.observeCached()
 	}
 	wr.session = s
-	return n.writeLocked(ctx, p, off, wr)
+	return wr.writeLocked(ctx, p, off)
 }
 
 // acquire gets an exclusive lease on the file, and returns the session that the lease belongs to.
@@ -88,12 +90,13 @@ func (n *Inode) acquire(ctx context.Context) (s *session.Session, done func(), e
 }
 
 // writeLocked takes p into memory, in steps; the operation lock is held.
-func (n *Inode) writeLocked(ctx context.Context, p []byte, off uint64, wr *write) (done int, err error) {
+func (wr *write) writeLocked(ctx context.Context, p []byte, off uint64) (done int, err error) {
+	n := wr.n
 	if off > fs.SizeMax || uint64(len(p)) > fs.SizeMax-off {
 		return 0, fmt.Errorf("write inode %d up to %d: %w", n.ino, off+uint64(len(p)), fs.ErrFileTooBig)
 	}
 	for len(p) > 0 {
-		k, err := n.writeStep(ctx, p[:min(len(p), stepMax)], off, wr)
+		k, err := wr.writeStep(ctx, p[:min(len(p), stepMax)], off)
 		if err != nil {
 			return done, fmt.Errorf("write inode %d at %d: %w", n.ino, off, fs.UnavailableIfUnknown(err))
 		}
@@ -105,28 +108,30 @@ func (n *Inode) writeLocked(ctx context.Context, p []byte, off uint64, wr *write
 
 // writeStep takes p into memory if there is space for it in the cluster. Otherwise it writes and
 // flushes as much as there is space for. Pages of mappings are taken in any case.
-func (n *Inode) writeStep(ctx context.Context, p []byte, off uint64, wr *write) (int, error) {
+func (wr *write) writeStep(ctx context.Context, p []byte, off uint64) (int, error) {
+	n := wr.n
 	if wr.session != nil && n.w.client.Nodes.Limited() {
 		refused := func(r *fs.Reservation) bool { return r.Full && off >= n.Attr().Size } // it makes the file longer
-		through, err := n.w.reserve(ctx, n.addition(len(p)), &wr.reserve, refused)
+		unlock, err := n.w.space.reserve(ctx, n.addition(len(p)), &wr.reserve, refused)
 		if err != nil {
 			return 0, err
 		}
-		if through != nil {
-			defer through()
-			return n.writeThrough(ctx, p, off, wr)
+		if unlock != nil {
+			defer unlock()
+			return wr.writeThrough(ctx, p, off)
 		}
 	}
-	return len(p), n.writeToMemory(ctx, p, off, wr)
+	return len(p), wr.writeToMemory(ctx, p, off)
 }
 
 // writeToMemory takes p into memory, as soon as some is free.
-func (n *Inode) writeToMemory(ctx context.Context, p []byte, off uint64, wr *write) error {
+func (wr *write) writeToMemory(ctx context.Context, p []byte, off uint64) error {
+	n := wr.n
 	estimate := int64(len(p)) + 2*dirty.SegmentOverhead
-	if err := n.takeMemory(ctx, estimate, wr); err != nil {
+	if err := wr.takeMemory(ctx, estimate); err != nil {
 		return err
 	}
-	cost, full, err := n.addDirty(p, off, wr)
+	cost, full, err := wr.addDirty(p, off)
 	n.w.budget.Give(estimate - cost)
 	if err == nil && full {
 		n.w.launch([]*Inode{n}, (*dirty.Segments).TakeFull) // it need not wait for more data
@@ -137,8 +142,8 @@ func (n *Inode) writeToMemory(ctx context.Context, p []byte, off uint64, wr *wri
 // takeMemory waits for free memory. If another mount wants the file meanwhile, it returns
 // ErrWanted, and the write releases the file. So the other mount waits only for data that is dirty,
 // and not for data that is still to be written. Each write does that at most once.
-func (n *Inode) takeMemory(ctx context.Context, bytes int64, wr *write) error {
-	w := n.w
+func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
+	n, w := wr.n, wr.n.w
 	if w.budget.TryTake(bytes) == nil {
 		return nil
 	}
@@ -150,7 +155,7 @@ func (n *Inode) takeMemory(ctx context.Context, bytes int64, wr *write) error {
 	if w.budget.Take(waiting, bytes, w.flushForMemory) == nil {
 		return nil
 	}
-	why := context.Cause(waiting) // perhaps only this step of whileFlowing is over
+	why := context.Cause(waiting) // perhaps only this step of waitWithProgress is over
 	wr.yielded = errors.Is(why, cache.ErrWanted)
 	return why
 }
@@ -159,7 +164,8 @@ func (n *Inode) takeMemory(ctx context.Context, bytes int64, wr *write) error {
 // session is checked twice. If it ends before the second check, all dirty data belongs to it, and
 // EndSession may have looked at this inode already. If it ends later, EndSession finds the new
 // data.
-func (n *Inode) addDirty(p []byte, off uint64, wr *write) (cost int64, full bool, err error) {
+func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err error) {
+	n := wr.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	fenced := func() bool { return wr.origin.MayChange() != nil || wr.session != nil && wr.session.Ended() }
@@ -167,18 +173,59 @@ func (n *Inode) addDirty(p []byte, off uint64, wr *write) (cost int64, full bool
 		return 0, false, fs.ErrFenced
 	}
 	now := n.w.cfg.Now()
-	if !n.waiting() {
-		n.born = now
+	if !n.isDirty() {
+		n.dirtiedAt = now
 	}
 	cost, full = n.dirty.Write(off, p, n.w.cfg.BlobSize)
-	n.durable = false
-	n.changedAt(fs.TimeOf(now))
+	n.offloading = false
+	n.noteModified(fs.TimeOf(now))
 	n.removePrivileges(wr.removes)
-	n.updateHeld()
+	n.updateTracked()
 	if fenced() {
 		n.reportLoss(fs.ErrFenced)
 		n.dropDirty() // frees the memory of all of it
 		return cost, false, fs.ErrFenced
 	}
 	return cost, full, nil
+}
+
+// writeThrough writes as much of p as there is space for, and flushes it; the operation lock is
+// held. Earlier data is flushed first, so that a refusal concerns only p.
+func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, error) {
+	n := wr.n
+	if _, err := n.Drain(ctx); err != nil {
+		return 0, err
+	}
+	err := wr.writeAndDrain(ctx, p, off)
+	if err == nil {
+		return len(p), nil
+	}
+	if !errors.Is(err, fs.ErrQuota) {
+		return 0, err
+	}
+	r, unknown := n.w.client.Reserve(ctx, n.addition(len(p)), fs.Return{All: true})
+	if k := min(uint64(len(p)), r.Left); unknown == nil && k > 0 && wr.writeAndDrain(ctx, p[:k], off) == nil {
+		return int(k), nil
+	}
+	return 0, err
+}
+
+// writeAndDrain writes p and waits until it is durable. Nothing else is unflushed. A refusal is
+// returned here, and not reported later as well.
+func (wr *write) writeAndDrain(ctx context.Context, p []byte, off uint64) error {
+	n := wr.n
+	n.setWritingThrough(true)
+	defer n.setWritingThrough(false)
+	once := *wr
+	once.yielded = true
+	if err := once.writeToMemory(ctx, p, off); err != nil {
+		return err
+	}
+	return n.DrainAll(ctx)
+}
+
+func (n *Inode) setWritingThrough(on bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.writingThrough = on
 }

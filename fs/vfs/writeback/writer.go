@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/spans"
 	"dfs/fs/vfs/blobcache"
 	"dfs/fs/vfs/cache"
@@ -52,46 +53,45 @@ type Config struct {
 }
 
 // Writer has the unflushed changes of one mount. Its methods may be called from any goroutine.
+// Writer itself accepts operations, offloads data and flushes before leases are released. Each part
+// uses only the parts above it in this list.
 //
 // Locks are taken in this order: leases (client.Acquire), operation locks (Inode.Lock),
-// reserveSlots, the client's lock for the end of a session, packMu, Inode.mu, journal.mu, the lock
-// of the cache, all others.
+// reserver.slots, the client's lock for the end of a session, packMu, Inode.mu, journal.mu, the
+// lock of the cache, all others.
 type Writer struct {
+	*shared
+	*inodeTable
+	*committer
+	*flusher
+	space *reserver
+}
+
+// shared is the state that all parts of a Writer use.
+type shared struct {
 	cfg    Config
 	client *client.Client
 	cache  *cache.Cache
 	tasks  *tasks.Group
-	life   context.Context // ends when the mount gives up on what is left
+	life   context.Context // ends when the mount stops flushing
 	log    *slog.Logger
 
-	inodes   inodeTable
-	dirty    dirtySet
 	journal  journalJobs
 	offloads offloads
-	losses   losses
 	budget   *dirty.Budget
 	uplink   *uplink.Meter
-
-	reserved     *reservation.Table
-	reserveSlots *semaphore.Weighted // one for each request for a reservation, all for returning all reservations
-
-	packMu sync.Mutex    // held while jobs are made, filled or started; see DESIGN.md, invariant 2
-	stages chan struct{} // a token for each blob that is being stored
 }
 
 // New returns a Writer, and sets the hooks of the cache. The caller must run FlushLoop.
 func New(cfg Config) *Writer {
-	w := &Writer{
-		cfg: cfg, client: cfg.Client, cache: cfg.Cache, tasks: cfg.Tasks, life: cfg.Tasks.Context(), log: cfg.Logger,
-		inodes:       inodeTable{inodes: map[fs.Ino]*Inode{}},
-		dirty:        dirtySet{inodes: map[*Inode]struct{}{}},
-		offloads:     offloads{files: map[fs.Ino]*offload{}},
-		budget:       dirty.NewBudget(cfg.DirtyMax),
-		reserved:     reservation.New(),
-		reserveSlots: semaphore.NewWeighted(reserveSlotsMax),
-		stages:       make(chan struct{}, stagesMax),
-	}
-	w.uplink = uplink.New(cfg.DirtyMax, w.budget.SetMax)
+	s := &shared{cfg: cfg, client: cfg.Client, cache: cfg.Cache, tasks: cfg.Tasks, life: cfg.Tasks.Context(),
+		log: cfg.Logger, offloads: offloads{files: map[fs.Ino]*offload{}}, budget: dirty.NewBudget(cfg.DirtyMax)}
+	s.uplink = uplink.New(cfg.DirtyMax, s.budget.SetMax)
+	w := &Writer{shared: s}
+	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
+	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax)}
+	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
+	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
 	w.cache.SetHooks(cache.Hooks{Release: w.releaseSoon, IsOpen: w.isOpen, FlushStores: w.flushStores, Released: w.released})
 	return w
 }
@@ -123,32 +123,32 @@ func (w *Writer) EndSession(end func() bool) {
 	if j := w.journal.takeClosed(); j != nil { // it fails, and its error says what is lost
 		w.startLocked(j)
 	}
-	w.reserved.Clear()
+	w.space.table.Clear()
 }
 
-// Gone implements client.Hooks.Gone. From now on the handles of the inode return ErrStale.
-func (w *Writer) Gone(ino fs.Ino) {
-	w.ifInUse(ino, func(n *Inode) {
-		n.loseDirty(fs.ErrStale)
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		n.gone = true
-	})
-}
+// isSmall reports whether a file of some size keeps its data in the metadata.
+func (s *shared) isSmall(size uint64) bool { return size <= uint64(max(s.cfg.InlineMax, 0)) }
 
-// UnflushedBytes returns how many bytes would be lost if this mount ended now.
-func (w *Writer) UnflushedBytes() (bytes int64) {
-	for _, n := range w.dirty.all() {
-		n.mu.Lock()
-		if !n.durable {
-			bytes += n.dirty.Bytes()
-		}
-		for _, fl := range n.flights {
-			if !fl.lossIsKnown {
-				bytes += fl.segs.Bytes()
-			}
-		}
-		n.mu.Unlock()
+// inlineSyncMax is inlineSyncBytes, or 0 where the second copy, or the new Version that comes with
+// it, would do harm.
+func (s *shared) inlineSyncMax() int64 {
+	if s.cfg.InlineMax < 0 || s.cfg.WriteThrough || s.client.Nodes.Tight() {
+		return 0
 	}
-	return bytes
+	return inlineSyncBytes
+}
+
+// mayJournal reports whether operations may be applied here before the leader knows them. If space
+// is tight, the leader must say whether there is room for something new.
+func (s *shared) mayJournal(ops ...fs.Op) bool {
+	nodes := &s.client.Nodes
+	return !s.cfg.WriteThrough && nodes.AcceptJournal() && !(slices.ContainsFunc(ops, takesSpace) && nodes.Tight())
+}
+
+// FlushLoop flushes what is old enough, until ctx ends.
+func (w *Writer) FlushLoop(ctx context.Context) {
+	retry.Every(ctx, max(w.cfg.FlushAge/4, time.Millisecond), func() {
+		w.flushOld()
+		w.offload(ctx, w.offloads.due(w.cfg.Now())...)
+	})
 }

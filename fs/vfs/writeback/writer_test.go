@@ -133,13 +133,13 @@ func TestTable_KeepsOnlyInodesWithUsersOrAnErrorToReport(t *testing.T) {
 	b.errs.set(fs.ErrNoSpace)
 	a.Release()
 	b.Release()
-	if r.peek(1) != nil || r.peek(2) != b {
+	if r.useIfPresent(1) != nil || r.useIfPresent(2) != b {
 		t.Error("the wrong inode is there")
 	}
 	if b.LateError(new(ErrorCursor)) == nil {
 		t.Error("no error is reported")
 	}
-	if b.Release(); len(r.inodes.inodes) > 0 {
+	if b.Release(); len(r.inUse) > 0 {
 		t.Error("an inode stays")
 	}
 }
@@ -182,7 +182,7 @@ func TestRelease_FlushesTheWriteThatIsInProgress(t *testing.T) {
 	if left := r.releaseClean([]fs.Ino{n.ino}); len(left) == 0 {
 		t.Fatal("the lease was released during a change")
 	}
-	_, err = n.writeLocked(t.Context(), []byte("new"), 0, &write{session: s, yielded: true})
+	_, err = (&write{n: n, session: s, yielded: true}).writeLocked(t.Context(), []byte("new"), 0)
 	r.must(err)
 	done()
 	r.eventually("the lease is released", func() bool { return !r.cache.IsUnreleased(n.ino) })
@@ -199,7 +199,7 @@ func TestWrite_ThatOutlastsItsSessionTakesNothing(t *testing.T) {
 	r.must(err)
 	defer done()
 	r.client.Fenced(s)
-	if _, err := n.writeLocked(t.Context(), []byte("late"), 0, &write{session: s}); !errors.Is(err, fs.ErrFenced) {
+	if _, err := (&write{n: n, session: s}).writeLocked(t.Context(), []byte("late"), 0); !errors.Is(err, fs.ErrFenced) {
 		t.Fatal(err)
 	}
 	if !r.isClean(n.ino) {
@@ -215,8 +215,8 @@ func TestWriteThatTimesOutWaitingForMemory_CanStillReleaseTheFile(t *testing.T) 
 	r.budget.Give(-r.cfg.DirtyMax)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	var wr write
-	if err := n.takeMemory(ctx, 5000, &wr); !errors.Is(err, context.DeadlineExceeded) || wr.yielded {
+	wr := write{n: n}
+	if err := wr.takeMemory(ctx, 5000); !errors.Is(err, context.DeadlineExceeded) || wr.yielded {
 		t.Errorf("%v, yielded %v", err, wr.yielded)
 	}
 }

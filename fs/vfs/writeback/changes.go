@@ -1,0 +1,163 @@
+package writeback
+
+import (
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/dirty"
+)
+
+// changes are the unflushed changes of one file, on top of its committed attributes. Inode.mu must
+// be held for all fields and methods.
+//
+// While a file has unflushed data, a change of its attributes is committed in the same transaction
+// as that data. Until then it waits in pending, which has the final value of each attribute.
+type changes struct {
+	attr       fs.Attr        // with the highest Version seen; Ino is 0 before the first reply
+	dirty      dirty.Segments // written, and not packed into a job yet
+	pending    *fs.Setattr    // attributes that were set after the dirty data was written
+	inFlight   []*part        // in the order of their jobs
+	removes    Privileges     // that the commit of the dirty data removes from the file
+	mtime      fs.Time        // of the last write, while something is unflushed
+	dirtiedAt  time.Time      // of the oldest dirty byte, or of pending
+	offloading bool           // the dirty data is durable in the metadata already; see offload.go
+}
+
+const times = fs.SetAtime | fs.SetMtime
+
+// waiting reports whether the next job has something to carry; mu is held.
+func (c *changes) isDirty() bool { return len(c.dirty) > 0 || c.pending != nil }
+
+// unflushed reports whether anything of the inode is not flushed yet; mu is held.
+func (c *changes) unflushed() bool { return c.isDirty() || len(c.inFlight) > 0 }
+
+// size returns the size that this mount shows; mu is held.
+func (c *changes) size() uint64 { return max(c.attr.Size, c.end()) }
+
+// end returns the offset behind the last unflushed byte; mu is held.
+func (c *changes) end() uint64 {
+	end := c.dirty.End()
+	for _, p := range c.inFlight {
+		end = max(end, p.segs.End())
+	}
+	return end
+}
+
+// keepIfNewest keeps a unless this mount has newer attributes; mu is held.
+func (c *changes) keepIfNewest(a fs.Attr) {
+	if a.Version >= c.attr.Version {
+		c.attr = a
+	}
+}
+
+// view returns the attributes with all that is unflushed merged in (DESIGN.md, invariants 4 and 5);
+// mu is held.
+func (c *changes) mergedAttr() fs.Attr {
+	a := c.attr
+	if !c.unflushed() {
+		return a
+	}
+	bytes := c.dirty.Bytes()
+	for _, p := range c.inFlight {
+		applyWrites(&a, p.segs, p.mtime, p.removes)
+		if p.set != nil {
+			p.set.Apply(&a)
+		}
+		bytes += p.segs.Bytes()
+	}
+	applyWrites(&a, c.dirty, c.mtime, c.removes)
+	if c.pending != nil {
+		c.pending.Apply(&a)
+	}
+	a.Size = c.size()
+	// Unflushed data may replace what is mapped already. So this is an estimate, but never 0 if
+	// there are bytes.
+	a.Used = max(a.Used, min(a.Size, a.Used+uint64(bytes)))
+	return a
+}
+
+// setPending merges s into the attribute changes that wait for the next flush; mu is held. A chown
+// can clear the setuid and setgid bits, so the merged change holds the resulting mode.
+func (c *changes) setPending(s fs.Setattr) {
+	c.offloading = false
+	a := c.mergedAttr()
+	s.Apply(&a)
+	if earlier := c.pending; earlier != nil {
+		if s.Set&fs.SetAtime == 0 {
+			s.Atime = earlier.Atime
+		}
+		if s.Set&fs.SetMtime == 0 {
+			s.Mtime = earlier.Mtime
+		}
+		s.Set, s.Time = s.Set|earlier.Set, max(s.Time, earlier.Time)
+	}
+	if s.Set&(fs.SetMode|fs.SetUID|fs.SetGID) != 0 {
+		s.Set |= fs.SetMode
+		s.Mode, s.UID, s.GID = a.Mode, a.UID, a.GID
+	}
+	s.KillPriv = false
+	c.pending = &s // parts share it, so it is replaced and never changed
+}
+
+// noteModified records that the content changed at t, which replaces an mtime that was set before;
+// mu is held.
+func (c *changes) noteModified(t fs.Time) {
+	c.mtime = max(c.mtime, t)
+	if c.pending == nil {
+		return
+	}
+	s := *c.pending
+	if s.Set &^= fs.SetMtime; s.Set == 0 {
+		c.pending = nil
+		return
+	}
+	s.Time = max(s.Time, c.mtime)
+	c.pending = &s
+}
+
+// removePrivileges has the dirty data take privileges from the file; mu is held.
+func (c *changes) removePrivileges(p Privileges) {
+	if c.removes |= p; p&SetID != 0 {
+		c.clearPendingSetID()
+	}
+}
+
+// resetRemovesIfClean forgets the lost privileges when nothing is dirty any more; mu is held.
+func (c *changes) resetRemovesIfClean() {
+	if len(c.dirty) == 0 {
+		c.removes = 0
+	}
+}
+
+// clearPendingSetID removes the set-id bits from a pending mode, because a later change clears
+// them; mu is held.
+func (c *changes) clearPendingSetID() {
+	if c.pending != nil && c.pending.Set&fs.SetMode != 0 {
+		s, a := *c.pending, fs.Attr{Type: fs.TypeRegular, Mode: c.pending.Mode}
+		a.KillPriv()
+		s.Mode = a.Mode
+		c.pending = &s
+	}
+}
+
+// applyWrites changes a as the flush of segs will, except for the size.
+func applyWrites(a *fs.Attr, segs dirty.Segments, mtime fs.Time, removes Privileges) {
+	if len(segs) == 0 {
+		return
+	}
+	a.Mtime, a.Ctime = mtime, max(a.Ctime, mtime)
+	if removes&SetID != 0 {
+		a.KillPriv()
+	}
+}
+
+// Privileges are what a program file loses when its data is changed; see "Set-id bits and
+// capabilities" in ../DESIGN.md.
+type Privileges uint8
+
+const (
+	// SetID are the set-id bits, which a writer without CAP_FSETID clears.
+	SetID Privileges = 1 << iota
+	// Capabilities are removed by every write(2), but not by a store through a mapping.
+	Capabilities
+)

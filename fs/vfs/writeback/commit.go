@@ -1,0 +1,226 @@
+package writeback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/vfs/client"
+)
+
+// committer commits jobs. For each attempt it builds a transaction (build.go), sends it (send.go)
+// and handles the outcome (this file).
+type committer struct {
+	*shared
+	inodes *inodeTable
+	stages chan struct{} // a token for each blob that is being stored
+}
+
+// commitAll works on a job until nothing of it is left. An error concerns all that is left.
+func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
+	if j.session == nil {
+		if j.session, err = c.client.AwaitSession(ctx); err != nil {
+			return err
+		}
+	}
+	wait := client.Backoff()
+	for aborts := 0; len(j.parts)+len(j.journalOps()) > 0; {
+		a := c.build(j)
+		o, staged := c.send(ctx, j, a)
+		switch {
+		case errors.Is(o.Err, fs.ErrAborted) && aborts < abortsMax:
+			aborts++
+			c.log.Warn("a flush was aborted by somebody else; flushing under a new id", "err", o.Err)
+		case errors.Is(o.Err, fs.ErrFenced):
+			c.client.Fenced(j.session)
+			return o.Err
+		case !staged && len(j.journalOps()) > 0 && ctx.Err() == nil:
+			c.failBlob(j, a, o.Err)
+		case o.Err != nil:
+			return o.Err
+		case o.Result.Err == fs.CodeOK:
+			c.committed(j, a, o.Result)
+		case o.Result.Failed < len(a.ops):
+			c.refused(j, a, o.Result)
+		case o.Result.Err == fs.CodeConflict:
+			// A storage node was removed since it voted, or one was added and more votes are
+			// needed. The leader will tell soon.
+			c.noteRetry(j, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict))
+			_ = wait.SleepOr(ctx, j.session.Over())
+		case o.Result.Err == fs.CodeNoXattr:
+			// The leader was to remove capabilities that another client has removed first. It does
+			// not try that again.
+		default:
+			return fmt.Errorf("the flush was refused: %w", fs.FromCode(o.Result.Err))
+		}
+	}
+	return nil
+}
+
+// committed records the results of a committed attempt. It stores the new attributes and removes
+// the parts in one step for each part. If a flight is only partly committed, reads still use all
+// of its segments; the leader has the same bytes.
+func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
+	if a.applied > 0 {
+		j.batch.Ops = nil
+		c.releaseUnnamed(j)
+	}
+	if a.blob != nil && len(a.parts) > 1 { // small files that were written together are often read together
+		c.cfg.BlobCache.Put(a.blob.ID, a.blob.Data)
+	}
+	attrs := make(map[*part]fs.Attr)
+	for op, r := range result.Results {
+		attrs[a.owners[op]] = r.Attr // the last operation on an inode has the newest attributes
+	}
+	for _, p := range a.parts {
+		if p.toOffload {
+			c.offloads.add(p.n.ino, p.runs, c.cfg.Now())
+		}
+		if !p.whole {
+			p.n.Observe(attrs[p.part])
+			p.committed = p.runs[len(p.runs)-1].End()
+			continue
+		}
+		p.end(func() { p.n.keepIfNewest(attrs[p.part]) })
+		j.parts = j.parts[1:] // an attempt carries the first parts
+	}
+}
+
+// refused handles an attempt of which the leader has refused one operation. The rest of the job is
+// to be tried again.
+func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
+	err := fs.FromCode(result.Err)
+	if result.Failed < a.applied {
+		c.dropOps(j, err, a.ops[result.Failed])
+		return
+	}
+	if errors.Is(err, fs.ErrTooManyExtents) && j.divide(a) {
+		return
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fs.ErrStale // the file was removed, and the leader has deleted the inode
+	}
+	p := a.owners[result.Failed]
+	if !p.skipReport {
+		c.log.Error("a write was refused and is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
+	}
+	j.failPart(p, err)
+}
+
+// failBlob handles a job of the journal whose blob cannot be stored. Only the operations that give
+// these files a name depend on it.
+func (c *committer) failBlob(j *job, a *attempt, err error) {
+	for _, p := range a.parts {
+		if !p.inline {
+			j.failPart(p.part, err)
+		}
+	}
+	c.dropNamesOfLostData(j)
+}
+
+// finish ends a job. What is left of it fails with err.
+func (c *committer) finish(j *job, err error) {
+	for _, p := range j.parts {
+		if err != errClosing && !p.skipReport {
+			c.log.Error("a write is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
+		}
+		p.fail(err)
+	}
+	if ops := j.journalOps(); len(ops) > 0 {
+		j.lost = err
+		c.log.Error("changes of names and attributes are lost", "operations", len(ops), "err", err)
+		c.reportLostOps(j.batch.Inos, err)
+	}
+	if j.batch != nil {
+		c.removeFromJournal(j)
+	}
+	j.parts, j.after, j.needs = nil, nil, nil // do not keep a chain of finished jobs in memory
+	close(j.done)
+}
+
+func (j *job) failPart(p *part, err error) {
+	p.fail(err)
+	j.parts = slices.DeleteFunc(j.parts, func(other *part) bool { return other == p })
+}
+
+// fail gives up the data of a part.
+func (p *part) fail(err error) {
+	n := p.n
+	p.end(func() {
+		if p.isOffload {
+			n.w.log.Warn("synced data stays in the metadata, because it could not be moved to storage nodes", "ino", n.ino, "err", err)
+			return
+		}
+		if p.lost = err; p.skipReport {
+			return
+		}
+		n.reportLoss(err)
+		if s := p.set; s != nil && s.Set&^times != 0 && !errors.Is(err, fs.ErrFenced) && !errors.Is(err, fs.ErrClosed) && !n.gone {
+			again := *s // mode and owner do not depend on the lost data, but times do
+			again.Set &^= times
+			n.setPending(again)
+		}
+	})
+}
+
+// end calls record, and removes the part's flight, in one step under the inode's mu.
+func (p *part) end(record func()) {
+	n := p.n
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	record()
+	n.inFlight = slices.DeleteFunc(n.inFlight, func(other *part) bool { return other == p })
+	n.w.budget.Give(p.segs.Cost())
+	n.updateTracked()
+}
+
+// noteRetry records why j has not finished yet, for those who wait for it.
+func (c *committer) noteRetry(j *job, cause error) {
+	j.mu.Lock()
+	level := slog.LevelDebug
+	if j.retryErr == nil { // one warning for each job is enough
+		level = slog.LevelWarn
+	}
+	j.retryErr = cause
+	j.mu.Unlock()
+	c.log.Log(c.life, level, "a flush fails and is tried again", "bytes", j.bytes, "err", cause)
+}
+
+// dropOps drops operations of a sealed job: the leader refuses them, or they need data that is
+// lost. The leader refuses one only if something has changed since, for example a quota.
+func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
+	dropped, inos := j.batch.Drop(ops...)
+	for _, op := range dropped {
+		c.log.Error("an operation that was answered before is lost", "op", fmt.Sprintf("%T", op), "err", err)
+	}
+	c.reportLostOps(inos, err)
+}
+
+// reportLostOps is called when operations on some inodes will never be committed, although programs
+// rely on them. fsync and close of these files report the error, and so does Sync.
+func (c *committer) reportLostOps(inos []fs.Ino, err error) {
+	c.inodes.losses.set(err, inos...)
+	for _, ino := range inos {
+		c.inodes.ifInUse(ino, func(n *Inode) {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			n.errs.set(err)
+		})
+	}
+	c.cache.Invalidate(inos)
+}
+
+// releaseUnnamed releases the leases on inodes that a committed job has removed and that are not
+// open here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which
+// removes a file in each transaction, would cause a keepalive each time. A revocation is still
+// answered at once.
+func (c *committer) releaseUnnamed(j *job) {
+	pins := c.client.Pins
+	gone := slices.DeleteFunc(slices.Clone(j.batch.Unnamed), pins.IsHeld)
+	// A pin keeps the leader from freeing the file's space, and with limits a writer may wait for
+	// that.
+	c.cache.Release(gone, !c.client.Nodes.Limited() && !slices.ContainsFunc(gone, pins.IsReported))
+}
