@@ -1,13 +1,13 @@
-// Package lease decides which mounts may cache an inode and which one may change it. It has two
-// halves, which exchange messages: the leader's [Table] grants and revokes leases, and each mount's
-// [Holder] uses and releases them. DESIGN.md describes the protocol.
+// Package lease has the rules of both ends of the lease protocol, which decides which mounts may
+// cache an inode and which one may change it. The leader's [Table] grants and revokes leases, and
+// each mount's [Holder] uses and releases them. DESIGN.md describes the protocol.
 //
 // An inode has one [Exclusive] lease, or any number of [Shared] ones. Under a shared lease a mount
 // may answer reads from its caches. Under an exclusive lease it may also keep changes in memory
 // that nobody else has seen.
 //
-// Both halves are pure state machines without goroutines, clocks or network. Package
-// raftmeta/leases drives the Table, and package fs/vfs the Holder.
+// Both are pure state machines without goroutines, clocks or network. Package raftmeta/leases runs
+// the leader's end, and package fs/vfs/cache the mount's end.
 package lease
 
 import "dfs/fs"

@@ -7,20 +7,19 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// delegation is the right to decide about all locks of one file in this mount. While it is there
-// and not ending, Owner.held of the file's owners is the truth, and no call about the file is under
-// way to a leader.
+// delegation is this mount's right to decide all lock requests on one file. Until it is ending,
+// Owner.held of the file's owners is authoritative, and no call on the file is in flight.
 type delegation struct {
 	session  *session.Session
-	seq      uint64 // of the call that it came with
-	ending   bool   // the leader may have ended it: nothing is decided here any more
-	recalled bool   // because another mount has opened the file
-	told     uint64 // Seq of the keepalive that ends it; 0: none does
+	seq      uint64 // of the call whose reply granted it
+	ending   bool   // the leader may have ended it, so Decide must not use it
+	recalled bool   // the leader wants it back, because another mount has opened the file
+	endedBy  uint64 // Seq of the keepalive that ends it; 0: none does
 }
 
-// Decide answers a call in place of the leader, if this mount decides about the file's locks. Then
-// it calls apply, which changes o accordingly. It returns false for what only the leader can do:
-// waiting, because deadlocks may involve other files.
+// Decide decides a call locally if the file is delegated to this mount, and calls apply, which
+// updates o. It returns false if the leader must decide. That includes a request that has to wait,
+// because a deadlock may involve other files.
 func (t *Table) Decide(o *Owner, c *fs.LockCall, apply func(fs.LockState)) (a fs.LockAnswer, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -46,8 +45,7 @@ func (t *Table) Decide(o *Owner, c *fs.LockCall, apply func(fs.LockState)) (a fs
 	return a, true
 }
 
-// UnlockHere removes a range from the locks of o, if Decide can answer that call.
-// Otherwise it does nothing, and returns false.
+// UnlockHere unlocks a range locally, if Decide can. Otherwise it does nothing, and returns false.
 func (t *Table) UnlockHere(o *Owner, l *fs.Lock) bool {
 	_, ok := t.Decide(o, &fs.LockCall{Action: fs.LockUnlock, Lock: *l}, func(fs.LockState) {
 		t.setHeld(o, o.held.Clear(l.Start, l.End))
@@ -68,21 +66,21 @@ func (t *Table) conflict(o *Owner, l *fs.Lock) (fs.Lock, bool) {
 	return fs.Lock{}, false
 }
 
-// Recalled is called when the leader wants to decide about a file's locks again. The caller then
-// makes a LockCancel call. The answer with the delegation may still be on its way.
+// Recalled is called when the leader recalls the delegation of a file. The caller then makes a
+// LockCancel call. The reply that grants the delegation may still be in flight.
 func (t *Table) Recalled(ino fs.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if d := t.delegations[ino]; d != nil {
 		d.ending, d.recalled = true, true
 	}
-	for _, c := range t.open {
-		c.crossed = c.crossed || c.Lock.Ino == ino
+	for _, c := range t.inFlight {
+		c.overlapped = c.overlapped || c.Lock.Ino == ino
 	}
 }
 
-// Delegated reports whether this mount decides about a file's locks, and whether the leader has
-// asked to return that right. Then the next call to the leader lets other mounts lock the file.
+// Delegated reports whether a file is delegated to this mount, and whether the leader has recalled
+// the delegation. After a recall, the next call to the leader lets other mounts lock the file.
 func (t *Table) Delegated(ino fs.Ino) (here, recalled bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,28 +88,29 @@ func (t *Table) Delegated(ino fs.Ino) (here, recalled bool) {
 	return d != nil && !d.ending, d != nil && d.recalled
 }
 
-// Unpinning is called before the keepalive with a Seq tells the leader that some files are closed.
-// They have no locks any more, and the keepalive ends their delegations.
+// Unpinning is called before keepalive seq tells the leader that inos are closed. These files have
+// no locks any more, and the keepalive ends their delegations.
 func (t *Table) Unpinning(seq uint64, inos []fs.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, ino := range inos {
 		if d := t.delegations[ino]; d != nil {
-			d.ending, d.told = true, seq
+			d.ending, d.endedBy = true, seq
 		}
 	}
 }
 
-// Acknowledged is called when the leader has answered the keepalive with a Seq, and so all earlier
-// ones of the stream.
+// Acknowledged is called when the leader has acknowledged keepalive seq, and so all earlier ones of
+// the stream.
 func (t *Table) Acknowledged(seq uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.delegations, func(_ fs.Ino, d *delegation) bool { return d.told != 0 && d.told <= seq })
+	maps.DeleteFunc(t.delegations, func(_ fs.Ino, d *delegation) bool { return d.endedBy != 0 && d.endedBy <= seq })
 }
 
-// returned prepares a call that ends the delegation of its file, if there is one. mu is held.
-func (t *Table) returned(c *fs.LockCall) {
+// returnDelegation makes c return the delegation of its file, if there is one, with the locks that
+// were granted under it. mu is held.
+func (t *Table) returnDelegation(c *fs.LockCall) {
 	d := t.delegations[c.Lock.Ino]
 	if d == nil {
 		return

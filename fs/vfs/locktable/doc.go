@@ -1,12 +1,8 @@
-// Package locktable knows the file locks that the programs of one mount hold: POSIX record locks,
-// locks of open file descriptions, and flocks.
+// Package locktable is the state of the mount's end of the file lock protocol: the POSIX record
+// locks, open file description locks and flocks that the programs of one mount hold. Package
+// fs/vfs/locks makes the calls, and package fs/lock is the leader's end.
 //
-// The leader decides who gets a lock, unless it has delegated that for a file that no other mount
-// has open. The [Table] remembers the locks for three reasons: it decides in place of the leader, a
-// new leader must be told of them, and when a session ends, the programs that relied on its locks
-// must notice.
-//
-// Each answer of the leader counts only if it was given under the present session by a leader that
-// knew all locks (Table.Accept). Otherwise the call is repeated. See vfs/locks/DESIGN.md, "File
-// locks".
+// The mount needs the [Table] for three things: to decide requests on files that the leader has
+// delegated to it, to reclaim its locks from a new leader, and to fail the handles that relied on a
+// lock when the session ends. See ../locks/DESIGN.md.
 package locktable

@@ -11,7 +11,7 @@ import (
 // Handle is an open file through which locks were taken.
 type Handle interface {
 	Ino() fs.Ino
-	// LoseLock is called when a lock is lost that was taken through the handle. All later calls on
+	// LoseLock is called when a lock that was taken through the handle is lost. All later calls on
 	// the handle must fail, because its user relies on the lock.
 	LoseLock()
 }
@@ -25,39 +25,39 @@ type key struct {
 
 func keyOf(l *fs.Lock) key { return key{l.Ino, l.Kind, l.Owner} }
 
-// Owner is one owner of locks on one inode, such as a process. It exists while it holds a lock or
-// somebody uses it.
+// Owner is one owner of locks on one inode: a process or an open file description. It exists while
+// it holds a lock or has users.
 type Owner struct {
 	key  key
-	turn chan struct{} // held during a call, so that an owner's calls follow each other
+	turn chan struct{} // serializes the owner's calls
 
 	// The rest is guarded by Table.mu.
-	users    int
-	held     lock.Ranges
-	session  *session.Session // under which held was granted
-	pid      uint32
-	handles  map[Handle]struct{}   // through which the locks were taken
-	lowering map[*fs.Lock]struct{} // requests that may turn a write lock into a read lock
-	weakened bool                  // a leader was told of less than held, because of lowering
-	shared   bool                  // other mounts had the file open when the last lock was granted
-	flushed  bool                  // a descriptor of one of handles was closed since the last lock was granted
+	users         int
+	held          lock.Ranges
+	session       *session.Session // under which held was granted
+	pid           uint32
+	handles       map[Handle]struct{}   // through which the locks were taken
+	downgrades    map[*fs.Lock]struct{} // in-doubt requests that may downgrade a write lock
+	reclaimedLess bool                  // Reclaim has reported a downgrade that held does not show
+	shared        bool                  // other mounts had the file open when the last lock was granted
+	fdClosed      bool                  // a descriptor of one of handles was closed since the last lock was granted
 }
 
 func newOwner(k key) *Owner {
-	return &Owner{key: k, turn: make(chan struct{}, 1), handles: map[Handle]struct{}{}, lowering: map[*fs.Lock]struct{}{}}
+	return &Owner{key: k, turn: make(chan struct{}, 1), handles: map[Handle]struct{}{}, downgrades: map[*fs.Lock]struct{}{}}
 }
 
 // Ino returns the inode on which the owner has its locks.
 func (o *Owner) Ino() fs.Ino { return o.key.ino }
 
-// All returns a lock that covers everything the owner can hold.
+// All returns a lock on the whole file for this owner.
 func (o *Owner) All() fs.Lock {
 	return fs.Lock{Ino: o.key.ino, Kind: o.key.kind, Owner: o.key.owner, Type: fs.LockRead, End: fs.LockEnd}
 }
 
-// Begin waits until no other call of the owner is under way. The caller calls End afterwards.
+// Begin waits until the owner has no other call in flight. The caller must call End.
 func (o *Owner) Begin(ctx context.Context) error {
-	if o.TryBegin() { // to ask for ctx.Done costs time; see package lazycontext
+	if o.TryBegin() { // avoids ctx.Done, which is slow; see package lazycontext
 		return nil
 	}
 	select {
@@ -68,7 +68,7 @@ func (o *Owner) Begin(ctx context.Context) error {
 	}
 }
 
-// TryBegin is Begin that does not wait. It returns false if another call is under way.
+// TryBegin is Begin that returns false instead of waiting.
 func (o *Owner) TryBegin() bool {
 	select {
 	case o.turn <- struct{}{}:
@@ -81,7 +81,7 @@ func (o *Owner) TryBegin() bool {
 // End lets the owner's next call begin.
 func (o *Owner) End() { <-o.turn }
 
-// lock returns one of the ranges that the owner holds as a lock. Table.mu is held.
+// lock converts one of the owner's ranges to an fs.Lock. Table.mu is held.
 func (o *Owner) lock(r lock.Range) fs.Lock {
 	return fs.Lock{Ino: o.key.ino, Kind: o.key.kind, Owner: o.key.owner, PID: o.pid, Type: r.Type, Start: r.Start, End: r.End}
 }

@@ -13,10 +13,10 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// Table has the locks of one mount. Its methods may be called from any goroutine. Its lock is a
-// leaf.
+// Table has the file locks of one mount. Its methods may be called from any goroutine. No other
+// mutex is taken under its own.
 type Table struct {
-	// Calls has a token for each call to the leader that is under way, at most fs.LockOpenMax.
+	// Calls has a token for each in-flight call to the leader, at most fs.LockOpenMax.
 	Calls chan struct{}
 
 	losses atomic.Uint64
@@ -25,29 +25,29 @@ type Table struct {
 	owners      map[fs.Ino]map[key]*Owner // no empty maps
 	ranges      int                       // number of locked ranges
 	delegations map[fs.Ino]*delegation
-	generation  uint64           // grows when a leader is told of the locks, and when a session is lost
+	generation  uint64           // grows with each reclaim, and when a session ends
 	changed     broadcast.Change // announced when generation grows
 	seq         uint64           // of the newest call
-	open        map[uint64]*Call
-	tickets     map[uint64]chan struct{} // of waiting requests; each has a token when it is worth asking again
+	inFlight    map[uint64]*Call
+	tickets     map[uint64]chan struct{} // of blocked requests; see NewTicket
 	ticket      uint64                   // the newest one
 	closing     map[fs.Ino]int           // closed handles whose locks are still being released
 	closed      broadcast.Change         // announced when one of them is done
 }
 
-// Call is a call to the leader that is under way.
+// Call is an in-flight call to the leader.
 type Call struct {
 	fs.LockCall
-	crossed bool // another call about the file, or a recall, was under way at the same time
+	overlapped bool // another call on the file, or a recall, overlapped this call
 }
 
 // New returns an empty table.
 func New() *Table {
 	return &Table{Calls: make(chan struct{}, fs.LockOpenMax), owners: map[fs.Ino]map[key]*Owner{}, delegations: map[fs.Ino]*delegation{},
-		open: map[uint64]*Call{}, tickets: map[uint64]chan struct{}{}, closing: map[fs.Ino]int{}}
+		inFlight: map[uint64]*Call{}, tickets: map[uint64]chan struct{}{}, closing: map[fs.Ino]int{}}
 }
 
-// Use returns the owner of l. The caller calls Release when it does not use the owner any more.
+// Use returns the owner of l, and creates it if necessary. The caller must call Release.
 func (t *Table) Use(l *fs.Lock) *Owner {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -74,7 +74,7 @@ func (t *Table) Find(l *fs.Lock) *Owner {
 	return o
 }
 
-// Release ends the use of an owner.
+// Release drops a reference from Use, Find or Close.
 func (t *Table) Release(o *Owner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,14 +99,15 @@ func (t *Table) setHeld(o *Owner, held lock.Ranges) {
 	o.held = held
 }
 
-// Grant adds a lock that was taken through a handle. It may be called only by the function that is
-// given to Accept or Decide.
+// Grant adds a lock that was taken through a handle. Only the apply function of Accept or Decide
+// may call it.
 func (t *Table) Grant(o *Owner, h Handle, l *fs.Lock) {
 	t.setHeld(o, o.held.Set(l.Start, l.End, l.Type))
-	o.handles[h], o.flushed = struct{}{}, false
+	o.handles[h], o.fdClosed = struct{}{}, false
 }
 
-// lose forgets an owner's locks, because the leader does not have them any more. mu is held.
+// lose drops the locks of an owner, and fails its handles. The leader no longer has these locks. mu
+// is held.
 func (t *Table) lose(o *Owner) {
 	t.loseHandles(o)
 	t.setHeld(o, nil)
@@ -119,11 +120,12 @@ func (t *Table) loseHandles(o *Owner) {
 	}
 }
 
-// Losses returns a number that grows whenever locks are lost with their session.
+// Losses returns a counter that grows whenever a session ends with locks.
 func (t *Table) Losses() uint64 { return t.losses.Load() }
 
-// Requesting is called before l is requested. Until Requested, a leader may have turned write locks
-// of the owner into read locks. A flock that is replaced is gone in any case.
+// Requesting is called before l is requested. Until Requested, the leader may or may not have
+// downgraded write locks of the owner to read locks. A conversion of a flock releases the old
+// flock, whatever its outcome.
 func (t *Table) Requesting(o *Owner, l *fs.Lock) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,32 +134,32 @@ func (t *Table) Requesting(o *Owner, l *fs.Lock) {
 		t.setHeld(o, nil)
 	}
 	if l.Type == fs.LockRead {
-		o.lowering[l] = struct{}{}
+		o.downgrades[l] = struct{}{}
 	}
 }
 
-// Requested is called when the outcome of a request for l is known. If l was refused, and a leader
-// was told of less than the owner held, the owner's locks are lost.
+// Requested is called when the outcome of a request for l is known. If a downgrade was refused
+// after Reclaim had reported it as done, the owner's locks are lost.
 func (t *Table) Requested(o *Owner, l *fs.Lock, granted bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, lowering := o.lowering[l]
-	delete(o.lowering, l)
-	if lowering && !granted && o.weakened {
+	_, isDowngrade := o.downgrades[l]
+	delete(o.downgrades, l)
+	if isDowngrade && !granted && o.reclaimedLess {
 		t.lose(o)
 	}
-	if len(o.lowering) == 0 {
-		o.weakened = false
+	if len(o.downgrades) == 0 {
+		o.reclaimedLess = false
 	}
 }
 
-// Accept decides whether an answer of the leader counts: the leader must have known all locks when
-// it was asked, and the locks must belong to the session of the call. generation is that of the
-// time when the call began. If the answer counts, Accept calls apply, which changes o accordingly.
+// Accept reports whether a reply of the leader is still valid: no reclaim has happened since the
+// call began, and the owner's locks belong to the call's session. generation is the result of
+// Generation before the call. For a valid reply Accept calls apply, which updates o.
 //
-// The answer may delegate the decisions about the file to this mount. That counts only if there was
-// no other call about the file at the same time, because the leader may have carried it out
-// afterwards, and if this mount knows exactly what its owners hold.
+// The reply may delegate the file's locks to this mount. Accept ignores the delegation if another
+// call on the file overlapped this one, because the leader may have executed that call later. It
+// also ignores it while a downgrade is in doubt.
 func (t *Table) Accept(generation uint64, s *session.Session, o *Owner, c *Call, a *fs.LockAnswer, apply func(fs.LockState)) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -170,29 +172,29 @@ func (t *Table) Accept(generation uint64, s *session.Session, o *Owner, c *Call,
 	if d := t.delegations[o.key.ino]; d != nil && d.seq == c.Returns {
 		delete(t.delegations, o.key.ino)
 	}
-	if a.Delegated && !c.crossed && !t.anyLowering(o, c) {
+	if a.Delegated && !c.overlapped && !t.isDowngradeInDoubt(o, c) {
 		t.delegations[o.key.ino] = &delegation{session: s, seq: c.Seq}
 	}
 	return true
 }
 
-// anyLowering reports whether a leader may have turned a write lock on a file into a read lock,
-// with a request whose answer is lost. c is the call of o that has just been answered. mu is held.
-func (t *Table) anyLowering(o *Owner, c *Call) bool {
-	answered := 0
+// isDowngradeInDoubt reports whether a downgrade on o's file is in doubt, apart from c, which has
+// just got its reply. mu is held.
+func (t *Table) isDowngradeInDoubt(o *Owner, c *Call) bool {
+	own := 0
 	if c.Lock.Type == fs.LockRead {
-		answered = 1
+		own = 1
 	}
 	for _, other := range t.owners[o.key.ino] {
-		if other != o && len(other.lowering) > 0 || other == o && len(o.lowering) > answered {
+		if other != o && len(other.downgrades) > 0 || other == o && len(o.downgrades) > own {
 			return true
 		}
 	}
 	return false
 }
 
-// LoseHandles makes the handles of an owner useless whose locks are about to be released without
-// its knowledge.
+// LoseHandles fails the handles of an owner whose locks the mount is about to release although the
+// program has not unlocked them.
 func (t *Table) LoseHandles(o *Owner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -206,8 +208,8 @@ func (t *Table) Holds(o *Owner, start, end uint64) bool {
 	return o.held.Overlaps(start, end)
 }
 
-// setShared notes from an answer whether other mounts have the file open. If they do, that matters
-// to all owners on the file. mu is held.
+// setShared records whether other mounts have the file open, according to a reply. If they do, it
+// marks all owners on the file. mu is held.
 func (t *Table) setShared(o *Owner, a *fs.LockAnswer) {
 	if a.State == fs.LockGranted {
 		o.shared = a.OpenElsewhere
@@ -235,8 +237,8 @@ func (t *Table) Remove(o *Owner, start, end uint64) {
 	t.setHeld(o, o.held.Clear(start, end))
 }
 
-// Reclaim lists the locks that a session surely still holds, for a leader that does not know them.
-// Answers to earlier calls do not count any more. The list is for the first keepalive of a stream,
+// Reclaim lists the locks that a session certainly holds, for a leader that may not know them. It
+// invalidates the replies to earlier calls. The list goes into the first keepalive of a stream,
 // which ends all delegations.
 func (t *Table) Reclaim(s *session.Session) fs.LockReclaim {
 	t.mu.Lock()
@@ -244,31 +246,31 @@ func (t *Table) Reclaim(s *session.Session) fs.LockReclaim {
 	all := fs.LockReclaim{Seq: t.seq}
 	for ino, owners := range t.owners {
 		d := t.delegations[ino]
-		exact := d != nil && !d.ending // no leader has been asked for anything
+		exact := d != nil && !d.ending // all requests were decided locally
 		for _, o := range owners {
 			if o.session == s {
-				all.Locks = append(all.Locks, o.surelyHeld(exact)...)
+				all.Locks = append(all.Locks, o.reclaimable(exact)...)
 			}
 		}
 	}
 	for _, d := range t.delegations {
-		d.ending, d.told = true, 1
+		d.ending, d.endedBy = true, 1
 	}
 	t.nextGeneration()
 	return all
 }
 
-// surelyHeld lists an owner's locks. Unless exact is true, a leader may have carried out requests
-// that turn write locks into read locks. mu is held.
-func (o *Owner) surelyHeld(exact bool) (list []fs.Lock) {
+// reclaimable lists an owner's locks. Unless exact is true, it counts in-doubt downgrades as done.
+// Table.mu is held.
+func (o *Owner) reclaimable(exact bool) (list []fs.Lock) {
 	held := o.held
-	for l := range o.lowering {
+	for l := range o.downgrades {
 		if exact {
 			break
 		}
 		less := false
 		held, less = held.Lowered(l.Start, l.End)
-		o.weakened = o.weakened || less
+		o.reclaimedLess = o.reclaimedLess || less
 	}
 	for _, r := range held {
 		list = append(list, o.lock(r))
@@ -276,8 +278,7 @@ func (o *Owner) surelyHeld(exact bool) (list []fs.Lock) {
 	return list
 }
 
-// SessionEnded forgets the locks that were held under a session, and reports whether there were
-// any.
+// SessionEnded drops the locks of a session, and reports whether it had any.
 func (t *Table) SessionEnded(s *session.Session) (hadLocks bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -302,42 +303,42 @@ func (t *Table) nextGeneration() {
 	t.changed.Announce()
 }
 
-// Generation returns a number for Accept, and a channel that is closed when it grows.
+// Generation returns the generation for Accept, and a channel that is closed when it changes.
 func (t *Table) Generation() (uint64, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.generation, t.changed.Next()
 }
 
-// BeginCall returns a new call to the leader. It has a number, and lists the calls under way. If
-// this mount decides about the file's locks, the call returns that right.
+// BeginCall registers a call to the leader. The call gets a sequence number and the list of
+// in-flight calls. If the file is delegated to this mount, the call returns the delegation.
 func (t *Table) BeginCall(what fs.LockCall) *Call {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := &Call{LockCall: what}
-	for n, other := range t.open {
+	for n, other := range t.inFlight {
 		c.Open = append(c.Open, n)
 		if other.Lock.Ino == c.Lock.Ino {
-			c.crossed, other.crossed = true, true
+			c.overlapped, other.overlapped = true, true
 		}
 	}
 	slices.Sort(c.Open)
 	t.seq++
 	c.Seq, c.Delegable = t.seq, t.ranges < fs.LocksHereMax && len(t.delegations) < fs.LocksHereMax
-	t.returned(&c.LockCall)
-	t.open[c.Seq] = c
+	t.returnDelegation(&c.LockCall)
+	t.inFlight[c.Seq] = c
 	return c
 }
 
-// EndCall is called when nobody waits for the answer of a call any more, and after Accept.
+// EndCall unregisters a call, after Accept or when the caller has stopped waiting for the reply.
 func (t *Table) EndCall(c *Call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.open, c.Seq)
+	delete(t.inFlight, c.Seq)
 }
 
-// NewTicket returns a ticket for a request that waits for a lock, and a channel that has a token
-// when it is worth asking again.
+// NewTicket returns a ticket for a blocked request, and a channel that signals when the request
+// should be sent again.
 func (t *Table) NewTicket() (uint64, <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -347,7 +348,7 @@ func (t *Table) NewTicket() (uint64, <-chan struct{}) {
 	return t.ticket, again
 }
 
-// DropTicket ends the use of a ticket.
+// DropTicket unregisters a ticket.
 func (t *Table) DropTicket(ticket uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -361,29 +362,29 @@ func (t *Table) Wake(tickets []uint64) {
 	for _, ticket := range tickets {
 		select {
 		case t.tickets[ticket] <- struct{}{}:
-		default: // it has a token, or nobody waits any more
+		default: // the request is woken already, or has stopped waiting
 		}
 	}
 }
 
-// DescriptorClosed is called when a descriptor of a handle is closed.
+// DescriptorClosed records that a program has closed one of the descriptors of a handle.
 func (t *Table) DescriptorClosed(h Handle) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.owners[h.Ino()] {
 		if _, ok := o.handles[h]; ok {
-			o.flushed = true
+			o.fdClosed = true
 		}
 	}
 }
 
-// MayBeClosed reports whether a lock on an inode may belong to a handle that has no descriptors any
-// more, although Close has not been called yet.
+// MayBeClosed reports whether a lock on an inode may belong to a handle whose last descriptor is
+// closed, although Close has not been called yet.
 func (t *Table) MayBeClosed(ino fs.Ino) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.owners[ino] {
-		if o.flushed && len(o.held) > 0 {
+		if o.fdClosed && len(o.held) > 0 {
 			return true
 		}
 	}
@@ -397,8 +398,8 @@ func (t *Table) Closing(ino fs.Ino) {
 	t.closing[ino]++
 }
 
-// Close removes a handle that is closed for good. It returns the owners that have no other handle:
-// the caller releases their locks, calls Release for each, and then Closed.
+// Close removes a handle after its last descriptor was closed. It returns the owners that have no
+// other handle. The caller releases their locks, calls Release for each, and then calls Closed.
 func (t *Table) Close(h Handle) (owners []*Owner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -428,8 +429,8 @@ func (t *Table) Closed(ino fs.Ino) {
 	t.closed.Announce()
 }
 
-// AwaitClosed waits until the locks of all closed handles of an inode are released. A program that
-// has closed a file expects that.
+// AwaitClosed waits until the locks of all closed handles of an inode are released. Programs expect
+// that close(2) has released them.
 func (t *Table) AwaitClosed(ctx context.Context, ino fs.Ino) error {
 	for {
 		t.mu.Lock()
@@ -446,10 +447,10 @@ func (t *Table) AwaitClosed(ctx context.Context, ino fs.Ino) error {
 	}
 }
 
-// Idle reports whether nothing is under way: no calls, no waiting requests, no closed handles with
+// Idle reports whether there are no in-flight calls, blocked requests, or closed handles with
 // locks.
 func (t *Table) Idle() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.closing)+len(t.open)+len(t.tickets) == 0
+	return len(t.closing)+len(t.inFlight)+len(t.tickets) == 0
 }

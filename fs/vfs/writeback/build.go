@@ -9,8 +9,8 @@ import (
 	"dfs/fs/vfs/dirty"
 )
 
-// InlineBytesMax is how many bytes of inline data fit in one transaction. What is beyond goes into
-// a blob.
+// InlineBytesMax is how many bytes of inline data fit in one transaction. The rest goes into a
+// blob.
 const InlineBytesMax = 1 << 20
 
 const (
@@ -26,8 +26,8 @@ const (
 	extentsPerOp = 1024
 )
 
-// attempt is one transaction of a job. It has everything that is left of the job or, if this was
-// too much for one transaction, the first parts of it.
+// attempt is one transaction of a job. It carries the rest of the job or, if that was too much for
+// one transaction, a prefix of it.
 type attempt struct {
 	parts   []*attemptPart
 	ops     []fs.Op
@@ -38,13 +38,13 @@ type attempt struct {
 	longest uint64     // the longest range of a file that one of them maps, bytes
 }
 
-// attemptPart is what an attempt carries of one part.
+// attemptPart is the share of one part in an attempt.
 type attemptPart struct {
 	*part
 	runs      []dirty.Segments // one for each Write operation
-	whole     bool             // the attempt carries the rest of the part
+	whole     bool             // the attempt completes the part
 	inline    bool             // the data goes into the transaction instead of a blob
-	toOffload bool             // the data may not stay in the metadata; see offload.go
+	toOffload bool             // the inline data must be offloaded later; see offload.go
 }
 
 // build returns the next attempt of a job: one blob with a new id, and the operations that map it.
@@ -76,7 +76,7 @@ func (c *committer) build(j *job) *attempt {
 
 func (a *attempt) add(p *part, op fs.Op) { a.ops, a.owners = append(a.ops, op), append(a.owners, p) }
 
-// nextParts returns what the next attempt carries.
+// nextParts returns the parts of the next attempt.
 func (j *job) nextParts() (list []*attemptPart) {
 	span, left := cmp.Or(j.spanMax, fs.SizeMax), cmp.Or(j.opsMax, fs.TxOpsMax)
 	for _, p := range j.parts {
@@ -91,9 +91,9 @@ func (j *job) nextParts() (list []*attemptPart) {
 	return list
 }
 
-// divide makes the next attempt smaller than a was. First each operation maps less; then a
-// transaction has fewer operations, because its extents have a common bound. It returns false for a
-// single operation of spanMin bytes, which always fits.
+// divide makes the next attempt smaller than a. It first shortens the range of each Write
+// operation, and then lowers the number of operations, because the limit on extents applies to the
+// whole transaction. It returns false for a single operation of spanMin bytes, which always fits.
 func (j *job) divide(a *attempt) bool {
 	switch {
 	case a.longest > spanMin:
@@ -106,8 +106,8 @@ func (j *job) divide(a *attempt) bool {
 	return true
 }
 
-// chooseInline decides which parts go into the transaction, and returns how many bytes the others
-// have.
+// chooseInline decides which parts are stored inline in the transaction. It returns the size of the
+// blob for the other parts.
 func (c *committer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64) {
 	all, left := j.sync && j.bytes <= c.inlineSyncMax(), int64(InlineBytesMax)
 	for _, p := range parts {
@@ -167,8 +167,8 @@ func (b *blobBuilder) append(data []byte) {
 	b.data = append(b.data, data...)
 }
 
-// share makes the segments point into the blob, so that their bytes are in memory only once. The
-// blob contains all of them.
+// share points the segments into the blob, so that their bytes are in memory only once. The blob
+// must contain all segments of the parts that are not inline.
 func (b *blobBuilder) share(parts []*attemptPart) {
 	at := 0
 	for _, p := range parts {

@@ -25,16 +25,16 @@ type changes struct {
 
 const times = fs.SetAtime | fs.SetMtime
 
-// waiting reports whether the next job has something to carry; mu is held.
+// isDirty reports whether data or attributes wait to be packed into a job.
 func (c *changes) isDirty() bool { return len(c.dirty) > 0 || c.pending != nil }
 
-// unflushed reports whether anything of the inode is not flushed yet; mu is held.
+// unflushed reports whether anything is dirty or in flight.
 func (c *changes) unflushed() bool { return c.isDirty() || len(c.inFlight) > 0 }
 
-// size returns the size that this mount shows; mu is held.
+// size returns the file size that this mount shows.
 func (c *changes) size() uint64 { return max(c.attr.Size, c.end()) }
 
-// end returns the offset behind the last unflushed byte; mu is held.
+// end returns the offset after the last unflushed byte.
 func (c *changes) end() uint64 {
 	end := c.dirty.End()
 	for _, p := range c.inFlight {
@@ -43,15 +43,14 @@ func (c *changes) end() uint64 {
 	return end
 }
 
-// keepIfNewest keeps a unless this mount has newer attributes; mu is held.
+// keepIfNewest stores a, unless attr has a higher Version.
 func (c *changes) keepIfNewest(a fs.Attr) {
 	if a.Version >= c.attr.Version {
 		c.attr = a
 	}
 }
 
-// view returns the attributes with all that is unflushed merged in (DESIGN.md, invariants 4 and 5);
-// mu is held.
+// mergedAttr returns attr with all unflushed changes applied (DESIGN.md, invariants 4 and 5).
 func (c *changes) mergedAttr() fs.Attr {
 	a := c.attr
 	if !c.unflushed() {
@@ -76,8 +75,8 @@ func (c *changes) mergedAttr() fs.Attr {
 	return a
 }
 
-// setPending merges s into the attribute changes that wait for the next flush; mu is held. A chown
-// can clear the setuid and setgid bits, so the merged change holds the resulting mode.
+// setPending merges s into pending. A chown can clear the setuid and setgid bits, so the merged
+// change holds the resulting mode.
 func (c *changes) setPending(s fs.Setattr) {
 	c.offloading = false
 	a := c.mergedAttr()
@@ -99,8 +98,7 @@ func (c *changes) setPending(s fs.Setattr) {
 	c.pending = &s // parts share it, so it is replaced and never changed
 }
 
-// noteModified records that the content changed at t, which replaces an mtime that was set before;
-// mu is held.
+// noteModified records that the content changed at t. That overrides a pending mtime.
 func (c *changes) noteModified(t fs.Time) {
 	c.mtime = max(c.mtime, t)
 	if c.pending == nil {
@@ -115,22 +113,20 @@ func (c *changes) noteModified(t fs.Time) {
 	c.pending = &s
 }
 
-// removePrivileges has the dirty data take privileges from the file; mu is held.
+// removePrivileges records that the commit of the dirty data must remove p from the file.
 func (c *changes) removePrivileges(p Privileges) {
 	if c.removes |= p; p&SetID != 0 {
 		c.clearPendingSetID()
 	}
 }
 
-// resetRemovesIfClean forgets the lost privileges when nothing is dirty any more; mu is held.
 func (c *changes) resetRemovesIfClean() {
 	if len(c.dirty) == 0 {
 		c.removes = 0
 	}
 }
 
-// clearPendingSetID removes the set-id bits from a pending mode, because a later change clears
-// them; mu is held.
+// clearPendingSetID clears the set-id bits of a pending mode, because a later change clears them.
 func (c *changes) clearPendingSetID() {
 	if c.pending != nil && c.pending.Set&fs.SetMode != 0 {
 		s, a := *c.pending, fs.Attr{Type: fs.TypeRegular, Mode: c.pending.Mode}
@@ -140,7 +136,7 @@ func (c *changes) clearPendingSetID() {
 	}
 }
 
-// applyWrites changes a as the flush of segs will, except for the size.
+// applyWrites updates a as the commit of segs will, except for the size.
 func applyWrites(a *fs.Attr, segs dirty.Segments, mtime fs.Time, removes Privileges) {
 	if len(segs) == 0 {
 		return
@@ -151,7 +147,7 @@ func applyWrites(a *fs.Attr, segs dirty.Segments, mtime fs.Time, removes Privile
 	}
 }
 
-// Privileges are what a program file loses when its data is changed; see "Set-id bits and
+// Privileges are the set-id bits and file capabilities, which a write removes; see "Set-id bits and
 // capabilities" in ../DESIGN.md.
 type Privileges uint8
 

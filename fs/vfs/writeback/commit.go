@@ -19,7 +19,8 @@ type committer struct {
 	stages chan struct{} // a token for each blob that is being stored
 }
 
-// commitAll works on a job until nothing of it is left. An error concerns all that is left.
+// commitAll sends attempts until every part and operation of a job is committed or refused. An
+// error applies to the whole rest of the job.
 func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 	if j.session == nil {
 		if j.session, err = c.client.AwaitSession(ctx); err != nil {
@@ -47,12 +48,12 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 			c.refused(j, a, o.Result)
 		case o.Result.Err == fs.CodeConflict:
 			// A storage node was removed since it voted, or one was added and more votes are
-			// needed. The leader will tell soon.
+			// needed. The leader's next event brings the new list of nodes.
 			c.noteRetry(j, fmt.Errorf("too few votes count, the blob is staged anew: %w", fs.ErrConflict))
 			_ = wait.SleepOr(ctx, j.session.Over())
 		case o.Result.Err == fs.CodeNoXattr:
-			// The leader was to remove capabilities that another client has removed first. It does
-			// not try that again.
+			// Another client has removed the capabilities first. The leader will not add their
+			// removal to the next attempt.
 		default:
 			return fmt.Errorf("the flush was refused: %w", fs.FromCode(o.Result.Err))
 		}
@@ -60,9 +61,9 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 	return nil
 }
 
-// committed records the results of a committed attempt. It stores the new attributes and removes
-// the parts in one step for each part. If a flight is only partly committed, reads still use all
-// of its segments; the leader has the same bytes.
+// committed records the results of a committed attempt. For each part it stores the new attributes
+// and removes the part from its inode in one step. A partly committed part stays in flight, and
+// reads use all of its segments; the leader has the same bytes.
 func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
 	if a.applied > 0 {
 		j.batch.Ops = nil
@@ -89,8 +90,8 @@ func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
 	}
 }
 
-// refused handles an attempt of which the leader has refused one operation. The rest of the job is
-// to be tried again.
+// refused drops the operation or part that the leader has refused. The caller retries the rest of
+// the job.
 func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 	err := fs.FromCode(result.Err)
 	if result.Failed < a.applied {
@@ -110,8 +111,8 @@ func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 	j.failPart(p, err)
 }
 
-// failBlob handles a job of the journal whose blob cannot be stored. Only the operations that give
-// these files a name depend on it.
+// failBlob handles a journal job whose blob cannot be stored. It drops the data of the blob, and
+// the renames and links that depend on that data. The other operations stay.
 func (c *committer) failBlob(j *job, a *attempt, err error) {
 	for _, p := range a.parts {
 		if !p.inline {
@@ -121,7 +122,7 @@ func (c *committer) failBlob(j *job, a *attempt, err error) {
 	c.dropNamesOfLostData(j)
 }
 
-// finish ends a job. What is left of it fails with err.
+// finish ends a job. Its remaining parts and operations fail with err.
 func (c *committer) finish(j *job, err error) {
 	for _, p := range j.parts {
 		if err != errClosing && !p.skipReport {
@@ -146,7 +147,7 @@ func (j *job) failPart(p *part, err error) {
 	j.parts = slices.DeleteFunc(j.parts, func(other *part) bool { return other == p })
 }
 
-// fail gives up the data of a part.
+// fail drops the data of a part, and records the late error.
 func (p *part) fail(err error) {
 	n := p.n
 	p.end(func() {
@@ -166,7 +167,7 @@ func (p *part) fail(err error) {
 	})
 }
 
-// end calls record, and removes the part's flight, in one step under the inode's mu.
+// end calls record and removes the part from its inode, in one step under the inode's mu.
 func (p *part) end(record func()) {
 	n := p.n
 	n.mu.Lock()
@@ -177,7 +178,7 @@ func (p *part) end(record func()) {
 	n.updateTracked()
 }
 
-// noteRetry records why j has not finished yet, for those who wait for it.
+// noteRetry logs why j is retried, and keeps the cause for callers that time out waiting for j.
 func (c *committer) noteRetry(j *job, cause error) {
 	j.mu.Lock()
 	level := slog.LevelDebug
@@ -189,8 +190,8 @@ func (c *committer) noteRetry(j *job, cause error) {
 	c.log.Log(c.life, level, "a flush fails and is tried again", "bytes", j.bytes, "err", cause)
 }
 
-// dropOps drops operations of a sealed job: the leader refuses them, or they need data that is
-// lost. The leader refuses one only if something has changed since, for example a quota.
+// dropOps drops operations of a sealed job, because the leader has refused them or their data is
+// lost. The leader refuses an operation only if a limit such as a quota has changed meanwhile.
 func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
 	dropped, inos := j.batch.Drop(ops...)
 	for _, op := range dropped {
@@ -199,8 +200,8 @@ func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
 	c.reportLostOps(inos, err)
 }
 
-// reportLostOps is called when operations on some inodes will never be committed, although programs
-// rely on them. fsync and close of these files report the error, and so does Sync.
+// reportLostOps records that acknowledged operations on inos will never be committed. fsync and
+// close of these files report the error, and so does Sync.
 func (c *committer) reportLostOps(inos []fs.Ino, err error) {
 	c.inodes.losses.set(err, inos...)
 	for _, ino := range inos {
@@ -213,14 +214,14 @@ func (c *committer) reportLostOps(inos []fs.Ino, err error) {
 	c.cache.Invalidate(inos)
 }
 
-// releaseUnnamed releases the leases on inodes that a committed job has removed and that are not
+// releaseUnnamed releases the leases on inodes that a committed job has unlinked and that are not
 // open here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which
-// removes a file in each transaction, would cause a keepalive each time. A revocation is still
-// answered at once.
+// removes a file in each transaction, would cause a keepalive each time. A revocation still gets
+// its reply at once.
 func (c *committer) releaseUnnamed(j *job) {
 	pins := c.client.Pins
 	gone := slices.DeleteFunc(slices.Clone(j.batch.Unnamed), pins.IsHeld)
-	// A pin keeps the leader from freeing the file's space, and with limits a writer may wait for
-	// that.
+	// A pin keeps the leader from freeing the file's space, and under limits a writer may need that
+	// space.
 	c.cache.Release(gone, !c.client.Nodes.Limited() && !slices.ContainsFunc(gone, pins.IsReported))
 }

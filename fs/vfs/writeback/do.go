@@ -13,13 +13,14 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// applyTries is how often an operation looks for the leases and records that it needs.
+// applyTries bounds how often an operation fetches missing leases and records before the leader
+// decides it.
 const applyTries = 16
 
-// Do runs operations, all or none, and returns their results, or the refusal as an error. The mount
-// applies them to its own records if it can, and adds them to the journal, which keeps them.
-// Otherwise the leader decides them in one transaction. If ctx ends before that, the transaction is
-// aborted.
+// Do runs operations atomically, and returns their results, or the refusal as an error. If
+// possible, the mount applies them to its cached records and adds them to the journal, which
+// retains ops. Otherwise the leader decides them in one transaction, which is aborted if ctx ends
+// first.
 func (w *Writer) Do(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 	return w.DoAfter(ctx, nil, ops...)
 }
@@ -44,8 +45,8 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 	}
 	defer done()
 	if !held && slices.ContainsFunc(ops, isRename) {
-		// The kernel caches a moved name as long as it could in the old directory. Without leases,
-		// no event tells of changes in the new one.
+		// The kernel keeps a moved dentry for the time-out that it had in the old directory.
+		// Without a lease on the new directory, no revocation would invalidate it.
 		defer w.cache.Kernel().DropNames()
 	}
 	return w.doAcquired(ctx, needs, ops)
@@ -56,7 +57,7 @@ func isRename(op fs.Op) bool {
 	return is
 }
 
-// DoAcquired is Do for callers that have acquired the inodes.
+// DoAcquired is Do for callers that have acquired the leases of the inodes.
 func (w *Writer) DoAcquired(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 	return w.doAcquired(ctx, nil, ops)
 }
@@ -115,8 +116,8 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 	return nil, false, nil
 }
 
-// tryApply is cache.Apply for the open job of the journal. needs is data that must be durable
-// before the operations are. The caller must call startClosed later.
+// tryApply applies operations to the cache and adds them to the open journal job. needs is data
+// that must be durable before the operations. The caller must call startClosed later.
 func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Result, *cache.Obstacle, error) {
 	var reserved *reservation.Table
 	if w.client.Nodes.Limited() {
@@ -153,8 +154,8 @@ func takesSpace(op fs.Op) bool {
 	return false
 }
 
-// resolveObstacle asks the leader for what is missing. It returns false if the leader must decide
-// the operation. After an error that is so, too: the call to the leader will then return the error.
+// resolveObstacle fetches the missing lease, record, name or reservation. It returns false if the
+// leader must decide the operation. That includes errors: the transaction will then return them.
 func (w *Writer) resolveObstacle(ctx context.Context, o *cache.Obstacle) bool {
 	switch {
 	case o.Lease != 0:
@@ -208,12 +209,12 @@ func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (resul
 	return results, err
 }
 
-// transact has the leader decide operations within OpTimeout.
+// transact commits operations at the leader, within OpTimeout.
 func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
 	defer cancel()
 	defer context.AfterFunc(w.life, cancel)()
-	if _, reads := ops[0].(*fs.Access); !reads { // the leader must know what this mount knows
+	if _, reads := ops[0].(*fs.Access); !reads { // the operations may depend on the journal
 		if err := w.commitWholeJournal(ctx); err != nil {
 			return nil, err
 		}

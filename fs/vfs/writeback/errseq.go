@@ -7,13 +7,13 @@ import (
 	"dfs/fs"
 )
 
-// errseq remembers the last late error of an inode, so that each handle reports it once. Linux has
-// the same in errseq_t. Inode.mu guards it.
+// errseq remembers the last late error of an inode, so that each handle reports it once. It follows
+// errseq_t of Linux. Inode.mu guards it.
 type errseq struct {
 	count uint64 // how many errors there were
 	last  error
 
-	unreported atomic.Bool // nobody has reported last yet; may be read without a lock
+	unreported atomic.Bool // no handle has reported last yet; may be read without a lock
 }
 
 func (e *errseq) set(err error) {
@@ -22,11 +22,11 @@ func (e *errseq) set(err error) {
 	e.unreported.Store(true)
 }
 
-// ErrorCursor says which late errors of an inode a handle has reported.
+// ErrorCursor records which late errors of an inode a handle has reported.
 type ErrorCursor struct{ reported uint64 }
 
-// NewCursor returns the cursor of a new handle: before an error that nobody has reported yet, and
-// after any other.
+// NewCursor returns the cursor for a new handle. The handle will report the last error only if no
+// other handle has reported it.
 func (n *Inode) NewCursor() ErrorCursor {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -36,8 +36,8 @@ func (n *Inode) NewCursor() ErrorCursor {
 	return ErrorCursor{n.errs.count}
 }
 
-// LateError returns why changes were lost after their calls had returned, unless the cursor is
-// behind that error. It moves the cursor there. Several goroutines may share a cursor.
+// LateError returns the error that lost changes after their calls had returned, once for each
+// cursor. Several goroutines may share a cursor.
 func (n *Inode) LateError(c *ErrorCursor) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -49,7 +49,7 @@ func (n *Inode) LateError(c *ErrorCursor) error {
 	return n.errs.last
 }
 
-// reportLoss has the inode's handles and Sync report an error; mu is held.
+// reportLoss records a late error for the inode's handles and for Sync; mu is held.
 func (n *Inode) reportLoss(err error) {
 	n.errs.set(err)
 	n.w.losses.set(err, n.ino)
@@ -62,7 +62,9 @@ func (t *inodeTable) OnLoss(fn func(fs.Ino, error)) {
 	t.losses.notify = fn
 }
 
-// losses remembers for Sync that changes of some inode were lost.
+// losses keeps the last late error of any inode until Sync reports it. A front end that reports
+// losses to other callers keeps its own record through notify, so that it does not consume this
+// one.
 type losses struct {
 	mu     sync.Mutex
 	err    error
@@ -80,7 +82,7 @@ func (l *losses) set(err error, inos ...fs.Ino) {
 	}
 }
 
-// report returns the last loss, once.
+// report returns the last late error, once.
 func (l *losses) report() (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

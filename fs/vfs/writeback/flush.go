@@ -14,8 +14,7 @@ import (
 	"dfs/fs/vfs/client"
 )
 
-// inFlightMax is the number of jobs under way from which on a file is not flushed because of its
-// age.
+// inFlightMax is how many parts of a file may be in flight before flushOld skips the file.
 const inFlightMax = 4
 
 // flusher packs dirty data into jobs, starts jobs in the right order, and waits for them.
@@ -26,16 +25,16 @@ type flusher struct {
 	packMu    sync.Mutex // held while jobs are made, filled or started; see DESIGN.md, invariant 2
 }
 
-// Flush makes durable what this mount has changed of the file so far. An error says that some of it
-// is not durable yet, or is lost.
+// Flush makes this mount's earlier changes of the file durable. An error means that some of them
+// are not durable yet, or are lost.
 func (n *Inode) Flush(ctx context.Context) error {
 	lost, err := n.flush(ctx)
 	return cmp.Or(err, lost)
 }
 
-// flush is Flush that tells the errors apart: lost is why some of the data was given up, and err is
-// why some of it is not durable yet. It holds the operation lock while it packs the data, so a
-// flush never contains half of an operation.
+// flush is Flush with separate errors: lost says why data was dropped, and err why data is not
+// durable yet. It holds the operation lock while it packs the data, so a flush never contains half
+// of an operation.
 func (n *Inode) flush(ctx context.Context) (lost, err error) {
 	w := n.w
 	if !n.IsUnflushed() {
@@ -52,8 +51,8 @@ func (n *Inode) flush(ctx context.Context) (lost, err error) {
 	return lost, err
 }
 
-// Drain flushes the file's data for a caller that holds the operation lock. lost is why some of the
-// data was given up, which its writer will be told, too. err is why some of it is not durable yet.
+// Drain flushes the file's data for a caller that holds the operation lock. lost says why data was
+// dropped; the handles report that error, too. err says why data is not durable yet.
 func (n *Inode) Drain(ctx context.Context) (lost, err error) {
 	if !n.IsUnflushed() {
 		return nil, nil
@@ -61,7 +60,7 @@ func (n *Inode) Drain(ctx context.Context) (lost, err error) {
 	return n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
 }
 
-// DrainAll is Drain for callers to whom lost data is an error, too.
+// DrainAll is Drain that returns lost data as an error.
 func (n *Inode) DrainAll(ctx context.Context) error {
 	lost, err := n.Drain(ctx)
 	return cmp.Or(err, lost)
@@ -81,7 +80,7 @@ func (f *flusher) flushAll(ctx context.Context) error {
 	return cmp.Or(err, f.commitWholeJournal(ctx), lost)
 }
 
-// flushOld starts to flush what has been dirty for FlushAge, many inodes in one job.
+// flushOld starts to flush the data and operations that are older than FlushAge. Inodes share jobs.
 func (f *flusher) flushOld() {
 	limit := f.cfg.Now().Add(-f.cfg.FlushAge)
 	old := slices.DeleteFunc(f.inodes.dirty.all(), func(n *Inode) bool {
@@ -97,8 +96,8 @@ func (f *flusher) flushOld() {
 	}
 }
 
-// flushForMemory is called by a writer that has to wait for memory. It starts to flush everything,
-// unless a flush is under way: that frees memory soon, and full blobs are better.
+// flushForMemory starts to flush everything, for a writer that waits for memory. It leaves dirty
+// data alone if a part is in flight: that part frees memory soon, and waiting makes fuller blobs.
 func (f *flusher) flushForMemory() {
 	f.StartCommit() // the journal may hold data of new files
 	flushing := slices.ContainsFunc(f.inodes.dirty.all(), func(n *Inode) bool {
@@ -117,7 +116,7 @@ func (f *flusher) StartFlush() { f.launch(f.inodes.dirty.all(), takeAll) }
 // MemoryInUse returns how many bytes of memory the unflushed data takes.
 func (f *flusher) MemoryInUse() int64 { return f.budget.InUse() }
 
-// awaitWithProgress is await for at most OpTimeout, or longer while data keeps flowing.
+// awaitWithProgress is awaitParts with the time limit of waitWithProgress.
 func (f *flusher) awaitWithProgress(ctx context.Context, parts []*part) (lost, err error) {
 	err = f.waitWithProgress(ctx, func(ctx context.Context) (err error) {
 		lost, err = awaitParts(ctx, parts)
@@ -126,7 +125,7 @@ func (f *flusher) awaitWithProgress(ctx context.Context, parts []*part) (lost, e
 	return lost, err
 }
 
-// await waits until each flight is committed or lost; see Drain.
+// awaitParts waits until each part is committed or lost. Drain describes the results.
 func awaitParts(ctx context.Context, parts []*part) (lost, err error) {
 	for _, p := range parts {
 		if err := p.job.awaitDone(ctx); err != nil {
@@ -143,9 +142,9 @@ func (p *part) lossCause() error {
 	return p.lost
 }
 
-// waitWithProgress runs a wait that depends on flushes, with a context that ends after OpTimeout.
-// If flushes made progress meanwhile, it runs the wait again: a slow link is no error. It gives up
-// after WaitsMax times OpTimeout in any case.
+// waitWithProgress calls wait with a time-out of OpTimeout, and calls it again as long as flushes
+// make progress, because a slow link is no error. It gives up after WaitsMax times OpTimeout in any
+// case.
 func (f *flusher) waitWithProgress(ctx context.Context, wait func(context.Context) error) error {
 	began := time.Now()
 	for left := f.cfg.OpTimeout; ; {
@@ -157,7 +156,7 @@ func (f *flusher) waitWithProgress(ctx context.Context, wait func(context.Contex
 			return err
 		}
 		silence := f.uplink.Silence()
-		if errors.Is(err, fs.ErrStillFlushing) { // another mount, which this call waits for, makes progress
+		if errors.Is(err, fs.ErrStillFlushing) { // the flush of another mount makes progress
 			silence = 0
 		}
 		left = min(f.cfg.OpTimeout-silence, client.WaitsMax*f.cfg.OpTimeout-time.Since(began))

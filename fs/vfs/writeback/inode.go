@@ -36,7 +36,7 @@ type Inode struct {
 func (n *Inode) Ino() fs.Ino { return n.ino }
 
 // Lock takes the operation lock. A call that changes the file's content holds it, also during its
-// requests to the leader. A flush needs it only while it collects the data.
+// requests to the leader. A flush holds it only while it packs the data.
 func (n *Inode) Lock(ctx context.Context) error {
 	select {
 	case n.op <- struct{}{}:
@@ -73,14 +73,14 @@ func LockBoth(ctx context.Context, a, b *Inode) (unlock func(), err error) {
 	return func() { b.Unlock(); a.Unlock() }, nil
 }
 
-// Attr returns the attributes that were observed last, with all that is unflushed merged in.
+// Attr returns the last observed attributes, with all unflushed changes applied.
 func (n *Inode) Attr() fs.Attr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.mergedAttr()
 }
 
-// Observe records what the leader or the cache said of the inode, and returns what Attr does.
+// Observe records attributes from the leader or the cache, and returns the result of Attr.
 func (n *Inode) Observe(a fs.Attr) fs.Attr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -88,7 +88,7 @@ func (n *Inode) Observe(a fs.Attr) fs.Attr {
 	return n.mergedAttr()
 }
 
-// Refresh observes the current attributes. It returns ErrStale if the inode is gone.
+// Refresh fetches and observes the current attributes. It returns ErrStale if the inode is deleted.
 func (n *Inode) Refresh(ctx context.Context) (fs.Attr, error) {
 	a, err := n.w.client.Getattr(ctx, n.ino)
 	if err != nil {
@@ -105,16 +105,16 @@ func (n *Inode) observeCached() {
 	n.keepIfNewest(n.w.cache.Latest(n.attr))
 }
 
-// Missing is what a read still needs after Overlay.
+// Missing describes the bytes of a read that Overlay could not supply.
 type Missing struct {
 	Ranges  []fs.Range // in order; the extents must supply them
-	End     uint64     // the offset behind the last unflushed byte of the file
-	Version uint64     // the extents must be at least of this Version
+	End     uint64     // the offset after the last unflushed byte of the file
+	Version uint64     // the least Version that the extents must have
 }
 
-// Overlay copies the unflushed bytes from an offset on into p. If these do not fill p, it calls
-// rest, which must look up the extents. No flush finishes meanwhile, so no byte is missed in both
-// places. rest must neither wait nor use the inode.
+// Overlay copies the unflushed bytes at off into p. If they do not fill p, it calls rest, which
+// must look up the extents. No flush finishes meanwhile, so each byte is found in memory or in the
+// extents. rest must neither block nor use the inode.
 func (n *Inode) Overlay(p []byte, off uint64, rest func(Missing)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -134,7 +134,7 @@ func (n *Inode) IsUnflushed() bool {
 	return n.unflushed()
 }
 
-// updateTracked makes held true exactly while something is unflushed; mu is held.
+// updateTracked sets tracked while something is unflushed, and clears it otherwise; mu is held.
 func (n *Inode) updateTracked() {
 	if n.tracked == n.unflushed() {
 		return
@@ -150,7 +150,8 @@ func (n *Inode) updateTracked() {
 	}
 }
 
-// loseDirty drops what waits for a flush, because of err. Flights belong to their jobs.
+// loseDirty drops the dirty data and pending attributes, and records err as a late error. Parts in
+// flight fail with their jobs.
 func (n *Inode) loseDirty(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -163,15 +164,12 @@ func (n *Inode) loseDirty(err error) {
 	n.dropDirty()
 }
 
-// dropDirty forgets what waits for a flush; mu is held.
+// dropDirty discards the dirty data and pending attributes; mu is held.
 func (n *Inode) dropDirty() {
 	n.w.budget.Give(n.dirty.Cost())
 	n.dirty, n.pending, n.removes = nil, nil, 0
 	n.updateTracked()
 }
-
-// This file counts the handles of an inode. A file without names and handles is an orphan: nobody
-// can reach it any more, so its dirty data is dropped, and its lease released.
 
 // Open adds a handle.
 func (n *Inode) Open(writable bool) {
@@ -197,7 +195,8 @@ func (n *Inode) Close(writable bool) {
 	}
 }
 
-// HasWriters reports whether a handle may write. Then programs can store to mappings of the file.
+// HasWriters reports whether a handle is writable, so that programs can store to mappings of the
+// file.
 func (n *Inode) HasWriters() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -214,7 +213,7 @@ func (n *Inode) Usable() error {
 	return nil
 }
 
-// NameRemoved is called with the attributes of an inode that has just lost a name.
+// NameRemoved is called with the attributes of an inode after one of its links was removed.
 func (w *Writer) NameRemoved(a fs.Attr) {
 	if a.Nlink > 0 {
 		w.ObserveChange(a)
@@ -238,7 +237,8 @@ func (w *Writer) NameRemoved(a fs.Attr) {
 	}
 }
 
-// dropIfOrphan drops the dirty data of an orphan, and reports whether the file is one; mu is held.
+// dropIfOrphan drops the dirty data of a file without links and handles, which no program can reach
+// any more. It reports whether the file is one; mu is held.
 func (n *Inode) dropIfOrphan() bool {
 	orphan := n.handles == 0 && n.attr.Nlink == 0
 	if orphan && n.isDirty() {

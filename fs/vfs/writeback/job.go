@@ -20,31 +20,31 @@ import (
 
 var errClosing = fmt.Errorf("the mount was closed before the data could be flushed: %w", fs.ErrClosed)
 
-// abortsMax bounds how often a job is built again after an operator has aborted its transaction.
+// abortsMax bounds how often a job is retried after an operator has aborted its transaction.
 const abortsMax = 8
 
-// job is one flush transaction: data and operations of several inodes, and at most one blob. If it
-// touches too many extents for one transaction, it takes several, one after the other, each with a
-// blob of its own.
+// job is the unit of a flush: data and operations of several inodes, committed in one transaction
+// with at most one blob. A job that touches too many extents takes several transactions in
+// sequence, each with its own blob.
 //
-// While a job can take more, journal.mu guards needs, and packMu the rest. Its batch is changed
-// under both journal.mu and the lock of the cache. That ends when a job with data only is started,
-// and when a job of the journal is sealed. Then the job belongs to the goroutine that runs it.
-// Others still read started, sealed and born, and Names and Creates of the batch.
+// Until a data job is started or a journal job is sealed, journal.mu guards needs, packMu guards
+// the other fields, and changing the batch takes both journal.mu and the lock of the cache.
+// Afterwards the goroutine that runs the job owns it. Other goroutines still read started, sealed
+// and openedAt, and Names and Creates of the batch.
 type job struct {
 	session *session.Session  // nil if the job was packed while there was none
-	parts   []*part           // those that are neither committed nor refused
+	parts   []*part           // the parts that are neither committed nor refused
 	after   []*job            // these must finish before this job is committed
 	bytes   int64             // of all parts
 	ops     int               // how many operations the parts need at least
-	sync    bool              // a program waits for it
-	started bool              // a goroutine runs it
+	sync    bool              // a program waits for the job
+	started bool              // a goroutine runs the job
 	parent  trace.SpanContext // the request that started the job, if that is traced
 	spanMax uint64            // the longest run that one Write operation may map, bytes; 0: any
 	opsMax  int               // how many Write operations fit in one transaction; 0: any number
 	done    chan struct{}
 
-	// Only jobs of the journal have these.
+	// Only journal jobs have these fields.
 	batch    *journal.Batch // the operations, which come before the data
 	openedAt time.Time
 	sealed   bool
@@ -84,8 +84,7 @@ func (j *job) journalOps() []fs.Op {
 	return j.batch.Ops
 }
 
-// start has a job run, as a part of the request that ctx belongs to. It may be called more than
-// once.
+// start starts a job, unless it is started already. The job joins the trace of ctx.
 func (f *flusher) start(ctx context.Context, j *job) {
 	f.packMu.Lock()
 	defer f.packMu.Unlock()
@@ -95,7 +94,7 @@ func (f *flusher) start(ctx context.Context, j *job) {
 	f.startLocked(j)
 }
 
-// startLocked starts a job and those that must come before it; packMu is held.
+// startLocked starts a job and the jobs that must precede it; packMu is held.
 func (f *flusher) startLocked(j *job) {
 	if j.started {
 		return
@@ -110,7 +109,7 @@ func (f *flusher) startLocked(j *job) {
 	}
 }
 
-// run runs a job to its end.
+// run commits a job, or fails it.
 func (f *flusher) run(j *job) {
 	if j.batch != nil {
 		f.sealAfterEarlier(j)
@@ -124,8 +123,8 @@ func (f *flusher) run(j *job) {
 	f.committer.finish(j, err)
 }
 
-// awaitEarlier waits until everything is finished that must come before j, which takes nothing
-// more.
+// awaitEarlier waits for all jobs that must finish before j is committed. j must be started or
+// sealed.
 func (j *job) awaitEarlier(ctx context.Context) error {
 	earlier := slices.Clone(j.after)
 	for _, p := range j.needs {
@@ -147,7 +146,7 @@ func awaitJobs(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// awaitDone waits until j is finished. If ctx times out first, the error says what has noteRetry j.
+// awaitDone waits until j is finished. If ctx times out first, the error says why j was retried.
 func (j *job) awaitDone(ctx context.Context) error {
 	err := awaitJobs(ctx, []*job{j})
 	if err != nil && !errors.Is(err, context.Canceled) {

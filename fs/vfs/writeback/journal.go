@@ -16,8 +16,8 @@ import (
 type journalJobs struct {
 	mu     sync.Mutex
 	jobs   []*job // the unfinished ones, in order; each is committed after the one before
-	open   *job   // takes further operations; nil: none does
-	closed *job   // takes no more, and is to be started; see startClosed
+	open   *job   // accepts operations; may be nil
+	closed *job   // accepts no more, and waits to be started; see startClosed
 }
 
 // openJob returns the job that takes the next operation; journal.mu is held.
@@ -34,7 +34,7 @@ func (sh *shared) openJob(s *session.Session) *job {
 	return q.open
 }
 
-// close makes the next operation go into another job. The caller must call startClosed later.
+// close sends later operations to a new job. The caller must call startClosed later.
 func (q *journalJobs) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -81,7 +81,7 @@ func (q *journalJobs) all() []*job {
 	return slices.Clone(q.jobs)
 }
 
-// oldest returns the first unfinished job if there are at least so many, and nil otherwise.
+// oldest returns the first unfinished job if there are at least count, and nil otherwise.
 func (q *journalJobs) oldest(count int) *job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -101,7 +101,7 @@ func (q *journalJobs) uncommittedInodes() (n uint64) {
 	return n
 }
 
-// awaitJournal waits while too much of the journal is unfinished.
+// awaitJournal waits while fs.JournalMax jobs are unfinished.
 func (f *flusher) awaitJournal(ctx context.Context) error {
 	if j := f.journal.oldest(fs.JournalMax); j != nil {
 		return f.waitWithProgress(ctx, j.awaitDone)
@@ -124,8 +124,8 @@ func (sh *shared) pendingJob(ino fs.Ino) *job {
 	return nil // it has just finished
 }
 
-// CommitJournal commits the journal up to the last operation on some inodes. An error says that it
-// is not committed yet, or never will be.
+// CommitJournal commits the journal up to the last operation on inos. An error means that this
+// operation is not committed yet, or is lost.
 func (f *flusher) CommitJournal(ctx context.Context, inos ...fs.Ino) error {
 	var last []*job
 	for _, ino := range inos {
@@ -153,8 +153,8 @@ func (f *flusher) commitJobs(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// sealAfterEarlier seals a job of the journal when the jobs before it have finished. Until then it
-// can take more at no cost.
+// sealAfterEarlier seals a journal job once the jobs before it have finished. It could not be
+// committed sooner, so it accepts operations until then.
 func (f *flusher) sealAfterEarlier(j *job) {
 	f.packMu.Lock()
 	earlier := slices.Clone(j.after)
@@ -166,7 +166,7 @@ func (f *flusher) sealAfterEarlier(j *job) {
 	f.journal.seal(j)
 }
 
-// seal makes a job take nothing more; packMu is held.
+// seal closes a job to further operations and data; packMu is held.
 func (q *journalJobs) seal(j *job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -176,7 +176,7 @@ func (q *journalJobs) seal(j *job) {
 	j.sealed = true
 }
 
-// removeFromJournal is called when a job of the journal is committed or lost.
+// removeFromJournal is called when a journal job is committed or lost.
 func (sh *shared) removeFromJournal(j *job) {
 	q := &sh.journal
 	q.mu.Lock()

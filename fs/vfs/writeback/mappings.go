@@ -14,13 +14,13 @@ import (
 // kernel must do so before a lease on the file is released, and before a write lock is released.
 // See locks/DESIGN.md, "Stores through mappings".
 
-// WriteStores takes what programs have stored in a mapping into memory. changed returns that, with
-// the operation lock held: the bytes of the file from off on, and the ranges of the file to take
-// from them. Its argument reports an exclusive lease.
+// WriteStores buffers pages of a mapping that the kernel writes back. It calls changed with the
+// operation lock held; alone says whether the mount has the exclusive lease. changed returns the
+// file's bytes from off on, and the ranges that programs have modified.
 //
-// WriteStores waits for no other mount's lease: the kernel holds the pages locked, and others may
-// wait for them. Without an exclusive lease, one is acquired afterwards, in the background. It does
-// not wait for free space either; the flush reports if there was none.
+// WriteStores never waits for a lease: the kernel holds the pages locked, and another mount may
+// wait for them. A missing exclusive lease is acquired afterwards, in the background. It does not
+// wait for a reservation either; the flush reports a lack of space.
 func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone bool) ([]byte, []fs.Range, error)) error {
 	w := n.w
 	n.mu.Lock()
@@ -35,8 +35,8 @@ func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone 
 	case w.client.Nodes.Limited():
 		n.unreserved.Store(true)
 		w.launch([]*Inode{n}, takeAll)
-	case change == nil && !w.cache.AllExclusive(n.ino) && !w.cache.IsReleasing(n.ino): // otherwise the data is flushed before the lease is released
-		n.WriteBackSoon()
+	case change == nil && !w.cache.AllExclusive(n.ino) && !w.cache.IsReleasing(n.ino):
+		n.WriteBackSoon() // under a lease, the release would flush the data
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func (n *Inode) writeChanged(ctx context.Context, off uint64, alone bool, change
 	return nil
 }
 
-// WriteBackSoon has the kernel write back the file's mappings, in the background.
+// WriteBackSoon tells the kernel to write back the file's mappings, in the background.
 func (n *Inode) WriteBackSoon() {
 	w := n.w
 	if !w.cfg.Mappings.BeginWriteBack(n.ino) {
@@ -78,8 +78,7 @@ func (n *Inode) WriteBackSoon() {
 	}
 }
 
-// FlushMappings makes durable what programs have stored in mappings of a file. Lost data is
-// reported by fsync.
+// FlushMappings makes the stores to a file's mappings durable. fsync reports lost data.
 func (w *Writer) FlushMappings(ctx context.Context, ino fs.Ino) (err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		if err = w.writeBack(ctx, ino); err == nil {
@@ -89,9 +88,8 @@ func (w *Writer) FlushMappings(ctx context.Context, ino fs.Ino) (err error) {
 	return err
 }
 
-// writeBack has the kernel write back and drop its pages of a file while the mount has an exclusive
-// lease on it. So other mounts see all of the stores or none, and have dropped their own pages
-// before they see any.
+// writeBack tells the kernel to write back and drop its pages of a file, under an exclusive lease.
+// So other mounts see all of the stores or none, and drop their own pages before they see any.
 func (w *Writer) writeBack(ctx context.Context, ino fs.Ino) error {
 	for {
 		done, err := w.client.AwaitExclusive(ctx, ino)
@@ -108,8 +106,8 @@ func (w *Writer) writeBack(ctx context.Context, ino fs.Ino) error {
 	}
 }
 
-// flushStores flushes what the kernel wrote back of a file's mappings while its lease was being
-// released. The next holder of the lease must find it.
+// flushStores flushes the pages that the kernel wrote back during the release of a file's lease.
+// The next holder of the lease must see them.
 func (w *Writer) flushStores(ino fs.Ino) {
 	w.ifInUse(ino, func(n *Inode) {
 		for wait := client.Backoff(); n.IsUnflushed() && w.life.Err() == nil; _ = wait.Sleep(w.life) {
@@ -122,10 +120,9 @@ func (w *Writer) flushStores(ino fs.Ino) {
 	})
 }
 
-// flushAfterOthers flushes first what this mount has written to other files, and then n. Programs
-// use a mapping to tell others what they have written elsewhere: SQLite's says how much of the log
-// is valid. If this mount dies in between, others must not find the second without the first. Lost
-// data is reported by fsync.
+// flushAfterOthers flushes all other files first, and then n. Programs use a mapping to publish
+// writes to other files: SQLite's says how much of the log is valid. If this mount dies in between,
+// other mounts must not see the mapping without those writes. fsync reports lost data.
 func (n *Inode) flushAfterOthers(ctx context.Context) error {
 	others := slices.DeleteFunc(n.w.dirty.all(), func(other *Inode) bool { return other == n })
 	ctx, cancel := context.WithTimeout(ctx, n.w.cfg.OpTimeout)
@@ -137,7 +134,8 @@ func (n *Inode) flushAfterOthers(ctx context.Context) error {
 	return err
 }
 
-// AwaitStrayPages waits until no other mount caches pages that flushed stores have replaced.
+// AwaitStrayPages waits until other mounts have dropped the pages that flushed stores have made
+// stale.
 func (n *Inode) AwaitStrayPages(ctx context.Context) error {
 	if !n.stalePages.Swap(false) {
 		return nil

@@ -7,16 +7,16 @@ import (
 	"dfs/fs"
 )
 
-// A name never shows a part of a file that was written before it got that name, whatever crashes.
-// So a rename or a link is committed together with the file's data, or after it. If the data is
-// lost, the name is not changed.
+// If a program writes a file and then renames or links it, no crash may leave the new name with
+// incomplete data. So the operation is committed with the file's data or after it, and is dropped
+// if the data is lost.
 
-// Data is unflushed data that an operation depends on.
+// Data is unflushed data that must be durable before an operation.
 type Data []*part
 
-// PrepareName is called before an operation that gives a file a name. It returns the unflushed data
-// of the file, for DoAfter. If no space is reserved for the data, it waits for the flush, so that
-// the operation fails when there is none.
+// PrepareName is called before a rename or link of a file. It returns the file's unflushed data,
+// for DoAfter. If no space is reserved for the data, it waits for the flush instead, so that a lack
+// of space fails the operation.
 func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		if n.IsUnflushed() {
@@ -47,9 +47,8 @@ func (n *Inode) prepareName(ctx context.Context) (Data, error) {
 	return needs, nil
 }
 
-// packIntoOpenJob puts all unflushed data of a file into the job that takes the next operation. It
-// returns nil if that is too much, or if a part of the data is being flushed already and has to
-// come first.
+// packIntoOpenJob packs all dirty data of a file into the open journal job. It returns nil if the
+// data exceeds one blob, or if earlier data is in flight and must be committed first.
 func (n *Inode) packIntoOpenJob() Data {
 	w := n.w
 	w.packMu.Lock()
@@ -71,9 +70,9 @@ func (n *Inode) packIntoOpenJob() Data {
 	return slices.Clone(n.inFlight)
 }
 
-// closeJobBeforeName is called before an operation that needs the data of other jobs. If the open
-// job has been started, some of that data may have to come after it. And operations that need no
-// data do not have to wait for it.
+// closeJobBeforeName closes the open journal job before an operation that depends on data in other
+// jobs. If the open job is started, some of that data may be ordered after it. If it depends on no
+// data so far, its operations should not wait for this data.
 func (f *flusher) closeJobBeforeName() {
 	f.packMu.Lock()
 	defer f.packMu.Unlock()
@@ -85,8 +84,8 @@ func (f *flusher) closeJobBeforeName() {
 	}
 }
 
-// dropNamesOfLostData drops the operations of a sealed job that would give a name to a file whose
-// data is lost. If the name was to replace another file, that file stays.
+// dropNamesOfLostData drops the renames and links of a sealed job whose file has lost its data. A
+// file that such a rename would have replaced stays.
 func (c *committer) dropNamesOfLostData(j *job) {
 	var inos []fs.Ino
 	var cause error

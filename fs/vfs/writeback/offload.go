@@ -10,31 +10,31 @@ import (
 	"dfs/fs/vfs/dirty"
 )
 
-// A program that waits for a small flush should wait for one commit, and not for storage nodes,
-// too. So that data goes into the transaction itself, as into the journal of a local filesystem. It
-// is durable when the metadata servers have it. They are not made to store much, so this mount
-// writes the same data to storage nodes later. See DESIGN.md, "Small synchronous writes".
+// A small fsync should cost one commit, without a round trip to storage nodes. So its data is
+// stored inline in the transaction, as in the journal of a local filesystem. The metadata servers
+// are not made for much data, so the mount later offloads it: it writes the same bytes to a blob.
+// See DESIGN.md, "Small synchronous writes".
 
 const (
 	// inlineSyncBytes bounds the data in a transaction that a program waits for.
 	inlineSyncBytes = 64 << 10
-	// offloadAge is how long such data stays in the metadata. It leaves earlier if there is more
-	// than offloadBytes of one file, or offloadTotal of all files.
+	// offloadAge is how long such data stays inline. It is offloaded earlier if one file has
+	// offloadBytes, or all files have offloadTotal.
 	offloadAge   = 5 * time.Second
 	offloadBytes = 1 << 20
 	offloadTotal = 8 << 20
 )
 
-// Offload begins to move a file's data out of the metadata, if small fsyncs have left some there.
+// Offload starts to move a file's inline data to storage nodes, if small fsyncs have left any.
 func (w *Writer) Offload(ctx context.Context, ino fs.Ino) {
 	if w.offloads.has(ino) {
 		w.offload(ctx, ino)
 	}
 }
 
-// OffloadIfFull is Offload if much data is there. It is called after an fsync. FlushLoop offloads
-// only files without unflushed data, and would rarely find a file in that state if a program writes
-// and syncs it all the time.
+// OffloadIfFull is Offload if the file has offloadBytes of such data. It is called after an fsync.
+// FlushLoop offloads only files without unflushed data, so it would miss a file that a program
+// writes and syncs all the time.
 func (w *Writer) OffloadIfFull(ctx context.Context, ino fs.Ino) {
 	if w.offloads.isFull(ino) {
 		ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
@@ -43,7 +43,7 @@ func (w *Writer) OffloadIfFull(ctx context.Context, ino fs.Ino) {
 	}
 }
 
-// offload skips files whose leases are being released: offloadForRelease does those.
+// offload skips files whose leases are being released; offloadForRelease handles those.
 func (w *Writer) offload(ctx context.Context, inos ...fs.Ino) {
 	w.offloadIf(inos, func(n *Inode) bool {
 		change, _, _ := w.cache.BeginChange([]fs.Ino{n.ino}, nil)
@@ -64,8 +64,8 @@ func (w *Writer) offloadForRelease(inos []fs.Ino) {
 	})
 }
 
-// offloadIf flushes the files for which redirty returns true. Their data goes into common blobs, so
-// that other mounts can read it together.
+// offloadIf flushes the files for which redirty returns true. Their data shares blobs, so that
+// other mounts can read it together.
 func (w *Writer) offloadIf(inos []fs.Ino, redirty func(*Inode) bool) {
 	var ready []*Inode
 	for _, ino := range inos {
@@ -80,9 +80,9 @@ func (w *Writer) offloadIf(inos []fs.Ino, redirty func(*Inode) bool) {
 	}
 }
 
-// redirty reads the data that is to leave the metadata, and makes it dirty once more. The mount has
-// an exclusive lease on the file. It returns false if there is no such data, if the data stays, or
-// if it is to be tried again.
+// redirty reads a file's inline data and marks it dirty, so that the next flush writes it to a
+// blob. The mount must have the exclusive lease. It returns false if there is nothing to offload,
+// if the data stays inline, or if the offload must be retried later.
 func (n *Inode) redirty(ctx context.Context) bool {
 	w := n.w
 	if err := n.Lock(ctx); err != nil {
@@ -94,11 +94,11 @@ func (n *Inode) redirty(ctx context.Context) bool {
 		return false
 	}
 	var ranges []fs.Range
-	if !w.client.Nodes.Tight() { // otherwise there may be no room for a second copy
+	if !w.client.Nodes.Tight() { // otherwise there may be no space for a second copy
 		ranges = w.offloads.ranges(n.ino)
 	}
 	segs, a, err := n.inlineData(ctx, ranges)
-	if err != nil && ctx.Err() != nil { // only this caller has given up
+	if err != nil && ctx.Err() != nil { // the next caller tries again
 		return false
 	}
 	if err != nil {
@@ -111,7 +111,7 @@ func (n *Inode) redirty(ctx context.Context) bool {
 	defer n.mu.Unlock()
 	n.keepIfNewest(a)
 	n.dirty, n.offloading = segs, true
-	w.budget.Give(-segs.Cost()) // writers wait for this memory to become free
+	w.budget.Give(-segs.Cost()) // charges the budget without waiting
 	n.dirtiedAt, n.mtime = w.cfg.Now(), a.Ctime
 	if a.Mtime != a.Ctime { // a write sets both
 		n.pending = &fs.Setattr{Ino: n.ino, Set: fs.SetMtime, Mtime: a.Mtime, Time: a.Ctime}
@@ -124,8 +124,7 @@ func (n *Inode) redirty(ctx context.Context) bool {
 	return true
 }
 
-// inlineData returns the data of some ranges of a file that is stored in the metadata, and the
-// file's attributes.
+// inlineData returns the inline data within ranges of a file, and the file's attributes.
 func (n *Inode) inlineData(ctx context.Context, ranges []fs.Range) (segs dirty.Segments, a fs.Attr, err error) {
 	for _, r := range ranges {
 		for r.From < r.To {
@@ -148,21 +147,21 @@ func (n *Inode) inlineData(ctx context.Context, ranges []fs.Range) (segs dirty.S
 	return segs, a, nil
 }
 
-// offloads lists the data that this mount has put into the metadata and that must not stay there.
+// offloads lists the inline data that this mount has committed and must move to storage nodes.
 type offloads struct {
 	mu    sync.Mutex
 	files map[fs.Ino]*offload
 	bytes int64 // of all files
 }
 
-// offload says where such data lies in a file. Some of it may have been replaced since.
+// offload locates such data in one file. Later writes may have replaced some of it.
 type offload struct {
 	since  time.Time
 	ranges []fs.Range // in the order of writing
 	bytes  int64
 }
 
-// add records that data of a file has become durable in the metadata.
+// add records runs of a file that were committed inline.
 func (o *offloads) add(ino fs.Ino, runs []dirty.Segments, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -184,7 +183,7 @@ func (o *offloads) add(ino fs.Ino, runs []dirty.Segments, now time.Time) {
 	}
 }
 
-// ranges returns where the data of a file lies, in order and without overlaps.
+// ranges returns the ranges of a file to offload, in order and without overlaps.
 func (o *offloads) ranges(ino fs.Ino) []fs.Range {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -212,7 +211,7 @@ func (o *offloads) has(ino fs.Ino) bool {
 	return o.files[ino] != nil
 }
 
-// isFull reports whether so much data of a file is in the metadata that it must leave now.
+// isFull reports whether a file has offloadBytes to offload.
 func (o *offloads) isFull(ino fs.Ino) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -227,7 +226,7 @@ func (o *offloads) clear() {
 	o.bytes = 0
 }
 
-// due returns the files whose data must leave the metadata now.
+// due returns the files that must be offloaded now.
 func (o *offloads) due(now time.Time) (inos []fs.Ino) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

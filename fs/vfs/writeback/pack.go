@@ -25,37 +25,37 @@ const (
 	journalDataMax = 1 << 20
 )
 
-// take removes segments from an inode's dirty data and returns them. max is the size of a full
+// picker removes segments from an inode's dirty data and returns them. max is the size of a full
 // segment.
 type picker func(l *dirty.Segments, max int) dirty.Segments
 
 func takeAll(l *dirty.Segments, max int) dirty.Segments { return l.TakeAll(max) }
 
-// launch packs what pick takes from each inode into jobs, and starts them. Small files share jobs,
-// and so blobs.
+// launch packs the segments that pick selects into jobs, and starts the jobs. Small files share
+// jobs, and so blobs.
 func (f *flusher) launch(inodes []*Inode, pick picker) { (&packer{f: f}).launch(inodes, pick) }
 
-// launchFor launches all dirty data for a request that waits for the flush, which becomes a part of
-// its trace. It returns all parts of the inodes, including earlier ones.
+// launchFor launches all dirty data of inodes for a request that waits for the flush. The jobs join
+// the request's trace. It returns all in-flight parts of the inodes, including earlier ones.
 func (f *flusher) launchFor(ctx context.Context, inodes ...*Inode) []*part {
 	return (&packer{f: f, parent: spans.Parent(ctx), sync: true}).launch(inodes, takeAll)
 }
 
-// packer fills jobs, once.
+// packer distributes the dirty data of inodes over jobs. It is used for one launch.
 type packer struct {
 	f               *flusher
-	set             *fs.Setattr     // to follow the data of the one inode; nil once a flight carries it
+	set             *fs.Setattr     // follows the data of the only inode; nil once it is pending
 	origin          *session.Origin // of the request for set
 	parent          trace.SpanContext
-	sync            bool // a program waits for what is packed
-	keepJournalOpen bool // do not start jobs of the journal for their own sake
+	sync            bool // a program waits for the flush
+	keepJournalOpen bool // start journal jobs only if a data job must follow them
 
 	jobs  []*job // the new ones, which have data only
 	parts []*part
-	into  *job // the job of the journal that takes the data of the current inode; nil if there is none yet
+	into  *job // the journal job that takes the current inode's data; may be nil
 }
 
-// launch returns all parts of the inodes, including earlier ones.
+// launch returns all in-flight parts of the inodes, including earlier ones.
 func (p *packer) launch(inodes []*Inode, pick picker) []*part {
 	slices.SortFunc(inodes, func(a, b *Inode) int { return cmp.Compare(a.ino, b.ino) }) // what was created together is stored together
 	p.f.packMu.Lock()
@@ -74,7 +74,7 @@ func (p *packer) launch(inodes []*Inode, pick picker) []*part {
 	return p.parts
 }
 
-// pack moves what pick takes of n into jobs.
+// pack moves the segments of n that pick selects into jobs.
 func (p *packer) pack(n *Inode, pick picker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -92,9 +92,9 @@ func (p *packer) pack(n *Inode, pick picker) {
 	p.parts = append(p.parts, n.inFlight...)
 }
 
-// load moves what pick takes of the dirty segments into jobs, and pending attributes with the last
-// of them; packMu and mu are held. into returns the job for so many bytes of a file of that size,
-// and whether they go into the transaction instead of a blob.
+// moveDirtyToJobs moves the dirty segments that pick selects into jobs. Pending attributes go with
+// the last segment. into returns the job for a number of bytes of a file of that size, and whether
+// the bytes are stored inline. packMu and mu are held.
 func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64) (j *job, inline bool)) {
 	size := n.size()
 	for _, s := range pick(&n.dirty, n.w.cfg.BlobSize) {
@@ -104,7 +104,7 @@ func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64)
 		j.bytes += int64(len(s.Data))
 		j.ops++
 	}
-	n.resetRemovesIfClean() // a flight and the remaining dirty data may both clear permission bits
+	n.resetRemovesIfClean() // a part and the remaining dirty data may both remove privileges
 	if n.pending != nil && len(n.dirty) == 0 {
 		j, _ := into(0, size)
 		p := j.partOf(n, size)
@@ -113,9 +113,8 @@ func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64)
 	}
 }
 
-// jobFor returns the job for so many bytes of n, a file of that size. If the journal has operations
-// on n, that is the job with these operations if the file is small, and otherwise one that comes
-// after it.
+// jobFor returns the job for a number of bytes of n, a file of that size. If a journal job has
+// operations on n, a small file goes into that job, and a large one into a job that follows it.
 func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
 	f := p.f
 	pending := f.pendingJob(n.ino)
@@ -137,17 +136,17 @@ func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
 	return j
 }
 
-// fits reports whether a job can take so many more bytes, if it may have max.
+// fits reports whether a job can take more bytes without exceeding max or its other bounds.
 func (j *job) fits(bytes, max int64) bool {
 	return j.bytes+bytes <= max && j.ops < jobOpsMax && len(j.parts) < jobPartsMax
 }
 
-// acceptsData is fits for a job of the journal.
+// acceptsData is fits for a journal job.
 func (j *job) acceptsData(bytes, max int64) bool {
 	return !j.sealed && j.fits(bytes, max) && j.ops < jobOpsMax-journal.OpsMax
 }
 
-// partOf returns the last part of j if it is of n, and otherwise a new one. n.mu is held.
+// partOf returns the last part of j if it belongs to n, and otherwise adds a part. n.mu is held.
 func (j *job) partOf(n *Inode, size uint64) *part {
 	if k := len(j.parts) - 1; k >= 0 && j.parts[k].n == n {
 		return j.parts[k]

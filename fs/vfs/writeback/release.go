@@ -22,7 +22,7 @@ func (w *Writer) releaseSoon(inos []fs.Ino) {
 	})
 }
 
-// releaseClean releases the leases that nobody uses and that need no flush. It returns the others.
+// releaseClean releases the leases that are unused and need no flush. It returns the others.
 func (w *Writer) releaseClean(inos []fs.Ino) (left []fs.Ino) {
 	var closed []fs.Ino
 	for _, ino := range inos {
@@ -63,11 +63,11 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 	}
 }
 
-// isClean reports whether no data of an inode has to be flushed or moved out of the metadata.
+// isClean reports whether an inode has no data to flush or offload.
 func (w *Writer) isClean(ino fs.Ino) bool { return !w.offloads.has(ino) && !w.IsUnflushed(ino) }
 
-// released is called when others may write to a file again. So data that has come into the metadata
-// since the lease was closed stays there.
+// released cancels the offload of a file, because other mounts may write to it from now on. Data
+// that was committed inline after the lease was closed stays inline.
 func (w *Writer) released(ino fs.Ino) { w.offloads.remove(ino) }
 
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other

@@ -15,17 +15,15 @@ import (
 	"dfs/fs/vfs/reservation"
 )
 
-// Written data goes into memory, and new inodes into the journal. They must find space in the
-// cluster when they are flushed. write(2) and creat(2) themselves are to return ErrQuota and
-// ErrNoSpace. So where space is limited the mount reserves it at the leader first. See DESIGN.md,
-// "Reservations".
+// write(2) and creat(2) return before their changes are committed, and must still report ErrQuota
+// and ErrNoSpace. So if space is limited, the mount first reserves it at the leader. See
+// ../reservation/DESIGN.md.
 
 const (
-	// reservePause is the time between two questions whether other mounts have returned their
-	// reservations.
+	// reservePause is the delay between requests while other mounts hold the remaining space.
 	reservePause = 100 * time.Millisecond
-	// reserveSlotsMax is how many writers may ask for a reservation at the same time: all of one
-	// mount, except while one of them returns all reservations.
+	// reserveSlotsMax is more than a mount has writers, so that reserver.slots is a read-write lock
+	// whose waits can be cancelled.
 	reserveSlotsMax = 1 << 20
 )
 
@@ -37,13 +35,12 @@ type reserver struct {
 	slots   *semaphore.Weighted // a request takes one; returning all reservations takes all
 }
 
-// reserveWait is one call's attempt to reserve space.
+// reserveWait bounds how long one call waits for other mounts to return their reservations.
 type reserveWait struct {
-	began time.Time // when other mounts' reservations were first in the way
+	began time.Time // of the first reply that reserved nothing
 }
 
-// shouldWait reports whether it is worth waiting for other mounts to return their reservations,
-// after an answer that grants nothing.
+// shouldWait reports whether to wait and ask again, after a reply that reserves nothing.
 func (t *reserveWait) shouldWait(add *fs.Addition, r *fs.Reservation) bool {
 	if t.began.IsZero() {
 		t.began = time.Now()
@@ -51,14 +48,12 @@ func (t *reserveWait) shouldWait(add *fs.Addition, r *fs.Reservation) bool {
 	return r.Wait && (add.Bytes == 0 || r.Left > 0) && time.Since(t.began) <= time.Duration(r.Millis)*time.Millisecond
 }
 
-// reserve takes an addition from the reservations of this mount, and asks the leader for more if
-// they do not suffice. refused reports whether an answer means that the addition is certainly
-// refused.
+// reserve charges add to this mount's reservations, and asks the leader for more if they do not
+// suffice. refused reports whether a reply is a final refusal.
 //
-// If through is not nil, there may be no space. Then the leader must decide before the call
-// returns, and through must be called after that. Errors: ErrQuota and ErrNoSpace if there is
-// certainly no space, and ErrWanted, because another mount that wants the inode must not wait for
-// space.
+// If unlock is not nil, nothing was reserved. The caller must then commit its change synchronously,
+// and call unlock afterwards. Errors: ErrQuota and ErrNoSpace if there is certainly no space;
+// ErrWanted if another mount wants the inode, because that mount must not wait for space.
 func (rs *reserver) reserve(ctx context.Context, add *fs.Addition, try *reserveWait, refused func(*fs.Reservation) bool) (unlock func(), err error) {
 	if rs.table.Take(add) {
 		return nil, nil
@@ -118,9 +113,8 @@ func (rs *reserver) reserveNow(ctx context.Context, add *fs.Addition) bool {
 	return granted && err == nil
 }
 
-// returnAndReserve flushes everything for which the mount has reservations, returns the rest of
-// them, and then asks for space. If a flush fails, its writers are told. Nobody else asks
-// meanwhile.
+// returnAndReserve flushes the changes that use this mount's reservations, returns the unused rest,
+// and asks for a new reservation. A failed flush becomes a late error. The caller holds all slots.
 func (rs *reserver) returnAndReserve(ctx context.Context, add *fs.Addition) (r fs.Reservation, granted bool, err error) {
 	rs.table.Clear()
 	flush := rs.flusher.flushAll
@@ -134,9 +128,9 @@ func (rs *reserver) returnAndReserve(ctx context.Context, add *fs.Addition) (r f
 	return rs.requestOnce(ctx, add, add, fs.Return{All: true, Held: held})
 }
 
-// requestReservation has the leader reserve space for an addition, and takes the addition from what
-// it grants. No answer means no reservation, and nothing to wait for. The only error is ErrNoSpace:
-// nothing can be written anywhere.
+// requestReservation asks the leader for a reservation, and charges add to it. A failed request
+// counts as no reservation, with nothing to wait for. The only error is ErrNoSpace: the cluster is
+// full.
 func (rs *reserver) requestReservation(ctx context.Context, add *fs.Addition) (r fs.Reservation, granted bool, err error) {
 	if rs.client.Nodes.ReserveInodes() && rs.table.MayCover(add) {
 		// Only the tree is unknown, so do not reserve more yet.
@@ -165,15 +159,14 @@ func (rs *reserver) requestOnce(ctx context.Context, add, ask *fs.Addition, back
 	return r, rs.table.LearnAndTake(add, &r, asked.Add(use)), nil
 }
 
-// addition returns what a write of so many bytes adds at most.
+// addition returns an upper bound of the usage that a write adds.
 func (n *Inode) addition(bytes int) *fs.Addition {
 	uid := n.Attr().UID
 	return &fs.Addition{Ino: n.ino, UID: &uid, Usage: fs.Usage{Bytes: uint64(bytes)}}
 }
 
-// reserveForChown reserves what the new owner of a file with unflushed data has to pay for. It
-// returns false if that is not possible, so that the change must be committed before the call
-// returns.
+// reserveForChown reserves a file's usage for its new owner. It returns false if that fails, so
+// that the chown must be committed synchronously.
 func (n *Inode) reserveForChown(ctx context.Context, s *fs.Setattr) bool {
 	if s.Set&fs.SetUID == 0 || !n.w.client.Nodes.Limited() {
 		return true
@@ -182,8 +175,8 @@ func (n *Inode) reserveForChown(ctx context.Context, s *fs.Setattr) bool {
 	return a.UID == uid || n.w.space.reserveNow(ctx, &fs.Addition{Ino: n.ino, UID: &uid, Usage: fs.Usage{Bytes: a.Used, Inodes: 1}})
 }
 
-// IsLate implements client.Hooks.Late. It reports whether something has been unflushed for so long
-// that its reservation may be over soon.
+// IsLate implements client.Hooks.Late. It reports whether a change has been unflushed for so long
+// that its reservation may expire soon.
 func (w *Writer) IsLate() bool {
 	limit := w.cfg.Now().Add(-fs.ReservationLate)
 	if j := w.journal.oldest(1); j != nil && j.openedAt.Before(limit) {

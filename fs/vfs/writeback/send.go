@@ -45,7 +45,7 @@ func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outc
 	return o, true
 }
 
-// leasesFor returns what the leader must know about the leases under which an attempt is sent.
+// leasesFor describes to the leader the leases under which an attempt is sent.
 func (c *committer) leasesFor(j *job, a *attempt) fs.LeaseCall {
 	call := fs.LeaseCall{Stray: !c.cache.AllExclusive(journal.InosOf(a.ops...)...), Changed: a.losingCapabilities()}
 	if call.Stray { // data of a mapping goes to the leader before other mounts have dropped their pages
@@ -83,8 +83,8 @@ func (c *committer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blo
 	}
 }
 
-// Stage is one attempt to store the blob of a transaction, and returns the nodes that have it. try
-// counts the attempts from 1. Only a few run at the same time.
+// Stage makes one attempt to store the blob of a transaction, and returns the nodes that have it.
+// try counts the attempts from 1. At most stagesMax run at the same time.
 func (c *committer) Stage(ctx context.Context, s *session.Session, id fs.TxID, b *blob.Blob, try int) (nodes []fs.NodeID, err error) {
 	defer func() {
 		if err != nil {

@@ -10,9 +10,9 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// Setattr changes attributes, in order with what this mount has not flushed yet. The caller has
-// acquired the inode, and held is what client.Acquire has returned. Only then may the change wait
-// in memory for the data. A truncation that cuts very many extents takes several transactions.
+// Setattr changes attributes, in order with the file's unflushed data. The caller has called
+// client.Acquire, and held is its result. Only if held is true may the change wait in memory for
+// the data. A truncation that removes very many extents takes several transactions.
 func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr, error) {
 	n := w.useIfPresent(s.Ino)
 	if n == nil {
@@ -32,7 +32,7 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	if a, done, err := n.setattrInMemory(ctx, s, held); done || err != nil {
 		return a, err
 	}
-	// Lost data is reported by fsync. The change asked for here can be made nevertheless.
+	// fsync reports lost data. It does not prevent this change.
 	if _, err := n.Drain(ctx); err != nil {
 		return fs.Attr{}, err
 	}
@@ -43,8 +43,8 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	return n.Observe(a), nil
 }
 
-// setattrInMemory changes attributes together with the file's unflushed data; the operation lock is
-// held. done is false if that data must be flushed first, or if there is none.
+// setattrInMemory changes attributes without a flush before the change; the operation lock is held.
+// done is false if the file's data must be flushed first, or if nothing is unflushed.
 func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a fs.Attr, done bool, err error) {
 	w := n.w
 	switch {
@@ -64,9 +64,9 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 	return n.flushWithSetattr(ctx, s)
 }
 
-// truncateDirty truncates a file to a size at which only unflushed data ends, as a linker does that
-// has written too much. Then it is enough to drop the data behind that. done is false if there is
-// more to do.
+// truncateDirty handles a truncation that removes only dirty data and leaves dirty data at the end
+// of the file, as when a linker has written too much. Dropping that data is enough. done is false
+// for any other truncation.
 func (n *Inode) truncateDirty(s fs.Setattr) (a fs.Attr, done bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -84,9 +84,8 @@ func (n *Inode) truncateDirty(s fs.Setattr) (a fs.Attr, done bool) {
 	return n.mergedAttr(), true
 }
 
-// fetchExtents asks the leader for the extents from an offset on, if this mount does not know them.
-// With them the mount can truncate the file itself, which is much faster than a commit at the
-// leader.
+// fetchExtents fetches the extents from an offset on, unless they are cached. With them the mount
+// can truncate the file in the journal, which is much faster than a commit at the leader.
 func (n *Inode) fetchExtents(ctx context.Context, from uint64) {
 	w := n.w
 	layout, unknown, _ := w.cache.Layout(n.ino, fs.Range{From: from, To: fs.SizeMax})
@@ -97,10 +96,10 @@ func (n *Inode) fetchExtents(ctx context.Context, from uint64) {
 	}
 }
 
-// truncateInJournal applies a truncation that cuts off all of the file's unflushed data, and drops
-// that data. Other data must be flushed first, because a crash must not leave the truncation
-// without it. Then done is false, and also if there is no data, or if the leader must truncate the
-// file.
+// truncateInJournal journals a truncation that removes all of the file's unflushed data, and drops
+// that data. done is false if there is no such data, if the leader must decide, or if some data
+// remains: that data must be flushed first, because a crash must not leave the truncation without
+// it.
 func (n *Inode) truncateInJournal(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool, err error) {
 	w := n.w
 	w.packMu.Lock()
@@ -121,13 +120,13 @@ func (n *Inode) truncateInJournal(ctx context.Context, s fs.Setattr) (a fs.Attr,
 	}
 	w.budget.Give(n.dirty.Cut(s.Size))
 	n.resetRemovesIfClean()
-	n.noteModified(s.Time) // times that wait for a flush must not turn mtime back
+	n.noteModified(s.Time) // pending times must not set the mtime back
 	n.updateTracked()
 	return n.mergedAttr(), true, nil
 }
 
-// setattrInSteps changes the attributes of an inode without unflushed data. If a truncation is too
-// much for one transaction, it first makes the file shorter.
+// setattrInSteps changes the attributes of an inode without unflushed data. It splits a truncation
+// that is too large for one transaction.
 func (w *Writer) setattrInSteps(ctx context.Context, s fs.Setattr) (fs.Attr, error) {
 	for {
 		r, err := Last(w.DoAcquired(ctx, &s))
@@ -140,7 +139,7 @@ func (w *Writer) setattrInSteps(ctx context.Context, s fs.Setattr) (fs.Attr, err
 	}
 }
 
-// shrink cuts at most half of what a truncation is to cut.
+// shrink truncates at most half of the way to the size of s.
 func (w *Writer) shrink(ctx context.Context, s fs.Setattr) error {
 	a, err := w.client.CommittedAttr(ctx, s.Ino)
 	if err != nil {
@@ -177,10 +176,10 @@ func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result
 }
 
 // changeACLInJournal changes the ACL of a file without flushing its data. An ACL changes the mode,
-// too. So a mode and an owner that wait for the data go into the journal before the ACL, because
-// they would replace the new mode later. done is false if the file must be flushed first: the
-// answer to a flush under way would bring the old mode back, and data that clears set-id bits must
-// be committed before a new mode.
+// too. So a pending mode and owner go into the journal before the ACL, because they would overwrite
+// the new mode later. done is false if the file must be flushed first: the reply to an in-flight
+// flush would restore the old mode, and data that clears set-id bits must be committed before a new
+// mode.
 func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, done bool, err error) {
 	n.mu.Lock() // no flush of the file can begin
 	defer n.mu.Unlock()
@@ -207,8 +206,8 @@ func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, 
 // to every file that they write.
 func onlyTimes(s *fs.Setattr) bool { return s.Set != 0 && s.Set&^times == 0 && !s.KillPriv }
 
-// deferSetattr leaves the attributes of s, without the size, for the data's flush. ok is false if
-// nothing is unflushed, or if the session under which the request began has ended.
+// deferSetattr makes s pending, so that it is committed with the file's data. s must not set the
+// size. ok is false if nothing is unflushed, or if the request's session has ended.
 func (n *Inode) deferSetattr(s fs.Setattr, origin *session.Origin) (a fs.Attr, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -223,9 +222,9 @@ func (n *Inode) deferSetattr(s fs.Setattr, origin *session.Origin) (a fs.Attr, o
 	return n.mergedAttr(), true
 }
 
-// flushWithSetattr flushes the dirty data together with s, and waits for that; the operation lock
-// is held. done is false if s must be sent alone: nothing is unflushed, or the data was lost, and s
-// with it.
+// flushWithSetattr flushes the dirty data together with s, and waits for the commit; the operation
+// lock is held. done is false if s must be sent alone: nothing is unflushed, or s was lost with the
+// data.
 func (n *Inode) flushWithSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool, err error) {
 	p := packer{f: n.w.flusher, set: &s, origin: session.OriginOf(ctx)}
 	parts := p.launch([]*Inode{n}, takeAll)

@@ -58,8 +58,8 @@ func (n *Inode) Retain() {
 	n.users++
 }
 
-// Release removes a user. An inode without users is kept only if an error has to be reported to the
-// next one.
+// Release removes a user. An inode without users stays in the table only if it has an unreported
+// late error.
 func (n *Inode) Release() {
 	t := n.w.inodeTable
 	t.usersMu.Lock()
@@ -69,7 +69,7 @@ func (n *Inode) Release() {
 	}
 }
 
-// dirtySet is the set of inodes of which something is unflushed.
+// dirtySet is the set of inodes with unflushed changes.
 type dirtySet struct {
 	mu     sync.Mutex
 	inodes map[*Inode]struct{}
@@ -101,7 +101,7 @@ func (d *dirtySet) all() []*Inode {
 	return slices.AppendSeq(make([]*Inode, 0, len(d.inodes)), maps.Keys(d.inodes))
 }
 
-// Observe is Inode.Observe for any inode. It returns a as this mount must show it.
+// Observe is Inode.Observe for any inode. It returns a with all unflushed changes applied.
 func (t *inodeTable) Observe(a fs.Attr) fs.Attr {
 	if a.Type == fs.TypeRegular {
 		t.ifInUse(a.Ino, func(n *Inode) { a = n.Observe(a) })
@@ -109,8 +109,8 @@ func (t *inodeTable) Observe(a fs.Attr) fs.Attr {
 	return a
 }
 
-// ObserveChange is Observe for the result of an operation that has changed the inode's ctime. If
-// this mount has older data that is not flushed yet, its flush must not turn the ctime back.
+// ObserveChange is Observe for the result of an operation that has changed the inode's ctime. It
+// keeps the flush of older data from setting the ctime back.
 func (t *inodeTable) ObserveChange(a fs.Attr) fs.Attr {
 	if a.Type == fs.TypeRegular {
 		t.ifInUse(a.Ino, func(n *Inode) {
@@ -146,8 +146,8 @@ func (t *inodeTable) Gone(ino fs.Ino) {
 	})
 }
 
-// HasLostCapabilities reports whether a file has lost its capabilities here, although the leader
-// may still have them.
+// HasLostCapabilities reports whether an unflushed write has removed the file's capabilities. The
+// leader may still have them.
 func (t *inodeTable) HasLostCapabilities(ino fs.Ino) (lost bool) {
 	t.ifInUse(ino, func(n *Inode) {
 		n.mu.Lock()

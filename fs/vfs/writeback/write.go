@@ -11,23 +11,22 @@ import (
 	"dfs/fs/vfs/session"
 )
 
-// stepMax is how many bytes one step of a write takes into memory.
+// stepMax is how many bytes one step of a write buffers.
 const stepMax = 1 << 20
 
-// write is the state of one call that writes. It lasts even if the call has to acquire the file's
-// lease again.
+// write is one write call. It survives a release of the file's lease.
 type write struct {
 	n       *Inode
 	removes Privileges
 	origin  *session.Origin
 	session *session.Session // of the exclusive lease; nil for pages of a mapping, which need none
 	reserve reserveWait
-	yielded bool // the write has let another mount have the file once; see takeMemory
+	yielded bool // the write has yielded the lease once, or must not; see takeMemory
 }
 
-// Write takes p into memory, under an exclusive lease, so that nobody sees the file without it. If
-// appends is true, it goes to the end of the file instead of off. If too much is unflushed, Write
-// waits. It returns the number of bytes written, and an error only if that is 0. Errors:
+// Write buffers p under an exclusive lease, so that no other mount sees the file without it. If
+// appends is true, p goes to the end of the file instead of off. Write waits while too much is
+// unflushed. It returns the number of bytes written, and an error only if that is 0. Errors:
 // ErrFileTooBig; ErrQuota and ErrNoSpace; ErrPermission if flags forbid it; ErrUnavailable if
 // nothing can be flushed; ErrFenced if the session ends meanwhile.
 func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, removes Privileges) (done int, err error) {
@@ -46,8 +45,8 @@ func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, r
 	return done, err
 }
 
-// writeExclusive is one attempt. It returns ErrWanted if it stopped so that another mount can have
-// the lease first.
+// writeExclusive acquires the lease and writes. It returns ErrWanted if it has yielded the lease to
+// another mount.
 func (wr *write) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool) (int, error) {
 	n := wr.n
 	s, done, err := n.acquire(ctx)
@@ -89,7 +88,7 @@ func (n *Inode) acquire(ctx context.Context) (s *session.Session, done func(), e
 	}
 }
 
-// writeLocked takes p into memory, in steps; the operation lock is held.
+// writeLocked buffers p in steps; the operation lock is held.
 func (wr *write) writeLocked(ctx context.Context, p []byte, off uint64) (done int, err error) {
 	n := wr.n
 	if off > fs.SizeMax || uint64(len(p)) > fs.SizeMax-off {
@@ -106,8 +105,8 @@ func (wr *write) writeLocked(ctx context.Context, p []byte, off uint64) (done in
 	return done, nil
 }
 
-// writeStep takes p into memory if there is space for it in the cluster. Otherwise it writes and
-// flushes as much as there is space for. Pages of mappings are taken in any case.
+// writeStep buffers p if space can be reserved for it, and otherwise writes synchronously. Pages of
+// mappings are buffered without a reservation.
 func (wr *write) writeStep(ctx context.Context, p []byte, off uint64) (int, error) {
 	n := wr.n
 	if wr.session != nil && n.w.client.Nodes.Limited() {
@@ -124,7 +123,7 @@ func (wr *write) writeStep(ctx context.Context, p []byte, off uint64) (int, erro
 	return len(p), wr.writeToMemory(ctx, p, off)
 }
 
-// writeToMemory takes p into memory, as soon as some is free.
+// writeToMemory waits for memory, and adds p to the dirty data.
 func (wr *write) writeToMemory(ctx context.Context, p []byte, off uint64) error {
 	n := wr.n
 	estimate := int64(len(p)) + 2*dirty.SegmentOverhead
@@ -140,8 +139,8 @@ func (wr *write) writeToMemory(ctx context.Context, p []byte, off uint64) error 
 }
 
 // takeMemory waits for free memory. If another mount wants the file meanwhile, it returns
-// ErrWanted, and the write releases the file. So the other mount waits only for data that is dirty,
-// and not for data that is still to be written. Each write does that at most once.
+// ErrWanted, and the write yields the lease. So the other mount waits only for dirty data, and not
+// for the rest of this write. Each write yields at most once.
 func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 	n, w := wr.n, wr.n.w
 	if w.budget.TryTake(bytes) == nil {
@@ -160,10 +159,10 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 	return why
 }
 
-// addDirty adds p to the dirty data. It never waits. If the session is over, nothing is added. The
-// session is checked twice. If it ends before the second check, all dirty data belongs to it, and
-// EndSession may have looked at this inode already. If it ends later, EndSession finds the new
-// data.
+// addDirty adds p to the dirty data, unless the session has ended. It never waits. It checks the
+// session before and after. If the session ends before the second check, EndSession may have passed
+// this inode already, so addDirty drops the dirty data, all of which belongs to that session. If it
+// ends later, EndSession finds the new data.
 func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err error) {
 	n := wr.n
 	n.mu.Lock()
@@ -189,8 +188,8 @@ func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err erro
 	return cost, full, nil
 }
 
-// writeThrough writes as much of p as there is space for, and flushes it; the operation lock is
-// held. Earlier data is flushed first, so that a refusal concerns only p.
+// writeThrough writes synchronously as much of p as the quota allows; the operation lock is held.
+// It flushes earlier data first, so that a refusal concerns only p.
 func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, error) {
 	n := wr.n
 	if _, err := n.Drain(ctx); err != nil {
@@ -210,8 +209,8 @@ func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, e
 	return 0, err
 }
 
-// writeAndDrain writes p and waits until it is durable. Nothing else is unflushed. A refusal is
-// returned here, and not reported later as well.
+// writeAndDrain writes p and waits until it is durable. Nothing else may be unflushed. A refusal is
+// returned here, and does not become a late error.
 func (wr *write) writeAndDrain(ctx context.Context, p []byte, off uint64) error {
 	n := wr.n
 	n.setWritingThrough(true)

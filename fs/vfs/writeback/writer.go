@@ -120,7 +120,7 @@ func (w *Writer) EndSession(end func() bool) {
 	w.offloads.clear() // other mounts may change the files from now on
 	w.cache.LoseAll()
 	w.journal.close()
-	if j := w.journal.takeClosed(); j != nil { // it fails, and its error says what is lost
+	if j := w.journal.takeClosed(); j != nil { // the job fails, and reports its operations as lost
 		w.startLocked(j)
 	}
 	w.space.table.Clear()
@@ -129,8 +129,8 @@ func (w *Writer) EndSession(end func() bool) {
 // isSmall reports whether a file of some size keeps its data in the metadata.
 func (s *shared) isSmall(size uint64) bool { return size <= uint64(max(s.cfg.InlineMax, 0)) }
 
-// inlineSyncMax is inlineSyncBytes, or 0 where the second copy, or the new Version that comes with
-// it, would do harm.
+// inlineSyncMax returns inlineSyncBytes, or 0 if an offload would do harm: it needs space for a
+// second copy, and gives the file a new Version.
 func (s *shared) inlineSyncMax() int64 {
 	if s.cfg.InlineMax < 0 || s.cfg.WriteThrough || s.client.Nodes.Tight() {
 		return 0
@@ -138,8 +138,8 @@ func (s *shared) inlineSyncMax() int64 {
 	return inlineSyncBytes
 }
 
-// mayJournal reports whether operations may be applied here before the leader knows them. If space
-// is tight, the leader must say whether there is room for something new.
+// mayJournal reports whether the mount may apply operations locally and commit them later. If space
+// is tight, the leader decides each operation that takes space.
 func (s *shared) mayJournal(ops ...fs.Op) bool {
 	nodes := &s.client.Nodes
 	return !s.cfg.WriteThrough && nodes.AcceptJournal() && !(slices.ContainsFunc(ops, takesSpace) && nodes.Tight())
