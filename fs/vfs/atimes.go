@@ -32,57 +32,63 @@ func (h *Handle) noteRead() {
 	}
 }
 
-func (f *FS) setsAtimes() bool { return !f.cfg.NoAtime && !f.ReadOnly() }
+// atimeUpdater records reads, and sends their access times to the leader.
+type atimeUpdater struct {
+	*engine
+	sending chan struct{} // held while access times are sent
+}
+
+func (u atimeUpdater) setsAtimes() bool { return !u.cfg.NoAtime && !u.client.ReadOnly() }
 
 // noteRead records that the content of an inode has just been read. a is what this mount knows of
 // it.
-func (f *FS) noteRead(a fs.Attr) {
-	if !f.setsAtimes() || f.cfg.NoDirAtime && a.IsDir() {
+func (u atimeUpdater) noteRead(a fs.Attr) {
+	if !u.setsAtimes() || u.cfg.NoDirAtime && a.IsDir() {
 		return
 	}
-	if f.isAtimeDue(&a) {
-		f.atimes.Note(a, f.now())
+	if u.isAtimeDue(&a) {
+		u.atimes.Note(a, u.now())
 	}
 }
 
 // isAtimeDue reports whether a read of an inode with these attributes changes the atime.
-func (f *FS) isAtimeDue(a *fs.Attr) bool {
-	return a.StaleAtime(f.now()) && f.cache.Flags(a.Ino)&fs.NoAtime == 0
+func (u atimeUpdater) isAtimeDue(a *fs.Attr) bool {
+	return a.StaleAtime(u.now()) && u.cache.Flags(a.Ino)&fs.NoAtime == 0
 }
 
 // atimeLoop sends the recorded access times now and then, until ctx ends.
-func (f *FS) atimeLoop(ctx context.Context) {
-	retry.Every(ctx, max(f.cfg.FlushAge, time.Millisecond), func() { f.sendAtimes(ctx) })
+func (u atimeUpdater) atimeLoop(ctx context.Context) {
+	retry.Every(ctx, max(u.cfg.FlushAge, time.Millisecond), func() { u.sendAtimes(ctx) })
 }
 
 // sendAtimes sends the recorded access times of inodes that have no unflushed data. What cannot be
 // sent is lost: the next read records it again.
-func (f *FS) sendAtimes(ctx context.Context) {
+func (u atimeUpdater) sendAtimes(ctx context.Context) {
 	select {
-	case f.atimeTurn <- struct{}{}:
+	case u.sending <- struct{}{}:
 	case <-ctx.Done():
 		return
 	}
-	defer func() { <-f.atimeTurn }()
-	ops := f.atimes.Take(func(ino fs.Ino) bool { // the data that was read must be durable first
-		return f.writer.IsUnflushed(ino) || f.cache.Pending(ino) != nil
+	defer func() { <-u.sending }()
+	ops := u.atimes.Take(func(ino fs.Ino) bool { // the data that was read must be durable first
+		return u.writer.IsUnflushed(ino) || u.cache.Pending(ino) != nil
 	})
 	if ops == nil {
 		return
 	}
-	defer f.atimes.Sent()
-	results, err := f.writer.Do(ctx, ops...)
+	defer u.atimes.Sent()
+	results, err := u.writer.Do(ctx, ops...)
 	if err != nil {
-		f.cfg.Logger.Debug("access times are lost", "inodes", len(ops), "err", err)
+		u.cfg.Logger.Debug("access times are lost", "inodes", len(ops), "err", err)
 	}
 	for _, r := range results {
-		f.view(r.Attr)
+		u.view(r.Attr)
 	}
 }
 
 // sendLastAtimes is sendAtimes for Close.
-func (f *FS) sendLastAtimes(ctx context.Context) {
+func (u atimeUpdater) sendLastAtimes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastAtimesMax)
 	defer cancel()
-	f.sendAtimes(ctx)
+	u.sendAtimes(ctx)
 }

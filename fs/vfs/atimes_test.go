@@ -170,13 +170,13 @@ func TestRead_RevokesNoLease(t *testing.T) {
 	}
 }
 
-// The lease may have gone and come back before the answer to an fs.Access arrives.
+// The lease may have gone and come back before the answer to an fs.UpdateAtime arrives.
 func TestSentRead_ChangesOnlyTheAtimeInTheRecords(t *testing.T) {
 	m := newWorld(t, memleader.Config{}).leased(t, Config{})
 	ino := m.createKnown("f").Ino()
 	known := m.attr(ino)
 	for _, version := range []uint64{known.Version - 1, known.Version + 1, known.Version} {
-		m.learnCommit(&fs.Access{Ino: ino}, fs.Result{Attr: fs.Attr{Ino: ino, Version: version, Atime: 42}})
+		m.learnCommit(&fs.UpdateAtime{Ino: ino}, fs.Result{Attr: fs.Attr{Ino: ino, Version: version, Atime: 42}})
 		want := known
 		if version == known.Version {
 			want.Atime = 42

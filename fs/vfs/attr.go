@@ -8,44 +8,47 @@ import (
 	"dfs/fs"
 )
 
+// attributes has the calls that read and change attributes, extended attributes and flags.
+type attributes struct{ *engine }
+
 // Getattr answers from what a lease covers, or else asks the leader, and merges in what this mount
 // has not flushed yet.
-func (f *FS) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
-	a, _, err := f.GetattrFor(ctx, ino)
+func (at attributes) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	a, _, err := at.GetattrFor(ctx, ino)
 	return a, err
 }
 
 // GetattrFor is Getattr that also returns for how long the answer may be cached. An inode that has
 // no name and is not open here is asked for each time: the leader may delete it, and no event tells
 // of that.
-func (f *FS) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.Duration, error) {
-	if a, valid, ok := f.Known(ino); ok {
+func (at attributes) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.Duration, error) {
+	if a, valid, ok := at.Known(ino); ok {
 		return a, valid, nil
 	}
-	a, valid, err := f.client.FetchAttr(ctx, ino)
+	a, valid, err := at.client.FetchAttr(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, 0, err
 	}
-	if f.client.IsOrphan(&a) {
-		f.cache.ReleaseIfCommitted(ino)
+	if at.client.IsOrphan(&a) {
+		at.cache.ReleaseIfCommitted(ino)
 		valid = 0
 	}
-	return f.view(a), valid, nil
+	return at.view(a), valid, nil
 }
 
 // Known is GetattrFor for attributes that need no request to the cluster.
-func (f *FS) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
-	if a, valid, ok = f.cache.Attr(ino); !ok || f.client.IsOrphan(&a) {
+func (at attributes) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
+	if a, valid, ok = at.cache.Attr(ino); !ok || at.client.IsOrphan(&a) {
 		return fs.Attr{}, 0, false
 	}
-	return f.view(a), valid, true
+	return at.view(a), valid, true
 }
 
 // Setattr changes attributes; Ino and Time of s are set here. A truncation that cuts very many
 // extents is done in several transactions. If the file has unflushed data, the other changes are
 // committed together with that data (writeback/DESIGN.md, invariant 5).
-func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
-	ctx, err := f.client.BeginChange(ctx)
+func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
+	ctx, err := at.client.BeginChange(ctx)
 	if err != nil {
 		return fs.Attr{}, err
 	}
@@ -53,27 +56,27 @@ func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, er
 		return fs.Attr{}, fs.ErrFileTooBig
 	}
 	if s.Set&fs.SetAtime != 0 {
-		if err := f.atimes.Forget(ctx, ino); err != nil {
+		if err := at.atimes.Forget(ctx, ino); err != nil {
 			return fs.Attr{}, err
 		}
 	}
-	done, held, err := f.client.Acquire(ctx, ino)
+	done, held, err := at.client.Acquire(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, err
 	}
 	defer done()
-	if f.cache.Flags(ino)&s.ForbiddenBy() != 0 {
+	if at.cache.Flags(ino)&s.ForbiddenBy() != 0 {
 		return fs.Attr{}, fmt.Errorf("inode %d is immutable or append-only: %w", ino, fs.ErrPermission)
 	}
-	s.Ino, s.Time = ino, f.now()
-	if err := f.keepSetID(ctx, &s); err != nil {
+	s.Ino, s.Time = ino, at.now()
+	if err := at.keepSetID(ctx, &s); err != nil {
 		return fs.Attr{}, err
 	}
-	a, err := f.writer.Setattr(ctx, s, held)
+	a, err := at.writer.Setattr(ctx, s, held)
 	if s.Set&fs.SetSize != 0 {
-		f.mappings.Zeroed(ino, s.Size, fs.SizeMax)
+		at.mappings.Zeroed(ino, s.Size, fs.SizeMax)
 	}
-	f.atimes.Show(&a)
+	at.atimes.Show(&a)
 	return a, err
 }
 
@@ -81,21 +84,13 @@ func (f *FS) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, er
 // Overlayfs copies a program that way: first the mode, then the owner, then the name. Another
 // user's file loses the bits as usual: he could still run it through a descriptor, and would run
 // his own program as its new owner.
-func (f *FS) keepSetID(ctx context.Context, s *fs.Setattr) error {
+func (at attributes) keepSetID(ctx context.Context, s *fs.Setattr) error {
 	if s.Set&(fs.SetUID|fs.SetGID) == 0 || s.Set&fs.SetMode != 0 {
 		return nil
 	}
-	a, err := f.Getattr(ctx, s.Ino)
+	a, err := at.Getattr(ctx, s.Ino)
 	if err == nil && a.Nlink == 0 && a.UID == 0 && a.Type == fs.TypeRegular {
 		s.Set, s.Mode = s.Set|fs.SetMode, a.Mode
 	}
 	return err
-}
-
-// view returns attributes from the cache or the leader as this mount shows them: with its unflushed
-// changes, and with its recent reads.
-func (f *FS) view(a fs.Attr) fs.Attr {
-	a = f.writer.Observe(a)
-	f.atimes.Show(&a)
-	return a
 }

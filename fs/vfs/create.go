@@ -17,21 +17,21 @@ type Caller struct {
 }
 
 // Mknod makes a file of any type but a directory or a symlink.
-func (f *FS) Mknod(ctx context.Context, who Caller, parent fs.Ino, name string, typ fs.FileType, mode, rdev uint32) (fs.Attr, error) {
+func (ns namespace) Mknod(ctx context.Context, who Caller, parent fs.Ino, name string, typ fs.FileType, mode, rdev uint32) (fs.Attr, error) {
 	if typ == fs.TypeDir || typ == fs.TypeSymlink {
 		return fs.Attr{}, fmt.Errorf("mknod %q: %w", name, fs.ErrInvalid)
 	}
-	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: typ, Mode: mode, Rdev: rdev})
+	return ns.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: typ, Mode: mode, Rdev: rdev})
 }
 
 // Mkdir makes a directory.
-func (f *FS) Mkdir(ctx context.Context, who Caller, parent fs.Ino, name string, mode uint32) (fs.Attr, error) {
-	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: mode})
+func (ns namespace) Mkdir(ctx context.Context, who Caller, parent fs.Ino, name string, mode uint32) (fs.Attr, error) {
+	return ns.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: mode})
 }
 
 // Symlink makes a symlink.
-func (f *FS) Symlink(ctx context.Context, who Caller, parent fs.Ino, name, target string) (fs.Attr, error) {
-	return f.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeSymlink, Mode: fs.ModePerm, Target: target})
+func (ns namespace) Symlink(ctx context.Context, who Caller, parent fs.Ino, name, target string) (fs.Attr, error) {
+	return ns.create(ctx, who, fs.Create{Parent: parent, Name: name, Type: fs.TypeSymlink, Mode: fs.ModePerm, Target: target})
 }
 
 // Create creates and opens a regular file. Without O_EXCL it opens an existing one.
@@ -64,25 +64,25 @@ func (f *FS) Tmpfile(ctx context.Context, who Caller, near fs.Ino, mode, flags u
 	return f.createOpen(ctx, who, fs.Create{Near: near, Mode: mode}, flags)
 }
 
-func (f *FS) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, error) {
-	ctx = f.client.Begin(ctx)
-	if err := f.complete(ctx, who, &op); err != nil {
+func (ns namespace) create(ctx context.Context, who Caller, op fs.Create) (fs.Attr, error) {
+	ctx = ns.client.Begin(ctx)
+	if err := ns.fillCreate(ctx, who, &op); err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := writeback.Last(f.writer.Do(ctx, &op))
+	r, err := writeback.Last(ns.writer.Do(ctx, &op))
 	return r.Attr, err
 }
 
-// complete fills in the fields that every Create needs.
-func (f *FS) complete(ctx context.Context, who Caller, op *fs.Create) error {
-	if err := f.client.MayChange(); err != nil {
+// fillCreate fills in the fields that every Create needs.
+func (e *engine) fillCreate(ctx context.Context, who Caller, op *fs.Create) error {
+	if err := e.client.MayChange(); err != nil {
 		return err
 	}
-	ino, err := f.client.NewIno(ctx)
+	ino, err := e.client.NewIno(ctx)
 	if err != nil {
 		return err
 	}
-	op.Ino, op.UID, op.GID, op.Umask, op.Time = ino, who.UID, who.GID, who.Umask, f.now()
+	op.Ino, op.UID, op.GID, op.Umask, op.Time = ino, who.UID, who.GID, who.Umask, e.now()
 	return nil
 }
 
@@ -94,7 +94,7 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 		return fs.Attr{}, nil, err
 	}
 	op.Type = fs.TypeRegular
-	if err := f.complete(ctx, who, &op); err != nil {
+	if err := f.fillCreate(ctx, who, &op); err != nil {
 		return fs.Attr{}, nil, err
 	}
 	ino := op.Ino                     // op belongs to the journal now

@@ -13,10 +13,10 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// FileReader is the content of a regular file at one Version. It does not change when the file does:
-// blobs are immutable, and those of replaced content are kept for the cluster's garbage grace time.
-// After that time, reads fail with ErrConflict. They also do if they need extents that the mount
-// did not learn before the file changed. A read never mixes two Versions. If the file has not
+// FileReader is the content of a regular file at one Version. It does not change when the file
+// does: blobs are immutable, and those of replaced content are kept for the cluster's garbage grace
+// time. After that time, reads fail with ErrConflict. They also do if they need extents that the
+// mount did not learn before the file changed. A read never mixes two Versions. If the file has not
 // changed and no node has a blob, the error is ErrCorrupt. Only one goroutine at a time may use a
 // FileReader. Release is called once, as the last method.
 type FileReader struct {
@@ -173,16 +173,4 @@ func (s *FileReader) readAhead(off, n uint64) {
 	if lay, _, ok := s.layout.Layout(&s.attr, next.From, next.To); ok {
 		s.f.reader.Prefetch(blobreader.Pieces(lay, next))
 	}
-}
-
-// ReadPast asks the leader about an inode in a snapshot of the cluster. It never changes, so this
-// needs no lease.
-func ReadPast[T any](ctx context.Context, f *FS, ino fs.Ino, call func(context.Context, fs.Reader) (T, error)) (T, error) {
-	if s, present := ino.Snapshot(); s == fs.SnapshotList {
-		if err := f.writer.CommitJournal(ctx, present); err != nil { // the leader may not know the directory yet
-			var none T
-			return none, err
-		}
-	}
-	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (T, error) { return call(ctx, m) })
 }

@@ -25,8 +25,20 @@ type Kernel = cache.Kernel
 // Validity says for how long a front end may use an answer without asking again.
 type Validity = cache.Validity
 
-// FS is one mount. Its methods may be called from any goroutine.
+// FS is one mount. Its methods may be called from any goroutine. FS itself opens files and
+// directories; its parts have the calls that need no handle.
 type FS struct {
+	*engine
+	namespace
+	attributes
+	atimeUpdater
+
+	closed   sync.Once
+	closeErr error
+}
+
+// engine has the components of a mount, which all parts of FS use.
+type engine struct {
 	cfg       Config
 	tasks     *tasks.Group
 	cache     *cache.Cache
@@ -36,13 +48,8 @@ type FS struct {
 	locks     *locks.Manager
 	lockTable *locktable.Table
 	mappings  *mapped.Files
-	queue     optionalQueue
-
 	atimes    *atime.Reads
-	atimeTurn chan struct{} // held while access times are sent
-
-	closed   sync.Once
-	closeErr error
+	queue     optionalQueue
 }
 
 // New opens a session and starts the loops that keep it alive. ctx bounds only the opening.
@@ -52,13 +59,13 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 	if err != nil {
 		return nil, fmt.Errorf("vfs: %w", err)
 	}
-	f := &FS{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(), atimeTurn: make(chan struct{}, 1)}
+	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(), lockTable: locktable.New()}
+	f := &FS{engine: e, namespace: namespace{e}, attributes: attributes{e}, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
 	f.cache = cache.New(cache.Config{LeasesMax: cfg.LeasesMax, BytesMax: cfg.MetadataMax, Mappings: f.mappings,
 		Logger: cfg.Logger, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
-	f.lockTable = locktable.New()
 	f.client, err = client.Open(ctx, client.Config{Meta: meta, Cache: f.cache, Locks: f.lockTable, Tasks: f.tasks,
-		Mount: cfg.Mount, Cluster: cfg.Cluster, ReadOnly: cfg.ReadOnly, InlineMax: uint64(max(cfg.InlineMax, 0)), OpTimeout: cfg.OpTimeout,
-		Now: cfg.Now, Activity: cfg.Activity, Faults: cfg.Faults, Logger: cfg.Logger})
+		Mount: cfg.Mount, Cluster: cfg.Cluster, ReadOnly: cfg.ReadOnly, InlineMax: uint64(max(cfg.InlineMax, 0)),
+		OpTimeout: cfg.OpTimeout, Now: cfg.Now, Activity: cfg.Activity, Faults: cfg.Faults, Logger: cfg.Logger})
 	if err != nil {
 		f.tasks.Cancel()
 		return nil, err
@@ -161,4 +168,26 @@ func (f *FS) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Statfs, error) { return m.Statfs(ctx, ino) }, ino)
 }
 
-func (f *FS) now() fs.Time { return fs.TimeOf(f.cfg.Now()) }
+// OnLoss has fn called for each file or directory with changes that are lost, although their calls
+// had returned. fn may be called several times for one loss. It must neither block nor call f.
+func (f *FS) OnLoss(fn func(ino fs.Ino, err error)) { f.writer.OnLoss(fn) }
+
+// Commit is Sync that does not report earlier losses, so the next Sync still does.
+func (f *FS) Commit(ctx context.Context) error { return f.writer.Commit(ctx) }
+
+// MayHaveQuota reports whether a directory has a quota or a storage policy of its own, which would
+// end with it. While a quota scan is under way, the answer may be true for other directories, too.
+func (f *FS) MayHaveQuota(ctx context.Context, dir fs.Ino) (bool, error) {
+	r, err := f.client.Reserve(ctx, &fs.Addition{Ino: dir}, fs.Return{}) // reserves nothing
+	return r.Tree == dir || r.Counting, err
+}
+
+func (e *engine) now() fs.Time { return fs.TimeOf(e.cfg.Now()) }
+
+// view returns attributes from the cache or the leader as this mount shows them: with its unflushed
+// changes, and with its recent reads.
+func (e *engine) view(a fs.Attr) fs.Attr {
+	a = e.writer.Observe(a)
+	e.atimes.Show(&a)
+	return a
+}

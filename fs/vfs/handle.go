@@ -89,9 +89,9 @@ func openable(a fs.Attr) error {
 }
 
 // beginOpen begins a request that makes a handle, and returns Handle.lockLosses for it.
-func (f *FS) beginOpen(ctx context.Context) (_ context.Context, lockLosses uint64, err error) {
-	ctx = f.client.Begin(ctx)
-	lockLosses = f.lockTable.Losses()
+func (e *engine) beginOpen(ctx context.Context) (_ context.Context, lockLosses uint64, err error) {
+	ctx = e.client.Begin(ctx)
+	lockLosses = e.lockTable.Losses()
 	return ctx, lockLosses, session.OriginOf(ctx).MayRead()
 }
 
@@ -114,17 +114,17 @@ func (h *Handle) Release() {
 
 // hold pins an inode and returns its attributes. unhold is its opposite. For ifUsed, see
 // OpenIfUsed.
-func (f *FS) hold(ctx context.Context, ino fs.Ino, ifUsed bool) (*writeback.Inode, fs.Attr, error) {
-	a, err := f.client.Hold(ctx, ino, ifUsed)
+func (e *engine) hold(ctx context.Context, ino fs.Ino, ifUsed bool) (*writeback.Inode, fs.Attr, error) {
+	a, err := e.client.Hold(ctx, ino, ifUsed)
 	if err != nil {
 		return nil, fs.Attr{}, err
 	}
-	n := f.writer.Use(ino)
+	n := e.writer.Use(ino)
 	return n, n.Observe(a), nil
 }
 
-func (f *FS) unhold(n *writeback.Inode) {
-	f.client.Pins.Release(n.Ino())
+func (e *engine) unhold(n *writeback.Inode) {
+	e.client.Pins.Release(n.Ino())
 	n.Release()
 }
 

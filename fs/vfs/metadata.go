@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"dfs/fs"
-	"dfs/fs/vfs/writeback"
 )
 
 // Metadata is what a file gets in the same transaction that makes it, or its new content, visible.
@@ -48,34 +47,24 @@ func (x *Xattr) op(ino fs.Ino, now fs.Time) fs.Op {
 
 // CreateWith is LinkWith for a new directory or symlink. The caller sets Type, Mode and Target of
 // op.
-func (f *FS) CreateWith(ctx context.Context, to NewName, op fs.Create, m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
-	ctx = f.client.Begin(ctx)
-	ops, parent, err := f.createDirs(ctx, &to)
+func (ns namespace) CreateWith(ctx context.Context, to NewName, op fs.Create, m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
+	ctx = ns.client.Begin(ctx)
+	ops, parent, err := ns.createDirs(ctx, &to)
 	if err != nil {
 		return fs.Attr{}, nil, err
 	}
 	op.Parent, op.Name = parent, to.Name
-	if err := f.complete(ctx, to.Maker, &op); err != nil {
+	if err := ns.fillCreate(ctx, to.Maker, &op); err != nil {
 		return fs.Attr{}, nil, err
 	}
-	done, _, err := f.client.Acquire(ctx, to.Parent) // nobody has a lease on the new inodes
+	done, _, err := ns.client.Acquire(ctx, to.Parent) // nobody has a lease on the new inodes
 	if err != nil {
 		return fs.Attr{}, nil, err
 	}
 	defer done()
-	results, err := f.writer.DoAcquired(ctx, append(append(ops, &op), m.ops(op.Ino, op.Time)...)...)
+	results, err := ns.writer.DoAcquired(ctx, append(append(ops, &op), m.ops(op.Ino, op.Time)...)...)
 	if err != nil {
 		return fs.Attr{}, nil, err
 	}
 	return results[len(results)-1].Attr, to.created(results), nil
-}
-
-// ChangeXattrIf changes an extended attribute in the namespace "user." of the inode that g names.
-// ErrConflict: g does not hold.
-func (f *FS) ChangeXattrIf(ctx context.Context, g Guard, x Xattr) error {
-	r, err := writeback.Last(f.writer.Do(f.client.Begin(ctx), Guards{g}.before(x.op(g.Ino, f.now()))...))
-	if err == nil {
-		f.writer.ObserveChange(r.Attr)
-	}
-	return err
 }

@@ -9,9 +9,12 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
+// namespace has the calls that look up, add and remove names.
+type namespace struct{ *engine }
+
 // Lookup finds a name. The front end resolves "." and "..".
-func (f *FS) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
-	a, _, err := f.LookupFor(ctx, dir, name)
+func (ns namespace) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
+	a, _, err := ns.LookupFor(ctx, dir, name)
 	if err == fs.ErrNotExist {
 		err = fmt.Errorf("%q: %w", name, err)
 	}
@@ -21,138 +24,138 @@ func (f *FS) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, erro
 // LookupFor is Lookup that also returns for how long the answer may be cached, even if it is
 // ErrNotExist. That error may lack the name: programs often ask before they create a file, and to
 // format it would take half of the time.
-func (f *FS) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.Attr, Validity, error) {
+func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.Attr, Validity, error) {
 	if len(name) > fs.NameMax {
 		return fs.Attr{}, Validity{}, fmt.Errorf("a name of %d bytes: %w", len(name), fs.ErrNameTooLong)
 	}
-	a, valid, err := f.client.Lookup(ctx, dir, name)
+	a, valid, err := ns.client.Lookup(ctx, dir, name)
 	if err != nil {
 		return fs.Attr{}, valid, err
 	}
-	return f.view(a), valid, nil
+	return ns.view(a), valid, nil
 }
 
 // NameValid returns how long a front end may assume that a name means an inode. It must be called
 // within the request that has looked up the name.
-func (f *FS) NameValid(dir fs.Ino, name string, ino fs.Ino) time.Duration {
-	if a, valid, ok := f.cache.Lookup(dir, name); ok && a.Ino == ino {
+func (ns namespace) NameValid(dir fs.Ino, name string, ino fs.Ino) time.Duration {
+	if a, valid, ok := ns.cache.Lookup(dir, name); ok && a.Ino == ino {
 		return valid.Entry
 	}
 	return 0
 }
 
 // Readlink returns a symlink's target.
-func (f *FS) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
-	return f.client.Readlink(ctx, ino)
+func (ns namespace) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
+	return ns.client.Readlink(ctx, ino)
 }
 
 // Link gives an inode another name.
-func (f *FS) Link(ctx context.Context, ino, parent fs.Ino, name string) (fs.Attr, error) {
-	ctx = f.client.Begin(ctx)
-	needs, err := f.writer.PrepareName(ctx, ino)
+func (ns namespace) Link(ctx context.Context, ino, parent fs.Ino, name string) (fs.Attr, error) {
+	ctx = ns.client.Begin(ctx)
+	needs, err := ns.writer.PrepareName(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, fmt.Errorf("link %q: %w", name, err)
 	}
-	r, err := writeback.Last(f.writer.DoAfter(ctx, needs, &fs.Link{Ino: ino, Parent: parent, Name: name, Time: f.now()}))
+	r, err := writeback.Last(ns.writer.DoAfter(ctx, needs, &fs.Link{Ino: ino, Parent: parent, Name: name, Time: ns.now()}))
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	a := f.writer.ObserveChange(r.Attr)
-	f.atimes.Show(&a)
+	a := ns.writer.ObserveChange(r.Attr)
+	ns.atimes.Show(&a)
 	return a, nil
 }
 
 // Unlink removes a name of anything but a directory.
-func (f *FS) Unlink(ctx context.Context, parent fs.Ino, name string) error {
-	return f.UnlinkIf(ctx, nil, parent, name)
+func (ns namespace) Unlink(ctx context.Context, parent fs.Ino, name string) error {
+	return ns.UnlinkIf(ctx, nil, parent, name)
 }
 
 // UnlinkIf is Unlink with preconditions.
-func (f *FS) UnlinkIf(ctx context.Context, g Guards, parent fs.Ino, name string) error {
-	return f.remove(ctx, g, &fs.Unlink{Parent: parent, Name: name, Time: f.now()})
+func (ns namespace) UnlinkIf(ctx context.Context, g Guards, parent fs.Ino, name string) error {
+	return ns.remove(ctx, g, &fs.Unlink{Parent: parent, Name: name, Time: ns.now()})
 }
 
 // Rmdir removes an empty directory.
-func (f *FS) Rmdir(ctx context.Context, parent fs.Ino, name string) error {
-	return f.RmdirIf(ctx, nil, parent, name)
+func (ns namespace) Rmdir(ctx context.Context, parent fs.Ino, name string) error {
+	return ns.RmdirIf(ctx, nil, parent, name)
 }
 
 // RmdirIf is Rmdir with preconditions.
-func (f *FS) RmdirIf(ctx context.Context, g Guards, parent fs.Ino, name string) error {
-	return f.remove(ctx, g, &fs.Rmdir{Parent: parent, Name: name, Time: f.now()})
+func (ns namespace) RmdirIf(ctx context.Context, g Guards, parent fs.Ino, name string) error {
+	return ns.remove(ctx, g, &fs.Rmdir{Parent: parent, Name: name, Time: ns.now()})
 }
 
-func (f *FS) remove(ctx context.Context, g Guards, op fs.Op) error {
-	r, err := writeback.Last(f.writer.Do(ctx, g.before(op)...))
+func (ns namespace) remove(ctx context.Context, g Guards, op fs.Op) error {
+	r, err := writeback.Last(ns.writer.Do(ctx, g.before(op)...))
 	if err == nil {
-		f.writer.NameRemoved(r.Attr)
+		ns.writer.NameRemoved(r.Attr)
 	}
 	return err
 }
 
 // Rename moves a name. What this mount has written to the file is durable before the new name is,
 // so that replacing a file by rename leaves the old content or the new one, whatever crashes.
-func (f *FS) Rename(ctx context.Context, parent fs.Ino, name string, newParent fs.Ino, newName string, flags fs.RenameFlags) error {
-	return f.RenameIf(ctx, nil, parent, name, newParent, newName, flags)
+func (ns namespace) Rename(ctx context.Context, parent fs.Ino, name string, newParent fs.Ino, newName string, flags fs.RenameFlags) error {
+	return ns.RenameIf(ctx, nil, parent, name, newParent, newName, flags)
 }
 
 // RenameIf is Rename with preconditions.
-func (f *FS) RenameIf(ctx context.Context, g Guards, parent fs.Ino, name string, newParent fs.Ino, newName string, flags fs.RenameFlags) error {
-	_, err := f.RenameOp(ctx, g, fs.Rename{Parent: parent, Name: name, NewParent: newParent, NewName: newName, Flags: flags})
+func (ns namespace) RenameIf(ctx context.Context, g Guards, parent fs.Ino, name string, newParent fs.Ino, newName string, flags fs.RenameFlags) error {
+	_, err := ns.RenameOp(ctx, g, fs.Rename{Parent: parent, Name: name, NewParent: newParent, NewName: newName, Flags: flags})
 	return err
 }
 
 // RenameWhiteout is RenameOp that leaves a whiteout at the old name, in the same transaction: a
 // character device 0:0, with which overlayfs hides a name of a lower layer.
-func (f *FS) RenameWhiteout(ctx context.Context, who Caller, op fs.Rename) (fs.Result, error) {
-	ctx = f.client.Begin(ctx)
+func (ns namespace) RenameWhiteout(ctx context.Context, who Caller, op fs.Rename) (fs.Result, error) {
+	ctx = ns.client.Begin(ctx)
 	whiteout := fs.Create{Parent: op.Parent, Name: op.Name, Type: fs.TypeChar}
-	if err := f.complete(ctx, who, &whiteout); err != nil {
+	if err := ns.fillCreate(ctx, who, &whiteout); err != nil {
 		return fs.Result{}, err
 	}
-	return f.RenameOp(ctx, nil, op, &whiteout)
+	return ns.RenameOp(ctx, nil, op, &whiteout)
 }
 
 // RenameOp is RenameIf that returns what was moved and replaced. Time of op is set here. The
 // operations in then are part of the same transaction.
-func (f *FS) RenameOp(ctx context.Context, g Guards, op fs.Rename, then ...fs.Op) (fs.Result, error) {
-	ctx, err := f.client.BeginChange(ctx)
+func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then ...fs.Op) (fs.Result, error) {
+	ctx, err := ns.client.BeginChange(ctx)
 	if err != nil {
 		return fs.Result{}, err
 	}
-	needs, err := f.prepareMove(ctx, op.Parent, op.Name)
+	needs, err := ns.prepareMove(ctx, op.Parent, op.Name)
 	if err == nil && op.Flags&fs.RenameExchange != 0 {
 		var other writeback.Data
-		other, err = f.prepareMove(ctx, op.NewParent, op.NewName)
+		other, err = ns.prepareMove(ctx, op.NewParent, op.NewName)
 		needs = append(needs, other...)
 	}
 	if err != nil {
 		return fs.Result{}, err
 	}
-	op.Time = f.now()
-	results, err := f.writer.DoAfter(ctx, needs, g.before(append([]fs.Op{&op}, then...)...)...)
+	op.Time = ns.now()
+	results, err := ns.writer.DoAfter(ctx, needs, g.before(append([]fs.Op{&op}, then...)...)...)
 	if err != nil {
 		return fs.Result{}, err
 	}
 	r := results[len(results)-1-len(then)]
-	f.writer.ObserveChange(r.Attr)
+	ns.writer.ObserveChange(r.Attr)
 	if r.Replaced.Ino != 0 {
-		f.writer.NameRemoved(r.Replaced)
+		ns.writer.NameRemoved(r.Replaced)
 	}
 	return r, nil
 }
 
 // prepareMove returns the unflushed data of the file that has a name, and is about to get another
 // one.
-func (f *FS) prepareMove(ctx context.Context, dir fs.Ino, name string) (writeback.Data, error) {
-	if !f.writer.AnyUnflushed() {
+func (ns namespace) prepareMove(ctx context.Context, dir fs.Ino, name string) (writeback.Data, error) {
+	if !ns.writer.AnyUnflushed() {
 		return nil, nil
 	}
-	a, err := f.Lookup(ctx, dir, name)
+	a, err := ns.Lookup(ctx, dir, name)
 	if err != nil {
 		return nil, err
 	}
-	data, err := f.writer.PrepareName(ctx, a.Ino)
+	data, err := ns.writer.PrepareName(ctx, a.Ino)
 	if err != nil {
 		return nil, fmt.Errorf("rename %q: %w", name, err)
 	}

@@ -55,10 +55,10 @@ func (h *Handle) ReadPages(ctx context.Context, p []byte, off uint64) (data [][]
 	return data, covered, nil
 }
 
-func (f *FS) awaitSession(ctx context.Context) (*session.Session, error) {
-	ctx, cancel := context.WithTimeout(ctx, f.cfg.OpTimeout)
+func (e *engine) awaitSession(ctx context.Context) (*session.Session, error) {
+	ctx, cancel := context.WithTimeout(ctx, e.cfg.OpTimeout)
 	defer cancel()
-	return f.client.AwaitSession(ctx)
+	return e.client.AwaitSession(ctx)
 }
 
 // readCovered reads until the mount has had the same lease before and after the read. dropsBegun is
@@ -129,4 +129,76 @@ func (h *Handle) merge(ctx context.Context, p []byte, off uint64, changed []fs.R
 		copy(whole[r.From-off:r.To-off], p[r.From-off:r.To-off])
 	}
 	return whole, nil
+}
+
+// WroteThrough is called after a Write if the front end has put the same bytes into its cached
+// pages. WritePages then does not take them for stores of a program.
+func (h *Handle) WroteThrough(p []byte, off uint64) {
+	f, ino := h.f, h.Ino()
+	f.mappings.Wrote(ino, off, p)
+
+	// The front end has whole pages without a read, and programs can store to them, too.
+	from := (off + mapped.PageSize - 1) / mapped.PageSize * mapped.PageSize
+	to := (off + uint64(len(p))) / mapped.PageSize * mapped.PageSize
+	s := f.client.Session()
+	if from >= to || s == nil { // when a session ends, the front end drops all pages
+		return
+	}
+	moment := f.cache.DropsBegun()
+	defer f.mappings.BeginRead(ino, moment)()
+	if f.mappings.Given(ino, &mapped.Read{Session: s, Moment: moment, Off: from, Length: int(to - from),
+		Data: [][]byte{p[from-off : to-off]}, Alone: f.cache.IsAlone(ino), Covered: true}) {
+		h.n.WriteBackSoon()
+	}
+}
+
+// twinTime bounds the reading of a file for its twins. Another mount waits meanwhile.
+const twinTime = 2 * time.Second
+
+// guardedKernel is the front end's Kernel. If that keeps pages of a mapping although their
+// exclusive lease is being released, it will write them back later, when other mounts may have
+// changed the file. guardedKernel sees to it that this does not undo their changes.
+type guardedKernel struct {
+	Kernel
+	f *FS
+}
+
+// DropPages implements Kernel.
+func (k guardedKernel) DropPages(ino fs.Ino) bool {
+	if k.Kernel.DropPages(ino) {
+		return true
+	}
+	if f := k.f; f.mappings.Has(ino) && f.cache.IsReleasing(ino) && f.cache.AllExclusive(ino) {
+		if err := f.addTwins(ino); err != nil {
+			f.mappings.RefuseWithoutTwins(ino)
+			f.cfg.Logger.Error("the kernel has not written back a mapped file in time; what programs have stored in it "+
+				"and not synced may be lost, and msync then fails", "ino", ino, "err", err)
+		}
+	}
+	return false
+}
+
+// addTwins reads a file, so that only the bytes that programs have stored are written later.
+func (f *FS) addTwins(ino fs.Ino) error {
+	ctx, cancel := context.WithTimeout(f.tasks.Context(), twinTime)
+	defer cancel()
+	h := &Handle{f: f, n: f.writer.Use(ino)}
+	defer h.n.Release()
+	if err := h.n.Lock(ctx); err != nil { // no page is written back meanwhile
+		return err
+	}
+	defer h.n.Unlock()
+	a, err := h.n.Refresh(ctx)
+	if err != nil {
+		return err
+	}
+	if !f.mappings.TwinsFit(a.Size) {
+		return fmt.Errorf("a copy of %d bytes: %w", a.Size, fs.ErrTooLarge)
+	}
+	content := make([]byte, a.Size)
+	if _, err := h.readData(ctx, content, 0, nil); err != nil {
+		return err
+	}
+	f.mappings.AddTwins(ino, content)
+	return nil
 }

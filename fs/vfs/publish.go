@@ -51,11 +51,11 @@ type NewName struct {
 }
 
 // createDirs returns the operations that create the directories of a name, and the last directory.
-func (f *FS) createDirs(ctx context.Context, to *NewName) (ops []fs.Op, parent fs.Ino, err error) {
+func (ns namespace) createDirs(ctx context.Context, to *NewName) (ops []fs.Op, parent fs.Ino, err error) {
 	parent = to.Parent
 	for _, name := range to.Dirs {
 		op := &fs.Create{Parent: parent, Name: name, Type: fs.TypeDir, Mode: to.DirMode}
-		if err := f.complete(ctx, to.Maker, op); err != nil {
+		if err := ns.fillCreate(ctx, to.Maker, op); err != nil {
 			return nil, 0, err
 		}
 		ops, parent = append(ops, op), op.Ino

@@ -26,7 +26,7 @@ type Reads struct {
 }
 
 type read struct {
-	seen, time fs.Time // see fs.Access
+	seen, time fs.Time // see fs.UpdateAtime
 	sending    bool
 }
 
@@ -82,7 +82,7 @@ func (r *Reads) Take(later func(fs.Ino) bool) (ops []fs.Op) {
 			break
 		}
 		if e := r.reads[ino]; !later(ino) {
-			ops = append(ops, &fs.Access{Ino: ino, Seen: e.seen, Time: e.time})
+			ops = append(ops, &fs.UpdateAtime{Ino: ino, Seen: e.seen, Time: e.time})
 			e.sending = true
 			r.reads[ino] = e
 		}

@@ -35,7 +35,7 @@ func TestReads_WhatIsSetOrLaterIsNotSent(t *testing.T) {
 	}
 	r.Note(fs.Attr{Ino: 2, Mtime: 6}, 7) // read again after a change
 	ops := r.Take(func(ino fs.Ino) bool { return ino == 3 })
-	if len(ops) != 1 || *ops[0].(*fs.Access) != (fs.Access{Ino: 2, Time: 7}) {
+	if len(ops) != 1 || *ops[0].(*fs.UpdateAtime) != (fs.UpdateAtime{Ino: 2, Time: 7}) {
 		t.Errorf("sent: %+v", ops)
 	}
 	if r.Sent(); r.Len() != 1 {

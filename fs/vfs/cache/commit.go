@@ -35,14 +35,13 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 	c.learnVersions(result.Results[:commit.applied])
 	for i := commit.applied; i < len(ops); i++ {
 		r := &result.Results[i]
+		// partial: the default clause follows any other operation by its effects
 		switch op := ops[i].(type) {
-		case *fs.Access:
+		case *fs.UpdateAtime:
 			c.learnAtime(r.Attr)
 			continue
 		case *fs.Check, *fs.Remap: // the records may still name the old blobs; see LayoutAgeMax
 			continue
-		case *fs.Write, *fs.Allocate, *fs.Clone:
-			c.followData(op, commit, result.Index)
 		case *fs.Setattr:
 			if op.Set&fs.SetSize != 0 {
 				c.followData(op, commit, result.Index)
@@ -50,7 +49,11 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 				c.follow(op, r) // changes the ACL, too; and learnAttr skips a directory with pending operations
 			}
 		default:
-			c.follow(op, r)
+			if fs.Changed(op) != 0 {
+				c.followData(op, commit, result.Index)
+			} else {
+				c.follow(op, r)
+			}
 		}
 		c.learnAttr(r.Attr)
 		c.learnAttr(r.Parent)
@@ -100,7 +103,7 @@ func (c *Cache) learnAttr(a fs.Attr) {
 	c.markChanged(a.Ino)
 }
 
-// learnAtime takes in the result of an fs.Access. The mount may have another lease by now than when
+// learnAtime takes in the result of an fs.UpdateAtime. The mount may have another lease by now than when
 // it sent the operation, so it learns only the atime, and only if the Version is the same.
 func (c *Cache) learnAtime(a fs.Attr) {
 	if old, ok := c.records.Attr(a.Ino); ok && old.Version == a.Version {

@@ -99,7 +99,7 @@ func (c *Client) Start(hooks Hooks) {
 		hooks.Drain = func() uint64 { return 0 }
 	}
 	c.hooks = hooks
-	c.cfg.Tasks.Loop(c.keepSession, c.resolveLoop)
+	c.cfg.Tasks.Loop(keeper{c}.keepSession, resolver{c}.resolveLoop)
 }
 
 // Close ends the session, after Config.Tasks was cancelled. It tries that even if ctx is over,

@@ -33,7 +33,7 @@ type stream struct {
 
 // serveStream attaches a session and sends keepalives until the stream breaks. answered reports
 // whether the leader answered one.
-func (c *Client) serveStream(ctx context.Context, s *session.Session) (answered bool, err error) {
+func (c keeper) serveStream(ctx context.Context, s *session.Session) (answered bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	st := &stream{session: s, cancel: cancel, events: make(chan fs.Event), broken: make(chan error, 1)}
@@ -57,7 +57,7 @@ func (c *Client) serveStream(ctx context.Context, s *session.Session) (answered 
 
 // attach opens the stream. Pins that were requested while Attach ran may have reached the old
 // leader only. So the first keepalive reports those that Attach did not.
-func (c *Client) attach(ctx context.Context, s *session.Session) (fs.Stream, error) {
+func (c keeper) attach(ctx context.Context, s *session.Session) (fs.Stream, error) {
 	if s.Ended() {
 		return nil, fs.ErrFenced
 	}
@@ -89,7 +89,7 @@ func (st *stream) receive(ctx context.Context) error {
 
 // keepAlive sends keepalives and handles the leader's events. If the leader is silent for half the
 // session's time-out, it closes the stream. The other half is for finding a leader that answers.
-func (c *Client) keepAlive(ctx context.Context, st *stream) (answered bool, err error) {
+func (c keeper) keepAlive(ctx context.Context, st *stream) (answered bool, err error) {
 	silenceMax, period := st.session.Timeout()/2, st.session.Timeout()/keepalivesPerTimeout
 	silence := time.AfterFunc(silenceMax, st.cancel)
 	defer silence.Stop()
@@ -119,7 +119,7 @@ func (c *Client) keepAlive(ctx context.Context, st *stream) (answered bool, err 
 	return answered, err
 }
 
-func (c *Client) sendKeepalive(st *stream) error {
+func (c keeper) sendKeepalive(st *stream) error {
 	st.seq++
 	// Releases come first: what is opened from now on is opened under leases that are not among
 	// them.
@@ -133,7 +133,7 @@ func (c *Client) sendKeepalive(st *stream) error {
 	return st.Send(k)
 }
 
-func (c *Client) handleEvent(s *session.Session, event *fs.Event) {
+func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
 	c.cache.HandleEvent(event)
 	c.hooks.Recall(event.LockRecalls)
 	if len(event.LockChecks) > 0 {

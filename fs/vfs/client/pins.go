@@ -79,20 +79,12 @@ func (c *Client) pin(ctx context.Context, ino fs.Ino, first bool) (fs.Attr, erro
 // inode that is open here, it tells the leader of the pin. No event would make this mount report it
 // before.
 func (c *Client) ReportPinOfRemoved(ctx context.Context, op fs.Op) error {
-	var dir fs.Ino
-	var name string
-	switch op := op.(type) {
-	case *fs.Unlink:
-		dir, name = op.Parent, op.Name
-	case *fs.Rmdir:
-		dir, name = op.Parent, op.Name
-	case *fs.Rename:
-		dir, name = op.NewParent, op.NewName
-	}
-	if dir == 0 || !c.Pins.AnyUnreported() {
+	e := op.Effects()
+	if len(e.Names) == 0 || e.NewNames || !c.Pins.AnyUnreported() {
 		return nil
 	}
-	a, _, err := c.Lookup(ctx, dir, name)
+	removed := e.Names[len(e.Names)-1] // of a rename, the target
+	a, _, err := c.Lookup(ctx, removed.Dir, removed.Name)
 	if err != nil || !c.Pins.IsUnreported(a.Ino) {
 		return nil // the operation itself returns the error
 	}

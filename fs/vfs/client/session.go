@@ -16,8 +16,12 @@ import (
 // because no keepalives are sent for the session yet.
 const repinsMax = 64
 
+// keeper is the loop that keeps a session attached to the leader, and replaces it when it has
+// ended.
+type keeper struct{ *Client }
+
 // keepSession keeps the session alive until ctx ends, and opens the next one when it is fenced.
-func (c *Client) keepSession(ctx context.Context) {
+func (c keeper) keepSession(ctx context.Context) {
 	wait := Backoff()
 	for ctx.Err() == nil {
 		s := c.Session()
@@ -69,7 +73,7 @@ func (c *Client) Fenced(s *session.Session) {
 
 // openNextSession opens a new session, pins what is open here and makes the session the current
 // one. It returns an error if there can be no further session.
-func (c *Client) openNextSession(ctx context.Context) error {
+func (c keeper) openNextSession(ctx context.Context) error {
 	for wait := Backoff(); ctx.Err() == nil; _ = wait.Sleep(ctx) {
 		s, err := c.openSession(ctx)
 		if errors.Is(err, fs.ErrWrongCluster) {
@@ -124,7 +128,7 @@ func (c *Client) checkSuccessor(s *fs.Session) error {
 }
 
 // repinAll pins everything that is open under a new session.
-func (c *Client) repinAll(ctx context.Context, s *session.Session) error {
+func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
 	pinning, ctx := errgroup.WithContext(ctx)
 	pinning.SetLimit(repinsMax)
 	for _, ino := range c.Pins.All() {
@@ -138,8 +142,8 @@ func (c *Client) repinAll(ctx context.Context, s *session.Session) error {
 	return pinning.Wait()
 }
 
-func (c *Client) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
-	_, err := Bounded(ctx, c, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
+func (c keeper) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
+	_, err := Bounded(ctx, c.Client, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) { // deleted, or moved to a place that the session may not see
 		c.hooks.Gone(ino)
 		return nil

@@ -38,6 +38,7 @@ func (t *Table) Pay(ops []fs.Op, attr func(fs.Ino) (fs.Attr, bool)) (ask *fs.Add
 // additionOf returns what an operation adds, nil for nothing. ok is false if only the leader can
 // tell.
 func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time.Time) (add *fs.Addition, ok bool) {
+	// partial: the leader decides any other operation that moves usage
 	switch op := op.(type) {
 	case *fs.Create:
 		return &fs.Addition{Ino: max(op.Parent, op.Near), UID: &op.UID, Usage: fs.Usage{Inodes: 1}}, true
@@ -55,7 +56,7 @@ func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time
 	case *fs.Rename:
 		return t.additionOfMove(op.Parent, op.NewParent, now)
 	}
-	return nil, true
+	return nil, !op.Effects().MovesUsage
 }
 
 // additionOfMove is additionOf for a link or a rename, which adds nothing within one quota tree. If

@@ -145,13 +145,8 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 }
 
 func takesSpace(op fs.Op) bool {
-	switch op := op.(type) {
-	case *fs.Create, *fs.Link, *fs.Rename, *fs.Setxattr:
-		return true
-	case *fs.Setattr:
-		return op.Set&(fs.SetUID|fs.SetGID) != 0
-	}
-	return false
+	e := op.Effects()
+	return e.Adds == fs.AddsRecords || e.MovesUsage
 }
 
 // resolveObstacle fetches the missing lease, record, name or reservation. It returns false if the
@@ -214,7 +209,7 @@ func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
 	defer cancel()
 	defer context.AfterFunc(w.life, cancel)()
-	if _, reads := ops[0].(*fs.Access); !reads { // the operations may depend on the journal
+	if _, reads := ops[0].(*fs.UpdateAtime); !reads { // the operations may depend on the journal
 		if err := w.commitWholeJournal(ctx); err != nil {
 			return nil, err
 		}

@@ -72,3 +72,69 @@ func inSteps(length uint64, do func(done, step uint64) (uint64, error)) error {
 	}
 	return nil
 }
+
+// ErrNoData is lseek(2)'s ENXIO: the offset is at or behind the end of the file, or SeekData found
+// no data after it. It wraps fs.ErrInvalid.
+var ErrNoData = fmt.Errorf("no data behind the offset: %w", fs.ErrInvalid)
+
+// Whence says what Seek looks for.
+type Whence int
+
+// SeekData and SeekHole have the values of SEEK_DATA and SEEK_HOLE in lseek(2).
+const (
+	SeekData Whence = 3
+	SeekHole Whence = 4
+)
+
+// Seek returns the first offset from off on that is data, or that is a hole. The end of the file
+// counts as a hole.
+func (h *Handle) Seek(ctx context.Context, off uint64, whence Whence) (uint64, error) {
+	if whence != SeekData && whence != SeekHole {
+		return 0, fmt.Errorf("seek whence %d: %w", whence, fs.ErrInvalid)
+	}
+	if err := h.usable(); err != nil {
+		return 0, err
+	}
+	if err := h.n.Flush(ctx); err != nil { // only the leader knows all holes
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)
+	defer cancel()
+	for {
+		lay, err := h.f.client.Layout(ctx, h.Ino(), off)
+		if err != nil {
+			return 0, fs.Unavailable(err)
+		}
+		at, found, err := seek(lay, off, whence)
+		if found || err != nil {
+			return at, err
+		}
+		off = lay.More
+	}
+}
+
+// seek looks for data or a hole in a layout. It returns false if it finds nothing and the layout is
+// not complete (More). Data that was written since the last flush counts as a hole.
+func seek(lay *fs.Layout, off uint64, whence Whence) (at uint64, found bool, err error) {
+	size := lay.Attr.Size
+	if off >= size {
+		return 0, false, ErrNoData
+	}
+	at = off
+	for _, e := range lay.Extents {
+		if whence == SeekData {
+			return max(e.Off, off), true, nil
+		}
+		if e.Off > at {
+			return at, true, nil
+		}
+		at = e.End()
+	}
+	switch {
+	case lay.More != 0:
+		return at, whence == SeekHole && at < lay.More, nil
+	case whence == SeekData:
+		return 0, false, ErrNoData
+	}
+	return min(at, size), true, nil
+}

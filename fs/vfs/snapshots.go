@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/vfs/client"
 	"dfs/raftmeta/state"
 )
 
@@ -82,4 +83,16 @@ func (f *FS) mayUse(ctx context.Context, u *state.User, a *fs.Attr, want uint32)
 		err = fmt.Errorf("user %d may not use the present file, nor therefore its older versions: %w", u.UID, fs.ErrAccess)
 	}
 	return err
+}
+
+// ReadPast asks the leader about an inode in a snapshot of the cluster. It never changes, so this
+// needs no lease.
+func ReadPast[T any](ctx context.Context, f *FS, ino fs.Ino, call func(context.Context, fs.Reader) (T, error)) (T, error) {
+	if s, present := ino.Snapshot(); s == fs.SnapshotList {
+		if err := f.writer.CommitJournal(ctx, present); err != nil { // the leader may not know the directory yet
+			var none T
+			return none, err
+		}
+	}
+	return client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (T, error) { return call(ctx, m) })
 }
