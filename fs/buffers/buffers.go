@@ -9,11 +9,11 @@ import (
 // Shared is the pool of this process.
 var Shared Pool
 
-// Pool implements gRPC's mem.BufferPool. gRPC's own pool clears each buffer before its next use, up to
-// 1 MiB for a message of 33 KiB. The zero value is ready to use.
+// Pool implements gRPC's mem.BufferPool. gRPC's own pool clears each buffer before its next use, up
+// to 1 MiB for a message of 33 KiB. The zero value is ready to use.
 type Pool struct {
-	// byBits has a pool for each power of two. A buffer's capacity is a little more than that, because
-	// the largest messages are a chunk of data of such a size, and some other fields.
+	// byBits has a pool for each power of two. A buffer's capacity is a little more than that,
+	// because the largest messages are a chunk of data of such a size, and some other fields.
 	byBits [33]sync.Pool
 }
 

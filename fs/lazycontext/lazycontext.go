@@ -1,6 +1,6 @@
 // Package lazycontext has contexts that are made when somebody looks at them.
 //
-// Most requests to a mount are answered from memory, and nobody looks at their context. To make a
+// Most requests to a mount are served from memory, and nobody looks at their context. To make a
 // context with a timer for each of them takes a tenth of the mount's processor time when a program
 // creates or removes many files.
 package lazycontext

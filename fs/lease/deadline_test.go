@@ -27,8 +27,8 @@ type sessionTime struct {
 }
 
 type timeRules struct {
-	believeAnswers bool // the mount counts all answers, although a revocation is unanswered
-	extendLate     bool // an extension may arrive after the answers to later keepalives
+	believeReplies bool // the mount counts all replies, although a revocation is unacknowledged
+	extendLate     bool // an extension may arrive after the replies to later keepalives
 	extendShort    bool // the leader counts an extension from before the keepalive
 }
 
@@ -38,7 +38,7 @@ type keepalive struct {
 }
 
 type event struct {
-	kind string // revoke, extend, answer
+	kind string // revoke, extend, reply
 	sent time.Duration
 }
 
@@ -113,9 +113,9 @@ func (m *sessionTime) do(step string) {
 
 func (m *sessionTime) hear(k keepalive) {
 	m.heard = m.now
-	answer := event{"answer", k.sent}
+	reply := event{"answer", k.sent}
 	if !k.progress || m.revoked < 0 {
-		m.down = append(m.down, answer)
+		m.down = append(m.down, reply)
 		return
 	}
 	m.revoked = m.now
@@ -123,10 +123,10 @@ func (m *sessionTime) hear(k keepalive) {
 		m.revoked = m.now - 1
 	}
 	m.tellFirst("extend")
-	m.down = append(m.down, answer)
+	m.down = append(m.down, reply)
 }
 
-// tellFirst puts an event on the stream before the answers that the mount has not received yet, as
+// tellFirst puts an event on the stream before the replies that the mount has not received yet, as
 // the leader's stream does.
 func (m *sessionTime) tellFirst(kind string) {
 	k := slices.IndexFunc(m.down, func(e event) bool { return e.kind == "answer" })
@@ -139,7 +139,7 @@ func (m *sessionTime) tellFirst(kind string) {
 func (m *sessionTime) take(e event) {
 	switch e.kind {
 	case "revoke":
-		if !m.rules.believeAnswers {
+		if !m.rules.believeReplies {
 			m.holder.Recalled(Recall{Ino: 1, Seq: 1})
 		}
 	case "extend":
@@ -190,7 +190,7 @@ func TestExtendedRevocation_NoLeaseIsUsedAfterTheSessionHasEnded(t *testing.T) {
 
 func TestExtendedRevocation_BrokenRuleIsFound(t *testing.T) {
 	for name, r := range map[string]timeRules{
-		"answers count although a revocation is unanswered":         {believeAnswers: true},
+		"answers count although a revocation is unanswered":         {believeReplies: true},
 		"an extension arrives after later answers":                  {extendLate: true},
 		"the leader counts the extension from before the keepalive": {extendShort: true},
 	} {

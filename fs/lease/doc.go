@@ -3,7 +3,7 @@
 // each mount's [Holder] uses and releases them. DESIGN.md describes the protocol.
 //
 // An inode has one [Exclusive] lease, or any number of [Shared] ones. Under a shared lease a mount
-// may answer reads from its caches. Under an exclusive lease it may also keep changes in memory
+// may serve reads from its caches. Under an exclusive lease it may also keep changes in memory
 // that nobody else has seen.
 //
 // Both are pure state machines without goroutines, clocks or network. Package raftmeta/leases runs

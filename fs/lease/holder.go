@@ -7,7 +7,7 @@ import (
 )
 
 // Holder is a mount's half of the protocol. It records the leases that the mount holds, the calls
-// that work under them, and the revocations that the mount has not answered. A Holder is not safe
+// that work under them, and the revocations that the mount has not replied. A Holder is not safe
 // for concurrent use. Times are readings of one monotonic clock that goes on while the machine is
 // suspended (CLOCK_BOOTTIME).
 //
@@ -24,16 +24,16 @@ import (
 type Holder struct {
 	leases     map[fs.Ino]*lease
 	validUntil time.Duration // end of the time in which leases may be used; see Until
-	// revocations lists the revocations in the order in which they came. Answered ones at the front
+	// revocations lists the revocations in the order in which they came. Decided ones at the front
 	// are removed late.
 	revocations []revocation
 	term        uint64 // the leader's Raft term; 0: not attached, accepts no grants
 
-	// Grants arrive with the answers of calls, revocations on the session's stream, so one may
+	// Grants arrive with the replies of calls, revocations on the session's stream, so one may
 	// overtake the other. A grant must be ignored if this grant itself was revoked while its call
 	// was in flight. The revocation of an earlier grant does not matter: the leader made the new
 	// one after it had received the release.
-	inFlight    int               // calls without an answer
+	inFlight    int               // calls without a reply
 	lastRevoked map[fs.Ino]uint64 // highest Seq revoked or released; empty if inFlight is 0
 	attachment  Mark              // the present attachment; older calls get no leases
 }
@@ -50,10 +50,11 @@ type lease struct {
 	revocations int // how often it was revoked, repetitions not counted
 }
 
-// revocation is an unanswered revocation. Until it is answered, leases may be used only before
-// until: the time that was valid when the revocation came, or when the leader last extended it.
-// Answers to keepalives that arrive later must not prolong this time. The leader ends the session
-// one time-out after it has sent the revocation, even if it has answered keepalives since.
+// revocation is an unacknowledged revocation. Until it gets its reply, leases may be used only
+// before until: the time that was valid when the revocation came, or when the leader last extended
+// it. Replies to keepalives that arrive later must not prolong this time. The leader ends the
+// session one time-out after it has sent the revocation, even if it has acknowledged keepalives
+// since.
 type revocation struct {
 	lease *lease
 	nth   int // value of lease.revocations
@@ -68,8 +69,8 @@ func NewHolder() *Holder {
 	return &Holder{leases: map[fs.Ino]*lease{}, lastRevoked: map[fs.Ino]uint64{}}
 }
 
-// Renew says that the leader has answered the keepalive that was sent at the time sent. timeout is
-// the session's.
+// Renew says that the leader has acknowledged the keepalive that was sent at the time sent. timeout
+// is the session's.
 func (h *Holder) Renew(sent, timeout time.Duration) { h.validUntil = max(h.validUntil, sent+timeout) }
 
 // Until returns the time before which leases may be used.
@@ -83,22 +84,22 @@ func (h *Holder) Until() time.Duration {
 	return h.validUntil
 }
 
-// Leave must be called before each call whose answer may contain leases. Back must follow.
+// Leave must be called before each call whose reply may contain leases. Back must follow.
 func (h *Holder) Leave() Mark {
 	h.inFlight++
 	return h.attachment
 }
 
-// Back must be called once for each Leave, after the leases in the answer were passed to Granted.
+// Back must be called once for each Leave, after the leases in the reply were passed to Granted.
 func (h *Holder) Back() {
 	if h.inFlight--; h.inFlight == 0 {
 		clear(h.lastRevoked)
 	}
 }
 
-// Granted records a lease from the answer of a call. m is the result of Leave, and term the Raft
+// Granted records a lease from the reply of a call. m is the result of Leave, and term the Raft
 // term of the leader that granted the lease. It returns false if the mount must not cache the
-// answer: there is no lease, or it was revoked in the meantime, or the mount is attached to another
+// reply: there is no lease, or it was revoked in the meantime, or the mount is attached to another
 // leader now.
 func (h *Holder) Granted(m Mark, term uint64, g Grant) bool {
 	if g.Mode == None || term == 0 || term != h.term || m < h.attachment {
@@ -115,7 +116,7 @@ func (h *Holder) Granted(m Mark, term uint64, g Grant) bool {
 	if g.Seq < l.seq {
 		return false
 	}
-	if l.releasing { // the release will answer this grant as well
+	if l.releasing { // the release will reply to this grant as well
 		l.seq = g.Seq
 		return false
 	}
@@ -124,8 +125,8 @@ func (h *Holder) Granted(m Mark, term uint64, g Grant) bool {
 }
 
 // Create records the exclusive lease on an inode that the mount has just created, and that the
-// leader does not know yet. No other session can reach the inode until the leader has answered the
-// transaction that creates it. That answer brings a grant, or the leader learns of the lease by
+// leader does not know yet. No other session can reach the inode until the leader has replied to
+// the transaction that creates it. That reply brings a grant, or the leader learns of the lease by
 // Reclaim.
 func (h *Holder) Create(ino fs.Ino) { h.leases[ino] = &lease{mode: Exclusive} }
 
@@ -146,8 +147,8 @@ func (h *Holder) Begin(ino fs.Ino, m Mode, now time.Duration) (Use, bool) {
 	return Use{l, m}, true
 }
 
-// Readable returns how much longer the mount may answer from its caches; 0 means that it must ask
-// the leader. Until a lease is closed, the mount must answer itself: the leader may not know all
+// Readable returns how much longer the mount may serve from its caches; 0 means that it must ask
+// the leader. Until a lease is closed, the mount must reply to itself: the leader may not know all
 // changes.
 func (h *Holder) Readable(ino fs.Ino, now time.Duration) time.Duration {
 	if l := h.leases[ino]; l == nil || l.flushed && l.keep == None {
@@ -159,7 +160,7 @@ func (h *Holder) Readable(ino fs.Ino, now time.Duration) time.Duration {
 // Done ends the work of a call.
 func (u Use) Done() { u.lease.calls[u.mode]-- }
 
-// Recalled records a revocation. If the mount does not hold the lease, it returns the answer and
+// Recalled records a revocation. If the mount does not hold the lease, it returns the reply and
 // true.
 //
 // Otherwise the caller must release the lease: when Closable returns true and everything beyond
@@ -173,7 +174,7 @@ func (h *Holder) Recalled(r Recall) (Ack, bool) {
 		return Ack{Ino: r.Ino, Seq: r.Seq}, true
 	}
 	if r.Seq < l.seq {
-		return Ack{}, false // answered already; the lease was granted again since
+		return Ack{}, false // decided already; the lease was granted again since
 	}
 	// The Seq may be that of a later grant which is still on its way. Granted will ignore that one.
 	l.seq = r.Seq
@@ -186,7 +187,7 @@ func (h *Holder) Recalled(r Recall) (Ack, bool) {
 	return Ack{}, false
 }
 
-// Extended says that the leader gives the session another time-out, from now on, to answer its
+// Extended says that the leader gives the session another time-out, from now on, to reply to its
 // revocations.
 func (h *Holder) Extended() {
 	for i := range h.revocations {

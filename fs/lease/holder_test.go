@@ -20,8 +20,8 @@ func grant(h *Holder, term uint64, g Grant) bool {
 	return h.Granted(m, term, g)
 }
 
-// The leader ends a session that does not answer a revocation, even if it answers the keepalives of
-// the session. So these answers must not prolong the use of leases.
+// The leader ends a session that does not reply a revocation, even if it replies the keepalives of
+// the session. So these replies must not prolong the use of leases.
 func TestUnansweredRevocation_LimitsTheUseOfLeases(t *testing.T) {
 	h := attached(1)
 	for _, ino := range []fs.Ino{7, 8} {
@@ -98,7 +98,7 @@ func TestGrant_OfANewLeaderHasItsOwnSequence(t *testing.T) {
 	}
 }
 
-// An answer with a lease may be on its way while the mount releases that lease without a
+// A reply with a lease may be on its way while the mount releases that lease without a
 // revocation. A mount that accepted it would use a lease that the leader has given to others.
 func TestGrant_SentBeforeAVoluntaryReleaseIsIgnored(t *testing.T) {
 	h, table := attached(1), NewTable(nil)
@@ -124,7 +124,7 @@ func TestGrant_SentBeforeAVoluntaryReleaseIsIgnored(t *testing.T) {
 	}
 
 	early := h.Leave()
-	first := ask() // its answer is slow
+	first := ask() // its reply is slow
 	grant(h, 1, ask())
 	table.Ack(1, unask())
 	h.Granted(early, 1, first)

@@ -37,7 +37,7 @@ func (m *mount) held() int {
 	return m.leases
 }
 
-// filled handles the answer to a READ. A lease covers it that came with the answer, or that the
+// filled handles the reply to a READ. A lease covers it that came with the reply, or that the
 // mount held all the time.
 func (w *world) filled(m *mount, c *rpc, kept, old bool) {
 	f := m.fill

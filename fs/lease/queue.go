@@ -132,17 +132,20 @@ func (i *inode) heldByOthers(s fs.SessionID, m Mode) bool {
 // hasWriters reports whether the inode is being changed, or a request for a change or an exclusive
 // lease waits.
 func (i *inode) hasWriters() bool {
-	return len(i.changes) > 0 || slices.ContainsFunc(i.queue, func(q *Request) bool { return !q.Decided() && !q.isRead() })
+	return len(i.changes) > 0 ||
+		slices.ContainsFunc(i.queue, func(q *Request) bool { return !q.Decided() && !q.isRead() })
 }
 
 // hasWritersBefore is hasWriters without the requests that came after r.
 func (i *inode) hasWritersBefore(r *Request) bool {
-	return len(i.changes) > 0 || slices.ContainsFunc(i.queue[:slices.Index(i.queue, r)], func(q *Request) bool { return !q.Decided() && !q.isRead() })
+	return len(i.changes) > 0 ||
+		slices.ContainsFunc(i.queue[:slices.Index(i.queue, r)], func(q *Request) bool { return !q.Decided() && !q.isRead() })
 }
 
 // hasChanges reports whether the inode is being changed, or a request for a change waits.
 func (i *inode) hasChanges() bool {
-	return len(i.changes) > 0 || slices.ContainsFunc(i.queue, func(q *Request) bool { return !q.Decided() && q.isChange() })
+	return len(i.changes) > 0 ||
+		slices.ContainsFunc(i.queue, func(q *Request) bool { return !q.Decided() && q.isChange() })
 }
 
 // revokeFor revokes the leases that r waits for: down to Shared for a read, all others completely.

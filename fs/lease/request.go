@@ -22,7 +22,7 @@ type Request struct {
 	Mode    Mode // for Hold: the wanted lease
 	Page    bool // for Hold with Mode Shared: wait for the lease, instead of going on without one
 
-	// Grant is the answer to a Hold. If its Mode is None, the session may read or change the inode
+	// Grant is the reply to a Hold. If its Mode is None, the session may read or change the inode
 	// once, at the leader, but must not cache it.
 	Grant Grant
 	// Ended says that the session has ended. Nothing was granted.

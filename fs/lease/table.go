@@ -104,8 +104,8 @@ func (t *Table) End(r *Request) {
 // repetition, or will fail. It also grants None during the grace period.
 //
 // used says that the session has created the inode in its journal, and works under the lease
-// already ([Holder.Create]). No other session can know the inode before the transaction is
-// answered. So the lease is also granted during the grace period, and again if the transaction is
+// already ([Holder.Create]). No other session can know the inode before the transaction gets
+// its reply. So the lease is also granted during the grace period, and again if the transaction is
 // repeated. The grant is None only if the session has yet to reclaim its leases.
 func (t *Table) Born(s fs.SessionID, ino fs.Ino, used bool) Grant {
 	i := t.inodes[ino]
@@ -238,7 +238,7 @@ func (t *Table) Take() ([]Recall, []*Request) {
 	return recalls, decided
 }
 
-// Again makes the next Take return those revocations among inos that the session has not answered.
+// Again makes the next Take return those revocations among inos that the session has not replied.
 // The caller needs them when the session has a new stream.
 func (t *Table) Again(s fs.SessionID, inos []fs.Ino) {
 	for _, ino := range inos {

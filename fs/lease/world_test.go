@@ -48,7 +48,7 @@ type rules struct {
 	fillAnyway    bool // a page is accepted without a lease
 	dropOnce      bool // dropping pages does not wait for READs
 	toldEarly     bool // the grace period ends before the last list of leases is complete
-	bornLate      bool // a transaction that creates the file is proposed even if its mount gets no lease
+	grantLate     bool // a transaction that creates the file is proposed even if its mount gets no lease
 }
 
 type message struct {
@@ -68,7 +68,7 @@ type rpc struct {
 	term    int // of the leader that received it; 0: on its way
 	asked   *Request
 	grant   Grant // for create
-	back    bool  // the answer is on its way back
+	back    bool  // the reply is on its way back
 	err     bool
 }
 
@@ -78,7 +78,7 @@ type mount struct {
 	now    time.Duration
 	term   int // of the leader that the mount is attached to
 	cached int // cached content; valid under a lease
-	known  int // the highest version in any answer
+	known  int // the highest version in any reply
 	dirty  bool
 	script []string
 	next   int
@@ -103,12 +103,12 @@ type page struct {
 	behind bool // it came while the kernel was dropping pages, and may be missed
 }
 
-// fill is a READ for the page. The kernel keeps the page locked until the answer.
+// fill is a READ for the page. The kernel keeps the page locked until the reply.
 type fill struct {
 	lease  int  // number of the lease that covers the read; -1: none
 	behind bool // the READ came while the kernel was dropping pages
 	have   bool // value is valid
-	sure   bool // the mount has answered; the kernel does not have the page yet
+	sure   bool // the mount has replied; the kernel does not have the page yet
 	value  int
 }
 
@@ -140,7 +140,7 @@ func (w *world) choices() (list []choice) {
 	for _, c := range w.rpcs {
 		switch {
 		case c.back:
-			add(func() { w.answer(c) }, "answer %s", c.id)
+			add(func() { w.reply(c) }, "answer %s", c.id)
 		case c.term != w.term:
 			add(func() { w.arrive(c) }, "arrive %s", c.id)
 		case c.asked.Decided():
@@ -291,7 +291,7 @@ func (w *world) arrive(c *rpc) {
 	c.asked = &Request{Session: c.mount.id, Ino: 1}
 	if c.kind == "create" { // the inode that is created is not waited for, but its mount gets a lease on it
 		c.asked.state = finished
-		if c.grant = w.table.Born(c.mount.id, 1, true); c.grant.Mode == None && !w.rules.bornLate {
+		if c.grant = w.table.Born(c.mount.id, 1, true); c.grant.Mode == None && !w.rules.grantLate {
 			c.term = 0 // the leader refuses the call, and the mount repeats it
 		}
 		w.takeRecalls()
@@ -348,8 +348,8 @@ func (w *world) execute(c *rpc) {
 	}
 }
 
-// answer delivers the answer of a call to its mount.
-func (w *world) answer(c *rpc) {
+// reply delivers the reply of a call to its mount.
+func (w *world) reply(c *rpc) {
 	m := c.mount
 	w.rpcs = slices.DeleteFunc(w.rpcs, func(o *rpc) bool { return o == c })
 	kept := false
@@ -382,7 +382,7 @@ func (w *world) answer(c *rpc) {
 		w.filled(m, c, kept, old)
 	case "read":
 		m.call = nil
-		if old && !m.dirty { // older than a change of this mount that was answered since: ask again
+		if old && !m.dirty { // older than a change of this mount that was acknowledged since: ask again
 			m.call = w.send(m, "read", 0)
 			return
 		}

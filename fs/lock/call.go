@@ -7,7 +7,7 @@ import (
 )
 
 // Do executes one call of a live session. at is the time by the leader's clock. A repeated call
-// gets its first answer again.
+// gets its first reply again.
 func (t *Table) Do(s fs.SessionID, at fs.Time, c *fs.LockCall) fs.LockAnswer {
 	if c.Action == fs.LockTest && c.Returns == 0 {
 		return t.test(s, &c.Lock)
@@ -26,17 +26,17 @@ func (t *Table) Do(s fs.SessionID, at fs.Time, c *fs.LockCall) fs.LockAnswer {
 	}
 	a := fs.LockAnswer{State: t.act(ownerOf(s, &c.Lock), at, c)}
 	if a.State != fs.LockLater {
-		e.answers[c.Seq] = a
+		e.replies[c.Seq] = a
 	}
-	a.Delegated = t.delegate(s, c, a.State) // not with the answer to a repetition
+	a.Delegated = t.delegate(s, c, a.State) // not with the reply to a repetition
 	return a
 }
 
-// admit returns true if the call must be executed, and otherwise its answer. It also forgets the
-// answers to all earlier calls that the mount no longer lists in c.Open.
+// admit returns true if the call must be executed, and otherwise its reply. It also forgets the
+// replies to all earlier calls that the mount no longer lists in c.Open.
 func (e *session) admit(c *fs.LockCall) (fs.LockAnswer, bool) {
 	if c.Seq <= e.top {
-		if a, ok := e.answers[c.Seq]; ok {
+		if a, ok := e.replies[c.Seq]; ok {
 			return a, false
 		}
 		if _, ok := e.open[c.Seq]; !ok {
@@ -54,9 +54,9 @@ func (e *session) admit(c *fs.LockCall) (fs.LockAnswer, bool) {
 		}
 	}
 	e.open = open
-	for seq := range e.answers {
+	for seq := range e.replies {
 		if _, ok := open[seq]; !ok {
-			delete(e.answers, seq)
+			delete(e.replies, seq)
 		}
 	}
 	return fs.LockAnswer{}, true

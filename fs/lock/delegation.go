@@ -23,7 +23,7 @@ func (t *Table) Delegation(ino fs.Ino) *Delegation { return t.delegated[ino] }
 // Delegated lists the inodes that are delegated.
 func (t *Table) Delegated() []fs.Ino { return slices.Sorted(maps.Keys(t.delegated)) }
 
-// delegate grants a delegation with the answer to a call, if the session wants it and nobody else
+// delegate grants a delegation with the reply to a call, if the session wants it and nobody else
 // has a lock on the inode, or waits for one.
 func (t *Table) delegate(s fs.SessionID, c *fs.LockCall, state fs.LockState) bool {
 	takes := c.Action == fs.LockTry || c.Action == fs.LockWait

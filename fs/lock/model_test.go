@@ -201,7 +201,7 @@ func (n *naive) try(p owner, l *fs.Lock, ticket uint64) (fs.LockState, []uint64)
 	return fs.LockQueued, woken
 }
 
-// twin sends the same calls to a Table and to its model, and compares the answers.
+// twin sends the same calls to a Table and to its model, and compares the replies.
 type twin struct {
 	t         *rapid.T
 	table     *Table
@@ -211,7 +211,7 @@ type twin struct {
 	tickets   uint64
 	waits     []naiveWait                  // all requests that were ever queued
 	told      []uint64                     // tickets that the model has woken since the last Check
-	delegates uint64                       // Seq of the last call, if its answer has delegated the inode
+	delegates uint64                       // Seq of the last call, if its reply has delegated the inode
 	returns   map[fs.SessionID]fs.LockCall // the last call that returned a delegation
 }
 
@@ -246,12 +246,12 @@ func (w *twin) call(s fs.SessionID, action fs.LockAction, l fs.Lock, ticket uint
 	if w.model.decidedBy(s, l.Ino) {
 		c.Returns, c.Held = w.model.delegated[l.Ino].seq, w.model.locks(s, l.Ino)
 		w.returns[s] = *c
-	} else if old := w.returns[s]; old.Lock.Ino == l.Ino && rapid.Bool().Draw(w.t, "again") { // the first answer was lost
+	} else if old := w.returns[s]; old.Lock.Ino == l.Ino && rapid.Bool().Draw(w.t, "again") { // the first reply was lost
 		c.Returns, c.Held = old.Returns, old.Held
 	}
 	a := w.table.Do(s, 1, c)
 	first := a
-	first.Delegated = false // a repeated answer delegates nothing
+	first.Delegated = false // a repeated reply delegates nothing
 	if again := w.table.Do(s, 2, c); a.State != fs.LockLater && again != first {
 		w.t.Fatalf("the repeated call is answered %v after %v", again, a)
 	}
@@ -270,7 +270,7 @@ func (w *twin) returned(s fs.SessionID, ino fs.Ino) {
 	}
 }
 
-// delegated checks whether the answer to the last call may delegate the inode, if it does.
+// delegated checks whether the reply to the last call may delegate the inode, if it does.
 func (w *twin) delegated(s fs.SessionID, ino fs.Ino) {
 	if w.delegates == 0 {
 		return

@@ -50,7 +50,7 @@ func (t *Table) first(ino fs.Ino) *waiter {
 	return nil
 }
 
-// wake removes w from the queue and lets its mount repeat the call. The answer to that is
+// wake removes w from the queue and lets its mount repeat the call. The reply to that is
 // LockGranted, or LockFull if there are too many locks.
 func (t *Table) wake(w *waiter) {
 	t.dequeue(w)

@@ -66,7 +66,7 @@ type session struct {
 	waits   map[uint64]*waiter       // by ticket
 	top     uint64                   // the highest LockCall.Seq so far
 	open    map[uint64]struct{}      // lower numbers of calls that may still come
-	answers map[uint64]fs.LockAnswer // to calls that the mount may repeat
+	replies map[uint64]fs.LockAnswer // to calls that the mount may repeat
 }
 
 // NewTable begins a leader term, without sessions.
@@ -213,7 +213,7 @@ func ownerOf(s fs.SessionID, l *fs.Lock) owner { return owner{s, l.Kind, l.Owner
 func (t *Table) session(s fs.SessionID) *session {
 	e := t.sessions[s]
 	if e == nil {
-		e = &session{waits: map[uint64]*waiter{}, open: map[uint64]struct{}{}, answers: map[uint64]fs.LockAnswer{}}
+		e = &session{waits: map[uint64]*waiter{}, open: map[uint64]struct{}{}, replies: map[uint64]fs.LockAnswer{}}
 		t.sessions[s] = e
 	}
 	return e

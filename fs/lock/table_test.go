@@ -199,7 +199,7 @@ func TestDeadlock_IsFoundWhenADelegationEnds(t *testing.T) {
 }
 
 // A session attaches again. Its first call reaches the leader before its first keepalive does, and
-// the answer delegates an inode. The keepalive, which was made before, knows nothing of that.
+// the reply delegates an inode. The keepalive, which was made before, knows nothing of that.
 func TestReclaim_DoesNotEndADelegationThatIsNewer(t *testing.T) {
 	s := newScript(t)
 	claim := fs.LockReclaim{Seq: s.seq[1]}
@@ -242,8 +242,8 @@ func TestLimits_ApplyToEachSession(t *testing.T) {
 	if state := do(fs.LockWait, fs.LockWaitsMax+1, write(1, 1, 0, 0)); state != fs.LockFull {
 		t.Error("one more in line:", state)
 	}
-	if e := s.sessions[1]; len(e.answers) > 1 || len(e.open) > 1 {
-		t.Errorf("%d answers, %d open calls are remembered", len(e.answers), len(e.open))
+	if e := s.sessions[1]; len(e.replies) > 1 || len(e.open) > 1 {
+		t.Errorf("%d answers, %d open calls are remembered", len(e.replies), len(e.open))
 	}
 	if list, more := s.List(1, 10); len(list) != 10 || more != fs.LockWaitsMax-9 || list[0].Waiting || !list[1].Waiting {
 		t.Errorf("%+v and %d more", list, more)

@@ -14,8 +14,8 @@ import (
 const lastAtimesMax = 2 * time.Second
 
 // Accessed records that something was read through the handle, and puts the new access time into a,
-// which the front end is about to answer with. Read does so itself. This is for reads that the
-// kernel answers from its page cache.
+// which the front end is about to return. Read does so itself. This is for reads that the
+// kernel serves from its page cache.
 func (h *Handle) Accessed(a *fs.Attr) {
 	h.noteRead()
 	h.f.atimes.Show(a)

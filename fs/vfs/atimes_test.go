@@ -30,7 +30,7 @@ func atimeOf(n int64) fs.Setattr { return fs.Setattr{Set: fs.SetAtime, Atime: fs
 // decisions returns how many operations the leader was asked to decide.
 func (m *mount) decisions() int { return m.sw.count("op.decide.before") }
 
-// The kernel may answer reads of cached pages without a request.
+// The kernel may serve reads of cached pages without a request.
 func TestOpen_DropsTheCacheIfTheFirstReadMustSetTheAtime(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.mount(t, Config{Now: (&clock{now: 1000}).tick})
@@ -170,7 +170,7 @@ func TestRead_RevokesNoLease(t *testing.T) {
 	}
 }
 
-// The lease may have gone and come back before the answer to an fs.UpdateAtime arrives.
+// The lease may have gone and come back before the reply to an fs.UpdateAtime arrives.
 func TestSentRead_ChangesOnlyTheAtimeInTheRecords(t *testing.T) {
 	m := newWorld(t, memleader.Config{}).leased(t, Config{})
 	ino := m.createKnown("f").Ino()

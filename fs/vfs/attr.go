@@ -11,14 +11,14 @@ import (
 // attributes has the calls that read and change attributes, extended attributes and flags.
 type attributes struct{ *engine }
 
-// Getattr answers from what a lease covers, or else asks the leader, and merges in what this mount
+// Getattr reads the cache, or else asks the leader, and merges in what this mount
 // has not flushed yet.
 func (at attributes) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 	a, _, err := at.GetattrFor(ctx, ino)
 	return a, err
 }
 
-// GetattrFor is Getattr that also returns for how long the answer may be cached. An inode that has
+// GetattrFor is Getattr that also returns for how long the reply may be cached. An inode that has
 // no name and is not open here is asked for each time: the leader may delete it, and no event tells
 // of that.
 func (at attributes) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.Duration, error) {

@@ -200,7 +200,7 @@ func TestAllocate_WhoseSessionEndsChangesNothing(t *testing.T) {
 	b.open("f", rw).mustBe(t, want)
 }
 
-// A front end whose users expect durable answers gets one for a truncation, too.
+// A front end whose users expect durable replies gets one for a truncation, too.
 func TestTruncate_WithWriteThroughIsDurable(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.start(t, Config{WriteThrough: true})

@@ -8,34 +8,34 @@ import (
 	"dfs/raftmeta/memleader"
 )
 
-// slowListing holds back the answer to a Readdir until the test lets it pass.
+// slowListing holds back the reply to a Readdir until the test lets it pass.
 type slowListing struct {
 	fs.Meta
-	answered, pass chan struct{}
+	replied, pass chan struct{}
 }
 
 func (s *slowListing) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
 	list, err := s.Meta.Readdir(ctx, dir, after, limit)
-	close(s.answered)
+	close(s.replied)
 	<-s.pass
 	return list, err
 }
 
 // leasedWithSlowListing starts a mount that may call Readdir once.
 func (w *world) leasedWithSlowListing(t *testing.T, cfg Config) (*mount, *slowListing) {
-	line := &slowListing{answered: make(chan struct{}), pass: make(chan struct{})}
+	line := &slowListing{replied: make(chan struct{}), pass: make(chan struct{})}
 	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
 	return w.leased(t, cfg), line
 }
 
-// during calls fn while the answer to a listing of the root is on its way.
+// during calls fn while the reply to a listing of the root is on its way.
 func (s *slowListing) during(t *testing.T, m *mount, fn func()) {
 	listed := make(chan error)
 	go func() {
 		_, err := m.client.Readdir(ctxT(t), fs.RootIno, 0, listMin)
 		listed <- err
 	}()
-	<-s.answered
+	<-s.replied
 	fn()
 	close(s.pass)
 	if err := <-listed; err != nil {
@@ -57,7 +57,7 @@ func (w *world) linkedFile(t *testing.T) fs.Ino {
 	return h.Ino()
 }
 
-// The mount changes a file, commits that, and releases the lease because it has too many. The answer to
+// The mount changes a file, commits that, and releases the lease because it has too many. The reply to
 // the listing brings a newer lease, and the old attributes.
 func TestLateListing_DoesNotUndoAChangeUnderAnEarlierLease(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
@@ -91,7 +91,7 @@ func TestLateListing_DoesNotUndoAChangeByTheLeader(t *testing.T) {
 	}
 }
 
-// recordlessLayout answers Layout without records, as the leader does while it revokes the lease.
+// recordlessLayout replies Layout without records, as the leader does while it revokes the lease.
 type recordlessLayout struct {
 	fs.Meta
 	calls int
@@ -106,7 +106,7 @@ func (r *recordlessLayout) Layout(ctx context.Context, ino fs.Ino, off, n uint64
 	return lay, err
 }
 
-// A late answer leaves the mount with a lease, but without the file's record.
+// A late reply leaves the mount with a lease, but without the file's record.
 func TestRead_UnderALeaseWithoutARecordUsesTheAnswer(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	w.wrap = func(m fs.Meta) fs.Meta { return &recordlessLayout{Meta: m} }

@@ -71,8 +71,8 @@ func (h *Handle) cloneAt(ctx context.Context, src fs.Ino, op fs.Clone) (total ui
 		return 0, err
 	}
 	err = inSteps(op.Len, func(done, step uint64) (uint64, error) {
-		r, err := writeback.Last(h.f.writer.DoAcquired(ctx, &fs.Clone{Src: src, SrcOff: op.SrcOff + done, Dst: h.Ino(), DstOff: op.DstOff + done,
-			Len: step, Time: h.f.now(), KillPriv: op.KillPriv}))
+		r, err := writeback.Last(h.f.writer.DoAcquired(ctx, &fs.Clone{Src: src, SrcOff: op.SrcOff + done, Dst: h.Ino(),
+			DstOff: op.DstOff + done, Len: step, Time: h.f.now(), KillPriv: op.KillPriv}))
 		if err != nil {
 			return 0, fs.StaleIfGone(err)
 		}

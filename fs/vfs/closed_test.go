@@ -51,9 +51,9 @@ func TestLock_WaitsForTheFlushOfAClosedFileOnAnotherMount(t *testing.T) {
 	flush := a.block("commit")
 	first.Release()
 	<-flush.reached
-	answers := b.sw.count("lock.answer")
+	replies := b.sw.count("lock.answer")
 	b.sw.hook("lock", func() error {
-		if b.sw.count("lock.answer") == answers+1 { // the leader's patience was over once
+		if b.sw.count("lock.answer") == replies+1 { // the leader's time-out was over once
 			close(flush.open)
 		}
 		return nil

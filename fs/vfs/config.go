@@ -32,7 +32,7 @@ type Config struct {
 	OpTimeout time.Duration // how long a call waits for a cluster that makes no progress; 30 s
 	ReadOnly  bool          // every change is refused with fs.ErrReadOnly
 	// WriteThrough has the leader commit each change of names and attributes before the call
-	// returns. It is for front ends whose users expect that an answered request is durable.
+	// returns. It is for front ends whose users expect that a decided request is durable.
 	WriteThrough bool
 	NoAtime      bool             // reads do not change access times; otherwise they do by the rule of relatime, see mount(8)
 	NoDirAtime   bool             // nor do listings of directories

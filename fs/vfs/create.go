@@ -17,7 +17,8 @@ type Caller struct {
 }
 
 // Mknod makes a file of any type but a directory or a symlink.
-func (ns namespace) Mknod(ctx context.Context, who Caller, parent fs.Ino, name string, typ fs.FileType, mode, rdev uint32) (fs.Attr, error) {
+func (ns namespace) Mknod(ctx context.Context, who Caller, parent fs.Ino, name string, typ fs.FileType,
+	mode, rdev uint32) (fs.Attr, error) {
 	if typ == fs.TypeDir || typ == fs.TypeSymlink {
 		return fs.Attr{}, fmt.Errorf("mknod %q: %w", name, fs.ErrInvalid)
 	}

@@ -24,8 +24,8 @@ func makers() map[string]func(*mount) (*Handle, error) {
 	}
 }
 
-// answering runs fn once, between the next decision and its answer.
-func (m *mount) answering(fn func() error) {
+// untilReply runs fn once, between the next decision and its reply.
+func (m *mount) untilReply(fn func() error) {
 	var once sync.Once
 	m.sw.hook("commit.answer", func() (err error) {
 		once.Do(func() { err = fn() })
@@ -76,7 +76,7 @@ func TestCreateAndOpen_SurvivesARemovalBeforeItsAnswer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
-			m.answering(func() error {
+			m.untilReply(func() error {
 				if name == "named" {
 					if err := other.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 						return err
@@ -93,7 +93,7 @@ func TestCreateAndOpen_SurvivesARemovalBeforeItsAnswer(t *testing.T) {
 	}
 }
 
-// The leader decides, and another one takes over before the answer. Attach tells the new one which
+// The leader decides, and another one takes over before the reply. Attach tells the new one which
 // file is being created.
 func TestCreateAndOpen_SurvivesAChangeOfLeadersBeforeItsAnswer(t *testing.T) {
 	for name, makeOne := range makers() {
@@ -101,7 +101,7 @@ func TestCreateAndOpen_SurvivesAChangeOfLeadersBeforeItsAnswer(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{})
 			eventually(t, "the session is attached", func() bool { return m.sw.count("beat") > 0 })
-			m.answering(func() error {
+			m.untilReply(func() error {
 				if err := w.meta.Failover(); err != nil {
 					return err
 				}
@@ -123,14 +123,14 @@ func TestCreateAndOpen_SurvivesAChangeOfLeadersBeforeItsAnswer(t *testing.T) {
 	}
 }
 
-// The session that created the file ends before the answer. Nobody has pinned the file until the
+// The session that created the file ends before the reply. Nobody has pinned the file until the
 // next session does.
 func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 	for name, makeOne := range makers() {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{})
-			m.answering(func() error {
+			m.untilReply(func() error {
 				old, reaped := m.client.Session(), make(chan struct{})
 				defer close(reaped)
 				m.sw.hook("attach", func() error {

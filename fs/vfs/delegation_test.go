@@ -99,7 +99,7 @@ func TestLock_OfAnotherMountMeetsTheLocksThatTheLeaderHasNotSeen(t *testing.T) {
 }
 
 // The leader delegates the locks, and recalls that for another mount before the first one has got
-// the answer.
+// the reply.
 func TestDelegation_RecalledBeforeItArrivesDoesNotCount(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	a, b := w.mount(t, Config{}), w.mount(t, Config{})
@@ -117,7 +117,7 @@ func TestDelegation_RecalledBeforeItArrivesDoesNotCount(t *testing.T) {
 }
 
 // Two calls about a file are under way. The leader carries out the second one after it has
-// delegated the locks with the answer to the first.
+// delegated the locks with the reply to the first.
 func TestDelegation_DoesNotCountIfAnotherCallIsUnderWay(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.mount(t, Config{})

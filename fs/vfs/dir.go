@@ -34,7 +34,7 @@ type DirHandle struct {
 	read  bool        // the access time has been recorded
 	ahead []fs.Dirent // listed but not emitted yet; they follow after
 	after fs.Cookie
-	until fs.Cookie   // where the listing ends, as the first answer since the last open or rewind said; 0 before that
+	until fs.Cookie   // where the listing ends, as the first reply since the last open or rewind said; 0 before that
 	end   bool        // nothing follows the entries in ahead
 	began cache.Stamp // when the first entries were asked for
 	all   []fs.Dirent // all entries listed since then; nil once there are more than cache.ListingMax
@@ -197,7 +197,9 @@ func (d *DirHandle) Release() {
 // whole directory.
 func (f *FS) NameOf(ctx context.Context, dir, ino fs.Ino) (string, error) {
 	page := func(after fs.Cookie) (l fs.Listing, name string, err error) {
-		l, err = client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Listing, error) { return m.Readdir(ctx, dir, after, listMax) })
+		l, err = client.Read(ctx, f.client, func(ctx context.Context, m fs.Meta) (fs.Listing, error) {
+			return m.Readdir(ctx, dir, after, listMax)
+		})
 		for _, e := range l.Entries {
 			if e.Attr.Ino == ino {
 				name = e.Name

@@ -76,7 +76,7 @@ func (m *mount) renameAll(t *testing.T, d *DirHandle, k, most int) map[fs.Ino]in
 }
 
 func TestListing_OfADirectoryWhoseEntriesAreRenamedEndsAndHasEachOnce(t *testing.T) {
-	const n = 2500 // several answers; the largest have 1024 entries
+	const n = 2500 // several replies; the largest have 1024 entries
 	w := newWorld(t, memleader.Config{})
 	m := w.mount(t, Config{})
 	m.fill(n)
@@ -152,7 +152,7 @@ func TestList_LeavesOutOnlyWhatIsGone(t *testing.T) {
 	}
 }
 
-// The leader decides a create. Before its answer, another call brings the directory's attributes,
+// The leader decides a create. Before its reply, another call brings the directory's attributes,
 // which contain the change already.
 func TestCreateAtLeader_IsNotAppliedTwiceToTheListing(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
@@ -162,7 +162,7 @@ func TestCreateAtLeader_IsNotAppliedTwiceToTheListing(t *testing.T) {
 		_, _, err := m.client.FetchAttr(ctxT(t), fs.RootIno)
 		return err
 	}
-	m.answering(getattr)
+	m.untilReply(getattr)
 	m.create("a")
 	if err := getattr(); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,6 @@
 // what was not flushed is lost, and programs get an error.
 //
 // Front ends (FUSE, REST) use [FS], [Handle] and [DirHandle]. Errors wrap those of package fs. A
-// front end may cache an answer only for as long as the answer says, and must drop it when [Kernel]
+// front end may cache a reply only for as long as the reply says, and must drop it when [Kernel]
 // is called. DESIGN.md has the map of the packages below this one, which do the work.
 package vfs

@@ -226,7 +226,7 @@ func TestGetattr_NeverGoesBackOverAFlush(t *testing.T) {
 		}
 		size <- m.view(a).Size
 	}()
-	<-slow.started // the leader has answered: size 0
+	<-slow.started // the leader has replied: size 0
 	slow.on = false
 	h.mustFlush(t)
 	close(slow.release)
@@ -235,7 +235,7 @@ func TestGetattr_NeverGoesBackOverAFlush(t *testing.T) {
 	}
 }
 
-// slowGetattr delays an answer on its way back.
+// slowGetattr delays a reply on its way back.
 type slowGetattr struct {
 	fs.Meta
 	on               bool

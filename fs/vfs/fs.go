@@ -19,10 +19,10 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// Kernel is a front end's cache of answers of this package.
+// Kernel is a front end's cache of replies of this package.
 type Kernel = cache.Kernel
 
-// Validity says for how long a front end may use an answer without asking again.
+// Validity says for how long a front end may use a reply without asking again.
 type Validity = cache.Validity
 
 // FS is one mount. Its methods may be called from any goroutine. FS itself opens files and
@@ -146,7 +146,7 @@ func (f *FS) Session() fs.SessionID { return f.client.SessionID() }
 // Cluster returns the id of the cluster. It never changes.
 func (f *FS) Cluster() string { return f.client.Cluster() }
 
-// SinceContact returns how long ago the leader last answered. gone reports that the mount considers
+// SinceContact returns how long ago the leader last replied. gone reports that the mount considers
 // the cluster unreachable: there is no session, or the leader has been silent for half of its
 // time-out.
 func (f *FS) SinceContact() (since time.Duration, gone bool) { return f.client.SinceContact() }
@@ -176,7 +176,7 @@ func (f *FS) OnLoss(fn func(ino fs.Ino, err error)) { f.writer.OnLoss(fn) }
 func (f *FS) Commit(ctx context.Context) error { return f.writer.Commit(ctx) }
 
 // MayHaveQuota reports whether a directory has a quota or a storage policy of its own, which would
-// end with it. While a quota scan is under way, the answer may be true for other directories, too.
+// end with it. While a quota scan is under way, the reply may be true for other directories, too.
 func (f *FS) MayHaveQuota(ctx context.Context, dir fs.Ino) (bool, error) {
 	r, err := f.client.Reserve(ctx, &fs.Addition{Ino: dir}, fs.Return{}) // reserves nothing
 	return r.Tree == dir || r.Counting, err

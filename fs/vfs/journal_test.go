@@ -309,10 +309,10 @@ func (r *refusing) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) 
 		if !r.refuse(op) {
 			continue
 		}
-		var answer *fs.TxResult
-		r.once.Do(func() { answer = &fs.TxResult{Err: fs.CodeQuota, Failed: i} })
-		if answer != nil {
-			return answer, nil
+		var reply *fs.TxResult
+		r.once.Do(func() { reply = &fs.TxResult{Err: fs.CodeQuota, Failed: i} })
+		if reply != nil {
+			return reply, nil
 		}
 	}
 	return r.Meta.Commit(ctx, tx)

@@ -243,7 +243,7 @@ func TestOwnChange_IsSeenByNobodyElseBeforeItIsKnownHere(t *testing.T) {
 			_, err := a.Mkdir(ctxT(t), Caller{}, fs.RootIno, "f", 0o755)
 			end <- err
 		}()
-		<-g.reached // it is applied, and the answer is on its way
+		<-g.reached // it is applied, and the reply is on its way
 		seen := make(chan error, 1)
 		go func() {
 			_, err := b.Lookup(ctxT(t), fs.RootIno, "f")
@@ -424,7 +424,7 @@ func TestAppends_OfTwoMountsAreAllThereAndComplete(t *testing.T) {
 	}
 }
 
-// A mount that was stopped for a while may have answered its kernel late.
+// A mount that was stopped for a while may have replied to its kernel late.
 func TestExpiredLeases_MakeTheKernelDropItsCaches(t *testing.T) {
 	w := newWorld(t, memleader.Config{TimeoutMillis: 300})
 	m := w.leased(t, Config{})

@@ -34,7 +34,7 @@ func (m *mount) once(step string, fn func()) {
 	})
 }
 
-// If the answer to a granted request is lost, the lock is released as soon as the leader can be
+// If the reply to a granted request is lost, the lock is released as soon as the leader can be
 // asked.
 func TestLock_WithoutAnAnswerIsReleased(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
@@ -85,7 +85,7 @@ func TestUnlock_WithoutALeaderEnds(t *testing.T) {
 	eventually(t, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
 }
 
-// An answer does not count if another leader took over while it was on its way.
+// A reply does not count if another leader took over while it was on its way.
 func TestLock_GrantedByAnEarlierLeaderIsAskedForAgain(t *testing.T) {
 	w := newWorld(t, memleader.Config{TimeoutMillis: 400})
 	m := w.mount(t, Config{})
@@ -126,7 +126,7 @@ func TestUnlock_InProgressIsNotReportedToTheNextLeaderAsALock(t *testing.T) {
 	}
 }
 
-// An answer counts only if the session is certainly alive.
+// A reply counts only if the session is certainly alive.
 func TestLock_DoesNotCountWhenTheSessionMayBeOver(t *testing.T) {
 	w := newWorld(t, memleader.Config{TimeoutMillis: 400})
 	var slept atomic.Int64

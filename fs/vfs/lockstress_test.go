@@ -13,7 +13,7 @@ import (
 	"dfs/raftmeta/memleader"
 )
 
-// Requests and answers get lost, and the leader changes. Nevertheless two owners never have the
+// Requests and replies get lost, and the leader changes. Nevertheless two owners never have the
 // same lock, and everybody gets it in the end.
 func TestLocks_ExcludeWhileLeadersChangeAndAnswersAreLost(t *testing.T) {
 	w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
@@ -75,7 +75,7 @@ func (w *world) mounts(t *testing.T, n int) (list []*mount) {
 	return list
 }
 
-// underChaos runs fn while requests and answers about locks get lost, and the leader changes. fn
+// underChaos runs fn while requests and replies about locks get lost, and the leader changes. fn
 // sends a token to unlocked when it has released a lock.
 func (w *world) underChaos(t *testing.T, mounts []*mount, fn func(unlocked chan<- struct{})) {
 	for _, m := range mounts {
@@ -84,7 +84,7 @@ func (w *world) underChaos(t *testing.T, mounts []*mount, fn func(unlocked chan<
 				switch rand.N(15) {
 				case 0:
 					return fs.ErrUnavailable
-				case 1, 2: // the call or its answer is on its way while the mounts attach to another leader
+				case 1, 2: // the call or its reply is on its way while the mounts attach to another leader
 					err := w.meta.Failover()
 					time.Sleep(rand.N(30 * time.Millisecond))
 					return err
@@ -117,7 +117,7 @@ func (w *world) underChaos(t *testing.T, mounts []*mount, fn func(unlocked chan<
 	}
 }
 
-// lockUnlock takes the lock a number of times. Some calls fail because answers are lost, and some
+// lockUnlock takes the lock a number of times. Some calls fail because replies are lost, and some
 // are interrupted.
 func lockUnlock(t *testing.T, h *Handle, owner uint64, times int, writers, readers *atomic.Int32, unlocked chan<- struct{}) {
 	for got := 0; got < times; {

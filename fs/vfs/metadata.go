@@ -47,7 +47,8 @@ func (x *Xattr) op(ino fs.Ino, now fs.Time) fs.Op {
 
 // CreateWith is LinkWith for a new directory or symlink. The caller sets Type, Mode and Target of
 // op.
-func (ns namespace) CreateWith(ctx context.Context, to NewName, op fs.Create, m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
+func (ns namespace) CreateWith(ctx context.Context, to NewName, op fs.Create,
+	m Metadata) (made fs.Attr, dirs []fs.Attr, err error) {
 	ctx = ns.client.Begin(ctx)
 	ops, parent, err := ns.createDirs(ctx, &to)
 	if err != nil {

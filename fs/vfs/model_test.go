@@ -199,7 +199,7 @@ func (tw *twins) compact(*rapid.T) { _ = tw.w.compact(tw.t(), tw.mounts[0]) }
 func (tw *twins) change(rt *rapid.T) {
 	tw.flush(rt)
 	tw.at = 1 - tw.at
-	// A front end does this before it answers from its cache.
+	// A front end does this before it replies from its cache.
 	if _, err := tw.mounts[tw.at].Getattr(ctxT(tw.t()), tw.h().Ino()); err != nil {
 		rt.Fatal(err)
 	}

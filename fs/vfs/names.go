@@ -21,7 +21,7 @@ func (ns namespace) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Att
 	return a, err
 }
 
-// LookupFor is Lookup that also returns for how long the answer may be cached, even if it is
+// LookupFor is Lookup that also returns for how long the reply may be cached, even if it is
 // ErrNotExist. That error may lack the name: programs often ask before they create a file, and to
 // format it would take half of the time.
 func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.Attr, Validity, error) {
@@ -95,12 +95,14 @@ func (ns namespace) remove(ctx context.Context, g Guards, op fs.Op) error {
 
 // Rename moves a name. What this mount has written to the file is durable before the new name is,
 // so that replacing a file by rename leaves the old content or the new one, whatever crashes.
-func (ns namespace) Rename(ctx context.Context, parent fs.Ino, name string, newParent fs.Ino, newName string, flags fs.RenameFlags) error {
+func (ns namespace) Rename(ctx context.Context, parent fs.Ino, name string, newParent fs.Ino, newName string,
+	flags fs.RenameFlags) error {
 	return ns.RenameIf(ctx, nil, parent, name, newParent, newName, flags)
 }
 
 // RenameIf is Rename with preconditions.
-func (ns namespace) RenameIf(ctx context.Context, g Guards, parent fs.Ino, name string, newParent fs.Ino, newName string, flags fs.RenameFlags) error {
+func (ns namespace) RenameIf(ctx context.Context, g Guards, parent fs.Ino, name string, newParent fs.Ino,
+	newName string, flags fs.RenameFlags) error {
 	_, err := ns.RenameOp(ctx, g, fs.Rename{Parent: parent, Name: name, NewParent: newParent, NewName: newName, Flags: flags})
 	return err
 }

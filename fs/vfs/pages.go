@@ -26,7 +26,7 @@ const (
 	scatteredMin = 8
 )
 
-// ReadPages is Read for a front end that keeps the answer as cached pages. data has the bytes in
+// ReadPages is Read for a front end that keeps the reply as cached pages. data has the bytes in
 // order: some are in p, and the others in memory that the caller must not change. covered reports
 // that the front end will be told to drop the pages before anybody changes the file. If it is
 // false, the front end must drop them soon by itself.

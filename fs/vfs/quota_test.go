@@ -198,7 +198,7 @@ func shareInodes(t *testing.T, happens string, limit uint64) {
 	}
 }
 
-// countingMeta answers as a leader does in a tree that the quota scan is counting.
+// countingMeta replies as a leader does in a tree that the quota scan is counting.
 type countingMeta struct{ fs.Meta }
 
 func (m countingMeta) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {

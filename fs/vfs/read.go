@@ -73,7 +73,7 @@ func vanished(err error) bool {
 
 func (h *Handle) readOnce(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (done int, err error) {
 	var fetched fetchedLayout
-	located := false // ask only once: a file may change again before each answer
+	located := false // ask only once: a file may change again before each reply
 	for done < len(p) {
 		plan := h.plan(p[done:], off+uint64(done), fetched)
 		if plan.ask {
@@ -97,14 +97,14 @@ func (h *Handle) readOnce(ctx context.Context, p []byte, off uint64, l *blobread
 	return done, nil
 }
 
-// fetchedLayout is the leader's answer about the layout of a file from an offset on. It is used
+// fetchedLayout is the leader's reply about the layout of a file from an offset on. It is used
 // directly only if it came without a lease. Layout may be nil.
 type fetchedLayout struct {
 	*fs.Layout
 	from uint64
 }
 
-// covers reports whether the answer is about the byte at an offset, and not older than a Version.
+// covers reports whether the reply is about the byte at an offset, and not older than a Version.
 func (l fetchedLayout) covers(off, version uint64) bool {
 	return l.Layout != nil && l.from <= off && (l.More == 0 || off < l.More) && l.Attr.Version >= version
 }
@@ -169,7 +169,7 @@ func clearHoles(p []byte, off uint64, r fs.Range, pieces []blobreader.Piece) {
 }
 
 // locateAgain asks the leader again where a file's bytes are, if the layout is old and some of the
-// pieces must be fetched. It reports whether the leader has answered. If not, the bytes should
+// pieces must be fetched. It reports whether the leader has replied. If not, the bytes should
 // still be where they were, because nothing is deleted without a leader.
 func (h *Handle) locateAgain(ctx context.Context, pieces []blobreader.Piece) bool {
 	missing := h.f.reader.FirstMissing(pieces)

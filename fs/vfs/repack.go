@@ -54,7 +54,8 @@ func (f *FS) repack(ctx context.Context, list []state.MappedExtent) (used uint64
 	}
 	if want := min(mostReplicas(list), s.Replicas); len(nodes) < want {
 		s.End(id)
-		return 0, fmt.Errorf("only %d nodes have stored the copy of data that %d nodes have; is a storage node down or full? %w", len(nodes), want, fs.ErrUnavailable)
+		return 0, fmt.Errorf("only %d nodes have stored the copy of data that %d nodes have; is a storage node down or full? %w",
+			len(nodes), want, fs.ErrUnavailable)
 	}
 	o := f.client.CommitOrAbort(ctx, s, s.Tx(id, remaps(list, b.ID), []fs.BlobInfo{b.Info(nodes)}))
 	if o.Err != nil {

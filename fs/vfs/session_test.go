@@ -225,7 +225,7 @@ func TestFailover_TheFirstKeepaliveReportsPinsThatTheListMissed(t *testing.T) {
 		if broken {
 			return fs.ErrUnavailable
 		}
-		return w.meta.Reap() // between the answer to Attach and the first keepalive, too
+		return w.meta.Reap() // between the reply to Attach and the first keepalive, too
 	})
 	if err := <-missed; err != nil {
 		t.Fatal(err)

@@ -98,7 +98,7 @@ func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
 	if alone {
 		return nil
 	}
-	// To answer, the leader has the other mounts flush theirs.
+	// To reply, the leader has the other mounts flush theirs.
 	if _, err := h.n.Refresh(ctx); err != nil {
 		return fmt.Errorf("fsync inode %d: %w", h.Ino(), fs.Unavailable(err))
 	}

@@ -78,7 +78,7 @@ func TestACLOfAFileWithUnflushedData_NeedsNoCommit(t *testing.T) {
 	}
 }
 
-// The answer to the commit of the data has the mode and the owner from before.
+// The reply to the commit of the data has the mode and the owner from before.
 func TestACLOfAFileWhoseDataIsBeingFlushed_Stays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
@@ -176,7 +176,7 @@ func TestFlush_DoesNotSetTheCtimeBack(t *testing.T) {
 	}
 }
 
-// A program writes while another one sets an attribute. The answer for the attribute arrives last,
+// A program writes while another one sets an attribute. The reply for the attribute arrives last,
 // and has an older ctime.
 func TestLateAnswer_DoesNotSetTheCtimeBack(t *testing.T) {
 	w := newWorld(t, memleader.Config{})

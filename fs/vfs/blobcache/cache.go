@@ -53,8 +53,8 @@ type Part struct {
 	place  *list.Element // guarded by Cache.mu
 }
 
-// New returns an empty cache of at most max bytes. If a part is missing, the cache calls fetch. That
-// must return at once, and call Fill when it has the data.
+// New returns an empty cache of at most max bytes. If a part is missing, the cache calls fetch.
+// That must return at once, and call Fill when it has the data.
 func New(max int64, fetch func(Want, *Part)) *Cache {
 	return &Cache{max: max, fetch: fetch, have: map[chunk]*Part{}, lru: list.New()}
 }
@@ -182,8 +182,8 @@ func (c *Cache) Bytes() int64 {
 	return c.size
 }
 
-// await waits until a part is there, or failed. Only a call that waits looks at ctx, because that costs
-// time; see package lazycontext.
+// await waits until a part is there, or failed. Only a call that waits looks at ctx, because that
+// costs time; see package lazycontext.
 func (p *Part) await(ctx context.Context) error {
 	select {
 	case <-p.ready:
@@ -193,8 +193,8 @@ func (p *Part) await(ctx context.Context) error {
 	}
 }
 
-// Bytes waits for a part, and returns those of its bytes that lie within [from, to) of the blob, and
-// where they start. The caller must not change them, and may keep them.
+// Bytes waits for a part, and returns those of its bytes that lie within [from, to) of the blob,
+// and where they start. The caller must not change them, and may keep them.
 func (p *Part) Bytes(ctx context.Context, from, to uint64) (data []byte, start uint64, err error) {
 	select {
 	case <-p.ready:

@@ -3,7 +3,7 @@ package blobreader
 // lendMin is the size of the smallest part that is lent. Copying fewer bytes costs less.
 const lendMin = 16 << 10
 
-// Lender collects the parts of an answer that lie in the cache of blobs. They are returned as they
+// Lender collects the parts of a reply that lie in the cache of blobs. They are returned as they
 // are, and not copied into the reader's buffer. Blobs never change, so the reader may use them for
 // as long as it wants. It must not change them.
 type Lender struct{ parts []lentPart }

@@ -45,7 +45,8 @@ func (p *Piece) want(s *session.Session) blobcache.Want {
 		whole := &p.whole
 		from, to := blob.Cover(p.Info.Length, w.From, w.To-w.From)
 		w.From, w.To = max(from, uint32(whole.BlobOff)), min(to, uint32(whole.BlobOff+whole.Len))
-		w.File = &blob.FileRef{Session: s.ID, Epoch: s.Epoch, Ino: p.ino, Index: p.index, Off: whole.Off + uint64(w.From) - whole.BlobOff}
+		w.File = &blob.FileRef{Session: s.ID, Epoch: s.Epoch, Ino: p.ino, Index: p.index,
+			Off: whole.Off + uint64(w.From) - whole.BlobOff}
 	}
 	return w
 }

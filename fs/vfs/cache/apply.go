@@ -127,7 +127,7 @@ func (c *Cache) EndBatch(b *journal.Batch) {
 	for _, ino := range b.Inos {
 		if c.pending[ino] == b {
 			delete(c.pending, ino)
-			c.markChanged(ino) // answers to calls from before the commit may be older
+			c.markChanged(ino) // replies to calls from before the commit may be older
 		}
 	}
 }

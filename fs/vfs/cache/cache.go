@@ -33,7 +33,7 @@ type Tuning struct {
 }
 
 // Stamp orders the calls to the leader, new leases, and the changes by this mount. A later event
-// has a higher stamp. It tells whether an answer may be older than the records.
+// has a higher stamp. It tells whether a reply may be older than the records.
 type Stamp uint64
 
 // Cache is the metadata cache of one mount. Its methods may be called from any goroutine. Cache
@@ -140,7 +140,7 @@ func (c *Cache) forgetNames() {
 		c.records.ForgetNames(dir, keep[dir])
 		if e := c.entries[dir]; e != nil {
 			c.now++
-			e.cleared = c.now // earlier answers may contain names that have been removed since
+			e.cleared = c.now // earlier replies may contain names that have been removed since
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 // pruneMin is the length of callsInFlight.changed at which end starts to prune it.
 const pruneMin = 4096
 
-// callsInFlight keeps a late answer from bringing back old records. The answer may contain a new
+// callsInFlight keeps a late reply from bringing back old records. The reply may contain a new
 // lease on an inode that this mount has changed since it sent the call. The leader revokes nothing
 // for the session's own changes, and the inode may have no entry that would remember the change.
 //

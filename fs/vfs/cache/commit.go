@@ -103,13 +103,13 @@ func (c *Cache) learnAttr(a fs.Attr) {
 	c.markChanged(a.Ino)
 }
 
-// learnAtime takes in the result of an fs.UpdateAtime. The mount may have another lease by now than when
-// it sent the operation, so it learns only the atime, and only if the Version is the same.
+// learnAtime takes in the result of an fs.UpdateAtime. The mount may have another lease by now than
+// when it sent the operation, so it learns only the atime, and only if the Version is the same.
 func (c *Cache) learnAtime(a fs.Attr) {
 	if old, ok := c.records.Attr(a.Ino); ok && old.Version == a.Version {
 		old.Atime = a.Atime
 		c.records.LearnAttr(&old)
-		c.markChanged(a.Ino) // earlier answers contain the old atime
+		c.markChanged(a.Ino) // earlier replies contain the old atime
 	}
 }
 

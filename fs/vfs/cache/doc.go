@@ -6,7 +6,7 @@
 // Before a lease is released, the cache forgets its records, and has the front end's cache
 // ([Kernel]) drop what it has learned from them.
 //
-// The cache makes no calls to the cluster. Package client brings the leader's answers ([Reply]),
+// The cache makes no calls to the cluster. Package client brings the leader's replies ([Reply]),
 // and package writeback flushes what is needed before a lease is released ([Hooks]). DESIGN.md has
 // the states and the invariants.
 package cache

@@ -35,8 +35,8 @@ func (k *keepalives) BeginKeepalive(seq uint64) []fs.LeaseRelease {
 	return list
 }
 
-// Renew records that a keepalive, and so all earlier ones, were answered. That prolongs all leases.
-// timeout is that of the session.
+// Renew records that a keepalive, and so all earlier ones, got their replies. That prolongs all
+// leases. timeout is that of the session.
 func (k *keepalives) Renew(seq uint64, timeout time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

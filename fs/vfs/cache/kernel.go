@@ -18,8 +18,8 @@ const (
 	expiryTick = 250 * time.Millisecond
 )
 
-// Kernel is a front end's cache of the mount's answers. It is told to drop them before a lease is
-// released. Its methods do not wait for an answer to any request of the front end, except for
+// Kernel is a front end's cache of the mount's replies. It is told to drop them before a lease is
+// released. Its methods do not wait for a reply to any request of the front end, except for
 // DropAttr and DropPages, which return within a bounded time.
 type Kernel interface {
 	// DropNames drops what all names mean.
@@ -38,7 +38,7 @@ func (noKernel) DropNames()            {}
 func (noKernel) DropAttr(fs.Ino)       {}
 func (noKernel) DropPages(fs.Ino) bool { return true }
 
-// Validity says for how long a front end may use an answer without asking again; 0: not at all.
+// Validity says for how long a front end may use a reply without asking again; 0: not at all.
 type Validity struct {
 	Entry time.Duration // what the name means, or that there is none
 	Attr  time.Duration
@@ -132,7 +132,7 @@ func (kc *kernelCache) dropWithPages(cached []kernelInode, drop uint64) {
 
 // WatchExpiry has the kernel drop names and attributes when the leases expire, until ctx ends. The
 // kernel's entries have expired by then, too, unless this process was stopped between the
-// calculation of their validity and the answer.
+// calculation of their validity and the reply.
 func (kc *kernelCache) WatchExpiry(ctx context.Context) {
 	for {
 		select {
@@ -155,7 +155,7 @@ func (kc *kernelCache) untilExpiryCheck() time.Duration {
 }
 
 // newlyExpired returns what the kernel may have cached if the leases have just expired, and nothing
-// otherwise. Answers to later requests are not affected, because the kernel ignores answers that
+// otherwise. Replies to later requests are not affected, because the kernel ignores replies that
 // are older than an invalidation. It takes mu.
 func (kc *kernelCache) newlyExpired() (cached []kernelInode) {
 	kc.mu.Lock()

@@ -10,7 +10,7 @@ import (
 // The kernel keeps data as pages of a file. Memory mappings read these pages without asking, so
 // they must be covered: the mount holds a lease when the kernel gets them, or the kernel drops all
 // pages of the file later, before the lease is released. The kernel locks a page before it requests
-// it, until it has the answer, and dropping pages waits for locked ones. So a drop removes all
+// it, until it has the reply, and dropping pages waits for locked ones. So a drop removes all
 // pages whose requests came before it began. See DESIGN.md, "Pages".
 
 // releaseWait is how long a read that began during a drop waits until the lease is released. The
@@ -36,7 +36,7 @@ func (rl *releaser) LeasedAttr(ino fs.Ino) (_ Lease, a fs.Attr, ok bool) {
 	return rl.lease(ino), a, rl.usable(ino) != nil && ok
 }
 
-// Lease returns the lease under which the answer is current: the one that came with it, or the one
+// Lease returns the lease under which the reply is current: the one that came with it, or the one
 // that the mount had before the call and still has.
 func (re Reply) Lease(ino fs.Ino, before Lease) Lease {
 	if now := re.c.lease(ino); now == before || re.granted[ino] {

@@ -156,7 +156,7 @@ func (rl *releaser) TryClose(ino fs.Ino, isClean func(fs.Ino) bool) bool {
 // FinishRelease has the kernel drop what it has cached under closed leases, and then releases them.
 func (rl *releaser) FinishRelease(inos []fs.Ino) {
 	ended, lowered := rl.forgetReleased(inos, rl.openAmong(inos))
-	// Answers to this mount's own changes may be on their way to the kernel. They were given under
+	// Replies to this mount's own changes may be on their way to the kernel. They were given under
 	// the exclusive leases, so the kernel drops names and attributes also of inodes that the mount
 	// keeps in a weaker mode.
 	rl.kernel.dropAttrs(lowered)
@@ -170,7 +170,7 @@ func (rl *releaser) FinishRelease(inos []fs.Ino) {
 	}
 }
 
-// openAmong reports which inodes are open. The kernel may have pages of these even if no answer was
+// openAmong reports which inodes are open. The kernel may have pages of these even if no reply was
 // valid for any time, because they are mapped. mu is not held.
 func (rl *releaser) openAmong(inos []fs.Ino) map[fs.Ino]bool {
 	open := make(map[fs.Ino]bool, len(inos))
@@ -193,7 +193,7 @@ func (rl *releaser) forgetReleased(inos []fs.Ino, open map[fs.Ino]bool) (ended, 
 			continue
 		}
 		k, cached := rl.kernel.kernelInode(e), e.inKernel || open[ino]
-		e.inKernel = false // until the next answer
+		e.inKernel = false // until the next reply
 		if keep > fs.LeaseNone {
 			if cached {
 				lowered = append(lowered, k)

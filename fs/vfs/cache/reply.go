@@ -7,17 +7,17 @@ import (
 	"dfs/fs/lease"
 )
 
-// Call is a call to the leader whose answer may bring leases.
+// Call is a call to the leader whose reply may bring leases.
 type Call struct {
 	mark lease.Mark
 	sent Stamp
 }
 
-// Reply adds the rest of an answer to the cache, after its leases and records. It is valid only in
+// Reply adds the rest of a reply to the cache, after its leases and records. It is valid only in
 // the function that EndCall calls. That function must not use the Cache itself.
 type Reply struct {
 	c       *Cache
-	granted map[fs.Ino]bool // the leases that came with the answer
+	granted map[fs.Ino]bool // the leases that came with the reply
 }
 
 // Answer is the old name of Reply.
@@ -33,7 +33,7 @@ func (c *Cache) BeginCall() Call {
 	return Call{c.holder.Leave(), c.now}
 }
 
-// EndCall takes in the leases and records that came with an answer. learn takes in the rest, in the
+// EndCall takes in the leases and records that came with a reply. learn takes in the rest, in the
 // same step. After an error, some records could not be decoded, and the others were learned.
 func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Reply)) error {
 	c.mu.Lock()
@@ -60,8 +60,8 @@ func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Reply)) error {
 	return err
 }
 
-// isCurrent reports whether the answer to a call that was sent at a stamp may be added to the
-// records of an inode: the mount has had the lease since then, or got it with this answer, and has
+// isCurrent reports whether the reply to a call that was sent at a stamp may be added to the
+// records of an inode: the mount has had the lease since then, or got it with this reply, and has
 // not changed the inode meanwhile.
 func (re Reply) isCurrent(ino fs.Ino, at Stamp) bool {
 	return re.areNamesCurrent(ino, at) && re.c.entries[ino].changed <= at
@@ -74,7 +74,7 @@ func (re Reply) areNamesCurrent(dir fs.Ino, at Stamp) bool {
 	return e != nil && !e.stale && e.cleared <= at && (e.since <= at || re.granted[dir])
 }
 
-// Attr returns the attributes to use for those in the answer. It prefers the cached ones: this
+// Attr returns the attributes to use for those in the reply. It prefers the cached ones: this
 // mount may have changed some that the leader does not know yet.
 func (re Reply) Attr(replied fs.Attr) fs.Attr { return re.c.cachedOr(replied) }
 
@@ -107,8 +107,8 @@ func (c *Cache) BeginLookup(dir fs.Ino, name string) NameCall {
 	return NameCall{NeedsJournal: !ok, dir: dir, name: name, at: c.now, known: ok && ino != 0}
 }
 
-// LearnName takes in the answer to a lookup. ino is 0 if the name does not exist. It returns for
-// how long the front end may use that answer.
+// LearnName takes in the reply to a lookup. ino is 0 if the name does not exist. It returns for
+// how long the front end may use that reply.
 func (re Reply) LearnName(call NameCall, ino fs.Ino) (valid time.Duration) {
 	c := re.c
 	if _, exists := c.records.Attr(call.dir); ino == 0 && exists && re.areNamesCurrent(call.dir, call.at) {

@@ -37,7 +37,7 @@ type entry struct {
 	ino      fs.Ino
 	elem     *list.Element
 	since    Stamp         // when the lease came
-	cleared  Stamp         // answers to earlier calls may be outdated
+	cleared  Stamp         // replies to earlier calls may be outdated
 	changed  Stamp         // when this mount last changed the inode
 	inKernel bool          // the kernel may have cached something
 	opened   fs.Time       // the file's ctime at the last open under this lease; 0 before the first
@@ -84,7 +84,7 @@ func (t *table) removeEntry(e *entry) {
 	t.records.Forget(e.ino)
 }
 
-// markChanged notes that this mount has changed an inode. Answers to earlier calls do not contain
+// markChanged notes that this mount has changed an inode. Replies to earlier calls do not contain
 // the change.
 func (t *table) markChanged(ino fs.Ino) {
 	t.now++

@@ -25,8 +25,8 @@ func (c *Client) FetchAttr(ctx context.Context, ino fs.Ino) (attr fs.Attr, valid
 	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // the leader may not know the inode yet
 		return fs.Attr{}, 0, err
 	}
-	_, err = c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared}, func(a cache.Reply, answered fs.Attr) {
-		attr, valid = a.AttrFor(answered)
+	_, err = c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared}, func(a cache.Reply, replied fs.Attr) {
+		attr, valid = a.AttrFor(replied)
 	}).do(ctx, c)
 	return attr, valid, err
 }
@@ -40,8 +40,8 @@ func (c *Client) LeasedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, cache.Lea
 		return attr, before, nil
 	}
 	var lease cache.Lease
-	_, err := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared, Page: true}, func(a cache.Reply, answered fs.Attr) {
-		attr, lease = a.Attr(answered), a.Lease(ino, before)
+	_, err := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared, Page: true}, func(a cache.Reply, replied fs.Attr) {
+		attr, lease = a.Attr(replied), a.Lease(ino, before)
 	}).do(ctx, c)
 	return attr, lease, err
 }
@@ -51,9 +51,9 @@ func (c *Client) attrRequest(ino fs.Ino, leases fs.LeaseCall, learn func(cache.R
 	return request[fs.Attr]{
 		leases: leases,
 		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Getattr(ctx, ino) },
-		learn: func(a cache.Reply, answered fs.Attr, err error) {
+		learn: func(a cache.Reply, replied fs.Attr, err error) {
 			if err == nil {
-				learn(a, answered)
+				learn(a, replied)
 			}
 		},
 	}
@@ -79,7 +79,9 @@ func (c *Client) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte,
 	if !errors.Is(err, state.ErrUnknown) {
 		return value, err
 	}
-	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]byte, error) { return m.Getxattr(ctx, ino, name) }, ino)
+	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]byte, error) {
+		return m.Getxattr(ctx, ino, name)
+	}, ino)
 }
 
 // Listxattr returns the names of the extended attributes, sorted.
@@ -88,5 +90,7 @@ func (c *Client) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
 	if !errors.Is(err, state.ErrUnknown) {
 		return names, err
 	}
-	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]string, error) { return m.Listxattr(ctx, ino) }, ino)
+	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]string, error) {
+		return m.Listxattr(ctx, ino)
+	}, ino)
 }

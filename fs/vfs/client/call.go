@@ -42,30 +42,32 @@ func Bounded[T any](ctx context.Context, c *Client, call func(context.Context) (
 	}
 }
 
-// Read makes a call to the leader that only reads, and caches nothing of the answer. The journal
+// Read makes a call to the leader that only reads, and caches nothing of the reply. The journal
 // is committed first, as far as it changes the inodes in about.
 func Read[T any](ctx context.Context, c *Client, read func(context.Context, fs.Meta) (T, error), about ...fs.Ino) (T, error) {
 	return readLeased(ctx, c, fs.LeaseNone, read, about...)
 }
 
-// readLeased is Read that asks for leases. The records in the answer go into the cache.
-func readLeased[T any](ctx context.Context, c *Client, want fs.LeaseMode, read func(context.Context, fs.Meta) (T, error), about ...fs.Ino) (T, error) {
+// readLeased is Read that asks for leases. The records in the reply go into the cache.
+func readLeased[T any](ctx context.Context, c *Client, want fs.LeaseMode,
+	read func(context.Context, fs.Meta) (T, error), about ...fs.Ino) (T, error) {
 	if err := c.hooks.CommitJournal(ctx, about...); err != nil {
 		var none T
 		return none, err
 	}
-	return request[T]{leases: fs.LeaseCall{Want: want}, send: func(ctx context.Context) (T, error) { return read(ctx, c.meta) }}.do(ctx, c)
+	send := func(ctx context.Context) (T, error) { return read(ctx, c.meta) }
+	return request[T]{leases: fs.LeaseCall{Want: want}, send: send}.do(ctx, c)
 }
 
-// request is a call to the leader whose answer may bring leases and records.
+// request is a call to the leader whose reply may bring leases and records.
 type request[T any] struct {
 	leases fs.LeaseCall
 	send   func(context.Context) (T, error)
-	// learn adds the rest of the answer to the cache. It may be nil.
+	// learn adds the rest of the reply to the cache. It may be nil.
 	learn func(cache.Reply, T, error)
 }
 
-// do sends the request until it has an answer; see Bounded and inSession.
+// do sends the request until it has a reply; see Bounded and inSession.
 func (r request[T]) do(ctx context.Context, c *Client) (T, error) {
 	return retryInSession(ctx, c, func(ctx context.Context, s *session.Session) (T, error) {
 		v, _, err := r.once(ctx, c, s)

@@ -36,7 +36,7 @@ type Config struct {
 // Hooks are what the client needs from the rest of the mount.
 type Hooks struct {
 	// CommitJournal commits the journal up to the last operation on some inodes. Otherwise the
-	// leader would answer about their past.
+	// leader would reply with their old state.
 	CommitJournal func(context.Context, ...fs.Ino) error
 	// EndSession is called when a session may have ended. It must call end once. If that returns
 	// true, it must drop everything that belongs to the session, before it returns.
@@ -81,8 +81,8 @@ type Client struct {
 // Open opens a session with the cluster. Call Start right afterwards: the session expires unless it
 // is renewed, and the renewals begin with Start.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
-	c := &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache, log: cfg.Logger,
-		inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
+	c := &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache,
+		log: cfg.Logger, inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
 		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}}
 	s, err := c.openSession(ctx)
 	if err != nil {

@@ -29,8 +29,8 @@ type Tx struct {
 type Outcome struct {
 	Result *fs.TxResult // nil: Err says why there is none
 	Err    error
-	// InDoubt says that the leader may have received an attempt, but never answered. If there is no
-	// Result, the outcome is unknown.
+	// InDoubt says that the leader may have received an attempt, but without a reply. If there is
+	// no Result, the outcome is unknown.
 	InDoubt bool
 }
 

@@ -32,8 +32,8 @@ type stream struct {
 }
 
 // serveStream attaches a session and sends keepalives until the stream breaks. answered reports
-// whether the leader answered one.
-func (c keeper) serveStream(ctx context.Context, s *session.Session) (answered bool, err error) {
+// whether the leader acknowledged one.
+func (c keeper) serveStream(ctx context.Context, s *session.Session) (replied bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	st := &stream{session: s, cancel: cancel, events: make(chan fs.Event), broken: make(chan error, 1)}
@@ -88,8 +88,8 @@ func (st *stream) receive(ctx context.Context) error {
 }
 
 // keepAlive sends keepalives and handles the leader's events. If the leader is silent for half the
-// session's time-out, it closes the stream. The other half is for finding a leader that answers.
-func (c keeper) keepAlive(ctx context.Context, st *stream) (answered bool, err error) {
+// session's time-out, it closes the stream. The other half is for finding a leader that replies.
+func (c keeper) keepAlive(ctx context.Context, st *stream) (replied bool, err error) {
 	silenceMax, period := st.session.Timeout()/2, st.session.Timeout()/keepalivesPerTimeout
 	silence := time.AfterFunc(silenceMax, st.cancel)
 	defer silence.Stop()
@@ -106,7 +106,7 @@ func (c keeper) keepAlive(ctx context.Context, st *stream) (answered bool, err e
 		case event := <-st.events:
 			if event.Ack != 0 {
 				silence.Reset(silenceMax)
-				answered = true
+				replied = true
 			}
 			c.handleEvent(st.session, &event)
 		case err = <-st.broken:
@@ -116,7 +116,7 @@ func (c keeper) keepAlive(ctx context.Context, st *stream) (answered bool, err e
 			err = fmt.Errorf("no keepalive was answered for %v: %w", silenceMax, fs.ErrTimeout)
 		}
 	}
-	return answered, err
+	return replied, err
 }
 
 func (c keeper) sendKeepalive(st *stream) error {
@@ -149,14 +149,14 @@ func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
 	c.Nodes.update(event)
 }
 
-// noteContact records that the leader has just answered.
+// noteContact records that the leader has just replied.
 func (c *Client) noteContact() {
 	now := time.Now()
 	c.lastContact.Store(&now)
 }
 
-// SinceContact returns how long ago the leader last answered a keepalive. gone reports that there
-// is no session, or that the leader has been silent for half of its time-out.
+// SinceContact returns how long ago the leader last acknowledged a keepalive. gone reports that
+// there is no session, or that the leader has been silent for half of its time-out.
 func (c *Client) SinceContact() (since time.Duration, gone bool) {
 	since = time.Since(*c.lastContact.Load())
 	s := c.Session()

@@ -32,7 +32,7 @@ func (c *Client) Layout(ctx context.Context, ino fs.Ino, from uint64) (*fs.Layou
 }
 
 // FetchLayout asks the leader for the layout of an open file from an offset on, and for a lease.
-// With a lease the answer goes into the cache. The layout is nil if another caller has fetched it
+// With a lease the reply goes into the cache. The layout is nil if another caller has fetched it
 // meanwhile.
 func (c *Client) FetchLayout(ctx context.Context, ino fs.Ino, from uint64) (*fs.Layout, error) {
 	done, err := c.layouts.take(ctx, ino)

@@ -8,7 +8,7 @@ import (
 	"dfs/fs/vfs/cache"
 )
 
-// Lookup finds a name, and returns for how long a front end may use the answer, even if it is
+// Lookup finds a name, and returns for how long a front end may use the reply, even if it is
 // ErrNotExist. That error may lack the name: programs often ask before they create a file, and to
 // format it would take half of the time.
 func (c *Client) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, cache.Validity, error) {
@@ -36,10 +36,10 @@ func (c *Client) FetchName(ctx context.Context, dir fs.Ino, name string) (attr f
 	_, err = request[fs.Attr]{
 		leases: fs.LeaseCall{Want: fs.LeaseShared},
 		send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Lookup(ctx, dir, name) },
-		learn: func(a cache.Reply, answered fs.Attr, err error) {
+		learn: func(a cache.Reply, replied fs.Attr, err error) {
 			if err == nil {
-				valid.Entry = a.LearnName(call, answered.Ino)
-				attr, valid.Attr = a.AttrFor(answered)
+				valid.Entry = a.LearnName(call, replied.Ino)
+				attr, valid.Attr = a.AttrFor(replied)
 			} else if errors.Is(err, fs.ErrNotExist) {
 				valid.Entry = a.LearnName(call, 0)
 			}
@@ -73,5 +73,7 @@ func (c *Client) lookAhead(ctx context.Context, dir fs.Ino) bool {
 // Readdir asks the leader for at most limit entries behind a cookie, and for leases on the
 // directory and on all inodes listed.
 func (c *Client) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) (fs.Listing, error) { return m.Readdir(ctx, dir, after, limit) }, dir)
+	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) (fs.Listing, error) {
+		return m.Readdir(ctx, dir, after, limit)
+	}, dir)
 }

@@ -64,7 +64,7 @@ func (c *Client) pin(ctx context.Context, ino fs.Ino, first bool) (fs.Attr, erro
 			_, _, err = request[fs.Attr]{
 				leases: fs.LeaseCall{Want: fs.LeaseShared, FirstOpen: first},
 				send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) },
-				learn:  func(a cache.Reply, answered fs.Attr, _ error) { attr = a.Attr(answered) },
+				learn:  func(a cache.Reply, replied fs.Attr, _ error) { attr = a.Attr(replied) },
 			}.once(ctx, c, s)
 			return attr, err
 		})

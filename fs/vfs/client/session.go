@@ -34,7 +34,7 @@ func (c keeper) keepSession(ctx context.Context) {
 			wait = Backoff()
 			continue
 		}
-		answered, err := c.serveStream(ctx, s)
+		replied, err := c.serveStream(ctx, s)
 		if errors.Is(err, fs.ErrFenced) {
 			c.Fenced(s)
 			continue
@@ -43,7 +43,7 @@ func (c keeper) keepSession(ctx context.Context) {
 			return
 		}
 		level := slog.LevelDebug
-		if answered || wait == Backoff() { // log the first failure, not each repetition
+		if replied || wait == Backoff() { // log the first failure, not each repetition
 			wait, level = Backoff(), slog.LevelWarn
 		}
 		c.log.Log(ctx, level, "the connection to the leader broke; attaching again", "session", s.ID, "err", err)
@@ -63,9 +63,11 @@ func (c *Client) Fenced(s *session.Session) {
 		// The handles fail first, so that no request of the next session gets through one of them.
 		hadLocks := c.cfg.Locks.SessionEnded(s)
 		c.Origins.End(hadLocks, c.hooks.Drain())
-		c.log.Error("the session was fenced; unflushed data and locks are lost, a new session is opened", "session", s.ID, "epoch", s.Epoch)
+		c.log.Error("the session was fenced; unflushed data and locks are lost, a new session is opened",
+			"session", s.ID, "epoch", s.Epoch)
 		if hadLocks {
-			c.log.Error("file locks are lost: all files that are open for writing, or locked, fail with EIO until programs open them again")
+			c.log.Error("file locks are lost: all files that are open for writing, or locked, " +
+				"fail with EIO until programs open them again")
 		}
 		return true
 	})
@@ -119,10 +121,12 @@ func (c *Client) checkSuccessor(s *fs.Session) error {
 		want = last.Cluster
 	}
 	if want != "" && s.Cluster != want {
-		return fmt.Errorf("this mount belongs to cluster %s, but cluster %s answers at its addresses: %w", want, s.Cluster, fs.ErrWrongCluster)
+		return fmt.Errorf("this mount belongs to cluster %s, but cluster %s answers at its addresses: %w",
+			want, s.Cluster, fs.ErrWrongCluster)
 	}
 	if last != nil && s.ID <= last.ID {
-		return fmt.Errorf("the cluster was reset to an earlier state: it has opened session %d after session %d: %w", s.ID, last.ID, fs.ErrWrongCluster)
+		return fmt.Errorf("the cluster was reset to an earlier state: it has opened session %d after session %d: %w",
+			s.ID, last.ID, fs.ErrWrongCluster)
 	}
 	return nil
 }
@@ -144,8 +148,8 @@ func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
 
 func (c keeper) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
 	_, err := Bounded(ctx, c.Client, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) { // deleted, or moved to a place that the session may not see
-		c.hooks.Gone(ino)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
+		c.hooks.Gone(ino) // deleted, or moved to a place that the session may not see
 		return nil
 	}
 	if err != nil {

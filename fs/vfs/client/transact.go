@@ -96,7 +96,7 @@ func (c *Client) abort(s *session.Session, tx *fs.Tx, unknown Outcome) Outcome {
 	case result.Err == fs.CodeOK:
 		withRemovals(tx.Ops, result)
 		result.Results = result.Results[:len(tx.Ops)]
-		c.cache.InvalidateChanged(tx.Ops) // no answer to a Commit has said what they changed, and under which leases
+		c.cache.InvalidateChanged(tx.Ops) // no reply to a Commit has said what they changed, and under which leases
 	}
 	return outcomeOf(result, true)
 }

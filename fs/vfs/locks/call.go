@@ -12,9 +12,9 @@ import (
 )
 
 // call decides a call about the locks of o here, if the leader has delegated that. Otherwise it
-// makes the call until the leader gives an answer that counts: under the present session, while
+// makes the call until the leader gives a reply that counts: under the present session, while
 // that is surely alive, from a leader that knew all locks (locktable.Accept). Then it calls apply
-// with the answer. It returns after OpTimeout at the latest. After an error the outcome is unknown.
+// with the reply. It returns after OpTimeout at the latest. After an error the outcome is unknown.
 func (m *Manager) call(ctx context.Context, o *locktable.Owner, c fs.LockCall, apply func(fs.LockState)) (fs.LockAnswer, error) {
 	return client.Bounded(ctx, m.client, func(ctx context.Context) (fs.LockAnswer, error) {
 		wait := client.Backoff()
@@ -56,13 +56,14 @@ func (m *Manager) call(ctx context.Context, o *locktable.Owner, c fs.LockCall, a
 			}
 			_ = wait.Sleep(ctx)
 			if ctx.Err() != nil {
-				return fs.LockAnswer{}, fmt.Errorf("the leader does not know all locks yet, or the mount of a holder does not answer: %w", fs.Unavailable(ctx.Err()))
+				return fs.LockAnswer{}, fmt.Errorf("the leader does not know all locks yet, "+
+					"or the mount of a holder does not answer: %w", fs.Unavailable(ctx.Err()))
 			}
 		}
 	})
 }
 
-// callOnce makes a call to the leader, and reports whether the answer counts.
+// callOnce makes a call to the leader, and reports whether the reply counts.
 func (m *Manager) callOnce(ctx context.Context, s *session.Session, generation uint64, o *locktable.Owner, what fs.LockCall,
 	apply func(fs.LockState)) (a fs.LockAnswer, counts bool, err error) {
 	select {
@@ -89,16 +90,17 @@ func (m *Manager) ReturnDelegations(inos []fs.Ino) {
 		m.background(&nothing, func(o *locktable.Owner) {
 			ticket, _ := m.table.NewTicket()
 			defer m.table.DropTicket(ticket)
-			m.untilAnswered(o, func() error {
-				_, err := m.call(m.life, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: nothing}, func(fs.LockState) {})
+			m.untilReply(o, func() error {
+				_, err := m.call(m.life, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: nothing},
+					func(fs.LockState) {})
 				return err
 			})
 		})
 	}
 }
 
-// untilAnswered repeats a call about the locks of o until it succeeds, or the mount is closed.
-func (m *Manager) untilAnswered(o *locktable.Owner, try func() error) {
+// untilReply repeats a call about the locks of o until it succeeds, or the mount is closed.
+func (m *Manager) untilReply(o *locktable.Owner, try func() error) {
 	if o.Begin(m.life) != nil {
 		return
 	}

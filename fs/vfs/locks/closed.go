@@ -25,8 +25,8 @@ func (m *Manager) awaitClosed(ctx context.Context, ino fs.Ino) error {
 	return m.table.AwaitClosed(ctx, ino)
 }
 
-// AnswerChecks answers the lock checks of an event (fs.Event.LockChecks), in the background. If an
-// answer is lost, the leader asks again.
+// AnswerChecks replies to the lock checks of an event (fs.Event.LockChecks), in the background. If
+// a reply is lost, the leader asks again.
 func (m *Manager) AnswerChecks(inos []fs.Ino, number uint64) {
 	s := m.client.Session()
 	if s == nil {

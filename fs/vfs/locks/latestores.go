@@ -23,8 +23,9 @@ func (m *Manager) mayLoseStores(ctx context.Context, o *locktable.Owner, h *Hand
 		return false, err
 	}
 	m.lateLogged.Do(func() {
-		m.cfg.Logger.Error("locks on a file fail with ENOLCK: programs store to a shared mapping of it, another mount has it open, and "+
-			"kernels before Linux 6.16 can lose such stores; use the file (SQLite in WAL mode, for example) from one mount, or a newer kernel",
+		m.cfg.Logger.Error("locks on a file fail with ENOLCK: programs store to a shared mapping of it, "+
+			"another mount has it open, and kernels before Linux 6.16 can lose such stores; "+
+			"use the file (SQLite in WAL mode, for example) from one mount, or a newer kernel",
 			"ino", h.Ino())
 	})
 	return true, nil

@@ -65,7 +65,8 @@ func (m *Manager) Test(ctx context.Context, l fs.Lock) (fs.LockAnswer, error) {
 // request asks the leader for a lock. While the request is queued there, it asks again when the
 // leader says that it is worth it, and when another leader, or a new stream to the same one, may
 // have forgotten the request.
-func (m *Manager) request(ctx context.Context, o *locktable.Owner, h *Handle, l *fs.Lock, c fs.LockCall, again <-chan struct{}) (fs.LockState, error) {
+func (m *Manager) request(ctx context.Context, o *locktable.Owner, h *Handle, l *fs.Lock, c fs.LockCall,
+	again <-chan struct{}) (fs.LockState, error) {
 	for {
 		_, changed := m.table.Generation()
 		state, err := m.requestOnce(ctx, o, h, l, c)
@@ -81,7 +82,8 @@ func (m *Manager) request(ctx context.Context, o *locktable.Owner, h *Handle, l 
 	}
 }
 
-func (m *Manager) requestOnce(ctx context.Context, o *locktable.Owner, h *Handle, l *fs.Lock, c fs.LockCall) (fs.LockState, error) {
+func (m *Manager) requestOnce(ctx context.Context, o *locktable.Owner, h *Handle, l *fs.Lock,
+	c fs.LockCall) (fs.LockState, error) {
 	short, cancel := lazycontext.WithTimeout(ctx, m.cfg.OpTimeout) // another call of the owner may be looking for a leader
 	defer cancel()
 	if err := o.Begin(short); err != nil {
@@ -96,7 +98,7 @@ func (m *Manager) requestOnce(ctx context.Context, o *locktable.Owner, h *Handle
 	return a.State, err
 }
 
-// grantTo returns what call does with the answer to a request for l.
+// grantTo returns what call does with the reply to a request for l.
 func (m *Manager) grantTo(o *locktable.Owner, h *Handle, l *fs.Lock) func(fs.LockState) {
 	return func(state fs.LockState) {
 		if state == fs.LockGranted {
@@ -151,7 +153,7 @@ func grantedOr(state fs.LockState, err error) (fs.LockState, error) {
 // nevertheless. heldSome reports whether the owner held a part of it before.
 func (m *Manager) cancel(o *locktable.Owner, h *Handle, l *fs.Lock, ticket uint64) (state fs.LockState, heldSome bool) {
 	state = fs.LockBusy
-	m.untilAnswered(o, func() error {
+	m.untilReply(o, func() error {
 		heldSome = m.table.Holds(o, l.Start, l.End)
 		a, err := m.call(m.life, o, fs.LockCall{Action: fs.LockCancel, Ticket: ticket, Lock: *l}, m.grantTo(o, h, l))
 		if err != nil {

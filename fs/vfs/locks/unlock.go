@@ -59,7 +59,7 @@ func (m *Manager) unlockHere(n *writeback.Inode, o *locktable.Owner, l *fs.Lock)
 func (m *Manager) unlock(n *writeback.Inode, o *locktable.Owner, l *fs.Lock) (state fs.LockState) {
 	state = fs.LockGranted
 	removed := false
-	m.untilAnswered(o, func() error {
+	m.untilReply(o, func() error {
 		if !removed {
 			if !m.table.Holds(o, l.Start, l.End) {
 				return nil

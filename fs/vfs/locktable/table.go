@@ -43,8 +43,9 @@ type Call struct {
 
 // New returns an empty table.
 func New() *Table {
-	return &Table{Calls: make(chan struct{}, fs.LockOpenMax), owners: map[fs.Ino]map[key]*Owner{}, delegations: map[fs.Ino]*delegation{},
-		inFlight: map[uint64]*Call{}, tickets: map[uint64]chan struct{}{}, closing: map[fs.Ino]int{}}
+	return &Table{Calls: make(chan struct{}, fs.LockOpenMax), owners: map[fs.Ino]map[key]*Owner{},
+		delegations: map[fs.Ino]*delegation{}, inFlight: map[uint64]*Call{},
+		tickets: map[uint64]chan struct{}{}, closing: map[fs.Ino]int{}}
 }
 
 // Use returns the owner of l, and creates it if necessary. The caller must call Release.
@@ -160,7 +161,8 @@ func (t *Table) Requested(o *Owner, l *fs.Lock, granted bool) {
 // The reply may delegate the file's locks to this mount. Accept ignores the delegation if another
 // call on the file overlapped this one, because the leader may have executed that call later. It
 // also ignores it while a downgrade is in doubt.
-func (t *Table) Accept(generation uint64, s *session.Session, o *Owner, c *Call, a *fs.LockAnswer, apply func(fs.LockState)) bool {
+func (t *Table) Accept(generation uint64, s *session.Session, o *Owner, c *Call, a *fs.LockAnswer,
+	apply func(fs.LockState)) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.generation != generation || len(o.held) > 0 && o.session != s {

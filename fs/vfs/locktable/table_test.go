@@ -13,7 +13,7 @@ type handle struct{ lost bool }
 func (*handle) Ino() fs.Ino { return 1 }
 func (h *handle) LoseLock() { h.lost = true }
 
-// grant makes a call whose answer grants l.
+// grant makes a call whose reply grants l.
 func grant(t *Table, generation uint64, s *session.Session, o *Owner, h Handle, l *fs.Lock) (counts bool) {
 	c := t.BeginCall(fs.LockCall{Action: fs.LockTry, Lock: *l})
 	defer t.EndCall(c)
@@ -74,7 +74,7 @@ func TestAccept_RefusesAnswersFromBeforeALeaderWasTold(t *testing.T) {
 	}
 }
 
-// The leader has turned a write lock into a read lock, and the answer is lost. So it can grant
+// The leader has turned a write lock into a read lock, and the reply is lost. So it can grant
 // another owner a read lock, and the mount does not know why.
 func TestDelegation_DoesNotCountWhileALockMayBeWeakerThanTheMountKnows(t *testing.T) {
 	table, s, h := New(), &session.Session{}, &handle{}
@@ -104,7 +104,7 @@ func TestDelegation_DoesNotCountWhileALockMayBeWeakerThanTheMountKnows(t *testin
 	}
 }
 
-// Otherwise the mount would decide until its answer to the recall is sent, and not know that stores
+// Otherwise the mount would decide until its reply to the recall is sent, and not know that stores
 // in mappings have to be flushed before.
 func TestDelegation_DoesNotCountIfItsRecallComesFirst(t *testing.T) {
 	table, s := New(), &session.Session{}

@@ -95,7 +95,7 @@ func (m *Files) AwaitReads(ctx context.Context, ino fs.Ino) error {
 	return nil
 }
 
-// Read is an answer to the kernel.
+// Read is a reply to the kernel.
 type Read struct {
 	Session *session.Session // under which the data was read
 	Moment  uint64           // at which the read began

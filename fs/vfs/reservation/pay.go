@@ -60,7 +60,7 @@ func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time
 }
 
 // additionOfMove is additionOf for a link or a rename, which adds nothing within one quota tree. If
-// a tree is unknown, the addition is empty: the leader's answer to it says which tree that is.
+// a tree is unknown, the addition is empty: the leader's reply to it says which tree that is.
 func (t *Table) additionOfMove(from, to fs.Ino, now time.Time) (add *fs.Addition, ok bool) {
 	if from == to {
 		return nil, true

@@ -71,15 +71,15 @@ func (t *Table) PutBack(add *fs.Addition) {
 	}
 }
 
-// LearnAndTake records the leader's answer to a request for an addition, which may be used until a
+// LearnAndTake records the leader's reply to a request for an addition, which may be used until a
 // time. Then it does what Take does.
-func (t *Table) LearnAndTake(add *fs.Addition, answer *fs.Reservation, until time.Time) bool {
+func (t *Table) LearnAndTake(add *fs.Addition, reply *fs.Reservation, until time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	t.learnTree(add.Ino, treeOf{answer.Tree, until, answer.Counting}, now)
-	if got := (fs.Usage{Bytes: answer.Bytes, Inodes: answer.Inodes}); got != (fs.Usage{}) {
-		who := payer{*add.UID, answer.Tree}
+	t.learnTree(add.Ino, treeOf{reply.Tree, until, reply.Counting}, now)
+	if got := (fs.Usage{Bytes: reply.Bytes, Inodes: reply.Inodes}); got != (fs.Usage{}) {
+		who := payer{*add.UID, reply.Tree}
 		t.left[who] = append(t.left[who], share{got, until})
 	}
 	return t.take(add, now)

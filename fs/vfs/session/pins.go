@@ -41,7 +41,7 @@ type pin struct {
 func NewPins() *Pins { return &Pins{pins: make(map[fs.Ino]*pin), Due: make(chan struct{}, 1)} }
 
 // Hold adds a user of an inode. The caller then makes a Pin call. Hold waits while a keepalive that
-// unpins the inode is unanswered. After an error no user was added.
+// unpins the inode is unacknowledged. After an error no user was added.
 func (p *Pins) Hold(ctx context.Context, ino fs.Ino) error {
 	p.mu.Lock()
 	e := p.entry(ino)
@@ -65,7 +65,7 @@ func (p *Pins) Hold(ctx context.Context, ino fs.Ino) error {
 }
 
 // HoldUnreported adds a user of an inode without a Pin call: the next keepalive reports the pin. It
-// returns false, and adds no user, if a keepalive that unpins the inode is unanswered.
+// returns false, and adds no user, if a keepalive that unpins the inode is unacknowledged.
 func (p *Pins) HoldUnreported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -212,8 +212,8 @@ func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
 	return list
 }
 
-// Acknowledged is called when the leader has answered the keepalive with a Seq, and so all earlier
-// ones.
+// Acknowledged is called when the leader has acknowledged the keepalive with a Seq, and so all
+// earlier ones.
 func (p *Pins) Acknowledged(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -227,9 +227,9 @@ func (p *Pins) Acknowledged(seq uint64) {
 	}
 }
 
-// Reattached is called when the session has a new stream. Unanswered keepalives of the old stream
-// may be lost, so their unpins are sent again. Unpinning twice does no harm, nor does it under the
-// next session.
+// Reattached is called when the session has a new stream. Unacknowledged keepalives of the old
+// stream may be lost, so their unpins are sent again. Unpinning twice does no harm, nor does it
+// under the next session.
 func (p *Pins) Reattached() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

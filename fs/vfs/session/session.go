@@ -22,8 +22,8 @@ type Session struct {
 	allocated []fs.InoRange       // the last ranges that the cluster has allocated
 }
 
-// rangesMax is how many ranges of inode numbers count. A session that is restricted to a subtree may
-// create inodes only with numbers from the last ranges that it got; see raftmeta/state.
+// rangesMax is how many ranges of inode numbers count. A session that is restricted to a subtree
+// may create inodes only with numbers from the last ranges that it got; see raftmeta/state.
 const rangesMax = 8
 
 // New returns a session that has just been opened.
@@ -111,7 +111,8 @@ func (s *Session) Allocated(ops []fs.Op) bool {
 	defer s.mu.Unlock()
 	for _, op := range ops {
 		c, ok := op.(*fs.Create)
-		if ok && !slices.ContainsFunc(s.allocated, func(r fs.InoRange) bool { return r.From <= c.Ino && c.Ino < r.From+fs.Ino(r.N) }) {
+		has := func(r fs.InoRange) bool { return r.From <= c.Ino && c.Ino < r.From+fs.Ino(r.N) }
+		if ok && !slices.ContainsFunc(s.allocated, has) {
 			return false
 		}
 	}

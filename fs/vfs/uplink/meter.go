@@ -25,7 +25,7 @@ const (
 	// measureMax is how long a blob may be under way until its speed counts.
 	measureMax = 2 * time.Second
 	// drainMax is how long the last bytes may be in the queues of a slow link. If a node takes
-	// longer to answer, its disk is slow. That must not count: with less data in each flush, a slow
+	// longer to reply, its disk is slow. That must not count: with less data in each flush, a slow
 	// disk needs more time for each byte, so the bound would fall without end.
 	drainMax = 500 * time.Millisecond
 

@@ -54,7 +54,7 @@ func TestDirtyData_IsBoundedByWhatTheLinkTakesInSeconds(t *testing.T) {
 		if bound < most {
 			t.Errorf("small files have lowered the bound to %d", bound)
 		}
-		for range 20 { // a disk that is overloaded takes long to answer, however little it gets
+		for range 20 { // a disk that is overloaded takes long to reply, however little it gets
 			ctx, done := w.Stage(t.Context(), fs.BlobMax, 3, 1)
 			blob.ProgressOf(ctx)(3 * fs.BlobMax)
 			time.Sleep(10 * time.Second)

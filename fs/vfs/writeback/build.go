@@ -56,7 +56,8 @@ func (c *committer) build(j *job) *attempt {
 	b := blobBuilder{id: j.session.NextBlob(), size: c.chooseInline(j, a.parts)}
 	for _, p := range a.parts {
 		for _, run := range p.runs {
-			a.add(p.part, &fs.Write{Ino: p.n.ino, Extents: b.extents(run, p.inline), Time: p.mtime, KillPriv: p.removes&SetID != 0})
+			a.add(p.part, &fs.Write{Ino: p.n.ino, Extents: b.extents(run, p.inline), Time: p.mtime,
+				KillPriv: p.removes&SetID != 0})
 			a.writes++
 			a.longest = max(a.longest, run.End()-run[0].Off)
 		}

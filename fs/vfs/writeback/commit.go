@@ -152,14 +152,16 @@ func (p *part) fail(err error) {
 	n := p.n
 	p.end(func() {
 		if p.isOffload {
-			n.w.log.Warn("synced data stays in the metadata, because it could not be moved to storage nodes", "ino", n.ino, "err", err)
+			n.w.log.Warn("synced data stays in the metadata, because it could not be moved to storage nodes",
+				"ino", n.ino, "err", err)
 			return
 		}
 		if p.lost = err; p.skipReport {
 			return
 		}
 		n.reportLoss(err)
-		if s := p.set; s != nil && s.Set&^times != 0 && !errors.Is(err, fs.ErrFenced) && !errors.Is(err, fs.ErrClosed) && !n.gone {
+		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || n.gone
+		if s := p.set; s != nil && s.Set&^times != 0 && !final {
 			again := *s // mode and owner do not depend on the lost data, but times do
 			again.Set &^= times
 			n.setPending(again)

@@ -115,7 +115,8 @@ func (w *Writer) flushStores(ino fs.Ino) {
 			if err == nil {
 				return
 			}
-			w.log.Warn("what programs have stored in a mapping cannot be flushed yet, and another mount waits for it", "ino", ino, "err", err)
+			w.log.Warn("what programs have stored in a mapping cannot be flushed yet, and another mount waits for it",
+				"ino", ino, "err", err)
 		}
 	})
 }

@@ -57,7 +57,8 @@ type packer struct {
 
 // launch returns all in-flight parts of the inodes, including earlier ones.
 func (p *packer) launch(inodes []*Inode, pick picker) []*part {
-	slices.SortFunc(inodes, func(a, b *Inode) int { return cmp.Compare(a.ino, b.ino) }) // what was created together is stored together
+	// Files that were created together are stored together.
+	slices.SortFunc(inodes, func(a, b *Inode) int { return cmp.Compare(a.ino, b.ino) })
 	p.f.packMu.Lock()
 	defer p.f.packMu.Unlock()
 	for _, n := range inodes {

@@ -54,7 +54,8 @@ func (t *reserveWait) shouldWait(add *fs.Addition, r *fs.Reservation) bool {
 // If unlock is not nil, nothing was reserved. The caller must then commit its change synchronously,
 // and call unlock afterwards. Errors: ErrQuota and ErrNoSpace if there is certainly no space;
 // ErrWanted if another mount wants the inode, because that mount must not wait for space.
-func (rs *reserver) reserve(ctx context.Context, add *fs.Addition, try *reserveWait, refused func(*fs.Reservation) bool) (unlock func(), err error) {
+func (rs *reserver) reserve(ctx context.Context, add *fs.Addition, try *reserveWait,
+	refused func(*fs.Reservation) bool) (unlock func(), err error) {
 	if rs.table.Take(add) {
 		return nil, nil
 	}
@@ -142,7 +143,8 @@ func (rs *reserver) requestReservation(ctx context.Context, add *fs.Addition) (r
 	return rs.requestOnce(ctx, add, add, fs.Return{})
 }
 
-func (rs *reserver) requestOnce(ctx context.Context, add, ask *fs.Addition, back fs.Return) (r fs.Reservation, granted bool, err error) {
+func (rs *reserver) requestOnce(ctx context.Context, add, ask *fs.Addition,
+	back fs.Return) (r fs.Reservation, granted bool, err error) {
 	asked := time.Now()
 	r, err = rs.client.Reserve(ctx, ask, back)
 	if errors.Is(err, fs.ErrNoSpace) {
@@ -172,7 +174,8 @@ func (n *Inode) reserveForChown(ctx context.Context, s *fs.Setattr) bool {
 		return true
 	}
 	a, uid := n.Attr(), s.UID
-	return a.UID == uid || n.w.space.reserveNow(ctx, &fs.Addition{Ino: n.ino, UID: &uid, Usage: fs.Usage{Bytes: a.Used, Inodes: 1}})
+	add := &fs.Addition{Ino: n.ino, UID: &uid, Usage: fs.Usage{Bytes: a.Used, Inodes: 1}}
+	return a.UID == uid || n.w.space.reserveNow(ctx, add)
 }
 
 // IsLate implements client.Hooks.Late. It reports whether a change has been unflushed for so long

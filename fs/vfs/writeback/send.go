@@ -85,7 +85,8 @@ func (c *committer) prepare(ctx context.Context, j *job, id fs.TxID, b *blob.Blo
 
 // Stage makes one attempt to store the blob of a transaction, and returns the nodes that have it.
 // try counts the attempts from 1. At most stagesMax run at the same time.
-func (c *committer) Stage(ctx context.Context, s *session.Session, id fs.TxID, b *blob.Blob, try int) (nodes []fs.NodeID, err error) {
+func (c *committer) Stage(ctx context.Context, s *session.Session, id fs.TxID, b *blob.Blob,
+	try int) (nodes []fs.NodeID, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("stage blob %s: %w", b.ID, err)

@@ -57,7 +57,8 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 		return n.truncateInJournal(ctx, s)
 	case s.Set&fs.SetSize != 0:
 		return fs.Attr{}, false, nil
-	case held && (onlyTimes(&s) || w.mayJournal() && !w.cache.MayHaveXattrs(s.Ino) && n.reserveForChown(ctx, &s)): // chmod changes the ACL, too
+	case held && (onlyTimes(&s) || w.mayJournal() && !w.cache.MayHaveXattrs(s.Ino) && n.reserveForChown(ctx, &s)):
+		// An inode with extended attributes may have an ACL, which chmod changes, too.
 		a, done = n.deferSetattr(s, session.OriginOf(ctx))
 		return a, done, nil
 	}
@@ -89,7 +90,7 @@ func (n *Inode) truncateDirty(s fs.Setattr) (a fs.Attr, done bool) {
 func (n *Inode) fetchExtents(ctx context.Context, from uint64) {
 	w := n.w
 	layout, unknown, _ := w.cache.Layout(n.ino, fs.Range{From: from, To: fs.SizeMax})
-	if layout == nil && w.cache.Holds(n.ino, fs.LeaseShared) { // the answer also brings a missing record
+	if layout == nil && w.cache.Holds(n.ino, fs.LeaseShared) { // the reply also brings a missing record
 		if _, err := w.client.FetchLayout(ctx, n.ino, unknown); err != nil {
 			w.log.Debug("the layout of a file to be truncated is not known", "ino", n.ino, "err", err)
 		}
@@ -146,7 +147,8 @@ func (w *Writer) shrink(ctx context.Context, s fs.Setattr) error {
 		return err
 	}
 	for step := (a.Size - min(a.Size, s.Size)) / 2; step > 0; step /= 2 {
-		_, err = w.DoAcquired(ctx, &fs.Setattr{Ino: s.Ino, Set: fs.SetSize, Size: a.Size - step, Time: s.Time, KillPriv: s.KillPriv})
+		_, err = w.DoAcquired(ctx, &fs.Setattr{Ino: s.Ino, Set: fs.SetSize, Size: a.Size - step,
+			Time: s.Time, KillPriv: s.KillPriv})
 		if !errors.Is(err, fs.ErrTooManyExtents) {
 			return err
 		}
@@ -217,7 +219,7 @@ func (n *Inode) deferSetattr(s fs.Setattr, origin *session.Origin) (a fs.Attr, o
 	if !n.isDirty() {
 		n.dirtiedAt = n.w.cfg.Now()
 	}
-	s.Time = max(s.Time, n.mtime) // the answer to a change may arrive after a later write
+	s.Time = max(s.Time, n.mtime) // the reply to a change may arrive after a later write
 	n.setPending(s)
 	return n.mergedAttr(), true
 }

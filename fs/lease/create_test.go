@@ -2,7 +2,7 @@ package lease
 
 import "testing"
 
-// The mount repeats a transaction that creates an inode, because the answer was lost. Another
+// The mount repeats a transaction that creates an inode, because the reply was lost. Another
 // session has found the inode in the meantime, and waits for the lease.
 func TestBorn_ARepetitionRevokesTheLeaseAgain(t *testing.T) {
 	table := NewTable(nil)
