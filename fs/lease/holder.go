@@ -7,14 +7,13 @@ import (
 )
 
 // Holder is a mount's half of the protocol. It records the leases that the mount holds, the calls
-// that work under them, and the revocations that the mount has not replied. A Holder is not safe
+// that work under them, and the revocations that the mount has not acknowledged. A Holder is not safe
 // for concurrent use. Times are readings of one monotonic clock that goes on while the machine is
 // suspended (CLOCK_BOOTTIME).
 //
-//	     Granted        Recalled, Unwanted         Close              GiveBack
-//	none ───────▶ held ────────────────▶ releasing ─────▶ flushed ────────────────▶ none, or shared
-//	                                      no new changes;  new calls ask the leader;
-//	                                      flush            drop caches
+//	    Granted    Recalled, Unwanted     Close         GiveBack
+//	none ─────▶ held ─────────▶ releasing ───▶ flushed ────────▶ none, or shared
+//	                     no new changes; flush  new calls ask the leader; drop caches
 //
 // While a lease is releasing, reads still use the cache: only this mount knows the changes that are
 // not flushed yet.

@@ -61,7 +61,7 @@ func (c *Client) Fenced(s *session.Session) {
 			return false
 		}
 		// The handles fail first, so that no request of the next session gets through one of them.
-		hadLocks := c.cfg.Locks.SessionEnded(s)
+		hadLocks := c.cfg.Locks.EndSession(s)
 		c.Origins.End(hadLocks, c.hooks.Drain())
 		c.log.Error("the session was fenced; unflushed data and locks are lost, a new session is opened",
 			"session", s.ID, "epoch", s.Epoch)

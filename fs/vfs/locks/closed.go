@@ -17,8 +17,8 @@ func (m *Manager) DescriptorClosed(h *Handle) { m.table.DescriptorClosed(h) }
 func (m *Manager) awaitClosed(ctx context.Context, ino fs.Ino) error {
 	ctx, cancel := lazycontext.WithTimeout(ctx, m.cfg.OpTimeout)
 	defer cancel()
-	if m.cfg.AwaitReleases != nil && m.table.MayBeClosed(ino) {
-		if err := m.cfg.AwaitReleases(ctx, ino); err != nil {
+	if m.cfg.Queue != nil && m.table.MayBeClosed(ino) {
+		if err := m.cfg.Queue.AwaitReleases(ctx, ino); err != nil {
 			return fs.Unavailable(err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// Config is what a Manager needs. Only AwaitReleases may be zero.
+// Config is what a Manager needs. Only Queue may be zero.
 type Config struct {
 	Meta      fs.Meta
 	Table     *locktable.Table
@@ -28,8 +28,9 @@ type Config struct {
 	Tasks     *tasks.Group
 	OpTimeout time.Duration
 	Logger    *slog.Logger
-	// AwaitReleases is that method of vfs.Queue.
-	AwaitReleases func(context.Context, fs.Ino) error
+	Queue     interface {
+		AwaitReleases(context.Context, fs.Ino) error
+	} // see vfs.Queue
 }
 
 // Manager requests and releases the locks of one mount. Its methods may be called from any

@@ -280,8 +280,8 @@ func (o *Owner) reclaimable(exact bool) (list []fs.Lock) {
 	return list
 }
 
-// SessionEnded drops the locks of a session, and reports whether it had any.
-func (t *Table) SessionEnded(s *session.Session) (hadLocks bool) {
+// EndSession drops the locks of a session, and reports whether it had any.
+func (t *Table) EndSession(s *session.Session) (hadLocks bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, owners := range t.owners {
@@ -298,6 +298,9 @@ func (t *Table) SessionEnded(s *session.Session) (hadLocks bool) {
 	t.nextGeneration()
 	return hadLocks
 }
+
+// SessionEnded is EndSession without its result.
+func (t *Table) SessionEnded(s *session.Session) { t.EndSession(s) }
 
 // nextGeneration is called with mu held.
 func (t *Table) nextGeneration() {

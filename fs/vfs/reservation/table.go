@@ -3,7 +3,7 @@
 //
 // A reservation is good for all files of one owner in one quota tree, for a short time. The mount
 // takes from it before it accepts a write or an operation that adds something. Package writeback
-// asks the leader for more; see its DESIGN.md, "Reservations".
+// asks the leader for more; DESIGN.md explains space accounting.
 package reservation
 
 import (
