@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 const (
@@ -21,7 +22,7 @@ const (
 //
 // It looks only at the directories of inodes whose records the history has, because these have changed.
 func (v View) SnapshotDiff(from, to string, at fs.DiffPosition) (changes []fs.SnapshotChange, next fs.DiffPosition, err error) {
-	all, err := snapshots(v.r, 0)
+	all, err := record.Snapshots(v.r, 0)
 	if err != nil {
 		return nil, next, err
 	}
@@ -62,8 +63,8 @@ func (v View) SnapshotDiff(from, to string, at fs.DiffPosition) (changes []fs.Sn
 }
 
 // findSnapshot returns the place of a snapshot in the list of all.
-func findSnapshot(all []numberedSnapshot, name string) (int, error) {
-	at := slices.IndexFunc(all, func(s numberedSnapshot) bool { return s.name == name && !s.removed })
+func findSnapshot(all []record.NumberedSnapshot, name string) (int, error) {
+	at := slices.IndexFunc(all, func(s record.NumberedSnapshot) bool { return s.Name == name && !s.Removed })
 	if at < 0 {
 		return 0, fmt.Errorf("snapshot %q: %w", name, fs.ErrNotExist)
 	}
@@ -77,12 +78,12 @@ type diff struct {
 }
 
 // directories fills in changed, and returns the directories in which there may be a difference, by number.
-func (d *diff) directories(r Reader, eras []numberedSnapshot) ([]fs.Ino, error) {
+func (d *diff) directories(r Reader, eras []record.NumberedSnapshot) ([]fs.Ino, error) {
 	dirs := map[fs.Ino]bool{}
 	for _, s := range eras {
-		from := historyKey(s.id, []byte{keyInode})
-		err := scan(r, from, prefixEnd(from), func(history, _ []byte) (bool, error) {
-			ino, err := keyNumber(history, 10)
+		from := record.HistoryKey(s.ID, []byte{record.KeyInode})
+		err := record.Scan(r, from, record.PrefixEnd(from), func(history, _ []byte) (bool, error) {
+			ino, err := record.KeyNumber(history, 10)
 			d.changed[fs.Ino(ino)] = true
 			return true, err
 		})
@@ -91,7 +92,7 @@ func (d *diff) directories(r Reader, eras []numberedSnapshot) ([]fs.Ino, error) 
 		}
 	}
 	for ino := range d.changed {
-		i, err := readInode(d.before.r, ino)
+		i, err := record.ReadInode(d.before.r, ino)
 		if err != nil {
 			return nil, err
 		}
@@ -101,7 +102,7 @@ func (d *diff) directories(r Reader, eras []numberedSnapshot) ([]fs.Ino, error) 
 		if i.IsDir() {
 			dirs[ino] = true
 		}
-		parents, err := d.before.ancestry().parents(i)
+		parents, err := d.before.ancestry().Parents(i)
 		if err != nil {
 			return nil, err
 		}
@@ -116,7 +117,7 @@ func (d *diff) directories(r Reader, eras []numberedSnapshot) ([]fs.Ino, error) 
 // because there are many, or "" at the end.
 func (d *diff) compare(dir fs.Ino, past string) (string, error) {
 	for _, v := range []View{d.before, d.after} {
-		if i, err := readInode(v.r, dir); err != nil || i == nil || i.Nlink == 0 {
+		if i, err := record.ReadInode(v.r, dir); err != nil || i == nil || i.Nlink == 0 {
 			return "", err // the change is listed in the directory above
 		}
 	}
@@ -154,19 +155,19 @@ func (d *diff) compare(dir fs.Ino, past string) (string, error) {
 // named is a name in a directory.
 type named struct {
 	name string
-	dentry
+	record.Dentry
 }
 
 // window returns at most diffWindow names of a directory behind past, in order, up to the name to unless
 // that is "". last is the last of them, and full says that there may be more.
 func (v View) window(dir fs.Ino, past, to string) (list []named, last string, full bool, err error) {
-	from, end := after(nameKey(dir, past)), prefixEnd(key1(keyName, uint64(dir)))
+	from, end := record.After(record.NameKey(dir, past)), record.PrefixEnd(record.Key1(record.KeyName, uint64(dir)))
 	if to != "" {
-		end = after(nameKey(dir, to))
+		end = record.After(record.NameKey(dir, to))
 	}
-	err = scan(v.r, from, end, func(key, value []byte) (bool, error) {
+	err = record.Scan(v.r, from, end, func(key, value []byte) (bool, error) {
 		e := named{name: string(key[9:])}
-		err := decode(value, &e.dentry)
+		err := record.Decode(value, &e.Dentry)
 		list, last = append(list, e), e.name
 		full = len(list) == diffWindow
 		return !full, err
@@ -177,7 +178,7 @@ func (v View) window(dir fs.Ino, past, to string) (list []named, last string, fu
 // merge compares two lists of names, which are in order.
 func (d *diff) merge(dir string, old, now []named) error {
 	add := func(kind fs.DiffKind, e *named) {
-		d.found = append(d.found, fs.SnapshotChange{Kind: kind, Type: e.typ, Path: string(bytes.TrimSuffix([]byte(dir), []byte("/"))) + "/" + e.name})
+		d.found = append(d.found, fs.SnapshotChange{Kind: kind, Type: e.Type, Path: string(bytes.TrimSuffix([]byte(dir), []byte("/"))) + "/" + e.name})
 	}
 	for len(old)+len(now) > 0 {
 		order := 0
@@ -213,17 +214,17 @@ func (d *diff) merge(dir string, old, now []named) error {
 // differs reports whether a name has another content or other attributes than before. What a directory
 // contains does not count.
 func (d *diff) differs(old, now *named) (bool, error) {
-	if old.ino != now.ino {
+	if old.Ino != now.Ino {
 		return true, nil
 	}
-	if !d.changed[old.ino] {
+	if !d.changed[old.Ino] {
 		return false, nil
 	}
-	a, err := d.before.named(old.ino)
+	a, err := d.before.named(old.Ino)
 	if err != nil {
 		return false, err
 	}
-	b, err := d.after.named(now.ino)
+	b, err := d.after.named(now.Ino)
 	if a.IsDir() {
 		return a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID, err
 	}

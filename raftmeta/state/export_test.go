@@ -7,13 +7,14 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // AllInos returns all inodes.
 func AllInos(r Reader) ([]fs.Ino, error) {
 	var list []fs.Ino
-	err := NewView(r).each(keyInode, nil, func(key, _ []byte) (bool, error) {
-		ino, err := keyNumber(key, 1)
+	err := record.Each(r, record.KeyInode, nil, func(key, _ []byte) (bool, error) {
+		ino, err := record.KeyNumber(key, 1)
 		list = append(list, fs.Ino(ino))
 		return true, err
 	})
@@ -28,19 +29,19 @@ func (p *Partial) MergeInline(max int) { p.inlineMax = uint64(max) }
 func (p *Partial) Differs(cluster Reader) error {
 	var bad error
 	for ino, i := range p.inodes {
-		want, err := readInode(cluster, ino)
+		want, err := record.ReadInode(cluster, ino)
 		if err != nil || want == nil {
 			return fmt.Errorf("inode %d is not in the cluster: %w", ino, err)
 		}
 		have := *i
 		have.Version, want.Version = 0, 0
-		if a, b := encode(&have), encode(want); !bytes.Equal(a, b) {
+		if a, b := record.Encode(&have), record.Encode(want); !bytes.Equal(a, b) {
 			return fmt.Errorf("the record of inode %d is %x, in the cluster %x", ino, a, b)
 		}
 	}
 	for dir, n := range p.names {
 		for name, d := range n.known {
-			key := nameKey(dir, name)
+			key := record.NameKey(dir, name)
 			have, err := p.Get(key)
 			want, err2 := cluster.Get(key)
 			if err := errors.Join(err, err2); err != nil || !bytes.Equal(have, want) {
@@ -49,7 +50,7 @@ func (p *Partial) Differs(cluster Reader) error {
 		}
 		if n.order {
 			have, _, err := p.Entries(dir)
-			want, err2 := NewView(cluster).entries(dir, 0, fs.ReaddirMax)
+			want, err2 := record.ReadEntries(cluster, dir, 0, fs.ReaddirMax)
 			if err := errors.Join(err, err2); err != nil || !slices.Equal(have, want) {
 				return fmt.Errorf("directory %d has the entries %+v, in the cluster %+v: %w", dir, have, want, err)
 			}
@@ -63,19 +64,19 @@ func (p *Partial) Differs(cluster Reader) error {
 			return false
 		}
 		have := r.value()
-		if r.key()[0] == keyBlob && want != nil {
+		if r.key()[0] == record.KeyBlob && want != nil {
 			var a, b BlobRecord
-			if err := errors.Join(decode(have, &a), decode(want, &b)); err != nil {
+			if err := errors.Join(record.Decode(have, &a), record.Decode(want, &b)); err != nil {
 				bad = err
 				return false
 			}
 			refs[a.ID] -= a.LiveBytes
-			b.Replicas, b.Wanted, b.LiveBytes, b.Seq, b.Index, b.underReplicated, b.Stripe = a.Replicas, 0, a.LiveBytes, 0, 0, false, fs.BlobID{}
-			b.Policy, b.Mapped, b.misplaced = fs.Policy{}, 0, false
-			want = encode(&b)
+			b.Replicas, b.Wanted, b.LiveBytes, b.Seq, b.Index, b.UnderReplicated, b.Stripe = a.Replicas, 0, a.LiveBytes, 0, 0, false, fs.BlobID{}
+			b.Policy, b.Mapped, b.Misplaced = fs.Policy{}, 0, false
+			want = record.Encode(&b)
 		}
-		if r.key()[0] == keyExtent && want != nil {
-			if e, err := decodeExtent(r.key(), have); err == nil && !e.Inline() {
+		if r.key()[0] == record.KeyExtent && want != nil {
+			if e, err := record.DecodeExtent(r.key(), have); err == nil && !e.Inline() {
 				refs[e.Blob] += e.Len
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // These functions tell operators and backups which blobs the snapshots keep. They read all extents
@@ -14,24 +15,24 @@ import (
 
 // eachPastExtent calls fn for the extents in the history of a snapshot that are in blobs.
 func (v View) eachPastExtent(s fs.SnapshotID, fn func(ino fs.Ino, e *fs.Extent, era fs.SnapshotID) error) error {
-	from := historyKey(s, []byte{keyExtent})
-	return scan(v.r, from, prefixEnd(from), func(history, value []byte) (bool, error) {
-		e, err := decodeExtent(history[9:], value)
+	from := record.HistoryKey(s, []byte{record.KeyExtent})
+	return record.Scan(v.r, from, record.PrefixEnd(from), func(history, value []byte) (bool, error) {
+		e, err := record.DecodeExtent(history[9:], value)
 		if err != nil || e.Inline() {
 			return true, err
 		}
-		ino, err := keyNumber(history, 10)
+		ino, err := record.KeyNumber(history, 10)
 		if err != nil {
 			return false, err
 		}
-		era, _ := splitEra(value)
+		era, _ := record.SplitEra(value)
 		return true, fn(fs.Ino(ino), &e, era)
 	})
 }
 
 // CountSnapshotBytes sets SnapshotBytes of the given blobs.
 func (v View) CountSnapshotBytes(blobs []fs.BlobOrigin) error {
-	list, err := snapshots(v.r, 0)
+	list, err := record.Snapshots(v.r, 0)
 	if err != nil || len(blobs) == 0 {
 		return err
 	}
@@ -40,7 +41,7 @@ func (v View) CountSnapshotBytes(blobs []fs.BlobOrigin) error {
 		byID[blobs[i].ID] = &blobs[i]
 	}
 	for _, s := range list {
-		err := v.eachPastExtent(s.id, func(_ fs.Ino, e *fs.Extent, _ fs.SnapshotID) error {
+		err := v.eachPastExtent(s.ID, func(_ fs.Ino, e *fs.Extent, _ fs.SnapshotID) error {
 			if b := byID[e.Blob]; b != nil {
 				b.SnapshotBytes += e.Len
 			}
@@ -57,7 +58,7 @@ func (v View) CountSnapshotBytes(blobs []fs.BlobOrigin) error {
 // changed or deleted since. It returns at most limit of their paths, each through the newest such
 // snapshot, and the names of all snapshots that keep these blobs, oldest first.
 func (v View) SnapshotsUsing(blobs []fs.BlobID, limit int) (paths, names []string, err error) {
-	list, err := snapshots(v.r, 0)
+	list, err := record.Snapshots(v.r, 0)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -68,9 +69,9 @@ func (v View) SnapshotsUsing(blobs []fs.BlobID, limit int) (paths, names []strin
 	keeping := map[int]bool{} // indexes in list
 	newest := map[fs.Ino]int{}
 	for n := len(list) - 1; n >= 0; n-- {
-		err := v.eachPastExtent(list[n].id, func(ino fs.Ino, e *fs.Extent, era fs.SnapshotID) error {
-			for k := n; wanted[e.Blob] && k >= 0 && list[k].id > era; k-- {
-				if list[k].removed {
+		err := v.eachPastExtent(list[n].ID, func(ino fs.Ino, e *fs.Extent, era fs.SnapshotID) error {
+			for k := n; wanted[e.Blob] && k >= 0 && list[k].ID > era; k-- {
+				if list[k].Removed {
 					continue
 				}
 				keeping[k] = true
@@ -85,7 +86,7 @@ func (v View) SnapshotsUsing(blobs []fs.BlobID, limit int) (paths, names []strin
 		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(keeping)) {
-		names = append(names, list[k].name)
+		names = append(names, list[k].Name)
 	}
 	for _, ino := range slices.Sorted(maps.Keys(newest)) {
 		k := newest[ino]
@@ -96,18 +97,18 @@ func (v View) SnapshotsUsing(blobs []fs.BlobID, limit int) (paths, names []strin
 		if err != nil {
 			return nil, nil, err
 		}
-		paths = append(paths, "/"+fs.SnapshotDir+"/"+list[k].name+path)
+		paths = append(paths, "/"+fs.SnapshotDir+"/"+list[k].Name+path)
 	}
 	return paths, names, nil
 }
 
 // InSnapshot returns the tree as it was in a snapshot. ErrNotExist: there is none of this name.
 func (v View) InSnapshot(name string) (View, error) {
-	list, err := snapshots(v.r, 0)
+	list, err := record.Snapshots(v.r, 0)
 	if err != nil {
 		return v, err
 	}
-	n := slices.IndexFunc(list, func(s numberedSnapshot) bool { return s.name == name && !s.removed })
+	n := slices.IndexFunc(list, func(s record.NumberedSnapshot) bool { return s.Name == name && !s.Removed })
 	if n < 0 {
 		return v, fmt.Errorf("snapshot %q: %w", name, fs.ErrNotExist)
 	}
@@ -122,7 +123,7 @@ func (v View) InSnapshot(name string) (View, error) {
 type NamedFiles struct {
 	orphans  map[uint64]bool
 	dropped  map[fs.BlobID]uint64 // bytes
-	counters counters
+	counters record.Counters
 }
 
 // NewNamedFiles returns a NamedFiles that has counted nothing.
@@ -134,19 +135,19 @@ func NewNamedFiles() *NamedFiles {
 func (f *NamedFiles) Count(key, value []byte) error {
 	switch {
 	case len(key) == 0:
-		return corrupt("a key is empty")
-	case string(key) == keyCounters:
-		return decode(value, &f.counters)
-	case key[0] == keyOrphan:
-		ino, err := keyNumber(key, 1)
+		return record.Corrupt("a key is empty")
+	case string(key) == record.KeyCounters:
+		return record.Decode(value, &f.counters)
+	case key[0] == record.KeyOrphan:
+		ino, err := record.KeyNumber(key, 1)
 		f.orphans[ino] = true
 		return err
-	case key[0] == keyHistory && len(key) > 9 && key[9] == keyExtent:
+	case key[0] == record.KeyHistory && len(key) > 9 && key[9] == record.KeyExtent:
 		key = key[9:]
 	case !f.isOfOrphan(key):
 		return nil
 	}
-	e, err := decodeExtent(key, value)
+	e, err := record.DecodeExtent(key, value)
 	if err == nil && !e.Inline() {
 		f.dropped[e.Blob] += e.Len
 	}
@@ -154,23 +155,23 @@ func (f *NamedFiles) Count(key, value []byte) error {
 }
 
 // Level returns the feature level of the records that were counted.
-func (f *NamedFiles) Level() uint64 { return f.counters.level }
+func (f *NamedFiles) Level() uint64 { return f.counters.Level }
 
 // isOfOrphan reports whether a key is that of an extent of an orphan.
 func (f *NamedFiles) isOfOrphan(key []byte) bool {
-	if key[0] != keyExtent {
+	if key[0] != record.KeyExtent {
 		return false
 	}
-	ino, err := keyNumber(key, 1)
+	ino, err := record.KeyNumber(key, 1)
 	return err == nil && f.orphans[ino]
 }
 
 // Filter returns the value to keep for a key, or nil.
 func (f *NamedFiles) Filter(key, value []byte) ([]byte, error) {
-	if key[0] == keyHistory || key[0] == keySnapshot || f.isOfOrphan(key) {
+	if key[0] == record.KeyHistory || key[0] == record.KeySnapshot || f.isOfOrphan(key) {
 		return nil, nil
 	}
-	if key[0] != keyBlob {
+	if key[0] != record.KeyBlob {
 		return value, nil
 	}
 	b, err := DecodeBlob(value)
@@ -179,8 +180,8 @@ func (f *NamedFiles) Filter(key, value []byte) ([]byte, error) {
 		return value, err
 	}
 	if b.LiveBytes < dropped {
-		return nil, corrupt("blob %v has fewer live bytes than its extents map", b.ID)
+		return nil, record.Corrupt("blob %v has fewer live bytes than its extents map", b.ID)
 	}
 	b.LiveBytes -= dropped
-	return encode(&b), nil
+	return record.Encode(&b), nil
 }

@@ -1,6 +1,9 @@
 package state
 
-import "dfs/fs"
+import (
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
 
 // Outcome says whether a transaction has committed, as far as the state still knows.
 type Outcome uint8
@@ -34,8 +37,8 @@ func (o Outcome) String() string {
 // the transaction if the outcome is not Undecided and the blob is not in the blob table. It must
 // ask for the outcome first, or ask both on one snapshot: otherwise the transaction could commit
 // between the two questions. DESIGN.md explains why the result of this check stays true.
-func (v View) Outcome(tx fs.TxID, epoch fs.Epoch) (Outcome, error) {
-	s, err := readSession(v.r, tx.Session)
+func (v clusterView) Outcome(tx fs.TxID, epoch fs.Epoch) (Outcome, error) {
+	s, err := record.ReadSession(v.r, tx.Session)
 	if err != nil {
 		return Undecided, err
 	}
@@ -46,7 +49,7 @@ func (v View) Outcome(tx fs.TxID, epoch fs.Epoch) (Outcome, error) {
 		// session ids are never reused, so no session will ever have this id and epoch
 		return Aborted, nil
 	}
-	result, err := readResult(v.r, tx)
+	result, err := record.ReadResult(v.r, tx)
 	switch {
 	case err != nil:
 		return Undecided, err
@@ -62,10 +65,10 @@ func (v View) Outcome(tx fs.TxID, epoch fs.Epoch) (Outcome, error) {
 
 // outcomeWithoutSession returns the outcome of a transaction whose session does not exist: either
 // the session has ended, or this state is too old to contain it.
-func (v View) outcomeWithoutSession(id fs.SessionID) (Outcome, error) {
-	var n counters
-	initialized, err := readCounters(v.r, &n)
-	if err != nil || !initialized || id >= n.nextSession {
+func (v clusterView) outcomeWithoutSession(id fs.SessionID) (Outcome, error) {
+	var n record.Counters
+	initialized, err := record.ReadCounters(v.r, &n)
+	if err != nil || !initialized || id >= n.NextSession {
 		return Undecided, err
 	}
 	return Forgotten, nil

@@ -7,6 +7,8 @@ import (
 	"github.com/google/btree"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/posix"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // ErrUnknown means that a Partial does not have a record that decides the reply.
@@ -27,7 +29,7 @@ const parentsBundled = 64
 type Partial struct {
 	// inodes and names have records decoded, because every call of a program needs some of these.
 	// All other records are in tree.
-	inodes map[fs.Ino]*inode
+	inodes map[fs.Ino]*record.Inode
 	names  map[fs.Ino]*names // by directory; see partial_names.go
 	tree   *btree.BTreeG[packed]
 	files  map[fs.Ino]*fileMap // has every file with extents here
@@ -37,7 +39,7 @@ type Partial struct {
 
 	// rules and refs are empty except during run. They stay, because making them would take as long
 	// as most operations do.
-	rules namespace
+	rules posix.Namespace
 	refs  *blobRefs
 }
 
@@ -70,9 +72,9 @@ func (r packed) value() []byte { return r.data[r.n:] }
 
 // NewPartial returns a Partial without records.
 func NewPartial() *Partial {
-	p := &Partial{inodes: map[fs.Ino]*inode{}, names: map[fs.Ino]*names{}, tree: btree.NewG(32, packed.less), files: map[fs.Ino]*fileMap{}, refs: newBlobRefs(nil)}
-	p.rules = newNamespace(p, mountLedger{p.refs})
-	p.rules.hasOrder, p.refs.kv = false, p.rules.kv
+	p := &Partial{inodes: map[fs.Ino]*record.Inode{}, names: map[fs.Ino]*names{}, tree: btree.NewG(32, packed.less), files: map[fs.Ino]*fileMap{}, refs: newBlobRefs(nil)}
+	p.rules = posix.NewNamespace(p, mountLedger{p.refs})
+	p.rules.HasOrder, p.refs.kv = false, p.rules.KV
 	return p
 }
 
@@ -94,25 +96,25 @@ func (p *Partial) remove(key []byte) {
 }
 
 // setInode adds or replaces an inode, which belongs to p from now on.
-func (p *Partial) setInode(i *inode) {
-	i.dirty, i.touched = false, false
+func (p *Partial) setInode(i *record.Inode) {
+	i.Dirty, i.Touched = false, false
 	if old := p.inodes[i.Ino]; old != nil {
 		*old = *i // a target never changes
 		return
 	}
 	p.inodes[i.Ino] = i
-	p.bytes += inodeBytes + int64(len(i.target))
+	p.bytes += inodeBytes + int64(len(i.Target))
 }
 
 func (p *Partial) removeInode(ino fs.Ino) {
 	if old := p.inodes[ino]; old != nil {
 		delete(p.inodes, ino)
-		p.bytes -= inodeBytes + int64(len(old.target))
+		p.bytes -= inodeBytes + int64(len(old.Target))
 	}
 }
 
-// copyInode returns a copy of an inode; ErrUnknown if it is not here.
-func (p *Partial) copyInode(ino fs.Ino) (*inode, error) {
+// CopyInode returns a copy of an inode; ErrUnknown if it is not here.
+func (p *Partial) CopyInode(ino fs.Ino) (*record.Inode, error) {
 	i := p.inodes[ino]
 	if i == nil {
 		return nil, ErrUnknown
@@ -121,9 +123,9 @@ func (p *Partial) copyInode(ino fs.Ino) (*inode, error) {
 	return &c, nil
 }
 
-// Get implements [Reader]. Inodes are read with readInode instead.
+// Get implements [Reader]. Inodes are read with ReadInode instead.
 func (p *Partial) Get(key []byte) ([]byte, error) {
-	if key[0] == keyName {
+	if key[0] == record.KeyName {
 		return p.getName(key)
 	}
 	if it, ok := p.tree.Get(onlyKey(key)); ok {
@@ -134,8 +136,8 @@ func (p *Partial) Get(key []byte) ([]byte, error) {
 
 // Scan implements [Reader], for keys of one inode.
 func (p *Partial) Scan(from, to []byte, fn func(key, value []byte) bool) error {
-	if from[0] == keyExtent {
-		ino, err := keyNumber(from, 1)
+	if from[0] == record.KeyExtent {
+		ino, err := record.KeyNumber(from, 1)
 		if err != nil {
 			return err
 		}
@@ -150,25 +152,25 @@ func (p *Partial) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 
 // checkKnown returns ErrUnknown if a key that is not here may exist in the cluster.
 func (p *Partial) checkKnown(key []byte) error {
-	number, err := keyNumber(key, 1)
+	number, err := record.KeyNumber(key, 1)
 	if err != nil {
 		return err
 	}
 	ino := fs.Ino(number)
 	known := false
 	switch key[0] {
-	case keyXattr, keyParent, keyExtent:
+	case record.KeyXattr, record.KeyParent, record.KeyExtent:
 		i := p.inodes[ino]
 		switch {
 		case i == nil:
-		case key[0] == keyXattr:
-			known = i.xattrBytes <= XattrsBundled
-		case key[0] == keyParent:
+		case key[0] == record.KeyXattr:
+			known = i.XattrBytes <= XattrsBundled
+		case key[0] == record.KeyParent:
 			known = i.Nlink <= 1 || i.IsDir() || p.hasParents(ino)
 		case i.Used == 0:
 			known = true
 		default: // is the last byte known that the extent would have?
-			end, err := keyNumber(key, 9)
+			end, err := record.KeyNumber(key, 9)
 			known = err == nil && end > 0 && p.files[ino].knownUntil(end-1) >= end
 		}
 	}
@@ -181,8 +183,8 @@ func (p *Partial) checkKnown(key []byte) error {
 // hasParents reports whether the parent directories of a file with hard links are here: all or
 // none.
 func (p *Partial) hasParents(ino fs.Ino) (found bool) {
-	prefix := key1(keyParent, uint64(ino))
-	p.tree.AscendRange(onlyKey(prefix), onlyKey(prefixEnd(prefix)), func(packed) bool {
+	prefix := record.Key1(record.KeyParent, uint64(ino))
+	p.tree.AscendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(packed) bool {
 		found = true
 		return false
 	})
@@ -191,7 +193,7 @@ func (p *Partial) hasParents(ino fs.Ino) (found bool) {
 
 // Set implements [KV].
 func (p *Partial) Set(key, value []byte) error {
-	if key[0] == keyName {
+	if key[0] == record.KeyName {
 		return p.storeName(key, value)
 	}
 	p.put(pack(key, value))
@@ -200,7 +202,7 @@ func (p *Partial) Set(key, value []byte) error {
 
 // Delete implements [KV]. A name stays known as one that does not exist.
 func (p *Partial) Delete(key []byte) error {
-	if key[0] == keyName {
+	if key[0] == record.KeyName {
 		return p.storeName(key, nil)
 	}
 	p.remove(key)
@@ -213,46 +215,46 @@ func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) 
 	contents := newContents()
 	defer contents.learn(p)
 	for _, r := range records {
-		if r.Key[0] == keyBlob {
+		if r.Key[0] == record.KeyBlob {
 			if err := contents.addBlob(r.Value); err != nil {
 				return err
 			}
 			continue
 		}
-		ino, err := keyNumber(r.Key, 1)
+		ino, err := record.KeyNumber(r.Key, 1)
 		if err != nil || len(r.Value) == 0 {
-			return corrupt("a record with the key %x and %d bytes cannot be kept", r.Key, len(r.Value))
+			return record.Corrupt("a record with the key %x and %d bytes cannot be kept", r.Key, len(r.Value))
 		}
-		if !wanted(fs.Ino(ino), r.Key[0] == keyName) {
+		if !wanted(fs.Ino(ino), r.Key[0] == record.KeyName) {
 			continue
 		}
 		switch r.Key[0] {
-		case keyName:
+		case record.KeyName:
 			if _, known := p.names[fs.Ino(ino)].find(string(r.Key[9:])); known {
 				continue
 			}
-		case keyInode:
-			i := &inode{}
-			if err := decode(r.Value, i); err != nil {
+		case record.KeyInode:
+			i := &record.Inode{}
+			if err := record.Decode(r.Value, i); err != nil {
 				return err
 			}
 			if i.Ino != fs.Ino(ino) {
-				return corrupt("the record of inode %d is for inode %d", ino, i.Ino)
+				return record.Corrupt("the record of inode %d is for inode %d", ino, i.Ino)
 			}
 			if old := p.inodes[i.Ino]; old == nil || old.Version != i.Version {
 				p.ForgetLayout(i.Ino)
 			}
-			p.forgetKinds(r.Key[1:9], keyXattr, keyParent)
+			p.forgetKinds(r.Key[1:9], record.KeyXattr, record.KeyParent)
 			p.setInode(i)
 			continue
-		case keyXattr, keyParent:
-		case keyExtent:
+		case record.KeyXattr, record.KeyParent:
+		case record.KeyExtent:
 			if err := contents.addExtent(fs.Ino(ino), r); err != nil {
 				return err
 			}
 			continue
 		default:
-			return corrupt("a record of kind %c cannot be kept", r.Key[0])
+			return record.Corrupt("a record of kind %c cannot be kept", r.Key[0])
 		}
 		if err := p.Set(r.Key, r.Value); err != nil {
 			return err
@@ -267,7 +269,7 @@ func (p *Partial) Has(ino fs.Ino) bool { return p.inodes[ino] != nil }
 // MayHaveXattrs reports whether an inode has extended attributes, or may have some.
 func (p *Partial) MayHaveXattrs(ino fs.Ino) bool {
 	i := p.inodes[ino]
-	return i == nil || i.xattrBytes > 0
+	return i == nil || i.XattrBytes > 0
 }
 
 // Attr returns the attributes of an inode, and false if they are not here.
@@ -289,7 +291,7 @@ func (p *Partial) LearnAttr(a *fs.Attr) {
 // Forget removes everything that is known of an inode.
 func (p *Partial) Forget(ino fs.Ino) {
 	p.ForgetLayout(ino)
-	p.forgetKinds(inodeKey(ino)[1:], keyXattr, keyParent)
+	p.forgetKinds(record.InodeKey(ino)[1:], record.KeyXattr, record.KeyParent)
 	p.forgetNames(ino)
 	p.removeInode(ino)
 }
@@ -299,7 +301,7 @@ func (p *Partial) forgetKinds(number []byte, kinds ...byte) {
 	var found [][]byte
 	for _, kind := range kinds {
 		prefix := append([]byte{kind}, number...)
-		p.tree.AscendRange(onlyKey(prefix), onlyKey(prefixEnd(prefix)), func(r packed) bool {
+		p.tree.AscendRange(onlyKey(prefix), onlyKey(record.PrefixEnd(prefix)), func(r packed) bool {
 			found = append(found, r.key())
 			return true
 		})
@@ -307,51 +309,4 @@ func (p *Partial) forgetKinds(number []byte, kinds ...byte) {
 	for _, key := range found {
 		p.remove(key)
 	}
-}
-
-// InodeRecords returns the records of an inode for [Partial.Learn]: its attributes, and its
-// extended attributes and parent directories unless these are many.
-func (v View) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
-	if v.snapshot != 0 {
-		return nil, nil // a mount would take them for the present ones
-	}
-	value, err := v.r.Get(inodeKey(ino))
-	if err != nil || value == nil {
-		return nil, err
-	}
-	i := &inode{}
-	if err := decode(value, i); err != nil {
-		return nil, err
-	}
-	list := []fs.Record{{Key: inodeKey(ino), Value: plainValue(value)}}
-	for _, kind := range []struct {
-		byte
-		wanted bool
-	}{{keyXattr, i.xattrBytes > 0 && i.xattrBytes <= XattrsBundled}, {keyParent, !i.IsDir() && i.Nlink > 1 && i.Nlink <= parentsBundled}} {
-		if !kind.wanted {
-			continue
-		}
-		prefix := key1(kind.byte, uint64(ino))
-		err := v.r.Scan(prefix, prefixEnd(prefix), func(key, value []byte) bool {
-			list = append(list, fs.Record{Key: bytes.Clone(key), Value: plainValue(value)})
-			return true
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	return list, nil
-}
-
-// NameRecord returns the record of a name for [Partial.Learn], none if the name does not exist.
-func (v View) NameRecord(dir fs.Ino, name string) ([]fs.Record, error) {
-	if v.snapshot != 0 {
-		return nil, nil
-	}
-	key := nameKey(dir, name)
-	value, err := v.r.Get(key)
-	if err != nil || value == nil {
-		return nil, err
-	}
-	return []fs.Record{{Key: key, Value: plainValue(value)}}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // applyExtentsMax bounds the extents that the operations of one Apply may touch, so that the
@@ -48,9 +49,9 @@ func (p *Partial) Follow(ops []fs.Op, blobs []fs.BlobInfo, index uint64) error {
 
 func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Result, error) {
 	ns, refs := &p.rules, p.refs
-	ns.extentsLeft, ns.inlineMax = extentsMax, p.inlineMax
+	ns.ExtentsLeft, ns.InlineMax = extentsMax, p.inlineMax
 	defer func() {
-		ns.reset()
+		ns.Reset()
 		refs.reset()
 	}()
 	for _, b := range blobs {
@@ -58,19 +59,19 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 	}
 	results := make([]fs.Result, 0, len(ops))
 	for _, op := range ops {
-		r, err := ns.apply(op, 0)
+		r, err := ns.Apply(op, 0)
 		if errors.Is(err, ErrUnknown) {
 			return nil, ErrUnknown
 		}
 		if err != nil {
 			return nil, err
 		}
-		results = append(results, r.result())
+		results = append(results, r.Result())
 	}
 	if err := refs.store(); err != nil {
 		return nil, err
 	}
-	for _, i := range ns.loaded {
+	for _, i := range ns.Loaded {
 		if i.Type != fs.TypeRegular || i.Used == 0 {
 			continue
 		}
@@ -78,11 +79,11 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 			p.learnWritten(i.Ino)
 		}
 	}
-	if err := ns.kv.Flush(p); err != nil {
+	if err := ns.KV.Flush(p); err != nil {
 		return nil, err
 	}
-	for _, i := range ns.loaded {
-		if i.dirty {
+	for _, i := range ns.Loaded {
+		if i.Dirty {
 			p.setInode(i)
 		}
 		p.limit(i)
@@ -105,9 +106,9 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 }
 
 // limit removes records of an inode that take too much memory, or are not needed any more.
-func (p *Partial) limit(i *inode) {
-	if i.xattrBytes > XattrsBundled {
-		p.forgetKinds(inodeKey(i.Ino)[1:], keyXattr)
+func (p *Partial) limit(i *record.Inode) {
+	if i.XattrBytes > XattrsBundled {
+		p.forgetKinds(record.InodeKey(i.Ino)[1:], record.KeyXattr)
 	}
 	if i.Type == fs.TypeRegular && i.Used == 0 {
 		delete(p.files, i.Ino)
@@ -140,34 +141,38 @@ func appliesLocally(op fs.Op) bool {
 // what other records of the cluster decide.
 type mountLedger struct{ refs *blobRefs }
 
-func (mountLedger) checkNewIno(fs.Ino) error { return nil }
-func (mountLedger) addInode(i *inode)        { i.counted = true }
-func (mountLedger) addOrphan(*inode) error   { return nil }
-func (mountLedger) dropOrphan(*inode) error  { return nil }
+func (mountLedger) CheckNewIno(fs.Ino) error { return nil }
 
-// joinTreeForLink leaves links between directories of quota trees to the cluster.
-func (mountLedger) joinTreeForLink(i, dir *inode) error {
-	beside := i.Nlink == 1 && i.parentDir == dir.Ino // the new name is next to the only one
-	if !beside && (i.tree != 0 || dir.tree != 0) {
+func (mountLedger) CountInode(i *record.Inode) { i.Counted = true }
+
+func (mountLedger) AddOrphan(*record.Inode) error { return nil }
+
+func (mountLedger) DropOrphan(*record.Inode) error { return nil }
+
+// JoinTreeForLink leaves links between directories of quota trees to the cluster.
+func (mountLedger) JoinTreeForLink(i, dir *record.Inode) error {
+	beside := i.Nlink == 1 && i.ParentDir == dir.Ino // the new name is next to the only one
+	if !beside && (i.Tree != 0 || dir.Tree != 0) {
 		return ErrUnknown
 	}
 	return nil
 }
 
-// joinTreeForRename leaves moves between quota trees to the cluster, and those of files with hard
+// JoinTreeForRename leaves moves between quota trees to the cluster, and those of files with hard
 // links in a tree. So it does with directories that move to another one: whether that makes a loop
 // depends on all directories above.
-func (mountLedger) joinTreeForRename(i, from, to *inode) error {
-	if from != to && (i.IsDir() || from.tree != to.tree || i.tree != from.tree || i.tree != 0 && i.Nlink > 1) {
+func (mountLedger) JoinTreeForRename(i, from, to *record.Inode) error {
+	if from != to && (i.IsDir() || from.Tree != to.Tree || i.Tree != from.Tree || i.Tree != 0 && i.Nlink > 1) {
 		return ErrUnknown
 	}
 	return nil
 }
 
-func (l mountLedger) checkMapping(e *fs.Extent) error {
+func (l mountLedger) CheckMapping(e *fs.Extent) error {
 	_, err := l.refs.blob(e.Blob)
 	return err
 }
 
-func (l mountLedger) addReference(_ *inode, e *fs.Extent) error { return l.refs.change(e, 1) }
-func (l mountLedger) dropReference(e *fs.Extent) error          { return l.refs.change(e, -1) }
+func (l mountLedger) AddReference(_ *record.Inode, e *fs.Extent) error { return l.refs.change(e, 1) }
+
+func (l mountLedger) DropReference(e *fs.Extent) error { return l.refs.change(e, -1) }

@@ -5,7 +5,55 @@ import (
 	"math"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
+
+// InodeRecords returns the records of an inode for [Partial.Learn]: its attributes, and its
+// extended attributes and parent directories unless these are many.
+func (v View) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
+	if v.snapshot != 0 {
+		return nil, nil // a mount would take them for the present ones
+	}
+	value, err := v.r.Get(record.InodeKey(ino))
+	if err != nil || value == nil {
+		return nil, err
+	}
+	i := &record.Inode{}
+	if err := record.Decode(value, i); err != nil {
+		return nil, err
+	}
+	list := []fs.Record{{Key: record.InodeKey(ino), Value: record.PlainValue(value)}}
+	for _, kind := range []struct {
+		byte
+		wanted bool
+	}{{record.KeyXattr, i.XattrBytes > 0 && i.XattrBytes <= XattrsBundled}, {record.KeyParent, !i.IsDir() && i.Nlink > 1 && i.Nlink <= parentsBundled}} {
+		if !kind.wanted {
+			continue
+		}
+		prefix := record.Key1(kind.byte, uint64(ino))
+		err := v.r.Scan(prefix, record.PrefixEnd(prefix), func(key, value []byte) bool {
+			list = append(list, fs.Record{Key: bytes.Clone(key), Value: record.PlainValue(value)})
+			return true
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+// NameRecord returns the record of a name for [Partial.Learn], none if the name does not exist.
+func (v View) NameRecord(dir fs.Ino, name string) ([]fs.Record, error) {
+	if v.snapshot != 0 {
+		return nil, nil
+	}
+	key := record.NameKey(dir, name)
+	value, err := v.r.Get(key)
+	if err != nil || value == nil {
+		return nil, err
+	}
+	return []fs.Record{{Key: key, Value: record.PlainValue(value)}}, nil
+}
 
 // The cluster sends the extents of small files together with their attributes, so that a mount can
 // read these files without another call.
@@ -18,7 +66,7 @@ const (
 // [Partial.Learn]. It returns none if they are many. Files with inline data are included only if
 // withData is true.
 func (v View) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error) {
-	i, err := readInode(v.r, ino)
+	i, err := record.ReadInode(v.r, ino)
 	if err != nil || i == nil || i.Type != fs.TypeRegular || i.Used == 0 {
 		return nil, err
 	}
@@ -28,10 +76,10 @@ func (v View) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error) {
 	if !withData {
 		left = 0
 	}
-	first, last := key1(keyExtent, uint64(ino)), prefixEnd(key1(keyExtent, uint64(ino)))
+	first, last := record.Key1(record.KeyExtent, uint64(ino)), record.PrefixEnd(record.Key1(record.KeyExtent, uint64(ino)))
 	few := true
-	err = scan(v.r, first, last, func(key, value []byte) (bool, error) {
-		e, err := decodeExtent(key, value)
+	err = record.Scan(v.r, first, last, func(key, value []byte) (bool, error) {
+		e, err := record.DecodeExtent(key, value)
 		if err != nil {
 			return false, err
 		}
@@ -42,27 +90,27 @@ func (v View) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error) {
 		if !e.Inline() {
 			blobs = append(blobs, e.Blob)
 		}
-		list = append(list, fs.Record{Key: bytes.Clone(key), Value: plainValue(value)})
+		list = append(list, fs.Record{Key: bytes.Clone(key), Value: record.PlainValue(value)})
 		return true, nil
 	})
 	if err != nil || !few {
 		return nil, err
 	}
 	for _, id := range blobs {
-		key := blobKey(keyBlob, id)
+		key := record.BlobKey(record.KeyBlob, id)
 		value, err := v.r.Get(key)
 		if err != nil {
 			return nil, err
 		}
 		if value == nil {
-			return nil, corrupt("an extent refers to blob %v, which is not in the blob table", id)
+			return nil, record.Corrupt("an extent refers to blob %v, which is not in the blob table", id)
 		}
 		var b BlobRecord
-		if err := decode(value, &b); err != nil {
+		if err := record.Decode(value, &b); err != nil {
 			return nil, err
 		}
 		b.Stripe = fs.BlobID{} // mounts of older versions do not know what that is, and no mount needs it
-		list = append(list, fs.Record{Key: key, Value: encode(&b)})
+		list = append(list, fs.Record{Key: key, Value: record.Encode(&b)})
 	}
 	return list, nil
 }
@@ -79,7 +127,7 @@ func newContents() *contents {
 
 func (c *contents) addBlob(value []byte) error {
 	var b BlobRecord
-	if err := decode(value, &b); err != nil {
+	if err := record.Decode(value, &b); err != nil {
 		return err
 	}
 	c.blobs[b.ID] = b.BlobInfo
@@ -87,7 +135,7 @@ func (c *contents) addBlob(value []byte) error {
 }
 
 func (c *contents) addExtent(ino fs.Ino, r fs.Record) error {
-	e, err := decodeExtent(r.Key, r.Value)
+	e, err := record.DecodeExtent(r.Key, r.Value)
 	if err != nil {
 		return err
 	}

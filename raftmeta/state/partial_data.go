@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // fileExtentsMax bounds the extents of one file in a Partial.
@@ -55,7 +56,7 @@ func (p *Partial) LearnLayout(from, to uint64, l *fs.Layout) {
 			p.ForgetLayout(ino)
 			return
 		}
-		_ = p.Set(extentKey(ino, e.End()), encode(&extent{*e}))
+		_ = p.Set(record.ExtentKey(ino, e.End()), record.Encode(&record.Extent{Extent: *e}))
 	}
 	_ = refs.store()
 	m.extents += len(l.Extents)
@@ -74,9 +75,9 @@ func (p *Partial) contradicts(ino fs.Ino, extents []fs.Extent) bool {
 // extents returns the extents here that overlap [from, to): all if to is MaxUint64, and otherwise at
 // most one more than fs.LayoutMax.
 func (p *Partial) extents(ino fs.Ino, from, to uint64) (list []fs.Extent) {
-	first, last := after(extentKey(ino, from)), prefixEnd(key1(keyExtent, uint64(ino)))
+	first, last := record.After(record.ExtentKey(ino, from)), record.PrefixEnd(record.Key1(record.KeyExtent, uint64(ino)))
 	p.tree.AscendRange(onlyKey(first), onlyKey(last), func(r packed) bool {
-		e, err := decodeExtent(r.key(), r.value())
+		e, err := record.DecodeExtent(r.key(), r.value())
 		if err != nil || e.Off >= to {
 			return false
 		}
@@ -133,14 +134,14 @@ func (p *Partial) ForgetLayout(ino fs.Ino) {
 func (p *Partial) dropExtents(ino fs.Ino, list []fs.Extent, refs *blobRefs) {
 	for n := range list {
 		_ = refs.change(&list[n], -1)
-		_ = p.Delete(extentKey(ino, list[n].End()))
+		_ = p.Delete(record.ExtentKey(ino, list[n].End()))
 	}
 }
 
 // scanExtents is Scan for the extents of a file. It returns ErrUnknown unless all extents are here
 // that lie before the one at which fn returned false.
 func (p *Partial) scanExtents(ino fs.Ino, from, to []byte, fn func(key, value []byte) bool) error {
-	pos, err := keyNumber(from, 9)
+	pos, err := record.KeyNumber(from, 9)
 	if err != nil {
 		pos = 0 // a scan of the whole file
 	}
@@ -151,7 +152,7 @@ func (p *Partial) scanExtents(ino fs.Ino, from, to []byte, fn func(key, value []
 	more, last := true, uint64(math.MaxUint64)
 	p.tree.AscendRange(onlyKey(from), onlyKey(to), func(r packed) bool {
 		var e fs.Extent
-		if e, err = decodeExtent(r.key(), r.value()); err != nil {
+		if e, err = record.DecodeExtent(r.key(), r.value()); err != nil {
 			return false
 		}
 		last, more = e.Off, fn(r.key(), r.value())
@@ -194,7 +195,7 @@ func (r *blobRefs) blob(id fs.BlobID) (*BlobRecord, error) {
 		return b, nil
 	}
 	b := &BlobRecord{}
-	if ok, err := get(r.kv, blobKey(keyBlob, id), b); err != nil || !ok {
+	if ok, err := record.Get(r.kv, record.BlobKey(record.KeyBlob, id), b); err != nil || !ok {
 		return nil, errors.Join(err, ErrUnknown)
 	}
 	r.blobs[id] = b
@@ -225,14 +226,14 @@ func (r *blobRefs) change(e *fs.Extent, by int64) error {
 
 func (r *blobRefs) store() error {
 	for id, b := range r.blobs {
-		key := blobKey(keyBlob, id)
+		key := record.BlobKey(record.KeyBlob, id)
 		if b.LiveBytes == 0 {
 			if err := r.kv.Delete(key); err != nil {
 				return err
 			}
 			continue
 		}
-		if err := r.kv.Set(key, encode(b)); err != nil {
+		if err := r.kv.Set(key, record.Encode(b)); err != nil {
 			return err
 		}
 	}

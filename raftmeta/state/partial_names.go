@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // names is what a Partial knows of the names in one directory. A nil names knows nothing.
 type names struct {
-	known map[string]dentry // a name that does not exist has the inode 0
-	all   bool              // every name that exists is known
-	order bool              // … and has the right cookie
+	known map[string]record.Dentry // a name that does not exist has the inode 0
+	all   bool                     // every name that exists is known
+	order bool                     // … and has the right cookie
 }
 
 // nameBytes is roughly how much memory a name needs besides its characters, bytes.
@@ -19,7 +20,7 @@ const nameBytes = 80
 
 // find returns the entry of a name, the zero dentry if the name does not exist. !ok: that is not
 // known.
-func (n *names) find(name string) (d dentry, ok bool) {
+func (n *names) find(name string) (d record.Dentry, ok bool) {
 	if n == nil {
 		return d, false
 	}
@@ -38,18 +39,18 @@ func (p *Partial) namesOf(dir fs.Ino) *names {
 }
 
 // setName records what a name means; see names.known.
-func (p *Partial) setName(dir fs.Ino, name string, d dentry) {
+func (p *Partial) setName(dir fs.Ino, name string, d record.Dentry) {
 	n := p.namesOf(dir)
 	_, known := n.known[name]
 	switch {
-	case d.ino == 0 && n.all:
+	case d.Ino == 0 && n.all:
 		if known {
 			delete(n.known, name)
 			p.bytes -= nameBytes + int64(len(name))
 		}
 		return
 	case n.known == nil:
-		n.known = map[string]dentry{}
+		n.known = map[string]record.Dentry{}
 	}
 	n.known[name] = d
 	if !known {
@@ -59,7 +60,7 @@ func (p *Partial) setName(dir fs.Ino, name string, d dentry) {
 
 // getName and storeName translate between names and their records in the cluster.
 func (p *Partial) getName(key []byte) ([]byte, error) {
-	dir, err := keyNumber(key, 1)
+	dir, err := record.KeyNumber(key, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -67,20 +68,20 @@ func (p *Partial) getName(key []byte) ([]byte, error) {
 	switch {
 	case !ok:
 		return nil, ErrUnknown
-	case d.ino == 0:
+	case d.Ino == 0:
 		return nil, nil
 	}
-	return encode(&d), nil
+	return record.Encode(&d), nil
 }
 
 func (p *Partial) storeName(key, value []byte) error {
-	dir, err := keyNumber(key, 1)
+	dir, err := record.KeyNumber(key, 1)
 	if err != nil {
 		return err
 	}
-	var d dentry
+	var d record.Dentry
 	if value != nil {
-		if err := decode(value, &d); err != nil {
+		if err := record.Decode(value, &d); err != nil {
 			return err
 		}
 	}
@@ -91,7 +92,7 @@ func (p *Partial) storeName(key, value []byte) error {
 // LearnAbsent records that a name does not exist, unless the name is known already.
 func (p *Partial) LearnAbsent(dir fs.Ino, name string) {
 	if _, known := p.names[dir].find(name); !known {
-		p.setName(dir, name, dentry{})
+		p.setName(dir, name, record.Dentry{})
 	}
 }
 
@@ -103,8 +104,8 @@ func (p *Partial) LearnEntry(dir fs.Ino, e *fs.Dirent) {
 	}
 }
 
-func dentryOf(e *fs.Dirent) dentry {
-	return dentry{ino: e.Attr.Ino, typ: e.Attr.Type, cookie: e.Cookie}
+func dentryOf(e *fs.Dirent) record.Dentry {
+	return record.Dentry{Ino: e.Attr.Ino, Type: e.Attr.Type, Cookie: e.Cookie}
 }
 
 // LearnEntries records all entries of a directory. They have the Ino and Type of their inodes.
@@ -133,19 +134,19 @@ func (p *Partial) LearnNames(dir fs.Ino, all []fs.Dirent) {
 // known.
 func (p *Partial) Name(dir fs.Ino, name string) (ino fs.Ino, ok bool) {
 	d, ok := p.names[dir].find(name)
-	return d.ino, ok
+	return d.Ino, ok
 }
 
 // Cookie returns the place of a name in its directory, 0 if that is not known.
 func (p *Partial) Cookie(dir fs.Ino, name string) fs.Cookie {
 	d, _ := p.names[dir].find(name)
-	return d.cookie
+	return d.Cookie
 }
 
 // EntryCount returns how many entries a directory has, and false if its record is not here.
 func (p *Partial) EntryCount(dir fs.Ino) (uint64, bool) {
 	if d := p.inodes[dir]; d != nil {
-		return d.entries, true
+		return d.Entries, true
 	}
 	return 0, false
 }
@@ -163,14 +164,14 @@ func (p *Partial) Entries(dir fs.Ino) ([]fs.Dirent, fs.Cookie, error) {
 	if d == nil || !p.Whole(dir) {
 		return nil, 0, ErrUnknown
 	}
-	list := make([]fs.Dirent, 0, d.entries)
+	list := make([]fs.Dirent, 0, d.Entries)
 	for name, e := range p.names[dir].known {
-		if e.ino != 0 {
-			list = append(list, fs.Dirent{Name: name, Cookie: e.cookie, Attr: fs.Attr{Ino: e.ino, Type: e.typ}})
+		if e.Ino != 0 {
+			list = append(list, fs.Dirent{Name: name, Cookie: e.Cookie, Attr: fs.Attr{Ino: e.Ino, Type: e.Type}})
 		}
 	}
 	slices.SortFunc(list, func(a, b fs.Dirent) int { return cmp.Compare(a.Cookie, b.Cookie) })
-	return list, d.nextCookie, nil
+	return list, d.NextCookie, nil
 }
 
 // LargeDirs returns the directories in which more than count names are known.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // The permission checks of Linux (fs/namei.c, fs/posix_acl.c). The state machine does not use them,
@@ -29,7 +30,7 @@ func (u *User) in(group uint32) bool { return slices.Contains(u.Groups, group) }
 // Permits reports whether u has all permissions in want for an inode. access is the inode's access
 // ACL, empty if it has none.
 func (u *User) Permits(a *fs.Attr, access []byte, want uint32) (bool, error) {
-	list, ok := parseACL(access)
+	list, ok := record.ParseACL(access)
 	switch {
 	case len(access) > 0 && !ok:
 		return false, fmt.Errorf("inode %d has a malformed ACL: %w", a.Ino, fs.ErrCorrupt)
@@ -46,24 +47,24 @@ func (u *User) Permits(a *fs.Attr, access []byte, want uint32) (bool, error) {
 // listed is Permits for an inode with an ACL, for a user who does not own the inode. The user's own
 // entry decides. Without one, any matching group entry that grants all permissions is enough. The
 // entry for others applies only if no group entry matches.
-func (u *User) listed(a *fs.Attr, list acl, want uint32) bool {
-	mask := uint32(permAll)
-	if m := list.of(aclMask); m != nil {
-		mask = uint32(m.perm)
+func (u *User) listed(a *fs.Attr, list record.ACL, want uint32) bool {
+	mask := uint32(record.PermAll)
+	if m := list.Of(record.ACLMask); m != nil {
+		mask = uint32(m.Perm)
 	}
 	member := false
 	for _, e := range list {
-		grants := uint32(e.perm)&mask&want == want
+		grants := uint32(e.Perm)&mask&want == want
 		switch {
-		case e.tag == aclUser && e.id == u.UID:
+		case e.Tag == record.ACLUser && e.ID == u.UID:
 			return grants
-		case e.tag == aclGroupObj && u.in(a.GID) || e.tag == aclGroup && u.in(e.id):
+		case e.Tag == record.ACLGroupObj && u.in(a.GID) || e.Tag == record.ACLGroup && u.in(e.ID):
 			if member = true; grants {
 				return true
 			}
 		}
 	}
-	return !member && uint32(list.of(aclOther).perm)&want == want
+	return !member && uint32(list.Of(record.ACLOther).Perm)&want == want
 }
 
 // MayRemove reports whether the sticky bit of dir allows u to remove or rename an entry of dir that

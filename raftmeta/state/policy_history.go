@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // The part of a PolicyScan that looks at snapshots. See DESIGN.md, "Policies and snapshots".
@@ -21,12 +22,12 @@ type historyCursor struct {
 
 // readHistory reads up to limit records of the snapshot at the cursor, or of the next older one.
 func (s *PolicyScan) readHistory(v View, limit, replicas int) error {
-	list, err := snapshots(v.r, 0)
+	list, err := record.Snapshots(v.r, 0)
 	if err != nil {
 		return err
 	}
 	n := len(list) - 1
-	for n >= 0 && (list[n].removed || list[n].id > s.history.snapshot) {
+	for n >= 0 && (list[n].Removed || list[n].ID > s.history.snapshot) {
 		n--
 	}
 	if n < 0 {
@@ -35,15 +36,15 @@ func (s *PolicyScan) readHistory(v View, limit, replicas int) error {
 	}
 	then, later, next := newTreePolicies(inPast(v.r, list[n:]), v, replicas), newTreePolicies(v, v, replicas), fs.SnapshotID(0)
 	if n+1 < len(list) {
-		if list[n+1].removed { // its values are moving to this history, so wait for that
-			s.history = historyCursor{snapshot: list[n].id}
+		if list[n+1].Removed { // its values are moving to this history, so wait for that
+			s.history = historyCursor{snapshot: list[n].ID}
 			return nil
 		}
-		later.tree, next = inPast(v.r, list[n+1:]), list[n+1].id
+		later.tree, next = inPast(v.r, list[n+1:]), list[n+1].ID
 	}
 	h := &s.history
-	if h.key == nil || h.snapshot != list[n].id || h.next != next {
-		*h = historyCursor{snapshot: list[n].id, next: next, key: []byte{keyInode}}
+	if h.key == nil || h.snapshot != list[n].ID || h.next != next {
+		*h = historyCursor{snapshot: list[n].ID, next: next, key: []byte{record.KeyInode}}
 	}
 	for limit > 0 && err == nil && h.key != nil {
 		if h.from != nil {
@@ -61,22 +62,22 @@ func (s *PolicyScan) readHistory(v View, limit, replicas int) error {
 func (s *PolicyScan) readReplaced(v View, then, later *treePolicies, limit int) (int, error) {
 	h := &s.history
 	kind, more := h.key[0], true
-	err := scan(v.r, historyKey(h.snapshot, h.key), historyKey(h.snapshot, []byte{kind + 1}), func(history, value []byte) (_ bool, err error) {
+	err := record.Scan(v.r, record.HistoryKey(h.snapshot, h.key), record.HistoryKey(h.snapshot, []byte{kind + 1}), func(history, value []byte) (_ bool, err error) {
 		key := history[9:]
-		if kind == keyExtent {
+		if kind == record.KeyExtent {
 			err = s.coverPast(then, key, value)
 		} else {
 			h.from, h.to, err = movedExtents(then, later, key)
 		}
-		h.key = after(key)
+		h.key = record.After(key)
 		limit--
 		more = limit > 0 && h.from == nil
 		return more, err
 	})
 	switch {
 	case !more:
-	case kind == keyInode:
-		h.key = []byte{keyExtent}
+	case kind == record.KeyInode:
+		h.key = []byte{record.KeyExtent}
 	default:
 		*h = historyCursor{snapshot: h.snapshot - 1}
 	}
@@ -86,12 +87,12 @@ func (s *PolicyScan) readReplaced(v View, then, later *treePolicies, limit int) 
 // movedExtents returns the range of the extents whose policy may differ between two trees because
 // of the inode with a key; nil if there are none.
 func movedExtents(then, later *treePolicies, key []byte) (from, to []byte, err error) {
-	number, err := keyNumber(key, 1)
+	number, err := record.KeyNumber(key, 1)
 	if err != nil {
 		return nil, nil, err
 	}
 	ino := fs.Ino(number)
-	i, err := readInode(then.tree.r, ino)
+	i, err := record.ReadInode(then.tree.r, ino)
 	if err != nil || i == nil || !i.IsDir() && i.Used == 0 {
 		return nil, nil, err
 	}
@@ -104,21 +105,21 @@ func movedExtents(then, later *treePolicies, key []byte) (from, to []byte, err e
 	case err != nil || is == was:
 		return nil, nil, err
 	case !i.IsDir():
-		from = key1(keyExtent, number)
+		from = record.Key1(record.KeyExtent, number)
 	case is == filePolicy{}: // the directory was removed, so its entries are in the history, too
 		return nil, nil, nil
 	default:
-		from = []byte{keyExtent}
+		from = []byte{record.KeyExtent}
 	}
-	return from, prefixEnd(from), nil
+	return from, record.PrefixEnd(from), nil
 }
 
 // readRange reads the extents of the cursor's range as the snapshot has them, and returns what is
 // left of limit.
 func (s *PolicyScan) readRange(then *treePolicies, limit int) (int, error) {
 	h := &s.history
-	err := scan(then.tree.r, bytes.Clone(h.from), h.to, func(key, value []byte) (bool, error) {
-		h.from = after(key)
+	err := record.Scan(then.tree.r, bytes.Clone(h.from), h.to, func(key, value []byte) (bool, error) {
+		h.from = record.After(key)
 		limit--
 		return limit > 0, s.coverPast(then, key, value)
 	})
@@ -130,12 +131,12 @@ func (s *PolicyScan) readRange(then *treePolicies, limit int) (int, error) {
 
 // coverPast adds the policy of an extent's file in a snapshot to what its blob should have.
 func (s *PolicyScan) coverPast(then *treePolicies, key, value []byte) error {
-	e, err := decodeExtent(key, value)
+	e, err := record.DecodeExtent(key, value)
 	w := s.wanted[e.Blob]
 	if err != nil || e.Inline() || w == nil {
 		return err
 	}
-	ino, err := keyNumber(key, 1)
+	ino, err := record.KeyNumber(key, 1)
 	if err != nil {
 		return err
 	}
@@ -167,7 +168,7 @@ func (t *treePolicies) of(ino fs.Ino) (p filePolicy, err error) {
 	if p, ok := t.known[ino]; ok {
 		return p, nil
 	}
-	i, err := readInode(t.tree.r, ino)
+	i, err := record.ReadInode(t.tree.r, ino)
 	if err != nil || i == nil || i.Nlink == 0 {
 		return p, err
 	}
@@ -183,8 +184,8 @@ func (t *treePolicies) of(ino fs.Ino) (p filePolicy, err error) {
 }
 
 // ofFile joins the policies of the directories that have a name of a file.
-func (t *treePolicies) ofFile(i *inode) (p filePolicy, err error) {
-	parents, err := t.tree.ancestry().parents(i)
+func (t *treePolicies) ofFile(i *record.Inode) (p filePolicy, err error) {
+	parents, err := t.tree.ancestry().Parents(i)
 	if err != nil {
 		return p, err
 	}
@@ -203,10 +204,10 @@ func (t *treePolicies) ofDir(dir fs.Ino) (p filePolicy, err error) {
 	if err != nil {
 		return p, err
 	}
-	p.Policy, err = resultingPolicy(func(fn func(*account) error) error {
+	p.Policy, err = record.ResultingPolicy(func(fn func(*record.Account) error) error {
 		for _, ino := range slices.Insert(above, 0, dir) {
-			a, err := readAccount(t.now.r, treeKey(ino))
-			if err == nil && !a.exists && !p.keep {
+			a, err := record.ReadAccount(t.now.r, record.TreeKey(ino))
+			if err == nil && !a.Exists && !p.keep {
 				p.keep, err = t.isRemovedTree(ino)
 			}
 			if err == nil {
@@ -229,9 +230,9 @@ func (t *treePolicies) ofDir(dir fs.Ino) (p filePolicy, err error) {
 // since. Its policy has gone with it.
 func (t *treePolicies) isRemovedTree(dir fs.Ino) (bool, error) {
 	i, err := t.tree.inode(dir)
-	if err != nil || i.tree != dir {
+	if err != nil || i.Tree != dir {
 		return false, err
 	}
-	exists, err := has(t.now.r, inodeKey(dir))
+	exists, err := record.Has(t.now.r, record.InodeKey(dir))
 	return !exists, err
 }

@@ -3,6 +3,7 @@ package state
 import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
 )
 
 const (
@@ -92,24 +93,24 @@ func (s *PolicyScan) Next(v View, limit int) (*command.SetBlobPolicies, error) {
 func (s *PolicyScan) readBlobs(v View, limit int) error {
 	limit = min(limit, s.part-len(s.wanted))
 	n := 0
-	err := v.each(keyBlob, blobKey(keyBlob, s.last), func(key, _ []byte) (bool, error) {
-		id, err := keyBlobID(key)
+	err := record.Each(v.r, record.KeyBlob, record.BlobKey(record.KeyBlob, s.last), func(key, _ []byte) (bool, error) {
+		id, err := record.KeyBlobID(key)
 		s.wanted[id], s.last = &filePolicy{}, id
 		n++
 		return n < limit, err
 	})
 	if s.more = n == limit; !s.more || len(s.wanted) == s.part {
-		s.phase, s.extent, s.ino = scanFiles, []byte{keyExtent}, 0
+		s.phase, s.extent, s.ino = scanFiles, []byte{record.KeyExtent}, 0
 	}
 	return err
 }
 
 func (s *PolicyScan) readExtents(v View, limit, replicas int) error {
 	n := 0
-	err := v.each(keyExtent, s.extent, func(key, value []byte) (bool, error) {
+	err := record.Each(v.r, record.KeyExtent, s.extent, func(key, value []byte) (bool, error) {
 		n++
 		s.extent = append(s.extent[:0], key...)
-		e, err := decodeExtent(key, value)
+		e, err := record.DecodeExtent(key, value)
 		if err != nil {
 			return false, err
 		}
@@ -117,10 +118,10 @@ func (s *PolicyScan) readExtents(v View, limit, replicas int) error {
 		if e.Inline() || w == nil {
 			return n < limit, nil
 		}
-		ino, err := keyNumber(key, 1)
+		ino, err := record.KeyNumber(key, 1)
 		if err == nil && fs.Ino(ino) != s.ino {
 			s.ino = fs.Ino(ino)
-			s.policy, err = v.policyOf(s.ino)
+			s.policy, err = record.PolicyOf(v.r, s.ino)
 		}
 		w.add(filePolicy{Policy: s.policy, found: true}, replicas)
 		return n < limit, err
@@ -136,8 +137,8 @@ func (s *PolicyScan) readExtents(v View, limit, replicas int) error {
 // as parity, keep theirs.
 func (s *PolicyScan) results(v View, limit, replicas int) (*command.SetBlobPolicies, error) {
 	m, n := &command.SetBlobPolicies{Began: s.began}, 0
-	err := v.each(keyBlob, blobKey(keyBlob, s.written), func(key, value []byte) (bool, error) {
-		id, err := keyBlobID(key)
+	err := record.Each(v.r, record.KeyBlob, record.BlobKey(record.KeyBlob, s.written), func(key, value []byte) (bool, error) {
+		id, err := record.KeyBlobID(key)
 		if err != nil || s.last.Less(id) {
 			return false, err
 		}
@@ -171,69 +172,48 @@ func (s *PolicyScan) results(v View, limit, replicas int) (*command.SetBlobPolic
 	return m, nil
 }
 
-// policyOf returns the policy of a file, with everything that it inherits.
-func (v View) policyOf(ino fs.Ino) (fs.Policy, error) {
-	i, err := v.inode(ino)
-	if err != nil {
-		return fs.Policy{}, err
-	}
-	return resultingPolicy(func(fn func(*account) error) error {
-		for tree := i.tree; tree != 0; {
-			a, err := readAccount(v.r, treeKey(tree))
-			if err == nil {
-				err = fn(a)
-			}
-			if err != nil {
-				return err
-			}
-			tree = a.outer
-		}
-		return nil
-	})
-}
-
 // PolicyScanDue reports whether policies have changed since the last complete PolicyScan began. If
 // only lowered is true, the scan is not urgent: some blobs have more replicas than necessary. A scan
 // cannot begin before the quota scan has ended.
-func (v View) PolicyScanDue() (raised, lowered bool, err error) {
+func (v clusterView) PolicyScanDue() (raised, lowered bool, err error) {
 	r, err := v.policies()
-	if err != nil || r.scanned >= max(r.raised, r.lowered) {
+	if err != nil || r.Scanned >= max(r.Raised, r.Lowered) {
 		return false, false, err
 	}
 	busy, err := v.QuotaScanning()
-	return !busy && r.scanned < r.raised, !busy, err
+	return !busy && r.Scanned < r.Raised, !busy, err
 }
 
-func (v View) policies() (r policies, err error) {
-	_, err = get(v.r, []byte(keyPolicies), &r)
+func (v clusterView) policies() (r record.Policies, err error) {
+	_, err = record.Get(v.r, []byte(record.KeyPolicies), &r)
 	return r, err
 }
 
 // HasPolicies reports whether any directory or blob may have a policy.
-func (v View) HasPolicies() (bool, error) {
+func (v clusterView) HasPolicies() (bool, error) {
 	r, err := v.policies()
-	return r.matter(), err
+	return r.Matter(), err
 }
 
 // Placed returns the Raft index at which a policy scan has last changed in which zones blobs may be.
 // settled says that no scan is due that may change more.
-func (v View) Placed() (index uint64, settled bool, err error) {
+func (v clusterView) Placed() (index uint64, settled bool, err error) {
 	r, err := v.policies()
-	return r.placed, r.scanned >= max(r.raised, r.lowered), err
+	return r.Placed, r.Scanned >= max(r.Raised, r.Lowered), err
 }
 
 // CompressChanged returns the Raft index at which policies have last changed whether nodes should
 // compress blobs that they had already; 0: no policy has ever said anything about that.
-func (v View) CompressChanged() (uint64, error) {
+func (v clusterView) CompressChanged() (uint64, error) {
 	r, err := v.policies()
-	return r.compressed, err
+	return r.Compressed, err
 }
 
 // Misplaced returns at most limit blobs with ids above past that have more replicas than they want,
 // or replicas in other zones than their policies name.
-func (v View) Misplaced(past fs.BlobID, limit int) ([]BlobRecord, error) {
+func (v clusterView) Misplaced(past fs.BlobID, limit int) ([]BlobRecord, error) {
 	var list []BlobRecord
-	err := v.listedBlobs(keyMisplaced, past, limit, func(info fs.BlobInfo, _ []byte) error {
+	err := v.listedBlobs(record.KeyMisplaced, past, limit, func(info fs.BlobInfo, _ []byte) error {
 		b, _, err := v.BlobRecord(info.ID)
 		list = append(list, b)
 		return err

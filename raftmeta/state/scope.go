@@ -5,103 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // What a session that is bound to a subtree may access; see DESIGN.md, "Bound sessions".
-
-// ownInosMax is how many ranges of inode numbers the state remembers for a bound session. It can
-// create inodes only with numbers from these last ranges.
-const ownInosMax = 8
-
-// bound reports whether a session is restricted to a subtree.
-func (r *SessionRecord) bound() bool { return r.Root != fs.RootIno }
-
-// resolvePath returns the directory at a path. It does not follow symlinks.
-func (c *change) resolvePath(path string) (fs.Ino, error) {
-	path, err := fs.ParseSubtree(path)
-	if err != nil {
-		return 0, refuse(fs.ErrInvalid)
-	}
-	at := fs.RootIno
-	if path == "" {
-		return at, nil
-	}
-	for name := range strings.SplitSeq(path[1:], "/") {
-		p, err := c.lookup(at, name)
-		if err != nil {
-			return 0, err
-		}
-		if !p.exists() {
-			return 0, refuse(fs.ErrNotExist)
-		}
-		if p.typ != fs.TypeDir {
-			return 0, refuse(fs.ErrNotDir)
-		}
-		at = p.ino
-	}
-	return at, nil
-}
-
-// checkScope refuses an operation of a bound session with ErrAccess if one of its inodes does not
-// exist or lies outside the session's subtree. It runs right before the operation, so that it sees
-// the effects of the earlier operations of the transaction.
-func (c *change) checkScope(s *SessionRecord, op fs.Op) error {
-	if !s.bound() {
-		return nil
-	}
-	e := op.Effects()
-	for _, ino := range slices.Concat(e.Reads, e.Changes) { // inodes that it finds by name lie below these
-		in, err := c.ancestry().within(ino, s.Root)
-		if err != nil {
-			return err
-		}
-		if !in {
-			return refuse(fs.ErrAccess)
-		}
-	}
-	if !s.ownsIDs(op) {
-		return refuse(fs.ErrAccess)
-	}
-	return nil
-}
-
-// ownsIDs reports whether the session may use the new inode number and the blob ids in an
-// operation. Another session's inode number could be in use soon, and another session's blob could
-// hold data of files outside the subtree.
-func (r *SessionRecord) ownsIDs(op fs.Op) bool {
-	// partial: the other operations contain no new inode number and no blob id
-	switch o := op.(type) {
-	case *fs.Create:
-		return r.allocated(o.Ino)
-	case *fs.Write:
-		return !slices.ContainsFunc(o.Extents, func(e fs.Extent) bool { return !e.Inline() && e.Blob.Session != r.ID })
-	case *fs.Remap: // it could put other bytes into a file that keeps its Version
-		return false
-	}
-	return true
-}
-
-// allocated reports whether a bound session may create an inode with this number.
-func (r *SessionRecord) allocated(ino fs.Ino) bool {
-	return slices.ContainsFunc(r.Inos, func(own fs.InoRange) bool { return own.From <= ino && ino < own.From+fs.Ino(own.N) })
-}
-
-// hideParent hides the inode number of the directory above the session's root.
-func (r *SessionRecord) hideParent(a *fs.Attr) {
-	if _, ino := a.Ino.Snapshot(); r.bound() && ino == r.Root && a.Parent != 0 {
-		a.Parent = a.Ino
-	}
-}
-
-func (r *SessionRecord) hideParents(result fs.Result) fs.Result {
-	for _, a := range []*fs.Attr{&result.Attr, &result.Parent, &result.Replaced} {
-		r.hideParent(a)
-	}
-	return result
-}
 
 // As returns a View for one session. It returns ErrAccess for any inode outside the session's
 // subtree, even if the inode does not exist.
@@ -125,7 +34,7 @@ func (b ScopedView) CheckAccess(ino fs.Ino) error {
 }
 
 func (b ScopedView) checkAccess(v View, ino fs.Ino) error {
-	if !b.s.bound() {
+	if !b.s.Bound() {
 		return nil
 	}
 	in, err := v.Within(ino, b.s.Root)
@@ -139,11 +48,11 @@ func (b ScopedView) checkAccess(v View, ino fs.Ino) error {
 // inodes that it may read, and for allocated numbers with which it has not created an inode yet.
 // Any other number might become a file of another session.
 func (b ScopedView) Pinnable(ino fs.Ino) (bool, error) {
-	if !b.s.bound() {
+	if !b.s.Bound() {
 		return true, nil
 	}
 	in, err := b.v.Within(ino, b.s.Root)
-	if err != nil || in || !b.s.allocated(ino) {
+	if err != nil || in || !b.s.Allocated(ino) {
 		return in, err
 	}
 	_, err = b.v.Getattr(ino)
@@ -189,7 +98,7 @@ func (b ScopedView) Getattr(ino fs.Ino) (fs.Attr, error) {
 		return a, err
 	}
 	a, err := readInScope(b, ino, func(v View, ino fs.Ino) (fs.Attr, error) { return v.Getattr(ino) })
-	b.s.hideParent(&a)
+	b.s.HideParent(&a)
 	return a, err
 }
 
@@ -197,25 +106,25 @@ func (b ScopedView) Getattr(ino fs.Ino) (fs.Attr, error) {
 // numbers of inodes outside.
 func (b ScopedView) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 	list, err := readInScope(b, ino, func(v View, ino fs.Ino) ([]fs.Record, error) { return v.InodeRecords(ino) })
-	if err != nil || len(list) == 0 || !b.s.bound() {
+	if err != nil || len(list) == 0 || !b.s.Bound() {
 		return list, err
 	}
-	i := &inode{}
-	if err := decode(list[0].Value, i); err != nil {
+	i := &record.Inode{}
+	if err := record.Decode(list[0].Value, i); err != nil {
 		return nil, err
 	}
-	b.s.hideParent(&i.Attr)
-	if i.tree != 0 {
-		i.tree = b.s.Root // the mount needs to know only that there is a quota
+	b.s.HideParent(&i.Attr)
+	if i.Tree != 0 {
+		i.Tree = b.s.Root // the mount needs to know only that there is a quota
 	}
-	list[0].Value = encode(i)
-	return slices.DeleteFunc(list, func(r fs.Record) bool { return r.Key[0] == keyParent }), nil
+	list[0].Value = record.Encode(i)
+	return slices.DeleteFunc(list, func(r fs.Record) bool { return r.Key[0] == record.KeyParent }), nil
 }
 
 // ExtentRecords is View.ExtentRecords. A session that is bound to a subtree gets none: to read a blob
 // it needs the Raft index that comes with a Layout (see blob.FileRef).
 func (b ScopedView) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error) {
-	if b.s.bound() {
+	if b.s.Bound() {
 		return nil, nil
 	}
 	return b.v.ExtentRecords(ino, withData)
@@ -276,7 +185,7 @@ func (v View) Maps(ino fs.Ino, off uint64, id fs.BlobID, blobOff, n uint32) (boo
 		return false, err
 	}
 	at, end := off, off+uint64(n)
-	err = scanExtents(v.r, ino, off, end, func(e fs.Extent) (bool, error) {
+	err = record.ScanExtents(v.r, ino, off, end, func(e fs.Extent) (bool, error) {
 		if e.Inline() || e.Blob != id || e.Off > at || e.BlobOff+(at-e.Off) != uint64(blobOff)+(at-off) {
 			return false, nil
 		}

@@ -1,9 +1,11 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // layoutInlineMax bounds the inline data in one Layout result, in bytes. A result always has at
@@ -13,25 +15,16 @@ const layoutInlineMax = 1 << 20
 // View reads the state. It is as consistent as its Reader, which should be a snapshot. The caller
 // owns the results. Errors wrap an fs sentinel; any other error means that the store is broken.
 type View struct {
-	r        Reader
+	clusterView
 	snapshot fs.SnapshotID // if r is the tree of a snapshot; see View.at
 }
 
 // NewView returns a View of r.
-func NewView(r Reader) View { return View{r: r} }
+func NewView(r Reader) View { return View{clusterView: clusterView{r}} }
 
-func (v View) inode(ino fs.Ino) (*inode, error) {
-	i, err := readInode(v.r, ino)
-	if err == nil && i == nil {
-		err = fs.ErrNotExist
-	}
-	if err != nil {
-		return nil, fmt.Errorf("inode %d: %w", ino, err)
-	}
-	return i, nil
-}
+func (v View) inode(ino fs.Ino) (*record.Inode, error) { return record.FindInode(v.r, ino) }
 
-func (v View) dir(ino fs.Ino) (*inode, error) {
+func (v View) dir(ino fs.Ino) (*record.Inode, error) {
 	i, err := v.inode(ino)
 	if err == nil && !i.IsDir() {
 		err = fmt.Errorf("inode %d: %w", ino, fs.ErrNotDir)
@@ -41,21 +34,21 @@ func (v View) dir(ino fs.Ino) (*inode, error) {
 
 // Lookup returns the attributes of name in dir; see fs.Reader.
 func (v View) Lookup(dir fs.Ino, name string) (fs.Attr, error) {
-	if err := checkName(name); err != nil {
+	if err := record.CheckName(name); err != nil {
 		return fs.Attr{}, fmt.Errorf("look up %q: %w", name, err)
 	}
 	if _, err := v.dir(dir); err != nil {
 		return fs.Attr{}, err
 	}
-	var d dentry
-	ok, err := get(v.r, nameKey(dir, name), &d)
+	var d record.Dentry
+	ok, err := record.Get(v.r, record.NameKey(dir, name), &d)
 	if err != nil {
 		return fs.Attr{}, err
 	}
 	if !ok {
 		return fs.Attr{}, fmt.Errorf("look up %q in %d: %w", name, dir, fs.ErrNotExist)
 	}
-	a, err := v.named(d.ino)
+	a, err := v.named(d.Ino)
 	v.mark(&a)
 	return a, err
 }
@@ -63,22 +56,22 @@ func (v View) Lookup(dir fs.Ino, name string) (fs.Attr, error) {
 // Child returns the inode that a name means, or 0 if there is no such name or directory. Unlike
 // Lookup, it reads only one record.
 func (v View) Child(dir fs.Ino, name string) (fs.Ino, error) {
-	if checkName(name) != nil {
+	if record.CheckName(name) != nil {
 		return 0, nil
 	}
-	var d dentry
-	_, err := get(v.r, nameKey(dir, name), &d)
-	return d.ino, err
+	var d record.Dentry
+	_, err := record.Get(v.r, record.NameKey(dir, name), &d)
+	return d.Ino, err
 }
 
 // named is Getattr for an inode that another record refers to.
 func (v View) named(ino fs.Ino) (fs.Attr, error) {
-	i, err := readInode(v.r, ino)
+	i, err := record.ReadInode(v.r, ino)
 	if err != nil {
 		return fs.Attr{}, err
 	}
 	if i == nil {
-		return fs.Attr{}, corrupt("inode %d is missing, but another record refers to it", ino)
+		return fs.Attr{}, record.Corrupt("inode %d is missing, but another record refers to it", ino)
 	}
 	return i.Attr, nil
 }
@@ -102,7 +95,7 @@ func (v View) Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error
 	if err != nil {
 		return fs.Listing{}, err
 	}
-	list, err := v.entries(dir, after, limit)
+	list, err := record.ReadEntries(v.r, dir, after, limit)
 	if err != nil {
 		return fs.Listing{}, fmt.Errorf("list directory %d: %w", dir, err)
 	}
@@ -112,23 +105,7 @@ func (v View) Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error
 		}
 		v.mark(&list[n].Attr)
 	}
-	return fs.Listing{Entries: list, End: d.nextCookie}, nil
-}
-
-// entries lists a directory. Attr has only Ino and Type.
-func (v View) entries(dir fs.Ino, past fs.Cookie, limit int) ([]fs.Dirent, error) {
-	var list []fs.Dirent
-	to := prefixEnd(key1(keyCookie, uint64(dir)))
-	err := scan(v.r, after(cookieKey(dir, past)), to, func(key, value []byte) (bool, error) {
-		var e entry
-		if err := decode(value, &e); err != nil {
-			return false, err
-		}
-		cookie, err := keyNumber(key, 9)
-		list = append(list, fs.Dirent{Name: e.name, Cookie: fs.Cookie(cookie), Attr: fs.Attr{Ino: e.ino, Type: e.typ}})
-		return len(list) < limit, err
-	})
-	return list, err
+	return fs.Listing{Entries: list, End: d.NextCookie}, nil
 }
 
 // Readlink returns a symlink's target; see fs.Reader.
@@ -140,7 +117,7 @@ func (v View) Readlink(ino fs.Ino) (string, error) {
 	if i.Type != fs.TypeSymlink {
 		return "", fmt.Errorf("inode %d is not a symlink: %w", ino, fs.ErrInvalid)
 	}
-	return i.target, nil
+	return i.Target, nil
 }
 
 // Layout returns the extents and blobs of a range of a file; see fs.Reader. It stops after
@@ -150,7 +127,7 @@ func (v View) Layout(ino fs.Ino, off, length uint64) (*fs.Layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkRegular(i); err != nil {
+	if err := record.CheckRegular(i); err != nil {
 		return nil, fmt.Errorf("layout of inode %d: %w", ino, err)
 	}
 	l := &fs.Layout{Attr: i.Attr}
@@ -163,7 +140,7 @@ func (v View) Layout(ino fs.Ino, off, length uint64) (*fs.Layout, error) {
 		return l, nil
 	}
 	inline := 0
-	err = scanExtents(v.r, ino, off, end, func(e fs.Extent) (bool, error) {
+	err = record.ScanExtents(v.r, ino, off, end, func(e fs.Extent) (bool, error) {
 		if n := len(l.Extents); n == fs.LayoutMax || n > 0 && inline+len(e.Data) > layoutInlineMax {
 			l.More = l.Extents[n-1].End()
 			return false, nil
@@ -195,7 +172,7 @@ func (v View) blobsOf(l *fs.Layout) error {
 			return err
 		}
 		if !ok {
-			return corrupt("an extent refers to blob %v, which is not in the blob table", e.Blob)
+			return record.Corrupt("an extent refers to blob %v, which is not in the blob table", e.Blob)
 		}
 		l.Blobs = append(l.Blobs, info)
 	}
@@ -208,10 +185,10 @@ func (v View) Getxattr(ino fs.Ino, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var x xattr
+	var x record.Xattr
 	ok := false
-	if i.xattrBytes > 0 {
-		ok, err = get(v.r, xattrKey(ino, name), &x)
+	if i.XattrBytes > 0 {
+		ok, err = record.Get(v.r, record.XattrKey(ino, name), &x)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("xattr %q of inode %d: %w", name, ino, err)
@@ -219,18 +196,18 @@ func (v View) Getxattr(ino fs.Ino, name string) ([]byte, error) {
 	if !ok {
 		return nil, fs.ErrNoXattr // without details, which would cost more than the reply: "ls -l" asks twice for each file
 	}
-	return x.value, nil
+	return x.Value, nil
 }
 
 // Listxattr returns the names of the extended attributes, sorted; see fs.Reader.
 func (v View) Listxattr(ino fs.Ino) ([]string, error) {
 	i, err := v.inode(ino)
-	if err != nil || i.xattrBytes == 0 {
+	if err != nil || i.XattrBytes == 0 {
 		return nil, err
 	}
 	var names []string
-	prefix := key1(keyXattr, uint64(ino))
-	err = v.r.Scan(prefix, prefixEnd(prefix), func(key, _ []byte) bool {
+	prefix := record.Key1(record.KeyXattr, uint64(ino))
+	err = v.r.Scan(prefix, record.PrefixEnd(prefix), func(key, _ []byte) bool {
 		if name := string(key[len(prefix):]); name != fs.XattrInodeFlags {
 			names = append(names, name)
 		}
@@ -246,13 +223,13 @@ func (v View) ParentDirs(ino fs.Ino) ([]fs.Ino, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.ancestry().parents(i)
+	return v.ancestry().Parents(i)
 }
 
 // Within reports whether an inode is top or lies below it by any of its names. An orphan lies where
 // its last name was. It is false for an inode that does not exist. The search looks at no more than
-// ancestorsMax inodes.
-func (v View) Within(ino, top fs.Ino) (bool, error) { return v.ancestry().within(ino, top) }
+// AncestorsMax inodes.
+func (v View) Within(ino, top fs.Ino) (bool, error) { return v.ancestry().Within(ino, top) }
 
 // Ancestors returns the directories above an inode by one of its names, from its parent up to the
 // root. The root itself has none. An inode without a name is ErrNotExist.
@@ -266,12 +243,12 @@ func (v View) Ancestors(ino fs.Ino) ([]fs.Ino, error) {
 	}
 	var list []fs.Ino
 	for i.Ino != fs.RootIno {
-		parents, err := v.ancestry().parents(i)
+		parents, err := v.ancestry().Parents(i)
 		if err != nil {
 			return nil, err
 		}
-		if len(parents) == 0 || len(list) >= ancestorsMax {
-			return nil, corrupt("the path from inode %d to the root ends at inode %d after %d steps", ino, i.Ino, len(list))
+		if len(parents) == 0 || len(list) >= record.AncestorsMax {
+			return nil, record.Corrupt("the path from inode %d to the root ends at inode %d after %d steps", ino, i.Ino, len(list))
 		}
 		list = append(list, parents[0])
 		if i, err = v.dir(parents[0]); err != nil {
@@ -304,17 +281,115 @@ func (v View) Path(ino fs.Ino) (string, error) {
 
 func (v View) nameIn(dir, ino fs.Ino) (string, error) {
 	name := ""
-	prefix := key1(keyCookie, uint64(dir))
-	err := scan(v.r, prefix, prefixEnd(prefix), func(_, value []byte) (bool, error) {
-		var e entry
-		err := decode(value, &e)
-		if e.ino == ino {
-			name = e.name
+	prefix := record.Key1(record.KeyCookie, uint64(dir))
+	err := record.Scan(v.r, prefix, record.PrefixEnd(prefix), func(_, value []byte) (bool, error) {
+		var e record.Entry
+		err := record.Decode(value, &e)
+		if e.Ino == ino {
+			name = e.Name
 		}
 		return name == "", err
 	})
 	if err == nil && name == "" {
-		err = corrupt("inode %d has no name in directory %d", ino, dir)
+		err = record.Corrupt("inode %d has no name in directory %d", ino, dir)
 	}
 	return name, err
+}
+
+func (v View) ancestry() record.Ancestry {
+	return record.Ancestry{R: v.r, Inode: func(ino fs.Ino) (*record.Inode, error) { return record.ReadInode(v.r, ino) }}
+}
+
+// Names lists at most limit entries of a directory, starting after a cookie. It fills in only Ino
+// and Type of their Attr: unlike Readdir it does not read the inodes, and it does not check that
+// dir is a directory.
+func (v View) Names(dir fs.Ino, past fs.Cookie, limit int) ([]fs.Dirent, error) {
+	list, err := record.ReadEntries(v.r, dir, past, limit)
+	if err != nil {
+		return nil, fmt.Errorf("list names in directory %d: %w", dir, err)
+	}
+	return list, nil
+}
+
+// FilesUsing returns the paths of files that need one of the given blobs, at most limit. It reads
+// all extents, and whole directories for each path, so it is only for operators.
+func (v View) FilesUsing(blobs []fs.BlobID, limit int) ([]string, error) {
+	wanted := make(map[fs.BlobID]bool, len(blobs))
+	for _, id := range blobs {
+		wanted[id] = true
+	}
+	var found []fs.Ino
+	err := record.Each(v.r, record.KeyExtent, nil, func(key, value []byte) (bool, error) {
+		e, err := record.DecodeExtent(key, value)
+		if err != nil || !wanted[e.Blob] {
+			return true, err
+		}
+		ino, err := record.KeyNumber(key, 1)
+		if len(found) == 0 || found[len(found)-1] != fs.Ino(ino) {
+			found = append(found, fs.Ino(ino))
+		}
+		return len(found) < limit, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	var paths []string
+	for _, ino := range found {
+		path, err := v.Path(ino)
+		if errors.Is(err, fs.ErrNotExist) {
+			path, err = fmt.Sprintf("inode %d, which is deleted but still open", ino), nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, path)
+	}
+	return paths, nil
+}
+
+// MappedExtent is an extent, with the file that it belongs to and the blob that has its bytes.
+type MappedExtent struct {
+	Ino fs.Ino
+	fs.Extent
+	Stored *BlobRecord // shared by extents of one reply; nil for an inline extent
+}
+
+// MappedExtents returns at most limit extents, in the order of inodes and offsets, of all files. It
+// begins behind the extent of the file ino that ends at past.
+func (v View) MappedExtents(ino fs.Ino, past uint64, limit int) ([]MappedExtent, error) {
+	var list []MappedExtent
+	blobs := map[fs.BlobID]*BlobRecord{}
+	err := record.Each(v.r, record.KeyExtent, record.ExtentKey(ino, past), func(key, value []byte) (bool, error) {
+		of, err := record.KeyNumber(key, 1)
+		if err != nil {
+			return false, err
+		}
+		e, err := record.DecodeExtent(key, value)
+		if err != nil {
+			return false, err
+		}
+		m := MappedExtent{Ino: fs.Ino(of), Extent: e}
+		if !e.Inline() {
+			if m.Stored = blobs[e.Blob]; m.Stored == nil {
+				b, ok, err := v.BlobRecord(e.Blob)
+				if err == nil && !ok {
+					err = record.Corrupt("inode %d has an extent in blob %v, which is not in the blob table", of, e.Blob)
+				}
+				if err != nil {
+					return false, err
+				}
+				m.Stored = &b
+				blobs[e.Blob] = m.Stored
+			}
+		}
+		list = append(list, m)
+		return len(list) < limit, nil
+	})
+	return list, err
+}
+
+// CanRemap reports whether the feature level of the cluster allows fs.Remap.
+func (v View) CanRemap() (bool, error) {
+	level, err := v.Level()
+	return level >= record.LevelPlacement, err
 }

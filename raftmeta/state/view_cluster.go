@@ -4,40 +4,44 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
+// clusterView has the methods of View that read the cluster's own records, and not the tree.
+type clusterView struct{ r Reader }
+
 // Config returns the cluster's configuration, or false before Init.
-func (v View) Config() (Config, bool, error) {
+func (v clusterView) Config() (Config, bool, error) {
 	var config Config
-	ok, err := get(v.r, []byte(keyConfig), &config)
+	ok, err := record.Get(v.r, []byte(record.KeyConfig), &config)
 	return config, ok, err
 }
 
 // Stats returns the counts that the state keeps up to date. They are zero before Init.
-func (v View) Stats() (Stats, error) {
-	var n counters
-	_, err := readCounters(v.r, &n)
-	return n.stats, err
+func (v clusterView) Stats() (Stats, error) {
+	var n record.Counters
+	_, err := record.ReadCounters(v.r, &n)
+	return n.Stats, err
 }
 
 // MinReplicas returns how many replicas a new blob needs now: Config.MinReplicas, but at most the
 // number of storing nodes.
-func (v View) MinReplicas() (int, error) {
+func (v clusterView) MinReplicas() (int, error) {
 	config, n, err := v.configAndCounters()
-	return minReplicas(&config, &n), err
+	return record.MinReplicas(&config, &n), err
 }
 
-// configAndCounters reads what SessionRecord.fillDerived needs.
-func (v View) configAndCounters() (config Config, n counters, err error) {
+// configAndCounters reads what SessionRecord.FillDerived needs.
+func (v clusterView) configAndCounters() (config Config, n record.Counters, err error) {
 	if config, _, err = v.Config(); err == nil {
-		_, err = readCounters(v.r, &n)
+		_, err = record.ReadCounters(v.r, &n)
 	}
 	return config, n, err
 }
 
 // Session returns a live session.
-func (v View) Session(id fs.SessionID) (SessionRecord, bool, error) {
-	s, err := readSession(v.r, id)
+func (v clusterView) Session(id fs.SessionID) (SessionRecord, bool, error) {
+	s, err := record.ReadSession(v.r, id)
 	if err != nil || s == nil {
 		return SessionRecord{}, false, err
 	}
@@ -45,21 +49,21 @@ func (v View) Session(id fs.SessionID) (SessionRecord, bool, error) {
 	if err != nil {
 		return SessionRecord{}, false, err
 	}
-	s.fillDerived(&config, &n)
+	s.FillDerived(&config, &n)
 	return *s, true, nil
 }
 
 // Sessions returns the live sessions by id.
-func (v View) Sessions() ([]SessionRecord, error) {
+func (v clusterView) Sessions() ([]SessionRecord, error) {
 	config, n, err := v.configAndCounters()
 	if err != nil {
 		return nil, err
 	}
 	var list []SessionRecord
-	err = v.each(keySession, nil, func(_, value []byte) (bool, error) {
+	err = record.Each(v.r, record.KeySession, nil, func(_, value []byte) (bool, error) {
 		var s SessionRecord
-		err := decode(value, &s)
-		s.fillDerived(&config, &n)
+		err := record.Decode(value, &s)
+		s.FillDerived(&config, &n)
 		list = append(list, s)
 		return true, err
 	})
@@ -73,13 +77,13 @@ type NodeRecord struct {
 }
 
 // NodeRecords returns the nodes by id.
-func (v View) NodeRecords() ([]NodeRecord, error) {
+func (v clusterView) NodeRecords() ([]NodeRecord, error) {
 	var list []NodeRecord
-	err := v.each(keyNode, nil, func(key, value []byte) (bool, error) {
-		var n node
-		err := decode(value, &n)
-		if !n.removed {
-			list = append(list, NodeRecord{fs.NodeInfo{ID: fs.NodeID(key[1:]), Addr: n.addr, Zone: n.zone, Draining: n.draining}, n.storing})
+	err := record.Each(v.r, record.KeyNode, nil, func(key, value []byte) (bool, error) {
+		var n record.Node
+		err := record.Decode(value, &n)
+		if !n.Removed {
+			list = append(list, NodeRecord{fs.NodeInfo{ID: fs.NodeID(key[1:]), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining}, n.Storing})
 		}
 		return true, err
 	})
@@ -87,7 +91,7 @@ func (v View) NodeRecords() ([]NodeRecord, error) {
 }
 
 // Nodes returns the nodes by id. They have only ID, Addr, Zone and Draining.
-func (v View) Nodes() ([]fs.NodeInfo, error) {
+func (v clusterView) Nodes() ([]fs.NodeInfo, error) {
 	records, err := v.NodeRecords()
 	var list []fs.NodeInfo
 	for i := range records {
@@ -97,26 +101,26 @@ func (v View) Nodes() ([]fs.NodeInfo, error) {
 }
 
 // Removed reports whether a node was a member and has been removed.
-func (v View) Removed(id fs.NodeID) (bool, error) {
-	var n node
-	_, err := get(v.r, nodeKey(id), &n)
-	return n.removed, err
+func (v clusterView) Removed(id fs.NodeID) (bool, error) {
+	var n record.Node
+	_, err := record.Get(v.r, record.NodeKey(id), &n)
+	return n.Removed, err
 }
 
 // ForgettingReplicas reports whether blobs may still list a removed node as a replica.
-func (v View) ForgettingReplicas() (bool, error) {
-	id, _, err := listedNode(v.r)
+func (v clusterView) ForgettingReplicas() (bool, error) {
+	id, _, err := record.ListedNode(v.r)
 	return id != "", err
 }
 
 // Orphans returns at most limit orphans with numbers above past.
-func (v View) Orphans(past fs.Ino, limit int) ([]fs.Ino, error) {
+func (v clusterView) Orphans(past fs.Ino, limit int) ([]fs.Ino, error) {
 	var list []fs.Ino
 	if limit < 1 {
 		return nil, fmt.Errorf("list %d orphans: %w", limit, fs.ErrInvalid)
 	}
-	err := v.each(keyOrphan, orphanKey(past), func(key, _ []byte) (bool, error) {
-		ino, err := keyNumber(key, 1)
+	err := record.Each(v.r, record.KeyOrphan, record.OrphanKey(past), func(key, _ []byte) (bool, error) {
+		ino, err := record.KeyNumber(key, 1)
 		list = append(list, fs.Ino(ino))
 		return len(list) < limit, err
 	})
@@ -125,104 +129,46 @@ func (v View) Orphans(past fs.Ino, limit int) ([]fs.Ino, error) {
 
 // Reapable reports whether Reap would delete an inode: it is an orphan, and not the last parent
 // directory of other orphans.
-func (v View) Reapable(ino fs.Ino) (bool, error) {
-	i, err := readInode(v.r, ino)
-	return i != nil && i.Nlink == 0 && i.orphanCount == 0, err
+func (v clusterView) Reapable(ino fs.Ino) (bool, error) {
+	i, err := record.ReadInode(v.r, ino)
+	return i != nil && i.Nlink == 0 && i.OrphanCount == 0, err
 }
 
-// Blob returns a live or garbage blob from the blob table.
-func (v View) Blob(id fs.BlobID) (fs.BlobInfo, bool, error) {
-	b, ok, err := v.BlobRecord(id)
-	return b.BlobInfo, ok, err
+// Level returns the feature level of the cluster; 0 before Init.
+func (v clusterView) Level() (uint64, error) {
+	var n record.Counters
+	_, err := record.ReadCounters(v.r, &n)
+	return n.Level, err
 }
 
-// BlobRecord returns the whole record of a blob.
-func (v View) BlobRecord(id fs.BlobID) (b BlobRecord, ok bool, err error) {
-	ok, err = get(v.r, blobKey(keyBlob, id), &b)
-	return b, ok, err
-}
-
-// BlobKeys returns the range of keys of the blob table, [from, to), for readers of dumps. The keys
-// have the order of the blobs' ids.
-func BlobKeys() (from, to []byte) { return []byte{keyBlob}, prefixEnd([]byte{keyBlob}) }
-
-// DecodeBlob decodes the value of a key in BlobKeys.
-func DecodeBlob(value []byte) (b BlobRecord, err error) {
-	err = decode(value, &b)
-	return b, err
-}
-
-// Blobs returns at most limit records of the blob table, with ids above past.
-func (v View) Blobs(past fs.BlobID, limit int) ([]BlobRecord, error) {
-	var list []BlobRecord
-	if limit < 1 {
-		return nil, fmt.Errorf("list %d blobs: %w", limit, fs.ErrInvalid)
-	}
-	err := v.each(keyBlob, blobKey(keyBlob, past), func(_, value []byte) (bool, error) {
-		var b BlobRecord
-		err := decode(value, &b)
-		list = append(list, b)
-		return len(list) < limit, err
+// Tokens returns the join tokens by id. It includes expired tokens that have not been deleted yet.
+func (v clusterView) Tokens() ([]fs.JoinToken, error) {
+	var list []fs.JoinToken
+	err := record.Each(v.r, record.KeyToken, nil, func(key, value []byte) (bool, error) {
+		var t record.Token
+		err := record.Decode(value, &t)
+		list = append(list, fs.JoinToken{ID: string(key[1:]), Role: t.Role, Expires: t.Expires, Uses: t.Uses})
+		return true, err
 	})
 	return list, err
 }
 
-// GarbageRecord is a blob that no extent maps any more.
-type GarbageRecord struct {
-	fs.BlobInfo
-	Index uint64 // Raft index since which the blob has been garbage
+// Accounts returns the accounts by name, with their secrets. It includes expired accounts that have
+// not been deleted yet.
+func (v clusterView) Accounts() ([]fs.Account, error) { return record.Logins(v.r) }
+
+// RevokedCertificates returns the revoked names of certificates.
+func (v clusterView) RevokedCertificates() ([]fs.RevokedCertificate, error) {
+	return record.RevokedCertificates(v.r)
 }
 
-// Garbage returns at most limit garbage blobs with ids above past.
-func (v View) Garbage(past fs.BlobID, limit int) ([]GarbageRecord, error) {
-	var list []GarbageRecord
-	err := v.listedBlobs(keyGarbage, past, limit, func(info fs.BlobInfo, value []byte) error {
-		var g garbage
-		err := decode(value, &g)
-		list = append(list, GarbageRecord{info, g.since})
-		return err
-	})
-	return list, err
-}
+// WithoutAccounts returns a reader that leaves out the accounts, for copies of the state that must
+// not contain their secrets.
+func WithoutAccounts(r Reader) Reader { return withoutLogins{r} }
 
-// UnderReplicated returns at most limit under-replicated live blobs with ids above past.
-func (v View) UnderReplicated(past fs.BlobID, limit int) ([]fs.BlobInfo, error) {
-	var list []fs.BlobInfo
-	err := v.listedBlobs(keyUnderReplicated, past, limit, func(info fs.BlobInfo, _ []byte) error {
-		list = append(list, info)
-		return nil
-	})
-	return list, err
-}
+type withoutLogins struct{ Reader }
 
-// listedBlobs calls fn for the blobs that have a key of the given kind.
-func (v View) listedBlobs(kind byte, past fs.BlobID, limit int, fn func(info fs.BlobInfo, value []byte) error) error {
-	if limit < 1 {
-		return fmt.Errorf("list %d blobs: %w", limit, fs.ErrInvalid)
-	}
-	return v.each(kind, blobKey(kind, past), func(key, value []byte) (bool, error) {
-		id, err := keyBlobID(key)
-		if err != nil {
-			return false, err
-		}
-		info, ok, err := v.Blob(id)
-		if err == nil && !ok {
-			err = corrupt("a key of kind %c refers to blob %v, which is not in the blob table", kind, id)
-		}
-		if err != nil {
-			return false, err
-		}
-		limit--
-		return limit > 0, fn(info, value)
-	})
-}
-
-// each scans the keys of one kind. If past is not nil it starts after that key.
-func (v View) each(kind byte, past []byte, fn func(key, value []byte) (bool, error)) error {
-	from := []byte{kind}
-	to := prefixEnd(from)
-	if past != nil {
-		from = after(past)
-	}
-	return scan(v.r, from, to, fn)
+// Scan implements [Reader].
+func (r withoutLogins) Scan(from, to []byte, fn func(key, value []byte) bool) error {
+	return r.Reader.Scan(from, to, func(key, value []byte) bool { return key[0] == record.KeyLogin || fn(key, value) })
 }

@@ -4,41 +4,42 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // Accounting reports whether inodes are charged to accounts; see command.EnableQuotas.
-func (v View) Accounting() (bool, error) { return has(v.r, []byte(keyAccounting)) }
+func (v clusterView) Accounting() (bool, error) { return record.Has(v.r, []byte(record.KeyAccounting)) }
 
 // QuotaScanning reports whether the quota scan still has work to do; see command.QuotaScan.
-func (v View) QuotaScanning() (bool, error) {
-	var a accounting
-	_, err := get(v.r, []byte(keyAccounting), &a)
-	return a.nextUncounted != 0 || a.walking != 0 || a.waiting > 0, err
+func (v clusterView) QuotaScanning() (bool, error) {
+	var a record.Accounting
+	_, err := record.Get(v.r, []byte(record.KeyAccounting), &a)
+	return a.NextUncounted != 0 || a.Walking != 0 || a.Waiting > 0, err
 }
 
 // PayersMayChange reports whether the quota scan is changing who pays for an inode, or for what is
 // created in a directory. That is also true for a directory whose own quota waits for the scan.
 func (v View) PayersMayChange(ino fs.Ino) (bool, error) {
-	var a accounting
-	if _, err := get(v.r, []byte(keyAccounting), &a); err != nil || a.nextUncounted != 0 {
-		return a.nextUncounted != 0, err
+	var a record.Accounting
+	if _, err := record.Get(v.r, []byte(record.KeyAccounting), &a); err != nil || a.NextUncounted != 0 {
+		return a.NextUncounted != 0, err
 	}
-	if a.waiting > 0 {
-		if own, err := readAccount(v.r, treeKey(ino)); err != nil || own.exists && own.phase == treeWaiting {
+	if a.Waiting > 0 {
+		if own, err := record.ReadAccount(v.r, record.TreeKey(ino)); err != nil || own.Exists && own.Phase == record.TreeWaiting {
 			return err == nil, err
 		}
 	}
-	if a.walking == 0 {
+	if a.Walking == 0 {
 		return false, nil
 	}
-	return v.Within(ino, a.walking)
+	return v.Within(ino, a.Walking)
 }
 
 // HasLimits reports whether any account has a limit.
-func (v View) HasLimits() (bool, error) {
-	var a accounting
-	_, err := get(v.r, []byte(keyAccounting), &a)
-	return a.limited > 0, err
+func (v clusterView) HasLimits() (bool, error) {
+	var a record.Accounting
+	_, err := record.Get(v.r, []byte(record.KeyAccounting), &a)
+	return a.Limited > 0, err
 }
 
 // Quotas returns at most limit quotas after past. It includes trees that have only a policy, and users
@@ -47,8 +48,8 @@ func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 	if limit < 1 || limit > fs.QuotasMax {
 		return nil, fmt.Errorf("list %d quotas: %w", limit, fs.ErrInvalid)
 	}
-	var now accounting
-	if _, err := get(v.r, []byte(keyAccounting), &now); err != nil {
+	var now record.Accounting
+	if _, err := record.Get(v.r, []byte(record.KeyAccounting), &now); err != nil {
 		return nil, err
 	}
 	policies, err := v.policies()
@@ -56,14 +57,14 @@ func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 		return nil, err
 	}
 	var list []fs.Quota
-	from := userKey(0)
+	from := record.UserKey(0)
 	if past.User {
-		from = after(key1(keyUser, past.Number))
+		from = record.After(record.Key1(record.KeyUser, past.Number))
 	} else {
-		err := v.accounts(keyTree, after(key1(keyTree, past.Number)), func(number uint64, a *account) bool {
-			if !a.noQuota || all {
-				list = append(list, fs.Quota{ID: fs.QuotaID{Number: number}, Limits: a.limits, Used: a.used, State: a.state(),
-					Policy: a.policy, PolicyPending: !a.policy.IsZero() && policies.scanned < policies.raised})
+		err := v.accounts(record.KeyTree, record.After(record.Key1(record.KeyTree, past.Number)), func(number uint64, a *record.Account) bool {
+			if !a.NoQuota || all {
+				list = append(list, fs.Quota{ID: fs.QuotaID{Number: number}, Limits: a.Limits, Used: a.Used, State: a.State(),
+					Policy: a.Policy, PolicyPending: !a.Policy.IsZero() && policies.Scanned < policies.Raised})
 			}
 			return len(list) < limit
 		})
@@ -74,47 +75,34 @@ func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 			return list, err
 		}
 	}
-	err = v.accounts(keyUser, from, func(number uint64, a *account) bool {
+	err = v.accounts(record.KeyUser, from, func(number uint64, a *record.Account) bool {
 		list = appendUser(list, number, a, all, &now)
 		return len(list) < limit
 	})
 	return list, err
 }
 
-func appendUser(list []fs.Quota, uid uint64, a *account, all bool, now *accounting) []fs.Quota {
-	if a.limits == (fs.Limits{}) && !all {
+func appendUser(list []fs.Quota, uid uint64, a *record.Account, all bool, now *record.Accounting) []fs.Quota {
+	if a.Limits == (fs.Limits{}) && !all {
 		return list
 	}
-	q := fs.Quota{ID: fs.QuotaID{User: true, Number: uid}, Limits: a.limits, Used: a.used, State: fs.QuotaCounted}
-	if now.nextUncounted != 0 {
+	q := fs.Quota{ID: fs.QuotaID{User: true, Number: uid}, Limits: a.Limits, Used: a.Used, State: fs.QuotaCounted}
+	if now.NextUncounted != 0 {
 		q.State = fs.QuotaCounting
 	}
 	return append(list, q)
 }
 
 // accounts calls fn for the accounts of one kind, starting at key from, until fn returns false.
-func (v View) accounts(kind byte, from []byte, fn func(number uint64, a *account) bool) error {
-	return scan(v.r, from, prefixEnd([]byte{kind}), func(key, value []byte) (bool, error) {
-		var a account
-		if err := decode(value, &a); err != nil {
+func (v View) accounts(kind byte, from []byte, fn func(number uint64, a *record.Account) bool) error {
+	return record.Scan(v.r, from, record.PrefixEnd([]byte{kind}), func(key, value []byte) (bool, error) {
+		var a record.Account
+		if err := record.Decode(value, &a); err != nil {
 			return false, err
 		}
-		number, err := keyNumber(key, 1)
+		number, err := record.KeyNumber(key, 1)
 		return fn(number, &a), err
 	})
-}
-
-// state returns the state of a tree's quota, as shown to operators.
-func (a *account) state() string {
-	switch {
-	case a.removePending || a.phase == treeRemoving:
-		return fs.QuotaLeaving
-	case a.phase == treeWaiting:
-		return fs.QuotaWaiting
-	case a.phase == treeCounting:
-		return fs.QuotaCounting
-	}
-	return fs.QuotaCounted
 }
 
 // locate fills in the paths of trees. A removed directory that is still open has no path.
@@ -163,24 +151,24 @@ func (v View) PayersFor(ino fs.Ino, uid *uint32) (tree fs.Ino, list []Payer, err
 		uid = &i.UID
 	}
 	add := func(id fs.QuotaID, key []byte) (outer fs.Ino, err error) {
-		a, err := readAccount(v.r, key)
+		a, err := record.ReadAccount(v.r, key)
 		if err != nil {
 			return 0, err
 		}
-		if a.limits != (fs.Limits{}) {
-			list = append(list, Payer{id, a.limits, a.used})
+		if a.Limits != (fs.Limits{}) {
+			list = append(list, Payer{id, a.Limits, a.Used})
 		}
-		return a.outer, nil
+		return a.Outer, nil
 	}
-	if _, err := add(fs.QuotaID{User: true, Number: uint64(*uid)}, userKey(*uid)); err != nil {
+	if _, err := add(fs.QuotaID{User: true, Number: uint64(*uid)}, record.UserKey(*uid)); err != nil {
 		return 0, nil, err
 	}
-	for tree = i.tree; tree != 0; {
-		if tree, err = add(fs.QuotaID{Number: uint64(tree)}, treeKey(tree)); err != nil {
+	for tree = i.Tree; tree != 0; {
+		if tree, err = add(fs.QuotaID{Number: uint64(tree)}, record.TreeKey(tree)); err != nil {
 			return 0, nil, err
 		}
 	}
-	return i.tree, list, nil
+	return i.Tree, list, nil
 }
 
 // Statfs returns the free and total space as seen from an inode: those of the cluster, or of the

@@ -1,0 +1,270 @@
+package check
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// blobPart is a part of the blob table: the blobs with ids above past, up to last.
+type blobPart struct {
+	past, last fs.BlobID
+	blobs      map[fs.BlobID]*blobCount
+}
+
+// blobCount is a blob, and what Check has found about it in other records.
+type blobCount struct {
+	record.BlobRecord
+	live            uint64 // bytes that extents map
+	garbage         bool
+	underReplicated bool
+	misplaced       bool
+}
+
+func (p *blobPart) contains(id fs.BlobID) bool { return p.past.Less(id) && !p.last.Less(id) }
+
+// checkBlobs examines the blob table and everything that refers to it.
+func (a *audit) checkBlobs() error {
+	for past := (fs.BlobID{}); ; {
+		p, more, err := a.loadBlobs(past)
+		if err != nil {
+			return err
+		}
+		if err := a.scanAll(record.KeyExtent, func(key, value []byte) error {
+			return errors.Join(a.mapping(p, key, value), a.checkCovered(p, key, value))
+		}); err != nil {
+			return err
+		}
+		if err := a.scanAll(record.KeyHistory, func(history, value []byte) error { return a.pastMapping(p, history, value) }); err != nil {
+			return err
+		}
+		for _, kind := range []byte{record.KeyGarbage, record.KeyUnderReplicated, record.KeyMisplaced} {
+			to := record.PrefixEnd(record.BlobKey(kind, p.last))
+			if err := a.scan(record.After(record.BlobKey(kind, past)), to, func(key, value []byte) error { return a.blobFlag(p, key, value) }); err != nil {
+				return err
+			}
+		}
+		for _, b := range p.blobs {
+			if err := a.checkBlob(b); err != nil {
+				return err
+			}
+		}
+		a.advance(len(p.blobs))
+		if !more {
+			return nil
+		}
+		past = p.last
+	}
+}
+
+// loadBlobs reads the part of the blob table after past. more says that it is not the last one.
+func (a *audit) loadBlobs(past fs.BlobID) (p *blobPart, more bool, err error) {
+	p = &blobPart{past: past, blobs: map[fs.BlobID]*blobCount{}}
+	err = record.Scan(a.r, record.After(record.BlobKey(record.KeyBlob, past)), record.PrefixEnd([]byte{record.KeyBlob}), func(key, value []byte) (bool, error) {
+		b := &blobCount{}
+		if err := record.Decode(value, &b.BlobRecord); err != nil {
+			return false, err
+		}
+		id, err := record.KeyBlobID(key)
+		if b.ID != id {
+			a.fault("the record of blob %v is for blob %v", id, b.ID)
+		}
+		p.blobs[id], p.last = b, id
+		return len(p.blobs) < a.part, err
+	})
+	if more = len(p.blobs) == a.part; !more {
+		p.last = fs.BlobID{Session: math.MaxUint64, Counter: math.MaxUint64}
+	}
+	return p, more, err
+}
+
+// mapping counts the bytes that an extent maps.
+func (a *audit) mapping(p *blobPart, key, value []byte) error {
+	e, err := record.DecodeExtent(key, value)
+	if err != nil || e.Inline() || !p.contains(e.Blob) {
+		return err
+	}
+	b := p.blobs[e.Blob]
+	if b == nil || e.BlobOff+e.Len > uint64(b.Length) {
+		a.fault("the extent with key %x refers to offset %d of blob %v: %+v", key, e.BlobOff, e.Blob, b)
+	}
+	if b != nil {
+		b.live += e.Len
+	}
+	return nil
+}
+
+// pastMapping counts the bytes that an extent in the history maps.
+func (a *audit) pastMapping(p *blobPart, history, value []byte) error {
+	if len(history) < 10 || history[9] != record.KeyExtent {
+		return nil
+	}
+	e, err := record.DecodeExtent(history[9:], value)
+	if err != nil || e.Inline() || !p.contains(e.Blob) {
+		return err
+	}
+	a.historyBytes += e.Len
+	return a.mapping(p, history[9:], value)
+}
+
+// blobFlag reads a record that lists a blob as garbage, under-replicated or misplaced.
+func (a *audit) blobFlag(p *blobPart, key, value []byte) error {
+	id, err := record.KeyBlobID(key)
+	if err != nil {
+		return err
+	}
+	b := p.blobs[id]
+	if b == nil {
+		a.fault("blob %v has a key of kind %c, but is missing", id, key[0])
+		return nil
+	}
+	if key[0] == record.KeyGarbage {
+		b.garbage = true
+		a.found.Garbage++
+		return record.Decode(value, &record.Garbage{})
+	}
+	if key[0] == record.KeyMisplaced {
+		b.misplaced = true
+		return record.Decode(value, &record.Empty{})
+	}
+	b.underReplicated = true
+	a.found.UnderReplicated++
+	return record.Decode(value, &record.Empty{})
+}
+
+func (a *audit) checkBlob(b *blobCount) error {
+	a.found.Blobs++
+	a.found.BlobBytes += uint64(b.Length)
+	a.found.LiveBytes += b.live
+	a.found.CodedBytes += b.CodedBytes()
+	if b.LiveBytes != b.live || b.garbage == b.Needed() {
+		a.fault("blob %v: extents map %d bytes, garbage key %v: %+v", b.ID, b.live, b.garbage, b.BlobRecord)
+	}
+	if err := a.checkMembership(&b.BlobRecord); err != nil {
+		return err
+	}
+	count := 0
+	for _, id := range b.Replicas {
+		n := a.nodes[id]
+		if n.Listed() {
+			return nil // the blob still has to be changed, because the node was removed
+		}
+		if !n.Removed {
+			count++
+		}
+	}
+	short := b.Needed() && count < b.Wanted
+	if b.underReplicated != short || b.BlobRecord.UnderReplicated != short {
+		a.fault("blob %v: %d replicas on members, under-replicated key %v: %+v", b.ID, count, b.underReplicated, b.BlobRecord)
+	}
+	a.checkPlacement(b, count)
+	if len(b.Replicas) == 0 && b.LiveBytes > 0 && !b.InStripe() || count > 0 && count < len(b.Replicas) || repeats(b.Replicas) {
+		a.fault("blob %v: %d replicas on members, listed are %v", b.ID, count, b.Replicas)
+	}
+	return nil
+}
+
+func repeats(ids []fs.NodeID) bool {
+	sorted := slices.Sorted(slices.Values(ids))
+	return len(slices.Compact(sorted)) != len(ids)
+}
+
+// checkStripes examines the stripes and the blobs that they refer to.
+func (a *audit) checkStripes() error {
+	return a.scanAll(record.KeyStripe, func(key, value []byte) error {
+		var s record.StripeRecord
+		if err := record.Decode(value, &s); err != nil {
+			return err
+		}
+		if id, err := record.KeyBlobID(key); err != nil || id != s.ID() {
+			a.fault("the record of stripe %v is for stripe %v", id, s.ID())
+		}
+		used := map[fs.NodeID]bool{}
+		for i, id := range s.Blobs {
+			var b record.BlobRecord
+			if _, err := record.Get(a.r, record.BlobKey(record.KeyBlob, id), &b); err != nil {
+				return err
+			}
+			if b.Stripe != s.ID() || i >= s.Data && b.LiveBytes > 0 {
+				a.fault("blob %d of stripe %v: %+v", i, s.ID(), b)
+			}
+			for _, node := range b.Replicas {
+				if used[node] && !s.Dissolving {
+					a.fault("node %s has two blobs of stripe %v", node, s.ID())
+				}
+				used[node] = true
+			}
+		}
+		return nil
+	})
+}
+
+// checkMembership examines the stripe to which a blob refers.
+func (a *audit) checkMembership(b *record.BlobRecord) error {
+	if !b.InStripe() {
+		return nil
+	}
+	var s record.StripeRecord
+	if _, err := record.Get(a.r, record.BlobKey(record.KeyStripe, b.Stripe), &s); err != nil {
+		return err
+	}
+	if !slices.Contains(s.Blobs, b.ID) {
+		a.fault("blob %v refers to stripe %v, which does not contain it", b.ID, b.Stripe)
+	}
+	if b.Wanted != 1 && (b.LiveBytes == 0 || !s.Dissolving) {
+		a.fault("blob %v of stripe %v wants %d replicas", b.ID, b.Stripe, b.Wanted)
+	}
+	return nil
+}
+
+// checkCovered checks that a blob has at least the policy of a file that maps it, unless a policy scan
+// still has to see to that.
+func (a *audit) checkCovered(p *blobPart, key, value []byte) error {
+	if !a.policies.Matter() || a.policies.Scanned < a.policies.Raised {
+		return nil
+	}
+	e, err := record.DecodeExtent(key, value)
+	if err != nil || e.Inline() || p.blobs[e.Blob] == nil {
+		return err
+	}
+	ino, err := record.KeyNumber(key, 1)
+	if err == nil && a.ino != fs.Ino(ino) {
+		a.ino = fs.Ino(ino)
+		a.filePolicy, err = record.PolicyOf(a.r, a.ino)
+	}
+	if b := p.blobs[e.Blob]; err == nil && b.Policy.Join(a.filePolicy, a.config.Replicas) != b.Policy {
+		a.fault("inode %d wants the policy %+v, but its blob %v has %+v", ino, a.filePolicy, e.Blob, b.Policy)
+	}
+	return err
+}
+
+// checkPlacement checks how many replicas a blob wants by its policy, and whether it is listed as
+// misplaced. replicas is the number of those on members.
+func (a *audit) checkPlacement(b *blobCount, replicas int) {
+	if n := b.Policy.Replicas; n > 0 && b.Wanted != n && b.LiveBytes > 0 && !b.InStripe() || b.Policy.Validate() != nil || b.Policy.Placement == fs.PolicyAny {
+		a.fault("blob %v does not want what its policy says: %+v", b.ID, b.BlobRecord)
+	}
+	surplus := b.Needed() && !b.InStripe() && replicas > b.Wanted
+	if b.misplaced != b.BlobRecord.Misplaced || surplus && !b.misplaced && !b.Policy.IsZero() || b.misplaced && !surplus && b.Policy.Zones() == nil {
+		a.fault("blob %v: %d replicas on members, misplaced key %v: %+v", b.ID, replicas, b.misplaced, b.BlobRecord)
+	}
+}
+
+// checkPolicies counts the trees that have a policy.
+func (a *audit) checkPolicies() {
+	trees := uint64(0)
+	for key, b := range a.accounts {
+		if !b.Policy.IsZero() {
+			trees++
+		}
+		if b.Policy.Validate() != nil || key[0] == record.KeyUser && !b.Policy.IsZero() || b.NoQuota && b.Limits != (fs.Limits{}) {
+			a.fault("account %q has an invalid policy: %+v", key, b)
+		}
+	}
+	if trees != a.policies.Trees {
+		a.fault("%d trees have a policy, but the record says %+v", trees, a.policies)
+	}
+}

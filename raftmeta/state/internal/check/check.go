@@ -1,0 +1,289 @@
+// Package check verifies the invariants of a whole state, for tests and for dfs fsck. It counts
+// everything again, and shares no code with the rules that keep the counts.
+package check
+
+import (
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
+
+const (
+	// FaultsMax bounds how many faults one Check reports.
+	FaultsMax = 20
+	// Part is how many inodes, and then how many blobs, Check holds in memory at once. That
+	// takes about 200 MiB.
+	Part = 1 << 18
+)
+
+// Run examines the inodes in parts of the given size, by number, and then the blobs in the same
+// way. So its memory does not grow with the state. For each part, it reads all names or all extents
+// again, because any of them may refer to an inode or blob of the part.
+func Run(r record.Reader, part int, progress func(share float64)) error {
+	a := &audit{r: r, part: part, progress: progress, accounts: map[string]*record.Account{}, used: map[string]fs.Usage{},
+		nodes: map[fs.NodeID]record.Node{}, sessions: map[fs.SessionID]*record.SessionRecord{}}
+	for _, step := range []func() error{a.checkSmallTables, a.checkInodes, a.checkBlobs, a.checkStripes, a.checkHistory, a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return errors.Join(a.faults...)
+}
+
+// audit collects what Check has read and counted, apart from the inodes and blobs of one part.
+type audit struct {
+	r        record.Reader
+	part     int
+	progress func(float64)
+	done     uint64 // inodes and blobs that are examined
+
+	faults      []error
+	initialized bool
+	config      record.Config
+	n           record.Counters
+	found       record.Stats // the recount of n.stats
+
+	nodes    map[fs.NodeID]record.Node
+	storing  uint64 // number of nodes that count for MinReplicas
+	sessions map[fs.SessionID]*record.SessionRecord
+	tokens   int
+	logins   int
+	revoked  int
+
+	accounting *record.Accounting // nil: quotas are not in use
+	accounts   map[string]*record.Account
+	used       map[string]fs.Usage // the recount of what the accounts say
+	walks      int                 // directories that the quota scan still has to visit
+
+	policies   record.Policies
+	ino        fs.Ino // the file whose extents are being read
+	filePolicy fs.Policy
+
+	historyBytes uint64 // the recount of n.HistoryBytes
+}
+
+func (a *audit) fault(format string, args ...any) {
+	if len(a.faults) < FaultsMax {
+		a.faults = append(a.faults, record.Corrupt(format, args...))
+	}
+}
+
+// advance reports that n more inodes or blobs are examined.
+func (a *audit) advance(n int) {
+	a.done += uint64(n)
+	a.progress(min(1, float64(a.done)/float64(max(1, a.n.Stats.Inodes+a.n.Stats.Blobs))))
+}
+
+// scanAll calls fn for every record of one kind.
+func (a *audit) scanAll(kind byte, fn func(key, value []byte) error) error {
+	return a.scan([]byte{kind}, record.PrefixEnd([]byte{kind}), fn)
+}
+
+func (a *audit) scan(from, to []byte, fn func(key, value []byte) error) error {
+	return record.Scan(a.r, from, to, func(key, value []byte) (bool, error) {
+		if err := fn(key, value); err != nil {
+			return false, fmt.Errorf("key %x: %w", key, err)
+		}
+		return true, nil
+	})
+}
+
+// checkSmallTables reads everything but the files and their data.
+func (a *audit) checkSmallTables() error {
+	for _, table := range []struct {
+		kind byte
+		read func(key, value []byte) error
+	}{{record.KeyGlobal, a.global}, {record.KeyNode, a.node}, {record.KeySession, a.session}, {record.KeyResult, a.storedResult}, {record.KeyToken, a.token}, {record.KeyLogin, a.login}, {record.KeyRevoked, a.revokedCertificate},
+		{record.KeyUser, a.account}, {record.KeyTree, a.account}, {record.KeyWalk, a.walk}} {
+		if err := a.scanAll(table.kind, table.read); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// knownKinds are the kinds of all keys, in order.
+const knownKinds = "!abcdefghiklmnopqrstuvwx"
+
+// checkUnknownKeys reports keys of unknown kinds.
+func (a *audit) checkUnknownKeys() error {
+	from := []byte(record.KeysFrom)
+	for _, kind := range []byte(knownKinds + record.KeysTo) {
+		err := a.scan(from, []byte{kind}, func(key, _ []byte) error {
+			a.fault("key %x has an unknown kind", key)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		from = []byte{kind + 1}
+	}
+	return nil
+}
+
+func (a *audit) global(key, value []byte) error {
+	switch string(key) {
+	case record.KeyConfig:
+		a.initialized = true
+		return record.Decode(value, &a.config)
+	case record.KeyCounters:
+		return record.Decode(value, &a.n)
+	case record.KeyAccounting:
+		a.accounting = &record.Accounting{}
+		return record.Decode(value, a.accounting)
+	case record.KeyPolicies:
+		return record.Decode(value, &a.policies)
+	case record.KeyExpiries:
+		return record.Decode(value, &record.Expiries{})
+	case record.KeyLastRemoval:
+		return record.Decode(value, &record.LastRemoval{})
+	case record.KeySchedule:
+		return record.Decode(value, &record.Schedule{})
+	}
+	a.fault("key %q is unknown", key)
+	return nil
+}
+
+func (a *audit) node(key, value []byte) error {
+	var n record.Node
+	err := record.Decode(value, &n)
+	a.nodes[fs.NodeID(key[1:])] = n
+	if n.Storing {
+		a.storing++
+	}
+	if n.Storing && n.Removed {
+		a.fault("node %s was removed, but counts as storing", key[1:])
+	}
+	return err
+}
+
+func (a *audit) session(key, value []byte) error {
+	var s record.SessionRecord
+	if err := record.Decode(value, &s); err != nil {
+		return err
+	}
+	id, err := record.KeyNumber(key, 1)
+	if s.ID != fs.SessionID(id) || s.ID >= a.n.NextSession || s.Done < 1 {
+		a.fault("session %d: id %d, done %d, next session %d", id, s.ID, s.Done, a.n.NextSession)
+	}
+	a.sessions[s.ID] = &s
+	return err
+}
+
+func (a *audit) storedResult(key, value []byte) error {
+	var r record.StoredResult
+	if err := record.Decode(value, &r); err != nil {
+		return err
+	}
+	id, err := record.KeyNumber(key, 1)
+	if err != nil {
+		return err
+	}
+	seq, err := record.KeyNumber(key, 9)
+	s := a.sessions[fs.SessionID(id)]
+	if s == nil || seq < s.Done {
+		a.fault("the result of transaction %d.%d should have been deleted", id, seq)
+	}
+	return err
+}
+
+// checkCounters compares the counters with the records.
+func (a *audit) checkCounters() error {
+	if !a.initialized {
+		if a.found.Inodes+a.found.Blobs > 0 || len(a.sessions)+len(a.nodes) > 0 {
+			a.fault("records exist, but the configuration is missing")
+		}
+		return nil
+	}
+	root, err := record.ReadInode(a.r, fs.RootIno)
+	if err != nil {
+		return err
+	}
+	if root == nil {
+		a.fault("the root directory is missing")
+	}
+	if a.n.Storing != a.storing {
+		a.fault("the counters say %d storing nodes, the records %d", a.n.Storing, a.storing)
+	}
+	if a.n.HistoryBytes != a.historyBytes {
+		a.fault("the counters say that %d bytes belong only to snapshots, the records %d", a.n.HistoryBytes, a.historyBytes)
+	}
+	if a.n.Stats != a.found {
+		a.fault("the counters say %+v, the records %+v", a.n.Stats, a.found)
+	}
+	return nil
+}
+
+func (a *audit) token(key, value []byte) error {
+	var t record.Token
+	if err := record.Decode(value, &t); err != nil {
+		return err
+	}
+	if a.tokens++; a.tokens == fs.TokensMax+1 {
+		a.fault("there are more than %d join tokens", fs.TokensMax)
+	}
+	if n := t.Uses + len(t.Keys); t.Uses < 0 || n < 1 || n > fs.TokenUsesMax {
+		a.fault("join token %s has %d uses left after %d", key[1:], t.Uses, len(t.Keys))
+	}
+	seen := map[fs.TokenHash]bool{}
+	for _, k := range t.Keys {
+		seen[k] = true
+	}
+	if len(seen) < len(t.Keys) {
+		a.fault("a key has used join token %s twice", key[1:])
+	}
+	return nil
+}
+
+func (a *audit) login(key, value []byte) error {
+	var l record.Login
+	if err := record.Decode(value, &l); err != nil {
+		return err
+	}
+	if a.logins++; a.logins == fs.AccountsMax+1 {
+		a.fault("there are more than %d accounts", fs.AccountsMax)
+	}
+	l.Name = string(key[1:])
+	if l.Validate() != nil {
+		a.fault("the account %q is invalid", l.Name)
+	}
+	return nil
+}
+
+func (a *audit) revokedCertificate(key, value []byte) error {
+	if a.revoked++; a.revoked == fs.RevokedMax+1 {
+		a.fault("there are more than %d revoked names", fs.RevokedMax)
+	}
+	if name := string(key[1:]); !fs.ValidName(name) {
+		a.fault("the revoked name %q is invalid", name)
+	}
+	return record.Decode(value, &record.RevokedCertificate{})
+}
+
+// checkHistory checks that each value in the history is one that its snapshot has.
+func (a *audit) checkHistory() error {
+	list, err := record.Snapshots(a.r, 0)
+	if err != nil {
+		return err
+	}
+	known := map[fs.SnapshotID]bool{}
+	newest := fs.SnapshotID(0)
+	for _, s := range list {
+		if known[s.ID] = true; !s.Removed {
+			newest = s.ID
+		}
+	}
+	if newest != a.n.Newest || len(list) > 0 && list[len(list)-1].ID > a.n.LastSnapshot {
+		a.fault("the newest snapshot is %d, the counters say %d; the last number was %d", newest, a.n.Newest, a.n.LastSnapshot)
+	}
+	return a.scanAll(record.KeyHistory, func(history, value []byte) error {
+		id, err := record.KeyNumber(history, 1)
+		era, _ := record.SplitEra(value)
+		if s := fs.SnapshotID(id); err == nil && (!known[s] || era >= s || len(history) < 10 || !record.InHistory(history[9:])) {
+			a.fault("the history has a value of era %d under key %x", era, history)
+		}
+		return err
+	})
+}

@@ -1,0 +1,191 @@
+package machine
+
+import (
+	"strings"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/posix"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// env is what all parts of a change share: the tree, with the buffer for all writes, and the global
+// records.
+type env struct {
+	posix.Namespace
+	index       uint64
+	config      record.Config
+	initialized bool // the cluster has a configuration
+	n           record.Counters
+
+	policies        record.Policies
+	policiesChanged bool
+
+	// Inodes and names that scope checks may still look at; see AncestorsTxMax.
+	ancestorsLeft int
+}
+
+// change is the working state of one command. It reads from the store and buffers all writes until
+// commit. Each of its parts keeps some kinds of records, and calls only the parts before it.
+type change struct {
+	env
+	credentials credentials
+	sessions    sessionTable
+	nodes       nodeTable
+	quotas      quotaAccounts
+	blobs       blobTable
+	trees       quotaTrees
+	history     history
+}
+
+func newChange(kv record.Reader, index uint64) (*change, error) {
+	c := &change{env: env{index: index, ancestorsLeft: record.AncestorsTxMax}}
+	e := &c.env
+	c.credentials, c.sessions, c.quotas = credentials{e}, sessionTable{e}, quotaAccounts{env: e}
+	c.nodes = nodeTable{e, make(map[fs.NodeID]bool)}
+	c.blobs = blobTable{env: e, nodes: &c.nodes, quotas: &c.quotas, byID: make(map[fs.BlobID]*blob)}
+	c.trees = quotaTrees{env: e, quotas: &c.quotas, blobs: &c.blobs}
+	c.history = history{e, &c.blobs}
+	c.Namespace = posix.NewNamespace(kv, &clusterLedger{e, &c.blobs, &c.trees, &c.quotas})
+	var err error
+	if c.initialized, err = record.Get(kv, []byte(record.KeyConfig), &c.config); err != nil || !c.initialized {
+		return c, err
+	}
+	c.InlineMax = uint64(c.config.InlineMax)
+	ok, err := record.ReadCounters(kv, &c.n)
+	if err == nil && !ok {
+		err = record.Corrupt("the configuration exists, but the counters are missing")
+	}
+	c.HasFlags = c.n.Level >= record.LevelSnapshots
+	if err == nil {
+		c.quotas.on, err = record.Get(kv, []byte(record.KeyAccounting), &c.quotas.Accounting)
+	}
+	if err == nil && c.n.Level >= record.LevelPolicies {
+		_, err = record.Get(kv, []byte(record.KeyPolicies), &c.policies)
+	}
+	return c, err
+}
+
+// bumpVersions ends an operation: every inode that it changed gets a new Version.
+func (c *env) bumpVersions() {
+	for _, i := range c.Touched {
+		i.Touched = false
+		if c.n.Level >= record.LevelInodeVersions {
+			i.Version++
+			continue
+		}
+		c.n.LastVersion++
+		i.Version = c.n.LastVersion
+	}
+	c.Touched = c.Touched[:0]
+}
+
+// commit writes the change to the store, unless the command failed.
+func (c *change) commit(kv record.KV, failed error) error {
+	if failed != nil {
+		return failed
+	}
+	if err := c.quotas.chargeTouched(); err != nil {
+		return err
+	}
+	c.bumpVersions()
+	if err := c.Store(); err != nil {
+		return err
+	}
+	if err := c.history.keepHistory(); err != nil {
+		return err
+	}
+	if err := c.blobs.storeBlobs(); err != nil {
+		return err
+	}
+	if err := c.quotas.storeAccounts(); err != nil {
+		return err
+	}
+	if err := c.storePolicies(); err != nil {
+		return err
+	}
+	if c.initialized {
+		if err := c.KV.Set([]byte(record.KeyCounters), record.Encode(&c.n)); err != nil {
+			return err
+		}
+	}
+	return c.KV.Flush(kv)
+}
+
+// clusterLedger keeps the cluster's records in step with the tree.
+type clusterLedger struct {
+	*env
+	*blobTable
+	*quotaTrees
+	quotas *quotaAccounts
+}
+
+func (c *clusterLedger) CheckNewIno(ino fs.Ino) error {
+	if ino == 0 || ino >= c.n.NextIno {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	i, err := c.Inode(ino)
+	if err == nil && i != nil {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	return err
+}
+
+func (c *clusterLedger) CountInode(i *record.Inode) {
+	c.n.Stats.Inodes++
+	i.Counted = c.quotas.on
+}
+
+func (c *clusterLedger) AddOrphan(i *record.Inode) error {
+	c.n.Stats.Orphans++
+	return c.KV.Set(record.OrphanKey(i.Ino), record.Encode(&record.Empty{}))
+}
+
+func (c *clusterLedger) DropOrphan(i *record.Inode) error {
+	c.n.Stats.Orphans--
+	return c.KV.Delete(record.OrphanKey(i.Ino))
+}
+
+// deleteRange deletes the keys in [from, to).
+func (c *env) deleteRange(from, to []byte) error {
+	var keys [][]byte
+	err := c.KV.Scan(from, to, func(key, _ []byte) bool {
+		keys = append(keys, append([]byte(nil), key...))
+		return true
+	})
+	for _, key := range keys {
+		if err == nil {
+			err = c.KV.Delete(key)
+		}
+	}
+	return err
+}
+
+// resolvePath returns the directory at a path. It does not follow symlinks.
+func (c *env) resolvePath(path string) (fs.Ino, error) {
+	path, err := fs.ParseSubtree(path)
+	if err != nil {
+		return 0, record.Refuse(fs.ErrInvalid)
+	}
+	at := fs.RootIno
+	if path == "" {
+		return at, nil
+	}
+	for name := range strings.SplitSeq(path[1:], "/") {
+		p, err := c.Lookup(at, name)
+		if err != nil {
+			return 0, err
+		}
+		if !p.Exists() {
+			return 0, record.Refuse(fs.ErrNotExist)
+		}
+		if p.Type != fs.TypeDir {
+			return 0, record.Refuse(fs.ErrNotDir)
+		}
+		at = p.Ino
+	}
+	return at, nil
+}
+
+func (c *env) ancestry() record.Ancestry {
+	return record.Ancestry{R: c.KV, Inode: c.Inode, Left: &c.ancestorsLeft}
+}

@@ -1,0 +1,179 @@
+package machine
+
+import (
+	"crypto/subtle"
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// credentials keeps the join tokens and the accounts for HTTP.
+type credentials struct{ *env }
+
+func (c *credentials) putToken(m *command.PutToken) error {
+	t := m.Token
+	if len(t.ID) != fs.TokenIDBytes || t.Role == "" || len(t.Role) > fs.TokenWordMax || t.Uses < 1 || t.Uses > fs.TokenUsesMax ||
+		t.Expires <= m.Now || t.Expires-m.Now > fs.TokenLifeMax {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	left, err := c.expireTokens(m.Now)
+	if err != nil {
+		return err
+	}
+	fresh := record.Token{Secret: m.Secret, Role: t.Role, Expires: t.Expires, Uses: t.Uses}
+	var old record.Token
+	found, err := record.Get(c.KV, record.TokenKey(t.ID), &old)
+	switch {
+	case err != nil:
+		return err
+	case found && (old.Secret != fresh.Secret || old.Role != fresh.Role || old.Expires != fresh.Expires || old.Uses+len(old.Keys) != fresh.Uses):
+		return record.Refuse(fs.ErrExist)
+	case found:
+		return nil
+	case left >= fs.TokensMax:
+		return record.Refuse(fs.ErrBusy)
+	}
+	return c.KV.Set(record.TokenKey(t.ID), record.Encode(&fresh))
+}
+
+// expireTokens deletes expired tokens and returns the number of the others.
+func (c *credentials) expireTokens(now fs.Time) (left int, err error) {
+	var over [][]byte
+	err = record.Each(c.KV, record.KeyToken, nil, func(key, value []byte) (bool, error) {
+		var t record.Token
+		err := record.Decode(value, &t)
+		if t.Expires <= now {
+			over = append(over, slices.Clone(key))
+		} else {
+			left++
+		}
+		return true, err
+	})
+	for _, key := range over {
+		if err == nil {
+			err = c.KV.Delete(key)
+		}
+	}
+	return left, err
+}
+
+func (c *credentials) redeemToken(m *command.RedeemToken) error {
+	if _, err := c.expireTokens(m.Now); err != nil {
+		return err
+	}
+	var t record.Token
+	found, err := record.Get(c.KV, record.TokenKey(m.ID), &t)
+	switch {
+	case err != nil:
+		return err
+	case !found:
+		return record.Refuse(fs.ErrNotExist)
+	case subtle.ConstantTimeCompare(t.Secret[:], m.Secret[:]) != 1 || t.Role != m.Role:
+		return record.Refuse(fs.ErrPermission)
+	case slices.Contains(t.Keys, m.Key):
+		return nil
+	case t.Uses == 0:
+		return record.Refuse(fs.ErrQuota)
+	}
+	t.Uses--
+	t.Keys = append(t.Keys, m.Key)
+	return c.KV.Set(record.TokenKey(m.ID), record.Encode(&t))
+}
+
+func (c *credentials) revokeToken(m *command.RevokeToken) error {
+	found, err := record.Has(c.KV, record.TokenKey(m.ID))
+	if err == nil && !found {
+		err = record.Refuse(fs.ErrNotExist)
+	}
+	if err != nil {
+		return err
+	}
+	return c.KV.Delete(record.TokenKey(m.ID))
+}
+
+func (c *credentials) putLogin(m *command.PutAccount) error {
+	if err := m.Account.Validate(); err != nil || m.Account.Expires != 0 && m.Account.Expires <= m.Now {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	left, err := c.expireLogins(m.Now)
+	if err != nil {
+		return err
+	}
+	var old record.Login
+	key, fresh := record.LoginKey(m.Account.Name), record.Login{Account: m.Account}
+	found, err := record.Get(c.KV, key, &old)
+	if err != nil {
+		return err
+	}
+	if found {
+		if fresh.CertificatesFrom = old.CertificatesFrom; string(record.Encode(&old)) != string(record.Encode(&fresh)) {
+			return record.Refuse(fs.ErrExist)
+		}
+		return nil
+	}
+	if left >= fs.AccountsMax {
+		return record.Refuse(fs.ErrBusy)
+	}
+	var last record.LastRemoval
+	if _, err := record.Get(c.KV, []byte(record.KeyLastRemoval), &last); err != nil {
+		return err
+	}
+	fresh.CertificatesFrom = last.Time
+	return c.KV.Set(key, record.Encode(&fresh))
+}
+
+// deleteLogin deletes a login that was removed, or has expired, at a time.
+func (c *credentials) deleteLogin(name string, at fs.Time) error {
+	var last record.LastRemoval
+	_, err := record.Get(c.KV, []byte(record.KeyLastRemoval), &last)
+	if err == nil && c.n.Level >= record.LevelAccountRemovals && at > last.Time {
+		err = c.KV.Set([]byte(record.KeyLastRemoval), record.Encode(&record.LastRemoval{Time: at}))
+	}
+	if err != nil {
+		return err
+	}
+	return c.KV.Delete(record.LoginKey(name))
+}
+
+// expireLogins deletes expired logins and returns the number of the others.
+func (c *credentials) expireLogins(now fs.Time) (left int, err error) {
+	list, err := record.Logins(c.KV)
+	for i := range list {
+		switch {
+		case list[i].Expires == 0 || list[i].Expires > now:
+			left++
+		case err == nil:
+			err = c.deleteLogin(list[i].Name, list[i].Expires)
+		}
+	}
+	return left, err
+}
+
+func (c *credentials) resetLogin(m *command.ResetAccount) error {
+	var l record.Login
+	found, err := record.Get(c.KV, record.LoginKey(m.Name), &l)
+	if err != nil {
+		return err
+	}
+	if !found {
+		return record.Refuse(fs.ErrNotExist)
+	}
+	l.Name, l.Secret = m.Name, m.Secret
+	if l.Validate() != nil {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	return c.KV.Set(record.LoginKey(m.Name), record.Encode(&l))
+}
+
+func (c *credentials) removeLogin(name string, at fs.Time) error {
+	found, err := record.Has(c.KV, record.LoginKey(name))
+	if err == nil && !found {
+		err = record.Refuse(fs.ErrNotExist)
+	}
+	if err != nil {
+		return err
+	}
+	return c.deleteLogin(name, at)
+}

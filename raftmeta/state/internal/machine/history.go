@@ -1,0 +1,217 @@
+package machine
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// history keeps the snapshots, and the old values that they need.
+type history struct {
+	*env
+	blobs *blobTable
+}
+
+// keepHistory moves old values that a snapshot has to the history, before this command replaces them.
+func (c *history) keepHistory() error {
+	if c.n.Newest == 0 {
+		return nil
+	}
+	for _, it := range c.KV.Changes(record.InHistory) {
+		old, err := c.Stored.Get(it.Key)
+		if err != nil {
+			return fmt.Errorf("read key %x: %w", it.Key, err)
+		}
+		if era, _ := record.SplitEra(old); old != nil && era < c.n.Newest {
+			if err := c.keepValue(it.Key, old); err != nil {
+				return err
+			}
+		}
+		if it.Gone {
+			continue
+		}
+		if err := c.KV.Set(it.Key, record.WithEra(c.n.Newest, it.Value)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepValue adds the old value of a key to the history of the newest snapshot.
+func (c *history) keepValue(key, old []byte) error {
+	if key[0] == record.KeyExtent { // it goes on using its blob
+		e, err := record.DecodeExtent(key, old)
+		if err != nil {
+			return err
+		}
+		if err := c.blobs.AddReference(nil, &e); err != nil {
+			return err
+		}
+		if !e.Inline() {
+			c.n.HistoryBytes += e.Len
+		}
+	}
+	return c.KV.Set(record.HistoryKey(c.n.Newest, key), bytes.Clone(old))
+}
+
+func (c *history) makeSnapshot(m *command.MakeSnapshot) error {
+	if c.n.Level < record.LevelSnapshotOrigins {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	if m.Origin != fs.OriginManual && !m.Origin.Automatic() {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	return c.createSnapshot(&record.Snapshot{Name: m.Name, Time: m.Time, Origin: m.Origin, By: m.By})
+}
+
+// createSnapshot makes a snapshot of the present tree. Nothing is copied: from now on, changes keep the
+// old values.
+func (c *history) createSnapshot(r *record.Snapshot) error {
+	if c.n.Level < record.LevelSnapshots {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	if err := record.CheckName(r.Name); err != nil {
+		return err
+	}
+	list, err := record.Snapshots(c.KV, 0)
+	if err != nil {
+		return err
+	}
+	for _, s := range list {
+		if s.Name == r.Name && !s.Removed {
+			return record.Refuse(fs.ErrExist)
+		}
+	}
+	if len(list) >= fs.SnapshotsMax || c.n.LastSnapshot >= fs.SnapshotIDMax {
+		return record.Refuse(fs.ErrTooLarge)
+	}
+	c.n.LastSnapshot++
+	c.n.Newest = c.n.LastSnapshot
+	return c.KV.Set(record.SnapshotKey(c.n.Newest), record.Encode(r))
+}
+
+// removeSnapshot marks a snapshot as removed. forgetHistory does the rest.
+func (c *history) removeSnapshot(m *command.RemoveSnapshot) error {
+	list, err := record.Snapshots(c.KV, 0)
+	if err != nil {
+		return err
+	}
+	found := false
+	c.n.Newest = 0
+	for _, s := range list {
+		switch {
+		case s.Removed:
+		case s.Name != m.Name:
+			c.n.Newest = s.ID
+		default:
+			found, s.Removed = true, true
+			if err := c.KV.Set(record.SnapshotKey(s.ID), record.Encode(&s.Snapshot)); err != nil {
+				return err
+			}
+		}
+	}
+	if !found {
+		return record.Refuse(fs.ErrNotExist)
+	}
+	return nil
+}
+
+// forgetHistory goes through the history of the oldest removed snapshot. What an older snapshot has,
+// too, moves to the history of the newest of these; the rest is deleted.
+func (c *history) forgetHistory(m *command.ForgetHistory) error {
+	if m.Records < 1 {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	list, err := record.Snapshots(c.KV, 0)
+	if err != nil {
+		return err
+	}
+	var older, removed fs.SnapshotID
+	for _, s := range list {
+		if s.Removed {
+			removed = s.ID
+			break
+		}
+		older = s.ID
+	}
+	if removed == 0 {
+		return nil
+	}
+	var found []record.Item
+	prefix := record.Key1(record.KeyHistory, uint64(removed))
+	err = c.KV.Scan(prefix, record.PrefixEnd(prefix), func(key, value []byte) bool {
+		found = append(found, record.Item{Key: bytes.Clone(key), Value: bytes.Clone(value)})
+		return len(found) < m.Records
+	})
+	if err != nil {
+		return err
+	}
+	for _, it := range found {
+		if err := c.forgetValue(it.Key, it.Value, older); err != nil {
+			return err
+		}
+	}
+	if len(found) < m.Records {
+		return c.KV.Delete(record.SnapshotKey(removed))
+	}
+	return nil
+}
+
+// forgetValue deletes a key of the history, or moves its value to the history of an older snapshot that
+// has it, too.
+func (c *history) forgetValue(history, value []byte, older fs.SnapshotID) error {
+	if err := c.KV.Delete(history); err != nil {
+		return err
+	}
+	key := history[9:]
+	if era, _ := record.SplitEra(value); era < older {
+		return c.KV.Set(record.HistoryKey(older, key), value)
+	}
+	if key[0] != record.KeyExtent {
+		return nil
+	}
+	e, err := record.DecodeExtent(key, value)
+	if err != nil || e.Inline() {
+		return err
+	}
+	c.n.HistoryBytes -= e.Len
+	return c.blobs.DropReference(&e)
+}
+
+func (c *history) scheduleSnapshots(m *command.ScheduleSnapshots) error {
+	if c.n.Level < record.LevelSnapshots {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	if m.Hourly < 0 || m.Daily < 0 || m.Hourly+m.Daily > fs.SnapshotsMax/2 {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	return c.KV.Set([]byte(record.KeySchedule), record.Encode(&record.Schedule{SnapshotSchedule: m.SnapshotSchedule}))
+}
+
+// expireSnapshot removes an automatic snapshot, and records why. It refuses to remove any other:
+// the name may belong to a manual snapshot by now.
+func (c *history) expireSnapshot(m *command.ExpireSnapshot) error {
+	if c.n.Level < record.LevelSnapshotOrigins {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	list, err := record.Snapshots(c.KV, 0)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(list, func(s record.NumberedSnapshot) bool { return s.Name == m.Name && s.IsAutomatic() && !s.Removed }) {
+		return record.Refuse(fs.ErrNotExist)
+	}
+	if err := c.removeSnapshot(&command.RemoveSnapshot{Name: m.Name}); err != nil {
+		return err
+	}
+	var r record.Expiries
+	if _, err := record.Get(c.KV, []byte(record.KeyExpiries), &r); err != nil {
+		return err
+	}
+	r.Add(m.ExpiredSnapshot)
+	return c.KV.Set([]byte(record.KeyExpiries), record.Encode(&r))
+}

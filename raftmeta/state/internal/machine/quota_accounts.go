@@ -1,0 +1,198 @@
+package machine
+
+import (
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// Quota accounting: what each user and each quota tree has used. See DESIGN.md, "Quotas".
+
+// quotaAccounts holds the accounting record and the accounts that a change has read.
+type quotaAccounts struct {
+	*env
+	record.Accounting
+	on     bool
+	dirty  bool // accounting has to be stored
+	loaded map[string]*record.Account
+	order  []*record.Account // the same accounts, in the order of loading
+	moved  []*record.Account // accounts that the current operation changed
+}
+
+// account returns the change's only copy of an account, an empty one if none is stored.
+func (c *quotaAccounts) account(key []byte) (*record.Account, error) {
+	if a := c.loaded[string(key)]; a != nil {
+		return a, nil
+	}
+	a, err := record.ReadAccount(c.KV, key)
+	if err != nil {
+		return nil, err
+	}
+	if c.loaded == nil {
+		c.loaded = make(map[string]*record.Account)
+	}
+	c.loaded[string(key)] = a
+	c.order = append(c.order, a)
+	return a, nil
+}
+
+// treeAccount returns the account of a tree that another record refers to.
+func (c *quotaAccounts) treeAccount(root fs.Ino) (*record.Account, error) {
+	a, err := c.account(record.TreeKey(root))
+	if err == nil && !a.Exists {
+		err = record.Corrupt("tree %d has no account, but another record refers to it", root)
+	}
+	return a, err
+}
+
+// eachOuterTree calls fn for the account of a tree and for those of all trees that enclose it.
+func (c *quotaAccounts) eachOuterTree(root fs.Ino, fn func(*record.Account) error) error {
+	for steps := 0; root != 0; steps++ {
+		a, err := c.treeAccount(root)
+		if err == nil && steps > record.AncestorsMax {
+			err = record.Corrupt("the trees that enclose tree %d form a loop", root)
+		}
+		if err == nil {
+			err = fn(a)
+		}
+		if err != nil {
+			return err
+		}
+		root = a.Outer
+	}
+	return nil
+}
+
+// chargeMode says how a usage is added to an account.
+type chargeMode struct {
+	refund bool // subtract the usage instead of adding it
+	// the usage existed before the current operation, so it does not count against the limits
+	ignoreLimits bool
+}
+
+// addCharge charges the user and the trees that pay for an inode.
+func (c *quotaAccounts) addCharge(b record.Charge, how chargeMode) error {
+	if b.Usage == (fs.Usage{}) {
+		return nil
+	}
+	user, err := c.account(record.UserKey(b.UID))
+	if err == nil {
+		user.Exists = true
+		err = c.addUsage(user, b.Usage, how)
+	}
+	if err != nil {
+		return err
+	}
+	return c.addTreeUsage(b.Tree, b.Usage, how)
+}
+
+func (c *quotaAccounts) addTreeUsage(root fs.Ino, u fs.Usage, how chargeMode) error {
+	return c.eachOuterTree(root, func(a *record.Account) error { return c.addUsage(a, u, how) })
+}
+
+func (c *quotaAccounts) addUsage(a *record.Account, u fs.Usage, how chargeMode) error {
+	if !a.Moved {
+		a.Moved, a.Before = true, a.Used
+		c.moved = append(c.moved, a)
+	}
+	a.Dirty = true
+	if how.refund && (a.Used.Bytes < u.Bytes || a.Used.Inodes < u.Inodes) {
+		return record.Corrupt("account %q has used %+v, which is less than the refund %+v", a.Key, a.Used, u)
+	}
+	a.Used = how.apply(a.Used, u)
+	if how.ignoreLimits {
+		a.Before = how.apply(a.Before, u)
+	}
+	return nil
+}
+
+// apply returns the usage from after u was added or, for a refund, subtracted.
+func (b chargeMode) apply(from, u fs.Usage) fs.Usage {
+	if b.refund {
+		return fs.Usage{Bytes: from.Bytes - u.Bytes, Inodes: from.Inodes - u.Inodes}
+	}
+	return fs.Usage{Bytes: from.Bytes + u.Bytes, Inodes: from.Inodes + u.Inodes}
+}
+
+// chargeExisting charges an inode that is older than the accounts, with its usage before the
+// current operation.
+func (c *quotaAccounts) chargeExisting(i *record.Inode) error {
+	if i.Counted {
+		return nil
+	}
+	i.Counted, i.Dirty = true, true
+	return c.addCharge(i.Charged, chargeMode{ignoreLimits: true})
+}
+
+// updateCharge replaces the charge of an inode by the one for its present state.
+func (c *quotaAccounts) updateCharge(i *record.Inode, how chargeMode) error {
+	if err := c.chargeExisting(i); err != nil {
+		return err
+	}
+	current := i.CurrentCharge()
+	if current == i.Charged {
+		return nil
+	}
+	if err := c.addCharge(i.Charged, chargeMode{refund: true, ignoreLimits: how.ignoreLimits}); err != nil {
+		return err
+	}
+	i.Charged = current
+	return c.addCharge(current, how)
+}
+
+// chargeTouched updates the charges of all inodes that the current operation changed.
+func (c *quotaAccounts) chargeTouched() error {
+	if !c.on {
+		return nil
+	}
+	for _, i := range c.Touched {
+		if err := c.updateCharge(i, chargeMode{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkLimits ends the accounting of an operation. It refuses the operation with ErrQuota if it
+// raised a usage above a limit.
+func (c *quotaAccounts) checkLimits() error {
+	var err error
+	for _, a := range c.moved {
+		if a.Limits.Exceeds(a.Before, a.Used) {
+			err = record.Refuse(fs.ErrQuota)
+		}
+		a.Moved = false
+	}
+	c.moved = c.moved[:0]
+	return err
+}
+
+// storeAccounts stores the changed accounts. A user without usage and limits gets no record.
+func (c *quotaAccounts) storeAccounts() error {
+	for _, a := range c.order {
+		if !a.Dirty {
+			continue
+		}
+		switch limited := a.Exists && a.Limits != (fs.Limits{}); {
+		case limited && !a.Limited:
+			c.Limited++
+			c.dirty = true
+		case !limited && a.Limited:
+			c.Limited--
+			c.dirty = true
+		}
+		empty := a.Key[0] == record.KeyUser && a.Used == (fs.Usage{}) && a.Limits == (fs.Limits{})
+		var err error
+		if empty || !a.Exists {
+			err = c.KV.Delete(a.Key)
+		} else {
+			err = c.KV.Set(a.Key, record.Encode(a))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if c.dirty {
+		return c.KV.Set([]byte(record.KeyAccounting), record.Encode(&c.Accounting))
+	}
+	return nil
+}

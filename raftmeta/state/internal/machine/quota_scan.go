@@ -1,0 +1,412 @@
+package machine
+
+import (
+	"cmp"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// The quota scan counts what existed before a quota, in steps of bounded size; see DESIGN.md,
+// "Quotas".
+
+// quotaScanMax bounds how many inodes one command.QuotaScan looks at.
+const quotaScanMax = 4096
+
+// enqueueDir adds a directory to those that the scan has to visit, from its first entry on.
+func (c *quotaTrees) enqueueDir(dir fs.Ino) error {
+	if c.quotas.Walking == 0 {
+		return record.Corrupt("directory %d is to be scanned, but no tree is being counted or dissolved", dir)
+	}
+	return c.KV.Set(record.WalkKey(dir), record.Encode(&record.WalkProgress{}))
+}
+
+// enableAccounting starts to charge inodes. The quota scan charges those that exist already.
+func (c *quotaTrees) enableAccounting() error {
+	if c.quotas.on {
+		return nil
+	}
+	c.quotas.on, c.quotas.NextUncounted = true, fs.RootIno
+	c.quotas.dirty = true
+	return c.quotaScan(&command.QuotaScan{Inodes: 1})
+}
+
+// quotaScan continues counting, for about m.Inodes inodes.
+func (c *quotaTrees) quotaScan(m *command.QuotaScan) error {
+	if !c.quotas.on {
+		return nil
+	}
+	left := min(max(m.Inodes, 1), quotaScanMax)
+	for more := true; more && left > 0; {
+		var err error
+		if more, err = c.quotaScanStep(&left); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// quotaScanStep does one step of the scan and subtracts the number of inodes from left. It returns
+// false if nothing is left to count.
+func (c *quotaTrees) quotaScanStep(left *int) (more bool, err error) {
+	l := c.quotas
+	switch {
+	case l.NextUncounted != 0:
+		l.NextUncounted, err = c.eachInode(l.NextUncounted, left, c.quotas.chargeExisting)
+		l.dirty = true
+		return true, err
+	case l.Walking == 0:
+		return c.startNextWalk(left)
+	case l.Sweep != 0:
+		return true, c.sweepInodes(left)
+	}
+	dir, found, err := c.nextDir()
+	if err != nil {
+		return false, err
+	}
+	if !found {
+		return true, c.endWalk(left)
+	}
+	return true, c.walkDir(dir, left)
+}
+
+// eachInode calls fn for at most left inodes, starting at from. It returns the number to continue
+// with, or 0 after the last inode.
+func (c *quotaTrees) eachInode(from fs.Ino, left *int, fn func(*record.Inode) error) (fs.Ino, error) {
+	var list []fs.Ino
+	err := record.Scan(c.KV, record.InodeKey(from), record.PrefixEnd([]byte{record.KeyInode}), func(key, _ []byte) (bool, error) {
+		ino, err := record.KeyNumber(key, 1)
+		list = append(list, fs.Ino(ino))
+		return len(list) < *left, err
+	})
+	if err != nil {
+		return 0, err
+	}
+	for _, ino := range list {
+		i, err := c.MustInode(ino)
+		if err == nil {
+			err = fn(i)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	next := fs.Ino(0)
+	if len(list) == *left {
+		next = list[len(list)-1] + 1
+	}
+	*left -= max(len(list), 1)
+	return next, nil
+}
+
+// startNextWalk starts with the next tree that waits to be counted or dissolved.
+func (c *quotaTrees) startNextWalk(left *int) (bool, error) {
+	if c.quotas.Waiting == 0 {
+		return false, nil
+	}
+	*left--
+	root := fs.Ino(0)
+	err := record.Each(c.KV, record.KeyTree, nil, func(key, value []byte) (bool, error) {
+		// this command may already have finished the tree that is stored as waiting
+		a, found := c.quotas.loaded[string(key)]
+		var err error
+		if !found {
+			a = &record.Account{Exists: true}
+			err = record.Decode(value, a)
+		}
+		if !a.Exists || a.Phase != record.TreeWaiting && !a.RemovePending {
+			return true, err
+		}
+		ino, e := record.KeyNumber(key, 1)
+		root = fs.Ino(ino)
+		return false, cmp.Or(err, e)
+	})
+	if err != nil {
+		return false, err
+	}
+	if root == 0 {
+		return false, record.Corrupt("%d trees should be waiting for the quota scan, but none was found", c.quotas.Waiting)
+	}
+	c.quotas.Waiting--
+	c.quotas.dirty = true
+	a, err := c.quotas.treeAccount(root)
+	if err != nil {
+		return false, err
+	}
+	d, err := c.MustInode(root)
+	if err != nil {
+		return false, err
+	}
+	return true, c.startWalk(a, d)
+}
+
+// startWalk starts to count a tree or, if it has been counted already, to dissolve it.
+func (c *quotaTrees) startWalk(a *record.Account, root *record.Inode) error {
+	c.quotas.Walking, c.quotas.dirty = root.Ino, true
+	a.Dirty = true
+	if a.Phase == record.TreeWaiting {
+		a.Phase = record.TreeCounting
+		if err := c.makeTreeRoot(a, root); err != nil {
+			return err
+		}
+		return c.enqueueDir(root.Ino)
+	}
+	a.Phase, a.RemovePending = record.TreeRemoving, false
+	if err := c.moveDirToTree(root, a.Outer); err != nil {
+		return err
+	}
+	return c.enqueueDir(root.Ino)
+}
+
+// makeTreeRoot makes a directory the root of its own tree.
+func (c *quotaTrees) makeTreeRoot(a *record.Account, root *record.Inode) error {
+	a.Outer, a.Dirty = root.Tree, true
+	return c.moveDirToTree(root, root.Ino)
+}
+
+// moveDirToTree charges a directory itself, without its contents, to another tree.
+func (c *quotaTrees) moveDirToTree(d *record.Inode, to fs.Ino) error {
+	if err := c.quotas.updateCharge(d, chargeMode{ignoreLimits: true}); err != nil {
+		return err
+	}
+	d.Tree, d.Dirty = to, true
+	return c.quotas.updateCharge(d, chargeMode{ignoreLimits: true})
+}
+
+// nextDir returns a directory that the scan still has to visit.
+func (c *quotaTrees) nextDir() (dir fs.Ino, found bool, err error) {
+	err = record.Each(c.KV, record.KeyWalk, nil, func(key, _ []byte) (bool, error) {
+		ino, err := record.KeyNumber(key, 1)
+		dir, found = fs.Ino(ino), true
+		return false, err
+	})
+	return dir, found, err
+}
+
+// walkDir processes entries of a directory: it charges each to the directory's own tree.
+func (c *quotaTrees) walkDir(dir fs.Ino, left *int) error {
+	d, err := c.Inode(dir)
+	if err != nil {
+		return err
+	}
+	if d == nil || d.Nlink == 0 { // the directory was removed, so it is empty
+		*left--
+		return c.KV.Delete(record.WalkKey(dir))
+	}
+	var at record.WalkProgress
+	if _, err := record.Get(c.KV, record.WalkKey(dir), &at); err != nil {
+		return err
+	}
+	list, err := record.ReadEntries(c.KV, dir, at.Past, *left)
+	if err != nil {
+		return err
+	}
+	for n := range list {
+		i, err := c.MustInode(list[n].Attr.Ino)
+		if err == nil {
+			err = c.joinTree(i, d)
+		}
+		if err != nil {
+			return err
+		}
+		at.Past = list[n].Cookie
+	}
+	done := len(list) < *left
+	*left -= max(len(list), 1)
+	if done {
+		return c.KV.Delete(record.WalkKey(dir))
+	}
+	return c.KV.Set(record.WalkKey(dir), record.Encode(&at))
+}
+
+// endWalk is called when no directory is left to visit. When a tree is being dissolved, orphans and
+// files with names in other trees may still be charged to it. If there are any, a final pass over
+// all inodes finds them.
+func (c *quotaTrees) endWalk(left *int) error {
+	*left--
+	l := c.quotas
+	l.dirty = true
+	a, err := c.quotas.account(record.TreeKey(l.Walking))
+	switch {
+	case err != nil:
+		return err
+	case !a.Exists: // the directory of the tree was removed
+		l.Walking = 0
+	case a.Phase == record.TreeCounting:
+		a.Phase, a.Dirty = record.TreeCounted, true
+		l.Walking = 0
+		if a.RemovePending {
+			l.Waiting++
+		}
+	case a.Used == fs.Usage{}:
+		a.Exists, a.Dirty = false, true
+		l.Walking = 0
+	default:
+		l.Sweep = fs.RootIno
+	}
+	return nil
+}
+
+// sweepInodes does the final pass: it moves inodes from the dissolved tree to the enclosing one.
+func (c *quotaTrees) sweepInodes(left *int) error {
+	l := c.quotas
+	l.dirty = true
+	a, err := c.quotas.account(record.TreeKey(l.Walking))
+	if err != nil || !a.Exists {
+		l.Sweep, l.Walking = 0, 0
+		*left--
+		return err
+	}
+	l.Sweep, err = c.eachInode(l.Sweep, left, func(i *record.Inode) error {
+		enclosing, err := c.enclosingTree(i)
+		if err != nil || enclosing != l.Walking {
+			return err
+		}
+		return c.moveToTree(i, a.Outer)
+	})
+	if err == nil && l.Sweep == 0 && a.Used != (fs.Usage{}) {
+		err = record.Corrupt("tree %d is dissolved, but still has the usage %+v", l.Walking, a.Used)
+	}
+	return err
+}
+
+// setQuota sets or removes the limits of a user or a tree.
+func (c *quotaTrees) setQuota(m *command.SetQuota) error {
+	if !c.quotas.on {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	if m.Of.User {
+		return c.setUserQuota(m)
+	}
+	return c.changeTree(m.Of.Path, m.Remove, func(a *record.Account) (keep bool, err error) {
+		if !m.Remove {
+			m.Change.Apply(&a.Limits)
+			a.NoQuota = false
+			return true, nil
+		}
+		if a.NoQuota {
+			return true, record.Refuse(fs.ErrNotExist)
+		}
+		a.Limits, a.NoQuota = fs.Limits{}, !a.Policy.IsZero()
+		return a.NoQuota, nil
+	})
+}
+
+// changeTree changes the limits or the policy of a tree, and makes a new tree if necessary. apply
+// returns whether the tree is still needed.
+func (c *quotaTrees) changeTree(path string, remove bool, apply func(*record.Account) (keep bool, err error)) error {
+	root, err := c.resolvePath(path)
+	if err != nil {
+		return err
+	}
+	a, err := c.quotas.account(record.TreeKey(root))
+	if err != nil {
+		return err
+	}
+	d, err := c.MustInode(root)
+	if err != nil {
+		return err
+	}
+	a.Dirty = true
+	switch {
+	case remove && !a.Exists:
+		return record.Refuse(fs.ErrNotExist)
+	case !remove && a.Exists && a.Phase == record.TreeRemoving:
+		return record.Refuse(fs.ErrBusy)
+	}
+	keep, err := apply(a)
+	switch {
+	case err != nil:
+		return err
+	case !keep:
+		return c.removeTree(a, d)
+	case remove:
+		return nil
+	case !a.Exists:
+		a.Exists = true
+		return c.newTree(a, d)
+	case a.RemovePending && a.Phase == record.TreeCounted:
+		c.quotas.Waiting--
+		c.quotas.dirty = true
+	}
+	a.RemovePending = false
+	return nil
+}
+
+// newTree starts a new tree. An empty one is complete at once; otherwise the quota scan counts it,
+// now or after the trees that already wait.
+func (c *quotaTrees) newTree(a *record.Account, d *record.Inode) error {
+	switch {
+	case d.Entries == 0:
+		a.Phase = record.TreeCounted
+		return c.makeTreeRoot(a, d)
+	case c.quotas.Walking == 0:
+		return c.startWalk(a, d)
+	}
+	c.quotas.Waiting++
+	c.quotas.dirty = true
+	return nil
+}
+
+// removeTree has the quota scan dissolve a tree without limits and policy.
+func (c *quotaTrees) removeTree(a *record.Account, d *record.Inode) error {
+	switch {
+	case a.Phase == record.TreeRemoving || a.RemovePending:
+		return nil
+	case a.Phase == record.TreeWaiting:
+		a.Exists = false
+		c.quotas.Waiting--
+		c.quotas.dirty = true
+		return nil
+	case a.Phase == record.TreeCounted && c.quotas.Walking == 0:
+		return c.startWalk(a, d)
+	case a.Phase == record.TreeCounted:
+		c.quotas.Waiting++
+		c.quotas.dirty = true
+	}
+	a.RemovePending = true
+	return nil
+}
+
+func (c *quotaTrees) setUserQuota(m *command.SetQuota) error {
+	a, err := c.quotas.account(record.UserKey(m.Of.UID))
+	if err != nil {
+		return err
+	}
+	if m.Remove && a.Limits == (fs.Limits{}) {
+		return record.Refuse(fs.ErrNotExist)
+	}
+	a.Exists, a.Dirty = true, true
+	if m.Remove {
+		a.Limits = fs.Limits{}
+		return nil
+	}
+	m.Change.Apply(&a.Limits)
+	return nil
+}
+
+// deleteTreeAccount deletes the account of a directory that is being reaped. Nothing can be charged
+// to it any more.
+func (c *quotaTrees) deleteTreeAccount(d *record.Inode) error {
+	if !d.IsDir() {
+		return nil
+	}
+	a, err := c.quotas.account(record.TreeKey(d.Ino))
+	if err != nil || !a.Exists {
+		return err
+	}
+	if a.Used != (fs.Usage{}) {
+		return record.Corrupt("directory %d is being reaped, but its quota tree still has the usage %+v", d.Ino, a.Used)
+	}
+	if a.Phase == record.TreeWaiting || a.Phase == record.TreeCounted && a.RemovePending {
+		c.quotas.Waiting--
+		c.quotas.dirty = true
+	}
+	if !a.Policy.IsZero() {
+		c.policies.Trees--
+		c.policiesChanged = true
+	}
+	a.Exists, a.Dirty = false, true
+	return nil
+}

@@ -1,0 +1,189 @@
+package machine
+
+import (
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// sessionTable keeps the sessions, the results of their transactions, and the revoked certificates.
+type sessionTable struct{ *env }
+
+// session returns a live session. It refuses with ErrFenced if the session has ended, never
+// existed, or has another epoch.
+func (c *sessionTable) session(id fs.SessionID, epoch fs.Epoch) (*record.SessionRecord, error) {
+	s, err := record.ReadSession(c.KV, id)
+	if err != nil {
+		return nil, err
+	}
+	if s == nil || s.Epoch != epoch {
+		return nil, record.Refuse(fs.ErrFenced)
+	}
+	return s, nil
+}
+
+func (c *sessionTable) openSession(m *command.OpenSession) (fs.Session, error) {
+	if err := c.checkCertificate(&m.Owner); err != nil {
+		return fs.Session{}, err
+	}
+	root, err := c.resolvePath(m.Mount.Subtree)
+	if err != nil {
+		return fs.Session{}, err
+	}
+	s := &record.SessionRecord{Owner: m.Owner, Mount: m.Mount, Done: 1}
+	s.ID, s.Epoch, s.Root = c.n.NextSession, fs.Epoch(c.index), root
+	c.n.NextSession++
+	s.FillDerived(&c.config, &c.n)
+	return s.Session, c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+}
+
+// endSession deletes the session and its stored results. Later commands of the session are refused
+// with ErrFenced.
+func (c *sessionTable) endSession(m *command.EndSession) error {
+	s, err := record.ReadSession(c.KV, m.Session)
+	if err != nil || s == nil || s.Epoch != m.Epoch {
+		return err
+	}
+	prefix := record.Key1(record.KeyResult, uint64(s.ID))
+	if err := c.deleteRange(prefix, record.PrefixEnd(prefix)); err != nil {
+		return err
+	}
+	return c.KV.Delete(record.SessionKey(s.ID))
+}
+
+func (c *sessionTable) allocInos(m *command.AllocInos) (fs.InoRange, error) {
+	s, err := c.session(m.Session, m.Epoch)
+	if err == nil {
+		err = s.CheckWritable()
+	}
+	if err != nil {
+		return fs.InoRange{}, err
+	}
+	if m.N < 1 || m.N > fs.InoRangeMax {
+		return fs.InoRange{}, record.Refuse(fs.ErrInvalid)
+	}
+	r := fs.InoRange{From: c.n.NextIno, N: m.N}
+	c.n.NextIno += fs.Ino(m.N)
+	if !s.Bound() {
+		return r, nil
+	}
+	s.Inos = append(s.Inos, r)
+	s.Inos = s.Inos[max(0, len(s.Inos)-record.OwnInosMax):]
+	return r, c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+}
+
+// findResult checks the session and returns the stored result of the transaction, or nil if it is
+// undecided. It refuses with ErrStale if the result has been deleted.
+func (c *sessionTable) findResult(tx fs.TxID, epoch fs.Epoch) (*record.SessionRecord, *fs.TxResult, error) {
+	session, err := c.session(tx.Session, epoch)
+	if err != nil {
+		return nil, nil, err
+	}
+	found, err := record.ReadResult(c.KV, tx)
+	if err != nil || found != nil {
+		return session, found, err
+	}
+	if tx.Seq < session.Done {
+		return nil, nil, record.Refuse(fs.ErrStale)
+	}
+	return session, nil, nil
+}
+
+func (c *sessionTable) storeResult(tx fs.TxID, result *fs.TxResult) error {
+	return c.KV.Set(record.ResultKey(tx.Session, tx.Seq), record.Encode(&record.StoredResult{Result: command.EncodeResult(result)}))
+}
+
+// raiseDone raises the session's Done and deletes the results below it. A refused transaction does
+// this too: otherwise a session whose transactions are all refused would collect results without
+// bound.
+func (c *sessionTable) raiseDone(session *record.SessionRecord, done uint64) error {
+	if done <= session.Done {
+		return nil
+	}
+	if err := c.deleteResults(session.ID, session.Done, done); err != nil {
+		return err
+	}
+	session.Done = done
+	return c.KV.Set(record.SessionKey(session.ID), record.Encode(session))
+}
+
+// resultsLookedUpMax is up to how many results are looked up one by one. Usually a transaction
+// deletes only the result of the one before, and a scan costs several times as much as a lookup.
+const resultsLookedUpMax = 4
+
+// deleteResults deletes the results of a session's transactions in [from, to).
+func (c *sessionTable) deleteResults(s fs.SessionID, from, to uint64) error {
+	if to-from > resultsLookedUpMax {
+		return c.deleteRange(record.ResultKey(s, from), record.ResultKey(s, to))
+	}
+	for seq := from; seq < to; seq++ {
+		key := record.ResultKey(s, seq)
+		value, err := c.KV.Get(key)
+		if value != nil && err == nil {
+			err = c.KV.Delete(key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// revokeCertificate records the name and ends all sessions that belong to it. openSession refuses
+// new ones.
+func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
+	if !fs.ValidName(m.Name) {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	list, err := record.RevokedCertificates(c.KV)
+	if err != nil {
+		return err
+	}
+	for i := range list {
+		if list[i].Name == m.Name {
+			return nil
+		}
+	}
+	if len(list) >= fs.RevokedMax {
+		return record.Refuse(fs.ErrBusy)
+	}
+	var owned []command.EndSession
+	err = record.Each(c.KV, record.KeySession, nil, func(_, value []byte) (bool, error) {
+		var s record.SessionRecord
+		err := record.Decode(value, &s)
+		if s.Owner.Name == m.Name {
+			owned = append(owned, command.EndSession{Session: s.ID, Epoch: s.Epoch})
+		}
+		return true, err
+	})
+	for i := 0; i < len(owned) && err == nil; i++ {
+		err = c.endSession(&owned[i])
+	}
+	if err != nil {
+		return err
+	}
+	return c.KV.Set(record.RevokedKey(m.Name), record.Encode(&record.RevokedCertificate{Time: m.Time}))
+}
+
+func (c *sessionTable) restoreCertificate(m *command.RestoreCertificate) error {
+	revoked, err := record.Has(c.KV, record.RevokedKey(m.Name))
+	if err == nil && !revoked {
+		err = record.Refuse(fs.ErrNotExist)
+	}
+	if err != nil {
+		return err
+	}
+	return c.KV.Delete(record.RevokedKey(m.Name))
+}
+
+// checkCertificate refuses owners whose certificate is revoked.
+func (c *sessionTable) checkCertificate(owner *fs.Owner) error {
+	if owner.Name == "" { // without TLS
+		return nil
+	}
+	revoked, err := record.Has(c.KV, record.RevokedKey(owner.Name))
+	if err == nil && revoked {
+		err = record.Refuse(fs.ErrPermission)
+	}
+	return err
+}

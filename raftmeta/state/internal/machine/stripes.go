@@ -1,0 +1,164 @@
+package machine
+
+import (
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// stripeSumsMax is how many bytes the checksums of one data blob may take in the record of a stripe.
+const stripeSumsMax = 1 << 10
+
+// makeStripe codes blobs; see DESIGN.md, "Stripes".
+func (c *blobTable) makeStripe(m *command.MakeStripe) error {
+	if c.n.Level < record.LevelStripes {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	if len(m.Data) < 1 || len(m.Parity) < 1 || len(m.Data)+len(m.Parity) > fs.StripeMax || len(m.Sums) != len(m.Data) ||
+		slices.ContainsFunc(m.Sums, func(sums []byte) bool { return len(sums) > stripeSumsMax }) {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	s := &record.StripeRecord{Data: len(m.Data), Sums: m.Sums}
+	var all []*blob
+	length := uint32(0)
+	for i := range m.Data {
+		b, err := c.blob(m.Data[i].Blob)
+		if err != nil {
+			return err
+		}
+		if b == nil || b.wasDead {
+			return record.Refuse(fs.ErrStale)
+		}
+		if b.InStripe() || slices.Contains(all, b) {
+			return record.Refuse(fs.ErrExist)
+		}
+		if err := c.setReplicas(&m.Data[i]); err != nil {
+			return err
+		}
+		all, length = append(all, b), max(length, b.Length)
+	}
+	for i := range m.Parity {
+		b, err := c.newParity(&m.Parity[i], length, all[0].Policy.Placement)
+		if err != nil {
+			return err
+		}
+		all = append(all, b)
+	}
+	used := map[fs.NodeID]bool{}
+	for _, b := range all {
+		if count, err := c.countReplicas(b); err != nil {
+			return err
+		} else if count != 1 || len(b.Replicas) != 1 || used[b.Replicas[0]] {
+			return record.Refuse(fs.ErrConflict)
+		}
+		used[b.Replicas[0]] = true
+		b.Stripe, b.Wanted, b.dirty = m.Parity[0].ID, 1, true
+		s.Blobs = append(s.Blobs, b.ID)
+	}
+	return c.KV.Set(record.BlobKey(record.KeyStripe, s.ID()), record.Encode(s))
+}
+
+// newParity registers a parity blob, which is as long as the longest data blob. placement is that of
+// the first data blob; the leader makes stripes of blobs that have the same one.
+func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, placement string) (*blob, error) {
+	if info.ID.Session != fs.ParitySession || info.ID.Counter == 0 || info.Length != length {
+		return nil, record.Refuse(fs.ErrInvalid)
+	}
+	if b, err := c.blob(info.ID); err != nil {
+		return nil, err
+	} else if b != nil {
+		return nil, record.Refuse(fs.ErrExist)
+	}
+	b := &blob{isNew: true, wasDead: true, dirty: true}
+	b.BlobInfo, b.Index = *info, c.index
+	b.Replicas, b.Policy.Placement = distinct(info.Replicas), placement
+	c.addBlob(b)
+	return b, nil
+}
+
+// dissolveStripe makes the live blobs of a stripe want all their replicas, or ends the stripe.
+func (c *blobTable) dissolveStripe(m *command.DissolveStripe) error {
+	var s record.StripeRecord
+	if ok, err := record.Get(c.KV, record.BlobKey(record.KeyStripe, m.Stripe), &s); err != nil {
+		return err
+	} else if !ok {
+		return record.Refuse(fs.ErrNotExist)
+	}
+	for _, id := range s.Blobs {
+		b, err := c.striped(id)
+		if err != nil {
+			return err
+		}
+		b.dirty = true
+		if b.LiveBytes == 0 {
+			continue
+		}
+		b.Wanted = c.replicasOf(b)
+		if count, err := c.countReplicas(b); err != nil {
+			return err
+		} else if m.End && uint64(count) < max(1, min(uint64(b.Wanted), c.n.Storing)) {
+			return record.Refuse(fs.ErrConflict)
+		}
+	}
+	if !m.End {
+		s.Dissolving = true
+		return c.KV.Set(record.BlobKey(record.KeyStripe, m.Stripe), record.Encode(&s))
+	}
+	for _, id := range s.Blobs {
+		c.byID[id].Stripe = fs.BlobID{}
+	}
+	return c.KV.Delete(record.BlobKey(record.KeyStripe, m.Stripe))
+}
+
+// striped returns a blob that a stripe refers to.
+func (c *blobTable) striped(id fs.BlobID) (*blob, error) {
+	b, err := c.blob(id)
+	if err == nil && b == nil {
+		err = record.Corrupt("a stripe refers to blob %v, which is not in the blob table", id)
+	}
+	return b, err
+}
+
+// checkStriped refuses a change of the replicas of a blob in a stripe after which a node has two
+// blobs of the stripe, or after which the blob has no replica and cannot be computed. count is the
+// number of its replicas on members.
+func (c *blobTable) checkStriped(b *blob, added []fs.NodeID, count int) error {
+	if count > record.ReplicasMax {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	if len(added) == 0 && count > 0 {
+		return nil
+	}
+	var s record.StripeRecord
+	if ok, err := record.Get(c.KV, record.BlobKey(record.KeyStripe, b.Stripe), &s); err != nil {
+		return err
+	} else if !ok {
+		return record.Corrupt("blob %v refers to stripe %v, which does not exist", b.ID, b.Stripe)
+	}
+	others := 0 // that have a replica
+	for _, id := range s.Blobs {
+		if id == b.ID {
+			continue
+		}
+		other, err := c.striped(id)
+		if err != nil {
+			return err
+		}
+		n, err := c.countReplicas(other)
+		if err != nil {
+			return err
+		}
+		if n > 0 {
+			others++
+		}
+		if !s.Dissolving && slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool { return slices.Contains(other.Replicas, id) }) {
+			return record.Refuse(fs.ErrConflict)
+		}
+	}
+	if count == 0 && others < s.Data {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	return nil
+}

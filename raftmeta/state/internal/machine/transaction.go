@@ -1,0 +1,192 @@
+package machine
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/posix"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// applyTx executes a transaction. If the transaction was decided before, it returns the stored
+// result instead.
+func applyTx(kv record.KV, c *change, tx *fs.Tx) (Reply, error) {
+	session, found, err := c.sessions.findResult(tx.ID, tx.Epoch)
+	if err != nil || found != nil {
+		return Reply{Tx: found}, err
+	}
+	if err := session.CheckWritable(); err != nil {
+		return Reply{}, err
+	}
+	result := &fs.TxResult{Index: c.index}
+	result.Results, result.Failed, err = c.applyOps(session, tx)
+	if refused, ok := errors.AsType[record.Refusal](err); ok {
+		result = &fs.TxResult{Err: refused.Sentinel.Code, Failed: result.Failed, Index: c.index}
+		// discard what the transaction has changed so far
+		if c, err = newChange(kv, c.index); err != nil {
+			return Reply{}, err
+		}
+	}
+	if err != nil {
+		return Reply{}, err
+	}
+	if err := c.sessions.storeResult(tx.ID, result); err != nil {
+		return Reply{}, err
+	}
+	return Reply{Tx: result}, c.commit(kv, c.sessions.raiseDone(session, min(tx.Done, tx.ID.Seq)))
+}
+
+// applyAbort aborts a transaction, unless it is already decided.
+func applyAbort(kv record.KV, c *change, m *command.Abort) (Reply, error) {
+	session, found, err := c.sessions.findResult(m.Tx, m.Epoch)
+	if err != nil || found != nil {
+		return Reply{Tx: found}, err
+	}
+	if err := session.CheckWritable(); err != nil { // a read-only session has no transactions
+		return Reply{}, err
+	}
+	result := &fs.TxResult{Err: fs.CodeAborted, Index: c.index}
+	return Reply{Tx: result}, c.commit(kv, c.sessions.storeResult(m.Tx, result))
+}
+
+// applyOps registers the blobs and executes the operations in order. If an operation is refused, it
+// returns the operation's index. The index is len(tx.Ops) if the transaction was refused for
+// another reason.
+func (c *change) applyOps(s *record.SessionRecord, tx *fs.Tx) ([]fs.Result, int, error) {
+	none := len(tx.Ops)
+	if none > fs.TxOpsMax {
+		return nil, none, record.Refuse(fs.ErrTooLarge)
+	}
+	for i := range tx.Blobs {
+		if err := c.blobs.register(tx, &tx.Blobs[i]); err != nil {
+			return nil, none, err
+		}
+	}
+	results := make([]fs.Result, 0, none)
+	for n, op := range tx.Ops {
+		if err := c.checkScope(s, op); err != nil {
+			return nil, n, err
+		}
+		touched, err := c.applyOp(s, op)
+		if err == nil {
+			err = c.quotas.chargeTouched()
+		}
+		if err == nil {
+			err = c.quotas.checkLimits()
+		}
+		if err != nil {
+			return nil, n, err
+		}
+		c.bumpVersions()
+		results = append(results, s.HideParents(touched.Result()))
+	}
+	return results, 0, nil
+}
+
+func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, error) {
+	// partial: the other operations need only the records of the tree
+	switch o := op.(type) {
+	case *fs.UpdateAtime:
+		return c.access(s, o)
+	case *fs.Remap:
+		return c.remap(o)
+	case *fs.Clone:
+		if s, _ := o.Src.Snapshot(); s != 0 {
+			return c.cloneFromSnapshot(o)
+		}
+	}
+	home := fs.Ino(0)
+	if s.Bound() {
+		home = s.Root
+	}
+	return c.Namespace.Apply(op, home)
+}
+
+// access records the atime of a read; see fs.UpdateAtime. The inode keeps its Version, because its
+// cached attributes and pages stay valid elsewhere.
+func (c *change) access(s *record.SessionRecord, o *fs.UpdateAtime) (posix.OpResult, error) {
+	if s.Bound() {
+		in, err := c.ancestry().Within(o.Ino, s.Root)
+		if err != nil || !in {
+			return posix.OpResult{}, err
+		}
+	}
+	i, err := c.Inode(o.Ino)
+	if err != nil || i == nil {
+		return posix.OpResult{}, err
+	}
+	f, err := c.Flags(i)
+	if err != nil {
+		return posix.OpResult{}, err
+	}
+	if i.Atime == o.Seen && f&fs.NoAtime == 0 {
+		i.Atime = o.Time
+		i.Dirty = true
+	}
+	return posix.OpResult{Inode: i}, nil
+}
+
+// cloneFromSnapshot is clone for a source in a snapshot. It brings back a deleted file without a copy of
+// its data.
+func (c *change) cloneFromSnapshot(o *fs.Clone) (posix.OpResult, error) {
+	s, ino := o.Src.Snapshot()
+	past, err := record.OpenSnapshot(c.KV, s)
+	if errors.Is(err, fs.ErrNotExist) {
+		return posix.OpResult{}, record.Refuse(fs.ErrNotExist)
+	}
+	if err != nil {
+		return posix.OpResult{}, err
+	}
+	src, err := record.ReadInode(past, ino)
+	if err != nil {
+		return posix.OpResult{}, err
+	}
+	if src == nil {
+		return posix.OpResult{}, record.Refuse(fs.ErrNotExist)
+	}
+	if err := record.CheckRegular(src); err != nil {
+		return posix.OpResult{}, err
+	}
+	return c.CloneFrom(past, src, o)
+}
+
+// checkScope refuses an operation of a bound session with ErrAccess if one of its inodes does not
+// exist or lies outside the session's subtree. It runs right before the operation, so that it sees
+// the effects of the earlier operations of the transaction.
+func (c *change) checkScope(s *record.SessionRecord, op fs.Op) error {
+	if !s.Bound() {
+		return nil
+	}
+	e := op.Effects()
+	for _, ino := range slices.Concat(e.Reads, e.Changes) { // inodes that it finds by name lie below these
+		in, err := c.ancestry().Within(ino, s.Root)
+		if err != nil {
+			return err
+		}
+		if !in {
+			return record.Refuse(fs.ErrAccess)
+		}
+	}
+	if !ownsIDs(s, op) {
+		return record.Refuse(fs.ErrAccess)
+	}
+	return nil
+}
+
+// ownsIDs reports whether the session may use the new inode number and the blob ids in an
+// operation. Another session's inode number could be in use soon, and another session's blob could
+// hold data of files outside the subtree.
+func ownsIDs(r *record.SessionRecord, op fs.Op) bool {
+	// partial: the other operations contain no new inode number and no blob id
+	switch o := op.(type) {
+	case *fs.Create:
+		return r.Allocated(o.Ino)
+	case *fs.Write:
+		return !slices.ContainsFunc(o.Extents, func(e fs.Extent) bool { return !e.Inline() && e.Blob.Session != r.ID })
+	case *fs.Remap: // it could put other bytes into a file that keeps its Version
+		return false
+	}
+	return true
+}

@@ -1,0 +1,77 @@
+package posix
+
+import (
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// The flags of chattr(1) are an extended attribute, fs.XattrInodeFlags. So an inode that has no
+// extended attributes costs no look-up, and neither records nor messages have a field for them.
+
+// fixed are the flags with which an inode keeps its names and attributes.
+const fixed = fs.Immutable | fs.AppendOnly
+
+// Flags returns the flags of an inode. Before inodes had flags, the attribute could have any value,
+// and a malformed one means none.
+func (ns *Namespace) Flags(i *record.Inode) (fs.InodeFlags, error) {
+	if !ns.HasFlags {
+		return 0, nil
+	}
+	x, err := ns.xattr(i, fs.XattrInodeFlags)
+	if err != nil || x == nil {
+		return 0, err
+	}
+	f, _ := fs.DecodeInodeFlags(x.Value)
+	return f, nil
+}
+
+// forbid refuses a change of an inode that has one of the given flags.
+func (ns *Namespace) forbid(i *record.Inode, by fs.InodeFlags) error {
+	f, err := ns.Flags(i)
+	if err == nil && f&by != 0 {
+		return record.Refuse(fs.ErrPermission)
+	}
+	return err
+}
+
+// mayRemove refuses to take an inode's name away from a directory if the flags of one of them forbid
+// that.
+func (ns *Namespace) mayRemove(dir, i *record.Inode) error {
+	if err := ns.forbid(dir, fixed); err != nil {
+		return err
+	}
+	return ns.forbid(i, fixed)
+}
+
+// mayWrite refuses to change the data of a file from an offset on if its flags forbid that.
+func (ns *Namespace) mayWrite(i *record.Inode, off uint64) error {
+	if off >= i.Size {
+		return ns.forbid(i, fs.Immutable)
+	}
+	return ns.forbid(i, fixed)
+}
+
+// setFlags replaces the flags of a file or directory; see fs.XattrSetFlags. Who may do that, the
+// mount's kernel has checked.
+func (ns *Namespace) setFlags(o *fs.Setxattr) (OpResult, error) {
+	f, ok := fs.DecodeInodeFlags(o.Value)
+	if !ok || o.Name != fs.XattrInodeFlags {
+		return OpResult{}, record.Refuse(fs.ErrNotSupported)
+	}
+	i, err := ns.existingInode(o.Ino)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if i.Type != fs.TypeRegular && !i.IsDir() {
+		return OpResult{}, record.Refuse(fs.ErrNotSupported)
+	}
+	old, err := ns.xattr(i, o.Name)
+	if err != nil {
+		return OpResult{}, err
+	}
+	ns.touchCtime(i, o.Time)
+	if f == 0 {
+		return OpResult{Inode: i}, ns.dropXattr(i, o.Name, old)
+	}
+	return OpResult{Inode: i}, ns.putXattr(i, o.Name, old, o.Value)
+}

@@ -1,0 +1,289 @@
+package posix
+
+import (
+	"strings"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// slot is a name in a directory, with its dentry if the name exists.
+type slot struct {
+	dir  *record.Inode
+	name string
+	record.Dentry
+}
+
+func (p *slot) Exists() bool { return p.Ino != 0 }
+
+// Lookup returns the slot of a name. It refuses if dir is not a directory that can have entries.
+func (ns *Namespace) Lookup(dir fs.Ino, name string) (*slot, error) {
+	if err := record.CheckName(name); err != nil {
+		return nil, err
+	}
+	d, err := ns.dir(dir)
+	if err != nil {
+		return nil, err
+	}
+	p := &slot{dir: d, name: name}
+	_, err = record.Get(ns.KV, record.NameKey(dir, name), &p.Dentry)
+	return p, err
+}
+
+// lookupFree is lookup for a new entry: it refuses with ErrExist if the name exists.
+func (ns *Namespace) lookupFree(dir fs.Ino, name string) (*slot, error) {
+	p, err := ns.Lookup(dir, name)
+	if err == nil && p.Exists() {
+		return nil, record.Refuse(fs.ErrExist)
+	}
+	if err == nil {
+		err = ns.forbid(p.dir, fs.Immutable)
+	}
+	return p, err
+}
+
+// lookupExisting returns the slot of a name that is about to be removed, and the inode that it refers
+// to. It refuses with ErrNotExist if the name does not exist.
+func (ns *Namespace) lookupExisting(dir fs.Ino, name string) (*slot, *record.Inode, error) {
+	p, err := ns.Lookup(dir, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !p.Exists() {
+		return nil, nil, record.Refuse(fs.ErrNotExist)
+	}
+	i, err := ns.MustInode(p.Ino)
+	if err == nil {
+		err = ns.mayRemove(p.dir, i)
+	}
+	return p, i, err
+}
+
+// addEntry adds an entry for an inode, with a cookie that the directory has never used.
+func (ns *Namespace) addEntry(p *slot, i *record.Inode) error {
+	p.dir.NextCookie++
+	return ns.addEntryAt(p, i, p.dir.NextCookie-1)
+}
+
+// addEntryAt is addEntry with a cookie that no other entry of the directory has.
+func (ns *Namespace) addEntryAt(p *slot, i *record.Inode, cookie fs.Cookie) error {
+	p.Dentry = record.Dentry{Ino: i.Ino, Type: i.Type, Cookie: cookie}
+	p.dir.Entries++
+	if err := ns.KV.Set(record.NameKey(p.dir.Ino, p.name), record.Encode(&p.Dentry)); err != nil {
+		return err
+	}
+	if !ns.HasOrder {
+		return nil
+	}
+	return ns.KV.Set(record.CookieKey(p.dir.Ino, p.Cookie), record.Encode(&record.Entry{Name: p.name, Ino: i.Ino, Type: i.Type}))
+}
+
+// removeEntry removes an entry.
+func (ns *Namespace) removeEntry(p *slot) error {
+	p.dir.Entries--
+	if ns.HasOrder {
+		if err := ns.KV.Delete(record.CookieKey(p.dir.Ino, p.Cookie)); err != nil {
+			return err
+		}
+	}
+	p.Dentry = record.Dentry{}
+	return ns.KV.Delete(record.NameKey(p.dir.Ino, p.name))
+}
+
+// linkSubdir and unlinkSubdir update the link counts when a directory gets or loses a subdirectory.
+// They do nothing for other inodes.
+func linkSubdir(dir, i *record.Inode) error {
+	if !i.IsDir() {
+		return nil
+	}
+	if dir.Nlink >= fs.LinkMax {
+		return record.Refuse(fs.ErrTooManyLinks)
+	}
+	dir.Nlink++
+	i.Parent = dir.Ino
+	return nil
+}
+
+func unlinkSubdir(dir, i *record.Inode) {
+	if i.IsDir() {
+		dir.Nlink--
+	}
+}
+
+// dropName updates an inode whose entry in dir has just been removed, at time t. Without a
+// remaining name the inode becomes an orphan. A directory has only one name, so it always does.
+func (ns *Namespace) dropName(i, dir *record.Inode, t fs.Time) error {
+	if i.IsDir() {
+		i.Nlink, i.Parent = 0, 0
+	} else {
+		i.Nlink--
+	}
+	ns.touchCtime(i, t)
+	if i.Nlink > 0 {
+		return ns.removeParent(i, dir)
+	}
+	ns.attachOrphan(i, dir)
+	return ns.ledger.AddOrphan(i)
+}
+
+// create creates an inode; see fs.Create.
+func (ns *Namespace) create(o *fs.Create, home fs.Ino) (OpResult, error) {
+	if err := checkCreate(o); err != nil {
+		return OpResult{}, err
+	}
+	if err := ns.ledger.CheckNewIno(o.Ino); err != nil {
+		return OpResult{}, err
+	}
+	i := newInode(o)
+	if o.Parent == 0 {
+		return ns.createNameless(o, i, home)
+	}
+	p, err := ns.lookupFree(o.Parent, o.Name)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if err := linkSubdir(p.dir, i); err != nil {
+		return OpResult{}, err
+	}
+	i.Tree = p.dir.Tree
+	if err := ns.inherit(i, p.dir, o.Umask); err != nil {
+		return OpResult{}, err
+	}
+	ns.AddInode(i)
+	ns.touchMtime(p.dir, o.Time)
+	if err := ns.addParent(i, p.dir); err != nil {
+		return OpResult{}, err
+	}
+	return OpResult{Inode: i, parent: p.dir}, ns.addEntry(p, i)
+}
+
+// createNameless creates an inode without a name, as open(2) does with O_TMPFILE. For a session
+// that is bound to a subtree, the inode belongs to the root of that subtree, home, because the
+// session could not access it otherwise.
+func (ns *Namespace) createNameless(o *fs.Create, i *record.Inode, home fs.Ino) (OpResult, error) {
+	if o.Name != "" || i.IsDir() {
+		return OpResult{}, record.Refuse(fs.ErrInvalid)
+	}
+	if err := ns.inheritNear(i, o); err != nil {
+		return OpResult{}, err
+	}
+	i.Nlink, i.Nameless = 0, true
+	if home != 0 {
+		root, err := ns.existingInode(home) // it may have been removed
+		if err != nil {
+			return OpResult{}, err
+		}
+		ns.attachOrphan(i, root)
+		i.Tree = root.Tree
+	}
+	ns.AddInode(i)
+	return OpResult{Inode: i}, ns.ledger.AddOrphan(i)
+}
+
+func checkCreate(o *fs.Create) error {
+	if !o.Type.Valid() || o.Parent != 0 && o.Near != 0 {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	if o.Type != fs.TypeSymlink {
+		if o.Target != "" {
+			return record.Refuse(fs.ErrInvalid)
+		}
+		return nil
+	}
+	if o.Target == "" || strings.Contains(o.Target, "\x00") {
+		return record.Refuse(fs.ErrInvalid)
+	}
+	if len(o.Target) > fs.PathMax {
+		return record.Refuse(fs.ErrNameTooLong)
+	}
+	return nil
+}
+
+func newInode(o *fs.Create) *record.Inode {
+	i := &record.Inode{Attr: fs.Attr{Ino: o.Ino, Type: o.Type, Mode: o.Mode & fs.ModeMask, Nlink: 1, UID: o.UID, GID: o.GID,
+		Atime: o.Time, Mtime: o.Time, Ctime: o.Time, Btime: o.Time}}
+	switch o.Type {
+	case fs.TypeDir:
+		i.Nlink, i.Size, i.NextCookie = 2, record.DirSize, fs.FirstCookie
+	case fs.TypeSymlink:
+		i.Mode, i.Size, i.Target = 0o777, uint64(len(o.Target)), o.Target
+	case fs.TypeChar, fs.TypeBlock:
+		i.Rdev = o.Rdev
+	}
+	return i
+}
+
+// link adds a name to an inode; see fs.Link.
+func (ns *Namespace) link(o *fs.Link) (OpResult, error) {
+	i, err := ns.existingInode(o.Ino)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if i.IsDir() {
+		return OpResult{}, record.Refuse(fs.ErrPermission)
+	}
+	if err := ns.forbid(i, fixed); err != nil {
+		return OpResult{}, err
+	}
+	p, err := ns.lookupFree(o.Parent, o.Name)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if i.Nlink == 0 && !i.Nameless {
+		return OpResult{}, record.Refuse(fs.ErrNotExist)
+	}
+	if i.Nlink >= fs.LinkMax {
+		return OpResult{}, record.Refuse(fs.ErrTooManyLinks)
+	}
+	if err := ns.ledger.JoinTreeForLink(i, p.dir); err != nil {
+		return OpResult{}, err
+	}
+	if i.Nameless {
+		if err := ns.RemoveOrphan(i); err != nil {
+			return OpResult{}, err
+		}
+	}
+	i.Nlink++
+	if err := ns.addParent(i, p.dir); err != nil {
+		return OpResult{}, err
+	}
+	ns.touchCtime(i, o.Time)
+	ns.touchMtime(p.dir, o.Time)
+	return OpResult{Inode: i, parent: p.dir}, ns.addEntry(p, i)
+}
+
+// unlink removes a name of an inode that is not a directory.
+func (ns *Namespace) unlink(o *fs.Unlink) (OpResult, error) {
+	p, i, err := ns.lookupExisting(o.Parent, o.Name)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if i.IsDir() {
+		return OpResult{}, record.Refuse(fs.ErrIsDir)
+	}
+	return ns.remove(p, i, o.Time)
+}
+
+// rmdir removes an empty directory.
+func (ns *Namespace) rmdir(o *fs.Rmdir) (OpResult, error) {
+	p, i, err := ns.lookupExisting(o.Parent, o.Name)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if !i.IsDir() {
+		return OpResult{}, record.Refuse(fs.ErrNotDir)
+	}
+	if i.Entries > 0 {
+		return OpResult{}, record.Refuse(fs.ErrNotEmpty)
+	}
+	return ns.remove(p, i, o.Time)
+}
+
+func (ns *Namespace) remove(p *slot, i *record.Inode, t fs.Time) (OpResult, error) {
+	if err := ns.removeEntry(p); err != nil {
+		return OpResult{}, err
+	}
+	unlinkSubdir(p.dir, i)
+	ns.touchMtime(p.dir, t)
+	return OpResult{Inode: i, parent: p.dir}, ns.dropName(i, p.dir, t)
+}

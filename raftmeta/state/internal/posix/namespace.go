@@ -1,0 +1,151 @@
+// Package posix implements the POSIX rules of every fs.Op on the records of the directory tree.
+//
+// The same code runs in the state machine and in mounts, so it must be deterministic, and it reaches
+// all other records only through a Ledger.
+package posix
+
+import (
+	"fmt"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// Namespace applies the rules of the directory tree, which are the POSIX semantics of every fs.Op,
+// to records. It buffers all writes. Inodes are decoded once, so that a transaction with many
+// operations in one directory stores that directory once.
+//
+// The rules run in two places: on every node as a part of [Apply], and in a mount on the records
+// that it holds under leases ([Partial.Apply]). They do not touch the cluster's own records, such
+// as blobs, quota accounts and statistics. The ledger keeps these.
+type Namespace struct {
+	KV        *record.Overlay
+	Stored    record.Reader // the records as they were before; changed inodes are in inodes until store
+	ledger    ledger
+	InlineMax uint64 // up to this length inline extents are merged, bytes
+	HasFlags  bool   // inodes can have flags; see flags.go
+	HasOrder  bool   // there are cookie keys; a Partial sorts the names of a directory instead
+
+	ExtentsLeft int    // extents that the operations may still touch
+	budget      budget // of the current operation
+	inlineLeft  uint64 // bytes of inline data that they may still clone
+
+	inodes  map[fs.Ino]*record.Inode
+	Loaded  []*record.Inode // the same inodes, in the order of loading
+	Touched []*record.Inode // changed by the current operation, in that order
+}
+
+// ledger keeps the cluster's own records about the tree. The rules tell it what they are about to
+// do, and it may refuse.
+type ledger interface {
+	// CheckNewIno refuses an inode number that was never allocated, or that is in use.
+	CheckNewIno(ino fs.Ino) error
+	CountInode(i *record.Inode)
+	AddOrphan(i *record.Inode) error
+	DropOrphan(i *record.Inode) error
+	// JoinTreeForLink is called before an inode gets another name, in dir, and JoinTreeForRename
+	// before a name moves between directories.
+	JoinTreeForLink(i, dir *record.Inode) error
+	JoinTreeForRename(i, from, to *record.Inode) error
+	// CheckMapping refuses an extent whose bytes do not exist. AddReference and DropReference are
+	// called when an extent is added or removed.
+	CheckMapping(e *fs.Extent) error
+	AddReference(i *record.Inode, e *fs.Extent) error
+	DropReference(e *fs.Extent) error
+}
+
+func NewNamespace(kv record.Reader, l ledger) Namespace {
+	return Namespace{KV: record.NewOverlay(kv), Stored: kv, ledger: l, HasFlags: true, HasOrder: true, ExtentsLeft: fs.TxExtentsMax, inlineLeft: fs.TxBytesMax, inodes: make(map[fs.Ino]*record.Inode)}
+}
+
+// Reset drops everything that was read and changed, so that ns can be used again.
+func (ns *Namespace) Reset() {
+	ns.KV.Discard()
+	clear(ns.inodes)
+	clear(ns.Loaded)
+	clear(ns.Touched)
+	ns.Loaded, ns.Touched = ns.Loaded[:0], ns.Touched[:0]
+	ns.ExtentsLeft, ns.inlineLeft = fs.TxExtentsMax, fs.TxBytesMax
+}
+
+// Apply executes one operation. home is the root directory of the session if it is bound to a
+// subtree, and 0 otherwise.
+func (ns *Namespace) Apply(op fs.Op, home fs.Ino) (OpResult, error) {
+	switch o := op.(type) {
+	case *fs.Create:
+		return ns.create(o, home)
+	case *fs.Link:
+		return ns.link(o)
+	case *fs.Unlink:
+		return ns.unlink(o)
+	case *fs.Rmdir:
+		return ns.rmdir(o)
+	case *fs.Rename:
+		return ns.rename(o)
+	case *fs.Setattr:
+		return ns.setattr(o)
+	case *fs.Write:
+		return ns.write(o)
+	case *fs.Allocate:
+		return ns.allocate(o)
+	case *fs.Clone:
+		return ns.clone(o)
+	case *fs.Setxattr:
+		return ns.setxattr(o)
+	case *fs.Removexattr:
+		return ns.removexattr(o)
+	case *fs.Check:
+		return ns.check(o)
+	default:
+		return OpResult{}, command.ErrUnknown
+	}
+}
+
+// Store writes the changed inodes to the buffer.
+func (ns *Namespace) Store() error {
+	for _, i := range ns.Loaded {
+		var err error
+		switch {
+		case i.Gone:
+			err = ns.KV.Delete(record.InodeKey(i.Ino))
+		case i.Dirty:
+			err = ns.KV.Set(record.InodeKey(i.Ino), record.Encode(i))
+		}
+		if err != nil {
+			return fmt.Errorf("store inode %d: %w", i.Ino, err)
+		}
+	}
+	return nil
+}
+
+// OpResult holds the inodes that an operation changed or found; each may be nil.
+type OpResult struct {
+	Inode, parent, replaced *record.Inode
+	N                       uint64
+}
+
+func (a OpResult) Result() fs.Result {
+	r := fs.Result{N: a.N}
+	for _, p := range []struct {
+		from *record.Inode
+		to   *fs.Attr
+	}{{a.Inode, &r.Attr}, {a.parent, &r.Parent}, {a.replaced, &r.Replaced}} {
+		if p.from != nil {
+			*p.to = p.from.Attr
+		}
+	}
+	return r
+}
+
+// check verifies that an inode still has a given Version. It changes nothing.
+func (ns *Namespace) check(o *fs.Check) (OpResult, error) {
+	i, err := ns.Inode(o.Ino)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if i == nil || i.Version != o.Version {
+		return OpResult{}, record.Refuse(fs.ErrConflict)
+	}
+	return OpResult{Inode: i}, nil
+}

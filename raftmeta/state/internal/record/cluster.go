@@ -1,0 +1,159 @@
+package record
+
+import (
+	"dfs/fs"
+	"dfs/fs/wire"
+	"dfs/raftmeta/command"
+)
+
+// DirSize is the size that stat(2) reports for every directory, in bytes.
+const DirSize = 4096
+
+// Config is the configuration of the cluster. Init sets it, and it never changes.
+type Config struct {
+	Cluster        string
+	Replicas       int
+	MinReplicas    int   // the configured number; View.MinReplicas returns the one that applies now
+	InlineMax      int   // bytes
+	SessionTimeout int64 // milliseconds
+	Created        fs.Time
+}
+
+func (r *Config) wire(c *wire.Coder) {
+	c.String(&r.Cluster)
+	wire.Int(c, &r.Replicas)
+	wire.Int(c, &r.MinReplicas)
+	wire.Int(c, &r.InlineMax)
+	c.Int64(&r.SessionTimeout)
+	wire.Int(c, &r.Created)
+}
+
+// Stats are counts that the state keeps up to date, so that reading them costs one lookup.
+type Stats struct {
+	Inodes          uint64 // including the root and orphans
+	Orphans         uint64
+	Blobs           uint64 // in the blob table, including garbage
+	BlobBytes       uint64 // sum of the blobs' lengths, not multiplied by replicas
+	LiveBytes       uint64 // mapped by extents; bytes that are mapped twice count twice
+	UnderReplicated uint64
+	Garbage         uint64
+	CodedBytes      uint64 // sum of the lengths of data blobs in stripes
+}
+
+// Counters hold the last numbers that were allocated, the number of storing nodes, and Stats.
+type Counters struct {
+	LastVersion uint64 // the last fs.Attr.Version assigned at feature level 0
+	NextIno     fs.Ino
+	NextSession fs.SessionID
+	Storing     uint64 // nodes that count for MinReplicas
+	Stats       Stats
+	Level       uint64 // the feature level; see level.go
+
+	LastSnapshot fs.SnapshotID // the last number that was given to a snapshot
+	Newest       fs.SnapshotID // the newest snapshot that exists; 0: there is none
+	HistoryBytes uint64        // of stats.LiveBytes, mapped only by extents in the history
+}
+
+func (r *Counters) wire(c *wire.Coder) {
+	c.Uint64(&r.LastVersion)
+	wire.Uint(c, &r.NextIno)
+	wire.Uint(c, &r.NextSession)
+	c.Uint64(&r.Storing)
+	s := &r.Stats
+	for _, n := range []*uint64{&s.Inodes, &s.Orphans, &s.Blobs, &s.BlobBytes, &s.LiveBytes, &s.UnderReplicated, &s.Garbage} {
+		c.Uint64(n)
+	}
+	// Records of version 2 also have the level, those of version 3 the snapshots, and those of
+	// version 4 the coded bytes.
+	if c.Decoding() && c.Left() > 0 || r.Level > 0 {
+		if c.Uint64(&r.Level); r.Level == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
+	if c.Decoding() && c.Left() > 0 || r.LastSnapshot > 0 || s.CodedBytes > 0 {
+		wire.Uint(c, &r.LastSnapshot)
+		wire.Uint(c, &r.Newest)
+		c.Uint64(&r.HistoryBytes)
+		if c.Decoding() && c.Left() > 0 || s.CodedBytes > 0 {
+			if c.Uint64(&s.CodedBytes); s.CodedBytes == 0 {
+				c.Fail(wire.ErrMalformed)
+			}
+		} else if r.LastSnapshot == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
+}
+
+// version returns the record version that r needs. Versions of dfs from before feature levels know
+// only version 1, and stop.
+func (r *Counters) version() byte {
+	if r.Stats.CodedBytes > 0 {
+		return 4
+	}
+	if r.LastSnapshot > 0 {
+		return 3
+	}
+	if r.Level > 0 {
+		return 2
+	}
+	return recordVersion
+}
+
+func MinReplicas(config *Config, n *Counters) int {
+	return int(max(1, min(uint64(config.MinReplicas), n.Storing)))
+}
+
+// NodeIDMax bounds the length of a node's name, in bytes.
+const NodeIDMax = 255
+
+// Node is a member of the cluster, or the tombstone of a removed one.
+type Node struct {
+	Addr, Zone string
+	Storing    bool // it has stored blobs and counts for MinReplicas
+	Removed    bool
+	Draining   bool // its replicas are to be moved to other nodes
+
+	// A removed node that is draining is still listed as a replica by blobs with ids above past.
+	Past fs.BlobID
+}
+
+// Listed reports whether blobs may list the node as a replica, although it was removed.
+func (r *Node) Listed() bool { return r.Removed && r.Draining }
+
+func (r *Node) wire(c *wire.Coder) {
+	c.String(&r.Addr)
+	c.String(&r.Zone)
+	c.Bool(&r.Storing)
+	c.Bool(&r.Removed)
+	// Only records of version 2 have these fields.
+	if c.Decoding() && c.Left() > 0 || r.Draining {
+		if c.Bool(&r.Draining); !r.Draining {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
+	if r.Listed() {
+		command.WireBlobID(c, &r.Past)
+	}
+}
+
+// version returns the record version that r needs. Versions of dfs that cannot drain nodes know only
+// version 1.
+func (r *Node) version() byte {
+	if r.Draining {
+		return 2
+	}
+	return recordVersion
+}
+
+// ListedNode returns a removed node that blobs may still list as a replica, or "" if there is none.
+func ListedNode(r Reader) (id fs.NodeID, n Node, err error) {
+	err = Each(r, KeyNode, nil, func(key, value []byte) (more bool, err error) {
+		var next Node
+		if err := Decode(value, &next); err != nil || !next.Listed() {
+			return err == nil, err
+		}
+		id, n = fs.NodeID(key[1:]), next
+		return false, nil
+	})
+	return id, n, err
+}

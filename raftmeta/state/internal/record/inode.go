@@ -1,0 +1,125 @@
+package record
+
+import (
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/wire"
+	"dfs/raftmeta/command"
+)
+
+// Inode is an inode record. During a command, all operations share one copy of it.
+type Inode struct {
+	fs.Attr
+	Entries    uint64    // of a directory
+	NextCookie fs.Cookie // of a directory; never falls
+	Target     string    // of a symlink
+	// Created without a name (O_TMPFILE) and never linked since. Only such an orphan can be linked.
+	Nameless   bool
+	XattrBytes uint64 // total size of names and values
+	// The directory that holds the only name of a file, or that held the last name of an orphan;
+	// see parents.go.
+	ParentDir fs.Ino
+	// Of a directory: orphans that have it as their ParentDir.
+	OrphanCount uint64
+	Counted     bool // charged to its user and tree; see quota_accounts.go
+	// The innermost quota tree that the inode is charged to; 0: none. The trees that enclose it are
+	// charged too.
+	Tree fs.Ino
+
+	// What the accounts contain for this inode. If it is not counted yet: what they will contain
+	// first.
+	Charged Charge
+	Dirty   bool // has to be stored
+	Touched bool // changed by the current operation
+	Gone    bool // reaped
+}
+
+func (r *Inode) wire(c *wire.Coder) {
+	command.WireAttr(c, &r.Attr)
+	c.Uint64(&r.Entries)
+	wire.Uint(c, &r.NextCookie)
+	c.String(&r.Target)
+	c.Bool(&r.Nameless)
+	c.Uint64(&r.XattrBytes)
+	wire.Uint(c, &r.ParentDir)
+	c.Uint64(&r.OrphanCount)
+	// Only records of version 2 have the tree.
+	if r.Counted = r.Counted || c.Decoding() && c.Left() > 0; r.Counted {
+		wire.Uint(c, &r.Tree)
+	}
+}
+
+// version returns the record version that i needs.
+func (i *Inode) version() byte {
+	if i.Counted {
+		return 2
+	}
+	return recordVersion
+}
+
+// CurrentCharge returns what the inode costs in its present state.
+func (i *Inode) CurrentCharge() Charge {
+	if i.Gone {
+		return Charge{}
+	}
+	return Charge{i.UID, i.Tree, fs.Usage{Bytes: i.Used, Inodes: 1}}
+}
+
+// inodeCopier is a Reader that keeps its inodes decoded.
+type inodeCopier interface {
+	CopyInode(ino fs.Ino) (*Inode, error)
+}
+
+// ReadInode returns an inode that the caller may change, nil if it does not exist.
+func ReadInode(r Reader, ino fs.Ino) (*Inode, error) {
+	if p, ok := r.(inodeCopier); ok {
+		return p.CopyInode(ino)
+	}
+	key := InodeKey(ino)
+	data, err := r.Get(key)
+	if err != nil {
+		return nil, fmt.Errorf("read key %x: %w", key, err)
+	}
+	if data == nil { // so it is for each new inode
+		return nil, nil
+	}
+	i := &Inode{}
+	if err := Decode(data, i); err != nil {
+		return nil, fmt.Errorf("key %x: %w", key, err)
+	}
+	if i.Ino != ino {
+		return nil, Corrupt("the record of inode %d is for inode %d", ino, i.Ino)
+	}
+	i.Charged = i.CurrentCharge()
+	return i, nil
+}
+
+// FindInode is ReadInode, but returns ErrNotExist for an inode that does not exist.
+func FindInode(r Reader, ino fs.Ino) (*Inode, error) {
+	i, err := ReadInode(r, ino)
+	if err == nil && i == nil {
+		err = fs.ErrNotExist
+	}
+	if err != nil {
+		return nil, fmt.Errorf("inode %d: %w", ino, err)
+	}
+	return i, nil
+}
+
+func CheckRegular(i *Inode) error {
+	switch i.Type {
+	case fs.TypeRegular:
+		return nil
+	case fs.TypeDir:
+		return Refuse(fs.ErrIsDir)
+	}
+	return Refuse(fs.ErrInvalid)
+}
+
+// Charge says who pays for an inode, and how much. The zero charge costs nothing.
+type Charge struct {
+	UID   uint32
+	Tree  fs.Ino // the innermost tree; the trees that enclose it pay too; 0: none
+	Usage fs.Usage
+}

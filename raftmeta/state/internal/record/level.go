@@ -1,0 +1,123 @@
+package record
+
+import (
+	"errors"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+)
+
+// A feature level says which rules of the state machine apply. It is a part of the state, so that
+// all nodes change a rule at the same log entry; see DESIGN.md, "Feature levels".
+const (
+	// LevelInodeVersions makes the Version of an inode a counter of this inode. Before, Versions
+	// came from one counter of the whole cluster.
+	LevelInodeVersions = 1
+
+	// LevelPlacement adds command.DrainNode and fs.Remap. A mount cannot ask for more than
+	// Config.Replicas replicas of its blobs any more.
+	LevelPlacement = 2
+
+	// LevelForgetReplicas makes command.RemoveNode leave the node in the lists of replicas, from
+	// which command.ForgetReplicas removes it in steps. It also adds command.SkipIDs.
+	LevelForgetReplicas = 3
+
+	// LevelSnapshots adds the commands for snapshots, and fs.XattrSetFlags.
+	LevelSnapshots = 4
+
+	// levelAccounts adds the commands for accounts and for revoked certificates.
+	levelAccounts = 5
+
+	// LevelStripes adds command.MakeStripe and command.DissolveStripe.
+	LevelStripes = 6
+
+	// LevelPolicies adds command.SetPolicy and command.SetBlobPolicies.
+	LevelPolicies = 7
+	// LevelStorageOnly allows members that do not hold the metadata.
+	LevelStorageOnly = 7
+
+	// LevelSnapshotOrigins adds command.MakeSnapshot and command.ExpireSnapshot.
+	LevelSnapshotOrigins = 8
+	// LevelSnapshotPolicies applies policies to the blobs of snapshots, and to blobs that are
+	// cloned from a snapshot after the last policy has gone.
+	LevelSnapshotPolicies = 8
+	// LevelFlushMounts says that every leader can flush the mounts for a backup.
+	LevelFlushMounts = 8
+	// LevelAccountRemovals adds command.RemoveAccountAt; see fs.Account.CertificatesFrom.
+	LevelAccountRemovals = 8
+
+	// NewestLevel is the newest feature level that this version of dfs knows.
+	NewestLevel = LevelSnapshotOrigins
+)
+
+// ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
+// know. The node must stop.
+var ErrTooOld = errors.New("this version of dfs is too old for the cluster: install the newer version that the other nodes run")
+
+func CheckLevel(level uint64) error {
+	if level > NewestLevel {
+		return fmt.Errorf("the metadata has feature level %d, and this node knows levels up to %d: %w", level, NewestLevel, ErrTooOld)
+	}
+	return nil
+}
+
+// CheckKnown returns ErrNotSupported if an older node in the cluster may not know a command. Such a
+// node would stop at it, so the leader must not write the command to the log. level returns the
+// feature level of the cluster.
+func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
+	needs := uint64(0)
+	// partial: nodes of all versions know the other commands
+	switch m := cmd.(type) {
+	case *command.Tx:
+		for _, op := range m.Ops {
+			needs = max(needs, levelOf(op))
+		}
+	case *command.DrainNode:
+		needs = LevelPlacement
+	case *command.CreateSnapshot, *command.RemoveSnapshot, *command.ScheduleSnapshots:
+		needs = LevelSnapshots
+	case *command.PutAccount, *command.ResetAccount, *command.RemoveAccount, *command.RevokeCertificate, *command.RestoreCertificate:
+		needs = levelAccounts
+	case *command.MakeStripe, *command.DissolveStripe:
+		needs = LevelStripes
+	case *command.SetPolicy, *command.SetBlobPolicies:
+		needs = LevelPolicies
+	case *command.MakeSnapshot, *command.ExpireSnapshot:
+		needs = LevelSnapshotOrigins
+	case *command.RemoveAccountAt:
+		needs = LevelAccountRemovals
+	}
+	if needs == 0 {
+		return nil
+	}
+	now, err := level()
+	if err == nil && now < needs {
+		err = fmt.Errorf("this needs feature level %d, and the cluster has level %d until all its nodes run the new version of dfs: %w", needs, now, fs.ErrNotSupported)
+	}
+	return err
+}
+
+// levelOf returns the feature level that an operation needs before it may be written to the log.
+func levelOf(op fs.Op) uint64 {
+	switch op.(type) {
+	case *fs.Create, *fs.Link, *fs.Unlink, *fs.Rmdir, *fs.Rename, *fs.Setattr, *fs.Write, *fs.Allocate, *fs.Clone,
+		*fs.Setxattr, *fs.Removexattr, *fs.Check, *fs.UpdateAtime:
+		return 0
+	case *fs.Remap: // the state machine checks LevelPlacement
+		return 0
+	default:
+		panic(fmt.Sprintf("state: no feature level for %T", op))
+	}
+}
+
+// ReadCounters reads the counters, and reports whether they exist. It returns ErrTooOld if the
+// state has an unknown feature level. Every command reads the counters first, so none is applied by
+// the wrong rules.
+func ReadCounters(r Reader, n *Counters) (bool, error) {
+	ok, err := Get(r, []byte(KeyCounters), n)
+	if err == nil {
+		err = CheckLevel(n.Level)
+	}
+	return ok, err
+}

@@ -1,0 +1,166 @@
+package record
+
+import (
+	"dfs/fs"
+	"dfs/fs/wire"
+	"dfs/raftmeta/command"
+)
+
+// Account is the usage and the limits of a user or of a quota tree.
+type Account struct {
+	Used   fs.Usage
+	Limits fs.Limits
+	Outer  fs.Ino    // of a tree: the tree that encloses it; 0: none
+	Phase  treePhase // of a tree: how far counting it has come
+	// of a tree: its quota was removed while the tree could not be dissolved yet
+	RemovePending bool
+	Policy        fs.Policy // of a tree
+	NoQuota       bool      // of a tree: it exists only for its policy
+
+	Key     []byte
+	Exists  bool
+	Limited bool // had limits when it was read
+	Dirty   bool
+	Moved   bool     // changed by the current operation
+	Before  fs.Usage // usage before the current operation
+}
+
+func (a *Account) wire(c *wire.Coder) {
+	for _, n := range []*uint64{&a.Used.Bytes, &a.Used.Inodes, &a.Limits.Bytes, &a.Limits.Inodes} {
+		c.Uint64(n)
+	}
+	wire.Uint(c, &a.Outer)
+	wire.Uint(c, &a.Phase)
+	c.Bool(&a.RemovePending)
+	// Only records of version 2 have a policy.
+	if c.Decoding() && c.Left() > 0 || !a.Policy.IsZero() {
+		command.WirePolicy(c, &a.Policy)
+		if c.Bool(&a.NoQuota); a.Policy.IsZero() {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
+}
+
+// version returns the record version that a needs. Versions of dfs that have no policies know only
+// version 1.
+func (a *Account) version() byte {
+	if !a.Policy.IsZero() {
+		return 2
+	}
+	return recordVersion
+}
+
+// State returns the state of a tree's quota, as shown to operators.
+func (a *Account) State() string {
+	switch {
+	case a.RemovePending || a.Phase == TreeRemoving:
+		return fs.QuotaLeaving
+	case a.Phase == TreeWaiting:
+		return fs.QuotaWaiting
+	case a.Phase == TreeCounting:
+		return fs.QuotaCounting
+	}
+	return fs.QuotaCounted
+}
+
+// treePhase says how far counting a tree has come.
+type treePhase uint8
+
+// Phases are stored, so their numbers must not change.
+const (
+	TreeWaiting  treePhase = iota // nothing is charged to the tree yet
+	TreeCounting                  // the scan is charging its inodes to the tree
+	TreeCounted
+	TreeRemoving // the quota was removed: the scan is moving the inodes to the enclosing tree
+)
+
+func ReadAccount(r Reader, key []byte) (*Account, error) {
+	a := &Account{Key: key}
+	var err error
+	a.Exists, err = Get(r, key, a)
+	a.Limited = a.Limits != fs.Limits{}
+	return a, err
+}
+
+// Accounting says how far the quota scan has come. The record exists from command.EnableQuotas on;
+// without it, nothing is charged.
+type Accounting struct {
+	// the next inode that may not be charged to its user yet; 0: all are charged
+	NextUncounted fs.Ino
+	Walking       fs.Ino // the tree that is being counted or dissolved; 0: none
+	// the next inode to look at in the final pass over all inodes, when a tree is dissolved
+	Sweep   fs.Ino
+	Waiting uint64 // trees that wait to be counted or dissolved
+	Limited uint64 // accounts that have a limit
+}
+
+func (r *Accounting) wire(c *wire.Coder) {
+	wire.Uint(c, &r.NextUncounted)
+	wire.Uint(c, &r.Walking)
+	wire.Uint(c, &r.Sweep)
+	c.Uint64(&r.Waiting)
+	c.Uint64(&r.Limited)
+}
+
+// WalkProgress holds the cookie of the last entry that the scan has processed in a directory.
+type WalkProgress struct{ Past fs.Cookie }
+
+func (r *WalkProgress) wire(c *wire.Coder) { wire.Uint(c, &r.Past) }
+
+// Policies says how far the policies of trees have reached the blobs. The record exists from the
+// first policy on. All fields but trees are Raft indexes.
+type Policies struct {
+	Trees uint64 // trees that have a policy
+	// After this entry, files may want more than the policies of their blobs say. The results of a
+	// policy scan that began before are worthless.
+	Raised uint64
+	// After this entry, the policies of some blobs may say more than files want.
+	Lowered uint64
+	Scanned uint64 // where the last complete policy scan began
+	Placed  uint64 // the last entry with results of a scan that changed the zones of blobs
+	// The last entry that changed whether nodes should compress blobs that they had already.
+	Compressed uint64
+}
+
+func (r *Policies) wire(c *wire.Coder) {
+	for _, n := range []*uint64{&r.Trees, &r.Raised, &r.Lowered, &r.Scanned, &r.Placed, &r.Compressed} {
+		c.Uint64(n)
+	}
+}
+
+// Matter reports whether any tree or blob may have a policy.
+func (r *Policies) Matter() bool { return r.Trees > 0 || r.Scanned < max(r.Raised, r.Lowered) }
+
+// ResultingPolicy returns the policy that results from those of a tree and of all trees around it.
+// each calls a function for them, the innermost first.
+func ResultingPolicy(each func(func(*Account) error) error) (p fs.Policy, err error) {
+	err = each(func(a *Account) error {
+		p = p.Over(a.Policy)
+		return nil
+	})
+	if p.Placement == fs.PolicyAny {
+		p.Placement = ""
+	}
+	return p, err
+}
+
+// PolicyOf returns the policy of a file, with everything that it inherits.
+func PolicyOf(r Reader, ino fs.Ino) (fs.Policy, error) {
+	i, err := FindInode(r, ino)
+	if err != nil {
+		return fs.Policy{}, err
+	}
+	return ResultingPolicy(func(fn func(*Account) error) error {
+		for tree := i.Tree; tree != 0; {
+			a, err := ReadAccount(r, TreeKey(tree))
+			if err == nil {
+				err = fn(a)
+			}
+			if err != nil {
+				return err
+			}
+			tree = a.Outer
+		}
+		return nil
+	})
+}

@@ -1,0 +1,101 @@
+package record
+
+import (
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/wire"
+	"dfs/raftmeta/command"
+)
+
+// OwnInosMax is how many ranges of inode numbers the state remembers for a bound session. It can
+// create inodes only with numbers from these last ranges.
+const OwnInosMax = 8
+
+// SessionRecord is a live session.
+type SessionRecord struct {
+	fs.Session
+	Owner fs.Owner
+	Mount fs.Mount
+	// The session will not ask again about transactions with a lower Seq. It starts at 1.
+	Done uint64
+	// For a session that is bound to a subtree: the last ranges allocated to it, at most
+	// OwnInosMax.
+	Inos []fs.InoRange
+}
+
+func (r *SessionRecord) wire(c *wire.Coder) {
+	wire.Uint(c, &r.ID)
+	wire.Uint(c, &r.Epoch)
+	c.Uint64(&r.Done)
+	command.WireMount(c, &r.Mount)
+	command.WireOwner(c, &r.Owner)
+	wire.Uint(c, &r.Root)
+	wire.Slice(c, &r.Inos, command.WireInoRange)
+}
+
+// Bound reports whether a session is restricted to a subtree.
+func (r *SessionRecord) Bound() bool { return r.Root != fs.RootIno }
+
+// Allocated reports whether a bound session may create an inode with this number.
+func (r *SessionRecord) Allocated(ino fs.Ino) bool {
+	return slices.ContainsFunc(r.Inos, func(own fs.InoRange) bool { return own.From <= ino && ino < own.From+fs.Ino(own.N) })
+}
+
+// HideParent hides the inode number of the directory above the session's root.
+func (r *SessionRecord) HideParent(a *fs.Attr) {
+	if _, ino := a.Ino.Snapshot(); r.Bound() && ino == r.Root && a.Parent != 0 {
+		a.Parent = a.Ino
+	}
+}
+
+func (r *SessionRecord) HideParents(result fs.Result) fs.Result {
+	for _, a := range []*fs.Attr{&result.Attr, &result.Parent, &result.Replaced} {
+		r.HideParent(a)
+	}
+	return result
+}
+
+// CheckWritable refuses with ErrReadOnly if the session is read-only.
+func (r *SessionRecord) CheckWritable() error {
+	if r.Mount.ReadOnly {
+		return Refuse(fs.ErrReadOnly)
+	}
+	return nil
+}
+
+// FillDerived sets the fields that are not stored with the session, because they follow from the
+// configuration, the nodes and the session's other fields.
+func (r *SessionRecord) FillDerived(config *Config, n *Counters) {
+	r.Cluster = config.Cluster
+	r.ReadOnly, r.NeedsFileRef = r.Mount.ReadOnly, r.Owner.Scope.Subtree != ""
+	r.TimeoutMillis = config.SessionTimeout
+	r.Replicas, r.MinReplicas = config.Replicas, MinReplicas(config, n)
+}
+
+func ReadSession(r Reader, id fs.SessionID) (*SessionRecord, error) {
+	s := &SessionRecord{}
+	ok, err := Get(r, SessionKey(id), s)
+	if err != nil || !ok {
+		return nil, err
+	}
+	return s, nil
+}
+
+// StoredResult is the stored TxResult of a decided transaction.
+type StoredResult struct{ Result []byte }
+
+func (r *StoredResult) wire(c *wire.Coder) { c.Blob(&r.Result) }
+
+func ReadResult(r Reader, tx fs.TxID) (*fs.TxResult, error) {
+	var a StoredResult
+	ok, err := Get(r, ResultKey(tx.Session, tx.Seq), &a)
+	if err != nil || !ok {
+		return nil, err
+	}
+	result, err := command.DecodeResult(a.Result)
+	if err != nil {
+		return nil, Corrupt("decode the stored result of transaction %v: %v", tx, err)
+	}
+	return result, nil
+}

@@ -1,0 +1,130 @@
+package record
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/wire"
+	"dfs/raftmeta/command"
+)
+
+// historyKinds are the kinds of records that a snapshot keeps: those of the tree.
+const historyKinds = string(KeyXattr) + string(KeyCookie) + string(KeyInode) + string(KeyName) + string(KeyParent) + string(KeyExtent)
+
+func InHistory(key []byte) bool { return bytes.IndexByte([]byte(historyKinds), key[0]) >= 0 }
+
+// eraMark begins a value with an era. The era of a value is the newest snapshot that existed when the
+// value was written. It follows the mark, and then comes the value itself. A value without a mark has
+// era 0: there was no snapshot. No record has a format version that looks like the mark.
+const eraMark = 0xff
+
+func SplitEra(value []byte) (era fs.SnapshotID, plain []byte) {
+	if len(value) == 0 || value[0] != eraMark {
+		return 0, value
+	}
+	n, length := binary.Uvarint(value[1:])
+	if length <= 0 || n > uint64(fs.SnapshotIDMax) {
+		return 0, value // decode refuses the mark as an unknown format version
+	}
+	return fs.SnapshotID(n), value[1+length:]
+}
+
+func WithEra(era fs.SnapshotID, plain []byte) []byte {
+	if era == 0 {
+		return plain
+	}
+	value := binary.AppendUvarint(append(make([]byte, 0, len(plain)+4), eraMark), uint64(era))
+	return append(value, plain...)
+}
+
+// PlainValue returns a copy of a value without its era, as mounts know it.
+func PlainValue(value []byte) []byte {
+	_, plain := SplitEra(value)
+	return bytes.Clone(plain)
+}
+
+// Snapshot is a snapshot. After its removal the record stays until its history is deleted.
+type Snapshot struct {
+	Name    string
+	Time    fs.Time
+	Removed bool
+	Origin  fs.SnapshotOrigin // empty: it was not recorded
+	By      string
+}
+
+func (r *Snapshot) wire(c *wire.Coder) {
+	c.String(&r.Name)
+	wire.Int(c, &r.Time)
+	c.Bool(&r.Removed)
+	// Only records of version 2 have these fields.
+	if c.Decoding() && c.Left() > 0 || r.Origin != "" {
+		c.String((*string)(&r.Origin))
+		c.String(&r.By)
+	}
+}
+
+func (r *Snapshot) version() byte {
+	if r.Origin != "" {
+		return 2
+	}
+	return recordVersion
+}
+
+// MadeBy returns the origin of the snapshot, whether it was recorded or not.
+func (r *Snapshot) MadeBy() fs.SnapshotOrigin {
+	if r.Origin == "" {
+		return fs.OriginByName(r.Name, r.Time)
+	}
+	return r.Origin
+}
+
+func (r *Snapshot) IsAutomatic() bool { return r.MadeBy().Automatic() }
+
+// NumberedSnapshot is a Snapshot with its number.
+type NumberedSnapshot struct {
+	ID fs.SnapshotID
+	Snapshot
+}
+
+// Snapshots returns the snapshots from a number on, oldest first, with those that are being removed.
+func Snapshots(r Reader, from fs.SnapshotID) (list []NumberedSnapshot, err error) {
+	err = Scan(r, SnapshotKey(from), PrefixEnd([]byte{KeySnapshot}), func(key, value []byte) (bool, error) {
+		number, err := KeyNumber(key, 1)
+		if err != nil {
+			return false, err
+		}
+		s := NumberedSnapshot{ID: fs.SnapshotID(number)}
+		err = Decode(value, &s.Snapshot)
+		list = append(list, s)
+		return true, err
+	})
+	return list, err
+}
+
+// Schedule says how many automatic snapshots are kept. Without this record, it is
+// fs.DefaultSnapshotSchedule.
+type Schedule struct{ fs.SnapshotSchedule }
+
+func (r *Schedule) wire(c *wire.Coder) { command.WireSnapshotSchedule(c, &r.SnapshotSchedule) }
+
+// Expiries lists the last automatic snapshots that the cluster has removed, in that order.
+type Expiries struct{ List []fs.ExpiredSnapshot }
+
+func (r *Expiries) wire(c *wire.Coder) { wire.Slice(c, &r.List, command.WireExpiredSnapshot) }
+
+// Add appends an entry. Early and regular removals are bounded separately, so that the regular ones
+// of every hour do not hide an early one.
+func (r *Expiries) Add(e fs.ExpiredSnapshot) {
+	r.List = append(r.List, e)
+	alike := 0
+	for i := len(r.List) - 1; i >= 0; i-- {
+		if r.List[i].Early != e.Early {
+			continue
+		}
+		if alike++; alike > fs.ExpiredMax {
+			r.List = slices.Delete(r.List, i, i+1)
+		}
+	}
+}

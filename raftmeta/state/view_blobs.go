@@ -1,0 +1,176 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// Blob returns a live or garbage blob from the blob table.
+func (v clusterView) Blob(id fs.BlobID) (fs.BlobInfo, bool, error) {
+	b, ok, err := v.BlobRecord(id)
+	return b.BlobInfo, ok, err
+}
+
+// BlobRecord returns the whole record of a blob.
+func (v clusterView) BlobRecord(id fs.BlobID) (b BlobRecord, ok bool, err error) {
+	ok, err = record.Get(v.r, record.BlobKey(record.KeyBlob, id), &b)
+	return b, ok, err
+}
+
+// BlobKeys returns the range of keys of the blob table, [from, to), for readers of dumps. The keys
+// have the order of the blobs' ids.
+func BlobKeys() (from, to []byte) {
+	return []byte{record.KeyBlob}, record.PrefixEnd([]byte{record.KeyBlob})
+}
+
+// DecodeBlob decodes the value of a key in BlobKeys.
+func DecodeBlob(value []byte) (b BlobRecord, err error) {
+	err = record.Decode(value, &b)
+	return b, err
+}
+
+// Blobs returns at most limit records of the blob table, with ids above past.
+func (v clusterView) Blobs(past fs.BlobID, limit int) ([]BlobRecord, error) {
+	var list []BlobRecord
+	if limit < 1 {
+		return nil, fmt.Errorf("list %d blobs: %w", limit, fs.ErrInvalid)
+	}
+	err := record.Each(v.r, record.KeyBlob, record.BlobKey(record.KeyBlob, past), func(_, value []byte) (bool, error) {
+		var b BlobRecord
+		err := record.Decode(value, &b)
+		list = append(list, b)
+		return len(list) < limit, err
+	})
+	return list, err
+}
+
+// GarbageRecord is a blob that no extent maps any more.
+type GarbageRecord struct {
+	fs.BlobInfo
+	Index uint64 // Raft index since which the blob has been garbage
+}
+
+// Garbage returns at most limit garbage blobs with ids above past.
+func (v clusterView) Garbage(past fs.BlobID, limit int) ([]GarbageRecord, error) {
+	var list []GarbageRecord
+	err := v.listedBlobs(record.KeyGarbage, past, limit, func(info fs.BlobInfo, value []byte) error {
+		var g record.Garbage
+		err := record.Decode(value, &g)
+		list = append(list, GarbageRecord{info, g.Since})
+		return err
+	})
+	return list, err
+}
+
+// UnderReplicated returns at most limit under-replicated live blobs with ids above past.
+func (v clusterView) UnderReplicated(past fs.BlobID, limit int) ([]fs.BlobInfo, error) {
+	var list []fs.BlobInfo
+	err := v.listedBlobs(record.KeyUnderReplicated, past, limit, func(info fs.BlobInfo, _ []byte) error {
+		list = append(list, info)
+		return nil
+	})
+	return list, err
+}
+
+// listedBlobs calls fn for the blobs that have a key of the given kind.
+func (v clusterView) listedBlobs(kind byte, past fs.BlobID, limit int, fn func(info fs.BlobInfo, value []byte) error) error {
+	if limit < 1 {
+		return fmt.Errorf("list %d blobs: %w", limit, fs.ErrInvalid)
+	}
+	return record.Each(v.r, kind, record.BlobKey(kind, past), func(key, value []byte) (bool, error) {
+		id, err := record.KeyBlobID(key)
+		if err != nil {
+			return false, err
+		}
+		info, ok, err := v.Blob(id)
+		if err == nil && !ok {
+			err = record.Corrupt("a key of kind %c refers to blob %v, which is not in the blob table", kind, id)
+		}
+		if err != nil {
+			return false, err
+		}
+		limit--
+		return limit > 0, fn(info, value)
+	})
+}
+
+// HasGarbageUpTo reports whether a blob that became garbage up to a Raft index is still to be
+// deleted.
+func (v clusterView) HasGarbageUpTo(index uint64) (found bool, err error) {
+	err = record.Each(v.r, record.KeyGarbage, nil, func(_, value []byte) (bool, error) {
+		var g record.Garbage
+		err := record.Decode(value, &g)
+		found = g.Since <= index
+		return !found, err
+	})
+	return found, err
+}
+
+// Stripe returns a stripe.
+func (v clusterView) Stripe(id fs.BlobID) (s StripeRecord, ok bool, err error) {
+	ok, err = record.Get(v.r, record.BlobKey(record.KeyStripe, id), &s)
+	return s, ok, err
+}
+
+// StripeNodes returns the nodes that must not get a replica of a blob, because they have others of
+// its stripe.
+func (v clusterView) StripeNodes(b *BlobRecord) (nodes []fs.NodeID, err error) {
+	if !b.InStripe() {
+		return nil, nil
+	}
+	s, _, err := v.Stripe(b.Stripe)
+	if err != nil || s.Dissolving {
+		return nil, err
+	}
+	for _, id := range s.Blobs {
+		other, _, err := v.Blob(id)
+		if err != nil {
+			return nil, err
+		}
+		if id != b.ID {
+			nodes = append(nodes, other.Replicas...)
+		}
+	}
+	return nodes, nil
+}
+
+// Computable reports whether the bytes of a blob can be computed from others of its stripe, with
+// the replicas on those nodes for which has returns true.
+func (v clusterView) Computable(b *BlobRecord, has func(fs.NodeID) bool) (bool, error) {
+	if !b.InStripe() {
+		return false, nil
+	}
+	s, _, err := v.Stripe(b.Stripe)
+	if err != nil {
+		return false, err
+	}
+	found := 0
+	for _, id := range s.Blobs {
+		other, _, err := v.Blob(id)
+		if err != nil {
+			return false, err
+		}
+		if id != b.ID && slices.ContainsFunc(other.Replicas, has) {
+			found++
+		}
+	}
+	return found >= s.Data, nil
+}
+
+// Stripes returns at most limit stripes with ids above past.
+func (v clusterView) Stripes(past fs.BlobID, limit int) ([]StripeRecord, error) {
+	if limit < 1 {
+		return nil, fmt.Errorf("list %d stripes: %w", limit, fs.ErrInvalid)
+	}
+	var list []StripeRecord
+	err := record.Each(v.r, record.KeyStripe, record.BlobKey(record.KeyStripe, past), func(_, value []byte) (bool, error) {
+		var s StripeRecord
+		err := record.Decode(value, &s)
+		list = append(list, s)
+		return len(list) < limit, err
+	})
+	return list, err
+}
