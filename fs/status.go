@@ -41,7 +41,10 @@ type Status struct {
 	Blobs    BlobsStatus
 	Inodes   uint64
 	Level    uint64 // feature level of the metadata; it rises when all members have a newer version of dfs
-	Replicas int    // how many copies a blob should have
+	// LevelHeldBy lists members that keep Level from rising, because they have --max-feature-level or an
+	// older version. Only the leader knows of other nodes than itself.
+	LevelHeldBy []NodeID `json:"LevelHeldBy,omitempty"`
+	Replicas    int      // how many copies a blob should have
 	// MinReplicas is how many nodes must store a blob before its transaction can commit.
 	// MinReplicasWanted is the configured number; MinReplicas is smaller while fewer nodes store
 	// blobs.
