@@ -102,7 +102,7 @@ func TestCompute_ReturnsWhatTheLostReplicaHad(t *testing.T) {
 	}
 }
 
-// A wrong byte in another blob must not lead to a wrong byte in the answer.
+// A wrong byte in another blob must not lead to a wrong byte in the reply.
 func TestCompute_UsesNoDamagedBytes(t *testing.T) {
 	w, ids := newStripe(t)
 	w.nodes["a"].down = true
@@ -188,7 +188,7 @@ func (s slowLinks) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*
 	return s.Store.Get(ctx, info, off, n)
 }
 
-// When a node has lost its disk, it reads so much that the others take longer to answer. It must not read
+// When a node has lost its disk, it reads so much that the others take longer to reply. It must not read
 // more because of that.
 func TestHeal_ReadsNoMoreFromSlowNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

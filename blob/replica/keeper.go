@@ -114,7 +114,7 @@ func (k *Keeper) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) 
 // Relocation returns the progress of this node's last pass over the blob table as the leader.
 func (k *Keeper) Relocation() fs.Relocation { return k.repairer.Relocation() }
 
-// Counts says what a Keeper has done since it was started.
+// Counts has the counters of a Keeper since its start.
 type Counts struct {
 	Committed uint64 // staged copies that became live
 	Dropped   uint64 // copies that were deleted because the metadata does not need them here
@@ -123,16 +123,15 @@ type Counts struct {
 	Healed    uint64 // missing or damaged copies of this node that were replaced
 	Lost      uint64 // failed attempts to replace a missing or damaged copy of this node
 	Coded     uint64 // blobs that were put into stripes, as the leader
-	Computed  uint64 // blobs, or parts of them, that were computed from others of their stripes
+	Computed  uint64 // ranges that were reconstructed from a stripe for readers
 
 	// Results of the last inspection:
 	Unknown uint64 // live copies that the metadata did not list here, and that could not be deleted yet
 	Missing uint64 // missing or damaged copies that have not been replaced yet
-	// Whole is the Raft index at the start of the last inspection after which nothing was missing;
-	// 0: there was none yet.
+	// Whole is the Raft index at the start of the last inspection that left no copy missing, or 0.
 	Whole uint64
 
-	// The last check of all bytes: when it began, and the share of the blobs that it has reached.
+	// When the last scrub began, and the share of the blobs that it has reached.
 	ScrubBegan time.Time
 	ScrubDone  float64
 }

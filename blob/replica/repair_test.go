@@ -15,7 +15,7 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// hung is a store that never answers a Stage or Drop.
+// hung is a store that never replies to a Stage or Drop.
 type hung struct{ *remote }
 
 func (hung) Stage(ctx context.Context, _ blob.Tx, _ *blob.Blob) ([]fs.NodeID, error) {

@@ -42,6 +42,7 @@ func TestRandomSchedules_LoseNothingAndLeaveNothing(t *testing.T) {
 	withEachCatalog(t, func(t *testing.T, from metadataAt) {
 		rapid.Check(t, func(t *rapid.T) {
 			for _, e := range randomSchedule(t, from) {
+				// partial: only the commands about stripes are counted
 				switch m := e.cmd.(type) {
 				case *command.MakeStripe:
 					made++

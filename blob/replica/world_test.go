@@ -30,7 +30,7 @@ type tb interface {
 }
 
 // world simulates a cluster in one goroutine. It has a log, nodes that have each applied a part of
-// it, stores, keepers whose rounds the test runs, and a network that loses requests and answers,
+// it, stores, keepers whose rounds the test runs, and a network that loses requests and replies,
 // and delivers some requests late.
 type world struct {
 	t tb
@@ -143,7 +143,7 @@ func (w *world) oneIn(n int) bool {
 }
 
 // fault is called at the failpoints of keepers and sets. An error means that the process died
-// there: the step, or its answer, is lost.
+// there: the step, or its reply, is lost.
 func (w *world) fault(step string) error {
 	if w.at != nil {
 		return w.at(step)
@@ -204,34 +204,34 @@ func (n *node) GiveUpReplicas(_ context.Context, blobs []fs.BlobID) error {
 }
 
 // ProposeIn implements Metadata.
-func (n *node) ProposeIn(_ context.Context, term uint64, cmd command.Command) (state.Answer, error) {
+func (n *node) ProposeIn(_ context.Context, term uint64, cmd command.Command) (state.Reply, error) {
 	n.w.mu.Lock()
 	leads := n.w.leader == n.id && n.w.term == term
 	n.w.mu.Unlock()
 	if !leads {
-		return state.Answer{}, fs.ErrNotLeader
+		return state.Reply{}, fs.ErrNotLeader
 	}
 	if n.w.oneIn(20) {
-		return state.Answer{}, errLost
+		return state.Reply{}, errLost
 	}
-	answer := n.w.decide(cmd)
+	reply := n.w.decide(cmd)
 	n.apply(n.w.end())
 	if n.w.oneIn(20) {
-		return state.Answer{}, errLost
+		return state.Reply{}, errLost
 	}
-	return answer, nil
+	return reply, nil
 }
 
 // decide appends a committed entry to the log.
-func (w *world) decide(cmd command.Command) state.Answer {
+func (w *world) decide(cmd command.Command) state.Reply {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.log = append(w.log, entry{w.term, cmd})
-	answer, err := state.Apply(w.truth, uint64(len(w.log)), cmd)
+	reply, err := state.Apply(w.truth, uint64(len(w.log)), cmd)
 	if err != nil {
 		w.t.Fatalf("apply %T: %v", cmd, err)
 	}
-	return answer
+	return reply
 }
 
 // apply sets how much of the log a node has applied. If that is less than before, the state is

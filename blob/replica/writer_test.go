@@ -35,7 +35,7 @@ func (m *writer) next() fs.TxID {
 	return fs.TxID{Session: m.session.ID, Seq: m.seq}
 }
 
-func (m *writer) commit(tx *fs.Tx) state.Answer {
+func (m *writer) commit(tx *fs.Tx) state.Reply {
 	tx.Epoch, tx.Replicas = m.session.Epoch, 3
 	return m.w.decide(&command.Tx{Tx: *tx})
 }
@@ -68,7 +68,7 @@ func (p *write) stage(node fs.NodeID) ([]fs.NodeID, error) {
 
 // decide commits the write, which replaces the content of its slot. The commit may be refused, for
 // example because there are too few votes.
-func (p *write) decide() state.Answer {
+func (p *write) decide() state.Reply {
 	info := blobOf(p.id).Info(p.voters)
 	return p.m.commit(&fs.Tx{ID: p.tx, Blobs: []fs.BlobInfo{info}, Ops: []fs.Op{&fs.Write{Ino: p.m.ino,
 		Extents: []fs.Extent{{Off: p.slot * blobLength, Len: blobLength, Blob: p.id}}}}})

@@ -15,15 +15,15 @@ import (
 	"dfs/fs"
 )
 
-// Computation computes a range of one blob of a stripe.
+// Computation reconstructs a range of one blob of a stripe. It is used once.
 type Computation struct {
 	pool   *Pool
 	stripe *catalog.Stripe
 	Code   stripe.Code
-	at     int    // which blob of the stripe is computed
+	at     int    // index of that blob in the stripe
 	from   uint32 // the range, in whole chunks
 	to     uint32
-	// As for Set.Get: after hedgeDelay a further blob is read, and after timeout the computation fails.
+	// After HedgeDelay a further blob is read, and after Timeout the computation fails.
 	HedgeDelay, Timeout time.Duration
 }
 
@@ -37,7 +37,7 @@ func (p *Pool) NewComputation(s *catalog.Stripe, id fs.BlobID) (*Computation, er
 		HedgeDelay: getHedgeDelayMax / 4, Timeout: p.GetTimeout}, nil
 }
 
-// Run computes a range as soon as there is room in slots, which limits how many computations run.
+// Run acquires the semaphore slots, and reconstructs and verifies a range.
 func (j *Computation) Run(ctx context.Context, slots chan struct{}, off, n uint32) (*blob.Range, error) {
 	select {
 	case slots <- struct{}{}:
@@ -72,8 +72,8 @@ func (j *Computation) Run(ctx context.Context, slots chan struct{}, off, n uint3
 	return r, err
 }
 
-// collect reads the range from as many other blobs as are necessary, at the same time. If some
-// cannot be read, or are slow, it reads further ones.
+// collect reads the range from enough other blobs of the stripe, concurrently. If some reads fail
+// or are slow, it reads further blobs.
 func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 	parts, known := make([][]byte, len(j.stripe.Blobs)), 0
 	call := hedgedCall[[]byte]{
@@ -88,7 +88,7 @@ func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 		},
 	}
 	for i := range j.stripe.Blobs {
-		// Each request of this call has another blob. hedgedCall wants a different name for each.
+		// hedgedCall identifies requests by node id. Here the id is the index of the blob.
 		request := fs.NodeInfo{ID: fs.NodeID(strconv.Itoa(i))}
 		switch b := &j.stripe.Blobs[i]; {
 		case i == j.at:
@@ -107,16 +107,17 @@ func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 	defer cancel()
 	err := call.run(ctx)
 	for _, s := range call.successes {
-		i, _ := strconv.Atoi(string(s.node)) // this call has made the name from a number
+		i, _ := strconv.Atoi(string(s.node)) // cannot fail: see above
 		parts[i] = s.value
 	}
 	if missing := call.want - len(call.successes); missing > 0 {
-		return nil, fmt.Errorf("%d more of the other blobs are needed (%s): %w", missing, reasons(call.failures), errors.Join(err, fs.ErrUnavailable))
+		return nil, fmt.Errorf("%d more of the other blobs are needed (%s): %w", missing, reasons(call.failures),
+			errors.Join(err, fs.ErrUnavailable))
 	}
 	return parts, nil
 }
 
-// read gets the range of another blob of the stripe, with zeros behind its end.
+// read gets the range of another blob of the stripe, padded with zeros.
 func (j *Computation) read(ctx context.Context, b *fs.BlobInfo) (part []byte, err error) {
 	n := min(j.to, b.Length) - j.from
 	err = fmt.Errorf("blob %s has no replica: %w", b.ID, fs.ErrNotExist)

@@ -83,12 +83,11 @@ const (
 	GetRequest
 )
 
-// Observer learns how each request to a node goes, so that policies can prefer fast nodes. It must
-// not block.
+// Observer learns the outcome of each request, so that an Order can prefer fast nodes. It must not
+// block.
 type Observer interface {
-	// Begin is called when a request starts. The returned function is called once, when the request
-	// has ended. Its argument is nil unless the node is to blame: it is also nil if we cancelled
-	// the request, or if every node would have refused it.
+	// Begin is called when a request starts, and end once when it has ended. The argument of end is
+	// nil if the request succeeded, was cancelled, or would have been refused by every node.
 	Begin(node fs.NodeID, kind Request) (end func(error))
 }
 

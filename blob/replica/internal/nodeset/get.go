@@ -15,7 +15,7 @@ const (
 	getHedgeDelayMin     = 10 * time.Millisecond
 	getHedgeDelayMax     = time.Second
 	getHedgeDelayUnknown = 50 * time.Millisecond
-	// unlistedMax is how many nodes are asked although info.Replicas does not name them.
+	// unlistedMax limits the nodes that Get asks although info.Replicas does not list them.
 	unlistedMax = 16
 )
 
@@ -82,10 +82,8 @@ func (p *Pool) candidates(info *fs.BlobInfo) (listed, unlisted []fs.NodeInfo) {
 	return append(good, bad...), others
 }
 
-// Read gets the range from one node and verifies it.
-//
-// The check is here so that a damaged replica counts as a failure: then the call asks another node,
-// and Config.Bad learns of the damage.
+// Read gets a range from one node and verifies it. So a damaged replica counts as a failure: the
+// call asks another node, and Config.Bad learns of the damage.
 func (p *Pool) Read(ctx context.Context, node fs.NodeInfo, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	store, err := p.Store(node)
 	if err != nil {
@@ -107,8 +105,8 @@ func (p *Pool) Read(ctx context.Context, node fs.NodeInfo, info *fs.BlobInfo, of
 	return nil, err
 }
 
-// getError returns the error of a Get for which no node had intact bytes. ErrNotExist and
-// ErrCorrupt are definite statements: they need an answer from every node in info.Replicas.
+// getError returns the error of a Get for which no node had intact bytes. It returns ErrNotExist or
+// ErrCorrupt only if every node in info.Replicas has replied with one of these.
 func getError(info *fs.BlobInfo, failures []failure) error {
 	corrupt, said := false, map[fs.NodeID]bool{}
 	for _, f := range failures {
@@ -121,13 +119,8 @@ func getError(info *fs.BlobInfo, failures []failure) error {
 			return fs.ErrUnavailable
 		}
 	}
-	for _, id := range info.Replicas {
-		if !said[id] {
-			return fs.ErrUnavailable
-		}
-	}
 	switch {
-	case len(said) == 0:
+	case len(said) == 0 || slices.ContainsFunc(info.Replicas, func(id fs.NodeID) bool { return !said[id] }):
 		return fs.ErrUnavailable
 	case corrupt:
 		return fs.ErrCorrupt

@@ -3,6 +3,8 @@ package nodeset
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,9 +17,8 @@ const (
 	coolDownMax = 15 * time.Second
 )
 
-// health remembers which nodes have failed recently: it is a circuit breaker for each node. A
-// failed node is used again after a request to it has succeeded. Usually that is a probe, which is
-// sent when the node's cool-down is over.
+// health is a circuit breaker for each node. A failed node is used again after a request to it has
+// succeeded. Usually that is a probe, which is sent when the node's cool-down is over.
 type health struct {
 	mu  sync.Mutex
 	bad map[fs.NodeID]*badNode
@@ -26,10 +27,8 @@ type health struct {
 type badNode struct {
 	coolDown time.Duration
 	probeAt  time.Time // the next probe may start then
-	probing  bool      // a probe is under way
+	probing  bool      // a probe is in flight
 }
-
-func newHealth() *health { return &health{bad: map[fs.NodeID]*badNode{}} }
 
 func (h *health) good(id fs.NodeID) bool {
 	h.mu.Lock()
@@ -84,17 +83,15 @@ func (h *health) probed(id fs.NodeID, err error) {
 func (h *health) retain(nodes []fs.NodeInfo) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.bad) <= len(nodes) {
-		return
-	}
-	known := make(map[fs.NodeID]bool, len(nodes))
-	for _, n := range nodes {
-		known[n.ID] = true
-	}
-	for id := range h.bad {
-		if !known[id] {
-			delete(h.bad, id)
-		}
+	retainNodes(h.bad, nodes)
+}
+
+// retainNodes deletes the entries of unknown nodes, once m has more entries than there are nodes.
+func retainNodes[V any](m map[fs.NodeID]V, nodes []fs.NodeInfo) {
+	if len(m) > len(nodes) {
+		maps.DeleteFunc(m, func(id fs.NodeID, _ V) bool {
+			return !slices.ContainsFunc(nodes, func(n fs.NodeInfo) bool { return n.ID == id })
+		})
 	}
 }
 
@@ -104,9 +101,9 @@ func isExpected(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, fs.ErrNotExist) || isRequestError(err)
 }
 
-// isNodeFault reports errors after which the node gets fewer requests: it could not be reached, did
-// not answer, or is another node than expected. Some errors, such as fs.ErrNoSpace, are neither
-// expected nor a fault of the node.
+// isNodeFault reports errors that open the node's circuit breaker: it is unreachable, did not
+// respond, or has another identity. Some errors, such as fs.ErrNoSpace, are neither expected nor a
+// fault.
 func isNodeFault(err error) bool {
 	if errors.Is(err, context.Canceled) {
 		return false // by us

@@ -10,10 +10,9 @@ import (
 	"dfs/fs"
 )
 
-// hedgedCall makes the same request to several nodes at once, until enough of them have succeeded.
-// If a node is slow, hedgedCall asks another one as well, and takes the reply that comes first (a
-// hedged request). Stage and Get differ only in the parameters; see DESIGN.md. A hedgedCall is used
-// once, by one goroutine.
+// hedgedCall sends a request to several nodes, until enough have succeeded. If a node is slow, it
+// sends a hedged request to another one. DESIGN.md has the parameters of Stage and Get. A
+// hedgedCall is used once, by one goroutine.
 type hedgedCall[T any] struct {
 	want, min int // successes wanted, and successes that are enough
 	// hedgeDelay is how long a request may make no progress. After that it is overdue: it may still
@@ -43,7 +42,7 @@ type success[T any] struct {
 	value T
 }
 
-// request is a request under way.
+// request is an in-flight request.
 type request struct {
 	start time.Duration
 	// lastProgress is when bytes were last sent to the node (blob.WithProgress), in nanoseconds.
@@ -95,10 +94,9 @@ func (c *hedgedCall[T]) run(ctx context.Context) error {
 	}
 }
 
-// deadline returns when a request becomes overdue, unless it makes progress before. While no node
-// has succeeded, a request has time as long as it makes progress: the link may be slow. After the
-// first success it is known how long a request takes on this link. From then on a request may take
-// at most twice as long, so that one slow node does not delay all writes.
+// deadline returns when a request becomes overdue. Until a node has succeeded, progress extends the
+// deadline, because the link may be slow. Afterwards a request may take twice as long as the
+// slowest success, so that one slow node does not delay all writes.
 func (c *hedgedCall[T]) deadline(r *request, delay time.Duration) time.Duration {
 	if len(c.successes) > 0 {
 		return r.start + max(delay, 2*c.slowest)
@@ -159,7 +157,7 @@ func (c *hedgedCall[T]) send(ctx context.Context, n fs.NodeInfo) {
 	}()
 }
 
-// decided reports whether to wait no longer for replies.
+// decided reports whether the call can end without further replies.
 func (c *hedgedCall[T]) decided(now time.Duration) bool {
 	switch {
 	case len(c.successes) >= c.want:

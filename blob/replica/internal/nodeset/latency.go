@@ -29,7 +29,7 @@ func (l *latencies) of(bytes int) timing {
 	return timing{l.kind, &l.large}
 }
 
-// timing is the latency that a request's duration is added to.
+// timing identifies the estimate to which a request's duration is added.
 type timing struct {
 	kind Request
 	*latency

@@ -40,7 +40,7 @@ func TestObserver_GetsNoErrorForCancelledRequests(t *testing.T) {
 		}
 		o := &observed{ends: map[fs.NodeID][]error{}}
 		c.set.pool.Observer = o
-		c.disks["a"].delay = hangs // Get returns without its answer
+		c.disks["a"].delay = hangs // Get returns without its reply
 		if _, err := c.get(1, "a", "b", "c"); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ type Pool struct {
 	Config
 	HedgeDelayMin time.Duration // lower limit of the hedge delay, for tests on busy machines
 
-	health *health
+	health health
 	stages latencies // durations of successful Stage requests to one node
 	gets   latencies // durations of successful Get requests to one node
 
@@ -60,32 +60,20 @@ func (p *Pool) Store(n fs.NodeInfo) (blob.Store, error) {
 	return store, nil
 }
 
-// Members returns the storage nodes. It also drops what the Set remembers about nodes that do not
-// exist any more.
+// Members returns the storage nodes, and evicts the state of removed ones.
 func (p *Pool) Members() []fs.NodeInfo {
 	nodes := p.Nodes()
 	p.health.retain(nodes)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.stores) > len(nodes) {
-		known := make(map[fs.NodeID]bool, len(nodes))
-		for _, n := range nodes {
-			known[n.ID] = true
-		}
-		for id := range p.stores {
-			if !known[id] {
-				delete(p.stores, id)
-			}
-		}
-	}
+	retainNodes(p.stores, nodes)
 	return nodes
 }
 
 type filter func(*fs.NodeInfo) bool
 
-// splitByHealth sorts the nodes in the given order. It returns the nodes to try first in queue, and
-// in reserve those that have failed, that gossip calls dead, or that are not usable. It also starts
-// a probe of each failed node whose cool-down is over.
+// splitByHealth sorts the nodes in the given order. It returns those to try first in queue. Nodes
+// that have failed, that gossip calls dead, or that usable (may be nil) rejects go to reserve.
 func (p *Pool) splitByHealth(nodes []fs.NodeInfo, order Order, usable filter) (queue, reserve []fs.NodeInfo) {
 	var suspects []fs.NodeInfo
 	for _, n := range Sorted(order, nodes) {
@@ -154,8 +142,7 @@ func (p *Pool) RecordFailure(id fs.NodeID, err error) {
 	p.recordFailures([]failure{{node: id, err: err}})
 }
 
-// recordFailures marks the nodes that have failed, apart from failures that are not the node's
-// fault.
+// recordFailures marks the nodes that were overdue or at fault as failed.
 func (p *Pool) recordFailures(failures []failure) {
 	for _, f := range failures {
 		if f.overdue || isNodeFault(f.err) {

@@ -26,7 +26,7 @@ func NewSet(cfg Config) (*Set, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	p := &Pool{Config: cfg, health: newHealth(), stores: map[fs.NodeID]opened{},
+	p := &Pool{Config: cfg, health: health{bad: map[fs.NodeID]*badNode{}}, stores: map[fs.NodeID]opened{},
 		stages: latencies{kind: StageRequest}, gets: latencies{kind: GetRequest}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return &Set{p}, nil
@@ -42,7 +42,7 @@ func (s *Set) Close() error {
 }
 
 // callAll calls the stores of all nodes in parallel and returns their replies. If some fail, the
-// error names them all, and has the code of the one with the lowest node id.
+// error names them all, and wraps the error of the node with the lowest id.
 func callAll[T any](ctx context.Context, s *Set, what string, call func(blob.Store) (T, error)) (map[fs.NodeID]T, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("%s: %w", what, err)
@@ -80,23 +80,21 @@ func callAll[T any](ctx context.Context, s *Set, what string, call func(blob.Sto
 	return replies, nil
 }
 
-func noValue(err error) (struct{}, error) { return struct{}{}, err }
-
 // Commit implements blob.Store. It calls all nodes, even if some fail.
 func (s *Set) Commit(ctx context.Context, ids []fs.BlobID) error {
-	_, err := callAll(ctx, s, "commit", func(b blob.Store) (struct{}, error) { return noValue(b.Commit(ctx, ids)) })
+	_, err := callAll(ctx, s, "commit", func(b blob.Store) (any, error) { return nil, b.Commit(ctx, ids) })
 	return err
 }
 
 // Drop implements blob.Store. It calls all nodes, even if some fail.
 func (s *Set) Drop(ctx context.Context, staged []blob.Staged) error {
-	_, err := callAll(ctx, s, "drop", func(b blob.Store) (struct{}, error) { return noValue(b.Drop(ctx, staged)) })
+	_, err := callAll(ctx, s, "drop", func(b blob.Store) (any, error) { return nil, b.Drop(ctx, staged) })
 	return err
 }
 
 // Delete implements blob.Store. It calls all nodes, even if some fail.
 func (s *Set) Delete(ctx context.Context, ids []fs.BlobID) error {
-	_, err := callAll(ctx, s, "delete", func(b blob.Store) (struct{}, error) { return noValue(b.Delete(ctx, ids)) })
+	_, err := callAll(ctx, s, "delete", func(b blob.Store) (any, error) { return nil, b.Delete(ctx, ids) })
 	return err
 }
 

@@ -17,7 +17,7 @@ import (
 	"dfs/fs"
 )
 
-// cluster is a Set over stores that can be slow, hang, fail, or answer as another node.
+// cluster is a Set over stores that can be slow, hang, fail, or reply as another node.
 type cluster struct {
 	t     *testing.T
 	set   *Set

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,9 +20,9 @@ const (
 	stageLastDelay = time.Second
 )
 
-// Stage implements blob.Store; see DESIGN.md. It returns the nodes that have voted yes in time, at
-// least MinReplicas. It returns ErrNoSpace if all nodes are full, and otherwise ErrUnavailable with
-// the reason of each node.
+// Stage implements blob.Store. It returns the nodes that have voted yes in time, at least
+// MinReplicas. It returns ErrNoSpace if all nodes are full, and otherwise ErrUnavailable with the
+// reason of each node.
 func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
 	p := s.pool
 	if err := p.Faults.At("replica.stage.before"); err != nil {
@@ -43,7 +44,7 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 		return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)
 	}
 	voters, err := stageResult(ctx, b.ID, &call, err)
-	if err != nil { // each node has checked the blob; if they refused it, was it damaged here or on the way?
+	if err != nil { // tell damage in this process from damage in transit
 		if invalid := b.Check(); invalid != nil {
 			return nil, fmt.Errorf("stage: %w", invalid)
 		}
@@ -51,8 +52,8 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 	return voters, err
 }
 
-// stageHedgeDelay returns how long a request may make no progress, if most requests take p95 in
-// all. After the last bytes have been sent, a slow link still needs a while to deliver them.
+// stageHedgeDelay returns how long a request may make no progress, given the p95 of whole requests.
+// It grows with p95 because a slow link still needs time to deliver the last bytes that were sent.
 func stageHedgeDelay(p95 time.Duration) time.Duration {
 	return clamp(3*p95, stageHedgeDelayMin, max(stageHedgeDelayMax, p95/2))
 }
@@ -109,12 +110,8 @@ func stageResult(ctx context.Context, id fs.BlobID, call *hedgedCall[fs.NodeID],
 
 // shortageError returns the error of a Stage that has too few votes.
 func shortageError(failures []failure) error {
-	for _, f := range failures {
-		if !errors.Is(f.err, fs.ErrNoSpace) {
-			return fs.ErrUnavailable
-		}
-	}
-	if len(failures) == 0 {
+	isOther := func(f failure) bool { return !errors.Is(f.err, fs.ErrNoSpace) }
+	if len(failures) == 0 || slices.ContainsFunc(failures, isOther) {
 		return fs.ErrUnavailable
 	}
 	return fs.ErrNoSpace

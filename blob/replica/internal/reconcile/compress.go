@@ -14,10 +14,9 @@ import (
 )
 
 const (
-	compressQueue = 64 // batches of copies that wait
+	compressQueue = 64 // capacity of Queue
 	compressPage  = 256
-	// compressRest is how long no pass begins after one, as a multiple of the time that its decisions
-	// took.
+	// compressRest is the pause after a pass, as a multiple of the time of its metadata lookups.
 	compressRest = 20
 	// compressRetry is the pause after a failure, such as a full disk.
 	compressRetry = 5 * time.Minute
@@ -53,7 +52,7 @@ func NewCompressor(env *task.Env) *Compressor {
 	return &Compressor{Env: env, Queue: make(chan Recoding, compressQueue), missed: make(chan struct{}, 1)}
 }
 
-// enqueue has new copies compressed, or not, as their policies say. It never blocks.
+// enqueue queues new live copies, or requests a pass if the queue is full. It never blocks.
 func (c *Compressor) enqueue(r Recoding) {
 	if len(r.on)+len(r.off) == 0 {
 		return
@@ -68,8 +67,7 @@ func (c *Compressor) enqueue(r Recoding) {
 // RequestPass makes Run check all copies soon. It never blocks.
 func (c *Compressor) RequestPass() { notify(c.missed) }
 
-// Run makes the store follow the policies about compression. Copies that have just become live
-// come at once, and all others in passes.
+// Run applies the policies to new live copies at once, and to all other copies in passes.
 func (c *Compressor) Run(ctx context.Context) {
 	tick := time.NewTicker(c.SweepEvery)
 	defer tick.Stop()
@@ -84,7 +82,8 @@ func (c *Compressor) Run(ctx context.Context) {
 			err = c.Pass(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			c.Log.Warn("this node cannot compress or decompress all blobs as their policies say; it tries again later", "err", err)
+			c.Log.Warn("this node cannot compress or decompress all blobs as their policies say; it tries again later",
+				"err", err)
 		}
 	}
 }
@@ -108,8 +107,7 @@ func (c *Compressor) compressIDs(ctx context.Context, ids []fs.BlobID, on bool) 
 	return c.Store.Compress(ctx, ids, on)
 }
 
-// Pass goes through all live copies if policies have changed whether to compress some, or if
-// new copies were left out.
+// Pass checks all live copies, if a compression policy has changed or some copies were skipped.
 func (c *Compressor) Pass(ctx context.Context) error {
 	if time.Now().Before(c.NextPass) {
 		return nil
@@ -144,7 +142,7 @@ func (c *Compressor) Pass(ctx context.Context) error {
 	return nil
 }
 
-// compressPart handles a part of a pass, and then the new copies that wait.
+// compressPart handles a part of a pass, and then drains Queue.
 func (c *Compressor) compressPart(ctx context.Context, part []blob.Entry) error {
 	began := time.Now()
 	j, err := c.Catalog.Judge(ctx, &catalog.Copies{Node: c.Node, List: part})
@@ -154,18 +152,13 @@ func (c *Compressor) compressPart(ctx context.Context, part []blob.Entry) error 
 	}
 	var r Recoding
 	for i := range part {
-		if !part[i].Staged { // others come when they are live
+		if !part[i].Staged { // settle queues a staged copy when it commits it
 			r.add(part[i].ID, j.Verdicts[i].Compress)
 		}
 	}
 	err = c.Apply(ctx, r)
-	for err == nil {
-		select {
-		case r = <-c.Queue:
-			err = c.Apply(ctx, r)
-		default:
-			return nil
-		}
+	for err == nil && len(c.Queue) > 0 { // no other goroutine receives from Queue
+		err = c.Apply(ctx, <-c.Queue)
 	}
 	return err
 }

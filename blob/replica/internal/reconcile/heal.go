@@ -12,16 +12,18 @@ import (
 	"dfs/fs"
 )
 
-// healOrLog replaces a missing or damaged copy of this node, and logs the result. It reports
-// whether the problem is solved. level is that of the message about a success.
+// healOrLog heals a copy and logs the result, a success at the given level. It returns false if the
+// copy is still needed and still missing or damaged.
 func (in *Inspector) healOrLog(ctx context.Context, id fs.BlobID, fault error, level slog.Level) bool {
 	healed, err := in.heal(ctx, id)
 	switch {
 	case err != nil && ctx.Err() == nil && in.mayBeDeleted(ctx, id):
-		in.Log.Info("a blob is missing, but it may have been deleted, because this node's metadata is old; the next inspection tells", "blob", id.String(), "err", err)
+		in.Log.Info("a blob is missing, but it may have been deleted, because this node's metadata is old; "+
+			"the next inspection tells", "blob", id.String(), "err", err)
 	case err != nil && ctx.Err() == nil:
 		in.Counters.Lost.Add(1)
-		in.Log.Error("this node's copy of a blob is missing or damaged and could not be replaced", "blob", id.String(), "fault", fault, "err", err)
+		in.Log.Error("this node's copy of a blob is missing or damaged and could not be replaced",
+			"blob", id.String(), "fault", fault, "err", err)
 	case healed:
 		in.Counters.Healed.Add(1)
 		in.Log.Log(ctx, level, "replaced this node's missing or damaged copy of a blob", "blob", id.String(), "fault", fault)
@@ -29,8 +31,8 @@ func (in *Inspector) healOrLog(ctx context.Context, id fs.BlobID, fault error, l
 	return err == nil
 }
 
-// mayBeDeleted reports whether this node does not need the blob any more, or does not know that yet. A
-// node that rebuilds its metadata from the log meets all blobs that were deleted since.
+// mayBeDeleted reports whether the blob is not needed here any more, or the metadata is too old to
+// tell. A node that replays the log meets blobs that were deleted long ago.
 func (in *Inspector) mayBeDeleted(ctx context.Context, id fs.BlobID) bool {
 	committed := in.settler.learnCommitted(ctx)
 	info, at, err := in.expectedHere(ctx, id)
@@ -87,8 +89,8 @@ func (in *Inspector) restage(ctx context.Context, label blob.Tx, b *blob.Blob) e
 	return err
 }
 
-// expectedHere returns the blob if it is needed and the metadata lists it on this node, and nil if
-// not.
+// expectedHere returns the blob if it is needed and the metadata lists it on this node, or else
+// nil.
 func (in *Inspector) expectedHere(ctx context.Context, id fs.BlobID) (*catalog.Blob, catalog.Position, error) {
 	r, at, err := in.Catalog.Blob(ctx, id)
 	if err != nil || r == nil || !slices.Contains(r.Replicas, in.Node) {
@@ -97,7 +99,8 @@ func (in *Inspector) expectedHere(ctx context.Context, id fs.BlobID) (*catalog.B
 	return r, at, err
 }
 
-// giveUpReplica has this node removed from the blob's replicas, so that another node gets a copy.
+// giveUpReplica asks the leader to remove this node from the blob's replicas, so that repair makes
+// a copy elsewhere.
 func (in *Inspector) giveUpReplica(ctx context.Context, id fs.BlobID) error {
 	return in.Step("heal.disown", func() error {
 		if err := in.Meta.GiveUpReplicas(ctx, []fs.BlobID{id}); err != nil {

@@ -20,10 +20,9 @@ import (
 const (
 	// inspectDelay is the pause before the first inspection. The node may first have to catch up.
 	inspectDelay = 5 * time.Second
-	// InspectRest is the shortest pause after an inspection, for each blob that was examined, up to
-	// inspectRestMax. Reading the lists takes a hundredth of that time or less. A node with the metadata
-	// examines the whole blob table for each other node, so a hundred nodes together need about half a
-	// processor for it.
+	// InspectRest is the minimum pause after an inspection, per blob examined, up to
+	// inspectRestMax. A node with metadata scans the whole blob table for each other node, in at
+	// most a hundredth of this time. So a hundred nodes together use about half a core for it.
 	InspectRest    = 200 * time.Microsecond
 	inspectRestMax = 6 * time.Hour
 )
@@ -41,10 +40,10 @@ func NewInspector(s *Settler) *Inspector {
 	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1)}
 }
 
-// Run inspects soon after the start, and then at growing intervals, up to InspectEvery, if the
-// metadata has changed. The first inspections are frequent because a node with a replaced disk learns
-// only while it catches up which blobs it should have. Also, a transaction may still register a blob for
-// which the lost disk had voted.
+// Run inspects soon after the start, and then, if the metadata has changed, at intervals that
+// double up to InspectEvery. The first inspections are frequent because a node with a replaced disk
+// learns which blobs it should have only as it catches up. Also, an in-flight transaction may still
+// register a blob for which the lost disk had voted.
 func (in *Inspector) Run(ctx context.Context) {
 	var last catalog.Pass
 	for pause := inspectDelay; ; pause = min(2*pause, in.InspectEvery) {
@@ -71,7 +70,7 @@ func (in *Inspector) hasChanged(ctx context.Context, last *catalog.Pass) bool {
 	return err == nil && last.IsDue(o.At)
 }
 
-// Inspect compares the store with the metadata, in both directions. It examines the blobs of all nodes.
+// Inspect compares the store with the metadata, in both directions.
 func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 	o, err := in.Catalog.Overview(ctx, in.Node)
 	if err != nil {
@@ -83,15 +82,17 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 		return p, err
 	}
 	p.Records, err = in.inspectExpected(ctx)
-	p.Unfinished = err != nil || in.Counters.Missing.Load() > 0 || in.Counters.Unknown.Load() > 0 || in.Counters.Healed.Load() > healed
+	p.Unfinished = err != nil || in.Counters.Missing.Load() > 0 || in.Counters.Unknown.Load() > 0 ||
+		in.Counters.Healed.Load() > healed
 	return p, err
 }
 
 // Request makes Run inspect at once, and then as often as after a start. It never blocks.
 func (in *Inspector) Request() { notify(in.requested) }
 
-// inspectExpected checks that the store has all blobs that the metadata lists on this node, and replaces
-// missing ones. It reads no data; scrubPage does. It returns how many blobs of all nodes it has examined.
+// inspectExpected checks that the store has all blobs that the metadata lists on this node, and
+// heals missing ones. It reads no data. It returns how many records of the blob table were
+// examined.
 func (in *Inspector) inspectExpected(ctx context.Context) (examined uint64, err error) {
 	missing, began := uint64(0), uint64(0)
 	for page := (&catalog.Page{}); !page.End; {
@@ -117,9 +118,9 @@ func (in *Inspector) inspectExpected(ctx context.Context) (examined uint64, err 
 	return examined, nil
 }
 
-// inspectPage checks that the store has the expected blobs, which are in the order of their ids,
-// and replaces missing and damaged ones. It returns how many it could not replace. With deep it
-// reads and checks all bytes.
+// inspectPage checks that the store has the given blobs, which are sorted by id, and heals missing
+// and damaged ones. It returns how many it could not heal. If deep is not nil, it also reads and
+// verifies all bytes, at that rate.
 func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *rate.Limiter) (left uint64, err error) {
 	held, err := in.listRange(ctx, mine[0].ID, mine[len(mine)-1].ID)
 	if err != nil {
@@ -140,11 +141,12 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 	}
 	level := slog.LevelWarn
 	if len(found) > healsLogged {
-		in.Log.Warn("replacing many missing or damaged copies of this node", "count", len(found), "first", found[0].id.String(), "fault", found[0].fault)
+		in.Log.Warn("replacing many missing or damaged copies of this node", "count", len(found),
+			"first", found[0].id.String(), "fault", found[0].fault)
 		level = slog.LevelDebug
 	}
-	// Several at a time, because the store syncs them together: a node that has lost a disk has to
-	// replace millions.
+	// Heal concurrently, so that the store can share syncs: after the loss of a disk there are
+	// millions.
 	var failed atomic.Uint64
 	var heals errgroup.Group
 	heals.SetLimit(in.RepairParallel)
@@ -160,10 +162,10 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 	return failed.Load(), err
 }
 
-// healsLogged is how many replaced copies of a page are logged one by one.
+// healsLogged is the largest number of heals in a page that are logged one by one.
 const healsLogged = 8
 
-// listRange lists the store's blobs with ids from one to another, both included.
+// listRange lists the store's blobs with ids in [from, to].
 func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (map[fs.BlobID]blob.Entry, error) {
 	held := map[fs.BlobID]blob.Entry{}
 	for after := task.JustBelow(from); ; {
@@ -184,15 +186,16 @@ func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (map[fs.
 	}
 }
 
-// checkCopy returns what is wrong with a copy that this node should have. It returns nil if nothing
-// is wrong, or if that cannot be determined now.
+// checkCopy returns ErrNotExist or ErrCorrupt for a missing or damaged copy. It returns nil if the
+// copy is intact, or cannot be checked now.
 func (in *Inspector) checkCopy(ctx context.Context, info *fs.BlobInfo, held map[fs.BlobID]blob.Entry, deep *rate.Limiter) error {
 	e, ok := held[info.ID]
 	switch {
 	case !ok:
 		return fs.ErrNotExist
 	case e.Length != info.Length || e.Sum != info.Sum:
-		return fmt.Errorf("the store has a different blob with this id (%d bytes, checksum %08x): %w", e.Length, e.Sum, fs.ErrCorrupt)
+		return fmt.Errorf("the store has a different blob with this id (%d bytes, checksum %08x): %w", e.Length,
+			e.Sum, fs.ErrCorrupt)
 	case deep == nil:
 		return nil
 	}
@@ -209,8 +212,7 @@ func (in *Inspector) checkCopy(ctx context.Context, info *fs.BlobInfo, held map[
 	return nil
 }
 
-// InspectStore settles all copies in the store, and counts the live ones that it has to leave
-// although the metadata does not list them.
+// InspectStore settles all copies in the store, and counts the unlisted ones that it must keep.
 func (in *Inspector) InspectStore(ctx context.Context) error {
 	in.settler.learnCommitted(ctx)
 	unknown := 0
@@ -224,7 +226,8 @@ func (in *Inspector) InspectStore(ctx context.Context) error {
 	}
 	in.Counters.Unknown.Store(uint64(unknown))
 	if unknown > 0 {
-		in.Log.Info("this node has blobs that the metadata does not list here; they are deleted when this node has caught up", "count", unknown)
+		in.Log.Info("this node has blobs that the metadata does not list here; "+
+			"they are deleted when this node has caught up", "count", unknown)
 	}
 	return nil
 }

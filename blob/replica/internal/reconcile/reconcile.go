@@ -15,19 +15,15 @@ import (
 
 const listPage = 1024 // entries of one List
 
-// eachPage calls fn for each page of the store's list. It stops at the first error.
+// eachPage calls fn for each page of the store's blobs. It stops at the first error.
 func eachPage(ctx context.Context, store blob.Store, fn func([]blob.Entry) error) error {
-	var after fs.BlobID
-	for {
+	for after := (fs.BlobID{}); ; {
 		page, err := store.List(ctx, after, listPage)
 		if err != nil {
 			return fmt.Errorf("list: %w", err)
 		}
-		if err := fn(page); err != nil {
+		if err := fn(page); err != nil || len(page) < listPage {
 			return err
-		}
-		if len(page) < listPage {
-			return nil
 		}
 		after = page[len(page)-1].ID
 	}

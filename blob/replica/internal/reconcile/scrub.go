@@ -18,10 +18,11 @@ import (
 )
 
 const (
-	suspectsMax = 256              // copies that wait to be checked
-	scrubPause  = time.Minute      // between two looks whether a scrub is due, and after errors
+	suspectsMax = 256              // capacity of the queue of suspect copies
+	scrubPause  = time.Minute      // how often Run checks whether a scrub is due; also the pause after an error
 	scrubSave   = 30 * time.Second // how often the position is saved
-	// scrubBytesMin is the lowest speed, per second, so that small stores are checked within a day.
+	// scrubBytesMin is the minimum rate in bytes per second, so that small stores finish within a
+	// day.
 	scrubBytesMin = 1 << 20
 )
 
@@ -42,19 +43,18 @@ func NewScrubber(in *Inspector) *Scrubber {
 		suspects: make(chan fs.BlobID, suspectsMax), requested: make(chan struct{}, 1)}
 }
 
-// Scrub is a check of all bytes in the store. Its position is in KeeperConfig.ScrubFile, so that a
-// node that is restarted often still gets to the end.
+// Scrub is the progress of one scrub. It is saved as JSON in KeeperConfig.ScrubFile, so that a node
+// that restarts often still finishes.
 type Scrub struct {
 	Began time.Time
 	After fs.BlobID // the copies up to here were checked
 	Done  bool
-	// Examined is how many blobs of the metadata were looked at, of total.
+	// Examined counts the records of the blob table examined so far, out of total.
 	Examined, total uint64
 	saved           time.Time
 }
 
-// Suspect tells the Keeper that a reader has found this node's copy of a blob missing or damaged. It
-// never blocks.
+// Suspect queues a copy for an immediate check. It never blocks.
 func (sc *Scrubber) Suspect(id fs.BlobID) {
 	select {
 	case sc.suspects <- id:
@@ -108,7 +108,7 @@ func (sc *Scrubber) Run(ctx context.Context) {
 	}
 }
 
-// continueScrub checks the next copies.
+// continueScrub adjusts the rate, scrubs one page and saves the position.
 func (sc *Scrubber) continueScrub(ctx context.Context, s *Scrub, hurry bool) {
 	speed := float64(sc.ScrubBytesPerSecond)
 	if u, err := sc.Store.Usage(ctx); err == nil && !hurry {
@@ -159,7 +159,7 @@ func (sc *Scrubber) checkSuspect(ctx context.Context, id fs.BlobID) {
 	}
 }
 
-// loadScrub returns where the last process has stopped.
+// loadScrub returns the position that the previous process saved.
 func (sc *Scrubber) loadScrub() Scrub {
 	s := Scrub{Began: time.Now()}
 	if sc.ScrubFile == "" {

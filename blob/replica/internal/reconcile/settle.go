@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	decidedMax = 1024 // decisions that may wait
-	// SettleDelay is how long a decision waits for others, so that one write settles all of them.
+	decidedMax = 1024 // capacity of the queue of decisions
+	// SettleDelay is how long decisions are batched, so that one write settles all of them.
 	SettleDelay = 200 * time.Millisecond
-	// settleBatch is how many copies are settled in one write. The last transaction is not divided,
-	// so there may be a few more.
+	// settleBatch is how many copies are settled in one write. A transaction is never split, so
+	// there may be a few more.
 	settleBatch = 512
-	// judgeTimeout bounds a decision about copies.
+	// judgeTimeout limits a call of Catalog.Judge, and so how long a hung node can block settling.
 	judgeTimeout = 10 * time.Second
 )
 
@@ -34,12 +34,12 @@ type Settler struct {
 	decided    chan Decision // if it is full, a sweep is requested instead
 	sweep      chan struct{}
 
-	// settling is held from a decision about copies of this node until it is carried out. It guards
-	// the fields below.
+	// settling is held from Catalog.Judge until the verdicts are carried out, so that no copy
+	// becomes live between the verdict to drop it and the drop. It guards the fields below.
 	settling  sync.Mutex
-	committed uint64 // what Catalog.Committed has returned; 0: unknown
-	recovery  uint64 // the last one that this node knows; see catalog.Position
-	caughtUp  bool   // the node knows the last recovery: the metadata has contained everything up to committed
+	committed uint64 // the result of Catalog.Committed; 0: unknown
+	recovery  uint64 // the latest recovery that this node knows; see catalog.Position
+	caughtUp  bool   // the metadata has reached committed, so recovery is up to date
 	// recovered has the effect of KeepUnlisted. It is set when the cluster is recovered, because recent
 	// blobs may be listed only in metadata that other nodes have set aside.
 	recovered bool
@@ -52,8 +52,8 @@ func NewSettler(env *task.Env, c *Compressor) *Settler {
 		recovery: catalog.Position{Term: env.Term}.Recovery(), caughtUp: env.Term != 0}
 }
 
-// Decision is a transaction that this node has applied: it is committed or aborted. Without a
-// transaction, the node has been removed from the replicas of the blobs.
+// Decision is a committed or aborted transaction that this node has applied. If Tx is zero, the
+// node has been removed from the replicas of the blobs.
 type Decision struct {
 	Tx    blob.Tx
 	Blobs []fs.BlobID
@@ -88,15 +88,15 @@ func (s *Settler) Run(ctx context.Context) {
 			err = s.Sweep(ctx)
 		case <-ctx.Done():
 		}
-		if err != nil && failed == nil && ctx.Err() == nil { // not every two seconds while the metadata cannot be reached
+		if err != nil && failed == nil && ctx.Err() == nil { // warn once per outage
 			s.Log.Warn("some staged blobs could not be settled; the next sweep tries again", "err", err)
 		}
 		failed = err
 	}
 }
 
-// SettleDecided settles a decision, together with those that arrive within SettleDelay, so that the
-// store syncs only once. Nobody waits for this, because staged blobs can be read like live ones.
+// SettleDecided settles a decision, together with those that arrive within Delay, so that the store
+// syncs only once. The delay is harmless, because staged blobs can be read like live ones.
 func (s *Settler) SettleDecided(ctx context.Context, d Decision) error {
 	t := time.NewTimer(s.Delay)
 	defer t.Stop()
@@ -126,7 +126,7 @@ func (d Decision) entries(list []blob.Entry) []blob.Entry {
 // Sweep settles all staged copies in the store.
 func (s *Settler) Sweep(ctx context.Context) error {
 	s.learnCommitted(ctx)
-	if _, err := s.settle(ctx, nil, false); err != nil { // so that also a node without blobs notices a recovery
+	if _, err := s.settle(ctx, nil, false); err != nil { // a node without blobs must notice a recovery, too
 		return err
 	}
 	staged, err := s.Store.Staged(ctx)
@@ -150,17 +150,18 @@ type settlePlan struct {
 	recode  Recoding // copies that become live
 }
 
-// settle decides what to do with copies, and does it. It returns how many live copies it has left
-// alone although the metadata does not list them, because the metadata may be old.
+// settle judges copies, and commits or drops them. It returns how many unlisted copies it has kept
+// because it cannot prove that they are unneeded.
 //
-// unconfirmed means that the store may not have the copies at all. Then surplus staged copies are
-// left to the next sweep; otherwise every node would try to drop every blob.
+// unconfirmed means that the entries come from a transaction, and the store may not have them.
+// Staged copies of blobs listed elsewhere are then left to the next sweep; otherwise every node
+// would try to drop every blob.
 func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed bool) (unknown int, err error) {
 	plan, err := s.settleOnce(ctx, entries, unconfirmed, nil)
 	if err != nil || len(plan.surplus) == 0 {
 		return plan.unknown, err
 	}
-	// The nodes that should have these blobs may have lost them.
+	// The listed nodes may have lost these blobs, so one of them must confirm its copy first.
 	elsewhere := map[fs.BlobID]bool{}
 	var again []blob.Entry
 	for i := range plan.surplus {
@@ -174,16 +175,15 @@ func (s *Settler) settle(ctx context.Context, entries []blob.Entry, unconfirmed 
 	return plan.unknown + kept + rest.unknown, err
 }
 
-// settleOnce is settle, apart from surplus live copies. It drops those that another node has
-// according to elsewhere, and returns the others.
-func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfirmed bool, elsewhere map[fs.BlobID]bool) (plan settlePlan, err error) {
-	// No copy may become live between the decision to drop live copies and the drop.
+// settleOnce makes one call of Judge. It drops a surplus live copy only if elsewhere confirms
+// another copy, and returns the other surplus copies in the plan.
+func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfirmed bool,
+	elsewhere map[fs.BlobID]bool) (plan settlePlan, err error) {
 	s.settling.Lock()
 	defer s.settling.Unlock()
 	if len(entries) == 0 && s.caughtUp {
 		return plan, nil
 	}
-	// So a node with the metadata that does not answer holds up the others for a bounded time only.
 	judging, cancel := context.WithTimeout(ctx, judgeTimeout)
 	defer cancel()
 	j, err := s.Catalog.Judge(judging, &catalog.Copies{Node: s.Node, List: entries, Committed: s.committed})
@@ -199,10 +199,10 @@ func (s *Settler) settleOnce(ctx context.Context, entries []blob.Entry, unconfir
 	return plan, s.execute(ctx, &plan)
 }
 
-// noteRecovery notices that the cluster was recovered since the last decision, or since the node was
-// stopped. A new node that builds its metadata from the log also passes earlier recoveries; these do not
-// count. ErrUnavailable: the metadata is from before a recovery that this node knows, so it may lack blobs
-// that were written since. The caller holds settling.
+// noteRecovery detects a recovery of the cluster since the last call, or since the node was
+// stopped. Recoveries that a new node meets while it replays the log do not count. It returns
+// ErrUnavailable if the metadata predates a known recovery, because such metadata may lack newer
+// blobs. The caller holds settling.
 func (s *Settler) noteRecovery(at catalog.Position) error {
 	now := at.Recovery()
 	if now < s.recovery {
@@ -210,7 +210,8 @@ func (s *Settler) noteRecovery(at catalog.Position) error {
 	}
 	if now > s.recovery {
 		if s.caughtUp && !s.recovered && !s.KeepUnlisted {
-			s.Log.Warn("the cluster was recovered; until its next start the node keeps copies of blobs that are not in the metadata")
+			s.Log.Warn("the cluster was recovered; " +
+				"until its next start the node keeps copies of blobs that are not in the metadata")
 		}
 		if s.caughtUp {
 			s.recovered, s.committed = true, 0
@@ -266,7 +267,7 @@ func (p *settlePlan) add(e *blob.Entry, v *catalog.Verdict, unconfirmed, keepUnl
 	}
 }
 
-// execute carries out a plan.
+// execute commits and drops the copies of a plan.
 func (s *Settler) execute(ctx context.Context, p *settlePlan) error {
 	if len(p.commit) > 0 {
 		if err := s.Step("settle.commit", func() error { return s.Store.Commit(ctx, p.commit) }); err != nil {
@@ -280,7 +281,8 @@ func (s *Settler) execute(ctx context.Context, p *settlePlan) error {
 			return fmt.Errorf("drop %d blobs: %w", len(p.drop), err)
 		}
 		s.Counters.Dropped.Add(uint64(len(p.drop)))
-		s.Log.Debug("deleted copies that the metadata does not need on this node", "count", len(p.drop), "first", p.drop[0].ID.String())
+		s.Log.Debug("deleted copies that the metadata does not need on this node", "count", len(p.drop),
+			"first", p.drop[0].ID.String())
 	}
 	return nil
 }

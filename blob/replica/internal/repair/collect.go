@@ -31,11 +31,10 @@ type Collector struct {
 	logged deletionsLogged
 }
 
-// ages tells how old log entries are at least, by the leader's clock. A new leader begins to count
-// again.
+// ages gives a lower bound for the age of log entries, by the leader's clock. In each term it
+// starts from zero.
 type ages struct {
-	// samples are in the order of time. The first one is the newest that is older than the age that
-	// add was called with, if any is.
+	// samples are sorted by time. Only the first one may be older than the age passed to add.
 	samples []sample
 }
 
@@ -45,8 +44,7 @@ type sample struct {
 	index uint64
 }
 
-// Round deletes garbage blobs that are older than Grace on all nodes, and
-// removes them from the metadata.
+// Round deletes blobs that have been garbage for Grace, on all nodes and then in the metadata.
 func (c *Collector) Round(ctx context.Context) Result {
 	c.logDeletions()
 	term, leads := c.Meta.Leader()
@@ -76,7 +74,7 @@ func (c *Collector) collectRound(ctx context.Context, term uint64) (Result, erro
 			if err := c.deleteEverywhere(ctx, due); err != nil {
 				return did, err
 			}
-			if err := c.forget(ctx, term, due); err != nil {
+			if err := c.unregister(ctx, term, due); err != nil {
 				return did, err
 			}
 			did = Progressed
@@ -108,7 +106,8 @@ func (c *Collector) dueGarbage(after fs.BlobID) (page []state.GarbageRecord, due
 	return page, due, nil
 }
 
-// add notes that the leader has just applied the entry at index. age is what isOlder is asked for.
+// add records that the leader has applied the entry at index. age is the argument of later isOlder
+// calls, and determines which samples are kept.
 func (a *ages) add(index uint64, age time.Duration) {
 	s := sample{time.Now(), index}
 	if n := len(a.samples); n == 0 || s.index > a.samples[n-1].index && s.at.Sub(a.samples[n-1].at) >= age/64 {
@@ -142,7 +141,8 @@ func (c *Collector) deleteEverywhere(ctx context.Context, ids []fs.BlobID) error
 		}
 		deletes.Go(func() error {
 			if err := c.deleteOn(ctx, n, ids); err != nil && ctx.Err() == nil {
-				c.Log.Warn("a node deletes its garbage blobs later, in its next inspection", "on", n.ID, "blobs", len(ids), "err", err)
+				c.Log.Warn("a node deletes its garbage blobs later, in its next inspection",
+					"on", n.ID, "blobs", len(ids), "err", err)
 				c.Pool.RecordFailure(n.ID, err)
 			}
 			return nil
@@ -161,8 +161,8 @@ func (c *Collector) deleteOn(ctx context.Context, node fs.NodeInfo, ids []fs.Blo
 	return c.Step("collect.delete", func() error { return store.Delete(ctx, ids) })
 }
 
-// forget removes deleted blobs from the metadata.
-func (c *Collector) forget(ctx context.Context, term uint64, ids []fs.BlobID) error {
+// unregister removes deleted blobs from the metadata.
+func (c *Collector) unregister(ctx context.Context, term uint64, ids []fs.BlobID) error {
 	err := c.Step("collect.forget", func() error {
 		reply, err := c.Meta.ProposeIn(ctx, term, &command.DeleteBlobs{Blobs: ids})
 		if err == nil {
@@ -180,14 +180,14 @@ func (c *Collector) forget(ctx context.Context, term uint64, ids []fs.BlobID) er
 // deletionsLogEvery is the shortest time between two log lines about deletions of the same kind.
 const deletionsLogEvery = time.Minute
 
-// deletionsLogged is how far the log tells of the keeper's deletions. Only collect uses it.
+// deletionsLogged has the time and the counters of the last log line about deletions.
 type deletionsLogged struct {
 	at                 time.Time
 	collected, dropped uint64
 }
 
-// logDeletions logs what the keeper has deleted since the last time, and why. A line for each blob
-// would flood the log.
+// logDeletions logs how many blobs and copies were deleted, and why. It runs on every node. A line
+// for each blob would flood the log.
 func (c *Collector) logDeletions() {
 	last := &c.logged
 	now := deletionsLogged{time.Now(), c.Counters.Collected.Load(), c.Counters.Dropped.Load()}
@@ -198,7 +198,8 @@ func (c *Collector) logDeletions() {
 		c.Log.Info("deleted blobs that no file or snapshot uses any more", "count", n)
 	}
 	if n := now.dropped - last.dropped; n > 0 {
-		c.Log.Info("deleted copies that the metadata does not need on this node: surplus or moved replicas, garbage, or data of aborted writes", "count", n)
+		c.Log.Info("deleted copies that the metadata does not need on this node: "+
+			"surplus or moved replicas, garbage, or data of aborted writes", "count", n)
 	}
 	*last = now
 }

@@ -14,14 +14,15 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// dissolution is a stripe that is to be dissolved.
+// dissolution is the next command for a stripe that is being dissolved.
 type dissolution struct {
 	command.DissolveStripe
-	live []state.BlobRecord // which must have all their replicas before the stripe ends
+	live []state.BlobRecord // data blobs in use; they need all their replicas before the stripe ends
 }
 
-// dissolveRound looks at the next stripes. It dissolves those of which files use at most half of the
-// bytes, and those with blobs whose policies want something else. It ends those that are dissolved.
+// dissolveRound examines the next page of stripes. It begins to dissolve those that are at most
+// half in use, or whose code no longer matches a policy. It ends those whose blobs are replicated
+// again.
 func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, err error) {
 	if time.Now().Before(e.nextStripePass) {
 		return Idle, nil
@@ -39,7 +40,7 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 			return fmt.Errorf("read the stripes: %w", err)
 		}
 		if e.afterStripe.IsZero() {
-			e.StripePass.Unfinished = false // from now on, errors do not end the pass
+			e.StripePass.Unfinished = false // the pass has begun, and resumes after an error
 		}
 		e.StripePass.Records += uint64(len(page))
 		for i := range page {
@@ -59,10 +60,11 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		}
 		return nil
 	})
+	unconfirmed := func(b state.BlobRecord) bool { return !e.IsConfirmed(ctx, &b.BlobInfo, nil, len(b.Replicas)) }
 	for i := range found {
 		d := &found[i]
-		if d.End && slices.ContainsFunc(d.live, func(b state.BlobRecord) bool { return !e.IsConfirmed(ctx, &b.BlobInfo, nil, len(b.Replicas)) }) {
-			continue // a node may have a new disk, and still be copying its data back
+		if d.End && slices.ContainsFunc(d.live, unconfirmed) {
+			continue // a listed node may still be refilling a new disk
 		}
 		failed := propose(ctx, e.Env, "encode.propose", term, &d.DissolveStripe)
 		if failed == nil {
@@ -73,7 +75,7 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 	return did, err
 }
 
-// dissolve returns what to do about a stripe, nil if it is to stay as it is.
+// dissolve returns the next command for a stripe, or nil if there is none.
 func (e *Encoder) dissolve(v state.View, s *state.StripeRecord) (*dissolution, error) {
 	d := &dissolution{DissolveStripe: command.DissolveStripe{Stripe: s.ID(), End: true}}
 	bytes, used, unwanted := uint64(0), uint64(0), false
@@ -102,7 +104,7 @@ func (e *Encoder) dissolve(v state.View, s *state.StripeRecord) (*dissolution, e
 	}
 	storing := len(slices.DeleteFunc(records, func(n state.NodeRecord) bool { return !n.Storing }))
 	if slices.ContainsFunc(d.live, func(b state.BlobRecord) bool { return len(b.Replicas) < min(b.Wanted, storing) }) {
-		return nil, nil // the repair of these is under way
+		return nil, nil // the Repairer is still replicating them
 	}
 	return d, nil
 }

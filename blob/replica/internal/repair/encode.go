@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// encodeMin is the length from which on a blob is coded. Coding smaller ones saves little
-	// space, and each stripe costs a record.
+	// encodeMin is the minimum length of a coded blob. Smaller ones save little space, and each
+	// stripe costs a record.
 	encodeMin = 1 << 20
 	// WaitingMax is how many blobs may wait for others to form a stripe.
 	WaitingMax  = 1024
@@ -31,7 +31,7 @@ const (
 	// encodePauseMax is the longest pause between two passes through the blob table.
 	encodePauseMax = 10 * time.Minute
 	// dissolvePauseMax is the longest pause between two passes through the stripes. It is shorter,
-	// because the space of deleted files waits for it.
+	// because the space of deleted files is freed only by such a pass.
 	dissolvePauseMax = 30 * time.Second
 )
 
@@ -92,8 +92,7 @@ func (e *Encoder) encodePause() time.Duration {
 	return min(max(e.CodeAfter/6, e.LeadEvery), encodePauseMax)
 }
 
-// encodeRound makes one stripe after the other, until none is left to make or the time repairRound
-// is over.
+// encodeRound makes stripes until none can be planned, for up to repairRound.
 func (e *Encoder) encodeRound(ctx context.Context, term uint64) (did Result, err error) {
 	began := time.Now()
 	for time.Since(began) < repairRound {
@@ -120,8 +119,8 @@ func (e *Encoder) encodeRound(ctx context.Context, term uint64) (did Result, err
 	return did, nil
 }
 
-// beginPass reports whether the blob table is to be examined again, because it has changed, or because
-// blobs are old enough now.
+// beginPass begins a BlobPass and returns true if the table has changed enough, or more blobs have
+// become old enough.
 func (e *Encoder) beginPass(at catalog.Position, age time.Duration) bool {
 	aged, old := catalog.Position{Index: e.oldest(age), Term: at.Term}, e.BlobPass
 	old.At = e.aged
@@ -129,12 +128,12 @@ func (e *Encoder) beginPass(at catalog.Position, age time.Duration) bool {
 		return false
 	}
 	e.BlobPass, e.aged = catalog.BeginPass(at), aged
-	e.Waiting = nil // what was left over may have changed
+	e.Waiting = nil // these records may be stale
 	return true
 }
 
-// findBlobs looks for blobs that want a code, in the next pages of the blob table. It returns false
-// when it has reached the end, or when enough are waiting.
+// findBlobs adds the blobs in the next pages of the table that should be coded to Waiting. It
+// returns false at the end of the table, or if Waiting is full.
 func (e *Encoder) findBlobs() (more bool, err error) {
 	for range encodePages {
 		if time.Now().Before(e.nextBlobPass) || len(e.Waiting) >= WaitingMax {
@@ -144,7 +143,7 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 		err := e.Meta.View(func(v state.View, at catalog.Position) error {
 			e.add(at.Index, e.CodeAfter)
 			level, err := v.Level()
-			if err != nil || level < state.LevelStripes { // a member does not know what a stripe is
+			if err != nil || level < state.LevelStripes { // some member does not support stripes
 				return err
 			}
 			wanted := e.Code != nil
@@ -160,7 +159,7 @@ func (e *Encoder) findBlobs() (more bool, err error) {
 			return false, fmt.Errorf("read the blob table: %w", err)
 		}
 		if e.After.IsZero() {
-			e.BlobPass.Unfinished = false // from now on, errors do not end the pass
+			e.BlobPass.Unfinished = false // the pass has begun, and resumes after an error
 		}
 		e.BlobPass.Records += uint64(len(page))
 		for i := range page {
@@ -184,9 +183,9 @@ func (e *Encoder) wantsCode(r *state.BlobRecord) bool {
 		e.isOlder(r.Index, e.CodeAfter) && !e.codeOf(r).IsZero()
 }
 
-// codeOf returns the erasure code that a blob should have, or the zero Code if it should stay
-// replicated. If the blob's policy has a say in this, the code must survive the loss of as many nodes
-// as the replicas do.
+// codeOf returns the erasure code that a blob should have, or the zero Code to keep it replicated.
+// If the blob's policy sets a code or a number of replicas, the code must survive the loss of as
+// many nodes as the replicas do.
 func (e *Encoder) codeOf(r *state.BlobRecord) (code stripe.Code) {
 	switch {
 	case r.Policy.Code != "":
@@ -203,10 +202,9 @@ func (e *Encoder) codeOf(r *state.BlobRecord) (code stripe.Code) {
 // decidesCode reports whether the erasure code of a blob depends on its policy.
 func decidesCode(p fs.Policy) bool { return p.Code != "" || p.Replicas > 0 }
 
-// makeStripe reads the data blobs, stages parity blobs, and proposes the stripe.
-//
-// Each data blob is read from the disk of the node that keeps it. So it is certain that this copy
-// exists and is intact when the others are given up.
+// makeStripe reads the data blobs, stages parity blobs, and proposes the stripe. It reads each data
+// blob from the node that will keep it. That proves that this copy is intact before the other
+// replicas are removed.
 func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) error {
 	m := &command.MakeStripe{}
 	var at catalog.Position
@@ -214,7 +212,7 @@ func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) er
 		return err
 	}
 	var data [][]byte
-	var staged []Copy // unless the stripe is made
+	var staged []Copy // abandoned unless the stripe is made
 	stage := func(node fs.NodeInfo, label blob.Tx, b *blob.Blob) error {
 		staged = append(staged, Copy{node.ID, blob.Staged{ID: b.ID, Tx: label.ID}})
 		return e.stageOn(ctx, term, node, label, b)
@@ -232,7 +230,8 @@ func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) er
 		if err != nil {
 			return giveUp(fmt.Errorf("read blob %s on node %s: %w", d.ID, d.node.ID, err))
 		}
-		change := command.SetReplicas{Blob: d.ID, Remove: slices.DeleteFunc(slices.Clone(d.Replicas), func(id fs.NodeID) bool { return id == d.node.ID })}
+		others := slices.DeleteFunc(slices.Clone(d.Replicas), func(id fs.NodeID) bool { return id == d.node.ID })
+		change := command.SetReplicas{Blob: d.ID, Remove: others}
 		if err := e.checkLive(ctx, d.ID, change.Remove); err != nil {
 			return giveUp(err)
 		}
@@ -268,8 +267,8 @@ func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) er
 	return nil
 }
 
-// readForStripe reads a data blob of a new stripe, from the node that keeps it if that has it
-// already.
+// readForStripe reads a data blob of a new stripe from the node that will keep it, or from any
+// replica if that node has none yet.
 func (e *Encoder) readForStripe(ctx context.Context, d *placed) (*blob.Blob, error) {
 	from := d.BlobInfo
 	if slices.Contains(d.Replicas, d.node.ID) {
@@ -292,9 +291,9 @@ func (e *Encoder) readForStripe(ctx context.Context, d *placed) (*blob.Blob, err
 	return &blob.Blob{ID: d.ID, Data: r.Data, Sums: r.Sums}, nil
 }
 
-// checkLive returns an error if the copy of one of the nodes is not live yet, because it has just
-// been made by a repair. If it was given up now, the node would keep it until the next term; see
-// DESIGN.md, "Settle".
+// checkLive returns an error if one of the nodes still has its copy staged by a recent repair. If
+// that replica were removed now, the node would keep the copy until the next term; see DESIGN.md,
+// "Settle".
 func (e *Encoder) checkLive(ctx context.Context, id fs.BlobID, nodes []fs.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, e.Pool.GetTimeout)
 	defer cancel()

@@ -19,7 +19,7 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// Result is the result of one round of a leader's task.
+// Result is the result of one round.
 type Result int
 
 // The results of a round.
@@ -52,7 +52,7 @@ func propose(ctx context.Context, env *task.Env, step string, term uint64, cmd c
 	if err := checkTerm(env, term); err != nil {
 		return fmt.Errorf("%w: %w", errRefused, err)
 	}
-	var reply state.Answer
+	var reply state.Reply
 	err := env.Step(step, func() (err error) {
 		reply, err = env.Meta.ProposeIn(ctx, term, cmd)
 		return err
@@ -71,8 +71,8 @@ func checkTerm(env *task.Env, term uint64) error {
 	return nil
 }
 
-// neededBlob returns the record of a blob, nil if it is not needed any more, and the position in
-// the log for which that is true.
+// neededBlob returns the record of a blob, or nil if the blob is garbage or deleted, and the log
+// position of that read.
 func neededBlob(meta task.Metadata, id fs.BlobID) (needed *state.BlobRecord, at catalog.Position, err error) {
 	err = meta.View(func(v state.View, p catalog.Position) error {
 		at = p

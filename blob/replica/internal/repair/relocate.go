@@ -13,47 +13,47 @@ import (
 const (
 	passPage  = 1024 // blobs read at a time
 	passPages = 64   // pages read in one round
-	// rebalanceEvery is the shortest time between two looks at how full the disks are. The nodes must
-	// first have deleted what was moved away, and reported the free space.
+	// rebalanceEvery is the minimum time between two computations of the nodes' excess. The nodes
+	// must first delete the replicas that were moved away, and report their new free space.
 	rebalanceEvery = 15 * time.Minute
-	// drainPause is the first pause between passes while a node is drained: an operator waits for it.
+	// drainPause is the initial pause between passes during a drain. It is short because an
+	// operator waits.
 	drainPause = 2 * time.Second
-	// drainWatch is how long passes are repeated after a drain has begun, even if they find nothing.
-	// Transactions that were under way may still add replicas on the node.
+	// drainWatch is how long passes are repeated after a drain has begun, even if they find
+	// nothing, because in-flight transactions may still add replicas on the node.
 	drainWatch = 30 * time.Second
 )
 
-// pass is one examination of the whole blob table, to find replicas that are not in the right
-// places. The leader makes one when the nodes have changed for which replicas count, when policies have
-// changed the zones of blobs, and when some disks are fuller than others. It repeats the pass until that
-// finds nothing.
+// pass is one scan of the whole blob table for replicas that should move. The leader starts one
+// when the Topology or the zones of policies have changed, or when disk usage is uneven. It repeats
+// the pass until one finds nothing.
 //
-// If a node has failed, the pass has three phases, each of which examines the whole table. So the
-// blobs with the fewest replicas are repaired first.
+// If a node has failed, the pass scans the table in three phases, so that the blobs with the fewest
+// replicas are repaired first.
 type pass struct {
-	key      string // Topology.key of the nodes for which the pass is, and Repairer.placed
+	key      string // Topology.key and Repairer.placed when the pass began
 	first    phase
 	phase    phase
 	after    fs.BlobID   // the blobs up to here were examined in this phase
 	examined uint64      // in all phases
-	found    int         // blobs in this phase whose replicas were not in the right places, including those that stay there
-	todo     []fs.BlobID // those of them that are still to be repaired
+	found    int         // blobs that need a step in this phase, including stuck ones
+	todo     []fs.BlobID // found, and not repaired yet
 	repaired int         // in all phases
 	next     time.Time   // when to examine the table again; zero: the pass is in progress
-	// pause is the time until then if some replicas are still not in the right places. It grows while
-	// nothing can be done about them.
+	// pause is the delay of the next pass if this one finds work. It doubles while no step
+	// succeeds.
 	pause    time.Duration
 	changed  time.Time // when the first pass with this key began
 	again    bool      // another pass follows, even if this one finds nothing
-	balanced time.Time // when the leader last looked how full the disks are
+	balanced time.Time // when the nodes' excess was last computed
 }
 
-// phase says which blobs are repaired.
+// phase selects the blobs that a scan repairs.
 type phase uint64
 
 const (
-	lastReplica phase = iota // of which one replica is left, or none
-	tooFew                   // with too few replicas
+	lastReplica phase = iota // blobs with at most one replica
+	tooFew                   // under-replicated blobs
 	anyBlob
 	Phases // the number of phases
 )
@@ -68,16 +68,15 @@ func (p phase) includes(step *relocation) bool {
 	return true
 }
 
-// Relocation returns the progress of the last examination of all blobs that this node has made as
-// the leader.
+// Relocation returns the progress of the last pass. Any goroutine may call it.
 func (r *Repairer) Relocation() fs.Relocation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.progress
 }
 
-// relocate continues the pass, or begins one if that is necessary. It takes the next step for about
-// repairsMax blobs whose replicas are not in the right places.
+// relocate continues the pass, or begins one if it is due. It takes one step for about repairsMax
+// blobs.
 func (r *Repairer) relocate(ctx context.Context, term uint64, t Topology) Result {
 	p := &r.pass
 	switch key := fmt.Sprint(t.key(), r.placed); {
@@ -132,13 +131,13 @@ func (r *Repairer) beginPass(key string, t Topology) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	clear(r.postponed) // the pause of a blob that failed in the last pass ends a moment after that of the pass
+	clear(r.postponed) // or they would stay postponed until just after this pass
 	r.returned = false
 	r.pass, r.progress = p, fs.Relocation{Running: true, Began: fs.TimeOf(time.Now())}
 }
 
-// examine reads the next part of the blob table, and notes the blobs in it that are to be repaired
-// in this phase. At the end of the table, it begins the next phase or ends the pass.
+// examine scans the next pages of the blob table, and adds the blobs of this phase to todo. At the
+// end of the table it calls endPhase.
 func (r *Repairer) examine(t Topology) error {
 	p, stuck, total := &r.pass, uint64(0), uint64(0)
 	more, zones := true, t.zones()

@@ -18,24 +18,23 @@ import (
 )
 
 const (
-	repairPage    = 1024             // under-replicated blobs read at a time
-	repairScanMax = 16 << 10         // read in one round; the next round continues after them
-	repairsMax    = 1024             // repaired in one round; then the order is determined again
-	repairRound   = 10 * time.Second // after this time no further repair begins in a round: the nodes may have changed
+	repairPage    = 1024             // blobs read at a time
+	repairScanMax = 16 << 10         // blobs read in one round; the next round continues after them
+	repairsMax    = 1024             // blobs repaired in one round, before priorities are computed again
+	repairRound   = 10 * time.Second // a round starts no repair later, because its Topology may be stale
 	targetsMax    = 3                // nodes tried for one copy
 	repairTimeout = time.Minute
 
-	postponedMax       = 4096             // blobs that the keeper remembers after a failed repair
+	postponedMax       = 4096             // capacity of Repairer.postponed
 	retryFailedAfter   = 30 * time.Second // pause after a failed repair
 	retryNoTargetAfter = 5 * time.Second  // pause if no other node can take a copy
 )
 
 var errNoTarget = errors.New("no other node can take a copy")
 
-// Round takes the next step for blobs whose replicas are not in the right places.
-// The metadata lists blobs that were written with too few replicas, or that have lost one; these
-// come first. It also lists those that have more replicas than their policy wants, or some in other
-// zones.
+// Round takes one repair step for under-replicated blobs, then for misplaced ones (with surplus
+// replicas, or replicas outside their policy's zones), and then continues the relocation pass. The
+// metadata has an index for each of the first two.
 func (r *Repairer) Round(ctx context.Context) Result {
 	term, leads := r.Meta.Leader()
 	if !leads {
@@ -73,8 +72,8 @@ func (r *Repairer) Round(ctx context.Context) Result {
 	return did
 }
 
-// repairAll takes the next step for each of the blobs, for up to repairRound. It returns those that
-// are left, and for how many the step succeeded.
+// repairAll takes one step for each blob, for up to repairRound. It returns the blobs that it did
+// not reach, and the number of successful steps.
 func (r *Repairer) repairAll(ctx context.Context, term uint64, t Topology, ids []fs.BlobID) (rest []fs.BlobID, done int) {
 	var wg sync.WaitGroup
 	var repaired atomic.Int64
@@ -137,8 +136,7 @@ func (r *Repairer) UnderReplicated(t Topology) ([]fs.BlobID, error) {
 	return ids, nil
 }
 
-// misplaced returns some of the blobs that the metadata lists as misplaced: those for which something
-// can be done now.
+// misplaced returns some of the misplaced blobs for which a step is possible now.
 func (r *Repairer) misplaced(t Topology) (ids []fs.BlobID, err error) {
 	for read := 0; read < repairScanMax && len(ids) < repairsMax; {
 		var page []state.BlobRecord
@@ -182,8 +180,7 @@ func (r *Repairer) repairOne(ctx context.Context, term uint64, t Topology, id fs
 	return false
 }
 
-// takeStep makes a further replica of a blob, or removes replicas that are not needed, or both, as
-// Topology.next says.
+// takeStep adds a replica, removes replicas, or both, as Topology.next says.
 func (r *Repairer) takeStep(ctx context.Context, term uint64, t Topology, id fs.BlobID) error {
 	b, at, err := neededBlob(r.Meta, id)
 	if err != nil || b == nil {
@@ -260,8 +257,8 @@ func (r *Repairer) bestTargets(t Topology, ids []fs.NodeID) []fs.NodeInfo {
 	return all[:min(len(all), targetsMax)]
 }
 
-// recordReplica adds a staged copy to the metadata, and removes replicas that are not needed any
-// more. If there is no answer, the command may still be applied, so the copy is not touched.
+// recordReplica adds a staged copy to the metadata, and removes the given replicas. It abandons the
+// copy only after a refusal: without a reply, the command may still be applied.
 func (r *Repairer) recordReplica(ctx context.Context, term uint64, c Copy, info *fs.BlobInfo, remove []fs.NodeID) error {
 	err := r.setReplicas(ctx, term, &command.SetReplicas{Blob: info.ID, Add: []fs.NodeID{c.Node}, Remove: remove})
 	if errors.Is(err, errRefused) {

@@ -15,14 +15,14 @@ type Repairer struct {
 	*Copier
 	rate *rate.Limiter
 
-	// Only the repair loop uses these.
+	// Only the goroutine that calls Round uses these.
 	term  uint64
 	after fs.BlobID // the next scan of under-replicated blobs starts after this id
 	// The next scan of misplaced blobs starts after this id.
 	afterMisplaced fs.BlobID
-	placed         uint64                  // when policies last changed in which zones blobs may be: a Raft index
+	placed         uint64                  // Raft index at which policies last changed the zones of blobs
 	deadSince      map[fs.NodeID]time.Time // when this leader noticed that a node does not work
-	returned       bool                    // a node works again, so what the last pass had to leave may be possible now
+	returned       bool                    // a dead node works again, so blobs that the last pass skipped may be repairable
 	pass           pass
 	excess         map[fs.NodeID]*atomic.Int64 // member.excess
 
@@ -38,7 +38,7 @@ func NewRepairer(c *Copier) *Repairer {
 	return r
 }
 
-// begin forgets what was known in an earlier term. Nodes may have come and gone since.
+// begin resets the state for a new leader term.
 func (r *Repairer) begin(term uint64) {
 	r.term, r.after, r.afterMisplaced, r.pass = term, fs.BlobID{}, fs.BlobID{}, pass{}
 	r.deadSince, r.excess = map[fs.NodeID]time.Time{}, map[fs.NodeID]*atomic.Int64{}

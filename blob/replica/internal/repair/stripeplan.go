@@ -23,15 +23,14 @@ type stripePlan struct {
 	parity []fs.NodeInfo
 }
 
-// planStripe chooses waiting blobs for a stripe. It returns nil if there are too few of them or of
-// the nodes. Usually the blobs have similar lengths, and each stays on one of its nodes. If last is
-// true, no further blobs are to be found now. Then planStripe rather mixes lengths, and has blobs
-// copied to other nodes, than leave them out.
+// planStripe chooses waiting blobs and nodes for a stripe, or returns nil if there are too few. It
+// prefers blobs of similar length that can each stay on one of their nodes. If last is true, no
+// more blobs will be found now, so it also mixes lengths and copies blobs to other nodes.
 func (e *Encoder) planStripe(last bool) *stripePlan {
 	if len(e.Waiting) == 0 {
 		return nil
 	}
-	var nodes []fs.NodeInfo // that can keep a blob of the stripe
+	var nodes []fs.NodeInfo // candidates for the stripe
 	works := map[fs.NodeID]bool{}
 	for _, n := range nodeset.Sorted(e.Pool.WriteOrder, e.Pool.Members()) {
 		works[n.ID] = n.State == fs.NodeAlive && e.Pool.IsHealthy(n.ID)
@@ -80,7 +79,7 @@ func (e *Encoder) planStripe(last bool) *stripePlan {
 	return nil
 }
 
-// spread returns n of the nodes, in as many zones as possible, and rather the first ones.
+// spread returns n of the nodes, in as many zones as possible. It prefers the first ones.
 func spread(nodes []fs.NodeInfo, n int) (chosen []fs.NodeInfo) {
 	zones := map[string]int{}
 	left := slices.Clone(nodes)
@@ -98,8 +97,8 @@ func spread(nodes []fs.NodeInfo, n int) (chosen []fs.NodeInfo) {
 	return chosen
 }
 
-// planOf makes a stripe of the first blobs that can each stay on another one of the nodes. With
-// copy, it also takes blobs that have to be copied to a node first, if there are too few others.
+// planOf plans a stripe of the first blobs that have replicas on distinct nodes. If these are too
+// few and copy is true, it adds blobs that must first be copied to a node.
 func planOf(code stripe.Code, list []state.BlobRecord, nodes []fs.NodeInfo, copy bool) *stripePlan {
 	m := matching{list: list, nodes: nodes, on: make([]int, len(nodes))}
 	for n := range m.on {
@@ -135,13 +134,13 @@ func planOf(code stripe.Code, list []state.BlobRecord, nodes []fs.NodeInfo, copy
 type matching struct {
 	list  []state.BlobRecord
 	nodes []fs.NodeInfo
-	on    []int // for each node, the number of its blob in list, or free
+	on    []int // for each node, the index of its blob in list, or free
 }
 
 const free = -1
 
-// place assigns a node to blob i. Other blobs may have to move for that (an augmenting path of a
-// bipartite matching). tried marks the nodes that need no second look.
+// place assigns a node to blob i, and may reassign other blobs for that (an augmenting path of a
+// bipartite matching). tried marks the visited nodes.
 func (m *matching) place(i int, tried []bool) bool {
 	for n := range m.nodes {
 		if tried[n] || !slices.Contains(m.list[i].Replicas, m.nodes[n].ID) {

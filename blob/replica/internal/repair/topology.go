@@ -14,22 +14,22 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// Topology says, for the leader, which nodes should have replicas.
+// Topology is the leader's view of the members for placing replicas, as of one round.
 type Topology map[fs.NodeID]*member
 
-// member is a member of the cluster.
+// member is a node in a Topology.
 type member struct {
 	fs.NodeInfo
-	// keeps says that its replicas count: it is not drained, and works, or has not been dead for longer
-	// than KeeperConfig.ReplaceAfter.
+	// keeps says that the node's replicas count: it is not draining, and it works or has been dead
+	// for less than ReplaceAfter.
 	keeps bool
-	takes bool // it can get another replica now
-	// excess is how many bytes the node must give away to be as full as the others; negative: how
-	// many it may take. Each move changes it.
+	takes bool // the node accepts new replicas
+	// excess is how many bytes the node stores above the average disk usage, or below it if
+	// negative. Each move updates it.
 	excess *atomic.Int64
 }
 
-// Topology returns the members as they are now. Only the repair loop calls it.
+// Topology returns the current Topology. It must not run concurrently with Round.
 func (r *Repairer) Topology() (Topology, error) {
 	var members []fs.NodeInfo
 	err := r.Meta.View(func(v state.View, _ catalog.Position) error {
@@ -53,13 +53,13 @@ func (r *Repairer) Topology() (Topology, error) {
 		}
 		works := n.State.Works()
 		dead := r.deadFor(n.ID, works)
-		all[n.ID] = &member{NodeInfo: n, keeps: !n.Draining && (works || dead < r.ReplaceAfter), takes: n.State == fs.NodeAlive && !n.Load.ReadOnly,
-			excess: r.excessOf(n.ID)}
+		all[n.ID] = &member{NodeInfo: n, keeps: !n.Draining && (works || dead < r.ReplaceAfter),
+			takes: n.State == fs.NodeAlive && !n.Load.ReadOnly, excess: r.excessOf(n.ID)}
 	}
 	return all, nil
 }
 
-// key describes what decides where replicas belong. When it changes, replicas may have to move.
+// key summarizes the inputs of placement. When it changes, replicas may have to move.
 func (t Topology) key() string {
 	var b strings.Builder
 	for _, id := range slices.Sorted(maps.Keys(t)) {
@@ -90,8 +90,8 @@ func (t Topology) zones() int {
 // below which no replicas are moved.
 const balanceGap = 0.05
 
-// excesses returns how many bytes each node has too many or too few, apart from those whose disk
-// usage differs from the average by less than balanceGap.
+// excesses returns member.excess for the nodes whose disk usage differs from the average by more
+// than balanceGap.
 func (t Topology) excesses() map[fs.NodeID]int64 {
 	var used, total float64
 	for _, n := range t {
@@ -113,12 +113,12 @@ func (t Topology) excesses() map[fs.NodeID]int64 {
 	return list
 }
 
-// relocation is a step towards the right places for the replicas of a blob.
+// relocation is one step towards the right placement of a blob.
 type relocation struct {
 	good    int         // number of replicas that count
-	missing bool        // these are too few
-	copyTo  []fs.NodeID // a further replica is needed on one of these nodes; nil: none is needed, or possible
-	remove  []fs.NodeID // then these replicas are not needed any more
+	missing bool        // the blob is under-replicated
+	copyTo  []fs.NodeID // candidates for a new replica; nil if none is needed or possible
+	remove  []fs.NodeID // replicas to remove, after the copy if there is one
 }
 
 // isStep reports whether there is anything to do.
@@ -126,10 +126,10 @@ func (r *relocation) isStep() bool { return r.copyTo != nil || r.remove != nil }
 
 // next returns the next step for a blob.
 //
-// A blob should have Wanted replicas on nodes that keep them, in as many zones as possible, and
-// rather on nodes with much free space. If its policy names zones, all replicas should be in these,
-// but one elsewhere is better than none. The blob must not get one on a node in avoid: those have
-// other blobs of its stripe, which should not fail together with it.
+// A blob should have Wanted replicas that count, in as many zones as possible, and preferably on
+// nodes with free space. If its policy names zones, all replicas should be in these, but a replica
+// elsewhere is better than none. The nodes in avoid get no replica: they have other blobs of the
+// same stripe, which must not fail together with it.
 func (t Topology) next(r *state.BlobRecord, avoid []fs.NodeID) relocation {
 	var good, bad []fs.NodeID
 	zones := map[string]int{} // number of good replicas in each zone
@@ -179,8 +179,8 @@ func (t Topology) next(r *state.BlobRecord, avoid []fs.NodeID) relocation {
 	return step
 }
 
-// betterPlaces returns the nodes to which a replica should move from this one: those with which the
-// blob is in more zones, or else those that are less full.
+// betterPlaces returns the nodes to which a replica should move from this one: those that spread
+// the blob over more zones, or else those that are less full.
 func (from *member) betterPlaces(free []*member, zones map[string]int) []fs.NodeID {
 	var spread, even []fs.NodeID
 	left := zones[from.Zone] - 1
@@ -198,16 +198,17 @@ func (from *member) betterPlaces(free []*member, zones map[string]int) []fs.Node
 	return even
 }
 
-// leastNeeded returns the replica that can be spared best: one in the zone with the most replicas,
-// and there the one on the fullest node.
+// leastNeeded returns the best replica to remove: in the zone with the most replicas, the one on
+// the fullest node.
 func (t Topology) leastNeeded(good []fs.NodeID, zones map[string]int) fs.NodeID {
 	return slices.MaxFunc(good, func(a, b fs.NodeID) int {
-		return cmp.Or(cmp.Compare(zones[t[a].Zone], zones[t[b].Zone]), cmp.Compare(t[a].excess.Load(), t[b].excess.Load()), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(zones[t[a].Zone], zones[t[b].Zone]),
+			cmp.Compare(t[a].excess.Load(), t[b].excess.Load()), cmp.Compare(a, b))
 	})
 }
 
-// surplus returns the replicas that can be spared so that wanted are left. Those outside of the zones
-// of the blob's policy go first.
+// surplus returns the replicas to remove so that wanted are left. Replicas outside the policy's
+// zones go first.
 func (t Topology) surplus(good, outside []fs.NodeID, zones map[string]int, wanted int) (remove []fs.NodeID) {
 	for len(good) > wanted {
 		from := good
@@ -223,7 +224,7 @@ func (t Topology) surplus(good, outside []fs.NodeID, zones map[string]int, wante
 	return remove
 }
 
-// without returns the nodes that can take a replica and are not in a list.
+// without returns the nodes that accept replicas, except those in have.
 func (t Topology) without(have []fs.NodeID) []*member {
 	var list []*member
 	for _, id := range slices.Sorted(maps.Keys(t)) {
@@ -249,7 +250,7 @@ func leastUsedZones(nodes []*member, zones map[string]int) []fs.NodeID {
 	return list
 }
 
-// moved records that a node got a replica, and that others are to delete theirs.
+// moved updates the nodes' excess after a replica was moved.
 func (t Topology) moved(info *fs.BlobInfo, to fs.NodeID, from []fs.NodeID) {
 	t[to].excess.Add(int64(info.Length))
 	for _, id := range from {

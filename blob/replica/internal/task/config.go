@@ -21,36 +21,36 @@ type KeeperConfig struct {
 	Store LocalStore // the store of this node
 	// Set gives access to all nodes, including this one. The Keeper does not close it.
 	Set *nodeset.Set
-	// Catalog has the metadata for what every node does, and Meta that for what only the leader does.
+	// Catalog serves the tasks of every node, also of nodes without metadata. The tasks of the
+	// leader read Meta.
 	Catalog catalog.Catalog
 	Meta    Metadata
 
-	SweepEvery   time.Duration // between two checks of all staged blobs of this node; default 30 s
-	LeadEvery    time.Duration // between two rounds of the leader's tasks; default 1 s
-	Grace        time.Duration // from when a blob becomes garbage to its deletion; default 30 s
-	InspectEvery time.Duration // between two comparisons of store and metadata; default 10 min
-	ScrubEvery   time.Duration // between the beginnings of two checks of all bytes in the store; default 7 days
-	ReplaceAfter time.Duration // a dead node's replicas are copied to others after this time; default 10 min
+	SweepEvery   time.Duration // period of settling all staged copies; default 30 s
+	LeadEvery    time.Duration // period of the leader's tasks; default 1 s
+	Grace        time.Duration // delay before a garbage blob is deleted; default 30 s
+	InspectEvery time.Duration // period of comparing store and metadata; default 10 min
+	ScrubEvery   time.Duration // period of verifying all bytes in the store; default 7 days
+	ReplaceAfter time.Duration // delay before a dead node's replicas are replaced; default 10 min
 
-	// RepairParallel is how many blobs are repaired or healed at the same time, and on how many nodes
-	// garbage is deleted at the same time; default 8.
+	// RepairParallel limits concurrent repairs, heals, and Delete calls for garbage; default 8.
 	RepairParallel       int
 	RepairBytesPerSecond int64 // default 64 MiB
-	ScrubBytesPerSecond  int64 // the most for a check of all bytes; default 64 MiB
+	ScrubBytesPerSecond  int64 // maximum; default 64 MiB
 
-	// Code returns the erasure code of a blob whose policy names none, or the zero Code if it should
-	// stay replicated. Nil: only blobs whose policy names a code are coded. Only the leader calls it.
+	// Code returns the erasure code of a blob whose policy names none, or the zero Code to keep it
+	// replicated. If Code is nil, only policies choose codes. Only the leader calls it.
 	Code               func(*state.BlobRecord) stripe.Code
-	CodeAfter          time.Duration // the age from which on blobs are coded; default 1 h
-	CodeBytesPerSecond int64         // how much is read to code it; default 32 MiB
+	CodeAfter          time.Duration // minimum age of a blob to be coded; default 1 h
+	CodeBytesPerSecond int64         // read rate for coding; default 32 MiB
 
 	// KeepUnlisted keeps copies of blobs that are not in the metadata, because older metadata, which
 	// was set aside, may list them.
 	KeepUnlisted bool
-	// Term is the Raft term of the metadata that the node had or followed when it was started; 0: it was no
-	// member before.
+	// Term is the Raft term of the metadata that the node had or followed at its start, or 0 for a
+	// new member.
 	Term uint64
-	// ScrubFile keeps the position of that check. Empty: after a restart it begins anew.
+	// ScrubFile stores the position of the scrub. If it is empty, a restart begins a new scrub.
 	ScrubFile string
 
 	Faults fs.Faults
@@ -88,18 +88,18 @@ func setDefault[T ~int | ~int64](v *T, def T) {
 // LocalStore is the store of a node, for its Keeper.
 type LocalStore interface {
 	blob.Store
-	// Staged returns all staged blobs, without a look at the others.
+	// Staged returns all staged blobs, without scanning the live ones.
 	Staged(ctx context.Context) ([]blob.Entry, error)
-	// Compress makes the store keep blobs compressed or uncompressed. It ignores unknown ids and blobs
-	// that are as they should be. It works slowly, until ctx ends, and may be repeated. ErrNoSpace: it
-	// has changed only some of the blobs.
+	// Compress compresses or decompresses blobs. It skips unknown ids and blobs that need no
+	// change. It is throttled, ends with ctx, and may be repeated. After ErrNoSpace only some blobs
+	// have changed.
 	Compress(ctx context.Context, ids []fs.BlobID, on bool) error
 }
 
 // Metadata is the node's own replica of the cluster's metadata, and the way to change the metadata.
 type Metadata interface {
-	// View runs fn on a snapshot of the metadata. Only the leader's tasks call it: other nodes may not
-	// have the metadata.
+	// View runs fn on a read view of the metadata. Only the leader's tasks call it, because other
+	// nodes may not have the metadata.
 	View(fn func(v state.View, at catalog.Position) error) error
 	// Leader reports whether this node is the leader and has applied everything that earlier
 	// leaders have committed. It also returns the term; 0: unknown.
@@ -107,8 +107,8 @@ type Metadata interface {
 	// GiveUpReplicas tells the leader that this node does not have intact copies of these blobs, and
 	// cannot store them. The leader removes the node from their replicas, unless it is the last one.
 	GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error
-	// ProposeIn proposes a housekeeping command in a term that Leader has returned. The command
-	// enters the log in that term or not at all, even if ProposeIn returns an error. If the command
-	// is refused, the answer says so. ErrNotLeader: the term is over.
-	ProposeIn(ctx context.Context, term uint64, cmd command.Command) (state.Answer, error)
+	// ProposeIn proposes a command in a term that Leader has returned. The command enters the log
+	// in that term or not at all, even if ProposeIn returns an error. A refusal is reported in the
+	// reply. ErrNotLeader means that the term is over.
+	ProposeIn(ctx context.Context, term uint64, cmd command.Command) (state.Reply, error)
 }

@@ -13,16 +13,14 @@ import (
 )
 
 const (
-	// computeMax is how many blobs are computed for readers at the same time. Each needs up to 6 times its
-	// size in memory, with the code 4+2.
+	// computeMax limits concurrent computations for readers. With the code 4+2, each needs up to 6
+	// times the size of its blob in memory.
 	computeMax = 8
 	// computeWholeMax is the same for repairs.
 	computeWholeMax = 4
 )
 
-// Compute returns a range of a blob that is in a stripe, from the same range of other blobs of the
-// stripe. It does not need any copy of the blob itself. The answer is like that of blob.Store.Get.
-// ErrNotExist: the blob is in no stripe.
+// Compute implements replica.Keeper.Compute.
 func (e *Env) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	if err := blob.CheckRange(info, off, n); err != nil {
 		return nil, fmt.Errorf("compute: %w", err)
@@ -38,9 +36,8 @@ func (e *Env) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*b
 	return r, err
 }
 
-// computeWhole returns a whole blob of a stripe. Repairs use it, and have a limit of their own, so
-// that they do not delay readers. Nobody waits for them, so they do not ask further nodes as soon as one
-// is slow: when a node was replaced, all links are busy, and that would only add to it.
+// computeWhole reconstructs a whole blob for a repair or a heal. No user waits for it, so its hedge
+// delay is long: after a node was replaced all links are busy, and hedged requests would add load.
 func (e *Env) computeWhole(ctx context.Context, info *fs.BlobInfo) (*blob.Range, error) {
 	j, err := e.newComputation(ctx, info.ID)
 	if err != nil {
@@ -62,9 +59,9 @@ func (e *Env) newComputation(ctx context.Context, id fs.BlobID) (*nodeset.Comput
 	return e.Pool.NewComputation(b.Stripe, id)
 }
 
-// ReadWhole reads a whole blob from its replicas and verifies it. A blob in a stripe can also be
-// computed from others. That comes first if no node works that should have it; then a node that the
-// metadata does not list any more may still have a copy.
+// ReadWhole reads and verifies a whole blob, as the given step. If the blob is in a stripe, it
+// falls back to reconstructing it. If no listed node works, it reconstructs first, and falls back
+// to nodes that may still have an unlisted copy.
 func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inStripe bool) (*blob.Blob, error) {
 	var r *blob.Range
 	get := func() (*blob.Range, error) { return e.Set.Get(blob.WithOwnCopy(ctx), info, 0, info.Length) }
@@ -92,8 +89,8 @@ func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inS
 	return &blob.Blob{ID: info.ID, Data: r.Data, Sums: r.Sums}, nil
 }
 
-// IsConfirmed reports whether at least want of a blob's replicas really exist, apart from those that
-// are to be removed. A node may be listed although its disk is new and still empty.
+// IsConfirmed reports whether at least want replicas, not counting those in except, prove that they
+// have the blob. The metadata is no proof: a listed node may have a new, empty disk.
 func (e *Env) IsConfirmed(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
 	for _, n := range e.Pool.Members() {
 		if want > 0 && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) && e.hasBlob(ctx, n, info) {
