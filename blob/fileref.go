@@ -21,7 +21,7 @@ type FileRef struct {
 
 type fileRefKey struct{}
 
-// WithFileRef returns a context for a Get that reads from file c. The caller checks the answer with
+// WithFileRef returns a context for a Get that reads from file c. The caller checks the reply with
 // VerifyFor.
 func WithFileRef(ctx context.Context, c FileRef) context.Context {
 	return context.WithValue(ctx, fileRefKey{}, c)
@@ -56,7 +56,7 @@ func (r *Range) VerifyCut(id fs.BlobID, off, n uint32) ([]byte, error) {
 	return r.Data, nil
 }
 
-// VerifyFor checks the answer to a Get that was called with ctx: by VerifyCut if ctx has a
+// VerifyFor checks the reply to a Get that was called with ctx: by VerifyCut if ctx has a
 // FileRef, and by Verify if not.
 func (r *Range) VerifyFor(ctx context.Context, info *fs.BlobInfo, off, n uint32) ([]byte, error) {
 	if _, ok := FileRefOf(ctx); ok {

@@ -36,7 +36,7 @@ type Store interface {
 	Delete(ctx context.Context, ids []fs.BlobID) error
 	// Get returns the chunks that cover the bytes [off, off+n) of a blob, staged or live. The range
 	// must lie within info.Length. ErrNotExist: the store does not have the blob. ErrCorrupt: its
-	// copy does not match the checksums. If ctx has a FileRef, a node may answer with just the bytes
+	// copy does not match the checksums. If ctx has a FileRef, a node may reply with just the bytes
 	// asked for (see Range.Cut), or with ErrAccess if the FileRef is wrong.
 	Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*Range, error)
 	// List returns the blobs with ids above after, in ascending order: at most limit (1 to

@@ -41,8 +41,8 @@ func (s Sums) Root() uint32 {
 	return crc
 }
 
-// Range is the answer to a Get: whole chunks of a blob, and the checksums of all of its chunks. The
-// answer to a Get with a FileRef is different: see Cut.
+// Range is the reply to a Get: whole chunks of a blob, and the checksums of all of its chunks. The
+// reply to a Get with a FileRef is different: see Cut.
 type Range struct {
 	Off  uint32 // offset of Data in the blob: a multiple of ChunkSize
 	Data []byte // the caller owns it

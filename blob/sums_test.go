@@ -44,7 +44,7 @@ func TestRoot_ChangesWithEachSumAndTheirOrder(t *testing.T) {
 	}
 }
 
-// rangeOf returns the answer to a Get, computed in the simplest way.
+// rangeOf returns the reply to a Get, computed in the simplest way.
 func rangeOf(b *blob.Blob, off, n uint32) *blob.Range {
 	from, to := blob.Cover(uint32(len(b.Data)), off, n)
 	return &blob.Range{Off: from, Data: bytes.Clone(b.Data[from:to]), Sums: b.Sums}

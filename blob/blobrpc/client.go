@@ -134,7 +134,8 @@ func inParts[T any](ctx context.Context, c *Client, what string, items []T, call
 
 // Get implements blob.Store. It does not check the bytes: the caller does, with Range.VerifyFor.
 func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
-	req := &blobpb.GetRequest{Id: IDToPB(info.ID), Length: info.Length, Sum: info.Sum, Off: off, N: n, OwnCopy: blob.WantsOwnCopy(ctx)}
+	req := &blobpb.GetRequest{Id: IDToPB(info.ID), Length: info.Length, Sum: info.Sum, Off: off, N: n,
+		OwnCopy: blob.WantsOwnCopy(ctx)}
 	if ref, ok := blob.FileRefOf(ctx); ok {
 		req.Claim = FileRefToPB(ref)
 	}
@@ -166,7 +167,8 @@ func (c *Client) list(ctx context.Context, after fs.BlobID, limit int, staged bo
 	if err := blob.CheckLimit(limit); err != nil {
 		return nil, fmt.Errorf("node %s: %w", c.node, err)
 	}
-	reply, err := c.rpc.List(c.withNode(ctx), &blobpb.ListRequest{After: IDToPB(after), Limit: uint32(limit), Staged: staged}, c.opts...)
+	req := &blobpb.ListRequest{After: IDToPB(after), Limit: uint32(limit), Staged: staged}
+	reply, err := c.rpc.List(c.withNode(ctx), req, c.opts...)
 	if err != nil {
 		return nil, c.callError("list", err)
 	}

@@ -33,7 +33,8 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return appendData(m.req, stageDataField, m.buffers())
 	case *blobpb.GetReply:
 		data := m.Data // belongs to the server, which uses it for nothing else
-		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums}, getDataField, mem.BufferSlice{mem.NewBuffer(&data, &buffers.Shared)})
+		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums}, getDataField,
+			mem.BufferSlice{mem.NewBuffer(&data, &buffers.Shared)})
 	}
 	return c.CodecV2.Marshal(v)
 }

@@ -90,3 +90,12 @@ func TestCodec_LeavesReceivedDataWhereItIs(t *testing.T) {
 		t.Error("a malformed message is accepted")
 	}
 }
+
+func TestGRPC_NeverReleasesSmallBuffers(t *testing.T) {
+	pool, data := &pieces{released: make(chan struct{})}, make([]byte, 100)
+	pool.inUse.Store(1)
+	mem.NewBuffer(&data, pool).Free()
+	if pool.inUse.Load() == 0 {
+		t.Error("gRPC has released a small buffer: stageMessage.buffers need not copy small blobs any more")
+	}
+}

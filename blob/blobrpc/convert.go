@@ -62,7 +62,8 @@ func FileRefFromPB(c *blobpb.Claim) *blob.FileRef {
 	if c == nil {
 		return nil
 	}
-	return &blob.FileRef{Session: fs.SessionID(c.Session), Epoch: fs.Epoch(c.Epoch), Ino: fs.Ino(c.Ino), Off: c.Off, Index: c.Index}
+	return &blob.FileRef{Session: fs.SessionID(c.Session), Epoch: fs.Epoch(c.Epoch), Ino: fs.Ino(c.Ino),
+		Off: c.Off, Index: c.Index}
 }
 
 func stagedFromPB(list []*blobpb.Staged) ([]blob.Staged, error) {
@@ -90,5 +91,6 @@ func EntryToPB(e blob.Entry) *blobpb.Entry {
 
 // EntryFromPB is the reverse of EntryToPB.
 func EntryFromPB(p *blobpb.Entry) blob.Entry {
-	return blob.Entry{ID: IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Staged: p.GetStaged(), Tx: TxFromPB(p.GetTx())}
+	return blob.Entry{ID: IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Staged: p.GetStaged(),
+		Tx: TxFromPB(p.GetTx())}
 }

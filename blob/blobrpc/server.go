@@ -59,33 +59,28 @@ func (s *Server) Register(r grpc.ServiceRegistrar) { blobpb.RegisterBlobsServer(
 // load.
 func (s *Server) InFlight() uint32 { return uint32(max(0, s.inFlight.Load())) }
 
-// serve handles one request: it checks the node header, calls work and converts its error.
-func (s *Server) serve(ctx context.Context, work func() error) error {
+// serve handles one request: it refuses requests for other nodes, calls work and converts its error.
+func serve[R any](ctx context.Context, s *Server, work func() (*R, error)) (*R, error) {
 	s.inFlight.Add(1)
 	defer s.inFlight.Add(-1)
-	if err := s.checkNode(ctx); err != nil {
-		return rpcerr.ToStatus(err)
-	}
-	return rpcerr.ToStatus(work())
-}
-
-// checkNode refuses a request that is meant for another node.
-func (s *Server) checkNode(ctx context.Context) error {
 	for _, node := range metadata.ValueFromIncomingContext(ctx, nodeHeader) {
 		if fs.NodeID(node) != s.cfg.Node {
-			return fmt.Errorf("this is node %s, but the request is meant for node %s: %w", s.cfg.Node, node, fs.ErrUnavailable)
+			return nil, rpcerr.ToStatus(fmt.Errorf("this is node %s, but the request is meant for node %s: %w",
+				s.cfg.Node, node, fs.ErrUnavailable))
 		}
 	}
-	return nil
+	reply, err := work()
+	return reply, rpcerr.ToStatus(err)
+}
+
+// serveChange is serve for requests with an empty reply.
+func (s *Server) serveChange(ctx context.Context, work func() error) (*blobpb.Empty, error) {
+	return serve(ctx, s, func() (*blobpb.Empty, error) { return &blobpb.Empty{}, work() })
 }
 
 // Stage implements blobpb.BlobsServer.
-func (s *Server) Stage(ctx context.Context, req *blobpb.StageRequest) (reply *blobpb.StageReply, err error) {
-	err = s.serve(ctx, func() error {
-		reply, err = s.stage(ctx, req)
-		return err
-	})
-	return reply, err
+func (s *Server) Stage(ctx context.Context, req *blobpb.StageRequest) (*blobpb.StageReply, error) {
+	return serve(ctx, s, func() (*blobpb.StageReply, error) { return s.stage(ctx, req) })
 }
 
 func (s *Server) stage(ctx context.Context, req *blobpb.StageRequest) (*blobpb.StageReply, error) {
@@ -117,7 +112,7 @@ func (s *Server) stage(ctx context.Context, req *blobpb.StageRequest) (*blobpb.S
 
 // Commit implements blobpb.BlobsServer.
 func (s *Server) Commit(ctx context.Context, req *blobpb.CommitRequest) (*blobpb.Empty, error) {
-	return &blobpb.Empty{}, s.serve(ctx, func() error {
+	return s.serveChange(ctx, func() error {
 		ids, err := idsFromPB(req.Ids)
 		if err != nil {
 			return fmt.Errorf("commit: %w", err)
@@ -128,7 +123,7 @@ func (s *Server) Commit(ctx context.Context, req *blobpb.CommitRequest) (*blobpb
 
 // Drop implements blobpb.BlobsServer.
 func (s *Server) Drop(ctx context.Context, req *blobpb.DropRequest) (*blobpb.Empty, error) {
-	return &blobpb.Empty{}, s.serve(ctx, func() error {
+	return s.serveChange(ctx, func() error {
 		staged, err := stagedFromPB(req.Staged)
 		if err != nil {
 			return fmt.Errorf("drop: %w", err)
@@ -139,7 +134,7 @@ func (s *Server) Drop(ctx context.Context, req *blobpb.DropRequest) (*blobpb.Emp
 
 // Delete implements blobpb.BlobsServer.
 func (s *Server) Delete(ctx context.Context, req *blobpb.DeleteRequest) (*blobpb.Empty, error) {
-	return &blobpb.Empty{}, s.serve(ctx, func() error {
+	return s.serveChange(ctx, func() error {
 		ids, err := idsFromPB(req.Ids)
 		if err != nil {
 			return fmt.Errorf("delete: %w", err)
@@ -150,7 +145,7 @@ func (s *Server) Delete(ctx context.Context, req *blobpb.DeleteRequest) (*blobpb
 
 // Compress implements blobpb.BlobsServer.
 func (s *Server) Compress(ctx context.Context, req *blobpb.CompressRequest) (*blobpb.Empty, error) {
-	return &blobpb.Empty{}, s.serve(ctx, func() error {
+	return s.serveChange(ctx, func() error {
 		store, ok := s.store.(interface {
 			Compress(ctx context.Context, ids []fs.BlobID, on bool) error
 		})
@@ -166,23 +161,21 @@ func (s *Server) Compress(ctx context.Context, req *blobpb.CompressRequest) (*bl
 }
 
 // Get implements blobpb.BlobsServer.
-func (s *Server) Get(ctx context.Context, req *blobpb.GetRequest) (reply *blobpb.GetReply, err error) {
-	err = s.serve(ctx, func() error {
+func (s *Server) Get(ctx context.Context, req *blobpb.GetRequest) (*blobpb.GetReply, error) {
+	return serve(ctx, s, func() (*blobpb.GetReply, error) {
 		info := &fs.BlobInfo{ID: IDFromPB(req.Id), Length: req.Length, Sum: req.Sum}
 		if err := blob.CheckRange(info, req.Off, req.N); err != nil {
-			return fmt.Errorf("get: %w", err)
+			return nil, fmt.Errorf("get: %w", err)
 		}
 		r, err := s.get(ctx, info, req)
 		if s.cfg.Bad != nil && (errors.Is(err, fs.ErrCorrupt) || errors.Is(err, fs.ErrNotExist)) {
 			s.cfg.Bad(info.ID)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
-		reply = &blobpb.GetReply{Off: r.Off, Sums: r.Sums, Data: r.Data}
-		return nil
+		return &blobpb.GetReply{Off: r.Off, Sums: r.Sums, Data: r.Data}, nil
 	})
-	return reply, err
 }
 
 func (s *Server) get(ctx context.Context, info *fs.BlobInfo, req *blobpb.GetRequest) (*blob.Range, error) {
@@ -229,22 +222,21 @@ func (s *Server) read(ctx context.Context, info *fs.BlobInfo, req *blobpb.GetReq
 }
 
 // List implements blobpb.BlobsServer.
-func (s *Server) List(ctx context.Context, req *blobpb.ListRequest) (reply *blobpb.ListReply, err error) {
-	err = s.serve(ctx, func() error {
+func (s *Server) List(ctx context.Context, req *blobpb.ListRequest) (*blobpb.ListReply, error) {
+	return serve(ctx, s, func() (*blobpb.ListReply, error) {
 		if req.Limit > blob.ListMax {
-			return fmt.Errorf("list of %d blobs, at most %d are allowed: %w", req.Limit, blob.ListMax, fs.ErrInvalid)
+			return nil, fmt.Errorf("list of %d blobs, at most %d are allowed: %w", req.Limit, blob.ListMax, fs.ErrInvalid)
 		}
 		list, err := s.list(ctx, req)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		reply = &blobpb.ListReply{Entries: make([]*blobpb.Entry, len(list))}
+		reply := &blobpb.ListReply{Entries: make([]*blobpb.Entry, len(list))}
 		for i, e := range list {
 			reply.Entries[i] = EntryToPB(e)
 		}
-		return nil
+		return reply, nil
 	})
-	return reply, err
 }
 
 func (s *Server) list(ctx context.Context, req *blobpb.ListRequest) ([]blob.Entry, error) {
@@ -267,17 +259,15 @@ func (s *Server) list(ctx context.Context, req *blobpb.ListRequest) ([]blob.Entr
 }
 
 // Usage implements blobpb.BlobsServer.
-func (s *Server) Usage(ctx context.Context, _ *blobpb.Empty) (reply *blobpb.UsageReply, err error) {
-	err = s.serve(ctx, func() error {
+func (s *Server) Usage(ctx context.Context, _ *blobpb.Empty) (*blobpb.UsageReply, error) {
+	return serve(ctx, s, func() (*blobpb.UsageReply, error) {
 		u, err := s.store.Usage(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		reply = &blobpb.UsageReply{
+		return &blobpb.UsageReply{
 			TotalBytes: u.TotalBytes, FreeBytes: u.FreeBytes, UsedBytes: u.UsedBytes,
 			Blobs: u.Blobs, Staged: u.Staged, ReadOnly: u.ReadOnly,
-		}
-		return nil
+		}, nil
 	})
-	return reply, err
 }

@@ -102,7 +102,8 @@ func (s *suite) testRepair(t *testing.T) {
 func (s *suite) testReopen(t *testing.T) {
 	store, reopen := s.reopened(t)
 	sub := tester{t, store}
-	staged, live, dropped, deleted := newBlob(ID(1, 1), 200_000), newBlob(ID(1, 2), 10), newBlob(ID(1, 3), 5000), newBlob(ID(2, 1), 70_000)
+	staged, live := newBlob(ID(1, 1), 200_000), newBlob(ID(1, 2), 10)
+	dropped, deleted := newBlob(ID(1, 3), 5000), newBlob(ID(2, 1), 70_000)
 	tx := Tx(1, 1)
 	sub.mustStage(tx, staged, live, dropped, deleted)
 	sub.mustCommit(live.ID, deleted.ID)

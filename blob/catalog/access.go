@@ -11,7 +11,7 @@ import (
 
 // sessionOf returns the session that a request refers to, if it belongs to the caller. A session's
 // epoch is the log index at which it was opened, and its owner and scope never change. So any state
-// that has applied that index gives the right answer.
+// that has applied that index gives the right result.
 func sessionOf(v state.View, id fs.SessionID, epoch fs.Epoch, caller fs.Owner) (*state.SessionRecord, error) {
 	record, ok, err := v.Session(id)
 	switch {

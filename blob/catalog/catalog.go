@@ -8,7 +8,7 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// Catalog answers questions about the metadata. No answer is older than those that the node had when
+// Catalog serves queries about the metadata. No reply is older than those that the node had when
 // it asked. ErrUnavailable: no node that can be reached has a state that is new enough.
 type Catalog interface {
 	// Judge decides what a node does with its copies of blobs. The verdicts are in the order of the

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,32 +54,31 @@ func NewClient(seen *Seen, peers func() []string, dial func(addr string) (grpc.C
 // question is what a Client asks.
 type question struct {
 	what    string
-	isCheck bool // the answer may be an error such as ErrPermission
+	isCheck bool // the reply may be an error such as ErrPermission
 }
 
-// ask calls one peer after the other, until one answers. It takes at most callTimeout.
-func (c *Client) ask(ctx context.Context, q question, call func(context.Context, blobpb.CatalogClient) error) error {
+type peerCall func(context.Context, blobpb.CatalogClient) error
+
+// ask calls one peer after the other, until one responds. It takes at most callTimeout.
+func (c *Client) ask(ctx context.Context, q question, call peerCall) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	failed := fmt.Errorf("no node with the metadata is known: %w", fs.ErrUnavailable)
-	for i, addr := range c.order() {
+	var failed error
+	for _, addr := range c.order() {
 		err := c.askPeer(ctx, addr, q, call)
-		if err == nil || q.isAnswer(err) {
+		if err == nil || q.isFinal(err) {
 			return err
 		}
-		if err = fmt.Errorf("%s: %w", addr, err); i == 0 {
-			failed = err
-		} else {
-			failed = errors.Join(failed, err)
-		}
+		failed = errors.Join(failed, fmt.Errorf("%s: %w", addr, err))
 		if ctx.Err() != nil {
 			break
 		}
 	}
+	failed = cmp.Or(failed, fmt.Errorf("no node with the metadata is known: %w", fs.ErrUnavailable))
 	return fmt.Errorf("ask a node with the metadata to %s: %w: %w", q.what, fs.ErrUnavailable, failed)
 }
 
-func (c *Client) askPeer(ctx context.Context, addr string, q question, call func(context.Context, blobpb.CatalogClient) error) error {
+func (c *Client) askPeer(ctx context.Context, addr string, q question, call peerCall) error {
 	limited, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	conn, err := c.dial(addr)
@@ -88,7 +88,7 @@ func (c *Client) askPeer(ctx context.Context, addr string, q question, call func
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case err == nil || q.isAnswer(err):
+	case err == nil || q.isFinal(err):
 		delete(c.avoided, addr)
 	case ctx.Err() == nil: // otherwise the caller has given up
 		c.avoided[addr] = time.Now().Add(avoidFor)
@@ -110,8 +110,8 @@ func (c *Client) order() []string {
 	return peers
 }
 
-// isAnswer reports errors that every other peer would return, too.
-func (q question) isAnswer(err error) bool {
+// isFinal reports errors that every other peer would return, too.
+func (q question) isFinal(err error) bool {
 	if !q.isCheck || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return false
 	}
@@ -122,17 +122,19 @@ func (q question) isAnswer(err error) bool {
 	return true
 }
 
-// askState is ask for a reply that was computed from a state of the metadata. The state is never older
-// than those that this node had seen before.
-func askState[R interface{ GetAt() *blobpb.Position }](ctx context.Context, c *Client, q question, call func(context.Context, blobpb.CatalogClient, *blobpb.Position) (R, error)) (reply R, err error) {
-	seen := c.seen.Position()
+// askState is ask for a reply that is computed from a state of the metadata. It accepts no state
+// older than the one that req names as seen.
+func askState[Q interface{ GetSeen() *blobpb.Position }, R interface{ GetAt() *blobpb.Position }](
+	ctx context.Context, c *Client, q question,
+	method func(blobpb.CatalogClient, context.Context, Q, ...grpc.CallOption) (R, error), req Q,
+) (reply R, err error) {
 	err = c.ask(ctx, q, func(ctx context.Context, rpc blobpb.CatalogClient) error {
-		r, err := call(ctx, rpc, positionToPB(seen))
+		r, err := method(rpc, ctx, req)
 		if err != nil {
 			return err
 		}
 		at := positionFromPB(r.GetAt())
-		if at.Before(seen) {
+		if at.Before(positionFromPB(req.GetSeen())) {
 			return fmt.Errorf("the node has answered from index %d, which is too old: %w", at.Index, fs.ErrUnavailable)
 		}
 		c.seen.raise(at)
@@ -142,38 +144,33 @@ func askState[R interface{ GetAt() *blobpb.Position }](ctx context.Context, c *C
 	return reply, err
 }
 
+func (c *Client) seenPB() *blobpb.Position { return positionToPB(c.seen.Position()) }
+
 // Judge implements Catalog.
 func (c *Client) Judge(ctx context.Context, copies *Copies) (*Judgment, error) {
-	req := &blobpb.JudgeRequest{Node: string(copies.Node), Committed: copies.Committed, Copies: make([]*blobpb.Entry, len(copies.List))}
-	for i, e := range copies.List { // the others do not need the length and the checksum
-		req.Copies[i] = blobrpc.EntryToPB(blob.Entry{ID: e.ID, Staged: e.Staged, Tx: e.Tx})
+	req := &blobpb.JudgeRequest{Seen: c.seenPB(), Node: string(copies.Node), Committed: copies.Committed}
+	for _, e := range copies.List { // the server needs neither the length nor the checksum
+		req.Copies = append(req.Copies, blobrpc.EntryToPB(blob.Entry{ID: e.ID, Staged: e.Staged, Tx: e.Tx}))
 	}
-	reply, err := askState(ctx, c, question{what: "judge copies of blobs"}, func(ctx context.Context, rpc blobpb.CatalogClient, seen *blobpb.Position) (*blobpb.JudgeReply, error) {
-		req.Seen = seen
-		return rpc.Judge(ctx, req)
-	})
+	reply, err := askState(ctx, c, question{what: "judge copies of blobs"}, blobpb.CatalogClient.Judge, req)
 	if err != nil {
 		return nil, err
 	}
 	if len(reply.Verdicts) != len(copies.List) {
 		return nil, fmt.Errorf("%d verdicts for %d copies: %w", len(reply.Verdicts), len(copies.List), fs.ErrInternal)
 	}
-	j := &Judgment{At: positionFromPB(reply.At), Verdicts: make([]Verdict, len(reply.Verdicts))}
-	for i, v := range reply.Verdicts {
-		j.Verdicts[i] = verdictFromPB(v)
-	}
-	return j, nil
+	return &Judgment{At: positionFromPB(reply.At), Verdicts: convert(reply.Verdicts, verdictFromPB)}, nil
 }
 
 // Expected implements Catalog.
 func (c *Client) Expected(ctx context.Context, node fs.NodeID, after fs.BlobID) (*Page, error) {
-	r, err := askState(ctx, c, question{what: "list the blobs of this node"}, func(ctx context.Context, rpc blobpb.CatalogClient, seen *blobpb.Position) (*blobpb.ExpectedReply, error) {
-		return rpc.Expected(ctx, &blobpb.ExpectedRequest{Seen: seen, Node: string(node), After: blobrpc.IDToPB(after)})
-	})
+	req := &blobpb.ExpectedRequest{Seen: c.seenPB(), Node: string(node), After: blobrpc.IDToPB(after)}
+	r, err := askState(ctx, c, question{what: "list the blobs of this node"}, blobpb.CatalogClient.Expected, req)
 	if err != nil {
 		return nil, err
 	}
-	p := &Page{At: positionFromPB(r.At), Blobs: infosFromPB(r.Blobs), Last: blobrpc.IDFromPB(r.Last), Examined: r.Examined, Total: r.Total, End: r.End}
+	p := &Page{At: positionFromPB(r.At), Blobs: convert(r.Blobs, infoFromPB), Last: blobrpc.IDFromPB(r.Last),
+		Examined: r.Examined, Total: r.Total, End: r.End}
 	if !p.End && !after.Less(p.Last) {
 		return nil, fmt.Errorf("the list of blobs does not continue after %s: %w", after, fs.ErrInternal)
 	}
@@ -182,9 +179,8 @@ func (c *Client) Expected(ctx context.Context, node fs.NodeID, after fs.BlobID) 
 
 // Blob implements Catalog.
 func (c *Client) Blob(ctx context.Context, id fs.BlobID) (*Blob, Position, error) {
-	r, err := askState(ctx, c, question{what: "describe blob " + id.String()}, func(ctx context.Context, rpc blobpb.CatalogClient, seen *blobpb.Position) (*blobpb.BlobReply, error) {
-		return rpc.Blob(ctx, &blobpb.BlobRequest{Seen: seen, Id: blobrpc.IDToPB(id)})
-	})
+	req := &blobpb.BlobRequest{Seen: c.seenPB(), Id: blobrpc.IDToPB(id)}
+	r, err := askState(ctx, c, question{what: "describe blob " + id.String()}, blobpb.CatalogClient.Blob, req)
 	if err != nil {
 		return nil, Position{}, err
 	}
@@ -193,7 +189,8 @@ func (c *Client) Blob(ctx context.Context, id fs.BlobID) (*Blob, Position, error
 
 // Committed implements Catalog.
 func (c *Client) Committed(ctx context.Context) (index uint64, err error) {
-	err = c.ask(ctx, question{what: "find out how much of the log is committed"}, func(ctx context.Context, rpc blobpb.CatalogClient) error {
+	q := question{what: "find out how much of the log is committed"}
+	err = c.ask(ctx, q, func(ctx context.Context, rpc blobpb.CatalogClient) error {
 		reply, err := rpc.Committed(ctx, &blobpb.Empty{})
 		index = reply.GetIndex()
 		return err
@@ -207,9 +204,8 @@ func (c *Client) MayStage(ctx context.Context, caller fs.Owner, tx blob.Tx) erro
 	if _, ok := c.grants.get(key); ok {
 		return nil
 	}
-	_, err := askState(ctx, c, question{"check a session", true}, func(ctx context.Context, rpc blobpb.CatalogClient, seen *blobpb.Position) (*blobpb.MayStageReply, error) {
-		return rpc.MayStage(ctx, &blobpb.MayStageRequest{Seen: seen, Caller: callerToPB(caller), Tx: blobrpc.TxToPB(tx)})
-	})
+	req := &blobpb.MayStageRequest{Seen: c.seenPB(), Caller: callerToPB(caller), Tx: blobrpc.TxToPB(tx)}
+	_, err := askState(ctx, c, question{"check a session", true}, blobpb.CatalogClient.MayStage, req)
 	if err == nil {
 		c.grants.put(key, nil)
 	}
@@ -224,10 +220,9 @@ func (c *Client) MayGet(ctx context.Context, r *Read) (*Grant, error) {
 			return g.(*Grant), nil
 		}
 	}
-	reply, err := askState(ctx, c, question{"check access to a file", true}, func(ctx context.Context, rpc blobpb.CatalogClient, seen *blobpb.Position) (*blobpb.MayGetReply, error) {
-		return rpc.MayGet(ctx, &blobpb.MayGetRequest{Seen: seen, Caller: callerToPB(r.Caller), Id: blobrpc.IDToPB(r.Blob), Off: r.Off, N: r.N,
-			Claim: blobrpc.FileRefToPB(r.File)})
-	})
+	req := &blobpb.MayGetRequest{Seen: c.seenPB(), Caller: callerToPB(r.Caller), Id: blobrpc.IDToPB(r.Blob),
+		Off: r.Off, N: r.N, Claim: blobrpc.FileRefToPB(r.File)}
+	reply, err := askState(ctx, c, question{"check access to a file", true}, blobpb.CatalogClient.MayGet, req)
 	if err != nil {
 		return nil, err
 	}
@@ -248,9 +243,8 @@ func (c *Client) Overview(ctx context.Context, node fs.NodeID) (*Overview, error
 	if last != nil && age < overviewFor {
 		return overviewFromPB(last), nil
 	}
-	reply, err := askState(ctx, c, question{what: "describe the cluster"}, func(ctx context.Context, rpc blobpb.CatalogClient, seen *blobpb.Position) (*blobpb.OverviewReply, error) {
-		return rpc.Overview(ctx, &blobpb.OverviewRequest{Seen: seen, Node: string(node), Version: last.GetVersion()})
-	})
+	req := &blobpb.OverviewRequest{Seen: c.seenPB(), Node: string(node), Version: last.GetVersion()}
+	reply, err := askState(ctx, c, question{what: "describe the cluster"}, blobpb.CatalogClient.Overview, req)
 	if err != nil {
 		return nil, err
 	}

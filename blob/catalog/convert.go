@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"slices"
+
 	"dfs/blob/blobpb"
 	"dfs/blob/blobrpc"
 	"dfs/fs"
@@ -15,47 +17,35 @@ func positionFromPB(p *blobpb.Position) Position {
 	return Position{Index: p.GetIndex(), Term: p.GetTerm()}
 }
 
-func infoToPB(b *fs.BlobInfo) *blobpb.BlobInfo {
-	p := &blobpb.BlobInfo{Id: blobrpc.IDToPB(b.ID), Length: b.Length, Sum: b.Sum, Replicas: make([]string, len(b.Replicas))}
-	for i, id := range b.Replicas {
-		p.Replicas[i] = string(id)
+// convert applies f to each element of a list.
+func convert[A, B any](list []A, f func(A) B) []B {
+	out := make([]B, len(list))
+	for i, a := range list {
+		out[i] = f(a)
 	}
-	return p
+	return out
+}
+
+func infoToPB(b fs.BlobInfo) *blobpb.BlobInfo {
+	return &blobpb.BlobInfo{Id: blobrpc.IDToPB(b.ID), Length: b.Length, Sum: b.Sum,
+		Replicas: convert(b.Replicas, func(id fs.NodeID) string { return string(id) })}
 }
 
 func infoFromPB(p *blobpb.BlobInfo) fs.BlobInfo {
-	b := fs.BlobInfo{ID: blobrpc.IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Replicas: make([]fs.NodeID, len(p.GetReplicas()))}
-	for i, id := range p.GetReplicas() {
-		b.Replicas[i] = fs.NodeID(id)
-	}
-	return b
-}
-
-func infosToPB(list []fs.BlobInfo) []*blobpb.BlobInfo {
-	out := make([]*blobpb.BlobInfo, len(list))
-	for i := range list {
-		out[i] = infoToPB(&list[i])
-	}
-	return out
-}
-
-func infosFromPB(list []*blobpb.BlobInfo) []fs.BlobInfo {
-	out := make([]fs.BlobInfo, len(list))
-	for i := range list {
-		out[i] = infoFromPB(list[i])
-	}
-	return out
+	return fs.BlobInfo{ID: blobrpc.IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(),
+		Replicas: convert(p.GetReplicas(), func(id string) fs.NodeID { return fs.NodeID(id) })}
 }
 
 // actions are the actions in the protocol, by Action.
 var actions = []blobpb.Verdict_Action{
-	Keep: blobpb.Verdict_KEEP, Commit: blobpb.Verdict_COMMIT, Drop: blobpb.Verdict_DROP, Surplus: blobpb.Verdict_SURPLUS, Unknown: blobpb.Verdict_UNKNOWN,
+	Keep: blobpb.Verdict_KEEP, Commit: blobpb.Verdict_COMMIT, Drop: blobpb.Verdict_DROP,
+	Surplus: blobpb.Verdict_SURPLUS, Unknown: blobpb.Verdict_UNKNOWN,
 }
 
-func verdictToPB(v *Verdict) *blobpb.Verdict {
+func verdictToPB(v Verdict) *blobpb.Verdict {
 	p := &blobpb.Verdict{Action: actions[v.Action], Registered: v.Registered, Compress: v.Compress}
 	if v.Action == Surplus {
-		p.Blob = infoToPB(&v.Blob)
+		p.Blob = infoToPB(v.Blob)
 	}
 	return p
 }
@@ -63,10 +53,8 @@ func verdictToPB(v *Verdict) *blobpb.Verdict {
 // verdictFromPB converts a verdict. An action that only a newer version knows becomes Keep.
 func verdictFromPB(p *blobpb.Verdict) Verdict {
 	v := Verdict{Registered: p.GetRegistered(), Compress: p.GetCompress()}
-	for a, known := range actions {
-		if p.GetAction() == known {
-			v.Action = Action(a)
-		}
+	if i := slices.Index(actions, p.GetAction()); i >= 0 {
+		v.Action = Action(i)
 	}
 	if v.Action == Surplus {
 		v.Blob = infoFromPB(p.GetBlob())
@@ -80,7 +68,7 @@ func blobFromPB(p *blobpb.BlobReply) *Blob {
 	}
 	b := &Blob{BlobInfo: infoFromPB(p.GetBlob())}
 	if s := p.GetStripe(); s != nil {
-		b.Stripe = &Stripe{Data: int(s.GetData()), Blobs: infosFromPB(s.GetBlobs()), Sums: s.GetSums()}
+		b.Stripe = &Stripe{Data: int(s.GetData()), Blobs: convert(s.GetBlobs(), infoFromPB), Sums: s.GetSums()}
 	}
 	return b
 }
@@ -95,10 +83,11 @@ func callerFromPB(c *blobpb.Caller) fs.Owner {
 
 // overviewToPB does not set the position and the version.
 func overviewToPB(o *Overview) *blobpb.OverviewReply {
-	p := &blobpb.OverviewReply{MinReplicas: uint32(o.MinReplicas), Revoked: o.Revoked, Removed: o.Removed, CompressChanged: o.CompressChanged}
+	p := &blobpb.OverviewReply{MinReplicas: uint32(o.MinReplicas), Revoked: o.Revoked, Removed: o.Removed,
+		CompressChanged: o.CompressChanged}
 	if c := o.Config; c != nil {
-		p.Config = &blobpb.Config{Cluster: c.Cluster, Replicas: uint32(c.Replicas), MinReplicas: uint32(c.MinReplicas), InlineMax: uint32(c.InlineMax),
-			SessionTimeout: c.SessionTimeout, Created: int64(c.Created)}
+		p.Config = &blobpb.Config{Cluster: c.Cluster, Replicas: uint32(c.Replicas), MinReplicas: uint32(c.MinReplicas),
+			InlineMax: uint32(c.InlineMax), SessionTimeout: c.SessionTimeout, Created: int64(c.Created)}
 	}
 	for _, n := range o.Nodes {
 		p.Nodes = append(p.Nodes, &blobpb.Node{Id: string(n.ID), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining})
@@ -107,13 +96,15 @@ func overviewToPB(o *Overview) *blobpb.OverviewReply {
 }
 
 func overviewFromPB(p *blobpb.OverviewReply) *Overview {
-	o := &Overview{At: positionFromPB(p.GetAt()), MinReplicas: int(p.GetMinReplicas()), Revoked: p.GetRevoked(), Removed: p.GetRemoved(), CompressChanged: p.GetCompressChanged()}
+	o := &Overview{At: positionFromPB(p.GetAt()), MinReplicas: int(p.GetMinReplicas()), Revoked: p.GetRevoked(),
+		Removed: p.GetRemoved(), CompressChanged: p.GetCompressChanged()}
 	if c := p.GetConfig(); c != nil {
-		o.Config = &state.Config{Cluster: c.GetCluster(), Replicas: int(c.GetReplicas()), MinReplicas: int(c.GetMinReplicas()), InlineMax: int(c.GetInlineMax()),
-			SessionTimeout: c.GetSessionTimeout(), Created: fs.Time(c.GetCreated())}
+		o.Config = &state.Config{Cluster: c.GetCluster(), Replicas: int(c.GetReplicas()), MinReplicas: int(c.GetMinReplicas()),
+			InlineMax: int(c.GetInlineMax()), SessionTimeout: c.GetSessionTimeout(), Created: fs.Time(c.GetCreated())}
 	}
 	for _, n := range p.GetNodes() {
-		o.Nodes = append(o.Nodes, fs.NodeInfo{ID: fs.NodeID(n.GetId()), Addr: n.GetAddr(), Zone: n.GetZone(), Draining: n.GetDraining()})
+		o.Nodes = append(o.Nodes, fs.NodeInfo{ID: fs.NodeID(n.GetId()), Addr: n.GetAddr(), Zone: n.GetZone(),
+			Draining: n.GetDraining()})
 	}
 	return o
 }

@@ -52,10 +52,7 @@ func (g *grants) get(key any) (value any, ok bool) {
 func (g *grants) put(key, value any) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.list) >= grantsMax {
-		g.list = nil
-	}
-	if g.list == nil {
+	if g.list == nil || len(g.list) >= grantsMax {
 		g.list = map[any]grant{}
 	}
 	g.list[key] = grant{value, time.Now().Add(grantFor)}

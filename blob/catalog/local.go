@@ -12,8 +12,7 @@ import (
 
 // Source is a node's own replica of the metadata.
 type Source interface {
-	// View runs fn on a snapshot of the metadata. The node may be behind, so the snapshot may be
-	// old.
+	// View runs fn on a read view of the metadata. The node may be behind, so the view may be old.
 	View(fn func(v state.View, at Position) error) error
 	// AppliedNotify returns a channel that is closed when the node has applied more of the log.
 	AppliedNotify() (uint64, <-chan struct{})
@@ -34,7 +33,7 @@ type Local struct {
 
 var _ Catalog = (*Local)(nil)
 
-// view runs fn on a snapshot that is not older than what the node has seen, nor than the entry at
+// view runs fn on a read view that is not older than what the node has seen, nor than the entry at
 // index.
 func (l *Local) view(ctx context.Context, index uint64, fn func(v state.View, at Position) error) error {
 	seen := l.Seen.Position()
@@ -174,3 +173,36 @@ func stripeOf(v state.View, id fs.BlobID) (*Stripe, error) {
 
 // Committed implements Catalog.
 func (l *Local) Committed(ctx context.Context) (uint64, error) { return l.Source.Committed(ctx) }
+
+// Overview implements Catalog.
+func (l *Local) Overview(ctx context.Context, node fs.NodeID) (*Overview, error) {
+	o := &Overview{}
+	err := l.view(ctx, 0, func(v state.View, at Position) error {
+		o.At = at
+		config, found, err := v.Config()
+		if found {
+			o.Config = &config
+		}
+		if err == nil {
+			o.MinReplicas, err = v.MinReplicas()
+		}
+		if err == nil {
+			o.Nodes, err = v.Nodes()
+		}
+		if err == nil {
+			o.Removed, err = v.Removed(node)
+		}
+		if err == nil {
+			o.CompressChanged, err = v.CompressChanged()
+		}
+		if err != nil {
+			return err
+		}
+		revoked, err := v.RevokedCertificates()
+		for i := range revoked {
+			o.Revoked = append(o.Revoked, revoked[i].Name)
+		}
+		return err
+	})
+	return o, err
+}

@@ -10,14 +10,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"dfs/blob"
 	"dfs/blob/blobpb"
 	"dfs/blob/blobrpc"
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
 )
 
-// Server answers other nodes from the metadata of this one. Package cluster admits only nodes.
+// Server serves other nodes from the metadata of this one. Package cluster admits only nodes.
 type Server struct {
 	blobpb.UnimplementedCatalogServer
 	source Source
@@ -44,21 +43,16 @@ func (s *Server) local(seen *blobpb.Position) *Local {
 // Judge implements blobpb.CatalogServer.
 func (s *Server) Judge(ctx context.Context, req *blobpb.JudgeRequest) (*blobpb.JudgeReply, error) {
 	if len(req.GetCopies()) > CopiesMax {
-		return nil, rpcerr.ToStatus(fmt.Errorf("%d copies, at most %d are allowed: %w", len(req.GetCopies()), CopiesMax, fs.ErrTooLarge))
+		return nil, rpcerr.ToStatus(fmt.Errorf("%d copies, at most %d are allowed: %w", len(req.GetCopies()), CopiesMax,
+			fs.ErrTooLarge))
 	}
-	c := &Copies{Node: fs.NodeID(req.GetNode()), Committed: req.GetCommitted(), List: make([]blob.Entry, len(req.GetCopies()))}
-	for i, e := range req.GetCopies() {
-		c.List[i] = blobrpc.EntryFromPB(e)
-	}
+	c := &Copies{Node: fs.NodeID(req.GetNode()), Committed: req.GetCommitted(),
+		List: convert(req.GetCopies(), blobrpc.EntryFromPB)}
 	j, err := s.local(req.GetSeen()).Judge(ctx, c)
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	reply := &blobpb.JudgeReply{At: positionToPB(j.At), Verdicts: make([]*blobpb.Verdict, len(j.Verdicts))}
-	for i := range j.Verdicts {
-		reply.Verdicts[i] = verdictToPB(&j.Verdicts[i])
-	}
-	return reply, nil
+	return &blobpb.JudgeReply{At: positionToPB(j.At), Verdicts: convert(j.Verdicts, verdictToPB)}, nil
 }
 
 // Expected implements blobpb.CatalogServer.
@@ -77,7 +71,8 @@ func (s *Server) Expected(ctx context.Context, req *blobpb.ExpectedRequest) (*bl
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return &blobpb.ExpectedReply{At: positionToPB(p.At), Blobs: infosToPB(p.Blobs), Last: blobrpc.IDToPB(p.Last), Examined: p.Examined, Total: p.Total, End: p.End}, nil
+	return &blobpb.ExpectedReply{At: positionToPB(p.At), Blobs: convert(p.Blobs, infoToPB),
+		Last: blobrpc.IDToPB(p.Last), Examined: p.Examined, Total: p.Total, End: p.End}, nil
 }
 
 // Blob implements blobpb.CatalogServer.
@@ -88,9 +83,9 @@ func (s *Server) Blob(ctx context.Context, req *blobpb.BlobRequest) (*blobpb.Blo
 	}
 	reply := &blobpb.BlobReply{At: positionToPB(at)}
 	if b != nil {
-		reply.Blob = infoToPB(&b.BlobInfo)
-		if b.Stripe != nil {
-			reply.Stripe = &blobpb.Stripe{Data: uint32(b.Stripe.Data), Blobs: infosToPB(b.Stripe.Blobs), Sums: b.Stripe.Sums}
+		reply.Blob = infoToPB(b.BlobInfo)
+		if st := b.Stripe; st != nil {
+			reply.Stripe = &blobpb.Stripe{Data: uint32(st.Data), Blobs: convert(st.Blobs, infoToPB), Sums: st.Sums}
 		}
 	}
 	return reply, nil
@@ -122,7 +117,7 @@ func (s *Server) MayGet(ctx context.Context, req *blobpb.MayGetRequest) (*blobpb
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return &blobpb.MayGetReply{At: positionToPB(l.Seen.Position()), Blob: infoToPB(&g.Blob), Whole: g.Whole}, nil
+	return &blobpb.MayGetReply{At: positionToPB(l.Seen.Position()), Blob: infoToPB(g.Blob), Whole: g.Whole}, nil
 }
 
 // Overview implements blobpb.CatalogServer. Callers poll it, and usually have the newest version.

@@ -19,7 +19,7 @@ type Switch struct {
 
 var _ Catalog = (*Switch)(nil)
 
-// UsesLocal reports whether the next answer comes from the node's own metadata.
+// UsesLocal reports whether the next reply comes from the node's own metadata.
 func (s *Switch) UsesLocal() bool {
 	if !s.HasLocal() {
 		return false

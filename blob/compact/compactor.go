@@ -73,7 +73,8 @@ func (c *Compactor) Run(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
-			c.cfg.Logger.Warn("could not compact some of the file data; the next round tries again", "err", err, "moved", moved, "next", c.cfg.Every)
+			c.cfg.Logger.Warn("could not compact some of the file data; the next round tries again", "err", err,
+				"moved", moved, "next", c.cfg.Every)
 		case moved > 0:
 			c.cfg.Logger.Info("compacted file data", "bytes", moved)
 		}

@@ -37,7 +37,7 @@ func newCluster(t *testing.T, level uint64) *cluster {
 	return c
 }
 
-func (c *cluster) do(cmd command.Command) state.Answer {
+func (c *cluster) do(cmd command.Command) state.Reply {
 	c.t.Helper()
 	c.index++
 	a, err := state.Apply(c.kv, c.index, cmd)

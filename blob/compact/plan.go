@@ -52,7 +52,8 @@ type plan struct {
 
 // add takes the next extent. When there is enough for a blob, it calls full.
 func (p *plan) add(e state.MappedExtent) error {
-	if k := len(p.run) - 1; k >= 0 && (p.run[k].Ino != e.Ino || p.run[k].End() != e.Off || !p.runSize.fits(sizeOf([]state.MappedExtent{e}))) {
+	if k := len(p.run) - 1; k >= 0 && (p.run[k].Ino != e.Ino || p.run[k].End() != e.Off ||
+		!p.runSize.fits(sizeOf([]state.MappedExtent{e}))) {
 		if err := p.endRun(); err != nil {
 			return err
 		}

@@ -50,7 +50,7 @@ type Cache struct {
 	mu     sync.Mutex
 	closed bool
 	files  map[fs.BlobID]*file
-	lru    *list.List // of *file, the least recently used in front
+	lru    *list.List // of *file, the least recently used first
 	used   int64      // bytes on disk
 	failed bool       // a warning about the disk has been logged
 }
@@ -95,7 +95,7 @@ func (c *Cache) Close() error {
 	return c.lock.Close()
 }
 
-// Stats returns how many reads were answered from the disk and by the storage nodes, and how many
+// Stats returns how many reads were served from the disk and by the storage nodes, and how many
 // bytes the cache takes.
 func (c *Cache) Stats() (hits, misses uint64, bytes int64) {
 	c.mu.Lock()

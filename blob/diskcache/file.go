@@ -32,12 +32,12 @@ type header struct {
 
 var magic = [8]byte{'d', 'f', 's', 'b', 'l', 'o', 'b', '1'}
 
-// file is what is known of a file.
+// file is the in-memory index entry of a cache file.
 type file struct {
 	id    fs.BlobID
 	place *list.Element
 	bytes int64 // on disk, roughly
-	// The rest is known after load.
+	// load sets the fields below.
 	loaded bool
 	chunks uint64
 	sums   blob.Sums
@@ -114,8 +114,8 @@ func (c *Cache) read(info *fs.BlobInfo, off, n uint32) *blob.Range {
 	return r
 }
 
-// use returns a copy of what is known of a blob's file, if the file has some chunks, and marks it as
-// used.
+// use marks a blob's file as recently used. It returns a copy of its entry if the file has all the
+// given chunks, or else nil.
 func (c *Cache) use(info *fs.BlobInfo, chunks uint64) *file {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,8 +131,7 @@ func (c *Cache) use(info *fs.BlobInfo, chunks uint64) *file {
 	if f.chunks&chunks != chunks {
 		return nil
 	}
-	known := *f
-	return &known
+	return new(*f)
 }
 
 // load reads the header of an earlier mount's file. It returns false if the file is of no use.
@@ -162,14 +161,14 @@ func readAt(path string, p []byte, off int64) error {
 	return err
 }
 
-// store writes a range. The data comes first, and then the header that tells of it.
+// store writes a range: first the data, then the header that marks it as present.
 func (c *Cache) store(s *save) error {
 	if full, err := c.diskIsFull(); full || err != nil {
 		c.shrink()
 		return err
 	}
 	chunks := bits(s.Off, s.Off+uint32(len(s.Data)))
-	if known := c.use(&s.info, chunks); known != nil {
+	if c.use(&s.info, chunks) != nil {
 		return nil // another reader was faster
 	}
 	f, err := os.OpenFile(c.path(s.info.ID), os.O_CREATE|os.O_RDWR, 0o600)

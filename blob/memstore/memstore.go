@@ -25,7 +25,7 @@ type Config struct {
 	Fence func(fs.Epoch, fs.SessionID) bool
 	// Faults is called before each method ("stage.before", "get.before", …), and again after those
 	// that change the store ("stage.after", …). An error from the second call simulates a lost
-	// answer: the change has been made, but the caller gets the error.
+	// reply: the change has been made, but the caller gets the error.
 	Faults fs.Faults
 }
 

@@ -2,6 +2,18 @@ package blob
 
 import "context"
 
+type ownCopyKey struct{}
+
+// WithOwnCopy returns a context for a Get that asks a node for the copy on its own disk. Otherwise
+// a node that does not have the blob may compute the bytes from other blobs, and the reply does
+// not show whether the node has a copy.
+func WithOwnCopy(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ownCopyKey{}, true)
+}
+
+// WantsOwnCopy reports whether ctx is from WithOwnCopy.
+func WantsOwnCopy(ctx context.Context) bool { return ctx.Value(ownCopyKey{}) != nil }
+
 type progressKey struct{}
 
 // WithProgress returns a context for a Stage that reports its progress. A store that sends the blob
