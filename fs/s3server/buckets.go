@@ -19,7 +19,7 @@ import (
 )
 
 // bucket returns the files of the account, and the attributes of a bucket's directory.
-func (f *files) bucket(ctx context.Context, name string) (*access.Tree, fs.Attr, error) {
+func (f *files) bucket(ctx context.Context, name string) (*tree, fs.Attr, error) {
 	t, err := f.tree(ctx)
 	if err != nil {
 		return nil, fs.Attr{}, err
@@ -63,7 +63,8 @@ func (f *files) ListBuckets(ctx context.Context, in s3response.ListBucketsInput)
 			out.ContinuationToken = out.Buckets.Bucket[n-1].Name
 			break
 		}
-		out.Buckets.Bucket = append(out.Buckets.Bucket, s3response.ListAllMyBucketsEntry{Name: e.Name, CreationDate: e.Attr.Btime.Std()})
+		out.Buckets.Bucket = append(out.Buckets.Bucket,
+			s3response.ListAllMyBucketsEntry{Name: e.Name, CreationDate: e.Attr.Btime.Std()})
 	}
 	return out, nil
 }
@@ -156,7 +157,7 @@ func (*files) GetObjectLockConfiguration(_ context.Context, name string) ([]byte
 }
 
 func (f *files) GetObjectTagging(ctx context.Context, bucket, key, _ string) (map[string]string, error) {
-	return nil, f.read(ctx, bucket, key, func(*access.Tree, *fs.Attr) error { return nil })
+	return nil, f.read(ctx, bucket, key, func(*tree, *fs.Attr) error { return nil })
 }
 
 func (*files) GetBucketOwnershipControls(context.Context, string) (types.ObjectOwnership, error) {

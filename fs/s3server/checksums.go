@@ -10,14 +10,12 @@ import (
 	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
-
-	"dfs/fs/access"
 )
 
 // algorithms are those of the checksums that a client can send in a header.
 var algorithms = [...]utils.HashType{
-	utils.HashTypeCRC32, utils.HashTypeCRC32C, utils.HashTypeCRC64NVME, utils.HashTypeSha1, utils.HashTypeSha256, utils.HashTypeSha512,
-	utils.HashTypeMd5, utils.HashTypeXXHASH64, utils.HashTypeXXHASH3, utils.HashTypeXXHASH128,
+	utils.HashTypeCRC32, utils.HashTypeCRC32C, utils.HashTypeCRC64NVME, utils.HashTypeSha1, utils.HashTypeSha256,
+	utils.HashTypeSha512, utils.HashTypeMd5, utils.HashTypeXXHASH64, utils.HashTypeXXHASH3, utils.HashTypeXXHASH128,
 }
 
 // checksums are the values from a request, in the order of algorithms.
@@ -63,13 +61,13 @@ func (c checksums) verified(body io.Reader) (io.Reader, func() checksum, error) 
 
 // verifyParts checks the checksums in a request that completes an upload: those of single parts,
 // and that of the whole object. parts are those that the request names, in its order.
-func (f *files) verifyParts(t *access.Tree, in *s3.CompleteMultipartUploadInput, parts []part) error {
+func (t *tree) verifyParts(in *s3.CompleteMultipartUploadInput, parts []part) error {
 	for i, p := range in.MultipartUpload.Parts {
 		for _, want := range (checksums{
 			p.ChecksumCRC32, p.ChecksumCRC32C, p.ChecksumCRC64NVME, p.ChecksumSHA1, p.ChecksumSHA256, p.ChecksumSHA512,
 			p.ChecksumMD5, p.ChecksumXXHASH64, p.ChecksumXXHASH3, p.ChecksumXXHASH128,
 		}).given() {
-			got, err := f.checksumOf(t, &parts[i], want.Algorithm)
+			got, err := t.checksumOf(&parts[i], want.Algorithm)
 			if err != nil {
 				return err
 			}
@@ -82,7 +80,7 @@ func (f *files) verifyParts(t *access.Tree, in *s3.CompleteMultipartUploadInput,
 		in.ChecksumCRC32, in.ChecksumCRC32C, in.ChecksumCRC64NVME, in.ChecksumSHA1, in.ChecksumSHA256, in.ChecksumSHA512,
 		in.ChecksumMD5, in.ChecksumXXHASH64, in.ChecksumXXHASH3, in.ChecksumXXHASH128,
 	}).given() {
-		if err := f.verifyWhole(t, parts, want); err != nil {
+		if err := t.verifyWhole(parts, want); err != nil {
 			return err
 		}
 	}
@@ -91,11 +89,11 @@ func (f *files) verifyParts(t *access.Tree, in *s3.CompleteMultipartUploadInput,
 
 // verifyWhole checks the checksum of an object. S3 has two kinds: a CRC of the content, and a
 // checksum of the checksums of the parts, which may end in their number.
-func (f *files) verifyWhole(t *access.Tree, parts []part, want checksum) error {
+func (t *tree) verifyWhole(parts []part, want checksum) error {
 	ofSums, noSums := utils.NewCompositeChecksumReader(want.Algorithm) // CRC-64 has only the first kind
 	ofContent := ""
 	for i := range parts {
-		sum, err := f.checksumOf(t, &parts[i], want.Algorithm)
+		sum, err := t.checksumOf(&parts[i], want.Algorithm)
 		if err == nil && noSums == nil {
 			err = ofSums.Process(sum)
 		}
@@ -117,17 +115,17 @@ func (f *files) verifyWhole(t *access.Tree, parts []part, want checksum) error {
 
 // checksumOf returns a checksum of a part. It reads the part unless that was uploaded with such a
 // checksum.
-func (f *files) checksumOf(t *access.Tree, p *part, algorithm utils.HashType) (string, error) {
-	m, err := f.metadataOf(t, &p.attr)
+func (t *tree) checksumOf(p *part, algorithm utils.HashType) (string, error) {
+	m, err := t.metadataOf(&p.attr)
 	if err != nil || m.Checksum.Algorithm == algorithm {
 		return m.Checksum.Value, err
 	}
-	s, err := t.FS.Snapshot(f.life, p.attr.Ino)
+	s, err := t.FS.OpenReader(t.life, p.attr.Ino)
 	if err != nil {
 		return "", err
 	}
 	defer s.Release()
-	r, err := utils.NewHashReader(&content{f: f, file: s, to: s.Attr().Size}, "", algorithm)
+	r, err := utils.NewHashReader(&content{life: t.life, log: t.log, file: s, to: s.Attr().Size}, "", algorithm)
 	if err != nil {
 		return "", err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/versity/versitygw/s3response"
 
 	"dfs/fs"
-	"dfs/fs/access"
 	"dfs/fs/vfs"
 )
 
@@ -26,8 +25,8 @@ func (f *files) copyFrom(ctx context.Context, name string, pre backend.PreCondit
 	if owner := extrasOf(ctx).sourceOwner; owner != "" && owner != accountOf(ctx).Access {
 		return fs.ErrAccess
 	}
-	return f.read(ctx, bucket, key, func(t *access.Tree, src *fs.Attr) error {
-		m, err := f.currentMetadata(t, src)
+	return f.read(ctx, bucket, key, func(t *tree, src *fs.Attr) error {
+		m, err := t.currentMetadata(src)
 		if err == nil {
 			err = m.check(src, pre)
 		}
@@ -45,17 +44,18 @@ func (f *files) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 		return out, err
 	}
 	x := extrasOf(ctx)
-	pre := f.condition(t, x.ifMatch, x.ifNoneMatch)
+	pre := t.condition(x.ifMatch, x.ifNoneMatch)
 	var h *vfs.Handle
 	if !p.Dir { // first, so that the original has little time to change while it is copied
-		if h, err = f.newObject(t, p, pre); err != nil {
+		if h, err = t.newObject(p, pre); err != nil {
 			return out, f.failed(err)
 		}
 		defer h.Release()
 	}
 	var m metadata
 	err = f.copyFrom(ctx, *in.CopySource, backend.PreConditions{
-		IfMatch: in.CopySourceIfMatch, IfNoneMatch: in.CopySourceIfNoneMatch, IfModSince: in.CopySourceIfModifiedSince, IfUnmodeSince: in.CopySourceIfUnmodifiedSince,
+		IfMatch: in.CopySourceIfMatch, IfNoneMatch: in.CopySourceIfNoneMatch,
+		IfModSince: in.CopySourceIfModifiedSince, IfUnmodeSince: in.CopySourceIfUnmodifiedSince,
 	}, func(src *fs.Attr, old metadata) error {
 		m = metadata{Size: old.Size, ETag: old.ETag, User: old.User, headers: old.headers}
 		switch {
@@ -70,15 +70,18 @@ func (f *files) CopyObject(ctx context.Context, in s3response.CopyObjectInput) (
 		return out, f.failed(err)
 	}
 	if in.MetadataDirective == types.MetadataDirectiveReplace {
-		m.User, m.headers = userMetadata(ctx, in.Metadata), headers{value(in.ContentType), value(in.ContentEncoding), value(in.ContentDisposition), value(in.ContentLanguage), value(in.CacheControl), value(in.Expires)}
+		m.User = userMetadata(ctx, in.Metadata)
+		m.headers = headersOf(in.ContentType, in.ContentEncoding, in.ContentDisposition,
+			in.ContentLanguage, in.CacheControl, in.Expires)
 	}
 	var a fs.Attr
 	if p.Dir {
 		m.ETag = emptyMD5
-		a, err = f.putDirectory(t, p, m, pre)
+		a, err = t.putDirectory(p, m, pre)
 	} else {
-		a, err = f.publish(t, h, p, m, pre)
+		a, err = t.publish(h, p, m, pre)
 	}
 	changed := a.Ctime.Std()
-	return s3response.CopyObjectOutput{CopyObjectResult: &s3response.CopyObjectResult{ETag: quoted(m.ETag), LastModified: &changed}}, f.failed(err)
+	return s3response.CopyObjectOutput{CopyObjectResult: &s3response.CopyObjectResult{ETag: quoted(m.ETag),
+		LastModified: &changed}}, f.failed(err)
 }

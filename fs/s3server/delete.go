@@ -29,21 +29,21 @@ func (f *files) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput) (*s3
 		return out, nil
 	}
 	if err == nil {
-		err = t.Remove(f.life, p, f.deleteCondition(t, in))
+		err = t.Remove(f.life, p, t.deleteCondition(in))
 	}
 	emptied := p.Names[:len(p.Names)-1]
 	if errors.Is(err, fs.ErrNotEmpty) {
-		emptied, err = p.Names, f.makeImplicit(t, &x.Attr) // its last entry may go at the same time
+		emptied, err = p.Names, t.makeImplicit(&x.Attr) // its last entry may go at the same time
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, f.failed(err)
 	}
-	f.removeImplicit(t, emptied)
+	t.removeImplicit(emptied)
 	return out, nil
 }
 
 // deleteCondition returns the preconditions for deleting an object, or nil.
-func (f *files) deleteCondition(t *access.Tree, in *s3.DeleteObjectInput) access.Condition {
+func (t *tree) deleteCondition(in *s3.DeleteObjectInput) access.Condition {
 	if in.IfMatch == nil && in.IfMatchLastModifiedTime == nil && in.IfMatchSize == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (f *files) deleteCondition(t *access.Tree, in *s3.DeleteObjectInput) access
 		if a.Ino == 0 {
 			return fs.ErrNotExist
 		}
-		m, err := f.metadataOf(t, a)
+		m, err := t.metadataOf(a)
 		if err != nil {
 			return err
 		}
@@ -66,7 +66,8 @@ func (f *files) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (s
 	out := s3response.DeleteResult{}
 	for _, x := range in.Delete.Objects {
 		_, err := f.DeleteObject(ctx, &s3.DeleteObjectInput{
-			Bucket: in.Bucket, Key: x.Key, VersionId: x.VersionId, IfMatch: backend.TrimEtag(x.ETag), IfMatchLastModifiedTime: x.LastModifiedTime, IfMatchSize: x.Size,
+			Bucket: in.Bucket, Key: x.Key, VersionId: x.VersionId, IfMatch: backend.TrimEtag(x.ETag),
+			IfMatchLastModifiedTime: x.LastModifiedTime, IfMatchSize: x.Size,
 		})
 		if err != nil {
 			out.Error = append(out.Error, s3err.ObjectDeleteError(x.Key, x.VersionId, err))

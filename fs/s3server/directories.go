@@ -21,31 +21,34 @@ const emptyMD5 = "d41d8cd98f00b204e9800998ecf8427e"
 
 // putDirectory makes a directory an object of its own, with metadata. It creates it if it is
 // missing.
-func (f *files) putDirectory(t *access.Tree, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
+func (t *tree) putDirectory(p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
 	for try := 1; ; try++ {
 		// An implicit directory is removed if its last object is deleted just now.
-		if a, err := f.putDirectoryOnce(t, p, m, pre); !errors.Is(err, fs.ErrNotExist) || try == tries {
+		if a, err := t.putDirectoryOnce(p, m, pre); !errors.Is(err, fs.ErrNotExist) || try == tries {
 			return a, err
 		}
 	}
 }
 
-func (f *files) putDirectoryOnce(t *access.Tree, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
+func (t *tree) putDirectoryOnce(p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
 	m.ETag = emptyMD5
 	text := m.encode()
-	put := access.Put{If: pre, Base: 1, Xattrs: func(_, _ fs.Time) []vfs.Xattr { return []vfs.Xattr{{Name: metadataXattr, Value: text}} }}
-	done, err := t.EnsureDir(f.life, p, put)
+	put := access.Put{If: pre, Base: 1, Xattrs: func(_,
+		_ fs.Time) []vfs.Xattr {
+		return []vfs.Xattr{{Name: metadataXattr, Value: text}}
+	}}
+	done, err := t.EnsureDir(t.life, p, put)
 	if err != nil {
 		return fs.Attr{}, err
 	}
 	if done.Made {
-		f.markImplicit(t, done.Dirs)
+		t.markImplicit(done.Dirs)
 		return done.Attr, nil
 	}
-	err = t.UpdateXattr(f.life, done.Attr.Ino, metadataXattr, pre, func([]byte) ([]byte, error) { return text, nil })
+	err = t.UpdateXattr(t.life, done.Attr.Ino, metadataXattr, pre, func([]byte) ([]byte, error) { return text, nil })
 	if (errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrPermission)) && len(m.User) == 0 {
 		// As with "mkdir -p", it is enough that the directory is there and stays.
-		if old, failed := f.metadataOf(t, &done.Attr); failed == nil && old.Implicit == "" {
+		if old, failed := t.metadataOf(&done.Attr); failed == nil && old.Implicit == "" {
 			err = nil
 		}
 	}
@@ -54,23 +57,24 @@ func (f *files) putDirectoryOnce(t *access.Tree, p access.Path, m metadata, pre 
 
 // markImplicit marks the directories that were just created for an object. After an error they
 // stay when they are empty, which loses nothing.
-func (f *files) markImplicit(t *access.Tree, dirs []fs.Attr) {
+func (t *tree) markImplicit(dirs []fs.Attr) {
 	for i := range dirs {
-		sum, err := f.fingerprint(t, &dirs[i])
+		sum, err := t.fingerprint(&dirs[i])
 		if err == nil {
-			err = t.FS.Setxattr(f.life, dirs[i].Ino, metadataXattr, metadata{Implicit: sum}.encode(), fs.XattrCreate)
+			err = t.FS.Setxattr(t.life, dirs[i].Ino, metadataXattr, metadata{Implicit: sum}.encode(), fs.XattrCreate)
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) { // else it was put as an object meanwhile
-			f.log.Warn("cannot mark a new directory; it will stay after its last object is deleted", "ino", dirs[i].Ino, "err", err)
+			t.log.Warn("cannot mark a new directory; it will stay after its last object is deleted",
+				"ino", dirs[i].Ino, "err", err)
 		}
 	}
 }
 
 // fingerprint returns a hash of what a user can set up in a directory. A copy has another one.
-func (f *files) fingerprint(t *access.Tree, dir *fs.Attr) (string, error) {
+func (t *tree) fingerprint(dir *fs.Attr) (string, error) {
 	h := sha256.New()
 	fmt.Fprintf(h, "%d %o %d %d", dir.Ino, dir.Mode, dir.UID, dir.GID)
-	names, err := t.FS.Listxattr(f.life, dir.Ino)
+	names, err := t.FS.Listxattr(t.life, dir.Ino)
 	if err != nil {
 		return "", err
 	}
@@ -78,7 +82,7 @@ func (f *files) fingerprint(t *access.Tree, dir *fs.Attr) (string, error) {
 		if name == metadataXattr {
 			continue
 		}
-		value, err := t.FS.Getxattr(f.life, dir.Ino, name)
+		value, err := t.FS.Getxattr(t.life, dir.Ino, name)
 		if err != nil {
 			return "", err
 		}
@@ -89,24 +93,26 @@ func (f *files) fingerprint(t *access.Tree, dir *fs.Attr) (string, error) {
 
 // makeImplicit deletes the object of a directory that has entries. The directory goes with the last
 // of them. One that was not put as an object is not changed.
-func (f *files) makeImplicit(t *access.Tree, dir *fs.Attr) error {
-	m, err := f.metadataOf(t, dir)
+func (t *tree) makeImplicit(dir *fs.Attr) error {
+	m, err := t.metadataOf(dir)
 	if err != nil || !m.stored {
 		return err
 	}
-	sum, err := f.fingerprint(t, dir)
+	sum, err := t.fingerprint(dir)
 	if err != nil {
 		return err
 	}
-	return t.UpdateXattr(f.life, dir.Ino, metadataXattr, nil, func([]byte) ([]byte, error) { return metadata{Implicit: sum}.encode(), nil })
+	return t.UpdateXattr(t.life, dir.Ino, metadataXattr, nil, func([]byte) ([]byte, error) {
+		return metadata{Implicit: sum}.encode(), nil
+	})
 }
 
 // removeImplicit removes the implicit directories at the end of a path that have become empty.
-func (f *files) removeImplicit(t *access.Tree, names []string) {
+func (t *tree) removeImplicit(names []string) {
 	for ; len(names) > 1; names = names[:len(names)-1] {
 		// It fails if the directory must stay, somebody has put a file there, or the user may not
 		// remove it.
-		if t.Remove(f.life, access.Path{Names: names}, func(a *fs.Attr) error { return f.checkUnused(t, a) }) != nil {
+		if t.Remove(t.life, access.Path{Names: names}, func(a *fs.Attr) error { return t.checkUnused(a) }) != nil {
 			return
 		}
 	}
@@ -115,21 +121,21 @@ func (f *files) removeImplicit(t *access.Tree, names []string) {
 var errInUse = errors.New("the directory is not implicit, or not empty")
 
 // checkUnused returns nil if nothing would be lost with a directory.
-func (f *files) checkUnused(t *access.Tree, dir *fs.Attr) error {
+func (t *tree) checkUnused(dir *fs.Attr) error {
 	if !dir.IsDir() {
 		return errInUse
 	}
-	if empty, err := t.IsEmpty(f.life, dir.Ino); !empty {
+	if empty, err := t.IsEmpty(t.life, dir.Ino); !empty {
 		return errors.Join(errInUse, err)
 	}
-	m, err := f.metadataOf(t, dir)
+	m, err := t.metadataOf(dir)
 	if err != nil || m.Implicit == "" {
 		return errors.Join(errInUse, err)
 	}
-	if sum, err := f.fingerprint(t, dir); sum != m.Implicit {
+	if sum, err := t.fingerprint(dir); sum != m.Implicit {
 		return errors.Join(errInUse, err)
 	}
-	if quota, err := t.FS.MayHaveQuota(f.life, dir.Ino); quota || err != nil {
+	if quota, err := t.FS.MayHaveQuota(t.life, dir.Ino); quota || err != nil {
 		return errors.Join(errInUse, err)
 	}
 	return nil

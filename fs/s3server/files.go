@@ -16,7 +16,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-// files is the library's backend. Methods of the interface that it does not have answer
+// files is the library's backend. Methods of the interface that it does not have return
 // "NotImplemented". The strings that a method gets point into buffers that the library uses again
 // after it has returned, so it must copy those that it keeps. Package access copies names.
 type files struct {
@@ -28,7 +28,7 @@ type files struct {
 	accounts *access.Accounts
 	log      *slog.Logger
 	// making is held while an uploadsDir is created. If two requests create one at the same time,
-	// the second is told that it exists. Until the first has its answer, too, this session would
+	// the second is told that it exists. Until the first has its reply, too, this session would
 	// still say that it does not.
 	making sync.Mutex
 }
@@ -41,8 +41,15 @@ func accountOf(ctx context.Context) auth.Account {
 	return who
 }
 
+// tree is the files of one account, seen as objects with S3 metadata.
+type tree struct {
+	*access.Tree
+	life context.Context // see files.life
+	log  *slog.Logger
+}
+
 // tree returns the files of the account that sent a request.
-func (f *files) tree(ctx context.Context) (*access.Tree, error) {
+func (f *files) tree(ctx context.Context) (*tree, error) {
 	who := accountOf(ctx)
 	a, err := f.accounts.Find(f.life, who.Access)
 	if err != nil {
@@ -52,7 +59,7 @@ func (f *files) tree(ctx context.Context) (*access.Tree, error) {
 		return nil, s3err.GetAPIError(s3err.ErrAccessDenied)
 	}
 	t, err := a.Tree(f.life, f.fs)
-	return t, f.failed(err)
+	return &tree{t, f.life, f.log}, f.failed(err)
 }
 
 // uploadsDir is the directory in each bucket that has the parts of unfinished uploads. It is hidden
@@ -63,7 +70,7 @@ const uploadsDir = ".s3-uploads"
 const keyMax = 1024
 
 // object returns the files of the account, and the path of a key in an existing bucket.
-func (f *files) object(ctx context.Context, bucket, key string) (*access.Tree, access.Path, error) {
+func (f *files) object(ctx context.Context, bucket, key string) (*tree, access.Path, error) {
 	t, _, err := f.bucket(ctx, bucket)
 	if err != nil {
 		return nil, access.Path{}, err
@@ -90,7 +97,7 @@ func pathOf(bucket, key string) (access.Path, error) {
 	return p, nil
 }
 
-// codes are the answers for the errors of package fs. If an error wraps several, the first row
+// codes are the replies for the errors of package fs. If an error wraps several, the first row
 // counts.
 var codes = []struct {
 	err  error
@@ -124,13 +131,13 @@ var codes = []struct {
 	{fs.ErrInvalid, s3err.ErrInvalidRequest},
 }
 
-// failed returns the answer for an error.
+// failed returns the reply for an error.
 func (f *files) failed(err error) error {
 	if err == nil {
 		return nil
 	}
-	if answer, ok := errors.AsType[s3err.S3Error](err); ok {
-		return answer
+	if reply, ok := errors.AsType[s3err.S3Error](err); ok {
+		return reply
 	}
 	for _, row := range codes {
 		if errors.Is(err, row.err) {

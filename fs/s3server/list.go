@@ -22,12 +22,13 @@ import (
 
 // ListObjectsV2 implements backend.Backend.
 func (f *files) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input) (s3response.ListObjectsV2Result, error) {
-	found, err := f.walk(ctx, *in.Bucket, value(in.Prefix), value(in.Delimiter), max(value(in.StartAfter), value(in.ContinuationToken)), in.MaxKeys)
+	after := max(value(in.StartAfter), value(in.ContinuationToken))
+	found, err := f.walk(ctx, *in.Bucket, value(in.Prefix), value(in.Delimiter), after, in.MaxKeys)
 	count := int32(len(found.Objects) + len(found.CommonPrefixes))
 	return s3response.ListObjectsV2Result{
-		Name: in.Bucket, Prefix: in.Prefix, Delimiter: in.Delimiter, StartAfter: optional(value(in.StartAfter)), MaxKeys: in.MaxKeys, KeyCount: &count,
-		ContinuationToken: in.ContinuationToken, NextContinuationToken: optional(found.NextMarker), IsTruncated: &found.Truncated,
-		Contents: found.Objects, CommonPrefixes: found.CommonPrefixes,
+		Name: in.Bucket, Prefix: in.Prefix, Delimiter: in.Delimiter, StartAfter: optional(value(in.StartAfter)),
+		ContinuationToken: in.ContinuationToken, NextContinuationToken: optional(found.NextMarker), MaxKeys: in.MaxKeys,
+		KeyCount: &count, IsTruncated: &found.Truncated, Contents: found.Objects, CommonPrefixes: found.CommonPrefixes,
 	}, err
 }
 
@@ -36,7 +37,8 @@ func (f *files) ListObjects(ctx context.Context, in *s3.ListObjectsInput) (s3res
 	found, err := f.walk(ctx, *in.Bucket, value(in.Prefix), value(in.Delimiter), value(in.Marker), in.MaxKeys)
 	return s3response.ListObjectsResult{
 		Name: in.Bucket, Prefix: in.Prefix, Delimiter: in.Delimiter, Marker: optional(value(in.Marker)), MaxKeys: in.MaxKeys,
-		NextMarker: optional(found.NextMarker), IsTruncated: &found.Truncated, Contents: found.Objects, CommonPrefixes: found.CommonPrefixes,
+		NextMarker: optional(found.NextMarker), IsTruncated: &found.Truncated,
+		Contents: found.Objects, CommonPrefixes: found.CommonPrefixes,
 	}, err
 }
 
@@ -46,15 +48,14 @@ func (f *files) walk(ctx context.Context, bucket, prefix, delimiter, marker stri
 	if err != nil {
 		return backend.WalkResults{}, err
 	}
-	dir := &directory{f: f, t: t, bucket: bucket, prefix: prefix, delimiter: delimiter}
+	dir := &directory{t: t, bucket: bucket, prefix: prefix, delimiter: delimiter}
 	found, err := backend.Walk(f.life, dir, prefix, delimiter, marker, *limit, dir.object, nil)
 	return found, f.failed(cmp.Or(dir.err, err))
 }
 
 // directory shows a bucket as an io/fs.FS, which the library's Walk needs.
 type directory struct {
-	f                         *files
-	t                         *access.Tree
+	t                         *tree
 	bucket, prefix, delimiter string
 	err                       error // why a directory could not be listed; Walk ignores some errors
 }
@@ -88,7 +89,7 @@ func (d *directory) resolve(name string) (p access.Path, a fs.Attr, err error) {
 			return p, a, iofs.ErrNotExist
 		}
 	}
-	x, err := d.t.Resolve(d.f.life, p, true)
+	x, err := d.t.Resolve(d.t.life, p, true)
 	if err == nil && !x.Attr.IsDir() || access.LeadsNowhere(err) {
 		err = iofs.ErrNotExist
 	}
@@ -113,7 +114,7 @@ func (d *directory) ReadDir(name string) ([]iofs.DirEntry, error) {
 	p, dir, err := d.resolve(name)
 	var all []fs.Dirent
 	if err == nil {
-		all, err = d.t.ListFiles(d.f.life, p, &dir)
+		all, err = d.t.ListFiles(d.t.life, p, &dir)
 	}
 	if errors.Is(err, iofs.ErrNotExist) || errors.Is(err, fs.ErrNotExist) {
 		return nil, iofs.ErrNotExist
@@ -136,7 +137,8 @@ func (d *directory) ReadDir(name string) ([]iofs.DirEntry, error) {
 // the directory of the marker.
 func (d *directory) matters(name string) bool {
 	rest, below := strings.CutPrefix(name+"/", d.prefix)
-	return name == "." || strings.HasPrefix(d.prefix, name+"/") || below && (d.delimiter == "" || !strings.Contains(rest, d.delimiter))
+	return name == "." || strings.HasPrefix(d.prefix, name+"/") ||
+		below && (d.delimiter == "" || !strings.Contains(rest, d.delimiter))
 }
 
 // object returns what a listing says about a file. Of the directories, it shows those that are
@@ -155,20 +157,21 @@ func (d *directory) object(key string, e iofs.DirEntry) (s3response.Object, erro
 		err = backend.ErrSkipObj
 	}
 	size, changed := int64(m.Size), a.Ctime.Std()
-	return s3response.Object{Key: &key, ETag: quoted(m.ETag), Size: &size, LastModified: &changed, StorageClass: types.ObjectStorageClassStandard}, err
+	return s3response.Object{Key: &key, ETag: quoted(m.ETag), Size: &size, LastModified: &changed,
+		StorageClass: types.ObjectStorageClassStandard}, err
 }
 
 func (d *directory) describe(a *fs.Attr) (m metadata, shown bool, err error) {
-	if m, err = d.f.metadataOf(d.t, a); err != nil {
+	if m, err = d.t.metadataOf(a); err != nil {
 		return m, false, err
 	}
 	switch {
 	case a.IsDir() && !m.stored:
-		shown, err = d.t.IsEmpty(d.f.life, a.Ino)
+		shown, err = d.t.IsEmpty(d.t.life, a.Ino)
 		return m, shown, err
 	case !a.IsDir() && m.stored:
 		// A hash of the content is only for those who may read it.
-		if err = d.t.May(d.f.life, a, state.PermRead); errors.Is(err, fs.ErrAccess) {
+		if err = d.t.May(d.t.life, a, state.PermRead); errors.Is(err, fs.ErrAccess) {
 			m.ETag, err = versionTag(a), nil
 		}
 	}

@@ -58,6 +58,10 @@ type headers struct {
 	Expires            string `json:",omitempty"`
 }
 
+func headersOf(typ, encoding, disposition, language, cache, expires *string) headers {
+	return headers{value(typ), value(encoding), value(disposition), value(language), value(cache), value(expires)}
+}
+
 func value(p *string) string {
 	if p == nil {
 		return ""
@@ -78,8 +82,8 @@ const mtimeKey = "mtime"
 
 // metadataOf returns the metadata of a file or directory. A file that was not written by S3 has the
 // ETag that REST and WebDAV have, too.
-func (f *files) metadataOf(t *access.Tree, a *fs.Attr) (metadata, error) {
-	text, err := t.Files().Getxattr(f.life, a.Ino, metadataXattr)
+func (t *tree) metadataOf(a *fs.Attr) (metadata, error) {
+	text, err := t.Files().Getxattr(t.life, a.Ino, metadataXattr)
 	if err != nil && !errors.Is(err, fs.ErrNoXattr) {
 		return metadata{}, err
 	}
@@ -104,14 +108,14 @@ func (f *files) metadataOf(t *access.Tree, a *fs.Attr) (metadata, error) {
 func versionTag(a *fs.Attr) string { return strings.Trim(access.ETag(a), `"`) }
 
 // currentMetadata is metadataOf that fails with errReplaced if the attribute belongs to an object
-// that has replaced the one with these attributes. Otherwise an answer would have the metadata of
+// that has replaced the one with these attributes. Otherwise a reply would have the metadata of
 // neither.
-func (f *files) currentMetadata(t *access.Tree, a *fs.Attr) (metadata, error) {
-	m, err := f.metadataOf(t, a)
+func (t *tree) currentMetadata(a *fs.Attr) (metadata, error) {
+	m, err := t.metadataOf(a)
 	if err != nil || m.stored || m.Ctime == 0 {
 		return m, err
 	}
-	now, err := t.Files().Getattr(f.life, a.Ino)
+	now, err := t.Files().Getattr(t.life, a.Ino)
 	if err == nil && now.Version != a.Version && (m.Ctime > a.Ctime || m.Ctime == now.Ctime) {
 		err = errReplaced
 	}
@@ -169,14 +173,12 @@ func (m *metadata) original() (time.Time, bool) {
 	return time.Unix(s, ns), true
 }
 
-// fill sets the headers of an answer.
+// fill sets the headers of a reply.
 func (m *metadata) fill(out *s3.GetObjectOutput) {
-	out.ContentType, out.ContentEncoding, out.ContentDisposition = optional(m.ContentType), optional(m.ContentEncoding), optional(m.ContentDisposition)
-	out.ContentLanguage, out.CacheControl, out.ExpiresString = optional(m.ContentLanguage), optional(m.CacheControl), optional(m.Expires)
+	out.ContentType, out.ContentEncoding = optional(m.ContentType), optional(m.ContentEncoding)
+	out.ContentDisposition, out.ContentLanguage = optional(m.ContentDisposition), optional(m.ContentLanguage)
+	out.CacheControl, out.ExpiresString = optional(m.CacheControl), optional(m.Expires)
 	out.Metadata, out.ETag = m.User, quoted(m.ETag)
 }
 
-func quoted(tag string) *string {
-	tag = `"` + tag + `"`
-	return &tag
-}
+func quoted(tag string) *string { return new(`"` + tag + `"`) }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"path"
 	"strings"
@@ -25,14 +26,14 @@ import (
 
 // newObject checks that an object can be put, and creates a file without a name for it. The file
 // inherits the group and the default ACL of the object's directory.
-func (f *files) newObject(t *access.Tree, p access.Path, pre access.Condition) (*vfs.Handle, error) {
+func (t *tree) newObject(p access.Path, pre access.Condition) (*vfs.Handle, error) {
 	for try := 1; ; try++ {
-		dir, err := t.CheckPutWith(f.life, p, access.Put{If: pre, Base: 1})
+		dir, err := t.CheckPutWith(t.life, p, access.Put{If: pre, Base: 1})
 		if err != nil {
 			return nil, err
 		}
 		// The directory is removed if its last object is deleted just now.
-		if h, err := t.NewFile(f.life, dir); !errors.Is(err, fs.ErrNotExist) || try == tries {
+		if h, err := t.NewFile(t.life, dir); !errors.Is(err, fs.ErrNotExist) || try == tries {
 			return h, err
 		}
 	}
@@ -60,14 +61,14 @@ func (f *files) receive(h *vfs.Handle, body io.Reader, length *int64, sums check
 }
 
 // condition returns the precondition in If-Match and If-None-Match, or nil.
-func (f *files) condition(t *access.Tree, match, noneMatch *string) access.Condition {
+func (t *tree) condition(match, noneMatch *string) access.Condition {
 	if match == nil && noneMatch == nil {
 		return nil
 	}
 	return func(a *fs.Attr) error {
 		m, err := metadata{}, error(nil)
 		if a.Ino != 0 {
-			m, err = f.metadataOf(t, a)
+			m, err = t.metadataOf(a)
 		}
 		if err != nil {
 			return err
@@ -78,12 +79,12 @@ func (f *files) condition(t *access.Tree, match, noneMatch *string) access.Condi
 
 // publish makes a new file of m.Size bytes visible as an object. One transaction sets its content
 // and its metadata, and creates missing directories.
-func (f *files) publish(t *access.Tree, h *vfs.Handle, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
+func (t *tree) publish(h *vfs.Handle, p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
 	put := m.put()
 	put.If, put.Base = pre, 1
-	done, err := t.PublishWith(f.life, h, p, put)
+	done, err := t.PublishWith(t.life, h, p, put)
 	if err == nil {
-		f.markImplicit(t, done.Dirs)
+		t.markImplicit(done.Dirs)
 	}
 	return done.Attr, err
 }
@@ -99,19 +100,20 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 	if err != nil {
 		return none, err
 	}
-	m := metadata{User: userMetadata(ctx, in.Metadata), headers: headers{value(in.ContentType), value(in.ContentEncoding), value(in.ContentDisposition), value(in.ContentLanguage), value(in.CacheControl), value(in.Expires)}}
-	pre, length := f.condition(t, in.IfMatch, in.IfNoneMatch), in.ContentLength
+	m := metadata{User: userMetadata(ctx, in.Metadata), headers: headersOf(in.ContentType, in.ContentEncoding,
+		in.ContentDisposition, in.ContentLanguage, in.CacheControl, in.Expires)}
+	pre, length := t.condition(in.IfMatch, in.IfNoneMatch), in.ContentLength
 	if p.Dir {
 		if length != nil && *length > 0 {
 			return none, s3err.GetAPIError(s3err.ErrDirectoryObjectContainsData)
 		}
-		_, err := f.putDirectory(t, p, m, pre)
+		_, err := t.putDirectory(p, m, pre)
 		return s3response.PutObjectOutput{ETag: *quoted(emptyMD5)}, f.failed(err)
 	}
 	if isForm { // the length is an estimate, and the library notices if the end of a form is missing
 		length = nil
 	}
-	h, err := f.newObject(t, p, pre) // an error should come before the client has sent the body
+	h, err := t.newObject(p, pre) // an error should come before the client has sent the body
 	if err != nil {
 		return none, f.failed(err)
 	}
@@ -124,13 +126,13 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 		return none, f.failed(err)
 	}
 	m.Size, m.ETag = got.Size, got.ETag
-	_, err = f.publish(t, h, p, m, pre)
+	_, err = t.publish(h, p, m, pre)
 	return s3response.PutObjectOutput{ETag: *quoted(m.ETag), Size: in.ContentLength}, f.failed(err)
 }
 
 // read calls use with an object that the user may read, and again if that fails with ErrConflict.
 // Each directory is an object without content, whose key ends in a slash.
-func (f *files) read(ctx context.Context, bucket, key string, use func(*access.Tree, *fs.Attr) error) error {
+func (f *files) read(ctx context.Context, bucket, key string, use func(*tree, *fs.Attr) error) error {
 	t, p, err := f.object(ctx, bucket, key)
 	if err != nil {
 		return err
@@ -155,24 +157,24 @@ func (f *files) read(ctx context.Context, bucket, key string, use func(*access.T
 
 // GetObject implements backend.Backend. The client gets one Version of the file.
 func (f *files) GetObject(ctx context.Context, in *s3.GetObjectInput) (out *s3.GetObjectOutput, err error) {
-	err = f.read(ctx, *in.Bucket, *in.Key, func(t *access.Tree, a *fs.Attr) (err error) {
+	err = f.read(ctx, *in.Bucket, *in.Key, func(t *tree, a *fs.Attr) (err error) {
 		if a.IsDir() {
-			out, _, err = f.answer(ctx, t, a, in)
+			out, _, err = t.describe(ctx, a, in)
 			return err
 		}
-		s, err := t.FS.Snapshot(f.life, a.Ino)
+		s, err := t.FS.OpenReader(f.life, a.Ino)
 		if err != nil {
 			return err
 		}
-		body, version := &content{f: f, file: s}, s.Attr()
-		if out, body.from, err = f.answer(ctx, t, &version, in); err != nil {
+		body, version := &content{life: f.life, log: f.log, file: s}, s.Attr()
+		if out, body.from, err = t.describe(ctx, &version, in); err != nil {
 			s.Release()
 			return err
 		}
 		body.to = body.from + uint64(*out.ContentLength)
 		s.Until(body.to)
 		// The first read finds the extents, and fails if the object has been replaced by then. Before
-		// the answer has begun, the request can begin again.
+		// the reply has begun, the request can begin again.
 		if _, err := s.Read(f.life, make([]byte, 1), body.from); err != nil {
 			s.Release()
 			return err
@@ -183,11 +185,12 @@ func (f *files) GetObject(ctx context.Context, in *s3.GetObjectInput) (out *s3.G
 	return out, err
 }
 
-// answer returns the answer for an object without its content, and where the content begins.
-func (f *files) answer(ctx context.Context, t *access.Tree, a *fs.Attr, in *s3.GetObjectInput) (*s3.GetObjectOutput, uint64, error) {
-	m, err := f.currentMetadata(t, a)
+// describe returns the reply for an object without its content, and where the content begins.
+func (t *tree) describe(ctx context.Context, a *fs.Attr, in *s3.GetObjectInput) (*s3.GetObjectOutput, uint64, error) {
+	m, err := t.currentMetadata(a)
 	if err == nil {
-		err = m.check(a, backend.PreConditions{IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch, IfModSince: in.IfModifiedSince, IfUnmodeSince: in.IfUnmodifiedSince})
+		err = m.check(a, backend.PreConditions{IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch,
+			IfModSince: in.IfModifiedSince, IfUnmodeSince: in.IfUnmodifiedSince})
 	}
 	if err != nil {
 		return nil, 0, err
@@ -203,7 +206,8 @@ func (f *files) answer(ctx context.Context, t *access.Tree, a *fs.Attr, in *s3.G
 	if err != nil {
 		return nil, 0, err
 	}
-	out := &s3.GetObjectOutput{AcceptRanges: &accept, ContentLength: &length, LastModified: &changed, StorageClass: types.StorageClassStandard}
+	out := &s3.GetObjectOutput{AcceptRanges: &accept, ContentLength: &length, LastModified: &changed,
+		StorageClass: types.StorageClassStandard}
 	if partial {
 		out.ContentRange = optional(fmt.Sprintf("bytes %d-%d/%d", from, from+length-1, size))
 	}
@@ -214,9 +218,10 @@ func (f *files) answer(ctx context.Context, t *access.Tree, a *fs.Attr, in *s3.G
 // HeadObject implements backend.Backend.
 func (f *files) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.HeadObjectOutput, error) {
 	var out *s3.GetObjectOutput
-	err := f.read(ctx, *in.Bucket, *in.Key, func(t *access.Tree, a *fs.Attr) (err error) {
-		out, _, err = f.answer(ctx, t, a, &s3.GetObjectInput{
-			Range: in.Range, PartNumber: in.PartNumber, IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch, IfModifiedSince: in.IfModifiedSince, IfUnmodifiedSince: in.IfUnmodifiedSince,
+	err := f.read(ctx, *in.Bucket, *in.Key, func(t *tree, a *fs.Attr) (err error) {
+		out, _, err = t.describe(ctx, a, &s3.GetObjectInput{
+			Range: in.Range, PartNumber: in.PartNumber, IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch,
+			IfModifiedSince: in.IfModifiedSince, IfUnmodifiedSince: in.IfUnmodifiedSince,
 		})
 		return err
 	})
@@ -224,16 +229,18 @@ func (f *files) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.Hea
 		return nil, err
 	}
 	return &s3.HeadObjectOutput{
-		AcceptRanges: out.AcceptRanges, ContentLength: out.ContentLength, ContentRange: out.ContentRange, LastModified: out.LastModified, ETag: out.ETag, Metadata: out.Metadata,
+		AcceptRanges: out.AcceptRanges, ContentLength: out.ContentLength, ContentRange: out.ContentRange,
+		LastModified: out.LastModified, ETag: out.ETag, Metadata: out.Metadata, StorageClass: out.StorageClass,
 		ContentType: out.ContentType, ContentEncoding: out.ContentEncoding, ContentDisposition: out.ContentDisposition,
-		ContentLanguage: out.ContentLanguage, CacheControl: out.CacheControl, ExpiresString: out.ExpiresString, StorageClass: out.StorageClass,
+		ContentLanguage: out.ContentLanguage, CacheControl: out.CacheControl, ExpiresString: out.ExpiresString,
 	}, nil
 }
 
-// content is the body of an answer. The library reads it after GetObject has returned.
+// content is the body of a reply. The library reads it after GetObject has returned.
 type content struct {
-	f        *files
-	file     *vfs.Snapshot
+	life     context.Context
+	log      *slog.Logger
+	file     *vfs.FileReader
 	from, to uint64
 }
 
@@ -241,9 +248,9 @@ func (c *content) Read(p []byte) (int, error) {
 	if c.from >= c.to {
 		return 0, io.EOF
 	}
-	n, err := c.file.Read(c.f.life, p[:min(uint64(len(p)), c.to-c.from)], c.from)
+	n, err := c.file.Read(c.life, p[:min(uint64(len(p)), c.to-c.from)], c.from)
 	if c.from += uint64(n); err != nil {
-		c.f.log.Warn("an S3 download was cut off", "err", err)
+		c.log.Warn("an S3 download was cut off", "err", err)
 	}
 	return n, err
 }
@@ -254,12 +261,14 @@ func (c *content) Close() error {
 }
 
 // GetObjectAttributes implements backend.Backend.
-func (f *files) GetObjectAttributes(ctx context.Context, in *s3.GetObjectAttributesInput) (s3response.GetObjectAttributesResponse, error) {
+func (f *files) GetObjectAttributes(ctx context.Context,
+	in *s3.GetObjectAttributesInput) (s3response.GetObjectAttributesResponse, error) {
 	out, err := f.HeadObject(ctx, &s3.HeadObjectInput{Bucket: in.Bucket, Key: in.Key})
 	if err != nil {
 		return s3response.GetObjectAttributesResponse{}, err
 	}
-	return s3response.GetObjectAttributesResponse{ETag: backend.TrimEtag(out.ETag), ObjectSize: out.ContentLength, StorageClass: types.StorageClassStandard, LastModified: out.LastModified}, nil
+	return s3response.GetObjectAttributesResponse{ETag: backend.TrimEtag(out.ETag), ObjectSize: out.ContentLength,
+		StorageClass: types.StorageClassStandard, LastModified: out.LastModified}, nil
 }
 
 // NormalizeObjectKey implements backend.Backend.

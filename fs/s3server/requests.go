@@ -72,7 +72,8 @@ var missingFeatures = []struct {
 	{"x-amz-copy-source-server-side-encryption", nil, "objects cannot be encrypted one by one; encrypt them in the client"},
 	{"x-amz-object-lock-", []string{"off"}, "objects cannot be locked; snapshots keep old versions"},
 	{"x-amz-bucket-object-lock-", []string{"false"}, "objects cannot be locked; snapshots keep old versions"},
-	{"x-amz-acl", []string{"private", "bucket-owner-read", "bucket-owner-full-control"}, "the permissions of the files decide who has access"},
+	{"x-amz-acl", []string{"private", "bucket-owner-read", "bucket-owner-full-control"},
+		"the permissions of the files decide who has access"},
 	{"x-amz-grant-", nil, "the permissions of the files decide who has access"},
 	{"x-amz-tagging", []string{"copy", "replace"}, "objects have no tags"}, // the values are for x-amz-tagging-directive
 	{"x-amz-website-redirect-location", nil, "buckets are no websites"},
@@ -106,7 +107,8 @@ func checkForm(ctx context.Context) (isForm bool, err error) {
 }
 
 func notImplemented(what, why string) error {
-	return s3err.APIError{Code: "NotImplemented", Description: what + " is not supported: " + why + ".", HTTPStatusCode: http.StatusNotImplemented}
+	return s3err.APIError{Code: "NotImplemented", Description: what + " is not supported: " + why + ".",
+		HTTPStatusCode: http.StatusNotImplemented}
 }
 
 func invalidArgument(text string) error {
@@ -119,7 +121,7 @@ func honouredConditions(c fiber.Ctx) (names []string) {
 	query, method := c.Request().URI().QueryArgs(), c.Method()
 	isUpload := query.Has("uploadId")
 	if method == http.MethodGet || method == http.MethodHead {
-		names = []string{"if-none-match", "if-modified-since", "if-range", "range"} // the whole answer is always right
+		names = []string{"if-none-match", "if-modified-since", "if-range", "range"} // the whole reply is always right
 		if isObject(c) && !isUpload && !query.Has("attributes") && !query.Has("tagging") {
 			names = append(names, "if-match", "if-unmodified-since")
 		}
@@ -199,10 +201,12 @@ func isObject(c fiber.Ctx) bool { return strings.Contains(strings.Trim(c.Path(),
 // would take a request with an unknown one for an upload or a deletion of the object or bucket
 // itself.
 var parameters = []string{
-	"content-type", "content-length", "content-disposition", "content-encoding", "content-language", "cache-control", // SDKs repeat these headers
+	// SDKs repeat these headers.
+	"content-type", "content-length", "content-disposition", "content-encoding", "content-language", "cache-control",
 	"awsaccesskeyid", "signature", "expires", // signatures of version 2, which the library refuses
-	"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-expires", "x-amz-signedheaders", "x-amz-signature", "x-amz-security-token",
-	"x-amz-content-sha256", "x-amz-user-agent", "x-amz-sdk-checksum-algorithm", "x-amz-checksum-algorithm", "x-amz-acl", "x-amz-storage-class",
+	"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-expires", "x-amz-signedheaders", "x-amz-signature",
+	"x-amz-security-token", "x-amz-content-sha256", "x-amz-user-agent", "x-amz-sdk-checksum-algorithm",
+	"x-amz-checksum-algorithm", "x-amz-acl", "x-amz-storage-class",
 }
 
 // checkParameter refuses a query parameter that would be ignored. Presigned URLs have headers among

@@ -43,7 +43,7 @@ func (b *bucket) signed(method, path, body string, headers ...string) *http.Requ
 	return r
 }
 
-// expect fails the test unless a request gets a status. It returns the body of the answer.
+// expect fails the test unless a request gets a status. It returns the body of the reply.
 func (b *bucket) expect(status int, r *http.Request) string {
 	b.t.Helper()
 	resp, err := http.DefaultTransport.RoundTrip(r)
@@ -254,7 +254,7 @@ func TestInterruptedUpload_LeavesTheOldObject(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if line, _ := bufio.NewReader(conn).ReadString('\n'); strings.Contains(line, " 200 ") { // or no answer
+		if line, _ := bufio.NewReader(conn).ReadString('\n'); strings.Contains(line, " 200 ") { // or no reply
 			t.Errorf("half of %d bytes: %q", size, line)
 		}
 	}

@@ -116,7 +116,7 @@ func TestMultipartUpload_CopiesNoData(t *testing.T) {
 	if grown := liveBytes(t) - before; grown > uint64(len(data))+4096 {
 		t.Errorf("an object of %d bytes takes %d", len(data), grown)
 	}
-	if _, err := complete(part(1, tags[1]), part(2, tags[2]), part(3, tags[3])); err != nil { // the client has lost the answer
+	if _, err := complete(part(1, tags[1]), part(2, tags[2]), part(3, tags[3])); err != nil { // the client has lost the reply
 		t.Errorf("the same again: %v", err)
 	}
 	_, err = complete(part(1, tags[1]))

@@ -16,6 +16,7 @@ import (
 	"github.com/versity/versitygw/s3err"
 
 	"dfs/fs/access"
+	"dfs/fs/retry"
 	"dfs/fs/vfs"
 )
 
@@ -42,17 +43,9 @@ func Run(ctx context.Context, cfg Config) error {
 	reload := make(chan struct{})
 	if cfg.Cert != "" {
 		go func() {
-			tick := time.NewTicker(reloadEvery)
-			defer tick.Stop()
-			for {
+			for retry.Sleep(life, reloadEvery) == nil {
 				select {
 				case <-life.Done():
-					return
-				case <-tick.C:
-				}
-				select {
-				case <-life.Done():
-					return
 				case reload <- struct{}{}:
 				}
 			}
@@ -61,7 +54,8 @@ func Run(ctx context.Context, cfg Config) error {
 	return embedgw.RunVersityGW(ctx, &files{life: life, fs: cfg.FS, accounts: cfg.Accounts, log: cfg.Logger}, &embedgw.Config{
 		// The library needs a root account. Nobody knows the secret of this one, and it has no files.
 		RootUserAccess: rand.Text(), RootUserSecret: rand.Text() + rand.Text(),
-		IAMService: &iam{life, cfg.Accounts, cfg.Logger}, Ports: []string{cfg.Addr}, CertFile: cfg.Cert, KeyFile: cfg.Key, SigHup: reload,
+		IAMService: &iam{life, cfg.Accounts, cfg.Logger}, Ports: []string{cfg.Addr},
+		CertFile: cfg.Cert, KeyFile: cfg.Key, SigHup: reload,
 		MaxConnections: connectionsMax, MaxRequests: connectionsMax, MultipartMaxParts: partsMax, KeepAlive: true, Quiet: true,
 		DisableStrictBucketNames: true, S3Options: []s3api.Option{
 			s3api.WithOnListen(cfg.Ready), s3api.WithMiddleware("/", controllers.WrapMiddleware(screen, nil, nil)),

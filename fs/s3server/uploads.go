@@ -39,7 +39,7 @@ func uploadPath(bucket, id string) access.Path {
 func partName(number int32, tag string) string { return fmt.Sprintf("%05d-%s", number, tag) }
 
 // upload returns the directory of an upload and the metadata of its object.
-func (f *files) upload(ctx context.Context, bucket, key, id string) (*access.Tree, fs.Attr, metadata, error) {
+func (f *files) upload(ctx context.Context, bucket, key, id string) (*tree, fs.Attr, metadata, error) {
 	t, _, err := f.bucket(ctx, bucket)
 	if err != nil {
 		return nil, fs.Attr{}, metadata{}, err
@@ -59,7 +59,7 @@ func (f *files) upload(ctx context.Context, bucket, key, id string) (*access.Tre
 	}
 	m := metadata{}
 	if err == nil {
-		m, err = f.uploadMetadata(t, &x.Attr)
+		m, err = t.uploadMetadata(&x.Attr)
 	}
 	if err == nil && m.Key != key || errors.Is(err, fs.ErrNotExist) {
 		return nil, fs.Attr{}, metadata{}, missing
@@ -68,8 +68,8 @@ func (f *files) upload(ctx context.Context, bucket, key, id string) (*access.Tre
 }
 
 // uploadMetadata returns the metadata of an upload. ErrNotExist: the directory is none.
-func (f *files) uploadMetadata(t *access.Tree, dir *fs.Attr) (m metadata, err error) {
-	text, err := t.Xattr(f.life, dir, metadataXattr)
+func (t *tree) uploadMetadata(dir *fs.Attr) (m metadata, err error) {
+	text, err := t.Xattr(t.life, dir, metadataXattr)
 	if err == nil && (json.Unmarshal(text, &m) != nil || m.Key == "") {
 		err = fs.ErrNotExist
 	}
@@ -77,7 +77,8 @@ func (f *files) uploadMetadata(t *access.Tree, dir *fs.Attr) (m metadata, err er
 }
 
 // CreateMultipartUpload implements backend.Backend.
-func (f *files) CreateMultipartUpload(ctx context.Context, in s3response.CreateMultipartUploadInput) (s3response.InitiateMultipartUploadResult, error) {
+func (f *files) CreateMultipartUpload(ctx context.Context,
+	in s3response.CreateMultipartUploadInput) (s3response.InitiateMultipartUploadResult, error) {
 	out := s3response.InitiateMultipartUploadResult{Bucket: *in.Bucket, Key: *in.Key, UploadId: uuid.NewString()}
 	t, p, err := f.object(ctx, *in.Bucket, *in.Key)
 	if err != nil {
@@ -87,7 +88,7 @@ func (f *files) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 		return out, s3err.GetAPIError(s3err.ErrDirectoryObjectContainsData)
 	}
 	x := extrasOf(ctx)
-	if _, err := t.CheckPutWith(f.life, p, access.Put{If: f.condition(t, x.ifMatch, x.ifNoneMatch), Base: 1}); err != nil {
+	if _, err := t.CheckPutWith(f.life, p, access.Put{If: t.condition(x.ifMatch, x.ifNoneMatch), Base: 1}); err != nil {
 		return out, f.failed(err)
 	}
 	if err := f.prepareUploads(t, *in.Bucket); err != nil {
@@ -95,7 +96,8 @@ func (f *files) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 	}
 	text := metadata{
 		Key: *in.Key, IfMatch: x.ifMatch, IfNoneMatch: x.ifNoneMatch, User: userMetadata(ctx, in.Metadata),
-		headers: headers{value(in.ContentType), value(in.ContentEncoding), value(in.ContentDisposition), value(in.ContentLanguage), value(in.CacheControl), value(in.Expires)},
+		headers: headersOf(in.ContentType, in.ContentEncoding, in.ContentDisposition,
+			in.ContentLanguage, in.CacheControl, in.Expires),
 	}.encode()
 	// The object's directory may admit fewer users than the bucket, so nobody else may read the
 	// parts.
@@ -106,25 +108,26 @@ func (f *files) CreateMultipartUpload(ctx context.Context, in s3response.CreateM
 }
 
 // prepareUploads creates the uploadsDir of a bucket, or removes the old uploads in it.
-func (f *files) prepareUploads(t *access.Tree, bucket string) error {
+func (f *files) prepareUploads(t *tree, bucket string) error {
 	p := access.Path{Names: []string{bucket, uploadsDir}}
 	f.making.Lock()
 	// Other accounts of the bucket may have other users.
-	_, err := t.MkdirWith(f.life, p, nil, access.DirMode, vfs.Metadata{Attr: fs.Setattr{Set: fs.SetMode, Mode: 0o777 | fs.ModeSticky}})
+	_, err := t.MkdirWith(f.life, p, nil, access.DirMode,
+		vfs.Metadata{Attr: fs.Setattr{Set: fs.SetMode, Mode: 0o777 | fs.ModeSticky}})
 	f.making.Unlock()
 	if errors.Is(err, fs.ErrExist) {
-		return f.removeOldUploads(t, p)
+		return t.removeOldUploads(p)
 	}
 	return err
 }
 
 // removeOldUploads removes the uploads of a bucket that nobody has continued for uploadLife.
-func (f *files) removeOldUploads(t *access.Tree, p access.Path) error {
-	x, err := t.Resolve(f.life, p, false)
+func (t *tree) removeOldUploads(p access.Path) error {
+	x, err := t.Resolve(t.life, p, false)
 	if err != nil || !x.Exists() {
 		return err
 	}
-	uploads, err := t.List(f.life, &x.Attr)
+	uploads, err := t.List(t.life, &x.Attr)
 	if err != nil {
 		return err
 	}
@@ -132,20 +135,20 @@ func (f *files) removeOldUploads(t *access.Tree, p access.Path) error {
 		if time.Since(e.Attr.Mtime.Std()) <= uploadLife {
 			continue
 		}
-		if err := t.RemoveAll(f.life, p.Join(e.Name), nil); err != nil {
-			f.log.Warn("cannot remove an old multipart upload", "bucket", p.Names[0], "upload", e.Name, "err", err)
+		if err := t.RemoveAll(t.life, p.Join(e.Name), nil); err != nil {
+			t.log.Warn("cannot remove an old multipart upload", "bucket", p.Names[0], "upload", e.Name, "err", err)
 		} else {
-			f.log.Info("removed a multipart upload that nobody has continued for a week", "bucket", p.Names[0], "upload", e.Name)
+			t.log.Info("removed a multipart upload that nobody has continued for a week", "bucket", p.Names[0], "upload", e.Name)
 		}
 	}
 	return nil
 }
 
 // removeUpload ends an upload at once, and then removes its parts.
-func (f *files) removeUpload(t *access.Tree, bucket, id string) error {
-	err := t.Delete(f.life, uploadPath(bucket, id), nil)
+func (t *tree) removeUpload(bucket, id string) error {
+	err := t.Delete(t.life, uploadPath(bucket, id), nil)
 	if errors.Is(err, access.ErrLeftover) {
-		f.log.Warn("cannot remove the parts of an upload that has ended; they are removed after a week", "err", err)
+		t.log.Warn("cannot remove the parts of an upload that has ended; they are removed after a week", "err", err)
 		return nil
 	}
 	return err
@@ -157,7 +160,7 @@ func (f *files) UploadPart(ctx context.Context, in *s3.UploadPartInput) (*s3.Upl
 	if err != nil {
 		return nil, err
 	}
-	h, err := f.newPart(t, &dir)
+	h, err := t.newPart(&dir)
 	if err != nil {
 		return nil, f.failed(err)
 	}
@@ -173,11 +176,11 @@ func (f *files) UploadPart(ctx context.Context, in *s3.UploadPartInput) (*s3.Upl
 }
 
 // newPart creates a file without a name for a part of an upload.
-func (f *files) newPart(t *access.Tree, dir *fs.Attr) (*vfs.Handle, error) {
-	if err := t.MayAdd(f.life, dir); err != nil {
+func (t *tree) newPart(dir *fs.Attr) (*vfs.Handle, error) {
+	if err := t.MayAdd(t.life, dir); err != nil {
 		return nil, err
 	}
-	return t.NewFile(f.life, dir.Ino)
+	return t.NewFile(t.life, dir.Ino)
 }
 
 // UploadPartCopy implements backend.Backend. Its ETag is no hash of the content, because nobody reads
@@ -187,14 +190,15 @@ func (f *files) UploadPartCopy(ctx context.Context, in *s3.UploadPartCopyInput) 
 	if err != nil {
 		return out, err
 	}
-	h, err := f.newPart(t, &dir)
+	h, err := t.newPart(&dir)
 	if err != nil {
 		return out, f.failed(err)
 	}
 	defer h.Release()
 	var tag string
 	err = f.copyFrom(ctx, *in.CopySource, backend.PreConditions{
-		IfMatch: in.CopySourceIfMatch, IfNoneMatch: in.CopySourceIfNoneMatch, IfModSince: in.CopySourceIfModifiedSince, IfUnmodeSince: in.CopySourceIfUnmodifiedSince,
+		IfMatch: in.CopySourceIfMatch, IfNoneMatch: in.CopySourceIfNoneMatch,
+		IfModSince: in.CopySourceIfModifiedSince, IfUnmodeSince: in.CopySourceIfUnmodifiedSince,
 	}, func(src *fs.Attr, _ metadata) error {
 		from, n, err := backend.ParseCopySourceRange(int64(src.Size), value(in.CopySourceRange))
 		if err != nil {
@@ -211,8 +215,9 @@ func (f *files) UploadPartCopy(ctx context.Context, in *s3.UploadPartCopyInput) 
 	return s3response.CopyPartResult{ETag: quoted(tag), LastModified: time.Now()}, f.failed(err)
 }
 
-// CompleteMultipartUpload implements backend.Backend. A client may repeat it if it got no answer.
-func (f *files) CompleteMultipartUpload(ctx context.Context, in *s3.CompleteMultipartUploadInput) (s3response.CompleteMultipartUploadResult, string, error) {
+// CompleteMultipartUpload implements backend.Backend. A client may repeat it if it got no reply.
+func (f *files) CompleteMultipartUpload(ctx context.Context,
+	in *s3.CompleteMultipartUploadInput) (s3response.CompleteMultipartUploadResult, string, error) {
 	tag, err := backend.ComputeMultipartETagFromPartETags(in.MultipartUpload.Parts)
 	if err != nil {
 		return s3response.CompleteMultipartUploadResult{}, "", err
@@ -242,15 +247,15 @@ func (f *files) complete(ctx context.Context, in *s3.CompleteMultipartUploadInpu
 	if err != nil {
 		return err
 	}
-	parts, err := f.chosenParts(t, &dir, in)
+	parts, err := t.chosenParts(&dir, in)
 	if err == nil {
-		err = f.verifyParts(t, in, parts)
+		err = t.verifyParts(in, parts)
 	}
 	if err != nil {
 		return f.failed(err)
 	}
-	pre := f.condition(t, m.IfMatch, m.IfNoneMatch).And(f.condition(t, in.IfMatch, in.IfNoneMatch))
-	h, err := f.newObject(t, p, pre)
+	pre := t.condition(m.IfMatch, m.IfNoneMatch).And(t.condition(in.IfMatch, in.IfNoneMatch))
+	h, err := t.newObject(p, pre)
 	if err != nil {
 		return f.failed(err)
 	}
@@ -266,10 +271,10 @@ func (f *files) complete(ctx context.Context, in *s3.CompleteMultipartUploadInpu
 	if in.MpuObjectSize != nil && uint64(*in.MpuObjectSize) != m.Size {
 		return s3err.GetIncorrectMpObjectSizeErr(int64(m.Size), *in.MpuObjectSize)
 	}
-	if _, err := f.publish(t, h, p, m, pre); err != nil {
+	if _, err := t.publish(h, p, m, pre); err != nil {
 		return f.failed(err)
 	}
-	if err := f.removeUpload(t, *in.Bucket, *in.UploadId); err != nil {
+	if err := t.removeUpload(*in.Bucket, *in.UploadId); err != nil {
 		f.log.Warn("cannot remove the parts of a completed upload; they are removed after a week", "err", err)
 	}
 	return nil
@@ -277,8 +282,8 @@ func (f *files) complete(ctx context.Context, in *s3.CompleteMultipartUploadInpu
 
 // chosenParts returns the parts with which a request completes an upload. The user must be allowed
 // to read them: he may have moved any file into the directory.
-func (f *files) chosenParts(t *access.Tree, dir *fs.Attr, in *s3.CompleteMultipartUploadInput) (chosen []part, err error) {
-	all, err := f.parts(t, dir)
+func (t *tree) chosenParts(dir *fs.Attr, in *s3.CompleteMultipartUploadInput) (chosen []part, err error) {
+	all, err := t.parts(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -294,7 +299,7 @@ func (f *files) chosenParts(t *access.Tree, dir *fs.Attr, in *s3.CompleteMultipa
 		if length := all[at].attr.Size; i < len(wanted)-1 && length < backend.MinPartSize {
 			return nil, s3err.GetEntityTooSmallErr(int64(length), backend.MinPartSize)
 		}
-		if err := t.May(f.life, &all[at].attr, state.PermRead); err != nil {
+		if err := t.May(t.life, &all[at].attr, state.PermRead); err != nil {
 			return nil, err
 		}
 		chosen = append(chosen, all[at])
@@ -311,7 +316,7 @@ func (f *files) AbortMultipartUpload(ctx context.Context, in *s3.AbortMultipartU
 	if at := in.IfMatchInitiatedTime; at != nil && at.Unix() != dir.Btime.Std().Unix() {
 		return s3err.GetPreconditionFailedErr(s3err.ConditionIfMatchInitiatedTime)
 	}
-	return f.failed(f.removeUpload(t, *in.Bucket, *in.UploadId))
+	return f.failed(t.removeUpload(*in.Bucket, *in.UploadId))
 }
 
 // part is a part of an upload.
@@ -323,8 +328,8 @@ type part struct {
 
 // parts returns the parts of an upload, by number and age. A part that was uploaded twice with
 // different contents is in the list twice.
-func (f *files) parts(t *access.Tree, dir *fs.Attr) ([]part, error) {
-	all, err := t.List(f.life, dir)
+func (t *tree) parts(dir *fs.Attr) ([]part, error) {
+	all, err := t.List(t.life, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -341,7 +346,8 @@ func (f *files) parts(t *access.Tree, dir *fs.Attr) ([]part, error) {
 
 // ListParts implements backend.Backend.
 func (f *files) ListParts(ctx context.Context, in *s3.ListPartsInput) (s3response.ListPartsResult, error) {
-	out := s3response.ListPartsResult{Bucket: *in.Bucket, Key: *in.Key, UploadID: *in.UploadId, StorageClass: types.StorageClassStandard}
+	out := s3response.ListPartsResult{Bucket: *in.Bucket, Key: *in.Key, UploadID: *in.UploadId,
+		StorageClass: types.StorageClassStandard}
 	t, dir, _, err := f.upload(ctx, *in.Bucket, *in.Key, *in.UploadId)
 	if err != nil {
 		return out, err
@@ -354,7 +360,7 @@ func (f *files) ListParts(ctx context.Context, in *s3.ListPartsInput) (s3respons
 	if in.MaxParts != nil {
 		out.MaxParts = int(*in.MaxParts)
 	}
-	parts, err := f.parts(t, &dir)
+	parts, err := t.parts(&dir)
 	for i, p := range parts {
 		if int(p.number) <= out.PartNumberMarker || i+1 < len(parts) && parts[i+1].number == p.number { // the newest counts
 			continue
@@ -363,15 +369,18 @@ func (f *files) ListParts(ctx context.Context, in *s3.ListPartsInput) (s3respons
 			break
 		}
 		out.NextPartNumberMarker = int(p.number)
-		out.Parts = append(out.Parts, s3response.Part{PartNumber: int(p.number), ETag: *quoted(p.tag), Size: int64(p.attr.Size), LastModified: p.attr.Mtime.Std()})
+		out.Parts = append(out.Parts, s3response.Part{PartNumber: int(p.number), ETag: *quoted(p.tag),
+			Size: int64(p.attr.Size), LastModified: p.attr.Mtime.Std()})
 	}
 	return out, f.failed(err)
 }
 
 // ListMultipartUploads implements backend.Backend.
-func (f *files) ListMultipartUploads(ctx context.Context, in *s3.ListMultipartUploadsInput) (s3response.ListMultipartUploadsResult, error) {
+func (f *files) ListMultipartUploads(ctx context.Context,
+	in *s3.ListMultipartUploadsInput) (s3response.ListMultipartUploadsResult, error) {
 	out := s3response.ListMultipartUploadsResult{
-		Bucket: *in.Bucket, Prefix: value(in.Prefix), Delimiter: value(in.Delimiter), KeyMarker: value(in.KeyMarker), UploadIDMarker: value(in.UploadIdMarker), MaxUploads: 1000,
+		Bucket: *in.Bucket, Prefix: value(in.Prefix), Delimiter: value(in.Delimiter), KeyMarker: value(in.KeyMarker),
+		UploadIDMarker: value(in.UploadIdMarker), MaxUploads: 1000,
 	}
 	if in.MaxUploads != nil {
 		out.MaxUploads = min(int(*in.MaxUploads), out.MaxUploads)
@@ -390,19 +399,22 @@ func (f *files) ListMultipartUploads(ctx context.Context, in *s3.ListMultipartUp
 	}
 	var uploads []s3response.Upload
 	for _, e := range all {
-		m, err := f.uploadMetadata(t, &e.Attr)
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) || uuid.Validate(e.Name) != nil { // it has ended, or is another user's
+		m, err := t.uploadMetadata(&e.Attr)
+		// it has ended, or is another user's
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) || uuid.Validate(e.Name) != nil {
 			continue
 		}
 		if err != nil {
 			return out, f.failed(err)
 		}
 		if strings.HasPrefix(m.Key, out.Prefix) && m.Key > out.KeyMarker {
-			uploads = append(uploads, s3response.Upload{Key: m.Key, UploadID: e.Name, Initiated: e.Attr.Btime.Std(), StorageClass: types.StorageClassStandard})
+			uploads = append(uploads, s3response.Upload{Key: m.Key, UploadID: e.Name, Initiated: e.Attr.Btime.Std(),
+				StorageClass: types.StorageClassStandard})
 		}
 	}
 	slices.SortStableFunc(uploads, func(a, b s3response.Upload) int { return strings.Compare(a.Key, b.Key) }) // and by age
-	page, err := backend.ListMultipartUploads(uploads, out.Prefix, out.Delimiter, out.KeyMarker, out.UploadIDMarker, out.MaxUploads)
+	page, err := backend.ListMultipartUploads(uploads, out.Prefix, out.Delimiter, out.KeyMarker,
+		out.UploadIDMarker, out.MaxUploads)
 	if err != nil {
 		return out, err
 	}

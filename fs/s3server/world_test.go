@@ -208,7 +208,7 @@ func (b *bucket) write(path, content string) {
 	}
 }
 
-// refused fails the test unless err is an answer with this code.
+// refused fails the test unless err is a reply with this code.
 func refused(t *testing.T, what string, err error, code string) {
 	t.Helper()
 	if answer, ok := errors.AsType[smithy.APIError](err); !ok || answer.ErrorCode() != code {
