@@ -49,7 +49,7 @@ func (a *Account) Tree(ctx context.Context, f *vfs.FS) (*Tree, error) {
 
 // Accounts knows the accounts of the cluster. It asks the cluster again when a request comes and
 // its list is older than a second. So a removed account can send no request after that time. If the
-// cluster does not answer, nobody can log in.
+// cluster does not respond, nobody can log in.
 type Accounts struct {
 	source func(context.Context) ([]fs.Account, error)
 
@@ -62,7 +62,7 @@ type Accounts struct {
 
 const (
 	accountsAge  = time.Second      // of the list, at most
-	accountsWait = 10 * time.Second // for the cluster's answer
+	accountsWait = 10 * time.Second // for the cluster's reply
 )
 
 // NewAccounts returns the accounts that source lists, which is fs.Accounts.AccountSecrets of a node.
@@ -91,7 +91,7 @@ func (a *Accounts) find(ctx context.Context, get func() *fs.Account) (*Account, 
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: %w", fs.ErrUnavailable, ctx.Err())
 	}
-	if now.Sub(a.asked) >= accountsAge { // several requests that wait use the same answer
+	if now.Sub(a.asked) >= accountsAge { // several requests that wait use the same reply
 		a.ask(ctx)
 	}
 	found := get()

@@ -50,7 +50,8 @@ type digest struct {
 // checksum that can be verified, or the body is compressed.
 func VerifiedBody(h http.Header, body io.Reader) (io.Reader, error) {
 	if coding := h.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
-		return nil, fmt.Errorf("Content-Encoding is not supported: send the bytes that the file shall have, without this header: %w", fs.ErrInvalid)
+		return nil, fmt.Errorf("Content-Encoding is not supported: "+
+			"send the bytes that the file shall have, without this header: %w", fs.ErrInvalid)
 	}
 	v := &verifier{from: body}
 	for _, header := range digestHeaders {
@@ -88,7 +89,8 @@ func parseDigests(header, separator, text string) (found []digest, err error) {
 		found = append(found, d)
 	}
 	if len(found) == 0 {
-		return nil, fmt.Errorf("%s has no checksum that can be verified: use SHA-256, SHA-512, SHA-1, MD5 or Adler-32: %w", header, fs.ErrInvalid)
+		return nil, fmt.Errorf("%s has no checksum that can be verified: "+
+			"use SHA-256, SHA-512, SHA-1, MD5 or Adler-32: %w", header, fs.ErrInvalid)
 	}
 	return found, nil
 }

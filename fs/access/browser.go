@@ -13,7 +13,7 @@ import (
 var origins = http.NewCrossOriginProtection()
 
 // SameOrigin returns an error if a browser has sent the request for a page of another origin. That
-// includes reads, which http.CrossOriginProtection would allow: a page could not read the answer,
+// includes reads, which http.CrossOriginProtection would allow: a page could not read the reply,
 // but could show it or measure its size.
 func SameOrigin(r *http.Request) error {
 	change := r.WithContext(r.Context())

@@ -95,7 +95,8 @@ func (t *Tree) MkdirWith(ctx context.Context, p Path, pre Condition, mode uint32
 	if err := t.MayAdd(ctx, &x.Dir); err != nil {
 		return fs.Attr{}, err
 	}
-	a, _, err := t.FS.CreateWith(ctx, vfs.NewName{Parent: x.Dir.Ino, Name: x.Name, Maker: t.Maker()}, fs.Create{Type: fs.TypeDir, Mode: mode}, m)
+	a, _, err := t.FS.CreateWith(ctx, vfs.NewName{Parent: x.Dir.Ino, Name: x.Name, Maker: t.Maker()},
+		fs.Create{Type: fs.TypeDir, Mode: mode}, m)
 	return a, err
 }
 
@@ -115,7 +116,8 @@ func (t *Tree) EnsureDir(ctx context.Context, p Path, o Put) (Published, error) 
 			return done, err
 		}
 		done.Made = true
-		done.Attr, done.Dirs, err = t.FS.CreateWith(ctx, t.newName(&d), fs.Create{Type: fs.TypeDir, Mode: DirMode}, t.metadata(&d.Attr, &o))
+		done.Attr, done.Dirs, err = t.FS.CreateWith(ctx, t.newName(&d), fs.Create{Type: fs.TypeDir, Mode: DirMode},
+			t.metadata(&d.Attr, &o))
 		return done, overtaken(err)
 	})
 }

@@ -74,7 +74,7 @@ type source interface {
 
 func (t *Tree) openSource(ctx context.Context, ino fs.Ino) (source, error) {
 	if IsPast(ino) {
-		return t.FS.Snapshot(ctx, ino)
+		return t.FS.OpenReader(ctx, ino)
 	}
 	_, h, _, err := t.FS.Open(ctx, ino, syscall.O_RDONLY)
 	return h, err
@@ -115,7 +115,8 @@ func (t *Tree) Copy(ctx context.Context, from, to Path, o Transfer) (made bool, 
 		return false, err
 	}
 	staged := Path{Names: to.Names[:len(to.Names)-1]}.Join(".dfs-copy-" + rand.Text())
-	if err = t.copyAll(ctx, from, &src.Attr, staged, &Transfer{Source: o.Source, Shallow: o.Shallow, Xattrs: o.Xattrs}); err == nil {
+	copying := &Transfer{Source: o.Source, Shallow: o.Shallow, Xattrs: o.Xattrs}
+	if err = t.copyAll(ctx, from, &src.Attr, staged, copying); err == nil {
 		made, err = t.Move(ctx, staged, to, Transfer{Destination: o.Destination, ReplaceAll: true})
 	}
 	if err == nil || errors.Is(err, ErrLeftover) {

@@ -105,7 +105,8 @@ func (t *Tree) ListFiles(ctx context.Context, p Path, dir *fs.Attr) ([]fs.Dirent
 
 // LeadsNowhere reports whether an error of Resolve proves that there is no file at the path.
 func LeadsNowhere(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) || errors.Is(err, ErrSymlinks) || errors.Is(err, fs.ErrNameTooLong)
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) || errors.Is(err, ErrSymlinks) ||
+		errors.Is(err, fs.ErrNameTooLong)
 }
 
 // IsEmpty reports whether a directory has no entries. Like rmdir(2), it needs no permission for it.

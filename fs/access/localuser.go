@@ -25,7 +25,8 @@ func LocalUser(r *http.Request, owner vfs.Caller) (User, error) {
 	uid, local, err := cluster.LocalUser(r)
 	switch {
 	case err != nil:
-		return User{}, fmt.Errorf("cannot find out which user of this machine sent the request (passwords and tokens work without this): %w", err)
+		return User{}, fmt.Errorf("cannot find out which user of this machine sent the request "+
+			"(passwords and tokens work without this): %w", err)
 	case !local || uid == 0:
 		return User{UID: owner.UID, GID: owner.GID, Root: true}, nil
 	}

@@ -27,7 +27,8 @@ type Login struct {
 
 // Errors of Login.Account.
 var (
-	ErrNoLogin    = errors.New("this needs an account: show its secret as a bearer token or password, or a certificate of the cluster")
+	ErrNoLogin = errors.New("this needs an account: " +
+		"show its secret as a bearer token or password, or a certificate of the cluster")
 	ErrWrongLogin = errors.New("there is no such account, or its secret is different")
 	ErrWrongHost  = errors.New("without an account, the host in the URL must be localhost or an IP address")
 )
@@ -113,7 +114,8 @@ func (l *Login) byCertificate(r *http.Request) (*Account, error) {
 	if peer.Role == pki.RoleAccount {
 		return l.byAccountCertificate(r, &peer)
 	}
-	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: l.root(), NoFiles: peer.Role == pki.RoleAdmin}, nil
+	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: l.root(),
+		NoFiles: peer.Role == pki.RoleAdmin}, nil
 }
 
 // byAccountCertificate returns the account that a certificate names, unless the certificate may be

@@ -9,7 +9,7 @@ import (
 )
 
 // Files is the filesystem together with its snapshots. Inodes in snapshots never change, so they need no
-// leases: the leader answers.
+// leases: the leader responds.
 type Files struct{ *vfs.FS }
 
 // IsPast reports whether an inode is in a snapshot.
@@ -60,7 +60,9 @@ func (t Files) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, er
 	if !IsPast(dir) {
 		return t.FS.Lookup(ctx, dir, name)
 	}
-	return vfs.ReadPast(ctx, t.FS, dir, func(ctx context.Context, m fs.Reader) (fs.Attr, error) { return m.Lookup(ctx, dir, name) })
+	return vfs.ReadPast(ctx, t.FS, dir, func(ctx context.Context, m fs.Reader) (fs.Attr, error) {
+		return m.Lookup(ctx, dir, name)
+	})
 }
 
 func (t Files) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
@@ -77,12 +79,16 @@ func (t Files) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, e
 	if s, _ := ino.Snapshot(); s == fs.SnapshotList { // it is no directory of the tree
 		return nil, fs.ErrNoXattr
 	}
-	return vfs.ReadPast(ctx, t.FS, ino, func(ctx context.Context, m fs.Reader) ([]byte, error) { return m.Getxattr(ctx, ino, name) })
+	return vfs.ReadPast(ctx, t.FS, ino, func(ctx context.Context, m fs.Reader) ([]byte, error) {
+		return m.Getxattr(ctx, ino, name)
+	})
 }
 
 func (t Files) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
 	if !IsPast(dir) {
 		return t.FS.List(ctx, dir, after, limit)
 	}
-	return vfs.ReadPast(ctx, t.FS, dir, func(ctx context.Context, m fs.Reader) (fs.Listing, error) { return m.Readdir(ctx, dir, after, limit) })
+	return vfs.ReadPast(ctx, t.FS, dir, func(ctx context.Context, m fs.Reader) (fs.Listing, error) {
+		return m.Readdir(ctx, dir, after, limit)
+	})
 }

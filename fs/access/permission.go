@@ -115,5 +115,6 @@ func (t *Tree) mayFollow(link *Target) error {
 	if link.Dir.Mode&stickyAndPublic != stickyAndPublic || link.Attr.UID == uid || link.Attr.UID == link.Dir.UID {
 		return nil
 	}
-	return fmt.Errorf("the symlink belongs to user %d, in a sticky directory that everybody may write to: %w", link.Attr.UID, fs.ErrAccess)
+	return fmt.Errorf("the symlink belongs to user %d, in a sticky directory that everybody may write to: %w",
+		link.Attr.UID, fs.ErrAccess)
 }

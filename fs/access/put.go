@@ -211,7 +211,7 @@ func overtaken(err error) error {
 }
 
 // publishing repeats try while it returns errTryAgain. It pauses in between: if the other change is
-// one of this session, the cache shows it only when its answer has arrived.
+// one of this session, the cache shows it only when its reply has arrived.
 func publishing(ctx context.Context, try func() (Published, error)) (Published, error) {
 	pause := retry.Backoff{Min: 100 * time.Microsecond, Max: 50 * time.Millisecond}
 	for range changeTries {

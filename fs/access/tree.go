@@ -1,4 +1,4 @@
-// Package access gives users access to files by path, for front ends without a kernel: REST, WebDAV
+// Package access gives users access to files by path, for gateways without a kernel: REST, WebDAV
 // and S3. On a mount, the kernel resolves paths and checks permissions before it sends a request to
 // the filesystem. This package does the same for a request over the network. The rules themselves
 // are in package raftmeta/state.

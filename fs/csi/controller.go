@@ -13,7 +13,8 @@ import (
 	"dfs/fs"
 )
 
-func (c *controller) ControllerGetCapabilities(context.Context, *csi.ControllerGetCapabilitiesRequest) (*csi.ControllerGetCapabilitiesResponse, error) {
+func (c *controller) ControllerGetCapabilities(context.Context,
+	*csi.ControllerGetCapabilitiesRequest) (*csi.ControllerGetCapabilitiesResponse, error) {
 	response := &csi.ControllerGetCapabilitiesResponse{}
 	for _, t := range []csi.ControllerServiceCapability_RPC_Type{
 		csi.ControllerServiceCapability_RPC_CREATE_DELETE_VOLUME,
@@ -24,8 +25,8 @@ func (c *controller) ControllerGetCapabilities(context.Context, *csi.ControllerG
 		csi.ControllerServiceCapability_RPC_CREATE_DELETE_SNAPSHOT,
 		csi.ControllerServiceCapability_RPC_LIST_SNAPSHOTS,
 	} {
-		response.Capabilities = append(response.Capabilities, &csi.ControllerServiceCapability{Type: &csi.ControllerServiceCapability_Rpc{
-			Rpc: &csi.ControllerServiceCapability_RPC{Type: t}}})
+		response.Capabilities = append(response.Capabilities, &csi.ControllerServiceCapability{
+			Type: &csi.ControllerServiceCapability_Rpc{Rpc: &csi.ControllerServiceCapability_RPC{Type: t}}})
 	}
 	return response, nil
 }
@@ -91,13 +92,15 @@ func (c *controller) CreateVolume(ctx context.Context, r *csi.CreateVolumeReques
 	id := idOf(r.GetName())
 	return run(ctx, c, "volume "+id, func(ctx context.Context) (*csi.CreateVolumeResponse, error) {
 		size, err := c.ensureVolume(ctx, id, want, r.GetVolumeContentSource())
-		return &csi.CreateVolumeResponse{Volume: &csi.Volume{VolumeId: id, CapacityBytes: int64(size), ContentSource: r.GetVolumeContentSource()}}, err
+		return &csi.CreateVolumeResponse{Volume: &csi.Volume{VolumeId: id, CapacityBytes: int64(size),
+			ContentSource: r.GetVolumeContentSource()}}, err
 	})
 }
 
 // ensureVolume creates a volume unless it exists, and returns its quota. ErrExist: there is another
 // volume with this ID.
-func (c *controller) ensureVolume(ctx context.Context, id string, want capacity, source *csi.VolumeContentSource) (uint64, error) {
+func (c *controller) ensureVolume(ctx context.Context, id string, want capacity,
+	source *csi.VolumeContentSource) (uint64, error) {
 	found, err := c.find(ctx, id)
 	if err == nil {
 		return c.existing(ctx, id, found.Ino, want, source)
@@ -120,7 +123,8 @@ func (c *controller) ensureVolume(ctx context.Context, id string, want capacity,
 	return size, c.newVolume(ctx, id, size, from)
 }
 
-func (c *controller) existing(ctx context.Context, id string, dir fs.Ino, want capacity, source *csi.VolumeContentSource) (uint64, error) {
+func (c *controller) existing(ctx context.Context, id string, dir fs.Ino, want capacity,
+	source *csi.VolumeContentSource) (uint64, error) {
 	size, err := c.size(ctx, dir)
 	if err != nil {
 		return 0, err
@@ -148,7 +152,8 @@ func (c *controller) DeleteVolume(ctx context.Context, r *csi.DeleteVolumeReques
 	})
 }
 
-func (c *controller) ControllerExpandVolume(ctx context.Context, r *csi.ControllerExpandVolumeRequest) (*csi.ControllerExpandVolumeResponse, error) {
+func (c *controller) ControllerExpandVolume(ctx context.Context,
+	r *csi.ControllerExpandVolumeRequest) (*csi.ControllerExpandVolumeResponse, error) {
 	id := r.GetVolumeId()
 	want, err := capacityOf(r.GetCapacityRange())
 	if err != nil {
@@ -177,14 +182,17 @@ func (c *controller) ControllerExpandVolume(ctx context.Context, r *csi.Controll
 	})
 }
 
-func (c *controller) ValidateVolumeCapabilities(ctx context.Context, r *csi.ValidateVolumeCapabilitiesRequest) (*csi.ValidateVolumeCapabilitiesResponse, error) {
+func (c *controller) ValidateVolumeCapabilities(ctx context.Context,
+	r *csi.ValidateVolumeCapabilitiesRequest) (*csi.ValidateVolumeCapabilitiesResponse, error) {
 	if r.GetVolumeId() == "" || len(r.GetVolumeCapabilities()) == 0 {
 		return nil, fmt.Errorf("volume_id or volume_capabilities is missing: %w", fs.ErrInvalid)
 	}
 	if _, err := c.find(ctx, r.GetVolumeId()); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkCapabilities(r.GetVolumeCapabilities()...), checkParameters(r.GetParameters(), r.GetMutableParameters())); err != nil {
+	err := cmp.Or(checkCapabilities(r.GetVolumeCapabilities()...),
+		checkParameters(r.GetParameters(), r.GetMutableParameters()))
+	if err != nil {
 		return &csi.ValidateVolumeCapabilitiesResponse{Message: err.Error()}, nil
 	}
 	return &csi.ValidateVolumeCapabilitiesResponse{Confirmed: &csi.ValidateVolumeCapabilitiesResponse_Confirmed{

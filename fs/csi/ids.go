@@ -61,7 +61,8 @@ func (s snapshotID) String() string {
 // parseSnapshotID returns false for snapshots that CreateSnapshot has not made.
 func parseSnapshotID(text string) (snapshotID, bool) {
 	parts := strings.Split(strings.TrimPrefix(text, snapshotPrefix), "@")
-	if !strings.HasPrefix(text, snapshotPrefix) || len(parts) != 3 || !plainID.MatchString(parts[0]) || !plainID.MatchString(parts[1]) {
+	if !strings.HasPrefix(text, snapshotPrefix) || len(parts) != 3 || !plainID.MatchString(parts[0]) ||
+		!plainID.MatchString(parts[1]) {
 		return snapshotID{}, false
 	}
 	size, err := strconv.ParseUint(parts[2], 10, 64)

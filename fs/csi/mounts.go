@@ -75,7 +75,8 @@ func (n *node) mount(ctx context.Context, volume, dir string, capability *csi.Vo
 // onlyReads reports whether a volume is to be used without changing it.
 func onlyReads(capability *csi.VolumeCapability) bool {
 	mode := capability.GetAccessMode().GetMode()
-	return mode == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY || mode == csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY ||
+	return mode == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY ||
+		mode == csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY ||
 		slices.Contains(capability.GetMount().GetMountFlags(), "ro")
 }
 
@@ -119,10 +120,7 @@ func (n *node) awaitEnd(ctx context.Context, dir string) error {
 
 // mountProcesses returns the processes of a program that have dir among their arguments.
 func mountProcesses(program, dir string) (pids []int) {
-	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		return nil // the pattern is valid
-	}
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {

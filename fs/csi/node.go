@@ -47,29 +47,26 @@ func (n *node) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequ
 		csi.NodeServiceCapability_RPC_GET_VOLUME_HEALTH,
 		csi.NodeServiceCapability_RPC_VOLUME_MOUNT_GROUP,
 	} {
-		response.Capabilities = append(response.Capabilities, &csi.NodeServiceCapability{Type: &csi.NodeServiceCapability_Rpc{
-			Rpc: &csi.NodeServiceCapability_RPC{Type: t}}})
+		response.Capabilities = append(response.Capabilities, &csi.NodeServiceCapability{
+			Type: &csi.NodeServiceCapability_Rpc{Rpc: &csi.NodeServiceCapability_RPC{Type: t}}})
 	}
 	return response, nil
 }
 
-// required returns an error unless there is a volume ID and each path is absolute. names are those
-// of the paths in the request.
-func required(volume string, names []string, paths ...string) error {
+// required returns an error unless there is a volume ID and the path in the named field is absolute.
+func required(volume, field, path string) error {
 	if volume == "" {
 		return fmt.Errorf("volume_id is missing: %w", fs.ErrInvalid)
 	}
-	for i, path := range paths {
-		if !filepath.IsAbs(path) || filepath.Clean(path) != path {
-			return fmt.Errorf("%s %q is not an absolute path: %w", names[i], path, fs.ErrInvalid)
-		}
+	if !filepath.IsAbs(path) || filepath.Clean(path) != path {
+		return fmt.Errorf("%s %q is not an absolute path: %w", field, path, fs.ErrInvalid)
 	}
 	return nil
 }
 
 // NodeStageVolume mounts a volume once for all pods of this machine.
 func (n *node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
-	if err := required(r.GetVolumeId(), []string{"staging_target_path"}, r.GetStagingTargetPath()); err != nil {
+	if err := required(r.GetVolumeId(), "staging_target_path", r.GetStagingTargetPath()); err != nil {
 		return nil, err
 	}
 	if err := checkCapabilities(r.GetVolumeCapability()); err != nil {
@@ -86,7 +83,7 @@ func (n *node) NodeStageVolume(ctx context.Context, r *csi.NodeStageVolumeReques
 
 // NodeUnstageVolume unmounts a volume. When it returns, all changes are safe.
 func (n *node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRequest) (*csi.NodeUnstageVolumeResponse, error) {
-	if err := required(r.GetVolumeId(), []string{"staging_target_path"}, r.GetStagingTargetPath()); err != nil {
+	if err := required(r.GetVolumeId(), "staging_target_path", r.GetStagingTargetPath()); err != nil {
 		return nil, err
 	}
 	end, err := n.running.begin(r.GetVolumeId())
@@ -103,7 +100,10 @@ func (n *node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRe
 // NodePublishVolume makes a staged volume visible in the directory of a pod. If the process of the
 // mount has died, it first mounts the volume again.
 func (n *node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
-	if err := required(r.GetVolumeId(), []string{"target_path", "staging_target_path"}, r.GetTargetPath(), r.GetStagingTargetPath()); err != nil {
+	if err := required(r.GetVolumeId(), "target_path", r.GetTargetPath()); err != nil {
+		return nil, err
+	}
+	if err := required(r.GetVolumeId(), "staging_target_path", r.GetStagingTargetPath()); err != nil {
 		return nil, err
 	}
 	if err := checkCapabilities(r.GetVolumeCapability()); err != nil {
@@ -134,8 +134,9 @@ func (n *node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRe
 	return &csi.NodePublishVolumeResponse{}, bind(staged, r.GetStagingTargetPath(), r.GetTargetPath(), readOnly)
 }
 
-func (n *node) NodeUnpublishVolume(_ context.Context, r *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
-	if err := required(r.GetVolumeId(), []string{"target_path"}, r.GetTargetPath()); err != nil {
+func (n *node) NodeUnpublishVolume(_ context.Context,
+	r *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
+	if err := required(r.GetVolumeId(), "target_path", r.GetTargetPath()); err != nil {
 		return nil, err
 	}
 	end, err := n.running.begin(r.GetVolumeId())
@@ -163,13 +164,15 @@ func (n *node) NodeGetVolumeStats(_ context.Context, r *csi.NodeGetVolumeStatsRe
 		return nil, fmt.Errorf("statfs %s: %w: %w", path, err, fs.ErrUnavailable)
 	}
 	return &csi.NodeGetVolumeStatsResponse{Usage: []*csi.VolumeUsage{
-		{Unit: csi.VolumeUsage_BYTES, Total: int64(s.Blocks) * s.Bsize, Available: int64(s.Bavail) * s.Bsize, Used: int64(s.Blocks-s.Bfree) * s.Bsize},
+		{Unit: csi.VolumeUsage_BYTES, Total: int64(s.Blocks) * s.Bsize, Available: int64(s.Bavail) * s.Bsize,
+			Used: int64(s.Blocks-s.Bfree) * s.Bsize},
 		{Unit: csi.VolumeUsage_INODES, Total: int64(s.Files), Available: int64(s.Ffree), Used: int64(s.Files - s.Ffree)},
 	}}, nil
 }
 
 // NodeGetVolumeHealth reports a mount that does not work as inaccessible.
-func (n *node) NodeGetVolumeHealth(_ context.Context, r *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
+func (n *node) NodeGetVolumeHealth(_ context.Context,
+	r *csi.NodeGetVolumeHealthRequest) (*csi.NodeGetVolumeHealthResponse, error) {
 	if r.GetVolumeId() == "" {
 		return nil, fmt.Errorf("volume_id is missing: %w", fs.ErrInvalid)
 	}
@@ -203,7 +206,9 @@ func healthOf(path string) (*csi.VolumeHealth_VolumeHealthEntry, error) {
 	case !found:
 		return nil, fmt.Errorf("nothing is mounted on %s: %w", path, fs.ErrNotExist)
 	case m.Dead:
-		broken.Reason, broken.Message = "MountDied", fmt.Sprintf("the process that served the mount on %s has ended; restart the containers that use the volume", path)
+		broken.Reason = "MountDied"
+		broken.Message = fmt.Sprintf("the process that served the mount on %s has ended; "+
+			"restart the containers that use the volume", path)
 	default:
 		return nil, nil
 	}

@@ -32,7 +32,7 @@ type Config struct {
 	Logger     *slog.Logger
 }
 
-// Serve answers calls on ln until ctx ends, and closes ln. Operations that are running then are
+// Serve handles calls on ln until ctx ends, and closes ln. Operations that are running then are
 // cancelled.
 func Serve(ctx context.Context, ln net.Listener, cfg Config) error {
 	server := grpc.NewServer(grpc.UnaryInterceptor(withStatus), grpc.WaitForHandlers(true))
@@ -74,14 +74,17 @@ func (i *identity) GetPluginInfo(context.Context, *csi.GetPluginInfoRequest) (*c
 }
 
 // GetPluginCapabilities describes both services, no matter which of them this process serves.
-func (i *identity) GetPluginCapabilities(context.Context, *csi.GetPluginCapabilitiesRequest) (*csi.GetPluginCapabilitiesResponse, error) {
+func (i *identity) GetPluginCapabilities(context.Context,
+	*csi.GetPluginCapabilitiesRequest) (*csi.GetPluginCapabilitiesResponse, error) {
 	return &csi.GetPluginCapabilitiesResponse{Capabilities: []*csi.PluginCapability{
-		{Type: &csi.PluginCapability_Service_{Service: &csi.PluginCapability_Service{Type: csi.PluginCapability_Service_CONTROLLER_SERVICE}}},
-		{Type: &csi.PluginCapability_VolumeExpansion_{VolumeExpansion: &csi.PluginCapability_VolumeExpansion{Type: csi.PluginCapability_VolumeExpansion_ONLINE}}},
+		{Type: &csi.PluginCapability_Service_{Service: &csi.PluginCapability_Service{
+			Type: csi.PluginCapability_Service_CONTROLLER_SERVICE}}},
+		{Type: &csi.PluginCapability_VolumeExpansion_{VolumeExpansion: &csi.PluginCapability_VolumeExpansion{
+			Type: csi.PluginCapability_VolumeExpansion_ONLINE}}},
 	}}, nil
 }
 
-// Probe always succeeds. If the cluster does not answer, starting the driver again would not help.
+// Probe always succeeds. If the cluster does not respond, starting the driver again would not help.
 func (i *identity) Probe(context.Context, *csi.ProbeRequest) (*csi.ProbeResponse, error) {
 	return &csi.ProbeResponse{}, nil
 }

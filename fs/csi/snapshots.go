@@ -75,7 +75,8 @@ func (c *controller) CreateSnapshot(ctx context.Context, r *csi.CreateSnapshotRe
 			if err != nil {
 				return nil, err
 			}
-			if err := c.Snapshots.CreateSnapshot(ctx, snapshotID{name, volume, size}.String(), fs.TimeOf(time.Now())); err != nil {
+			id := snapshotID{name, volume, size}.String()
+			if err := c.Snapshots.CreateSnapshot(ctx, id, fs.TimeOf(time.Now())); err != nil {
 				return nil, err
 			}
 		}
@@ -98,7 +99,8 @@ func (c *controller) ListSnapshots(ctx context.Context, r *csi.ListSnapshotsRequ
 		return nil, err
 	}
 	list, err := c.snapshots(ctx, func(s snapshotID) bool {
-		return (r.GetSnapshotId() == "" || s.String() == r.GetSnapshotId()) && (r.GetSourceVolumeId() == "" || s.volume == r.GetSourceVolumeId())
+		return (r.GetSnapshotId() == "" || s.String() == r.GetSnapshotId()) &&
+			(r.GetSourceVolumeId() == "" || s.volume == r.GetSourceVolumeId())
 	})
 	response := &csi.ListSnapshotsResponse{}
 	for i := range list {

@@ -72,7 +72,8 @@ func (c *controller) clean(left []string) {
 			continue // the call that is running removes them
 		}
 		if err = c.discard(c.life, id); err != nil && c.life.Err() == nil {
-			c.log.Warn("cannot remove what an earlier process has left; trying again after the next start", "volume", id, "err", err)
+			c.log.Warn("cannot remove what an earlier process has left; trying again after the next start",
+				"volume", id, "err", err)
 		}
 		end()
 	}
@@ -137,7 +138,8 @@ func (c *controller) size(ctx context.Context, dir fs.Ino) (uint64, error) {
 }
 
 func (c *controller) resize(ctx context.Context, name string, bytes uint64) error {
-	return c.Quotas.SetQuota(ctx, fs.QuotaOf{Path: path.Join(c.Directory, name)}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: bytes}})
+	return c.Quotas.SetQuota(ctx, fs.QuotaOf{Path: path.Join(c.Directory, name)},
+		fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: bytes}})
 }
 
 // newVolume creates a volume in a hidden directory, and renames that when it is complete.
@@ -164,10 +166,7 @@ func (c *controller) newVolume(ctx context.Context, id string, bytes uint64, fro
 
 // removeVolume deletes a volume. If it fails, the next call continues.
 func (c *controller) removeVolume(ctx context.Context, id string) error {
-	err := c.unflagged(ctx, id, func() error {
-		return c.Files.Rename(ctx, c.dir, id, c.dir, hiddenName(id), fs.RenameNoReplace)
-	})
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := c.rename(ctx, id, hiddenName(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("delete volume %s: %w", id, err)
 	}
 	return c.discard(ctx, id)
@@ -231,20 +230,24 @@ func (c *controller) discard(ctx context.Context, id string) error {
 		if err == nil {
 			// Another process may still fill the directory. With the new name, it cannot publish
 			// it.
-			err = c.unflagged(ctx, name, func() error { return c.Files.Rename(ctx, c.dir, name, c.dir, renamed, fs.RenameNoReplace) })
+			err = c.rename(ctx, name, renamed)
 		}
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the other process has published or removed it
 		}
 		if err == nil {
 			name = renamed
-			err = c.unflagged(ctx, renamed, func() error { return dir.RemoveAll(ctx, access.Path{Names: []string{renamed}}, nil) })
+			err = c.unflagged(ctx, name, func() error { return dir.RemoveAll(ctx, access.Path{}.Join(name), nil) })
 		}
 		if err != nil {
 			return fmt.Errorf("remove %s: %w", path.Join(c.Directory, name), err)
 		}
 	}
 	return c.Files.Sync(ctx)
+}
+
+func (c *controller) rename(ctx context.Context, from, to string) error {
+	return c.unflagged(ctx, from, func() error { return c.Files.Rename(ctx, c.dir, from, c.dir, to, fs.RenameNoReplace) })
 }
 
 // unflagged calls fn, which renames or removes a directory. If flags of chattr(1) prevent that,

@@ -66,7 +66,7 @@ func (w *world) start(faults fs.Faults) *controller {
 }
 
 // admin is the connection for quotas and snapshots. Its faults are asked at "admin" before each
-// change, and at "admin.answer" after it.
+// change, and at "admin.reply" after it.
 type admin struct {
 	meta   *memleader.Cluster
 	faults fs.Faults

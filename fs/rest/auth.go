@@ -62,7 +62,8 @@ func ReadTokens(name string) (*Tokens, error) {
 			continue
 		}
 		if len(token) < tokenMin || len(token) > tokenMax || strings.ContainsAny(token, " \t") {
-			return nil, fmt.Errorf("tokens: %s, line %d: expected one token of %d to %d characters without blanks: %w", name, n, tokenMin, tokenMax, fs.ErrInvalid)
+			return nil, fmt.Errorf("tokens: %s, line %d: expected one token of %d to %d characters without blanks: %w",
+				name, n, tokenMin, tokenMax, fs.ErrInvalid)
 		}
 		t.sums = append(t.sums, sha256.Sum256([]byte(token)))
 	}
@@ -133,7 +134,8 @@ func (s *Server) account(r *http.Request) (*access.Account, error) {
 
 func (s *Server) login(r *http.Request) (*access.Account, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if s.cfg.Tokens == nil || !strings.EqualFold(scheme, "Bearer") || !has(s.cfg.Tokens.current(s.cfg.Logger), strings.TrimSpace(token)) {
+	if s.cfg.Tokens == nil || !strings.EqualFold(scheme, "Bearer") ||
+		!has(s.cfg.Tokens.current(s.cfg.Logger), strings.TrimSpace(token)) {
 		return s.cfg.Login.Account(r)
 	}
 	if r.TLS == nil {

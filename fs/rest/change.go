@@ -10,10 +10,10 @@ import (
 
 // remove removes a file or an empty directory.
 func (c *call) remove() error {
-	return c.noContent(c.tree.Remove(c.ctx, c.path.checked(), c.pre.Condition()))
+	return c.noContent(c.tree.Remove(c.ctx, c.path, c.pre.Condition()))
 }
 
-// noContent completes a successful answer without a body.
+// noContent completes a successful reply without a body.
 func (c *call) noContent(err error) error {
 	if err == nil {
 		c.w.WriteHeader(http.StatusNoContent)
@@ -23,7 +23,7 @@ func (c *call) noContent(err error) error {
 
 // mkdir creates a directory.
 func (c *call) mkdir() error {
-	a, err := c.tree.Mkdir(c.ctx, c.path.checked(), c.pre.Condition())
+	a, err := c.tree.Mkdir(c.ctx, c.path, c.pre.Condition())
 	if errors.Is(err, fs.ErrExist) && c.r.Header.Get("If-None-Match") == "*" {
 		return access.ErrNoneMatch // somebody created it after the check
 	}
@@ -46,6 +46,6 @@ func (c *call) rename() error {
 	if err != nil {
 		return err
 	}
-	_, err = c.tree.Move(c.ctx, c.path.checked(), to.checked(), access.Transfer{Source: c.pre.Condition(), Destination: free})
+	_, err = c.tree.Move(c.ctx, c.path, to, access.Transfer{Source: c.pre.Condition(), Destination: free})
 	return c.noContent(err)
 }

@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 
 	"dfs/fs"
 	"dfs/fs/access"
 )
 
-// apiError is an answer with an error. Programs may depend on its code, which is stable, but not on
+// apiError is a reply with an error. Programs may depend on its code, which is stable, but not on
 // the message.
 type apiError struct {
 	Status  int    `json:"-"`
@@ -19,7 +20,7 @@ type apiError struct {
 	Message string `json:"message"`
 	Request string `json:"request_id"`
 
-	header http.Header // additional headers of the answer
+	header http.Header // additional headers of the reply
 }
 
 func (e *apiError) Error() string { return e.Message }
@@ -28,9 +29,9 @@ func newError(status int, code, message string) *apiError {
 	return &apiError{Status: status, Code: code, Message: message}
 }
 
-// answers maps the sentinels of package fs to HTTP answers. If an error wraps several, the first
+// errorTable maps the sentinels of package fs to HTTP replies. If an error wraps several, the first
 // row counts. So more specific errors come first.
-var answers = []struct {
+var errorTable = []struct {
 	err    error
 	status int
 	code   string
@@ -70,12 +71,12 @@ var answers = []struct {
 	{context.Canceled, 503, "unavailable"},
 }
 
-// errorOf returns the answer to the client for err.
+// errorOf returns the reply to the client for err.
 func errorOf(err error) *apiError {
 	if e, ok := errors.AsType[*apiError](err); ok {
 		return e
 	}
-	for _, row := range answers {
+	for _, row := range errorTable {
 		if errors.Is(err, row.err) {
 			if row.status >= http.StatusInternalServerError {
 				// Details are in the log, under the same request id.
@@ -99,15 +100,13 @@ func (e *apiError) level() slog.Level {
 	return slog.LevelDebug
 }
 
-// write sends e as the answer.
+// write sends e as the reply.
 func (e *apiError) write(w http.ResponseWriter, r *http.Request, id string) {
 	h := w.Header()
 	for _, stale := range []string{"Content-Length", "Content-Range", "Accept-Ranges", "Last-Modified"} {
-		h.Del(stale) // set for a successful answer
+		h.Del(stale) // set for a successful reply
 	}
-	for name, values := range e.header {
-		h[name] = values
-	}
+	maps.Copy(h, e.header)
 	if e.Status == http.StatusServiceUnavailable {
 		h.Set("Retry-After", "1")
 	}
@@ -119,10 +118,7 @@ func (e *apiError) write(w http.ResponseWriter, r *http.Request, id string) {
 	h.Set("Cache-Control", "no-store")
 	said := *e
 	said.Request = id
-	body, err := json.Marshal(said)
-	if err != nil {
-		body = []byte(`{"code":"internal","message":"internal error"}`) // cannot happen
-	}
+	body, _ := json.Marshal(said) // strings cannot fail
 	w.WriteHeader(e.Status)
 	if r.Method != http.MethodHead {
 		_, _ = w.Write(append(body, '\n')) // the client may have disconnected

@@ -17,7 +17,7 @@ import (
 // sent.
 const getTries = 16
 
-// get sends a file or a range of it, from a snapshot.
+// get sends a file or a range of it, from one Version.
 func (c *call) get() error {
 	for range getTries {
 		t, err := c.file()
@@ -39,7 +39,7 @@ func (c *call) get() error {
 
 // file resolves the path, which must lead to a regular file.
 func (c *call) file() (access.Target, error) {
-	t, err := c.tree.Resolve(c.ctx, c.path.checked(), true)
+	t, err := c.tree.Resolve(c.ctx, c.path, true)
 	switch {
 	case err != nil:
 		return access.Target{}, err
@@ -51,7 +51,7 @@ func (c *call) file() (access.Target, error) {
 	return t, access.OnlyRegular(&t.Attr)
 }
 
-// head checks the permissions and the preconditions and sets the headers. It completes the answer
+// head checks the permissions and the preconditions and sets the headers. It completes the reply
 // to HEAD. For GET the caller sends the status, when it has the first bytes.
 func (c *call) head(a *fs.Attr) (span, error) {
 	if err := c.tree.May(c.ctx, a, state.PermRead); err != nil {
@@ -88,7 +88,7 @@ func (c *call) head(a *fs.Attr) (span, error) {
 }
 
 func (c *call) send(ino fs.Ino) error {
-	s, err := c.fs.Snapshot(c.ctx, ino)
+	s, err := c.fs.OpenReader(c.ctx, ino)
 	if err != nil {
 		return err
 	}
@@ -102,9 +102,9 @@ func (c *call) send(ino fs.Ino) error {
 	return c.stream(s, part)
 }
 
-// stream sends a range of a snapshot. It sends the status only with the first bytes, so that an
+// stream sends a range of a file. It sends the status only with the first bytes, so that an
 // error before that can still be reported.
-func (c *call) stream(s *vfs.Snapshot, part span) error {
+func (c *call) stream(s *vfs.FileReader, part span) error {
 	buf, done, err := c.transfer(int64(part.to - part.from))
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ const (
 	listMax     = fs.ReaddirMax
 )
 
-// Listing is one page of a directory, the answer to ?list.
+// Listing is one page of a directory, the reply to ?list.
 type Listing struct {
 	Entries []Entry `json:"entries"`
 	// Writable says that the user may create names in the directory. In a sticky one, only the owners may
@@ -45,7 +45,7 @@ type Entry struct {
 // list sends one page of a directory. Entries that are created after the first page was read do not
 // appear on later ones, so that the listing ends.
 func (c *call) list() error {
-	t, err := c.tree.Resolve(c.ctx, c.path.checked(), true)
+	t, err := c.tree.Resolve(c.ctx, c.path, true)
 	switch {
 	case err != nil:
 		return err
@@ -131,8 +131,9 @@ func (c *call) listing(l fs.Listing, at cursor, limit int) Listing {
 			break
 		}
 		page.Entries = append(page.Entries, Entry{
-			Name: strings.ToValidUTF8(e.Name, "\ufffd"), Href: escape(append(slices.Clip(c.path.names), e.Name)), Type: typeName(e.Attr.Type),
-			Size: e.Attr.Size, Mode: fmt.Sprintf("%04o", e.Attr.Mode), Mtime: e.Attr.Mtime.Std().UTC(), Etag: access.ETag(&e.Attr),
+			Name: strings.ToValidUTF8(e.Name, "\ufffd"), Href: escape(append(slices.Clip(c.path.Names), e.Name)),
+			Type: typeName(e.Attr.Type), Size: e.Attr.Size, Mode: fmt.Sprintf("%04o", e.Attr.Mode),
+			Mtime: e.Attr.Mtime.Std().UTC(), Etag: access.ETag(&e.Attr),
 		})
 		at.after = e.Cookie
 	}

@@ -10,48 +10,40 @@ import (
 	"dfs/fs/access"
 )
 
-// path is a checked path: the names from the root down, none of them "." or "..".
-type path struct {
-	names []string
-	dir   bool // it ends in a slash, so it must lead to a directory
-}
-
-// checked returns the path as package access wants it.
-func (p path) checked() access.Path { return access.Path{Names: p.names, Dir: p.dir} }
-
 // cleanEscaped parses the path of a URL. It percent-decodes each component once.
-func cleanEscaped(raw string) (path, error) { return clean(raw, url.PathUnescape) }
+func cleanEscaped(raw string) (access.Path, error) { return clean(raw, url.PathUnescape) }
 
 // cleanPlain parses a path that is not percent-encoded.
-func cleanPlain(raw string) (path, error) {
+func cleanPlain(raw string) (access.Path, error) {
 	return clean(raw, func(s string) (string, error) { return s, nil })
 }
 
 // clean parses and checks a path. All paths in requests go through it. It refuses ambiguous ones
 // instead of correcting them.
-func clean(raw string, decode func(string) (string, error)) (path, error) {
+func clean(raw string, decode func(string) (string, error)) (access.Path, error) {
 	raw = strings.TrimPrefix(raw, "/")
 	trimmed := strings.TrimSuffix(raw, "/")
-	p := path{dir: trimmed != raw}
+	p := access.Path{Dir: trimmed != raw}
 	if trimmed == "" {
-		if p.dir {
-			return path{}, badPath("a component is empty")
+		if p.Dir {
+			return access.Path{}, badPath("a component is empty")
 		}
-		return path{dir: true}, nil
+		return access.Path{Dir: true}, nil
 	}
 	total := 0
 	for part := range strings.SplitSeq(trimmed, "/") {
 		name, err := decode(part)
 		if err != nil {
-			return path{}, badPath(err.Error())
+			return access.Path{}, badPath(err.Error())
 		}
 		if err := checkName(name); err != nil {
-			return path{}, err
+			return access.Path{}, err
 		}
 		if total += len(name) + 1; total > fs.PathMax {
-			return path{}, newError(http.StatusBadRequest, "name_too_long", fmt.Sprintf("the path has more than %d bytes", fs.PathMax))
+			return access.Path{}, newError(http.StatusBadRequest, "name_too_long",
+				fmt.Sprintf("the path has more than %d bytes", fs.PathMax))
 		}
-		p.names = append(p.names, name)
+		p.Names = append(p.Names, name)
 	}
 	return p, nil
 }

@@ -336,7 +336,7 @@ func TestSymlinkOfAnotherUser_InStickyPublicDirectoryIsNotFollowed(t *testing.T)
 type intruder struct {
 	change atomic.Pointer[func() error]
 	looked atomic.Bool
-	err    error // of the change, once the request has been answered
+	err    error // of the change, once the request has finished
 }
 
 // await runs change in the middle of the next request.

@@ -27,11 +27,11 @@ func (c *call) put() error {
 	if in.r, err = access.VerifiedBody(c.r.Header, in.r); err != nil {
 		return err
 	}
-	if c.path.dir {
+	if c.path.Dir {
 		return newError(http.StatusConflict, "is_a_directory", "a path that ends in a slash names a directory")
 	}
 	// Checked again later, but an error should come before the client has sent the body.
-	dir, err := c.tree.CheckPut(c.ctx, c.path.checked(), c.pre.Condition())
+	dir, err := c.tree.CheckPut(c.ctx, c.path, c.pre.Condition())
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (c *call) put() error {
 		return err
 	}
 	defer h.Release()
-	a, made, err := c.tree.Publish(c.ctx, h, c.path.checked(), c.pre.Condition())
+	a, made, err := c.tree.Publish(c.ctx, h, c.path, c.pre.Condition())
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (c *call) write(h *vfs.Handle, p []byte, off uint64) error {
 	return h.Lost() // after an error, the rest of the body is useless
 }
 
-// bodyError returns the answer for a body that could not be read completely.
+// bodyError returns the reply for a body that could not be read completely.
 func (c *call) bodyError(err error) error {
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return tooLarge(c.s.cfg.MaxBytes)
@@ -144,6 +144,6 @@ func (p *idleReader) fill(buf []byte) (n int, end bool, err error) {
 }
 
 // end removes the deadline after a complete body. After an error the deadline stays: the server
-// reads some more of the body before it answers, and must not wait for a client that has stopped
+// reads some more of the body before it responds, and must not wait for a client that has stopped
 // sending.
 func (p *idleReader) end() { _ = p.deadlines.SetReadDeadline(time.Time{}) }

@@ -14,12 +14,12 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// Replicas says which nodes store the content of a file. It is the answer to ?replicas.
+// Replicas says which nodes store the content of a file. It is the reply to ?replicas.
 type Replicas struct {
 	Nodes []NodeBytes `json:"nodes"` // those with most bytes first
 	// Inline is how many bytes the metadata contains, which is on all nodes.
 	Inline uint64 `json:"inline"`
-	// More is 0, or the offset in the file up to which the answer goes: the file has very many parts.
+	// More is 0, or the offset in the file up to which the reply goes: the file has very many parts.
 	More uint64 `json:"more,omitempty"`
 }
 

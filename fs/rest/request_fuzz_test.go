@@ -39,15 +39,15 @@ func fuzzPath(t *testing.T, raw string) {
 	if err != nil {
 		return
 	}
-	for _, name := range p.names {
+	for _, name := range p.Names {
 		if name == "" || name == "." || name == ".." || len(name) > fs.NameMax || strings.ContainsAny(name, "/\x00") {
 			t.Errorf("%q has the component %q", raw, name)
 		}
 	}
-	escaped := strings.TrimPrefix(escape(p.names), Prefix)
+	escaped := strings.TrimPrefix(escape(p.Names), Prefix)
 	again, err := cleanEscaped(escaped)
-	if err != nil || !slices.Equal(again.names, p.names) {
-		t.Errorf("%q is %q, which is %q, %v", raw, p.names, again.names, err)
+	if err != nil || !slices.Equal(again.Names, p.Names) {
+		t.Errorf("%q is %q, which is %q, %v", raw, p.Names, again.Names, err)
 	}
 	if u, err := url.Parse("http://h" + Prefix + escaped); err != nil || u.EscapedPath() != Prefix+escaped {
 		t.Errorf("%q does not stand in a URL: %v", escaped, err)

@@ -17,7 +17,7 @@ import (
 // the present. It keeps the mode, the modification time, ACLs and the user's extended attributes, and with the
 // rights of root also the owner and all other attributes.
 func (c *call) restore() error {
-	from, err := c.tree.Resolve(c.ctx, c.path.checked(), false)
+	from, err := c.tree.Resolve(c.ctx, c.path, false)
 	switch {
 	case err != nil:
 		return err
@@ -33,7 +33,7 @@ func (c *call) restore() error {
 	if err != nil {
 		return err
 	}
-	to, err := c.tree.ResolveName(c.ctx, path.checked())
+	to, err := c.tree.ResolveName(c.ctx, path)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,9 @@ func (c *call) keptMetadata(from, dir *fs.Attr) (vfs.Metadata, error) {
 
 // keptXattrs returns the changes that copy ACLs and other extended attributes.
 func (c *call) keptXattrs(from *fs.Attr) (changes []vfs.Xattr, err error) {
-	names, err := vfs.ReadPast(c.ctx, c.fs.FS, from.Ino, func(ctx context.Context, m fs.Reader) ([]string, error) { return m.Listxattr(ctx, from.Ino) })
+	names, err := vfs.ReadPast(c.ctx, c.fs.FS, from.Ino, func(ctx context.Context, m fs.Reader) ([]string, error) {
+		return m.Listxattr(ctx, from.Ino)
+	})
 	if err != nil {
 		return nil, err
 	}

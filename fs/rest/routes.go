@@ -14,7 +14,7 @@ type route struct {
 	method   string
 	selector string   // the query parameter that selects this route; empty: none
 	params   []string // other query parameters that are allowed
-	statuses []int    // HTTP statuses of its answers, besides commonStatuses
+	statuses []int    // HTTP statuses of its replies, besides commonStatuses
 	serve    func(*call) error
 }
 

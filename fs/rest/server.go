@@ -31,7 +31,7 @@ type User = access.User
 // Config configures a Server.
 type Config struct {
 	// FS returns the file system. It is called for each request, and opens a session if there is
-	// none. Its errors are answered with 503, unless they wrap another sentinel.
+	// none. Its errors are reported as 503, unless they wrap another sentinel.
 	FS       func(ctx context.Context) (*vfs.FS, error)
 	Login    access.Login  // finds out who sends a request
 	Tokens   *Tokens       // further bearer tokens, which give the rights of root; may be nil
@@ -41,15 +41,15 @@ type Config struct {
 	Logger   *slog.Logger  // nil: no log
 }
 
-// Done describes a request that has been answered, for metrics.
+// Done describes a request that has finished, for metrics.
 type Done struct {
 	Operation     string // get, head, put, delete, list, mkdir, rename, replicas, restore; "none": refused earlier
-	Code          string // of the error; "aborted": the answer was cut off; empty: success or 304
+	Code          string // of the error; "aborted": the reply was cut off; empty: success or 304
 	Took          time.Duration
 	Read, Written uint64 // bytes of file content
 }
 
-// Server is the HTTP front end. It keeps no state between requests.
+// Server is the HTTP gateway. It keeps no state between requests.
 type Server struct {
 	cfg       Config
 	transfers chan struct{} // the transfer slots: one element for each body
@@ -99,7 +99,7 @@ type call struct {
 	w    *writer
 	r    *http.Request
 	ctx  context.Context
-	path path
+	path access.Path
 	pre  access.Preconditions
 	done Done
 }
@@ -107,7 +107,8 @@ type call struct {
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, rawPath string) {
 	id := requestID(r)
 	// The values if run panics.
-	c := &call{s: s, w: &writer{ResponseWriter: w}, r: r, ctx: fs.WithRequestID(r.Context(), id), done: Done{Operation: "none", Code: "internal"}}
+	c := &call{s: s, w: &writer{ResponseWriter: w}, r: r, ctx: fs.WithRequestID(r.Context(), id),
+		done: Done{Operation: "none", Code: "internal"}}
 	w.Header().Set("X-Request-Id", id)
 	// Browsers must not show a file as a page of this origin.
 	w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -133,7 +134,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, rawPath string) {
 		level = slog.LevelDebug // the client has disconnected, which explains the error
 	}
 	if s.cfg.Logger.Enabled(c.ctx, level) {
-		s.cfg.Logger.Log(c.ctx, level, "a REST request failed", "method", r.Method, "request_id", id, "status", e.Status, "code", e.Code, "err", err)
+		s.cfg.Logger.Log(c.ctx, level, "a REST request failed", "method", r.Method, "request_id", id,
+			"status", e.Status, "code", e.Code, "err", err)
 	}
 	if c.w.begun {
 		c.done.Code = "aborted"
@@ -150,7 +152,8 @@ func (c *call) run(rawPath string) (err error) {
 		return err
 	}
 	if account.NoFiles {
-		return newError(http.StatusForbidden, "forbidden", "access to files needs an account, or a certificate with the role mount")
+		return newError(http.StatusForbidden, "forbidden",
+			"access to files needs an account, or a certificate with the role mount")
 	}
 	route, err := findRoute(c.r)
 	if err != nil {
@@ -184,7 +187,7 @@ func (c *call) run(rawPath string) (err error) {
 }
 
 // Protect returns a handler for other data on the same port. It passes the sender of each request to
-// serve, whose error it answers as those of requests for files.
+// serve, whose error it reports like those of requests for files.
 func (s *Server) Protect(serve func(http.ResponseWriter, *http.Request, *access.Account) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		account, err := s.account(r)
@@ -202,7 +205,8 @@ func (s *Server) Protect(serve func(http.ResponseWriter, *http.Request, *access.
 // requestID returns the request id that the client sent, if it is valid, or else a new one.
 func requestID(r *http.Request) string {
 	id := r.Header.Get("X-Request-Id")
-	usable := id != "" && len(id) <= fs.RequestIDMax && strings.IndexFunc(id, func(c rune) bool { return c <= ' ' || c > '~' }) < 0
+	usable := id != "" && len(id) <= fs.RequestIDMax &&
+		strings.IndexFunc(id, func(c rune) bool { return c <= ' ' || c > '~' }) < 0
 	if usable {
 		return id
 	}
@@ -223,7 +227,7 @@ func (c *call) transfer(size int64) (buf []byte, done func(), err error) {
 	return make([]byte, max(size, 1)), func() { <-c.s.transfers }, nil
 }
 
-// writer records whether the answer has begun.
+// writer records whether the reply has begun.
 type writer struct {
 	http.ResponseWriter
 	begun bool

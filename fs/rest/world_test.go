@@ -75,7 +75,7 @@ func (w *world) engine(faults fs.Faults, through bool) *vfs.FS {
 	return f
 }
 
-// answer is an HTTP response with its body.
+// reply is an HTTP response with its body.
 type answer struct {
 	*http.Response
 	body []byte
@@ -115,7 +115,7 @@ func (w *world) try(method, path string, body io.Reader, headers ...string) (*an
 	return &answer{resp, data}, err
 }
 
-// described fails the test if the routes do not list the status of the answer.
+// described fails the test if the routes do not list the status of the reply.
 func described(r *http.Request, status int) error {
 	rt, err := findRoute(r)
 	if err != nil || !strings.HasPrefix(r.URL.Path, Prefix) {
@@ -127,7 +127,7 @@ func described(r *http.Request, status int) error {
 	return nil
 }
 
-// is fails the test unless the answer has this status and, for an error, this code.
+// is fails the test unless the reply has this status and, for an error, this code.
 func (a *answer) is(t *testing.T, status int, code string) *answer {
 	t.Helper()
 	var e apiError

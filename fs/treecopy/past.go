@@ -14,7 +14,9 @@ type Past struct{ FS *vfs.FS }
 
 // List implements Source, like the methods below.
 func (p Past) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	return vfs.ReadPast(ctx, p.FS, dir, func(ctx context.Context, m fs.Reader) (fs.Listing, error) { return m.Readdir(ctx, dir, after, limit) })
+	return vfs.ReadPast(ctx, p.FS, dir, func(ctx context.Context, m fs.Reader) (fs.Listing, error) {
+		return m.Readdir(ctx, dir, after, limit)
+	})
 }
 
 func (p Past) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
@@ -26,11 +28,13 @@ func (p Past) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
 }
 
 func (p Past) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
-	return vfs.ReadPast(ctx, p.FS, ino, func(ctx context.Context, m fs.Reader) ([]byte, error) { return m.Getxattr(ctx, ino, name) })
+	return vfs.ReadPast(ctx, p.FS, ino, func(ctx context.Context, m fs.Reader) ([]byte, error) {
+		return m.Getxattr(ctx, ino, name)
+	})
 }
 
 func (p Past) CopyData(ctx context.Context, a *fs.Attr, to *vfs.Handle, path string) error {
-	from, err := p.FS.SnapshotOf(*a)
+	from, err := p.FS.OpenReaderOf(*a)
 	if err != nil {
 		return err
 	}

@@ -36,9 +36,9 @@ func (q *request) put() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	q.answer.Header().Set("Etag", access.ETag(&a))
+	q.response.Header().Set("Etag", access.ETag(&a))
 	if a.Mtime.Std().Equal(put.Mtime) { // otherwise the client learns that only the content counts
-		q.answer.Header().Set("X-Oc-Mtime", "accepted")
+		q.response.Header().Set("X-Oc-Mtime", "accepted")
 	}
 	return http.StatusCreated, nil
 }
@@ -108,7 +108,8 @@ func (q *request) transfer() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	o := access.Transfer{Source: q.pre, Destination: free.And(q.destinationPre), ReplaceAll: true, Xattrs: []string{propertiesXattr}}
+	o := access.Transfer{Source: q.pre, Destination: free.And(q.destinationPre), ReplaceAll: true,
+		Xattrs: []string{propertiesXattr}}
 	run := q.tree.Move
 	if q.r.Method == "COPY" {
 		run, o.Shallow = q.tree.Copy, q.r.Header.Get("Depth") == "0"

@@ -262,7 +262,7 @@ func TestIfHeader_IsEvaluatedWhole(t *testing.T) {
 func TestLock_NeverEmptiesAFile(t *testing.T) {
 	w := newWorld(t, nil)
 	w.build("root", "/f")
-	q := &request{tree: &access.Tree{FS: w.mount, User: access.User{Root: true}}, path: access.Path{Names: []string{"f"}}, answer: &answer{}, r: httptest.NewRequest("LOCK", "/f", nil)}
+	q := &request{tree: &access.Tree{FS: w.mount, User: access.User{Root: true}}, path: access.Path{Names: []string{"f"}}, response: &response{}, r: httptest.NewRequest("LOCK", "/f", nil)}
 	f, err := q.OpenFile(t.Context(), "/f", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666)
 	if err == nil {
 		err = f.Close()

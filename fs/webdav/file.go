@@ -52,7 +52,7 @@ type download struct {
 	request *request
 	name    string
 	attr    fs.Attr
-	content *vfs.Snapshot // nil: a directory, or a file of which only the attributes are needed
+	content *vfs.FileReader // nil: a directory, or a file of which only the attributes are needed
 	off     int64
 }
 

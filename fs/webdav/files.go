@@ -29,13 +29,13 @@ func parse(name string) (access.Path, error) {
 	return p, nil
 }
 
-// failed returns an error of the filesystem as the library wants it, and has the answer report it.
+// failed returns an error of the filesystem as the library wants it, and has the reply report it.
 func (q *request) failed(name string, err error) error {
 	if statusOf(err) == http.StatusNotFound {
 		return &os.PathError{Op: q.r.Method, Path: name, Err: os.ErrNotExist}
 	}
 	if err != nil {
-		q.answer.err = err
+		q.response.err = err
 	}
 	return err
 }
@@ -56,7 +56,7 @@ func (q *request) find(ctx context.Context, name string) (fs.Attr, error) {
 	return x.Attr, err
 }
 
-// list reads the directory of a PROPFIND before the answer begins. The library would answer with
+// list reads the directory of a PROPFIND before the reply begins. The library would respond with
 // success, and leave out what it cannot read.
 func (q *request) list() error {
 	dir, err := q.find(q.r.Context(), q.r.URL.Path)
@@ -124,11 +124,11 @@ func (q *request) open(ctx context.Context, name string, a *fs.Attr) (f *downloa
 	if err := q.tree.May(ctx, a, state.PermRead); err != nil {
 		return nil, err
 	}
-	if f.content, err = q.tree.FS.Snapshot(ctx, a.Ino); err != nil {
+	if f.content, err = q.tree.FS.OpenReader(ctx, a.Ino); err != nil {
 		return nil, err
 	}
 	f.attr = f.content.Attr()
-	q.answer.Header().Set("Content-Type", contentType(name))
+	q.response.Header().Set("Content-Type", contentType(name))
 	return f, nil
 }
 

@@ -19,11 +19,11 @@ import (
 
 // request is the state of one request.
 type request struct {
-	tree   *access.Tree
-	locks  *locks
-	answer *answer
-	r      *http.Request
-	log    *slog.Logger
+	tree     *access.Tree
+	locks    *locks
+	response *response
+	r        *http.Request
+	log      *slog.Logger
 
 	path           access.Path      // of the URL
 	pre            access.Condition // of the file at path
@@ -36,7 +36,7 @@ type request struct {
 }
 
 // serve checks the headers and the locks, and executes the request. If it returns an error, the
-// answer has not begun.
+// reply has not begun.
 func (q *request) serve() error {
 	if err := q.checkHeaders(); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (q *request) checkHeaders() (err error) {
 }
 
 // change runs a method that changes files while it holds their locks. The method returns the status
-// for success, or 0 if it has answered.
+// for success, or 0 if it has responded.
 func (q *request) change(run func() (int, error), tokens []string) error {
 	source := q.r.URL.Path
 	if q.r.Method == "COPY" {
@@ -112,14 +112,14 @@ func (q *request) change(run func() (int, error), tokens []string) error {
 		err = nil
 	}
 	if err == nil && status != 0 {
-		q.answer.WriteHeader(status)
+		q.response.WriteHeader(status)
 	}
 	return err
 }
 
-// library lets golang.org/x/net/webdav answer the request.
+// library lets golang.org/x/net/webdav handle the request.
 func (q *request) library(locks webdav.LockSystem) {
-	(&webdav.Handler{FileSystem: q, LockSystem: locks}).ServeHTTP(q.answer, q.r)
+	(&webdav.Handler{FileSystem: q, LockSystem: locks}).ServeHTTP(q.response, q.r)
 }
 
 func (q *request) proppatch() (int, error) {
@@ -130,9 +130,10 @@ func (q *request) proppatch() (int, error) {
 
 func (q *request) propfind() error {
 	if q.isDeep() { // the whole tree could take hours
-		q.answer.Header().Set("Content-Type", "application/xml; charset=utf-8")
-		q.answer.WriteHeader(http.StatusForbidden)
-		_, _ = io.WriteString(q.answer, `<?xml version="1.0" encoding="UTF-8"?><D:error xmlns:D="DAV:"><D:propfind-finite-depth/></D:error>`) // the client may have disconnected
+		q.response.Header().Set("Content-Type", "application/xml; charset=utf-8")
+		q.response.WriteHeader(http.StatusForbidden)
+		_, _ = io.WriteString(q.response, `<?xml version="1.0" encoding="UTF-8"?>`+
+			`<D:error xmlns:D="DAV:"><D:propfind-finite-depth/></D:error>`) // the client may have disconnected
 		return nil
 	}
 	if q.r.Header.Get("Depth") == "1" {

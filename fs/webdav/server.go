@@ -1,6 +1,6 @@
 // Package webdav serves the files of a cluster with WebDAV (RFC 4918), for file managers, rclone and
 // the like. Downloads, properties and locks come from golang.org/x/net/webdav. This package gives
-// it the files, with the permissions of the user, and corrects its answers where they would mislead
+// it the files, with the permissions of the user, and corrects its replies where they would mislead
 // clients. It makes changes itself, so that a request that fails changes nothing. Locks are kept in
 // memory: they are known to this server only, and end with it.
 package webdav
@@ -56,13 +56,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Security-Policy", "sandbox")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	a := &answer{ResponseWriter: w, idle: s.cfg.Idle, deadlines: http.NewResponseController(w)}
-	r.Body = &body{ReadCloser: r.Body, answer: a}
+	a := &response{ResponseWriter: w, idle: s.cfg.Idle, deadlines: http.NewResponseController(w)}
+	r.Body = &body{ReadCloser: r.Body, response: a}
 	if r.Method != http.MethodPut {
 		r.Body = http.MaxBytesReader(w, r.Body, xmlMax)
 	}
-	defer func() { // also if the answer is aborted
-		if a.err != nil && (isFailure(a.status) || a.status < http.StatusBadRequest) && r.Context().Err() == nil { // else the client has disconnected
+	defer func() { // also if the reply is aborted
+		// else the client has disconnected
+		if a.err != nil && (isFailure(a.status) || a.status < http.StatusBadRequest) && r.Context().Err() == nil {
 			s.cfg.Logger.Warn("a WebDAV request failed", "method", r.Method, "path", r.URL.Path, "status", a.status, "err", a.err)
 		}
 	}()
@@ -76,7 +77,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // admit finds out who sends a request.
-func (s *Server) admit(a *answer, r *http.Request) (*request, error) {
+func (s *Server) admit(a *response, r *http.Request) (*request, error) {
 	if err := access.SameOrigin(r); err != nil {
 		return nil, &refusal{http.StatusForbidden, "a browser sent this request for a page of another origin"}
 	}
@@ -95,7 +96,8 @@ func (s *Server) admit(a *answer, r *http.Request) (*request, error) {
 		s.cfg.Logger.Warn("a WebDAV request was refused", "method", r.Method, "err", err)
 		return nil, &refusal{http.StatusForbidden, err.Error()}
 	}
-	q := &request{tree: tree, locks: &locks{LockSystem: s.locks, directory: account.Directory, key: s.key}, answer: a, r: r, log: s.cfg.Logger}
+	q := &request{tree: tree, locks: &locks{LockSystem: s.locks, directory: account.Directory, key: s.key}, response: a,
+		r: r, log: s.cfg.Logger}
 	q.path, err = parse(r.URL.Path)
 	return q, err
 }

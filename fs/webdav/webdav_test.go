@@ -58,7 +58,7 @@ func TestIncompleteUpload_LeavesTheOldContent(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// The answer comes when the file is closed.
+			// The reply comes when the file is closed.
 			if line, err := bufio.NewReader(conn).ReadString('\n'); err != nil || strings.Contains(line, " 201 ") {
 				t.Errorf("%s, %s: %q, %v", name, path, line, err)
 			}

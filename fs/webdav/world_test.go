@@ -116,7 +116,7 @@ func (w *world) put(path, content string, headers ...string) *reply {
 	return w.ask("root", "PUT", path, strings.NewReader(content), headers...)
 }
 
-// is fails the test unless the answer has this status.
+// is fails the test unless the reply has this status.
 func (a *reply) is(t *testing.T, status int) *reply {
 	t.Helper()
 	if a.StatusCode != status {

@@ -14,10 +14,10 @@ import (
 	"dfs/fs/access"
 )
 
-// answer is the response to a request. golang.org/x/net/webdav answers most errors of the filesystem
-// with 404 or 405. A client would not repeat a request that was answered in this way because a node
-// is restarting, for example. So answer sends the status that belongs to the error.
-type answer struct {
+// response corrects the status of the library's replies. golang.org/x/net/webdav reports most
+// errors of the filesystem as 404 or 405, so a client would not retry a request that failed because
+// a node is restarting, for example.
+type response struct {
 	http.ResponseWriter
 	idle      time.Duration
 	deadlines *http.ResponseController
@@ -41,7 +41,8 @@ var statuses = []struct {
 	errs   []error
 }{
 	{http.StatusServiceUnavailable, []error{
-		fs.ErrFenced, fs.ErrStale, fs.ErrAborted, fs.ErrClosed, fs.ErrTimeout, fs.ErrNotLeader, fs.ErrUnavailable, context.Canceled,
+		fs.ErrFenced, fs.ErrStale, fs.ErrAborted, fs.ErrClosed, fs.ErrTimeout, fs.ErrNotLeader, fs.ErrUnavailable,
+		context.Canceled,
 	}},
 	{http.StatusPreconditionFailed, []error{access.ErrPrecondition}},
 	{http.StatusLocked, []error{webdav.ErrLocked}},
@@ -49,7 +50,8 @@ var statuses = []struct {
 	{http.StatusInsufficientStorage, []error{fs.ErrNoSpace, fs.ErrQuota, fs.ErrXattrTooBig}},
 	{http.StatusForbidden, []error{fs.ErrReadOnly, fs.ErrAccess, fs.ErrPermission, access.ErrReserved, access.ErrOverlap}},
 	{http.StatusConflict, []error{
-		access.ErrNoParent, fs.ErrNotDir, fs.ErrNotEmpty, fs.ErrConflict, fs.ErrBusy, fs.ErrLoop, access.ErrNotFile, access.ErrSymlinks,
+		access.ErrNoParent, fs.ErrNotDir, fs.ErrNotEmpty, fs.ErrConflict, fs.ErrBusy, fs.ErrLoop, access.ErrNotFile,
+		access.ErrSymlinks,
 	}},
 	{http.StatusNotFound, []error{fs.ErrNotExist}},
 	{http.StatusBadRequest, []error{fs.ErrNameTooLong, fs.ErrInvalid, access.ErrBody}},
@@ -73,8 +75,8 @@ func statusOf(err error) int {
 	return http.StatusInternalServerError
 }
 
-// fail answers with an error. The details of the server's own failures are only in the log.
-func (a *answer) fail(err error) {
+// fail responds with an error. The details of the server's own failures are only in the log.
+func (a *response) fail(err error) {
 	a.err = err
 	status, text := statusOf(err), err.Error()
 	if isFailure(status) {
@@ -85,10 +87,11 @@ func (a *answer) fail(err error) {
 
 // isFailure reports whether a status says that the server or the cluster has failed.
 func isFailure(status int) bool {
-	return status == http.StatusInternalServerError || status == http.StatusServiceUnavailable || status == http.StatusInsufficientStorage
+	return status == http.StatusInternalServerError || status == http.StatusServiceUnavailable ||
+		status == http.StatusInsufficientStorage
 }
 
-func (a *answer) WriteHeader(status int) {
+func (a *response) WriteHeader(status int) {
 	if right := statusOf(a.err); status >= http.StatusBadRequest && right != 0 {
 		a.replace = right != status
 		status = right
@@ -100,7 +103,7 @@ func (a *answer) WriteHeader(status int) {
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *answer) Write(p []byte) (int, error) {
+func (a *response) Write(p []byte) (int, error) {
 	if a.status == 0 {
 		a.WriteHeader(http.StatusOK)
 	}
@@ -120,14 +123,14 @@ func (a *answer) Write(p []byte) (int, error) {
 // body is a request's body that waits for a slow client, but not longer than idle for each read.
 type body struct {
 	io.ReadCloser
-	answer *answer
+	response *response
 }
 
 func (b *body) Read(p []byte) (int, error) {
-	_ = b.answer.deadlines.SetReadDeadline(time.Now().Add(b.answer.idle)) // as in answer.Write
+	_ = b.response.deadlines.SetReadDeadline(time.Now().Add(b.response.idle)) // as in response.Write
 	n, err := b.ReadCloser.Read(p)
 	if err == io.EOF {
-		_ = b.answer.deadlines.SetReadDeadline(time.Time{}) // the request may take longer than the deadline
+		_ = b.response.deadlines.SetReadDeadline(time.Time{}) // the request may take longer than the deadline
 	}
 	return n, err
 }
