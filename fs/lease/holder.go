@@ -7,13 +7,14 @@ import (
 )
 
 // Holder is a mount's half of the protocol. It records the leases that the mount holds, the calls
-// that work under them, and the revocations that the mount has not acknowledged. A Holder is not safe
-// for concurrent use. Times are readings of one monotonic clock that goes on while the machine is
-// suspended (CLOCK_BOOTTIME).
+// that work under them, and the revocations that the mount has not acknowledged. A Holder is not
+// safe for concurrent use. Times are readings of one monotonic clock that goes on while the machine
+// is suspended (CLOCK_BOOTTIME).
 //
-//	    Granted    Recalled, Unwanted     Close         GiveBack
-//	none ─────▶ held ─────────▶ releasing ───▶ flushed ────────▶ none, or shared
-//	                     no new changes; flush  new calls ask the leader; drop caches
+//	held       after Granted
+//	releasing  after Recalled or Unwanted: no new change begins, and the mount flushes
+//	flushed    after Close: new calls ask the leader, and the mount drops its caches
+//	none       after GiveBack; or shared, if the leader lets the mount keep that
 //
 // While a lease is releasing, reads still use the cache: only this mount knows the changes that are
 // not flushed yet.
@@ -23,8 +24,8 @@ import (
 type Holder struct {
 	leases     map[fs.Ino]*lease
 	validUntil time.Duration // end of the time in which leases may be used; see Until
-	// revocations lists the revocations in the order in which they came. Decided ones at the front
-	// are removed late.
+	// revocations lists the revocations in the order in which they came. Acknowledged ones at the
+	// head are removed late.
 	revocations []revocation
 	term        uint64 // the leader's Raft term; 0: not attached, accepts no grants
 
@@ -49,10 +50,10 @@ type lease struct {
 	revocations int // how often it was revoked, repetitions not counted
 }
 
-// revocation is an unacknowledged revocation. Until it gets its reply, leases may be used only
-// before until: the time that was valid when the revocation came, or when the leader last extended
-// it. Replies to keepalives that arrive later must not prolong this time. The leader ends the
-// session one time-out after it has sent the revocation, even if it has acknowledged keepalives
+// revocation is an unacknowledged revocation. Until the mount acknowledges it, leases may be used
+// only before until: the time that was valid when the revocation came, or when the leader last
+// extended it. Replies to keepalives that arrive later must not prolong this time. The leader ends
+// the session one time-out after it has sent the revocation, even if it has acknowledged keepalives
 // since.
 type revocation struct {
 	lease *lease
@@ -147,8 +148,8 @@ func (h *Holder) Begin(ino fs.Ino, m Mode, now time.Duration) (Use, bool) {
 }
 
 // Readable returns how much longer the mount may serve from its caches; 0 means that it must ask
-// the leader. Until a lease is closed, the mount must reply to itself: the leader may not know all
-// changes.
+// the leader. Until a lease is closed, the mount must serve calls itself: the leader may not know
+// all changes.
 func (h *Holder) Readable(ino fs.Ino, now time.Duration) time.Duration {
 	if l := h.leases[ino]; l == nil || l.flushed && l.keep == None {
 		return 0
@@ -159,7 +160,7 @@ func (h *Holder) Readable(ino fs.Ino, now time.Duration) time.Duration {
 // Done ends the work of a call.
 func (u Use) Done() { u.lease.calls[u.mode]-- }
 
-// Recalled records a revocation. If the mount does not hold the lease, it returns the reply and
+// Recalled records a revocation. If the mount does not hold the lease, it returns the Ack and
 // true.
 //
 // Otherwise the caller must release the lease: when Closable returns true and everything beyond
@@ -186,7 +187,7 @@ func (h *Holder) Recalled(r Recall) (Ack, bool) {
 	return Ack{}, false
 }
 
-// Extended says that the leader gives the session another time-out, from now on, to reply to its
+// Extended says that the leader gives the session another time-out, from now on, to acknowledge its
 // revocations.
 func (h *Holder) Extended() {
 	for i := range h.revocations {

@@ -20,7 +20,7 @@ func grant(h *Holder, term uint64, g Grant) bool {
 	return h.Granted(m, term, g)
 }
 
-// The leader ends a session that does not reply a revocation, even if it replies the keepalives of
+// The leader ends a session that does not acknowledge a revocation, even if it acknowledges the keepalives of
 // the session. So these replies must not prolong the use of leases.
 func TestUnansweredRevocation_LimitsTheUseOfLeases(t *testing.T) {
 	h := attached(1)

@@ -238,8 +238,8 @@ func (t *Table) Take() ([]Recall, []*Request) {
 	return recalls, decided
 }
 
-// Again makes the next Take return those revocations among inos that the session has not replied.
-// The caller needs them when the session has a new stream.
+// Again makes the next Take return those revocations among inos that the session has not
+// acknowledged. The caller needs them when the session has a new stream.
 func (t *Table) Again(s fs.SessionID, inos []fs.Ino) {
 	for _, ino := range inos {
 		if h := t.holding(s, ino); h != nil && h.revoked {

@@ -52,7 +52,7 @@ func BenchmarkSmallFile(b *testing.B) {
 	}
 }
 
-// BenchmarkUnpack makes small files as tar does. The operations reply from memory; the flushes
+// BenchmarkUnpack makes small files as tar does. The operations are served from memory; the flushes
 // include the leader's work, which runs in the same process.
 func BenchmarkUnpack(b *testing.B) {
 	w := newWorld(b, memleader.Config{})

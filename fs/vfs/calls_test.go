@@ -91,7 +91,7 @@ func TestLateListing_DoesNotUndoAChangeByTheLeader(t *testing.T) {
 	}
 }
 
-// recordlessLayout replies Layout without records, as the leader does while it revokes the lease.
+// recordlessLayout replies to Layout without records, as the leader does while it revokes the lease.
 type recordlessLayout struct {
 	fs.Meta
 	calls int

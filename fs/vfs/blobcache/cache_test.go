@@ -9,7 +9,7 @@ import (
 	"dfs/fs"
 )
 
-// source replies all fetches of a cache at once, from one blob.
+// source serves all fetches of a cache at once, from one blob.
 type source struct {
 	*Cache
 	info fs.BlobInfo

@@ -29,7 +29,7 @@ type Tx struct {
 type Outcome struct {
 	Result *fs.TxResult // nil: Err says why there is none
 	Err    error
-	// InDoubt says that the leader may have received an attempt, but without a reply. If there is
+	// InDoubt says that the leader may have received an attempt whose reply is missing. If there is
 	// no Result, the outcome is unknown.
 	InDoubt bool
 }

@@ -1,7 +1,7 @@
 // Package client is a mount's client of the metadata servers.
 //
-// It keeps the mount's session alive, and opens the next one when the session is fenced. It replies
-// questions about metadata from the cache, and otherwise asks the leader, whose reply brings
+// It keeps the mount's session alive, and opens the next one when the session is fenced. It serves
+// reads of metadata from the cache, and otherwise asks the leader, whose reply brings
 // leases and records for the cache. It acquires exclusive leases, and sends transactions until they
 // have an outcome.
 //

@@ -68,8 +68,8 @@ func (p *packer) launch(inodes []*Inode, pick picker) []*part {
 		p.f.startLocked(j)
 	}
 	if !p.keepJournalOpen {
-		for _, pt := range p.parts {
-			p.f.startLocked(pt.job)
+		for _, part := range p.parts {
+			p.f.startLocked(part.job)
 		}
 	}
 	return p.parts
