@@ -1,22 +1,36 @@
 # make help lists the targets. Everything needs Go only; the demo and some tests need /dev/fuse too.
 
-VERSION    ?= $(shell git describe --always --dirty 2>/dev/null || echo devel)
-LDFLAGS    := -s -w -X dfs/cmd/internal/version.version=$(VERSION)
 STATICCHECK := go run honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOTESTSUM   := go run gotest.tools/gotestsum@v1.13.0
+PROGRAMS    := ./cmd/dfsnode ./cmd/dfsmount ./cmd/dfs
 
-# With -trimpath, all builds and tests share the build cache.
-export GOFLAGS := $(GOFLAGS) -trimpath
+# With these two settings, all builds and tests share the build cache.
+export GOFLAGS     := $(GOFLAGS) -trimpath
+export CGO_ENABLED := 0
 
-.PHONY: help build packages demo demo-down test quick race fuzz torture powercut chaos bitrot deadnode kernels planted check format vet staticcheck bench microbench generate
+.PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
 
 build: ## static binaries into ./bin
-	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/dfsnode ./cmd/dfsmount ./cmd/dfs
+	go build -ldflags '-s -w' -o bin/ $(PROGRAMS)
+
+PREFIX ?= /usr/local
+install: build ## programs, mount helper, manual pages and units into DESTDIR/PREFIX
+	PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' .packaging/install
 
 packages: ## .deb and .rpm for amd64 and arm64 into ./dist
 	.packaging/build
+
+DIST ?= dist
+ARCH ?= $(shell go env GOARCH)
+VERSION = $(shell .packaging/version)
+image: ## container image for ARCH into ./dist; needs no Docker
+	GOARCH=$(ARCH) go build -ldflags '-s -w' -o '$(DIST)/programs/' $(PROGRAMS)
+	go -C .packaging/image run . -programs '$(abspath $(DIST))/programs' -arch $(ARCH) -version $(VERSION) \
+		-o '$(abspath $(DIST))/dfs-$(VERSION)-$(ARCH).tar'
+	@rm -r '$(DIST)/programs'
 
 demo: build ## three nodes on this machine, mounted at ./mnt; returns while they stay up
 	@.ci/demo up
@@ -27,10 +41,23 @@ demo-down: ## stop the demo and remove every trace of it
 # Tests flush data all the time, so they use a directory in memory if there is one with enough space.
 SCRATCH = $(shell findmnt -fnbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 6e9 && !/noexec/ { print "TMPDIR=/dev/shm" }')
 
+# TEST prints the result of each package when it has ended. With STRICT=1, a skipped test is a failure.
+TEST = $(SCRATCH) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json -- -count=1 -vet=off -ldflags '-s -w' -timeout 25m
+NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json || { echo "tests were skipped"; exit 1; }
+
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
-test: ## all tests
-	$(SCRATCH) go test -count=1 -timeout 25m -p 4 -parallel 4 \
-		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./blob/badgerstore ./cluster ./test/sim ./blob/replica ./...
+test: build ## all tests, apart from those of compat and test-install
+	$(TEST) -p 4 -parallel 4 ./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./blob/badgerstore ./cluster ./test/sim \
+		$$(go list ./... | grep -vE 'test/(compat|install)$$')
+	$(NO_SKIPS)
+
+compat: build ## today's programs keep the data and the interfaces of each release; needs the git history
+	$(TEST) -parallel 4 ./test/compat
+	$(NO_SKIPS)
+
+test-install: build ## install the package, the image and a clone, and run a cluster with each; needs root
+	$(TEST) -parallel 4 ./test/install
+	$(NO_SKIPS)
 
 # These packages start processes, or take more than a few seconds.
 SLOW := test/[^a]|raftmeta$$|raftmeta/consensus$$|cluster$$|blob/replica$$|blob/badgerstore$$|fs/vfs$$|cmd/dfsnode/node$$|cmd/dfs/backup$$
@@ -38,8 +65,11 @@ SLOW := test/[^a]|raftmeta$$|raftmeta/consensus$$|cluster$$|blob/replica$$|blob/
 quick: format vet ## fast tests for the edit loop, in less than a minute; results of unchanged packages are cached
 	go test -p 4 $$(go list ./... | grep -vE '$(SLOW)')
 
-race: ## all tests but those of whole processes, under the race detector
-	go test -race -timeout 20m $$(go list ./... | grep -v -e /test/e2e -e /test/posix -e /test/chaos)
+# The packages in which goroutines share state.
+CONCURRENT := fs/vfs|fs/fusefs|fs/lock|raftmeta(/(internal|consensus|leader|leases|changes|metarpc)|$$)|blob/(replica|disks|diskcache)|cluster
+
+race: ## the packages with concurrency, under the race detector; needs a C compiler
+	$(SCRATCH) CGO_ENABLED=1 go test -race -count=1 -vet=off -p 4 -timeout 25m $$(go list ./... | grep -E '^dfs/($(CONCURRENT))')
 
 FUZZTIME ?= 60s
 fuzz: ## every fuzz target for FUZZTIME each; their seeds are part of the tests
@@ -76,11 +106,15 @@ kernels: ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, map
 planted: ## plant bugs that lose data, one after the other, and see that the tests fail; about five minutes
 	$(SCRATCH) go run ./test/planted
 
-check: format vet staticcheck test ## what CI runs
+check: ## what CI runs
+	$(MAKE) STRICT=1 format tidy generated test vet staticcheck compat test-install race
 	.ci/kernels -short
 
 format:
 	@bad=$$(gofmt -l cmd fs cluster blob raftmeta test); if [ -n "$$bad" ]; then echo "not formatted by gofmt:" $$bad; exit 1; fi
+
+tidy:
+	go mod tidy -diff
 
 vet:
 	go vet ./...
@@ -95,6 +129,20 @@ bench: build ## dfs beside the local disk and a pass-through mount; takes some m
 microbench: ## benchmarks of single packages
 	go test -run '^$$' -bench . -benchtime 2s $$(go list ./... | grep -v /test/bench)
 
-generate: ## Go code from the .proto files; needs protoc, protoc-gen-go and protoc-gen-go-grpc
-	protoc --go_out=. --go_opt=module=dfs --go-grpc_out=. --go-grpc_opt=module=dfs \
-		raftmeta/metapb/meta.proto $(wildcard blob/blobpb/*.proto cluster/clusterpb/*.proto)
+# GENERATE writes the Go code of the .proto files below the directory $(1). The plug-ins are built into ./bin.
+define GENERATE
+	GOBIN='$(CURDIR)/bin' go install google.golang.org/protobuf/cmd/protoc-gen-go
+	GOBIN='$(CURDIR)/bin' go install google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2
+	PATH='$(CURDIR)/bin':"$$PATH" protoc --go_out=$(1) --go_opt=module=dfs --go-grpc_out=$(1) --go-grpc_opt=module=dfs \
+		$(wildcard */*pb/*.proto)
+endef
+
+generate: ## Go code from the .proto files; needs protoc
+	$(call GENERATE,.)
+
+generated:
+	rm -rf bin/generated && mkdir -p bin/generated
+	$(call GENERATE,bin/generated)
+	@cd bin/generated && for f in $$(find . -name '*.go'); do \
+		diff -I '^//.* protoc  *v' $$f ../../$$f || { echo "$$f is out of date: run make generate"; exit 1; }; \
+	done

@@ -86,6 +86,15 @@ var sameLayer = []struct{ from, to, why string }{
 	{"blob/blobtest", "blob", "it tests the interface"},
 }
 
+// owner returns the package that a package below an internal/ is a part of, and otherwise the package
+// itself. All rules treat the parts of a package like the package.
+func owner(pkg string) string {
+	if parent, _, ok := strings.Cut(pkg, "/internal/"); ok && parent != "cmd" {
+		return parent
+	}
+	return pkg
+}
+
 // layerOf returns the layer of a package, or -1 if it has none.
 func layerOf(pkg string) int {
 	switch {
@@ -94,7 +103,7 @@ func layerOf(pkg string) int {
 	case strings.HasPrefix(pkg, "test/"):
 		return layerTest
 	}
-	if f, ok := layers[pkg]; ok {
+	if f, ok := layers[owner(pkg)]; ok {
 		return f
 	}
 	return -1
@@ -118,7 +127,8 @@ func checkLayers(p *Package) []string {
 
 // allowedInLayer reports whether an import within a layer is allowed.
 func allowedInLayer(from, to string) bool {
-	if layerOf(from) >= layerCmd { // commands and tests may share packages
+	from, to = owner(from), owner(to)
+	if from == to || layerOf(from) >= layerCmd { // commands and tests may share packages
 		return true
 	}
 	return slices.ContainsFunc(sameLayer, func(n struct{ from, to, why string }) bool { return n.from == from && n.to == to })

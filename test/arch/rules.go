@@ -62,7 +62,7 @@ func never(pkgs []string, forbidden ...string) func(*Package) []string {
 	return func(p *Package) []string {
 		var bad []string
 		for _, imp := range p.Imports() {
-			if slices.Contains(pkgs, p.Path) && slices.Contains(forbidden, imp) {
+			if slices.Contains(pkgs, owner(p.Path)) && slices.Contains(forbidden, imp) {
 				bad = append(bad, fmt.Sprintf("%s imports %s", p.Path, imp))
 			}
 		}
@@ -73,7 +73,7 @@ func never(pkgs []string, forbidden ...string) func(*Package) []string {
 // importedBy returns a check that only certain packages and tests import pkg.
 func importedBy(pkg string, allowed ...string) func(*Package) []string {
 	return func(p *Package) []string {
-		if slices.Contains(p.Ours(), pkg) && !slices.Contains(allowed, p.Path) && layerOf(p.Path) != layerTest {
+		if slices.Contains(p.Ours(), pkg) && !slices.Contains(allowed, owner(p.Path)) && layerOf(p.Path) != layerTest {
 			return []string{fmt.Sprintf("%s imports %s", p.Path, pkg)}
 		}
 		return nil
@@ -87,7 +87,7 @@ func libraryIn(library string, allowed ...string) func(*Package) []string {
 		var bad []string
 		for _, imp := range p.Imports() {
 			within := imp == library || strings.HasPrefix(imp, library+"/") || strings.HasPrefix(imp, library+"-")
-			if within && !slices.Contains(allowed, p.Path) && layerOf(p.Path) != layerTest {
+			if within && !slices.Contains(allowed, owner(p.Path)) && layerOf(p.Path) != layerTest {
 				bad = append(bad, fmt.Sprintf("%s imports %s", p.Path, imp))
 			}
 		}
@@ -107,7 +107,7 @@ func checkTestImports(p *Package) []string {
 
 // checkSockets reports functions and types that open connections.
 func checkSockets(p *Package) []string {
-	if p.Path == "cluster" || layerOf(p.Path) == layerTest {
+	if owner(p.Path) == "cluster" || layerOf(p.Path) == layerTest {
 		return nil
 	}
 	makers := map[string][]string{

@@ -8,7 +8,7 @@ import (
 
 // topLevel lists the names allowed in the root, besides those that start with a dot. A short list
 // helps new readers.
-var topLevel = []string{"cmd", "fs", "cluster", "blob", "raftmeta", "test",
+var topLevel = []string{"cmd", "fs", "cluster", "blob", "raftmeta", "test", "docs",
 	"go.mod", "go.sum", "Makefile", "README.md", "CONTRIBUTING.md", "LICENSE", "NOTICE"}
 
 // CheckTopLevel reports all other names in the root of fsys. ignored lists names that git ignores.

@@ -20,36 +20,11 @@ import (
 // libraries would be many more in go.mod.
 const sanityTests = "github.com/kubernetes-csi/csi-test/v5/cmd/csi-sanity@v5.6.0"
 
-const kustomize = "sigs.k8s.io/kustomize/kustomize/v5@v5.7.1"
-
-// fetch runs a command of go that needs the network, and skips the test if it fails.
-func fetch(t *testing.T, bin string, argv ...string) {
-	t.Helper()
-	fetched := harness.Command{Argv: append([]string{"go"}, argv...), Env: []string{"GOBIN=" + bin}, Timeout: 10 * time.Minute}.Exec()
-	if err := fetched.Failure(); err != nil {
-		t.Skipf("cannot fetch a program that the test needs: %v", err)
-	}
-}
-
-// The checker decodes the manifests as Kubernetes does. It is a module of its own, too.
-func TestCSI_ManifestsAreValid(t *testing.T) {
-	t.Parallel()
-	const manifests, checker = "../../fs/csi/kubernetes", "testdata/kubernetes"
-	dir := t.TempDir()
-	fetch(t, dir, "install", kustomize)
-	fetch(t, dir, "-C", checker, "mod", "download")
-	harness.RunFor(t, 10*time.Minute, "go", "-C", checker, "build", "-o", dir+"/check", ".")
-	harness.RunFor(t, time.Minute, dir+"/kustomize", "build", manifests, "-o", dir+"/all.yaml")
-	if got := harness.Shell(t, time.Minute, dir, "./check <all.yaml; sed s/hostPID:/hostPid:/ all.yaml | ./check 2>&1 || true"); !strings.HasPrefix(got, "10 objects are valid\n") || !strings.Contains(got, `unknown field "spec.template.spec.hostPid"`) {
-		t.Errorf("the manifests, and then the same with a mistake: %s", got)
-	}
-}
-
 func TestCSI_PassesTheConformanceTests(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)
-	fetch(t, c.Dir, "install", sanityTests)
+	harness.InstallTool(t, c.Dir, sanityTests)
 	argv := []string{filepath.Join(c.Dir, "csi-sanity"), "--csi.endpoint", k.machine(t).socket, "--csi.controllerendpoint", k.socket, "--ginkgo.no-color",
 		"--csi.mountdir", filepath.Join(c.Dir, "target"), "--csi.stagingdir", filepath.Join(c.Dir, "staging")}
 	r := harness.Command{Argv: argv, Timeout: 5 * time.Minute}.Exec()

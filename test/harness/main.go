@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // workDir returns the directory for all programs and mounts of this test binary. leftovers and
@@ -117,5 +118,15 @@ func NeedProgram(t testing.TB, names ...string) {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skipf("needs %s", name)
 		}
+	}
+}
+
+// InstallTool builds a Go program of another module, given as PATH@VERSION, into a directory. It
+// skips the test if that fails, because it needs the network.
+func InstallTool(t testing.TB, dir, program string) {
+	t.Helper()
+	r := Command{Argv: []string{"go", "install", "-ldflags", "-s -w", program}, Env: []string{"GOBIN=" + dir}, Timeout: 10 * time.Minute}.Exec()
+	if err := r.Failure(); err != nil {
+		t.Skipf("cannot fetch a program that the test needs: %v", err)
 	}
 }

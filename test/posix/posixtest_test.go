@@ -19,10 +19,10 @@ func TestGoFusePosixSuite_Passes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := start(t, 1, opts)
 			for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
+				if name == wrong { // it wants a process to be refused a lock by itself, which no filesystem does
+					continue
+				}
 				t.Run(name, func(t *testing.T) {
-					if name == wrong {
-						t.Skip("it wants a process to be refused a lock by itself, which no filesystem does")
-					}
 					dir := filepath.Join(r.dir(), name)
 					must(t, os.Mkdir(dir, 0o755))
 					posixtest.All[name](t, dir)

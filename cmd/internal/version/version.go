@@ -1,25 +1,8 @@
-// Package version holds the version of the build.
+// Package version holds the version of dfs. It is in the source, and not set by the linker, so that
+// every way to build a commit gives the same one. The packages and the image take it from here.
 package version
 
-import "runtime/debug"
+const number = "0.1.0"
 
-// version is set by the linker: -X dfs/cmd/internal/version.version=…
-var version string
-
-// String returns the version that the linker set, or else the revision that the Go tool recorded,
-// or else "devel".
-func String() string {
-	if version != "" {
-		return version
-	}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "devel"
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return "devel-" + s.Value[:12]
-		}
-	}
-	return "devel"
-}
+// String returns the version.
+func String() string { return number }

@@ -2,7 +2,7 @@
 #
 # 1. Install the CRDs and the controller for snapshots, unless the cluster has them:
 #    https://github.com/kubernetes-csi/external-snapshotter
-# 2. Build the image as the Dockerfile here says, and push it to your registry.
+# 2. Build the image with "make image", and push it to your registry (docs/containers.md).
 # 3. Make certificates. The driver renews them in memory, but not in Kubernetes. So let them live long.
 #      dfs ca issue --role mount --days 3650 --out mount
 #      dfs ca issue --role admin --days 3650 --out admin

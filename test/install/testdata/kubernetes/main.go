@@ -2,7 +2,7 @@
 // values of a wrong type. It decodes them as the API server does. It is a module of its own, because
 // dfs needs none of these libraries.
 //
-//	kustomize build fs/csi/kubernetes | go run -C test/e2e/testdata/kubernetes .
+//	kustomize build fs/csi/kubernetes | go run -C test/install/testdata/kubernetes .
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 	snapshot "github.com/kubernetes-csi/external-snapshotter/client/v8/apis/volumesnapshot/v1"
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
+	policy "k8s.io/api/policy/v1"
 	rbac "k8s.io/api/rbac/v1"
 	storage "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -33,7 +34,8 @@ func main() {
 
 func check(r io.Reader) (n int, err error) {
 	scheme := runtime.NewScheme()
-	for _, add := range []func(*runtime.Scheme) error{core.AddToScheme, apps.AddToScheme, rbac.AddToScheme, storage.AddToScheme, snapshot.AddToScheme} {
+	for _, add := range []func(*runtime.Scheme) error{core.AddToScheme, apps.AddToScheme, policy.AddToScheme,
+		rbac.AddToScheme, storage.AddToScheme, snapshot.AddToScheme} {
 		if err := add(scheme); err != nil {
 			return 0, err
 		}

@@ -1,4 +1,4 @@
-package e2e
+package install
 
 import (
 	"context"
@@ -24,7 +24,7 @@ mount -t proc proc /proc
 export DEBIAN_FRONTEND=noninteractive
 dpkg -i /tmp/dfs.deb
 getent passwd dfs
-dfsnode --version
+test "$(dpkg-query -W -f '${Version}' dfs)" = "$VERSION-1"
 test ! -e /var/lib/dfs # nothing was started
 for f in /usr/sbin/mount.dfs /usr/lib/systemd/system/dfsnode.service /usr/lib/systemd/system/dfs-backup.service /usr/share/man/man8/mount.dfs.8.gz /usr/share/man/man1/dfs-status.1.gz \
 	/usr/share/bash-completion/completions/dfs /usr/share/zsh/vendor-completions/_dfs /usr/share/fish/vendor_completions.d/dfs.fish \
@@ -72,6 +72,7 @@ test $code = 1; grep -q nosuch /tmp/said
 if grep -E 'fuse(blk)?.dfs' /proc/mounts; then exit 1; fi
 
 kill "$(cat /run/dfsnode.pid)"; wait
+(cd /tmp; sh -eux threenodes)
 dpkg -r dfs
 test -d /var/lib/dfs # removing the package keeps the data
 echo all is well
@@ -79,11 +80,8 @@ echo all is well
 
 func TestPackage_InstallsServesAndMountsOnDebian(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root for chroot and mount")
-	}
-	harness.NeedFUSE(t)
-	harness.NeedProgram(t, "mmdebstrap", "chroot", "unshare", "ip", "gzip")
+	needRoot(t)
+	harness.NeedProgram(t, "mmdebstrap", "gzip")
 	url, suite := mirror(t)
 	dist := t.TempDir()
 	r := harness.Command{Argv: []string{"../../.packaging/build", "deb/" + runtime.GOARCH}, Env: []string{"DIST=" + dist}, Timeout: 5 * time.Minute}.Exec()
@@ -108,10 +106,9 @@ func TestPackage_InstallsServesAndMountsOnDebian(t *testing.T) {
 	}
 	harness.Run(t, "cp", debs[0], filepath.Join(root, "tmp/dfs.deb"))
 	harness.Shell(t, time.Minute, root, "test -e dev/fuse || mknod dev/fuse c 10 229")
-	if err := os.WriteFile(filepath.Join(root, "tmp/installed"), []byte(installed), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	r = harness.Command{Timeout: 2 * time.Minute, Argv: []string{"unshare", "--mount", "--pid", "--fork", "--net", "--kill-child",
+	write(t, filepath.Join(root, "tmp/installed"), installed)
+	write(t, filepath.Join(root, "tmp/threenodes"), threeNodes)
+	r = harness.Command{Timeout: 2 * time.Minute, Env: []string{"VERSION=" + version(t)}, Argv: []string{"unshare", "--mount", "--pid", "--fork", "--net", "--kill-child",
 		"sh", "-ec", `ip link set lo up; exec chroot "$1" sh -eux /tmp/installed`, "sh", root}}.Exec()
 	if err := r.Failure(); err != nil || !strings.HasSuffix(r.Out, "all is well\n") {
 		t.Errorf("the script has failed: %v", err)
@@ -147,28 +144,13 @@ func mirror(t *testing.T) (url, suite string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := http.DefaultClient.Do(request)
+	reply, err := http.DefaultClient.Do(request)
 	if err != nil {
 		t.Skipf("the Debian mirror does not answer: %v", err)
 	}
-	_ = answer.Body.Close() // the answer to HEAD has no body
-	if answer.StatusCode != http.StatusOK {
-		t.Skipf("the Debian mirror %s answers %s", url, answer.Status)
+	_ = reply.Body.Close() // the reply to HEAD has no body
+	if reply.StatusCode != http.StatusOK {
+		t.Skipf("the Debian mirror %s answers %s", url, reply.Status)
 	}
 	return url, suite
-}
-
-func TestPackageVersion_IsLegalAndGrows(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct{ describe, want string }{
-		{"v1.2.3-0-gabcdef0", "1.2.3"},
-		{"v1.2.3-4-gabcdef0", "1.2.3+4.gabcdef0"},
-		{"v1.3.0-rc1-0-gabcdef0", "1.3.0~rc1"},
-		{"v1.3.0-rc1-2-gabcdef0", "1.3.0~rc1+2.gabcdef0"},
-		{"", "0.0.0+57.gabcdef0"},
-	} {
-		if got := strings.TrimSpace(harness.Run(t, "../../.packaging/version", c.describe, "57", "abcdef0")); got != c.want {
-			t.Errorf("%q: %q, want %q", c.describe, got, c.want)
-		}
-	}
 }
