@@ -48,7 +48,7 @@ func TestRollingUpgrade_NoCallFails(t *testing.T) {
 	c.WaitSettled(90 * time.Second)
 
 	node := c.Follower()
-	node.Downgrade()
+	node.Downgrade(harness.Releases[0])
 	if code := node.Wait(time.Minute); code == 0 || !node.Logged("upgrade this node") {
 		t.Errorf("the previous version does not know the feature level, but ends with exit code %d:\n%s", code, node.Tail(5))
 	}

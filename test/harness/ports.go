@@ -54,3 +54,9 @@ func isFree(port int) bool {
 	}
 	return errors.Join(err, tcp.Close()) == nil
 }
+
+// FreeAddr returns an address on the loopback interface at which nothing listens.
+func FreeAddr(t testing.TB) string {
+	t.Helper()
+	return fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)[0])
+}

@@ -10,73 +10,102 @@ import (
 	"time"
 )
 
-// previousVersion is the commit of the version that users upgrade from, one node after the other.
-const previousVersion = "618e98d743da93b2ef4c3daf680251eb312d33fb"
+// Release is a commit that counts as released. Its programs and its stored data must work with every
+// later version.
+type Release struct {
+	Commit string
+	Level  uint64 // its newest feature level
+	build  func() (dir string, err error)
+}
 
-// previousPrograms builds the commands of the previous version from the git history, once.
-var previousPrograms = sync.OnceValues(func() (string, error) {
-	work, err := workDir()
-	if err != nil {
-		return "", err
-	}
-	source, bin := filepath.Join(work, "previous"), filepath.Join(work, "bin", "previous")
-	if err := os.Mkdir(source, 0o755); err != nil {
-		return "", err
-	}
-	script := `git archive "$1" | tar -x -C "$2" && cd "$2" && go build -trimpath -ldflags '-s -w' -o "$3/" ./cmd/dfsnode ./cmd/dfsmount`
-	cmd := exec.Command("sh", "-ec", script, "sh", previousVersion, source, bin)
-	cmd.Dir = moduleRoot()
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build version %.7s: %w\n%s", previousVersion, err, out)
-	}
-	return bin, nil
-})
+// Releases lists all releases, the oldest first.
+var Releases = []*Release{
+	release("618e98d7", 0), // blob store format 1
+	release("3192d74f", 7), // blob store format 2; first format of backups and of the disk cache
+}
 
-// PreviousProgram returns the path of a command (dfsnode or dfsmount) of the previous version. It
-// skips the test if the source tree has no git history with that version, for example in a shallow
-// clone.
-func PreviousProgram(t testing.TB, name string) string {
+func release(commit string, level uint64) *Release {
+	return &Release{Commit: commit, Level: level, build: sync.OnceValues(func() (string, error) {
+		work, err := workDir()
+		if err != nil {
+			return "", err
+		}
+		bin := filepath.Join(work, "bin", commit)
+		const script = `mkdir "$2" && git archive "$1" | tar -x -C "$2" && cd "$2" &&
+			go build -trimpath -ldflags '-s -w' -o "$3/" ./cmd/dfsnode ./cmd/dfsmount ./cmd/dfs`
+		cmd := exec.Command("sh", "-ec", script, "sh", commit, filepath.Join(work, commit), bin)
+		cmd.Dir = moduleRoot()
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("build release %s: %w\n%s", commit, err, out)
+		}
+		return bin, nil
+	})}
+}
+
+// Program returns the path of a command of the release. The first call builds the commands. It skips
+// the test if the git history lacks the commit, as in a shallow clone.
+func (r *Release) Program(t testing.TB, name string) string {
 	t.Helper()
-	check := exec.Command("git", "cat-file", "-e", previousVersion+"^{commit}")
+	check := exec.Command("git", "cat-file", "-e", r.Commit+"^{commit}")
 	check.Dir = moduleRoot()
 	if err := check.Run(); err != nil {
-		t.Skipf("needs a git history with commit %.7s", previousVersion)
+		t.Skipf("needs a git history with commit %s", r.Commit)
 	}
-	bin, err := previousPrograms()
+	bin, err := r.build()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return filepath.Join(bin, name)
 }
 
-// StartPreviousCluster is StartCluster with nodes of the previous version.
-func StartPreviousCluster(t testing.TB, n int, flags ...string) *Cluster {
+// Source returns a directory with the source of the release.
+func (r *Release) Source(t testing.TB) string {
 	t.Helper()
-	program := PreviousProgram(t, "dfsnode")
+	return filepath.Join(r.Program(t, "dfs"), "../../..", r.Commit)
+}
+
+// StartCluster is the function StartCluster with nodes of the release. prepare may set the Flags of
+// each node before it starts; it may be nil.
+func (r *Release) StartCluster(t testing.TB, n int, prepare func(*Node), flags ...string) *Cluster {
+	t.Helper()
 	c := newCluster(t, flags)
 	c.add(n)
 	for _, node := range c.Nodes {
-		node.program = program
+		node.program = r.Program(t, "dfsnode")
+		if prepare != nil {
+			prepare(node)
+		}
 		node.Start()
 	}
 	c.WaitFormed(n)
 	return c
 }
 
-// Upgrade stops a node of the previous version, as a package manager does, and starts this version
-// with the same data directory.
-func (n *Node) Upgrade() {
-	n.cluster.t.Helper()
-	n.Stop(30 * time.Second)
-	n.program = ""
-	n.Start()
+// PreviousProgram returns the path of a command of the oldest release.
+func PreviousProgram(t testing.TB, name string) string {
+	t.Helper()
+	return Releases[0].Program(t, name)
 }
 
-// Downgrade stops a node and starts the previous version with the same data directory.
-func (n *Node) Downgrade() {
+// StartPreviousCluster is StartCluster with nodes of the oldest release.
+func StartPreviousCluster(t testing.TB, n int, flags ...string) *Cluster {
+	t.Helper()
+	return Releases[0].StartCluster(t, n, nil, flags...)
+}
+
+// Upgrade stops a node, as a package manager does, unless it has ended. Then it starts this version
+// with the same data directory.
+func (n *Node) Upgrade() { n.switchTo("") }
+
+// Downgrade is like Upgrade, but starts a release.
+func (n *Node) Downgrade(r *Release) { n.switchTo(r.Program(n.cluster.t, "dfsnode")) }
+
+func (n *Node) switchTo(program string) {
 	n.cluster.t.Helper()
-	n.Stop(30 * time.Second)
-	n.program = PreviousProgram(n.cluster.t, "dfsnode")
+	if n.Alive() {
+		n.Stop(30 * time.Second)
+	}
+	n.program = program
 	n.Start()
 }

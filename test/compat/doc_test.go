@@ -1,0 +1,33 @@
+// Package compat tests the two promises of compatibility against each of harness.Releases, which it
+// builds from the git history. "make compat" runs it.
+//
+//  1. Programs keep working: commands, flags, options, routes, JSON fields, metrics and exported Go names.
+//  2. Stored data opens, whole, and old and new programs work together during an upgrade.
+package compat
+
+import (
+	"os"
+	"testing"
+
+	"dfs/test/harness"
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+
+// forEachRelease runs a parallel subtest for each release.
+func forEachRelease(t *testing.T, test func(*testing.T, *harness.Release)) {
+	t.Parallel()
+	for _, r := range harness.Releases {
+		t.Run(r.Commit, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

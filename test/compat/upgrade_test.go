@@ -1,0 +1,129 @@
+package compat
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/raftmeta/state"
+	"dfs/test/harness"
+)
+
+func TestColdUpgrade_KeepsDataAndInterfaces(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, r *harness.Release) {
+		c := fill(t, r)
+		c.old.Unmount()
+		offered := c.interfaces(r.Program(t, "dfs"), r.Program(t, "dfsmount"))
+		for _, n := range c.Nodes {
+			n.Stop(time.Minute)
+		}
+		for _, n := range c.Nodes {
+			n.Upgrade()
+		}
+		c.WaitFormed(3)
+		c.awaitLevel(state.NewestLevel)
+		m := c.Mount(c.mount...) // with the release's disk cache
+		c.check(m)
+		c.check(c.Mount())
+		now := c.interfaces(harness.Program(t, "dfs"), harness.Program(t, "dfsmount"))
+		for _, line := range offered {
+			if !slices.Contains(now, line) {
+				t.Errorf("gone: %s", line)
+			}
+		}
+		if c.full {
+			c.checkBackup(m)
+		}
+		c.finish(m)
+	})
+}
+
+// checkBackup restores the release's backup into a new cluster, and adds a backup to the same place.
+func (c *cluster) checkBackup(m *harness.Mount) {
+	c.t.Helper()
+	fresh := harness.StartCluster(c.t, 3)
+	must(c.t, fresh.Dfs(fresh.Addrs(), "restore", filepath.Join(c.work, "backup")).Failure())
+	c.same("the restored files", fresh.Mount().Sh(stepTime, describe), c.files)
+	c.sh(m, harness.Program(c.t, "dfs"), `$DFS backup "$WORK/backup"; $DFS backup verify "$WORK/backup"`)
+}
+
+// writer makes numbered, synced files until the file stop exists, and prints their number. It ends at
+// the first error.
+const writer = `
+mkdir written; i=0
+until test -e "$STOP"; do
+	i=$((i + 1)); seq $((i % 3 * 20000 + i)) >written/new; sync written/new; mv written/new written/$i; sync written; sleep 0.05
+done
+echo $i`
+
+// whileWriting does something while a mount writes. It returns a script that checks what was written.
+func (c *cluster) whileWriting(m *harness.Mount, do func()) (check string) {
+	c.t.Helper()
+	stop, done := filepath.Join(c.work, "stop"), make(chan harness.Result, 1)
+	go func() {
+		done <- harness.Command{Argv: []string{"sh", "-ec", writer}, Dir: m.Dir, Env: []string{"STOP=" + stop}, Timeout: buildTime}.Exec()
+	}()
+	func() {
+		defer func() { must(c.t, os.WriteFile(stop, nil, 0o600)) }() // also if the test ends
+		do()
+	}()
+	r := <-done
+	must(c.t, r.Failure())
+	return fmt.Sprintf("n=%s; test $n -gt 0; for i in $(seq $n); do seq $((i %% 3 * 20000 + i)) | cmp - written/$i; done", strings.TrimSpace(r.Out))
+}
+
+func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, r *harness.Release) {
+		c := fill(t, r)
+		written := c.whileWriting(c.old, func() {
+			for _, n := range c.Nodes {
+				n.Upgrade()
+				c.WaitFormed(3)
+			}
+			c.awaitLevel(state.NewestLevel)
+		})
+		m := c.Mount()
+		for _, m := range []*harness.Mount{c.old, m} {
+			c.check(m)
+			m.Sh(stepTime, written)
+		}
+		m.Sh(stepTime, "seq 900000 >new")
+		c.old.Sh(stepTime, "seq 900000 | cmp - new")
+		c.old.Unmount()
+		c.old.Start(nil) // an old mount can still begin
+		c.check(c.old)
+		c.finish(m)
+	})
+}
+
+func TestUpgradeThatHoldsTheLevel_CanBeTakenBack(t *testing.T) {
+	t.Parallel()
+	r := harness.Releases[len(harness.Releases)-1]
+	c := fill(t, r)
+	hold := []string{"--max-feature-level", fmt.Sprint(r.Level)}
+	written := c.whileWriting(c.old, func() {
+		for _, n := range c.Nodes {
+			n.Flags = append(n.Flags, hold...)
+			n.Upgrade()
+			c.WaitFormed(3)
+		}
+		m := c.Mount()
+		c.check(m)
+		c.sh(m, harness.Program(t, "dfs"), "seq 900000 >new; $DFS snapshot create held")
+		m.Unmount()
+		c.awaitLevel(r.Level)
+		for _, n := range c.Nodes {
+			n.Flags = n.Flags[:len(n.Flags)-len(hold)]
+			n.Downgrade(r)
+			c.WaitFormed(3)
+		}
+	})
+	c.old.Unmount()
+	c.old.Start(nil)
+	c.check(c.old)
+	c.old.Sh(stepTime, written+"; seq 900000 | cmp - .snapshots/held/new")
+}
