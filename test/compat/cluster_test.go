@@ -34,7 +34,7 @@ $DFS quota set /data/limited --bytes 5MiB --inodes 50; $DFS quota set --user 123
 
 // features switches on what came with feature levels 1 to 7. The snapshot has a file of its own.
 const features = `
-$DFS policy set /data/packed --compress on; $DFS policy set /data/coded --code 2+1; $DFS policy set /data/double --replicas 2
+$DFS policy set /data/packed --compress on; $DFS policy set /data/coded --code 2+1 --replicas 2; $DFS policy set /data/double --replicas 2
 cd data; seq 900000 >packed/text; head -c 16M /dev/urandom >coded/archive; head -c 1M /dev/urandom >double/f
 seq 300000 >deleted; cp --reflink=auto large clone; sync packed/text coded/archive double/f deleted clone
 $DFS snapshot create kept; rm deleted; $DFS snapshot schedule --hourly 3

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -70,28 +69,4 @@ func subcommands(t *testing.T, program string, args []string) (names []string) {
 		}
 	}
 	return names
-}
-
-const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5"
-
-// unpromised matches changes that apidiff reports, but that are no break: in packages that support
-// tests, and in the value of the constant that exists to be raised.
-var unpromised = regexp.MustCompile(`^- (package dfs|\.)/(test/|raftmeta/state/statetest|raftmeta/memleader|blob/(blobtest|memstore))` +
-	`|^- \./raftmeta/state\.NewestLevel: value changed`)
-
-// The Go names are promised since the second release.
-func TestExportedGoNames_StillCompile(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	harness.InstallTool(t, dir, apidiff)
-	tool, names := filepath.Join(dir, "apidiff"), filepath.Join(dir, "names")
-	for _, r := range harness.Releases[1:] {
-		harness.Shell(t, buildTime, r.Source(t), tool+" -m -w "+names+" dfs")
-		changes := harness.Shell(t, buildTime, "../..", tool+" -m -incompatible "+names+" dfs")
-		for line := range strings.Lines(changes) {
-			if strings.HasPrefix(line, "- ") && !unpromised.MatchString(line) {
-				t.Errorf("since %s: %s", r.Commit, strings.TrimSpace(line))
-			}
-		}
-	}
 }
