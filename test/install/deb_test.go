@@ -97,7 +97,7 @@ func TestPackage_InstallsServesAndMountsOnDebian(t *testing.T) {
 	}
 
 	root := harness.MountPoint(t)
-	if err := unix.Mount("tmpfs", root, "tmpfs", 0, "size=1g,mode=755"); err != nil {
+	if err := unix.Mount("tmpfs", root, "tmpfs", 0, "size=4g,mode=755"); err != nil {
 		t.Skipf("no tmpfs: %v", err)
 	}
 	r = harness.Command{Argv: []string{"mmdebstrap", "--quiet", "--variant=essential", "--include=mount,passwd", suite, root, url}, Timeout: 5 * time.Minute}.Exec()

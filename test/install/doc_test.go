@@ -19,7 +19,7 @@ const repository = "../.."
 const threeNodes = `
 for p in dfs dfsnode dfsmount; do $p --version | grep -q " $VERSION\$"; done
 for i in 1 2 3; do
-	dfsnode --name n$i --dir n$i --listen 127.0.0.$i:7400 --metrics off --reserve 10MiB \
+	dfsnode --name n$i --dir n$i --listen 127.0.0.$i:7400 --metrics off \
 		--bootstrap-expect 3 --join 127.0.0.1,127.0.0.2,127.0.0.3 >n$i.log 2>&1 &
 	nodes="${nodes:-} $!"
 done
