@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -25,6 +26,29 @@ func TestTree_KeepsEveryRule(t *testing.T) {
 			for _, bad := range rule.Check(&p) {
 				t.Errorf("%s\n\trule: %s, because %s", bad, rule.Name, rule.Why)
 			}
+		}
+	}
+	for _, bad := range CheckSwitches(packages) {
+		t.Error(bad)
+	}
+}
+
+func TestSwitchOverOperations_MustNotIgnoreOneSilently(t *testing.T) {
+	for body, want := range map[string]int{
+		"switch op.(type) { case *fs.A: }":                                 1,
+		"switch op.(type) { case *fs.A: ; default: return nil }":           1,
+		"switch op.(type) { case *fs.A, *fs.B: }":                          0,
+		"switch op.(type) { case *fs.A: ; default: return fs.ErrInvalid }": 0,
+		"// partial: only A has a name.\nswitch op.(type) { case *fs.A: }": 0,
+		"switch op.(type) { case *os.A: }":                                 0,
+	} {
+		packages, err := Load(fstest.MapFS{
+			"fs/x.go":               {Data: []byte("package fs; func (*A) isOp() {}; func (*B) isOp() {}")},
+			"raftmeta/command/x.go": {Data: []byte("package command; func (*C) isCommand() {}")},
+			"blob/x.go":             {Data: []byte("package blob; func f() error {\n" + body + "\n}")},
+		})
+		if got := CheckSwitches(packages); err != nil || len(got) != want {
+			t.Errorf("%s: %q, %v", body, got, err)
 		}
 	}
 }
@@ -73,6 +97,10 @@ func TestRules_HaveReasons(t *testing.T) {
 
 // Each rule must find a violation that is planted for it.
 func TestPlantedViolation_IsReportedByItsRule(t *testing.T) {
+	many := map[string]string{}
+	for i := range filesMax + 1 {
+		many[fmt.Sprintf("fs/x%d.go", i)] = "package fs"
+	}
 	planted := map[string]map[string]string{
 		"packages import only lower layers":                       {"blob/replica/x.go": `package replica; import _ "dfs/fs/vfs"`},
 		"fs imports the standard library only":                    {"fs/x.go": `package fs; import _ "github.com/google/uuid"`},
@@ -91,6 +119,9 @@ func TestPlantedViolation_IsReportedByItsRule(t *testing.T) {
 		"only cluster opens sockets":                              {"cmd/dfs/x.go": `package main; import "net"; var _, _ = net.Dial("tcp", "x")`},
 		"no init functions":                                       {"fs/x.go": `package fs; func init() {}`},
 		"no catch-all packages":                                   {"cmd/internal/util/x.go": `package util`},
+		"libraries are used through their public interfaces":      {"fs/x.go": "package fs\n//go:linkname a b.a\nfunc a()"},
+		"a package has about 25 files at most":                    many,
+		"lines end at about 120 columns":                          {"fs/x.go": "package fs // " + strings.Repeat("x", columnsMax)},
 	}
 	for _, rule := range Rules {
 		t.Run(rule.Name, func(t *testing.T) {

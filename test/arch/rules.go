@@ -36,6 +36,9 @@ var Rules = []Rule{
 	{"only cluster opens sockets", "TLS is then configured in one place", checkSockets},
 	{"no init functions", "main shows everything that happens at start", checkInit},
 	{"no catch-all packages", "the name of a package should say what it does", checkNames},
+	{"libraries are used through their public interfaces", "private names change without notice", checkPrivate},
+	{"a package has about 25 files at most", "a larger one has more than one subject", checkFiles},
+	{"lines end at about 120 columns", "they must fit beside another file", checkColumns},
 }
 
 // isStandard reports whether a package belongs to the standard library.
@@ -159,4 +162,15 @@ func checkNames(p *Package) []string {
 		}
 	}
 	return nil
+}
+
+// checkPrivate reports the two ways to reach what another package does not export.
+func checkPrivate(p *Package) []string {
+	bad := selectors(p, func(pkg, name string) bool { return pkg == "reflect" && name == "NewAt" })
+	for _, f := range p.Files {
+		if strings.Contains(f.Text, "\n//go:linkname ") {
+			bad = append(bad, f.Name+" uses go:linkname")
+		}
+	}
+	return bad
 }

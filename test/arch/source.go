@@ -24,6 +24,7 @@ type Package struct {
 // File is one parsed file.
 type File struct {
 	Name    string
+	Text    string
 	Imports []string // as written
 	Syntax  *ast.File
 	Set     *token.FileSet
@@ -99,11 +100,11 @@ func parse(fsys fs.FS, name string) (File, error) {
 		return File{}, err
 	}
 	set := token.NewFileSet()
-	syntax, err := parser.ParseFile(set, name, data, parser.SkipObjectResolution)
+	syntax, err := parser.ParseFile(set, name, data, parser.SkipObjectResolution|parser.ParseComments)
 	if err != nil {
 		return File{}, fmt.Errorf("parse: %w", err)
 	}
-	f := File{Name: name, Syntax: syntax, Set: set}
+	f := File{Name: name, Text: string(data), Syntax: syntax, Set: set}
 	for _, spec := range syntax.Imports {
 		imp, err := strconv.Unquote(spec.Path.Value)
 		if err != nil {

@@ -2,7 +2,7 @@
 // raftmeta/DESIGN.md plans it: how evenly the load is spread, and what happens when nodes fail.
 //
 // It does not run dfs. It calculates in steps of 10 ms how many calls wait at each leader. What a call
-// and a file cost was measured with one group (test/bench/DESIGN.md).
+// and a file cost was measured with one group (docs/benchmarks.md).
 package main
 
 import (
