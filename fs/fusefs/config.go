@@ -2,12 +2,15 @@ package fusefs
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"os/exec"
 	"strings"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/mounthelper"
+	"dfs/fs/fusefs/internal/mountpoint"
 	"dfs/fs/spans"
 	"dfs/fs/vfs"
 )
@@ -114,4 +117,22 @@ func (c *Config) validate() error {
 		return fmt.Errorf("subtype %q contains a comma, a slash or blanks: %w", c.Subtype, fs.ErrInvalid)
 	}
 	return nil
+}
+
+func (c *Config) mountOptions() *mountpoint.Options {
+	return &mountpoint.Options{
+		FsName: c.FsName, Subtype: c.Subtype, MaxWrite: c.MaxWrite, BlockDevice: c.BlockDevice, Logger: c.Logger,
+		ReadOnly: c.ReadOnly, AllowOther: c.AllowOther, NoPermissionChecks: c.NoPermissionChecks,
+		Suid: c.Suid, Dev: c.Dev, NoExec: c.NoExec, NoAtime: c.NoAtime, NoDirAtime: c.NoDirAtime,
+	}
+}
+
+// RunHelper is the main function of a helper process; see Config.Helper. It reads system calls from
+// in, makes them, and writes the results to out, until in ends. main must call it first, on its own
+// goroutine: the mount recognizes the calls by the id of the first thread.
+func RunHelper(in io.Reader, out io.Writer) error { return mounthelper.Run(in, out) }
+
+// InotifyReplay configures inotify replay.
+type InotifyReplay struct {
+	Watcher fs.Watcher // reports the changes of other mounts
 }

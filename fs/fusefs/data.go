@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -12,10 +13,10 @@ import (
 
 // Read implements fuse.RawFileSystem. It reads into the buffer that go-fuse sends to the kernel. A
 // short answer means the end of the file.
-func (f *front) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
+func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	var data [][]byte
-	status := f.do(OpRead, cancel, &in.InHeader, func(r *request) error {
-		file, err := f.files.get(in.Fh)
+	status := f.Do(OpRead, cancel, &in.InHeader, func(r *protocol.Request) error {
+		file, err := f.files.Get(in.Fh)
 		if err != nil {
 			return err
 		}
@@ -25,12 +26,12 @@ func (f *front) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 			data = [][]byte{buf[:n]}
 			return err
 		}
-		f.pages.reading(file.ino, fs.Range{From: in.Offset, To: in.Offset + uint64(len(buf))})
+		f.cache.Reading(file.ino, fs.Range{From: in.Offset, To: in.Offset + uint64(len(buf))})
 		var covered bool
 		data, covered, err = file.h.ReadPages(r, buf, in.Offset)
-		f.noteRead(file, in.Offset, len(buf), time.Since(r.start))
+		f.reader.NoteRead(&file.random, file.ino, in.Offset, len(buf), time.Since(r.Start))
 		if err == nil && !covered {
-			f.uncovered(file.ino)
+			f.cache.Uncovered(file.ino)
 		}
 		return err
 	})
@@ -38,31 +39,31 @@ func (f *front) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 		return nil, status
 	}
 	result := fuse.ReadResultVector(data)
-	f.stats.read.Add(uint64(result.Size()))
+	f.Stats.Read.Add(uint64(result.Size()))
 	return result, fuse.OK
 }
 
 // Write implements fuse.RawFileSystem. For an append, vfs ignores the offset from the kernel and
 // uses the real end of the file.
-func (f *front) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (written uint32, status fuse.Status) {
-	status = f.do(OpWrite, cancel, &in.InHeader, func(r *request) error {
-		file, err := f.files.get(in.Fh)
+func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (written uint32, status fuse.Status) {
+	status = f.Do(OpWrite, cancel, &in.InHeader, func(r *protocol.Request) error {
+		file, err := f.files.Get(in.Fh)
 		if err != nil {
 			return err
 		}
-		h, err := f.handle(r, file, in.Flags&unix.O_APPEND != 0)
+		h, err := file.handle(r, f.cache, in.Flags&unix.O_APPEND != 0)
 		if err != nil {
 			return err
 		}
 		var n int
 		if in.WriteFlags&fuse.WRITE_CACHE != 0 {
-			f.pages.wroteBack(file.ino)
+			f.cache.WroteBack(file.ino)
 			n, err = h.WritePages(r, data, in.Offset)
 		} else {
-			n, err = f.writeCoherently(r, file, h, in, data)
+			n, err = f.cache.Write(r, h, file.flags, in, data)
 		}
 		written = uint32(n)
-		f.stats.written.Add(uint64(n))
+		f.Stats.Written.Add(uint64(n))
 		if err != nil {
 			return err
 		}
@@ -73,7 +74,7 @@ func (f *front) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (wr
 
 // syncAfter flushes a write if the file was opened with O_SYNC or O_DSYNC. The kernel only does
 // this for cached writes.
-func syncAfter(r *request, h *vfs.Handle, flags uint32) error {
+func syncAfter(r *protocol.Request, h *vfs.Handle, flags uint32) error {
 	switch {
 	case flags&unix.O_SYNC == unix.O_SYNC:
 		return h.Fsync(r, false)

@@ -4,79 +4,68 @@ import (
 	"cmp"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
-// Offsets of "." and ".." in a directory stream. The cookies of the other entries are greater. To
-// continue after an entry, the kernel sends its offset.
-const (
-	placeDot    = 1
-	placeDotDot = 2
-)
-
 // OpenDir implements fuse.RawFileSystem.
-func (f *front) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	return f.do(OpOpendir, cancel, &in.InHeader, func(r *request) error {
-		d, err := f.fs.OpenDir(r, r.ino())
+func (f *handler) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	return f.Do(OpOpendir, cancel, &in.InHeader, func(r *protocol.Request) error {
+		d, err := f.FS.OpenDir(r, r.Ino())
 		if err != nil {
-			return staleInode(err)
+			return protocol.StaleInode(err)
 		}
 		d.NoAtime = in.Flags&unix.O_NOATIME != 0
-		out.Fh = f.dirs.add(d)
+		out.Fh = f.dirs.Add(d)
 		return nil
 	})
 }
 
-// ReadDir implements fuse.RawFileSystem.
-func (f *front) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	return f.do(OpReaddir, cancel, &in.InHeader, func(r *request) error {
-		return f.list(r, in, out.AddDirEntry)
-	})
-}
-
-// list passes the entries after in.Offset to emit, until emit returns false because the answer is
-// full. The next request continues with that entry.
-func (f *front) list(r *request, in *fuse.ReadIn, emit func(fuse.DirEntry) bool) error {
-	d, err := f.dirs.get(in.Fh)
-	if err != nil {
-		return err
-	}
-	if in.Offset < placeDotDot && !f.listDots(r, in.Offset, emit) {
-		return nil
-	}
-	after := fs.Cookie(in.Offset)
-	if after < fs.FirstCookie {
-		after = 0
-	}
-	return d.Read(r, after, func(e fs.Dirent) bool {
-		return emit(fuse.DirEntry{
-			Name: e.Name,
-			Ino:  uint64(e.Attr.Ino),
-			Mode: modeOf(&e.Attr),
-			Off:  uint64(e.Cookie),
+// ReadDir implements fuse.RawFileSystem. It lists the entries after in.Offset until the reply is
+// full. The next request continues with the entry that did not fit.
+func (f *handler) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	return f.Do(OpReaddir, cancel, &in.InHeader, func(r *protocol.Request) error {
+		d, err := f.dirs.Get(in.Fh)
+		if err != nil {
+			return err
+		}
+		if in.Offset < protocol.OffsetDotDot && !listDots(r, in.Offset, out.AddDirEntry) {
+			return nil
+		}
+		after := fs.Cookie(in.Offset)
+		if after < fs.FirstCookie {
+			after = 0
+		}
+		return d.Read(r, after, func(e fs.Dirent) bool {
+			return out.AddDirEntry(fuse.DirEntry{
+				Name: e.Name,
+				Ino:  uint64(e.Attr.Ino),
+				Mode: protocol.ModeOf(&e.Attr),
+				Off:  uint64(e.Cookie),
+			})
 		})
 	})
 }
 
 // listDots emits "." and "..". For a deleted directory, ".." has the inode number 0.
-func (f *front) listDots(r *request, offset uint64, emit func(fuse.DirEntry) bool) bool {
-	dot := fuse.DirEntry{Name: ".", Ino: uint64(r.ino()), Mode: fuse.S_IFDIR, Off: placeDot}
-	if offset < placeDot && !emit(dot) {
+func listDots(r *protocol.Request, offset uint64, emit func(fuse.DirEntry) bool) bool {
+	dot := fuse.DirEntry{Name: ".", Ino: uint64(r.Ino()), Mode: fuse.S_IFDIR, Off: protocol.OffsetDot}
+	if offset < protocol.OffsetDot && !emit(dot) {
 		return false
 	}
-	dotdot := fuse.DirEntry{Name: "..", Mode: fuse.S_IFDIR, Off: placeDotDot}
-	if a, err := f.fs.Getattr(r, r.ino()); err == nil {
+	dotdot := fuse.DirEntry{Name: "..", Mode: fuse.S_IFDIR, Off: protocol.OffsetDotDot}
+	if a, err := r.FS().Getattr(r, r.Ino()); err == nil {
 		dotdot.Ino = uint64(a.Parent)
 	}
 	return emit(dotdot)
 }
 
 // ReleaseDir implements fuse.RawFileSystem.
-func (f *front) ReleaseDir(in *fuse.ReleaseIn) {
-	f.do(OpReleasedir, nil, &in.InHeader, func(*request) error {
-		if d, ok := f.dirs.remove(in.Fh); ok {
+func (f *handler) ReleaseDir(in *fuse.ReleaseIn) {
+	f.Do(OpReleasedir, nil, &in.InHeader, func(*protocol.Request) error {
+		if d, ok := f.dirs.Remove(in.Fh); ok {
 			d.Release()
 		}
 		return nil
@@ -84,9 +73,9 @@ func (f *front) ReleaseDir(in *fuse.ReleaseIn) {
 }
 
 // FsyncDir implements fuse.RawFileSystem.
-func (f *front) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	return f.do(OpFsyncdir, cancel, &in.InHeader, func(r *request) error {
-		d, err := f.dirs.get(in.Fh)
+func (f *handler) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	return f.Do(OpFsyncdir, cancel, &in.InHeader, func(r *protocol.Request) error {
+		d, err := f.dirs.Get(in.Fh)
 		if err != nil {
 			return err
 		}

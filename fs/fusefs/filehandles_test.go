@@ -6,6 +6,7 @@ import (
 
 	"dfs/blob/memstore"
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/memleader"
 
@@ -51,7 +52,8 @@ func TestFileHandle_ParentsEndAtTheMountsRoot(t *testing.T) {
 	if err := all.Sync(t.Context()); err != nil { // the other engine has no names, only numbers
 		t.Fatal(err)
 	}
-	f := newFront(&Config{FS: engine("/top")}, &device{fd: -1})
+	conn := protocol.NewConn(engine("/top"), -1, nil)
+	f := newHandler(&Config{FS: conn.FS}, conn, conn.Device)
 	for _, c := range []struct {
 		node uint64
 		name string

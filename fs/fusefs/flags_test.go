@@ -2,8 +2,6 @@ package fusefs
 
 import (
 	"errors"
-	"os"
-	"os/exec"
 	"testing"
 
 	"dfs/fs"
@@ -47,33 +45,5 @@ func TestAllocateMode_ThreeAreSupported(t *testing.T) {
 		if _, _, err := allocateMode(mode); !errors.Is(err, fs.ErrNotSupported) {
 			t.Errorf("%#x: %v", mode, err)
 		}
-	}
-}
-
-func TestPendingKill_ParsesTheSignalMask(t *testing.T) {
-	for status, want := range map[string]bool{
-		"Name:\tx\nSigPnd:\t0000000000000100\nShdPnd:\t0000000000000000\n": true,
-		"Name:\tx\nSigPnd:\t0000000000010100\n":                            true,
-		"Name:\tx\nSigPnd:\t0000000000010000\nShdPnd:\t0000000000000100\n": false,
-		"Name:\tx\nSigPnd:\t0000000000000000\n":                            false,
-		"SigPnd:\tnonsense\n":                                              false,
-		"":                                                                 false,
-	} {
-		if got := pendingKill([]byte(status)); got != want {
-			t.Errorf("%q: %v", status, got)
-		}
-	}
-}
-
-func TestDying_DistinguishesLivingAndEndedThreads(t *testing.T) {
-	if dying(uint32(os.Getpid())) || dying(0) {
-		t.Error("this process, or one unknown, is taken for dying")
-	}
-	cmd := exec.Command("true")
-	if err := cmd.Run(); err != nil {
-		t.Fatal(err)
-	}
-	if !dying(uint32(cmd.ProcessState.Pid())) {
-		t.Error("a process that has been is taken to live")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -27,40 +28,40 @@ var xflags = []struct {
 
 // Ioctl implements fuse.RawFileSystem, for chattr(1) and lsattr(1). FICLONE never gets here: the
 // kernel refuses it itself.
-func (f *front) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ *fuse.IoctlOut, answer []byte) fuse.Status {
-	return f.do(OpIoctl, cancel, &in.InHeader, func(r *request) error {
+func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ *fuse.IoctlOut, answer []byte) fuse.Status {
+	return f.Do(OpIoctl, cancel, &in.InHeader, func(r *protocol.Request) error {
 		switch {
-		case isVirtual(in.NodeId):
-			return errNotTTY
+		case protocol.IsVirtual(in.NodeId):
+			return protocol.ErrNotTTY
 		case in.Cmd == unix.FS_IOC_GETFLAGS && len(answer) >= 4:
-			flags, err := f.fs.Flags(r, r.ino())
+			flags, err := f.FS.Flags(r, r.Ino())
 			binary.NativeEndian.PutUint32(answer, uint32(flags))
-			return staleInode(err)
+			return protocol.StaleInode(err)
 		case in.Cmd == getXFlags && len(answer) >= xattrSize:
-			flags, err := f.fs.Flags(r, r.ino())
+			flags, err := f.FS.Flags(r, r.Ino())
 			clear(answer)
 			binary.NativeEndian.PutUint32(answer, toXFlags(flags))
-			return staleInode(err)
+			return protocol.StaleInode(err)
 		case in.Cmd == unix.FS_IOC_SETFLAGS && len(arg) >= 4:
-			return f.setFlags(r, fs.InodeFlags(binary.NativeEndian.Uint32(arg)))
+			return setFlags(r, fs.InodeFlags(binary.NativeEndian.Uint32(arg)))
 		case in.Cmd == setXFlags && len(arg) >= xattrSize:
 			flags, ok := fromXFlags(binary.NativeEndian.Uint32(arg))
 			if !ok {
 				return fmt.Errorf("flags %x: %w", arg, fs.ErrNotSupported)
 			}
-			return f.setFlags(r, flags)
+			return setFlags(r, flags)
 		case in.Cmd == restoreIoctl && len(arg) >= 8 && len(answer) >= 8:
-			return f.restore(r, arg, answer)
+			return f.restorer.ioctl(r, arg, answer)
 		}
-		return errNotTTY
+		return protocol.ErrNotTTY
 	})
 }
 
-func (f *front) setFlags(r *request, flags fs.InodeFlags) error {
+func setFlags(r *protocol.Request, flags fs.InodeFlags) error {
 	if flags&^fs.InodeFlagsAll != 0 {
 		return fmt.Errorf("flags %#x: %w", flags, fs.ErrNotSupported)
 	}
-	return staleInode(f.fs.SetFlags(r, r.ino(), flags))
+	return protocol.StaleInode(r.FS().SetFlags(r, r.Ino(), flags))
 }
 
 func toXFlags(flags fs.InodeFlags) (x uint32) {

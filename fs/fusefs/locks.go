@@ -2,27 +2,20 @@ package fusefs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
-// Errors for locks that are not granted.
-var (
-	errWouldBlock = errors.New("another owner holds the lock")
-	errDeadlock   = errors.New("waiting for the lock would be a deadlock")
-	errNoLocks    = errors.New("too many locks")
-)
-
 // GetLk implements fuse.RawFileSystem, for F_GETLK. The answer contains the owner's process id only
 // if the process uses this mount: on another machine the id would be meaningless.
-func (f *front) GetLk(cancel <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
-	return f.do(OpGetlk, cancel, &in.InHeader, func(r *request) error {
-		file, l, err := f.lockOf(in)
+func (f *handler) GetLk(cancel <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
+	return f.Do(OpGetlk, cancel, &in.InHeader, func(r *protocol.Request) error {
+		file, l, err := f.files.lockOf(in)
 		if err != nil {
 			return err
 		}
@@ -43,15 +36,15 @@ func (f *front) GetLk(cancel <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fu
 }
 
 // SetLk implements fuse.RawFileSystem, for F_SETLK, F_OFD_SETLK, and flock(2) with LOCK_NB.
-func (f *front) SetLk(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	return f.do(OpSetlk, cancel, &in.InHeader, func(r *request) error { return f.setLock(r, r, in, false) })
+func (f *handler) SetLk(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
+	return f.Do(OpSetlk, cancel, &in.InHeader, func(r *protocol.Request) error { return f.files.setLock(r, r, in, false) })
 }
 
 // SetLkw implements fuse.RawFileSystem, for F_SETLKW, F_OFD_SETLKW, and flock(2). It is the only
 // request that any signal interrupts, as on a local file system. The kernel repeats it if the
 // signal handler was installed with SA_RESTART.
-func (f *front) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
-	return f.do(OpSetlkw, cancel, &in.InHeader, func(r *request) error {
+func (f *handler) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
+	return f.Do(OpSetlkw, cancel, &in.InHeader, func(r *protocol.Request) error {
 		ctx, end := context.WithCancel(r)
 		defer end()
 		go func() {
@@ -61,13 +54,13 @@ func (f *front) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 			case <-ctx.Done():
 			}
 		}()
-		return f.setLock(ctx, r, in, true)
+		return f.files.setLock(ctx, r, in, true)
 	})
 }
 
 // setLock locks or unlocks.
-func (f *front) setLock(ctx context.Context, r *request, in *fuse.LkIn, wait bool) error {
-	file, l, err := f.lockOf(in)
+func (t *fileTable) setLock(ctx context.Context, r *protocol.Request, in *fuse.LkIn, wait bool) error {
+	file, l, err := t.lockOf(in)
 	if err != nil {
 		return err
 	}
@@ -88,18 +81,18 @@ func errOfLock(state fs.LockState) error {
 	case fs.LockGranted:
 		return nil
 	case fs.LockBusy:
-		return errWouldBlock
+		return protocol.ErrWouldBlock
 	case fs.LockDeadlock:
-		return errDeadlock
+		return protocol.ErrDeadlock
 	case fs.LockFull:
-		return errNoLocks
+		return protocol.ErrNoLocks
 	}
 	return fmt.Errorf("a lock is in state %d: %w", state, fs.ErrInternal)
 }
 
 // lockOf returns the file and the lock of a request. FUSE does not distinguish the locks of a
 // process from OFD locks, but their owners have different numbers.
-func (f *front) lockOf(in *fuse.LkIn) (*file, fs.Lock, error) {
+func (t *fileTable) lockOf(in *fuse.LkIn) (*file, fs.Lock, error) {
 	l := fs.Lock{Kind: fs.LockRange, Owner: in.Owner, PID: in.Lk.Pid, Start: in.Lk.Start, End: min(in.Lk.End, fs.LockEnd), Type: fs.LockRead}
 	if in.LkFlags&fuse.LK_FLOCK != 0 {
 		l.Kind, l.Start, l.End = fs.LockFlock, 0, fs.LockEnd
@@ -110,19 +103,6 @@ func (f *front) lockOf(in *fuse.LkIn) (*file, fs.Lock, error) {
 	if l.Start > l.End {
 		return nil, l, fmt.Errorf("a lock on bytes %d to %d: %w", l.Start, l.End, fs.ErrInvalid)
 	}
-	file, err := f.files.get(in.Fh)
+	file, err := t.Get(in.Fh)
 	return file, l, err
-}
-
-// lockLost returns an error for a GETATTR with a file handle whose lock was lost, because the
-// session had ended. The kernel sends such a GETATTR before it reads from its page cache.
-func (f *front) lockLost(in *fuse.GetAttrIn) error {
-	if in.Flags()&fuse.FUSE_GETATTR_FH == 0 {
-		return nil
-	}
-	file, err := f.files.get(in.Fh())
-	if err != nil {
-		return nil // a directory, or just closed
-	}
-	return file.h.LockLost()
 }

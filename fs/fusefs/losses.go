@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 )
 
 const (
@@ -44,19 +45,19 @@ func (l Losses) String() string {
 type lossRecord struct {
 	mu       sync.Mutex
 	all      Losses
-	reported generations[fs.Ino, time.Time]
+	reported protocol.RecentMap[fs.Ino, time.Time]
 	dirs     map[fs.Ino]error // losses that no fsync of the directory has reported yet
 	unknown  error            // the last loss, until reportToUnknown has returned it
 }
 
 // noteLoss is the function for vfs.FS.OnLoss.
-func (f *front) noteLoss(ino fs.Ino, err error) {
+func (f *handler) noteLoss(ino fs.Ino, err error) {
 	if errors.Is(err, fs.ErrStale) { // the file was removed
 		return
 	}
-	path, dir := f.names.pathOf(ino, f.fs.Root())
+	path, dir := f.moves.PathOf(ino)
 	if f.losses.add(ino, path, dir, err) {
-		f.logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
+		f.Logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
 	}
 }
 
@@ -69,10 +70,10 @@ func (l *lossRecord) add(ino fs.Ino, path string, dir fs.Ino, err error) bool {
 	}
 	l.dirs[dir], l.unknown = err, err
 	now := time.Now()
-	if last, ok := l.reported.get(ino); ok && now.Sub(last) < oneLoss {
+	if last, ok := l.reported.Get(ino); ok && now.Sub(last) < oneLoss {
 		return false
 	}
-	l.reported.put(ino, now)
+	l.reported.Put(ino, now)
 	kept := l.all.Paths[max(0, len(l.all.Paths)+1-lostPathsMax):]
 	l.all = Losses{Count: l.all.Count + 1, Paths: append(kept[:len(kept):len(kept)], path), Last: now}
 	return true
@@ -105,7 +106,7 @@ func (l *lossRecord) get() Losses {
 }
 
 // Losses returns what the mount has lost so far. The caller must not change the paths.
-func (s *Server) Losses() Losses { return s.front.losses.get() }
+func (s *Server) Losses() Losses { return s.handler.losses.get() }
 
 // describe returns the line for the status file, if there are losses. The paths may lie in private
 // directories, so not every reader gets them.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -13,71 +14,60 @@ import (
 
 // Lookup implements fuse.RawFileSystem. If the kernel may cache names of the directory, it may also
 // cache that a name does not exist.
-func (f *front) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	return f.do(OpLookup, cancel, in, func(r *request) error {
-		if err := f.checkRepeated(r, name); err != nil {
+func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+	return f.Do(OpLookup, cancel, in, func(r *protocol.Request) error {
+		if err := f.moves.CheckRepeated(r, name); err != nil {
 			return err
 		}
-		a, valid, err := f.lookup(r, name)
-		if keep := f.entryTimeout(valid); keep > 0 && errors.Is(err, fs.ErrNotExist) {
+		a, valid, err := findName(r, name)
+		if keep := f.EntryTimeout(valid); keep > 0 && errors.Is(err, fs.ErrNotExist) {
 			out.SetEntryTimeout(keep)
 			return nil // node id 0 means "no such name"
 		}
 		if err != nil {
 			return err
 		}
-		if err := f.checkRenamed(r, name, &a); err != nil {
+		if err := f.moves.CheckRenamed(r, name, &a); err != nil {
 			return err
 		}
-		f.tell(&a)
-		if f.standIn(r, name, &a, out) {
+		f.cache.BeforeReply(&a)
+		if f.moves.StandIn(r, name, &a, out) {
 			return nil
 		}
-		if a.IsDir() && f.places.answered(f.nodeOf(a.Ino), placeOf(r, name), f.isMover(r)) {
-			f.expectRetry(r, a.Ino)
-		}
-		f.fillEntry(out, &a, valid)
+		f.moves.Found(r, name, &a)
+		f.FillEntry(out, &a, valid)
 		return nil
 	})
 }
 
-// lookup finds a name. The kernel asks for "." and ".." only when a program opens a file handle
+// findName finds a name. The kernel asks for "." and ".." only when a program opens a file handle
 // (open_by_handle_at(2), NFS) of an inode that is not in its cache, or whose parent is not.
-func (f *front) lookup(r *request, name string) (fs.Attr, vfs.Validity, error) {
+func findName(r *protocol.Request, name string) (fs.Attr, vfs.Validity, error) {
 	if name != "." && name != ".." {
-		return f.fs.LookupFor(r, r.ino(), name)
+		return r.FS().LookupFor(r, r.Ino(), name)
 	}
-	a, err := f.fs.Getattr(r, r.ino())
+	a, err := r.FS().Getattr(r, r.Ino())
 	if name == ".." && err == nil {
 		if !a.IsDir() {
 			return fs.Attr{}, vfs.Validity{}, fs.ErrNotDir
 		}
 		// The root is its own parent; a removed directory has parent 0, which is no inode.
-		a, err = f.fs.Getattr(r, a.Parent)
+		a, err = r.FS().Getattr(r, a.Parent)
 	}
 	return a, vfs.Validity{}, err
 }
 
-// placeOf returns the directory of a LOOKUP; 0 for "." and "..", which do not tell where an inode
-// is.
-func placeOf(r *request, name string) uint64 {
-	if name == "." || name == ".." {
-		return 0
-	}
-	return r.in.NodeId
-}
-
-// Forget implements fuse.RawFileSystem. Only f.places keeps state for a node id.
-func (f *front) Forget(node, lookups uint64) { f.places.forget(node, lookups) }
+// Forget implements fuse.RawFileSystem. Only f.moves keeps state for a node id.
+func (f *handler) Forget(node, lookups uint64) { f.moves.Forget(node, lookups) }
 
 // Mknod implements fuse.RawFileSystem.
-func (f *front) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.do(OpMknod, cancel, &in.InHeader, func(r *request) error {
-		t := typeOf(in.Mode)
+func (f *handler) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
+	return f.Do(OpMknod, cancel, &in.InHeader, func(r *protocol.Request) error {
+		t := protocol.TypeOf(in.Mode)
 		if !t.Valid() || t == fs.TypeDir || t == fs.TypeSymlink {
 			return fmt.Errorf("mknod of type %d: %w", t, fs.ErrInvalid)
 		}
-		a, err := f.fs.Mknod(r, r.caller(in.Umask), r.ino(), name, t, in.Mode&fs.ModeMask, in.Rdev)
+		a, err := f.FS.Mknod(r, r.Caller(in.Umask), r.Ino(), name, t, in.Mode&fs.ModeMask, in.Rdev)
 		if err != nil {
 			return err
 		}
@@ -87,22 +77,21 @@ func (f *front) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out
 }
 
 // Mkdir implements fuse.RawFileSystem.
-func (f *front) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.do(OpMkdir, cancel, &in.InHeader, func(r *request) error {
-		a, err := f.fs.Mkdir(r, r.caller(in.Umask), r.ino(), name, in.Mode&fs.ModeMask)
+func (f *handler) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
+	return f.Do(OpMkdir, cancel, &in.InHeader, func(r *protocol.Request) error {
+		a, err := f.FS.Mkdir(r, r.Caller(in.Umask), r.Ino(), name, in.Mode&fs.ModeMask)
 		if err != nil {
 			return err
 		}
-		f.places.answered(f.nodeOf(a.Ino), in.NodeId, false)
 		f.fillCreated(r, name, out, &a)
 		return nil
 	})
 }
 
 // Symlink implements fuse.RawFileSystem.
-func (f *front) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
-	return f.do(OpSymlink, cancel, in, func(r *request) error {
-		a, err := f.fs.Symlink(r, r.caller(0), r.ino(), name, target)
+func (f *handler) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
+	return f.Do(OpSymlink, cancel, in, func(r *protocol.Request) error {
+		a, err := f.FS.Symlink(r, r.Caller(0), r.Ino(), name, target)
 		if err != nil {
 			return err
 		}
@@ -113,19 +102,19 @@ func (f *front) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name 
 
 // Readlink implements fuse.RawFileSystem. The kernel caches the answer for ever: the target of a
 // symlink never changes, and inode numbers are never reused.
-func (f *front) Readlink(cancel <-chan struct{}, in *fuse.InHeader) (target []byte, status fuse.Status) {
-	status = f.do(OpReadlink, cancel, in, func(r *request) error {
-		s, err := f.fs.Readlink(r, r.ino())
+func (f *handler) Readlink(cancel <-chan struct{}, in *fuse.InHeader) (target []byte, status fuse.Status) {
+	status = f.Do(OpReadlink, cancel, in, func(r *protocol.Request) error {
+		s, err := f.FS.Readlink(r, r.Ino())
 		target = []byte(s)
-		return staleInode(err)
+		return protocol.StaleInode(err)
 	})
 	return target, status
 }
 
 // Link implements fuse.RawFileSystem.
-func (f *front) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.do(OpLink, cancel, &in.InHeader, func(r *request) error {
-		a, err := f.fs.Link(r, f.inoOf(in.Oldnodeid), r.ino(), name)
+func (f *handler) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
+	return f.Do(OpLink, cancel, &in.InHeader, func(r *protocol.Request) error {
+		a, err := f.FS.Link(r, f.InoOf(in.Oldnodeid), r.Ino(), name)
 		if err != nil {
 			return err
 		}
@@ -135,38 +124,35 @@ func (f *front) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *
 }
 
 // Unlink implements fuse.RawFileSystem.
-func (f *front) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	return f.do(OpUnlink, cancel, in, func(r *request) error { return f.fs.Unlink(r, r.ino(), name) })
+func (f *handler) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	return f.Do(OpUnlink, cancel, in, func(r *protocol.Request) error { return f.FS.Unlink(r, r.Ino(), name) })
 }
 
 // Rmdir implements fuse.RawFileSystem.
-func (f *front) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	return f.do(OpRmdir, cancel, in, func(r *request) error { return f.fs.Rmdir(r, r.ino(), name) })
+func (f *handler) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	return f.Do(OpRmdir, cancel, in, func(r *protocol.Request) error { return f.FS.Rmdir(r, r.Ino(), name) })
 }
 
 // Rename implements fuse.RawFileSystem, for RENAME and RENAME2.
-func (f *front) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newName string) fuse.Status {
-	return f.do(OpRename, cancel, &in.InHeader, func(r *request) error {
+func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newName string) fuse.Status {
+	return f.Do(OpRename, cancel, &in.InHeader, func(r *protocol.Request) error {
 		flags, err := renameFlags(in.Flags &^ unix.RENAME_WHITEOUT)
 		if err != nil {
 			return err
 		}
-		op := fs.Rename{Parent: r.ino(), Name: name, NewParent: f.inoOf(in.Newdir), NewName: newName, Flags: flags}
+		op := fs.Rename{Parent: r.Ino(), Name: name, NewParent: f.InoOf(in.Newdir), NewName: newName, Flags: flags}
 		var done fs.Result
 		if in.Flags&unix.RENAME_WHITEOUT != 0 {
-			done, err = f.fs.RenameWhiteout(r, r.caller(0), op)
+			done, err = f.FS.RenameWhiteout(r, r.Caller(0), op)
 		} else {
-			done, err = f.fs.RenameOp(r, nil, op)
+			done, err = f.FS.RenameOp(r, nil, op)
 		}
 		if err != nil {
 			return err
 		}
-		// The kernel moves its own entry itself.
-		f.places.renamed(f.nodeOf(done.Attr.Ino), lookedUp{r.in.Pid, in.NodeId}, in.Newdir)
-		f.noteOwnName(&done.Attr, in.Newdir, newName)
+		f.moves.Renamed(r, &done.Attr, in.NodeId, in.Newdir, newName)
 		if flags == fs.RenameExchange {
-			f.noteOwnName(&done.Replaced, in.NodeId, name)
-			f.places.renamed(f.nodeOf(done.Replaced.Ino), lookedUp{r.in.Pid, in.Newdir}, in.NodeId)
+			f.moves.Renamed(r, &done.Replaced, in.Newdir, in.NodeId, name)
 		}
 		return nil
 	})

@@ -5,6 +5,9 @@ import (
 	"sync"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/kernelcache"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/fusefs/internal/randomreads"
 	"dfs/fs/vfs"
 
 	"golang.org/x/sys/unix"
@@ -21,7 +24,7 @@ type file struct {
 	ino   fs.Ino
 	flags uint32 // of h
 
-	random randomReads
+	random randomreads.History
 
 	mu     sync.Mutex
 	second *vfs.Handle
@@ -29,7 +32,7 @@ type file struct {
 }
 
 // handle returns the vfs handle for a write, depending on whether it appends.
-func (f *front) handle(r *request, o *file, appends bool) (*vfs.Handle, error) {
+func (o *file) handle(r *protocol.Request, cache *kernelcache.Cache, appends bool) (*vfs.Handle, error) {
 	if appends == (o.flags&unix.O_APPEND != 0) {
 		return o.h, nil
 	}
@@ -41,14 +44,12 @@ func (f *front) handle(r *request, o *file, appends bool) (*vfs.Handle, error) {
 	if o.second != nil || o.closed {
 		return o.second, o.usable()
 	}
-	_, second, keep, err := f.fs.Open(r, o.ino, (o.flags^unix.O_APPEND)&^unix.O_TRUNC)
+	_, second, keep, err := r.FS().Open(r, o.ino, (o.flags^unix.O_APPEND)&^unix.O_TRUNC)
 	if err != nil {
-		return nil, staleInode(err)
+		return nil, protocol.StaleInode(err)
 	}
 	if !keep {
-		// vfs reports only once that the kernel must drop its cached pages. This is no OPEN, so the
-		// next one has to do it.
-		f.stale.Store(o.ino, struct{}{})
+		cache.DropAtNextOpen(o.ino) // this is no OPEN of the kernel
 	}
 	o.second = second
 	return second, nil
@@ -57,7 +58,7 @@ func (f *front) handle(r *request, o *file, appends bool) (*vfs.Handle, error) {
 // usable returns an error if the file is closed; mu is held.
 func (o *file) usable() error {
 	if o.closed {
-		return fmt.Errorf("inode %d: %w", o.ino, errBadHandle)
+		return fmt.Errorf("inode %d: %w", o.ino, protocol.ErrBadHandle)
 	}
 	return nil
 }
@@ -73,8 +74,19 @@ func (o *file) release() {
 	}
 }
 
-// keepCache returns whether the kernel may keep its cached pages at an OPEN. keep is what vfs says.
-func (f *front) keepCache(ino fs.Ino, keep bool) bool {
-	_, stale := f.stale.LoadAndDelete(ino)
-	return keep && !stale
+// fileTable has the open files by their handles.
+type fileTable struct{ protocol.Handles[*file] }
+
+// optional returns the file for a handle that a request may lack; nil if it does, or if the handle is
+// that of a directory or has just been closed. It returns an error if the file's lock was lost with
+// the session: the program may rely on that lock.
+func (t *fileTable) optional(fh uint64, valid bool) (*file, error) {
+	if !valid {
+		return nil, nil
+	}
+	file, err := t.Get(fh)
+	if err != nil {
+		return nil, nil
+	}
+	return file, file.h.LockLost()
 }

@@ -3,57 +3,19 @@ package fusefs
 import (
 	"testing"
 
-	"dfs/blob"
+	"dfs/fs/fusefs/internal/mounthelper"
+	"dfs/fs/fusefs/internal/randomreads"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
-func TestRandomReads_MakeTheKernelReadARegionAfterSomeChunks(t *testing.T) {
-	var r randomReads
-	started, busy := 0, false
-	read := func(region, chunk uint64) int {
-		before := started
-		r.add(region*regionBytes+chunk*blob.ChunkSize+4096, 5, func() bool {
-			if !busy {
-				started++
-			}
-			return !busy
-		})
-		return started - before
-	}
-	for chunk := range uint64(regionBytes / blob.ChunkSize) {
-		want := 0
-		if n := chunk + 1; n == 8 || n == 16 || n == 32 || n == 64 {
-			want = 1
-		}
-		if got := read(3, chunk) + read(3, chunk); got != want {
-			t.Errorf("%d starts after %d chunks, want %d", got, chunk+1, want)
-		}
-	}
-	for chunk := range uint64(7) {
-		if read(4, chunk) > 0 {
-			t.Errorf("another region is read after %d chunks", chunk+1)
-		}
-	}
-	busy = true
-	read(4, 20)
-	busy = false
-	if read(4, 30) != 1 {
-		t.Error("a region that was due while the kernel was busy is not read later")
-	}
-	for chunk := range uint64(64) {
-		if read(5, chunk) > 0 {
-			t.Error("more regions are read than fit into memory")
-		}
-	}
-}
-
 func TestOpenByTheReaderOfRegions_KeepsPagesAndHidesNoChange(t *testing.T) {
 	r := newRig(t, nil)
 	const helperPid = 77
-	r.reader = newRegionReader(newHelper(nil, helperHello{}))
-	r.reader.pid.Store(helperPid)
+	helper := mounthelper.New(nil, mounthelper.Hello{})
+	helper.Pid.Store(helperPid)
+	r.reader = randomreads.NewReader(r.Conn, helper)
 	ino, fh, _ := r.create("f", 0)
 	keeps := func(pid uint32) bool {
 		t.Helper()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/fusefs/internal/virtual"
 	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -16,9 +18,9 @@ import (
 const copyMax = 1 << 30
 
 // Fallocate implements fuse.RawFileSystem.
-func (f *front) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
-	return f.do(OpFallocate, cancel, &in.InHeader, func(r *request) error {
-		file, err := f.files.get(in.Fh)
+func (f *handler) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
+	return f.Do(OpFallocate, cancel, &in.InHeader, func(r *protocol.Request) error {
+		file, err := f.files.Get(in.Fh)
 		if err != nil {
 			return err
 		}
@@ -27,9 +29,9 @@ func (f *front) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Sta
 			return err
 		}
 		err = file.h.Allocate(r, fs.Allocate{Mode: mode, Off: in.Offset, Len: in.Length, KeepSize: keepSize,
-			KillPriv: r.unprivileged()})
+			KillPriv: r.Unprivileged()})
 		if err == nil && !keepSize {
-			f.pages.filled(file.ino, in.Offset, in.Length)
+			f.cache.Filled(file.ino, in.Offset, in.Length)
 		}
 		return err
 	})
@@ -54,15 +56,15 @@ func allocateMode(mode uint32) (m fs.AllocateMode, keepSize bool, err error) {
 
 // Lseek implements fuse.RawFileSystem, for SEEK_DATA and SEEK_HOLE. The kernel handles the other
 // modes.
-func (f *front) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
-	return f.do(OpLseek, cancel, &in.InHeader, func(r *request) error {
-		file, err := f.files.get(in.Fh)
+func (f *handler) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
+	return f.Do(OpLseek, cancel, &in.InHeader, func(r *protocol.Request) error {
+		file, err := f.files.Get(in.Fh)
 		if err != nil {
 			return err
 		}
 		out.Offset, err = file.h.Seek(r, in.Offset, vfs.Whence(in.Whence))
 		if errors.Is(err, vfs.ErrNoData) {
-			err = errNoData // ENXIO; the sentinel that vfs.ErrNoData wraps would become EINVAL
+			err = protocol.ErrNoData // ENXIO; the sentinel that vfs.ErrNoData wraps would become EINVAL
 		}
 		return err
 	})
@@ -70,24 +72,29 @@ func (f *front) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekO
 
 // CopyFileRange implements fuse.RawFileSystem. If possible, vfs shares the extents instead of
 // copying data.
-func (f *front) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (written uint32, status fuse.Status) {
-	status = f.do(OpCopyFileRange, cancel, &in.InHeader, func(r *request) error {
+func (f *handler) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (written uint32, status fuse.Status) {
+	status = f.Do(OpCopyFileRange, cancel, &in.InHeader, func(r *protocol.Request) error {
 		if in.Flags != 0 {
 			return fmt.Errorf("copy_file_range flags %#x: %w", in.Flags, fs.ErrInvalid)
 		}
-		src, err := f.files.get(in.FhIn)
+		src, err := f.files.Get(in.FhIn)
 		if err != nil {
 			return err
 		}
-		dst, err := f.files.get(in.FhOut)
-		if err != nil {
-			return err
-		}
-		n, err := src.h.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax),
-			KillPriv: r.unprivileged()})
-		written = uint32(n)
-		f.pages.filled(dst.ino, in.OffOut, n)
+		written, err = f.copyRange(r, in, src.h)
 		return err
 	})
 	return written, status
+}
+
+// copyRange implements virtual.CopyFunc.
+func (f *handler) copyRange(r *protocol.Request, in *fuse.CopyFileRangeIn, src virtual.Source) (uint32, error) {
+	dst, err := f.files.Get(in.FhOut)
+	if err != nil {
+		return 0, err
+	}
+	n, err := src.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax),
+		KillPriv: r.Unprivileged()})
+	f.cache.Filled(dst.ino, in.OffOut, n)
+	return uint32(n), err
 }

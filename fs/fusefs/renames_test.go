@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"fmt"
 	"syscall"
 	"testing"
 
@@ -22,7 +21,7 @@ func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
 	}
 	rename := func(dir uint64, from, to string) { // as another mount does: past this front
 		t.Helper()
-		if err := r.fs.Rename(t.Context(), fs.Ino(dir), from, fs.Ino(dir), to, 0); err != nil {
+		if err := r.FS.Rename(t.Context(), fs.Ino(dir), from, fs.Ino(dir), to, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -54,27 +53,5 @@ func TestLookup_OfHardLinksAndOwnRenamesIsNotStale(t *testing.T) {
 	r.ok("rename", r.Rename(nil, &fuse.RenameIn{InHeader: root, Newdir: 1}, "g", "h"))
 	for _, name := range []string{"h", "f", "h"} {
 		r.ok("lookup of "+name, r.Lookup(nil, &root, name, new(fuse.EntryOut)))
-	}
-}
-
-func TestToldNames_AreBoundedAndStillGivePaths(t *testing.T) {
-	var n toldNames
-	dir := fs.Attr{Ino: 2, Type: fs.TypeDir}
-	n.told(&dir, fs.RootIno, "d", false)
-	last, forgot := fs.Ino(2*generationMax+10), 0
-	for ino := fs.Ino(3); ino <= last; ino++ {
-		if _, dropped := n.told(&fs.Attr{Ino: ino}, dir.Ino, fmt.Sprint("f", ino), false); dropped {
-			forgot++
-		}
-	}
-	if size := len(n.inodes.young) + len(n.inodes.old); forgot != 2 || size > 2*generationMax {
-		t.Errorf("%d records after %d generations", size, forgot)
-	}
-	if path, _ := n.pathOf(last, fs.RootIno); path != fmt.Sprint("(inode 2)/f", last) {
-		t.Errorf("without the name of the directory: %s", path)
-	}
-	n.told(&dir, fs.RootIno, "d", false)
-	if path, in := n.pathOf(last, fs.RootIno); path != fmt.Sprint("/d/f", last) || in != dir.Ino {
-		t.Errorf("%s in %d", path, in)
 	}
 }

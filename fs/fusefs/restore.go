@@ -9,11 +9,14 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unsafe"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/kernelcache"
+	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/treecopy"
 	"dfs/fs/vfs"
 
@@ -111,6 +114,13 @@ func await(ctx context.Context, order func(uint64) (uint64, error), progress fun
 	}
 }
 
+// restorer makes the copies.
+type restorer struct {
+	fs      *vfs.FS
+	cache   *kernelcache.Cache
+	running sync.Map // a *restoration for each directory to which a snapshot is being copied
+}
+
 // restoration is a copy that is being made.
 type restoration struct {
 	from  fs.Ino
@@ -120,8 +130,8 @@ type restoration struct {
 	stop  context.CancelFunc
 }
 
-// prepareRestore handles the setting of restoreXattr.
-func (f *front) prepareRestore(r *request, value string) error {
+// prepare handles the setting of restoreXattr.
+func (s *restorer) prepare(r *protocol.Request, value string) error {
 	number, name, _ := strings.Cut(value, "/")
 	ino, err := strconv.ParseUint(number, 10, 64)
 	if s, _ := fs.Ino(ino).Snapshot(); err != nil || s == 0 || s == fs.SnapshotList {
@@ -129,22 +139,22 @@ func (f *front) prepareRestore(r *request, value string) error {
 	}
 	x := &restoration{from: fs.Ino(ino), name: name}
 	x.ctx, x.stop = context.WithCancel(context.Background())
-	f.restorations.Store(r.ino(), x)
+	s.running.Store(r.Ino(), x)
 	return nil
 }
 
-// restore handles restoreIoctl.
-func (f *front) restore(r *request, arg, answer []byte) (err error) {
-	v, ok := f.restorations.Load(r.ino())
+// ioctl handles restoreIoctl.
+func (s *restorer) ioctl(r *protocol.Request, arg, answer []byte) (err error) {
+	v, ok := s.running.Load(r.Ino())
 	if !ok {
-		return errNotTTY
+		return protocol.ErrNotTTY
 	}
 	x := v.(*restoration)
 	switch binary.NativeEndian.Uint64(arg) {
 	case restoreRun:
-		defer f.restorations.CompareAndDelete(r.ino(), x)
+		defer s.running.CompareAndDelete(r.Ino(), x)
 		defer context.AfterFunc(r, x.stop)()
-		err = f.copyPast(x, r.ino())
+		err = s.copyPast(x, r.Ino())
 	case restoreStop:
 		x.stop()
 	}
@@ -152,21 +162,21 @@ func (f *front) restore(r *request, arg, answer []byte) (err error) {
 	return err
 }
 
-func (f *front) copyPast(x *restoration, to fs.Ino) error {
+func (s *restorer) copyPast(x *restoration, to fs.Ino) error {
 	defer x.stop()
-	a, err := vfs.ReadPast(x.ctx, f.fs, x.from, func(ctx context.Context, m fs.Reader) (fs.Attr, error) { return m.Getattr(ctx, x.from) })
+	a, err := vfs.ReadPast(x.ctx, s.fs, x.from, func(ctx context.Context, m fs.Reader) (fs.Attr, error) { return m.Getattr(ctx, x.from) })
 	if err != nil {
 		return err
 	}
 	// The kernel does not know of these changes. If other programs have looked at the copy, it may
 	// have cached attributes, names and data that were not complete.
 	defer func() {
-		f.DropAttr(to)
-		f.DropNames()
+		s.cache.DropAttr(to)
+		s.cache.DropNames()
 	}()
-	c := treecopy.Copier{From: treecopy.Past{FS: f.fs}, To: f.fs, Parallel: restoredAtOnce, Copied: func(_, to fs.Ino) error {
+	c := treecopy.Copier{From: treecopy.Past{FS: s.fs}, To: s.fs, Parallel: restoredAtOnce, Copied: func(_, to fs.Ino) error {
 		x.files.Add(1)
-		f.notify(to, 0)
+		s.cache.Notify(to, 0)
 		return nil
 	}}
 	return c.Name(x.ctx, &a, to, x.name)

@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/dispatch"
+	"dfs/fs/fusefs/internal/inotify"
+	"dfs/fs/fusefs/internal/mounthelper"
+	"dfs/fs/fusefs/internal/mountpoint"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/fusefs/internal/randomreads"
+	"dfs/fs/fusefs/internal/virtual"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -21,16 +24,13 @@ import (
 // Server is a mount, with the goroutines that serve it.
 type Server struct {
 	cfg     Config
-	dir     string // absolute, no symlinks
-	id      string // device number (major:minor), which distinguishes mounts at the same place
-	block   bool   // the mount has the type fuseblk
-	mounter mounter
-	front   *front
-	dev     *device
+	point   *mountpoint.Point
+	handler *handler
+	helpers []*mounthelper.Helper
 	fuse    *dispatch.Server
-	replay  *replayer     // nil: no inotify replay
-	leaving atomic.Bool   // Unmount has been called
-	done    chan struct{} // closed when the mount has ended and all calls are answered
+	replay  *inotify.Replayer // nil: no inotify replay
+	leaving atomic.Bool       // Unmount has been called
+	done    chan struct{}     // closed when the mount has ended and all calls are answered
 }
 
 // Mount mounts cfg.FS at cfg.Dir and serves it until it is unmounted. When Mount returns, programs
@@ -41,24 +41,17 @@ func Mount(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mount: %w", err)
 	}
-	dir, err := resolve(cfg.Dir)
+	point, fd, err := mountpoint.Mount(cfg.Dir, cfg.mountOptions())
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, dir: dir, mounter: newMounter(), done: make(chan struct{})}
-	if err := prepare(dir, &cfg, s.mounter); err != nil {
-		return nil, err
-	}
-	fd, err := s.mounter.mount(dir, &cfg)
-	if err != nil {
-		return nil, err
-	}
+	s := &Server{cfg: cfg, point: point, done: make(chan struct{})}
 	if err := s.start(fd); err != nil {
-		return nil, errors.Join(err, s.mounter.unmount(dir, true))
+		return nil, errors.Join(err, point.Detach())
 	}
 	if s.replay != nil {
-		if err := s.replay.start(s.dir); err != nil {
-			return nil, errors.Join(err, s.mounter.unmount(dir, true))
+		if err := s.replay.Start(s.point.Dir); err != nil {
+			return nil, errors.Join(err, point.Detach())
 		}
 	}
 	return s, nil
@@ -66,41 +59,39 @@ func Mount(cfg Config) (*Server, error) {
 
 // start answers the kernel's first request (INIT) and begins to serve. The Server owns fd afterwards.
 func (s *Server) start(fd int) error {
-	s.dev = &device{fd: fd}
-	s.front = newFront(&s.cfg, s.dev)
-	raw := withSnapshots(s.front, withStatus(s.front, s.statusFiles()))
+	conn := protocol.NewConn(s.cfg.FS, fd, s.cfg.Logger)
+	s.handler = newHandler(&s.cfg, conn, conn.Device)
+	var raw fuse.RawFileSystem = s.handler
+	if s.cfg.StatusFiles != nil {
+		losses := func(withPaths bool) string { return s.Losses().describe(withPaths) }
+		raw = virtual.WithStatus(conn, raw, virtual.Status{Files: s.statusFiles(), Losses: losses, Sync: s.syncAll})
+	}
+	raw = virtual.WithSnapshots(conn, raw, s.handler.copyRange)
 	if s.cfg.Inotify != nil {
-		s.replay = newReplayer(*s.cfg.Inotify, s.cfg.Helper, newReplayFront(s.front, raw), s.cfg.Logger)
-		raw = s.replay.front
+		s.replay, raw = inotify.New(conn, raw, s.cfg.Inotify.Watcher, s.cfg.Helper)
 	}
-	top, _, err := mountAt(s.dir)
-	if err != nil {
-		return errors.Join(err, s.dev.close())
-	}
-	s.id, s.block = top.device, strings.HasPrefix(top.fsType, blockType)
-	if s.block {
-		s.mounter = byUmount{}
-	}
+	var err error
 	if s.fuse, err = dispatch.New(fd, raw, s.options()); err != nil {
-		return errors.Join(fmt.Errorf("start serving %s: %w", s.dir, err), s.dev.close())
+		return errors.Join(fmt.Errorf("start serving %s: %w", s.point.Dir, err), s.handler.Device.Close())
 	}
-	s.front.mayWait, s.front.awaitWriteBack = s.fuse.MayWait, s.fuse.AwaitWriteBack
+	conn.MayWait = s.fuse.MayWait
 	s.cfg.FS.SetQueue(s.fuse)
 	if s.cfg.Helper != nil {
-		hello := helperHello{Mount: s.dir, Dev: deviceNumber(s.id), Generation: s.front.generation}
-		s.front.mover = &mover{helper: newHelper(s.cfg.Helper, hello), front: s.front, logger: s.cfg.Logger}
-		s.front.reader = newRegionReader(newHelper(s.cfg.Helper, hello))
+		hello := mounthelper.Hello{Mount: s.point.Dir, Dev: s.point.Dev(), Generation: s.handler.Generation}
+		s.helpers = []*mounthelper.Helper{mounthelper.New(s.cfg.Helper, hello), mounthelper.New(s.cfg.Helper, hello)}
+		s.handler.moves.Mover = s.helpers[0]
+		s.handler.reader = randomreads.NewReader(conn, s.helpers[1]) // its own, so that moves do not wait for it
 	}
-	s.fuse.Syncfs, s.fuse.Destroy = s.front.syncfs, s.destroy
-	s.front.can = s.detectFeatures()
-	if s.front.can.lateWriteBack() {
+	s.fuse.Syncfs, s.fuse.Destroy = s.handler.syncfs, s.destroy
+	s.handler.Can = s.detectFeatures()
+	if s.handler.Can.LateWriteBack() {
 		s.cfg.FS.SetLateWriteBack()
 	}
 	for _, limit := range s.limits() {
 		s.cfg.Logger.Info("this mount has a limit: " + limit)
 	}
-	s.cfg.FS.SetKernel(s.front)
-	s.cfg.FS.OnLoss(s.front.noteLoss)
+	s.cfg.FS.SetKernel(s.handler.cache)
+	s.cfg.FS.OnLoss(s.handler.noteLoss)
 	go s.serve()
 	return nil
 }
@@ -110,35 +101,28 @@ func (s *Server) serve() {
 	defer close(s.done)
 	s.fuse.Serve()
 	if s.replay != nil {
-		s.replay.close()
+		s.replay.Close()
 	}
-	if s.front.mover != nil {
-		s.front.mover.close()
-		s.front.reader.close()
+	for _, h := range s.helpers {
+		h.Close()
 	}
-	if err := s.dev.close(); err != nil {
+	if err := s.handler.Device.Close(); err != nil {
 		s.cfg.Logger.Warn("close the FUSE device", "err", err)
 	}
-	s.front.close()
+	s.handler.close()
 	s.removeAborted()
 }
 
 // removeAborted unmounts if somebody has aborted the FUSE connection. Otherwise every call on the
 // mount point would fail with ENOTCONN.
 func (s *Server) removeAborted() {
-	if s.leaving.Load() || !s.mounted() {
+	if s.leaving.Load() || !s.point.Mounted() {
 		return
 	}
-	s.cfg.Logger.Error("the FUSE connection was aborted; unmounting", "dir", s.dir)
-	if err := s.mounter.unmount(s.dir, true); err != nil {
-		s.cfg.Logger.Error("unmount", "dir", s.dir, "err", err)
+	s.cfg.Logger.Error("the FUSE connection was aborted; unmounting", "dir", s.point.Dir)
+	if err := s.point.Detach(); err != nil {
+		s.cfg.Logger.Error("unmount", "dir", s.point.Dir, "err", err)
 	}
-}
-
-// mounted reports whether this mount is still at the mount point.
-func (s *Server) mounted() bool {
-	top, ok, err := mountAt(s.dir)
-	return err == nil && ok && top.device == s.id
 }
 
 // Done returns a channel that is closed when the mount has ended, for whatever reason, and all
@@ -147,16 +131,13 @@ func (s *Server) Done() <-chan struct{} { return s.done }
 
 // Stats returns the counters of the mount.
 func (s *Server) Stats() Stats {
-	st := s.front.stats.snapshot()
-	st.Files, st.Dirs = s.front.files.count(), s.front.dirs.count()
+	st := s.handler.Stats.Load()
+	st.Files, st.Dirs = s.handler.files.Count(), s.handler.dirs.Count()
 	return st
 }
 
 // statusFiles returns the status files of the caller and of this package.
 func (s *Server) statusFiles() map[string]func() string {
-	if s.cfg.StatusFiles == nil {
-		return nil
-	}
 	files := maps.Clone(s.cfg.StatusFiles)
 	files["stats"] = func() string {
 		stats := s.Stats()
@@ -181,20 +162,20 @@ const busyPoll = 100 * time.Millisecond
 func (s *Server) Unmount(ctx context.Context) error {
 	s.leaving.Store(true)
 	if s.replay != nil {
-		s.replay.close() // a working helper keeps the mount busy
+		s.replay.Close() // a working helper keeps the mount busy
 	}
-	if s.front.reader != nil {
-		s.front.reader.end()
+	if s.handler.reader != nil {
+		s.handler.reader.Stop()
 	}
 	flushed := s.cfg.FS.Sync(ctx)
 	if flushed != nil {
-		flushed = fmt.Errorf("flush before unmounting %s: %w", s.dir, flushed)
+		flushed = fmt.Errorf("flush before unmounting %s: %w", s.point.Dir, flushed)
 	}
-	err := s.unmountOnce()
+	err := s.point.Unmount()
 	for errors.Is(err, fs.ErrBusy) && ctx.Err() == nil {
 		select {
 		case <-time.After(busyPoll):
-			err = s.unmountOnce()
+			err = s.point.Unmount()
 		case <-ctx.Done():
 		}
 	}
@@ -207,24 +188,16 @@ func (s *Server) Unmount(ctx context.Context) error {
 	select {
 	case <-s.done:
 	case <-ctx.Done():
-		err = fmt.Errorf("calls on %s are still being answered: %w", s.dir, ctx.Err())
+		err = fmt.Errorf("calls on %s are still being answered: %w", s.point.Dir, ctx.Err())
 	}
 	return errors.Join(flushed, err)
 }
 
-// unmountOnce unmounts if this mount is still at the mount point.
-func (s *Server) unmountOnce() error {
-	if !s.mounted() {
-		return nil
-	}
-	return s.mounter.unmount(s.dir, false)
-}
-
 func (s *Server) detach() error {
-	if err := s.mounter.unmount(s.dir, true); err != nil {
+	if err := s.point.Detach(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%s was in use and has been detached: %w", s.dir, fs.ErrBusy)
+	return fmt.Errorf("%s was in use and has been detached: %w", s.point.Dir, fs.ErrBusy)
 }
 
 // options returns the options for go-fuse. Two features stay off on purpose: the kernel's
@@ -245,10 +218,10 @@ func (s *Server) options() *fuse.MountOptions {
 		// The kernel would cache the names of such a listing even if they were invalidated after
 		// the request.
 		DisableReadDirPlus:   true,
-		EnableAcl:            s.front.acl, // this also makes the kernel check permissions
+		EnableAcl:            s.handler.ACL, // this also makes the kernel check permissions
 		ExtraCapabilities:    extraCapabilities,
 		DisabledCapabilities: s.unusedCapabilities(),
-		PanicHandler:         s.front.panicked,
+		PanicHandler:         s.handler.Panicked,
 		Debug:                s.cfg.Debug,
 		Logger:               slog.NewLogLogger(s.cfg.Logger.Handler(), level),
 	}
@@ -257,7 +230,7 @@ func (s *Server) options() *fuse.MountOptions {
 // extraCapabilities are the FUSE capabilities that go-fuse does not request by itself:
 //
 //   - ATOMIC_O_TRUNC: OPEN includes O_TRUNC, instead of a SETATTR after it.
-//   - HANDLE_KILLPRIV_V2: this package clears set-id bits; see privileges.go.
+//   - HANDLE_KILLPRIV_V2: this package clears set-id bits; see protocol.Request.Unprivileged.
 //   - ASYNC_DIO: the kernel sends direct I/O requests in parallel.
 //   - DIRECT_IO_ALLOW_MMAP: files that are open for writing bypass the page cache, and can still be
 //     mapped.
@@ -267,18 +240,3 @@ func (s *Server) options() *fuse.MountOptions {
 //   - HAS_SYNCFS: sync(2) and syncfs(2) reach the mount.
 const extraCapabilities = fuse.CAP_ATOMIC_O_TRUNC | fuse.CAP_HANDLE_KILLPRIV_V2 | fuse.CAP_ASYNC_DIO |
 	fuse.CAP_DIRECT_IO_ALLOW_MMAP | fuse.CAP_DONT_MASK | fuse.CAP_SETXATTR_EXT | fuse.CAP_EXPORT_SUPPORT | capSyncfs
-
-// setReadAhead sets how far the kernel reads ahead. The FUSE handshake allows at most 128 KiB, so
-// it is set in /sys. Only root can do that; without it, the mount works, but reads sequentially at
-// a lower speed. setReadAhead returns false then.
-func (s *Server) setReadAhead() bool {
-	if s.cfg.ReadAhead < 0 || s.id == "" {
-		return true
-	}
-	name := s.id
-	if s.block {
-		name += "-" + blockType
-	}
-	knob := "/sys/class/bdi/" + name + "/read_ahead_kb"
-	return os.WriteFile(knob, []byte(strconv.Itoa(s.cfg.ReadAhead>>10)), 0) == nil
-}

@@ -1,126 +1,60 @@
 package fusefs
 
 import (
-	"fmt"
-	"slices"
-	"strings"
-	"sync/atomic"
-	"text/tabwriter"
 	"time"
 
-	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 )
 
-// OpStat contains the counters of one kind of request.
-type OpStat struct {
-	Op       Op
-	Count    uint64
-	Errors   uint64        // requests that failed, including lookups of missing names
-	Busy     time.Duration // total time of all requests
-	InFlight int64
-	// Buckets is a histogram of the latencies: Buckets[i] counts the requests that took at most
-	// LatencyBounds()[i], and longer than the bound before. Requests above the last bound are only
-	// in Count.
-	Buckets []uint64
-}
-
-// Stats contains the counters of a mount since it began.
-type Stats struct {
-	Ops        []OpStat // one for each kind
-	Interrupts uint64   // requests that ended early because their process was killed
-	Survived   uint64   // requests that went on after a signal
-	Panics     uint64
-	Uncovered  uint64 // how often pages were dropped because no lease covered them
-	Read       uint64 // bytes of file data
-	Written    uint64
-	Files      int // open file handles
-	Dirs       int // open directory handles
-}
-
-// latencyBounds are the upper bounds of the buckets. They range from cached calls to time-outs.
-var latencyBounds = [...]time.Duration{50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
-	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
-	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second,
-	10 * time.Second, 30 * time.Second}
+// The statistics of a mount; see [Server.Stats].
+type (
+	// Stats contains the counters of a mount since it began.
+	Stats = protocol.Stats
+	// OpStat contains the counters of one kind of request.
+	OpStat = protocol.OpStat
+	// Op is the kind of a kernel request.
+	Op = protocol.Op
+)
 
 // LatencyBounds returns the upper bounds of OpStat.Buckets, in rising order.
-func LatencyBounds() []time.Duration { return slices.Clone(latencyBounds[:]) }
+func LatencyBounds() []time.Duration { return protocol.LatencyBounds() }
 
-type opCounter struct {
-	count, errors, nanos atomic.Uint64
-	inFlight             atomic.Int64
-	buckets              [len(latencyBounds)]atomic.Uint64
-}
-
-type counters struct {
-	ops                          [opCount]opCounter
-	interrupts, survived, panics atomic.Uint64
-	uncovered                    atomic.Uint64
-	read, written                atomic.Uint64 // bytes
-}
-
-func (c *counters) begin(op Op) { c.ops[op].inFlight.Add(1) }
-
-func (c *counters) end(op Op, took time.Duration, failed bool) {
-	o := &c.ops[op]
-	o.inFlight.Add(-1)
-	o.count.Add(1)
-	o.nanos.Add(uint64(took))
-	if i, _ := slices.BinarySearch(latencyBounds[:], took); i < len(latencyBounds) {
-		o.buckets[i].Add(1)
-	}
-	if failed {
-		o.errors.Add(1)
-	}
-}
-
-func (c *counters) snapshot() Stats {
-	s := Stats{Ops: make([]OpStat, opCount), Interrupts: c.interrupts.Load(),
-		Survived: c.survived.Load(), Panics: c.panics.Load(), Uncovered: c.uncovered.Load(), Read: c.read.Load(), Written: c.written.Load()}
-	for i := range s.Ops {
-		o := &c.ops[i]
-		s.Ops[i] = OpStat{
-			Op:       Op(i),
-			Count:    o.count.Load(),
-			Errors:   o.errors.Load(),
-			Busy:     time.Duration(o.nanos.Load()),
-			InFlight: o.inFlight.Load(),
-			Buckets:  make([]uint64, len(latencyBounds)),
-		}
-		for b := range o.buckets {
-			s.Ops[i].Buckets[b] = o.buckets[b].Load()
-		}
-	}
-	return s
-}
-
-// Activity returns the totals of all kinds of requests.
-func (s *Stats) Activity() fs.Activity {
-	a := fs.Activity{ReadBytes: s.Read, WriteBytes: s.Written}
-	for i := range s.Ops {
-		o := &s.Ops[i]
-		a.Ops += o.Count
-		a.Errors += o.Errors
-		a.BusyNanos += uint64(o.Busy)
-		a.InFlight += uint64(max(0, o.InFlight))
-	}
-	return a
-}
-
-// String returns a table for humans. It omits kinds without requests.
-func (s *Stats) String() string {
-	out := &strings.Builder{}
-	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "requests\terrors\tin flight\tmean ms\tkind\t")
-	for i := range s.Ops {
-		o := &s.Ops[i]
-		if o.Count == 0 && o.InFlight == 0 {
-			continue
-		}
-		fmt.Fprintf(t, "%d\t%d\t%d\t%.3f\t%s\t\n", o.Count, o.Errors, o.InFlight, float64(o.Busy)/1e6/float64(max(1, o.Count)), o.Op)
-	}
-	_ = t.Flush() // a strings.Builder does not fail
-	fmt.Fprintf(out, "%d bytes read, %d written; %d files and %d directories open; %d interrupts, %d panics\n",
-		s.Read, s.Written, s.Files, s.Dirs, s.Interrupts, s.Panics)
-	return out.String()
-}
+// The requests, in the order of their FUSE opcodes.
+const (
+	OpLookup        = protocol.OpLookup
+	OpGetattr       = protocol.OpGetattr
+	OpSetattr       = protocol.OpSetattr
+	OpReadlink      = protocol.OpReadlink
+	OpSymlink       = protocol.OpSymlink
+	OpMknod         = protocol.OpMknod
+	OpMkdir         = protocol.OpMkdir
+	OpUnlink        = protocol.OpUnlink
+	OpRmdir         = protocol.OpRmdir
+	OpRename        = protocol.OpRename
+	OpLink          = protocol.OpLink
+	OpOpen          = protocol.OpOpen
+	OpRead          = protocol.OpRead
+	OpWrite         = protocol.OpWrite
+	OpStatfs        = protocol.OpStatfs
+	OpRelease       = protocol.OpRelease
+	OpFsync         = protocol.OpFsync
+	OpSetxattr      = protocol.OpSetxattr
+	OpGetxattr      = protocol.OpGetxattr
+	OpListxattr     = protocol.OpListxattr
+	OpRemovexattr   = protocol.OpRemovexattr
+	OpFlush         = protocol.OpFlush
+	OpOpendir       = protocol.OpOpendir
+	OpReaddir       = protocol.OpReaddir
+	OpReleasedir    = protocol.OpReleasedir
+	OpFsyncdir      = protocol.OpFsyncdir
+	OpGetlk         = protocol.OpGetlk
+	OpSetlk         = protocol.OpSetlk
+	OpSetlkw        = protocol.OpSetlkw
+	OpCreate        = protocol.OpCreate
+	OpIoctl         = protocol.OpIoctl
+	OpFallocate     = protocol.OpFallocate
+	OpLseek         = protocol.OpLseek
+	OpCopyFileRange = protocol.OpCopyFileRange
+	OpTmpfile       = protocol.OpTmpfile
+	OpStatx         = protocol.OpStatx
+)

@@ -1,14 +1,14 @@
 package fusefs
 
 import (
-	"context"
 	"fmt"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/fusefs/internal/virtual"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -18,8 +18,8 @@ import (
 func statusRig(t *testing.T) (*rig, fuse.RawFileSystem, *atomic.Int64) {
 	r := newRig(t, nil)
 	asked := &atomic.Int64{}
-	return r, withStatus(r.front, map[string]func() string{
-		"b": func() string { return fmt.Sprint("text ", asked.Add(1)) }, "a": func() string { return "" }}), asked
+	return r, virtual.WithStatus(r.Conn, r.handler, virtual.Status{Files: map[string]func() string{
+		"b": func() string { return fmt.Sprint("text ", asked.Add(1)) }, "a": func() string { return "" }}}), asked
 }
 
 func lookup(t *testing.T, d fuse.RawFileSystem, dir uint64, name string) fuse.EntryOut {
@@ -35,7 +35,7 @@ func lookup(t *testing.T, d fuse.RawFileSystem, dir uint64, name string) fuse.En
 func TestStatusFiles_AreReadableWithoutTheCluster(t *testing.T) {
 	_, d, asked := statusRig(t)
 	dir := lookup(t, d, 1, fs.StatusDir)
-	if dir.NodeId < firstVirtual || dir.Mode != syscall.S_IFDIR|0o555 {
+	if dir.NodeId < protocol.StatusDirNode || dir.Mode != syscall.S_IFDIR|0o555 {
 		t.Errorf("%+v", dir)
 	}
 	b := lookup(t, d, dir.NodeId, "b")
@@ -69,7 +69,7 @@ func TestStatusFiles_AreReadableWithoutTheCluster(t *testing.T) {
 	if st := d.Lookup(nil, &in, "c", &fuse.EntryOut{}); st != fuse.ENOENT {
 		t.Error(st)
 	}
-	if st := d.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(firstVirtual + 3)}, &fuse.AttrOut{}); st != fuse.Status(syscall.ESTALE) {
+	if st := d.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(protocol.StatusDirNode + 3)}, &fuse.AttrOut{}); st != fuse.Status(syscall.ESTALE) {
 		t.Error(st)
 	}
 }
@@ -104,52 +104,7 @@ func TestStatusDirectory_CannotBeChangedNorReplaced(t *testing.T) {
 		}
 	}
 	sub := r.mkdir("sub")
-	if st := d.Mkdir(nil, &fuse.MkdirIn{InHeader: header(sub), Mode: 0o755}, fs.StatusDir, &out); st != fuse.OK || out.NodeId >= firstVirtual {
+	if st := d.Mkdir(nil, &fuse.MkdirIn{InHeader: header(sub), Mode: 0o755}, fs.StatusDir, &out); st != fuse.OK || out.NodeId >= protocol.StatusDirNode {
 		t.Errorf("the name is reserved in the root only: %v", st)
-	}
-}
-
-func TestRoot_AnswersFromMemoryWithoutTheCluster(t *testing.T) {
-	r := newRig(t, nil)
-	var gone atomic.Bool
-	r.root.gone = gone.Load
-	ask := func(ino uint64) (fuse.AttrOut, fuse.Status) {
-		var out fuse.AttrOut
-		st := r.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(ino)}, &out)
-		return out, st
-	}
-	ino, _, _ := r.create("f", 0)
-	before, st := ask(1)
-	r.ok("getattr", st)
-	if err := r.fs.Close(context.Background()); err != nil { // from here on nothing is answered
-		t.Fatal(err)
-	}
-	if _, st := ask(1); st == fuse.OK {
-		t.Error("the root answers although the cluster may still do so")
-	}
-	gone.Store(true)
-	if after, st := ask(1); st != fuse.OK || after.Attr != before.Attr {
-		t.Errorf("%v, %+v, was %+v", st, after.Attr, before.Attr)
-	}
-	if _, st := ask(ino); st == fuse.OK {
-		t.Error("a file answers from memory")
-	}
-}
-
-func TestRootRequest_IsCancelledWhenTheClusterBecomesUnreachable(t *testing.T) {
-	var gone atomic.Bool
-	o := &root{gone: gone.Load}
-	o.last.Store(&fs.Attr{})
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	o.checkCluster(ctx, cancel)
-	if ctx.Err() != nil {
-		t.Fatal("given up while the cluster is there")
-	}
-	gone.Store(true)
-	select {
-	case <-ctx.Done():
-	case <-time.After(10 * time.Second):
-		t.Error("not given up")
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/procfs"
+	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -44,36 +46,34 @@ func Sync(mountPoint string) error {
 
 // syncfs answers SYNCFS, which the kernel sends for sync(2) and syncfs(2) after it has written back
 // the pages of shared mappings.
-func (f *front) syncfs(in *fuse.InHeader) fuse.Status {
-	return f.do(OpFsync, nil, in, func(r *request) error {
+func (f *handler) syncfs(in *fuse.InHeader) fuse.Status {
+	return f.Do(OpFsync, nil, in, func(r *protocol.Request) error {
 		// sync(2) returns no error, so it must leave a loss for the next caller.
-		switch call := systemCallOf("/proc", in.Pid); {
-		case !call.known:
-			return cmp.Or(f.fs.Commit(r), f.losses.reportToUnknown())
-		case call.number == unix.SYS_SYNC:
-			return f.fs.Commit(r)
+		switch call := procfs.SystemCallOf("/proc", in.Pid); {
+		case !call.Known:
+			return cmp.Or(f.FS.Commit(r), f.losses.reportToUnknown())
+		case call.Number == unix.SYS_SYNC:
+			return f.FS.Commit(r)
 		}
-		return f.fs.Sync(r)
+		return f.FS.Sync(r)
 	})
 }
 
 // syncAll commits all changes of this mount. It fails if that is not possible, or if changes were
 // lost since the last call.
-func (f *front) syncAll(cancel <-chan struct{}, in *fuse.InHeader) fuse.Status {
-	return f.do(OpFsync, cancel, in, func(r *request) error {
-		if f.can.lateWriteBack() { // syncfs(2) has only queued the WRITEs of mapped pages
-			if err := f.awaitWriteBack(r); err != nil {
-				return err
-			}
+func (s *Server) syncAll(r *protocol.Request) error {
+	if s.handler.Can.LateWriteBack() { // syncfs(2) has only queued the WRITEs of mapped pages
+		if err := s.fuse.AwaitWriteBack(r); err != nil {
+			return err
 		}
-		return f.fs.Sync(r)
-	})
+	}
+	return s.cfg.FS.Sync(r)
 }
 
 // destroy is called before the answer to DESTROY, for which umount(2) waits if the type is fuseblk.
 // It has no way to fail.
 func (s *Server) destroy(in *fuse.InHeader) {
 	if !s.leaving.Load() { // Unmount has tried already, within its caller's time limit
-		s.front.do(OpFsync, nil, in, func(r *request) error { return s.cfg.FS.Commit(r) })
+		s.handler.Do(OpFsync, nil, in, func(r *protocol.Request) error { return s.cfg.FS.Commit(r) })
 	}
 }

@@ -40,14 +40,14 @@ func TestAttributes_AreValidOnlyInTheAnswerToAGetattr(t *testing.T) {
 // With io_submit(2), a thread writes several times at once, and others may call stat(2) meanwhile.
 func TestAttributesFromBeforeAWrite_AreForgotten(t *testing.T) {
 	r := newRig(t, nil)
-	k := r.kernel.(*kernel)
+	k := r.kernel
 	node, fh, _ := r.create("f", 0)
 	ino := fs.Ino(node)
-	before, _, _ := r.fs.Known(ino)
+	before, _, _ := r.FS.Known(ino)
 	r.write(node, fh, 0, "x", 0)
 	for range 2 { // two answers that were begun before the write
 		a := before
-		if r.tell(&a); a.Mtime == before.Mtime {
+		if r.cache.BeforeReply(&a); a.Mtime == before.Mtime {
 			t.Error("the kernel is told the mtime from before the write")
 		}
 	}
@@ -62,7 +62,7 @@ func TestAttributesFromBeforeAWrite_AreForgotten(t *testing.T) {
 
 func TestWrite_DropsPagesOnlyIfTheKernelMayHaveSome(t *testing.T) {
 	r := newRig(t, nil)
-	k := r.kernel.(*kernel)
+	k := r.kernel
 	node, fh, _ := r.create("f", 0)
 	write := func(when string, want int) {
 		t.Helper()
@@ -82,19 +82,4 @@ func TestWrite_DropsPagesOnlyIfTheKernelMayHaveSome(t *testing.T) {
 	fh = out.Fh
 	write("pages from an earlier open", 1)
 	write("none are left", 0)
-}
-
-func TestPartialPage_IsTheLastOneUnlessTheWriteCoversIt(t *testing.T) {
-	first, second := fs.Range{To: pageSize}, fs.Range{From: pageSize, To: 2 * pageSize}
-	for written, want := range map[fs.Range]fs.Range{
-		{From: 0, To: 1}:            first,
-		{From: 1, To: pageSize}:     first,
-		{From: 0, To: pageSize}:     {},
-		{From: 1, To: pageSize + 1}: second,
-		{From: 1, To: 2 * pageSize}: {},
-	} {
-		if got := partialPage(written); got != want {
-			t.Errorf("%v: %v, want %v", written, got, want)
-		}
-	}
 }

@@ -1,0 +1,67 @@
+package fusefs
+
+import (
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/kernelcache"
+	"dfs/fs/fusefs/internal/moved"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/fusefs/internal/randomreads"
+	"dfs/fs/vfs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// front answers the requests of the kernel. go-fuse calls its methods concurrently; see package
+// dispatch. The in and out structs and all buffers are used for other requests when the method
+// returns. The embedded default implementation answers other requests with ENOSYS.
+type handler struct {
+	fuse.RawFileSystem
+	*protocol.Conn
+
+	cache  *kernelcache.Cache
+	moves  *moved.Tracker
+	reader *randomreads.Reader // nil: files that are read at random are not read ahead
+
+	files    fileTable
+	dirs     protocol.Handles[*vfs.DirHandle]
+	root     rootCache
+	losses   lossRecord
+	restorer restorer
+}
+
+func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *handler {
+	conn.CacheTimeout, conn.ACL, conn.Tracer = cfg.CacheTimeout, !cfg.NoPermissionChecks, cfg.Tracer
+	cache := kernelcache.New(conn, kernel)
+	return &handler{
+		RawFileSystem: fuse.NewDefaultRawFileSystem(),
+		Conn:          conn,
+		cache:         cache,
+		moves:         moved.New(conn, cache),
+		restorer:      restorer{fs: cfg.FS, cache: cache},
+		root: rootCache{gone: func() bool {
+			_, gone := cfg.FS.SinceContact()
+			return gone
+		}},
+	}
+}
+
+// String implements fuse.RawFileSystem.
+func (f *handler) String() string { return "dfs" }
+
+// close releases the open files and directories. After an aborted connection the kernel sends no
+// RELEASE for them.
+func (f *handler) close() {
+	f.cache.Close()
+	for _, file := range f.files.Drain() {
+		file.release()
+	}
+	for _, dir := range f.dirs.Drain() {
+		dir.Release()
+	}
+}
+
+// fillCreated fills in the answer for a name that this request has created.
+func (f *handler) fillCreated(r *protocol.Request, name string, out *fuse.EntryOut, a *fs.Attr) {
+	f.moves.Created(r, name, a)
+	f.FillEntry(out, a, vfs.Validity{Entry: f.FS.NameValid(r.Ino(), name, a.Ino)})
+}

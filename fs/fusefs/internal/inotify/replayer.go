@@ -1,0 +1,199 @@
+// Package inotify makes inotify(7) work for changes by other mounts. The kernel generates events only
+// for system calls on this machine. So a helper process repeats each remote change as a system call on
+// this mount (inotify replay). The mount replies to these calls without changing anything, and the
+// kernel notifies the watching programs.
+//
+// Caveat: it works only for root. DESIGN.md says why a replay is safe, and which events are missing.
+package inotify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os/exec"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/mounthelper"
+	"dfs/fs/fusefs/internal/protocol"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// watchScanInterval is how often the inotify watches of this machine are listed.
+	watchScanInterval = time.Second
+	// retryDelay is the time between two attempts to start a helper or to open the stream of
+	// changes.
+	retryDelay = 2 * time.Second
+)
+
+// Replayer repeats the changes of other mounts while programs watch this mount.
+type Replayer struct {
+	conn    *protocol.Conn
+	watcher fs.Watcher
+	command func() *exec.Cmd // see fusefs.Config.Helper
+	handler *handler
+
+	watched atomic.Pointer[map[fs.Ino]bool] // inodes with inotify watches
+	some    chan struct{}                   // signals that there are watches
+	hello   mounthelper.Hello
+	helper  *mounthelper.Process // nil: none is running
+
+	ctx    context.Context // ends with the mount
+	cancel context.CancelFunc
+	loops  sync.WaitGroup
+}
+
+// New returns a Replayer, and the file system that must get all requests in place of inner.
+func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher, command func() *exec.Cmd) (*Replayer, fuse.RawFileSystem) {
+	p := &Replayer{conn: conn, watcher: w, command: command, handler: newHandler(conn, inner), some: make(chan struct{}, 1)}
+	p.watched.Store(&map[fs.Ino]bool{})
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	return p, p.handler
+}
+
+// Start starts the replay. The mount must be in service.
+func (p *Replayer) Start(dir string) error {
+	var st unix.Stat_t
+	if err := unix.Stat(dir, &st); err != nil {
+		return fmt.Errorf("stat %s: %w", dir, err)
+	}
+	p.hello = mounthelper.Hello{Mount: dir, Dev: st.Dev, Generation: p.conn.Generation}
+	p.loops.Go(func() { p.scanWatches(p.ctx, kernelDev(st.Dev)) })
+	p.loops.Go(func() { p.run(p.ctx) })
+	return nil
+}
+
+// kernelDev converts a device number to the encoding that the kernel uses in /proc.
+func kernelDev(dev uint64) uint64 { return uint64(unix.Major(dev))<<20 | uint64(unix.Minor(dev)) }
+
+// Close ends the replay, and waits for its goroutines. It may be called twice.
+func (p *Replayer) Close() {
+	p.cancel()
+	p.loops.Wait()
+}
+
+// scanWatches updates e.watched periodically. A watch that has ended stays in it for one more scan:
+// to replay a change too many does no harm.
+func (p *Replayer) scanWatches(ctx context.Context, dev uint64) {
+	tick := time.NewTicker(watchScanInterval)
+	defer tick.Stop()
+	var before map[fs.Ino]bool
+	for {
+		found := watchedInodes("/proc", dev)
+		watched := maps.Clone(found)
+		maps.Copy(watched, before)
+		before = found
+		p.watched.Store(&watched)
+		if len(watched) > 0 {
+			select {
+			case p.some <- struct{}{}:
+			default:
+			}
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// run replays changes while there are inotify watches.
+func (p *Replayer) run(ctx context.Context) {
+	defer p.drop()
+	for {
+		select {
+		case <-p.some:
+		case <-ctx.Done():
+			return
+		}
+		if err := p.follow(ctx); err != nil && ctx.Err() == nil {
+			p.conn.Logger.Warn("inotify replay is interrupted: programs may miss changes of other mounts; trying again", "err", err)
+			select {
+			case <-time.After(retryDelay):
+			case <-ctx.Done():
+			}
+		}
+		p.drop()
+	}
+}
+
+// follow replays changes until there are no inotify watches any more, or until an error.
+func (p *Replayer) follow(ctx context.Context) (err error) {
+	stream, err := p.watcher.Watch(ctx, fs.WatchRequest{Ino: p.conn.FS.Root()})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stream.Close()) }()
+	for len(*p.watched.Load()) > 0 {
+		c, err := stream.Recv(ctx)
+		if err != nil {
+			return err
+		}
+		if c.Missing {
+			p.conn.Logger.Warn("inotify replay has lost changes of other mounts: there were too many, or nodes have failed")
+		}
+		for i := range c.List {
+			if err := p.replay(ctx, &c.List[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// replay replays a change. A call that fails is not an error: the file may have changed again in
+// the meantime.
+func (p *Replayer) replay(ctx context.Context, c *fs.Change) error {
+	if c.Session == p.conn.FS.Session() {
+		return nil
+	}
+	for _, x := range plan(c, *p.watched.Load(), p.conn.NodeOf) {
+		refused, err := p.call(ctx, &x)
+		if err != nil {
+			return fmt.Errorf("call the inotify helper: %w", err)
+		}
+		if refused != "" {
+			p.conn.Logger.Debug("a change was not replayed", "change", c.Kind, "path", c.Path, "err", refused)
+		}
+	}
+	return nil
+}
+
+// call lets the helper make one call. For the removal of a name, the kernel may have cached
+// (correctly) that the name no longer exists, and refuse the call itself. Then call invalidates the
+// cached names and tries again.
+func (p *Replayer) call(ctx context.Context, x *mounthelper.Call) (refused string, err error) {
+	if p.helper == nil {
+		if p.helper, err = mounthelper.Start(ctx, p.command(), p.hello); err != nil {
+			return "", err
+		}
+		p.handler.helper.Store(p.helper.Pid())
+	}
+	for range 2 {
+		p.handler.begin(x)
+		refused, err = p.helper.Ask(x)
+		if asked := p.handler.end(); err != nil || refused == "" || asked {
+			break
+		}
+		if err := p.conn.Device.IncEpoch(); err != nil {
+			break // without the epoch the kernel caches no names
+		}
+	}
+	return refused, err
+}
+
+// drop ends the helper. It clears the process id first, because the id may be reused.
+func (p *Replayer) drop() {
+	if p.helper != nil {
+		p.handler.helper.Store(0)
+		p.helper.End()
+		p.helper = nil
+	}
+}

@@ -1,0 +1,174 @@
+// Package kernelcache keeps the kernel's caches coherent with other mounts: names, attributes, pages
+// and the size of open files. vfs calls the Drop methods before it releases a lease. The handlers
+// report each OPEN, READ and WRITE, and each reply with attributes.
+//
+// Caveat: the kernel processes a reply when the calling thread runs again, which may be after an
+// invalidation. The rules, and the gaps that remain, are in DESIGN.md.
+package kernelcache
+
+import (
+	"sync"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// Cache tracks and invalidates the kernel's caches of one mount. It implements vfs.Kernel.
+type Cache struct {
+	pages
+	conn     *protocol.Conn
+	kernel   Notifier
+	growth   *growth
+	unleased sync.Map // inodes whose pages will be dropped soon; see Uncovered
+	stale    sync.Map // see DropAtNextOpen
+}
+
+// Notifier changes what the kernel has cached of an inode.
+type Notifier interface {
+	// InodeNotify invalidates the attributes, and the pages unless off is negative.
+	InodeNotify(node uint64, off, length int64) fuse.Status
+	// RaiseSize sets the size of a file if it is smaller, and then invalidates the attributes. It
+	// waits for the lock of the last page.
+	RaiseSize(node, size uint64) fuse.Status
+}
+
+// New returns a Cache that sends its notifications to kernel.
+func New(conn *protocol.Conn, kernel Notifier) *Cache {
+	return &Cache{conn: conn, kernel: kernel, growth: newGrowth()}
+}
+
+// Close ends the goroutines of the Cache, and waits for them.
+func (c *Cache) Close() { c.growth.close() }
+
+// DropNames implements vfs.Kernel. It invalidates all names in the kernel by incrementing the
+// epoch. That also covers answers on their way, because the kernel compares the epoch at which the
+// request began.
+func (c *Cache) DropNames() {
+	if !c.conn.Can.Epoch {
+		return
+	}
+	if err := c.conn.Device.IncEpoch(); err != nil && !c.conn.Device.Dead() {
+		c.conn.Logger.Error("cannot invalidate names in the kernel", "err", err)
+	}
+}
+
+// DropAttr implements vfs.Kernel. It also invalidates answers to GETATTR on their way.
+func (c *Cache) DropAttr(ino fs.Ino) {
+	c.invalidated(ino)
+	c.Notify(ino, -1)
+}
+
+const (
+	// dropPagesTimeout is how long DropPages waits for the kernel while that writes back no pages. To
+	// drop pages, the kernel waits for READs in flight and for the write-back of dirty pages of shared
+	// mappings. A truncation in progress can delay the write-back.
+	dropPagesTimeout = time.Second
+	// lockedPageWait is how long the kernel gets to drop a page that a cached WRITE may have locked.
+	// If that takes longer, the page is locked, and then it has no valid data.
+	lockedPageWait = 5 * time.Millisecond
+)
+
+// DropPages implements vfs.Kernel. It returns false if the kernel did not drop all pages in time.
+//
+// Before Linux 6.16, the kernel copies a page of a shared mapping before it writes it back, and
+// does not wait for that WRITE when it drops the page. So the WRITE may arrive after DropPages has
+// returned. See fs/vfs/locks/DESIGN.md, "Stores through mappings".
+func (c *Cache) DropPages(ino fs.Ino) bool {
+	c.invalidated(ino)
+	dropped := inBackground(func() { c.Notify(ino, 0) })
+	timeout := time.NewTicker(dropPagesTimeout)
+	defer timeout.Stop()
+	var skipped fs.Range
+	for written := c.pages.writtenBack(ino); ; {
+		var lookForLockedPage <-chan time.Time
+		if !c.conn.Can.MapDirect {
+			lookForLockedPage = time.After(lockedPageWait)
+		}
+		select {
+		case <-dropped:
+			return true
+		case <-lookForLockedPage:
+			// The WRITE that has locked the page may wait for the release that waits for this call.
+			if page := c.pages.lockedPage(ino); page != skipped && page.To > 0 {
+				skipped, dropped = page, inBackground(func() { c.dropAround(ino, page) })
+			}
+			continue
+		case <-timeout.C:
+		}
+		if now := c.pages.writtenBack(ino); now != written {
+			written = now
+			continue
+		}
+		c.conn.Logger.Warn("the kernel did not drop the pages of a file in time; memory mappings may show old content", "ino", ino)
+		c.Notify(ino, -1)
+		return false
+	}
+}
+
+// dropAround drops all pages of a file, but does not wait for long for one that may be locked.
+func (c *Cache) dropAround(ino fs.Ino, page fs.Range) {
+	c.dropRange(ino, fs.Range{To: page.From})
+	c.dropRange(ino, fs.Range{From: page.To, To: fs.SizeMax})
+	awaitDrop(inBackground(func() { c.dropRange(ino, page) }), lockedPageWait)
+}
+
+// awaitDrop waits for a drop of pages that a cached WRITE may have locked.
+func awaitDrop(dropped <-chan struct{}, most time.Duration) {
+	select {
+	case <-dropped:
+	case <-time.After(most):
+	}
+}
+
+// inBackground calls fn in a goroutine, and returns a channel that is closed afterwards. fn is a
+// notification, which returns when the connection ends, at the latest.
+func inBackground(fn func()) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		fn()
+	}()
+	return done
+}
+
+// uncoveredPages is how long the kernel may keep pages that no lease covers.
+const uncoveredPages = 5 * time.Millisecond
+
+// Uncovered is called before a READ is answered without a lease on the file. The pages may become
+// stale without notice. read(2) is safe, because the kernel checks the attributes first, but a
+// memory mapping is not. So uncovered drops the pages after a short time.
+func (c *Cache) Uncovered(ino fs.Ino) {
+	if _, is := c.unleased.LoadOrStore(ino, struct{}{}); is {
+		return
+	}
+	c.conn.Stats.Uncovered.Add(1)
+	time.AfterFunc(uncoveredPages, func() {
+		c.unleased.Delete(ino)
+		c.DropPages(ino)
+	})
+}
+
+// Notify invalidates the attributes of an inode in the kernel. With off 0 it also drops its pages,
+// with off -1 it does not.
+func (c *Cache) Notify(ino fs.Ino, off int64) { c.invalidate(ino, off, 0) }
+
+// dropRange invalidates the attributes of a file, and drops the pages that overlap a range.
+func (c *Cache) dropRange(ino fs.Ino, r fs.Range) {
+	if r.From < r.To {
+		c.invalidate(ino, int64(r.From), int64(r.To-r.From))
+	}
+}
+
+func (c *Cache) invalidate(ino fs.Ino, off, length int64) {
+	switch st := c.kernel.InodeNotify(c.conn.NodeOf(ino), off, length); st {
+	case fuse.OK:
+	case fuse.ENOENT: // nothing is cached, and an answer that creates the inode has no validity
+	default:
+		if !c.conn.Device.Dead() {
+			c.conn.Logger.Error("cannot invalidate an inode in the kernel", "ino", ino, "status", st.String())
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package kernelcache
+
+import (
+	"time"
+
+	"dfs/fs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+const (
+	// raisePoll is how often NoteSize checks whether a raise has ended, and raiseWaitMax for how long.
+	raisePoll    = 100 * time.Microsecond
+	raiseWaitMax = 20 * time.Millisecond
+)
+
+// kernelSize is what the mount knows about the kernel's size of an open file. read(2) ends at that
+// size. The kernel sends a GETATTR first, but it ignores the answer if the inode changes meanwhile.
+// So the mount raises the size itself. See DESIGN.md, "The kernel's size".
+type kernelSize struct {
+	version uint64 // of the newest attributes in any answer
+	size    uint64 // in these attributes
+	grown   bool   // the size has grown, and raiseSize has not dropped the pages since then
+	shrunk  bool   // the size has fallen below the kernel's, and has not grown since then
+
+	// current is true if the kernel already has the right size. The mount told it the size while
+	// holding a lease, and still holds that lease, so no other mount has changed the file since.
+	current       bool
+	invalidations uint64 // calls of DropAttr and DropPages
+
+	raises    int    // how many are in progress
+	raisingTo uint64 // the largest size among them
+
+	access access // what the kernel had at the first open, or got with the last SETATTR
+}
+
+// access is what the kernel checks permissions by.
+type access struct{ mode, uid, gid uint32 }
+
+func accessOf(a *fs.Attr) access { return access{a.Mode, a.UID, a.GID} }
+
+// mayRaiseForStat reports whether a GETATTR without a file handle should raise the size: during a
+// truncation or fallocate(2), Linux 7.3 limits the result of stat(2) to the kernel's size. A raise
+// makes the kernel ignore the answer. So there is none if the kernel needs a new mode or owner.
+func (p *pages) mayRaiseForStat(a *fs.Attr) (may bool) {
+	p.withOpen(a.Ino, func(t *fileState) { may = a.Size > t.sizeMin && t.kernel.access == accessOf(a) })
+	return may
+}
+
+// raiseSize is called after NoteSize. Afterwards the kernel's size is at least the one in a, unless
+// the file was truncated meanwhile. If the size was smaller, the kernel ignores the answers to the
+// GETATTRs in flight. raiseSize calls mayWait before a step that may take long.
+func (c *Cache) raiseSize(a *fs.Attr, mayWait func()) {
+	s, open := c.pages.kernelSize(a.Ino)
+	if !open || s.current || s.shrunk {
+		return
+	}
+	if s.grown { // in place of the ignored answer; an old last page would end in zeros
+		mayWait()
+		c.Notify(a.Ino, 0)
+	}
+	size, invalidations := c.pages.beginRaise(a)
+	now, _, leased := c.conn.FS.Known(a.Ino) // a truncation that is not in it waits in NoteSize
+	if leased {
+		size = min(size, now.Size)
+	}
+	if st := c.kernel.RaiseSize(c.conn.NodeOf(a.Ino), size); st != fuse.OK && !c.conn.Device.Dead() {
+		c.conn.Logger.Warn("cannot raise the size of a file in the kernel", "ino", a.Ino, "status", st.String())
+	}
+	c.pages.endRaise(a.Ino, size, leased && now.Size == size, invalidations)
+}
+
+// kernelSize returns a copy of the state of a file, if the file is open.
+func (p *pages) kernelSize(ino fs.Ino) (s kernelSize, open bool) {
+	p.withOpen(ino, func(t *fileState) { s, open = t.kernel, true })
+	return s, open
+}
+
+// beginRaise returns the size to raise the kernel's to. It is smaller than the one in a if a newer
+// answer has reported a truncation. The caller must pass invalidations to endRaise.
+func (p *pages) beginRaise(a *fs.Attr) (size, invalidations uint64) {
+	p.withOpen(a.Ino, func(t *fileState) {
+		size, invalidations = min(a.Size, t.kernel.size), t.kernel.invalidations
+		t.kernel.raises++
+		t.kernel.raisingTo = max(t.kernel.raisingTo, size)
+	})
+	return size, invalidations
+}
+
+// endRaise notes that the kernel has at least the size. leased says that a lease has confirmed the
+// size since beginRaise.
+func (p *pages) endRaise(ino fs.Ino, size uint64, leased bool, invalidations uint64) {
+	p.withOpen(ino, func(t *fileState) {
+		s := &t.kernel
+		s.current = leased && s.invalidations == invalidations
+		s.grown = s.grown && s.size > size
+		t.sizeMin = max(t.sizeMin, min(size, s.size))
+		if s.raises--; s.raises == 0 {
+			s.raisingTo = 0
+		}
+	})
+}
+
+// NoteSize is called before an answer that gives the kernel the size in a. It waits for raises to a
+// larger size, which would undo a truncation. The wait must be bounded: after the kernel has raised
+// the size, it locks a page, and that can wait for the end of a truncation.
+func (p *pages) NoteSize(a *fs.Attr) {
+	if !p.recordSize(a) {
+		return
+	}
+	for end := time.Now().Add(raiseWaitMax); time.Now().Before(end); time.Sleep(raisePoll) {
+		if s, _ := p.kernelSize(a.Ino); s.raisingTo <= a.Size {
+			return
+		}
+	}
+}
+
+// recordSize records the size in a, and reports whether a raise to a larger one is in progress.
+func (p *pages) recordSize(a *fs.Attr) (raising bool) {
+	p.withOpen(a.Ino, func(t *fileState) {
+		s := &t.kernel
+		if a.Version < s.version {
+			return
+		}
+		if a.Size != s.size { // also by a WRITE of this mount, whose answer the kernel may not have yet
+			s.grown = a.Size > s.size
+		}
+		s.shrunk = a.Size < t.sizeMin || s.shrunk && a.Size <= s.size
+		s.version, s.size = a.Version, a.Size
+		raising = s.raisingTo > a.Size
+	})
+	return raising
+}
+
+// invalidated notes that another mount may change a file from now on.
+func (c *Cache) invalidated(ino fs.Ino) {
+	c.pages.withOpen(ino, func(t *fileState) {
+		t.kernel.current = false
+		t.kernel.invalidations++
+	})
+	c.followSize(ino)
+}
+
+// withOpen calls fn under the lock, if the file is open.
+func (p *pages) withOpen(ino fs.Ino, fn func(*fileState)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t := p.open[ino]; t != nil {
+		fn(t)
+	}
+}

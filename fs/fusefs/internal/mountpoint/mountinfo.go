@@ -1,0 +1,70 @@
+package mountpoint
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+)
+
+// Entry is one line of /proc/self/mountinfo; see proc_pid_mountinfo(5).
+type Entry struct {
+	Device  string // major:minor
+	dir     string
+	fsType  string
+	Options string // of the filesystem
+}
+
+// Topmost returns the topmost mount at dir, and whether there is one. dir must be absolute and
+// clean. Topmost does not access the file system there, so it cannot hang if that is dead.
+func Topmost(dir string) (Entry, bool, error) {
+	f, err := os.Open("/proc/self/mountinfo")
+	if err != nil {
+		return Entry{}, false, fmt.Errorf("list the mounts: %w", err)
+	}
+	defer f.Close()
+	return topmost(f, dir)
+}
+
+func topmost(mountinfo io.Reader, dir string) (top Entry, found bool, err error) {
+	lines := bufio.NewScanner(mountinfo)
+	lines.Buffer(nil, 1<<20) // overlay mounts have long lines
+	for lines.Scan() {
+		if e, ok := parseMount(lines.Text()); ok && e.dir == dir {
+			top, found = e, true
+		}
+	}
+	return top, found, lines.Err()
+}
+
+func parseMount(line string) (Entry, bool) {
+	before, after, ok := strings.Cut(line, " - ")
+	head, tail := strings.Fields(before), strings.Fields(after)
+	if !ok || len(head) < 5 || len(tail) < 1 {
+		return Entry{}, false
+	}
+	return Entry{Device: head[2], dir: unescape(head[4]), fsType: tail[0], Options: tail[len(tail)-1]}, true
+}
+
+// unescape decodes \ooo, which the kernel writes for blanks and backslashes.
+func unescape(s string) string {
+	var b strings.Builder
+	for {
+		plain, rest, ok := strings.Cut(s, `\`)
+		b.WriteString(plain)
+		if !ok {
+			return b.String()
+		}
+		s = rest
+		if len(rest) >= 3 {
+			if c, err := strconv.ParseUint(rest[:3], 8, 8); err == nil {
+				b.WriteByte(byte(c))
+				s = rest[3:]
+				continue
+			}
+		}
+		b.WriteByte('\\')
+	}
+}

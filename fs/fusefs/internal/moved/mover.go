@@ -1,0 +1,167 @@
+package moved
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/mounthelper"
+	"dfs/fs/fusefs/internal/procfs"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+const (
+	// moveTimeout is how long a request about a moved directory waits until the kernel has moved
+	// it, too.
+	moveTimeout = 10 * time.Second
+	// turnRecheck is how often a request that waits for the mover checks whether an earlier request
+	// has moved its directory.
+	turnRecheck = 10 * time.Millisecond
+)
+
+// Follow is called before the answer to a request for the attributes of a directory. The kernel
+// sends such a request before it follows ".." from a directory that another mount has changed.
+// follow returns when the kernel has the directory at the right place. ErrStale: that failed, and
+// the system call must fail, too, because ".." would lead to the old parent.
+func (t *Tracker) Follow(r *protocol.Request, a *fs.Attr) error {
+	if t.Mover == nil || !t.Misplaced(a) || t.isMover(r) || t.holdsRenameLocks(r) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r, moveTimeout)
+	defer cancel()
+	if err := t.move(ctx, a); err != nil {
+		return fmt.Errorf("another mount has moved directory %d, and the kernel did not follow in time: %w: %w", a.Ino, err, fs.ErrStale)
+	}
+	return nil
+}
+
+// expectRetry is called before a LOOKUP is answered with a directory that the kernel has under
+// another parent. If the kernel cannot move the directory at once, it resolves the path again.
+// expectRetry invalidates the attributes of the new parent, so that the kernel asks for them again
+// before it takes a lock. That request calls moveForRetry.
+func (t *Tracker) expectRetry(r *protocol.Request, ino fs.Ino) {
+	if t.Mover == nil || t.isMover(r) {
+		return
+	}
+	t.unmoved.add(failedMove{thread: r.In.Pid, parent: r.In.NodeId, ino: ino})
+	t.cache.Notify(r.Ino(), -1)
+}
+
+// moveForRetry moves the directory for which expectRetry was called, if the kernel has not moved
+// it. If that fails, the system call fails with ESTALE.
+func (t *Tracker) moveForRetry(r *protocol.Request) {
+	ino := t.unmoved.take(r.In.Pid, r.In.NodeId)
+	if ino == 0 || t.holdsRenameLocks(r) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r, moveTimeout)
+	defer cancel()
+	a, err := t.conn.FS.Getattr(ctx, ino)
+	if err == nil && t.Misplaced(&a) {
+		err = t.move(ctx, &a)
+	}
+	if err != nil {
+		t.conn.Logger.Debug("the kernel did not move a directory that another mount has moved", "ino", ino, "err", err)
+	}
+}
+
+// holdsRenameLocks reports whether the thread of a request is in rename(2) and has locked the two
+// directories. Where kernel stacks cannot tell, it says no. Then a rename of a moved directory may
+// fail with ESTALE, but no program reaches a wrong parent.
+func (t *Tracker) holdsRenameLocks(r *protocol.Request) bool {
+	return t.conn.Can.Stacks && procfs.HoldsRenameLocks("/proc", r.In.Pid)
+}
+
+// isMover reports whether a request comes from the helper process of the mover.
+func (t *Tracker) isMover(r *protocol.Request) bool {
+	return t.Mover != nil && t.Mover.Pid.Load() == r.In.Pid
+}
+
+// Misplaced reports whether the kernel has a directory under a wrong parent. It is false for
+// removed directories.
+func (t *Tracker) Misplaced(a *fs.Attr) bool {
+	return a.IsDir() && a.Nlink > 0 && a.Ino != t.conn.FS.Root() && a.Parent != 0 && t.places.elsewhere(t.conn.NodeOf(a.Ino), t.conn.NodeOf(a.Parent))
+}
+
+// StandIn answers a LOOKUP by a thread that renames a directory which the kernel has elsewhere. The
+// thread holds the locks that the kernel needs to move the directory, so with the real inode,
+// rename(2) would fail with ESTALE. Instead the kernel gets a new inode, a stand-in, and renames
+// that. No other program uses the stand-in, because the kernel looks the name up again before each
+// use.
+func (t *Tracker) StandIn(r *protocol.Request, name string, a *fs.Attr, out *fuse.EntryOut) bool {
+	parent := placeOf(r, name)
+	if !a.IsDir() || parent == 0 || a.Ino >= 1<<protocol.StandInShift || !t.places.elsewhere(t.conn.NodeOf(a.Ino), parent) ||
+		!t.holdsRenameLocks(r) {
+		return false
+	}
+	t.places.gaveStandIn(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, parent})
+	t.conn.FillEntry(out, a, vfs.Validity{})
+	out.NodeId = protocol.FirstStandIn | t.standIns.Add(1)<<protocol.StandInShift&(protocol.FirstStandIn-1) | uint64(a.Ino)
+	return true
+}
+
+// move waits for the Mover, and makes the kernel move a directory to its present parent.
+func (t *Tracker) move(ctx context.Context, a *fs.Attr) error {
+	for waits := true; waits; {
+		select {
+		case t.Mover.Turn <- struct{}{}:
+			waits = false
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(turnRecheck):
+			// The present move may need a lock that this request holds, so do not wait for it.
+			if !t.Misplaced(a) {
+				return nil
+			}
+		}
+	}
+	defer func() { <-t.Mover.Turn }()
+	for {
+		err := t.place(ctx, a.Ino)
+		if !errors.Is(err, fs.ErrNotExist) { // the directory was moved again, or removed
+			return err
+		}
+		if _, err := t.conn.FS.Getattr(ctx, a.Ino); err != nil {
+			return err
+		}
+	}
+}
+
+// place moves a directory in the kernel. It moves the directories above it first: otherwise the
+// move could look like a loop to the kernel, which refuses that.
+func (t *Tracker) place(ctx context.Context, ino fs.Ino) error {
+	if ino == t.conn.FS.Root() {
+		return nil
+	}
+	for ctx.Err() == nil {
+		a, err := t.conn.FS.Getattr(ctx, ino) // each time, because other mounts may move it again
+		if err != nil || a.Nlink == 0 || a.Parent == 0 {
+			return err
+		}
+		if err := t.place(ctx, a.Parent); err != nil || !t.Misplaced(&a) {
+			return err
+		}
+		name, err := t.conn.FS.NameOf(ctx, a.Parent, ino)
+		if err != nil {
+			return err
+		}
+		e := mounthelper.Call{Kind: mounthelper.CallLookup, Dir: t.conn.NodeOf(a.Parent), Name: name, Node: t.conn.NodeOf(ino), Type: fs.TypeDir}
+		renames := t.places.renamesOf(e.Node)
+		refused, err := t.Mover.Ask(ctx, &e)
+		if err != nil {
+			return err
+		}
+		if refused == "" {
+			t.places.moved(e.Node, e.Dir, renames)
+			return nil
+		}
+		t.conn.Logger.Debug("the kernel did not move a directory; trying again", "ino", ino, "err", refused)
+		t.cache.DropNames() // the kernel may have cached an old inode for the name
+	}
+	return ctx.Err()
+}

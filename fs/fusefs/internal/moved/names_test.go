@@ -1,0 +1,31 @@
+package moved
+
+import (
+	"fmt"
+	"testing"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+)
+
+func TestToldNames_AreBoundedAndStillGivePaths(t *testing.T) {
+	var n toldNames
+	dir := fs.Attr{Ino: 2, Type: fs.TypeDir}
+	n.told(&dir, fs.RootIno, "d", false)
+	last, forgot := fs.Ino(2*protocol.GenerationMax+10), 0
+	for ino := fs.Ino(3); ino <= last; ino++ {
+		if _, dropped := n.told(&fs.Attr{Ino: ino}, dir.Ino, fmt.Sprint("f", ino), false); dropped {
+			forgot++
+		}
+	}
+	if size := n.inodes.Len(); forgot != 2 || size > 2*protocol.GenerationMax {
+		t.Errorf("%d records after %d generations", size, forgot)
+	}
+	if path, _ := n.pathOf(last, fs.RootIno); path != fmt.Sprint("(inode 2)/f", last) {
+		t.Errorf("without the name of the directory: %s", path)
+	}
+	n.told(&dir, fs.RootIno, "d", false)
+	if path, in := n.pathOf(last, fs.RootIno); path != fmt.Sprint("/d/f", last) || in != dir.Ino {
+		t.Errorf("%s in %d", path, in)
+	}
+}

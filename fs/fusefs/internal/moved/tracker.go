@@ -1,0 +1,80 @@
+// Package moved handles renames by other mounts, which the kernel cannot be told of. It keeps ".."
+// from leading to the old parent of a directory (mover.go), and two mounts from both winning the same
+// rename (renames.go).
+//
+// Caveat: its records follow from the replies that the kernel has got, so a handler must report each
+// reply that names an inode. See DESIGN.md.
+package moved
+
+import (
+	"sync/atomic"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/kernelcache"
+	"dfs/fs/fusefs/internal/mounthelper"
+	"dfs/fs/fusefs/internal/protocol"
+)
+
+// Tracker records where the kernel has each inode, and corrects that after other mounts' renames.
+type Tracker struct {
+	conn  *protocol.Conn
+	cache *kernelcache.Cache
+	// Mover looks up a moved directory under its new name; then the kernel moves it in its cache.
+	// Nil: directories stay at their old place in the kernel. Set it before the first request.
+	Mover *mounthelper.Helper
+
+	names    toldNames
+	places   places
+	unmoved  failedMoves
+	standIns atomic.Uint64
+}
+
+// New returns a Tracker without a Mover.
+func New(conn *protocol.Conn, cache *kernelcache.Cache) *Tracker {
+	return &Tracker{conn: conn, cache: cache}
+}
+
+// Found is called before the reply to a LOOKUP that gives the kernel an inode itself, not a stand-in.
+func (t *Tracker) Found(r *protocol.Request, name string, a *fs.Attr) {
+	if a.IsDir() && t.places.answered(t.conn.NodeOf(a.Ino), placeOf(r, name), t.isMover(r)) {
+		t.expectRetry(r, a.Ino)
+	}
+}
+
+// Created records a name that a request has created in its directory.
+func (t *Tracker) Created(r *protocol.Request, name string, a *fs.Attr) {
+	if a.IsDir() {
+		t.places.answered(t.conn.NodeOf(a.Ino), r.In.NodeId, false)
+	}
+	t.noteName(a, r.In.NodeId, name, true)
+}
+
+// Renamed records that a RENAME has moved an inode between two directories, given by their node ids.
+// The kernel moves its own entry itself.
+func (t *Tracker) Renamed(r *protocol.Request, a *fs.Attr, from, to uint64, newName string) {
+	t.places.renamed(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, from}, to)
+	t.noteName(a, to, newName, true)
+}
+
+// Forget handles a FORGET.
+func (t *Tracker) Forget(node, lookups uint64) { t.places.forget(node, lookups) }
+
+// BeforeGetattr is called first for each GETATTR and STATX.
+func (t *Tracker) BeforeGetattr(r *protocol.Request) {
+	t.names.takeRefused(r.In.Pid)
+	t.moveForRetry(r)
+}
+
+// PathOf returns the path by which programs have reached an inode; see toldNames.pathOf.
+func (t *Tracker) PathOf(ino fs.Ino) (path string, dir fs.Ino) {
+	return t.names.pathOf(ino, t.conn.FS.Root())
+}
+
+// placeOf returns the directory of a LOOKUP; 0 for "." and "..", which do not tell where an inode
+// is.
+func placeOf(r *protocol.Request, name string) uint64 {
+	if name == "." || name == ".." {
+		return 0
+	}
+	return r.In.NodeId
+}

@@ -1,0 +1,74 @@
+package procfs
+
+import (
+	"bytes"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"dfs/raftmeta/state"
+
+	"golang.org/x/sys/unix"
+)
+
+// Dying reports whether a thread is being killed. Whatever signal kills a process, the kernel sets
+// SIGKILL pending in all its threads. dying returns false for a thread in another PID namespace
+// (tid 0) and for one whose status cannot be read, and true for a thread that has ended.
+func Dying(tid uint32) bool {
+	if tid == 0 {
+		return false
+	}
+	status, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/status")
+	if err != nil {
+		return os.IsNotExist(err)
+	}
+	return pendingKill(status)
+}
+
+// pendingKill reports whether SIGKILL is pending, from the content of /proc/TID/status.
+func pendingKill(status []byte) bool {
+	for line := range bytes.Lines(status) {
+		mask, ok := bytes.CutPrefix(line, []byte("SigPnd:"))
+		if !ok {
+			continue
+		}
+		bits, err := strconv.ParseUint(string(bytes.TrimSpace(mask)), 16, 64)
+		return err == nil && bits&(1<<(syscall.SIGKILL-1)) != 0
+	}
+	return false
+}
+
+// Credentials returns the user of a thread, and whether the thread has a capability that lets it read
+// all files. A request names only one group; the others are in /proc. If the thread is not visible
+// there, it has no other groups.
+func Credentials(tid, uid, gid uint32) (user *state.User, readsAll bool) {
+	user = &state.User{UID: uid, Groups: []uint32{gid}}
+	proc := "/proc/" + strconv.FormatUint(uint64(tid), 10)
+	status, err := os.ReadFile(proc + "/status")
+	if err != nil {
+		return user, false
+	}
+	for line := range strings.Lines(string(status)) {
+		switch key, value, _ := strings.Cut(line, ":"); key {
+		case "Groups":
+			for _, group := range strings.Fields(value) {
+				if n, err := strconv.ParseUint(group, 10, 32); err == nil {
+					user.Groups = append(user.Groups, uint32(n))
+				}
+			}
+		case "CapEff":
+			bits, err := strconv.ParseUint(strings.TrimSpace(value), 16, 64)
+			readsAll = err == nil && bits&(1<<unix.CAP_DAC_OVERRIDE|1<<unix.CAP_DAC_READ_SEARCH) != 0
+		}
+	}
+	return user, readsAll && inOwnUserNamespace(proc)
+}
+
+// inOwnUserNamespace reports whether a process is in the user namespace of the mount. In another one,
+// any user can have all capabilities.
+func inOwnUserNamespace(proc string) bool {
+	theirs, err := os.Readlink(proc + "/ns/user")
+	ours, _ := os.Readlink("/proc/self/ns/user") // empty after an error
+	return err == nil && theirs == ours
+}

@@ -1,0 +1,101 @@
+// Package procfs asks /proc about the thread that waits for the reply to a FUSE request: its system
+// call, kernel stack, signals and groups. The request itself says none of this. A parameter proc is
+// the path of /proc.
+//
+// Caveat: a thread in another PID namespace has the id 0, and nothing is known about it.
+package procfs
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// runningReads is how often a file about a thread is read while the thread still runs.
+	runningReads = 100
+	// pathWalk is the kernel function that resolves the directories of a path.
+	pathWalk = "link_path_walk"
+)
+
+// readWaiting returns a file of /proc about a thread that waits for an answer, or is about to. It
+// returns nothing if this process may not read the file.
+func readWaiting(proc string, thread uint32, name string) []byte {
+	for range runningReads {
+		text, err := os.ReadFile(fmt.Sprintf("%s/%d/%s", proc, thread, name))
+		if err != nil || len(text) > 0 && string(text) != "running\n" {
+			return text
+		}
+		time.Sleep(10 * time.Microsecond)
+	}
+	return nil
+}
+
+// SystemCall is what /proc/TID/syscall says about a thread; see proc_pid_syscall(5).
+type SystemCall struct {
+	Number int
+	Known  bool // Number is valid
+	kernel bool // a thread of the kernel, such as the NFS server or a worker of io_uring
+}
+
+func SystemCallOf(proc string, thread uint32) SystemCall {
+	fields := strings.Fields(string(readWaiting(proc, thread, "syscall")))
+	if len(fields) < 3 {
+		return SystemCall{}
+	}
+	number, err1 := strconv.Atoi(fields[0])
+	stack, err2 := strconv.ParseUint(fields[len(fields)-2], 0, 64)
+	if err1 != nil || err2 != nil {
+		return SystemCall{}
+	}
+	// A low stack pointer belongs to a 32-bit program, whose calls have other numbers.
+	return SystemCall{Number: number, Known: stack >= 1<<32, kernel: stack == 0}
+}
+
+// OpensByHandle reports whether a thread opens a file by its file handle, itself or for an NFS
+// client, and not by a path. The kernel sends the same request for both.
+func OpensByHandle(proc string, thread uint32) bool {
+	call := SystemCallOf(proc, thread)
+	return call.kernel || call.Known && call.Number == unix.SYS_OPEN_BY_HANDLE_AT
+}
+
+// MayRename returns false if a thread is certainly not in rename(2).
+func MayRename(proc string, thread uint32) bool {
+	call := SystemCallOf(proc, thread)
+	return !call.Known || renameCalls == nil || slices.Contains(renameCalls, call.Number)
+}
+
+// HoldsRenameLocks reports whether a thread is in rename(2) and has locked the two directories. Then
+// the kernel can move no directory until the thread has its answer. While the kernel resolves the
+// paths, the thread holds no lock yet. Only the names in its kernel stack tell these phases apart,
+// so the result counts only if StacksTellRenames.
+func HoldsRenameLocks(proc string, thread uint32) bool {
+	stack := readWaiting(proc, thread, "stack")
+	return bytes.Contains(stack, []byte("rename")) && !bytes.Contains(stack, []byte(pathWalk))
+}
+
+// StacksTellRenames reports whether this process may read kernel stacks, and the kernel has the
+// function that HoldsRenameLocks looks for.
+func StacksTellRenames(proc string) bool {
+	if stack, err := os.ReadFile(proc + "/thread-self/stack"); err != nil || len(stack) == 0 {
+		return false
+	}
+	symbols, err := os.Open(proc + "/kallsyms")
+	if err != nil {
+		return false
+	}
+	defer symbols.Close() // it was only read
+	for lines := bufio.NewScanner(symbols); lines.Scan(); {
+		if bytes.Contains(lines.Bytes(), []byte(" "+pathWalk)) {
+			return true
+		}
+	}
+	return false
+}

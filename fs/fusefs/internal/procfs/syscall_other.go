@@ -1,0 +1,6 @@
+//go:build !amd64 && !arm64
+
+package procfs
+
+// renameCalls is not known for this architecture, so any system call may be a rename.
+var renameCalls []int

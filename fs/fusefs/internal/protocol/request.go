@@ -1,0 +1,181 @@
+package protocol
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/procfs"
+	"dfs/fs/lazycontext"
+	"dfs/fs/spans"
+	"dfs/fs/vfs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/time/rate"
+)
+
+// Request is a request of the kernel in flight, and the context for the calls that answer it. The
+// context ends with the request, or earlier if the calling process is being killed. Other signals
+// do not end it, because programs do not expect EINTR from a file system (see DESIGN.md,
+// "Interrupts").
+type Request struct {
+	context.Context // waiting, or the context of a span in it
+
+	conn      *Conn
+	op        Op
+	In        *fuse.InHeader // valid until the request is done
+	Pid       uint32
+	Origin    *vfs.Origin
+	unique    uint64          // the kernel's number of the request
+	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT
+	Start     time.Time
+	signalled bool // checkAbandoned has counted the interrupt
+	waiting   lazycontext.Context
+}
+
+// Do executes fn for a request, counts it, and translates its error.
+func (c *Conn) Do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r *Request) error) fuse.Status {
+	r := &Request{conn: c, op: op, In: in, Pid: in.Pid, unique: in.Unique, interrupt: interrupt, Start: time.Now()}
+	r.waiting.Make = r
+	inherited := c.followUps.take(followUp{in.Pid, in.NodeId})
+	r.Origin = cmp.Or(inherited, c.FS.OriginOf(in.Unique))
+	r.Context = vfs.WithOrigin(&r.waiting, r.Origin)
+	defer r.waiting.End()
+	var traced *spans.Span
+	r.Context, traced = spans.Begin(r.Context, c.Tracer, op.String(), trace.SpanKindServer)
+	c.Stats.Begin(op)
+	failed := true // fn may panic
+	defer func() { c.Stats.End(op, time.Since(r.Start), failed) }()
+	err := mayBegin(op, r.Origin)
+	if err == nil {
+		err = fn(r)
+	}
+	if failed = err != nil; failed && inherited == nil && r.Origin.MayRead() != nil {
+		c.followUps.expect(op, in, r.Origin)
+	}
+	traced.End(err)
+	return c.status(r, err)
+}
+
+// MakeContext implements [lazycontext.Maker]. The context has an id for the logs, which consists of a
+// prefix for this mount and the kernel's number. The nodes log it, too.
+func (r *Request) MakeContext() (context.Context, context.CancelFunc) {
+	r.conn.MayWait(r.unique) // apart from tracing, only code that may wait looks at the context
+	id := r.conn.idPrefix + strconv.FormatUint(r.unique, 10)
+	ctx, cancel := context.WithCancel(fs.WithRequestID(context.Background(), id))
+	timer := time.AfterFunc(fatalPoll, r.checkAbandoned)
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
+// checkAbandoned ends the request's context if no thread waits for the answer any more. Otherwise
+// it checks again later: the kernel reports only the first signal, so after a harmless one, a fatal
+// one may follow without notice. It may run once more after the request has ended, which has no
+// effect.
+func (r *Request) checkAbandoned() {
+	if r.waiting.Err() != nil {
+		return
+	}
+	if r.abandoned() {
+		r.waiting.End()
+		return
+	}
+	time.AfterFunc(fatalPoll, r.checkAbandoned)
+}
+
+// abandoned reports whether the waiting thread is being killed, or the whole mount has ended.
+func (r *Request) abandoned() bool {
+	select {
+	case <-r.interrupt:
+	default:
+		return false
+	}
+	if procfs.Dying(r.Pid) || r.conn.Device.Dead() {
+		return true
+	}
+	if !r.signalled {
+		r.signalled = true
+		r.conn.Stats.survived.Add(1)
+	}
+	return false
+}
+
+// status returns the errno for the answer. It logs the error if the errno hides the cause.
+func (c *Conn) status(r *Request, err error) fuse.Status {
+	if err == nil {
+		return fuse.OK
+	}
+	errno := errnoOf(err)
+	if errno == syscall.EINTR {
+		c.Stats.interrupts.Add(1)
+	}
+	if hidesCause(errno) {
+		c.errors.log(r, errno, err)
+	}
+	return fuse.Status(errno)
+}
+
+// Caller returns the owner of a new file, and the umask, which the kernel has not applied.
+func (r *Request) Caller(umask uint32) vfs.Caller {
+	return vfs.Caller{UID: r.In.Uid, GID: r.In.Gid, Umask: umask & fs.ModePerm}
+}
+
+// Ino returns the inode of the request.
+func (r *Request) Ino() fs.Ino { return r.conn.InoOf(r.In.NodeId) }
+
+// fatalPoll is how often the waiting thread of a request is checked for a fatal signal.
+const fatalPoll = 50 * time.Millisecond
+
+// errorLog logs failed calls whose errno hides the cause. It is rate-limited, because every call
+// fails if the cluster is unreachable; each line says how many were skipped before it.
+type errorLog struct {
+	logger  *slog.Logger
+	limit   *rate.Limiter
+	skipped atomic.Int64
+}
+
+func (l *errorLog) log(r *Request, errno syscall.Errno, err error) {
+	if !l.limit.Allow() {
+		l.skipped.Add(1)
+		return
+	}
+	l.logger.Error("a file system call failed", "op", r.op.String(), "ino", r.In.NodeId, "pid", r.In.Pid, "request", fs.RequestID(r),
+		"errno", errno.Error(), "err", err, "skipped", l.skipped.Swap(0))
+}
+
+// A change to a program's file removes the program's special rights. Because this package requests
+// FUSE_HANDLE_KILLPRIV_V2, the file system must do that:
+//   - Set-id bits are removed if the writer is not privileged to keep them (CAP_FSETID). The kernel
+//     says so in the request, and the operation that makes the change removes them (KillPriv in
+//     package fs).
+//   - File capabilities (security.capability) are removed by every write, truncation, fallocate and
+//     copy, whoever makes it. Package vfs has them removed in the transaction of the change. In some
+//     of these cases the kernel removes them itself, but not before a direct write(2), and never
+//     atomically with the change. Writes through a memory mapping remove nothing, as on local file
+//     systems.
+//   - chown(2) removes both. For file capabilities the kernel does that itself, before the chown. A
+//     crash in between is harmless: the program has too few rights, not too many.
+//
+// The kernel also asks to clear set-id bits when overlayfs copies a program to its upper layer,
+// where it sets the mode first and then the owner. The bits must survive that. So a change of the
+// owner keeps them while the file has no name (vfs.FS.Setattr).
+//
+// Without the capability, the kernel would send a GETXATTR before every write(2).
+
+// Unprivileged reports whether the caller lacks CAP_FSETID, for requests in which the kernel does
+// not say so. It assumes that only root has it.
+func (r *Request) Unprivileged() bool { return r.In.Uid != 0 }
+
+// MayWait lets other threads serve requests while this one waits for the kernel.
+func (r *Request) MayWait() { r.conn.MayWait(r.unique) }
+
+// FS returns the file system of the mount.
+func (r *Request) FS() *vfs.FS { return r.conn.FS }

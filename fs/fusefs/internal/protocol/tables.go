@@ -1,0 +1,88 @@
+package protocol
+
+import (
+	"fmt"
+	"sync"
+)
+
+// Handles maps the kernel's file handle numbers to open files or directories. The zero value is
+// ready to use. Numbers are never reused, so a late request cannot reach another file.
+type Handles[T any] struct {
+	mu   sync.RWMutex
+	last uint64
+	open map[uint64]T
+}
+
+func (h *Handles[T]) Add(v T) uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.open == nil {
+		h.open = make(map[uint64]T)
+	}
+	h.last++
+	h.open[h.last] = v
+	return h.last
+}
+
+func (h *Handles[T]) Get(fh uint64) (T, error) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	v, ok := h.open[fh]
+	if !ok {
+		return v, fmt.Errorf("handle %d: %w", fh, ErrBadHandle)
+	}
+	return v, nil
+}
+
+func (h *Handles[T]) Remove(fh uint64) (T, bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	v, ok := h.open[fh]
+	delete(h.open, fh)
+	return v, ok
+}
+
+func (h *Handles[T]) Count() int {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return len(h.open)
+}
+
+// Drain removes and returns all values.
+func (h *Handles[T]) Drain() []T {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all := make([]T, 0, len(h.open))
+	for _, v := range h.open {
+		all = append(all, v)
+	}
+	h.open = nil
+	return all
+}
+
+// GenerationMax is the number of keys in one generation of a RecentMap.
+const GenerationMax = 64 << 10
+
+// RecentMap is a map that keeps the GenerationMax to 2*GenerationMax keys that were put last. The
+// zero value is empty.
+type RecentMap[K comparable, V any] struct{ young, old map[K]V }
+
+func (g *RecentMap[K, V]) Get(k K) (V, bool) {
+	if v, ok := g.young[k]; ok {
+		return v, true
+	}
+	v, ok := g.old[k]
+	return v, ok
+}
+
+// Put reports whether it has begun a new generation.
+func (g *RecentMap[K, V]) Put(k K, v V) (aged bool) {
+	if aged = len(g.young) >= GenerationMax; aged || g.young == nil {
+		g.old, g.young = g.young, make(map[K]V)
+	}
+	g.young[k] = v
+	return aged
+}
+
+// Len returns the number of entries. A key that is in both generations counts twice.
+func (g *RecentMap[K, V]) Len() int { return len(g.young) + len(g.old) }

@@ -1,0 +1,85 @@
+package virtual
+
+import (
+	"sync"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/procfs"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
+)
+
+// The kernel checks the permissions that a file in a snapshot had then. Today's permissions must
+// allow the access, too (vfs.FS.MayToday), and the mount checks that itself. So that it sees each
+// step of each path, the kernel caches no names in snapshots.
+
+// pastPlaces has the vfs.Place of each node in a snapshot that the kernel knows.
+type pastPlaces struct {
+	mu    sync.Mutex
+	nodes map[uint64]pastPlace
+}
+
+type pastPlace struct {
+	vfs.Place
+	lookups uint64 // that the kernel has not forgotten
+}
+
+func (p *pastPlaces) of(node uint64) vfs.Place {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.nodes[node].Place
+}
+
+// found counts a lookup of a node, which has found it at a place.
+func (p *pastPlaces) found(node uint64, at vfs.Place) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.nodes == nil {
+		p.nodes = map[uint64]pastPlace{}
+	}
+	p.nodes[node] = pastPlace{at, p.nodes[node].lookups + 1}
+}
+
+func (p *pastPlaces) forget(node, lookups uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := p.nodes[node]; n.lookups > lookups {
+		p.nodes[node] = pastPlace{n.Place, n.lookups - lookups}
+	} else {
+		delete(p.nodes, node)
+	}
+}
+
+// Forget implements fuse.RawFileSystem.
+func (d *snapshotDirs) Forget(node, lookups uint64) {
+	if protocol.IsPast(node) {
+		d.places.forget(node, lookups)
+		return
+	}
+	d.RawFileSystem.Forget(node, lookups)
+}
+
+// placeOf returns the place of an inode that a LOOKUP has found under a name.
+func (d *snapshotDirs) placeOf(r *protocol.Request, name string, ino fs.Ino) (vfs.Place, error) {
+	if !d.conn.ACL || !protocol.IsPast(r.In.NodeId) || name == "." || name == ".." {
+		return d.places.of(uint64(ino)), nil
+	}
+	return d.conn.FS.PlaceBelow(r, r.Ino(), d.places.of(r.In.NodeId), name)
+}
+
+// mayToday returns fs.ErrAccess unless today's permissions allow the caller what it wants with the
+// inode of a request.
+func (d *snapshotDirs) mayToday(r *protocol.Request, want uint32) error {
+	if !d.conn.ACL || !r.Unprivileged() || !protocol.IsPast(r.In.NodeId) {
+		return nil
+	}
+	user, readsAll := procfs.Credentials(r.Pid, r.In.Uid, r.In.Gid)
+	if readsAll {
+		return nil
+	}
+	then, err := d.attr(r)
+	if err != nil {
+		return protocol.StaleInode(err)
+	}
+	return d.conn.FS.MayToday(r, user, &then, d.places.of(r.In.NodeId), want)
+}

@@ -1,0 +1,417 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
+	"dfs/raftmeta/state"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// snapshotDirs adds the directory fs.SnapshotDir to each directory of a mount, and below it the snapshots
+// of that directory. These can only be read: the status directory refuses all changes. They never change,
+// so they need no leases, and the kernel may cache their attributes and data.
+type snapshotDirs struct {
+	fuse.RawFileSystem
+	conn   *protocol.Conn
+	copy   CopyFunc
+	files  protocol.Handles[*pastFile]
+	listed listed
+	places pastPlaces
+}
+
+// pastFile is an open file in a snapshot.
+type pastFile struct {
+	mu sync.Mutex
+	*vfs.FileReader
+}
+
+const (
+	// pastValid is how long the kernel caches attributes in a snapshot. It ends at some time
+	// because the snapshot may be removed.
+	pastValid = time.Minute
+	// listValid is how long it caches which snapshots there are. Another one may get the same name.
+	listValid = time.Second
+)
+
+// CopyFunc serves a COPY_FILE_RANGE from src to a present file.
+type CopyFunc func(r *protocol.Request, in *fuse.CopyFileRangeIn, src Source) (written uint32, err error)
+
+// Source is an open file from which a range can be copied.
+type Source interface {
+	CopyTo(context.Context, *vfs.Handle, fs.Clone) (uint64, error)
+}
+
+// WithSnapshots adds the directory fs.SnapshotDir to each directory of inner.
+func WithSnapshots(conn *protocol.Conn, inner fuse.RawFileSystem, copy CopyFunc) fuse.RawFileSystem {
+	return &snapshotDirs{RawFileSystem: inner, conn: conn, copy: copy}
+}
+
+// ask calls the leader about the inode of a request.
+func ask[T any](r *protocol.Request, call func(context.Context, fs.Reader, fs.Ino) (T, error)) (T, error) {
+	ino := r.Ino()
+	if !protocol.IsPast(r.In.NodeId) { // its directory of snapshots is meant
+		ino = ino.In(fs.SnapshotList)
+	}
+	return vfs.ReadPast(r, r.FS(), ino, func(ctx context.Context, m fs.Reader) (T, error) { return call(ctx, m, ino) })
+}
+
+// attr returns the attributes of the inode of a request.
+func (d *snapshotDirs) attr(r *protocol.Request) (fs.Attr, error) {
+	if a, ok := d.listed.attr(r.Ino()); ok {
+		return a, nil
+	}
+	return ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Attr, error) { return m.Getattr(ctx, ino) })
+}
+
+// validity returns how long the kernel may cache the attributes of an inode.
+func validity(a *fs.Attr) time.Duration {
+	if s, _ := a.Ino.Snapshot(); s == fs.SnapshotList {
+		return listValid
+	}
+	return pastValid
+}
+
+// Lookup implements fuse.RawFileSystem, like the methods below.
+func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		status := d.RawFileSystem.Lookup(cancel, in, name, out)
+		missing := status == fuse.ENOENT || status == fuse.OK && out.NodeId == 0
+		if name != fs.SnapshotDir || !missing || protocol.IsVirtual(in.NodeId) {
+			return status
+		}
+		*out = fuse.EntryOut{}
+	}
+	return d.conn.Do(protocol.OpLookup, cancel, in, func(r *protocol.Request) error {
+		if err := d.mayToday(r, state.PermExecute); err != nil {
+			return err
+		}
+		a, err := d.find(r, name)
+		if err != nil {
+			return err
+		}
+		at, err := d.placeOf(r, name, a.Ino)
+		if err != nil {
+			return err
+		}
+		valid := vfs.Validity{Attr: validity(&a)}
+		if s, _ := r.Ino().Snapshot(); s == 0 || s == fs.SnapshotList { // the kernel has checked the present directory
+			valid.Entry = listValid
+		}
+		d.conn.FillEntry(out, &a, valid)
+		if protocol.IsPast(out.NodeId) {
+			d.places.found(out.NodeId, at)
+		}
+		return nil
+	})
+}
+
+// find returns the inode that a name means in the directory of a request.
+func (d *snapshotDirs) find(r *protocol.Request, name string) (fs.Attr, error) {
+	if a, ok := d.listed.lookup(r.Ino(), name); ok {
+		return a, nil
+	}
+	return ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Attr, error) {
+		switch {
+		case !protocol.IsPast(r.In.NodeId), name == ".":
+			return m.Getattr(ctx, ino)
+		case name == "..":
+			a, err := m.Getattr(ctx, ino)
+			if err != nil {
+				return a, err
+			}
+			return m.Getattr(ctx, a.Parent)
+		}
+		a, err := m.Lookup(ctx, ino, name)
+		if s, _ := ino.Snapshot(); err == nil && s != fs.SnapshotList {
+			d.listed.add(ino, []fs.Dirent{{Name: strings.Clone(name), Attr: a}})
+		}
+		return a, err
+	})
+}
+
+// GetAttr returns the attributes that the inode had.
+func (d *snapshotDirs) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.GetAttr(cancel, in, out)
+	}
+	return d.conn.Do(protocol.OpGetattr, cancel, &in.InHeader, func(r *protocol.Request) error {
+		a, err := d.attr(r)
+		if err != nil {
+			return protocol.StaleInode(err)
+		}
+		d.conn.FillAttrOut(out, &a, validity(&a))
+		return nil
+	})
+}
+
+// Statx is GetAttr with the time of creation.
+func (d *snapshotDirs) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.Statx(cancel, in, out)
+	}
+	return d.conn.Do(protocol.OpStatx, cancel, &in.InHeader, func(r *protocol.Request) error {
+		a, err := d.attr(r)
+		if err != nil {
+			return protocol.StaleInode(err)
+		}
+		protocol.FillStatx(&out.Statx, &a)
+		return nil
+	})
+}
+
+// Readlink returns the target of a symlink.
+func (d *snapshotDirs) Readlink(cancel <-chan struct{}, in *fuse.InHeader) (target []byte, status fuse.Status) {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.Readlink(cancel, in)
+	}
+	status = d.conn.Do(protocol.OpReadlink, cancel, in, func(r *protocol.Request) error {
+		s, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (string, error) { return m.Readlink(ctx, ino) })
+		target = []byte(s)
+		return protocol.StaleInode(err)
+	})
+	return target, status
+}
+
+// Open opens a file for reading. The kernel keeps its pages, because they stay right.
+func (d *snapshotDirs) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.Open(cancel, in, out)
+	}
+	return d.conn.Do(protocol.OpOpen, cancel, &in.InHeader, func(r *protocol.Request) error {
+		if in.Flags&unix.O_ACCMODE != unix.O_RDONLY || in.Flags&unix.O_TRUNC != 0 {
+			return fs.ErrReadOnly
+		}
+		if err := d.mayToday(r, openWants(in.Flags)); err != nil {
+			return err
+		}
+		a, err := d.attr(r)
+		if err != nil {
+			return protocol.StaleInode(err)
+		}
+		s, err := d.conn.FS.OpenReaderOf(a)
+		if err != nil {
+			return err
+		}
+		out.Fh = d.files.Add(&pastFile{FileReader: s})
+		out.OpenFlags = fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
+		return nil
+	})
+}
+
+// openWants returns the permission that an OPEN for reading needs.
+func openWants(flags uint32) uint32 {
+	const byExecve = 0x20 // __FMODE_EXEC in linux/fs.h
+	if flags&byExecve != 0 {
+		return state.PermExecute
+	}
+	return state.PermRead
+}
+
+// Read returns the bytes that the file had.
+func (d *snapshotDirs) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.Read(cancel, in, buf)
+	}
+	n := 0
+	status := d.conn.Do(protocol.OpRead, cancel, &in.InHeader, func(r *protocol.Request) error {
+		file, err := d.files.Get(in.Fh)
+		if err != nil {
+			return err
+		}
+		file.mu.Lock()
+		defer file.mu.Unlock()
+		n, err = file.Read(r, buf, in.Offset)
+		return err
+	})
+	return fuse.ReadResultData(buf[:n]), status
+}
+
+// Release closes a file.
+func (d *snapshotDirs) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
+	if !protocol.IsPast(in.NodeId) {
+		d.RawFileSystem.Release(cancel, in)
+		return
+	}
+	if file, ok := d.files.Remove(in.Fh); ok {
+		file.Release()
+	}
+}
+
+// OpenDir needs no handle.
+func (d *snapshotDirs) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.OpenDir(cancel, in, out)
+	}
+	return d.conn.Do(protocol.OpOpendir, cancel, &in.InHeader, func(r *protocol.Request) error { return d.mayToday(r, state.PermRead) })
+}
+
+// ReadDir lists a directory.
+func (d *snapshotDirs) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.ReadDir(cancel, in, out)
+	}
+	return d.conn.Do(protocol.OpReaddir, cancel, &in.InHeader, func(r *protocol.Request) error { return d.list(r, in.Offset, out.AddDirEntry) })
+}
+
+// listedAtOnce is how many entries ReadDir asks the leader for. An answer to the kernel has about as many.
+const listedAtOnce = 1024
+
+func (d *snapshotDirs) list(r *protocol.Request, offset uint64, emit func(fuse.DirEntry) bool) error {
+	if offset < protocol.OffsetDotDot {
+		a, err := d.attr(r)
+		if err != nil {
+			return protocol.StaleInode(err)
+		}
+		dot := fuse.DirEntry{Name: ".", Ino: uint64(a.Ino), Mode: fuse.S_IFDIR, Off: protocol.OffsetDot}
+		dotdot := fuse.DirEntry{Name: "..", Ino: uint64(a.Parent), Mode: fuse.S_IFDIR, Off: protocol.OffsetDotDot}
+		if offset < protocol.OffsetDot && !emit(dot) || !emit(dotdot) {
+			return nil
+		}
+		offset = 0
+	}
+	for {
+		list, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Listing, error) {
+			return m.Readdir(ctx, ino, fs.Cookie(offset), listedAtOnce)
+		})
+		if err != nil {
+			return protocol.StaleInode(err)
+		}
+		if s, _ := r.Ino().Snapshot(); s != fs.SnapshotList {
+			d.listed.add(r.Ino(), list.Entries)
+		}
+		for _, e := range list.Entries {
+			offset = uint64(e.Cookie)
+			if !emit(fuse.DirEntry{Name: e.Name, Ino: uint64(e.Attr.Ino), Mode: protocol.ModeOf(&e.Attr), Off: offset}) {
+				return nil
+			}
+		}
+		if len(list.Entries) < listedAtOnce {
+			return nil
+		}
+	}
+}
+
+// ReleaseDir has nothing to release.
+func (d *snapshotDirs) ReleaseDir(in *fuse.ReleaseIn) {
+	if !protocol.IsPast(in.NodeId) {
+		d.RawFileSystem.ReleaseDir(in)
+	}
+}
+
+// GetXAttr returns the value that an extended attribute had. ACLs are among them, so the kernel checks
+// permissions as it did then.
+func (d *snapshotDirs) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (n uint32, status fuse.Status) {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.GetXAttr(cancel, in, name, dest)
+	}
+	status = d.conn.Do(protocol.OpGetxattr, cancel, in, func(r *protocol.Request) error {
+		if d.listed.isBare(r.Ino()) {
+			return fs.ErrNoXattr
+		}
+		if strings.HasPrefix(name, "user.") { // the others need no permission
+			if err := d.mayToday(r, state.PermRead); err != nil {
+				return err
+			}
+		}
+		value, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) ([]byte, error) { return m.Getxattr(ctx, ino, name) })
+		if s, _ := r.Ino().Snapshot(); s == fs.SnapshotList {
+			value, err = nil, fs.ErrNoXattr
+		}
+		if err != nil {
+			return protocol.StaleInode(err)
+		}
+		n, err = protocol.CopyXattr(dest, value)
+		return err
+	})
+	return n, status
+}
+
+// ListXAttr lists the extended attributes that an inode had.
+func (d *snapshotDirs) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest []byte) (n uint32, status fuse.Status) {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.ListXAttr(cancel, in, dest)
+	}
+	status = d.conn.Do(protocol.OpListxattr, cancel, in, func(r *protocol.Request) error {
+		if d.listed.isBare(r.Ino()) {
+			return nil
+		}
+		names, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) ([]string, error) { return m.Listxattr(ctx, ino) })
+		if s, _ := r.Ino().Snapshot(); s == fs.SnapshotList {
+			names, err = nil, nil
+		}
+		if err != nil {
+			return protocol.StaleInode(err)
+		}
+		if len(names) == 0 {
+			d.listed.noteBare(r.Ino())
+		}
+		n, err = protocol.CopyXattr(dest, protocol.JoinXattrNames(names, in.Uid == 0))
+		return err
+	})
+	return n, status
+}
+
+// StatFs returns the space of the present directory.
+func (d *snapshotDirs) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
+	if protocol.IsPast(in.NodeId) {
+		root := *in
+		root.NodeId = fuse.FUSE_ROOT_ID
+		in = &root
+	}
+	return d.RawFileSystem.StatFs(cancel, in, out)
+}
+
+// FsyncDir has nothing to flush, like Flush and Fsync.
+func (d *snapshotDirs) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.FsyncDir(cancel, in)
+	}
+	return fuse.OK
+}
+
+// Flush implements fuse.RawFileSystem.
+func (d *snapshotDirs) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.Flush(cancel, in)
+	}
+	return fuse.OK
+}
+
+// Fsync implements fuse.RawFileSystem.
+func (d *snapshotDirs) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	if !protocol.IsPast(in.NodeId) {
+		return d.RawFileSystem.Fsync(cancel, in)
+	}
+	return fuse.OK
+}
+
+// CopyFileRange copies from a file in a snapshot to a present one. If that cannot share extents, the
+// program reads and writes instead (EXDEV).
+func (d *snapshotDirs) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (written uint32, status fuse.Status) {
+	if !protocol.IsPast(in.NodeId) || protocol.IsVirtual(in.NodeIdOut) {
+		return d.RawFileSystem.CopyFileRange(cancel, in)
+	}
+	status = d.conn.Do(protocol.OpCopyFileRange, cancel, &in.InHeader, func(r *protocol.Request) error {
+		src, err := d.files.Get(in.FhIn)
+		if err != nil {
+			return err
+		}
+		src.mu.Lock()
+		defer src.mu.Unlock()
+		written, err = d.copy(r, in, src)
+		if errors.Is(err, fs.ErrAccess) { // the session is bound to a subtree
+			return fs.ErrCrossDevice
+		}
+		return err
+	})
+	return written, status
+}

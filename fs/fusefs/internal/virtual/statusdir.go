@@ -1,0 +1,253 @@
+// Package virtual adds the directories that the cluster does not store to a mount: .dfs, with the
+// status files, and .snapshots in each directory. Each is a layer that wraps a fuse.RawFileSystem,
+// recognizes its own nodes by their ids, and passes all other requests on.
+//
+// Caveat: the layer of the status directory also refuses changes to snapshots (readonly.go).
+package virtual
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// Status describes the status directory.
+type Status struct {
+	Files  map[string]func() string      // returns the text of each file
+	Losses func(withPaths bool) string   // returns the end of the file "status"
+	Sync   func(*protocol.Request) error // serves the fsync(2) of any of the files
+}
+
+// statusDir serves the status directory, and passes all other requests on. It generates the text of
+// a file when the file is opened, so the files can be read while the cluster is unreachable.
+type statusDir struct {
+	fuse.RawFileSystem
+	Status
+	conn    *protocol.Conn
+	names   []string                 // of Files, sorted
+	open    protocol.Handles[string] // the text of open files
+	created time.Time
+}
+
+// WithStatus adds the directory fs.StatusDir to the root of inner.
+func WithStatus(conn *protocol.Conn, inner fuse.RawFileSystem, s Status) fuse.RawFileSystem {
+	names := slices.Sorted(maps.Keys(s.Files))
+	return &statusDir{RawFileSystem: inner, Status: s, conn: conn, names: names, created: time.Now()}
+}
+
+// isStatusName reports whether a name in dir is that of the status directory.
+func isStatusName(dir uint64, name string) bool {
+	return dir == fuse.FUSE_ROOT_ID && name == fs.StatusDir
+}
+
+// refuse returns true and an errno if a request would change the status directory, its name or its
+// files.
+func refuse(dir uint64, name string) (fuse.Status, bool) {
+	switch {
+	case protocol.IsVirtual(dir):
+		return fuse.EROFS, true
+	case isStatusName(dir, name):
+		return fuse.EPERM, true
+	}
+	return fuse.OK, false
+}
+
+// attr returns the attributes of the status directory or one of its files; nil if there is none
+// with this number.
+func (d *statusDir) attr(ino uint64) *fs.Attr {
+	at := fs.TimeOf(d.created)
+	a := &fs.Attr{Ino: fs.Ino(ino), Type: fs.TypeRegular, Mode: 0o444, Nlink: 1, Atime: at, Mtime: at, Ctime: at, Btime: at}
+	switch {
+	case ino == protocol.StatusDirNode:
+		a.Type, a.Mode, a.Nlink, a.Parent = fs.TypeDir, 0o555, 2, d.conn.FS.Root()
+	case ino > protocol.StatusDirNode+uint64(len(d.names)):
+		return nil
+	}
+	return a
+}
+
+// do executes a request about the status directory or its files, and counts it.
+func (d *statusDir) do(op protocol.Op, in *fuse.InHeader, fn func(a *fs.Attr) fuse.Status) (st fuse.Status) {
+	began := time.Now()
+	d.conn.Stats.Begin(op)
+	defer func() { d.conn.Stats.End(op, time.Since(began), st != fuse.OK) }()
+	a := d.attr(in.NodeId)
+	if a == nil {
+		return fuse.Status(syscall.ESTALE)
+	}
+	return fn(a)
+}
+
+// Lookup implements fuse.RawFileSystem, like the methods below.
+func (d *statusDir) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
+	if isStatusName(in.NodeId, name) {
+		return d.do(protocol.OpLookup, in, func(*fs.Attr) fuse.Status {
+			d.conn.FillEntry(out, d.attr(protocol.StatusDirNode), vfs.Validity{})
+			return fuse.OK
+		})
+	}
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.Lookup(cancel, in, name, out)
+	}
+	return d.do(protocol.OpLookup, in, func(*fs.Attr) fuse.Status {
+		i, ok := slices.BinarySearch(d.names, name)
+		if !ok || in.NodeId != protocol.StatusDirNode {
+			return fuse.ENOENT
+		}
+		d.conn.FillEntry(out, d.attr(protocol.StatusDirNode+1+uint64(i)), vfs.Validity{})
+		return fuse.OK
+	})
+}
+
+// StatFs returns the space of the root for status files.
+func (d *statusDir) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
+	if protocol.IsStatusNode(in.NodeId) {
+		root := *in
+		root.NodeId = fuse.FUSE_ROOT_ID
+		in = &root
+	}
+	return d.RawFileSystem.StatFs(cancel, in, out)
+}
+
+// GetAttr returns the size 0 for status files, as in /proc.
+func (d *statusDir) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.GetAttr(cancel, in, out)
+	}
+	return d.do(protocol.OpGetattr, &in.InHeader, func(a *fs.Attr) fuse.Status {
+		d.conn.FillAttrOut(out, a, 0)
+		return fuse.OK
+	})
+}
+
+// Statx is GetAttr with the time of creation.
+func (d *statusDir) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.Statx(cancel, in, out)
+	}
+	return d.do(protocol.OpStatx, &in.InHeader, func(a *fs.Attr) fuse.Status {
+		protocol.FillStatx(&out.Statx, a)
+		return fuse.OK
+	})
+}
+
+// Open generates the text of a status file. The kernel does not cache it.
+func (d *statusDir) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.Open(cancel, in, out)
+	}
+	return d.do(protocol.OpOpen, &in.InHeader, func(a *fs.Attr) fuse.Status {
+		switch {
+		case in.Flags&unix.O_ACCMODE != unix.O_RDONLY || in.Flags&unix.O_TRUNC != 0:
+			return fuse.EROFS
+		case a.IsDir():
+			return fuse.Status(syscall.EISDIR)
+		}
+		name := d.names[in.NodeId-protocol.StatusDirNode-1]
+		text := d.Files[name]()
+		if name == "status" {
+			text += d.Losses(in.Uid == 0 || int(in.Uid) == os.Geteuid())
+		}
+		out.Fh = d.open.Add(text)
+		out.OpenFlags = fuse.FOPEN_DIRECT_IO | fuse.FOPEN_NOFLUSH
+		return fuse.OK
+	})
+}
+
+// Read returns the text that Open has generated.
+func (d *statusDir) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.Read(cancel, in, buf)
+	}
+	n := 0
+	st := d.do(protocol.OpRead, &in.InHeader, func(*fs.Attr) fuse.Status {
+		text, err := d.open.Get(in.Fh)
+		if err != nil {
+			return fuse.EBADF
+		}
+		n = copy(buf, text[min(in.Offset, uint64(len(text))):])
+		return fuse.OK
+	})
+	return fuse.ReadResultData(buf[:n]), st
+}
+
+// Release drops the text.
+func (d *statusDir) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
+	if !protocol.IsStatusNode(in.NodeId) {
+		d.RawFileSystem.Release(cancel, in)
+		return
+	}
+	d.open.Remove(in.Fh)
+}
+
+// OpenDir needs no handle for the status directory.
+func (d *statusDir) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.OpenDir(cancel, in, out)
+	}
+	return d.do(protocol.OpOpendir, &in.InHeader, func(*fs.Attr) fuse.Status { return fuse.OK })
+}
+
+// ReadDir lists the status files. The offset of an entry is its number, from 1.
+func (d *statusDir) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.ReadDir(cancel, in, out)
+	}
+	return d.do(protocol.OpReaddir, &in.InHeader, func(*fs.Attr) fuse.Status {
+		d.list(in.Offset, out.AddDirEntry)
+		return fuse.OK
+	})
+}
+
+func (d *statusDir) list(after uint64, emit func(fuse.DirEntry) bool) {
+	entries := []fuse.DirEntry{{Name: ".", Ino: protocol.StatusDirNode, Mode: fuse.S_IFDIR}, {Name: "..", Ino: uint64(d.conn.FS.Root()), Mode: fuse.S_IFDIR}}
+	for i, name := range d.names {
+		entries = append(entries, fuse.DirEntry{Name: name, Ino: protocol.StatusDirNode + 1 + uint64(i), Mode: fuse.S_IFREG})
+	}
+	for i := after; i < uint64(len(entries)); i++ {
+		entries[i].Off = i + 1
+		if !emit(entries[i]) {
+			return
+		}
+	}
+}
+
+// ReleaseDir has nothing to release.
+func (d *statusDir) ReleaseDir(in *fuse.ReleaseIn) {
+	if !protocol.IsStatusNode(in.NodeId) {
+		d.RawFileSystem.ReleaseDir(in)
+	}
+}
+
+// FsyncDir has nothing to flush.
+func (d *statusDir) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.FsyncDir(cancel, in)
+	}
+	return fuse.OK
+}
+
+// Flush has nothing to flush.
+func (d *statusDir) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.Flush(cancel, in)
+	}
+	return fuse.OK
+}
+
+// Fsync commits all changes of the mount; see fusefs.SyncFile.
+func (d *statusDir) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	if !protocol.IsStatusNode(in.NodeId) {
+		return d.RawFileSystem.Fsync(cancel, in)
+	}
+	return d.conn.Do(protocol.OpFsync, cancel, &in.InHeader, d.Sync)
+}

@@ -1,0 +1,84 @@
+package fusefs
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// rootPoll is how often a pending request about the root checks whether the cluster is unreachable.
+const rootPoll = 100 * time.Millisecond
+
+// rootCache keeps the attributes of the root directory, so that the status files can be read while the
+// cluster is unreachable. On the way to them, the kernel asks for the attributes of the root each
+// time, and for its ACL if the caller is not its owner. If the ACL is not cached, the answer is
+// that there is none. That is safe: only the status files can be reached then.
+type rootCache struct {
+	last atomic.Pointer[fs.Attr]
+	gone func() bool // reports whether the cluster is unreachable
+}
+
+// getattr returns the attributes of an inode. If the cluster is unreachable, those of the root come
+// from the cache.
+func (o *rootCache) getattr(r *protocol.Request) (a fs.Attr, valid time.Duration, err error) {
+	gaveUp := o.ask(r, func(ctx context.Context) error {
+		a, valid, err = r.FS().GetattrFor(ctx, r.Ino())
+		return err
+	})
+	switch {
+	case gaveUp:
+		return *o.last.Load(), 0, nil
+	case err == nil && r.In.NodeId == fuse.FUSE_ROOT_ID:
+		o.last.Store(&a)
+	}
+	return a, valid, err
+}
+
+// ask runs a call to the cluster. If the call is about the root, and the cluster becomes
+// unreachable, ask cancels the call and returns true: the caller must answer from the cache. Calls
+// about other inodes are not cancelled.
+func (o *rootCache) ask(r *protocol.Request, question func(context.Context) error) (gaveUp bool) {
+	if r.In.NodeId != fuse.FUSE_ROOT_ID {
+		_ = question(r) // question has stored its error
+		return false
+	}
+	ctx, cancel := context.WithCancel(r)
+	defer cancel()
+	timer := time.AfterFunc(rootPoll, func() { o.checkCluster(ctx, cancel) })
+	defer timer.Stop()
+	if question(ctx) == nil {
+		return false
+	}
+	return o.last.Load() != nil && r.Err() == nil && o.gone() && r.Origin.MayRead() == nil
+}
+
+// checkCluster calls giveUp if the cluster is unreachable. Otherwise it checks again later, until
+// ctx ends. It may run once more after that, which has no effect.
+func (o *rootCache) checkCluster(ctx context.Context, giveUp func()) {
+	if ctx.Err() != nil {
+		return
+	}
+	if o.last.Load() != nil && o.gone() {
+		giveUp()
+		return
+	}
+	time.AfterFunc(rootPoll, func() { o.checkCluster(ctx, giveUp) })
+}
+
+// getACL returns an ACL. The kernel checks permissions by it, and asks for it again whenever it is
+// told the inode's attributes. If the cluster is gone, the root has none.
+func (o *rootCache) getACL(r *protocol.Request, name string) (value []byte, err error) {
+	ask := func(ctx context.Context) error {
+		value, err = r.FS().Getxattr(ctx, r.Ino(), name)
+		return err
+	}
+	if o.ask(r, ask) {
+		return nil, fs.ErrNoXattr
+	}
+	return value, err
+}

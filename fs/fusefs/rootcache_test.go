@@ -1,0 +1,57 @@
+package fusefs
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/fs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+func TestRoot_AnswersFromMemoryWithoutTheCluster(t *testing.T) {
+	r := newRig(t, nil)
+	var gone atomic.Bool
+	r.root.gone = gone.Load
+	ask := func(ino uint64) (fuse.AttrOut, fuse.Status) {
+		var out fuse.AttrOut
+		st := r.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(ino)}, &out)
+		return out, st
+	}
+	ino, _, _ := r.create("f", 0)
+	before, st := ask(1)
+	r.ok("getattr", st)
+	if err := r.FS.Close(context.Background()); err != nil { // from here on nothing is answered
+		t.Fatal(err)
+	}
+	if _, st := ask(1); st == fuse.OK {
+		t.Error("the root answers although the cluster may still do so")
+	}
+	gone.Store(true)
+	if after, st := ask(1); st != fuse.OK || after.Attr != before.Attr {
+		t.Errorf("%v, %+v, was %+v", st, after.Attr, before.Attr)
+	}
+	if _, st := ask(ino); st == fuse.OK {
+		t.Error("a file answers from memory")
+	}
+}
+
+func TestRootRequest_IsCancelledWhenTheClusterBecomesUnreachable(t *testing.T) {
+	var gone atomic.Bool
+	o := &rootCache{gone: gone.Load}
+	o.last.Store(&fs.Attr{})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	o.checkCluster(ctx, cancel)
+	if ctx.Err() != nil {
+		t.Fatal("given up while the cluster is there")
+	}
+	gone.Store(true)
+	select {
+	case <-ctx.Done():
+	case <-time.After(10 * time.Second):
+		t.Error("not given up")
+	}
+}

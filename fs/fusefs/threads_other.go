@@ -1,6 +1,0 @@
-//go:build !amd64 && !arm64
-
-package fusefs
-
-// renameCalls is not known for this architecture, so any system call may be a rename.
-var renameCalls []int
