@@ -10,10 +10,7 @@ import (
 	"dfs/fs/fusefs"
 )
 
-// The call helper is a second process of this program. It makes system calls on the mount that the
-// process which serves the mount must not make itself, because they could deadlock. Package fusefs
-// uses it to replay the changes of other mounts, so that the kernel sends inotify events, and to
-// update directories that other mounts have moved. See fs/fusefs/DESIGN.md.
+// The call helper is a second process of this program; see fusefs.Config.Helper.
 
 // callHelperName is the name of the helper's process.
 const callHelperName = "dfsmount-echo"

@@ -125,7 +125,7 @@ func (m *mounter) configure(cmd *cobra.Command, args []string) (err error) {
 	return m.Validate()
 }
 
-// background starts the process that serves the mount. It returns when the mount answers or has
+// background starts the process that serves the mount. It returns when the mount replies or has
 // failed.
 func (m *mounter) background(ctx context.Context) error {
 	if err := checkMountPoint(m.Dir); err != nil { // before creating a log file

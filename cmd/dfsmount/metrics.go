@@ -16,7 +16,8 @@ import (
 
 // serveMetrics serves metrics on the address of --metrics until stop is called. It does nothing
 // without that option.
-func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats, log *slog.Logger) (stop func() error, err error) {
+func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats,
+	log *slog.Logger) (stop func() error, err error) {
 	if m.Metrics == "" {
 		return func() error { return nil }, nil
 	}
@@ -27,7 +28,7 @@ func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats, l
 	if host == "" {
 		host = "127.0.0.1"
 	}
-	// A mount that answers is ready, even without a cluster: the nodes' metrics report that
+	// A mount that replies is ready, even without a cluster: the nodes' metrics report that
 	// problem.
 	ready := func(context.Context) error { return nil }
 	s, err := httpport.Serve(ctx, httpport.Config{

@@ -47,7 +47,8 @@ func (h *mountHelper) command(env []string) *cobra.Command {
 		Version:               version.String(),
 		DisableFlagsInUseLine: true,
 		Args:                  cli.Args(twoArgs),
-		Annotations:           map[string]string{cli.Section: "8", cli.SeeAlso: "dfsmount(8), mount(8), fstab(5), systemd.mount(5), dfs(1)"},
+		Annotations: map[string]string{cli.Section: "8",
+			cli.SeeAlso: "dfsmount(8), mount(8), fstab(5), systemd.mount(5), dfs(1)"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			h.err = h.run(cmd, env, args)
 			return h.err

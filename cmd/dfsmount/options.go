@@ -36,20 +36,24 @@ func parseOptions(list []string, flags *pflag.FlagSet, sloppy bool) (fuseOptions
 	o := fuseOptions{defaultPermissions: true}
 	for _, item := range list {
 		name, value, hasValue := strings.Cut(strings.TrimSpace(item), "=")
-		if name == "" || slices.Contains(ignored, name) || strings.HasPrefix(strings.ToLower(name), "x-") || name == "comment" {
+		if name == "" || slices.Contains(ignored, name) || strings.HasPrefix(strings.ToLower(name), "x-") ||
+			name == "comment" {
 			continue
 		}
 		if o.set(name) {
 			if on, _ := strconv.ParseBool(value); hasValue && !on { // allow_other=0 must not allow anybody
-				return o, fmt.Errorf("%w: mount option %q takes no value: write %s, or leave it out", config.ErrUsage, item, name)
+				return o, fmt.Errorf("%w: mount option %q takes no value: write %s, or leave it out",
+					config.ErrUsage, item, name)
 			}
 			continue
 		}
 		if name == "strictatime" || name == "norelatime" {
-			return o, fmt.Errorf("%w: mount option %q: dfs cannot record every read; relatime is the default, and noatime records none", config.ErrUsage, item)
+			return o, fmt.Errorf("%w: mount option %q: dfs cannot record every read; "+
+				"relatime is the default, and noatime records none", config.ErrUsage, item)
 		}
 		if name == "remount" {
-			return o, fmt.Errorf("%w: mount option %q: the options of a mount cannot be changed: umount it and mount again (or add a second mount with other options, such as ro)", config.ErrUsage, item)
+			return o, fmt.Errorf("%w: mount option %q: the options of a mount cannot be changed: "+
+				"umount it and mount again (or add a second mount with other options, such as ro)", config.ErrUsage, item)
 		}
 		if sloppy && !isOption(flags, strings.ReplaceAll(name, "_", "-")) {
 			continue

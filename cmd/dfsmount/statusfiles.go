@@ -33,9 +33,11 @@ func (m *mounter) describeConfig() string {
 		value any
 	}{
 		{"nodes", m.Hosts}, {"directory", m.Dir}, {"read-only", m.fuse.readOnly}, {"allow-other", m.fuse.allowOther},
-		{"zone", m.Zone}, {"write-policy", m.WritePolicy}, {"read-policy", m.ReadPolicy}, {"dirty-max", m.DirtyMax.String()}, {"inline-max", m.InlineMax.String()}, {"cache-memory", m.CacheMemory.String()}, {"cache-metadata", m.CacheMetadata.String()},
-		{"flush-age", m.FlushAge}, {"connect-timeout", m.ConnectTimeout}, {"op-timeout", m.OpTimeout}, {"insecure", m.Insecure},
-		{"metrics", m.Metrics}, {"log-level", m.Log.Level}, {"log-format", m.Log.Format},
+		{"zone", m.Zone}, {"write-policy", m.WritePolicy}, {"read-policy", m.ReadPolicy},
+		{"dirty-max", m.DirtyMax.String()}, {"inline-max", m.InlineMax.String()},
+		{"cache-memory", m.CacheMemory.String()}, {"cache-metadata", m.CacheMetadata.String()},
+		{"flush-age", m.FlushAge}, {"connect-timeout", m.ConnectTimeout}, {"op-timeout", m.OpTimeout},
+		{"insecure", m.Insecure}, {"metrics", m.Metrics}, {"log-level", m.Log.Level}, {"log-format", m.Log.Format},
 	} {
 		fmt.Fprintf(out, "%s: %v\n", o.name, o.value)
 	}
@@ -52,8 +54,9 @@ func (m *mounter) describeStatus(client *mount.Client, start time.Time) string {
 	if client.FS.Limited() {
 		space = "reserved in the cluster before each write: there are quotas, or little space is left"
 	}
-	return fmt.Sprintf("cluster: %s\nlast answer: %s ago\nspace for writes: %s\ndisk cache: %s\nmounted from: %s\nprocess: %d\nup: %s\n", cluster,
-		since.Round(time.Millisecond), space, m.describeCache(client), client.Source, os.Getpid(), time.Since(start).Round(time.Second))
+	return fmt.Sprintf("cluster: %s\nlast answer: %s ago\nspace for writes: %s\ndisk cache: %s\n"+
+		"mounted from: %s\nprocess: %d\nup: %s\n", cluster, since.Round(time.Millisecond), space,
+		m.describeCache(client), client.Source, os.Getpid(), time.Since(start).Round(time.Second))
 }
 
 func (m *mounter) describeCache(client *mount.Client) string {
@@ -61,7 +64,8 @@ func (m *mounter) describeCache(client *mount.Client) string {
 		return "none (see --cache-dir)"
 	}
 	hits, misses, bytes := client.DiskCache()
-	return fmt.Sprintf("%s of %s in %s; it has answered %d of %d reads", humanize.IBytes(uint64(bytes)), &m.CacheSize, m.CacheDir, hits, hits+misses)
+	return fmt.Sprintf("%s of %s in %s; it has answered %d of %d reads",
+		humanize.IBytes(uint64(bytes)), &m.CacheSize, m.CacheDir, hits, hits+misses)
 }
 
 // describeNodes lists the nodes as of the leader's last message.
@@ -70,7 +74,8 @@ func describeNodes(client *mount.Client) string {
 	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(t, "NODE\tADDRESS\tZONE\tSTATE\tFREE\tSIZE")
 	for _, n := range client.FS.Nodes() {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, n.Addr, n.Zone, n.State, humanize.IBytes(n.Load.DiskFreeBytes), humanize.IBytes(n.Load.DiskTotalBytes))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, n.Addr, n.Zone, n.State, humanize.IBytes(n.Load.DiskFreeBytes),
+			humanize.IBytes(n.Load.DiskTotalBytes))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	return out.String()

@@ -24,7 +24,7 @@ func TestRootACL_IsNoneOnceTheClusterIsGone(t *testing.T) {
 	ino, _, _ := r.create("f", 0)
 	var out fuse.AttrOut
 	r.ok("getattr", r.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(1)}, &out))
-	if err := r.FS.Close(context.Background()); err != nil { // from here on nothing is answered
+	if err := r.FS.Close(context.Background()); err != nil { // from here on nothing is served
 		t.Fatal(err)
 	}
 	if _, st := r.getACL(1); st == fuse.OK || st == fuse.ENODATA {

@@ -35,7 +35,7 @@ func (f *handler) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.
 
 // getattrPlaced is getattr for attributes that the kernel may cache. While the kernel has cached
 // the attributes of a directory, it follows ".." from there without a request. So the directory
-// must be at the right place in the kernel first; see DESIGN.md, "Moved directories".
+// must be at the right place in the kernel first; see package moved.
 func (f *handler) getattrPlaced(r *protocol.Request) (fs.Attr, time.Duration, error) {
 	f.moves.BeforeGetattr(r)
 	a, valid, err := f.root.getattr(r)
@@ -70,7 +70,7 @@ func (f *handler) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.Stat
 }
 
 // SetAttr implements fuse.RawFileSystem, for chmod(2), chown(2), truncate(2) and utimensat(2). The
-// kernel may not cache the attributes in the answer, because it accepts them even if they were
+// kernel may not cache the attributes in the reply, because it accepts them even if they were
 // invalidated on their way.
 func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	return f.Do(OpSetattr, cancel, &in.InHeader, func(r *protocol.Request) error {
@@ -92,7 +92,6 @@ func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.
 // itself (Config.NoPermissionChecks). ENOSYS makes it allow everything, and stop asking.
 func (f *handler) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.ENOSYS }
 
-// StatFs implements fuse.RawFileSystem.
 func (f *handler) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return f.Do(OpStatfs, cancel, in, func(r *protocol.Request) error {
 		s, err := f.FS.Statfs(r, r.Ino())

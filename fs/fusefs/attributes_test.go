@@ -42,7 +42,7 @@ func TestSetattr_TranslatesEachFlag(t *testing.T) {
 }
 
 // The kernel sends a GETATTR with a handle before it reads from its page cache, and may cache the
-// answer under a lease.
+// reply under a lease.
 func TestGetattr_BeforeAReadReturnsTheNewAtime(t *testing.T) {
 	r := newRig(t, nil)
 	ino, fh, _ := r.create("f", 0)

@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -80,21 +81,10 @@ const (
 
 // withDefaults returns c with defaults for zero values, or an error if a value is invalid.
 func (c Config) withDefaults() (Config, error) {
-	if c.FsName == "" {
-		c.FsName = "dfs"
-	}
-	if c.Subtype == "" {
-		c.Subtype = "dfs"
-	}
-	if c.MaxBackground == 0 {
-		c.MaxBackground = defaultBackground
-	}
-	if c.MaxWrite == 0 {
-		c.MaxWrite = defaultMaxWrite
-	}
-	if c.ReadAhead == 0 {
-		c.ReadAhead = defaultReadAhead
-	}
+	c.FsName, c.Subtype = cmp.Or(c.FsName, "dfs"), cmp.Or(c.Subtype, "dfs")
+	c.MaxBackground = cmp.Or(c.MaxBackground, defaultBackground)
+	c.MaxWrite = cmp.Or(c.MaxWrite, defaultMaxWrite)
+	c.ReadAhead = cmp.Or(c.ReadAhead, defaultReadAhead)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

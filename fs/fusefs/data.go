@@ -1,10 +1,13 @@
 package fusefs
 
 import (
+	"errors"
+	"fmt"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/fusefs/internal/virtual"
 	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -12,14 +15,10 @@ import (
 )
 
 // Read implements fuse.RawFileSystem. It reads into the buffer that go-fuse sends to the kernel. A
-// short answer means the end of the file.
+// short reply means the end of the file.
 func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	var data [][]byte
-	status := f.Do(OpRead, cancel, &in.InHeader, func(r *protocol.Request) error {
-		file, err := f.files.Get(in.Fh)
-		if err != nil {
-			return err
-		}
+	status := f.doFile(OpRead, cancel, &in.InHeader, in.Fh, func(r *protocol.Request, file *file) error {
 		// A read(2) that bypasses the page cache; other READs fill pages.
 		if in.ReadFlags&fuse.READ_LOCKOWNER != 0 {
 			n, err := file.h.Read(r, buf, in.Offset)
@@ -27,8 +26,8 @@ func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fus
 			return err
 		}
 		f.cache.Reading(file.ino, fs.Range{From: in.Offset, To: in.Offset + uint64(len(buf))})
-		var covered bool
-		data, covered, err = file.h.ReadPages(r, buf, in.Offset)
+		pages, covered, err := file.h.ReadPages(r, buf, in.Offset)
+		data = pages
 		f.reader.NoteRead(&file.random, file.ino, in.Offset, len(buf), time.Since(r.Start))
 		if err == nil && !covered {
 			f.cache.Uncovered(file.ino)
@@ -46,11 +45,7 @@ func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fus
 // Write implements fuse.RawFileSystem. For an append, vfs ignores the offset from the kernel and
 // uses the real end of the file.
 func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (written uint32, status fuse.Status) {
-	status = f.Do(OpWrite, cancel, &in.InHeader, func(r *protocol.Request) error {
-		file, err := f.files.Get(in.Fh)
-		if err != nil {
-			return err
-		}
+	status = f.doFile(OpWrite, cancel, &in.InHeader, in.Fh, func(r *protocol.Request, file *file) error {
 		h, err := file.handle(r, f.cache, in.Flags&unix.O_APPEND != 0)
 		if err != nil {
 			return err
@@ -82,4 +77,81 @@ func syncAfter(r *protocol.Request, h *vfs.Handle, flags uint32) error {
 		return h.Fsync(r, true)
 	}
 	return nil
+}
+
+// copyMax is the maximum length of one COPY_FILE_RANGE, bytes. The reply has only 32 bits; the
+// caller continues where it ended.
+const copyMax = 1 << 30
+
+func (f *handler) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
+	return f.doFile(OpFallocate, cancel, &in.InHeader, in.Fh, func(r *protocol.Request, file *file) error {
+		mode, keepSize, err := allocateMode(in.Mode)
+		if err != nil {
+			return err
+		}
+		err = file.h.Allocate(r, fs.Allocate{Mode: mode, Off: in.Offset, Len: in.Length, KeepSize: keepSize,
+			KillPriv: r.Unprivileged()})
+		if err == nil && !keepSize {
+			f.cache.Filled(file.ino, in.Offset, in.Length)
+		}
+		return err
+	})
+}
+
+// allocateMode translates the mode of fallocate(2). Collapsing, inserting and unsharing ranges are
+// not supported.
+func allocateMode(mode uint32) (m fs.AllocateMode, keepSize bool, err error) {
+	keepSize = mode&unix.FALLOC_FL_KEEP_SIZE != 0
+	switch mode &^ unix.FALLOC_FL_KEEP_SIZE {
+	case 0:
+		return fs.AllocatePlain, keepSize, nil
+	case unix.FALLOC_FL_PUNCH_HOLE:
+		if keepSize {
+			return fs.AllocatePunch, true, nil
+		}
+	case unix.FALLOC_FL_ZERO_RANGE:
+		return fs.AllocateZero, keepSize, nil
+	}
+	return 0, false, fmt.Errorf("fallocate mode %#x: %w", mode, fs.ErrNotSupported)
+}
+
+// Lseek implements fuse.RawFileSystem, for SEEK_DATA and SEEK_HOLE. The kernel handles the other
+// modes.
+func (f *handler) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
+	return f.doFile(OpLseek, cancel, &in.InHeader, in.Fh, func(r *protocol.Request, file *file) (err error) {
+		out.Offset, err = file.h.Seek(r, in.Offset, vfs.Whence(in.Whence))
+		if errors.Is(err, vfs.ErrNoData) {
+			err = protocol.ErrNoData // ENXIO; the sentinel that vfs.ErrNoData wraps would become EINVAL
+		}
+		return err
+	})
+}
+
+// CopyFileRange implements fuse.RawFileSystem. If possible, vfs shares the extents instead of
+// copying data.
+func (f *handler) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (written uint32, status fuse.Status) {
+	status = f.Do(OpCopyFileRange, cancel, &in.InHeader, func(r *protocol.Request) error {
+		if in.Flags != 0 {
+			return fmt.Errorf("copy_file_range flags %#x: %w", in.Flags, fs.ErrInvalid)
+		}
+		src, err := f.files.Get(in.FhIn)
+		if err != nil {
+			return err
+		}
+		written, err = f.copyRange(r, in, src.h)
+		return err
+	})
+	return written, status
+}
+
+// copyRange copies from src, which may be a file in a snapshot.
+func (f *handler) copyRange(r *protocol.Request, in *fuse.CopyFileRangeIn, src virtual.Source) (uint32, error) {
+	dst, err := f.files.Get(in.FhOut)
+	if err != nil {
+		return 0, err
+	}
+	n, err := src.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax),
+		KillPriv: r.Unprivileged()})
+	f.cache.Filled(dst.ino, in.OffOut, n)
+	return uint32(n), err
 }

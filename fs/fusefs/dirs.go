@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenDir implements fuse.RawFileSystem.
 func (f *handler) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.Do(OpOpendir, cancel, &in.InHeader, func(r *protocol.Request) error {
 		d, err := f.FS.OpenDir(r, r.Ino())
@@ -62,7 +61,6 @@ func listDots(r *protocol.Request, offset uint64, emit func(fuse.DirEntry) bool)
 	return emit(dotdot)
 }
 
-// ReleaseDir implements fuse.RawFileSystem.
 func (f *handler) ReleaseDir(in *fuse.ReleaseIn) {
 	f.Do(OpReleasedir, nil, &in.InHeader, func(*protocol.Request) error {
 		if d, ok := f.dirs.Remove(in.Fh); ok {
@@ -72,7 +70,6 @@ func (f *handler) ReleaseDir(in *fuse.ReleaseIn) {
 	})
 }
 
-// FsyncDir implements fuse.RawFileSystem.
 func (f *handler) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	return f.Do(OpFsyncdir, cancel, &in.InHeader, func(r *protocol.Request) error {
 		d, err := f.dirs.Get(in.Fh)

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"sync"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/kernelcache"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/fusefs/internal/randomreads"
 	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -17,8 +20,8 @@ import (
 // openFlags are the flags of open(2) that vfs needs. The kernel handles the others.
 const openFlags = unix.O_ACCMODE | unix.O_APPEND | unix.O_TRUNC | unix.O_NOATIME
 
-// answerOpen registers the handle, and fills in the answer for the kernel.
-func (f *handler) answerOpen(out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
+// fillOpened registers the handle, and fills in the reply for the kernel.
+func (f *handler) fillOpened(out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
 	out.Fh = f.files.Add(&file{h: h, ino: a.Ino, flags: flags & openFlags})
 	f.cache.NoteSize(a) // O_TRUNC
 	f.cache.Opened(a, canRead(flags))
@@ -32,7 +35,6 @@ func (f *handler) answerOpen(out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags
 
 func canRead(flags uint32) bool { return flags&unix.O_ACCMODE != unix.O_WRONLY }
 
-// Open implements fuse.RawFileSystem.
 func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.Do(OpOpen, cancel, &in.InHeader, func(r *protocol.Request) error {
 		flags := in.Flags & openFlags
@@ -58,7 +60,7 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 			f.cache.DropAtNextOpen(r.Ino()) // the pages of an open file are right
 			keep = true
 		}
-		f.answerOpen(out, &a, h, in.Flags, keep)
+		f.fillOpened(out, &a, h, in.Flags, keep)
 		if !keep && canRead(in.Flags) { // the file may have grown since the kernel asked for its size
 			f.cache.KeepSizeCurrent(&a, r.MayWait)
 		}
@@ -67,7 +69,7 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 }
 
 // Create implements fuse.RawFileSystem. If another mount has just created the name, and O_EXCL is
-// not set, the answer is ESTALE. The kernel then looks up the name again and opens the file with
+// not set, the reply is ESTALE. The kernel then looks up the name again and opens the file with
 // OPEN, for which it checks permissions. For CREATE it does not.
 func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.Do(OpCreate, cancel, &in.InHeader, func(r *protocol.Request) error {
@@ -80,7 +82,7 @@ func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string,
 			return err
 		}
 		f.fillCreated(r, name, &out.EntryOut, &a)
-		f.answerOpen(&out.OpenOut, &a, h, in.Flags, true)
+		f.fillOpened(&out.OpenOut, &a, h, in.Flags, true)
 		f.cache.Emptied(a.Ino)
 		return nil
 	})
@@ -94,7 +96,7 @@ func (f *handler) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.C
 			return err
 		}
 		f.FillEntry(&out.EntryOut, &a, vfs.Validity{})
-		f.answerOpen(&out.OpenOut, &a, h, in.Flags, true)
+		f.fillOpened(&out.OpenOut, &a, h, in.Flags, true)
 		f.cache.Emptied(a.Ino)
 		return nil
 	})
@@ -103,11 +105,7 @@ func (f *handler) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.C
 // Flush implements fuse.RawFileSystem. The kernel sends it for each close(2) of a descriptor. It
 // also releases the process's fcntl(2) locks on the file.
 func (f *handler) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
-	return f.Do(OpFlush, cancel, &in.InHeader, func(r *protocol.Request) error {
-		file, err := f.files.Get(in.Fh)
-		if err != nil {
-			return err
-		}
+	return f.doFile(OpFlush, cancel, &in.InHeader, in.Fh, func(r *protocol.Request, file *file) error {
 		flushed := file.h.Flush(r)
 		return cmp.Or(flushed, file.h.CloseLocks(r, in.LockOwner))
 	})
@@ -116,13 +114,8 @@ func (f *handler) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 // fdatasync is FUSE_FSYNC_FDATASYNC: times need not be flushed.
 const fdatasync = 1
 
-// Fsync implements fuse.RawFileSystem.
 func (f *handler) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	return f.Do(OpFsync, cancel, &in.InHeader, func(r *protocol.Request) error {
-		file, err := f.files.Get(in.Fh)
-		if err != nil {
-			return err
-		}
+	return f.doFile(OpFsync, cancel, &in.InHeader, in.Fh, func(r *protocol.Request, file *file) error {
 		return file.h.Fsync(r, in.FsyncFlags&fdatasync != 0)
 	})
 }
@@ -136,5 +129,95 @@ func (f *handler) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
 			f.cache.Released(file.ino, canRead(file.flags))
 		}
 		return nil
+	})
+}
+
+// file is an open file of the kernel, the result of one OPEN or CREATE.
+//
+// A vfs handle either always appends or never. The kernel mixes both on one file: fcntl(2) can
+// change O_APPEND, and the kernel writes back pages of a shared mapping through any file that is
+// open for writing. So there is a second handle of the other kind, which is opened when it is first
+// needed.
+type file struct {
+	h     *vfs.Handle
+	ino   fs.Ino
+	flags uint32 // of h
+
+	random randomreads.History
+
+	mu     sync.Mutex
+	second *vfs.Handle
+	closed bool
+}
+
+// handle returns the vfs handle for a write, depending on whether it appends.
+func (o *file) handle(r *protocol.Request, cache *kernelcache.Cache, appends bool) (*vfs.Handle, error) {
+	if appends == (o.flags&unix.O_APPEND != 0) {
+		return o.h, nil
+	}
+	if err := o.h.LockLost(); err != nil { // file locks belong to the first handle
+		return nil, err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.second != nil || o.closed {
+		return o.second, o.usable()
+	}
+	_, second, keep, err := r.FS().Open(r, o.ino, (o.flags^unix.O_APPEND)&^unix.O_TRUNC)
+	if err != nil {
+		return nil, protocol.StaleInode(err)
+	}
+	if !keep {
+		cache.DropAtNextOpen(o.ino) // this is no OPEN of the kernel
+	}
+	o.second = second
+	return second, nil
+}
+
+// usable returns an error if the file is closed; mu is held.
+func (o *file) usable() error {
+	if o.closed {
+		return fmt.Errorf("inode %d: %w", o.ino, protocol.ErrBadHandle)
+	}
+	return nil
+}
+
+// release closes both handles.
+func (o *file) release() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.closed = true
+	o.h.Release()
+	if o.second != nil {
+		o.second.Release()
+	}
+}
+
+// fileTable has the open files by their handles.
+type fileTable struct{ protocol.Handles[*file] }
+
+// optional returns the file for a handle that a request may lack; nil if it does, or if the handle is
+// that of a directory or has just been closed. It returns an error if the file's lock was lost with
+// the session: the program may rely on that lock.
+func (t *fileTable) optional(fh uint64, valid bool) (*file, error) {
+	if !valid {
+		return nil, nil
+	}
+	file, err := t.Get(fh)
+	if err != nil {
+		return nil, nil
+	}
+	return file, file.h.LockLost()
+}
+
+// doFile is Do for a request about the open file fh.
+func (f *handler) doFile(op Op, cancel <-chan struct{}, in *fuse.InHeader, fh uint64,
+	fn func(*protocol.Request, *file) error) fuse.Status {
+	return f.Do(op, cancel, in, func(r *protocol.Request) error {
+		file, err := f.files.Get(fh)
+		if err != nil {
+			return err
+		}
+		return fn(r, file)
 	})
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// front answers the requests of the kernel. go-fuse calls its methods concurrently; see package
-// dispatch. The in and out structs and all buffers are used for other requests when the method
-// returns. The embedded default implementation answers other requests with ENOSYS.
+// handler implements fuse.RawFileSystem by calls of package vfs. go-fuse calls its methods
+// concurrently, and reuses the in and out structs and all buffers when a method returns. The embedded
+// default implementation replies to other requests with ENOSYS.
 type handler struct {
 	fuse.RawFileSystem
 	*protocol.Conn
@@ -45,7 +45,6 @@ func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *
 	}
 }
 
-// String implements fuse.RawFileSystem.
 func (f *handler) String() string { return "dfs" }
 
 // close releases the open files and directories. After an aborted connection the kernel sends no
@@ -60,7 +59,7 @@ func (f *handler) close() {
 	}
 }
 
-// fillCreated fills in the answer for a name that this request has created.
+// fillCreated fills in the reply for a name that this request has created.
 func (f *handler) fillCreated(r *protocol.Request, name string, out *fuse.EntryOut, a *fs.Attr) {
 	f.moves.Created(r, name, a)
 	f.FillEntry(out, a, vfs.Validity{Entry: f.FS.NameValid(r.Ino(), name, a.Ino)})

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rig is a front without a kernel: the tests send the requests.
+// rig is a handler without a kernel: the tests send the requests.
 type rig struct {
 	*handler
 	t      *testing.T
@@ -349,7 +349,7 @@ func TestClose_ReleasesOpenHandles(t *testing.T) {
 	}
 }
 
-// kernel counts what it is told to drop, and answers status.
+// kernel counts what it is told to drop, and returns status.
 type kernel struct {
 	mu      sync.Mutex
 	dropped map[uint64]int

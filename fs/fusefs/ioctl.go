@@ -28,19 +28,19 @@ var xflags = []struct {
 
 // Ioctl implements fuse.RawFileSystem, for chattr(1) and lsattr(1). FICLONE never gets here: the
 // kernel refuses it itself.
-func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ *fuse.IoctlOut, answer []byte) fuse.Status {
+func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ *fuse.IoctlOut, reply []byte) fuse.Status {
 	return f.Do(OpIoctl, cancel, &in.InHeader, func(r *protocol.Request) error {
 		switch {
 		case protocol.IsVirtual(in.NodeId):
 			return protocol.ErrNotTTY
-		case in.Cmd == unix.FS_IOC_GETFLAGS && len(answer) >= 4:
+		case in.Cmd == unix.FS_IOC_GETFLAGS && len(reply) >= 4:
 			flags, err := f.FS.Flags(r, r.Ino())
-			binary.NativeEndian.PutUint32(answer, uint32(flags))
+			binary.NativeEndian.PutUint32(reply, uint32(flags))
 			return protocol.StaleInode(err)
-		case in.Cmd == getXFlags && len(answer) >= xattrSize:
+		case in.Cmd == getXFlags && len(reply) >= xattrSize:
 			flags, err := f.FS.Flags(r, r.Ino())
-			clear(answer)
-			binary.NativeEndian.PutUint32(answer, toXFlags(flags))
+			clear(reply)
+			binary.NativeEndian.PutUint32(reply, toXFlags(flags))
 			return protocol.StaleInode(err)
 		case in.Cmd == unix.FS_IOC_SETFLAGS && len(arg) >= 4:
 			return setFlags(r, fs.InodeFlags(binary.NativeEndian.Uint32(arg)))
@@ -50,8 +50,8 @@ func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ 
 				return fmt.Errorf("flags %x: %w", arg, fs.ErrNotSupported)
 			}
 			return setFlags(r, flags)
-		case in.Cmd == restoreIoctl && len(arg) >= 8 && len(answer) >= 8:
-			return f.restorer.ioctl(r, arg, answer)
+		case in.Cmd == restoreIoctl && len(arg) >= 8 && len(reply) >= 8:
+			return f.restorer.ioctl(r, arg, reply)
 		}
 		return protocol.ErrNotTTY
 	})

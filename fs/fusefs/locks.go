@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GetLk implements fuse.RawFileSystem, for F_GETLK. The answer contains the owner's process id only
+// GetLk implements fuse.RawFileSystem, for F_GETLK. The reply contains the owner's process id only
 // if the process uses this mount: on another machine the id would be meaningless.
 func (f *handler) GetLk(cancel <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
 	return f.Do(OpGetlk, cancel, &in.InHeader, func(r *protocol.Request) error {
@@ -93,7 +93,8 @@ func errOfLock(state fs.LockState) error {
 // lockOf returns the file and the lock of a request. FUSE does not distinguish the locks of a
 // process from OFD locks, but their owners have different numbers.
 func (t *fileTable) lockOf(in *fuse.LkIn) (*file, fs.Lock, error) {
-	l := fs.Lock{Kind: fs.LockRange, Owner: in.Owner, PID: in.Lk.Pid, Start: in.Lk.Start, End: min(in.Lk.End, fs.LockEnd), Type: fs.LockRead}
+	l := fs.Lock{Kind: fs.LockRange, Owner: in.Owner, PID: in.Lk.Pid, Start: in.Lk.Start, End: min(in.Lk.End, fs.LockEnd),
+		Type: fs.LockRead}
 	if in.LkFlags&fuse.LK_FLOCK != 0 {
 		l.Kind, l.Start, l.End = fs.LockFlock, 0, fs.LockEnd
 	}

@@ -25,7 +25,7 @@ func TestMisplacedDirectory_HasNoCachedAttributes(t *testing.T) {
 	if a, x := timeouts(); a == 0 || x == 0 {
 		t.Fatalf("in its place it is believed for %d and %d: the test is void", a, x)
 	}
-	// As another mount does: past this front.
+	// As another mount does: past this handler.
 	if err := r.FS.Rename(t.Context(), fs.Ino(old), "d", fs.Ino(other), "d", 0); err != nil {
 		t.Fatal(err)
 	}

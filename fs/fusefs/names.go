@@ -60,47 +60,41 @@ func findName(r *protocol.Request, name string) (fs.Attr, vfs.Validity, error) {
 // Forget implements fuse.RawFileSystem. Only f.moves keeps state for a node id.
 func (f *handler) Forget(node, lookups uint64) { f.moves.Forget(node, lookups) }
 
-// Mknod implements fuse.RawFileSystem.
+// doCreate is Do for a request that creates a name.
+func (f *handler) doCreate(op Op, cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut,
+	create func(*protocol.Request) (fs.Attr, error)) fuse.Status {
+	return f.Do(op, cancel, in, func(r *protocol.Request) error {
+		a, err := create(r)
+		if err == nil {
+			f.fillCreated(r, name, out, &a)
+		}
+		return err
+	})
+}
+
 func (f *handler) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.Do(OpMknod, cancel, &in.InHeader, func(r *protocol.Request) error {
+	return f.doCreate(OpMknod, cancel, &in.InHeader, name, out, func(r *protocol.Request) (fs.Attr, error) {
 		t := protocol.TypeOf(in.Mode)
 		if !t.Valid() || t == fs.TypeDir || t == fs.TypeSymlink {
-			return fmt.Errorf("mknod of type %d: %w", t, fs.ErrInvalid)
+			return fs.Attr{}, fmt.Errorf("mknod of type %d: %w", t, fs.ErrInvalid)
 		}
-		a, err := f.FS.Mknod(r, r.Caller(in.Umask), r.Ino(), name, t, in.Mode&fs.ModeMask, in.Rdev)
-		if err != nil {
-			return err
-		}
-		f.fillCreated(r, name, out, &a)
-		return nil
+		return f.FS.Mknod(r, r.Caller(in.Umask), r.Ino(), name, t, in.Mode&fs.ModeMask, in.Rdev)
 	})
 }
 
-// Mkdir implements fuse.RawFileSystem.
 func (f *handler) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.Do(OpMkdir, cancel, &in.InHeader, func(r *protocol.Request) error {
-		a, err := f.FS.Mkdir(r, r.Caller(in.Umask), r.Ino(), name, in.Mode&fs.ModeMask)
-		if err != nil {
-			return err
-		}
-		f.fillCreated(r, name, out, &a)
-		return nil
+	return f.doCreate(OpMkdir, cancel, &in.InHeader, name, out, func(r *protocol.Request) (fs.Attr, error) {
+		return f.FS.Mkdir(r, r.Caller(in.Umask), r.Ino(), name, in.Mode&fs.ModeMask)
 	})
 }
 
-// Symlink implements fuse.RawFileSystem.
 func (f *handler) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
-	return f.Do(OpSymlink, cancel, in, func(r *protocol.Request) error {
-		a, err := f.FS.Symlink(r, r.Caller(0), r.Ino(), name, target)
-		if err != nil {
-			return err
-		}
-		f.fillCreated(r, name, out, &a)
-		return nil
+	return f.doCreate(OpSymlink, cancel, in, name, out, func(r *protocol.Request) (fs.Attr, error) {
+		return f.FS.Symlink(r, r.Caller(0), r.Ino(), name, target)
 	})
 }
 
-// Readlink implements fuse.RawFileSystem. The kernel caches the answer for ever: the target of a
+// Readlink implements fuse.RawFileSystem. The kernel caches the reply for ever: the target of a
 // symlink never changes, and inode numbers are never reused.
 func (f *handler) Readlink(cancel <-chan struct{}, in *fuse.InHeader) (target []byte, status fuse.Status) {
 	status = f.Do(OpReadlink, cancel, in, func(r *protocol.Request) error {
@@ -111,24 +105,16 @@ func (f *handler) Readlink(cancel <-chan struct{}, in *fuse.InHeader) (target []
 	return target, status
 }
 
-// Link implements fuse.RawFileSystem.
 func (f *handler) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.Do(OpLink, cancel, &in.InHeader, func(r *protocol.Request) error {
-		a, err := f.FS.Link(r, f.InoOf(in.Oldnodeid), r.Ino(), name)
-		if err != nil {
-			return err
-		}
-		f.fillCreated(r, name, out, &a)
-		return nil
+	return f.doCreate(OpLink, cancel, &in.InHeader, name, out, func(r *protocol.Request) (fs.Attr, error) {
+		return f.FS.Link(r, f.InoOf(in.Oldnodeid), r.Ino(), name)
 	})
 }
 
-// Unlink implements fuse.RawFileSystem.
 func (f *handler) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	return f.Do(OpUnlink, cancel, in, func(r *protocol.Request) error { return f.FS.Unlink(r, r.Ino(), name) })
 }
 
-// Rmdir implements fuse.RawFileSystem.
 func (f *handler) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	return f.Do(OpRmdir, cancel, in, func(r *protocol.Request) error { return f.FS.Rmdir(r, r.Ino(), name) })
 }

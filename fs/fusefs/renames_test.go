@@ -19,7 +19,7 @@ func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
 			t.Errorf("lookup of %s: %v, want %v", name, st, want)
 		}
 	}
-	rename := func(dir uint64, from, to string) { // as another mount does: past this front
+	rename := func(dir uint64, from, to string) { // as another mount does: past this handler
 		t.Helper()
 		if err := r.FS.Rename(t.Context(), fs.Ino(dir), from, fs.Ino(dir), to, 0); err != nil {
 			t.Fatal(err)

@@ -43,7 +43,7 @@ const (
 	restoreStop         // end the other call
 )
 
-// restoredAtOnce is how many files are restored at the same time. Each needs answers of the leader.
+// restoredAtOnce is how many files are restored at the same time. Each needs replies from the leader.
 const restoredAtOnce = 16
 
 // restoreProgress is how often Restore reports its progress.
@@ -144,7 +144,7 @@ func (s *restorer) prepare(r *protocol.Request, value string) error {
 }
 
 // ioctl handles restoreIoctl.
-func (s *restorer) ioctl(r *protocol.Request, arg, answer []byte) (err error) {
+func (s *restorer) ioctl(r *protocol.Request, arg, reply []byte) (err error) {
 	v, ok := s.running.Load(r.Ino())
 	if !ok {
 		return protocol.ErrNotTTY
@@ -158,13 +158,15 @@ func (s *restorer) ioctl(r *protocol.Request, arg, answer []byte) (err error) {
 	case restoreStop:
 		x.stop()
 	}
-	binary.NativeEndian.PutUint64(answer, x.files.Load())
+	binary.NativeEndian.PutUint64(reply, x.files.Load())
 	return err
 }
 
 func (s *restorer) copyPast(x *restoration, to fs.Ino) error {
 	defer x.stop()
-	a, err := vfs.ReadPast(x.ctx, s.fs, x.from, func(ctx context.Context, m fs.Reader) (fs.Attr, error) { return m.Getattr(ctx, x.from) })
+	a, err := vfs.ReadPast(x.ctx, s.fs, x.from, func(ctx context.Context, m fs.Reader) (fs.Attr, error) {
+		return m.Getattr(ctx, x.from)
+	})
 	if err != nil {
 		return err
 	}
@@ -174,10 +176,11 @@ func (s *restorer) copyPast(x *restoration, to fs.Ino) error {
 		s.cache.DropAttr(to)
 		s.cache.DropNames()
 	}()
-	c := treecopy.Copier{From: treecopy.Past{FS: s.fs}, To: s.fs, Parallel: restoredAtOnce, Copied: func(_, to fs.Ino) error {
+	c := treecopy.Copier{From: treecopy.Past{FS: s.fs}, To: s.fs, Parallel: restoredAtOnce}
+	c.Copied = func(_, to fs.Ino) error {
 		x.files.Add(1)
 		s.cache.Notify(to, 0)
 		return nil
-	}}
+	}
 	return c.Name(x.ctx, &a, to, x.name)
 }

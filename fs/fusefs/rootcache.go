@@ -16,7 +16,7 @@ const rootPoll = 100 * time.Millisecond
 
 // rootCache keeps the attributes of the root directory, so that the status files can be read while the
 // cluster is unreachable. On the way to them, the kernel asks for the attributes of the root each
-// time, and for its ACL if the caller is not its owner. If the ACL is not cached, the answer is
+// time, and for its ACL if the caller is not its owner. If the ACL is not cached, the reply is
 // that there is none. That is safe: only the status files can be reached then.
 type rootCache struct {
 	last atomic.Pointer[fs.Attr]
@@ -40,7 +40,7 @@ func (o *rootCache) getattr(r *protocol.Request) (a fs.Attr, valid time.Duration
 }
 
 // ask runs a call to the cluster. If the call is about the root, and the cluster becomes
-// unreachable, ask cancels the call and returns true: the caller must answer from the cache. Calls
+// unreachable, ask cancels the call and returns true: the caller must reply from the cache. Calls
 // about other inodes are not cancelled.
 func (o *rootCache) ask(r *protocol.Request, question func(context.Context) error) (gaveUp bool) {
 	if r.In.NodeId != fuse.FUSE_ROOT_ID {

@@ -11,7 +11,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-func TestRoot_AnswersFromMemoryWithoutTheCluster(t *testing.T) {
+func TestRoot_RepliesFromMemoryWithoutTheCluster(t *testing.T) {
 	r := newRig(t, nil)
 	var gone atomic.Bool
 	r.root.gone = gone.Load
@@ -23,18 +23,18 @@ func TestRoot_AnswersFromMemoryWithoutTheCluster(t *testing.T) {
 	ino, _, _ := r.create("f", 0)
 	before, st := ask(1)
 	r.ok("getattr", st)
-	if err := r.FS.Close(context.Background()); err != nil { // from here on nothing is answered
+	if err := r.FS.Close(context.Background()); err != nil { // from here on nothing is served
 		t.Fatal(err)
 	}
 	if _, st := ask(1); st == fuse.OK {
-		t.Error("the root answers although the cluster may still do so")
+		t.Error("the root replies although the cluster may still do so")
 	}
 	gone.Store(true)
 	if after, st := ask(1); st != fuse.OK || after.Attr != before.Attr {
 		t.Errorf("%v, %+v, was %+v", st, after.Attr, before.Attr)
 	}
 	if _, st := ask(ino); st == fuse.OK {
-		t.Error("a file answers from memory")
+		t.Error("a file is served from memory")
 	}
 }
 

@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/fusefs/internal/randomreads"
 	"dfs/fs/fusefs/internal/virtual"
+	"dfs/fs/retry"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -30,7 +32,7 @@ type Server struct {
 	fuse    *dispatch.Server
 	replay  *inotify.Replayer // nil: no inotify replay
 	leaving atomic.Bool       // Unmount has been called
-	done    chan struct{}     // closed when the mount has ended and all calls are answered
+	done    chan struct{}     // closed when the mount has ended and all calls are served
 }
 
 // Mount mounts cfg.FS at cfg.Dir and serves it until it is unmounted. When Mount returns, programs
@@ -46,27 +48,23 @@ func Mount(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, point: point, done: make(chan struct{})}
-	if err := s.start(fd); err != nil {
-		return nil, errors.Join(err, point.Detach())
+	if err = s.start(fd); err == nil && s.replay != nil {
+		err = s.replay.Start(point.Dir)
 	}
-	if s.replay != nil {
-		if err := s.replay.Start(s.point.Dir); err != nil {
-			return nil, errors.Join(err, point.Detach())
-		}
+	if err != nil {
+		return nil, errors.Join(err, point.Detach())
 	}
 	return s, nil
 }
 
-// start answers the kernel's first request (INIT) and begins to serve. The Server owns fd afterwards.
+// start replies to the kernel's first request (INIT) and begins to serve. The Server owns fd afterwards.
 func (s *Server) start(fd int) error {
 	conn := protocol.NewConn(s.cfg.FS, fd, s.cfg.Logger)
 	s.handler = newHandler(&s.cfg, conn, conn.Device)
-	var raw fuse.RawFileSystem = s.handler
-	if s.cfg.StatusFiles != nil {
-		losses := func(withPaths bool) string { return s.Losses().describe(withPaths) }
-		raw = virtual.WithStatus(conn, raw, virtual.Status{Files: s.statusFiles(), Losses: losses, Sync: s.syncAll})
-	}
-	raw = virtual.WithSnapshots(conn, raw, s.handler.copyRange)
+	raw := virtual.Wrap(conn, s.handler, &virtual.Config{
+		StatusFiles: s.statusFiles(), Sync: s.syncAll, Copy: s.handler.copyRange,
+		Losses: func(withPaths bool) string { return s.Losses().describe(withPaths) },
+	})
 	if s.cfg.Inotify != nil {
 		s.replay, raw = inotify.New(conn, raw, s.cfg.Inotify.Watcher, s.cfg.Helper)
 	}
@@ -126,7 +124,7 @@ func (s *Server) removeAborted() {
 }
 
 // Done returns a channel that is closed when the mount has ended, for whatever reason, and all
-// calls have been answered.
+// calls have been served.
 func (s *Server) Done() <-chan struct{} { return s.done }
 
 // Stats returns the counters of the mount.
@@ -138,6 +136,9 @@ func (s *Server) Stats() Stats {
 
 // statusFiles returns the status files of the caller and of this package.
 func (s *Server) statusFiles() map[string]func() string {
+	if s.cfg.StatusFiles == nil {
+		return nil
+	}
 	files := maps.Clone(s.cfg.StatusFiles)
 	files["stats"] = func() string {
 		stats := s.Stats()
@@ -153,7 +154,7 @@ func (s *Server) statusFiles() map[string]func() string {
 // busyPoll is the time between two attempts to unmount a busy mount.
 const busyPoll = 100 * time.Millisecond
 
-// Unmount flushes all data, unmounts, and waits until all calls have been answered.
+// Unmount flushes all data, unmounts, and waits until all calls have been served.
 //
 // If the mount is in use, Unmount tries again until ctx ends, and then detaches it (umount -l): the
 // mount disappears from the directory tree, but programs can go on using their open files as long
@@ -172,15 +173,11 @@ func (s *Server) Unmount(ctx context.Context) error {
 		flushed = fmt.Errorf("flush before unmounting %s: %w", s.point.Dir, flushed)
 	}
 	err := s.point.Unmount()
-	for errors.Is(err, fs.ErrBusy) && ctx.Err() == nil {
-		select {
-		case <-time.After(busyPoll):
-			err = s.point.Unmount()
-		case <-ctx.Done():
-		}
+	for errors.Is(err, fs.ErrBusy) && retry.Sleep(ctx, busyPoll) == nil {
+		err = s.point.Unmount()
 	}
 	if errors.Is(err, fs.ErrBusy) {
-		return errors.Join(flushed, s.detach())
+		err = cmp.Or(s.point.Detach(), fmt.Errorf("%s was in use and has been detached: %w", s.point.Dir, fs.ErrBusy))
 	}
 	if err != nil {
 		return errors.Join(flushed, err)
@@ -191,13 +188,6 @@ func (s *Server) Unmount(ctx context.Context) error {
 		err = fmt.Errorf("calls on %s are still being answered: %w", s.point.Dir, ctx.Err())
 	}
 	return errors.Join(flushed, err)
-}
-
-func (s *Server) detach() error {
-	if err := s.point.Detach(); err != nil {
-		return err
-	}
-	return fmt.Errorf("%s was in use and has been detached: %w", s.point.Dir, fs.ErrBusy)
 }
 
 // options returns the options for go-fuse. Two features stay off on purpose: the kernel's
@@ -230,7 +220,7 @@ func (s *Server) options() *fuse.MountOptions {
 // extraCapabilities are the FUSE capabilities that go-fuse does not request by itself:
 //
 //   - ATOMIC_O_TRUNC: OPEN includes O_TRUNC, instead of a SETATTR after it.
-//   - HANDLE_KILLPRIV_V2: this package clears set-id bits; see protocol.Request.Unprivileged.
+//   - HANDLE_KILLPRIV_V2: this package clears set-id bits; see DESIGN.md, "Privileges and permissions".
 //   - ASYNC_DIO: the kernel sends direct I/O requests in parallel.
 //   - DIRECT_IO_ALLOW_MMAP: files that are open for writing bypass the page cache, and can still be
 //     mapped.

@@ -18,7 +18,7 @@ import (
 func statusRig(t *testing.T) (*rig, fuse.RawFileSystem, *atomic.Int64) {
 	r := newRig(t, nil)
 	asked := &atomic.Int64{}
-	return r, virtual.WithStatus(r.Conn, r.handler, virtual.Status{Files: map[string]func() string{
+	return r, virtual.Wrap(r.Conn, r.handler, &virtual.Config{StatusFiles: map[string]func() string{
 		"b": func() string { return fmt.Sprint("text ", asked.Add(1)) }, "a": func() string { return "" }}}), asked
 }
 

@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"strings"
+	"sync"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
@@ -15,36 +16,118 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncFile is the status file whose fsync(2) commits all changes of the mount, on every kernel.
-const SyncFile = "sync"
+const (
+	// lostPathsMax is how many paths Losses has. The log has all.
+	lostPathsMax = 20
+	// oneLoss is the time within which further reports about an inode belong to the same loss.
+	oneLoss = 10 * time.Second
+)
 
-// ErrUncommitted means that a mount could not commit all changes, or has lost some.
-var ErrUncommitted = errors.New("changes are lost or not committed")
+// LostPrefix begins the line of the status file that tells of losses.
+const LostPrefix = "LOST: "
 
-// Sync commits all changes of the dfs mount at mountPoint, which another process serves. It returns
-// ErrUncommitted if that fails, or if changes were lost since the last sync. Other errors mean that
-// the mount could not be asked.
-func Sync(mountPoint string) error {
-	dir := filepath.Join(mountPoint, fs.StatusDir)
-	file, err := os.Open(filepath.Join(dir, SyncFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("the mount at %s runs an older version of dfs; sync each file instead: %w", mountPoint, fs.ErrNotSupported)
-	}
-	if err != nil {
-		return err
-	}
-	defer file.Close() // it has no data
-	// Only syncfs(2) writes back the pages of shared mappings.
-	if err = unix.Syncfs(int(file.Fd())); err == nil {
-		err = file.Sync()
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w, see %s: %w", mountPoint, ErrUncommitted, filepath.Join(dir, "status"), err)
-	}
-	return nil
+// Losses describes the changes that a mount has lost before they were synced, for example because
+// its session ended. A program that has closed its file cannot be told.
+type Losses struct {
+	Count uint64    // of files and directories, since the mount began
+	Paths []string  // the last ones, from the root of the mount; a directory ends with a slash
+	Last  time.Time // of the last loss
 }
 
-// syncfs answers SYNCFS, which the kernel sends for sync(2) and syncfs(2) after it has written back
+// String lists the paths, with quotes because they may contain any byte.
+func (l Losses) String() string {
+	quoted := make([]string, len(l.Paths))
+	for i, path := range l.Paths {
+		quoted[i] = fmt.Sprintf("%q", path)
+	}
+	if more := l.Count - uint64(len(l.Paths)); more > 0 {
+		quoted = append(quoted, fmt.Sprintf("and %d more, which the log of the mount names", more))
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// lossRecord keeps the Losses of a mount.
+type lossRecord struct {
+	mu       sync.Mutex
+	all      Losses
+	reported protocol.RecentMap[fs.Ino, time.Time]
+	dirs     map[fs.Ino]error // losses that no fsync of the directory has reported yet
+	unknown  error            // the last loss, until reportToUnknown has returned it
+}
+
+// noteLoss is the function for vfs.FS.OnLoss.
+func (f *handler) noteLoss(ino fs.Ino, err error) {
+	if errors.Is(err, fs.ErrStale) { // the file was removed
+		return
+	}
+	path, dir := f.moves.PathOf(ino)
+	if f.losses.add(ino, path, dir, err) {
+		f.Logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
+	}
+}
+
+// add reports whether the loss is a new one.
+func (l *lossRecord) add(ino fs.Ino, path string, dir fs.Ino, err error) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.dirs == nil {
+		l.dirs = map[fs.Ino]error{}
+	}
+	l.dirs[dir], l.unknown = err, err
+	now := time.Now()
+	if last, ok := l.reported.Get(ino); ok && now.Sub(last) < oneLoss {
+		return false
+	}
+	l.reported.Put(ino, now)
+	kept := l.all.Paths[max(0, len(l.all.Paths)+1-lostPathsMax):]
+	l.all = Losses{Count: l.all.Count + 1, Paths: append(kept[:len(kept):len(kept)], path), Last: now}
+	return true
+}
+
+// reportFor returns an error, once, if changes of a directory or of files in it are lost.
+func (l *lossRecord) reportFor(dir fs.Ino) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	err := l.dirs[dir]
+	if err == nil {
+		return nil
+	}
+	delete(l.dirs, dir)
+	return fmt.Errorf("earlier changes in directory %d are lost: %w", dir, err)
+}
+
+// reportToUnknown returns the last loss, once, to a caller that may ignore it.
+func (l *lossRecord) reportToUnknown() (err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	err, l.unknown = l.unknown, nil
+	return err
+}
+
+func (l *lossRecord) get() Losses {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.all
+}
+
+// Losses returns what the mount has lost so far. The caller must not change the paths.
+func (s *Server) Losses() Losses { return s.handler.losses.get() }
+
+// describe returns the line for the status file, if there are losses. The paths may lie in private
+// directories, so not every reader gets them.
+func (l Losses) describe(withPaths bool) string {
+	if l.Count == 0 {
+		return ""
+	}
+	line := LostPrefix + fmt.Sprintf("unsynced changes of %d files and directories, last at %s",
+		l.Count, l.Last.Format(time.RFC3339))
+	if withPaths {
+		line += ": " + l.String()
+	}
+	return line + "\n"
+}
+
+// syncfs replies to SYNCFS, which the kernel sends for sync(2) and syncfs(2) after it has written back
 // the pages of shared mappings.
 func (f *handler) syncfs(in *fuse.InHeader) fuse.Status {
 	return f.Do(OpFsync, nil, in, func(r *protocol.Request) error {
@@ -70,7 +153,7 @@ func (s *Server) syncAll(r *protocol.Request) error {
 	return s.cfg.FS.Sync(r)
 }
 
-// destroy is called before the answer to DESTROY, for which umount(2) waits if the type is fuseblk.
+// destroy is called before the reply to DESTROY, for which umount(2) waits if the type is fuseblk.
 // It has no way to fail.
 func (s *Server) destroy(in *fuse.InHeader) {
 	if !s.leaving.Load() { // Unmount has tried already, within its caller's time limit

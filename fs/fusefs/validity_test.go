@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel may accept the attributes in any other answer after they were invalidated.
-func TestAttributes_AreValidOnlyInTheAnswerToAGetattr(t *testing.T) {
+// The kernel may accept the attributes in any other reply after they were invalidated.
+func TestAttributes_AreValidOnlyInTheReplyToAGetattr(t *testing.T) {
 	r := newRig(t, nil)
 	var created fuse.CreateOut
 	r.ok("create", r.Create(nil, &fuse.CreateIn{InHeader: header(1), Flags: unix.O_RDWR, Mode: 0o644}, "f", &created))
@@ -45,7 +45,7 @@ func TestAttributesFromBeforeAWrite_AreForgotten(t *testing.T) {
 	ino := fs.Ino(node)
 	before, _, _ := r.FS.Known(ino)
 	r.write(node, fh, 0, "x", 0)
-	for range 2 { // two answers that were begun before the write
+	for range 2 { // two replies that were begun before the write
 		a := before
 		if r.cache.BeforeReply(&a); a.Mtime == before.Mtime {
 			t.Error("the kernel is told the mtime from before the write")

@@ -20,16 +20,16 @@ const selinuxXattr = "security.selinux"
 // File capabilities can be set on a nosuid mount, as on a local disk. They have no effect there, but
 // they do in a container whose overlayfs has its upper layer on the mount.
 func (f *handler) supported(name string) error {
-	known := strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "security.") || strings.HasPrefix(name, protocol.TrustedPrefix) ||
-		f.ACL && fs.IsACL(name)
-	if !known {
+	namespace := name[:strings.IndexByte(name, '.')+1]
+	known := namespace == "user." || namespace == "security." || namespace == protocol.TrustedPrefix
+	if !known && !(f.ACL && fs.IsACL(name)) {
 		return fmt.Errorf("extended attribute %q: %w", name, fs.ErrNotSupported)
 	}
 	return nil
 }
 
-// GetXAttr implements fuse.RawFileSystem.
-func (f *handler) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (n uint32, status fuse.Status) {
+func (f *handler) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string,
+	dest []byte) (n uint32, status fuse.Status) {
 	status = f.Do(OpGetxattr, cancel, in, func(r *protocol.Request) error {
 		if err := f.supported(name); err != nil {
 			return err
@@ -50,14 +50,13 @@ func (f *handler) getxattr(r *protocol.Request, name string) ([]byte, error) {
 	}
 	value, err := f.FS.Getxattr(r, r.Ino(), name)
 	if name == selinuxXattr && errors.Is(err, fs.ErrNoXattr) {
-		// The kernel only asks where SELinux is off. After this answer "ls -l" does not ask for the
+		// The kernel only asks where SELinux is off. After this reply "ls -l" does not ask for the
 		// other files any more.
 		return nil, fs.ErrNotSupported
 	}
 	return value, err
 }
 
-// ListXAttr implements fuse.RawFileSystem.
 func (f *handler) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest []byte) (n uint32, status fuse.Status) {
 	status = f.Do(OpListxattr, cancel, in, func(r *protocol.Request) error {
 		names, err := f.FS.Listxattr(r, r.Ino())
@@ -70,7 +69,6 @@ func (f *handler) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest []by
 	return n, status
 }
 
-// SetXAttr implements fuse.RawFileSystem.
 func (f *handler) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
 	return f.Do(OpSetxattr, cancel, &in.InHeader, func(r *protocol.Request) error {
 		if err := f.supported(name); err != nil {
@@ -79,12 +77,11 @@ func (f *handler) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name str
 		if name == restoreXattr {
 			return f.restorer.prepare(r, string(value))
 		}
-		return protocol.StaleInode(f.FS.SetxattrOp(r, fs.Setxattr{Ino: r.Ino(), Name: name, Value: value, Flags: fs.XattrFlags(in.Flags),
-			KillSetgid: in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0}))
+		return protocol.StaleInode(f.FS.SetxattrOp(r, fs.Setxattr{Ino: r.Ino(), Name: name, Value: value,
+			Flags: fs.XattrFlags(in.Flags), KillSetgid: in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0}))
 	})
 }
 
-// RemoveXAttr implements fuse.RawFileSystem.
 func (f *handler) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	return f.Do(OpRemovexattr, cancel, in, func(r *protocol.Request) error {
 		if err := f.supported(name); err != nil {

@@ -11,44 +11,42 @@ import (
 // NewRegistry returns a registry with the metrics of a mount. stats returns the current statistics.
 func NewRegistry(version string, stats func() fusefs.Stats) *prometheus.Registry {
 	r := metrics.NewRegistry(version)
-	r.MustRegister(newFuseCollector(stats))
+	r.MustRegister(collector(stats))
 	return r
 }
 
-// fuseCollector is a prometheus.Collector that reads a mount's statistics at each scrape.
-type fuseCollector struct {
-	stats                                                  func() fusefs.Stats
-	seconds, failed, inFlight                              *prometheus.Desc // by operation
-	read, written, files, dirs, panics, aborted, uncovered *prometheus.Desc
+// collector is a prometheus.Collector that reads a mount's statistics at each scrape.
+type collector func() fusefs.Stats
+
+func desc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(name, help, labels, nil)
 }
 
-func newFuseCollector(stats func() fusefs.Stats) *fuseCollector {
-	op := []string{"operation"}
-	return &fuseCollector{
-		stats:     stats,
-		seconds:   prometheus.NewDesc("dfs_fuse_request_seconds", "Time to answer a FUSE request, by operation.", op, nil),
-		failed:    prometheus.NewDesc("dfs_fuse_request_errors_total", "FUSE requests answered with an error, including \"no such file\", by operation.", op, nil),
-		inFlight:  prometheus.NewDesc("dfs_fuse_requests_in_flight", "FUSE requests in progress, by operation.", op, nil),
-		read:      prometheus.NewDesc("dfs_fuse_read_bytes_total", "File data that the kernel has read.", nil, nil),
-		written:   prometheus.NewDesc("dfs_fuse_written_bytes_total", "File data that the kernel has written.", nil, nil),
-		files:     prometheus.NewDesc("dfs_fuse_open_files", "Open file handles.", nil, nil),
-		dirs:      prometheus.NewDesc("dfs_fuse_open_directories", "Open directory handles.", nil, nil),
-		panics:    prometheus.NewDesc("dfs_fuse_panics_total", "Requests that ended in a panic, which is a bug in dfsmount.", nil, nil),
-		aborted:   prometheus.NewDesc("dfs_fuse_interrupts_total", "Requests that a fatal signal interrupted.", nil, nil),
-		uncovered: prometheus.NewDesc("dfs_fuse_uncovered_pages_total", "How often cached pages were dropped because they had been read without a lease.", nil, nil),
-	}
-}
+var (
+	seconds = desc("dfs_fuse_request_seconds", "Time to answer a FUSE request, by operation.", "operation")
+	failed  = desc("dfs_fuse_request_errors_total",
+		"FUSE requests answered with an error, including \"no such file\", by operation.", "operation")
+	inFlight  = desc("dfs_fuse_requests_in_flight", "FUSE requests in progress, by operation.", "operation")
+	read      = desc("dfs_fuse_read_bytes_total", "File data that the kernel has read.")
+	written   = desc("dfs_fuse_written_bytes_total", "File data that the kernel has written.")
+	files     = desc("dfs_fuse_open_files", "Open file handles.")
+	dirs      = desc("dfs_fuse_open_directories", "Open directory handles.")
+	panics    = desc("dfs_fuse_panics_total", "Requests that ended in a panic, which is a bug in dfsmount.")
+	aborted   = desc("dfs_fuse_interrupts_total", "Requests that a fatal signal interrupted.")
+	uncovered = desc("dfs_fuse_uncovered_pages_total",
+		"How often cached pages were dropped because they had been read without a lease.")
+)
 
 // Describe implements prometheus.Collector.
-func (c *fuseCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.seconds, c.failed, c.inFlight, c.read, c.written, c.files, c.dirs, c.panics, c.aborted, c.uncovered} {
+func (collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{seconds, failed, inFlight, read, written, files, dirs, panics, aborted, uncovered} {
 		ch <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (c *fuseCollector) Collect(ch chan<- prometheus.Metric) {
-	s := c.stats()
+func (stats collector) Collect(ch chan<- prometheus.Metric) {
+	s := stats()
 	bounds := fusefs.LatencyBounds()
 	for i := range s.Ops {
 		o := &s.Ops[i]
@@ -60,21 +58,15 @@ func (c *fuseCollector) Collect(ch chan<- prometheus.Metric) {
 		name := o.Op.String()
 		// The counters are read one after the other, so a request may be in the buckets but not in
 		// Count yet.
-		ch <- prometheus.MustNewConstHistogram(c.seconds, max(o.Count, sum), o.Busy.Seconds(), cumulative, name)
-		ch <- prometheus.MustNewConstMetric(c.failed, prometheus.CounterValue, float64(o.Errors), name)
-		ch <- prometheus.MustNewConstMetric(c.inFlight, prometheus.GaugeValue, float64(o.InFlight), name)
+		ch <- prometheus.MustNewConstHistogram(seconds, max(o.Count, sum), o.Busy.Seconds(), cumulative, name)
+		ch <- prometheus.MustNewConstMetric(failed, prometheus.CounterValue, float64(o.Errors), name)
+		ch <- prometheus.MustNewConstMetric(inFlight, prometheus.GaugeValue, float64(o.InFlight), name)
 	}
-	counter := func(d *prometheus.Desc, v uint64) {
+	for d, v := range map[*prometheus.Desc]uint64{
+		read: s.Read, written: s.Written, panics: s.Panics, aborted: s.Interrupts, uncovered: s.Uncovered,
+	} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
 	}
-	gauge := func(d *prometheus.Desc, v int) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v))
-	}
-	counter(c.read, s.Read)
-	counter(c.written, s.Written)
-	counter(c.panics, s.Panics)
-	counter(c.aborted, s.Interrupts)
-	counter(c.uncovered, s.Uncovered)
-	gauge(c.files, s.Files)
-	gauge(c.dirs, s.Dirs)
+	ch <- prometheus.MustNewConstMetric(files, prometheus.GaugeValue, float64(s.Files))
+	ch <- prometheus.MustNewConstMetric(dirs, prometheus.GaugeValue, float64(s.Dirs))
 }

@@ -22,10 +22,11 @@ func getCertificate(ctx context.Context, cfg Config, addrs []string, log *slog.L
 	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()
-	return enrol.Ensure(ctx, enrol.Config{Token: cfg.JoinToken, Dir: cfg.TLS.Dir, Role: pki.RoleMount, Nodes: addrs, Log: log})
+	return enrol.Ensure(ctx, enrol.Config{Token: cfg.JoinToken, Dir: cfg.TLS.Dir, Role: pki.RoleMount, Nodes: addrs,
+		Log: log})
 }
 
-// nodes returns the addresses of all live nodes in random order. If no node answers, it returns
+// nodes returns the addresses of all live nodes in random order. If no node replies, it returns
 // configured, the addresses from the command line.
 func (c *Client) nodes(configured []string) []string {
 	ctx, cancel := context.WithTimeout(context.Background(), nodesTimeout)

@@ -137,9 +137,11 @@ func findCluster(ctx context.Context, addrs []string, ask func(context.Context) 
 		case status.Cluster == "":
 			last = fmt.Errorf("node %s belongs to no cluster yet: %w", status.Node, fs.ErrUnavailable)
 		case !status.Quorum:
-			last = fmt.Errorf("node %s sees no quorum: most of the cluster's nodes are down or cannot be reached: %w", status.Node, fs.ErrUnavailable)
+			last = fmt.Errorf("node %s sees no quorum: most of the cluster's nodes are down or cannot be reached: %w",
+				status.Node, fs.ErrUnavailable)
 		case status.Replicas == 0: // after a power cut, a node first has to apply its log again
-			last = fmt.Errorf("node %s does not know the configuration of its cluster yet: %w", status.Node, fs.ErrUnavailable)
+			last = fmt.Errorf("node %s does not know the configuration of its cluster yet: %w",
+				status.Node, fs.ErrUnavailable)
 		default:
 			return status, nil
 		}
@@ -167,7 +169,8 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 	}
 	blobs := vfs.Blobs(c.set)
 	if cfg.CacheDir != "" {
-		c.cache, err = diskcache.Open(diskcache.Config{Dir: cfg.CacheDir, Cluster: status.Cluster, Max: int64(cfg.CacheSize), Logger: deps.Logger}, c.set)
+		c.cache, err = diskcache.Open(diskcache.Config{Dir: cfg.CacheDir, Cluster: status.Cluster,
+			Max: int64(cfg.CacheSize), Logger: deps.Logger}, c.set)
 		if err != nil {
 			return err
 		}
@@ -181,9 +184,10 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 		Cluster: status.Cluster,
 		Mount: fs.Mount{Host: host, PID: os.Getpid(), Path: cfg.Dir, Version: deps.Version, Opened: fs.TimeOf(time.Now()),
 			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly},
-		DirtyMax: int64(cfg.DirtyMax), InlineMax: int(cfg.InlineMax), CacheSize: int(cfg.CacheMemory), MetadataMax: int64(cfg.CacheMetadata), FlushAge: cfg.FlushAge, OpTimeout: cfg.OpTimeout, ReadOnly: cfg.ReadOnly || deps.ReadOnly,
-		NoAtime: deps.NoAtime, NoDirAtime: deps.NoDirAtime, WriteThrough: deps.WriteThrough,
-		Activity: c.activity, Tracer: deps.Tracer, Faults: deps.Faults, Logger: deps.Logger,
+		DirtyMax: int64(cfg.DirtyMax), InlineMax: int(cfg.InlineMax), CacheSize: int(cfg.CacheMemory),
+		MetadataMax: int64(cfg.CacheMetadata), FlushAge: cfg.FlushAge, OpTimeout: cfg.OpTimeout,
+		ReadOnly: cfg.ReadOnly || deps.ReadOnly, NoAtime: deps.NoAtime, NoDirAtime: deps.NoDirAtime,
+		WriteThrough: deps.WriteThrough, Activity: c.activity, Tracer: deps.Tracer, Faults: deps.Faults, Logger: deps.Logger,
 	}, c.meta, blobs)
 	if err != nil {
 		return fmt.Errorf("open a session with cluster %s: %w", status.Cluster, err)
@@ -230,7 +234,7 @@ func (c *Client) AccountSecrets(ctx context.Context) ([]fs.Account, error) {
 // Watcher reports changes to files in the cluster.
 func (c *Client) Watcher() fs.Watcher { return c.meta }
 
-// DiskCache returns how many reads were answered from the disk cache and by storage nodes, and how
+// DiskCache returns how many reads were served by the disk cache and by storage nodes, and how
 // many bytes the cache takes. There must be a cache (Config.CacheDir).
 func (c *Client) DiskCache() (hits, misses uint64, bytes int64) { return c.cache.Stats() }
 

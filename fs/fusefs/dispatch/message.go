@@ -37,8 +37,8 @@ type request []byte
 
 func (r request) header() *fuse.InHeader { return (*fuse.InHeader)(unsafe.Pointer(&r[0])) }
 
-// answerBytes returns the size of a buffer that takes any answer to the request.
-func (r request) answerBytes() int {
+// replyBytes returns the size of a buffer that takes any reply to the request.
+func (r request) replyBytes() int {
 	switch r.header().Opcode {
 	case opRead, opReaddir, opReaddirplus:
 		return headersMax + int((*fuse.ReadIn)(unsafe.Pointer(&r[0])).Size)
@@ -50,15 +50,15 @@ func (r request) answerBytes() int {
 	return headersMax
 }
 
-// answerHeader returns the beginning of an answer with so many bytes of data.
-func answerHeader(unique uint64, status fuse.Status, dataBytes int) []byte {
+// replyHeader returns the beginning of a reply with so many bytes of data.
+func replyHeader(unique uint64, status fuse.Status, dataBytes int) []byte {
 	h := fuse.OutHeader{Unique: unique, Status: -int32(status)}
 	h.Length = uint32(unsafe.Sizeof(h)) + uint32(dataBytes)
 	return bytesOf(&h)
 }
 
-func statusOf(answer []byte) fuse.Status {
-	return fuse.Status(-(*fuse.OutHeader)(unsafe.Pointer(&answer[0])).Status)
+func statusOf(reply []byte) fuse.Status {
+	return fuse.Status(-(*fuse.OutHeader)(unsafe.Pointer(&reply[0])).Status)
 }
 
 // interrupt closes the cancel channel of a request, as an INTERRUPT of the kernel does.

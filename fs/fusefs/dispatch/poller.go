@@ -13,7 +13,8 @@ const (
 	// missesMax is after how many late requests in a row the worker stops polling.
 	missesMax = 4
 	// displacedMin is how long a poll lasts at least if another program has taken the processor.
-	// Polling then pauses for pauseFactor times as long as the poll lasted, up to pauseMax.
+	// Polling then pauses for pauseFactor times as long as the poll lasted, up to pauseMax: on a busy
+	// machine, the kernel wakes a sleeping thread sooner than it continues one that has yielded.
 	displacedMin = 500 * time.Microsecond
 	pauseFactor  = 10
 	pauseMax     = time.Second

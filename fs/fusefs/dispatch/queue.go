@@ -20,14 +20,14 @@ type queue struct {
 	closed  bool       // fd must not be used any more
 
 	mu   sync.Mutex
-	open map[uint64]openRequest // those that are not answered, by their numbers
+	open map[uint64]openRequest // those without a reply yet, by their numbers
 }
 
 // openRequest is a RELEASE, or what can delay one: a READ, or a WRITE of a mapping's pages.
 type openRequest struct {
-	node     uint64
-	opcode   uint32
-	answered chan struct{} // closed after the answer; nil: nobody waits
+	node    uint64
+	opcode  uint32
+	replied chan struct{} // closed after the reply; nil: nobody waits
 }
 
 // read is readNow that records the request.
@@ -56,38 +56,38 @@ func isTracked(opcode uint32) bool {
 	return opcode == opRead || opcode == opWrite || opcode == opRelease
 }
 
-// answered is called when the answer to a request has been sent.
-func (q *queue) answered(opcode uint32, unique uint64) {
+// replied is called when the reply to a request has been sent.
+func (q *queue) replied(opcode uint32, unique uint64) {
 	if !isTracked(opcode) {
 		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if waiting := q.open[unique].answered; waiting != nil {
+	if waiting := q.open[unique].replied; waiting != nil {
 		close(waiting)
 	}
 	delete(q.open, unique)
 }
 
-// await waits for the answers to the open requests that pass a test. The second argument of the
+// await waits for the replies to the open requests that pass a test. The second argument of the
 // test is the number of all open requests.
 func (q *queue) await(ctx context.Context, test func(openRequest, int) bool) error {
-	var answers []chan struct{}
+	var replies []chan struct{}
 	q.mu.Lock()
 	for unique, r := range q.open {
 		if !test(r, len(q.open)) {
 			continue
 		}
-		if r.answered == nil {
-			r.answered = make(chan struct{})
+		if r.replied == nil {
+			r.replied = make(chan struct{})
 			q.open[unique] = r
 		}
-		answers = append(answers, r.answered)
+		replies = append(replies, r.replied)
 	}
 	q.mu.Unlock()
-	for _, answered := range answers {
+	for _, replied := range replies {
 		select {
-		case <-answered:
+		case <-replied:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -118,20 +118,20 @@ func (s *Server) Drain() uint64 {
 	}
 	for _, in := range waiting {
 		s.turn.bypass(request(*in).header().Unique)
-		s.running.Go(func() { s.answer(in, func(uint64) {}) })
+		s.running.Go(func() { s.respond(in, func(uint64) {}) })
 	}
 	return q.newest
 }
 
-// AwaitReleases returns when the RELEASEs are answered of all files of an inode that programs have
+// AwaitReleases waits for the replies to the RELEASEs of all files of an inode that programs have
 // closed before. close(2) does not wait for that. The node id of a regular file is its inode
 // number.
 func (s *Server) AwaitReleases(ctx context.Context, ino fs.Ino) error {
-	// The kernel sends a RELEASE only when its read-ahead of the file is answered, and only while
+	// The kernel sends a RELEASE only when its read-ahead of the file is served, and only while
 	// fewer than MaxBackground such requests are open.
 	s.Drain()
-	err := s.queue.await(ctx, func(r openRequest, open int) bool { return r.node == uint64(ino) || open >= s.options.MaxBackground })
-	if err != nil {
+	delays := func(r openRequest, open int) bool { return r.node == uint64(ino) || open >= s.options.MaxBackground }
+	if err := s.queue.await(ctx, delays); err != nil {
 		return err
 	}
 	s.Drain()
@@ -142,10 +142,10 @@ func (s *Server) AwaitReleases(ctx context.Context, ino fs.Ino) error {
 // MaxBackground requests.
 const writeBackRounds = 1024
 
-// AwaitWriteBack returns when the WRITEs of mapped pages are answered that the kernel has queued.
+// AwaitWriteBack waits for the replies to the WRITEs of mapped pages that the kernel has queued.
 // Before Linux 6.16, syncfs(2) does not wait for them. ErrBusy: the kernel keeps sending more.
 func (s *Server) AwaitWriteBack(ctx context.Context) error {
-	// An answer lets the kernel queue more, perhaps just after a Drain. So two rounds must be quiet.
+	// A reply lets the kernel queue more, perhaps just after a Drain. So two rounds must be quiet.
 	for round, quiet := 0, 0; quiet < 2; round++ {
 		if round == writeBackRounds {
 			return fmt.Errorf("the kernel keeps writing back mapped pages: %w", fs.ErrBusy)

@@ -21,9 +21,9 @@ import (
 
 // Server serves one FUSE connection.
 type Server struct {
-	// Syncfs answers SYNCFS, which go-fuse does not know. It may be set before Serve; nil: ENOSYS.
+	// Syncfs replies to SYNCFS, which go-fuse does not know. It may be set before Serve; nil: ENOSYS.
 	Syncfs func(in *fuse.InHeader) fuse.Status
-	// Destroy is called before DESTROY is answered, for which umount(2) of a fuseblk mount waits. It
+	// Destroy is called before the reply to DESTROY, for which umount(2) of a fuseblk mount waits. It
 	// may be set before Serve, and may be nil.
 	Destroy func(in *fuse.InHeader)
 
@@ -39,12 +39,12 @@ type Server struct {
 	ended    chan struct{} // closed when the kernel has ended the connection
 }
 
-// New answers the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
+// New replies to the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
 // caller must call Serve, and keep fd open until that returns. options must have MaxWrite and Logger.
 func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
 	s := &Server{fd: fd, options: options, queue: queue{fd: fd, open: map[uint64]openRequest{}}, ended: make(chan struct{})}
 	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
-	if err := s.answerInit(); err != nil {
+	if err := s.serveInit(); err != nil {
 		return nil, fmt.Errorf("answer the kernel's INIT: %w", err)
 	}
 	if err := unix.SetNonblock(fd, true); err != nil {
@@ -80,7 +80,7 @@ func (s *Server) Serve() {
 const interruptPeriod = 10 * time.Millisecond
 
 // MayWait says that the request with this number may take long, so that other requests do not wait
-// for it. Any goroutine may call it, also repeatedly, and after the request was answered.
+// for it. Any goroutine may call it, also repeatedly, and after the request was served.
 func (s *Server) MayWait(unique uint64) { s.turn.release(unique) }
 
 // standBy waits for the turn, starts the next standby, and works until it has lost the turn.
@@ -92,13 +92,13 @@ func (s *Server) standBy() {
 	s.work()
 }
 
-// send writes an answer to the kernel.
-func (s *Server) send(answer ...[]byte) {
-	_, err := unix.Writev(s.fd, answer)
+// send writes a reply to the kernel.
+func (s *Server) send(reply ...[]byte) {
+	_, err := unix.Writev(s.fd, reply)
 	for err == unix.EINTR {
-		_, err = unix.Writev(s.fd, answer)
+		_, err = unix.Writev(s.fd, reply)
 	}
-	// ENOENT, ENODEV: the kernel does not wait for this answer any more.
+	// ENOENT, ENODEV: the kernel does not wait for this reply any more.
 	if err != nil && err != unix.ENOENT && err != unix.ENODEV {
 		s.options.Logger.Printf("the kernel has refused an answer: %v", err)
 	}

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"log"
 	"os"
+	"reflect"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 	"unsafe"
@@ -18,13 +20,13 @@ const (
 	opForget = 2
 	opInit   = 26
 	opAccess = 34
-	patience = 20 * time.Second
+	waitMax  = 20 * time.Second
 )
 
 // What the test's filesystem does for an ACCESS with this mask.
 const (
-	answerAtOnce = iota
-	announceAndAnswer
+	replyAtOnce = iota
+	announceAndReply
 	waitSilently // until the request is interrupted
 	announceAndWait
 )
@@ -67,7 +69,7 @@ func newRig(t *testing.T) *rig {
 }
 
 func (r *rig) Access(cancel <-chan struct{}, in *fuse.AccessIn) fuse.Status {
-	if in.Mask == announceAndAnswer || in.Mask == announceAndWait {
+	if in.Mask == announceAndReply || in.Mask == announceAndWait {
 		r.server.MayWait(in.Unique)
 		if !slices.Contains(r.server.turn.slowRequests(), in.Unique) {
 			r.t.Error("a request that may wait still has the turn")
@@ -81,7 +83,7 @@ func (r *rig) Access(cancel <-chan struct{}, in *fuse.AccessIn) fuse.Status {
 	return fuse.EINTR
 }
 
-// Read answers with one byte in go-fuse's buffer, and the others in its own memory.
+// Read replies with one byte in go-fuse's buffer, and the others in its own memory.
 func (r *rig) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	buf[in.Size-1] = 'b'
 	return fuse.ReadResultVector([][]byte{bytes.Repeat([]byte("a"), int(in.Size-1)), buf[in.Size-1:]}), fuse.OK
@@ -98,7 +100,7 @@ func (r *rig) await(event <-chan struct{}) {
 	r.t.Helper()
 	select {
 	case <-event:
-	case <-time.After(patience):
+	case <-time.After(waitMax):
 		r.t.Fatal("the server hangs")
 	}
 }
@@ -115,18 +117,18 @@ func (r *rig) access(mask uint32) uint64 {
 	return r.send(opAccess, bytesOf(&fuse.AccessIn{Mask: mask}))
 }
 
-// receive returns the next answer, which has at most so many bytes of data.
+// receive returns the next reply, which has at most so many bytes of data.
 func (r *rig) receive(dataBytes int) (unique uint64, status fuse.Status, data []byte) {
 	r.t.Helper()
-	answer := make([]byte, dataBytes+headersMax)
-	r.must(r.kernel.SetReadDeadline(time.Now().Add(patience)))
-	n, err := r.kernel.Read(answer)
+	reply := make([]byte, dataBytes+headersMax)
+	r.must(r.kernel.SetReadDeadline(time.Now().Add(waitMax)))
+	n, err := r.kernel.Read(reply)
 	r.must(err)
-	h := (*fuse.OutHeader)(unsafe.Pointer(&answer[0]))
+	h := (*fuse.OutHeader)(unsafe.Pointer(&reply[0]))
 	if int(h.Length) != n {
-		r.t.Fatalf("an answer of %d bytes says that it has %d", n, h.Length)
+		r.t.Fatalf("a reply of %d bytes says that it has %d", n, h.Length)
 	}
-	return h.Unique, statusOf(answer), answer[unsafe.Sizeof(*h):n]
+	return h.Unique, statusOf(reply), reply[unsafe.Sizeof(*h):n]
 }
 
 func (r *rig) expect(unique uint64, status fuse.Status) []byte {
@@ -140,7 +142,7 @@ func (r *rig) expect(unique uint64, status fuse.Status) []byte {
 
 // awaitIdle waits until there is no worker that reads, and the standby has no timer.
 func (r *rig) awaitIdle() {
-	turn, tick, deadline := r.server.turn, time.Tick(time.Millisecond), time.Now().Add(patience)
+	turn, tick, deadline := r.server.turn, time.Tick(time.Millisecond), time.Now().Add(waitMax)
 	for (<-tick).Before(deadline) {
 		turn.mu.Lock()
 		idle := turn.state == free && turn.checksLeft <= 0
@@ -161,7 +163,7 @@ func TestWaitingRequests_BlockNoOthers(t *testing.T) {
 		}
 		waiting = append(waiting, r.access(waitSilently+n%2))
 		r.await(r.waiting)
-		r.expect(r.access(answerAtOnce), fuse.OK)
+		r.expect(r.access(replyAtOnce), fuse.OK)
 	}
 	for _, unique := range waiting {
 		r.send(opInterrupt, bytesOf(&fuse.InterruptIn{Unique: unique}))
@@ -178,15 +180,15 @@ func TestRequestThatEndsWhileIdle_LeavesTheStandbyInCharge(t *testing.T) {
 	r.server.interrupt(first)
 	r.expect(first, fuse.EINTR)
 	r.access(waitSilently)
-	r.expect(r.access(answerAtOnce), fuse.OK)
+	r.expect(r.access(replyAtOnce), fuse.OK)
 }
 
-func TestManyHandOvers_EachRequestIsAnsweredOnce(t *testing.T) {
+func TestManyHandOvers_EachRequestIsServedOnce(t *testing.T) {
 	r := newRig(t)
 	for round := range uint32(2000) {
 		open := map[uint64]bool{}
 		for n := range 1 + round%7 {
-			open[r.access(round>>n&announceAndAnswer)] = true
+			open[r.access(round>>n&announceAndReply)] = true
 		}
 		for len(open) > 0 {
 			unique, status, _ := r.receive(0)
@@ -227,10 +229,10 @@ func TestWaitingRequests_TakeLittleMemory(t *testing.T) {
 	}
 }
 
-func TestForget_GetsNoAnswer(t *testing.T) {
+func TestForget_GetsNoReply(t *testing.T) {
 	r := newRig(t)
 	r.send(opForget, bytesOf(&fuse.ForgetIn{Nlookup: 1}))
-	r.expect(r.access(answerAtOnce), fuse.OK)
+	r.expect(r.access(replyAtOnce), fuse.OK)
 }
 
 func TestRead_SendsAllPartsOnce(t *testing.T) {
@@ -263,4 +265,27 @@ func TestPoller_PollsOnlyWhileThatPaysOff(t *testing.T) {
 	p.notePoll(now, 3*time.Millisecond)
 	check("soon after another program took the processor", 20*time.Millisecond, false)
 	check("later", 40*time.Millisecond, true)
+}
+
+// If this test fails, go-fuse has learned SYNCFS, and Server.Syncfs can go.
+func TestGoFuse_DoesNotKnowSyncfs(t *testing.T) {
+	r := newRig(t)
+	r.expect(r.send(opSyncfs, make([]byte, unsafe.Sizeof(fuse.InHeader{})+8)), fuse.ENOSYS)
+	for method := range reflect.TypeFor[fuse.RawFileSystem]().Methods() {
+		if strings.EqualFold(method.Name, "syncfs") {
+			t.Errorf("go-fuse has the method %s", method.Name)
+		}
+	}
+}
+
+// If this test fails, go-fuse remembers early interrupts, and Serve need not repeat them.
+func TestGoFuse_IgnoresAnInterruptBeforeItsRequest(t *testing.T) {
+	r := newRig(t)
+	r.server.interrupt(r.unique + 2)
+	unique := r.access(waitSilently)
+	r.await(r.waiting)
+	r.expect(r.access(replyAtOnce), fuse.OK)
+	if !slices.Contains(r.server.turn.slowRequests(), unique) {
+		t.Error("the request was interrupted")
+	}
 }

@@ -124,7 +124,7 @@ func (t *turn) bypass(unique uint64) {
 	t.slow[unique] = struct{}{}
 }
 
-// finish records that a request is answered. It reports whether its worker has the turn.
+// finish records that a request is served. It reports whether its worker has the turn.
 func (t *turn) finish(unique uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

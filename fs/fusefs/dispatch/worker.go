@@ -16,17 +16,17 @@ const (
 	errorPause = time.Second
 )
 
-// answerInit waits for the first request, and answers it.
-func (s *Server) answerInit() error {
+// serveInit waits for the first request, and replies to it.
+func (s *Server) serveInit() error {
 	in := make([]byte, s.readBytes())
 	n, err := readNow(s.fd, in)
 	if err != nil {
 		return err
 	}
 	s.offered = (*fuse.InitIn)(unsafe.Pointer(&in[0])).Flags64() // in is zero behind an older kernel's request
-	answer := s.handle(in[:n], make([]byte, request(in).answerBytes()))
-	s.send(answer)
-	if status := statusOf(answer); !status.Ok() {
+	reply := s.handle(in[:n], make([]byte, request(in).replyBytes()))
+	s.send(reply)
+	if status := statusOf(reply); !status.Ok() {
 		return unix.Errno(status)
 	}
 	return nil
@@ -76,40 +76,40 @@ func (s *Server) read(next func([]byte) (int, error)) (*[]byte, error) {
 	return small, nil
 }
 
-// serve answers a request and frees its buffer. It reports whether this worker still has the turn.
+// serve handles a request and frees its buffer. It reports whether this worker still has the turn.
 func (s *Server) serve(in *[]byte) bool {
 	r := request(*in)
 	unique := r.header().Unique
 	s.turn.begin(unique)
-	if len(r)+r.answerBytes() >= largeBytes {
+	if len(r)+r.replyBytes() >= largeBytes {
 		s.turn.release(unique)
 	}
-	// The worker takes the turn back before the answer, so that the program's next request wakes no
+	// The worker takes the turn back before the reply, so that the program's next request wakes no
 	// standby.
-	return s.answer(in, s.turn.retake)
+	return s.respond(in, s.turn.retake)
 }
 
-// answer answers a request and frees its buffer. It calls handled with the request's number before
-// it sends the answer, and reports whether this goroutine has the turn afterwards.
-func (s *Server) answer(in *[]byte, handled func(unique uint64)) bool {
+// respond serves a request and frees its buffer. It calls handled with the request's number before
+// it sends the reply, and reports whether this goroutine has the turn afterwards.
+func (s *Server) respond(in *[]byte, handled func(unique uint64)) bool {
 	r := request(*in)
-	opcode, unique, out := r.header().Opcode, r.header().Unique, s.buffers.Get(r.answerBytes())
+	opcode, unique, out := r.header().Opcode, r.header().Unique, s.buffers.Get(r.replyBytes())
 	defer s.buffers.Put(in)
 	defer s.buffers.Put(out)
-	answer := s.handle(r, *out)
+	reply := s.handle(r, *out)
 	handled(unique)
-	if answer != nil {
-		s.send(answer)
+	if reply != nil {
+		s.send(reply)
 	}
-	s.queue.answered(opcode, unique)
+	s.queue.replied(opcode, unique)
 	return s.turn.finish(unique)
 }
 
-// handle passes a request to the filesystem. It returns the answer, which may lie in out, or nil if
+// handle passes a request to the filesystem. It returns the reply, which may lie in out, or nil if
 // there is none to send.
 func (s *Server) handle(r request, out []byte) []byte {
 	if h := r.header(); h.Opcode == opSyncfs && s.Syncfs != nil {
-		return answerHeader(h.Unique, s.Syncfs(h), 0)
+		return replyHeader(h.Unique, s.Syncfs(h), 0)
 	}
 	if h := r.header(); h.Opcode == opDestroy && s.Destroy != nil {
 		s.Destroy(h)
@@ -117,22 +117,22 @@ func (s *Server) handle(r request, out []byte) []byte {
 	n, status := s.protocol.HandleRequest([][]byte{r}, [][]byte{out})
 	switch {
 	case !status.Ok(): // go-fuse has logged why
-		return answerHeader(r.header().Unique, status, 0)
-	case n == 0 || statusOf(out) == answered:
+		return replyHeader(r.header().Unique, status, 0)
+	case n == 0 || statusOf(out) == replied:
 		return nil
 	}
 	return out[:n]
 }
 
-// directReads sends large answers to READ itself, from the memory in which the filesystem has the
-// data. go-fuse would first copy the data into the buffer for the answer.
+// directReads sends large replies to READ itself, from the memory in which the filesystem has the
+// data. go-fuse would first copy the data into the buffer for the reply.
 type directReads struct {
 	fuse.RawFileSystem
 	server *Server
 }
 
-// answered is the status of a request that directReads has answered. No errno has this value.
-const answered fuse.Status = 1 << 20
+// replied is the status of a request that directReads has served. No errno has this value.
+const replied fuse.Status = 1 << 20
 
 // Read implements fuse.RawFileSystem.
 func (d directReads) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
@@ -148,6 +148,6 @@ func (d directReads) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 	if !status.Ok() {
 		return nil, status
 	}
-	d.server.send(append([][]byte{answerHeader(in.Unique, fuse.OK, result.Size())}, data...)...)
-	return nil, answered
+	d.server.send(append([][]byte{replyHeader(in.Unique, fuse.OK, result.Size())}, data...)...)
+	return nil, replied
 }

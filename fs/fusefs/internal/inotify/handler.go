@@ -32,7 +32,7 @@ const getattrTimeout = time.Second
 
 const statusStale = fuse.Status(syscall.ESTALE)
 
-// handler handles the requests that the helper causes during an inotify replay. It answers them
+// handler serves the requests that the helper causes during an inotify replay. It replies to them
 // with success and changes nothing, so that the kernel notifies the programs that watch. It passes
 // all other requests to the embedded file system.
 //
@@ -87,7 +87,7 @@ func (f *handler) end() (asked bool) {
 // dirIs reports whether node is the directory dir of a mounthelper.Call.
 func dirIs(node, dir uint64) bool { return node == dir || dir == 0 && node == hiddenIno }
 
-// accept answers a change by the helper. It returns OK if the change is the current call, and
+// accept replies to a change by the helper. It returns OK if the change is the current call, and
 // ESTALE if the kernel used a cached name instead of looking it up; the kernel then looks it up and
 // tries again. names is the number of names in the request.
 func (f *handler) accept(kind mounthelper.Kind, match func(*mounthelper.Call) bool, names int) fuse.Status {
@@ -114,7 +114,7 @@ func fakeAttr(node uint64, t fs.FileType) *fs.Attr {
 	return a
 }
 
-// fill fills in the answer for a name. The kernel may not cache any of it.
+// fill fills in the reply for a name. The kernel may not cache any of it.
 func (f *handler) fill(out *fuse.EntryOut, node uint64, a *fs.Attr) {
 	*out = fuse.EntryOut{NodeId: node, Generation: uint64(f.conn.Generation)}
 	protocol.FillAttr(&out.Attr, a)

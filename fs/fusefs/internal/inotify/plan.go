@@ -52,7 +52,8 @@ func planRemoval(dir uint64, name string, ino fs.Ino, t fs.FileType, gone bool, 
 // planMove replays a rename. If only one of the two directories is watched, the hidden directory
 // takes the place of the other one: the program gets only one half of the event pair, as with a
 // local rename.
-func planMove(c *fs.Change, dir uint64, name string, watched map[fs.Ino]bool, node func(fs.Ino) uint64) (list []mounthelper.Call) {
+func planMove(c *fs.Change, dir uint64, name string, watched map[fs.Ino]bool, node func(fs.Ino) uint64) []mounthelper.Call {
+	var list []mounthelper.Call
 	e := mounthelper.Call{Kind: mounthelper.CallRename, Dir: dir, Name: name, ToName: lastPart(c.To), Type: c.Type}
 	if watched[c.ToDir] {
 		e.ToDir = node(c.ToDir)

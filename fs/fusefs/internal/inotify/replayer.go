@@ -11,7 +11,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +22,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/mounthelper"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/retry"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -50,7 +54,8 @@ type Replayer struct {
 }
 
 // New returns a Replayer, and the file system that must get all requests in place of inner.
-func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher, command func() *exec.Cmd) (*Replayer, fuse.RawFileSystem) {
+func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher,
+	command func() *exec.Cmd) (*Replayer, fuse.RawFileSystem) {
 	p := &Replayer{conn: conn, watcher: w, command: command, handler: newHandler(conn, inner), some: make(chan struct{}, 1)}
 	p.watched.Store(&map[fs.Ino]bool{})
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -114,11 +119,9 @@ func (p *Replayer) run(ctx context.Context) {
 			return
 		}
 		if err := p.follow(ctx); err != nil && ctx.Err() == nil {
-			p.conn.Logger.Warn("inotify replay is interrupted: programs may miss changes of other mounts; trying again", "err", err)
-			select {
-			case <-time.After(retryDelay):
-			case <-ctx.Done():
-			}
+			p.conn.Logger.Warn("inotify replay is interrupted: programs may miss changes of other mounts; trying again",
+				"err", err)
+			_ = retry.Sleep(ctx, retryDelay) // the loop notices the end of ctx
 		}
 		p.drop()
 	}
@@ -195,5 +198,37 @@ func (p *Replayer) drop() {
 		p.handler.helper.Store(0)
 		p.helper.End()
 		p.helper = nil
+	}
+}
+
+// watchedInodes returns the inodes of a file system that any process watches by inotify(7). dev is
+// its device number as in /proc; see kernelDev. It leaves out processes that this one may not
+// inspect.
+func watchedInodes(proc string, dev uint64) map[fs.Ino]bool {
+	watched := map[fs.Ino]bool{}
+	links, err := filepath.Glob(proc + "/[0-9]*/fd/*")
+	if err != nil {
+		return watched // impossible: the pattern is valid
+	}
+	for _, link := range links {
+		if to, err := os.Readlink(link); err != nil || to != "anon_inode:inotify" {
+			continue
+		}
+		info, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(link)), "fdinfo", filepath.Base(link)))
+		if err == nil {
+			readWatches(info, dev, watched)
+		}
+	}
+	return watched
+}
+
+// readWatches adds the watches that a file of /proc/PID/fdinfo lists.
+func readWatches(info []byte, dev uint64, watched map[fs.Ino]bool) {
+	for line := range strings.Lines(string(info)) {
+		var wd, ino, sdev uint64
+		_, err := fmt.Sscanf(line, "inotify wd:%x ino:%x sdev:%x", &wd, &ino, &sdev)
+		if err == nil && ino != 0 && sdev == dev {
+			watched[fs.Ino(ino)] = true
+		}
 	}
 }

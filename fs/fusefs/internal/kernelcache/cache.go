@@ -44,7 +44,7 @@ func New(conn *protocol.Conn, kernel Notifier) *Cache {
 func (c *Cache) Close() { c.growth.close() }
 
 // DropNames implements vfs.Kernel. It invalidates all names in the kernel by incrementing the
-// epoch. That also covers answers on their way, because the kernel compares the epoch at which the
+// epoch. That also covers replies on their way, because the kernel compares the epoch at which the
 // request began.
 func (c *Cache) DropNames() {
 	if !c.conn.Can.Epoch {
@@ -55,7 +55,7 @@ func (c *Cache) DropNames() {
 	}
 }
 
-// DropAttr implements vfs.Kernel. It also invalidates answers to GETATTR on their way.
+// DropAttr implements vfs.Kernel. It also invalidates replies to GETATTR on their way.
 func (c *Cache) DropAttr(ino fs.Ino) {
 	c.invalidated(ino)
 	c.Notify(ino, -1)
@@ -82,7 +82,7 @@ func (c *Cache) DropPages(ino fs.Ino) bool {
 	timeout := time.NewTicker(dropPagesTimeout)
 	defer timeout.Stop()
 	var skipped fs.Range
-	for written := c.pages.writtenBack(ino); ; {
+	for written := c.writtenBack(ino); ; {
 		var lookForLockedPage <-chan time.Time
 		if !c.conn.Can.MapDirect {
 			lookForLockedPage = time.After(lockedPageWait)
@@ -92,17 +92,18 @@ func (c *Cache) DropPages(ino fs.Ino) bool {
 			return true
 		case <-lookForLockedPage:
 			// The WRITE that has locked the page may wait for the release that waits for this call.
-			if page := c.pages.lockedPage(ino); page != skipped && page.To > 0 {
+			if page := c.lockedPage(ino); page != skipped && page.To > 0 {
 				skipped, dropped = page, inBackground(func() { c.dropAround(ino, page) })
 			}
 			continue
 		case <-timeout.C:
 		}
-		if now := c.pages.writtenBack(ino); now != written {
+		if now := c.writtenBack(ino); now != written {
 			written = now
 			continue
 		}
-		c.conn.Logger.Warn("the kernel did not drop the pages of a file in time; memory mappings may show old content", "ino", ino)
+		c.conn.Logger.Warn("the kernel did not drop the pages of a file in time; memory mappings may show old content",
+			"ino", ino)
 		c.Notify(ino, -1)
 		return false
 	}
@@ -137,7 +138,7 @@ func inBackground(fn func()) <-chan struct{} {
 // uncoveredPages is how long the kernel may keep pages that no lease covers.
 const uncoveredPages = 5 * time.Millisecond
 
-// Uncovered is called before a READ is answered without a lease on the file. The pages may become
+// Uncovered is called before the reply to a READ without a lease on the file. The pages may become
 // stale without notice. read(2) is safe, because the kernel checks the attributes first, but a
 // memory mapping is not. So uncovered drops the pages after a short time.
 func (c *Cache) Uncovered(ino fs.Ino) {
@@ -165,7 +166,7 @@ func (c *Cache) dropRange(ino fs.Ino, r fs.Range) {
 func (c *Cache) invalidate(ino fs.Ino, off, length int64) {
 	switch st := c.kernel.InodeNotify(c.conn.NodeOf(ino), off, length); st {
 	case fuse.OK:
-	case fuse.ENOENT: // nothing is cached, and an answer that creates the inode has no validity
+	case fuse.ENOENT: // nothing is cached, and a reply that creates the inode has no validity
 	default:
 		if !c.conn.Device.Dead() {
 			c.conn.Logger.Error("cannot invalidate an inode in the kernel", "ino", ino, "status", st.String())

@@ -38,7 +38,7 @@ func newEngine(t testing.TB) *vfs.FS {
 	return engine
 }
 
-// kernel counts what it is told to drop, and answers status.
+// kernel counts what it is told to drop, and returns status.
 type kernel struct {
 	mu      sync.Mutex
 	dropped map[uint64]int

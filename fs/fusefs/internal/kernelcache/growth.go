@@ -15,18 +15,18 @@ import (
 // size itself after it has lost the lease, and raises the kernel's. See DESIGN.md, "The kernel's size".
 
 const (
-	// followDelayMin is the time from the loss of a lease to the first question. Each question makes
-	// the writer flush, so there is one in followDelayMax while a file keeps changing.
+	// followDelayMin is the time from the loss of a lease to the first request for the size.
+	// Each request makes the writer flush, so there is one in followDelayMax while a file keeps changing.
 	followDelayMin = 100 * time.Millisecond
 	followDelayMax = time.Second
-	// followsMax is the number of questions in flight.
+	// followsMax is the number of such requests in flight.
 	followsMax = 16
 )
 
-// sizeFollowing is the state of an open file in this.
+// sizeFollowing says when the mount asks for the size of an open file.
 type sizeFollowing struct {
 	due  bool      // a goroutine will ask for the size
-	last time.Time // of the last question
+	last time.Time // of the last request
 }
 
 // growth owns the goroutines that follow sizes, at most one for each open file.
@@ -72,7 +72,7 @@ func (g *growth) close() {
 // followSize makes the kernel's size of a file current soon, if a program has it open for reading.
 func (c *Cache) followSize(ino fs.Ino) {
 	var delay time.Duration
-	c.pages.withOpen(ino, func(t *fileState) {
+	c.withOpen(ino, func(t *fileState) {
 		if t.readers == 0 || t.follow.due {
 			return
 		}
@@ -88,7 +88,7 @@ func (c *Cache) followSize(ino fs.Ino) {
 
 func (c *Cache) askForSize(ctx context.Context, ino fs.Ino) {
 	needed := false
-	c.pages.withOpen(ino, func(t *fileState) {
+	c.withOpen(ino, func(t *fileState) {
 		t.follow = sizeFollowing{last: time.Now()}
 		needed = t.readers > 0 && !t.kernel.current
 	})
@@ -98,8 +98,8 @@ func (c *Cache) askForSize(ctx context.Context, ino fs.Ino) {
 	a, err := c.conn.FS.Getattr(ctx, ino)
 	switch {
 	case err == nil:
-		c.pages.NoteSize(&a)
-		c.pages.withOpen(ino, func(t *fileState) { // a short READ may have lowered the kernel's size
+		c.NoteSize(&a)
+		c.withOpen(ino, func(t *fileState) { // a short READ may have lowered the kernel's size
 			t.sizeMin, t.kernel.shrunk = min(t.sizeMin, a.Size), false
 		})
 		c.KeepSizeCurrent(&a, func() {})
@@ -108,8 +108,8 @@ func (c *Cache) askForSize(ctx context.Context, ino fs.Ino) {
 	}
 }
 
-// KeepSizeCurrent is raiseSize that also sees to later growth. With a lease, its revocation tells
-// of that. Without one, the mount must ask again.
+// KeepSizeCurrent is raiseSize that also follows later growth. With a lease, the revocation
+// announces it. Without one, the mount must ask again.
 func (c *Cache) KeepSizeCurrent(a *fs.Attr, mayWait func()) {
 	c.raiseSize(a, mayWait)
 	if _, _, leased := c.conn.FS.Known(a.Ino); !leased {

@@ -49,13 +49,13 @@ func TestPages_OfAFileOpenTwiceAreRememberedUntilTheLastClose(t *testing.T) {
 	a := fs.Attr{Ino: 5, Version: 1}
 	p.Opened(&a, true)
 	a.Version = 2
-	p.Opened(&a, true) // its pages are dropped only once the kernel has the answer: the version is not taken over
+	p.Opened(&a, true) // its pages are dropped only once the kernel has the reply: the version is not taken over
 	p.Released(5, true)
-	if !p.look(&a) {
+	if !p.needsDrop(&a) {
 		t.Error("pages of the first open are forgotten")
 	}
 	p.dropped(5, 2)
-	if p.look(&a) {
+	if p.needsDrop(&a) {
 		t.Error("dropped pages are dropped again")
 	}
 	p.Released(5, true)

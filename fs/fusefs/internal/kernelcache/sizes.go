@@ -15,10 +15,10 @@ const (
 )
 
 // kernelSize is what the mount knows about the kernel's size of an open file. read(2) ends at that
-// size. The kernel sends a GETATTR first, but it ignores the answer if the inode changes meanwhile.
+// size. The kernel sends a GETATTR first, but it ignores the reply if the inode changes meanwhile.
 // So the mount raises the size itself. See DESIGN.md, "The kernel's size".
 type kernelSize struct {
-	version uint64 // of the newest attributes in any answer
+	version uint64 // of the newest attributes in any reply
 	size    uint64 // in these attributes
 	grown   bool   // the size has grown, and raiseSize has not dropped the pages since then
 	shrunk  bool   // the size has fallen below the kernel's, and has not grown since then
@@ -41,25 +41,25 @@ func accessOf(a *fs.Attr) access { return access{a.Mode, a.UID, a.GID} }
 
 // mayRaiseForStat reports whether a GETATTR without a file handle should raise the size: during a
 // truncation or fallocate(2), Linux 7.3 limits the result of stat(2) to the kernel's size. A raise
-// makes the kernel ignore the answer. So there is none if the kernel needs a new mode or owner.
+// makes the kernel ignore the reply. So there is none if the kernel needs a new mode or owner.
 func (p *pages) mayRaiseForStat(a *fs.Attr) (may bool) {
 	p.withOpen(a.Ino, func(t *fileState) { may = a.Size > t.sizeMin && t.kernel.access == accessOf(a) })
 	return may
 }
 
 // raiseSize is called after NoteSize. Afterwards the kernel's size is at least the one in a, unless
-// the file was truncated meanwhile. If the size was smaller, the kernel ignores the answers to the
+// the file was truncated meanwhile. If the size was smaller, the kernel ignores the replies to the
 // GETATTRs in flight. raiseSize calls mayWait before a step that may take long.
 func (c *Cache) raiseSize(a *fs.Attr, mayWait func()) {
-	s, open := c.pages.kernelSize(a.Ino)
+	s, open := c.kernelSize(a.Ino)
 	if !open || s.current || s.shrunk {
 		return
 	}
-	if s.grown { // in place of the ignored answer; an old last page would end in zeros
+	if s.grown { // in place of the ignored reply; an old last page would end in zeros
 		mayWait()
 		c.Notify(a.Ino, 0)
 	}
-	size, invalidations := c.pages.beginRaise(a)
+	size, invalidations := c.beginRaise(a)
 	now, _, leased := c.conn.FS.Known(a.Ino) // a truncation that is not in it waits in NoteSize
 	if leased {
 		size = min(size, now.Size)
@@ -67,17 +67,17 @@ func (c *Cache) raiseSize(a *fs.Attr, mayWait func()) {
 	if st := c.kernel.RaiseSize(c.conn.NodeOf(a.Ino), size); st != fuse.OK && !c.conn.Device.Dead() {
 		c.conn.Logger.Warn("cannot raise the size of a file in the kernel", "ino", a.Ino, "status", st.String())
 	}
-	c.pages.endRaise(a.Ino, size, leased && now.Size == size, invalidations)
+	c.endRaise(a.Ino, size, leased && now.Size == size, invalidations)
 }
 
 // kernelSize returns a copy of the state of a file, if the file is open.
 func (p *pages) kernelSize(ino fs.Ino) (s kernelSize, open bool) {
-	p.withOpen(ino, func(t *fileState) { s, open = t.kernel, true })
+	open = p.withOpen(ino, func(t *fileState) { s = t.kernel })
 	return s, open
 }
 
 // beginRaise returns the size to raise the kernel's to. It is smaller than the one in a if a newer
-// answer has reported a truncation. The caller must pass invalidations to endRaise.
+// reply has reported a truncation. The caller must pass invalidations to endRaise.
 func (p *pages) beginRaise(a *fs.Attr) (size, invalidations uint64) {
 	p.withOpen(a.Ino, func(t *fileState) {
 		size, invalidations = min(a.Size, t.kernel.size), t.kernel.invalidations
@@ -101,7 +101,7 @@ func (p *pages) endRaise(ino fs.Ino, size uint64, leased bool, invalidations uin
 	})
 }
 
-// NoteSize is called before an answer that gives the kernel the size in a. It waits for raises to a
+// NoteSize is called before a reply that gives the kernel the size in a. It waits for raises to a
 // larger size, which would undo a truncation. The wait must be bounded: after the kernel has raised
 // the size, it locks a page, and that can wait for the end of a truncation.
 func (p *pages) NoteSize(a *fs.Attr) {
@@ -122,7 +122,7 @@ func (p *pages) recordSize(a *fs.Attr) (raising bool) {
 		if a.Version < s.version {
 			return
 		}
-		if a.Size != s.size { // also by a WRITE of this mount, whose answer the kernel may not have yet
+		if a.Size != s.size { // also by a WRITE of this mount, whose reply the kernel may not have yet
 			s.grown = a.Size > s.size
 		}
 		s.shrunk = a.Size < t.sizeMin || s.shrunk && a.Size <= s.size
@@ -134,18 +134,9 @@ func (p *pages) recordSize(a *fs.Attr) (raising bool) {
 
 // invalidated notes that another mount may change a file from now on.
 func (c *Cache) invalidated(ino fs.Ino) {
-	c.pages.withOpen(ino, func(t *fileState) {
+	c.withOpen(ino, func(t *fileState) {
 		t.kernel.current = false
 		t.kernel.invalidations++
 	})
 	c.followSize(ino)
-}
-
-// withOpen calls fn under the lock, if the file is open.
-func (p *pages) withOpen(ino fs.Ino, fn func(*fileState)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if t := p.open[ino]; t != nil {
-		fn(t)
-	}
 }

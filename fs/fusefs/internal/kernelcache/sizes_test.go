@@ -35,7 +35,7 @@ func TestNoteSize_ARaiseDoesNotUndoATruncation(t *testing.T) {
 	})
 }
 
-// The kernel may not have processed the answer to the WRITE yet. Then the raise makes it ignore the
+// The kernel may not have processed the reply to the WRITE yet. Then the raise makes it ignore the
 // GETATTR, and it would keep a last page that ends in zeros.
 func TestRaiseSize_DropsThePagesAfterAWriteOfThisMountToo(t *testing.T) {
 	c, k, a, h := newFile(t)

@@ -13,7 +13,7 @@ import (
 )
 
 // When write(2) returns, the page cache must not have the old bytes. Kernels differ in how far they
-// see to that, and no flag tells. So the mount drops the written pages itself, on every kernel. See
+// ensure that, and no flag tells. So the mount drops the written pages itself, on every kernel. See
 // DESIGN.md, "Writes and pages".
 
 var pageSize = uint64(os.Getpagesize())
@@ -36,8 +36,8 @@ func (c *Cache) Write(r *protocol.Request, h *vfs.Handle, flags uint32, in *fuse
 	appends := in.Flags&unix.O_APPEND != 0
 	cached := !c.BypassesCache(flags) && in.WriteFlags&fuse.WRITE_LOCKOWNER == 0 // O_DIRECT has an owner
 	if cached {
-		c.pages.setLocked(ino, partialPage(written))
-		defer c.pages.setLocked(ino, fs.Range{})
+		c.setLocked(ino, partialPage(written))
+		defer c.setLocked(ino, fs.Range{})
 	} else if !c.conn.Can.MapDirect {
 		// Otherwise a page that a program has stored to would be written back over the new bytes.
 		c.dropWritten(r, ino, written)
@@ -50,7 +50,7 @@ func (c *Cache) Write(r *protocol.Request, h *vfs.Handle, flags uint32, in *fuse
 	if n == 0 {
 		return 0, err
 	}
-	c.pages.Filled(ino, in.Offset, uint64(n))
+	c.Filled(ino, in.Offset, uint64(n))
 	if appends {
 		written = c.appendedRange(ino, written)
 	}
@@ -85,7 +85,7 @@ func (c *Cache) appendedRange(ino fs.Ino, assumed fs.Range) fs.Range {
 
 // dropWritten drops the pages of a WRITE that bypasses the page cache.
 func (c *Cache) dropWritten(r *protocol.Request, ino fs.Ino, written fs.Range) {
-	before := c.pages.wrote(ino, false)
+	before := c.wrote(ino, false)
 	if before.read.To > 0 { // a READ may be in flight, and the drop waits for it
 		r.MayWait()
 	}
@@ -94,7 +94,7 @@ func (c *Cache) dropWritten(r *protocol.Request, ino fs.Ino, written fs.Range) {
 		c.dropRange(ino, written)
 	case before.older: // once, so that a file which nobody reads costs nothing afterwards
 		c.Notify(ino, 0)
-		c.pages.Emptied(ino)
+		c.Emptied(ino)
 	}
 }
 
@@ -104,7 +104,7 @@ func (c *Cache) dropWritten(r *protocol.Request, ino fs.Ino, written fs.Range) {
 //
 // The WRITE may have locked its last page, so it cannot wait for the drop. The next GETATTR does.
 func (c *Cache) dropOverwritten(r *protocol.Request, ino fs.Ino, written fs.Range, appends bool) {
-	before := c.pages.wrote(ino, true)
+	before := c.wrote(ino, true)
 	if !appends && (before.read.To <= written.From || written.To <= before.read.From) {
 		return
 	}
@@ -115,7 +115,7 @@ func (c *Cache) dropOverwritten(r *protocol.Request, ino fs.Ino, written fs.Rang
 			<-before.dropping
 		}
 	})
-	c.pages.withOpen(ino, func(t *fileState) { t.cached.dropping = dropped })
+	c.withOpen(ino, func(t *fileState) { t.cached.dropping = dropped })
 	if before.locked.To == 0 {
 		awaitDrop(dropped, dropPagesTimeout)
 	} else {
@@ -126,7 +126,7 @@ func (c *Cache) dropOverwritten(r *protocol.Request, ino fs.Ino, written fs.Rang
 // awaitOverwritten waits for the drops that dropOverwritten has begun.
 func (c *Cache) awaitOverwritten(ctx context.Context, ino fs.Ino) error {
 	var dropping <-chan struct{}
-	c.pages.withOpen(ino, func(t *fileState) { dropping = t.cached.dropping })
+	c.withOpen(ino, func(t *fileState) { dropping = t.cached.dropping })
 	if dropping == nil {
 		return nil
 	}
@@ -143,13 +143,15 @@ func (c *Cache) awaitOverwritten(ctx context.Context, ino fs.Ino) error {
 	}
 }
 
-// dropOldAttr is called before a WRITE is answered. If the kernel may have attributes from before
+// dropOldAttr is called before the reply to a WRITE. If the kernel may have attributes from before
 // the change, it makes the kernel ask again. After a write(2) the kernel would do so anyway, but
 // not after an io_submit(2).
 func (c *Cache) dropOldAttr(ino fs.Ino) {
-	if told, has := c.pages.attrsTold(ino); has {
+	var replies, dropped uint64
+	c.withOpen(ino, func(t *fileState) { replies, dropped = t.attrs, t.dropped })
+	if replies > dropped {
 		c.Notify(ino, -1)
-		c.pages.attrsDropped(ino, told)
+		c.withOpen(ino, func(t *fileState) { t.dropped = max(t.dropped, replies) })
 	}
 }
 
@@ -191,7 +193,7 @@ func (p *pages) lockedPage(ino fs.Ino) (page fs.Range) {
 // BypassesCache reports whether a file that is opened with these flags bypasses the page cache.
 //
 // A handle that can write should, for two reasons. During a cached write, the kernel locks a page
-// until the answer, which may wait for another mount. And for an append, the kernel would use its
+// until the reply, which may wait for another mount. And for an append, the kernel would use its
 // cached file size, which may be outdated. But older kernels cannot map such a handle, so there
 // O_RDWR without O_APPEND uses the cache.
 func (c *Cache) BypassesCache(flags uint32) bool {

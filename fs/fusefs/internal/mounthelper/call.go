@@ -33,8 +33,8 @@ type Call struct {
 	Name   string
 	ToDir  uint64 // for CallRename
 	ToName string // for CallRename
-	// Node is the inode for CallWrite, CallSetattr, CallLookup and CallReadAhead. For CallRemove it is 0, unless
-	// the inode itself is watched and has lost its last name.
+	// Node is the inode for CallWrite, CallSetattr, CallLookup and CallReadAhead. For CallRemove it is 0,
+	// unless the inode itself is watched and has lost its last name.
 	Node   uint64
 	Type   fs.FileType
 	ByNode bool   // for CallWrite and CallSetattr: open the inode by its number, not by its name
@@ -49,7 +49,7 @@ type Hello struct {
 	Generation uint32
 }
 
-// result is the answer to each message.
+// result is the reply to each message.
 type result struct{ Err string } // empty: success
 
 const (

@@ -29,7 +29,7 @@ func New(command func() *exec.Cmd, hello Hello) *Helper {
 }
 
 // Ask lets the process make a system call. refused is the error of that call. If the process does
-// not answer in time, Ask abandons it: it may wait for a lock in the kernel, and cannot be killed
+// not reply in time, Ask abandons it: it may wait for a lock in the kernel, and cannot be killed
 // until it has the lock. The caller holds Turn.
 func (h *Helper) Ask(ctx context.Context, call *Call) (refused string, err error) {
 	if h.process == nil {
@@ -40,17 +40,17 @@ func (h *Helper) Ask(ctx context.Context, call *Call) (refused string, err error
 		time.AfterFunc(helperIdle, h.endIfIdle)
 	}
 	h.used = time.Now()
-	type reply struct {
+	type outcome struct {
 		refused string
 		err     error
 	}
-	answer, p := make(chan reply, 1), h.process
+	reply, p := make(chan outcome, 1), h.process
 	go func() {
 		refused, err := p.Ask(call)
-		answer <- reply{refused, err}
+		reply <- outcome{refused, err}
 	}()
 	select {
-	case r := <-answer:
+	case r := <-reply:
 		if r.err != nil {
 			h.drop()
 		}

@@ -197,7 +197,7 @@ func (h *Hello) forgetRemoved(root int, node uint64) error {
 }
 
 // linksTries is how often the kernel is made to request the link count of a removed file. It
-// ignores the answer if its cached attributes were invalidated in the meantime.
+// ignores the reply if its cached attributes were invalidated in the meantime.
 const linksTries = 50
 
 // refreshLinks makes the kernel request the attributes of a removed file until its link count is 0.
@@ -214,8 +214,8 @@ func (h *Hello) refreshLinks(root int, node uint64) (string, error) {
 		return "", err
 	}
 	for range linksTries {
-		var answer, cached unix.Statx_t
-		if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_NLINK, &answer); err != nil {
+		var reply, cached unix.Statx_t
+		if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_NLINK, &reply); err != nil {
 			return "", fmt.Errorf("request the attributes of inode %d: %w", node, err)
 		}
 		if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_NLINK, &cached); err != nil {
@@ -272,7 +272,8 @@ func (h *Hello) lookUpMoved(open *fds, root int, c *Call) (err error) {
 		}
 		err = unix.Fstatat(to, c.Name, &found, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT)
 	}
-	return errors.Join(fmt.Errorf("%q leads to inode %d, and %q of inode %d to inode %d: %w", c.Name, found.Ino, "..", c.Node, parent.Ino, fs.ErrBusy), err)
+	return errors.Join(fmt.Errorf("%q leads to inode %d, and %q of inode %d to inode %d: %w", c.Name, found.Ino, "..",
+		c.Node, parent.Ino, fs.ErrBusy), err)
 }
 
 // readRegion makes the kernel read a region of a file into its page cache, and waits for the end of
@@ -282,7 +283,8 @@ func (h *Hello) readRegion(open *fds, root int, c *Call) error {
 	if err != nil {
 		return err
 	}
-	file, err := open.keep(unix.Open("/proc/self/fd/"+strconv.Itoa(fd), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK|unix.O_CLOEXEC, 0))
+	file, err := open.keep(unix.Open("/proc/self/fd/"+strconv.Itoa(fd),
+		unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK|unix.O_CLOEXEC, 0))
 	if err != nil {
 		return fmt.Errorf("open inode %d: %w", c.Node, err)
 	}

@@ -13,7 +13,7 @@ import (
 
 // The kernel makes umount(2) and sync(2) wait only for FUSE mounts of the type fuseblk. Such a mount
 // needs a block device, which it never reads or writes. So root mounts on an empty loop device. See
-// DESIGN.md, "Sync and losses".
+// fs/fusefs/DESIGN.md, "Sync and losses".
 
 const (
 	// blockType is the filesystem type of a mount on a block device, without the subtype.
@@ -47,7 +47,8 @@ func mountOnBlockDevice(dir string, o *Options, data string) error {
 		return err
 	}
 	return inDirectory(cwd, func() error {
-		return unix.Mount(o.FsName, dir, blockType+"."+o.Subtype, o.mountFlags(), fmt.Sprintf("%s,blksize=%d", data, blockBytes))
+		return unix.Mount(o.FsName, dir, blockType+"."+o.Subtype, o.mountFlags(),
+			fmt.Sprintf("%s,blksize=%d", data, blockBytes))
 	})
 }
 
@@ -104,7 +105,7 @@ func inDirectory(dir string, fn func() error) error {
 }
 
 // byUmount unmounts by the program umount(8). The last umount(2) of a fuseblk mount waits for the
-// answer to DESTROY, and no signal ends that. If this process were killed during its own call, the
+// reply to DESTROY, and no signal ends that. If this process were killed during its own call, the
 // waiting thread would keep the connection open for ever, and block every sync(2).
 type byUmount struct{ direct }
 

@@ -60,7 +60,8 @@ func findFusermount() (string, error) {
 			return bin, nil
 		}
 	}
-	return "", fmt.Errorf("only root can mount without fusermount3, which is not installed (package fuse3): %w", fs.ErrNotSupported)
+	return "", fmt.Errorf("only root can mount without fusermount3, which is not installed (package fuse3): %w",
+		fs.ErrNotSupported)
 }
 
 // run runs cmd. The error contains what it wrote to stderr.
@@ -102,11 +103,11 @@ func receive(from *os.File) (int, error) {
 	if err != nil {
 		return -1, fmt.Errorf("receive the descriptor from fusermount: %w", err)
 	}
+	var fds []int
 	msgs, err := unix.ParseSocketControlMessage(oob[:n])
-	if err != nil || len(msgs) != 1 {
-		return -1, errors.Join(fmt.Errorf("fusermount sent no descriptor: %w", fs.ErrInternal), err)
+	if err == nil && len(msgs) == 1 {
+		fds, err = unix.ParseUnixRights(&msgs[0])
 	}
-	fds, err := unix.ParseUnixRights(&msgs[0])
 	if err != nil || len(fds) != 1 {
 		return -1, errors.Join(fmt.Errorf("fusermount sent no descriptor: %w", fs.ErrInternal), err)
 	}

@@ -96,9 +96,11 @@ func (o *Options) mountFlags() uintptr {
 func deviceError(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
-		return fmt.Errorf("there is no /dev/fuse (load the module: modprobe fuse; give it to the container: --device /dev/fuse): %w", fs.ErrNotSupported)
+		return fmt.Errorf("there is no /dev/fuse (load the module: modprobe fuse; "+
+			"give it to the container: --device /dev/fuse): %w", fs.ErrNotSupported)
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
-		return fmt.Errorf("no permission to open /dev/fuse (a container needs --device /dev/fuse --cap-add SYS_ADMIN): %w", fs.ErrPermission)
+		return fmt.Errorf("no permission to open /dev/fuse "+
+			"(a container needs --device /dev/fuse --cap-add SYS_ADMIN): %w", fs.ErrPermission)
 	}
 	return fmt.Errorf("open /dev/fuse: %w", err)
 }

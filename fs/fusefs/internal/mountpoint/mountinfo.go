@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -48,23 +49,12 @@ func parseMount(line string) (Entry, bool) {
 	return Entry{Device: head[2], dir: unescape(head[4]), fsType: tail[0], Options: tail[len(tail)-1]}, true
 }
 
-// unescape decodes \ooo, which the kernel writes for blanks and backslashes.
+// escaped matches \ooo, which the kernel writes for blanks and backslashes.
+var escaped = regexp.MustCompile(`\\[0-3][0-7]{2}`)
+
 func unescape(s string) string {
-	var b strings.Builder
-	for {
-		plain, rest, ok := strings.Cut(s, `\`)
-		b.WriteString(plain)
-		if !ok {
-			return b.String()
-		}
-		s = rest
-		if len(rest) >= 3 {
-			if c, err := strconv.ParseUint(rest[:3], 8, 8); err == nil {
-				b.WriteByte(byte(c))
-				s = rest[3:]
-				continue
-			}
-		}
-		b.WriteByte('\\')
-	}
+	return escaped.ReplaceAllStringFunc(s, func(match string) string {
+		c, _ := strconv.ParseUint(match[1:], 8, 8) // the pattern allows only bytes
+		return string([]byte{byte(c)})
+	})
 }

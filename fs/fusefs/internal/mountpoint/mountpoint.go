@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// probeTimeout is how long an existing mount at the mount point may take to answer statx(2).
+	// probeTimeout is how long an existing mount at the mount point may take to reply to statx(2).
 	probeTimeout = 3 * time.Second
 	// deadMax is the maximum number of dead mounts on top of each other that prepare detaches.
 	deadMax = 16
@@ -110,7 +110,7 @@ func (p *Point) SetReadAhead(bytes int) bool {
 }
 
 // resolve returns dir as an absolute path without symlinks. If there is a mount at dir, it does not
-// access the last component, because a dead mount would not answer.
+// access the last component, because a dead mount would not reply.
 func resolve(dir string) (string, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -152,7 +152,8 @@ func prepare(dir string, o *Options, mounter mounter) error {
 		case !dead:
 			return fmt.Errorf("%s is already the mount point of a %s: %w", dir, top.fsType, fs.ErrBusy)
 		case !ours:
-			return fmt.Errorf("%s has a dead mount of type %s, which dfs does not remove (use: umount -l %s): %w", dir, top.fsType, dir, fs.ErrBusy)
+			return fmt.Errorf("%s has a dead mount of type %s, which dfs does not remove (use: umount -l %s): %w",
+				dir, top.fsType, dir, fs.ErrBusy)
 		}
 		o.Logger.Warn("detaching a dead mount", "dir", dir, "device", top.Device)
 		if err := mounter.unmount(dir, true); err != nil {
@@ -166,15 +167,16 @@ func prepare(dir string, o *Options, mounter mounter) error {
 // hangs, probe returns an error and leaves a goroutine behind, because statx(2) cannot be
 // cancelled.
 func Probe(dir string) (dead bool, err error) {
-	answer := make(chan error, 1)
+	reply := make(chan error, 1)
 	go func() {
-		var st unix.Statx_t // FORCE_SYNC: otherwise the kernel may answer from its cache
-		answer <- unix.Statx(unix.AT_FDCWD, dir, unix.AT_STATX_FORCE_SYNC, unix.STATX_BASIC_STATS, &st)
+		var st unix.Statx_t // FORCE_SYNC: otherwise the kernel may reply from its cache
+		reply <- unix.Statx(unix.AT_FDCWD, dir, unix.AT_STATX_FORCE_SYNC, unix.STATX_BASIC_STATS, &st)
 	}()
 	select {
-	case err = <-answer:
+	case err = <-reply:
 	case <-time.After(probeTimeout):
-		return false, fmt.Errorf("the filesystem mounted at %s does not answer (if its process has ended, use: umount -f %s): %w", dir, dir, fs.ErrBusy)
+		return false, fmt.Errorf("the filesystem mounted at %s does not answer "+
+			"(if its process has ended, use: umount -f %s): %w", dir, dir, fs.ErrBusy)
 	}
 	// Other errors, such as EACCES for another user's mount, mean that the process is alive.
 	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED), nil

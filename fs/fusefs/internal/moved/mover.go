@@ -24,9 +24,9 @@ const (
 	turnRecheck = 10 * time.Millisecond
 )
 
-// Follow is called before the answer to a request for the attributes of a directory. The kernel
+// Follow is called before the reply to a request for the attributes of a directory. The kernel
 // sends such a request before it follows ".." from a directory that another mount has changed.
-// follow returns when the kernel has the directory at the right place. ErrStale: that failed, and
+// Follow returns when the kernel has the directory at the right place. ErrStale: that failed, and
 // the system call must fail, too, because ".." would lead to the old parent.
 func (t *Tracker) Follow(r *protocol.Request, a *fs.Attr) error {
 	if t.Mover == nil || !t.Misplaced(a) || t.isMover(r) || t.holdsRenameLocks(r) {
@@ -35,12 +35,13 @@ func (t *Tracker) Follow(r *protocol.Request, a *fs.Attr) error {
 	ctx, cancel := context.WithTimeout(r, moveTimeout)
 	defer cancel()
 	if err := t.move(ctx, a); err != nil {
-		return fmt.Errorf("another mount has moved directory %d, and the kernel did not follow in time: %w: %w", a.Ino, err, fs.ErrStale)
+		return fmt.Errorf("another mount has moved directory %d, and the kernel did not follow in time: %w: %w",
+			a.Ino, err, fs.ErrStale)
 	}
 	return nil
 }
 
-// expectRetry is called before a LOOKUP is answered with a directory that the kernel has under
+// expectRetry is called before the reply to a LOOKUP with a directory that the kernel has under
 // another parent. If the kernel cannot move the directory at once, it resolves the path again.
 // expectRetry invalidates the attributes of the new parent, so that the kernel asks for them again
 // before it takes a lock. That request calls moveForRetry.
@@ -85,10 +86,11 @@ func (t *Tracker) isMover(r *protocol.Request) bool {
 // Misplaced reports whether the kernel has a directory under a wrong parent. It is false for
 // removed directories.
 func (t *Tracker) Misplaced(a *fs.Attr) bool {
-	return a.IsDir() && a.Nlink > 0 && a.Ino != t.conn.FS.Root() && a.Parent != 0 && t.places.elsewhere(t.conn.NodeOf(a.Ino), t.conn.NodeOf(a.Parent))
+	return a.IsDir() && a.Nlink > 0 && a.Ino != t.conn.FS.Root() && a.Parent != 0 &&
+		t.places.elsewhere(t.conn.NodeOf(a.Ino), t.conn.NodeOf(a.Parent))
 }
 
-// StandIn answers a LOOKUP by a thread that renames a directory which the kernel has elsewhere. The
+// StandIn replies to a LOOKUP by a thread that renames a directory which the kernel has elsewhere. The
 // thread holds the locks that the kernel needs to move the directory, so with the real inode,
 // rename(2) would fail with ESTALE. Instead the kernel gets a new inode, a stand-in, and renames
 // that. No other program uses the stand-in, because the kernel looks the name up again before each
@@ -150,7 +152,8 @@ func (t *Tracker) place(ctx context.Context, ino fs.Ino) error {
 		if err != nil {
 			return err
 		}
-		e := mounthelper.Call{Kind: mounthelper.CallLookup, Dir: t.conn.NodeOf(a.Parent), Name: name, Node: t.conn.NodeOf(ino), Type: fs.TypeDir}
+		e := mounthelper.Call{Kind: mounthelper.CallLookup, Dir: t.conn.NodeOf(a.Parent), Name: name,
+			Node: t.conn.NodeOf(ino), Type: fs.TypeDir}
 		renames := t.places.renamesOf(e.Node)
 		refused, err := t.Mover.Ask(ctx, &e)
 		if err != nil {

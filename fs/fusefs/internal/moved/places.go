@@ -8,11 +8,11 @@ import (
 	"dfs/fs"
 )
 
-// answerDelay is how long the kernel may take to process an answer. An answer that names an old parent
+// replyDelay is how long the kernel may take to process a reply. A reply that names an old parent
 // may still move the directory back after a later one has moved it to the new parent.
-const answerDelay = time.Second
+const replyDelay = time.Second
 
-// places records the parent that each directory has in the kernel's cache, according to the answers
+// places records the parent that each directory has in the kernel's cache, according to the replies
 // that the kernel has got. There ".." leads to this parent, because the kernel follows ".." without
 // a request. After another mount has moved the directory, it is the wrong one. See DESIGN.md,
 // "Moved directories".
@@ -25,7 +25,7 @@ type place struct {
 	parent  uint64    // node id; 0: never told
 	unsure  bool      // the kernel may have it elsewhere, and moved has not been called since
 	renames uint64    // number of calls of renamed
-	other   time.Time // the last time that an answer named another parent
+	other   time.Time // the last time that a reply named another parent
 	lookups uint64    // references of the kernel; see forget
 	// standIns are the names under which threads have got a stand-in to rename, not the directory.
 	standIns []lookedUp
@@ -42,14 +42,14 @@ const standInsMax = 64
 
 // elsewhere reports whether the kernel has, or may have, the directory in another one than parent.
 func (at *place) elsewhere(parent uint64) bool {
-	return at.parent != 0 && (at.parent != parent || at.unsure || time.Since(at.other) < answerDelay)
+	return at.parent != 0 && (at.parent != parent || at.unsure || time.Since(at.other) < replyDelay)
 }
 
-// answered records an answer that says that a directory is in parent; 0 if the answer does not
+// replied records a reply that says that a directory is in parent; 0 if the reply does not
 // contain the parent. It returns true if the kernel has, or may have, the directory elsewhere: the
-// kernel moves the directory when it gets the answer, unless a lock is taken at that moment. toMover
+// kernel moves the directory when it gets the reply, unless a lock is taken at that moment. toMover
 // is true for the lookups of the mover's helper, because moved reports what they did.
-func (p *places) answered(node, parent uint64, toMover bool) (elsewhere bool) {
+func (p *places) replied(node, parent uint64, toMover bool) (elsewhere bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at := p.dirs[node]
@@ -76,75 +76,66 @@ func (p *places) answered(node, parent uint64, toMover bool) (elsewhere bool) {
 	return at.elsewhere(parent)
 }
 
-// gaveStandIn records that a thread that is renaming a directory has got a stand-in for it; see
-// front.StandIn.
-func (p *places) gaveStandIn(node uint64, to lookedUp) {
+// with calls fn under the lock, if the kernel has the directory.
+func (p *places) with(node uint64, fn func(*place)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if at := p.dirs[node]; at != nil {
-		at.standIns = append(at.standIns[max(0, len(at.standIns)+1-standInsMax):], to)
+		fn(at)
 	}
+}
+
+// gaveStandIn records that a thread that is renaming a directory has got a stand-in for it; see
+// Tracker.StandIn.
+func (p *places) gaveStandIn(node uint64, to lookedUp) {
+	p.with(node, func(at *place) { at.standIns = append(at.standIns[max(0, len(at.standIns)+1-standInsMax):], to) })
 }
 
 // renamed records that a thread on this mount has renamed a directory to another parent. If it has
 // got a stand-in, the kernel has probably renamed that, and still has the directory where it was. But
 // the thread may have got the stand-in for an earlier rename, which failed.
 func (p *places) renamed(node uint64, from lookedUp, to uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	at := p.dirs[node]
-	if at == nil {
-		return
-	}
-	if at.parent == from.parent && !slices.Contains(at.standIns, from) {
-		at.parent = to
-	} else {
-		at.unsure = true
-	}
-	at.renames++
-	at.standIns = slices.DeleteFunc(at.standIns, func(s lookedUp) bool { return s.thread == from.thread })
+	p.with(node, func(at *place) {
+		if at.parent == from.parent && !slices.Contains(at.standIns, from) {
+			at.parent = to
+		} else {
+			at.unsure = true
+		}
+		at.renames++
+		at.standIns = slices.DeleteFunc(at.standIns, func(s lookedUp) bool { return s.thread == from.thread })
+	})
 }
 
 // renamesOf returns a value for moved.
-func (p *places) renamesOf(node uint64) uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if at := p.dirs[node]; at != nil {
-		return at.renames
-	}
-	return 0
+func (p *places) renamesOf(node uint64) (n uint64) {
+	p.with(node, func(at *place) { n = at.renames })
+	return n
 }
 
 // moved records that the kernel has moved a directory to parent, because the mover has looked it up.
 // renames is what renamesOf returned before that: a thread that has renamed the directory since may
 // have moved it on.
 func (p *places) moved(node, parent, renames uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if at := p.dirs[node]; at != nil && at.renames == renames {
-		at.parent, at.unsure = parent, false
-	}
+	p.with(node, func(at *place) {
+		if at.renames == renames {
+			at.parent, at.unsure = parent, false
+		}
+	})
 }
 
 // forget handles a FORGET: the kernel has dropped references to a directory.
 func (p *places) forget(node, lookups uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	at := p.dirs[node]
-	if at == nil {
-		return
-	}
-	if at.lookups -= min(lookups, at.lookups); at.lookups == 0 {
-		delete(p.dirs, node)
-	}
+	p.with(node, func(at *place) {
+		if at.lookups -= min(lookups, at.lookups); at.lookups == 0 {
+			delete(p.dirs, node)
+		}
+	})
 }
 
 // elsewhere reports whether the kernel has, or may have, a directory in another one than parent.
-func (p *places) elsewhere(node, parent uint64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	at := p.dirs[node]
-	return at != nil && at.elsewhere(parent)
+func (p *places) elsewhere(node, parent uint64) (is bool) {
+	p.with(node, func(at *place) { is = at.elsewhere(parent) })
+	return is
 }
 
 // failedMovesMax is the number of entries in failedMoves.
@@ -177,20 +168,11 @@ func (m *failedMoves) add(f failedMove) {
 func (m *failedMoves) take(thread uint32, parent uint64) fs.Ino {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	f := m.find(thread, parent)
-	if f == nil {
-		return 0
-	}
-	ino := f.ino
-	*f = failedMove{}
-	return ino
-}
-
-func (m *failedMoves) find(thread uint32, parent uint64) *failedMove {
-	for i := range m.moves {
-		if f := &m.moves[i]; f.ino != 0 && f.thread == thread && f.parent == parent {
-			return f
+	for i, f := range m.moves {
+		if f.ino != 0 && f.thread == thread && f.parent == parent {
+			m.moves[i] = failedMove{}
+			return f.ino
 		}
 	}
-	return nil
+	return 0
 }

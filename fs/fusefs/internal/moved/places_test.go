@@ -16,11 +16,11 @@ func placesAreKnown(t *testing.T) {
 	if p.elsewhere(dir, other) {
 		t.Fatal("what the kernel does not know is nowhere")
 	}
-	p.answered(dir, 0, false) // by number: that tells no place
-	if p.elsewhere(dir, other) || p.answered(dir, old, false) || p.elsewhere(dir, old) || !p.elsewhere(dir, other) {
+	p.replied(dir, 0, false) // by number: that tells no place
+	if p.elsewhere(dir, other) || p.replied(dir, old, false) || p.elsewhere(dir, old) || !p.elsewhere(dir, other) {
 		t.Fatalf("after the first name: %+v", p.dirs[dir])
 	}
-	if !p.answered(dir, other, false) || !p.elsewhere(dir, other) {
+	if !p.replied(dir, other, false) || !p.elsewhere(dir, other) {
 		t.Fatal("the kernel may not have moved it when it found it elsewhere, and that must be noticed")
 	}
 	if !p.elsewhere(dir, old) {
@@ -28,9 +28,9 @@ func placesAreKnown(t *testing.T) {
 	}
 	p.moved(dir, other, p.renamesOf(dir))
 	if !p.elsewhere(dir, other) {
-		t.Fatal("the kernel may still act on an answer that named another place")
+		t.Fatal("the kernel may still act on a reply that named another place")
 	}
-	time.Sleep(answerDelay)
+	time.Sleep(replyDelay)
 	if p.elsewhere(dir, other) || !p.elsewhere(dir, old) {
 		t.Fatalf("after the move: %+v", p.dirs[dir])
 	}
@@ -38,11 +38,11 @@ func placesAreKnown(t *testing.T) {
 		t.Fatalf("after the rename: %+v", p.dirs[dir])
 	}
 	p.moved(dir, other, p.renamesOf(dir))
-	if p.answered(dir, old, true); !p.elsewhere(dir, old) {
+	if p.replied(dir, old, true); !p.elsewhere(dir, old) {
 		t.Fatal("the mover has not reported yet")
 	}
 	if p.moved(dir, old, p.renamesOf(dir)); p.elsewhere(dir, old) {
-		t.Fatal("the kernel has acted on the answer to the mover")
+		t.Fatal("the kernel has acted on the reply to the mover")
 	}
 	p.moved(dir, other, p.renamesOf(dir))
 	p.forget(dir, 3)
@@ -62,7 +62,7 @@ func placesAreKnown(t *testing.T) {
 func TestPlaces_AreUnsureAfterARenameOfAStandIn(t *testing.T) {
 	var p places
 	const dir, old, other = 10, 2, 3
-	p.answered(dir, old, false)
+	p.replied(dir, old, false)
 	p.gaveStandIn(dir, lookedUp{1, other}) // the new name exists, too
 	p.gaveStandIn(dir, lookedUp{1, old})
 	p.renamed(dir, lookedUp{1, old}, other)
@@ -88,9 +88,9 @@ func TestPlaces_AreUnsureAfterARenameOfAStandIn(t *testing.T) {
 func TestPlaces_AreUnsureIfADirectoryIsRenamedWhileTheMoverMovesIt(t *testing.T) {
 	var p places
 	const dir, old, other = 10, 2, 3
-	p.answered(dir, old, false)
+	p.replied(dir, old, false)
 	before := p.renamesOf(dir)
-	p.answered(dir, other, true)
+	p.replied(dir, other, true)
 	p.renamed(dir, lookedUp{1, other}, old)
 	p.moved(dir, other, before)
 	if !p.elsewhere(dir, other) {

@@ -36,7 +36,7 @@ func New(conn *protocol.Conn, cache *kernelcache.Cache) *Tracker {
 
 // Found is called before the reply to a LOOKUP that gives the kernel an inode itself, not a stand-in.
 func (t *Tracker) Found(r *protocol.Request, name string, a *fs.Attr) {
-	if a.IsDir() && t.places.answered(t.conn.NodeOf(a.Ino), placeOf(r, name), t.isMover(r)) {
+	if a.IsDir() && t.places.replied(t.conn.NodeOf(a.Ino), placeOf(r, name), t.isMover(r)) {
 		t.expectRetry(r, a.Ino)
 	}
 }
@@ -44,7 +44,7 @@ func (t *Tracker) Found(r *protocol.Request, name string, a *fs.Attr) {
 // Created records a name that a request has created in its directory.
 func (t *Tracker) Created(r *protocol.Request, name string, a *fs.Attr) {
 	if a.IsDir() {
-		t.places.answered(t.conn.NodeOf(a.Ino), r.In.NodeId, false)
+		t.places.replied(t.conn.NodeOf(a.Ino), r.In.NodeId, false)
 	}
 	t.noteName(a, r.In.NodeId, name, true)
 }

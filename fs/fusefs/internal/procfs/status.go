@@ -13,7 +13,7 @@ import (
 )
 
 // Dying reports whether a thread is being killed. Whatever signal kills a process, the kernel sets
-// SIGKILL pending in all its threads. dying returns false for a thread in another PID namespace
+// SIGKILL pending in all its threads. Dying returns false for a thread in another PID namespace
 // (tid 0) and for one whose status cannot be read, and true for a thread that has ended.
 func Dying(tid uint32) bool {
 	if tid == 0 {
@@ -28,15 +28,18 @@ func Dying(tid uint32) bool {
 
 // pendingKill reports whether SIGKILL is pending, from the content of /proc/TID/status.
 func pendingKill(status []byte) bool {
+	bits, err := strconv.ParseUint(field(status, "SigPnd"), 16, 64)
+	return err == nil && bits&(1<<(syscall.SIGKILL-1)) != 0
+}
+
+// field returns the value of a line in the content of /proc/TID/status; "" if there is no such line.
+func field(status []byte, key string) string {
 	for line := range bytes.Lines(status) {
-		mask, ok := bytes.CutPrefix(line, []byte("SigPnd:"))
-		if !ok {
-			continue
+		if value, ok := bytes.CutPrefix(line, []byte(key+":")); ok {
+			return string(bytes.TrimSpace(value))
 		}
-		bits, err := strconv.ParseUint(string(bytes.TrimSpace(mask)), 16, 64)
-		return err == nil && bits&(1<<(syscall.SIGKILL-1)) != 0
 	}
-	return false
+	return ""
 }
 
 // Credentials returns the user of a thread, and whether the thread has a capability that lets it read
@@ -49,19 +52,13 @@ func Credentials(tid, uid, gid uint32) (user *state.User, readsAll bool) {
 	if err != nil {
 		return user, false
 	}
-	for line := range strings.Lines(string(status)) {
-		switch key, value, _ := strings.Cut(line, ":"); key {
-		case "Groups":
-			for _, group := range strings.Fields(value) {
-				if n, err := strconv.ParseUint(group, 10, 32); err == nil {
-					user.Groups = append(user.Groups, uint32(n))
-				}
-			}
-		case "CapEff":
-			bits, err := strconv.ParseUint(strings.TrimSpace(value), 16, 64)
-			readsAll = err == nil && bits&(1<<unix.CAP_DAC_OVERRIDE|1<<unix.CAP_DAC_READ_SEARCH) != 0
+	for _, group := range strings.Fields(field(status, "Groups")) {
+		if n, err := strconv.ParseUint(group, 10, 32); err == nil {
+			user.Groups = append(user.Groups, uint32(n))
 		}
 	}
+	bits, err := strconv.ParseUint(field(status, "CapEff"), 16, 64)
+	readsAll = err == nil && bits&(1<<unix.CAP_DAC_OVERRIDE|1<<unix.CAP_DAC_READ_SEARCH) != 0
 	return user, readsAll && inOwnUserNamespace(proc)
 }
 

@@ -25,7 +25,7 @@ const (
 	pathWalk = "link_path_walk"
 )
 
-// readWaiting returns a file of /proc about a thread that waits for an answer, or is about to. It
+// readWaiting returns a file of /proc about a thread that waits for a reply, or is about to. It
 // returns nothing if this process may not read the file.
 func readWaiting(proc string, thread uint32, name string) []byte {
 	for range runningReads {
@@ -73,7 +73,7 @@ func MayRename(proc string, thread uint32) bool {
 }
 
 // HoldsRenameLocks reports whether a thread is in rename(2) and has locked the two directories. Then
-// the kernel can move no directory until the thread has its answer. While the kernel resolves the
+// the kernel can move no directory until the thread has its reply. While the kernel resolves the
 // paths, the thread holds no lock yet. Only the names in its kernel stack tell these phases apart,
 // so the result counts only if StacksTellRenames.
 func HoldsRenameLocks(proc string, thread uint32) bool {

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Conn is the state of a FUSE connection that all layers share. Its fields do not change while
-// requests are served.
+// Conn is the state of a FUSE connection that all layers share. The settings in it do not change
+// while requests are served.
 type Conn struct {
 	FS      *vfs.FS
 	Device  *Device
@@ -53,7 +53,7 @@ func NewConn(engine *vfs.FS, fd int, logger *slog.Logger) *Conn {
 	}
 }
 
-// Panicked answers a request with EIO if its method has panicked. The mount goes on.
+// Panicked replies to a request with EIO if its method has panicked. The mount goes on.
 func (c *Conn) Panicked(cause any) fuse.Status {
 	c.Stats.panics.Add(1)
 	c.Logger.Error("panic in a filesystem call", "panic", cause, "stack", string(debug.Stack()))

@@ -31,7 +31,7 @@ func (d *Device) Close() error {
 }
 
 // Dead reports whether the connection has ended, by an unmount or an abort. Then no program waits
-// for an answer.
+// for a reply.
 func (d *Device) Dead() bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -68,10 +68,10 @@ func (d *Device) InodeNotify(node uint64, off, length int64) fuse.Status {
 	return fuse.ToStatus(d.notify(notifyInvalInode, node, uint64(off), uint64(length)))
 }
 
-// RaiseSize implements kernelcache.Notifier. FUSE has no message for this. But FUSE_NOTIFY_STORE raises the size
-// to the end of its data before it copies the data into the page cache. RaiseSize stores the last
-// byte from address 0, so the copy fails, and no page changes. The true byte would cost a read, and
-// could overwrite what a program has stored in a shared mapping.
+// RaiseSize implements kernelcache.Notifier. FUSE has no message for this. But FUSE_NOTIFY_STORE raises
+// the size to the end of its data before it copies the data into the page cache. RaiseSize stores the
+// last byte from address 0, so the copy fails, and no page changes. The true byte would cost a read,
+// and could overwrite what a program has stored in a shared mapping.
 func (d *Device) RaiseSize(node, size uint64) fuse.Status {
 	if size == 0 {
 		return fuse.OK
@@ -111,7 +111,8 @@ func (d *Device) send(msg []byte, unreadable int) error {
 	if d.fd < 0 {
 		return unix.ENODEV
 	}
-	if _, _, errno := unix.Syscall(unix.SYS_WRITEV, uintptr(d.fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts))); errno != 0 {
+	_, _, errno := unix.Syscall(unix.SYS_WRITEV, uintptr(d.fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts)))
+	if errno != 0 {
 		return errno
 	}
 	return nil

@@ -78,11 +78,7 @@ var errnoOfCode = map[fs.Code]syscall.Errno{
 
 // hidesCause reports whether the error must be logged, because its errno says too little.
 func hidesCause(e syscall.Errno) bool {
-	switch e {
-	case syscall.EIO, syscall.EHOSTUNREACH, syscall.ETIMEDOUT, syscall.EBADF:
-		return true
-	}
-	return false
+	return e == syscall.EIO || e == syscall.EHOSTUNREACH || e == syscall.ETIMEDOUT || e == syscall.EBADF
 }
 
 // StaleInode translates ErrNotExist to ESTALE if a request refers to an inode by its number. The

@@ -17,8 +17,7 @@ const (
 )
 
 // InoOf returns the inode number of a FUSE node id. They are equal, except for stand-ins and for the
-// root of the mount: its node id is always 1, even if the mount shows only a subtree. NodeOf is the
-// inverse.
+// root of the mount: its node id is always 1, even if the mount shows only a subtree.
 func (c *Conn) InoOf(node uint64) fs.Ino {
 	if node == fuse.FUSE_ROOT_ID {
 		return c.FS.Root()
@@ -29,6 +28,7 @@ func (c *Conn) InoOf(node uint64) fs.Ino {
 	return fs.Ino(node)
 }
 
+// NodeOf is the inverse of InoOf.
 func (c *Conn) NodeOf(ino fs.Ino) uint64 {
 	if ino == c.FS.Root() {
 		return fuse.FUSE_ROOT_ID

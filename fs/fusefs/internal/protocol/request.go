@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -20,9 +21,9 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Request is a request of the kernel in flight, and the context for the calls that answer it. The
+// Request is a request of the kernel in flight, and the context for the calls that serve it. The
 // context ends with the request, or earlier if the calling process is being killed. Other signals
-// do not end it, because programs do not expect EINTR from a file system (see DESIGN.md,
+// do not end it, because programs do not expect EINTR from a file system (see fs/fusefs/DESIGN.md,
 // "Interrupts").
 type Request struct {
 	context.Context // waiting, or the context of a span in it
@@ -76,7 +77,7 @@ func (r *Request) MakeContext() (context.Context, context.CancelFunc) {
 	}
 }
 
-// checkAbandoned ends the request's context if no thread waits for the answer any more. Otherwise
+// checkAbandoned ends the request's context if no thread waits for the reply any more. Otherwise
 // it checks again later: the kernel reports only the first signal, so after a harmless one, a fatal
 // one may follow without notice. It may run once more after the request has ended, which has no
 // effect.
@@ -108,7 +109,7 @@ func (r *Request) abandoned() bool {
 	return false
 }
 
-// status returns the errno for the answer. It logs the error if the errno hides the cause.
+// status returns the errno for the reply. It logs the error if the errno hides the cause.
 func (c *Conn) status(r *Request, err error) fuse.Status {
 	if err == nil {
 		return fuse.OK
@@ -147,28 +148,10 @@ func (l *errorLog) log(r *Request, errno syscall.Errno, err error) {
 		l.skipped.Add(1)
 		return
 	}
-	l.logger.Error("a file system call failed", "op", r.op.String(), "ino", r.In.NodeId, "pid", r.In.Pid, "request", fs.RequestID(r),
+	l.logger.Error("a file system call failed", "op", r.op.String(), "ino", r.In.NodeId, "pid", r.In.Pid,
+		"request", fs.RequestID(r),
 		"errno", errno.Error(), "err", err, "skipped", l.skipped.Swap(0))
 }
-
-// A change to a program's file removes the program's special rights. Because this package requests
-// FUSE_HANDLE_KILLPRIV_V2, the file system must do that:
-//   - Set-id bits are removed if the writer is not privileged to keep them (CAP_FSETID). The kernel
-//     says so in the request, and the operation that makes the change removes them (KillPriv in
-//     package fs).
-//   - File capabilities (security.capability) are removed by every write, truncation, fallocate and
-//     copy, whoever makes it. Package vfs has them removed in the transaction of the change. In some
-//     of these cases the kernel removes them itself, but not before a direct write(2), and never
-//     atomically with the change. Writes through a memory mapping remove nothing, as on local file
-//     systems.
-//   - chown(2) removes both. For file capabilities the kernel does that itself, before the chown. A
-//     crash in between is harmless: the program has too few rights, not too many.
-//
-// The kernel also asks to clear set-id bits when overlayfs copies a program to its upper layer,
-// where it sets the mode first and then the owner. The bits must survive that. So a change of the
-// owner keeps them while the file has no name (vfs.FS.Setattr).
-//
-// Without the capability, the kernel would send a GETXATTR before every write(2).
 
 // Unprivileged reports whether the caller lacks CAP_FSETID, for requests in which the kernel does
 // not say so. It assumes that only root has it.
@@ -179,3 +162,62 @@ func (r *Request) MayWait() { r.conn.MayWait(r.unique) }
 
 // FS returns the file system of the mount.
 func (r *Request) FS() *vfs.FS { return r.conn.FS }
+
+// The code below keeps a system call that began under one session from running under the next one. See
+// fs/vfs/DESIGN.md, "When a session ends".
+
+// mayBegin returns an error if a request must not be served, because it began before the mount lost
+// its file locks. Files can always be closed.
+func mayBegin(op Op, o *vfs.Origin) error {
+	if op == OpFlush || op == OpRelease || op == OpReleasedir {
+		return nil
+	}
+	return o.MayRead()
+}
+
+// followUpMax is how long the kernel takes at most to go on with a system call after a reply.
+const followUpMax = time.Second
+
+// followUps hands the origin of a failed request on to the next request of its system call. The
+// kernel ignores two errors: if the LOOKUP of a cached name fails, it sends another one, and if the
+// GETXATTR of a file's capabilities fails, it changes the file all the same.
+type followUps struct {
+	count    atomic.Int32 // len(expected)
+	mu       sync.Mutex
+	expected map[followUp]*vfs.Origin
+}
+
+// followUp is the next request of a thread about a node.
+type followUp struct {
+	thread uint32
+	node   uint64
+}
+
+// expect is called when a request has failed because of its origin.
+func (u *followUps) expect(op Op, in *fuse.InHeader, o *vfs.Origin) {
+	if op != OpLookup && op != OpGetxattr {
+		return
+	}
+	next := followUp{in.Pid, in.NodeId}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.expected == nil {
+		u.expected = map[followUp]*vfs.Origin{}
+	}
+	u.expected[next] = o
+	u.count.Store(int32(len(u.expected)))
+	time.AfterFunc(followUpMax, func() { u.take(next) })
+}
+
+// take returns the origin of a request that was expected, once, and otherwise nil.
+func (u *followUps) take(next followUp) *vfs.Origin {
+	if u.count.Load() == 0 {
+		return nil
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	o := u.expected[next]
+	delete(u.expected, next)
+	u.count.Store(int32(len(u.expected)))
+	return o
+}

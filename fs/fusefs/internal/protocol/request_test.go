@@ -77,7 +77,7 @@ func hang(r *Request) error {
 	}
 }
 
-func TestRequest_EndsItsContextWhenAnswered(t *testing.T) {
+func TestRequest_EndsItsContextWhenServed(t *testing.T) {
 	f := newConn(t)
 	var ctx context.Context
 	mustSucceed(t, f.Do(OpRead, nil, &fuse.InHeader{}, func(r *Request) error {

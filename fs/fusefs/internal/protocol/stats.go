@@ -62,8 +62,8 @@ func (o Op) String() string {
 	}
 	return [opCount]string{"lookup", "getattr", "setattr", "readlink", "symlink", "mknod", "mkdir", "unlink", "rmdir",
 		"rename", "link", "open", "read", "write", "statfs", "release", "fsync", "setxattr", "getxattr", "listxattr",
-		"removexattr", "flush", "opendir", "readdir", "releasedir", "fsyncdir", "getlk", "setlk", "setlkw", "create", "ioctl", "fallocate",
-		"lseek", "copy_file_range", "tmpfile", "statx"}[o]
+		"removexattr", "flush", "opendir", "readdir", "releasedir", "fsyncdir", "getlk", "setlk", "setlkw", "create",
+		"ioctl", "fallocate", "lseek", "copy_file_range", "tmpfile", "statx"}[o]
 }
 
 // OpStat contains the counters of one kind of request.
@@ -93,10 +93,10 @@ type Stats struct {
 }
 
 // latencyBounds are the upper bounds of the buckets. They range from cached calls to time-outs.
-var latencyBounds = [...]time.Duration{50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
-	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
-	100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second,
-	10 * time.Second, 30 * time.Second}
+var latencyBounds = [...]time.Duration{50 * us, 100 * us, 250 * us, 500 * us, ms, 2500 * us, 5 * ms, 10 * ms, 25 * ms,
+	50 * ms, 100 * ms, 250 * ms, 500 * ms, 1000 * ms, 2500 * ms, 5000 * ms, 10_000 * ms, 30_000 * ms}
+
+const us, ms = time.Microsecond, time.Millisecond
 
 // LatencyBounds returns the upper bounds of OpStat.Buckets, in rising order.
 func LatencyBounds() []time.Duration { return slices.Clone(latencyBounds[:]) }
@@ -133,8 +133,8 @@ func (c *Counters) End(op Op, took time.Duration, failed bool) {
 
 // Load returns the present values.
 func (c *Counters) Load() Stats {
-	s := Stats{Ops: make([]OpStat, opCount), Interrupts: c.interrupts.Load(),
-		Survived: c.survived.Load(), Panics: c.panics.Load(), Uncovered: c.Uncovered.Load(), Read: c.Read.Load(), Written: c.Written.Load()}
+	s := Stats{Ops: make([]OpStat, opCount), Interrupts: c.interrupts.Load(), Survived: c.survived.Load(),
+		Panics: c.panics.Load(), Uncovered: c.Uncovered.Load(), Read: c.Read.Load(), Written: c.Written.Load()}
 	for i := range s.Ops {
 		o := &c.ops[i]
 		s.Ops[i] = OpStat{
@@ -175,7 +175,8 @@ func (s *Stats) String() string {
 		if o.Count == 0 && o.InFlight == 0 {
 			continue
 		}
-		fmt.Fprintf(t, "%d\t%d\t%d\t%.3f\t%s\t\n", o.Count, o.Errors, o.InFlight, float64(o.Busy)/1e6/float64(max(1, o.Count)), o.Op)
+		fmt.Fprintf(t, "%d\t%d\t%d\t%.3f\t%s\t\n",
+			o.Count, o.Errors, o.InFlight, float64(o.Busy)/1e6/float64(max(1, o.Count)), o.Op)
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	fmt.Fprintf(out, "%d bytes read, %d written; %d files and %d directories open; %d interrupts, %d panics\n",

@@ -120,12 +120,14 @@ func (r *Reader) readRegion(ino fs.Ino, off uint64) bool {
 		defer func() { <-r.helper.Turn }()
 		ctx, cancel := context.WithTimeout(r.life, mounthelper.Timeout)
 		defer cancel()
-		refused, err := r.helper.Ask(ctx, &mounthelper.Call{Kind: mounthelper.CallReadAhead, Node: r.conn.NodeOf(ino), Off: off})
+		refused, err := r.helper.Ask(ctx, &mounthelper.Call{Kind: mounthelper.CallReadAhead, Node: r.conn.NodeOf(ino),
+			Off: off})
 		if took := time.Since(start); took >= slowRegion {
 			r.after = time.Now().Add(slowRest * took)
 		}
 		if (err != nil || refused != "") && !r.conn.Device.Dead() {
-			r.conn.Logger.Debug("the kernel did not read a region of a file that is read at random", "ino", ino, "offset", off, "err", err, "refused", refused)
+			r.conn.Logger.Debug("the kernel did not read a region of a file that is read at random", "ino", ino,
+				"offset", off, "err", err, "refused", refused)
 		}
 	}()
 	return true

@@ -50,7 +50,6 @@ func (p *pastPlaces) forget(node, lookups uint64) {
 	}
 }
 
-// Forget implements fuse.RawFileSystem.
 func (d *snapshotDirs) Forget(node, lookups uint64) {
 	if protocol.IsPast(node) {
 		d.places.forget(node, lookups)

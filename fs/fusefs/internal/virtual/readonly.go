@@ -9,50 +9,64 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// These methods refuse all changes to the status directory and to snapshots: EROFS for their files, EPERM
-// for the name of the status directory in the root. (To create that name, or the name of the directory of
-// snapshots, fails earlier, with EEXIST, because the kernel looks it up first.) They pass all other
-// requests on.
+// readOnly is the layer that refuses all changes to the status directory and to snapshots, and serves
+// the requests that have no effect on them. It passes all other requests on.
+type readOnly struct {
+	fuse.RawFileSystem
+	reserved bool // there is a status directory
+}
 
-// Mknod implements fuse.RawFileSystem, like the methods below.
-func (d *statusDir) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+// refuse returns true and an errno if a request would change a name in a virtual directory, or that of
+// the status directory. (Creating that name, or fs.SnapshotDir, fails earlier, with EEXIST, because
+// the kernel looks it up first.)
+func (d *readOnly) refuse(dir uint64, name string) (fuse.Status, bool) {
+	switch {
+	case protocol.IsVirtual(dir):
+		return fuse.EROFS, true
+	case d.reserved && isStatusName(dir, name):
+		return fuse.EPERM, true
+	}
+	return fuse.OK, false
+}
+
+func (d *readOnly) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Mknod(cancel, in, name, out)
 }
 
-func (d *statusDir) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+func (d *readOnly) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Mkdir(cancel, in, name, out)
 }
 
-func (d *statusDir) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+func (d *readOnly) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Symlink(cancel, in, target, name, out)
 }
 
-func (d *statusDir) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+func (d *readOnly) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Create(cancel, in, name, out)
 }
 
-func (d *statusDir) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
-	if st, no := refuse(in.NodeId, ""); no {
+func (d *readOnly) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
+	if st, no := d.refuse(in.NodeId, ""); no {
 		return st
 	}
 	return d.RawFileSystem.Tmpfile(cancel, in, out)
 }
 
 // Link gives a file one more name, but never a status file.
-func (d *statusDir) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+func (d *readOnly) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
 	if protocol.IsVirtual(in.Oldnodeid) {
@@ -61,31 +75,31 @@ func (d *statusDir) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, o
 	return d.RawFileSystem.Link(cancel, in, name, out)
 }
 
-func (d *statusDir) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+func (d *readOnly) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Unlink(cancel, in, name)
 }
 
-func (d *statusDir) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+func (d *readOnly) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
 	return d.RawFileSystem.Rmdir(cancel, in, name)
 }
 
-func (d *statusDir) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newName string) fuse.Status {
-	if st, no := refuse(in.NodeId, name); no {
+func (d *readOnly) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newName string) fuse.Status {
+	if st, no := d.refuse(in.NodeId, name); no {
 		return st
 	}
-	if st, no := refuse(in.Newdir, newName); no {
+	if st, no := d.refuse(in.Newdir, newName); no {
 		return st
 	}
 	return d.RawFileSystem.Rename(cancel, in, name, newName)
 }
 
-func (d *statusDir) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
+func (d *readOnly) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		return fuse.EROFS
 	}
@@ -93,14 +107,14 @@ func (d *statusDir) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fus
 }
 
 // Write writes to a file. Status files cannot be open for writing.
-func (d *statusDir) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
+func (d *readOnly) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
 	if protocol.IsVirtual(in.NodeId) {
 		return 0, fuse.EBADF
 	}
 	return d.RawFileSystem.Write(cancel, in, data)
 }
 
-func (d *statusDir) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
+func (d *readOnly) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		return fuse.EBADF
 	}
@@ -109,7 +123,7 @@ func (d *statusDir) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse
 
 // CopyFileRange copies within the cluster, where status files do not exist. On EXDEV, programs read
 // and write instead.
-func (d *statusDir) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32, fuse.Status) {
+func (d *readOnly) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32, fuse.Status) {
 	if protocol.IsVirtual(in.NodeId) || protocol.IsVirtual(in.NodeIdOut) {
 		return 0, fuse.Status(syscall.EXDEV)
 	}
@@ -118,7 +132,7 @@ func (d *statusDir) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRange
 
 // Lseek does not support SEEK_DATA and SEEK_HOLE for status files. On EINVAL, programs assume that
 // there are no holes.
-func (d *statusDir) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
+func (d *readOnly) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		return fuse.EINVAL
 	}
@@ -126,7 +140,7 @@ func (d *statusDir) Lseek(cancel <-chan struct{}, in *fuse.LseekIn, out *fuse.Ls
 }
 
 // GetXAttr returns an extended attribute. Status files have none.
-func (d *statusDir) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
+func (d *readOnly) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (uint32, fuse.Status) {
 	if protocol.IsVirtual(in.NodeId) {
 		return 0, fuse.ENODATA
 	}
@@ -134,21 +148,21 @@ func (d *statusDir) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name str
 }
 
 // ListXAttr lists the extended attributes. Status files have none.
-func (d *statusDir) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
+func (d *readOnly) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
 	if protocol.IsVirtual(in.NodeId) {
 		return 0, fuse.OK
 	}
 	return d.RawFileSystem.ListXAttr(cancel, in, dest)
 }
 
-func (d *statusDir) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
+func (d *readOnly) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, name string, value []byte) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		return fuse.EROFS
 	}
 	return d.RawFileSystem.SetXAttr(cancel, in, name, value)
 }
 
-func (d *statusDir) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
+func (d *readOnly) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		return fuse.EROFS
 	}
@@ -156,7 +170,7 @@ func (d *statusDir) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, name 
 }
 
 // GetLk reports that nobody holds a lock. Locks on files that nobody can change have no effect.
-func (d *statusDir) GetLk(cancel <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
+func (d *readOnly) GetLk(cancel <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		out.Lk = fuse.FileLock{Typ: unix.F_UNLCK}
 		return fuse.OK
@@ -164,16 +178,53 @@ func (d *statusDir) GetLk(cancel <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut
 	return d.RawFileSystem.GetLk(cancel, in, out)
 }
 
-func (d *statusDir) SetLk(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
+func (d *readOnly) SetLk(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		return fuse.OK
 	}
 	return d.RawFileSystem.SetLk(cancel, in)
 }
 
-func (d *statusDir) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
+func (d *readOnly) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	if protocol.IsVirtual(in.NodeId) {
 		return fuse.OK
 	}
 	return d.RawFileSystem.SetLkw(cancel, in)
+}
+
+// StatFs returns the space of the root for virtual nodes.
+func (d *readOnly) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
+	if protocol.IsVirtual(in.NodeId) {
+		root := *in
+		root.NodeId = fuse.FUSE_ROOT_ID
+		in = &root
+	}
+	return d.RawFileSystem.StatFs(cancel, in, out)
+}
+
+func (d *readOnly) ReleaseDir(in *fuse.ReleaseIn) {
+	if !protocol.IsVirtual(in.NodeId) {
+		d.RawFileSystem.ReleaseDir(in)
+	}
+}
+
+func (d *readOnly) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	if protocol.IsVirtual(in.NodeId) {
+		return fuse.OK
+	}
+	return d.RawFileSystem.FsyncDir(cancel, in)
+}
+
+func (d *readOnly) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
+	if protocol.IsVirtual(in.NodeId) {
+		return fuse.OK
+	}
+	return d.RawFileSystem.Fsync(cancel, in)
+}
+
+func (d *readOnly) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+	if protocol.IsVirtual(in.NodeId) {
+		return fuse.OK
+	}
+	return d.RawFileSystem.Flush(cancel, in)
 }

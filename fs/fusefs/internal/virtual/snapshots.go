@@ -17,12 +17,12 @@ import (
 )
 
 // snapshotDirs adds the directory fs.SnapshotDir to each directory of a mount, and below it the snapshots
-// of that directory. These can only be read: the status directory refuses all changes. They never change,
+// of that directory. These can only be read; see readOnly. They never change,
 // so they need no leases, and the kernel may cache their attributes and data.
 type snapshotDirs struct {
 	fuse.RawFileSystem
-	conn   *protocol.Conn
-	copy   CopyFunc
+	conn *protocol.Conn
+	*Config
 	files  protocol.Handles[*pastFile]
 	listed listed
 	places pastPlaces
@@ -42,26 +42,21 @@ const (
 	listValid = time.Second
 )
 
-// CopyFunc serves a COPY_FILE_RANGE from src to a present file.
-type CopyFunc func(r *protocol.Request, in *fuse.CopyFileRangeIn, src Source) (written uint32, err error)
-
-// Source is an open file from which a range can be copied.
-type Source interface {
-	CopyTo(context.Context, *vfs.Handle, fs.Clone) (uint64, error)
-}
-
-// WithSnapshots adds the directory fs.SnapshotDir to each directory of inner.
-func WithSnapshots(conn *protocol.Conn, inner fuse.RawFileSystem, copy CopyFunc) fuse.RawFileSystem {
-	return &snapshotDirs{RawFileSystem: inner, conn: conn, copy: copy}
+// isList reports whether an inode is a directory that lists snapshots.
+func isList(ino fs.Ino) bool {
+	s, _ := ino.Snapshot()
+	return s == fs.SnapshotList
 }
 
 // ask calls the leader about the inode of a request.
-func ask[T any](r *protocol.Request, call func(context.Context, fs.Reader, fs.Ino) (T, error)) (T, error) {
+func ask[T any](r *protocol.Request, call func(fs.Reader, context.Context, fs.Ino) (T, error)) (T, error) {
 	ino := r.Ino()
 	if !protocol.IsPast(r.In.NodeId) { // its directory of snapshots is meant
 		ino = ino.In(fs.SnapshotList)
 	}
-	return vfs.ReadPast(r, r.FS(), ino, func(ctx context.Context, m fs.Reader) (T, error) { return call(ctx, m, ino) })
+	return vfs.ReadPast(r, r.FS(), ino, func(ctx context.Context, m fs.Reader) (T, error) {
+		return call(m, ctx, ino)
+	})
 }
 
 // attr returns the attributes of the inode of a request.
@@ -69,18 +64,17 @@ func (d *snapshotDirs) attr(r *protocol.Request) (fs.Attr, error) {
 	if a, ok := d.listed.attr(r.Ino()); ok {
 		return a, nil
 	}
-	return ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Attr, error) { return m.Getattr(ctx, ino) })
+	return ask(r, fs.Reader.Getattr)
 }
 
 // validity returns how long the kernel may cache the attributes of an inode.
 func validity(a *fs.Attr) time.Duration {
-	if s, _ := a.Ino.Snapshot(); s == fs.SnapshotList {
+	if isList(a.Ino) {
 		return listValid
 	}
 	return pastValid
 }
 
-// Lookup implements fuse.RawFileSystem, like the methods below.
 func (d *snapshotDirs) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	if !protocol.IsPast(in.NodeId) {
 		status := d.RawFileSystem.Lookup(cancel, in, name, out)
@@ -119,7 +113,7 @@ func (d *snapshotDirs) find(r *protocol.Request, name string) (fs.Attr, error) {
 	if a, ok := d.listed.lookup(r.Ino(), name); ok {
 		return a, nil
 	}
-	return ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Attr, error) {
+	return ask(r, func(m fs.Reader, ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 		switch {
 		case !protocol.IsPast(r.In.NodeId), name == ".":
 			return m.Getattr(ctx, ino)
@@ -131,7 +125,7 @@ func (d *snapshotDirs) find(r *protocol.Request, name string) (fs.Attr, error) {
 			return m.Getattr(ctx, a.Parent)
 		}
 		a, err := m.Lookup(ctx, ino, name)
-		if s, _ := ino.Snapshot(); err == nil && s != fs.SnapshotList {
+		if err == nil && !isList(ino) {
 			d.listed.add(ino, []fs.Dirent{{Name: strings.Clone(name), Attr: a}})
 		}
 		return a, err
@@ -174,7 +168,7 @@ func (d *snapshotDirs) Readlink(cancel <-chan struct{}, in *fuse.InHeader) (targ
 		return d.RawFileSystem.Readlink(cancel, in)
 	}
 	status = d.conn.Do(protocol.OpReadlink, cancel, in, func(r *protocol.Request) error {
-		s, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (string, error) { return m.Readlink(ctx, ino) })
+		s, err := ask(r, fs.Reader.Readlink)
 		target = []byte(s)
 		return protocol.StaleInode(err)
 	})
@@ -251,7 +245,9 @@ func (d *snapshotDirs) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fus
 	if !protocol.IsPast(in.NodeId) {
 		return d.RawFileSystem.OpenDir(cancel, in, out)
 	}
-	return d.conn.Do(protocol.OpOpendir, cancel, &in.InHeader, func(r *protocol.Request) error { return d.mayToday(r, state.PermRead) })
+	return d.conn.Do(protocol.OpOpendir, cancel, &in.InHeader, func(r *protocol.Request) error {
+		return d.mayToday(r, state.PermRead)
+	})
 }
 
 // ReadDir lists a directory.
@@ -259,10 +255,12 @@ func (d *snapshotDirs) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fus
 	if !protocol.IsPast(in.NodeId) {
 		return d.RawFileSystem.ReadDir(cancel, in, out)
 	}
-	return d.conn.Do(protocol.OpReaddir, cancel, &in.InHeader, func(r *protocol.Request) error { return d.list(r, in.Offset, out.AddDirEntry) })
+	return d.conn.Do(protocol.OpReaddir, cancel, &in.InHeader, func(r *protocol.Request) error {
+		return d.list(r, in.Offset, out.AddDirEntry)
+	})
 }
 
-// listedAtOnce is how many entries ReadDir asks the leader for. An answer to the kernel has about as many.
+// listedAtOnce is how many entries ReadDir asks the leader for. A reply to the kernel has about as many.
 const listedAtOnce = 1024
 
 func (d *snapshotDirs) list(r *protocol.Request, offset uint64, emit func(fuse.DirEntry) bool) error {
@@ -279,13 +277,13 @@ func (d *snapshotDirs) list(r *protocol.Request, offset uint64, emit func(fuse.D
 		offset = 0
 	}
 	for {
-		list, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) (fs.Listing, error) {
+		list, err := ask(r, func(m fs.Reader, ctx context.Context, ino fs.Ino) (fs.Listing, error) {
 			return m.Readdir(ctx, ino, fs.Cookie(offset), listedAtOnce)
 		})
 		if err != nil {
 			return protocol.StaleInode(err)
 		}
-		if s, _ := r.Ino().Snapshot(); s != fs.SnapshotList {
+		if !isList(r.Ino()) {
 			d.listed.add(r.Ino(), list.Entries)
 		}
 		for _, e := range list.Entries {
@@ -300,16 +298,10 @@ func (d *snapshotDirs) list(r *protocol.Request, offset uint64, emit func(fuse.D
 	}
 }
 
-// ReleaseDir has nothing to release.
-func (d *snapshotDirs) ReleaseDir(in *fuse.ReleaseIn) {
-	if !protocol.IsPast(in.NodeId) {
-		d.RawFileSystem.ReleaseDir(in)
-	}
-}
-
 // GetXAttr returns the value that an extended attribute had. ACLs are among them, so the kernel checks
 // permissions as it did then.
-func (d *snapshotDirs) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string, dest []byte) (n uint32, status fuse.Status) {
+func (d *snapshotDirs) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string,
+	dest []byte) (n uint32, status fuse.Status) {
 	if !protocol.IsPast(in.NodeId) {
 		return d.RawFileSystem.GetXAttr(cancel, in, name, dest)
 	}
@@ -322,8 +314,10 @@ func (d *snapshotDirs) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name 
 				return err
 			}
 		}
-		value, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) ([]byte, error) { return m.Getxattr(ctx, ino, name) })
-		if s, _ := r.Ino().Snapshot(); s == fs.SnapshotList {
+		value, err := ask(r, func(m fs.Reader, ctx context.Context, ino fs.Ino) ([]byte, error) {
+			return m.Getxattr(ctx, ino, name)
+		})
+		if isList(r.Ino()) {
 			value, err = nil, fs.ErrNoXattr
 		}
 		if err != nil {
@@ -344,8 +338,8 @@ func (d *snapshotDirs) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest
 		if d.listed.isBare(r.Ino()) {
 			return nil
 		}
-		names, err := ask(r, func(ctx context.Context, m fs.Reader, ino fs.Ino) ([]string, error) { return m.Listxattr(ctx, ino) })
-		if s, _ := r.Ino().Snapshot(); s == fs.SnapshotList {
+		names, err := ask(r, fs.Reader.Listxattr)
+		if isList(r.Ino()) {
 			names, err = nil, nil
 		}
 		if err != nil {
@@ -358,40 +352,6 @@ func (d *snapshotDirs) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest
 		return err
 	})
 	return n, status
-}
-
-// StatFs returns the space of the present directory.
-func (d *snapshotDirs) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
-	if protocol.IsPast(in.NodeId) {
-		root := *in
-		root.NodeId = fuse.FUSE_ROOT_ID
-		in = &root
-	}
-	return d.RawFileSystem.StatFs(cancel, in, out)
-}
-
-// FsyncDir has nothing to flush, like Flush and Fsync.
-func (d *snapshotDirs) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	if !protocol.IsPast(in.NodeId) {
-		return d.RawFileSystem.FsyncDir(cancel, in)
-	}
-	return fuse.OK
-}
-
-// Flush implements fuse.RawFileSystem.
-func (d *snapshotDirs) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
-	if !protocol.IsPast(in.NodeId) {
-		return d.RawFileSystem.Flush(cancel, in)
-	}
-	return fuse.OK
-}
-
-// Fsync implements fuse.RawFileSystem.
-func (d *snapshotDirs) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	if !protocol.IsPast(in.NodeId) {
-		return d.RawFileSystem.Fsync(cancel, in)
-	}
-	return fuse.OK
 }
 
 // CopyFileRange copies from a file in a snapshot to a present one. If that cannot share extents, the
@@ -407,11 +367,67 @@ func (d *snapshotDirs) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRa
 		}
 		src.mu.Lock()
 		defer src.mu.Unlock()
-		written, err = d.copy(r, in, src)
+		written, err = d.Copy(r, in, src)
 		if errors.Is(err, fs.ErrAccess) { // the session is bound to a subtree
 			return fs.ErrCrossDevice
 		}
 		return err
 	})
 	return written, status
+}
+
+// listed remembers the entries of directories that were listed or looked up a moment ago: programs that
+// copy a directory ask for each of them next. It is cleared when it has listedMax entries.
+type listed struct {
+	mu    sync.Mutex
+	names map[entryName]fs.Ino
+	attrs map[fs.Ino]fs.Attr
+	bare  map[fs.Ino]bool // inodes without extended attributes
+}
+
+type entryName struct {
+	dir  fs.Ino
+	name string
+}
+
+const listedMax = 1 << 14
+
+func (l *listed) add(dir fs.Ino, entries []fs.Dirent) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.names)+len(entries) > listedMax || l.names == nil {
+		l.names, l.attrs, l.bare = map[entryName]fs.Ino{}, map[fs.Ino]fs.Attr{}, map[fs.Ino]bool{}
+	}
+	for _, e := range entries {
+		l.names[entryName{dir, e.Name}], l.attrs[e.Attr.Ino] = e.Attr.Ino, e.Attr
+	}
+}
+
+func (l *listed) lookup(dir fs.Ino, name string) (fs.Attr, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a, ok := l.attrs[l.names[entryName{dir, name}]]
+	return a, ok
+}
+
+func (l *listed) attr(ino fs.Ino) (fs.Attr, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a, ok := l.attrs[ino]
+	return a, ok
+}
+
+// noteBare records that a listed inode has no extended attributes.
+func (l *listed) noteBare(ino fs.Ino) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, ok := l.attrs[ino]; ok {
+		l.bare[ino] = true
+	}
+}
+
+func (l *listed) isBare(ino fs.Ino) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bare[ino]
 }

@@ -1,12 +1,6 @@
-// Package virtual adds the directories that the cluster does not store to a mount: .dfs, with the
-// status files, and .snapshots in each directory. Each is a layer that wraps a fuse.RawFileSystem,
-// recognizes its own nodes by their ids, and passes all other requests on.
-//
-// Caveat: the layer of the status directory also refuses changes to snapshots (readonly.go).
 package virtual
 
 import (
-	"maps"
 	"os"
 	"slices"
 	"syscall"
@@ -20,45 +14,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Status describes the status directory.
-type Status struct {
-	Files  map[string]func() string      // returns the text of each file
-	Losses func(withPaths bool) string   // returns the end of the file "status"
-	Sync   func(*protocol.Request) error // serves the fsync(2) of any of the files
-}
-
 // statusDir serves the status directory, and passes all other requests on. It generates the text of
 // a file when the file is opened, so the files can be read while the cluster is unreachable.
 type statusDir struct {
 	fuse.RawFileSystem
-	Status
+	*Config
 	conn    *protocol.Conn
-	names   []string                 // of Files, sorted
+	names   []string                 // of StatusFiles, sorted
 	open    protocol.Handles[string] // the text of open files
 	created time.Time
-}
-
-// WithStatus adds the directory fs.StatusDir to the root of inner.
-func WithStatus(conn *protocol.Conn, inner fuse.RawFileSystem, s Status) fuse.RawFileSystem {
-	names := slices.Sorted(maps.Keys(s.Files))
-	return &statusDir{RawFileSystem: inner, Status: s, conn: conn, names: names, created: time.Now()}
 }
 
 // isStatusName reports whether a name in dir is that of the status directory.
 func isStatusName(dir uint64, name string) bool {
 	return dir == fuse.FUSE_ROOT_ID && name == fs.StatusDir
-}
-
-// refuse returns true and an errno if a request would change the status directory, its name or its
-// files.
-func refuse(dir uint64, name string) (fuse.Status, bool) {
-	switch {
-	case protocol.IsVirtual(dir):
-		return fuse.EROFS, true
-	case isStatusName(dir, name):
-		return fuse.EPERM, true
-	}
-	return fuse.OK, false
 }
 
 // attr returns the attributes of the status directory or one of its files; nil if there is none
@@ -87,7 +56,6 @@ func (d *statusDir) do(op protocol.Op, in *fuse.InHeader, fn func(a *fs.Attr) fu
 	return fn(a)
 }
 
-// Lookup implements fuse.RawFileSystem, like the methods below.
 func (d *statusDir) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	if isStatusName(in.NodeId, name) {
 		return d.do(protocol.OpLookup, in, func(*fs.Attr) fuse.Status {
@@ -106,16 +74,6 @@ func (d *statusDir) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name strin
 		d.conn.FillEntry(out, d.attr(protocol.StatusDirNode+1+uint64(i)), vfs.Validity{})
 		return fuse.OK
 	})
-}
-
-// StatFs returns the space of the root for status files.
-func (d *statusDir) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
-	if protocol.IsStatusNode(in.NodeId) {
-		root := *in
-		root.NodeId = fuse.FUSE_ROOT_ID
-		in = &root
-	}
-	return d.RawFileSystem.StatFs(cancel, in, out)
 }
 
 // GetAttr returns the size 0 for status files, as in /proc.
@@ -153,7 +111,7 @@ func (d *statusDir) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.Open
 			return fuse.Status(syscall.EISDIR)
 		}
 		name := d.names[in.NodeId-protocol.StatusDirNode-1]
-		text := d.Files[name]()
+		text := d.StatusFiles[name]()
 		if name == "status" {
 			text += d.Losses(in.Uid == 0 || int(in.Uid) == os.Geteuid())
 		}
@@ -209,7 +167,8 @@ func (d *statusDir) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.D
 }
 
 func (d *statusDir) list(after uint64, emit func(fuse.DirEntry) bool) {
-	entries := []fuse.DirEntry{{Name: ".", Ino: protocol.StatusDirNode, Mode: fuse.S_IFDIR}, {Name: "..", Ino: uint64(d.conn.FS.Root()), Mode: fuse.S_IFDIR}}
+	entries := []fuse.DirEntry{{Name: ".", Ino: protocol.StatusDirNode, Mode: fuse.S_IFDIR},
+		{Name: "..", Ino: uint64(d.conn.FS.Root()), Mode: fuse.S_IFDIR}}
 	for i, name := range d.names {
 		entries = append(entries, fuse.DirEntry{Name: name, Ino: protocol.StatusDirNode + 1 + uint64(i), Mode: fuse.S_IFREG})
 	}
@@ -219,29 +178,6 @@ func (d *statusDir) list(after uint64, emit func(fuse.DirEntry) bool) {
 			return
 		}
 	}
-}
-
-// ReleaseDir has nothing to release.
-func (d *statusDir) ReleaseDir(in *fuse.ReleaseIn) {
-	if !protocol.IsStatusNode(in.NodeId) {
-		d.RawFileSystem.ReleaseDir(in)
-	}
-}
-
-// FsyncDir has nothing to flush.
-func (d *statusDir) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	if !protocol.IsStatusNode(in.NodeId) {
-		return d.RawFileSystem.FsyncDir(cancel, in)
-	}
-	return fuse.OK
-}
-
-// Flush has nothing to flush.
-func (d *statusDir) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
-	if !protocol.IsStatusNode(in.NodeId) {
-		return d.RawFileSystem.Flush(cancel, in)
-	}
-	return fuse.OK
 }
 
 // Fsync commits all changes of the mount; see fusefs.SyncFile.
