@@ -3,14 +3,14 @@ package raftmeta
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 
-	dfs "dfs/fs"
+	"dfs/fs"
 	"dfs/fs/durable"
+	"dfs/raftmeta/storage"
 )
 
 // clusterID is the id of the cluster that a node belongs to. It has its own file, so that it is
@@ -24,7 +24,7 @@ type clusterID struct {
 func openClusterID(dir string) (*clusterID, error) {
 	i := &clusterID{path: filepath.Join(dir, "cluster")}
 	b, err := os.ReadFile(i.path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	i.id = strings.TrimSpace(string(b))
@@ -56,11 +56,29 @@ func (i *clusterID) learn(id string) error {
 	case id == "" || id == i.id:
 		return nil
 	case i.id != "":
-		return fmt.Errorf("this node belongs to cluster %s, not %s: %w", i.id, id, dfs.ErrWrongCluster)
+		return fmt.Errorf("this node belongs to cluster %s, not %s: %w", i.id, id, fs.ErrWrongCluster)
 	}
 	if err := durable.WriteFile(i.path, []byte(id+"\n"), 0o600); err != nil {
 		return fmt.Errorf("store the cluster's id: %w", err)
 	}
 	i.id = id
 	return nil
+}
+
+// learnClusterID stores the id of the cluster, if the state contains it.
+func (n *Node) learnClusterID() {
+	if err := n.withClusterID(n.cluster.learn); err != nil {
+		n.fail(err)
+	}
+}
+
+// withClusterID calls fn with the id of the cluster in the state, if the state contains it.
+func (n *Node) withClusterID(fn func(id string) error) error {
+	return n.local(func(s *storage.Snapshot) error {
+		config, ok, err := s.Config()
+		if err != nil || !ok {
+			return err
+		}
+		return fn(config.Cluster)
+	})
 }

@@ -1,6 +1,7 @@
 package raftmeta
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -33,6 +34,8 @@ type Decision struct {
 // decisions are the transactions decided last: a queue for the local blob store, and a list for
 // operators.
 type decisions struct {
+	self   fs.NodeID
+	staged func() []fs.TxStatus // see Config.Staged
 	queue  chan Decision
 	missed atomic.Bool
 
@@ -41,62 +44,34 @@ type decisions struct {
 	next int
 }
 
-func newDecisions() *decisions { return &decisions{queue: make(chan Decision, decisionsQueued)} }
-
 // Decisions returns the outcomes of transactions with blobs that this node has applied, so that the
 // blob store makes staged blobs permanent without asking. The queue is bounded. If it is full,
 // decisions are dropped, and MissedDecisions reports that.
-func (n *Node) Decisions() <-chan Decision { return n.decisions.queue }
+func (d *decisions) Decisions() <-chan Decision { return d.queue }
 
 // MissedDecisions reports whether decisions were dropped, or the whole state was replaced, since
 // the last call. If so, the caller must compare the staged blobs with the state.
-func (n *Node) MissedDecisions() bool { return n.decisions.missed.Swap(false) }
+func (d *decisions) MissedDecisions() bool { return d.missed.Swap(false) }
 
 // onDecided is called by the FSM after it has applied a command.
-func (n *Node) onDecided(index uint64, cmd command.Command, answer *state.Answer) {
+func (d *decisions) onDecided(index uint64, cmd command.Command, answer *state.Answer) {
 	switch m := cmd.(type) {
 	case *command.Tx:
-		n.decisions.add(index, m, answer)
+		d.add(index, m, answer)
 	case *command.SetReplicas:
-		n.onReplicasSet(index, []command.SetReplicas{*m}, answer)
+		d.onReplicasSet(index, []command.SetReplicas{*m}, answer)
 	case *command.MakeStripe:
-		n.onReplicasSet(index, m.Data, answer)
-	case *command.Init:
-		n.learnClusterID()
+		d.onReplicasSet(index, m.Data, answer)
 	}
 }
 
 // onReplicasSet tells the blob store from which replicas this node has been removed.
-func (n *Node) onReplicasSet(index uint64, list []command.SetReplicas, answer *state.Answer) {
+func (d *decisions) onReplicasSet(index uint64, list []command.SetReplicas, answer *state.Answer) {
 	for i := range list {
-		if answer.Err == fs.CodeOK && slices.Contains(list[i].Remove, n.cfg.ID) {
-			n.decisions.send(Decision{Index: index, Blobs: []fs.BlobID{list[i].Blob}})
+		if answer.Err == fs.CodeOK && slices.Contains(list[i].Remove, d.self) {
+			d.send(Decision{Index: index, Blobs: []fs.BlobID{list[i].Blob}})
 		}
 	}
-}
-
-// onRestored is called by the FSM after a snapshot has replaced the state.
-func (n *Node) onRestored() {
-	n.decisions.missed.Store(true)
-	n.learnClusterID()
-}
-
-// learnClusterID stores the id of the cluster, if the state contains it.
-func (n *Node) learnClusterID() {
-	if err := n.withClusterID(n.cluster.learn); err != nil {
-		n.fail(err)
-	}
-}
-
-// withClusterID calls fn with the id of the cluster in the state, if the state contains it.
-func (n *Node) withClusterID(fn func(id string) error) error {
-	return n.local(func(s *snapshot) error {
-		config, ok, err := s.Config()
-		if err != nil || !ok {
-			return err
-		}
-		return fn(config.Cluster)
-	})
 }
 
 func (d *decisions) add(index uint64, cmd *command.Tx, answer *state.Answer) {
@@ -133,7 +108,7 @@ func describe(index uint64, cmd *command.Tx, answer *state.Answer) fs.TxStatus {
 			s.Ops = append(s.Ops, fmt.Sprintf("… and %d more", len(cmd.Ops)-i))
 			break
 		}
-		s.Ops = append(s.Ops, describeOp(op))
+		s.Ops = append(s.Ops, op.Describe())
 	}
 	s.Blobs = append(s.Blobs, cmd.Blobs[:min(blobsKept, len(cmd.Blobs))]...)
 	return s
@@ -161,37 +136,43 @@ func (d *decisions) last(limit int) []fs.TxStatus {
 	return list
 }
 
-// describeOp describes an operation for operators.
-func describeOp(op fs.Op) string {
-	switch o := op.(type) {
-	case *fs.Create:
-		return fmt.Sprintf("create %d/%s → %d", o.Parent, o.Name, o.Ino)
-	case *fs.Link:
-		return fmt.Sprintf("link %d → %d/%s", o.Ino, o.Parent, o.Name)
-	case *fs.Unlink:
-		return fmt.Sprintf("unlink %d/%s", o.Parent, o.Name)
-	case *fs.Rmdir:
-		return fmt.Sprintf("rmdir %d/%s", o.Parent, o.Name)
-	case *fs.Rename:
-		return fmt.Sprintf("rename %d/%s → %d/%s", o.Parent, o.Name, o.NewParent, o.NewName)
-	case *fs.Setattr:
-		return fmt.Sprintf("setattr %d", o.Ino)
-	case *fs.Write:
-		return fmt.Sprintf("write %d, %d extents", o.Ino, len(o.Extents))
-	case *fs.Allocate:
-		return fmt.Sprintf("allocate %d [%d, +%d)", o.Ino, o.Off, o.Len)
-	case *fs.Clone:
-		return fmt.Sprintf("clone %d [%d, +%d) → %d at %d", o.Src, o.SrcOff, o.Len, o.Dst, o.DstOff)
-	case *fs.Setxattr:
-		return fmt.Sprintf("setxattr %d %s", o.Ino, o.Name)
-	case *fs.Removexattr:
-		return fmt.Sprintf("removexattr %d %s", o.Ino, o.Name)
-	case *fs.Check:
-		return fmt.Sprintf("check %d at version %d", o.Ino, o.Version)
-	case *fs.Access:
-		return fmt.Sprintf("access %d", o.Ino)
-	case *fs.Remap:
-		return fmt.Sprintf("remap %d, %d extents → blob %s", o.Ino, len(o.From), o.Blob)
+// Transactions implements fs.Admin.
+func (d *decisions) Transactions(_ context.Context, limit int) ([]fs.TxStatus, error) {
+	if limit < 1 {
+		return nil, fmt.Errorf("list %d transactions: %w", limit, fs.ErrInvalid)
 	}
-	return fmt.Sprintf("%T", op)
+	list := d.undecided()
+	list = append(list, d.last(decisionsKept)...)
+	return list[:min(limit, len(list))], nil
+}
+
+// undecided returns transactions whose blobs are staged on this node, and that are not among the
+// last decisions.
+func (d *decisions) undecided() []fs.TxStatus {
+	decided := map[fs.TxID]bool{}
+	for _, tx := range d.last(decisionsKept) {
+		decided[tx.ID] = true
+	}
+	return slices.DeleteFunc(slices.Clone(d.staged()), func(s fs.TxStatus) bool { return decided[s.ID] })
+}
+
+// Transaction implements fs.Admin.
+func (d *decisions) Transaction(ctx context.Context, id fs.TxID) (*fs.TxStatus, error) {
+	var staged []fs.NodeID
+	for _, s := range d.staged() {
+		if s.ID == id {
+			staged = s.Staged
+		}
+	}
+	list, err := d.Transactions(ctx, decisionsKept+len(d.staged()))
+	if err != nil {
+		return nil, err
+	}
+	for i := range list {
+		if list[i].ID == id {
+			list[i].Staged = staged
+			return &list[i], nil
+		}
+	}
+	return nil, fmt.Errorf("transaction %v: %w", id, fs.ErrNotExist)
 }

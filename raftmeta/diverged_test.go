@@ -28,12 +28,12 @@ func checkpointAt(index, term, sum uint64) storage.Checkpoint {
 // node's state differs from those of the other nodes.
 func corrupt(t *testing.T, n *Node) {
 	t.Helper()
-	err := n.local(func(s *snapshot) error {
-		o := state.NewOverlay(s.reader)
+	err := n.local(func(s *storage.Snapshot) error {
+		o := state.NewOverlay(s.Reader())
 		if err := o.Set([]byte("zz-corrupt"), []byte("x")); err != nil {
 			return err
 		}
-		return n.store.State.Write(o, storage.Position{Index: s.index, Term: s.term}, nil)
+		return n.store.State.Write(o, storage.Position{Index: s.Index, Term: s.Term}, nil)
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -75,12 +75,12 @@ func TestDivergedNode_StopsAndIsRebuilt(t *testing.T) {
 			}
 			c.stop(n.cfg.ID)
 			again := c.start(n.cfg.ID)
-			if again.rebuilt.Load() == 0 {
+			if again.divergence.rebuilt.Load() == 0 {
 				t.Error("it does not know that its state is a rebuilt one")
 			}
 			c.retry(s.tx(s.create("c")))
 			c.converge()
-			c.eventually("the rebuilt state is found to be right", func() bool { return again.rebuilt.Load() == 0 })
+			c.eventually("the rebuilt state is found to be right", func() bool { return again.divergence.rebuilt.Load() == 0 })
 		})
 	}
 }
@@ -93,7 +93,7 @@ func TestDivergedNode_KeepsItsDataIfItsLogDiffers(t *testing.T) {
 	c.must(c.leader(), s.tx(s.create("a")))
 	c.converge()
 	n := c.follower()
-	n.rebuilt.Store(n.store.State.Applied() + 1) // so that it is not found to agree meanwhile
+	n.divergence.rebuilt.Store(n.store.State.Applied() + 1) // so that it is not found to agree meanwhile
 	corrupt(t, n)
 	c.must(c.leader(), s.tx(s.create("b")))
 	if err := c.stopped(n); !isDropped(err) || strings.Contains(err.Error(), "delete") {
@@ -113,7 +113,7 @@ func unopenedNode(t *testing.T, dir string) *Node {
 	n := newNode(cfg)
 	n.cluster = &clusterID{}
 	n.store = &storage.Store{State: &storage.StateDB{}}
-	n.adapter = n.newAdapter()
+	n.connect()
 	return n
 }
 
@@ -123,16 +123,16 @@ func TestDivergedNode_AnswersTheHeartbeatBeforeItWritesToTheDisk(t *testing.T) {
 	own, right := checkpointAt(700, 1, 2), checkpointAt(700, 1, 1)
 	n.checkpoints.Add(own)
 	written := func() bool {
-		_, err := os.Stat(n.rebuiltPath())
+		_, err := os.Stat(n.divergence.rebuiltPath())
 		return err == nil
 	}
 	for range 3 {
-		n.queueVerdict(right)
+		n.divergence.queueVerdict(right)
 	}
 	if written() {
 		t.Error("the answer waited for a file")
 	}
-	n.loops.Go(n.handleVerdicts)
+	n.loops.Go(n.divergence.handleVerdicts)
 	eventually(t, "the verdict is handled", written)
 	n.cancel()
 	n.loops.Wait()
@@ -155,17 +155,17 @@ func TestDivergedNode_IsNotTrustedForAgreeingAboutOlderEntries(t *testing.T) {
 	dir := t.TempDir()
 	before := unopenedNode(t, dir)
 	before.checkpoints.Add(at(700, 2))
-	before.compare(at(700, 1))
+	before.divergence.compare(at(700, 1))
 
 	n := unopenedNode(t, dir)
-	addToFile(t, n.rebuiltPath(), "db-1") // its state is in another database: it was rebuilt
-	if err := n.suspected(); err != nil {
+	addToFile(t, n.divergence.rebuiltPath(), "db-1") // its state is in another database: it was rebuilt
+	if err := n.divergence.suspected(); err != nil {
 		t.Fatal(err)
 	}
 	n.checkpoints.Add(at(512, 1))
 	n.checkpoints.Add(at(700, 2))
-	n.compare(at(512, 1))
-	n.compare(at(700, 1))
+	n.divergence.compare(at(512, 1))
+	n.divergence.compare(at(700, 1))
 	select {
 	case err := <-n.Failed():
 		if !isDropped(err) {
@@ -183,14 +183,14 @@ func TestDivergedNode_KilledBeforeItsStateWasMarkedRebuildsItAfterTheNextStart(t
 	dir := t.TempDir()
 	before := unopenedNode(t, dir)
 	before.checkpoints.Add(own)
-	before.compare(right)
+	before.divergence.compare(right)
 
 	n := unopenedNode(t, dir)
-	if err := n.suspected(); err != nil {
+	if err := n.divergence.suspected(); err != nil {
 		t.Fatal(err)
 	}
 	n.checkpoints.Add(own)
-	n.compare(right)
+	n.divergence.compare(right)
 	select {
 	case err := <-n.Failed():
 		t.Errorf("the node must be replaced, though nothing was rebuilt: %v", err)

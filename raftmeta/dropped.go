@@ -13,13 +13,14 @@ import (
 	"dfs/fs"
 	"dfs/fs/durable"
 	"dfs/fs/retry"
+	"dfs/raftmeta/internal/membership"
 )
 
 // droppedFile exists in the directory of the state databases if the cluster has dropped changes
 // that this node has. It contains a DroppedError. The node does not start while it exists.
 const droppedFile = "DROPPED"
 
-func (n *Node) droppedPath() string { return filepath.Join(n.cfg.Dir, "state", droppedFile) }
+func (d *divergence) droppedPath() string { return filepath.Join(d.n.cfg.Dir, "state", droppedFile) }
 
 // DroppedError means that a node has stopped because it has committed changes that the rest of its
 // cluster lacks. It may have the only copy of them. It is an fs.ErrConflict.
@@ -41,24 +42,48 @@ func (e *DroppedError) Unwrap() error { return fs.ErrConflict }
 // keepDropped stops the node for good, because other nodes lack changes that it has. It does not
 // advise to replace the node: the others are the majority, but their history is the one with the
 // loss.
-func (n *Node) keepDropped(cause error) {
-	if n.ctx.Err() != nil {
+func (d *divergence) keepDropped(cause error) {
+	if d.n.ctx.Err() != nil {
 		return
 	}
-	e := &DroppedError{Node: n.cfg.ID, Cluster: n.ClusterID(), Cause: cause.Error()}
-	for _, m := range slices.Concat(n.members(), n.cfg.Gossip()) {
+	e := &DroppedError{Node: d.n.cfg.ID, Cluster: d.n.ClusterID(), Cause: cause.Error()}
+	for _, m := range slices.Concat(d.n.roster.Members(), d.n.cfg.Gossip()) {
 		e.Peers = append(e.Peers, m.Addr)
 	}
-	for _, s := range n.adapter.Servers() {
+	for _, s := range d.n.adapter.Servers() {
 		e.Peers = append(e.Peers, string(s.Address))
 	}
 	slices.Sort(e.Peers)
-	e.Peers = slices.DeleteFunc(slices.Compact(e.Peers), func(addr string) bool { return addr == n.cfg.Addr || isGoneAddr(addr) })
+	e.Peers = slices.DeleteFunc(slices.Compact(e.Peers), func(addr string) bool { return addr == d.n.cfg.Addr || membership.IsGoneAddr(addr) })
 	text, err := json.Marshal(e)
 	if err == nil {
-		err = durable.WriteFile(n.droppedPath(), text, 0o600)
+		err = durable.WriteFile(d.droppedPath(), text, 0o600)
 	}
-	n.fail(errors.Join(e, err))
+	d.n.fail(errors.Join(e, err))
+}
+
+// checkDropped returns the error with which keepDropped has stopped the node before, if it has.
+func (d *divergence) checkDropped() error {
+	text, err := os.ReadFile(d.droppedPath())
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	e := &DroppedError{}
+	if json.Unmarshal(text, e) != nil {
+		e = &DroppedError{Node: d.n.cfg.ID, Cause: "the file " + d.droppedPath() + " exists"}
+	}
+	return e
+}
+
+// clearDropped lets the node start again, after its history was chosen for the whole cluster.
+func (d *divergence) clearDropped() error {
+	if err := os.Remove(d.droppedPath()); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return durable.SyncDir(filepath.Dir(d.droppedPath()))
 }
 
 // agreedPause is the time between two checks of WaitAgreed.
@@ -76,28 +101,4 @@ func (n *Node) WaitAgreed(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// checkDropped returns the error with which keepDropped has stopped the node before, if it has.
-func (n *Node) checkDropped() error {
-	text, err := os.ReadFile(n.droppedPath())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	e := &DroppedError{}
-	if json.Unmarshal(text, e) != nil {
-		e = &DroppedError{Node: n.cfg.ID, Cause: "the file " + n.droppedPath() + " exists"}
-	}
-	return e
-}
-
-// clearDropped lets the node start again, after its history was chosen for the whole cluster.
-func (n *Node) clearDropped() error {
-	if err := os.Remove(n.droppedPath()); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return durable.SyncDir(filepath.Dir(n.droppedPath()))
 }

@@ -20,6 +20,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/storage"
 )
 
 // testCluster is a cluster of nodes in one process. A test can cut off their transports, which are
@@ -64,14 +65,14 @@ func newClusterOf(t *testing.T, n int, init command.Init, tune func(*Config)) *t
 			t.Fatal(err)
 		}
 		leader := c.leader()
-		if members := leader.members(); len(members) != n {
+		if members := leader.roster.Members(); len(members) != n {
 			t.Fatalf("the leader knows the members %v", members)
 		}
 		c.eventually("all nodes follow the leader, and it knows that", func() bool {
 			r, _ := c.leader().leader.get()
 			return r != nil && !slices.ContainsFunc(c.ids(), func(id fs.NodeID) bool {
-				applied, _ := c.node(id).progress.now()
-				return applied == 0 || !r.answers(id)
+				applied, _ := c.node(id).progress.Now()
+				return applied == 0 || !r.members.Replies(id)
 			})
 		})
 	}
@@ -404,9 +405,9 @@ func (c *testCluster) converge() {
 
 func (n *Node) indexAndDigest(t *testing.T) (index uint64, d [32]byte) {
 	t.Helper()
-	err := n.local(func(s *snapshot) (err error) {
-		index = s.index
-		d, err = state.Digest(s.reader)
+	err := n.local(func(s *storage.Snapshot) (err error) {
+		index = s.Index
+		d, err = state.Digest(s.Reader())
 		return err
 	})
 	if err != nil {
@@ -421,4 +422,14 @@ func okAnswer() *state.Answer { return &state.Answer{Tx: &fs.TxResult{}} }
 
 func setBigXattr(ino fs.Ino) fs.Op {
 	return &fs.Setxattr{Ino: ino, Name: "user.big", Value: make([]byte, 30<<10), Time: 1}
+}
+
+func openTestStorage(t *testing.T, dir string) *storage.Store {
+	t.Helper()
+	s, err := storage.Open(storage.Config{Dir: dir, Keys: testKeys(dir), Logger: slog.New(slog.DiscardHandler), SegmentBytes: 64 << 10,
+		MemtableBytes: 1 << 20, Fail: func(error) {}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
 }

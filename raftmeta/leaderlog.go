@@ -5,58 +5,50 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/storage"
 )
 
-// leaderLog is this node's log and state as package leader uses them during one term.
-type leaderLog struct{ r *leaderTerm }
-
-var _ leader.Log = leaderLog{}
-
 // Local implements leader.Log.
-func (l leaderLog) Local(fn func(v state.View, index uint64) error) error { return l.r.n.Local(fn) }
+func (r *leaderTerm) Local(fn func(v state.View, index uint64) error) error { return r.n.Local(fn) }
 
 // Read implements leader.Log.
-func (l leaderLog) Read(ctx context.Context, fn func(v state.View, index uint64) error) error {
-	return l.r.n.readIn(ctx, l.r, func(s *snapshot) error { return fn(s.View, s.index) })
-}
-
-// ProveLeader implements leader.Log.
-func (l leaderLog) ProveLeader(ctx context.Context, since time.Time) error {
-	return l.r.n.proveLeader(ctx, l.r, since)
+func (r *leaderTerm) Read(ctx context.Context, fn func(v state.View, index uint64) error) error {
+	return r.readIn(ctx, func(s *storage.Snapshot) error { return fn(s.View, s.Index) })
 }
 
 // AwaitProof implements leader.Log.
-func (l leaderLog) AwaitProof(ctx context.Context, since time.Time) error {
-	if l.r.n.adapter.HasReadLease(l.r.term) {
+func (r *leaderTerm) AwaitProof(ctx context.Context, since time.Time) error {
+	if r.n.adapter.HasReadLease(r.term) {
 		return nil
 	}
-	return l.r.n.proveFollowed(ctx, l.r, since, false)
+	return r.proveFollowed(ctx, since, false)
 }
 
 // Propose implements leader.Log.
-func (l leaderLog) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
-	return l.r.n.proposer.submit(ctx, &proposal{data: cmd, term: l.r.term, answer: make(chan leader.Outcome, 1), decided: settled})
+func (r *leaderTerm) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
+	return r.n.proposer.submit(ctx, &proposal{data: cmd, term: r.term, answer: make(chan leader.Outcome, 1), decided: settled})
 }
 
 // NotLeader implements leader.Log.
-func (l leaderLog) NotLeader() error { return l.r.n.notLeader() }
+func (r *leaderTerm) NotLeader() error { return r.n.notLeader() }
 
 // Nodes implements leader.Log.
-func (l leaderLog) Nodes() fs.Event { return l.r.n.news() }
+func (r *leaderTerm) Nodes() fs.Event { return r.n.roster.News() }
 
 // NextTick implements leader.Log.
-func (leaderLog) NextTick(period time.Duration) time.Duration { return period }
+func (*leaderTerm) NextTick(period time.Duration) time.Duration { return period }
 
 // LogSpace implements leader.Log. Members tell how much space they have by gossip, which is late.
 // Those that gossip does not see alive, or that do not tell (older versions), are left out.
-func (l leaderLog) LogSpace() (list []leader.LogSpace) {
-	n := l.r.n
+func (r *leaderTerm) LogSpace() (list []leader.LogSpace) {
+	n := r.n
 	if bytes, full, err := n.store.Disk.Free(); err == nil {
 		list = append(list, leader.LogSpace{Node: n.cfg.ID, Bytes: bytes, Full: full})
 	}
-	for _, member := range n.nodes() {
+	for _, member := range n.roster.Nodes() {
 		load := &member.Load
 		if member.ID == n.cfg.ID || member.State != fs.NodeAlive || load.MetaFreeBytes == 0 && !load.MetaFull {
 			continue
@@ -66,3 +58,14 @@ func (l leaderLog) LogSpace() (list []leader.LogSpace) {
 	}
 	return list
 }
+
+// Change implements membership.Log.
+func (r *leaderTerm) Change(ctx context.Context, cmd command.Command) (state.Answer, error) {
+	return r.n.change(ctx, cmd)
+}
+
+// TransferLeadership implements membership.Log.
+func (r *leaderTerm) TransferLeadership() { r.n.transferLeadership() }
+
+// RaftError implements membership.Log.
+func (r *leaderTerm) RaftError(err error) error { return r.n.raftError(err) }

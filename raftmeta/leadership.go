@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
+	"dfs/fs/retry"
+	"dfs/raftmeta/consensus"
 )
 
 // leadership holds the present leader term, once it is ready to serve; nil if there is none.
@@ -17,8 +20,6 @@ type leadership struct {
 	term    *leaderTerm
 	changed broadcast.Change
 }
-
-func newLeadership() *leadership { return &leadership{} }
 
 func (l *leadership) get() (*leaderTerm, <-chan struct{}) {
 	l.mu.Lock()
@@ -52,7 +53,7 @@ func (n *Node) watchLeadership() {
 		case leads := <-n.notify:
 			end()
 			if leads {
-				last = n.newLeaderTerm(last)
+				last = newLeaderTerm(n, last)
 				n.loops.Go(last.run)
 			}
 		case <-n.ctx.Done():
@@ -107,31 +108,10 @@ func (n *Node) notLeader() error {
 	if id == n.server {
 		addr = "" // not ready, or just replaced: the caller should not ask this node again at once
 	}
-	if id == "" {
-		addr = raft.ServerAddress(n.holder())
+	if applied, _ := n.progress.Now(); id == "" && applied == 0 {
+		addr = raft.ServerAddress(n.roster.Holder())
 	}
 	return &fs.NotLeaderError{Leader: string(addr)}
-}
-
-// needMetadata returns an error if this node has no metadata. It names a node that has them.
-func (n *Node) needMetadata() error {
-	if applied, _ := n.progress.now(); applied > 0 {
-		return nil
-	}
-	return fmt.Errorf("this node holds no metadata: %w", n.notLeader())
-}
-
-// holder returns the address of another node that has metadata, if this one has none.
-func (n *Node) holder() string {
-	if applied, _ := n.progress.now(); applied > 0 {
-		return ""
-	}
-	for _, g := range n.cfg.Gossip() {
-		if g.ID != n.cfg.ID && g.State == fs.NodeAlive && n.cfg.Details(g.ID).Applied > 0 {
-			return g.Addr
-		}
-	}
-	return ""
 }
 
 // unset is set(nil), unless another term has begun.
@@ -142,4 +122,37 @@ func (l *leadership) unset(r *leaderTerm) {
 		l.term = nil
 		l.changed.Announce()
 	}
+}
+
+// transferLeadership transfers the leadership to another voter, if this node leads, within a
+// limited time. It first gives up the read lease for the rest of the term and tells the other
+// nodes, because otherwise they would refuse to vote for the successor.
+func (n *Node) transferLeadership() {
+	r, _ := n.leader.get()
+	rf := n.raft.Load()
+	if r == nil || rf.State() != raft.Leader || len(n.adapter.Voters()) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, 2*n.cfg.Timings.Election+time.Second)
+	defer cancel()
+	n.adapter.HandOver(r.term)
+	err := r.proveFollowed(ctx, time.Now(), true)
+	for err == nil {
+		if err = consensus.Await(ctx, rf.LeadershipTransfer()); err == nil || rf.State() != raft.Leader {
+			break
+		}
+		// A majority knows that this node hands over, but Raft may have chosen a successor that does not
+		// know it yet, and refuses.
+		n.logger.Debug("the leadership was not transferred; trying again", "err", err)
+		err = retry.Sleep(ctx, n.cfg.Timings.Heartbeat/10)
+	}
+	// The successor may still need this node's vote, so the caller must not stop this node before the
+	// successor leads.
+	for err == nil {
+		if _, leader := rf.LeaderWithID(); leader != "" && leader != n.server {
+			return
+		}
+		err = retry.Sleep(ctx, n.cfg.Timings.Heartbeat/100)
+	}
+	n.logger.Info("cannot transfer the leadership", "err", err)
 }

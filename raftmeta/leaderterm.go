@@ -10,11 +10,13 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/retry"
+	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/membership"
 	"dfs/raftmeta/leader"
 )
 
-// leaderTerm is one term in which this node leads. It manages the members and proves the
-// leadership. Package leader does everything else.
+// leaderTerm is one term in which this node leads. It proves the leadership, and is the log
+// for the Leader, which serves mounts, and for the Manager, which changes members.
 type leaderTerm struct {
 	n      *Node
 	term   uint64
@@ -24,17 +26,13 @@ type leaderTerm struct {
 	before *leaderTerm // run waits for its end, and then sets this to nil
 	done   chan struct{}
 
-	ask     chan struct{}  // requests heartbeats; see verifyLoop
-	leader  *leader.Leader // set by prepare
-	members sync.Mutex     // held while members are added, changed or removed
-	level   uint64         // the highest feature level that was proposed in this term; guarded by members
+	ask     chan struct{}       // requests heartbeats; see verifyLoop
+	leader  *leader.Leader      // set by prepare
+	members *membership.Manager // set by prepare
 	loops   sync.WaitGroup
-
-	callers  callers
-	released time.Time // when a member last had to give up the metadata; guarded by members
 }
 
-func (n *Node) newLeaderTerm(before *leaderTerm) *leaderTerm {
+func newLeaderTerm(n *Node, before *leaderTerm) *leaderTerm {
 	r := &leaderTerm{n: n, before: before, began: time.Now(), done: make(chan struct{}), ask: make(chan struct{}, 1)}
 	r.ctx, r.cancel = context.WithCancel(n.ctx)
 	return r
@@ -56,7 +54,7 @@ func (r *leaderTerm) run() {
 	}
 	r.n.adapter.Leads()
 	r.n.logger.Info("leading", "term", r.term)
-	for _, loop := range []func(){r.verifyLoop, r.leader.Run, r.keepMembers, r.runAutopilot} {
+	for _, loop := range []func(){r.verifyLoop, r.leader.Run, r.members.Run} {
 		r.loops.Go(loop)
 	}
 	r.loops.Go(r.serve)
@@ -97,7 +95,8 @@ func (r *leaderTerm) prepare() error {
 // beginLeader takes over the live sessions.
 func (r *leaderTerm) beginLeader() (err error) {
 	t := &r.n.cfg.Timings
-	r.leader, err = leader.New(r.ctx, r.term, leaderLog{r}, leader.Config{Operation: t.Operation, Retry: t.Heartbeat, Expiry: t.Expiry,
+	r.members = membership.NewManager(r.ctx, r.n.roster, r, r.term, r.began)
+	r.leader, err = leader.New(r.ctx, r.term, r, leader.Config{Operation: t.Operation, Retry: t.Heartbeat, Expiry: t.Expiry,
 		NodesInterval: t.NodesInterval, Reap: t.Reap, Steps: t.Steps, Faults: r.n.cfg.Faults, Logger: r.n.logger})
 	return err
 }
@@ -106,15 +105,15 @@ func (r *leaderTerm) barrier() error {
 	rf := r.n.raft.Load()
 	term := rf.CurrentTerm()
 	future := rf.Barrier(r.n.cfg.Timings.Operation)
-	if err := await(r.ctx, future); err != nil {
+	if err := consensus.Await(r.ctx, future); err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
 	if rf.CurrentTerm() != term {
 		return fmt.Errorf("barrier: the term has changed: %w", fs.ErrNotLeader)
 	}
-	r.n.fsm.applyPostponed()
+	r.n.fsm.ApplyPostponed()
 	if indexed, ok := future.(raft.IndexFuture); ok {
-		r.n.progress.advance(indexed.Index()) // a barrier does not reach the FSM, but all before it has
+		r.n.progress.Advance(indexed.Index()) // a barrier does not reach the FSM, but all before it has
 	}
 	r.term = term
 	return nil

@@ -3,17 +3,14 @@ package raftmeta
 import (
 	"bytes"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"dfs/fs"
-	"dfs/raftmeta/command"
+	"dfs/raftmeta/internal/machine"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
@@ -41,7 +38,7 @@ func newOldCluster(t *testing.T, n int) (*testCluster, func(fs.NodeID)) {
 
 func (c *testCluster) level(id fs.NodeID) uint64 {
 	c.t.Helper()
-	level, err := c.node(id).fsm.level()
+	level, err := machine.Level(c.node(id).store.State)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -69,7 +66,7 @@ func TestFeatureLevel_RisesWithTheLastUpgradedMember(t *testing.T) {
 	}
 	c.eventually("all members answer the leader, which tries to raise the level", func() bool {
 		r, _ := c.leader().leader.get()
-		return r != nil && !slices.ContainsFunc(c.ids(), func(id fs.NodeID) bool { return !r.answers(id) }) && r.raiseLevel() == nil
+		return r != nil && !slices.ContainsFunc(c.ids(), func(id fs.NodeID) bool { return !r.members.Replies(id) }) && r.members.RaiseLevel(c.ctx()) == nil
 	})
 	if level := c.level(c.leader().cfg.ID); level != 0 {
 		t.Fatalf("with an old learner the level is %d", level)
@@ -87,7 +84,7 @@ func TestFeatureLevel_IsNotRaisedWhileAMemberIsDown(t *testing.T) {
 	known := func(level uint64) func() bool {
 		return func() bool {
 			r, _ := c.leader().leader.get()
-			return r != nil && r.commonLevel() == level
+			return r != nil && r.members.CommonLevel() == level
 		}
 	}
 	c.eventually("the leader hears that all members know the newest level", known(state.NewestLevel))
@@ -145,37 +142,6 @@ func TestNodeThatIsTooOldForItsState_DoesNotStart(t *testing.T) {
 	}
 }
 
-func TestFSM_StopsAtAFeatureLevelThatItDoesNotKnow(t *testing.T) {
-	first := []*raft.Log{entryOf(1, &command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1, SessionTimeout: 1}, &command.RaiseLevel{Level: state.NewestLevel})}
-	s := openTestStorage(t, t.TempDir())
-	defer func() { _ = s.Close() }()
-	f, failure := newTestFSM(t, s.State)
-	if a := f.ApplyBatch(first)[0].(*applied); a.err != nil {
-		t.Fatal(a.err)
-	}
-	a := f.ApplyBatch([]*raft.Log{entryOf(2, &command.RaiseLevel{Level: state.NewestLevel + 1})})[0].(*applied)
-	if !errors.Is(a.err, state.ErrTooOld) || !errors.Is(*failure, state.ErrTooOld) {
-		t.Errorf("a log entry with a newer level: %v; the node stops with %v", a.err, *failure)
-	}
-
-	raiseTooFar(t, s.State)
-	snap, err := s.State.Read()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer snap.Close()
-	var dump bytes.Buffer
-	if err := snap.Dump(&dump); err != nil {
-		t.Fatal(err)
-	}
-	other := openTestStorage(t, t.TempDir())
-	defer func() { _ = other.Close() }()
-	f, failure = newTestFSM(t, other.State)
-	if err := f.Restore(io.NopCloser(&dump)); !errors.Is(err, state.ErrTooOld) || !errors.Is(*failure, state.ErrTooOld) {
-		t.Errorf("a snapshot with a newer level: %v; the node stops with %v", err, *failure)
-	}
-}
-
 // A proposal without an answer may still be committed. Then an older node that has joined in the
 // meantime would have to stop.
 func TestJoin_RefusesAnOlderNodeWhileItIsUnknownWhetherTheLevelRises(t *testing.T) {
@@ -186,7 +152,7 @@ func TestJoin_RefusesAnOlderNodeWhileItIsUnknownWhetherTheLevelRises(t *testing.
 	upgrade("n1")
 	c.eventually("the leader has tried to raise the level", func() bool {
 		r, _ := c.leader().leader.get()
-		return r != nil && errors.Is(r.raiseLevel(), errNoAnswer)
+		return r != nil && errors.Is(r.members.RaiseLevel(c.ctx()), errNoAnswer)
 	})
 	if _, err := c.leader().Join(c.ctx(), c.info("n2", ""), "test-cluster"); !errors.Is(err, fs.ErrNotSupported) {
 		t.Errorf("join: %v", err)
@@ -211,7 +177,7 @@ func TestMaxLevel_HoldsTheLevelUntilTheLastMemberIsReleased(t *testing.T) {
 	release("n2")
 	c.eventually("all members reply to the leader, which tries to raise the level", func() bool {
 		r, _ := c.leader().leader.get()
-		return r != nil && r.commonLevel() == held && r.raiseLevel() == nil
+		return r != nil && r.members.CommonLevel() == held && r.members.RaiseLevel(c.ctx()) == nil
 	})
 	if level := c.level(c.leader().cfg.ID); level != held {
 		t.Fatalf("with a member that holds it the level is %d", level)

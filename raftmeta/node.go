@@ -17,29 +17,37 @@ import (
 	"dfs/fs/durable"
 	"dfs/raftmeta/changes"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/calls"
+	"dfs/raftmeta/internal/inspect"
+	"dfs/raftmeta/internal/machine"
+	"dfs/raftmeta/internal/membership"
 	"dfs/raftmeta/storage"
 )
 
 // Node manages the metadata on one node of the cluster. Its methods may be called from any
 // goroutine.
 type Node struct {
+	*mountCalls // fs.Meta, fs.LockLister, fs.Quotas, fs.Snapshots
+	*adminCalls // fs.Membership, fs.Accounts, fs.JoinTokens, fs.Certificates
+	*inspector  // fs.Admin, fs.Auditor, fs.Watcher
+	*decisions  // the transactions that were decided last
+
 	cfg    Config
 	logger *slog.Logger
 	lock   *os.File // held on the directory while the Node is open
 
 	store       *storage.Store
-	fsm         *fsm
-	progress    *progress
+	fsm         *machine.FSM
+	progress    *machine.Progress
 	checkpoints *consensus.Checkpoints
-	adapter     *consensus.Adapter      // since start
-	verdicts    chan storage.Checkpoint // states of a majority; see queueVerdict
-	rebuilt     atomic.Uint64           // the log entry after which the state was wrong before it was rebuilt; 0 if it is not suspected
+	adapter     *consensus.Adapter // since start
+	roster      *membership.Roster // since start
+	divergence  *divergence
 	proposer    *proposer
-	decisions   *decisions
 	changes     *changes.Feed
 	cluster     *clusterID
 
-	directory string        // the identity of cfg.Dir; see server.go
+	directory string        // the identity of cfg.Dir; see identify
 	server    raft.ServerID // this node's id in Raft
 
 	raft atomic.Pointer[consensus.Raft] // replaced once, by Bootstrap
@@ -61,6 +69,26 @@ type Node struct {
 	bootMu    sync.Mutex // held while bootstrapping
 }
 
+// These aliases keep the embedded fields of Node unexported.
+type (
+	mountCalls = calls.Mounts
+	adminCalls = calls.Admin
+	inspector  = inspect.Inspector
+)
+
+var _ interface {
+	fs.Meta
+	fs.LockLister
+	fs.Quotas
+	fs.Snapshots
+	fs.Membership
+	fs.Accounts
+	fs.JoinTokens
+	fs.Certificates
+	fs.Admin
+	fs.Watcher
+} = (*Node)(nil)
+
 // Open opens or creates the node's directory, and starts to take part in the cluster that the node
 // belongs to. A node without a state waits until Bootstrap is called, or until another node's Join
 // makes the leader contact it.
@@ -74,7 +102,6 @@ func Open(cfg Config) (*Node, error) {
 	}
 	cfg.setDefaults()
 	n := newNode(cfg)
-	n.proposer = newProposer(n)
 	if err := n.openDir(); err != nil {
 		return nil, errors.Join(n.advise(err), n.closeDir(), consensus.CloseTransport(n.cfg.Transport))
 	}
@@ -88,10 +115,12 @@ func Open(cfg Config) (*Node, error) {
 
 func newNode(cfg Config) *Node {
 	cfg.Logger = cfg.Logger.With("node", cfg.ID)
-	n := &Node{cfg: cfg, logger: cfg.Logger, progress: newProgress(), notify: make(chan bool, 16),
-		leader: newLeadership(), failed: make(chan error, 1), decisions: newDecisions(), changes: changes.NewFeed(),
-		checkpoints: &consensus.Checkpoints{}, verdicts: make(chan storage.Checkpoint, 1)}
+	n := &Node{cfg: cfg, logger: cfg.Logger, progress: &machine.Progress{}, notify: make(chan bool, 16),
+		leader: &leadership{}, failed: make(chan error, 1), changes: changes.NewFeed(), checkpoints: &consensus.Checkpoints{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.proposer = newProposer(n)
+	n.divergence = &divergence{n: n, verdicts: make(chan storage.Checkpoint, 1)}
+	n.decisions = &decisions{self: cfg.ID, staged: cfg.Staged, queue: make(chan Decision, decisionsQueued)}
 	return n
 }
 
@@ -126,17 +155,15 @@ func (n *Node) openDir() (err error) {
 		return err
 	}
 	n.cfg.fit(n.store.Disk.Unit())
-	n.fsm = &fsm{ctx: n.ctx, db: n.store.State, progress: n.progress, faults: n.cfg.Faults, fail: n.fail, decided: n.onDecided,
-		restored: n.onRestored, recorder: newChangeRecorder(n.changes, n.logger), checkpoints: n.checkpoints, synced: n.store.Log.WaitSynced,
-		reached: n.store.History.Advance, newest: n.store.Snapshots.List, awaited: func() bool { return n.isRaftLeader() || n.proposer.waiting() }}
-	n.progress.advance(n.store.State.Applied())
+	n.fsm = newFSM(n)
+	n.progress.Advance(n.store.State.Applied())
 	n.checkpoints.Add(n.store.State.Checkpoint())
 	if err := n.checkLevel(); err != nil {
 		return fmt.Errorf("open the metadata in %s: %w", n.cfg.Dir, err)
 	}
 	var correctErr error
 	_ = n.withClusterID(func(id string) error { correctErr = n.cluster.correct(id); return nil }) // fails if the state is damaged, too
-	return errors.Join(correctErr, n.suspected())
+	return errors.Join(correctErr, n.divergence.suspected())
 }
 
 func (n *Node) isRaftLeader() bool {
@@ -147,7 +174,7 @@ func (n *Node) isRaftLeader() bool {
 func (n *Node) closeDir() error {
 	var errs []error
 	if n.fsm != nil {
-		n.fsm.applyPostponed()
+		n.fsm.ApplyPostponed()
 	}
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
@@ -160,7 +187,7 @@ func (n *Node) closeDir() error {
 
 // start starts Raft and the loops.
 func (n *Node) start(opened time.Time) error {
-	if err := n.checkDropped(); err != nil {
+	if err := n.divergence.checkDropped(); err != nil {
 		return err
 	}
 	recovery, err := n.store.Recover()
@@ -170,13 +197,13 @@ func (n *Node) start(opened time.Time) error {
 	if err := n.identify(recovery.HasState); err != nil {
 		return err
 	}
+	n.connect()
 	if err := n.checkNotClone(recovery); err != nil {
 		return err
 	}
 	if n.Restored() {
 		n.logger.Warn("the metadata directory is a copy, which may be old: until this node has caught up with a leader, it votes only while all other voters answer")
 	}
-	n.adapter = n.newAdapter()
 	if recovery.HasState {
 		// Before it was restarted, this node may have promised to vote for no other leader for one heartbeat
 		// time-out. It does not know when, so it waits for the whole time. See consensus/DESIGN.md, "Read leases".
@@ -188,29 +215,19 @@ func (n *Node) start(opened time.Time) error {
 	n.loops.Go(n.adapter.Run)
 	n.learnClusterID()
 	n.loops.Go(n.watchLeadership)
-	n.loops.Go(n.handleVerdicts)
+	n.loops.Go(n.divergence.handleVerdicts)
 	n.loops.Go(n.proposer.run)
 	n.loops.Go(n.watchDisk)
-	n.loops.Go(n.reclaimSpace)
+	n.loops.Go((&reclaimer{n: n}).run)
 	n.loops.Go(func() { n.store.Log.VerifyRest(n.ctx) })
 	n.loops.Go(func() { n.store.State.Scrub(n.ctx, n.cfg.scrubPause) })
 	return nil
 }
 
-func (n *Node) newAdapter() *consensus.Adapter {
-	t := &n.cfg.Timings
-	return consensus.New(n.ctx, consensus.Config{
-		Self: n.server, Transport: n.cfg.Transport, Raft: n.raft.Load, Checkpoints: n.checkpoints, Level: n.cfg.newestLevel(),
-		Logger: n.logger, Compared: n.queueVerdict, Locate: n.locate, History: n.store.History, Dropped: n.keepDropped,
-		Timings:     consensus.Timings{Heartbeat: t.Heartbeat, Election: t.Election, LeaderLease: t.LeaderLease, ReadLease: t.ReadLease},
-		NoReadLease: n.cfg.NoLease, Log: n.store.Log,
-	})
-}
-
 // Restored reports whether this node runs on a copy of its metadata directory, and has not caught
 // up with a leader since; see consensus/DESIGN.md, "Old copies of a voter".
 func (n *Node) Restored() bool {
-	applied, _ := n.progress.now()
+	applied, _ := n.progress.Now()
 	last, err := n.store.Log.LastIndex()
 	return n.store.Log.Restored() && (applied > 0 || err == nil && last > 0) // a node without metadata has no vote
 }

@@ -16,7 +16,7 @@ func TestLeaderWithSlowDisk_SendsEntriesButNobodyAppliesThemBeforeItHasSynced(t 
 	s := c.session()
 	c.converge()
 	l := c.leader()
-	before, _ := l.progress.now()
+	before, _ := l.progress.Now()
 	release := make(chan struct{})
 	c.onStep(l.cfg.ID, "log.write", func() error { <-release; return nil })
 	done := make(chan error, 1)
@@ -30,7 +30,7 @@ func TestLeaderWithSlowDisk_SendsEntriesButNobodyAppliesThemBeforeItHasSynced(t 
 	c.eventually("Raft takes the entry for committed, because a follower has synced it", func() bool { return l.raft.Load().CommitIndex() > before })
 	time.Sleep(20 * fast.Commit) // the leader tells its followers the commit index every fast.Commit
 	for _, id := range c.ids() {
-		if now, _ := c.node(id).progress.now(); now != before {
+		if now, _ := c.node(id).progress.Now(); now != before {
 			t.Errorf("%s has applied entry %d, which the leader has not synced", id, now)
 		}
 	}

@@ -2,7 +2,6 @@ package raftmeta
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -13,6 +12,8 @@ import (
 	"dfs/fs"
 	"dfs/fs/spans"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/machine"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 )
@@ -165,7 +166,7 @@ func (p *proposer) send(batch []*proposal) {
 	}
 	entry := raft.Log{Data: command.EncodeBatch(encoded)}
 	if term := batch[0].term; term != 0 {
-		entry.Extensions = encodeTerm(term)
+		entry.Extensions = machine.EncodeTerm(term)
 	}
 	future := p.n.raft.Load().ApplyLog(entry, p.n.cfg.Timings.Operation)
 	p.n.loops.Go(func() {
@@ -174,20 +175,17 @@ func (p *proposer) send(batch []*proposal) {
 	})
 }
 
-// encodeTerm encodes a term for the extensions of a log entry.
-func encodeTerm(term uint64) []byte { return binary.BigEndian.AppendUint64(nil, term) }
-
 // answer waits for the outcome of a batch, and reports it to the callers.
 func (p *proposer) answer(batch []*proposal, future raft.ApplyFuture) {
-	err := await(p.n.ctx, future)
-	var response *applied
+	err := consensus.Await(p.n.ctx, future)
+	var response *machine.Applied
 	if err == nil {
-		response, _ = future.Response().(*applied)
+		response, _ = future.Response().(*machine.Applied)
 		switch {
 		case response == nil:
 			err = fmt.Errorf("no answer from the state machine: %w", fs.ErrInternal)
-		case response.err != nil:
-			err = fmt.Errorf("%w: %w", response.err, fs.ErrUnavailable)
+		case response.Err != nil:
+			err = fmt.Errorf("%w: %w", response.Err, fs.ErrUnavailable)
 		}
 	}
 	if err == nil {
@@ -198,7 +196,7 @@ func (p *proposer) answer(batch []*proposal, future raft.ApplyFuture) {
 			one.finish(leader.Outcome{Err: p.n.raftError(err)})
 			continue
 		}
-		one.finish(leader.Outcome{Answer: response.answers[i], Index: future.Index()})
+		one.finish(leader.Outcome{Answer: response.Replies[i], Index: future.Index()})
 	}
 }
 
@@ -230,20 +228,21 @@ func (n *Node) ProposeIn(ctx context.Context, term uint64, cmd command.Command) 
 	return n.proposer.propose(ctx, command.Encode(cmd), term)
 }
 
-// await waits for a future of Raft, or until ctx ends. When Raft is shut down, it never completes
-// some of its futures. The goroutine that waits for such a future remains until the process ends.
-func await(ctx context.Context, future raft.Future) error {
-	done := make(chan error, 1)
-	go func() { done <- future.Error() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		select {
-		case err := <-done:
-			return err
-		default:
-			return context.Cause(ctx)
-		}
+// change proposes a command that is not a transaction. If a leader term has just begun, it waits
+// until the term is ready. If the state machine refuses the command, that is an error.
+func (n *Node) change(ctx context.Context, cmd command.Command) (state.Answer, error) {
+	ctx, cancel := n.bound(ctx)
+	defer cancel()
+	r, err := n.leading(ctx)
+	if err != nil {
+		return state.Answer{}, err
 	}
+	if err := state.CheckKnown(cmd, func() (uint64, error) { return machine.Level(n.store.State) }); err != nil {
+		return state.Answer{}, err
+	}
+	answer, err := n.proposer.propose(ctx, command.Encode(cmd), r.term)
+	if err == nil {
+		err = fs.FromCode(answer.Err)
+	}
+	return answer, err
 }

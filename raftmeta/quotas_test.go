@@ -9,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/storage"
 )
 
 // fill creates a directory in the root that contains directories with files, and returns the number
@@ -90,7 +91,7 @@ func TestQuotaScan_GoesOnUnderTheNextLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.eventually("it is left", func() bool { return c.quota("/t").Path == "" })
-	if err := c.leader().local(func(s *snapshot) error { return state.Check(s.reader) }); err != nil {
+	if err := c.leader().local(func(s *storage.Snapshot) error { return state.Check(s.Reader()) }); err != nil {
 		t.Error(err)
 	}
 }
@@ -170,7 +171,8 @@ func TestQuota_IsRefusedInTheTransactionAndToldToMounts(t *testing.T) {
 func TestSetQuota_BeginsTheAccountsOfAnOlderState(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	n := c.leader()
-	if kept, err := ask(c.ctx(), n, func(s *snapshot) (bool, error) { return s.Accounting() }); err != nil || !kept {
+	var kept bool
+	if err := n.read(c.ctx(), func(s *storage.Snapshot) (err error) { kept, err = s.Accounting(); return err }); err != nil || !kept {
 		t.Fatal("a new cluster keeps no accounts", err)
 	}
 	kv := state.NewMemory()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,7 +29,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c.MaxAppendEntries = consensus.EntriesMax
 	c.ShutdownOnRemove = false
 	c.TrailingLogs = n.cfg.TrailingEntries
-	c.SnapshotInterval = never // reclaimSpace takes snapshots, because it also considers their size
+	c.SnapshotInterval = never // reclaimer takes snapshots, because it also considers their size
 	c.SnapshotThreshold = math.MaxUint64
 	c.NotifyCh = n.notify
 	c.Logger = hclogger.New(n.logger, "raft")
@@ -40,7 +41,7 @@ func (n *Node) raftConfig() *raft.Config {
 func (n *Node) startRaft(from storage.Recovery) error {
 	c := n.raftConfig()
 	c.NoSnapshotRestoreOnStart = !from.Restore
-	n.fsm.handed, n.fsm.members = from.Begin, from.Members
+	n.fsm.Resume(from)
 	n.store.Log.SetRaftRunning(false)
 	r, err := raft.NewRaft(c, n.fsm, n.store.Log, n.store.Log, from.Snapshots, n.adapter)
 	if err != nil {
@@ -136,4 +137,19 @@ type firstEntries struct {
 func (f *firstEntries) StoreLog(configuration *raft.Log) error {
 	return f.StoreLogs([]*raft.Log{configuration, {Index: configuration.Index + 1, Term: configuration.Term,
 		Type: raft.LogCommand, Data: f.init}})
+}
+
+// checkNotClone returns fs.ErrExist if this node still runs at the address that its log has for it.
+// It is called before Raft starts, because two processes with one identity could vote twice in a
+// term.
+func (n *Node) checkNotClone(from storage.Recovery) error {
+	_, configuration, err := n.endOfLog(from)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(configuration.Servers, func(s raft.Server) bool { return s.ID == n.server })
+	if i < 0 {
+		return nil
+	}
+	return n.roster.AskOldAddress(n.ctx, string(configuration.Servers[i].Address), fs.NodeInfo{ID: n.cfg.ID, Addr: n.cfg.Addr, Directory: n.directory})
 }

@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/machine"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/storage"
 )
 
 // bound adds the time-out that every call has to ctx.
@@ -15,68 +18,54 @@ func (n *Node) bound(ctx context.Context) (context.Context, context.CancelFunc) 
 	return leader.WithTimeout(ctx, n.cfg.Timings.Operation)
 }
 
-// read runs fn on a snapshot that contains every change that any node acknowledged before the call.
+// read runs fn on a read view that contains every change that any node acknowledged before the call.
 //
-// It takes the snapshot first, and then proves that this node leads. If this node was the leader at
+// It takes the view first, and then proves that this node leads. If this node was the leader at
 // any time after the call arrived, then it, or an earlier leader, had committed all changes
 // acknowledged before. So none of them is above the commit index at the arrival.
-func (n *Node) read(ctx context.Context, fn func(*snapshot) error) error {
+func (n *Node) read(ctx context.Context, fn func(*storage.Snapshot) error) error {
 	ctx, cancel := n.bound(ctx)
 	defer cancel()
 	r, err := n.leading(ctx)
 	if err != nil {
 		return err
 	}
-	return n.readIn(ctx, r, fn)
+	return r.readIn(ctx, fn)
 }
 
 // readIn is read in one leader term. ctx must have a deadline.
-func (n *Node) readIn(ctx context.Context, r *leaderTerm, fn func(*snapshot) error) error {
+func (r *leaderTerm) readIn(ctx context.Context, fn func(*storage.Snapshot) error) error {
 	arrival := time.Now()
-	if !n.adapter.HasReadLease(r.term) {
+	if !r.n.adapter.HasReadLease(r.term) {
 		r.requestHeartbeats()
 	}
-	if err := n.progress.wait(ctx, n.raft.Load().CommitIndex()); err != nil {
+	if err := r.n.progress.Wait(ctx, r.n.raft.Load().CommitIndex()); err != nil {
 		return err
 	}
-	result := n.local(fn)
-	if err := n.proveLeader(ctx, r, arrival); err != nil {
+	result := r.n.local(fn)
+	if err := r.ProveLeader(ctx, arrival); err != nil {
 		return err
 	}
 	return result
 }
 
-// snapshot is the state at one time.
-type snapshot struct {
-	state.View
-	reader      state.Reader // the data below View
-	index, term uint64       // of the last log entry that was applied
-}
-
 // local runs fn on the state that this node has applied.
-func (n *Node) local(fn func(*snapshot) error) error {
-	snap, err := n.store.State.Read()
-	if err != nil {
-		return err
-	}
-	defer snap.Close()
-	return fn(&snapshot{snap.View, snap.Reader(), snap.Index, snap.Term})
-}
+func (n *Node) local(fn func(*storage.Snapshot) error) error { return machine.Read(n.store.State, fn) }
 
-// proveLeader returns nil if this node was the leader in the term of r at some time after since.
-func (n *Node) proveLeader(ctx context.Context, r *leaderTerm, since time.Time) error {
-	if n.adapter.HasReadLease(r.term) {
+// ProveLeader returns nil if this node was the leader in this term at some time after since.
+func (r *leaderTerm) ProveLeader(ctx context.Context, since time.Time) error {
+	if r.n.adapter.HasReadLease(r.term) {
 		return nil
 	}
-	return n.proveFollowed(ctx, r, since, true)
+	return r.proveFollowed(ctx, since, true)
 }
 
-// proveFollowed is proveLeader without the read lease: it waits until a majority has answered
+// proveFollowed is ProveLeader without the read lease: it waits until a majority has answered
 // heartbeats that were sent after since. With atOnce it has them sent now, and otherwise it waits
 // for the next regular ones.
-func (n *Node) proveFollowed(ctx context.Context, r *leaderTerm, since time.Time, atOnce bool) error {
+func (r *leaderTerm) proveFollowed(ctx context.Context, since time.Time, atOnce bool) error {
 	for {
-		last, changed := n.adapter.FollowedAt(r.term)
+		last, changed := r.n.adapter.FollowedAt(r.term)
 		if last.After(since) && r.ctx.Err() == nil {
 			return nil
 		}
@@ -86,7 +75,7 @@ func (n *Node) proveFollowed(ctx context.Context, r *leaderTerm, since time.Time
 		select {
 		case <-changed:
 		case <-r.ctx.Done():
-			return n.notLeader()
+			return r.n.notLeader()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -108,7 +97,7 @@ func (r *leaderTerm) verifyLoop() {
 	for {
 		select {
 		case <-r.ask:
-			if err := await(r.ctx, r.n.raft.Load().VerifyLeader()); err != nil {
+			if err := consensus.Await(r.ctx, r.n.raft.Load().VerifyLeader()); err != nil {
 				r.n.logger.Debug("leadership is not verified", "err", err)
 			}
 		case <-r.ctx.Done():
@@ -120,23 +109,23 @@ func (r *leaderTerm) verifyLoop() {
 // Local runs fn on the state that this node has applied, which may be older than the leader's. The
 // View is valid until fn returns, in one goroutine.
 func (n *Node) Local(fn func(v state.View, index uint64) error) error {
-	return n.local(func(s *snapshot) error { return fn(s.View, s.index) })
+	return n.local(func(s *storage.Snapshot) error { return fn(s.View, s.Index) })
 }
 
 // View is Local with the term of the last applied entry; 0 if there is none.
 func (n *Node) View(fn func(v state.View, index, term uint64) error) error {
-	return n.local(func(s *snapshot) error { return fn(s.View, s.index, s.term) })
+	return n.local(func(s *storage.Snapshot) error { return fn(s.View, s.Index, s.Term) })
 }
 
 // AppliedNotify returns the index of the last applied log entry, and a channel that is closed when
 // it rises.
-func (n *Node) AppliedNotify() (uint64, <-chan struct{}) { return n.progress.now() }
+func (n *Node) AppliedNotify() (uint64, <-chan struct{}) { return n.progress.Now() }
 
 // Fenced reports whether the epoch of a session has ended in the local state. If the state cannot
 // be read, it returns false; the leader then refuses the transaction anyway.
 func (n *Node) Fenced(epoch fs.Epoch, id fs.SessionID) bool {
 	fenced := false
-	err := n.local(func(s *snapshot) error {
+	err := n.local(func(s *storage.Snapshot) error {
 		// No session reaches this number, so the transaction is undecided as long as the epoch lasts.
 		outcome, err := s.Outcome(fs.TxID{Session: id, Seq: math.MaxUint64}, epoch)
 		fenced = err == nil && outcome != state.Undecided

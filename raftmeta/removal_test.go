@@ -2,13 +2,9 @@ package raftmeta
 
 import (
 	"errors"
-	"log/slog"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -29,7 +25,7 @@ func (c *testCluster) plan(id fs.NodeID) *fs.Removal {
 func (c *testCluster) isOut(id fs.NodeID) {
 	c.t.Helper()
 	n := c.leader()
-	for _, m := range n.members() {
+	for _, m := range n.roster.Members() {
 		if m.ID == id {
 			c.t.Errorf("%s is recorded", id)
 		}
@@ -55,7 +51,7 @@ func TestRemoveNode_TakesItOutForGood(t *testing.T) {
 	}
 	c.isOut(f.cfg.ID)
 	c.eventually("it reads in the log that it is out", func() bool {
-		removed, err := f.removed(f.cfg.ID)
+		removed, err := f.roster.Removed(f.cfg.ID)
 		return removed && err == nil
 	})
 	if err := leader.RemoveNode(c.ctx(), f.cfg.ID, false); err != nil {
@@ -104,8 +100,8 @@ func TestRemoveNode_ThatWouldLeaveNoQuorumIsRefusedAlways(t *testing.T) {
 	if err := leader.RemoveNode(c.ctx(), other, true); !errors.Is(err, fs.ErrInvalid) {
 		t.Fatalf("one of two that answer: %v", err)
 	}
-	if len(leader.members()) != 3 {
-		t.Errorf("members %v", leader.members())
+	if len(leader.roster.Members()) != 3 {
+		t.Errorf("members %v", leader.roster.Members())
 	}
 	if err := leader.RemoveNode(c.ctx(), dead.cfg.ID, false); err != nil {
 		t.Errorf("the dead one: %v", err)
@@ -145,7 +141,7 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 		t.Error(err)
 	}
 	c.eventually("only the blob that nobody else has lists the node", func() (done bool) {
-		err := leader.local(func(s *snapshot) error {
+		err := leader.local(func(s *storage.Snapshot) error {
 			blobs, err := s.Blobs(fs.BlobID{}, 10)
 			listing := slices.DeleteFunc(blobs, func(b state.BlobRecord) bool { return !slices.Contains(b.Replicas, dead.cfg.ID) })
 			done = len(listing) == 1 && listing[0].ID == lone.ID
@@ -192,48 +188,6 @@ func TestRemovalHalfDone_IsFinishedByTheLeader(t *testing.T) {
 		return !slices.Contains(voting(c.leader()), string(f.cfg.ID))
 	})
 	c.isOut(f.cfg.ID)
-}
-
-// lateTransport answers each message after a delay.
-type lateTransport struct {
-	raft.Transport
-	delay time.Duration
-}
-
-func (t lateTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	time.Sleep(t.delay)
-	*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
-	return nil
-}
-
-// On a busy machine, answers to heartbeats took up to 1.8 s.
-func TestBusyMachine_SlowMembersCountAsAlive(t *testing.T) {
-	const late = 1800 * time.Millisecond
-	for _, busy := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			_, trans := raft.NewInmemTransport("n1:1")
-			answers := lateTransport{Transport: trans}
-			if busy {
-				answers.delay = late
-			}
-			cfg := Config{ID: "n1", Logger: slog.New(slog.DiscardHandler), Transport: answers}
-			cfg.Timings.Heartbeat = 600 * time.Millisecond
-			n := newNode(cfg)
-			n.store = &storage.Store{}
-			n.adapter = n.newAdapter()
-			r := &leaderTerm{n: n, term: 3}
-			if err := n.adapter.AppendEntries("n2", "n2:1", &raft.AppendEntriesRequest{Term: r.term}, &raft.AppendEntriesResponse{}); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(late - answers.delay)
-			if got := r.serverAnswers("n2"); got != busy {
-				t.Errorf("busy=%v: a server counts as alive: %v", busy, got)
-			}
-			if got := (&pilot{r}).AutopilotConfig().LastContactThreshold > late; got != busy {
-				t.Errorf("busy=%v: a learner counts as healthy: %v", busy, got)
-			}
-		})
-	}
 }
 
 // A leader that is to be removed hands over, and the caller asks its successor at once.

@@ -11,35 +11,14 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/membership"
 	"dfs/raftmeta/storage"
 )
-
-// MakeSoleVoter raises Raft's term to a multiple of termsPerRecovery, which tells the time. The term thus
-// tells when the cluster was recovered last, and Raft tells it to all members. Elections never get that
-// far. The keepers' labels have only the lower 20 bits of a term (blob/catalog/label.go).
-const termsPerRecovery = 1 << 20
-
-// firstRecovery is 2026-01-01, from which the time is counted, in Unix seconds.
-const firstRecovery = 1_767_225_600
-
-// recoveredAt returns when MakeSoleVoter was used last before a term, in seconds since firstRecovery; 0:
-// never.
-func recoveredAt(term uint64) uint64 { return term / termsPerRecovery }
-
-// termAfter returns the first term in which a leader can be elected after a recovery.
-func termAfter(recovered uint64) uint64 { return recovered*termsPerRecovery + 1 }
-
-// recoveryTerm returns the term with which MakeSoleVoter continues after term. It is higher than that of
-// all earlier recoveries, also of those that this node does not know: the first node that was to be the
-// only voter may have failed, and come back after another one has taken its place.
-func recoveryTerm(term uint64, now time.Time) uint64 {
-	return max(recoveredAt(term)+1, uint64(max(now.Unix()-firstRecovery, 0))) * termsPerRecovery
-}
 
 // Recovered returns when the cluster was recovered last by MakeSoleVoter, as far as this node knows, in
 // seconds since 2026; 0: never. A member that does not know of the last recovery has metadata that
 // contradicts that of the others.
-func (n *Node) Recovered() uint64 { return recoveredAt(n.raft.Load().CurrentTerm()) }
+func (n *Node) Recovered() uint64 { return membership.RecoveredAt(n.raft.Load().CurrentTerm()) }
 
 // MakeSoleVoter recovers a cluster after a majority of its voters was lost permanently. It makes
 // this node, which must not be running, the only voter, and returns the names of the other members
@@ -117,7 +96,7 @@ func (n *Node) makeSoleVoter() ([]fs.NodeID, error) {
 	if err != nil {
 		return nil, err
 	}
-	term = recoveryTerm(term, time.Now())
+	term = membership.RecoveryTerm(term, time.Now())
 	if err := n.store.Log.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		return nil, err
 	}
@@ -135,7 +114,7 @@ func (n *Node) makeSoleVoter() ([]fs.NodeID, error) {
 		err = n.store.Log.Set([]byte(keyDirectory), []byte(directory))
 	}
 	if err == nil {
-		err = errors.Join(n.store.Log.Adopt(), n.clearDropped())
+		err = errors.Join(n.store.Log.Adopt(), n.divergence.clearDropped())
 	}
 	if err != nil {
 		return nil, err
@@ -149,30 +128,6 @@ func (n *Node) makeSoleVoter() ([]fs.NodeID, error) {
 	slices.Sort(others)
 	return slices.Compact(others), nil
 }
-
-// refuseOutdated returns fs.ErrConflict for a node that wants to join with metadata from before the
-// last recovery of the cluster, or has followed such metadata. A server in Raft's configuration is never
-// outdated, although it may not know the present term yet: a recovery removes all servers but one.
-//
-// If the node knows of a later recovery, this leader is outdated itself, and the error is
-// fs.ErrUnavailable. Such a leader must not tell others to delete their metadata.
-func (n *Node) refuseOutdated(node fs.NodeInfo) error {
-	known, own := recoveredAt(node.Term), n.Recovered()
-	isServer := func(s raft.Server) bool { return s.ID == consensus.ServerOf(node) }
-	switch {
-	case node.Term == 0, known == own: // zero: the node is new, or has an older version, which does not tell
-		return nil
-	case slices.ContainsFunc(n.adapter.Servers(), isServer):
-		return nil
-	case known > own:
-		return fmt.Errorf("the cluster was recovered without the leader %s: %w", n.cfg.ID, fs.ErrUnavailable)
-	}
-	return ErrOutdated
-}
-
-// ErrOutdated means that a node has metadata from before the last recovery of its cluster. It is an
-// fs.ErrConflict.
-var ErrOutdated = fmt.Errorf("the node's metadata is from before the recovery of the cluster (\"dfs recover\"), and may contradict that of the other nodes: %w", fs.ErrConflict)
 
 // endOfLog returns the last index of the log or the newest snapshot, and the configuration there.
 func (n *Node) endOfLog(from storage.Recovery) (last uint64, c raft.Configuration, err error) {
@@ -193,3 +148,7 @@ func (n *Node) endOfLog(from storage.Recovery) (last uint64, c raft.Configuratio
 	}
 	return max(last, from.Begin), c, nil
 }
+
+// ErrOutdated means that a node has metadata from before the last recovery of its cluster. It is an
+// fs.ErrConflict.
+var ErrOutdated = membership.ErrOutdated

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/membership"
 	"dfs/raftmeta/storage"
 )
 
@@ -143,12 +144,12 @@ func TestSoleVoter_RefusesMembersWithTheirOldMetadata(t *testing.T) {
 // back, its metadata must not be taken for that of the second one.
 func TestRecoveryTerm_OfALaterRecoveryIsHigher(t *testing.T) {
 	now := time.Date(2027, 2, 3, 4, 5, 6, 0, time.UTC)
-	first, second := recoveryTerm(7, now), recoveryTerm(6, now.Add(time.Minute))
-	if recoveredAt(first) >= recoveredAt(second) {
+	first, second := membership.RecoveryTerm(7, now), membership.RecoveryTerm(6, now.Add(time.Minute))
+	if membership.RecoveredAt(first) >= membership.RecoveredAt(second) {
 		t.Errorf("the terms are %d and %d", first, second)
 	}
 	for name, now := range map[string]time.Time{"the clock was set back": now.Add(-time.Hour), "the clock is not set": time.Unix(0, 0)} {
-		if again := recoveryTerm(first+12, now); recoveredAt(again) <= recoveredAt(first) {
+		if again := membership.RecoveryTerm(first+12, now); membership.RecoveredAt(again) <= membership.RecoveredAt(first) {
 			t.Errorf("%s: the term after %d is %d", name, first+12, again)
 		}
 	}
@@ -236,11 +237,11 @@ func TestSoleVoter_RefusesStorageMembersUntilTheyKnowOfTheRecovery(t *testing.T)
 // A leader of the old members must not tell a member of the recovered cluster to delete its metadata.
 func TestOutdatedLeader_AcceptsNobodyWhoKnowsMore(t *testing.T) {
 	c := newCluster(t, 1, nil)
-	recovered := fs.NodeInfo{ID: "n2", Addr: addrOf("n2"), Directory: "0123456789abcdef", Level: c.leader().cfg.newestLevel(), Term: recoveryTerm(1, time.Now())}
+	recovered := fs.NodeInfo{ID: "n2", Addr: addrOf("n2"), Directory: "0123456789abcdef", Level: c.leader().cfg.newestLevel(), Term: membership.RecoveryTerm(1, time.Now())}
 	if _, err := c.leader().Join(c.ctx(), recovered, "test-cluster"); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("it gets %v", err)
 	}
-	if members := c.leader().members(); len(members) != 1 {
+	if members := c.leader().roster.Members(); len(members) != 1 {
 		t.Errorf("the members are %+v", members)
 	}
 }

@@ -41,27 +41,3 @@ func TestProposeIn_DoesNotWaitForANewTerm(t *testing.T) {
 		t.Errorf("in the term before: %v", err)
 	}
 }
-
-// A snapshot that was taken during a replay would have the index of the replay, but contain later
-// changes.
-func TestFSM_TakesNoSnapshotDuringAReplay(t *testing.T) {
-	s := openTestStorage(t, t.TempDir())
-	defer func() { _ = s.Close() }()
-	f, _ := newTestFSM(t, s.State)
-	init := testInit()
-	logs := []*raft.Log{entryOf(1, &init), entryOf(2, &command.OpenSession{}), entryOf(3, &command.OpenSession{})}
-	f.ApplyBatch(logs)
-	again, _ := newTestFSM(t, s.State) // restarted: the state has all of it, and Raft begins anew
-	for n := range logs {
-		if snap, err := again.Snapshot(); !errors.Is(err, fs.ErrBusy) {
-			t.Errorf("after %d of %d entries: %v", n, len(logs), err)
-			snap.Release()
-		}
-		again.ApplyBatch(logs[n : n+1])
-	}
-	snap, err := again.Snapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	snap.Release()
-}

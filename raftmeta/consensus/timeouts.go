@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -119,4 +120,22 @@ func (a *Adapter) heardLeader(r *Raft) time.Time {
 		return p.at
 	}
 	return last
+}
+
+// Await waits for a future of Raft, or until ctx ends. When Raft is shut down, it never completes
+// some of its futures. The goroutine that waits for such a future remains until the process ends.
+func Await(ctx context.Context, future raft.Future) error {
+	done := make(chan error, 1)
+	go func() { done <- future.Error() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		select {
+		case err := <-done:
+			return err
+		default:
+			return context.Cause(ctx)
+		}
+	}
 }

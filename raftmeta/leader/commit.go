@@ -12,7 +12,11 @@ import (
 
 // Commit implements fs.Committer.
 func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
-	return l.commit(ctx, tx, command.Encode(&command.Tx{Tx: *tx}))
+	cmd := &command.Tx{Tx: *tx}
+	if err := state.CheckKnown(cmd, l.level); err != nil {
+		return nil, fmt.Errorf("commit: %w", err)
+	}
+	return l.commit(ctx, tx, command.Encode(cmd))
 }
 
 // Abort implements fs.Committer.
@@ -54,7 +58,7 @@ func (l *Leader) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxR
 		return nil, fmt.Errorf("commit: pin the inodes that the session has open: %w", err)
 	}
 	var result *fs.TxResult
-	if kind := growthOf(tx); kind != noGrowth {
+	if kind := growthOf(tx); kind != fs.AddsNothing {
 		err = l.reserveLogSpace(ctx, kind, len(encoded))
 	}
 	switch {

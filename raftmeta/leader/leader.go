@@ -97,17 +97,19 @@ func readValue[T any](ctx context.Context, l *Leader, fn func(*snapshot) (T, err
 	return result, err
 }
 
+// level returns the feature level of the cluster.
+func (l *Leader) level() (level uint64, err error) {
+	err = l.local(func(s *snapshot) (err error) {
+		level, err = s.Level()
+		return err
+	})
+	return level, err
+}
+
 // change proposes a command that is not a transaction, and waits until it is applied. A refusal by
 // the state machine is an error.
 func (l *Leader) change(ctx context.Context, cmd command.Command) (state.Answer, error) {
-	err := state.CheckKnown(cmd, func() (level uint64, err error) {
-		err = l.local(func(s *snapshot) (err error) {
-			level, err = s.Level()
-			return err
-		})
-		return level, err
-	})
-	if err != nil {
+	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return state.Answer{}, err
 	}
 	ctx, cancel := l.withDeadline(ctx)

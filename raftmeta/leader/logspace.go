@@ -87,36 +87,20 @@ func (l *Leader) updateLogSpace() {
 	l.logSpace.left.Store(left)
 }
 
-// growth is how a transaction makes the replicated state grow.
-type growth int
-
-const (
-	noGrowth     growth = iota // it only removes, or changes what is there: that must go on on a full disk
-	acceptedData               // a mount flushes data; write(2) may have succeeded long ago, and a refusal would lose the data
-	newThings                  // its caller waits, and can be told that there is no space
-)
-
-func growthOf(tx *fs.Tx) growth {
-	kind := noGrowth
+// growthOf returns how a transaction makes the replicated state grow.
+func growthOf(tx *fs.Tx) (g fs.Growth) {
 	for _, op := range tx.Ops {
-		switch o := op.(type) {
-		case *fs.Create, *fs.Link, *fs.Setxattr, *fs.Clone, *fs.Remap:
-			return newThings
-		case *fs.Write:
-			if len(o.Extents) > 0 {
-				kind = acceptedData
-			}
-		}
+		g = max(g, op.Effects().Adds)
 	}
-	return kind
+	return g
 }
 
 // reserveLogSpace takes size bytes from the space for the log. ErrNoSpace: a member has none.
 // ErrUnavailable: a member is behind with the log, so the leader does not know yet whether its
 // space suffices. The transaction is then undecided, and the caller repeats it.
-func (l *Leader) reserveLogSpace(ctx context.Context, kind growth, size int) error {
+func (l *Leader) reserveLogSpace(ctx context.Context, kind fs.Growth, size int) error {
 	g, refusing, least := &l.logSpace, &l.logSpace.full, int64(acceptedLeast)
-	if kind == acceptedData {
+	if kind == fs.AddsAcceptedData {
 		refusing, least = &l.logSpace.empty, 0
 	}
 	for began := time.Now(); ; {

@@ -55,6 +55,7 @@ func knownFlags(op fs.Op) bool {
 		setAll    = fs.SetMode | fs.SetUID | fs.SetGID | fs.SetSize | fs.SetAtime | fs.SetMtime
 		xattrAll  = fs.XattrCreate | fs.XattrReplace | fs.XattrSetFlags
 	)
+	// partial: the other operations have no flags, or the state machine checks them
 	switch o := op.(type) {
 	case *fs.Create:
 		return o.Type.Valid()

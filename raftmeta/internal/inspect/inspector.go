@@ -1,0 +1,43 @@
+// Package inspect serves the calls that only look: status, explain, audit, dump and watch. Apart from
+// Blobs, any node serves them from its own state and without a majority, so a reply may be old.
+package inspect
+
+import (
+	"context"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/raftmeta/changes"
+	"dfs/raftmeta/internal/machine"
+	"dfs/raftmeta/internal/membership"
+	"dfs/raftmeta/leader"
+	"dfs/raftmeta/storage"
+)
+
+// Node is what an Inspector needs of its node.
+type Node struct {
+	*membership.Roster
+	Store    *storage.Store
+	Progress *machine.Progress
+	Changes  *changes.Feed
+
+	Version   func(fs.NodeID) string                                        // of dfsnode; "" if unknown
+	Leading   func() (term uint64, l *leader.Leader, m *membership.Manager) // l is nil unless this node leads
+	Quorum    func(context.Context) bool                                    // whether a leader had a majority a moment ago
+	Read      func(context.Context, func(*storage.Snapshot) error) error    // a linearizable read
+	NotLeader func() error
+}
+
+// Inspector serves the calls that describe a node and its state.
+type Inspector struct{ n Node }
+
+// New returns the Inspector of a node.
+func New(n Node) *Inspector { return &Inspector{n} }
+
+// needMetadata returns an error if this node has no metadata. It names a node that has them.
+func (in *Inspector) needMetadata() error {
+	if applied, _ := in.n.Progress.Now(); applied > 0 {
+		return nil
+	}
+	return fmt.Errorf("this node holds no metadata: %w", in.n.NotLeader())
+}

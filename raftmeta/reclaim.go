@@ -1,0 +1,177 @@
+package raftmeta
+
+import (
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"dfs/fs"
+	"dfs/raftmeta/consensus"
+)
+
+// run frees space on the disk. It hangs when the disk does.
+func (t *reclaimer) run() {
+	n := t.n
+	disk := time.NewTicker(time.Second)
+	defer disk.Stop()
+	consider := time.NewTicker(n.cfg.SnapshotInterval)
+	defer consider.Stop()
+	if err := n.store.Snapshots.Verify(); err != nil {
+		n.logger.Warn("cannot verify the snapshot", "err", err)
+	}
+	if n.store.Snapshots.Damaged() {
+		n.logger.Warn("the snapshot on this node's disk is damaged, or not encrypted yet; a new one replaces it after the next change")
+	}
+	for {
+		select {
+		case <-disk.C:
+			if err := n.store.Disk.Maintain(); err != nil {
+				n.logger.Warn("cannot keep space for the metadata", "err", err)
+			}
+		case <-consider.C:
+			if t.snapshotDue() {
+				t.snapshot()
+			}
+			if t.compactionDue() {
+				t.compact()
+			}
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// reclaimer frees the space of old log entries and deleted data. A snapshot allows Raft to shorten
+// the log. Compaction removes deleted data from the state. Both write the whole state again, so
+// they only run when they free enough.
+type reclaimer struct {
+	n         *Node
+	written   int64     // bytes written to the log before the last snapshot
+	compacted time.Time // the last attempt to compact the state
+}
+
+// catchUpLogs limits the log while a member restores the last snapshot, in sizes of that snapshot. Until
+// then no new one is taken, because the member needs the entries after the last one. Otherwise it would
+// have to begin again and again, if restoring a large state takes longer than the time between two
+// snapshots.
+const catchUpLogs = 2
+
+// snapshotDue reports whether to take a snapshot. If so, it also sets how much of the log Raft
+// keeps afterwards.
+func (t *reclaimer) snapshotDue() bool {
+	n := t.n
+	list, err := n.store.Snapshots.List()
+	if errors.Is(err, fs.ErrCorrupt) {
+		n.fail(err)
+	}
+	if err != nil {
+		n.logger.Warn("cannot list the snapshots", "err", err)
+		return false
+	}
+	if n.store.Snapshots.Damaged() {
+		return true
+	}
+	var last raft.SnapshotMeta
+	if len(list) > 0 {
+		last = *list[0]
+	}
+	entries := n.raft.Load().LastIndex() - min(last.Index, n.raft.Load().LastIndex())
+	bytes := n.store.Log.BytesWritten() - t.written
+	if entries == 0 || !n.cfg.snapshotDue(entries, bytes, last.Size) && !t.snapshotFrees(bytes, last.Size) {
+		return false
+	}
+	if bytes < catchUpLogs*last.Size && !n.store.Disk.Low() && n.roster.CatchingUp(last.Index) {
+		return false
+	}
+	t.limitTrailing(entries, bytes)
+	return true
+}
+
+// snapshotFrees reports whether a snapshot would free much space. size is the size of the last one,
+// and bytes were logged since. It would if the state is now much smaller than one of them, or if
+// the disk is nearly full and there is any gain. Then half a unit is enough: a file of the log has one
+// unit, but bytes is only an estimate, and without the snapshot the disk might stay full for ever.
+func (t *reclaimer) snapshotFrees(bytes, size int64) bool {
+	state, unit := t.n.store.State.Size(), t.n.store.Disk.Unit()
+	if old := max(bytes, size); old > unit && state < old/2 {
+		return true
+	}
+	return t.n.store.Disk.Low() && (bytes > unit/2 || state < size-unit/2)
+}
+
+func (t *reclaimer) snapshot() {
+	n := t.n
+	written := n.store.Log.BytesWritten()
+	err := consensus.Await(n.ctx, n.raft.Load().Snapshot())
+	if err == nil {
+		t.written = written
+	} else if !errors.Is(err, raft.ErrNothingNewToSnapshot) && n.ctx.Err() == nil {
+		n.logger.Warn("cannot take a snapshot", "err", err)
+	}
+}
+
+// compactPause is the minimal time between two compactions.
+const compactPause = time.Minute
+
+// compactionDue reports whether the files of the state are much larger than the data in them. A new
+// state may need up to two units (see space.Disk.Unit).
+func (t *reclaimer) compactionDue() bool {
+	if time.Since(t.compacted) < compactPause {
+		return false
+	}
+	used, err := t.n.store.State.DiskUsage()
+	if err != nil {
+		t.n.logger.Warn("cannot measure the state", "err", err)
+		return false
+	}
+	return used > 2*t.n.store.State.Size()+2*t.n.store.Disk.Unit()
+}
+
+func (t *reclaimer) compact() {
+	n, began := t.n, time.Now()
+	before, _ := n.store.State.DiskUsage() // only for the log message
+	err := n.store.State.Compact(n.ctx)
+	t.compacted = time.Now()
+	if err != nil && n.ctx.Err() == nil {
+		n.logger.Warn("cannot compact the state", "err", err)
+	}
+	if err != nil {
+		return
+	}
+	n.logger.Info("the state was compacted", "beforeMiB", before>>20, "liveMiB", n.store.State.Size()>>20, "took", time.Since(began).Round(time.Millisecond))
+}
+
+// snapshotDue reports whether this many log entries, with this many bytes, justify a snapshot. size
+// is the size of the last one. The log must have half that size, so all snapshots together write at most
+// about twice as many bytes as the log does, however large the state is.
+func (c *Config) snapshotDue(entries uint64, bytes, size int64) bool {
+	if entries < c.SnapshotEntries && bytes < c.SnapshotBytes {
+		return false
+	}
+	return bytes >= size/2
+}
+
+// trailingMin is the least number of entries that Raft keeps after a snapshot. Followers that need more
+// get the snapshot.
+const trailingMin = 16
+
+// limitTrailing sets how many entries Raft keeps after a snapshot, so that they have at most about
+// TrailingBytes: as few as possible if the disk is nearly full. entries and bytes are those since the
+// last snapshot.
+func (t *reclaimer) limitTrailing(entries uint64, bytes int64) {
+	n := t.n
+	keep := n.cfg.TrailingEntries
+	if entries > 0 && bytes > 0 {
+		each := max(uint64(bytes)/entries, 1)
+		keep = min(keep, max(uint64(n.cfg.TrailingBytes)/each, trailingMin))
+	}
+	if n.store.Disk.Low() {
+		keep = min(keep, trailingMin)
+	}
+	if err := n.raft.Load().Reload(func(rc *raft.ReloadableConfig) {
+		rc.TrailingLogs = keep
+	}); err != nil {
+		n.logger.Warn("cannot set how much of the log is kept", "err", err)
+	}
+}
