@@ -4486,6 +4486,7 @@ type StatusReply struct {
 	Certificates      []string               `protobuf:"bytes,24,rep,name=certificates,proto3" json:"certificates,omitempty"` // names that the answering node has seen since its start; only for operators
 	Incidents         []*Incident            `protobuf:"bytes,25,rep,name=incidents,proto3" json:"incidents,omitempty"`
 	Snapshots         *SnapshotsStatus       `protobuf:"bytes,26,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
+	LevelHeldBy       []string               `protobuf:"bytes,27,rep,name=level_held_by,json=levelHeldBy,proto3" json:"level_held_by,omitempty"` // members that keep the feature level from rising
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -4698,6 +4699,13 @@ func (x *StatusReply) GetIncidents() []*Incident {
 func (x *StatusReply) GetSnapshots() *SnapshotsStatus {
 	if x != nil {
 		return x.Snapshots
+	}
+	return nil
+}
+
+func (x *StatusReply) GetLevelHeldBy() []string {
+	if x != nil {
+		return x.LevelHeldBy
 	}
 	return nil
 }
@@ -8443,7 +8451,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\"V\n" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
-	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xa8\a\n" +
+	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xcc\a\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -8473,7 +8481,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\achanged\x18\x17 \x01(\x04R\achanged\x12\"\n" +
 	"\fcertificates\x18\x18 \x03(\tR\fcertificates\x123\n" +
 	"\tincidents\x18\x19 \x03(\v2\x15.dfs.meta.v1.IncidentR\tincidents\x12:\n" +
-	"\tsnapshots\x18\x1a \x01(\v2\x1c.dfs.meta.v1.SnapshotsStatusR\tsnapshots\"Z\n" +
+	"\tsnapshots\x18\x1a \x01(\v2\x1c.dfs.meta.v1.SnapshotsStatusR\tsnapshots\x12\"\n" +
+	"\rlevel_held_by\x18\x1b \x03(\tR\vlevelHeldBy\"Z\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -8775,7 +8784,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03Pin\x12\x17.dfs.meta.v1.PinRequest\x1a\x16.dfs.meta.v1.AttrReply\x12A\n" +
 	"\tAllocInos\x12\x1d.dfs.meta.v1.AllocInosRequest\x1a\x15.dfs.meta.v1.InoRange\x128\n" +
 	"\x04Lock\x12\x18.dfs.meta.v1.LockRequest\x1a\x16.dfs.meta.v1.LockReply\x128\n" +
-	"\x04Room\x12\x18.dfs.meta.v1.RoomRequest\x1a\x16.dfs.meta.v1.RoomReply2\x97\x14\n" +
+	"\x04Room\x12\x18.dfs.meta.v1.RoomRequest\x1a\x16.dfs.meta.v1.RoomReply2\xe0\x13\n" +
 	"\aCluster\x128\n" +
 	"\x04Join\x12\x18.dfs.meta.v1.JoinRequest\x1a\x16.dfs.meta.v1.JoinReply\x12A\n" +
 	"\aRemoval\x12\x1b.dfs.meta.v1.RemovalRequest\x1a\x19.dfs.meta.v1.RemovalReply\x12@\n" +
@@ -8817,9 +8826,10 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\fSnapshotDiff\x12 .dfs.meta.v1.SnapshotDiffRequest\x1a\x1e.dfs.meta.v1.SnapshotDiffReply\x12:\n" +
 	"\x05Watch\x12\x19.dfs.meta.v1.WatchRequest\x1a\x14.dfs.meta.v1.Changes0\x01\x12;\n" +
 	"\x05Blobs\x12\x19.dfs.meta.v1.BlobsRequest\x1a\x17.dfs.meta.v1.BlobsReply\x12E\n" +
-	"\rCheckMetadata\x12\x19.dfs.meta.v1.CheckRequest\x1a\x17.dfs.meta.v1.CheckReply0\x01\x125\n" +
-	"\vFlushMounts\x12\x12.dfs.meta.v1.Empty\x1a\x12.dfs.meta.v1.Empty\x12;\n" +
-	"\fDumpMetadata\x12\x12.dfs.meta.v1.Empty\x1a\x15.dfs.meta.v1.DumpPart0\x01B\x15Z\x13dfs/raftmeta/metapbb\x06proto3"
+	"\rCheckMetadata\x12\x19.dfs.meta.v1.CheckRequest\x1a\x17.dfs.meta.v1.CheckReply0\x01\x12;\n" +
+	"\fDumpMetadata\x12\x12.dfs.meta.v1.Empty\x1a\x15.dfs.meta.v1.DumpPart0\x0129\n" +
+	"\x06Mounts\x12/\n" +
+	"\x05Flush\x12\x12.dfs.meta.v1.Empty\x1a\x12.dfs.meta.v1.EmptyB\x15Z\x13dfs/raftmeta/metapbb\x06proto3"
 
 var (
 	file_raftmeta_metapb_meta_proto_rawDescOnce sync.Once
@@ -9098,8 +9108,8 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	93,  // 147: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
 	97,  // 148: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
 	99,  // 149: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 150: dfs.meta.v1.Cluster.FlushMounts:input_type -> dfs.meta.v1.Empty
-	0,   // 151: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 150: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 151: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
 	16,  // 152: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
 	16,  // 153: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
 	21,  // 154: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
@@ -9155,8 +9165,8 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	95,  // 204: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
 	98,  // 205: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
 	100, // 206: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	0,   // 207: dfs.meta.v1.Cluster.FlushMounts:output_type -> dfs.meta.v1.Empty
-	102, // 208: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	102, // 207: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 208: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
 	152, // [152:209] is the sub-list for method output_type
 	95,  // [95:152] is the sub-list for method input_type
 	95,  // [95:95] is the sub-list for extension type_name
@@ -9182,7 +9192,7 @@ func file_raftmeta_metapb_meta_proto_init() {
 			NumEnums:      0,
 			NumMessages:   111,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_raftmeta_metapb_meta_proto_goTypes,
 		DependencyIndexes: file_raftmeta_metapb_meta_proto_depIdxs,

@@ -770,7 +770,6 @@ const (
 	Cluster_Watch_FullMethodName               = "/dfs.meta.v1.Cluster/Watch"
 	Cluster_Blobs_FullMethodName               = "/dfs.meta.v1.Cluster/Blobs"
 	Cluster_CheckMetadata_FullMethodName       = "/dfs.meta.v1.Cluster/CheckMetadata"
-	Cluster_FlushMounts_FullMethodName         = "/dfs.meta.v1.Cluster/FlushMounts"
 	Cluster_DumpMetadata_FullMethodName        = "/dfs.meta.v1.Cluster/DumpMetadata"
 )
 
@@ -816,7 +815,6 @@ type ClusterClient interface {
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Changes], error)
 	Blobs(ctx context.Context, in *BlobsRequest, opts ...grpc.CallOption) (*BlobsReply, error)
 	CheckMetadata(ctx context.Context, in *CheckRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckReply], error)
-	FlushMounts(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error)
 	DumpMetadata(ctx context.Context, in *Empty, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DumpPart], error)
 }
 
@@ -1226,16 +1224,6 @@ func (c *clusterClient) CheckMetadata(ctx context.Context, in *CheckRequest, opt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_CheckMetadataClient = grpc.ServerStreamingClient[CheckReply]
 
-func (c *clusterClient) FlushMounts(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(Empty)
-	err := c.cc.Invoke(ctx, Cluster_FlushMounts_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 func (c *clusterClient) DumpMetadata(ctx context.Context, in *Empty, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DumpPart], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[2], Cluster_DumpMetadata_FullMethodName, cOpts...)
@@ -1297,7 +1285,6 @@ type ClusterServer interface {
 	Watch(*WatchRequest, grpc.ServerStreamingServer[Changes]) error
 	Blobs(context.Context, *BlobsRequest) (*BlobsReply, error)
 	CheckMetadata(*CheckRequest, grpc.ServerStreamingServer[CheckReply]) error
-	FlushMounts(context.Context, *Empty) (*Empty, error)
 	DumpMetadata(*Empty, grpc.ServerStreamingServer[DumpPart]) error
 	mustEmbedUnimplementedClusterServer()
 }
@@ -1422,9 +1409,6 @@ func (UnimplementedClusterServer) Blobs(context.Context, *BlobsRequest) (*BlobsR
 }
 func (UnimplementedClusterServer) CheckMetadata(*CheckRequest, grpc.ServerStreamingServer[CheckReply]) error {
 	return status.Error(codes.Unimplemented, "method CheckMetadata not implemented")
-}
-func (UnimplementedClusterServer) FlushMounts(context.Context, *Empty) (*Empty, error) {
-	return nil, status.Error(codes.Unimplemented, "method FlushMounts not implemented")
 }
 func (UnimplementedClusterServer) DumpMetadata(*Empty, grpc.ServerStreamingServer[DumpPart]) error {
 	return status.Error(codes.Unimplemented, "method DumpMetadata not implemented")
@@ -2120,24 +2104,6 @@ func _Cluster_CheckMetadata_Handler(srv interface{}, stream grpc.ServerStream) e
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_CheckMetadataServer = grpc.ServerStreamingServer[CheckReply]
 
-func _Cluster_FlushMounts_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(Empty)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ClusterServer).FlushMounts(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Cluster_FlushMounts_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).FlushMounts(ctx, req.(*Empty))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _Cluster_DumpMetadata_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(Empty)
 	if err := stream.RecvMsg(m); err != nil {
@@ -2300,10 +2266,6 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "Blobs",
 			Handler:    _Cluster_Blobs_Handler,
 		},
-		{
-			MethodName: "FlushMounts",
-			Handler:    _Cluster_FlushMounts_Handler,
-		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -2322,5 +2284,111 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			ServerStreams: true,
 		},
 	},
+	Metadata: "raftmeta/metapb/meta.proto",
+}
+
+const (
+	Mounts_Flush_FullMethodName = "/dfs.meta.v1.Mounts/Flush"
+)
+
+// MountsClient is the client API for Mounts service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Mounts has the calls to the leader that concern all mounts.
+type MountsClient interface {
+	Flush(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error)
+}
+
+type mountsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewMountsClient(cc grpc.ClientConnInterface) MountsClient {
+	return &mountsClient{cc}
+}
+
+func (c *mountsClient) Flush(ctx context.Context, in *Empty, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Mounts_Flush_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// MountsServer is the server API for Mounts service.
+// All implementations must embed UnimplementedMountsServer
+// for forward compatibility.
+//
+// Mounts has the calls to the leader that concern all mounts.
+type MountsServer interface {
+	Flush(context.Context, *Empty) (*Empty, error)
+	mustEmbedUnimplementedMountsServer()
+}
+
+// UnimplementedMountsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedMountsServer struct{}
+
+func (UnimplementedMountsServer) Flush(context.Context, *Empty) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method Flush not implemented")
+}
+func (UnimplementedMountsServer) mustEmbedUnimplementedMountsServer() {}
+func (UnimplementedMountsServer) testEmbeddedByValue()                {}
+
+// UnsafeMountsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to MountsServer will
+// result in compilation errors.
+type UnsafeMountsServer interface {
+	mustEmbedUnimplementedMountsServer()
+}
+
+func RegisterMountsServer(s grpc.ServiceRegistrar, srv MountsServer) {
+	// If the following call panics, it indicates UnimplementedMountsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Mounts_ServiceDesc, srv)
+}
+
+func _Mounts_Flush_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(Empty)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MountsServer).Flush(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Mounts_Flush_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MountsServer).Flush(ctx, req.(*Empty))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Mounts_ServiceDesc is the grpc.ServiceDesc for Mounts service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Mounts_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "dfs.meta.v1.Mounts",
+	HandlerType: (*MountsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Flush",
+			Handler:    _Mounts_Flush_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "raftmeta/metapb/meta.proto",
 }

@@ -7,7 +7,7 @@ import (
 	"dfs/raftmeta/metapb"
 )
 
-// Accounts: client, server and conversions.
+// Accounts and revoked certificates: client, server and conversions.
 
 var _ fs.Accounts = (*Client)(nil)
 
@@ -24,7 +24,7 @@ func (c *Client) ResetAccount(ctx context.Context, name string, secret fs.Secret
 
 // RemoveAccount implements fs.Accounts.
 func (c *Client) RemoveAccount(ctx context.Context, name string) error {
-	return removed(atLeader(ctx, c, "remove account", &metapb.AccountName{Name: name}, checkNamed[*metapb.AccountName], metapb.ClusterClient.RemoveAccount, nil))
+	return removed(atLeader(ctx, c, "remove account", &metapb.AccountName{Name: name}, checkNamed, metapb.ClusterClient.RemoveAccount, nil))
 }
 
 // Accounts implements fs.Accounts.
@@ -41,51 +41,39 @@ func (c *Client) AccountSecrets(ctx context.Context) (list []fs.Account, err err
 	return list, err
 }
 
-// changeAccounts runs a call that has no result.
-func (s *clusterServer) changeAccounts(call func() error) (*metapb.Empty, error) {
-	if s.accounts == nil {
-		return nil, notServed("accounts")
-	}
-	return &metapb.Empty{}, call()
-}
-
-// listAccounts runs a call that returns accounts.
-func (s *clusterServer) listAccounts(ctx context.Context, r *metapb.Empty, call func(fs.Accounts, context.Context) ([]fs.Account, error)) (*metapb.AccountsReply, error) {
-	return serve(ctx, s.limit, r, noCheck, func(ctx context.Context, _ *metapb.Empty) ([]fs.Account, error) {
-		if s.accounts == nil {
-			return nil, notServed("accounts")
-		}
-		return call(s.accounts, ctx)
-	}, func(list []fs.Account) *metapb.AccountsReply {
-		return &metapb.AccountsReply{Accounts: each(list, toAccount)}
+// PutAccount implements metapb.ClusterServer, like the methods below.
+func (s *clusterServer) PutAccount(ctx context.Context, r *metapb.Account) (*metapb.Empty, error) {
+	return s.change(ctx, checkAccount(r), s.to.Accounts != nil, "accounts", func() error {
+		return s.to.Accounts.PutAccount(ctx, fromAccount(r))
 	})
 }
 
-// PutAccount implements metapb.ClusterServer, like the methods below.
-func (s *clusterServer) PutAccount(ctx context.Context, r *metapb.Account) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkAccount, func(ctx context.Context, r *metapb.Account) (*metapb.Empty, error) {
-		return s.changeAccounts(func() error { return s.accounts.PutAccount(ctx, fromAccount(r)) })
-	}, identity)
-}
-
 func (s *clusterServer) ResetAccount(ctx context.Context, r *metapb.ResetAccountRequest) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkResetAccount, func(ctx context.Context, r *metapb.ResetAccountRequest) (*metapb.Empty, error) {
-		return s.changeAccounts(func() error { return s.accounts.ResetAccount(ctx, r.GetName(), fs.Secret(r.GetSecret())) })
-	}, identity)
+	return s.change(ctx, checkResetAccount(r), s.to.Accounts != nil, "accounts", func() error {
+		return s.to.Accounts.ResetAccount(ctx, r.GetName(), fs.Secret(r.GetSecret()))
+	})
 }
 
 func (s *clusterServer) RemoveAccount(ctx context.Context, r *metapb.AccountName) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkNamed[*metapb.AccountName], func(ctx context.Context, r *metapb.AccountName) (*metapb.Empty, error) {
-		return s.changeAccounts(func() error { return s.accounts.RemoveAccount(ctx, r.GetName()) })
-	}, identity)
+	return s.change(ctx, checkNamed(r), s.to.Accounts != nil, "accounts", func() error {
+		return s.to.Accounts.RemoveAccount(ctx, r.GetName())
+	})
 }
 
 func (s *clusterServer) Accounts(ctx context.Context, r *metapb.Empty) (*metapb.AccountsReply, error) {
-	return s.listAccounts(ctx, r, fs.Accounts.Accounts)
+	return query(ctx, s, nil, s.to.Accounts != nil, "accounts", func() ([]fs.Account, error) {
+		return s.to.Accounts.Accounts(ctx)
+	}, toAccounts)
 }
 
 func (s *clusterServer) AccountSecrets(ctx context.Context, r *metapb.Empty) (*metapb.AccountsReply, error) {
-	return s.listAccounts(ctx, r, fs.Accounts.AccountSecrets)
+	return query(ctx, s, nil, s.to.Accounts != nil, "accounts", func() ([]fs.Account, error) {
+		return s.to.Accounts.AccountSecrets(ctx)
+	}, toAccounts)
+}
+
+func toAccounts(list []fs.Account) *metapb.AccountsReply {
+	return &metapb.AccountsReply{Accounts: each(list, toAccount)}
 }
 
 func toAccount(a fs.Account) *metapb.Account {
@@ -124,4 +112,52 @@ func checkNamed[R interface{ GetName() string }](r R) error {
 		return invalid("the name %.80q: want letters, digits, '.', '_' and '-', %d at most, and first a letter or a digit", name, fs.AccountNameMax)
 	}
 	return nil
+}
+
+var _ fs.Certificates = (*Client)(nil)
+
+// RevokeCertificate implements fs.Certificates at the leader, like the methods below.
+func (c *Client) RevokeCertificate(ctx context.Context, name string) error {
+	return atLeader(ctx, c, "revoke certificates", &metapb.CertificateName{Name: name}, checkNamed, metapb.ClusterClient.RevokeCertificate, nil)
+}
+
+// RestoreCertificate implements fs.Certificates.
+func (c *Client) RestoreCertificate(ctx context.Context, name string) error {
+	return removed(atLeader(ctx, c, "restore certificates", &metapb.CertificateName{Name: name}, checkNamed, metapb.ClusterClient.RestoreCertificate, nil))
+}
+
+// RevokedCertificates implements fs.Certificates.
+func (c *Client) RevokedCertificates(ctx context.Context) (list []fs.RevokedCertificate, err error) {
+	err = atLeader(ctx, c, "list revoked certificates", &metapb.Empty{}, noCheck, metapb.ClusterClient.RevokedCertificates,
+		func(rep *metapb.RevokedCertificatesReply) { list = each(rep.GetCertificates(), fromRevokedCertificate) })
+	return list, err
+}
+
+// RevokeCertificate implements metapb.ClusterServer, like the methods below.
+func (s *clusterServer) RevokeCertificate(ctx context.Context, r *metapb.CertificateName) (*metapb.Empty, error) {
+	return s.change(ctx, checkNamed(r), s.to.Certificates != nil, "revoked certificates", func() error {
+		return s.to.Certificates.RevokeCertificate(ctx, r.GetName())
+	})
+}
+
+func (s *clusterServer) RestoreCertificate(ctx context.Context, r *metapb.CertificateName) (*metapb.Empty, error) {
+	return s.change(ctx, checkNamed(r), s.to.Certificates != nil, "revoked certificates", func() error {
+		return s.to.Certificates.RestoreCertificate(ctx, r.GetName())
+	})
+}
+
+func (s *clusterServer) RevokedCertificates(ctx context.Context, r *metapb.Empty) (*metapb.RevokedCertificatesReply, error) {
+	return query(ctx, s, nil, s.to.Certificates != nil, "revoked certificates", func() ([]fs.RevokedCertificate, error) {
+		return s.to.Certificates.RevokedCertificates(ctx)
+	}, func(list []fs.RevokedCertificate) *metapb.RevokedCertificatesReply {
+		return &metapb.RevokedCertificatesReply{Certificates: each(list, toRevokedCertificate)}
+	})
+}
+
+func toRevokedCertificate(r fs.RevokedCertificate) *metapb.RevokedCertificate {
+	return &metapb.RevokedCertificate{Name: r.Name, Time: int64(r.Time)}
+}
+
+func fromRevokedCertificate(r *metapb.RevokedCertificate) fs.RevokedCertificate {
+	return fs.RevokedCertificate{Name: r.GetName(), Time: fs.Time(r.GetTime())}
 }

@@ -187,3 +187,28 @@ func unary[Req, Rep any](ctx context.Context, c *Client, what string, req Req, c
 	}
 	return rep, err
 }
+
+// atLeader validates a request of the Cluster service and sends it to the leader. use gets the
+// reply; it may be nil.
+func atLeader[Req, Rep any](ctx context.Context, c *Client, what string, req Req, check func(Req) error,
+	m method[metapb.ClusterClient, Req, Rep], use func(Rep)) error {
+	if err := check(req); err != nil {
+		return err
+	}
+	return c.retry(ctx, what, func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
+		rep, err := m(metapb.NewClusterClient(conn), ctx, req, callOptions()...)
+		if err == nil && use != nil {
+			use(rep)
+		}
+		return err
+	})
+}
+
+// removed returns the result of a removal. If an earlier attempt may have been executed, it does not
+// matter that the last one has found nothing.
+func removed(err error) error {
+	if errors.Is(err, errInDoubt) && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -7,77 +7,40 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
-
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
 )
 
 // Join implements fs.Membership, at the leader.
-func (c *Client) Join(ctx context.Context, node fs.NodeInfo, cluster string) (fs.Joined, error) {
-	req := toJoin(node, cluster)
-	if err := checkJoin(req); err != nil {
-		return fs.Joined{}, err
-	}
-	var rep *metapb.JoinReply
-	err := c.retry(ctx, "join", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) (err error) {
-		rep, err = metapb.NewClusterClient(conn).Join(ctx, req, callOptions()...)
-		return err
-	})
-	return fromJoined(rep), err
+func (c *Client) Join(ctx context.Context, node fs.NodeInfo, cluster string) (j fs.Joined, err error) {
+	err = atLeader(ctx, c, "join", toJoin(node, cluster), checkJoin, metapb.ClusterClient.Join,
+		func(rep *metapb.JoinReply) { j = fromJoined(rep) })
+	return j, err
 }
 
 // Removal implements fs.Membership, at the leader.
-func (c *Client) Removal(ctx context.Context, node fs.NodeID) (*fs.Removal, error) {
-	req := &metapb.RemovalRequest{Node: string(node)}
-	if err := checkRemoval(req); err != nil {
-		return nil, err
-	}
-	var rep *metapb.RemovalReply
-	err := c.retry(ctx, "removal", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) (err error) {
-		rep, err = metapb.NewClusterClient(conn).Removal(ctx, req, callOptions()...)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return fromRemoval(rep), nil
+func (c *Client) Removal(ctx context.Context, node fs.NodeID) (r *fs.Removal, err error) {
+	err = atLeader(ctx, c, "removal", &metapb.RemovalRequest{Node: string(node)}, checkRemoval, metapb.ClusterClient.Removal,
+		func(rep *metapb.RemovalReply) { r = fromRemoval(rep) })
+	return r, err
 }
 
 // RemoveNode implements fs.Membership, at the leader.
 func (c *Client) RemoveNode(ctx context.Context, node fs.NodeID, force bool) error {
 	req := &metapb.RemoveNodeRequest{Node: string(node), Force: force}
-	if err := checkRemoveNode(req); err != nil {
-		return err
-	}
-	return c.retry(ctx, "remove node", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
-		_, err := metapb.NewClusterClient(conn).RemoveNode(ctx, req, callOptions()...)
-		return err
-	})
+	return atLeader(ctx, c, "remove node", req, checkRemoveNode, metapb.ClusterClient.RemoveNode, nil)
 }
 
 // DrainNode implements fs.Membership, at the leader.
 func (c *Client) DrainNode(ctx context.Context, node fs.NodeID, drain bool) error {
 	req := &metapb.DrainNodeRequest{Node: string(node), Drain: drain}
-	if err := checkDrainNode(req); err != nil {
-		return err
-	}
-	return c.retry(ctx, "drain node", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
-		_, err := metapb.NewClusterClient(conn).DrainNode(ctx, req, callOptions()...)
-		return err
-	})
+	return atLeader(ctx, c, "drain node", req, checkDrainNode, metapb.ClusterClient.DrainNode, nil)
 }
 
 // GiveUpReplicas implements fs.Membership, at the leader.
 func (c *Client) GiveUpReplicas(ctx context.Context, node fs.NodeID, blobs []fs.BlobID) error {
 	req := &metapb.GiveUpReplicasRequest{Node: string(node), Blobs: each(blobs, toBlobID)}
-	if err := checkGiveUpReplicas(req); err != nil {
-		return err
-	}
-	return c.retry(ctx, "give up replicas", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
-		_, err := metapb.NewClusterClient(conn).GiveUpReplicas(ctx, req, callOptions()...)
-		return err
-	})
+	return atLeader(ctx, c, "give up replicas", req, checkGiveUpReplicas, metapb.ClusterClient.GiveUpReplicas, nil)
 }
 
 // Admin returns an fs.Admin that asks only the node at addr.

@@ -93,3 +93,91 @@ func toStatfs(s fs.Statfs) *metapb.StatfsReply {
 func fromStatfs(s *metapb.StatfsReply) fs.Statfs {
 	return fs.Statfs{TotalBytes: s.GetTotalBytes(), FreeBytes: s.GetFreeBytes(), Inodes: s.GetInodes(), InodesLimit: s.GetInodesLimit()}
 }
+
+func toExtent(e fs.Extent) *metapb.Extent {
+	return &metapb.Extent{Off: e.Off, Len: e.Len, Blob: toBlobID(e.Blob), BlobOff: e.BlobOff, Data: e.Data}
+}
+
+func fromExtent(e *metapb.Extent) fs.Extent {
+	x := fs.Extent{Off: e.GetOff(), Len: e.GetLen(), Blob: fromBlobID(e.GetBlob()), BlobOff: e.GetBlobOff()}
+	if data := e.GetData(); len(data) > 0 {
+		x.Data = data
+	}
+	return x
+}
+
+// toLayout converts a layout. If its inline data does not fit into a message, it truncates the
+// result and sets More. At least one extent remains, so that a caller who continues makes progress.
+func toLayout(l *fs.Layout) *metapb.LayoutReply {
+	extents, more := l.Extents, l.More
+	data := 0
+	for i := range extents {
+		data += len(extents[i].Data)
+		if data > layoutDataMax && i > 0 {
+			more = extents[i].Off
+			extents = extents[:i]
+			break
+		}
+	}
+	return &metapb.LayoutReply{Attr: toAttr(l.Attr), Extents: each(extents, toExtent), Blobs: each(l.Blobs, toBlobInfo), More: more, Index: l.Index}
+}
+
+func fromLayout(l *metapb.LayoutReply) *fs.Layout {
+	return &fs.Layout{Attr: fromAttr(l.GetAttr()), Extents: each(l.GetExtents(), fromExtent),
+		Blobs: each(l.GetBlobs(), fromBlobInfo), More: l.GetMore(), Index: l.GetIndex()}
+}
+
+func toMount(m fs.Mount) *metapb.Mount {
+	return &metapb.Mount{Host: []byte(m.Host), Pid: int64(m.PID), Path: []byte(m.Path), Version: []byte(m.Version),
+		Opened: int64(m.Opened), Subtree: []byte(m.Subtree), ReadOnly: m.ReadOnly}
+}
+
+func fromMount(m *metapb.Mount) fs.Mount {
+	return fs.Mount{Host: string(m.GetHost()), PID: int(m.GetPid()), Path: string(m.GetPath()), Version: string(m.GetVersion()),
+		Opened: fs.Time(m.GetOpened()), Subtree: string(m.GetSubtree()), ReadOnly: m.GetReadOnly()}
+}
+
+func toSession(s fs.Session) *metapb.Session {
+	return &metapb.Session{Id: uint64(s.ID), Epoch: uint64(s.Epoch), Cluster: s.Cluster, TimeoutMillis: s.TimeoutMillis,
+		Replicas: uint32(s.Replicas), MinReplicas: uint32(s.MinReplicas), Root: uint64(s.Root), ReadOnly: s.ReadOnly, Claims: s.NeedsFileRef}
+}
+
+func fromSession(s *metapb.Session) fs.Session {
+	return fs.Session{ID: fs.SessionID(s.GetId()), Epoch: fs.Epoch(s.GetEpoch()), Cluster: s.GetCluster(),
+		TimeoutMillis: s.GetTimeoutMillis(), Replicas: int(s.GetReplicas()), MinReplicas: int(s.GetMinReplicas()),
+		Root: fs.Ino(s.GetRoot()), ReadOnly: s.GetReadOnly(), NeedsFileRef: s.GetClaims()}
+}
+
+func toInoRange(r fs.InoRange) *metapb.InoRange {
+	return &metapb.InoRange{From: uint64(r.From), N: uint32(r.N)}
+}
+
+func fromInoRange(r *metapb.InoRange) fs.InoRange {
+	return fs.InoRange{From: fs.Ino(r.GetFrom()), N: int(r.GetN())}
+}
+
+func toBeat(b fs.Keepalive) *metapb.Beat {
+	return &metapb.Beat{Seq: b.Seq, Pins: each(b.Pins, toIno), Unpins: each(b.Unpins, toIno),
+		Acks: toAcks(b.Releases), Activity: toActivity(b.Activity), Locks: toLockClaim(b.Locks),
+		Flushed: b.Flushed, Late: b.Late, ChecksLocks: b.ChecksLocks}
+}
+
+func fromBeat(b *metapb.Beat) fs.Keepalive {
+	return fs.Keepalive{Seq: b.GetSeq(), Pins: each(b.GetPins(), fromIno), Unpins: each(b.GetUnpins(), fromIno),
+		Releases: fromAcks(b.GetAcks()), Activity: fromActivity(b.GetActivity()), Locks: fromLockClaim(b.GetLocks()),
+		Flushed: b.GetFlushed(), Late: b.GetLate(), ChecksLocks: b.GetChecksLocks()}
+}
+
+func toNotice(n fs.Event) *metapb.Notice {
+	return &metapb.Notice{Ack: n.Ack, Nodes: each(n.Nodes, toNodeInfo), MinReplicas: uint32(n.MinReplicas), Limits: n.Limits,
+		Term: n.Term, Recalls: toRecalls(n.Revocations), Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal,
+		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes,
+		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck}
+}
+
+func fromNotice(n *metapb.Notice) fs.Event {
+	return fs.Event{Ack: n.GetAck(), Nodes: each(n.GetNodes(), fromNodeInfo), MinReplicas: int(n.GetMinReplicas()),
+		Limits: n.GetLimits(), Term: n.GetTerm(), Revocations: fromRecalls(n.GetRecalls()), Tickets: n.GetTickets(),
+		Extended: n.GetExtended(), Journal: n.GetJournal(), LockRecalls: each(n.GetLockRecalls(), fromIno),
+		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck()}
+}

@@ -2,6 +2,7 @@ package metarpc
 
 import (
 	"context"
+	"fmt"
 
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
@@ -52,7 +53,7 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 	}
 	c := &fs.LeaseCall{Session: fs.SessionID(wish.GetSession()), Epoch: fs.Epoch(wish.GetEpoch()), Want: fs.LeaseMode(wish.GetWant()),
 		Stray: wish.GetStray(), Page: wish.GetPage(), Journal: wish.GetJournal(), Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
-		Speculative: wish.GetSpeculative(), Changed: each(wish.GetChanged(), func(ino uint64) fs.Ino { return fs.Ino(ino) })}
+		Speculative: wish.GetSpeculative(), Changed: each(wish.GetChanged(), fromIno)}
 	return fs.WithLeases(ctx, c), c, nil
 }
 
@@ -79,4 +80,151 @@ func addLeases(reply any, c *fs.LeaseCall) {
 	case *metapb.ListxattrReply:
 		r.Leases = l
 	}
+}
+
+func toLeases(term uint64, list []fs.Lease) *metapb.Leases {
+	if term == 0 && len(list) == 0 {
+		return nil
+	}
+	l := &metapb.Leases{Term: term}
+	for _, one := range list {
+		add(l, one.Ino, one.Mode, one.Seq)
+	}
+	return l
+}
+
+func fromLeases(l *metapb.Leases) (list []fs.Lease) {
+	eachLease(l, func(ino fs.Ino, mode fs.LeaseMode, seq uint64) {
+		list = append(list, fs.Lease{Ino: ino, Mode: mode, Seq: seq})
+	})
+	return list
+}
+
+// fromRecords treats a malformed list as empty.
+func fromRecords(l *metapb.Leases) []fs.Record {
+	if len(l.GetKeys()) != len(l.GetValues()) {
+		return nil
+	}
+	list := make([]fs.Record, len(l.GetKeys()))
+	for n := range list {
+		list[n] = fs.Record{Key: l.GetKeys()[n], Value: l.GetValues()[n]}
+	}
+	return list
+}
+
+// toHeld converts the leases in a Hello. It omits the sequence numbers, because another leader
+// assigned them.
+func toHeld(list []fs.Lease) *metapb.Leases {
+	l := toLeases(0, list)
+	if l != nil {
+		l.Seqs = nil
+	}
+	return l
+}
+
+func toAcks(list []fs.LeaseRelease) *metapb.Leases {
+	if len(list) == 0 {
+		return nil
+	}
+	l := &metapb.Leases{}
+	for _, a := range list {
+		add(l, a.Ino, a.Mode, a.Seq)
+	}
+	return l
+}
+
+func fromAcks(l *metapb.Leases) (list []fs.LeaseRelease) {
+	eachLease(l, func(ino fs.Ino, mode fs.LeaseMode, seq uint64) {
+		list = append(list, fs.LeaseRelease{Ino: ino, Seq: seq, Mode: mode})
+	})
+	return list
+}
+
+func toRecalls(list []fs.Revocation) *metapb.Leases {
+	if len(list) == 0 {
+		return nil
+	}
+	l := &metapb.Leases{}
+	for _, r := range list {
+		add(l, r.Ino, r.To, r.Seq)
+	}
+	return l
+}
+
+func fromRecalls(l *metapb.Leases) (list []fs.Revocation) {
+	eachLease(l, func(ino fs.Ino, mode fs.LeaseMode, seq uint64) {
+		list = append(list, fs.Revocation{Ino: ino, Seq: seq, To: mode})
+	})
+	return list
+}
+
+func add(l *metapb.Leases, ino fs.Ino, mode fs.LeaseMode, seq uint64) {
+	l.Inos = append(l.Inos, uint64(ino))
+	l.Modes = append(l.Modes, byte(mode))
+	l.Seqs = append(l.Seqs, seq)
+}
+
+// eachLease calls fn for every lease. It treats a malformed list as empty.
+func eachLease(l *metapb.Leases, fn func(fs.Ino, fs.LeaseMode, uint64)) {
+	if checkLeases(l, len(l.GetInos())) != nil {
+		return
+	}
+	for n, ino := range l.GetInos() {
+		seq := uint64(0)
+		if len(l.GetSeqs()) > 0 {
+			seq = l.GetSeqs()[n]
+		}
+		fn(fs.Ino(ino), fs.LeaseMode(l.GetModes()[n]), seq)
+	}
+}
+
+// checkWish checks that a call asks for leases only together with a session.
+func checkWish(w *metapb.Wish) error {
+	if w.GetWant() > uint32(fs.LeaseExclusive) {
+		return invalid("a lease of mode %d", w.GetWant())
+	}
+	if w.GetSession() == 0 && (w.GetWant() > 0 || w.GetEpoch() > 0) || w.GetSession() > 0 && w.GetEpoch() == 0 {
+		return invalid("a lease request of session %d with epoch %d", w.GetSession(), w.GetEpoch())
+	}
+	if w.GetPage() && w.GetWant() != uint32(fs.LeaseShared) {
+		return invalid("a lease request for a page with mode %d", w.GetWant())
+	}
+	if n := len(w.GetChanged()); n > fs.TxOpsMax {
+		return fmt.Errorf("request refused: %d changed files, at most %d: %w", n, fs.TxOpsMax, fs.ErrTooLarge)
+	}
+	if n := len(w.GetOpen()); n > 2*fs.TxOpsMax {
+		return fmt.Errorf("request refused: %d open files, at most %d: %w", n, 2*fs.TxOpsMax, fs.ErrTooLarge)
+	}
+	if n := len(w.GetAlso()); n > fs.AlsoMax {
+		return fmt.Errorf("request refused: %d other files, at most %d: %w", n, fs.AlsoMax, fs.ErrTooLarge)
+	}
+	return nil
+}
+
+// checkLeases refuses arrays of different lengths and lists of more than limit leases.
+func checkLeases(l *metapb.Leases, limit int) error {
+	n := len(l.GetInos())
+	if n > limit {
+		return fmt.Errorf("request refused: %d leases, at most %d: %w", n, limit, fs.ErrTooLarge)
+	}
+	if len(l.GetModes()) != n || len(l.GetSeqs()) != n && len(l.GetSeqs()) != 0 {
+		return invalid("%d leases with %d modes and %d sequence numbers", n, len(l.GetModes()), len(l.GetSeqs()))
+	}
+	for k, ino := range l.GetInos() {
+		if err := checkIno(ino); err != nil {
+			return err
+		}
+		if mode := l.GetModes()[k]; mode > byte(fs.LeaseExclusive) {
+			return invalid("a lease of mode %d", mode)
+		}
+	}
+	return nil
+}
+
+// checkHeld limits the total size of a Hello. A lease takes at most as much space as two pins.
+func checkHeld(h *metapb.Hello) error {
+	if n := len(h.GetPins()) + 2*len(h.GetLeases().GetInos()); n > pinsMax {
+		return fmt.Errorf("request refused: %d pins and %d leases: %w", len(h.GetPins()), len(h.GetLeases().GetInos()), fs.ErrTooLarge)
+	}
+	return checkLeases(h.GetLeases(), fs.LeasesMax)
 }

@@ -29,18 +29,15 @@ func (c *Client) Locks(ctx context.Context, ino fs.Ino, limit int) (list *fs.Loc
 
 // Lock implements metapb.MetaServer.
 func (s *Server) Lock(ctx context.Context, r *metapb.LockRequest) (*metapb.LockReply, error) {
-	return serve(ctx, s.limit, r, checkLockRequest, func(ctx context.Context, r *metapb.LockRequest) (fs.LockAnswer, error) {
+	return serve(ctx, s.limit, r, checkLockRequest, func(ctx context.Context) (fs.LockAnswer, error) {
 		return s.meta.Lock(ctx, fromSession(r.GetSession()), fromLockRequest(r))
 	}, toLockReply)
 }
 
 // Locks implements metapb.ClusterServer.
 func (s *clusterServer) Locks(ctx context.Context, r *metapb.LocksRequest) (*metapb.LocksReply, error) {
-	return serve(ctx, s.limit, r, checkLocksRequest, func(ctx context.Context, r *metapb.LocksRequest) (*fs.LockList, error) {
-		if s.locks == nil {
-			return nil, notServed("locks")
-		}
-		return s.locks.Locks(ctx, fs.Ino(r.GetIno()), int(r.GetLimit()))
+	return query(ctx, s, checkLocksRequest(r), s.to.Locks != nil, "locks", func() (*fs.LockList, error) {
+		return s.to.Locks.Locks(ctx, fs.Ino(r.GetIno()), int(r.GetLimit()))
 	}, toLockList)
 }
 

@@ -51,49 +51,37 @@ func (c *Client) Reserve(ctx context.Context, s fs.Session, add fs.Addition, bac
 
 // SetQuota implements metapb.ClusterServer, like the methods below.
 func (s *clusterServer) SetQuota(ctx context.Context, r *metapb.SetQuotaRequest) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkSetQuota, func(ctx context.Context, r *metapb.SetQuotaRequest) (*metapb.Empty, error) {
-		if s.quotas == nil {
-			return nil, notServed("quotas")
-		}
+	return s.change(ctx, checkSetQuota(r), s.to.Quotas != nil, "quotas", func() error {
 		change := fs.LimitChange{SetBytes: r.GetSetBytes(), SetInodes: r.GetSetInodes(), Limits: fromLimits(r.GetLimits())}
-		return &metapb.Empty{}, s.quotas.SetQuota(ctx, fromQuotaOf(r.GetOf()), change)
-	}, identity)
+		return s.to.Quotas.SetQuota(ctx, fromQuotaOf(r.GetOf()), change)
+	})
 }
 
 func (s *clusterServer) RemoveQuota(ctx context.Context, r *metapb.QuotaOf) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkQuotaOf, func(ctx context.Context, r *metapb.QuotaOf) (*metapb.Empty, error) {
-		if s.quotas == nil {
-			return nil, notServed("quotas")
-		}
-		return &metapb.Empty{}, s.quotas.RemoveQuota(ctx, fromQuotaOf(r))
-	}, identity)
+	return s.change(ctx, checkQuotaOf(r), s.to.Quotas != nil, "quotas", func() error {
+		return s.to.Quotas.RemoveQuota(ctx, fromQuotaOf(r))
+	})
 }
 
 func (s *clusterServer) SetPolicy(ctx context.Context, r *metapb.SetPolicyRequest) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkSetPolicy, func(ctx context.Context, r *metapb.SetPolicyRequest) (*metapb.Empty, error) {
-		switch {
-		case s.quotas == nil:
-			return nil, notServed("policies")
-		case r.GetPolicy() == nil:
-			return &metapb.Empty{}, s.quotas.RemovePolicy(ctx, string(r.GetPath()))
+	return s.change(ctx, checkSetPolicy(r), s.to.Quotas != nil, "policies", func() error {
+		if r.GetPolicy() == nil {
+			return s.to.Quotas.RemovePolicy(ctx, string(r.GetPath()))
 		}
-		return &metapb.Empty{}, s.quotas.SetPolicy(ctx, string(r.GetPath()), fromPolicy(r.GetPolicy()))
-	}, identity)
+		return s.to.Quotas.SetPolicy(ctx, string(r.GetPath()), fromPolicy(r.GetPolicy()))
+	})
 }
 
 func (s *clusterServer) Quotas(ctx context.Context, r *metapb.QuotasRequest) (*metapb.QuotasReply, error) {
-	return serve(ctx, s.limit, r, checkQuotas, func(ctx context.Context, r *metapb.QuotasRequest) ([]fs.Quota, error) {
-		if s.quotas == nil {
-			return nil, notServed("quotas")
-		}
+	return query(ctx, s, checkQuotas(r), s.to.Quotas != nil, "quotas", func() ([]fs.Quota, error) {
 		after := fs.QuotaID{User: r.GetAfter().GetUser(), Number: r.GetAfter().GetNumber()}
-		return s.quotas.Quotas(ctx, after, int(r.GetLimit()), r.GetAll())
+		return s.to.Quotas.Quotas(ctx, after, int(r.GetLimit()), r.GetAll())
 	}, func(list []fs.Quota) *metapb.QuotasReply { return &metapb.QuotasReply{Quotas: each(list, toQuota)} })
 }
 
 // Room implements metapb.MetaServer.
 func (s *Server) Room(ctx context.Context, r *metapb.RoomRequest) (*metapb.RoomReply, error) {
-	return serve(ctx, s.limit, r, checkRoom, func(ctx context.Context, r *metapb.RoomRequest) (fs.Reservation, error) {
+	return serve(ctx, s.limit, r, checkRoom, func(ctx context.Context) (fs.Reservation, error) {
 		add := fs.Addition{Ino: fs.Ino(r.GetIno()), UID: r.Uid, Usage: fs.Usage{Bytes: r.GetWant(), Inodes: r.GetWantInodes()}}
 		back := fs.Return{All: r.GetReturnAll(), Held: fs.Usage{Bytes: r.GetHeld(), Inodes: r.GetHeldInodes()}}
 		return s.meta.Reserve(ctx, fromSession(r.GetSession()), add, back)

@@ -43,7 +43,7 @@ type Services struct {
 }
 
 // Register creates a Server and registers its gRPC services. If both Admin and Membership are nil,
-// the Cluster service is not registered.
+// the services Cluster and Mounts are not registered.
 func Register(r grpc.ServiceRegistrar, s Services) *Server {
 	srv := &Server{meta: s.Meta, log: s.Logger, limit: newLimiter(), streams: make(chan struct{}, streamsMax)}
 	if srv.log == nil {
@@ -51,8 +51,9 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 	}
 	metapb.RegisterMetaServer(r, srv)
 	if s.Admin != nil || s.Membership != nil {
-		metapb.RegisterClusterServer(r, &clusterServer{admin: s.Admin, scrub: s.Scrub, changeDisk: s.ChangeDisk, recover: s.Recover, membership: s.Membership, tokens: s.Tokens, accounts: s.Accounts, certificates: s.Certificates, locks: s.Locks,
-			quotas: s.Quotas, snapshots: s.Snapshots, watcher: s.Watcher, auditor: s.Auditor, flushMounts: s.FlushMounts, audits: make(chan struct{}, auditsMax), limit: srv.limit})
+		cluster := &clusterServer{to: s, audits: make(chan struct{}, auditsMax), limit: srv.limit}
+		metapb.RegisterClusterServer(r, cluster)
+		metapb.RegisterMountsServer(r, mountsServer{cluster: cluster})
 	}
 	return srv
 }

@@ -73,7 +73,7 @@ func (l *limiter) track() (leave func()) {
 // serve handles one request: it validates it, waits for a slot, calls the implementation and
 // converts the result.
 func serve[Req, Out, Rep any](ctx context.Context, l *limiter, req Req, check func(Req) error,
-	call func(context.Context, Req) (Out, error), convert func(Out) *Rep) (*Rep, error) {
+	call func(context.Context) (Out, error), convert func(Out) *Rep) (*Rep, error) {
 	if err := check(req); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
@@ -85,7 +85,7 @@ func serve[Req, Out, Rep any](ctx context.Context, l *limiter, req Req, check fu
 		return nil, rpcerr.ToStatus(err)
 	}
 	defer l.track()()
-	out, err := call(ctx, req)
+	out, err := call(ctx)
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}

@@ -15,7 +15,7 @@ func (s *Server) Commit(ctx context.Context, r *metapb.CommitRequest) (*metapb.C
 		tx, err = decodeTx(r.GetCommand())
 		return err
 	}
-	return serve(ctx, s.limit, r, check, func(ctx context.Context, _ *metapb.CommitRequest) ([]byte, error) {
+	return serve(ctx, s.limit, r, check, func(ctx context.Context) ([]byte, error) {
 		res, err := s.meta.Commit(ctx, tx)
 		return encodeResult(res, err)
 	}, toCommitReply)
@@ -23,7 +23,7 @@ func (s *Server) Commit(ctx context.Context, r *metapb.CommitRequest) (*metapb.C
 
 // Abort implements metapb.MetaServer.
 func (s *Server) Abort(ctx context.Context, r *metapb.AbortRequest) (*metapb.CommitReply, error) {
-	return serve(ctx, s.limit, r, checkAbort, func(ctx context.Context, r *metapb.AbortRequest) ([]byte, error) {
+	return serve(ctx, s.limit, r, checkAbort, func(ctx context.Context) ([]byte, error) {
 		res, err := s.meta.Abort(ctx, fs.Epoch(r.GetEpoch()), fromTxID(r.GetTx()))
 		return encodeResult(res, err)
 	}, toCommitReply)
@@ -44,57 +44,85 @@ func checkInoRequest(r *metapb.InoRequest) error { return checkIno(r.GetIno()) }
 
 // Lookup implements metapb.MetaServer.
 func (s *Server) Lookup(ctx context.Context, r *metapb.LookupRequest) (*metapb.AttrReply, error) {
-	return serve(ctx, s.limit, r, checkLookup, func(ctx context.Context, r *metapb.LookupRequest) (fs.Attr, error) {
+	return serve(ctx, s.limit, r, checkLookup, func(ctx context.Context) (fs.Attr, error) {
 		return s.meta.Lookup(ctx, fs.Ino(r.GetDir()), string(r.GetName()))
 	}, toAttrReply)
 }
 
 // Getattr implements metapb.MetaServer.
 func (s *Server) Getattr(ctx context.Context, r *metapb.InoRequest) (*metapb.AttrReply, error) {
-	return serve(ctx, s.limit, r, checkInoRequest, func(ctx context.Context, r *metapb.InoRequest) (fs.Attr, error) {
+	return serve(ctx, s.limit, r, checkInoRequest, func(ctx context.Context) (fs.Attr, error) {
 		return s.meta.Getattr(ctx, fs.Ino(r.GetIno()))
 	}, toAttrReply)
 }
 
 // Readdir implements metapb.MetaServer.
 func (s *Server) Readdir(ctx context.Context, r *metapb.ReaddirRequest) (*metapb.ReaddirReply, error) {
-	return serve(ctx, s.limit, r, checkReaddir, func(ctx context.Context, r *metapb.ReaddirRequest) (fs.Listing, error) {
+	return serve(ctx, s.limit, r, checkReaddir, func(ctx context.Context) (fs.Listing, error) {
 		return s.meta.Readdir(ctx, fs.Ino(r.GetDir()), fs.Cookie(r.GetAfter()), int(r.GetLimit()))
 	}, toListing)
 }
 
 // Readlink implements metapb.MetaServer.
 func (s *Server) Readlink(ctx context.Context, r *metapb.InoRequest) (*metapb.ReadlinkReply, error) {
-	return serve(ctx, s.limit, r, checkInoRequest, func(ctx context.Context, r *metapb.InoRequest) (string, error) {
+	return serve(ctx, s.limit, r, checkInoRequest, func(ctx context.Context) (string, error) {
 		return s.meta.Readlink(ctx, fs.Ino(r.GetIno()))
 	}, func(t string) *metapb.ReadlinkReply { return &metapb.ReadlinkReply{Target: []byte(t)} })
 }
 
 // Layout implements metapb.MetaServer.
 func (s *Server) Layout(ctx context.Context, r *metapb.LayoutRequest) (*metapb.LayoutReply, error) {
-	return serve(ctx, s.limit, r, checkLayout, func(ctx context.Context, r *metapb.LayoutRequest) (*fs.Layout, error) {
+	return serve(ctx, s.limit, r, checkLayout, func(ctx context.Context) (*fs.Layout, error) {
 		return s.meta.Layout(ctx, fs.Ino(r.GetIno()), r.GetOff(), r.GetLength())
 	}, toLayout)
 }
 
 // Getxattr implements metapb.MetaServer.
 func (s *Server) Getxattr(ctx context.Context, r *metapb.XattrRequest) (*metapb.XattrReply, error) {
-	return serve(ctx, s.limit, r, checkXattr, func(ctx context.Context, r *metapb.XattrRequest) ([]byte, error) {
+	return serve(ctx, s.limit, r, checkXattr, func(ctx context.Context) ([]byte, error) {
 		return s.meta.Getxattr(ctx, fs.Ino(r.GetIno()), string(r.GetName()))
 	}, func(v []byte) *metapb.XattrReply { return &metapb.XattrReply{Value: v} })
 }
 
 // Listxattr implements metapb.MetaServer.
 func (s *Server) Listxattr(ctx context.Context, r *metapb.InoRequest) (*metapb.ListxattrReply, error) {
-	return serve(ctx, s.limit, r, checkInoRequest, func(ctx context.Context, r *metapb.InoRequest) ([]string, error) {
+	return serve(ctx, s.limit, r, checkInoRequest, func(ctx context.Context) ([]string, error) {
 		return s.meta.Listxattr(ctx, fs.Ino(r.GetIno()))
 	}, func(n []string) *metapb.ListxattrReply { return &metapb.ListxattrReply{Names: each(n, toBytes)} })
 }
 
 // Statfs implements metapb.MetaServer.
 func (s *Server) Statfs(ctx context.Context, r *metapb.InoRequest) (*metapb.StatfsReply, error) {
-	return serve(ctx, s.limit, r, noCheck, func(ctx context.Context, r *metapb.InoRequest) (fs.Statfs, error) {
+	return serve(ctx, s.limit, r, noCheck, func(ctx context.Context) (fs.Statfs, error) {
 		// Mounts of older versions send no inode.
 		return s.meta.Statfs(ctx, max(fs.Ino(r.GetIno()), fs.RootIno))
 	}, toStatfs)
+}
+
+// OpenSession implements metapb.MetaServer, like the methods below.
+func (s *Server) OpenSession(ctx context.Context, r *metapb.Mount) (*metapb.Session, error) {
+	return serve(ctx, s.limit, r, checkMount, func(ctx context.Context) (fs.Session, error) {
+		return s.meta.OpenSession(ctx, fromMount(r))
+	}, toSession)
+}
+
+// CloseSession implements metapb.MetaServer.
+func (s *Server) CloseSession(ctx context.Context, r *metapb.Session) (*metapb.Empty, error) {
+	return serve(ctx, s.limit, r, checkSession, func(ctx context.Context) (*metapb.Empty, error) {
+		return &metapb.Empty{}, s.meta.CloseSession(ctx, fromSession(r))
+	}, identity)
+}
+
+// Pin implements metapb.MetaServer.
+func (s *Server) Pin(ctx context.Context, r *metapb.PinRequest) (*metapb.AttrReply, error) {
+	return serve(ctx, s.limit, r, checkPin, func(ctx context.Context) (fs.Attr, error) {
+		return s.meta.Pin(ctx, fromSession(r.GetSession()), fs.Ino(r.GetIno()))
+	}, toAttrReply)
+}
+
+// AllocInos implements metapb.MetaServer.
+func (s *Server) AllocInos(ctx context.Context, r *metapb.AllocInosRequest) (*metapb.InoRange, error) {
+	return serve(ctx, s.limit, r, checkAllocInos, func(ctx context.Context) (fs.InoRange, error) {
+		return s.meta.AllocInos(ctx, fromSession(r.GetSession()), int(r.GetN()))
+	}, toInoRange)
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
 )
@@ -39,41 +41,29 @@ func (c *Client) ScheduleSnapshots(ctx context.Context, s fs.SnapshotSchedule) e
 
 // CreateSnapshot implements metapb.ClusterServer, like the methods below.
 func (s *clusterServer) CreateSnapshot(ctx context.Context, r *metapb.SnapshotName) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkSnapshotName, func(ctx context.Context, r *metapb.SnapshotName) (*metapb.Empty, error) {
-		if s.snapshots == nil {
-			return nil, notServed("snapshots")
-		}
+	return s.change(ctx, checkSnapshotName(r), s.to.Snapshots != nil, "snapshots", func() error {
 		now := cmp.Or(fs.Time(r.GetTime()), fs.TimeOf(time.Now()))
-		return &metapb.Empty{}, s.snapshots.CreateSnapshot(ctx, r.GetName(), now)
-	}, identity)
+		return s.to.Snapshots.CreateSnapshot(ctx, r.GetName(), now)
+	})
 }
 
 func (s *clusterServer) RemoveSnapshot(ctx context.Context, r *metapb.SnapshotName) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkSnapshotName, func(ctx context.Context, r *metapb.SnapshotName) (*metapb.Empty, error) {
-		if s.snapshots == nil {
-			return nil, notServed("snapshots")
-		}
-		return &metapb.Empty{}, s.snapshots.RemoveSnapshot(ctx, r.GetName())
-	}, identity)
+	return s.change(ctx, checkSnapshotName(r), s.to.Snapshots != nil, "snapshots", func() error {
+		return s.to.Snapshots.RemoveSnapshot(ctx, r.GetName())
+	})
 }
 
 func (s *clusterServer) Snapshots(ctx context.Context, r *metapb.Empty) (*metapb.SnapshotsReply, error) {
-	return serve(ctx, s.limit, r, noCheck, func(ctx context.Context, _ *metapb.Empty) (*metapb.SnapshotsReply, error) {
-		if s.snapshots == nil {
-			return nil, notServed("snapshots")
-		}
-		list, schedule, err := s.snapshots.Snapshots(ctx)
+	return query(ctx, s, nil, s.to.Snapshots != nil, "snapshots", func() (*metapb.SnapshotsReply, error) {
+		list, schedule, err := s.to.Snapshots.Snapshots(ctx)
 		return &metapb.SnapshotsReply{Snapshots: each(list, toSnapshot), Schedule: toSchedule(schedule)}, err
 	}, identity)
 }
 
 func (s *clusterServer) ScheduleSnapshots(ctx context.Context, r *metapb.SnapshotSchedule) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, noCheck, func(ctx context.Context, r *metapb.SnapshotSchedule) (*metapb.Empty, error) {
-		if s.snapshots == nil {
-			return nil, notServed("snapshots")
-		}
-		return &metapb.Empty{}, s.snapshots.ScheduleSnapshots(ctx, fromSchedule(r))
-	}, identity)
+	return s.change(ctx, nil, s.to.Snapshots != nil, "snapshots", func() error {
+		return s.to.Snapshots.ScheduleSnapshots(ctx, fromSchedule(r))
+	})
 }
 
 func toSchedule(s fs.SnapshotSchedule) *metapb.SnapshotSchedule {
@@ -97,11 +87,8 @@ func (c *Client) SnapshotDiff(ctx context.Context, from, to string, at fs.DiffPo
 }
 
 func (s *clusterServer) SnapshotDiff(ctx context.Context, r *metapb.SnapshotDiffRequest) (*metapb.SnapshotDiffReply, error) {
-	return serve(ctx, s.limit, r, checkSnapshotDiff, func(ctx context.Context, r *metapb.SnapshotDiffRequest) (*metapb.SnapshotDiffReply, error) {
-		if s.snapshots == nil {
-			return nil, notServed("snapshots")
-		}
-		list, next, err := s.snapshots.SnapshotDiff(ctx, r.GetFrom(), r.GetTo(), fromDiffPosition(r.GetAt()))
+	return query(ctx, s, checkSnapshotDiff(r), s.to.Snapshots != nil, "snapshots", func() (*metapb.SnapshotDiffReply, error) {
+		list, next, err := s.to.Snapshots.SnapshotDiff(ctx, r.GetFrom(), r.GetTo(), fromDiffPosition(r.GetAt()))
 		return &metapb.SnapshotDiffReply{Next: toDiffPosition(next), Changes: each(list, func(c fs.SnapshotChange) *metapb.SnapshotChange {
 			return &metapb.SnapshotChange{Kind: uint32(c.Kind), Type: uint32(c.Type), Path: []byte(c.Path)}
 		})}, err
@@ -148,4 +135,25 @@ func checkSnapshotName(r *metapb.SnapshotName) error {
 
 func checkSnapshotDiff(r *metapb.SnapshotDiffRequest) error {
 	return cmp.Or(checkPrintable("snapshot", r.GetFrom()), checkPrintable("snapshot", r.GetTo()))
+}
+
+// FlushMounts returns when all mounts have committed what programs have written before the call.
+// ErrNotSupported: the leader runs an older version of dfs.
+func (c *Client) FlushMounts(ctx context.Context) error {
+	return c.retry(ctx, "flush the mounts", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
+		_, err := metapb.NewMountsClient(conn).Flush(ctx, &metapb.Empty{}, callOptions()...)
+		return err
+	})
+}
+
+// mountsServer serves the calls that concern all mounts.
+type mountsServer struct {
+	metapb.UnimplementedMountsServer
+	cluster *clusterServer
+}
+
+// Flush implements metapb.MountsServer.
+func (m mountsServer) Flush(ctx context.Context, _ *metapb.Empty) (*metapb.Empty, error) {
+	flush := m.cluster.to.FlushMounts
+	return m.cluster.change(ctx, nil, flush != nil, "flushes of the mounts", func() error { return flush(ctx) })
 }

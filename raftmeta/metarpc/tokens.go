@@ -2,9 +2,6 @@ package metarpc
 
 import (
 	"context"
-	"errors"
-
-	"google.golang.org/grpc"
 
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
@@ -38,71 +35,31 @@ func (c *Client) RedeemToken(ctx context.Context, r fs.Redemption) error {
 	return atLeader(ctx, c, "redeem join token", req, checkRedeemToken, metapb.ClusterClient.RedeemToken, nil)
 }
 
-// atLeader validates a request of the Cluster service and sends it to the leader. use gets the
-// reply; it may be nil.
-func atLeader[Req, Rep any](ctx context.Context, c *Client, what string, req Req, check func(Req) error,
-	m method[metapb.ClusterClient, Req, Rep], use func(Rep)) error {
-	if err := check(req); err != nil {
-		return err
-	}
-	return c.retry(ctx, what, func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
-		rep, err := m(metapb.NewClusterClient(conn), ctx, req, callOptions()...)
-		if err == nil && use != nil {
-			use(rep)
-		}
-		return err
+// PutToken implements metapb.ClusterServer, like the methods below.
+func (s *clusterServer) PutToken(ctx context.Context, r *metapb.PutTokenRequest) (*metapb.Empty, error) {
+	return s.change(ctx, checkPutToken(r), s.to.Tokens != nil, "join tokens", func() error {
+		return s.to.Tokens.PutToken(ctx, fromJoinToken(r.GetToken()), fs.TokenHash(r.GetSecret()))
 	})
 }
 
-// removed returns the result of a removal. If an earlier attempt may have been executed, it does not
-// matter that the last one has found nothing.
-func removed(err error) error {
-	if errors.Is(err, errInDoubt) && errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
-}
-
-// change runs a call that has no result.
-func (s *clusterServer) change(call func() error) (*metapb.Empty, error) {
-	if s.tokens == nil {
-		return nil, notServed("join tokens")
-	}
-	return &metapb.Empty{}, call()
-}
-
-// PutToken implements metapb.ClusterServer, like the methods below.
-func (s *clusterServer) PutToken(ctx context.Context, r *metapb.PutTokenRequest) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkPutToken, func(ctx context.Context, r *metapb.PutTokenRequest) (*metapb.Empty, error) {
-		return s.change(func() error {
-			return s.tokens.PutToken(ctx, fromJoinToken(r.GetToken()), fs.TokenHash(r.GetSecret()))
-		})
-	}, identity)
-}
-
 func (s *clusterServer) Tokens(ctx context.Context, r *metapb.Empty) (*metapb.TokensReply, error) {
-	return serve(ctx, s.limit, r, noCheck, func(ctx context.Context, _ *metapb.Empty) ([]fs.JoinToken, error) {
-		if s.tokens == nil {
-			return nil, notServed("join tokens")
-		}
-		return s.tokens.Tokens(ctx)
+	return query(ctx, s, nil, s.to.Tokens != nil, "join tokens", func() ([]fs.JoinToken, error) {
+		return s.to.Tokens.Tokens(ctx)
 	}, func(list []fs.JoinToken) *metapb.TokensReply {
 		return &metapb.TokensReply{Tokens: each(list, toJoinToken)}
 	})
 }
 
 func (s *clusterServer) RevokeToken(ctx context.Context, r *metapb.RevokeTokenRequest) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkRevokeToken, func(ctx context.Context, r *metapb.RevokeTokenRequest) (*metapb.Empty, error) {
-		return s.change(func() error { return s.tokens.RevokeToken(ctx, r.GetId()) })
-	}, identity)
+	return s.change(ctx, checkRevokeToken(r), s.to.Tokens != nil, "join tokens", func() error {
+		return s.to.Tokens.RevokeToken(ctx, r.GetId())
+	})
 }
 
 func (s *clusterServer) RedeemToken(ctx context.Context, r *metapb.RedeemTokenRequest) (*metapb.Empty, error) {
-	return serve(ctx, s.limit, r, checkRedeemToken, func(ctx context.Context, r *metapb.RedeemTokenRequest) (*metapb.Empty, error) {
-		return s.change(func() error {
-			return s.tokens.RedeemToken(ctx, fs.Redemption{ID: r.GetId(), Secret: fs.TokenHash(r.GetSecret()), Role: r.GetRole(), Key: fs.TokenHash(r.GetKey())})
-		})
-	}, identity)
+	return s.change(ctx, checkRedeemToken(r), s.to.Tokens != nil, "join tokens", func() error {
+		return s.to.Tokens.RedeemToken(ctx, fs.Redemption{ID: r.GetId(), Secret: fs.TokenHash(r.GetSecret()), Role: r.GetRole(), Key: fs.TokenHash(r.GetKey())})
+	})
 }
 
 func toJoinToken(t fs.JoinToken) *metapb.JoinToken {

@@ -46,7 +46,7 @@ var (
 			"AllocInos": forClients, "Room": forClients,
 		},
 		"dfs.meta.v1.Cluster": {
-			"Join": forNodes, "RedeemToken": forNodes, "FlushMounts": forNodes, "GiveUpReplicas": forOperators,
+			"Join": forNodes, "RedeemToken": forNodes, "GiveUpReplicas": forOperators,
 			"Status": forAll, "Watch": forWatchers,
 			// These reports change nothing, and a node may dump all metadata anyway.
 			"Removal": forOperators, "Transactions": forOperators, "Transaction": forOperators, "Raft": forOperators,
@@ -62,6 +62,7 @@ var (
 			"AccountSecrets": forClients, // they serve HTTP
 			"DumpMetadata":   forClients, // it contains data of files
 		},
+		"dfs.meta.v1.Mounts":    {"Flush": forNodes},
 		"grpc.health.v1.Health": {"Check": forAll, "List": forAll, "Watch": forAll},
 		"dfs.blob.v1.Blobs": {
 			"Stage": forClients, "Get": forClients, "Usage": forClients, "List": forOperators,

@@ -29,7 +29,7 @@ var allowed = map[pki.Role]string{
 		/dfs.cluster.v1.Cluster/Hello /dfs.cluster.v1.Cluster/Promise
 		/dfs.cluster.v1.Certificates/Renew
 		/dfs.meta.v1.Cluster/DumpMetadata /dfs.meta.v1.Cluster/AccountSecrets
-		/dfs.meta.v1.Cluster/Join /dfs.meta.v1.Cluster/GiveUpReplicas /dfs.meta.v1.Cluster/Status /dfs.meta.v1.Cluster/RedeemToken /dfs.meta.v1.Cluster/FlushMounts
+		/dfs.meta.v1.Cluster/Join /dfs.meta.v1.Cluster/GiveUpReplicas /dfs.meta.v1.Cluster/Status /dfs.meta.v1.Cluster/RedeemToken /dfs.meta.v1.Mounts/Flush
 		/dfs.meta.v1.Cluster/Removal /dfs.meta.v1.Cluster/Transactions /dfs.meta.v1.Cluster/Transaction /dfs.meta.v1.Cluster/Raft
 		/dfs.meta.v1.Cluster/Explain /dfs.meta.v1.Cluster/Locks /dfs.meta.v1.Cluster/Quotas /dfs.meta.v1.Cluster/Snapshots
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch

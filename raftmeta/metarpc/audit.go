@@ -5,28 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"dfs/cluster/rpcerr"
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta/metapb"
 )
 
 var _ fs.Auditor = (*Client)(nil)
 
 // Blobs implements fs.Auditor.
-func (c *Client) Blobs(ctx context.Context, after fs.BlobID, limit int) ([]fs.BlobOrigin, error) {
+func (c *Client) Blobs(ctx context.Context, after fs.BlobID, limit int) (list []fs.BlobOrigin, err error) {
 	req := &metapb.BlobsRequest{After: toBlobID(after), Limit: count(limit)}
-	if err := checkBlobs(req); err != nil {
-		return nil, err
-	}
-	var rep *metapb.BlobsReply
-	err := c.retry(ctx, "list blobs", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) (err error) {
-		rep, err = metapb.NewClusterClient(conn).Blobs(ctx, req, callOptions()...)
-		return err
-	})
-	return each(rep.GetBlobs(), fromBlobOrigin), err
+	err = atLeader(ctx, c, "list blobs", req, checkBlobs, metapb.ClusterClient.Blobs,
+		func(rep *metapb.BlobsReply) { list = each(rep.GetBlobs(), fromBlobOrigin) })
+	return list, err
 }
 
 // CheckMetadata implements fs.Auditor, at the first node that answers.
@@ -117,4 +114,93 @@ func callLongAt[Rep any](ctx context.Context, c *Client, addr string, open func(
 	}
 	again, err = retryable(err)
 	return again && !begun, err
+}
+
+const (
+	// auditsMax is how many checks and dumps of the metadata a node makes at once. Each keeps old
+	// versions of the state on the disk until it ends.
+	auditsMax = 2
+	// aliveInterval is the time between two empty messages to a client that waits for a long call.
+	aliveInterval = time.Second
+)
+
+// Blobs implements metapb.ClusterServer, like the methods below.
+func (s *clusterServer) Blobs(ctx context.Context, r *metapb.BlobsRequest) (*metapb.BlobsReply, error) {
+	return query(ctx, s, checkBlobs(r), s.to.Auditor != nil, "lists of blobs", func() ([]fs.BlobOrigin, error) {
+		return s.to.Auditor.Blobs(ctx, fromBlobID(r.GetAfter()), int(r.GetLimit()))
+	}, func(list []fs.BlobOrigin) *metapb.BlobsReply {
+		return &metapb.BlobsReply{Blobs: each(list, toBlobOrigin)}
+	})
+}
+
+// CheckMetadata implements metapb.ClusterServer.
+func (s *clusterServer) CheckMetadata(r *metapb.CheckRequest, out grpc.ServerStreamingServer[metapb.CheckReply]) error {
+	return serveLong(s, out, func(ctx context.Context, send func(*metapb.CheckReply) error) error {
+		if err := checkCheck(r); err != nil {
+			return err
+		}
+		report, err := s.to.Auditor.CheckMetadata(ctx, each(r.GetLost(), fromBlobID), func(share float64) {
+			_ = send(&metapb.CheckReply{Share: share}) // if the client is gone, ctx ends
+		})
+		if err != nil {
+			return err
+		}
+		return send(&metapb.CheckReply{Share: 1, Report: toMetadataReport(report)})
+	})
+}
+
+// DumpMetadata implements metapb.ClusterServer.
+func (s *clusterServer) DumpMetadata(_ *metapb.Empty, out grpc.ServerStreamingServer[metapb.DumpPart]) error {
+	return serveLong(s, out, func(ctx context.Context, send func(*metapb.DumpPart) error) error {
+		return s.to.Auditor.DumpMetadata(ctx, partWriter(send))
+	})
+}
+
+// partWriter sends what is written to it.
+type partWriter func(*metapb.DumpPart) error
+
+// dumpPartMax is the size of the largest part of a dump, in bytes.
+const dumpPartMax = 1 << 20
+
+func (send partWriter) Write(p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		part := p[n:min(n+dumpPartMax, len(p))]
+		if err = send(&metapb.DumpPart{Data: part}); err == nil {
+			n += len(part)
+		}
+	}
+	return n, err
+}
+
+// serveLong serves a call that may take hours. Until it ends, the client gets at least one message
+// every second, so that it notices a node that hangs.
+func serveLong[Rep any](s *clusterServer, out grpc.ServerStreamingServer[Rep], call func(ctx context.Context, send func(*Rep) error) error) error {
+	if s.to.Auditor == nil {
+		return rpcerr.ToStatus(notServed("checks and dumps of the metadata"))
+	}
+	select {
+	case s.audits <- struct{}{}:
+		defer func() { <-s.audits }()
+	default:
+		return rpcerr.ToStatus(fmt.Errorf("this node already makes %d checks or dumps of the metadata: %w", auditsMax, fs.ErrUnavailable))
+	}
+	ctx, cancel := context.WithCancel(out.Context())
+	var sending sync.Mutex
+	send := func(r *Rep) error {
+		sending.Lock()
+		defer sending.Unlock()
+		return out.Send(r)
+	}
+	var alive sync.WaitGroup
+	alive.Go(func() {
+		for retry.Sleep(ctx, aliveInterval) == nil && send(new(Rep)) == nil {
+		}
+	})
+	err := call(ctx, send)
+	cancel()
+	alive.Wait()
+	if err != nil {
+		return rpcerr.ToStatus(err)
+	}
+	return nil
 }
