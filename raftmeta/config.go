@@ -38,7 +38,7 @@ type Config struct {
 	// Reach returns nil if a member without metadata serves requests at its address. Nil: no such member
 	// ever counts for min-replicas.
 	Reach func(ctx context.Context, addr string) error
-	// RunsAt reports whether another process answers at addr as this node of this cluster, with the
+	// RunsAt reports whether another process replies at addr as this node of this cluster, with the
 	// same metadata directory. Nil: nobody is asked.
 	RunsAt  func(ctx context.Context, addr string, node fs.NodeInfo, cluster string) bool
 	Timings Timings
@@ -105,7 +105,7 @@ type Timings struct {
 	// LeaderLease is the time after which a leader that hears from no majority steps down. Default:
 	// Heartbeat. It is longer on a busy machine, too.
 	LeaderLease time.Duration
-	// ReadLease is how long the leader may answer reads without messages after a majority has answered a
+	// ReadLease is how long the leader may serve reads without messages after a majority has replied to a
 	// heartbeat, counted from its sending. Default, and maximum: 3/4 of Heartbeat.
 	ReadLease time.Duration
 	// Commit is how long the leader waits, if nothing new is logged, before it tells the followers up to
@@ -227,7 +227,8 @@ func (t Timings) validate() error {
 		return fmt.Errorf("raftmeta: Timings.ReadLease (%v) is longer than 3/4 of Heartbeat (%v)", t.ReadLease, t.Heartbeat)
 	}
 	for _, d := range []time.Duration{given.Heartbeat, given.Election, given.LeaderLease, given.ReadLease, given.Commit,
-		given.Operation, given.Expiry, given.NodesInterval, given.Reap, given.Steps, given.Stable, given.Failed, given.Forsake, given.Release, given.DiskHang} {
+		given.Operation, given.Expiry, given.NodesInterval, given.Reap, given.Steps, given.Stable, given.Failed,
+		given.Forsake, given.Release, given.DiskHang} {
 		if d < 0 {
 			return fmt.Errorf("raftmeta: a negative time in Timings: %v", d)
 		}

@@ -151,10 +151,10 @@ func TestRandomTroubles_EndInEqualStates(t *testing.T) {
 		cmd := gen.Next()
 		n := c.leader()
 		ctx, cancel := n.bound(c.ctx())
-		answer, err := n.proposer.propose(ctx, command.Encode(cmd), 0)
+		reply, err := n.proposer.propose(ctx, command.Encode(cmd), 0)
 		cancel()
 		if err == nil {
-			gen.Observe(cmd, answer)
+			gen.Observe(cmd, reply)
 		}
 		if i%40 != 39 {
 			continue

@@ -54,36 +54,36 @@ func (d *decisions) Decisions() <-chan Decision { return d.queue }
 func (d *decisions) MissedDecisions() bool { return d.missed.Swap(false) }
 
 // onDecided is called by the FSM after it has applied a command.
-func (d *decisions) onDecided(index uint64, cmd command.Command, answer *state.Answer) {
+func (d *decisions) onDecided(index uint64, cmd command.Command, reply *state.Answer) {
 	switch m := cmd.(type) {
 	case *command.Tx:
-		d.add(index, m, answer)
+		d.add(index, m, reply)
 	case *command.SetReplicas:
-		d.onReplicasSet(index, []command.SetReplicas{*m}, answer)
+		d.onReplicasSet(index, []command.SetReplicas{*m}, reply)
 	case *command.MakeStripe:
-		d.onReplicasSet(index, m.Data, answer)
+		d.onReplicasSet(index, m.Data, reply)
 	}
 }
 
 // onReplicasSet tells the blob store from which replicas this node has been removed.
-func (d *decisions) onReplicasSet(index uint64, list []command.SetReplicas, answer *state.Answer) {
+func (d *decisions) onReplicasSet(index uint64, list []command.SetReplicas, reply *state.Answer) {
 	for i := range list {
-		if answer.Err == fs.CodeOK && slices.Contains(list[i].Remove, d.self) {
+		if reply.Err == fs.CodeOK && slices.Contains(list[i].Remove, d.self) {
 			d.send(Decision{Index: index, Blobs: []fs.BlobID{list[i].Blob}})
 		}
 	}
 }
 
-func (d *decisions) add(index uint64, cmd *command.Tx, answer *state.Answer) {
-	committed := answer.Tx != nil && answer.Tx.Err == fs.CodeOK
-	if len(cmd.Blobs) > 0 && answer.Err != fs.CodeUnavailable {
+func (d *decisions) add(index uint64, cmd *command.Tx, reply *state.Answer) {
+	committed := reply.Tx != nil && reply.Tx.Err == fs.CodeOK
+	if len(cmd.Blobs) > 0 && reply.Err != fs.CodeUnavailable {
 		e := Decision{Tx: cmd.ID, Epoch: cmd.Epoch, Index: index, Committed: committed}
 		for _, b := range cmd.Blobs {
 			e.Blobs = append(e.Blobs, b.ID)
 		}
 		d.send(e)
 	}
-	d.keep(describe(index, cmd, answer))
+	d.keep(describe(index, cmd, reply))
 }
 
 // send passes a decision to the local blob store. It does not block.
@@ -95,10 +95,10 @@ func (d *decisions) send(e Decision) {
 	}
 }
 
-func describe(index uint64, cmd *command.Tx, answer *state.Answer) fs.TxStatus {
-	s := fs.TxStatus{ID: cmd.ID, State: fs.TxDecided, Index: index, Err: answer.Err, Time: fs.TimeOf(time.Now())}
-	if answer.Tx != nil {
-		s.Index, s.Err = answer.Tx.Index, answer.Tx.Err
+func describe(index uint64, cmd *command.Tx, reply *state.Answer) fs.TxStatus {
+	s := fs.TxStatus{ID: cmd.ID, State: fs.TxDecided, Index: index, Err: reply.Err, Time: fs.TimeOf(time.Now())}
+	if reply.Tx != nil {
+		s.Index, s.Err = reply.Tx.Index, reply.Tx.Err
 	}
 	if s.Err != fs.CodeOK {
 		s.State = fs.TxAborted

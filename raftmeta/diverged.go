@@ -77,7 +77,8 @@ func (d *divergence) compare(majority storage.Checkpoint) {
 	cause := fmt.Errorf("after log entry %d it is not what a majority of the nodes has", majority.Index)
 	switch {
 	case own.Term != majority.Term:
-		d.keepDropped(fmt.Errorf("log entry %d is of term %d here, and of term %d on a majority of the nodes", own.Index, own.Term, majority.Term))
+		d.keepDropped(fmt.Errorf("log entry %d is of term %d here, and of term %d on a majority of the nodes", own.Index,
+			own.Term, majority.Term))
 	case d.rebuilt.Load() > 0:
 		d.keepDropped(fmt.Errorf("the state was rebuilt from this node's snapshot and log, and %w", cause))
 	default:

@@ -32,8 +32,10 @@ type DroppedError struct {
 }
 
 func (e *DroppedError) Error() string {
-	return fmt.Sprintf("the cluster has dropped changes that were committed, probably because a voter was restored from an old copy (%s); "+
-		"node %s still has them, and does not start, so that they stay intact: keep its data directory, and see DROPPED CHANGES in \"dfsnode --help\"", e.Cause, e.Node)
+	return fmt.Sprintf("the cluster has dropped changes that were committed, "+
+		"probably because a voter was restored from an old copy (%s); "+
+		"node %s still has them, and does not start, so that they stay intact: keep its data directory, "+
+		"and see DROPPED CHANGES in \"dfsnode --help\"", e.Cause, e.Node)
 }
 
 // Unwrap returns fs.ErrConflict.
@@ -54,7 +56,8 @@ func (d *divergence) keepDropped(cause error) {
 		e.Peers = append(e.Peers, string(s.Address))
 	}
 	slices.Sort(e.Peers)
-	e.Peers = slices.DeleteFunc(slices.Compact(e.Peers), func(addr string) bool { return addr == d.n.cfg.Addr || membership.IsGoneAddr(addr) })
+	e.Peers = slices.DeleteFunc(slices.Compact(e.Peers),
+		func(addr string) bool { return addr == d.n.cfg.Addr || membership.IsGoneAddr(addr) })
 	text, err := json.Marshal(e)
 	if err == nil {
 		err = durable.WriteFile(d.droppedPath(), text, 0o600)

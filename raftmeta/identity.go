@@ -57,7 +57,7 @@ func newIdentity() (string, error) {
 // dfs had identities.
 func (n *Node) Directory() string { return n.directory }
 
-// Joined stores what the leader has answered to Join, which a node without metadata cannot learn from
+// Joined stores what the leader has replied to Join, which a node without metadata cannot learn from
 // its own state.
 func (n *Node) Joined(j fs.Joined) error {
 	if err := n.cluster.learn(j.Cluster); err != nil || j.Metadata {
@@ -66,7 +66,8 @@ func (n *Node) Joined(j fs.Joined) error {
 	if followed, err := n.followed(); err != nil || followed == membership.TermAfter(j.Recovered) {
 		return err
 	}
-	return durable.WriteFile(filepath.Join(n.cfg.Dir, storage.RecoveredFile), []byte(strconv.FormatUint(j.Recovered, 10)+"\n"), 0o600)
+	return durable.WriteFile(filepath.Join(n.cfg.Dir, storage.RecoveredFile),
+		[]byte(strconv.FormatUint(j.Recovered, 10)+"\n"), 0o600)
 }
 
 // Term returns the Raft term of this node's metadata. Without metadata, it returns the term that

@@ -29,7 +29,7 @@ func (r *leaderTerm) AwaitProof(ctx context.Context, since time.Time) error {
 
 // Propose implements leader.Log.
 func (r *leaderTerm) Propose(ctx context.Context, cmd []byte, settled func(leader.Outcome)) leader.Outcome {
-	return r.n.proposer.submit(ctx, &proposal{data: cmd, term: r.term, answer: make(chan leader.Outcome, 1), decided: settled})
+	return r.n.proposer.submit(ctx, &proposal{data: cmd, term: r.term, reply: make(chan leader.Outcome, 1), decided: settled})
 }
 
 // NotLeader implements leader.Log.

@@ -211,12 +211,12 @@ func TestDecisions_OverflowIsTold(t *testing.T) {
 		t.Error("missed before anything was dropped")
 	}
 	tx := &fs.Tx{Blobs: make([]fs.BlobInfo, 1)}
-	n.onDecided(1, txCommand(tx), okAnswer())
+	n.onDecided(1, txCommand(tx), okReply())
 	if !n.MissedDecisions() || n.MissedDecisions() {
 		t.Error("a dropped decision is not told once")
 	}
 	for i := range 2 * decisionsKept {
-		n.onDecided(uint64(i), txCommand(&fs.Tx{ID: fs.TxID{Seq: uint64(i)}}), okAnswer())
+		n.onDecided(uint64(i), txCommand(&fs.Tx{ID: fs.TxID{Seq: uint64(i)}}), okReply())
 	}
 	last := d.last(3)
 	if len(d.last(9999)) != decisionsKept || last[0].ID.Seq != 2*decisionsKept-1 || last[2].ID.Seq != 2*decisionsKept-3 {

@@ -148,10 +148,10 @@ func (n *Node) openDir() (err error) {
 	if n.cluster, err = openClusterID(n.cfg.Dir); err != nil {
 		return err
 	}
-	if n.store, err = storage.Open(storage.Config{Dir: n.cfg.Dir, Disk: n.cfg.Space, Logger: n.logger, Faults: n.cfg.Faults, Keys: n.cfg.Keys, Fail: n.fail,
-		Synced: n.cfg.Observer.Synced, SegmentBytes: n.cfg.segmentSize,
-		IsLeader:      n.isRaftLeader,
-		MemtableBytes: n.cfg.stateTableSize, LogCacheBytes: n.cfg.logCacheBytes}); err != nil {
+	n.store, err = storage.Open(storage.Config{Dir: n.cfg.Dir, Disk: n.cfg.Space, Logger: n.logger, Faults: n.cfg.Faults,
+		Keys: n.cfg.Keys, Fail: n.fail, Synced: n.cfg.Observer.Synced, IsLeader: n.isRaftLeader,
+		SegmentBytes: n.cfg.segmentSize, MemtableBytes: n.cfg.stateTableSize, LogCacheBytes: n.cfg.logCacheBytes})
+	if err != nil {
 		return err
 	}
 	n.cfg.fit(n.store.Disk.Unit())
@@ -162,7 +162,8 @@ func (n *Node) openDir() (err error) {
 		return fmt.Errorf("open the metadata in %s: %w", n.cfg.Dir, err)
 	}
 	var correctErr error
-	_ = n.withClusterID(func(id string) error { correctErr = n.cluster.correct(id); return nil }) // fails if the state is damaged, too
+	// fails if the state is damaged, too
+	_ = n.withClusterID(func(id string) error { correctErr = n.cluster.correct(id); return nil })
 	return errors.Join(correctErr, n.divergence.suspected())
 }
 
@@ -202,7 +203,8 @@ func (n *Node) start(opened time.Time) error {
 		return err
 	}
 	if n.Restored() {
-		n.logger.Warn("the metadata directory is a copy, which may be old: until this node has caught up with a leader, it votes only while all other voters answer")
+		n.logger.Warn("the metadata directory is a copy, which may be old: " +
+			"until this node has caught up with a leader, it votes only while all other voters answer")
 	}
 	if recovery.HasState {
 		// Before it was restarted, this node may have promised to vote for no other leader for one heartbeat
@@ -246,7 +248,7 @@ func (n *Node) fail(err error) {
 }
 
 // Failed returns a channel that receives one error if the node has stopped because of it. The
-// process should then end, because the node answers no more calls.
+// process should then end, because the node serves no more calls.
 func (n *Node) Failed() <-chan error { return n.failed }
 
 // Close transfers the leadership, stops the node, and waits until everything has stopped. Each step

@@ -22,7 +22,7 @@ const (
 	batchCommands   = 256
 	batchBytes      = 1 << 20
 	proposalsQueued = 4096 // commands that wait for a batch; then callers wait, too
-	// entriesInFlight bounds the log entries that Raft has not answered yet. With two, one can be
+	// entriesInFlight bounds the log entries for which Raft has no outcome yet. With two, one can be
 	// replicated while the other is applied. With more, batches stay small, and each follower syncs
 	// its disk for each of them in turn.
 	entriesInFlight = 2
@@ -33,9 +33,9 @@ type proposal struct {
 	data   []byte
 	queued time.Time
 	term   uint64              // the only term in which it may be applied; 0 for all
-	answer chan leader.Outcome // buffered, because the caller may not wait any more
+	reply  chan leader.Outcome // buffered, because the caller may not wait any more
 	// decided is called once, unless the node stops: when the command was applied, or when it can
-	// no longer be applied in its term. This happens before the answer is sent, and also if the
+	// no longer be applied in its term. This happens before the reply is sent, and also if the
 	// caller does not wait any more. It must not block.
 	decided func(leader.Outcome)
 }
@@ -45,11 +45,11 @@ func (one *proposal) finish(a leader.Outcome) {
 	if one.decided != nil {
 		one.decided(a)
 	}
-	one.answer <- a
+	one.reply <- a
 }
 
 // proposer packs the commands that wait at the same time into one log entry. A command is sent at
-// once, unless entriesInFlight entries are unanswered. Then the next commands gather here.
+// once, unless entriesInFlight entries await their outcome. Then the next commands gather here.
 type proposer struct {
 	n        *Node
 	queue    chan *proposal
@@ -60,13 +60,13 @@ func newProposer(n *Node) *proposer {
 	return &proposer{n: n, queue: make(chan *proposal, proposalsQueued), inFlight: make(chan struct{}, entriesInFlight)}
 }
 
-// waiting reports whether a command that this node has proposed was not answered yet.
+// waiting reports whether a command that this node has proposed awaits its outcome.
 func (p *proposer) waiting() bool { return len(p.inFlight) > 0 }
 
 // propose proposes one encoded command. If term is not 0, the command can only be applied in this
 // term.
-func (p *proposer) propose(ctx context.Context, data []byte, term uint64) (answer state.Answer, err error) {
-	a := p.submit(ctx, &proposal{data: data, term: term, answer: make(chan leader.Outcome, 1)})
+func (p *proposer) propose(ctx context.Context, data []byte, term uint64) (reply state.Answer, err error) {
+	a := p.submit(ctx, &proposal{data: data, term: term, reply: make(chan leader.Outcome, 1)})
 	return a.Answer, a.Err
 }
 
@@ -80,7 +80,7 @@ func (p *proposer) submit(ctx context.Context, one *proposal) (a leader.Outcome)
 		return leader.Outcome{Err: err}
 	}
 	select {
-	case a := <-one.answer:
+	case a := <-one.reply:
 		if err := p.n.cfg.Faults.At("propose.after"); err != nil {
 			return leader.Outcome{Err: err}
 		}
@@ -170,13 +170,13 @@ func (p *proposer) send(batch []*proposal) {
 	}
 	future := p.n.raft.Load().ApplyLog(entry, p.n.cfg.Timings.Operation)
 	p.n.loops.Go(func() {
-		p.answer(batch, future)
+		p.reply(batch, future)
 		<-p.inFlight
 	})
 }
 
-// answer waits for the outcome of a batch, and reports it to the callers.
-func (p *proposer) answer(batch []*proposal, future raft.ApplyFuture) {
+// reply waits for the outcome of a batch, and reports it to the callers.
+func (p *proposer) reply(batch []*proposal, future raft.ApplyFuture) {
 	err := consensus.Await(p.n.ctx, future)
 	var response *machine.Applied
 	if err == nil {
@@ -213,7 +213,7 @@ func (n *Node) raftError(err error) error {
 }
 
 // ProposeIn proposes a maintenance command in a term in which this node has led (see Leader).
-// Transactions use Commit instead. If the state machine refuses the command, that is in the answer.
+// Transactions use Commit instead. If the state machine refuses the command, that is in the reply.
 //
 // The command enters the log in that term or is refused, also after an error: the log entry
 // contains the term, and every node compares it with Raft's. If the term ends first, the next
@@ -240,9 +240,9 @@ func (n *Node) change(ctx context.Context, cmd command.Command) (state.Answer, e
 	if err := state.CheckKnown(cmd, func() (uint64, error) { return machine.Level(n.store.State) }); err != nil {
 		return state.Answer{}, err
 	}
-	answer, err := n.proposer.propose(ctx, command.Encode(cmd), r.term)
+	reply, err := n.proposer.propose(ctx, command.Encode(cmd), r.term)
 	if err == nil {
-		err = fs.FromCode(answer.Err)
+		err = fs.FromCode(reply.Err)
 	}
-	return answer, err
+	return reply, err
 }

@@ -106,8 +106,8 @@ func (n *Node) Bootstrap(servers []fs.NodeInfo, init command.Init) error {
 	if err := n.store.Log.Adopt(); err != nil { // even a copy has forgotten nothing of a new cluster
 		return fmt.Errorf("bootstrap: %w", err)
 	}
-	first := &firstEntries{n.store.Log, command.EncodeBatch(command.Batch{command.Encode(&init), command.Encode(&command.EnableQuotas{}),
-		command.Encode(&command.RaiseLevel{Level: n.cfg.newestLevel()})})}
+	first := &firstEntries{n.store.Log, command.EncodeBatch(command.Batch{command.Encode(&init),
+		command.Encode(&command.EnableQuotas{}), command.Encode(&command.RaiseLevel{Level: n.cfg.newestLevel()})})}
 	if err := raft.BootstrapCluster(n.raftConfig(), first, n.store.Log, n.store.Snapshots, n.adapter, configuration); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
@@ -119,7 +119,8 @@ func (n *Node) initialVoters(servers []fs.NodeInfo) (raft.Configuration, error) 
 	own := false
 	for _, s := range servers {
 		own = own || consensus.ServerOf(s) == n.server && s.Addr == n.cfg.Addr
-		c.Servers = append(c.Servers, raft.Server{Suffrage: raft.Voter, ID: consensus.ServerOf(s), Address: raft.ServerAddress(s.Addr)})
+		c.Servers = append(c.Servers, raft.Server{Suffrage: raft.Voter, ID: consensus.ServerOf(s),
+			Address: raft.ServerAddress(s.Addr)})
 	}
 	if !own {
 		return c, fmt.Errorf("bootstrap: %s at %s is not among the servers: %w", n.server, n.cfg.Addr, fs.ErrInvalid)
@@ -151,5 +152,6 @@ func (n *Node) checkNotClone(from storage.Recovery) error {
 	if i < 0 {
 		return nil
 	}
-	return n.roster.AskOldAddress(n.ctx, string(configuration.Servers[i].Address), fs.NodeInfo{ID: n.cfg.ID, Addr: n.cfg.Addr, Directory: n.directory})
+	return n.roster.AskOldAddress(n.ctx, string(configuration.Servers[i].Address),
+		fs.NodeInfo{ID: n.cfg.ID, Addr: n.cfg.Addr, Directory: n.directory})
 }

@@ -60,7 +60,7 @@ func (r *leaderTerm) ProveLeader(ctx context.Context, since time.Time) error {
 	return r.proveFollowed(ctx, since, true)
 }
 
-// proveFollowed is ProveLeader without the read lease: it waits until a majority has answered
+// proveFollowed is ProveLeader without the read lease: it waits until a majority has replied
 // heartbeats that were sent after since. With atOnce it has them sent now, and otherwise it waits
 // for the next regular ones.
 func (r *leaderTerm) proveFollowed(ctx context.Context, since time.Time, atOnce bool) error {
@@ -91,7 +91,7 @@ func (r *leaderTerm) requestHeartbeats() {
 }
 
 // verifyLoop makes Raft send heartbeats at once when a caller needs them. All callers that wait at
-// this time share them. consensus counts the answers. The result of VerifyLeader is not used, but
+// this time share them. consensus counts the replies. The result of VerifyLeader is not used, but
 // it makes a leader step down that has been replaced.
 func (r *leaderTerm) verifyLoop() {
 	for {

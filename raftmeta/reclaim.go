@@ -21,7 +21,8 @@ func (t *reclaimer) run() {
 		n.logger.Warn("cannot verify the snapshot", "err", err)
 	}
 	if n.store.Snapshots.Damaged() {
-		n.logger.Warn("the snapshot on this node's disk is damaged, or not encrypted yet; a new one replaces it after the next change")
+		n.logger.Warn("the snapshot on this node's disk is damaged, or not encrypted yet; " +
+			"a new one replaces it after the next change")
 	}
 	for {
 		select {
@@ -139,7 +140,8 @@ func (t *reclaimer) compact() {
 	if err != nil {
 		return
 	}
-	n.logger.Info("the state was compacted", "beforeMiB", before>>20, "liveMiB", n.store.State.Size()>>20, "took", time.Since(began).Round(time.Millisecond))
+	n.logger.Info("the state was compacted", "beforeMiB", before>>20, "liveMiB", n.store.State.Size()>>20,
+		"took", time.Since(began).Round(time.Millisecond))
 }
 
 // snapshotDue reports whether this many log entries, with this many bytes, justify a snapshot. size

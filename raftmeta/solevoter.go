@@ -104,9 +104,11 @@ func (n *Node) makeSoleVoter() ([]fs.NodeID, error) {
 	if err != nil {
 		return nil, err
 	}
-	sole := raft.Server{Suffrage: raft.Voter, ID: consensus.ServerOf(fs.NodeInfo{ID: n.cfg.ID, Directory: directory}), Address: configuration.Servers[own].Address}
+	sole := raft.Server{Suffrage: raft.Voter, ID: consensus.ServerOf(fs.NodeInfo{ID: n.cfg.ID, Directory: directory}),
+		Address: configuration.Servers[own].Address}
 	err = n.store.Log.StoreLogs([]*raft.Log{
-		{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{sole}})},
+		{Index: last + 1, Term: term, Type: raft.LogConfiguration,
+			Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{sole}})},
 		{Index: last + 2, Term: term, Type: raft.LogCommand, Data: command.EncodeBatch(command.Batch{
 			command.Encode(&command.RaiseLevel{Level: n.cfg.allowedLevel()}), command.Encode(&command.SkipIDs{})})},
 	})

@@ -15,8 +15,10 @@ func (n *Node) watchDisk() {
 	w, last := diskWatch{longest: 2 * period}, time.Now()
 	retry.Every(n.ctx, period, func() {
 		now := time.Now()
-		if d := w.observe(now.Sub(last), max(n.store.Log.PendingWrite(), n.store.State.PendingRead())); d > n.cfg.Timings.DiskHang {
-			n.fail(fmt.Errorf("the disk has not completed a write to the log, or a read of the state, for %v: %w", d.Round(time.Second), fs.ErrTimeout))
+		pending := max(n.store.Log.PendingWrite(), n.store.State.PendingRead())
+		if d := w.observe(now.Sub(last), pending); d > n.cfg.Timings.DiskHang {
+			n.fail(fmt.Errorf("the disk has not completed a write to the log, or a read of the state, for %v: %w",
+				d.Round(time.Second), fs.ErrTimeout))
 		}
 		last = now
 	})

@@ -1,5 +1,5 @@
 // Package consensus stands between hashicorp/raft and the network. It speeds up elections, lets the
-// leader answer reads without messages, and finds nodes whose state differs from that of the others.
+// leader serve reads without messages, and finds nodes whose state differs from that of the others.
 // DESIGN.md explains how.
 package consensus
 
@@ -48,7 +48,7 @@ type Timings struct {
 	Heartbeat   time.Duration // after which followers give up a silent leader
 	Election    time.Duration // of one round of an election
 	LeaderLease time.Duration // after which a leader without a majority steps down
-	ReadLease   time.Duration // for which the leader may answer reads without messages; at most ¾ of Heartbeat
+	ReadLease   time.Duration // for which the leader may serve reads without messages; at most ¾ of Heartbeat
 }
 
 // Adapter is the transport of hashicorp/raft: it sends and receives all messages between nodes. All
@@ -85,7 +85,8 @@ func New(ctx context.Context, cfg Config) *Adapter {
 	a := &Adapter{Transport: cfg.Transport, cfg: cfg, ctx: ctx, contacts: newContacts(),
 		preVotes: newPreVotes(&cfg.Timings, d), delays: d}
 	a.routes.locate = cfg.Locate
-	a.comparison = &comparison{self: cfg.Self, own: cfg.Checkpoints, servers: a.Servers, logger: cfg.Logger, compared: cfg.Compared}
+	a.comparison = &comparison{self: cfg.Self, own: cfg.Checkpoints, servers: a.Servers, logger: cfg.Logger,
+		compared: cfg.Compared}
 	a.receiver = newReceiver(cfg.Transport.Consumer(), cfg.Raft, d, cfg.Timings.Heartbeat)
 	a.receiver.onPreVote = func(m *raft.RequestPreVoteRequest) {
 		a.preVotes.saw(m)
@@ -100,7 +101,7 @@ func New(ctx context.Context, cfg Config) *Adapter {
 	}
 	a.receiver.onHeartbeat = func(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 		a.comparison.reply(m, resp)
-		resp.ID = levelAnswer(cfg.Level)
+		resp.ID = levelReply(cfg.Level)
 	}
 	if t, ok := cfg.Transport.(Addressed); ok {
 		t.ServeAs(cfg.Self)
@@ -162,14 +163,14 @@ func (a *Adapter) HasReadLease(term uint64) bool {
 }
 
 // FollowedAt returns the latest time at which a majority of the voters certainly followed this node
-// as the leader of a term; zero if there is none. The channel is closed when the next heartbeat is
-// answered.
+// as the leader of a term; zero if there is none. The channel is closed at the next reply to a
+// heartbeat.
 func (a *Adapter) FollowedAt(term uint64) (time.Time, <-chan struct{}) {
 	return a.contacts.followedAt(term, a.Voters(), a.cfg.Self)
 }
 
-// LastContact returns when the last heartbeat was sent that a server has answered in a term, and
-// what the answer said. It returns false if the server has answered none.
+// LastContact returns when the last heartbeat was sent that a server has replied to in a term, and
+// what the reply said. It returns false if the server has not replied.
 func (a *Adapter) LastContact(term uint64, id raft.ServerID) (sent time.Time, last Report, ok bool) {
 	return a.contacts.of(term, id)
 }
@@ -252,7 +253,7 @@ func (a *Adapter) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft
 	return a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.RequestVote(id, to, req, resp) })
 }
 
-// RequestPreVote implements raft.WithPreVote. It repeats the request until the answer is final; see
+// RequestPreVote implements raft.WithPreVote. It repeats the request until the reply is final; see
 // preVotes.
 func (a *Adapter) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {

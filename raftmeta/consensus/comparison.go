@@ -13,12 +13,12 @@ import (
 )
 
 // comparison compares the states of all nodes. With its heartbeats the leader asks the other nodes
-// for the checksum that their state had after one log entry. It tells each node that has answered what
+// for the checksum that their state had after one log entry. It tells each node that has said what
 // the majority has. See DESIGN.md, "Comparing states".
 //
 // The leader's messages are in a field of the heartbeat that only older versions of hashicorp/raft
-// read. The answer is in one that no version reads. Nodes with an older version of dfs neither ask nor
-// answer.
+// read. The reply is in one that no version reads. Nodes with an older version of dfs neither ask nor
+// reply.
 type comparison struct {
 	self     raft.ServerID
 	own      *Checkpoints
@@ -31,7 +31,7 @@ type comparison struct {
 	common bool               // whether the round is about a checkpoint that all nodes have
 	asked  storage.Checkpoint // the leader's own; the other nodes are asked for theirs after the same entry
 	states map[raft.ServerID]storage.Checkpoint
-	right  map[raft.ServerID]storage.Checkpoint // what the majority has, for each node that has answered
+	right  map[raft.ServerID]storage.Checkpoint // what the majority has, for each node that has replied
 
 	// newest are the states after the newest entry at which nodes differed or a majority agreed. Rounds
 	// about older entries do not change it: nodes that agree there may still differ later in the log.
@@ -47,7 +47,7 @@ const comparePeriod = time.Second
 const (
 	stateQuestion = "state?" // from the leader: its own checkpoint
 	stateVerdict  = "state!" // from the leader: the majority's checkpoint
-	stateAnswer   = "state=" // from a follower: its own checkpoint
+	stateReply    = "state=" // from a follower: its own checkpoint
 )
 
 // parseState returns false if b is no message of this kind.
@@ -107,9 +107,9 @@ func (c *comparison) undecided() []fs.NodeID {
 	return others
 }
 
-// answered reads a server's checkpoint from its answer to a heartbeat.
-func (c *comparison) answered(from raft.ServerID, resp *raft.AppendEntriesResponse) {
-	if s, ok := parseState(stateAnswer, resp.Addr); ok {
+// replied reads a server's checkpoint from its reply to a heartbeat.
+func (c *comparison) replied(from raft.ServerID, resp *raft.AppendEntriesResponse) {
+	if s, ok := parseState(stateReply, resp.Addr); ok {
 		if right := c.add(from, s); right.Index != 0 {
 			c.compared(right)
 		}
@@ -133,7 +133,7 @@ func (c *comparison) add(from raft.ServerID, s storage.Checkpoint) storage.Check
 	return right
 }
 
-// reply handles the leader's message in a heartbeat, and adds the answer to resp.
+// reply handles the leader's message in a heartbeat, and adds the reply to resp.
 func (c *comparison) reply(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	//lint:ignore SA1019 see ask
 	sent := m.Leader
@@ -142,7 +142,7 @@ func (c *comparison) reply(m *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 	}
 	if asked, ok := parseState(stateQuestion, sent); ok {
 		if own, ok := c.own.After(asked.Index); ok {
-			resp.Addr = append([]byte(stateAnswer), own.Encode()...)
+			resp.Addr = append([]byte(stateReply), own.Encode()...)
 		}
 	}
 }
@@ -155,7 +155,7 @@ func (c *comparison) differing() []fs.NodeID {
 }
 
 // majority returns the state that more than half of the servers have, and the servers with another
-// one. If there is no such state, right is zero, and others are all servers that have answered, unless
+// one. If there is no such state, right is zero, and others are all servers that have replied, unless
 // they agree.
 func majority(states map[raft.ServerID]storage.Checkpoint, servers []raft.Server) (right storage.Checkpoint, others []fs.NodeID) {
 	votes := map[storage.Checkpoint]int{}

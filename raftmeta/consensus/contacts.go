@@ -10,23 +10,23 @@ import (
 	"dfs/fs/broadcast"
 )
 
-// contacts records on the leader when it sent the last heartbeat that each server has answered in the
-// newest term. A server that answers a heartbeat still followed this leader after that time, and had
+// contacts records on the leader when it sent the last heartbeat that each server has replied to in the
+// newest term. A server that replies to a heartbeat still followed this leader after that time, and had
 // not voted in a newer term.
 //
-// Promises for read leases count from the last heartbeat but one. The answer to the later heartbeat
-// shows that the server was not leaving its leader when it answered the earlier one. See DESIGN.md,
+// Promises for read leases count from the last heartbeat but one. The reply to the later heartbeat
+// shows that the server was not leaving its leader when it replied to the earlier one. See DESIGN.md,
 // "Read leases".
 type contacts struct {
 	mu       sync.Mutex
 	term     uint64
 	sent     map[raft.ServerID]time.Time
 	promised map[raft.ServerID]time.Time // when the heartbeat before sent was sent
-	reports  map[raft.ServerID]Report    // from the last answers
-	changed  broadcast.Change            // announced at each answer
+	reports  map[raft.ServerID]Report    // from the last replies
+	changed  broadcast.Change            // announced at each reply
 }
 
-// Report is what a server says about itself in its answers to heartbeats.
+// Report is what a server says about itself in its replies to heartbeats.
 type Report struct {
 	LastLog uint64 // index of its last log entry
 	Level   uint64 // the newest feature level that it knows; see level.go
@@ -39,8 +39,8 @@ func newContacts() *contacts {
 		reports: map[raft.ServerID]Report{}}
 }
 
-// answered records that a server has accepted a heartbeat.
-func (c *contacts) answered(term uint64, id raft.ServerID, sent time.Time, report Report) {
+// replied records that a server has accepted a heartbeat.
+func (c *contacts) replied(term uint64, id raft.ServerID, sent time.Time, report Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if term < c.term {
@@ -60,7 +60,7 @@ func (c *contacts) answered(term uint64, id raft.ServerID, sent time.Time, repor
 }
 
 // followedAt returns the latest time at which a majority of the voters certainly followed self as the
-// leader of term; zero if there is none. The channel is closed at the next answer.
+// leader of term; zero if there is none. The channel is closed at the next reply.
 func (c *contacts) followedAt(term uint64, voters []raft.ServerID, self raft.ServerID) (time.Time, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,8 +96,8 @@ func (c *contacts) majority(of map[raft.ServerID]time.Time, term uint64, voters 
 	return times[len(times)/2]
 }
 
-// of returns when the last heartbeat was sent that a server has answered in term, and what the
-// answer said. It returns false if the server has answered none.
+// of returns when the last heartbeat was sent that a server has replied to in term, and what the
+// reply said. It returns false if the server has not replied.
 func (c *contacts) of(term uint64, id raft.ServerID) (sent time.Time, last Report, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

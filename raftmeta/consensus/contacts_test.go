@@ -14,11 +14,11 @@ func TestContacts_AnswerToAnOldHeartbeatProvesNothingNew(t *testing.T) {
 	voters := []raft.ServerID{"a", "b", "c"}
 	sent := time.Now().Add(-time.Minute)
 	arrival := sent.Add(time.Millisecond)
-	c.answered(3, "b", sent, Report{})
+	c.replied(3, "b", sent, Report{})
 	if at, _ := c.followedAt(3, voters, "a"); at.After(arrival) || !at.Equal(sent) {
 		t.Errorf("followed at %v after an answer to a heartbeat sent before", at)
 	}
-	c.answered(3, "x", arrival.Add(time.Second), Report{}) // a learner
+	c.replied(3, "x", arrival.Add(time.Second), Report{}) // a learner
 	if at, _ := c.followedAt(3, voters, "a"); !at.Equal(sent) {
 		t.Error("a learner's answer counts")
 	}
@@ -28,11 +28,11 @@ func TestContacts_AnswerToAnOldHeartbeatProvesNothingNew(t *testing.T) {
 	if !c.promisedSince(3, voters, "a").IsZero() {
 		t.Error("one answer makes a lease")
 	}
-	c.answered(3, "b", arrival, Report{})
+	c.replied(3, "b", arrival, Report{})
 	if at := c.promisedSince(3, voters, "a"); !at.Equal(sent) {
 		t.Errorf("a lease from %v, not from the heartbeat before the last", at)
 	}
-	c.answered(4, "c", arrival, Report{})
+	c.replied(4, "c", arrival, Report{})
 	if at, _ := c.followedAt(4, voters, "a"); !at.Equal(arrival) {
 		t.Error("the contacts of the old term count in the new one")
 	}

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/retry"
 )
 
-// delays measures how late this process's timers fire, a leader's heartbeats arrive, and heartbeats
-// are answered. On a busy machine that is up to some seconds, and a silent node is not dead. So Raft's
+// delays measures how late this process's timers fire, and how late heartbeats and their replies
+// arrive. On a busy machine that is up to some seconds, and a silent node is not dead. So Raft's
 // time-outs grow with the worst recent delay. See DESIGN.md, "Busy machines".
 type delays struct {
 	heartbeat time.Duration // Timings.Heartbeat
@@ -22,7 +22,7 @@ type delays struct {
 const (
 	delayPeriod  = 30 * time.Second // a delay counts for one to two periods
 	delayFactor  = 4                // a time-out is at least this many times the worst delay
-	timeoutMax   = 5                // times Timings.Heartbeat: time-outs grow no further, so that a dead leader is always replaced
+	timeoutMax   = 5                // times Timings.Heartbeat: the limit, so that a dead leader is replaced
 	timeoutSteps = 4                // per Timings.Heartbeat: time-outs grow in steps, so that they change rarely
 )
 

@@ -121,3 +121,17 @@ func TestHeartbeatReply_DoesNotLetAnOlderLeaderPause(t *testing.T) {
 		t.Errorf("the reply is %+v", reply)
 	}
 }
+
+// Our messages need not travel in fields of Raft's own when a new field can take them.
+func TestLibrary_HasNoFieldForOurMessages(t *testing.T) {
+	for message, fields := range map[reflect.Type]int{
+		reflect.TypeFor[raft.RPCHeader]():              3,
+		reflect.TypeFor[raft.AppendEntriesRequest]():   7,
+		reflect.TypeFor[raft.AppendEntriesResponse]():  5,
+		reflect.TypeFor[raft.InstallSnapshotRequest](): 10,
+	} {
+		if message.NumField() != fields {
+			t.Errorf("%v has %d fields, not %d: see whether one is for the application", message, message.NumField(), fields)
+		}
+	}
+}

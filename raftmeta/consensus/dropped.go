@@ -67,7 +67,8 @@ func (a *Adapter) checkEntries(m *raft.AppendEntriesRequest) error {
 // snapshot, so it takes over the leader's term changes.
 func (a *Adapter) checkSnapshot(m *raft.InstallSnapshotRequest) error {
 	changes := parseChanges(m.Leader)
-	if err := a.checkLeader(raft.ServerID(m.ID), m.Term, []storage.Position{{Index: m.LastLogIndex, Term: m.LastLogTerm}}, changes); err != nil {
+	last := []storage.Position{{Index: m.LastLogIndex, Term: m.LastLogTerm}}
+	if err := a.checkLeader(raft.ServerID(m.ID), m.Term, last, changes); err != nil {
 		return err
 	}
 	return a.cfg.History.Learn(changes)
@@ -83,8 +84,8 @@ func (a *Adapter) checkLeader(leader raft.ServerID, term uint64, entries []stora
 	if !slices.ContainsFunc(entries, applied.ExcludesEntry) && !slices.ContainsFunc(changes, applied.ExcludesChange) {
 		return nil
 	}
-	err := fmt.Errorf("this node has applied the log up to entry %d of term %d, and %s, the leader of term %d, lacks some of these entries",
-		applied.Last.Index, applied.Last.Term, NodeOf(leader), term)
+	err := fmt.Errorf("this node has applied the log up to entry %d of term %d, and %s, the leader of term %d, "+
+		"lacks some of these entries", applied.Last.Index, applied.Last.Term, NodeOf(leader), term)
 	a.cfg.Dropped(err)
 	return fmt.Errorf("%w: %w", err, fs.ErrConflict)
 }

@@ -71,9 +71,9 @@ func (a *Adapter) sendHeartbeat(id raft.ServerID, at raft.ServerAddress, req *ra
 	sent := time.Now()
 	err := a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.AppendEntries(id, to, req, &resp) })
 	if err == nil && resp.Success && resp.Term == req.Term {
-		a.contacts.answered(req.Term, id, sent, Report{LastLog: resp.LastLog, Level: parseLevel(resp.ID)})
+		a.contacts.replied(req.Term, id, sent, Report{LastLog: resp.LastLog, Level: parseLevel(resp.ID)})
 		a.delays.add(time.Since(sent))
-		a.comparison.answered(id, &resp)
+		a.comparison.replied(id, &resp)
 	}
 	return heartbeatReply{resp, err, time.Now()}
 }

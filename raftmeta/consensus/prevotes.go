@@ -14,9 +14,10 @@ import (
 // preVotes repeats this node's requests for pre-votes, and lets a better candidate win. See
 // DESIGN.md, "Elections".
 type preVotes struct {
-	pause  time.Duration // between two requests to a server
-	yield  time.Duration // how long after the beginning of a round a better candidate goes first
-	round  time.Duration // how long requests are repeated; with delays.extra, the shortest time after which Raft begins the next round
+	pause time.Duration // between two requests to a server
+	yield time.Duration // how long after the beginning of a round a better candidate goes first
+	// how long requests are repeated; with delays.extra, the shortest time after which Raft begins the next round
+	round  time.Duration
 	delays *delays
 
 	mu     sync.Mutex
@@ -72,8 +73,9 @@ func (v *preVotes) hasBetterRival(own rank) bool {
 
 // request sends a request to one server with send, and repeats it until the server agrees, fails, or
 // knows a newer term, until the round ends, or until isCandidate returns false. resp is the last
-// answer. If the server agrees while a better rival goes first, that counts as a refusal.
-func (v *preVotes) request(ctx context.Context, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse, isCandidate func() bool,
+// reply. If the server agrees while a better rival goes first, that counts as a refusal.
+func (v *preVotes) request(ctx context.Context, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+	isCandidate func() bool,
 	send func(*raft.RequestPreVoteResponse) error) error {
 	began, round := time.Now(), v.round+v.delays.extra()
 	for {

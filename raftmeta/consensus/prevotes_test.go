@@ -20,12 +20,12 @@ var slow = Timings{Heartbeat: 400 * time.Millisecond, Election: 400 * time.Milli
 
 // requested requests a pre-vote from a server that answers with answer. It returns the outcome and the
 // number of requests.
-func requested(t *testing.T, v *preVotes, ctx context.Context, isCandidate func() bool, answer func(n int) (raft.RequestPreVoteResponse, error)) (granted bool, n int, err error) {
+func requested(t *testing.T, v *preVotes, ctx context.Context, isCandidate func() bool, reply func(n int) (raft.RequestPreVoteResponse, error)) (granted bool, n int, err error) {
 	t.Helper()
 	var resp raft.RequestPreVoteResponse
 	err = v.request(ctx, candidate("b", 7), &resp, isCandidate, func(resp *raft.RequestPreVoteResponse) (err error) {
 		n++
-		*resp, err = answer(n)
+		*resp, err = reply(n)
 		return err
 	})
 	return resp.Granted, n, err

@@ -15,10 +15,10 @@ import (
 )
 
 // receiver passes received messages to Raft, and keeps the promise on which read leases depend: a
-// node that has answered a leader's heartbeat votes for no other node for one heartbeat time-out,
+// node that has replied to a leader's heartbeat votes for no other node for one heartbeat time-out,
 // unless that leader has given up its lease.
 //
-// hashicorp/raft alone would break the promise. It answers heartbeats outside of its main goroutine.
+// hashicorp/raft alone would break the promise. It replies to heartbeats outside of its main goroutine.
 // At the same time that goroutine may begin an election, or wait for the disk to store a vote. So the
 // receiver handles votes and heartbeats one at a time, and refuses votes itself while it has made a
 // promise.
@@ -37,16 +37,16 @@ type receiver struct {
 	restored      *restored
 
 	onPreVote   func(*raft.RequestPreVoteRequest)                             // gets each request for a pre-vote; may be nil
-	onHeartbeat func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) // may add to the answer; may be nil
+	onHeartbeat func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) // may add to the reply; may be nil
 	synced      func() error                                                  // waits until this node has synced its log
 	hold        time.Duration                                                 // how long a promise lasts
 	delays      *delays
 	promised    atomic.Pointer[promise]
 	released    atomic.Uint64 // the newest term whose leader hands over
-	mu          sync.RWMutex  // read-locked while a heartbeat is answered, locked for votes and transfers
+	mu          sync.RWMutex  // read-locked while a heartbeat gets a reply, locked for votes and transfers
 }
 
-// promise is made by the answer to a leader's heartbeat: to vote for no other node for some time.
+// promise is made by the reply to a leader's heartbeat: to vote for no other node for some time.
 type promise struct {
 	leader raft.ServerID
 	at     time.Time
@@ -84,7 +84,7 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 			return
 		}
 		g.readMark(m)
-		// The answer tells the new leader that this node has all entries up to some index. This
+		// The reply tells the new leader that this node has all entries up to some index. This
 		// node may have led before, and still be writing some of them.
 		err := g.synced()
 		if err == nil && g.checkEntries != nil {
@@ -132,7 +132,7 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 }
 
 // refusePreVote refuses a pre-vote without Raft while a promise lasts, because candidates repeat
-// their requests, and if this node is restored. It returns false if Raft must answer.
+// their requests, and if this node is restored. It returns false if Raft must reply.
 func (g *receiver) refusePreVote(rpc raft.RPC, m *raft.RequestPreVoteRequest) bool {
 	if g.onPreVote != nil {
 		g.onPreVote(m)
@@ -145,7 +145,7 @@ func (g *receiver) refusePreVote(rpc raft.RPC, m *raft.RequestPreVoteRequest) bo
 	return true
 }
 
-// forward passes a message to Raft and Raft's answer to inner.RespChan. It returns false if Raft has
+// forward passes a message to Raft and Raft's reply to inner.RespChan. It returns false if Raft has
 // not taken the message before timeout fires.
 func (g *receiver) forward(ctx context.Context, inner raft.RPC, timeout <-chan time.Time) bool {
 	done := make(chan raft.RPCResponse, 1)
@@ -166,8 +166,8 @@ func (g *receiver) forward(ctx context.Context, inner raft.RPC, timeout <-chan t
 	return true
 }
 
-// vote passes a request for a vote to Raft. Meanwhile no heartbeat is answered. But if Raft is busy,
-// for example with a snapshot, heartbeats are answered until it takes the message.
+// vote passes a request for a vote to Raft. Meanwhile no heartbeat gets a reply. But if Raft is busy,
+// for example with a snapshot, heartbeats get replies until it takes the message.
 func (g *receiver) vote(ctx context.Context, r *Raft, rpc raft.RPC, m *raft.RequestVoteRequest) {
 	for !g.tryVote(ctx, r, rpc, m) && retry.Sleep(ctx, time.Millisecond) == nil {
 	}
@@ -189,7 +189,7 @@ func (g *receiver) promisedAgainst(id raft.ServerID) bool {
 	return p != nil && p.leader != id && time.Since(p.at) < g.hold
 }
 
-// promise makes the promise that belongs to the answer of a heartbeat. It returns false if this node
+// promise makes the promise that belongs to the reply of a heartbeat. It returns false if this node
 // may have left the leader already.
 //
 // The promise is recorded before the state of Raft is read. A candidate first changes its state and
@@ -226,8 +226,8 @@ func markHandover(m *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	return &marked
 }
 
-// heartbeat answers a heartbeat with handle. The answer is a promise. If this node cannot keep the
-// promise, the answer is an error instead.
+// heartbeat replies to a heartbeat with handle. The reply is a promise. If this node cannot keep the
+// promise, the reply is an error instead.
 func (g *receiver) heartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -241,12 +241,12 @@ func (g *receiver) heartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	handle(inner)
 	select {
 	case resp := <-done:
-		answer, _ := resp.Response.(*raft.AppendEntriesResponse)
-		if ok && answer != nil && answer.Success {
+		reply, _ := resp.Response.(*raft.AppendEntriesResponse)
+		if ok && reply != nil && reply.Success {
 			if !g.promise(m) {
 				resp.Error = fmt.Errorf("this node is a candidate: %w", fs.ErrBusy)
 			} else if g.onHeartbeat != nil {
-				g.onHeartbeat(m, answer)
+				g.onHeartbeat(m, reply)
 			}
 		}
 		rpc.RespChan <- resp
@@ -268,7 +268,7 @@ func (g *receiver) deposes(heartbeat raft.RPC) bool {
 }
 
 // timeoutNow lets this node become a candidate although the leader is alive, if that leader hands
-// over. No heartbeat of another leader is answered between this check and the beginning of the new
+// over. No heartbeat of another leader gets a reply between this check and the beginning of the new
 // term.
 func (g *receiver) timeoutNow(ctx context.Context, rpc raft.RPC, m *raft.TimeoutNowRequest) {
 	g.mu.Lock()

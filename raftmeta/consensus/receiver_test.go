@@ -66,12 +66,12 @@ func TestReceiver_WithholdsTheAnswerOfACandidate(t *testing.T) {
 	c := newCluster(t, 3, testHeartbeat)
 	f := c.follower()
 	heartbeat := func(term uint64) error {
-		answer := make(chan raft.RPCResponse, 1)
-		f.receiver.heartbeat(raft.RPC{RespChan: answer, Command: &raft.AppendEntriesRequest{
+		reply := make(chan raft.RPCResponse, 1)
+		f.receiver.heartbeat(raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
 			RPCHeader: header("n9"), Term: term}}, func(rpc raft.RPC) {
 			rpc.Respond(&raft.AppendEntriesResponse{Term: term, Success: true}, nil)
 		})
-		return (<-answer).Error
+		return (<-reply).Error
 	}
 	term := f.raft.Load().CurrentTerm()
 	if err := heartbeat(term); err != nil {
@@ -111,26 +111,26 @@ func TestReceiver_AnswersNoHeartbeatWhileAVoteIsStored(t *testing.T) {
 		RPCHeader: header(other.id), Term: term + 1, LastLogIndex: 1 << 30, LastLogTerm: term + 1}})
 	<-storing
 
-	answers := make(chan raft.RPCResponse, 2)
+	replies := make(chan raft.RPCResponse, 2)
 	for range 2 {
-		go (*f.network.onHeartbeat.Load())(raft.RPC{RespChan: answers, Command: &raft.AppendEntriesRequest{RPCHeader: header(leader.id), Term: term}})
+		go (*f.network.onHeartbeat.Load())(raft.RPC{RespChan: replies, Command: &raft.AppendEntriesRequest{RPCHeader: header(leader.id), Term: term}})
 	}
-	refused := func(answer raft.RPCResponse) {
+	refused := func(reply raft.RPCResponse) {
 		t.Helper()
-		if m := answer.Response.(*raft.AppendEntriesResponse); answer.Error == nil && m.Success {
+		if m := reply.Response.(*raft.AppendEntriesResponse); reply.Error == nil && m.Success {
 			t.Error("the node follows the old leader while, or after, it votes against it")
 		}
 	}
 	select {
-	case answer := <-answers:
-		refused(answer)
-		answers <- answer
+	case reply := <-replies:
+		refused(reply)
+		replies <- reply
 	case <-time.After(50 * time.Millisecond): // no answer before the vote is stored, as it should be
 	}
 	close(stored)
-	refused(<-answers)
-	refused(<-answers)
-	if answer := <-voted; !answer.Response.(*raft.RequestVoteResponse).Granted {
+	refused(<-replies)
+	refused(<-replies)
+	if reply := <-voted; !reply.Response.(*raft.RequestVoteResponse).Granted {
 		t.Error("the vote was not granted, so this test shows nothing")
 	}
 }
@@ -143,11 +143,11 @@ func TestReceiver_KeepsAPromiseThatRaftDoesNotKnow(t *testing.T) {
 	ask := func(id raft.ServerID, hold time.Duration) (reached bool) {
 		own := newReceiver(nil, f.raft.Load, f.delays, hold)
 		own.promised.Store(f.receiver.promised.Load())
-		answer := make(chan raft.RPCResponse, 1)
+		reply := make(chan raft.RPCResponse, 1)
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			own.receive(t.Context(), raft.RPC{RespChan: answer, Command: &raft.RequestVoteRequest{RPCHeader: header(id), Term: 1}})
+			own.receive(t.Context(), raft.RPC{RespChan: reply, Command: &raft.RequestVoteRequest{RPCHeader: header(id), Term: 1}})
 		}()
 		select {
 		case rpc := <-own.out:
@@ -155,7 +155,7 @@ func TestReceiver_KeepsAPromiseThatRaftDoesNotKnow(t *testing.T) {
 			reached = true
 		case <-done:
 		}
-		if m := (<-answer).Response.(*raft.RequestVoteResponse); m.Granted {
+		if m := (<-reply).Response.(*raft.RequestVoteResponse); m.Granted {
 			t.Error("the vote was granted")
 		}
 		return reached
@@ -187,12 +187,12 @@ func TestReceiver_RefusesPreVotesDuringAPromise(t *testing.T) {
 	own := newReceiver(nil, f.raft.Load, newDelays(time.Second), time.Second)
 	own.onPreVote = f.preVotes.saw
 	own.promised.Store(&promise{"n9", time.Now().Add(time.Hour)})
-	answer := make(chan raft.RPCResponse, 1)
-	rpc := raft.RPC{RespChan: answer}
+	reply := make(chan raft.RPCResponse, 1)
+	rpc := raft.RPC{RespChan: reply}
 	if !own.refusePreVote(rpc, candidate("x", 100)) {
 		t.Fatal("it was left to Raft")
 	}
-	if resp, ok := (<-answer).Response.(*raft.RequestPreVoteResponse); !ok || resp.Granted || resp.Term != f.raft.Load().CurrentTerm() {
+	if resp, ok := (<-reply).Response.(*raft.RequestPreVoteResponse); !ok || resp.Granted || resp.Term != f.raft.Load().CurrentTerm() {
 		t.Errorf("answered %v", resp)
 	}
 	if !f.preVotes.hasBetterRival(rank{term: 4, index: 99}) {
@@ -217,9 +217,9 @@ func TestReceiver_OfADeposedLeader_WaitsForItsOwnWrite(t *testing.T) {
 		<-g.out
 	}
 	g.synced = func() error { return fs.ErrNoSpace }
-	answer := make(chan raft.RPCResponse, 1)
-	g.receive(t.Context(), raft.RPC{RespChan: answer, Command: &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 7, PrevLogTerm: 4}})
-	if a := <-answer; !errors.Is(a.Error, fs.ErrNoSpace) {
+	reply := make(chan raft.RPCResponse, 1)
+	g.receive(t.Context(), raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 7, PrevLogTerm: 4}})
+	if a := <-reply; !errors.Is(a.Error, fs.ErrNoSpace) {
 		t.Errorf("after a failed write the answer is %v", a.Error)
 	}
 }
@@ -233,9 +233,9 @@ func TestLeader_DeposedByAHeartbeat_StoresNoCommandInTheNewTerm(t *testing.T) {
 	leader, f := c.leader(), c.follower()
 	r := leader.raft.Load()
 	term := r.CurrentTerm() + 1
-	answer := make(chan raft.RPCResponse, 1)
-	(*leader.network.onHeartbeat.Load())(raft.RPC{RespChan: answer, Command: &raft.AppendEntriesRequest{RPCHeader: header(f.id), Term: term}})
-	<-answer
+	reply := make(chan raft.RPCResponse, 1)
+	(*leader.network.onHeartbeat.Load())(raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{RPCHeader: header(f.id), Term: term}})
+	<-reply
 	_ = r.Apply([]byte("x"), 0).Error() // on a slow machine, this node may lead again, in a later term
 	log := leader.votes.StableStore.(*raft.InmemStore)
 	last, err := log.LastIndex()

@@ -96,7 +96,7 @@ func (g *receiver) catchUp(ctx context.Context, rpc raft.RPC) {
 	g.forward(ctx, inner, nil)
 	select {
 	case resp := <-done:
-		if answer, ok := resp.Response.(*raft.AppendEntriesResponse); ok && answer.Success {
+		if reply, ok := resp.Response.(*raft.AppendEntriesResponse); ok && reply.Success {
 			g.restored.end()
 		}
 		rpc.RespChan <- resp

@@ -10,7 +10,7 @@ import (
 // routes chooses the address at which a server is called. Only a leader can change the addresses in
 // Raft's configuration. So if most voters have moved, they must find each other in another way.
 //
-// The address in the configuration comes first, as long as the server answers there: a second
+// The address in the configuration comes first, as long as the server replies there: a second
 // process that gossip knows under the same id is a clone. The other address is only a hint, and
 // Transport checks which server it reaches.
 type routes struct {

@@ -185,7 +185,8 @@ func (l *rpcLimit) atKey() bool { return len(l.stack) == 1 && l.stack[0]%2 == 0 
 // open is called at the beginning of a msgpack array or map that contains n values.
 func (l *rpcLimit) open(n uint64) error {
 	if n > rpcValuesMax || len(l.stack) >= rpcDepthMax {
-		return fmt.Errorf("%w: %d values at depth %d, at most %d and %d: %w", errRPC, n, len(l.stack)+1, rpcValuesMax, rpcDepthMax, fs.ErrTooLarge)
+		return fmt.Errorf("%w: %d values at depth %d, at most %d and %d: %w", errRPC, n, len(l.stack)+1, rpcValuesMax,
+			rpcDepthMax, fs.ErrTooLarge)
 	}
 	if n == 0 && len(l.stack) > 0 {
 		return l.complete()

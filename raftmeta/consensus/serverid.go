@@ -24,7 +24,8 @@ const serverIDMax = 255 // bytes
 // CheckNode returns fs.ErrInvalid if a node has no valid name or no address.
 func CheckNode(n fs.NodeInfo) error {
 	if n.ID == "" || strings.Contains(string(n.ID), identityMark) || len(ServerOf(n)) > serverIDMax || n.Addr == "" {
-		return fmt.Errorf("a node needs an address, and a name of at most %d bytes without %q: %w", serverIDMax, identityMark, fs.ErrInvalid)
+		return fmt.Errorf("a node needs an address, and a name of at most %d bytes without %q: %w", serverIDMax,
+			identityMark, fs.ErrInvalid)
 	}
 	return nil
 }

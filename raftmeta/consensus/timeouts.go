@@ -105,10 +105,12 @@ func (a *Adapter) logTimeouts(before, now time.Duration) {
 	configured := a.cfg.Timings.Heartbeat
 	switch {
 	case before == 0:
-		a.cfg.Logger.Warn("heartbeats or timers are late, because this machine or another node's is busy: a silent leader is replaced later than usual",
-			"after", (configured + now).String(), "usually", configured.String())
+		a.cfg.Logger.Warn("heartbeats or timers are late, because this machine or another node's is busy: "+
+			"a silent leader is replaced later than usual", "after", (configured + now).String(),
+			"usually", configured.String())
 	case now == 0:
-		a.cfg.Logger.Info("heartbeats and timers are on time again: a silent leader is replaced as soon as usual", "after", configured.String())
+		a.cfg.Logger.Info("heartbeats and timers are on time again: a silent leader is replaced as soon as usual",
+			"after", configured.String())
 	}
 }
 

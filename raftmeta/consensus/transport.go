@@ -24,12 +24,12 @@ import (
 // that it is meant for, and other servers refuse it.
 //
 // Raft's own messages contain only their sender. So a node whose disk was replaced, and that returns
-// at its old address, would accept messages for the lost server and answer for it. But it has
+// at its old address, would accept messages for the lost server and reply in its place. But it has
 // forgotten how that server voted. Its server id is a new one, because its metadata directory is
 // (serverid.go).
 //
 // Close closes all connections. Raft waits for its messages when it is shut down, and need not wait
-// for a server that does not answer.
+// for a server that does not reply.
 type Transport struct {
 	*raft.NetworkTransport
 	layer *namedLayer
@@ -242,7 +242,8 @@ func (c *namedConn) check() error {
 		if NodeOf(raft.ServerID(name)) == NodeOf(*self) {
 			c.layer.formerMember.Store(true)
 		}
-		return fmt.Errorf("a connection from %s is meant for server %s, this is %s: %w", c.RemoteAddr(), name, *self, fs.ErrInvalid)
+		return fmt.Errorf("a connection from %s is meant for server %s, this is %s: %w", c.RemoteAddr(), name, *self,
+			fs.ErrInvalid)
 	}
 	return c.SetReadDeadline(time.Time{})
 }

@@ -25,7 +25,7 @@ type reading interface {
 
 // seenBy returns the state as a caller may see it. A certificate that is bound to a subtree can
 // read only under a session.
-func (s *snapshot) seenBy(who fs.Caller) (reading, error) {
+func (s *readView) seenBy(who fs.Caller) (reading, error) {
 	if who.Session == 0 {
 		if who.Owner.Scope.Subtree != "" {
 			return nil, fmt.Errorf("a certificate that is bound to a subtree reads under a session: %w", fs.ErrAccess)
@@ -43,7 +43,7 @@ func (s *snapshot) seenBy(who fs.Caller) (reading, error) {
 }
 
 // session returns the record of a live session. ErrFenced: it has ended.
-func (s *snapshot) session(id fs.Session) (*state.SessionRecord, error) {
+func (s *readView) session(id fs.Session) (*state.SessionRecord, error) {
 	record, ok, err := s.Session(id.ID)
 	if err == nil && (!ok || record.Epoch != id.Epoch) {
 		err = fmt.Errorf("session %d: %w", id.ID, fs.ErrFenced)

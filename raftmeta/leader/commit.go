@@ -32,18 +32,18 @@ func (l *Leader) Abort(ctx context.Context, epoch fs.Epoch, tx fs.TxID) (*fs.TxR
 }
 
 // decision returns the result of a transaction.
-func decision(answer *state.Answer) (*fs.TxResult, error) {
-	if err := fs.FromCode(answer.Err); err != nil {
+func decision(reply *state.Answer) (*fs.TxResult, error) {
+	if err := fs.FromCode(reply.Err); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	if answer.Tx == nil {
+	if reply.Tx == nil {
 		return nil, fmt.Errorf("commit: the state machine gave no result: %w", fs.ErrInternal)
 	}
-	return answer.Tx, nil
+	return reply.Tx, nil
 }
 
 // commit decides a transaction. It first pins the inodes that the transaction creates with Pin,
-// even if it may be a repetition: an earlier leader may have decided it, whose answer was lost.
+// even if it may be a repetition: an earlier leader may have decided it, whose reply was lost.
 func (l *Leader) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
 	session := fs.Session{ID: tx.ID.Session, Epoch: tx.Epoch}
 	e, err := l.ownSession(ctx, session)

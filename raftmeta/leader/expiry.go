@@ -28,7 +28,7 @@ func (t *sessionTable) run() {
 // timeout, between 10 ms and 1 s.
 func (t *sessionTable) expiryPeriod() time.Duration {
 	period := time.Second
-	err := t.l.local(func(s *snapshot) error {
+	err := t.l.local(func(s *readView) error {
 		config, ok, err := s.Config()
 		if ok && err == nil {
 			period = min(period, time.Duration(config.SessionTimeout)*time.Millisecond/10)
@@ -59,7 +59,7 @@ func revokeTimeout(s *fs.Session) time.Duration {
 }
 
 // markSilent returns the sessions that have sent no keepalive, or have not released a revoked
-// lease, for too long. From now on they get no answers. The time in which this leader itself did
+// lease, for too long. From now on they get no replies. The time in which this leader itself did
 // not run does not count, because it heard nobody then.
 func (t *sessionTable) markSilent() []*session {
 	t.mu.Lock()
@@ -81,7 +81,7 @@ func (t *sessionTable) markSilent() []*session {
 }
 
 // expire proposes the end of a session until it is applied. There is no way back: once an
-// EndSession has been proposed, it may be committed at any time, so the leader must not answer the
+// EndSession has been proposed, it may be committed at any time, so the leader must not reply to the
 // session again.
 func (t *sessionTable) expire(e *session) {
 	t.l.logger.Warn("session expired", "session", e.ID, "host", e.mount.Host, "path", e.mount.Path)

@@ -47,7 +47,7 @@ type Leader struct {
 }
 
 // New begins a term, which ends with ctx. The node must have applied everything that earlier
-// leaders have committed. The Leader answers calls at once, but Run must be called as well.
+// leaders have committed. The Leader serves calls at once, but Run must be called as well.
 func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error) {
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
 	l.sessions = newSessionTable(l)
@@ -71,26 +71,26 @@ func (l *Leader) Run() {
 	l.loops.Wait()
 }
 
-// snapshot is the state at one moment.
-type snapshot struct {
+// readView is the state at one moment.
+type readView struct {
 	state.View
 	index uint64 // of the last log entry in it
 }
 
 // local calls fn with the state as this node has applied it.
-func (l *Leader) local(fn func(*snapshot) error) error {
-	return l.log.Local(func(v state.View, index uint64) error { return fn(&snapshot{v, index}) })
+func (l *Leader) local(fn func(*readView) error) error {
+	return l.log.Local(func(v state.View, index uint64) error { return fn(&readView{v, index}) })
 }
 
 // read calls fn with a state that holds every change that was acknowledged before the call.
-func (l *Leader) read(ctx context.Context, fn func(*snapshot) error) error {
-	return l.log.Read(ctx, func(v state.View, index uint64) error { return fn(&snapshot{v, index}) })
+func (l *Leader) read(ctx context.Context, fn func(*readView) error) error {
+	return l.log.Read(ctx, func(v state.View, index uint64) error { return fn(&readView{v, index}) })
 }
 
 // readValue is read for a function with a result.
-func readValue[T any](ctx context.Context, l *Leader, fn func(*snapshot) (T, error)) (T, error) {
+func readValue[T any](ctx context.Context, l *Leader, fn func(*readView) (T, error)) (T, error) {
 	var result T
-	err := l.read(ctx, func(s *snapshot) (err error) {
+	err := l.read(ctx, func(s *readView) (err error) {
 		result, err = fn(s)
 		return err
 	})
@@ -99,7 +99,7 @@ func readValue[T any](ctx context.Context, l *Leader, fn func(*snapshot) (T, err
 
 // level returns the feature level of the cluster.
 func (l *Leader) level() (level uint64, err error) {
-	err = l.local(func(s *snapshot) (err error) {
+	err = l.local(func(s *readView) (err error) {
 		level, err = s.Level()
 		return err
 	})
@@ -130,5 +130,6 @@ func (l *Leader) withDeadline(ctx context.Context) (context.Context, context.Can
 // fs.ErrUnavailable.
 func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, d,
-		fmt.Errorf("the call has not ended within %v, because a majority of the voters or another mount did not answer: %w", d, fs.ErrUnavailable))
+		fmt.Errorf("the call has not ended within %v, because a majority of the voters or another mount did not "+
+			"answer: %w", d, fs.ErrUnavailable))
 }

@@ -27,7 +27,8 @@ func (l *Leader) leaseCall(ctx context.Context) (fs.LeaseCall, error) {
 	if err != nil {
 		return fs.LeaseCall{}, err
 	}
-	w := fs.LeaseCall{Session: c.Session, Epoch: c.Epoch, Want: c.Want, Page: c.Page, Stray: c.Stray, Also: c.Also, Speculative: c.Speculative}
+	w := fs.LeaseCall{Session: c.Session, Epoch: c.Epoch, Want: c.Want, Page: c.Page, Stray: c.Stray, Also: c.Also,
+		Speculative: c.Speculative}
 	if e.ReadOnly {
 		w.Want = min(w.Want, fs.LeaseShared)
 	}
@@ -35,7 +36,7 @@ func (l *Leader) leaseCall(ctx context.Context) (fs.LeaseCall, error) {
 }
 
 // awaitLeases waits until other sessions have released the leases that conflict with reading some
-// inodes. It returns the leases that the caller is granted. The caller must take its snapshot
+// inodes. It returns the leases that the caller is granted. The caller must take its read view
 // afterwards, and then prove leadership.
 func (l *Leader) awaitLeases(ctx context.Context, inos ...fs.Ino) ([]fs.Lease, error) {
 	w, err := l.leaseCall(ctx)
@@ -68,7 +69,7 @@ func (l *Leader) settlePath(ctx context.Context, path string) error {
 		if _, err := l.awaitLeasesAs(ctx, fs.LeaseCall{}, ino); err != nil {
 			return err
 		}
-		a, err := readValue(ctx, l, func(s *snapshot) (fs.Attr, error) { return s.Lookup(ino, name) })
+		a, err := readValue(ctx, l, func(s *readView) (fs.Attr, error) { return s.Lookup(ino, name) })
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) {
 			return nil
 		}
@@ -80,7 +81,7 @@ func (l *Leader) settlePath(ctx context.Context, path string) error {
 	return nil
 }
 
-// granted tells the caller which leases come with the answer, and the records of their inodes.
+// granted tells the caller which leases come with the reply, and the records of their inodes.
 func (l *Leader) granted(ctx context.Context, leases []fs.Lease, records []fs.Record) {
 	if c := fs.LeasesOf(ctx); c != nil {
 		c.Term, c.Got, c.Records = l.term, leases, records
@@ -120,8 +121,8 @@ func (l *Leader) decide(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxR
 	// A session that has applied the transaction to its own records keeps the leases even if an
 	// earlier attempt has carried it out: nobody else could reach the inodes since.
 	journal := fs.LeasesOf(ctx) != nil && fs.LeasesOf(ctx).Journal
-	born := func(a *Outcome) bool { return a.carriedOut() || journal && a.succeeded() }
-	a := l.log.Propose(ctx, encoded, func(a Outcome) { work.End(born(&a)) })
+	created := func(a *Outcome) bool { return a.carriedOut() || journal && a.succeeded() }
+	a := l.log.Propose(ctx, encoded, func(a Outcome) { work.End(created(&a)) })
 	if a.Err != nil {
 		return nil, fmt.Errorf("commit: %w", a.Err)
 	}
@@ -129,7 +130,7 @@ func (l *Leader) decide(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxR
 	if err != nil {
 		return nil, err
 	}
-	if born(&a) {
+	if created(&a) {
 		l.granted(ctx, work.Born(), nil)
 	} else {
 		l.granted(ctx, nil, nil)
@@ -144,7 +145,7 @@ func (l *Leader) withoutCapabilities(ctx context.Context, tx *fs.Tx, encoded []b
 	if c == nil || len(c.Changed) == 0 {
 		return encoded, nil
 	}
-	err := l.local(func(s *snapshot) error {
+	err := l.local(func(s *readView) error {
 		more, err := leases.WithoutCapabilities(tx, c.Changed, s)
 		if err == nil && more != tx {
 			encoded = command.Encode(&command.Tx{Tx: *more})
@@ -177,7 +178,7 @@ func (l *Leader) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, err
 		call = *c
 	}
 	work, err := l.sessions.leases.Begin(ctx, tx.ID.Session, tx, call, func(dir fs.Ino, name string) (ino fs.Ino, err error) {
-		err = l.local(func(s *snapshot) error {
+		err = l.local(func(s *readView) error {
 			ino, err = s.Child(dir, name)
 			return err
 		})
@@ -197,7 +198,8 @@ func named(s reading, dir fs.Ino, name string) (fs.Ino, error) {
 	switch {
 	case err == nil:
 		return a.Ino, nil
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrNotDir), errors.Is(err, fs.ErrInvalid), errors.Is(err, fs.ErrNameTooLong):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrNotDir), errors.Is(err, fs.ErrInvalid),
+		errors.Is(err, fs.ErrNameTooLong):
 		return 0, nil
 	}
 	return 0, err

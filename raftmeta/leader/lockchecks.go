@@ -21,7 +21,7 @@ type lockCheck struct {
 	holder *session
 	ino    fs.Ino
 	number uint64
-	done   chan struct{} // closed when the mount has answered, or the session has ended
+	done   chan struct{} // closed when the mount has replied, or the session has ended
 }
 
 // checkLocks starts a lock check if another session's lock is in the way of a call of s, and that
@@ -35,7 +35,7 @@ func (t *sessionTable) checkLocks(s *session, c *fs.LockCall, checked []*session
 	if holder == nil || holder == s || !holder.checksLocks || slices.Contains(checked, holder) {
 		return nil
 	}
-	// The term is a part of the number, so that an answer for an earlier leader counts for nothing.
+	// The term is a part of the number, so that a reply for an earlier leader counts for nothing.
 	t.lastCheck = max(t.lastCheck, t.l.term<<40) + 1
 	check := &lockCheck{holder: holder, ino: c.Lock.Ino, number: t.lastCheck, done: make(chan struct{})}
 	holder.checks = append(holder.checks, check)
@@ -60,7 +60,7 @@ func (t *sessionTable) awaitCheck(ctx context.Context, check *lockCheck, deadlin
 	return false
 }
 
-// locksChecked takes a mount's answer to the lock checks of an inode up to a number.
+// locksChecked takes a mount's reply to the lock checks of an inode up to a number.
 func (t *sessionTable) locksChecked(ctx context.Context, s fs.Session, ino fs.Ino, number uint64) error {
 	return t.withSession(ctx, s, func(e *session) error {
 		e.endChecks(func(check *lockCheck) bool { return check.ino == ino && check.number <= number })

@@ -43,7 +43,7 @@ const returnMax = time.Second
 // that session return the delegation first. If another session's lock is in the way, it has that
 // session check its locks first.
 func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.LockAnswer, err error) {
-	patience, checksEnd := time.After(returnMax), time.Now().Add(checkMax)
+	returnEnd, checksEnd := time.After(returnMax), time.Now().Add(checkMax)
 	var checked []*session
 	for {
 		var returned <-chan struct{}
@@ -67,7 +67,7 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 		}
 		select {
 		case <-returned:
-		case <-patience:
+		case <-returnEnd:
 			return a, nil
 		case <-ctx.Done():
 			return a, nil
@@ -127,7 +127,8 @@ func (t *sessionTable) wakeWaiters() {
 func (t *sessionTable) reclaim(e *session, c fs.LockReclaim) error {
 	c.Locks = slices.DeleteFunc(slices.Clone(c.Locks), func(l fs.Lock) bool { _, pinned := e.pins[l.Ino]; return !pinned })
 	if !t.locks.Reclaim(e.ID, fs.TimeOf(time.Now()), c) {
-		t.l.logger.Error("a session claims locks that another one holds; it is ended", "session", e.ID, "host", e.mount.Host, "path", e.mount.Path)
+		t.l.logger.Error("a session claims locks that another one holds; it is ended", "session", e.ID,
+			"host", e.mount.Host, "path", e.mount.Path)
 		e.expiring = true
 		t.l.loops.Go(func() { t.expire(e) })
 		return fmt.Errorf("session %d claims locks that another one holds: %w", e.ID, fs.ErrUnavailable)

@@ -37,7 +37,8 @@ type logSpace struct {
 	left  atomic.Int64              // bytes of log entries that every member has space for, until the next update
 	full  atomic.Pointer[fs.NodeID] // a member that takes accepted data only; nil: none
 	empty atomic.Pointer[fs.NodeID] // a member that takes nothing at all; nil: none
-	tight time.Time                 // since when left has been too little for new things; of updateLogSpace, which runs one at a time
+	// since when left has been too little for new things; of updateLogSpace, which runs one at a time
+	tight time.Time
 }
 
 // watchLogSpace follows the space on the members' disks until the term ends.
@@ -129,7 +130,7 @@ func errNoLogSpace(member fs.NodeID) error {
 }
 
 // refuseForSpace refuses a transaction for which there is no space. It proposes an abort, because
-// an earlier attempt may have been committed, or may yet be. If so, the answer is the outcome of
+// an earlier attempt may have been committed, or may yet be. If so, the reply is the outcome of
 // that attempt.
 func (l *Leader) refuseForSpace(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	o := l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx.ID, Epoch: tx.Epoch}), nil)

@@ -28,10 +28,10 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		}
 		return err
 	}
-	look := func(snap *snapshot) error { return read(snap) }
+	look := func(snap *readView) error { return read(snap) }
 	e, err := l.ownSession(ctx, s)
 	if err == nil && e.Root != fs.RootIno { // what it may not see it shall not pin either, not even for a moment
-		look = func(snap *snapshot) error {
+		look = func(snap *readView) error {
 			record, err := snap.session(s)
 			if err != nil {
 				return err
@@ -88,7 +88,7 @@ func (l *Leader) isRemovedFile(ctx context.Context, ino fs.Ino) (removed bool, e
 	if c := fs.LeasesOf(ctx); c == nil || !c.FirstOpen {
 		return false, nil
 	}
-	err = l.local(func(snap *snapshot) error {
+	err = l.local(func(snap *readView) error {
 		a, err := snap.Getattr(ino)
 		removed = err == nil && a.Nlink == 0 && !a.IsDir()
 		if errors.Is(err, fs.ErrNotExist) {
@@ -175,7 +175,7 @@ func (l *Leader) pinnable(ctx context.Context, s fs.Session, pins []fs.Ino) (lis
 	if s.Root == fs.RootIno || len(pins) == 0 {
 		return pins, nil
 	}
-	err = l.local(func(snap *snapshot) error {
+	err = l.local(func(snap *readView) error {
 		record, err := snap.session(s)
 		if err != nil {
 			return err

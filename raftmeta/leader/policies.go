@@ -19,12 +19,14 @@ func (l *Leader) SetPolicy(ctx context.Context, path string, p fs.Policy) error 
 	if err := p.Validate(); err != nil {
 		return err
 	}
-	return aboutPolicy("set", path, l.changeTree(ctx, path, func(path string) command.Command { return &command.SetPolicy{Path: path, Policy: p} }))
+	return aboutPolicy("set", path, l.changeTree(ctx, path,
+		func(path string) command.Command { return &command.SetPolicy{Path: path, Policy: p} }))
 }
 
 // RemovePolicy implements fs.Quotas.
 func (l *Leader) RemovePolicy(ctx context.Context, path string) error {
-	return aboutPolicy("remove", path, l.changeTree(ctx, path, func(path string) command.Command { return &command.SetPolicy{Path: path, Remove: true} }))
+	return aboutPolicy("remove", path, l.changeTree(ctx, path,
+		func(path string) command.Command { return &command.SetPolicy{Path: path, Remove: true} }))
 }
 
 const (
@@ -67,7 +69,7 @@ func (l *Leader) applyPolicies() {
 // step takes the next step of the scan, or begins one if that is due.
 func (s *policyScanner) step() error {
 	var results *command.SetBlobPolicies
-	err := s.l.local(func(now *snapshot) error {
+	err := s.l.local(func(now *readView) error {
 		if s.scan == nil {
 			due, err := s.isDue(now)
 			if err != nil || !due {
@@ -98,7 +100,7 @@ func (s *policyScanner) step() error {
 }
 
 // isDue reports whether a scan should begin.
-func (s *policyScanner) isDue(now *snapshot) (bool, error) {
+func (s *policyScanner) isDue(now *readView) (bool, error) {
 	raised, lowered, err := now.PolicyScanDue()
 	if err != nil || raised || time.Since(s.ended) < policyScanRest {
 		return raised, err

@@ -49,7 +49,7 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 	if err := l.settlePath(ctx, path); err != nil {
 		return err
 	}
-	kept, err := readValue(ctx, l, func(s *snapshot) (bool, error) { return s.Accounting() })
+	kept, err := readValue(ctx, l, func(s *readView) (bool, error) { return s.Accounting() })
 	if err == nil && !kept {
 		_, err = l.change(ctx, &command.EnableQuotas{})
 	}
@@ -63,7 +63,8 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 			return err
 		}
 		if time.Now().After(end) || wait.Sleep(ctx) != nil {
-			return fmt.Errorf("the quota or policy that the directory had is still being removed from its files; try again later: %w", err)
+			return fmt.Errorf("the quota or policy that the directory had is still being removed from its files; "+
+				"try again later: %w", err)
 		}
 	}
 }
@@ -80,13 +81,14 @@ func aboutQuota(what string, of fs.QuotaOf, err error) error {
 
 // Quotas implements fs.Quotas.
 func (l *Leader) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
-	return readValue(ctx, l, func(s *snapshot) ([]fs.Quota, error) { return s.Quotas(after, limit, all) })
+	return readValue(ctx, l, func(s *readView) ([]fs.Quota, error) { return s.Quotas(after, limit, all) })
 }
 
 // payers returns the quota tree that an addition belongs to. counting says that the quota scan may
 // change that. ErrAccess: the session may not see the inode.
-func (l *Leader) payers(ctx context.Context, s fs.Session, root fs.Ino, add *fs.Addition) (tree fs.Ino, counting bool, err error) {
-	err = l.read(ctx, func(snap *snapshot) error {
+func (l *Leader) payers(ctx context.Context, s fs.Session, root fs.Ino,
+	add *fs.Addition) (tree fs.Ino, counting bool, err error) {
+	err = l.read(ctx, func(snap *readView) error {
 		if root != fs.RootIno {
 			record, err := snap.session(s)
 			if err == nil {

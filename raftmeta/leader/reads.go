@@ -14,7 +14,7 @@ type leasedRead struct {
 }
 
 // leased runs a read under the lease protocol: it waits until other sessions have released the
-// leases that conflict with it, and only then takes the snapshot that answers it.
+// leases that conflict with it, and only then takes the read view that serves it.
 func leased[T any](ctx context.Context, l *Leader, fn func(leasedRead) (T, error)) (T, error) {
 	w, err := l.leaseCall(ctx)
 	if err != nil {
@@ -28,7 +28,7 @@ func leased[T any](ctx context.Context, l *Leader, fn func(leasedRead) (T, error
 // for: an inode that does not exist, or that the caller may not see, has no leases to wait for, and
 // none are granted on it.
 func (r leasedRead) peek(fn func(reading) error) error {
-	return r.local(func(s *snapshot) error {
+	return r.local(func(s *readView) error {
 		seen, err := s.seenBy(fs.CallerOf(r.call))
 		if err != nil {
 			return err
@@ -44,9 +44,9 @@ func (r leasedRead) exists(ino fs.Ino) bool {
 	}) == nil
 }
 
-// answer does the linearizable read that answers the call.
-func answer[T any](r leasedRead, fn func(reading, *snapshot) (T, error)) (result T, err error) {
-	err = r.read(r.call, func(s *snapshot) error {
+// readLeased does the linearizable read that serves the call.
+func readLeased[T any](r leasedRead, fn func(reading, *readView) (T, error)) (result T, err error) {
+	err = r.read(r.call, func(s *readView) error {
 		seen, err := s.seenBy(fs.CallerOf(r.call))
 		if err == nil {
 			result, err = fn(seen, s)
@@ -58,7 +58,7 @@ func answer[T any](r leasedRead, fn func(reading, *snapshot) (T, error)) (result
 
 // ofInode reads one inode. If the inode is created between the look at the local state and the
 // read, it starts again.
-func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading, *snapshot) (T, error)) (T, error) {
+func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading, *readView) (T, error)) (T, error) {
 	return leased(ctx, l, func(r leasedRead) (result T, err error) {
 		for {
 			var leases []fs.Lease
@@ -69,7 +69,7 @@ func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading,
 				}
 			}
 			var records []fs.Record
-			result, err = answer(r, func(s reading, snap *snapshot) (result T, err error) {
+			result, err = readLeased(r, func(s reading, snap *readView) (result T, err error) {
 				if result, err = fn(s, snap); err == nil {
 					records, err = recordsOf(s, leases, true)
 				}
@@ -100,7 +100,7 @@ func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, 
 				return fs.Attr{}, err
 			}
 			var records []fs.Record
-			a, err := answer(r, func(s reading, _ *snapshot) (fs.Attr, error) {
+			a, err := readLeased(r, func(s reading, _ *readView) (fs.Attr, error) {
 				a, err := s.Lookup(dir, name)
 				if err != nil || len(leases) == 0 {
 					return a, err
@@ -153,12 +153,12 @@ func (r leasedRead) lookup(dir fs.Ino, name string) (child fs.Ino, leases []fs.L
 
 // Getattr implements fs.Reader.
 func (l *Leader) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
-	return ofInode(ctx, l, ino, func(s reading, _ *snapshot) (fs.Attr, error) { return s.Getattr(ino) })
+	return ofInode(ctx, l, ino, func(s reading, _ *readView) (fs.Attr, error) { return s.Getattr(ino) })
 }
 
 // Layout implements fs.Reader.
 func (l *Leader) Layout(ctx context.Context, ino fs.Ino, off, length uint64) (*fs.Layout, error) {
-	return ofInode(ctx, l, ino, func(s reading, snap *snapshot) (*fs.Layout, error) {
+	return ofInode(ctx, l, ino, func(s reading, snap *readView) (*fs.Layout, error) {
 		l, err := s.Layout(ino, off, length)
 		if err == nil {
 			l.Index = snap.index
@@ -169,12 +169,12 @@ func (l *Leader) Layout(ctx context.Context, ino fs.Ino, off, length uint64) (*f
 
 // Getxattr implements fs.Reader.
 func (l *Leader) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
-	return ofInode(ctx, l, ino, func(s reading, _ *snapshot) ([]byte, error) { return s.Getxattr(ino, name) })
+	return ofInode(ctx, l, ino, func(s reading, _ *readView) ([]byte, error) { return s.Getxattr(ino, name) })
 }
 
 // Listxattr implements fs.Reader.
 func (l *Leader) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
-	return ofInode(ctx, l, ino, func(s reading, _ *snapshot) ([]string, error) { return s.Listxattr(ino) })
+	return ofInode(ctx, l, ino, func(s reading, _ *readView) ([]string, error) { return s.Listxattr(ino) })
 }
 
 // Readdir implements fs.Reader. It waits for the leases on the directory, and for a moment for
@@ -191,7 +191,7 @@ func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit
 				}
 			}
 			var records []fs.Record
-			list, err = answer(r, func(s reading, _ *snapshot) (fs.Listing, error) {
+			list, err = readLeased(r, func(s reading, _ *readView) (fs.Listing, error) {
 				list, err := s.Readdir(dir, after, limit)
 				if err == nil {
 					leases = listed(leases, dir, list.Entries)
@@ -263,7 +263,7 @@ func listed(leases []fs.Lease, dir fs.Ino, entries []fs.Dirent) (list []fs.Lease
 
 // look is a linearizable read of what the caller may see, without leases.
 func look[T any](ctx context.Context, l *Leader, fn func(reading) (T, error)) (T, error) {
-	return readValue(ctx, l, func(s *snapshot) (T, error) {
+	return readValue(ctx, l, func(s *readView) (T, error) {
 		seen, err := s.seenBy(fs.CallerOf(ctx))
 		if err != nil {
 			var none T
@@ -281,7 +281,7 @@ func (l *Leader) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 // Statfs implements fs.Reader. The space of the cluster is what the live nodes report, divided by
 // the number of replicas. Quotas can make it less.
 func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (f fs.Statfs, err error) {
-	err = l.read(ctx, func(s *snapshot) error {
+	err = l.read(ctx, func(s *readView) error {
 		seen, err := s.seenBy(fs.CallerOf(ctx))
 		if err != nil {
 			return err
@@ -296,7 +296,7 @@ func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (f fs.Statfs, err error
 }
 
 // space returns the size of the whole cluster.
-func (l *Leader) space(s *snapshot) (fs.Statfs, error) {
+func (l *Leader) space(s *readView) (fs.Statfs, error) {
 	config, _, err := s.Config()
 	if err != nil {
 		return fs.Statfs{}, err

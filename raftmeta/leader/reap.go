@@ -32,7 +32,7 @@ func (l *Leader) reap() {
 }
 
 func (l *Leader) orphans() (list []fs.Ino, err error) {
-	err = l.local(func(s *snapshot) error {
+	err = l.local(func(s *readView) error {
 		list, err = s.Orphans(0, reapRound)
 		return err
 	})
@@ -61,10 +61,10 @@ func (l *Leader) reapPiece(orphans []fs.Ino) {
 }
 
 // stillOrphans returns the inodes that are left to reap. The local state has applied the command
-// that was just answered. A directory that is still the home of other orphans is not among them; it
+// that has just returned. A directory that is still the home of other orphans is not among them; it
 // is reaped after those.
 func (l *Leader) stillOrphans(inos []fs.Ino) (left []fs.Ino, err error) {
-	err = l.local(func(s *snapshot) error {
+	err = l.local(func(s *readView) error {
 		for _, ino := range inos {
 			reapable, err := s.Reapable(ino)
 			if err != nil {

@@ -55,7 +55,7 @@ func (l *Leader) reserve(ctx context.Context, s fs.Session, add *fs.Addition, ba
 		list = append(list, reservations.Account{ID: clusterSpace, Left: fs.Usage{Bytes: left, Inodes: reservations.Unlimited}})
 	}
 	r, err := l.reservations.GrantFrom(s.ID, func() ([]reservations.Account, error) {
-		err := l.local(func(snap *snapshot) error {
+		err := l.local(func(snap *readView) error {
 			_, quotas, err := snap.PayersFor(add.Ino, add.UID)
 			for i := range quotas {
 				list = append(list, accountOf(&quotas[i]))
@@ -108,7 +108,7 @@ func (l *Leader) spaceLeft(event fs.Event) uint64 {
 // they can do that for inodes, too.
 func (l *Leader) limits(event *fs.Event) {
 	limited := false
-	err := l.local(func(s *snapshot) (err error) {
+	err := l.local(func(s *readView) (err error) {
 		limited, err = s.HasLimits()
 		return err
 	})

@@ -111,7 +111,7 @@ func (s *scheduler) expire(e fs.ExpiredSnapshot, level uint64) error {
 // toFreeSpace returns the snapshot to remove early. There is none while the space of earlier
 // removals is still being freed, or if no removal would free any.
 func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err error) {
-	err = s.l.local(func(v *snapshot) error {
+	err = s.l.local(func(v *readView) error {
 		if forgetting, err := v.ForgettingHistory(); err != nil || forgetting {
 			s.shortSince = 0
 			return err
@@ -180,7 +180,7 @@ type plan struct {
 }
 
 func (s *scheduler) readPlan() (p plan, err error) {
-	err = s.l.local(func(v *snapshot) (err error) {
+	err = s.l.local(func(v *readView) (err error) {
 		if p.level, err = v.Level(); err != nil {
 			return err
 		}
@@ -205,7 +205,8 @@ type series struct {
 }
 
 func (p *plan) series() []series {
-	all := []series{{origin: fs.OriginHourly, every: time.Hour, keep: p.schedule.Hourly}, {origin: fs.OriginDaily, every: 24 * time.Hour, keep: p.schedule.Daily}}
+	all := []series{{origin: fs.OriginHourly, every: time.Hour, keep: p.schedule.Hourly},
+		{origin: fs.OriginDaily, every: 24 * time.Hour, keep: p.schedule.Daily}}
 	for i := range all {
 		for _, s := range p.list {
 			if s.Origin == all[i].origin {
@@ -236,7 +237,8 @@ func (p *plan) due(now time.Time) (due []fs.SnapshotOrigin) {
 func (p *plan) surplus() (old []fs.ExpiredSnapshot) {
 	for _, s := range p.series() {
 		for _, one := range s.list[:max(0, len(s.list)-s.keep)] {
-			old = append(old, fs.ExpiredSnapshot{Name: one.Name, Reason: fmt.Sprintf("the schedule keeps the last %d %s snapshots", s.keep, s.origin)})
+			old = append(old, fs.ExpiredSnapshot{Name: one.Name,
+				Reason: fmt.Sprintf("the schedule keeps the last %d %s snapshots", s.keep, s.origin)})
 		}
 	}
 	return old

@@ -72,12 +72,12 @@ func (s *scheduled) check(err error) {
 
 func (s *scheduled) do(cmd command.Command) state.Answer {
 	s.t.Helper()
-	answer, err := s.l.change(s.t.Context(), cmd)
-	if err == nil && answer.Tx != nil {
-		err = fs.FromCode(answer.Tx.Err)
+	reply, err := s.l.change(s.t.Context(), cmd)
+	if err == nil && reply.Tx != nil {
+		err = fs.FromCode(reply.Tx.Err)
 	}
 	s.check(err)
-	return answer
+	return reply
 }
 
 func (s *scheduled) commit(blobs []fs.BlobInfo, ops ...fs.Op) {

@@ -34,16 +34,16 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
 	who.Subtree, who.ReadOnly = scope.Subtree, scope.ReadOnly
-	answer, err := l.change(ctx, &command.OpenSession{Mount: who, Owner: owner})
+	reply, err := l.change(ctx, &command.OpenSession{Mount: who, Owner: owner})
 	if err != nil && scope.Subtree != "" {
 		return fs.Session{}, fmt.Errorf("open session in %s: %w", scope.Subtree, err)
 	}
 	if err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
-	l.logger.Info("session opened", "session", answer.Session.ID, "host", who.Host, "path", who.Path, "certificate", owner.Name,
+	l.logger.Info("session opened", "session", reply.Session.ID, "host", who.Host, "path", who.Path, "certificate", owner.Name,
 		"subtree", who.Subtree, "readonly", who.ReadOnly)
-	return answer.Session, nil
+	return reply.Session, nil
 }
 
 // CloseSession implements fs.Sessions.
@@ -65,11 +65,11 @@ func (l *Leader) AllocInos(ctx context.Context, s fs.Session, count int) (fs.Ino
 	if err := l.mayUse(ctx, s); err != nil {
 		return fs.InoRange{}, fmt.Errorf("allot inode numbers: %w", err)
 	}
-	answer, err := l.change(ctx, &command.AllocInos{Session: s.ID, Epoch: s.Epoch, N: count})
+	reply, err := l.change(ctx, &command.AllocInos{Session: s.ID, Epoch: s.Epoch, N: count})
 	if err != nil {
 		return fs.InoRange{}, fmt.Errorf("allot inode numbers: %w", err)
 	}
-	return answer.Inos, nil
+	return reply.Inos, nil
 }
 
 // Attach implements fs.Sessions. A session has one stream: a new one ends the one before. The first

@@ -48,7 +48,7 @@ type session struct {
 	mount      fs.Mount
 	heard      time.Duration     // when its last keepalive arrived, by sessionTable.clock
 	pinsKnown  bool              // it has told this leader all its pins, or was opened in this term
-	expiring   bool              // its end is being proposed; from then on it gets no answers
+	expiring   bool              // its end is being proposed; from then on it gets no replies
 	generation uint64            // number of streams that it has had in this term
 	pins       map[fs.Ino]uint64 // by inode: the generation in which the pin was last registered
 	stream     *stream           // the newest one; nil if there is none
@@ -56,7 +56,7 @@ type session struct {
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
 
-	checksLocks bool         // its mount answers lock checks
+	checksLocks bool         // its mount replies to lock checks
 	checks      []*lockCheck // those that calls wait for
 }
 
@@ -84,7 +84,7 @@ func (t *sessionTable) takeOver() error {
 // nothing that this leader does not know.
 func (t *sessionTable) sync(pinsKnown bool) error {
 	var gone []*session
-	err := t.l.local(func(s *snapshot) error {
+	err := t.l.local(func(s *readView) error {
 		list, err := s.Sessions()
 		if err != nil {
 			return fmt.Errorf("list the sessions: %w", err)
@@ -100,7 +100,7 @@ func (t *sessionTable) sync(pinsKnown bool) error {
 			t.add(&list[i], pinsKnown)
 		}
 		for id, e := range t.sessions {
-			if !live[id] && s.index >= uint64(e.Epoch) { // else the session is newer than the snapshot
+			if !live[id] && s.index >= uint64(e.Epoch) { // else the session is newer than the read view
 				t.remove(e, s.index)
 				gone = append(gone, e)
 			}
@@ -119,11 +119,11 @@ func (t *sessionTable) end(ctx context.Context, s fs.Session, expired bool) erro
 		return err
 	}
 	var gone *session
-	err := t.l.local(func(snap *snapshot) error { // the local state has applied the command
+	err := t.l.local(func(view *readView) error { // the local state has applied the command
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if e := t.sessions[s.ID]; e != nil && e.Epoch == s.Epoch {
-			t.remove(e, snap.index)
+			t.remove(e, view.index)
 			gone = e
 		}
 		return nil
@@ -234,11 +234,11 @@ func (t *sessionTable) find(ctx context.Context, s fs.Session) (*session, error)
 // last sync.
 func (t *sessionTable) load(ctx context.Context, s fs.Session) error {
 	for old := true; old; {
-		err := t.l.read(ctx, func(snap *snapshot) error {
-			rec, ok, err := snap.Session(s.ID)
+		err := t.l.read(ctx, func(view *readView) error {
+			rec, ok, err := view.Session(s.ID)
 			t.mu.Lock()
 			defer t.mu.Unlock()
-			if old = snap.index < t.removedAt; ok && !old {
+			if old = view.index < t.removedAt; ok && !old {
 				t.add(&rec, true)
 			}
 			return err
@@ -272,9 +272,10 @@ func (l *Leader) Sessions() []fs.SessionStatus {
 	now := t.clock.Now()
 	for _, e := range t.sessions {
 		held, recalls, oldest := t.leases.Counts(e.ID)
-		list = append(list, fs.SessionStatus{Session: e.Session, Mount: e.mount, Pins: len(e.pins), Leases: held, Recalls: recalls,
-			IdleMillis: (now - e.heard).Milliseconds(), Activity: e.activity, RecallMillis: oldest.Milliseconds(),
-			Flushing: recalls > 0 && now-e.flushing < min(oldest, revokeTimeout(&e.Session))})
+		list = append(list, fs.SessionStatus{Session: e.Session, Mount: e.mount, Pins: len(e.pins), Leases: held,
+			Recalls: recalls, IdleMillis: (now - e.heard).Milliseconds(), Activity: e.activity,
+			RecallMillis: oldest.Milliseconds(), Flushing: recalls > 0 &&
+				now-e.flushing < min(oldest, revokeTimeout(&e.Session))})
 	}
 	return list
 }

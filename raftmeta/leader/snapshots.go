@@ -26,7 +26,8 @@ func (l *Leader) FlushMounts(ctx context.Context) error {
 func (l *Leader) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
 	err := l.FlushMounts(ctx)
 	if err == nil {
-		err = l.makeSnapshot(ctx, &command.MakeSnapshot{Name: name, Time: now, Origin: fs.OriginManual, By: fs.CallerOf(ctx).Owner.Name})
+		err = l.makeSnapshot(ctx, &command.MakeSnapshot{Name: name, Time: now, Origin: fs.OriginManual,
+			By: fs.CallerOf(ctx).Owner.Name})
 	}
 	if errors.Is(err, fs.ErrExist) {
 		list, _, readErr := l.Snapshots(ctx)
@@ -62,7 +63,7 @@ func (l *Leader) RemoveSnapshot(ctx context.Context, name string) error {
 
 // Snapshots implements fs.Snapshots.
 func (l *Leader) Snapshots(ctx context.Context) (list []fs.Snapshot, schedule fs.SnapshotSchedule, err error) {
-	err = l.read(ctx, func(s *snapshot) (err error) {
+	err = l.read(ctx, func(s *readView) (err error) {
 		if list, err = s.Snapshots(true); err == nil {
 			schedule, err = s.SnapshotSchedule()
 		}
@@ -72,13 +73,14 @@ func (l *Leader) Snapshots(ctx context.Context) (list []fs.Snapshot, schedule fs
 }
 
 // SnapshotDiff implements fs.Snapshots.
-func (l *Leader) SnapshotDiff(ctx context.Context, from, to string, at fs.DiffPosition) (list []fs.SnapshotChange, next fs.DiffPosition, err error) {
+func (l *Leader) SnapshotDiff(ctx context.Context, from, to string,
+	at fs.DiffPosition) (list []fs.SnapshotChange, next fs.DiffPosition, err error) {
 	if to == "" && at == (fs.DiffPosition{}) {
 		if err := l.FlushMounts(ctx); err != nil {
 			return nil, next, err
 		}
 	}
-	err = l.read(ctx, func(s *snapshot) (err error) {
+	err = l.read(ctx, func(s *readView) (err error) {
 		list, next, err = s.SnapshotDiff(from, to, at)
 		return err
 	})

@@ -10,16 +10,19 @@ import (
 type longWork struct {
 	what   string // for the log
 	fault  string // is injected before each command
-	isLeft func(*snapshot) (bool, error)
+	isLeft func(*readView) (bool, error)
 	next   command.Command // does the next part
 }
 
 // doLongWork does all long work that there is, one command of each kind at a time.
 func (l *Leader) doLongWork() {
 	all := []longWork{
-		{"count the usage for a new or removed quota", "quotascan.propose", (*snapshot).QuotaScanning, &command.QuotaScan{Inodes: 1024}},
-		{"update the blobs of a removed node", "forgetreplicas.propose", (*snapshot).ForgettingReplicas, &command.ForgetReplicas{Blobs: 4096}},
-		{"delete the records of a removed snapshot", "forgethistory.propose", (*snapshot).ForgettingHistory, &command.ForgetHistory{Records: 4096}},
+		{"count the usage for a new or removed quota", "quotascan.propose", (*readView).QuotaScanning,
+			&command.QuotaScan{Inodes: 1024}},
+		{"update the blobs of a removed node", "forgetreplicas.propose", (*readView).ForgettingReplicas,
+			&command.ForgetReplicas{Blobs: 4096}},
+		{"delete the records of a removed snapshot", "forgethistory.propose", (*readView).ForgettingHistory,
+			&command.ForgetHistory{Records: 4096}},
 	}
 	for l.ctx.Err() == nil {
 		did, failed := false, false
@@ -38,7 +41,7 @@ func (l *Leader) doLongWork() {
 
 // step proposes the next command, if there is work left.
 func (l *Leader) step(w *longWork) (did bool, err error) {
-	err = l.local(func(s *snapshot) (err error) {
+	err = l.local(func(s *readView) (err error) {
 		did, err = w.isLeft(s)
 		return err
 	})

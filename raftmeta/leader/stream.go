@@ -52,7 +52,7 @@ func (s *stream) Send(b fs.Keepalive) error {
 	defer cancel()
 	err := s.process(ctx, &b, heard)
 	if err == nil {
-		// Nobody waits for the answer if the keepalive only says that the mount is there.
+		// Nobody waits for the reply if the keepalive only says that the mount is there.
 		if b.Seq > 1 && len(b.Pins)+len(b.Unpins)+len(b.Releases) == 0 {
 			err = s.t.l.log.AwaitProof(ctx, arrival)
 		} else {
@@ -87,7 +87,8 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 		if !s.confirmed {
 			limit = pinsToldMax
 		}
-		if err := s.t.registerPins(e, pins, limit); err != nil { // before an ack can let anybody remove what was opened under a lease
+		// before an ack can let anybody remove what was opened under a lease
+		if err := s.t.registerPins(e, pins, limit); err != nil {
 			return err
 		}
 		if !s.confirmed {
@@ -313,7 +314,8 @@ func (t *sessionTable) event() fs.Event {
 }
 
 func sameEvent(a, b fs.Event) bool {
-	return a.MinReplicas == b.MinReplicas && a.Limits == b.Limits && a.ReservesInodes == b.ReservesInodes && slices.EqualFunc(a.Nodes, b.Nodes, sameNode)
+	return a.MinReplicas == b.MinReplicas && a.Limits == b.Limits && a.ReservesInodes == b.ReservesInodes &&
+		slices.EqualFunc(a.Nodes, b.Nodes, sameNode)
 }
 
 // sameNode compares two states of a node. Of the load it compares only whether the node takes

@@ -30,7 +30,7 @@ type Config struct {
 	// time. 0 frees it as soon as no session pins it.
 	ReapDelay time.Duration
 	Nodes     []fs.NodeInfo // the founders, told to every mount in its first event
-	Space     fs.Statfs     // what Statfs answers; Inodes is counted
+	Space     fs.Statfs     // what Statfs returns; Inodes is counted
 }
 
 // Cluster is the replicated metadata in memory, with its leader. Its methods may be called from any
@@ -59,11 +59,12 @@ func New(cfg Config) (*Cluster, error) {
 	cfg.Space = cmp.Or(cfg.Space, fs.Statfs{TotalBytes: 1 << 40, FreeBytes: 1 << 39})
 	c := &Cluster{cfg: cfg, kv: state.NewMemory(), end: func() {}}
 	c.nodes.Store(&fs.Event{Nodes: cfg.Nodes})
-	for _, cmd := range []command.Command{&command.Init{Cluster: "local", Time: 1, Replicas: cfg.Replicas, MinReplicas: cfg.MinReplicas,
-		InlineMax: cfg.InlineMax, SessionTimeout: never.Milliseconds(), Founders: cfg.Nodes}, &command.EnableQuotas{}, &command.RaiseLevel{Level: state.NewestLevel},
+	for _, cmd := range []command.Command{&command.Init{Cluster: "local", Time: 1, Replicas: cfg.Replicas,
+		MinReplicas: cfg.MinReplicas, InlineMax: cfg.InlineMax, SessionTimeout: never.Milliseconds(),
+		Founders: cfg.Nodes}, &command.EnableQuotas{}, &command.RaiseLevel{Level: state.NewestLevel},
 		&command.ScheduleSnapshots{}} {
-		if answer, err := c.apply(cmd); err != nil || answer.Err != fs.CodeOK {
-			return nil, fmt.Errorf("%T: %w", cmd, cmp.Or(err, fs.FromCode(answer.Err)))
+		if reply, err := c.apply(cmd); err != nil || reply.Err != fs.CodeOK {
+			return nil, fmt.Errorf("%T: %w", cmd, cmp.Or(err, fs.FromCode(reply.Err)))
 		}
 	}
 	return c, c.Failover()
@@ -72,14 +73,14 @@ func New(cfg Config) (*Cluster, error) {
 // apply applies the next command of the log. mu is held, or c is not shared yet.
 func (c *Cluster) apply(cmd command.Command) (state.Answer, error) {
 	c.index++
-	answer, err := state.Apply(c.kv, c.index, cmd)
+	reply, err := state.Apply(c.kv, c.index, cmd)
 	if err != nil {
-		return answer, fmt.Errorf("the state machine is broken: %w", err)
+		return reply, fmt.Errorf("the state machine is broken: %w", err)
 	}
 	if _, tx := cmd.(*command.Tx); !tx {
 		c.setNodes(c.nodes.Load().Nodes)
 	}
-	return answer, nil
+	return reply, nil
 }
 
 // setNodes changes what the leader hears of the nodes. mu is held.
@@ -106,8 +107,9 @@ func (c *Cluster) Failover() error {
 	c.mu.Unlock()
 	c.end()
 	ctx, cancel := context.WithCancel(context.Background())
-	l, err := leader.New(ctx, term, memLog{c, term}, leader.Config{Operation: time.Minute, Retry: 10 * time.Millisecond, Expiry: never,
-		NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: never, Logger: slog.New(slog.DiscardHandler)})
+	l, err := leader.New(ctx, term, memLog{c, term}, leader.Config{Operation: time.Minute, Retry: 10 * time.Millisecond,
+		Expiry: never, NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: never,
+		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		cancel()
 		return err
@@ -195,8 +197,8 @@ func (c *Cluster) Locks() []fs.LockStatus {
 func (c *Cluster) Record(node fs.NodeInfo) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	answer, err := c.apply(&command.PutNode{Node: node, Storing: true})
-	return cmp.Or(err, fs.FromCode(answer.Err))
+	reply, err := c.apply(&command.PutNode{Node: node, Storing: true})
+	return cmp.Or(err, fs.FromCode(reply.Err))
 }
 
 // Tell sends every attached mount a new list of nodes.

@@ -24,7 +24,8 @@ func (c *Client) ResetAccount(ctx context.Context, name string, secret fs.Secret
 
 // RemoveAccount implements fs.Accounts.
 func (c *Client) RemoveAccount(ctx context.Context, name string) error {
-	return removed(atLeader(ctx, c, "remove account", &metapb.AccountName{Name: name}, checkNamed, metapb.ClusterClient.RemoveAccount, nil))
+	return removed(atLeader(ctx, c, "remove account", &metapb.AccountName{Name: name}, checkNamed,
+		metapb.ClusterClient.RemoveAccount, nil))
 }
 
 // Accounts implements fs.Accounts.
@@ -83,9 +84,9 @@ func toAccount(a fs.Account) *metapb.Account {
 }
 
 func fromAccount(a *metapb.Account) fs.Account {
-	return fs.Account{Name: a.GetName(), Secret: fs.Secret(a.GetSecret()), Directory: string(a.GetDirectory()), ReadOnly: a.GetReadOnly(),
-		Root: a.GetRoot(), UID: a.GetUid(), GID: a.GetGid(), Groups: a.GetGroups(), Expires: fs.Time(a.GetExpires()),
-		CertificatesFrom: fs.Time(a.GetCertificatesFrom())}
+	return fs.Account{Name: a.GetName(), Secret: fs.Secret(a.GetSecret()), Directory: string(a.GetDirectory()),
+		ReadOnly: a.GetReadOnly(), Root: a.GetRoot(), UID: a.GetUid(), GID: a.GetGid(), Groups: a.GetGroups(),
+		Expires: fs.Time(a.GetExpires()), CertificatesFrom: fs.Time(a.GetCertificatesFrom())}
 }
 
 func checkAccount(r *metapb.Account) error {
@@ -109,7 +110,8 @@ func checkResetAccount(r *metapb.ResetAccountRequest) error {
 // checkNamed checks the name of an account or a certificate.
 func checkNamed[R interface{ GetName() string }](r R) error {
 	if name := r.GetName(); !fs.ValidName(name) {
-		return invalid("the name %.80q: want letters, digits, '.', '_' and '-', %d at most, and first a letter or a digit", name, fs.AccountNameMax)
+		return invalid("the name %.80q: want letters, digits, '.', '_' and '-', %d at most, "+
+			"and first a letter or a digit", name, fs.AccountNameMax)
 	}
 	return nil
 }
@@ -118,12 +120,14 @@ var _ fs.Certificates = (*Client)(nil)
 
 // RevokeCertificate implements fs.Certificates at the leader, like the methods below.
 func (c *Client) RevokeCertificate(ctx context.Context, name string) error {
-	return atLeader(ctx, c, "revoke certificates", &metapb.CertificateName{Name: name}, checkNamed, metapb.ClusterClient.RevokeCertificate, nil)
+	return atLeader(ctx, c, "revoke certificates", &metapb.CertificateName{Name: name}, checkNamed,
+		metapb.ClusterClient.RevokeCertificate, nil)
 }
 
 // RestoreCertificate implements fs.Certificates.
 func (c *Client) RestoreCertificate(ctx context.Context, name string) error {
-	return removed(atLeader(ctx, c, "restore certificates", &metapb.CertificateName{Name: name}, checkNamed, metapb.ClusterClient.RestoreCertificate, nil))
+	return removed(atLeader(ctx, c, "restore certificates", &metapb.CertificateName{Name: name}, checkNamed,
+		metapb.ClusterClient.RestoreCertificate, nil))
 }
 
 // RevokedCertificates implements fs.Certificates.

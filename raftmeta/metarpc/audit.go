@@ -26,14 +26,14 @@ func (c *Client) Blobs(ctx context.Context, after fs.BlobID, limit int) (list []
 	return list, err
 }
 
-// CheckMetadata implements fs.Auditor, at the first node that answers.
+// CheckMetadata implements fs.Auditor, at the first node that replies.
 func (c *Client) CheckMetadata(ctx context.Context, lost []fs.BlobID, progress func(share float64)) (*fs.MetadataReport, error) {
 	req := &metapb.CheckRequest{Lost: each(lost, toBlobID)}
 	if err := checkCheck(req); err != nil {
 		return nil, err
 	}
 	var report *fs.MetadataReport
-	err := callLong(ctx, c, func(ctx context.Context, s metapb.ClusterClient) (grpc.ServerStreamingClient[metapb.CheckReply], error) {
+	err := callLong(ctx, c, func(ctx context.Context, s metapb.ClusterClient) (replies[metapb.CheckReply], error) {
 		return s.CheckMetadata(ctx, req, callOptions()...)
 	}, func(r *metapb.CheckReply) (bool, error) {
 		if r.GetShare() > 0 {
@@ -53,10 +53,10 @@ func (c *Client) CheckMetadata(ctx context.Context, lost []fs.BlobID, progress f
 	return report, nil
 }
 
-// DumpMetadata implements fs.Auditor, at the first node that answers. After an error, a part of the
+// DumpMetadata implements fs.Auditor, at the first node that replies. After an error, a part of the
 // dump may have been written.
 func (c *Client) DumpMetadata(ctx context.Context, to io.Writer) error {
-	err := callLong(ctx, c, func(ctx context.Context, s metapb.ClusterClient) (grpc.ServerStreamingClient[metapb.DumpPart], error) {
+	err := callLong(ctx, c, func(ctx context.Context, s metapb.ClusterClient) (replies[metapb.DumpPart], error) {
 		return s.DumpMetadata(ctx, &metapb.Empty{}, callOptions()...)
 	}, func(r *metapb.DumpPart) (bool, error) {
 		if len(r.GetData()) == 0 {
@@ -71,17 +71,21 @@ func (c *Client) DumpMetadata(ctx context.Context, to io.Writer) error {
 	return nil
 }
 
-// callLong makes a call that serveLong serves, at the first node that answers. take gets each
+// replies is the stream of a call that serveLong serves.
+type replies[Rep any] = grpc.ServerStreamingClient[Rep]
+
+// callLong makes a call that serveLong serves, at the first node that replies. take gets each
 // message. If the call fails, another node is asked, unless take has returned true for begun.
-func callLong[Rep any](ctx context.Context, c *Client, open func(context.Context, metapb.ClusterClient) (grpc.ServerStreamingClient[Rep], error),
+func callLong[Rep any](ctx context.Context, c *Client, open func(context.Context, metapb.ClusterClient) (replies[Rep], error),
 	take func(*Rep) (begun bool, err error)) error {
-	return firstAnswer(c.peers.list(), func(addr string) (bool, error) {
+	return firstReply(c.peers.list(), func(addr string) (bool, error) {
 		again, err := callLongAt(ctx, c, addr, open, take)
 		return again && err != nil && ctx.Err() == nil, err
 	})
 }
 
-func callLongAt[Rep any](ctx context.Context, c *Client, addr string, open func(context.Context, metapb.ClusterClient) (grpc.ServerStreamingClient[Rep], error),
+func callLongAt[Rep any](ctx context.Context, c *Client, addr string,
+	open func(context.Context, metapb.ClusterClient) (replies[Rep], error),
 	take func(*Rep) (begun bool, err error)) (again bool, err error) {
 	conn, err := c.cfg.Dial(addr)
 	if err != nil {
@@ -90,7 +94,7 @@ func callLongAt[Rep any](ctx context.Context, c *Client, addr string, open func(
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(c.base, func() { cancel(fs.ErrClosed) })()
-	silence := time.AfterFunc(watchSilence, func() { cancel(noAnswer(watchSilence)) })
+	silence := time.AfterFunc(watchSilence, func() { cancel(noReply(watchSilence)) })
 	defer silence.Stop()
 	begun := false
 	stream, err := open(ctx, metapb.NewClusterClient(conn))
@@ -174,7 +178,8 @@ func (send partWriter) Write(p []byte) (n int, err error) {
 
 // serveLong serves a call that may take hours. Until it ends, the client gets at least one message
 // every second, so that it notices a node that hangs.
-func serveLong[Rep any](s *clusterServer, out grpc.ServerStreamingServer[Rep], call func(ctx context.Context, send func(*Rep) error) error) error {
+func serveLong[Rep any](s *clusterServer, out grpc.ServerStreamingServer[Rep],
+	call func(ctx context.Context, send func(*Rep) error) error) error {
 	if s.to.Auditor == nil {
 		return rpcerr.ToStatus(notServed("checks and dumps of the metadata"))
 	}
@@ -182,7 +187,8 @@ func serveLong[Rep any](s *clusterServer, out grpc.ServerStreamingServer[Rep], c
 	case s.audits <- struct{}{}:
 		defer func() { <-s.audits }()
 	default:
-		return rpcerr.ToStatus(fmt.Errorf("this node already makes %d checks or dumps of the metadata: %w", auditsMax, fs.ErrUnavailable))
+		return rpcerr.ToStatus(fmt.Errorf("this node already makes %d checks or dumps of the metadata: %w", auditsMax,
+			fs.ErrUnavailable))
 	}
 	ctx, cancel := context.WithCancel(out.Context())
 	var sending sync.Mutex

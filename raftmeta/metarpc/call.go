@@ -23,7 +23,7 @@ type attempt func(ctx context.Context, v leaderRef, conn grpc.ClientConnInterfac
 // errInDoubt is a part of an error if an earlier attempt at the call may have been executed.
 var errInDoubt = errors.New("an earlier attempt was not answered")
 
-// retry repeats attempts at the leader until the cluster has answered or OpTimeout is over; see
+// retry repeats attempts at the leader until the cluster has replied or OpTimeout is over; see
 // DESIGN.md.
 func (c *Client) retry(ctx context.Context, what string, try attempt) error {
 	opctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
@@ -62,7 +62,7 @@ func (c *Client) retry(ctx context.Context, what string, try attempt) error {
 		case opctx.Err() != nil:
 			return ended(err)
 		case timedOut:
-			err = noAnswer(timeout)
+			err = noReply(timeout)
 			timeout = min(2*timeout, c.cfg.OpTimeout)
 		case !again && inDoubt && errors.Is(err, fs.ErrFenced):
 			return fmt.Errorf("%w (%w: %w)", err, errInDoubt, fs.ErrUnavailable)
@@ -85,8 +85,8 @@ const (
 	retryDelayMax = 500 * time.Millisecond
 )
 
-// recheckLeader looks for a new leader while a call waits for an answer, every recheckDelay. If
-// another node leads, it calls giveUp. The caller must call the returned function when the answer
+// recheckLeader looks for a new leader while a call waits for a reply, every recheckDelay. If
+// another node leads, it calls giveUp. The caller must call the returned function when the reply
 // has arrived.
 func (c *Client) recheckLeader(ctx context.Context, v leaderRef, giveUp func()) (call func()) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -125,7 +125,7 @@ func (c *Client) attempt(ctx context.Context, v leaderRef, try attempt) error {
 	return try(ctx, v, conn)
 }
 
-// finalError returns the error of a call that got no answer: that of the caller's context,
+// finalError returns the error of a call that got no reply: that of the caller's context,
 // ErrClosed, ErrUnavailable after OpTimeout, or else the last error.
 func (c *Client) finalError(ctx, opctx context.Context, what string, last error) error {
 	switch {
@@ -134,7 +134,8 @@ func (c *Client) finalError(ctx, opctx context.Context, what string, last error)
 	case c.base.Err() != nil:
 		return fmt.Errorf("metadata: %s: client: %w", what, fs.ErrClosed)
 	case opctx.Err() != nil:
-		return fmt.Errorf("metadata: %s: no leader has answered within %v (%s): %w", what, c.cfg.OpTimeout, c.finder.report(), fs.ErrUnavailable)
+		return fmt.Errorf("metadata: %s: no leader has answered within %v (%s): %w", what, c.cfg.OpTimeout,
+			c.finder.report(), fs.ErrUnavailable)
 	}
 	return last
 }

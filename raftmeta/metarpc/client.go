@@ -16,7 +16,7 @@ import (
 
 // Config configures a Client.
 type Config struct {
-	// Peers are the addresses (host:port) to start with. One that answers is enough.
+	// Peers are the addresses (host:port) to start with. One that replies is enough.
 	Peers []string
 	// Dial returns a connection to an address without waiting until it is established. It is called
 	// for every attempt, so it should reuse connections. The Client does not close them.
@@ -31,7 +31,7 @@ type Config struct {
 	Logger     *slog.Logger // nil: no logging
 }
 
-// recheckDelay is how long a call waits for an answer before the client checks whether another node
+// recheckDelay is how long a call waits for a reply before the client checks whether another node
 // leads.
 func (c *Config) recheckDelay() time.Duration { return c.AttemptTimeout * 2 / 5 }
 
@@ -56,7 +56,7 @@ func (c *Config) Validate() error {
 }
 
 // Client accesses the cluster's metadata over the network. It calls fs.Meta and fs.Membership at
-// the leader, and fs.Admin at the first node that answers; see Admin for a particular node. It is
+// the leader, and fs.Admin at the first node that replies; see Admin for a particular node. It is
 // safe for concurrent use.
 type Client struct {
 	cfg    Config
@@ -95,7 +95,7 @@ func (c *Client) Close() error {
 const absentIno = fs.Ino(math.MaxUint64)
 
 // probe returns nil if the node is the leader. It asks for the attributes of an inode that does not
-// exist: only the leader answers that.
+// exist: only the leader serves that.
 func (c *Client) probe(ctx context.Context, addr string) error {
 	conn, err := c.cfg.Dial(addr)
 	if err != nil {

@@ -46,7 +46,7 @@ func (c *Client) GiveUpReplicas(ctx context.Context, node fs.NodeID, blobs []fs.
 // Admin returns an fs.Admin that asks only the node at addr.
 func (c *Client) Admin(addr string) fs.Admin { return &admin{c, []string{addr}} }
 
-// Status implements fs.Admin at the first node that answers, like the methods below.
+// Status implements fs.Admin at the first node that replies, like the methods below.
 func (c *Client) Status(ctx context.Context) (*fs.Status, error) { return c.anyNode().Status(ctx) }
 
 // Scrub makes the node at addr begin to check all of its blobs.
@@ -91,7 +91,7 @@ func (c *Client) Explain(ctx context.Context, path string) (*fs.Explanation, err
 
 func (c *Client) anyNode() *admin { return &admin{c, c.peers.list()} }
 
-// admin asks the nodes one after the other until one answers.
+// admin asks the nodes one after the other until one replies.
 type admin struct {
 	client *Client
 	addrs  []string
@@ -136,7 +136,7 @@ func (a *admin) Explain(ctx context.Context, path string) (*fs.Explanation, erro
 	return fromExplanation(rep), nil
 }
 
-// ask makes a call at the first node that answers. A node without a quorum needs time to notice
+// ask makes a call at the first node that replies. A node without a quorum needs time to notice
 // that, so each node gets twice the attempt timeout.
 func ask[Req, Rep any](ctx context.Context, a *admin, what string, req Req, check func(Req) error,
 	m method[metapb.ClusterClient, Req, Rep]) (rep Rep, err error) {
@@ -146,7 +146,7 @@ func ask[Req, Rep any](ctx context.Context, a *admin, what string, req Req, chec
 	opctx, cancel := context.WithTimeout(ctx, a.client.cfg.OpTimeout)
 	defer cancel()
 	defer context.AfterFunc(a.client.base, cancel)()
-	err = firstAnswer(a.addrs, func(addr string) (again bool, err error) {
+	err = firstReply(a.addrs, func(addr string) (again bool, err error) {
 		rep, again, err = askOne(opctx, a.client, addr, req, m)
 		if err != nil && (opctx.Err() != nil || !again) {
 			return false, a.client.finalError(ctx, opctx, what, err)
@@ -156,9 +156,9 @@ func ask[Req, Rep any](ctx context.Context, a *admin, what string, req Req, chec
 	return rep, err
 }
 
-// firstAnswer calls try for one address after the other, as long as it returns true. A node without
+// firstReply calls try for one address after the other, as long as it returns true. A node without
 // metadata names one that has them, which is then the next.
-func firstAnswer(addrs []string, try func(addr string) (again bool, err error)) error {
+func firstReply(addrs []string, try func(addr string) (again bool, err error)) error {
 	var causes []string
 	for i := 0; i < len(addrs); i++ {
 		again, err := try(addrs[i])
@@ -170,19 +170,20 @@ func firstAnswer(addrs []string, try func(addr string) (again bool, err error)) 
 			addrs = slices.Insert(slices.Clone(addrs), i+1, hint)
 		}
 	}
-	return &unansweredError{causes}
+	return &noReplyError{causes}
 }
 
-// unansweredError means that no node could be reached. It is an fs.ErrUnavailable.
-type unansweredError struct{ causes []string } // one per address
+// noReplyError means that no node could be reached. It is an fs.ErrUnavailable.
+type noReplyError struct{ causes []string } // one per address
 
-func (e *unansweredError) Error() string {
+func (e *noReplyError) Error() string {
 	return "no node answers (is dfsnode running there?): " + strings.Join(e.causes, "; ")
 }
 
-func (e *unansweredError) Unwrap() error { return fs.ErrUnavailable }
+func (e *noReplyError) Unwrap() error { return fs.ErrUnavailable }
 
-func askOne[Req, Rep any](ctx context.Context, c *Client, addr string, req Req, m method[metapb.ClusterClient, Req, Rep]) (rep Rep, again bool, err error) {
+func askOne[Req, Rep any](ctx context.Context, c *Client, addr string, req Req,
+	m method[metapb.ClusterClient, Req, Rep]) (rep Rep, again bool, err error) {
 	actx, cancel := context.WithTimeout(ctx, 2*c.cfg.AttemptTimeout)
 	defer cancel()
 	conn, err := c.cfg.Dial(addr)
@@ -192,7 +193,7 @@ func askOne[Req, Rep any](ctx context.Context, c *Client, addr string, req Req, 
 	rep, err = m(metapb.NewClusterClient(conn), actx, req, callOptions()...)
 	again, err = retryable(err)
 	if err != nil && (actx.Err() != nil || errors.Is(err, errAttemptTimeout)) {
-		return rep, true, noAnswer(2 * c.cfg.AttemptTimeout)
+		return rep, true, noReply(2 * c.cfg.AttemptTimeout)
 	}
 	return rep, again, err
 }

@@ -25,7 +25,7 @@ const (
 var _ fs.Watcher = (*Client)(nil)
 
 // Watch implements fs.Watcher. It listens to two nodes, if there are two, and returns each change
-// once. The stream ends with ErrUnavailable if no node has answered for OpTimeout.
+// once. The stream ends with ErrUnavailable if no node has replied for OpTimeout.
 func (c *Client) Watch(ctx context.Context, r fs.WatchRequest) (fs.ChangeStream, error) {
 	if err := checkWatch(toWatchRequest(r)); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ type watch struct {
 type watchSearch struct {
 	used   []string // addresses that have a stream already
 	found  chan *watchStream
-	failed chan struct{} // receives a value after each round in which no node answered
+	failed chan struct{} // receives a value after each round in which no node replied
 	end    context.CancelFunc
 }
 
@@ -82,10 +82,10 @@ type watchStream struct {
 	end      context.CancelFunc
 }
 
-// openFirst opens a stream to the first node that answers.
+// openFirst opens a stream to the first node that replies.
 func (w *watch) openFirst(ctx context.Context, r fs.WatchRequest) (*watchStream, error) {
 	var first *watchStream
-	err := firstAnswer(w.client.peers.list(), func(addr string) (again bool, err error) {
+	err := firstReply(w.client.peers.list(), func(addr string) (again bool, err error) {
 		if first, err = w.open(ctx, addr, r); err == nil {
 			return false, nil
 		}
@@ -111,7 +111,7 @@ func (w *watch) open(ctx context.Context, addr string, r fs.WatchRequest) (*watc
 		first, err = rpc.Recv()
 	}
 	if err == nil && !(stop() && timedOut.Stop()) {
-		err = noAnswer(2 * w.client.cfg.AttemptTimeout)
+		err = noReply(2 * w.client.cfg.AttemptTimeout)
 	}
 	if err != nil {
 		timedOut.Stop()
@@ -250,7 +250,7 @@ func (w *watch) startSearch() {
 	})
 }
 
-// round tries all nodes that have no stream, and hands over the first that answers. It returns true
+// round tries all nodes that have no stream, and hands over the first that replies. It returns true
 // if the search is over.
 func (w *watch) round(ctx context.Context, search *watchSearch, r fs.WatchRequest) bool {
 	for _, addr := range w.client.peers.list() {

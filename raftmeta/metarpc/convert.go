@@ -91,7 +91,8 @@ func toStatfs(s fs.Statfs) *metapb.StatfsReply {
 }
 
 func fromStatfs(s *metapb.StatfsReply) fs.Statfs {
-	return fs.Statfs{TotalBytes: s.GetTotalBytes(), FreeBytes: s.GetFreeBytes(), Inodes: s.GetInodes(), InodesLimit: s.GetInodesLimit()}
+	return fs.Statfs{TotalBytes: s.GetTotalBytes(), FreeBytes: s.GetFreeBytes(), Inodes: s.GetInodes(),
+		InodesLimit: s.GetInodesLimit()}
 }
 
 func toExtent(e fs.Extent) *metapb.Extent {
@@ -119,7 +120,8 @@ func toLayout(l *fs.Layout) *metapb.LayoutReply {
 			break
 		}
 	}
-	return &metapb.LayoutReply{Attr: toAttr(l.Attr), Extents: each(extents, toExtent), Blobs: each(l.Blobs, toBlobInfo), More: more, Index: l.Index}
+	return &metapb.LayoutReply{Attr: toAttr(l.Attr), Extents: each(extents, toExtent), Blobs: each(l.Blobs, toBlobInfo),
+		More: more, Index: l.Index}
 }
 
 func fromLayout(l *metapb.LayoutReply) *fs.Layout {
@@ -139,7 +141,8 @@ func fromMount(m *metapb.Mount) fs.Mount {
 
 func toSession(s fs.Session) *metapb.Session {
 	return &metapb.Session{Id: uint64(s.ID), Epoch: uint64(s.Epoch), Cluster: s.Cluster, TimeoutMillis: s.TimeoutMillis,
-		Replicas: uint32(s.Replicas), MinReplicas: uint32(s.MinReplicas), Root: uint64(s.Root), ReadOnly: s.ReadOnly, Claims: s.NeedsFileRef}
+		Replicas: uint32(s.Replicas), MinReplicas: uint32(s.MinReplicas), Root: uint64(s.Root), ReadOnly: s.ReadOnly,
+		Claims: s.NeedsFileRef}
 }
 
 func fromSession(s *metapb.Session) fs.Session {

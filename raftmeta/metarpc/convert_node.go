@@ -20,7 +20,8 @@ func fromNodeInfo(n *metapb.NodeInfo) fs.NodeInfo {
 	return fs.NodeInfo{ID: fs.NodeID(n.GetId()), Addr: n.GetAddr(), Zone: n.GetZone(), State: fs.NodeState(n.GetState()),
 		Load: fs.Load{DiskTotalBytes: l.GetDiskTotalBytes(), DiskFreeBytes: l.GetDiskFreeBytes(), CPU: l.GetCpu(),
 			Memory: l.GetMemory(), InFlight: l.GetInFlight(), ReadOnly: l.GetReadOnly(),
-			MetaFreeBytes: l.GetMetaRoomBytes(), MetaFull: l.GetMetaFull()}, Directory: n.GetDirectory(), Level: n.GetLevel(), Draining: n.GetDraining(), Term: n.GetTerm(),
+			MetaFreeBytes: l.GetMetaRoomBytes(), MetaFull: l.GetMetaFull()}, Directory: n.GetDirectory(),
+		Level: n.GetLevel(), Draining: n.GetDraining(), Term: n.GetTerm(),
 		Metadata: fs.MetadataWish(n.GetMetadata())}
 }
 
@@ -51,14 +52,16 @@ func joinName(r *metapb.JoinRequest) string { return cmp.Or(r.GetNode().GetId(),
 func toStatus(s *fs.Status) *metapb.StatusReply {
 	return &metapb.StatusReply{
 		Cluster: s.Cluster, Node: string(s.Node), Version: s.Version, Leader: string(s.Leader), Term: s.Term, Quorum: s.Quorum,
-		Applied: s.Applied, Commit: s.Commit, Changed: s.Changed, Nodes: each(s.Nodes, toNodeStatus), Sessions: each(s.Sessions, toSessionStatus),
+		Applied: s.Applied, Commit: s.Commit, Changed: s.Changed, Nodes: each(s.Nodes, toNodeStatus),
+		Sessions: each(s.Sessions, toSessionStatus),
 		Blobs: &metapb.BlobsStatus{Count: s.Blobs.Count, Bytes: s.Blobs.Bytes, LiveBytes: s.Blobs.LiveBytes,
 			UnderReplicated: s.Blobs.UnderReplicated, Garbage: s.Blobs.Garbage, CodedBytes: s.Blobs.CodedBytes},
 		Inodes: s.Inodes, Level: s.Level, Replicas: uint32(s.Replicas), MinReplicas: uint32(s.MinReplicas),
 		MinReplicasWanted: uint32(s.MinReplicasWanted), Time: int64(s.Time), Activity: toActivity(s.Activity),
-		Upkeep: &metapb.Upkeep{Repaired: s.Upkeep.Repaired, Healed: s.Upkeep.Healed, Lost: s.Upkeep.Lost, Unknown: s.Upkeep.Unknown,
-			Missing: s.Upkeep.Missing, Whole: s.Upkeep.Whole, ScrubBegan: int64(s.Upkeep.ScrubBegan), ScrubDone: s.Upkeep.ScrubDone,
-			Collected: s.Upkeep.Collected, Dropped: s.Upkeep.Dropped},
+		Upkeep: &metapb.Upkeep{Repaired: s.Upkeep.Repaired, Healed: s.Upkeep.Healed, Lost: s.Upkeep.Lost,
+			Unknown: s.Upkeep.Unknown,
+			Missing: s.Upkeep.Missing, Whole: s.Upkeep.Whole, ScrubBegan: int64(s.Upkeep.ScrubBegan),
+			ScrubDone: s.Upkeep.ScrubDone, Collected: s.Upkeep.Collected, Dropped: s.Upkeep.Dropped},
 		Differing:  each(s.Differing, toNodeID),
 		Relocation: toRelocation(s.Relocation), Disks: each(s.Disks, toDiskStatus), Certificates: s.Certificates,
 		Incidents: each(s.Incidents, toIncident), Snapshots: toSnapshotsStatus(&s.Snapshots),
@@ -79,8 +82,9 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 			Missing: u.GetMissing(), Whole: u.GetWhole(), ScrubBegan: fs.Time(u.GetScrubBegan()), ScrubDone: u.GetScrubDone(),
 			Collected: u.GetCollected(), Dropped: u.GetDropped()},
 		Differing:  each(s.GetDiffering(), fromNodeID),
-		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus), Certificates: s.GetCertificates(),
-		Incidents: each(s.GetIncidents(), fromIncident), Snapshots: fromSnapshotsStatus(s.GetSnapshots()),
+		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus),
+		Certificates: s.GetCertificates(), Incidents: each(s.GetIncidents(), fromIncident),
+		Snapshots: fromSnapshotsStatus(s.GetSnapshots()),
 	}
 }
 
@@ -89,21 +93,25 @@ func toIncident(i fs.Incident) *metapb.Incident {
 }
 
 func fromIncident(i *metapb.Incident) fs.Incident {
-	return fs.Incident{Kind: fs.IncidentKind(i.GetKind()), Node: fs.NodeID(i.GetNode()), Addr: i.GetAddr(), Time: fs.Time(i.GetTime())}
+	return fs.Incident{Kind: fs.IncidentKind(i.GetKind()), Node: fs.NodeID(i.GetNode()), Addr: i.GetAddr(),
+		Time: fs.Time(i.GetTime())}
 }
 
 func toDiskStatus(d fs.DiskStatus) *metapb.DiskStatus {
-	return &metapb.DiskStatus{Path: d.Path, State: string(d.State), Draining: d.Draining, Error: d.Error, Failures: uint32(d.Failures),
-		TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes, Blobs: d.Blobs, ReadOnly: d.ReadOnly}
+	return &metapb.DiskStatus{Path: d.Path, State: string(d.State), Draining: d.Draining, Error: d.Error,
+		Failures: uint32(d.Failures), TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes, Blobs: d.Blobs,
+		ReadOnly: d.ReadOnly}
 }
 
 func fromDiskStatus(d *metapb.DiskStatus) fs.DiskStatus {
-	return fs.DiskStatus{Path: d.GetPath(), State: fs.DiskState(d.GetState()), Draining: d.GetDraining(), Error: d.GetError(), Failures: int(d.GetFailures()),
-		TotalBytes: d.GetTotalBytes(), FreeBytes: d.GetFreeBytes(), Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly()}
+	return fs.DiskStatus{Path: d.GetPath(), State: fs.DiskState(d.GetState()), Draining: d.GetDraining(),
+		Error: d.GetError(), Failures: int(d.GetFailures()), TotalBytes: d.GetTotalBytes(), FreeBytes: d.GetFreeBytes(),
+		Blobs: d.GetBlobs(), ReadOnly: d.GetReadOnly()}
 }
 
 func toRelocation(r fs.Relocation) *metapb.Relocation {
-	return &metapb.Relocation{Running: r.Running, Done: r.Done, Began: int64(r.Began), Copied: r.Copied, CopiedBytes: r.CopiedBytes, Stuck: r.Stuck}
+	return &metapb.Relocation{Running: r.Running, Done: r.Done, Began: int64(r.Began), Copied: r.Copied,
+		CopiedBytes: r.CopiedBytes, Stuck: r.Stuck}
 }
 
 func fromRelocation(r *metapb.Relocation) fs.Relocation {
@@ -130,18 +138,21 @@ func toRemoval(r *fs.Removal) *metapb.RemovalReply {
 
 func fromRemoval(r *metapb.RemovalReply) *fs.Removal {
 	return &fs.Removal{Node: fs.NodeID(r.GetNode()), Removed: r.GetRemoved(), Alive: r.GetAlive(), Voter: r.GetVoter(),
-		VotersLeft: int(r.GetVotersLeft()), VotersAlive: int(r.GetVotersAlive()), Blobs: r.GetBlobs(), Bytes: r.GetBytes(), Last: r.GetLast(),
-		MinReplicas: int(r.GetMinReplicas()), MinReplicasNow: int(r.GetMinReplicasNow())}
+		VotersLeft: int(r.GetVotersLeft()), VotersAlive: int(r.GetVotersAlive()), Blobs: r.GetBlobs(),
+		Bytes: r.GetBytes(), Last: r.GetLast(), MinReplicas: int(r.GetMinReplicas()),
+		MinReplicasNow: int(r.GetMinReplicasNow())}
 }
 
 func toSessionStatus(s fs.SessionStatus) *metapb.SessionStatus {
-	return &metapb.SessionStatus{Session: toSession(s.Session), Mount: toMount(s.Mount), Pins: uint64(s.Pins), Leases: uint64(s.Leases), Recalls: uint64(s.Recalls), IdleMillis: s.IdleMillis,
-		Activity: toActivity(s.Activity), RecallMillis: s.RecallMillis, Flushing: s.Flushing}
+	return &metapb.SessionStatus{Session: toSession(s.Session), Mount: toMount(s.Mount), Pins: uint64(s.Pins),
+		Leases: uint64(s.Leases), Recalls: uint64(s.Recalls), IdleMillis: s.IdleMillis, Activity: toActivity(s.Activity),
+		RecallMillis: s.RecallMillis, Flushing: s.Flushing}
 }
 
 func fromSessionStatus(s *metapb.SessionStatus) fs.SessionStatus {
-	return fs.SessionStatus{Session: fromSession(s.GetSession()), Mount: fromMount(s.GetMount()), Pins: int(s.GetPins()), Leases: int(s.GetLeases()), Recalls: int(s.GetRecalls()),
-		IdleMillis: s.GetIdleMillis(), Activity: fromActivity(s.GetActivity()), RecallMillis: s.GetRecallMillis(), Flushing: s.GetFlushing()}
+	return fs.SessionStatus{Session: fromSession(s.GetSession()), Mount: fromMount(s.GetMount()), Pins: int(s.GetPins()),
+		Leases: int(s.GetLeases()), Recalls: int(s.GetRecalls()), IdleMillis: s.GetIdleMillis(),
+		Activity: fromActivity(s.GetActivity()), RecallMillis: s.GetRecallMillis(), Flushing: s.GetFlushing()}
 }
 
 func toTxStatus(t fs.TxStatus) *metapb.TxStatus {
@@ -167,15 +178,17 @@ func fromActivity(a *metapb.Activity) fs.Activity {
 
 func toRaft(r *fs.RaftStatus) *metapb.RaftReply {
 	return &metapb.RaftReply{Cluster: r.Cluster, Node: string(r.Node), State: r.State, Term: r.Term, Leader: string(r.Leader),
-		Quorum: r.Quorum, Commit: r.Commit, Applied: r.Applied, First: r.First, Last: r.Last, LastTerm: r.LastTerm, Snapshot: r.Snapshot,
-		ContactMillis: r.ContactMillis, Servers: each(r.Servers, toRaftServer), LastTime: int64(r.LastTime), Restored: r.Restored}
+		Quorum: r.Quorum, Commit: r.Commit, Applied: r.Applied, First: r.First, Last: r.Last, LastTerm: r.LastTerm,
+		Snapshot: r.Snapshot, ContactMillis: r.ContactMillis, Servers: each(r.Servers, toRaftServer),
+		LastTime: int64(r.LastTime), Restored: r.Restored}
 }
 
 func fromRaft(r *metapb.RaftReply) *fs.RaftStatus {
 	return &fs.RaftStatus{Cluster: r.GetCluster(), Node: fs.NodeID(r.GetNode()), State: r.GetState(), Term: r.GetTerm(),
 		Leader: fs.NodeID(r.GetLeader()), Quorum: r.GetQuorum(), Commit: r.GetCommit(), Applied: r.GetApplied(),
-		First: r.GetFirst(), Last: r.GetLast(), LastTerm: r.GetLastTerm(), Snapshot: r.GetSnapshot(), ContactMillis: r.GetContactMillis(),
-		Servers: each(r.GetServers(), fromRaftServer), LastTime: fs.Time(r.GetLastTime()), Restored: r.GetRestored()}
+		First: r.GetFirst(), Last: r.GetLast(), LastTerm: r.GetLastTerm(), Snapshot: r.GetSnapshot(),
+		ContactMillis: r.GetContactMillis(), Servers: each(r.GetServers(), fromRaftServer),
+		LastTime: fs.Time(r.GetLastTime()), Restored: r.GetRestored()}
 }
 
 func toRaftServer(s fs.RaftServer) *metapb.RaftServer {
@@ -211,11 +224,12 @@ func fromBlobOrigin(b *metapb.BlobOrigin) fs.BlobOrigin {
 }
 
 func toMetadataReport(r *fs.MetadataReport) *metapb.MetadataReport {
-	return &metapb.MetadataReport{Node: string(r.Node), Index: r.Index, Faults: each(r.Faults, toBytes), Files: each(r.Files, toBytes),
-		SnapshotFiles: each(r.SnapshotFiles, toBytes), Snapshots: r.Snapshots}
+	return &metapb.MetadataReport{Node: string(r.Node), Index: r.Index, Faults: each(r.Faults, toBytes),
+		Files: each(r.Files, toBytes), SnapshotFiles: each(r.SnapshotFiles, toBytes), Snapshots: r.Snapshots}
 }
 
 func fromMetadataReport(r *metapb.MetadataReport) *fs.MetadataReport {
-	return &fs.MetadataReport{Node: fs.NodeID(r.GetNode()), Index: r.GetIndex(), Faults: each(r.GetFaults(), fromBytes), Files: each(r.GetFiles(), fromBytes),
-		SnapshotFiles: each(r.GetSnapshotFiles(), fromBytes), Snapshots: r.GetSnapshots()}
+	return &fs.MetadataReport{Node: fs.NodeID(r.GetNode()), Index: r.GetIndex(), Faults: each(r.GetFaults(), fromBytes),
+		Files: each(r.GetFiles(), fromBytes), SnapshotFiles: each(r.GetSnapshotFiles(), fromBytes),
+		Snapshots: r.GetSnapshots()}
 }

@@ -1,8 +1,8 @@
 // Package metarpc carries fs.Meta, fs.Admin and fs.Membership over gRPC. [Register] serves an
 // implementation; [Client] is the other end and implements the same interfaces.
 //
-// The client finds the leader, follows it when it changes, and repeats calls until they are
-// answered or time out. DESIGN.md explains why repeating is safe.
+// The client finds the leader, follows it when it changes, and repeats calls until they get a
+// reply or time out. DESIGN.md explains why repeating is safe.
 //
 // Caveat: a closed Client and its streams return ErrClosed. The Client does not close the
 // connections that it got from Dial.

@@ -52,12 +52,13 @@ type search struct {
 	cancel  context.CancelFunc
 }
 
-func newFinder(base context.Context, p *peers, probe func(context.Context, string) error, timeout time.Duration, log *slog.Logger) *finder {
+func newFinder(base context.Context, p *peers, probe func(context.Context, string) error, timeout time.Duration,
+	log *slog.Logger) *finder {
 	return &finder{base: base, peers: p, probe: probe, timeout: timeout, log: log, causes: map[string]error{}}
 }
 
 // find returns the leader and waits for it if necessary. The error is that of ctx, ErrClosed,
-// or ErrForeignNode if nodes of another cluster answer at all addresses.
+// or ErrForeignNode if nodes of another cluster reply at all addresses.
 func (f *finder) find(ctx context.Context) (leaderRef, error) {
 	f.mu.Lock()
 	if f.closed {
@@ -73,8 +74,8 @@ func (f *finder) find(ctx context.Context) (leaderRef, error) {
 	return f.await(ctx, s)
 }
 
-// recheck searches for the leader although one is known, because v does not answer and may be
-// partitioned. It returns true if another node leads. It returns as soon as a leader has answered,
+// recheck searches for the leader although one is known, because v does not reply and may be
+// partitioned. It returns true if another node leads. It returns as soon as a leader has replied,
 // or when ctx ends.
 func (f *finder) recheck(ctx context.Context, v leaderRef) (another bool) {
 	f.mu.Lock()
@@ -208,7 +209,7 @@ func (f *finder) found(s *search, addr string) {
 	close(s.done)
 }
 
-// failIfReplaced ends a search if nodes of another cluster have answered at all known addresses. To
+// failIfReplaced ends a search if nodes of another cluster have replied at all known addresses. To
 // wait would not help then. The next call searches again.
 func (f *finder) failIfReplaced(s *search) bool {
 	f.mu.Lock()
@@ -217,7 +218,8 @@ func (f *finder) failIfReplaced(s *search) bool {
 	if slices.ContainsFunc(addrs, func(addr string) bool { return !errors.Is(f.causes[addr], fs.ErrForeignNode) }) {
 		return false
 	}
-	s.err = fmt.Errorf("another cluster has replaced this one at its addresses; to use the new one, mount it again, or restart this program: %w", f.causes[addrs[0]])
+	s.err = fmt.Errorf("another cluster has replaced this one at its addresses; to use the new one, mount it again, "+
+		"or restart this program: %w", f.causes[addrs[0]])
 	f.replaced.Do(func() { f.log.Error("the cluster is gone", "err", s.err) })
 	if f.search == s {
 		f.search = nil

@@ -24,19 +24,19 @@ type probeResult struct {
 
 // round probes all peers, each a little after the previous one, and also the addresses that they
 // name as the leader. It returns the address of the leader, or "" if no peer leads. While a peer
-// has not answered its first probe (it may be partitioned), round repeats the probes of the others,
+// has not replied to its first probe (it may be partitioned), round repeats the probes of the others,
 // because one of them may become the leader. All probes have ended when it returns.
 func (f *finder) round(ctx context.Context, timeout time.Duration) string {
 	todo := f.candidates()
 	tried := map[string]bool{}
-	answers := make(chan probeResult, len(todo)+peersMax)
+	replies := make(chan probeResult, len(todo)+peersMax)
 	ctx, cancel := context.WithCancel(ctx)
 	running, first, leader := 0, 0, ""
-	again := make(chan string, cap(answers))
+	again := make(chan string, cap(replies))
 	defer func() {
 		cancel()
 		for ; running > 0; running-- {
-			<-answers
+			<-replies
 		}
 	}()
 	launch := func(addr string) {
@@ -45,17 +45,17 @@ func (f *finder) round(ctx context.Context, timeout time.Duration) string {
 			first++
 		}
 		running++
-		go func() { answers <- probeResult{addr, f.probeOnce(ctx, addr, timeout)} }()
+		go func() { replies <- probeResult{addr, f.probeOnce(ctx, addr, timeout)} }()
 	}
 	next := time.NewTimer(0)
 	defer next.Stop()
-	answered := map[string]bool{}
+	replied := map[string]bool{}
 	for leader == "" && (first > 0 || len(todo) > 0) {
 		select {
-		case a := <-answers:
+		case a := <-replies:
 			running--
-			if !answered[a.addr] {
-				answered[a.addr] = true
+			if !replied[a.addr] {
+				replied[a.addr] = true
 				first--
 			}
 			if a.err == nil {
@@ -101,7 +101,7 @@ func (f *finder) probeOnce(ctx context.Context, addr string, timeout time.Durati
 	defer cancel()
 	err := f.probe(pctx, addr)
 	if err != nil && (pctx.Err() != nil || errors.Is(err, errAttemptTimeout)) {
-		return noAnswer(timeout)
+		return noReply(timeout)
 	}
 	return err
 }
@@ -134,7 +134,7 @@ func (f *finder) report() string {
 	return strings.Join(lines, "; ")
 }
 
-func noAnswer(d time.Duration) error {
+func noReply(d time.Duration) error {
 	return fmt.Errorf("no answer within %v: %w", d, fs.ErrTimeout)
 }
 

@@ -23,7 +23,8 @@ func toWish(ctx context.Context) *metapb.Wish {
 	if c == nil {
 		return nil
 	}
-	return &metapb.Wish{Session: uint64(c.Session), Epoch: uint64(c.Epoch), Want: uint32(c.Want), Stray: c.Stray, Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
+	return &metapb.Wish{Session: uint64(c.Session), Epoch: uint64(c.Epoch), Want: uint32(c.Want), Stray: c.Stray,
+		Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
 		Speculative: c.Speculative, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) })}
 }
 
@@ -51,8 +52,9 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 	if err := checkWish(wish); err != nil {
 		return nil, nil, err
 	}
-	c := &fs.LeaseCall{Session: fs.SessionID(wish.GetSession()), Epoch: fs.Epoch(wish.GetEpoch()), Want: fs.LeaseMode(wish.GetWant()),
-		Stray: wish.GetStray(), Page: wish.GetPage(), Journal: wish.GetJournal(), Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
+	c := &fs.LeaseCall{Session: fs.SessionID(wish.GetSession()), Epoch: fs.Epoch(wish.GetEpoch()),
+		Want: fs.LeaseMode(wish.GetWant()), Stray: wish.GetStray(), Page: wish.GetPage(), Journal: wish.GetJournal(),
+		Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
 		Speculative: wish.GetSpeculative(), Changed: each(wish.GetChanged(), fromIno)}
 	return fs.WithLeases(ctx, c), c, nil
 }
@@ -224,7 +226,8 @@ func checkLeases(l *metapb.Leases, limit int) error {
 // checkHeld limits the total size of a Hello. A lease takes at most as much space as two pins.
 func checkHeld(h *metapb.Hello) error {
 	if n := len(h.GetPins()) + 2*len(h.GetLeases().GetInos()); n > pinsMax {
-		return fmt.Errorf("request refused: %d pins and %d leases: %w", len(h.GetPins()), len(h.GetLeases().GetInos()), fs.ErrTooLarge)
+		return fmt.Errorf("request refused: %d pins and %d leases: %w", len(h.GetPins()), len(h.GetLeases().GetInos()),
+			fs.ErrTooLarge)
 	}
 	return checkLeases(h.GetLeases(), fs.LeasesMax)
 }

@@ -22,9 +22,9 @@ func sampleCall() *fs.LeaseCall {
 func TestLeases_TravelWithTheCallAndItsAnswer(t *testing.T) {
 	n := newNetwork(t)
 	got := []fs.Lease{{Ino: 5, Mode: fs.LeaseExclusive, Seq: 6}, {Ino: 7}}
-	answers := map[string]any{}
+	replies := map[string]any{}
 	for _, x := range exactCalls() {
-		answers[x.method] = x.answer
+		replies[x.method] = x.reply
 	}
 	n.serve("a", leader(func(ctx context.Context, method string, _ ...any) (any, error) {
 		c := fs.LeasesOf(ctx)
@@ -33,7 +33,7 @@ func TestLeases_TravelWithTheCallAndItsAnswer(t *testing.T) {
 			return nil, fs.ErrInternal
 		}
 		c.Term, c.Got = 9, got
-		return answers[method], nil
+		return replies[method], nil
 	}))
 	client := n.client("a")
 	for _, x := range exactCalls() {

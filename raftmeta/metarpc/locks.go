@@ -42,7 +42,8 @@ func (s *clusterServer) Locks(ctx context.Context, r *metapb.LocksRequest) (*met
 }
 
 func toLock(l fs.Lock) *metapb.Lock {
-	return &metapb.Lock{Ino: uint64(l.Ino), Kind: uint32(l.Kind), Owner: l.Owner, Pid: l.PID, Type: uint32(l.Type), Start: l.Start, End: l.End}
+	return &metapb.Lock{Ino: uint64(l.Ino), Kind: uint32(l.Kind), Owner: l.Owner, Pid: l.PID, Type: uint32(l.Type),
+		Start: l.Start, End: l.End}
 }
 
 func fromLock(l *metapb.Lock) fs.Lock {
@@ -51,13 +52,14 @@ func fromLock(l *metapb.Lock) fs.Lock {
 }
 
 func toLockRequest(s fs.Session, c *fs.LockCall) *metapb.LockRequest {
-	return &metapb.LockRequest{Session: toSession(s), Seq: c.Seq, Open: c.Open, Action: uint32(c.Action), Ticket: c.Ticket, Lock: toLock(c.Lock),
-		Delegable: c.Delegable, Returns: c.Returns, Held: each(c.Held, toLock)}
+	return &metapb.LockRequest{Session: toSession(s), Seq: c.Seq, Open: c.Open, Action: uint32(c.Action),
+		Ticket: c.Ticket, Lock: toLock(c.Lock), Delegable: c.Delegable, Returns: c.Returns, Held: each(c.Held, toLock)}
 }
 
 func fromLockRequest(r *metapb.LockRequest) *fs.LockCall {
-	return &fs.LockCall{Seq: r.GetSeq(), Open: r.GetOpen(), Action: fs.LockAction(r.GetAction()), Ticket: r.GetTicket(), Lock: fromLock(r.GetLock()),
-		Delegable: r.GetDelegable(), Returns: r.GetReturns(), Held: each(r.GetHeld(), fromLock)}
+	return &fs.LockCall{Seq: r.GetSeq(), Open: r.GetOpen(), Action: fs.LockAction(r.GetAction()), Ticket: r.GetTicket(),
+		Lock: fromLock(r.GetLock()), Delegable: r.GetDelegable(), Returns: r.GetReturns(),
+		Held: each(r.GetHeld(), fromLock)}
 }
 
 func toLockReply(a fs.LockAnswer) *metapb.LockReply {
@@ -69,8 +71,8 @@ func toLockReply(a fs.LockAnswer) *metapb.LockReply {
 }
 
 func fromLockReply(r *metapb.LockReply) fs.LockAnswer {
-	return fs.LockAnswer{State: fs.LockState(r.GetState()), Conflict: fromLock(r.GetConflict()), Own: r.GetOwn(), OpenElsewhere: r.GetOpenElsewhere(),
-		Delegated: r.GetDelegated()}
+	return fs.LockAnswer{State: fs.LockState(r.GetState()), Conflict: fromLock(r.GetConflict()), Own: r.GetOwn(),
+		OpenElsewhere: r.GetOpenElsewhere(), Delegated: r.GetDelegated()}
 }
 
 func toLockClaim(c fs.LockReclaim) *metapb.LockClaim {
@@ -85,11 +87,13 @@ func fromLockClaim(c *metapb.LockClaim) fs.LockReclaim {
 }
 
 func toLockList(l *fs.LockList) *metapb.LocksReply {
-	return &metapb.LocksReply{Locks: each(l.Locks, toLockStatus), More: uint64(l.More), Owing: uint64(l.Unreported), Time: int64(l.Time)}
+	return &metapb.LocksReply{Locks: each(l.Locks, toLockStatus), More: uint64(l.More), Owing: uint64(l.Unreported),
+		Time: int64(l.Time)}
 }
 
 func fromLockList(l *metapb.LocksReply) *fs.LockList {
-	return &fs.LockList{Locks: each(l.GetLocks(), fromLockStatus), More: int(l.GetMore()), Unreported: int(l.GetOwing()), Time: fs.Time(l.GetTime())}
+	return &fs.LockList{Locks: each(l.GetLocks(), fromLockStatus), More: int(l.GetMore()), Unreported: int(l.GetOwing()),
+		Time: fs.Time(l.GetTime())}
 }
 
 func toLockStatus(s fs.LockStatus) *metapb.LockStatus {
@@ -98,8 +102,8 @@ func toLockStatus(s fs.LockStatus) *metapb.LockStatus {
 }
 
 func fromLockStatus(s *metapb.LockStatus) fs.LockStatus {
-	return fs.LockStatus{Lock: fromLock(s.GetLock()), Waiting: s.GetWaiting(), Since: fs.Time(s.GetSince()), Session: fs.SessionID(s.GetSession()),
-		Host: string(s.GetHost()), Path: string(s.GetPath())}
+	return fs.LockStatus{Lock: fromLock(s.GetLock()), Waiting: s.GetWaiting(), Since: fs.Time(s.GetSince()),
+		Session: fs.SessionID(s.GetSession()), Host: string(s.GetHost()), Path: string(s.GetPath())}
 }
 
 func checkLockRequest(r *metapb.LockRequest) error {
@@ -108,7 +112,8 @@ func checkLockRequest(r *metapb.LockRequest) error {
 		return invalid("lock: action %d", r.GetAction())
 	}
 	if len(r.GetOpen()) > fs.LockOpenMax {
-		return fmt.Errorf("request refused: %d lock calls are open, at most %d: %w", len(r.GetOpen()), fs.LockOpenMax, fs.ErrTooLarge)
+		return fmt.Errorf("request refused: %d lock calls are open, at most %d: %w", len(r.GetOpen()), fs.LockOpenMax,
+			fs.ErrTooLarge)
 	}
 	hasSeq := action != fs.LockTest && action != fs.LockChecked
 	hasTicket := action == fs.LockWait || action == fs.LockCancel || action == fs.LockChecked

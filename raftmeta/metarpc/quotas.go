@@ -14,7 +14,8 @@ var _ fs.Quotas = (*Client)(nil)
 
 // SetQuota implements fs.Quotas at the leader, like the methods below.
 func (c *Client) SetQuota(ctx context.Context, of fs.QuotaOf, change fs.LimitChange) error {
-	req := &metapb.SetQuotaRequest{Of: toQuotaOf(of), SetBytes: change.SetBytes, SetInodes: change.SetInodes, Limits: toLimits(change.Limits)}
+	req := &metapb.SetQuotaRequest{Of: toQuotaOf(of), SetBytes: change.SetBytes, SetInodes: change.SetInodes,
+		Limits: toLimits(change.Limits)}
 	return atLeader(ctx, c, "set quota", req, checkSetQuota, metapb.ClusterClient.SetQuota, nil)
 }
 
@@ -25,12 +26,14 @@ func (c *Client) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
 
 // SetPolicy implements fs.Quotas.
 func (c *Client) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
-	return atLeader(ctx, c, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)}, checkSetPolicy, metapb.ClusterClient.SetPolicy, nil)
+	return atLeader(ctx, c, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)},
+		checkSetPolicy, metapb.ClusterClient.SetPolicy, nil)
 }
 
 // RemovePolicy implements fs.Quotas.
 func (c *Client) RemovePolicy(ctx context.Context, path string) error {
-	return removed(atLeader(ctx, c, "remove policy", &metapb.SetPolicyRequest{Path: []byte(path)}, checkSetPolicy, metapb.ClusterClient.SetPolicy, nil))
+	return removed(atLeader(ctx, c, "remove policy", &metapb.SetPolicyRequest{Path: []byte(path)}, checkSetPolicy,
+		metapb.ClusterClient.SetPolicy, nil))
 }
 
 // Quotas implements fs.Quotas.
@@ -113,8 +116,8 @@ func toQuota(q fs.Quota) *metapb.Quota {
 
 func fromQuota(q *metapb.Quota) fs.Quota {
 	return fs.Quota{ID: fs.QuotaID{User: q.GetId().GetUser(), Number: q.GetId().GetNumber()}, Path: string(q.GetPath()),
-		Limits: fromLimits(q.GetLimits()), Used: fs.Usage{Bytes: q.GetUsedBytes(), Inodes: q.GetUsedInodes()}, State: q.GetState(),
-		Policy: fromPolicy(q.GetPolicy()), PolicyPending: q.GetPolicyPending()}
+		Limits: fromLimits(q.GetLimits()), Used: fs.Usage{Bytes: q.GetUsedBytes(), Inodes: q.GetUsedInodes()},
+		State: q.GetState(), Policy: fromPolicy(q.GetPolicy()), PolicyPending: q.GetPolicyPending()}
 }
 
 // toPolicy returns nil for the policy that sets nothing.

@@ -13,7 +13,7 @@ import (
 type exact struct {
 	method string
 	args   []any
-	answer any
+	reply  any
 	call   func(ctx context.Context, c *Client) (any, error)
 }
 
@@ -160,7 +160,7 @@ func TestEveryMethod_CarriesEveryField(t *testing.T) {
 		if method != current.method || !reflect.DeepEqual(args, current.args) && len(args) > 0 {
 			t.Errorf("%s(%+v) arrived as %s(%+v)", current.method, current.args, method, args)
 		}
-		return current.answer, nil
+		return current.reply, nil
 	}})
 	c := n.client("a")
 	if _, err := c.Getattr(t.Context(), 1); err != nil { // so that the client knows the leader from now on
@@ -171,8 +171,8 @@ func TestEveryMethod_CarriesEveryField(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", current.method, err)
 		}
-		if !reflect.DeepEqual(got, current.answer) {
-			t.Errorf("the answer of %s\n%+v arrived as\n%+v", current.method, current.answer, got)
+		if !reflect.DeepEqual(got, current.reply) {
+			t.Errorf("the answer of %s\n%+v arrived as\n%+v", current.method, current.reply, got)
 		}
 	}
 }

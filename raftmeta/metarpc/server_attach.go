@@ -20,7 +20,8 @@ func (s *Server) Attach(stream metapb.Meta_AttachServer) error {
 	case s.streams <- struct{}{}:
 		defer func() { <-s.streams }()
 	default:
-		return rpcerr.ToStatus(fmt.Errorf("%d sessions are attached already, which is the limit: %w", cap(s.streams), fs.ErrUnavailable))
+		return rpcerr.ToStatus(fmt.Errorf("%d sessions are attached already, which is the limit: %w", cap(s.streams),
+			fs.ErrUnavailable))
 	}
 	session, err := s.attach(stream)
 	if err != nil {

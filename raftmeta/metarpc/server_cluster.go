@@ -8,8 +8,8 @@ import (
 	"dfs/raftmeta/metapb"
 )
 
-// clusterServer serves operators and nodes. Only the leader answers calls that change something,
-// and lists of quotas, tokens, accounts and locks; any node answers the others.
+// clusterServer serves operators and nodes. Only the leader serves calls that change something,
+// and lists of quotas, tokens, accounts and locks; any node serves the others.
 type clusterServer struct {
 	metapb.UnimplementedClusterServer
 	to     Services

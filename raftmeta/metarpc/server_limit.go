@@ -20,7 +20,8 @@ type limiter struct {
 }
 
 func newLimiter() *limiter {
-	return &limiter{running: make(chan struct{}, requestsMax), waiting: make(chan struct{}, waitingMax), blocked: make(chan struct{}, blockedMax)}
+	return &limiter{running: make(chan struct{}, requestsMax), waiting: make(chan struct{}, waitingMax),
+		blocked: make(chan struct{}, blockedMax)}
 }
 
 func (l *limiter) acquire(ctx context.Context) error {

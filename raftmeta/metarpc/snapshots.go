@@ -17,12 +17,14 @@ var _ fs.Snapshots = (*Client)(nil)
 
 // CreateSnapshot implements fs.Snapshots at the leader, like the methods below.
 func (c *Client) CreateSnapshot(ctx context.Context, name string, now fs.Time) error {
-	return atLeader(ctx, c, "create snapshot", &metapb.SnapshotName{Name: name, Time: int64(now)}, checkSnapshotName, metapb.ClusterClient.CreateSnapshot, nil)
+	return atLeader(ctx, c, "create snapshot", &metapb.SnapshotName{Name: name, Time: int64(now)}, checkSnapshotName,
+		metapb.ClusterClient.CreateSnapshot, nil)
 }
 
 // RemoveSnapshot implements fs.Snapshots.
 func (c *Client) RemoveSnapshot(ctx context.Context, name string) error {
-	return removed(atLeader(ctx, c, "remove snapshot", &metapb.SnapshotName{Name: name}, checkSnapshotName, metapb.ClusterClient.RemoveSnapshot, nil))
+	return removed(atLeader(ctx, c, "remove snapshot", &metapb.SnapshotName{Name: name}, checkSnapshotName,
+		metapb.ClusterClient.RemoveSnapshot, nil))
 }
 
 // Snapshots implements fs.Snapshots.
@@ -75,24 +77,30 @@ func fromSchedule(s *metapb.SnapshotSchedule) fs.SnapshotSchedule {
 }
 
 // SnapshotDiff implements fs.Snapshots.
-func (c *Client) SnapshotDiff(ctx context.Context, from, to string, at fs.DiffPosition) (list []fs.SnapshotChange, next fs.DiffPosition, err error) {
+func (c *Client) SnapshotDiff(ctx context.Context, from, to string,
+	at fs.DiffPosition) (list []fs.SnapshotChange, next fs.DiffPosition, err error) {
 	req := &metapb.SnapshotDiffRequest{From: from, To: to, At: toDiffPosition(at)}
-	err = atLeader(ctx, c, "compare snapshots", req, checkSnapshotDiff, metapb.ClusterClient.SnapshotDiff, func(rep *metapb.SnapshotDiffReply) {
-		list = each(rep.GetChanges(), func(c *metapb.SnapshotChange) fs.SnapshotChange {
-			return fs.SnapshotChange{Kind: fs.DiffKind(c.GetKind()), Type: fs.FileType(c.GetType()), Path: string(c.GetPath())}
+	err = atLeader(ctx, c, "compare snapshots", req, checkSnapshotDiff, metapb.ClusterClient.SnapshotDiff,
+		func(rep *metapb.SnapshotDiffReply) {
+			list = each(rep.GetChanges(), fromSnapshotChange)
+			next = fromDiffPosition(rep.GetNext())
 		})
-		next = fromDiffPosition(rep.GetNext())
-	})
 	return list, next, err
 }
 
 func (s *clusterServer) SnapshotDiff(ctx context.Context, r *metapb.SnapshotDiffRequest) (*metapb.SnapshotDiffReply, error) {
 	return query(ctx, s, checkSnapshotDiff(r), s.to.Snapshots != nil, "snapshots", func() (*metapb.SnapshotDiffReply, error) {
 		list, next, err := s.to.Snapshots.SnapshotDiff(ctx, r.GetFrom(), r.GetTo(), fromDiffPosition(r.GetAt()))
-		return &metapb.SnapshotDiffReply{Next: toDiffPosition(next), Changes: each(list, func(c fs.SnapshotChange) *metapb.SnapshotChange {
-			return &metapb.SnapshotChange{Kind: uint32(c.Kind), Type: uint32(c.Type), Path: []byte(c.Path)}
-		})}, err
+		return &metapb.SnapshotDiffReply{Next: toDiffPosition(next), Changes: each(list, toSnapshotChange)}, err
 	}, identity)
+}
+
+func toSnapshotChange(c fs.SnapshotChange) *metapb.SnapshotChange {
+	return &metapb.SnapshotChange{Kind: uint32(c.Kind), Type: uint32(c.Type), Path: []byte(c.Path)}
+}
+
+func fromSnapshotChange(c *metapb.SnapshotChange) fs.SnapshotChange {
+	return fs.SnapshotChange{Kind: fs.DiffKind(c.GetKind()), Type: fs.FileType(c.GetType()), Path: string(c.GetPath())}
 }
 
 func toDiffPosition(at fs.DiffPosition) *metapb.DiffPosition {
@@ -104,7 +112,8 @@ func fromDiffPosition(at *metapb.DiffPosition) fs.DiffPosition {
 }
 
 func toSnapshot(s fs.Snapshot) *metapb.Snapshot {
-	return &metapb.Snapshot{Id: uint32(s.ID), Name: s.Name, Time: int64(s.Time), Bytes: s.Bytes, Origin: string(s.Origin), By: s.By}
+	return &metapb.Snapshot{Id: uint32(s.ID), Name: s.Name, Time: int64(s.Time), Bytes: s.Bytes, Origin: string(s.Origin),
+		By: s.By}
 }
 
 func fromSnapshot(s *metapb.Snapshot) fs.Snapshot {

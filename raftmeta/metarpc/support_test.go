@@ -25,7 +25,7 @@ type fakeMeta struct {
 	stream func(s fs.Session, held fs.Held) (fs.Stream, error)
 }
 
-func answer[T any](v any, err error) (T, error) {
+func reply[T any](v any, err error) (T, error) {
 	t, ok := v.(T)
 	if err == nil && !ok {
 		err = fmt.Errorf("the fake returned a %T: %w", v, fs.ErrInternal)
@@ -34,47 +34,47 @@ func answer[T any](v any, err error) (T, error) {
 }
 
 func (f *fakeMeta) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
-	return answer[*fs.TxResult](f.do(ctx, "commit", tx))
+	return reply[*fs.TxResult](f.do(ctx, "commit", tx))
 }
 
 func (f *fakeMeta) Abort(ctx context.Context, e fs.Epoch, tx fs.TxID) (*fs.TxResult, error) {
-	return answer[*fs.TxResult](f.do(ctx, "abort", e, tx))
+	return reply[*fs.TxResult](f.do(ctx, "abort", e, tx))
 }
 
 func (f *fakeMeta) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, error) {
-	return answer[fs.Attr](f.do(ctx, "lookup", dir, name))
+	return reply[fs.Attr](f.do(ctx, "lookup", dir, name))
 }
 
 func (f *fakeMeta) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
-	return answer[fs.Attr](f.do(ctx, "getattr", ino))
+	return reply[fs.Attr](f.do(ctx, "getattr", ino))
 }
 
 func (f *fakeMeta) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	return answer[fs.Listing](f.do(ctx, "readdir", dir, after, limit))
+	return reply[fs.Listing](f.do(ctx, "readdir", dir, after, limit))
 }
 
 func (f *fakeMeta) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
-	return answer[string](f.do(ctx, "readlink", ino))
+	return reply[string](f.do(ctx, "readlink", ino))
 }
 
 func (f *fakeMeta) Layout(ctx context.Context, ino fs.Ino, off, length uint64) (*fs.Layout, error) {
-	return answer[*fs.Layout](f.do(ctx, "layout", ino, off, length))
+	return reply[*fs.Layout](f.do(ctx, "layout", ino, off, length))
 }
 
 func (f *fakeMeta) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte, error) {
-	return answer[[]byte](f.do(ctx, "getxattr", ino, name))
+	return reply[[]byte](f.do(ctx, "getxattr", ino, name))
 }
 
 func (f *fakeMeta) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
-	return answer[[]string](f.do(ctx, "listxattr", ino))
+	return reply[[]string](f.do(ctx, "listxattr", ino))
 }
 
 func (f *fakeMeta) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
-	return answer[fs.Statfs](f.do(ctx, "statfs", ino))
+	return reply[fs.Statfs](f.do(ctx, "statfs", ino))
 }
 
 func (f *fakeMeta) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {
-	return answer[fs.Reservation](f.do(ctx, "room", s, add, back))
+	return reply[fs.Reservation](f.do(ctx, "room", s, add, back))
 }
 
 func (f *fakeMeta) SetQuota(ctx context.Context, of fs.QuotaOf, change fs.LimitChange) error {
@@ -98,11 +98,11 @@ func (f *fakeMeta) RemovePolicy(ctx context.Context, path string) error {
 }
 
 func (f *fakeMeta) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
-	return answer[[]fs.Quota](f.do(ctx, "quotas", after, limit, all))
+	return reply[[]fs.Quota](f.do(ctx, "quotas", after, limit, all))
 }
 
 func (f *fakeMeta) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, error) {
-	return answer[fs.Session](f.do(ctx, "open", who))
+	return reply[fs.Session](f.do(ctx, "open", who))
 }
 
 func (f *fakeMeta) CloseSession(ctx context.Context, s fs.Session) error {
@@ -115,27 +115,27 @@ func (f *fakeMeta) Attach(_ context.Context, s fs.Session, held fs.Held) (fs.Str
 }
 
 func (f *fakeMeta) Pin(ctx context.Context, s fs.Session, ino fs.Ino) (fs.Attr, error) {
-	return answer[fs.Attr](f.do(ctx, "pin", s, ino))
+	return reply[fs.Attr](f.do(ctx, "pin", s, ino))
 }
 
 func (f *fakeMeta) AllocInos(ctx context.Context, s fs.Session, n int) (fs.InoRange, error) {
-	return answer[fs.InoRange](f.do(ctx, "alloc", s, n))
+	return reply[fs.InoRange](f.do(ctx, "alloc", s, n))
 }
 
 func (f *fakeMeta) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (fs.LockAnswer, error) {
-	return answer[fs.LockAnswer](f.do(ctx, "lock", s, c))
+	return reply[fs.LockAnswer](f.do(ctx, "lock", s, c))
 }
 
 func (f *fakeMeta) Locks(ctx context.Context, ino fs.Ino, limit int) (*fs.LockList, error) {
-	return answer[*fs.LockList](f.do(ctx, "locks", ino, limit))
+	return reply[*fs.LockList](f.do(ctx, "locks", ino, limit))
 }
 
 func (f *fakeMeta) Join(ctx context.Context, n fs.NodeInfo, cluster string) (fs.Joined, error) {
-	return answer[fs.Joined](f.do(ctx, "join", n, cluster))
+	return reply[fs.Joined](f.do(ctx, "join", n, cluster))
 }
 
 func (f *fakeMeta) Removal(ctx context.Context, n fs.NodeID) (*fs.Removal, error) {
-	return answer[*fs.Removal](f.do(ctx, "removal", n))
+	return reply[*fs.Removal](f.do(ctx, "removal", n))
 }
 
 func (f *fakeMeta) RemoveNode(ctx context.Context, n fs.NodeID, force bool) error {
@@ -154,36 +154,36 @@ func (f *fakeMeta) GiveUpReplicas(ctx context.Context, n fs.NodeID, blobs []fs.B
 }
 
 func (f *fakeMeta) Status(ctx context.Context) (*fs.Status, error) {
-	return answer[*fs.Status](f.do(ctx, "status"))
+	return reply[*fs.Status](f.do(ctx, "status"))
 }
 
 func (f *fakeMeta) Transactions(ctx context.Context, limit int) ([]fs.TxStatus, error) {
-	return answer[[]fs.TxStatus](f.do(ctx, "transactions", limit))
+	return reply[[]fs.TxStatus](f.do(ctx, "transactions", limit))
 }
 
 func (f *fakeMeta) Transaction(ctx context.Context, id fs.TxID) (*fs.TxStatus, error) {
-	return answer[*fs.TxStatus](f.do(ctx, "transaction", id))
+	return reply[*fs.TxStatus](f.do(ctx, "transaction", id))
 }
 
 func (f *fakeMeta) Raft(ctx context.Context) (*fs.RaftStatus, error) {
-	return answer[*fs.RaftStatus](f.do(ctx, "raft"))
+	return reply[*fs.RaftStatus](f.do(ctx, "raft"))
 }
 
 func (f *fakeMeta) Explain(ctx context.Context, path string) (*fs.Explanation, error) {
-	return answer[*fs.Explanation](f.do(ctx, "explain", path))
+	return reply[*fs.Explanation](f.do(ctx, "explain", path))
 }
 
 func (f *fakeMeta) Blobs(ctx context.Context, after fs.BlobID, limit int) ([]fs.BlobOrigin, error) {
-	return answer[[]fs.BlobOrigin](f.do(ctx, "blobs", after, limit))
+	return reply[[]fs.BlobOrigin](f.do(ctx, "blobs", after, limit))
 }
 
 func (f *fakeMeta) CheckMetadata(ctx context.Context, lost []fs.BlobID, progress func(float64)) (*fs.MetadataReport, error) {
 	progress(0.5)
-	return answer[*fs.MetadataReport](f.do(ctx, "check", lost))
+	return reply[*fs.MetadataReport](f.do(ctx, "check", lost))
 }
 
 func (f *fakeMeta) DumpMetadata(ctx context.Context, to io.Writer) error {
-	data, err := answer[[]byte](f.do(ctx, "dump"))
+	data, err := reply[[]byte](f.do(ctx, "dump"))
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (f *fakeMeta) PutToken(ctx context.Context, t fs.JoinToken, secret fs.Token
 }
 
 func (f *fakeMeta) Tokens(ctx context.Context) ([]fs.JoinToken, error) {
-	return answer[[]fs.JoinToken](f.do(ctx, "tokens"))
+	return reply[[]fs.JoinToken](f.do(ctx, "tokens"))
 }
 
 func (f *fakeMeta) RevokeToken(ctx context.Context, id string) error {
@@ -226,11 +226,11 @@ func (f *fakeMeta) RemoveAccount(ctx context.Context, name string) error {
 }
 
 func (f *fakeMeta) Accounts(ctx context.Context) ([]fs.Account, error) {
-	return answer[[]fs.Account](f.do(ctx, "accounts"))
+	return reply[[]fs.Account](f.do(ctx, "accounts"))
 }
 
 func (f *fakeMeta) AccountSecrets(ctx context.Context) ([]fs.Account, error) {
-	return answer[[]fs.Account](f.do(ctx, "account secrets"))
+	return reply[[]fs.Account](f.do(ctx, "account secrets"))
 }
 
 func (f *fakeMeta) RevokeCertificate(ctx context.Context, name string) error {
@@ -244,7 +244,7 @@ func (f *fakeMeta) RestoreCertificate(ctx context.Context, name string) error {
 }
 
 func (f *fakeMeta) RevokedCertificates(ctx context.Context) ([]fs.RevokedCertificate, error) {
-	return answer[[]fs.RevokedCertificate](f.do(ctx, "revoked certificates"))
+	return reply[[]fs.RevokedCertificate](f.do(ctx, "revoked certificates"))
 }
 
 // network is a set of nodes that are connected in memory. An address without a server refuses

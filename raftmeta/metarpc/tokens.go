@@ -26,7 +26,8 @@ func (c *Client) Tokens(ctx context.Context) (list []fs.JoinToken, err error) {
 
 // RevokeToken implements fs.JoinTokens.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
-	return removed(atLeader(ctx, c, "revoke join token", &metapb.RevokeTokenRequest{Id: id}, checkRevokeToken, metapb.ClusterClient.RevokeToken, nil))
+	return removed(atLeader(ctx, c, "revoke join token", &metapb.RevokeTokenRequest{Id: id}, checkRevokeToken,
+		metapb.ClusterClient.RevokeToken, nil))
 }
 
 // RedeemToken implements fs.JoinTokens.
@@ -58,7 +59,8 @@ func (s *clusterServer) RevokeToken(ctx context.Context, r *metapb.RevokeTokenRe
 
 func (s *clusterServer) RedeemToken(ctx context.Context, r *metapb.RedeemTokenRequest) (*metapb.Empty, error) {
 	return s.change(ctx, checkRedeemToken(r), s.to.Tokens != nil, "join tokens", func() error {
-		return s.to.Tokens.RedeemToken(ctx, fs.Redemption{ID: r.GetId(), Secret: fs.TokenHash(r.GetSecret()), Role: r.GetRole(), Key: fs.TokenHash(r.GetKey())})
+		return s.to.Tokens.RedeemToken(ctx, fs.Redemption{ID: r.GetId(), Secret: fs.TokenHash(r.GetSecret()),
+			Role: r.GetRole(), Key: fs.TokenHash(r.GetKey())})
 	})
 }
 

@@ -175,7 +175,8 @@ func checkJoin(r *metapb.JoinRequest) error {
 	if joinName(r) == "" {
 		return invalid("a node without an id")
 	}
-	for what, word := range map[string]string{"node": joinName(r), "directory": n.GetDirectory(), "zone": n.GetZone(), "cluster": r.GetCluster()} {
+	for what, word := range map[string]string{"node": joinName(r), "directory": n.GetDirectory(), "zone": n.GetZone(),
+		"cluster": r.GetCluster()} {
 		if err := checkPrintable(what, word); err != nil {
 			return err
 		}

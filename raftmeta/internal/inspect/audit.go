@@ -37,7 +37,8 @@ func originOf(r *state.BlobRecord) fs.BlobOrigin {
 }
 
 // CheckMetadata implements fs.Auditor.
-func (in *Inspector) CheckMetadata(ctx context.Context, lost []fs.BlobID, progress func(share float64)) (*fs.MetadataReport, error) {
+func (in *Inspector) CheckMetadata(ctx context.Context, lost []fs.BlobID,
+	progress func(share float64)) (*fs.MetadataReport, error) {
 	if err := in.needMetadata(); err != nil {
 		return nil, err
 	}

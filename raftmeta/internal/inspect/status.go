@@ -20,8 +20,8 @@ import (
 func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	rf := in.n.Raft()
 	_, leader := rf.LeaderWithID()
-	s := &fs.Status{Cluster: in.n.ClusterID(), Node: in.n.ID, Version: in.n.Version(in.n.ID), Leader: consensus.NodeOf(leader), Term: rf.CurrentTerm(),
-		Quorum: in.n.Quorum(ctx), Time: fs.TimeOf(time.Now())}
+	s := &fs.Status{Cluster: in.n.ClusterID(), Node: in.n.ID, Version: in.n.Version(in.n.ID),
+		Leader: consensus.NodeOf(leader), Term: rf.CurrentTerm(), Quorum: in.n.Quorum(ctx), Time: fs.TimeOf(time.Now())}
 	if _, now := rf.LeaderWithID(); now != leader {
 		s.Quorum = false // the proof may be about another leader
 	}
@@ -45,7 +45,8 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 			return err
 		}
 		s.Inodes, s.Blobs = stats.Inodes, fs.BlobsStatus{Count: stats.Blobs, Bytes: stats.BlobBytes,
-			LiveBytes: stats.LiveBytes, UnderReplicated: stats.UnderReplicated, Garbage: stats.Garbage, CodedBytes: stats.CodedBytes}
+			LiveBytes: stats.LiveBytes, UnderReplicated: stats.UnderReplicated, Garbage: stats.Garbage,
+			CodedBytes: stats.CodedBytes}
 		if s.Snapshots, err = v.SnapshotsStatus(); err != nil {
 			return err
 		}
@@ -56,7 +57,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		}
 		records, err := v.Sessions()
 		for i := range records {
-			s.Sessions = append(s.Sessions, fs.SessionStatus{Session: records[i].Session, Mount: records[i].Mount, IdleMillis: -1}) // -1: only the leader knows
+			// Only the leader knows how long a session has been idle.
+			s.Sessions = append(s.Sessions,
+				fs.SessionStatus{Session: records[i].Session, Mount: records[i].Mount, IdleMillis: -1})
 		}
 		return err
 	})
@@ -112,8 +115,9 @@ func (in *Inspector) nodeStatuses(applied uint64) []fs.NodeStatus {
 func (in *Inspector) Raft(ctx context.Context) (*fs.RaftStatus, error) {
 	rf := in.n.Raft()
 	_, leader := rf.LeaderWithID()
-	s := &fs.RaftStatus{Cluster: in.n.ClusterID(), Node: in.n.ID, State: strings.ToLower(rf.State().String()), Term: rf.CurrentTerm(),
-		Leader: consensus.NodeOf(leader), Quorum: in.n.Quorum(ctx), Commit: rf.CommitIndex(), ContactMillis: millisSince(rf.LastContact())}
+	s := &fs.RaftStatus{Cluster: in.n.ClusterID(), Node: in.n.ID, State: strings.ToLower(rf.State().String()),
+		Term: rf.CurrentTerm(), Leader: consensus.NodeOf(leader), Quorum: in.n.Quorum(ctx), Commit: rf.CommitIndex(),
+		ContactMillis: millisSince(rf.LastContact())}
 	s.Applied, _ = in.n.Progress.Now()
 	var err error
 	if s.First, err = in.n.Store.Log.FirstIndex(); err == nil {
@@ -147,7 +151,8 @@ func (in *Inspector) Raft(ctx context.Context) (*fs.RaftStatus, error) {
 
 // raftServer returns what this node knows about a server. own is the status of this node.
 func (in *Inspector) raftServer(server raft.Server, own *fs.RaftStatus) fs.RaftServer {
-	m := fs.RaftServer{ID: consensus.NodeOf(server.ID), Addr: string(server.Address), Voter: server.Suffrage == raft.Voter, ContactMillis: -1}
+	m := fs.RaftServer{ID: consensus.NodeOf(server.ID), Addr: string(server.Address),
+		Voter: server.Suffrage == raft.Voter, ContactMillis: -1}
 	if server.ID == in.n.Server {
 		m.Last, m.Applied, m.ContactMillis = own.Last, own.Applied, own.ContactMillis
 		return m

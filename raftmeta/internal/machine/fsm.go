@@ -34,7 +34,7 @@ const (
 	postponeBytes   = 1 << 20
 )
 
-// Applied is the result of a log entry: one answer for each command in its batch, or the error for
+// Applied is the result of a log entry: one reply for each command in its batch, or the error for
 // which the node stops.
 type Applied struct {
 	Replies []state.Answer
@@ -97,7 +97,7 @@ var _ raft.BatchingFSM = (*FSM)(nil)
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
 // ApplyBatch implements raft.BatchingFSM. If nobody waits for the entries, it may postpone them, and
-// its answers are nil.
+// its replies are nil.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -67,12 +67,12 @@ func TestFSM_OnBadgerEqualsOnMemory(t *testing.T) {
 		var cmds []command.Command
 		for range 1 + rng.IntN(6) {
 			cmd := gen.Next()
-			answer, err := state.Apply(memory, index, cmd)
+			reply, err := state.Apply(memory, index, cmd)
 			if err != nil {
 				t.Fatal(err)
 			}
-			gen.Observe(cmd, answer)
-			cmds, want = append(cmds, cmd), append(want, answer)
+			gen.Observe(cmd, reply)
+			cmds, want = append(cmds, cmd), append(want, reply)
 		}
 		logs = append(logs, entryOf(index, cmds...))
 		if rng.IntN(4) == 0 {

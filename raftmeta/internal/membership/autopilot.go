@@ -55,7 +55,7 @@ func (p *pilot) AutopilotConfig() *autopilot.Config {
 // NotifyState implements autopilot.ApplicationIntegration.
 func (p *pilot) NotifyState(*autopilot.State) {}
 
-// FetchServerStats implements autopilot.ApplicationIntegration. It uses the answers to heartbeats,
+// FetchServerStats implements autopilot.ApplicationIntegration. It uses the replies to heartbeats,
 // and sends no messages.
 func (p *pilot) FetchServerStats(_ context.Context,
 	servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {

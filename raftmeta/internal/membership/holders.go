@@ -90,8 +90,8 @@ func (r *Manager) refuseSecond(node fs.NodeInfo) error {
 	if !ok || last.Directory == node.Directory || last.Addr == node.Addr || time.Since(last.at) > calledMax {
 		return nil
 	}
-	return fmt.Errorf("node %s has just called from %s with another data directory: if that process has ended, this works within %s: %w",
-		node.ID, last.Addr, calledMax, fs.ErrBusy)
+	return fmt.Errorf("node %s has just called from %s with another data directory: if that process has ended, "+
+		"this works within %s: %w", node.ID, last.Addr, calledMax, fs.ErrBusy)
 }
 
 // metadataOptional reports whether all members know that some of them may have no metadata.
@@ -110,7 +110,8 @@ func (r *Manager) keepHolders(ctx context.Context) error {
 	h := r.holding()
 	next := h.candidate()
 	if id := h.leaving(next != nil); id != "" {
-		r.Logger.Info("a member does not need to hold the metadata any more, and only stores file data from now on", "member", consensus.NodeOf(id))
+		r.Logger.Info("a member does not need to hold the metadata any more, and only stores file data from now on",
+			"member", consensus.NodeOf(id))
 		r.released = time.Now()
 		return r.removeServer(ctx, id)
 	}
@@ -187,7 +188,8 @@ func (h *holding) candidate() *fs.NodeInfo {
 		return nil
 	}
 	best := slices.MinFunc(list, func(a, b fs.NodeInfo) int {
-		return cmp.Or(cmp.Compare(reluctance(a.Metadata), reluctance(b.Metadata)), cmp.Compare(h.count[a.Zone], h.count[b.Zone]), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(cmp.Compare(reluctance(a.Metadata), reluctance(b.Metadata)),
+			cmp.Compare(h.count[a.Zone], h.count[b.Zone]), cmp.Compare(a.ID, b.ID))
 	})
 	return &best
 }
@@ -221,7 +223,8 @@ func (h *holding) leaving(replaceable bool) raft.ServerID {
 		return ""
 	}
 	return slices.MaxFunc(list, func(a, b raft.ServerID) int {
-		return cmp.Or(cmp.Compare(reluctance(h.r.wish(a)), reluctance(h.r.wish(b))), cmp.Compare(h.r.silence(a)/t.Forsake, h.r.silence(b)/t.Forsake),
+		return cmp.Or(cmp.Compare(reluctance(h.r.wish(a)), reluctance(h.r.wish(b))),
+			cmp.Compare(h.r.silence(a)/t.Forsake, h.r.silence(b)/t.Forsake),
 			cmp.Compare(h.count[h.zones[a]], h.count[h.zones[b]]), cmp.Compare(a, b))
 	})
 }

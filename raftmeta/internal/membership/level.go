@@ -27,12 +27,12 @@ func (r *Manager) RaiseLevel(ctx context.Context) error {
 	if common <= now {
 		return nil
 	}
-	r.proposed = common // first, because the command may be committed although there is no answer
+	r.proposed = common // first, because the command may be committed although there is no reply
 	if _, err := r.log.Change(ctx, &command.RaiseLevel{Level: common}); err != nil {
 		return err
 	}
-	r.Logger.Info("all members know a newer feature level, and the cluster uses it from now on; older versions of dfsnode cannot take part any more",
-		"level", common)
+	r.Logger.Info("all members know a newer feature level, and the cluster uses it from now on; "+
+		"older versions of dfsnode cannot take part any more", "level", common)
 	return nil
 }
 
@@ -65,8 +65,9 @@ func (r *Manager) refuseOlder(node fs.NodeInfo) error {
 	if now = max(now, r.proposed); err != nil || node.Level >= now {
 		return err
 	}
-	return fmt.Errorf("the cluster has feature level %d, and the version of dfs on node %s knows levels up to %d: install the version that the other nodes run, without a lower --max-feature-level: %w",
-		now, node.ID, node.Level, fs.ErrNotSupported)
+	return fmt.Errorf("the cluster has feature level %d, and the version of dfs on node %s knows levels up to %d: "+
+		"install the version that the other nodes run, without a lower --max-feature-level: %w", now, node.ID, node.Level,
+		fs.ErrNotSupported)
 }
 
 // LevelHeldBy returns the members that have reported to this leader that they allow no level above now.

@@ -73,9 +73,10 @@ func (r *Manager) Run() {
 	}
 }
 
-// Replies reports whether a node has answered this leader recently, or is the leader.
+// Replies reports whether a node has replied to this leader recently, or is the leader.
 func (r *Manager) Replies(id fs.NodeID) bool {
-	return slices.ContainsFunc(r.Adapter.Servers(), func(s raft.Server) bool { return consensus.NodeOf(s.ID) == id && r.serverReplies(s.ID) })
+	replies := func(s raft.Server) bool { return consensus.NodeOf(s.ID) == id && r.serverReplies(s.ID) }
+	return slices.ContainsFunc(r.Adapter.Servers(), replies)
 }
 
 func (r *Manager) serverReplies(id raft.ServerID) bool {
@@ -86,7 +87,7 @@ func (r *Manager) serverReplies(id raft.ServerID) bool {
 	return ok && time.Since(sent) < r.Adapter.SilenceMax()
 }
 
-// silence returns how long a server has not answered this leader, at most the time since the leader
+// silence returns how long a server has not replied to this leader, at most the time since the leader
 // term began.
 func (r *Manager) silence(id raft.ServerID) time.Duration {
 	if sent, _, ok := r.Adapter.LastContact(r.term, id); ok {

@@ -29,18 +29,18 @@ func TestBusyMachine_SlowMembersCountAsAlive(t *testing.T) {
 	for _, busy := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			_, trans := raft.NewInmemTransport("n1:1")
-			answers := lateTransport{Transport: trans}
+			replies := lateTransport{Transport: trans}
 			if busy {
-				answers.delay = late
+				replies.delay = late
 			}
-			adapter := consensus.New(t.Context(), consensus.Config{Self: "n1", Transport: answers, Checkpoints: &consensus.Checkpoints{},
+			adapter := consensus.New(t.Context(), consensus.Config{Self: "n1", Transport: replies, Checkpoints: &consensus.Checkpoints{},
 				Raft: func() *consensus.Raft { return nil }, Logger: slog.New(slog.DiscardHandler),
 				Timings: consensus.Timings{Heartbeat: 600 * time.Millisecond}})
 			r := &Manager{Roster: &Roster{Server: "n1", Adapter: adapter}, term: 3}
 			if err := adapter.AppendEntries("n2", "n2:1", &raft.AppendEntriesRequest{Term: r.term}, &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(late - answers.delay)
+			time.Sleep(late - replies.delay)
 			if got := r.serverReplies("n2"); got != busy {
 				t.Errorf("busy=%v: a server counts as alive: %v", busy, got)
 			}

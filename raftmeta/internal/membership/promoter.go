@@ -184,7 +184,8 @@ func (p *promoter) GetNodeTypes(_ *autopilot.Config, s *autopilot.State) map[raf
 }
 
 // FilterFailedServerRemovals implements autopilot.Promoter. No server is removed.
-func (p *promoter) FilterFailedServerRemovals(*autopilot.Config, *autopilot.State, *autopilot.FailedServers) *autopilot.FailedServers {
+func (p *promoter) FilterFailedServerRemovals(*autopilot.Config, *autopilot.State,
+	*autopilot.FailedServers) *autopilot.FailedServers {
 	return &autopilot.FailedServers{}
 }
 

@@ -55,4 +55,5 @@ func (r *Manager) refuseOutdated(node fs.NodeInfo) error {
 
 // ErrOutdated means that a node has metadata from before the last recovery of its cluster. It is an
 // fs.ErrConflict.
-var ErrOutdated = fmt.Errorf("the node's metadata is from before the recovery of the cluster (\"dfs recover\"), and may contradict that of the other nodes: %w", fs.ErrConflict)
+var ErrOutdated = fmt.Errorf("the node's metadata is from before the recovery of the cluster (\"dfs recover\"), "+
+	"and may contradict that of the other nodes: %w", fs.ErrConflict)

@@ -35,7 +35,8 @@ func (r *Manager) Remove(ctx context.Context, id fs.NodeID, force bool) error {
 	case plan.Removed:
 		return nil
 	case !plan.Quorum():
-		return fmt.Errorf("of the %d remaining voters only %d answer, which is no majority: %w", plan.VotersLeft, plan.VotersAlive, fs.ErrInvalid)
+		return fmt.Errorf("of the %d remaining voters only %d answer, which is no majority: %w", plan.VotersLeft,
+			plan.VotersAlive, fs.ErrInvalid)
 	case !force && len(plan.Objections()) > 0:
 		return fmt.Errorf("%s: %w", strings.Join(plan.Objections(), "; "), fs.ErrBusy)
 	case id == r.ID:
@@ -47,12 +48,13 @@ func (r *Manager) Remove(ctx context.Context, id fs.NodeID, force bool) error {
 	}
 	r.Logger.Warn("node removed", "removed", id)
 	if err := r.removeServers(ctx, id); err != nil {
-		r.Logger.Warn("the removed node is still in the Raft configuration; the leader continues to remove it", "removed", id, "err", err)
+		r.Logger.Warn("the removed node is still in the Raft configuration; the leader continues to remove it",
+			"removed", id, "err", err)
 	}
 	return nil
 }
 
-// dismiss answers a node that was removed. It returns fs.ErrRemoved after the node has left Raft's
+// dismiss replies to a node that was removed. It returns fs.ErrRemoved after the node has left Raft's
 // configuration.
 func (r *Manager) dismiss(ctx context.Context, id fs.NodeID) error {
 	if id == r.ID {

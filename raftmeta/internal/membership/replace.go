@@ -16,7 +16,7 @@ import (
 // votes when it has caught up.
 //
 // A server that may still be alive is never replaced, because two processes with the same name
-// would replace each other again and again. If the old server answers, the new one is refused with
+// would replace each other again and again. If the old server replies, the new one is refused with
 // fs.ErrExist. Until the old one has been silent for long enough, it is refused with fs.ErrBusy.
 // The caller holds r.mu.
 func (r *Manager) replaceServer(ctx context.Context, node fs.NodeInfo) error {
@@ -27,8 +27,9 @@ func (r *Manager) replaceServer(ctx context.Context, node fs.NodeInfo) error {
 		if err := r.replaceable(s, node); err != nil {
 			return err
 		}
-		r.Logger.Warn("a node has returned with another data directory; its old server is removed from Raft, and the node joins as a learner",
-			"member", node.ID, "addr", node.Addr, "old", s.ID, "new", consensus.ServerOf(node))
+		r.Logger.Warn("a node has returned with another data directory; its old server is removed from Raft, "+
+			"and the node joins as a learner", "member", node.ID, "addr", node.Addr, "old", s.ID,
+			"new", consensus.ServerOf(node))
 		if err := r.removeServer(ctx, s.ID); err != nil {
 			return err
 		}
@@ -50,8 +51,9 @@ func (r *Manager) replaceable(old raft.Server, node fs.NodeInfo) error {
 		needed = r.Adapter.SilenceMax()
 	}
 	if silent < needed {
-		return fmt.Errorf("node %s had another data directory, whose process may still run: this leader waits until it has been silent for %s, and has waited for %s: %w",
-			node.ID, needed, silent.Round(time.Millisecond), fs.ErrBusy)
+		return fmt.Errorf("node %s had another data directory, whose process may still run: "+
+			"this leader waits until it has been silent for %s, and has waited for %s: %w", node.ID, needed,
+			silent.Round(time.Millisecond), fs.ErrBusy)
 	}
 	var rest fs.Removal
 	for _, s := range r.Adapter.Servers() {
@@ -64,8 +66,9 @@ func (r *Manager) replaceable(old raft.Server, node fs.NodeInfo) error {
 		}
 	}
 	if !rest.Quorum() {
-		return fmt.Errorf("node %s has lost its vote with its old data directory, and of the %d other voters only %d answer: start the others: %w",
-			node.ID, rest.VotersLeft, rest.VotersAlive, fs.ErrBusy)
+		return fmt.Errorf("node %s has lost its vote with its old data directory, "+
+			"and of the %d other voters only %d answer: start the others: %w", node.ID, rest.VotersLeft, rest.VotersAlive,
+			fs.ErrBusy)
 	}
 	return nil
 }

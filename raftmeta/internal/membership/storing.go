@@ -43,7 +43,7 @@ func (r *Manager) recordStoringMember(ctx context.Context, id fs.NodeID) error {
 	return nil
 }
 
-// stores reports whether a node accepts blobs: gossip says so, and the node answers this leader,
+// stores reports whether a node accepts blobs: gossip says so, and the node replies to this leader,
 // which uses the same port. It may wait for the network, so the caller must not hold mu.
 func (r *Manager) stores(ctx context.Context, n fs.NodeInfo) bool {
 	if n.State != fs.NodeAlive || n.Load.ReadOnly || n.Load.DiskTotalBytes == 0 {
