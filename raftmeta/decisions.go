@@ -54,7 +54,7 @@ func (d *decisions) Decisions() <-chan Decision { return d.queue }
 func (d *decisions) MissedDecisions() bool { return d.missed.Swap(false) }
 
 // onDecided is called by the FSM after it has applied a command.
-func (d *decisions) onDecided(index uint64, cmd command.Command, reply *state.Answer) {
+func (d *decisions) onDecided(index uint64, cmd command.Command, reply *state.Reply) {
 	switch m := cmd.(type) {
 	case *command.Tx:
 		d.add(index, m, reply)
@@ -66,7 +66,7 @@ func (d *decisions) onDecided(index uint64, cmd command.Command, reply *state.An
 }
 
 // onReplicasSet tells the blob store from which replicas this node has been removed.
-func (d *decisions) onReplicasSet(index uint64, list []command.SetReplicas, reply *state.Answer) {
+func (d *decisions) onReplicasSet(index uint64, list []command.SetReplicas, reply *state.Reply) {
 	for i := range list {
 		if reply.Err == fs.CodeOK && slices.Contains(list[i].Remove, d.self) {
 			d.send(Decision{Index: index, Blobs: []fs.BlobID{list[i].Blob}})
@@ -74,7 +74,7 @@ func (d *decisions) onReplicasSet(index uint64, list []command.SetReplicas, repl
 	}
 }
 
-func (d *decisions) add(index uint64, cmd *command.Tx, reply *state.Answer) {
+func (d *decisions) add(index uint64, cmd *command.Tx, reply *state.Reply) {
 	committed := reply.Tx != nil && reply.Tx.Err == fs.CodeOK
 	if len(cmd.Blobs) > 0 && reply.Err != fs.CodeUnavailable {
 		e := Decision{Tx: cmd.ID, Epoch: cmd.Epoch, Index: index, Committed: committed}
@@ -95,7 +95,7 @@ func (d *decisions) send(e Decision) {
 	}
 }
 
-func describe(index uint64, cmd *command.Tx, reply *state.Answer) fs.TxStatus {
+func describe(index uint64, cmd *command.Tx, reply *state.Reply) fs.TxStatus {
 	s := fs.TxStatus{ID: cmd.ID, State: fs.TxDecided, Index: index, Err: reply.Err, Time: fs.TimeOf(time.Now())}
 	if reply.Tx != nil {
 		s.Index, s.Err = reply.Tx.Index, reply.Tx.Err

@@ -418,7 +418,7 @@ func (n *Node) indexAndDigest(t *testing.T) (index uint64, d [32]byte) {
 
 func txCommand(tx *fs.Tx) *command.Tx { return &command.Tx{Tx: *tx} }
 
-func okReply() *state.Answer { return &state.Answer{Tx: &fs.TxResult{}} }
+func okReply() *state.Reply { return &state.Reply{Tx: &fs.TxResult{}} }
 
 func setBigXattr(ino fs.Ino) fs.Op {
 	return &fs.Setxattr{Ino: ino, Name: "user.big", Value: make([]byte, 30<<10), Time: 1}

@@ -60,7 +60,7 @@ func (r *leaderTerm) LogSpace() (list []leader.LogSpace) {
 }
 
 // Change implements membership.Log.
-func (r *leaderTerm) Change(ctx context.Context, cmd command.Command) (state.Answer, error) {
+func (r *leaderTerm) Change(ctx context.Context, cmd command.Command) (state.Reply, error) {
 	return r.n.change(ctx, cmd)
 }
 

@@ -182,8 +182,17 @@ func TestMaxLevel_HoldsTheLevelUntilTheLastMemberIsReleased(t *testing.T) {
 	if level := c.level(c.leader().cfg.ID); level != held {
 		t.Fatalf("with a member that holds it the level is %d", level)
 	}
+	c.eventually("the leader and the member itself say who holds the level", func() bool {
+		return !slices.ContainsFunc([]*Node{c.leader(), c.node("n3")}, func(n *Node) bool {
+			s, err := n.Status(c.ctx())
+			return err != nil || !slices.Equal(s.LevelHeldBy, []fs.NodeID{"n3"})
+		})
+	})
 	release("n3")
 	c.eventually("the level rises", func() bool { return c.level("n3") == state.NewestLevel })
+	if s, err := c.leader().Status(c.ctx()); err != nil || len(s.LevelHeldBy) > 0 {
+		t.Errorf("status after the release: %+v, %v", s, err)
+	}
 
 	released.Delete(fs.NodeID("n3"))
 	c.stop("n3")

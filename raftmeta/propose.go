@@ -65,7 +65,7 @@ func (p *proposer) waiting() bool { return len(p.inFlight) > 0 }
 
 // propose proposes one encoded command. If term is not 0, the command can only be applied in this
 // term.
-func (p *proposer) propose(ctx context.Context, data []byte, term uint64) (reply state.Answer, err error) {
+func (p *proposer) propose(ctx context.Context, data []byte, term uint64) (reply state.Reply, err error) {
 	a := p.submit(ctx, &proposal{data: data, term: term, reply: make(chan leader.Outcome, 1)})
 	return a.Answer, a.Err
 }
@@ -218,27 +218,27 @@ func (n *Node) raftError(err error) error {
 // The command enters the log in that term or is refused, also after an error: the log entry
 // contains the term, and every node compares it with Raft's. If the term ends first, the next
 // leader may still apply the command, but only before it serves calls.
-func (n *Node) ProposeIn(ctx context.Context, term uint64, cmd command.Command) (state.Answer, error) {
+func (n *Node) ProposeIn(ctx context.Context, term uint64, cmd command.Command) (state.Reply, error) {
 	ctx, cancel := n.bound(ctx)
 	defer cancel()
 	r, _ := n.leader.get() // do not wait for a new term: the caller does not know it
 	if r == nil || r.term != term {
-		return state.Answer{}, n.notLeader()
+		return state.Reply{}, n.notLeader()
 	}
 	return n.proposer.propose(ctx, command.Encode(cmd), term)
 }
 
 // change proposes a command that is not a transaction. If a leader term has just begun, it waits
 // until the term is ready. If the state machine refuses the command, that is an error.
-func (n *Node) change(ctx context.Context, cmd command.Command) (state.Answer, error) {
+func (n *Node) change(ctx context.Context, cmd command.Command) (state.Reply, error) {
 	ctx, cancel := n.bound(ctx)
 	defer cancel()
 	r, err := n.leading(ctx)
 	if err != nil {
-		return state.Answer{}, err
+		return state.Reply{}, err
 	}
 	if err := state.CheckKnown(cmd, func() (uint64, error) { return machine.Level(n.store.State) }); err != nil {
-		return state.Answer{}, err
+		return state.Reply{}, err
 	}
 	reply, err := n.proposer.propose(ctx, command.Encode(cmd), r.term)
 	if err == nil {

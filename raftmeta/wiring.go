@@ -23,7 +23,7 @@ func newFSM(n *Node) *machine.FSM {
 		Faults: n.cfg.Faults, Logger: n.logger, Fail: n.fail,
 		Synced: n.store.Log.WaitSynced, Reached: n.store.History.Advance, Newest: n.store.Snapshots.List,
 		Awaited: func() bool { return n.isRaftLeader() || n.proposer.waiting() },
-		Decided: func(index uint64, cmd command.Command, reply *state.Answer) {
+		Decided: func(index uint64, cmd command.Command, reply *state.Reply) {
 			n.onDecided(index, cmd, reply)
 			if _, ok := cmd.(*command.Init); ok {
 				n.learnClusterID()

@@ -32,7 +32,7 @@ func (l *Leader) Abort(ctx context.Context, epoch fs.Epoch, tx fs.TxID) (*fs.TxR
 }
 
 // decision returns the result of a transaction.
-func decision(reply *state.Answer) (*fs.TxResult, error) {
+func decision(reply *state.Reply) (*fs.TxResult, error) {
 	if err := fs.FromCode(reply.Err); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}

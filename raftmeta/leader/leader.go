@@ -108,9 +108,9 @@ func (l *Leader) level() (level uint64, err error) {
 
 // change proposes a command that is not a transaction, and waits until it is applied. A refusal by
 // the state machine is an error.
-func (l *Leader) change(ctx context.Context, cmd command.Command) (state.Answer, error) {
+func (l *Leader) change(ctx context.Context, cmd command.Command) (state.Reply, error) {
 	if err := state.CheckKnown(cmd, l.level); err != nil {
-		return state.Answer{}, err
+		return state.Reply{}, err
 	}
 	ctx, cancel := l.withDeadline(ctx)
 	defer cancel()

@@ -50,7 +50,7 @@ type Log interface {
 
 // Outcome says what became of a proposed command.
 type Outcome struct {
-	Answer state.Answer
+	Answer state.Reply
 	Index  uint64 // of the log entry; 0 with an error
 	Err    error
 }

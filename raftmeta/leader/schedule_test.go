@@ -70,7 +70,7 @@ func (s *scheduled) check(err error) {
 	}
 }
 
-func (s *scheduled) do(cmd command.Command) state.Answer {
+func (s *scheduled) do(cmd command.Command) state.Reply {
 	s.t.Helper()
 	reply, err := s.l.change(s.t.Context(), cmd)
 	if err == nil && reply.Tx != nil {

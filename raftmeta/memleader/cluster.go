@@ -71,7 +71,7 @@ func New(cfg Config) (*Cluster, error) {
 }
 
 // apply applies the next command of the log. mu is held, or c is not shared yet.
-func (c *Cluster) apply(cmd command.Command) (state.Answer, error) {
+func (c *Cluster) apply(cmd command.Command) (state.Reply, error) {
 	c.index++
 	reply, err := state.Apply(c.kv, c.index, cmd)
 	if err != nil {

@@ -20,7 +20,7 @@ type Node struct {
 	// until the term is ready. On other nodes the error is a *fs.NotLeaderError.
 	Leading func(context.Context) (*leader.Leader, *membership.Manager, error)
 	// Change proposes a command within Timeout. A refusal by the state machine is an error.
-	Change func(context.Context, command.Command) (state.Answer, error)
+	Change func(context.Context, command.Command) (state.Reply, error)
 	// Read is a linearizable read within Timeout.
 	Read func(context.Context, func(*storage.Snapshot) error) error
 }

@@ -13,6 +13,7 @@ import (
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/machine"
+	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
@@ -50,6 +51,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		if s.Snapshots, err = v.SnapshotsStatus(); err != nil {
 			return err
 		}
+		if s.Level == in.n.Level && s.Level < state.NewestLevel {
+			s.LevelHeldBy = []fs.NodeID{in.n.ID}
+		}
 		if _, l, _ := in.n.Leading(); l != nil {
 			s.Differing = in.n.Adapter.Differing()
 			s.Sessions = l.Sessions()
@@ -70,6 +74,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		s.Sessions = nil // a caller that sees only a subtree must not see other mounts
 	}
 	slices.SortFunc(s.Sessions, func(a, b fs.SessionStatus) int { return int(a.ID) - int(b.ID) })
+	if _, l, members := in.n.Leading(); l != nil && s.Level < state.NewestLevel {
+		s.LevelHeldBy = members.LevelHeldBy(s.Level)
+	}
 	s.Nodes = in.nodeStatuses(s.Applied)
 	return s, nil
 }

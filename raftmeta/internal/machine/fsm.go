@@ -37,7 +37,7 @@ const (
 // Applied is the result of a log entry: one reply for each command in its batch, or the error for
 // which the node stops.
 type Applied struct {
-	Replies []state.Answer
+	Replies []state.Reply
 	Err     error
 }
 
@@ -50,9 +50,9 @@ type Config struct {
 	Faults      fs.Faults
 	Logger      *slog.Logger
 
-	Fail     func(error)                                                  // stops the node
-	Decided  func(index uint64, cmd command.Command, reply *state.Answer) // a command was applied; must not block
-	Restored func()                                                       // the state was replaced; must not block
+	Fail     func(error)                                                 // stops the node
+	Decided  func(index uint64, cmd command.Command, reply *state.Reply) // a command was applied; must not block
+	Restored func()                                                      // the state was replaced; must not block
 
 	Synced  func(index uint64) error                            // see storage.Log.WaitSynced
 	Reached func(storage.Position, ...storage.TermChange) error // see storage.History.Advance
@@ -207,7 +207,7 @@ func (f *FSM) applyEntry(g *group, l *raft.Log) (*Applied, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d: %w", l.Index, err)
 	}
-	a := &Applied{Replies: make([]state.Answer, len(batch))}
+	a := &Applied{Replies: make([]state.Reply, len(batch))}
 	if tooLate(l) {
 		for i := range a.Replies {
 			a.Replies[i].Err = fs.CodeUnavailable

@@ -37,7 +37,7 @@ func newTestFSM(t *testing.T, s *storage.StateDB) (*FSM, *error) {
 	return New(t.Context(), Config{DB: s, Progress: &Progress{}, Checkpoints: &consensus.Checkpoints{},
 		Feed: changes.NewFeed(), Logger: slog.New(slog.DiscardHandler),
 		Synced: func(uint64) error { return nil }, Fail: func(err error) { failure = err },
-		Decided: func(uint64, command.Command, *state.Answer) {}, Restored: func() {},
+		Decided: func(uint64, command.Command, *state.Reply) {}, Restored: func() {},
 		Reached: func(storage.Position, ...storage.TermChange) error { return nil },
 		Newest:  func() ([]*raft.SnapshotMeta, error) { return nil, nil }, Awaited: func() bool { return true }}), &failure
 }
@@ -60,7 +60,7 @@ func TestFSM_OnBadgerEqualsOnMemory(t *testing.T) {
 	s := openTestStorage(t, dir)
 	f, failure := newTestFSM(t, s.State)
 	var logs []*raft.Log
-	var want []state.Answer
+	var want []state.Reply
 	index := uint64(0)
 	for range 250 {
 		index++
@@ -80,7 +80,7 @@ func TestFSM_OnBadgerEqualsOnMemory(t *testing.T) {
 			logs = append(logs, &raft.Log{Index: index, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})})
 		}
 	}
-	var got []state.Answer
+	var got []state.Reply
 	for len(logs) > 0 {
 		n := min(1+rng.IntN(20), len(logs))
 		for _, r := range f.ApplyBatch(logs[:n]) {

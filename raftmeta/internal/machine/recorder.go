@@ -49,7 +49,7 @@ func (t *changeRecorder) before(r state.Reader, cmd command.Command) {
 }
 
 // after is called with the result of the command.
-func (t *changeRecorder) after(reply *state.Answer) { t.step.After(reply.Tx) }
+func (t *changeRecorder) after(reply *state.Reply) { t.step.After(reply.Tx) }
 
 // publish sends the changes up to a log entry to the watchers, after they were written to disk.
 func (t *changeRecorder) publish(upto uint64) {

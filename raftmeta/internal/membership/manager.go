@@ -22,7 +22,7 @@ import (
 // Log is the replicated log, as a Manager uses it in its term.
 type Log interface {
 	// Change proposes a command and waits until it is applied. A refusal is an error.
-	Change(ctx context.Context, cmd command.Command) (state.Answer, error)
+	Change(ctx context.Context, cmd command.Command) (state.Reply, error)
 	// ProveLeader returns nil if this node was the leader of the term at some moment after since.
 	ProveLeader(ctx context.Context, since time.Time) error
 	// TransferLeadership makes another voter the leader, if that works within a limited time.
