@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ type ServiceConfig struct {
 	Node    fs.NodeID
 	Version string
 	Cluster func() string // returns the id of the node's cluster, or ""
-	// Promise answers proposals; nil if the node is not a candidate.
+	// Promise replies to proposals; nil if the node is not a candidate.
 	Promise func(ctx context.Context, p *Proposal, bind bool) error
 
 	Addr, Directory string // see Hello
@@ -42,7 +43,7 @@ func (s *service) Promise(ctx context.Context, req *clusterpb.PromiseRequest) (*
 	}
 	reply := &clusterpb.PromiseReply{Verdict: clusterpb.Verdict_VERDICT_LATER, Reason: err.Error()}
 	if r, ok := errors.AsType[*RefusalError](err); ok {
-		reply.Verdict, reply.Cluster, reply.Held = verdictProto(r.Verdict), r.Cluster, toProto(r.Held)
+		reply.Verdict, reply.Cluster, reply.Held = cmp.Or(verdicts[r.Verdict], reply.Verdict), r.Cluster, toProto(r.Held)
 	}
 	return reply, nil
 }
@@ -73,7 +74,12 @@ func PromiseOver(d *Dialer) func(ctx context.Context, f Founder, p *Proposal, bi
 		if reply.GetVerdict() == clusterpb.Verdict_VERDICT_YES {
 			return nil
 		}
-		r := &RefusalError{Verdict: verdictFrom(reply.GetVerdict()), Reason: reply.GetReason(), Cluster: reply.GetCluster()}
+		r := &RefusalError{Verdict: VerdictLater, Reason: reply.GetReason(), Cluster: reply.GetCluster()}
+		for v, sent := range verdicts {
+			if sent == reply.GetVerdict() {
+				r.Verdict = v
+			}
+		}
 		if reply.GetHeld() != nil {
 			r.Held = fromProto(reply.GetHeld())
 		}
@@ -81,29 +87,11 @@ func PromiseOver(d *Dialer) func(ctx context.Context, f Founder, p *Proposal, bi
 	}
 }
 
-func verdictProto(v Verdict) clusterpb.Verdict {
-	switch v {
-	case VerdictBound:
-		return clusterpb.Verdict_VERDICT_BOUND
-	case VerdictMember:
-		return clusterpb.Verdict_VERDICT_MEMBER
-	case VerdictInvalid:
-		return clusterpb.Verdict_VERDICT_INVALID
-	}
-	return clusterpb.Verdict_VERDICT_LATER
-}
-
-// verdictFrom converts a verdict. One that only a newer version knows becomes VerdictLater.
-func verdictFrom(v clusterpb.Verdict) Verdict {
-	switch v {
-	case clusterpb.Verdict_VERDICT_BOUND:
-		return VerdictBound
-	case clusterpb.Verdict_VERDICT_MEMBER:
-		return VerdictMember
-	case clusterpb.Verdict_VERDICT_INVALID:
-		return VerdictInvalid
-	}
-	return VerdictLater
+// verdicts are the verdicts on the wire. All others, such as those of a newer version, count as VerdictLater.
+var verdicts = map[Verdict]clusterpb.Verdict{
+	VerdictBound:   clusterpb.Verdict_VERDICT_BOUND,
+	VerdictMember:  clusterpb.Verdict_VERDICT_MEMBER,
+	VerdictInvalid: clusterpb.Verdict_VERDICT_INVALID,
 }
 
 func toProto(p *Proposal) *clusterpb.Proposal {
@@ -146,7 +134,7 @@ func (h Hello) IsCloneOf(other Hello) bool {
 }
 
 // SayHello describes a node to the one at addr, and asks that one to identify itself. If they
-// belong to different clusters, it returns the answer and fs.ErrWrongCluster. If nobody answers,
+// belong to different clusters, it returns the reply and fs.ErrWrongCluster. If nobody responds,
 // the error is fs.ErrUnavailable.
 func SayHello(ctx context.Context, d *Dialer, addr string, about Hello) (Hello, error) {
 	conn, err := d.DialGRPC(addr)

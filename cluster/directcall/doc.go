@@ -4,7 +4,7 @@
 // passes through two more goroutines on each side, and is divided into frames of 16 KiB. For a
 // small read that costs more than the read itself. Here the goroutine that makes the call writes
 // the request and reads the reply itself, and one goroutine of the server reads, handles and
-// answers it:
+// replies:
 //
 //	client: a call                                server: one goroutine per connection
 //	  take an idle connection

@@ -215,7 +215,7 @@ func (c *call) SendMsg(m any) error {
 }
 
 // skipRequest reads the rest of a request that the handler has not received. The client sends all
-// of it before it reads the answer.
+// of it before it reads the reply.
 func (c *call) skipRequest() error {
 	if c.unread == 0 {
 		return nil

@@ -39,11 +39,11 @@ const (
 // certificate and key, those of the issuer, and the nodes' gossip key. The certificates are valid
 // for ten years. If one of the files exists, nothing is written, and the error is fs.ErrExist.
 func InitCA(dir string) error {
-	rootKey, err := newKey()
+	rootKey, rootSecret, err := newKeyPEM()
 	if err != nil {
 		return err
 	}
-	issuerKey, err := newKey()
+	issuerKey, issuerSecret, err := newKeyPEM()
 	if err != nil {
 		return err
 	}
@@ -54,14 +54,6 @@ func InitCA(dir string) error {
 		return err
 	}
 	issuerPEM, err := sign(authorityTemplate("issuer of "+id, now, 0), root, &issuerKey.PublicKey, rootKey)
-	if err != nil {
-		return err
-	}
-	rootSecret, err := encodeKey(rootKey)
-	if err != nil {
-		return err
-	}
-	issuerSecret, err := encodeKey(issuerKey)
 	if err != nil {
 		return err
 	}
@@ -92,6 +84,14 @@ func newKey() (*ecdsa.PrivateKey, error) {
 		return nil, fmt.Errorf("make a key: %w", err)
 	}
 	return key, nil
+}
+
+// newKeyPEM returns a new key, and the same key as the content of a key file.
+func newKeyPEM() (key *ecdsa.PrivateKey, private []byte, err error) {
+	if key, err = newKey(); err == nil {
+		private, err = encodeKey(key)
+	}
+	return key, private, err
 }
 
 // sign adds a serial number to a template, signs it, and returns the certificate as PEM.

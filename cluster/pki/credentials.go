@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -56,9 +57,7 @@ type keyMaterial struct {
 // another authority, has expired or is not valid yet. log may be nil. The caller has to close the
 // Credentials.
 func Open(files Files, role Role, log *slog.Logger) (*Credentials, error) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
+	log = cmp.Or(log, slog.New(slog.DiscardHandler))
 	c := &Credentials{files: files, role: role, log: log, stamps: stampsOf(files)}
 	var err error
 	if c.loaded, err = c.read(); err != nil {
@@ -128,10 +127,7 @@ func (c *Credentials) material(certPEM, keyPEM []byte) (*keyMaterial, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	m := &keyMaterial{pool: x509.NewCertPool(), renewSpread: rand.Float64()}
-	for _, root := range roots {
-		m.pool.AddCert(root)
-	}
+	m := &keyMaterial{pool: pool(roots), renewSpread: rand.Float64()}
 	if m.pair, err = tls.X509KeyPair(certPEM, keyPEM); err != nil {
 		return nil, fmt.Errorf("TLS: %s and %s: %w: %w", c.files.Cert, c.files.Key, err, fs.ErrInvalid)
 	}
@@ -188,7 +184,7 @@ func (c *Credentials) warnBeforeExpiry() {
 	defer c.mu.Unlock()
 	leaf, now := c.loaded.pair.Leaf, time.Now()
 	left := leaf.NotAfter.Sub(now)
-	if left > leaf.NotAfter.Sub(leaf.NotBefore)/expiryWarnShare || c.warnedLeaf == leaf && now.Sub(c.warnedAt) < expiryWarnInterval {
+	if left > life(leaf)/expiryWarnShare || c.warnedLeaf == leaf && now.Sub(c.warnedAt) < expiryWarnInterval {
 		return
 	}
 	c.warnedLeaf, c.warnedAt = leaf, now

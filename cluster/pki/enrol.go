@@ -6,7 +6,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -75,11 +74,7 @@ func loadOrMakeKey(path string) ([]byte, *ecdsa.PrivateKey, error) {
 }
 
 func makeKey(path string) ([]byte, *ecdsa.PrivateKey, error) {
-	key, err := newKey()
-	if err != nil {
-		return nil, nil, err
-	}
-	private, err := encodeKey(key)
+	key, private, err := newKeyPEM()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -103,11 +98,8 @@ func (g *Grant) check(token Token, private []byte) error {
 	if err := m.check(token.Role); err != nil || token.Role != RoleNode {
 		return err
 	}
-	return errors.Join(g.checkIssuer(roots), checkGossipKey(g.GossipKey))
-}
-
-func (g *Grant) checkIssuer(roots []*x509.Certificate) error {
-	return (&Issuer{certPEM: g.IssuerCert, keyPEM: g.IssuerKey}).open(roots, "the reply")
+	_, err = parseGossipKey(g.GossipKey)
+	return errors.Join((&Issuer{certPEM: g.IssuerCert, keyPEM: g.IssuerKey}).open(roots, "the reply"), err)
 }
 
 func (g *Grant) save(dir, name string, role Role) error {

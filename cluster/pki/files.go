@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"dfs/fs"
@@ -99,7 +98,6 @@ func FilesIn(dir string, want Role) (Files, error) {
 			}
 		}
 	}
-	slices.Sort(fit)
 	switch len(fit) {
 	case 1:
 		return Files{CA: filepath.Join(dir, CACertFile), Cert: fit[0], Key: strings.TrimSuffix(fit[0], certSuffix) + keySuffix}, nil
@@ -130,11 +128,6 @@ func GossipKey(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return key, nil
-}
-
-func checkGossipKey(data []byte) error {
-	_, err := parseGossipKey(data)
-	return err
 }
 
 func parseGossipKey(data []byte) ([]byte, error) {

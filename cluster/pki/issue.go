@@ -94,15 +94,11 @@ func Issue(dir, out string, r Request) error {
 	if err != nil {
 		return err
 	}
-	key, err := newKey()
+	key, private, err := newKeyPEM()
 	if err != nil {
 		return err
 	}
 	chain, err := issuer.Issue(r, &key.PublicKey)
-	if err != nil {
-		return err
-	}
-	private, err := encodeKey(key)
 	if err != nil {
 		return err
 	}

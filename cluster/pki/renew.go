@@ -103,11 +103,7 @@ func (c *Credentials) Renew(ctx context.Context, sign Sign) error {
 	if time.Now().Before(own.due()) {
 		return nil
 	}
-	key, err := newKey()
-	if err != nil {
-		return err
-	}
-	private, err := encodeKey(key)
+	key, private, err := newKeyPEM()
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func Of(conn *net.TCPConn) (uint32, error) {
 	here, there := addrPort(conn.LocalAddr()), addrPort(conn.RemoteAddr())
 	socket, err := find(there, here)
 	if err != nil {
-		// a kernel without the module tcp_diag answers as if there were no such socket
+		// a kernel without the module tcp_diag replies as if there were no such socket
 		socket, err = findInTable(there, here)
 	}
 	if err != nil {
@@ -109,16 +109,16 @@ func find(local, remote netip.AddrPort) (*reply, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sock_diag: %w", err)
 	}
-	defer conn.Close() // the answer has been read
-	answers, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request}, Data: data})
+	defer conn.Close() // the reply has been read
+	replies, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request}, Data: data})
 	if err != nil {
 		return nil, fmt.Errorf("sock_diag: %w", err)
 	}
-	if len(answers) != 1 {
-		return nil, fmt.Errorf("sock_diag: %d answers", len(answers))
+	if len(replies) != 1 {
+		return nil, fmt.Errorf("sock_diag: %d answers", len(replies))
 	}
 	found := &reply{}
-	if _, err := binary.Decode(answers[0].Data, binary.NativeEndian, found); err != nil {
+	if _, err := binary.Decode(replies[0].Data, binary.NativeEndian, found); err != nil {
 		return nil, fmt.Errorf("sock_diag: %w", err)
 	}
 	return found, nil

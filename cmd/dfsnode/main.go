@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime/debug"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -122,13 +123,9 @@ func runOnce(ctx context.Context, options *config.Node, deps node.Deps, manager 
 // the service manager.
 func serve(ctx context.Context, n *node.Node, manager *service.Manager) error {
 	ctx, cancel := context.WithCancel(ctx)
-	managerDone := make(chan struct{})
-	go func() {
-		defer close(managerDone)
-		manager.Run(ctx, n)
-	}()
-	err := n.Run(ctx)
-	cancel()
-	<-managerDone
-	return err
+	var reporting sync.WaitGroup
+	reporting.Go(func() { manager.Run(ctx, n) })
+	defer reporting.Wait()
+	defer cancel()
+	return n.Run(ctx)
 }

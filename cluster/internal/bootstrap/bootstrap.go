@@ -95,7 +95,7 @@ func New(cfg Config) (*Bootstrap, error) {
 	return &Bootstrap{cfg: cfg, log: endpoint.Logger(cfg.Log), promiser: p, status: "starting"}, nil
 }
 
-// Promise answers another founder's proposal; cluster.RegisterService exposes it to the other nodes. It
+// Promise replies to another founder's proposal; cluster.RegisterService exposes it to the other nodes. It
 // works before, during and after Run.
 func (b *Bootstrap) Promise(ctx context.Context, p *Proposal, bind bool) error {
 	return b.promiser.promise(ctx, p, bind)
@@ -251,14 +251,14 @@ func (r *run) ask(ctx context.Context, founders []Founder) (time.Duration, error
 // promised.
 func (r *run) collect(ctx context.Context, held *Proposal) (Outcome, time.Duration, error) {
 	r.rounds++
-	answers := r.askAll(ctx, held, true)
-	for _, err := range answers {
+	replies := r.askAll(ctx, held, true)
+	for _, err := range replies {
 		if ref, ok := errors.AsType[*RefusalError](err); ok && ref.Verdict == VerdictMember && ref.Cluster == held.Cluster {
 			// this node founded it before a restart, or was told so late
 			return Outcome{Cluster: held.Cluster}, 0, nil
 		}
 	}
-	if err := joinErrors(answers); err != nil {
+	if err := joinErrors(replies); err != nil {
 		r.setStatus(slog.LevelWarn, r.stuckStatus(held, err))
 		return Outcome{}, min(collectDelayMax, pollInterval*time.Duration(r.rounds)), nil
 	}

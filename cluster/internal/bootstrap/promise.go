@@ -61,7 +61,7 @@ type View interface {
 // from the same proposer.
 const agreementTime = 10 * time.Second
 
-// promiser answers proposals and stores the one that this node has promised.
+// promiser replies to proposals and stores the one that this node has promised.
 type promiser struct {
 	self   Founder
 	expect int
@@ -92,7 +92,7 @@ func openPromiser(self Founder, expect int, view View, file promiseFile) (*promi
 	return p, nil
 }
 
-// promise answers a proposal. If bind is set, the promise is final, and it is on disk when promise
+// promise replies to a proposal. If bind is set, the promise is final, and it is on disk when promise
 // returns nil. Otherwise promise only tells whether this node would agree now. It may be repeated.
 // The error is a *RefusalError, or that of the disk.
 func (p *promiser) promise(_ context.Context, prop *Proposal, bind bool) error {

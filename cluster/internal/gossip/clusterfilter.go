@@ -1,8 +1,10 @@
 package gossip
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -60,10 +62,7 @@ func (i *clusterFilter) own() string {
 func (i *clusterFilter) seen() string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.cluster != "" {
-		return i.cluster
-	}
-	return i.firstSeen
+	return cmp.Or(i.cluster, i.firstSeen)
 }
 
 // admit returns nil if a node that claims to belong to cluster may be in the ring. memberlist calls
@@ -74,13 +73,10 @@ func (i *clusterFilter) admit(id fs.NodeID, gossip, cluster string) error {
 	if cluster == "" || id == i.self {
 		return nil
 	}
-	mine := i.cluster
-	if mine == "" {
-		if i.firstSeen == "" {
-			i.firstSeen = cluster
-		}
-		mine = i.firstSeen
+	if i.cluster == "" && i.firstSeen == "" {
+		i.firstSeen = cluster
 	}
+	mine := cmp.Or(i.cluster, i.firstSeen)
 	if cluster == mine {
 		delete(i.rejected, id)
 		return nil
@@ -104,28 +100,15 @@ func (i *clusterFilter) record(r Rejection) {
 		i.log.Warn("node is not admitted to this cluster's gossip", "node", r.Node, "gossip", r.Gossip, "cluster", r.Cluster, "err", r.Reason)
 	}
 	if !known && len(i.rejected) >= rejectedMax {
-		i.dropOldest()
+		delete(i.rejected, slices.MinFunc(slices.Collect(maps.Values(i.rejected)), byTime).Node)
 	}
 	i.rejected[r.Node] = r
 }
 
-func (i *clusterFilter) dropOldest() {
-	var oldest fs.NodeID
-	for id, r := range i.rejected {
-		if oldest == "" || r.Time.Before(i.rejected[oldest].Time) {
-			oldest = id
-		}
-	}
-	delete(i.rejected, oldest)
-}
+func byTime(a, b Rejection) int { return a.Time.Compare(b.Time) }
 
 func (i *clusterFilter) list() []Rejection {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	all := make([]Rejection, 0, len(i.rejected))
-	for _, r := range i.rejected {
-		all = append(all, r)
-	}
-	slices.SortFunc(all, func(a, b Rejection) int { return a.Time.Compare(b.Time) })
-	return all
+	return slices.SortedFunc(maps.Values(i.rejected), byTime)
 }

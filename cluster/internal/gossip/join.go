@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -102,10 +103,5 @@ func lookup(ctx context.Context, hostport string) []string {
 
 // alone reports whether no other member is alive.
 func (r *Ring) alone() bool {
-	for _, m := range r.Details() {
-		if m.ID != r.cfg.Node && m.State.Works() {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(r.Details(), func(m Member) bool { return m.ID != r.cfg.Node && m.State.Works() })
 }

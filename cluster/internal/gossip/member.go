@@ -106,7 +106,7 @@ func (t *table) markGone(id fs.NodeID, now time.Time) (Member, bool) {
 }
 
 // sawForeign is called for a message about a node of another cluster. If that node has the name and
-// the address of a member that has become silent, it answers memberlist's probes in the member's
+// the address of a member that has become silent, it replies to memberlist's probes in the member's
 // place. The member would never be declared dead, and could not return at another address. So
 // nothing is sent to that address until the member reports again, or is declared dead.
 func (t *table) sawForeign(id fs.NodeID, gossip string, now time.Time) {

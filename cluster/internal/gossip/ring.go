@@ -21,7 +21,7 @@ import (
 )
 
 // Timing of the gossip. A dead node is detected within three to five seconds. A machine with two
-// busy cores may answer a probe up to two seconds late without being declared dead.
+// busy cores may reply to a probe up to two seconds late without being declared dead.
 const (
 	reportInterval = time.Second            // between two reports of a node, with up to reportsMax nodes
 	roundInterval  = 200 * time.Millisecond // between two rounds of gossip

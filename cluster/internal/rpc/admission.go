@@ -4,15 +4,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
@@ -170,35 +169,44 @@ func (in *admission) warn(from caller, msg string, args ...any) {
 	}
 }
 
-// refuse logs why a call is refused, and returns the error to send.
-func (in *admission) refuse(from caller, method string, why error) error {
-	in.warn(from, "call refused", "method", method, "err", why)
-	return rpcerr.ToStatus(why)
+// tap checks every call when its headers arrive, before any of its request is received. It is called
+// with a lock of gRPC's transport held, so it must not block.
+func (in *admission) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
+	uncount, err := in.begin(ctx, info.FullMethodName)
+	if err == nil {
+		context.AfterFunc(ctx, uncount)
+	}
+	return ctx, err
 }
 
-// count adds a call to its peer's usage until uncount.
-func (in *admission) count(from caller, method string) (uncount func(), err error) {
-	counters := []struct {
-		of   *atomic.Int32
-		most int32
-		what string
-	}{{&from.usage.calls, callsMax, "calls"}, {&from.usage.longStreams, longStreamsMax, "streams"}}
-	if !isLongStream(method) {
-		counters = counters[:1]
+// begin checks whether the peer may make this call now, and counts the call in its usage until uncount. If the role
+// does not allow the call, only the log gets the details.
+func (in *admission) begin(ctx context.Context, method string) (uncount func(), err error) {
+	from := callerFrom(ctx)
+	if p := from.peer; !mayCall(p, method) {
+		in.warn(from, "call refused: the certificate's role does not allow it", "method", method, "role", p.Role, "name", p.Name)
+		return nil, rpcerr.ToStatus(fmt.Errorf("this certificate does not allow this call: %w", fs.ErrPermission))
 	}
+	var streams int32
+	if isLongStream(method) {
+		streams = 1
+	}
+	allCalls, allStreams := from.usage.calls.Add(1), from.usage.longStreams.Add(streams)
 	uncount = func() {
-		for _, c := range counters {
-			c.of.Add(-1)
-		}
+		from.usage.calls.Add(-1)
+		from.usage.longStreams.Add(-streams)
 	}
-	for i, c := range counters {
-		if c.of.Add(1) > c.most {
-			counters = counters[:i+1]
-			uncount()
-			return nil, in.refuse(from, method, fmt.Errorf("the peer has more than %d %s in progress: %w", c.most, c.what, fs.ErrUnavailable))
-		}
+	switch {
+	case allCalls > callsMax:
+		err = fmt.Errorf("the peer has more than %d calls in progress: %w", callsMax, fs.ErrUnavailable)
+	case streams > 0 && allStreams > longStreamsMax:
+		err = fmt.Errorf("the peer has more than %d streams in progress: %w", longStreamsMax, fs.ErrUnavailable)
+	default:
+		return uncount, nil
 	}
-	return uncount, nil
+	uncount()
+	in.warn(from, "call refused", "method", method, "err", err)
+	return nil, rpcerr.ToStatus(err)
 }
 
 // isLongStream reports whether a method is a stream that stays open for as long as the peer wants.
@@ -235,19 +243,4 @@ func (l *longStream) RecvMsg(msg any) error {
 	}
 	_, most := limitOf(l.method)
 	return l.admission.receive(l.ServerStream, &boundedRequest{msg: msg, max: most}, l.method, callerFrom(l.Context()), l.admission.streamSilenceMax, func() int64 { return 0 })
-}
-
-// callerFrom returns who makes a call. If the mux has not accepted the connection, the caller gets
-// a usage record of its own.
-func callerFrom(ctx context.Context) caller {
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return caller{usage: newPeerUsage("nobody")}
-	}
-	c, ok := p.AuthInfo.(caller)
-	if !ok {
-		return caller{usage: newPeerUsage("nobody")}
-	}
-	c.addr = p.Addr
-	return c
 }

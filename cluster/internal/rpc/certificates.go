@@ -43,7 +43,7 @@ func (s *certificates) renew(ctx context.Context, csr []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := callerOf(ctx)
+	p := callerFrom(ctx).peer
 	if p == nil {
 		return nil, fmt.Errorf("only a caller that connects with TLS has a certificate to renew: %w", fs.ErrNotSupported)
 	}

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,7 +62,7 @@ func NewDialer(cfg DialerConfig) *Dialer {
 }
 
 // dial connects to addr (host:port) for one protocol. The error is fs.ErrUnavailable if nothing
-// answers, fs.ErrNotSupported or errNotDFS if the other side is unsuitable, and fs.ErrPermission if
+// responds, fs.ErrNotSupported or errNotDFS if the other side is unsuitable, and fs.ErrPermission if
 // plaintext is not allowed or a certificate is refused.
 func (d *Dialer) dial(ctx context.Context, proto Protocol, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
@@ -151,17 +153,14 @@ type networkError struct{ cause error }
 func (e *networkError) Error() string   { return e.cause.Error() }
 func (e *networkError) Unwrap() []error { return []error{e.cause, fs.ErrUnavailable} }
 
-// Break closes all connections to addr, so that calls in flight fail at once instead of at their
+// Break closes all connections to addr, so that in-flight calls fail at once instead of at their
 // deadlines. Clients stay valid and reconnect at the next call. Break is for nodes that gossip has
 // declared dead: a hung process keeps its connections open. A connection that is being made fails
 // at the end of its handshake.
 func (d *Dialer) Break(addr string) {
 	d.mu.Lock()
 	d.breaks[addr]++
-	var conns []*dialled
-	for c := range d.open[addr] {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(d.open[addr]))
 	d.mu.Unlock()
 	for _, c := range conns {
 		endpoint.Drop(c.raw) // closing the TLS connection could block, because a hung process reads nothing
@@ -176,9 +175,7 @@ func (d *Dialer) Close() error {
 	d.clients = make(map[string]*nodeClient)
 	var conns []*dialled
 	for _, set := range d.open {
-		for c := range set {
-			conns = append(conns, c)
-		}
+		conns = slices.AppendSeq(conns, maps.Keys(set))
 	}
 	d.mu.Unlock()
 	var errs []error

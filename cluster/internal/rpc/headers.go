@@ -33,7 +33,7 @@ func sendSession(ctx context.Context, method string, req, reply any, cc *grpc.Cl
 // either, the context has no fs.Caller.
 func withCaller(ctx context.Context) (context.Context, error) {
 	who, known := fs.Caller{}, false
-	if p := callerOf(ctx); p != nil {
+	if p := callerFrom(ctx).peer; p != nil {
 		who.Owner, known = p.Owner(), true
 	}
 	if named := metadata.ValueFromIncomingContext(ctx, sessionHeader); len(named) > 0 {

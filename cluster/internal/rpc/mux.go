@@ -256,10 +256,8 @@ type route struct {
 }
 
 func (r *route) Accept() (net.Conn, error) {
-	select {
-	case <-r.closed:
+	if r.isClosed() {
 		return nil, net.ErrClosed
-	default:
 	}
 	select {
 	case c := <-r.conns:

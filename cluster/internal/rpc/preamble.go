@@ -142,13 +142,12 @@ func serverPreamble(c io.ReadWriter, check func(Protocol) (status byte, err erro
 	if err != nil {
 		return 0, err // no reply: a peer that sent no preamble would not understand one
 	}
-	status := statusOK
+	var status byte
 	proto := Protocol(p.code)
-	switch {
-	case p.version != preambleVersion:
+	if p.version != preambleVersion {
 		status, err = statusVersion, fmt.Errorf("it speaks version %d of the protocol, this build %d: %w",
 			p.version, preambleVersion, fs.ErrNotSupported)
-	default:
+	} else {
 		status, err = check(proto)
 	}
 	if e := writePreamble(c, preamble{preambleVersion, status}); e != nil && err == nil {

@@ -60,19 +60,3 @@ func (d *progressTimeout) stop() {
 	d.stopped = true
 	d.timer.Stop()
 }
-
-// received returns the bytes received on the caller's connection; 0 if the mux did not accept it.
-func (c caller) received() int64 {
-	if g, ok := c.conn.(*peerConn); ok {
-		return g.received.Load()
-	}
-	return 0
-}
-
-// sent returns the bytes sent on the caller's connection; 0 if the mux did not accept it.
-func (c caller) sent() int64 {
-	if g, ok := c.conn.(*peerConn); ok {
-		return g.sent.Load()
-	}
-	return 0
-}

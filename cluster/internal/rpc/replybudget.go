@@ -181,14 +181,6 @@ type pendingReplies struct {
 	closed bool
 }
 
-// pendingReplies returns those of the caller's connection, or nil if the mux did not accept it.
-func (c caller) pendingReplies() *pendingReplies {
-	if g, ok := c.conn.(*peerConn); ok {
-		return &g.pendingReplies
-	}
-	return nil
-}
-
 // add registers a reply. If the connection has been closed already, the reply's timeout returns its
 // budget.
 func (u *pendingReplies) add(a *replyBudget) {

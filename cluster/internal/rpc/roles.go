@@ -1,17 +1,11 @@
 package rpc
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc/credentials"
-
-	"dfs/cluster/internal/endpoint"
 	"dfs/cluster/pki"
-	"dfs/cluster/rpcerr"
 	"dfs/fs"
 )
 
@@ -92,58 +86,3 @@ func mayCall(p *pki.Peer, method string) bool {
 	service, name, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
 	return slices.Contains(methodRoles[service][name], p.Role)
 }
-
-// callerOf returns the peer that made a call, given the handler's context; nil without TLS.
-func callerOf(ctx context.Context) *pki.Peer { return callerFrom(ctx).peer }
-
-// check returns fs.ErrPermission, as a gRPC status, if the call is not allowed. The reason is only
-// logged.
-func (g *callFilter) check(from caller, method string) error {
-	p := from.peer
-	if mayCall(p, method) {
-		return nil
-	}
-	g.admission.warn(from, "call refused: the certificate's role does not allow it", "method", method, "role", p.Role, "name", p.Name)
-	return rpcerr.ToStatus(fmt.Errorf("this certificate does not allow this call: %w", fs.ErrPermission))
-}
-
-// accepted are the gRPC server's transport credentials. The mux has done the handshake already, so
-// they only pass on who is at the other end.
-type accepted struct{}
-
-// caller identifies who makes a call. It is the credentials.AuthInfo of the call's connection.
-type caller struct {
-	peer  *pki.Peer // nil without TLS
-	usage *peerUsage
-	conn  net.Conn // nil if the connection cannot be closed
-	addr  net.Addr // for the log
-}
-
-// callerOn returns who makes the calls on an accepted connection.
-func callerOn(g *peerConn) caller { return caller{peer: g.peer, usage: g.usage, conn: g} }
-
-// disconnect closes the connection and thereby ends all calls on it.
-func (c caller) disconnect() {
-	if c.conn != nil {
-		endpoint.Drop(c.conn)
-	}
-}
-
-func (caller) AuthType() string { return "dfs" }
-
-func (accepted) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if g, ok := conn.(*peerConn); ok {
-		return conn, callerOn(g), nil
-	}
-	return conn, caller{usage: newPeerUsage("nobody"), conn: conn}, nil
-}
-
-func (accepted) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return nil, nil, fmt.Errorf("these credentials are for servers only: %w", fs.ErrNotSupported)
-}
-
-func (accepted) Info() credentials.ProtocolInfo {
-	return credentials.ProtocolInfo{SecurityProtocol: "dfs"}
-}
-func (a accepted) Clone() credentials.TransportCredentials { return a }
-func (accepted) OverrideServerName(string) error           { return nil }

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/tap"
 
 	"dfs/cluster/directcall"
 	"dfs/cluster/internal/endpoint"
@@ -43,7 +42,6 @@ type ServerConfig struct {
 type Server struct {
 	*grpc.Server
 	admission *admission
-	filter    *callFilter
 	cluster   func() string
 	intercept grpc.UnaryServerInterceptor
 	unary     map[string]func(grpc.ServerStream) error // handlers by method; read-only after Serve
@@ -58,16 +56,14 @@ func NewServer(cfg ServerConfig) *Server {
 		cfg.Codec = encoding.GetCodecV2("proto")
 	}
 	in := newAdmission(endpoint.Logger(cfg.Log))
-	g := &callFilter{admission: in}
 	s := &Server{
 		admission: in,
-		filter:    g,
 		cluster:   cfg.Cluster,
 		unary:     make(map[string]func(grpc.ServerStream) error),
 		intercept: chain(append([]grpc.UnaryServerInterceptor{receiveOrigin(cfg.Tracer), receiveCaller}, cfg.Interceptors...)),
 		Server: grpc.NewServer(
 			grpc.Creds(accepted{}),
-			grpc.InTapHandle(g.tap),
+			grpc.InTapHandle(in.tap),
 			grpc.ForceServerCodecV2(boundedCodec{cfg.Codec}),
 			grpc.MaxConcurrentStreams(grpcStreamsMax),
 			grpc.MaxHeaderListSize(headersMax),
@@ -115,10 +111,10 @@ func (f *directFilter) Accept() (net.Conn, error) {
 	}
 }
 
-// serveDirect serves a direct call as gRPC serves its calls: the filter comes first, and then the
+// serveDirect serves a direct call as gRPC serves its calls: the admission comes first, and then the
 // method's handler.
 func (s *Server) serveDirect(method string, call grpc.ServerStream) error {
-	uncount, err := s.filter.admit(call.Context(), method)
+	uncount, err := s.admission.begin(call.Context(), method)
 	if err != nil {
 		return err
 	}
@@ -198,27 +194,6 @@ func chain(all []grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
 		}
 		return handler(ctx, req)
 	}
-}
-
-// callFilter checks every call when its headers arrive, before any of its request is received.
-type callFilter struct{ admission *admission }
-
-// tap is called with a lock of gRPC's transport held, so it must not block.
-func (g *callFilter) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
-	uncount, err := g.admit(ctx, info.FullMethodName)
-	if err == nil {
-		context.AfterFunc(ctx, uncount)
-	}
-	return ctx, err
-}
-
-// admit checks whether the peer may make this call now, and counts the call until uncount.
-func (g *callFilter) admit(ctx context.Context, method string) (uncount func(), err error) {
-	from := callerFrom(ctx)
-	if err := g.check(from, method); err != nil {
-		return nil, err
-	}
-	return g.admission.count(from, method)
 }
 
 // boundedCodec refuses a request that is too large for its method before decoding it, and tracks

@@ -12,7 +12,7 @@ import (
 // The kernel detects dead peers. It probes an idle connection every second, and breaks any
 // connection whose peer's kernel has acknowledged nothing for peerTimeout. gRPC's own pings would
 // be too slow: gRPC allows one every ten seconds at most. These timeouts do not detect a process
-// that hangs while its kernel still answers. Gossip and deadlines do; see Dialer.Break.
+// that hangs while its kernel still responds. Gossip and deadlines do; see Dialer.Break.
 const (
 	peerTimeout       = 3 * time.Second
 	keepaliveInterval = time.Second

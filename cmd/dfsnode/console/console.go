@@ -40,7 +40,7 @@ type Config struct {
 	Snapshots func(context.Context) ([]dfs.Snapshot, dfs.SnapshotSchedule, error)
 	// Protect returns a handler that refuses requests of callers who may not see the cluster.
 	Protect func(http.Handler) http.Handler
-	// Account answers every user with an Account. It refuses those who are not logged in.
+	// Account replies to every user with an Account. It refuses those who are not logged in.
 	Account http.Handler
 	Logger  *slog.Logger
 }
@@ -129,7 +129,7 @@ func (c *Console) data(period time.Duration, get func(context.Context) (any, err
 		if !at.IsZero() && time.Since(at) < period {
 			return body, failed
 		}
-		// Other browsers wait for the same answer, so it does not depend on this request.
+		// Other browsers wait for the same reply, so it does not depend on this request.
 		ctx, cancel := context.WithTimeout(context.Background(), examineMax)
 		defer cancel()
 		v, err := get(ctx)
@@ -156,7 +156,7 @@ func (c *Console) data(period time.Duration, get func(context.Context) (any, err
 
 // overview is what the first page shows.
 type overview struct {
-	Node     dfs.NodeID  // that answers
+	Node     dfs.NodeID  // that replies
 	Status   *dfs.Status // of the node that knows most about the cluster
 	Findings []diagnosis.Finding
 	Nodes    []nodeView
@@ -165,7 +165,7 @@ type overview struct {
 // nodeView is what only a node itself knows.
 type nodeView struct {
 	ID       dfs.NodeID
-	Error    string // why it did not answer; then the rest is zero
+	Error    string // why it did not reply; then the rest is zero
 	Activity dfs.Activity
 	Upkeep   dfs.Upkeep
 	Disks    []dfs.DiskStatus

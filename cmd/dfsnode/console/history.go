@@ -26,7 +26,7 @@ type history struct {
 // sample is the activity of one period. All rates are per second.
 type sample struct {
 	Time       int64 // Unix time of its end, seconds
-	Known      bool  // false: no leader answered, or none had answered before
+	Known      bool  // false: no leader replied, or none had replied before
 	Ops        float64
 	Read       float64 // bytes
 	Written    float64 // bytes
@@ -46,7 +46,7 @@ func (c *Console) Record(ctx context.Context) {
 	})
 }
 
-// add adds the activity since the last sample. s is nil if no node has answered.
+// add adds the activity since the last sample. s is nil if no node has replied.
 func (h *history) add(now time.Time, s *fs.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

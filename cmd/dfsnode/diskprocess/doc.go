@@ -4,7 +4,7 @@
 // [Start] starts the process: the same program, which calls [Main]. The two are connected by
 //
 //	standard input    config, then commands; at its end the process closes the store and exits
-//	standard output   reports, at least one a second if the disk answers
+//	standard output   reports, at least one a second if the disk responds
 //	standard error    log messages, and the stacks of a crash
 //	descriptor 3      a socket on which the node sends further sockets; these carry the calls of
 //	                  blob.Store (packages blobrpc and directcall)

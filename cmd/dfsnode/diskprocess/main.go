@@ -118,7 +118,7 @@ func (s *server) serve(store *badgerstore.Store) error {
 // probeEvery is the time between two small writes, which find out that an idle disk has failed.
 const probeEvery = 10 * time.Second
 
-// probe reports the usage of the store as long as its writer answers. It returns an error of the
+// probe reports the usage of the store as long as its writer responds. It returns an error of the
 // disk.
 func (s *server) probe(store *badgerstore.Store) error {
 	ctx := context.Background() // if the disk hangs, this process is killed

@@ -97,7 +97,7 @@ func (p *Process) start() error {
 		err := p.watch(reports, logged)
 		p.failed <- err
 		close(p.ended)
-		_ = p.child.Kill() // it may have ended, or hang in the disk until that answers
+		_ = p.child.Kill() // it may have ended, or hang in the disk until that responds
 		_ = cmd.Wait()     // the reason is known
 	}()
 	return p.send(&p.cfg)
@@ -245,7 +245,7 @@ func (p *Process) Hangs() bool {
 	return time.Since(p.heard) > hangsAfter
 }
 
-// Usage implements blob.Store. The answer is up to a second old, or older if the disk hangs.
+// Usage implements blob.Store. The result is up to a second old, or older if the disk hangs.
 func (p *Process) Usage(context.Context) (blob.Usage, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// nodeAdmin is an fs.Admin that adds the activity and repairs of this node to the answers of the
+// nodeAdmin is an fs.Admin that adds the activity and repairs of this node to the replies of the
 // metadata.
 type nodeAdmin struct {
 	*raftmeta.Node
@@ -81,7 +81,7 @@ func (n *Node) statusWithout(ctx context.Context, own *fs.Status) (s *fs.Status,
 		return nil, err
 	}
 	if fs.CallerOf(ctx).Owner.Scope.Subtree != "" {
-		s.Sessions = nil // the other node has answered this one, which may see them
+		s.Sessions = nil // the other node has replied to this one, which may see them
 	}
 	if s.Leader == s.Node {
 		for i := range s.Sessions { // only the leader's own status has more

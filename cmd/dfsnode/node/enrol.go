@@ -13,7 +13,7 @@ import (
 	"dfs/raftmeta/metarpc"
 )
 
-// redeemTimeout is shorter than the time that the new machine waits for an answer.
+// redeemTimeout is shorter than the time that the new machine waits for a reply.
 const redeemTimeout = 7 * time.Second
 
 // enrol is the node's cluster.Enroller. It issues a certificate to a new machine in exchange for

@@ -81,7 +81,7 @@ func (s *filesSession) openSession(ctx context.Context) (*mount.Client, error) {
 		Hosts: s.n.transport.Addr(), Dir: fs.RestPath + string(s.n.dir.ID), WritePolicy: s.n.cfg.Placement, ReadPolicy: "p2c", Zone: s.n.cfg.Zone,
 		DirtyMax: 64 << 20, FlushAge: time.Second, ConnectTimeout: filesConnect, OpTimeout: filesOp, Insecure: s.n.cfg.Insecure,
 	}, mount.Deps{Version: s.n.deps.Version, Faults: s.n.deps.Faults, Logger: s.n.log, Dialer: s.n.transport.Dialer, OpenStore: s.n.openPeer,
-		WriteThrough: true}) // what a client has been answered is durable
+		WriteThrough: true}) // a write is durable before the client gets the reply
 	if err != nil {
 		return nil, err
 	}

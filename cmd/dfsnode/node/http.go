@@ -25,11 +25,11 @@ type httpPorts struct {
 	console *console.Console // nil without --http
 }
 
-// open starts the HTTP servers for files and status, and for metrics. They already answer while
+// open starts the HTTP servers for files and status, and for metrics. They already respond while
 // the other parts of the node start.
 func (h *httpPorts) open(ctx context.Context) error {
 	status := http.NewServeMux()
-	status.Handle("GET /livez", forMachines(func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok\n") }))
+	status.Handle("GET /livez", forMachines(func(w http.ResponseWriter, _ *http.Request) { metrics.Health(w, nil) }))
 	status.Handle("GET /readyz", forMachines(h.serveReady))
 	filesClient, err := h.newClient(filesConnect) // like requests for files, it waits for a new leader
 	if err != nil {
@@ -121,11 +121,7 @@ func forMachines(next http.HandlerFunc) http.Handler {
 }
 
 func (h *httpPorts) serveReady(w http.ResponseWriter, r *http.Request) {
-	if err := h.n.ready(r.Context()); err != nil {
-		writeText(w, http.StatusServiceUnavailable, err.Error()+"\n")
-		return
-	}
-	writeText(w, http.StatusOK, "ok\n")
+	metrics.Health(w, h.n.ready(r.Context()))
 }
 
 // statusHandler serves the node's status. Without TLS, the sender of the request must be allowed to see
@@ -154,17 +150,11 @@ func (h *httpPorts) serveStatus(w http.ResponseWriter, r *http.Request) {
 	}
 	s, err := h.n.currentStatus(ctx)
 	if err != nil {
-		writeText(w, http.StatusServiceUnavailable, err.Error()+"\n")
+		metrics.Health(w, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(s) // fails only if the client has disconnected
-}
-
-func writeText(w http.ResponseWriter, code int, text string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(code)
-	_, _ = w.Write([]byte(text)) // fails only if the client has disconnected
 }
 
 // newREST makes the HTTP front end for files.

@@ -256,7 +256,7 @@ func (m keeperMeta) GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error
 	return m.n.peers.AtLeader(m.n.ring.Cluster(), committedTimeout, func(c *metarpc.Client) error { return c.GiveUpReplicas(ctx, m.n.dir.ID, blobs) })
 }
 
-// committed returns, from the answer of a leader, the last committed entry that has changed the
+// committed returns, from the reply of a leader, the last committed entry that has changed the
 // metadata. Entries after it, such as a change of Raft's members, leave the state of a node as it is.
 func committed(s *fs.Status) (uint64, error) {
 	switch {
@@ -273,9 +273,8 @@ func committed(s *fs.Status) (uint64, error) {
 // runCompactor compacts the data of all files while this node leads, until ctx ends.
 func (n *Node) runCompactor(ctx context.Context) error {
 	if n.cfg.CompactEvery > 0 {
-		c := compact.New(compact.Config{Meta: n.meta, Every: n.cfg.CompactEvery, Logger: n.log,
-			Files: func(ctx context.Context) (compact.Files, error) { return n.files.get(ctx) }})
-		c.Run(ctx)
+		compact.New(compact.Config{Meta: n.meta, Every: n.cfg.CompactEvery, Logger: n.log,
+			Files: func(ctx context.Context) (compact.Files, error) { return n.files.get(ctx) }}).Run(ctx)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (n *Node) load() fs.Load {
 	if free, full, err := n.space.Free(); err == nil {
 		l.MetaFreeBytes, l.MetaFull = free, full
 	}
-	usage, err := n.store.Usage(context.Background()) // answers from memory and statfs
+	usage, err := n.store.Usage(context.Background()) // from memory and statfs
 	if err != nil {
 		l.ReadOnly = true // without a known free space the store should get no more data
 		return l

@@ -164,7 +164,7 @@ func (ms *membership) join(ctx context.Context, id string) error {
 	return ask(ms.n.peers.MayLead(id, 0))
 }
 
-// joined stores what the leader has answered. The error is a *Restart if this node has metadata that it
+// joined stores the leader's reply. The error is a *Restart if this node has metadata that it
 // does not need any more: nobody updates it.
 func (ms *membership) joined(j fs.Joined) error {
 	if err := ms.n.meta.Joined(j); err != nil || j.Metadata {

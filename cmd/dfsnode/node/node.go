@@ -71,7 +71,7 @@ type Node struct {
 	disks     *disks.Set         // nil without --store
 	store     localStore         // disks or home
 	meta      *raftmeta.Node
-	catalog   *catalog.Switch // answers of the metadata, of this node or others
+	catalog   *catalog.Switch // queries the metadata, of this node or others
 	ring      *cluster.Ring
 	peers     *peers.Peers // has the same ring, for goroutines that run before it is set
 	grpc      *cluster.Server

@@ -139,16 +139,15 @@ func (n *Node) serve(context.Context) error {
 	cluster.RegisterService(n.grpc, service)
 	cluster.RegisterCertificates(n.grpc, n.certs.issuer)
 	grpc_health_v1.RegisterHealthServer(n.grpc, &health{n: n})
-	stopped := make(chan struct{})
-	go func() {
-		defer close(stopped)
+	var serving sync.WaitGroup
+	serving.Go(func() {
 		if err := n.grpc.Serve(n.transport.GRPCListener()); err != nil && !errors.Is(err, grpc.ErrServerStopped) && !errors.Is(err, net.ErrClosed) {
 			n.fail(fmt.Errorf("serve RPC: %w", err))
 		}
-	}()
+	})
 	n.onClose("RPC server", func() error {
 		n.grpc.Stop() // GracefulStop would wait for ever for the streams to mounts
-		<-stopped
+		serving.Wait()
 		n.rpc.Close()
 		return nil
 	})
@@ -187,7 +186,7 @@ func (n *Node) openIncidents(context.Context) (err error) {
 	return err
 }
 
-// openCatalog prepares the answers about the metadata that the node needs to store blobs. They come from
+// openCatalog prepares the facts from the metadata that the node needs to store blobs. They come from
 // its own metadata, if it has any and that is up to date, and otherwise from other nodes.
 func (n *Node) openCatalog(context.Context) error {
 	seen := &catalog.Seen{}

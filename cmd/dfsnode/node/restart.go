@@ -16,11 +16,14 @@ import (
 	"dfs/raftmeta/storage"
 )
 
+// metadataChange changes the metadata in the data directory of a closed node.
+type metadataChange func(context.Context, Config, *Deps, *datadir.Dir) error
+
 // Restart is an error of Run. The node must be closed. After Prepare it can be opened again. So the
 // metadata is replaced only while nothing uses it.
 type Restart struct {
-	change func(context.Context, Config, *Deps) error // of the metadata on the disk
-	peers  []string                                   // gossip addresses of the other nodes
+	change metadataChange
+	peers  []string // gossip addresses of the other nodes
 	reason error
 }
 
@@ -29,21 +32,19 @@ func (r *Restart) Error() string { return fmt.Sprintf("the node has to start aga
 // Prepare changes the metadata in the data directory of a closed node.
 func (r *Restart) Prepare(ctx context.Context, cfg Config, deps *Deps) error {
 	deps.Peers = r.peers
-	return r.change(ctx, cfg, deps)
+	return r.change.apply(ctx, cfg, deps)
 }
 
-// becomeSoleVoter is a change for Restart.
-func becomeSoleVoter(ctx context.Context, cfg Config, deps *Deps) error {
-	return MakeSoleVoter(ctx, cfg, *deps, io.Discard)
-}
-
-// setMetadataAside is a change for Restart, after which the node joins its cluster as a new member.
-func setMetadataAside(_ context.Context, cfg Config, deps *Deps) (err error) {
+func (change metadataChange) apply(ctx context.Context, cfg Config, deps *Deps) error {
 	dir, err := datadir.Open(cfg.Dir, cfg.Name)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
+	return errors.Join(change(ctx, cfg, deps, dir), dir.Close())
+}
+
+// setMetadataAside is a change for Restart, after which the node joins its cluster as a new member.
+func setMetadataAside(_ context.Context, _ Config, deps *Deps, dir *datadir.Dir) error {
 	old, err := storage.SetAside(dir.Sub(datadir.Meta))
 	if err != nil {
 		return fmt.Errorf("set the old metadata aside: %w", err)
@@ -54,12 +55,7 @@ func setMetadataAside(_ context.Context, cfg Config, deps *Deps) (err error) {
 }
 
 // deleteMetadata is a change for Restart, after which the node only stores file data.
-func deleteMetadata(_ context.Context, cfg Config, _ *Deps) (err error) {
-	dir, err := datadir.Open(cfg.Dir, cfg.Name)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
+func deleteMetadata(_ context.Context, _ Config, _ *Deps, dir *datadir.Dir) error {
 	if err := storage.Discard(dir.Sub(datadir.Meta)); err != nil {
 		return fmt.Errorf("delete the metadata, which this node does not need any more: %w", err)
 	}
@@ -79,7 +75,7 @@ func (ms *membership) recover(ctx context.Context, end fs.LogEnd) error {
 		return fmt.Errorf("the log of node %s has changed; try again: %w", ms.n.dir.ID, fs.ErrConflict)
 	}
 	ms.n.log.Warn("an operator makes this node the only voter of its cluster", "last", end.Last, "term", end.LastTerm)
-	ms.n.fail(ms.restart(becomeSoleVoter, errors.New("it becomes the only voter")))
+	ms.n.fail(ms.restart(becomeSoleVoter(io.Discard), errors.New("it becomes the only voter")))
 	return nil
 }
 
@@ -99,7 +95,7 @@ func (ms *membership) rejoin(reason error) error {
 	return nil
 }
 
-func (ms *membership) restart(change func(context.Context, Config, *Deps) error, reason error) error {
+func (ms *membership) restart(change metadataChange, reason error) error {
 	r := &Restart{change: change, reason: reason}
 	for _, m := range ms.n.ring.Details() {
 		if m.ID != ms.n.dir.ID {
@@ -112,27 +108,28 @@ func (ms *membership) restart(change func(context.Context, Config, *Deps) error,
 // MakeSoleVoter makes the node with this data directory the only voter of its cluster, for use
 // after a majority was lost for good. It writes the next steps to out. The node must not be
 // running.
-func MakeSoleVoter(ctx context.Context, cfg Config, deps Deps, out io.Writer) (err error) {
-	dir, err := datadir.Open(cfg.Dir, cfg.Name)
-	if err != nil {
+func MakeSoleVoter(ctx context.Context, cfg Config, deps Deps, out io.Writer) error {
+	return becomeSoleVoter(out).apply(ctx, cfg, &deps)
+}
+
+func becomeSoleVoter(out io.Writer) metadataChange {
+	return func(ctx context.Context, cfg Config, deps *Deps, dir *datadir.Dir) error {
+		keys, err := dir.ReadKeys(ctx, cfg.Encryption, deps.Logger)
+		if err != nil {
+			return err
+		}
+		others, last, err := raftmeta.MakeSoleVoterAsOf(raftmeta.Config{ID: dir.ID, Dir: dir.Sub(datadir.Meta), Keys: keys,
+			MaxLevel: cfg.MaxFeatureLevel, Faults: deps.Faults, Logger: deps.Logger})
+		if err != nil {
+			return fmt.Errorf("make node %s the only voter: %w", dir.ID, err)
+		}
+		var names []string
+		for _, id := range others {
+			names = append(names, string(id))
+		}
+		_, err = fmt.Fprintf(out, soleVoterDone, dir.ID, diagnosis.MissingSince(last, time.Now()), cmp.Or(strings.Join(names, ", "), "none"))
 		return err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
-	keys, err := dir.ReadKeys(ctx, cfg.Encryption, deps.Logger)
-	if err != nil {
-		return err
-	}
-	others, last, err := raftmeta.MakeSoleVoterAsOf(raftmeta.Config{ID: dir.ID, Dir: dir.Sub(datadir.Meta), Keys: keys,
-		MaxLevel: cfg.MaxFeatureLevel, Faults: deps.Faults, Logger: deps.Logger})
-	if err != nil {
-		return fmt.Errorf("make node %s the only voter: %w", dir.ID, err)
-	}
-	var names []string
-	for _, id := range others {
-		names = append(names, string(id))
-	}
-	_, err = fmt.Fprintf(out, soleVoterDone, dir.ID, diagnosis.MissingSince(last, time.Now()), cmp.Or(strings.Join(names, ", "), "none"))
-	return err
 }
 
 const soleVoterDone = `Node %s is now the only voter of its cluster. Everything that it did not know is lost.

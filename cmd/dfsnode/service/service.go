@@ -37,7 +37,7 @@ type Manager struct {
 	watchdog time.Duration // timeout of the watchdog; 0 if there is none
 	log      *slog.Logger
 	status   string // the last one sent
-	patient  bool   // the watchdog waits for longer; see Restarting
+	extended bool   // the watchdog waits for longer; see Restarting
 
 	transferred func() int64 // measures the progress of the start
 }
@@ -74,8 +74,8 @@ type result struct {
 // stop.
 func (m *Manager) Run(ctx context.Context, n Node) {
 	ready := "READY=1"
-	if m.patient {
-		ready, m.patient = fmt.Sprintf("%s\nWATCHDOG_USEC=%d", ready, m.watchdog.Microseconds()), false
+	if m.extended {
+		ready, m.extended = fmt.Sprintf("%s\nWATCHDOG_USEC=%d", ready, m.watchdog.Microseconds()), false
 	}
 	m.send(ready, "serving")
 	tick := time.NewTicker(m.interval())
@@ -113,7 +113,7 @@ const restartMax = time.Hour
 // Run is called the next time.
 func (m *Manager) Restarting() {
 	if m.watchdog > 0 {
-		m.patient = true
+		m.extended = true
 		m.send(fmt.Sprintf("WATCHDOG_USEC=%d", restartMax.Microseconds()), "starting again")
 	}
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -28,10 +27,30 @@ func (a *Admin) Register(flags *pflag.FlagSet) {
 // Validate checks the values, without any access to the machine or the network.
 func (a *Admin) Validate() error {
 	if a.Addr == "" {
-		return fmt.Errorf("%w: --addr must not be empty", ErrUsage)
+		return usagef("--addr must not be empty")
 	}
 	if a.Timeout <= 0 {
-		return fmt.Errorf("%w: --timeout %s: want more than 0s", ErrUsage, a.Timeout)
+		return usagef("--timeout %s: want more than 0s", a.Timeout)
 	}
 	return a.TLS.validate(a.Insecure)
+}
+
+// Files holds the options of "dfs ls", "dfs cat" and "dfs cp".
+type Files struct {
+	HTTP      string
+	TokenFile string
+}
+
+// Register declares the flags.
+func (f *Files) Register(flags *pflag.FlagSet) {
+	flags.StringVar(&f.HTTP, "http", "127.0.0.1:7480", "HTTP address of a node; default port 7480; with --addr, the default is that port of its nodes")
+	flags.StringVar(&f.TokenFile, "token-file", "", "file with the secret of an account, which \"dfs account add\" has printed")
+}
+
+// Validate checks the values, without any access to the machine or the network.
+func (f *Files) Validate() error {
+	if f.HTTP == "" {
+		return usagef("--http must not be empty")
+	}
+	return nil
 }

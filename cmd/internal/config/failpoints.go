@@ -49,11 +49,11 @@ func parseFailpoints(value string) (fs.Faults, error) {
 	for rule := range strings.SplitSeq(value, ",") {
 		step, action, ok := strings.Cut(strings.TrimSpace(rule), "=")
 		if !ok || step == "" {
-			return nil, fmt.Errorf("%w: %s: %q is not STEP=ACTION", ErrUsage, failpointsEnv, rule)
+			return nil, usagef("%s: %q is not STEP=ACTION", failpointsEnv, rule)
 		}
 		p, err := parseAction(action)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %s: %q: %v", ErrUsage, failpointsEnv, rule, err)
+			return nil, usagef("%s: %q: %v", failpointsEnv, rule, err)
 		}
 		points[step] = p
 	}

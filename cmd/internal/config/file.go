@@ -23,20 +23,20 @@ type entry struct {
 func readFile(path string) (entries []entry, err error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: configuration file: %v", ErrUsage, err)
+		return nil, usagef("configuration file: %v", err)
 	}
 	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
 		var doc yaml.Node
 		if err := documents.Decode(&doc); errors.Is(err, io.EOF) {
 			return entries, nil
 		} else if err != nil {
-			return nil, fmt.Errorf("%w: %s: %v", ErrUsage, path, err)
+			return nil, usagef("%s: %v", path, err)
 		}
 		if len(doc.Content) == 0 || doc.Content[0].Tag == nullTag {
 			continue
 		}
 		if entries, err = appendEntries(entries, doc.Content[0]); err != nil {
-			return nil, fmt.Errorf("%w: %s, %v", ErrUsage, path, err)
+			return nil, usagef("%s, %v", path, err)
 		}
 	}
 }

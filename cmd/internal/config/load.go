@@ -15,6 +15,11 @@ const envPrefix = "DFS_"
 // ErrUsage marks errors in options and arguments. The commands then exit with code 2.
 var ErrUsage = errors.New("wrong usage")
 
+// usagef returns an ErrUsage with a formatted reason.
+func usagef(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrUsage, fmt.Sprintf(format, args...))
+}
+
 // Load sets the flags that the command line did not set: first from env, which has the form of
 // os.Environ, then from the file that --config or DFS_CONFIG names. The caller must have parsed
 // flags. All errors are ErrUsage and name the option and where it was set.
@@ -31,13 +36,11 @@ func Load(flags *pflag.FlagSet, env []string) error {
 			return err
 		}
 	}
-	path := ""
-	if f := flags.Lookup("config"); f != nil {
-		path = f.Value.String()
-	}
-	if path == "" {
+	file := flags.Lookup("config")
+	if file == nil || file.Value.String() == "" {
 		return nil
 	}
+	path := file.Value.String()
 	keys, err := readFile(path)
 	if err != nil {
 		return err
@@ -45,10 +48,10 @@ func Load(flags *pflag.FlagSet, env []string) error {
 	for _, k := range keys {
 		f := flags.Lookup(k.name)
 		if f == nil || k.name == "config" {
-			return fmt.Errorf("%w: %s: unknown key %q%s", ErrUsage, path, k.name, Suggest(k.name, flagNames(flags)))
+			return usagef("%s: unknown key %q%s", path, k.name, Suggest(k.name, flagNames(flags)))
 		}
 		if k.items > 1 && !takesList(f) {
-			return fmt.Errorf("%w: %s, key %s: want one value, not a list", ErrUsage, path, k.name)
+			return usagef("%s, key %s: want one value, not a list", path, k.name)
 		}
 		if err := setDefault(flags, k.name, k.value, path+", key "+k.name); err != nil {
 			return err
@@ -86,7 +89,7 @@ func setDefault(flags *pflag.FlagSet, name, value, source string) error {
 		value = word
 	}
 	if err := flags.Set(name, value); err != nil {
-		return fmt.Errorf("%w: %s: %q: %v", ErrUsage, source, value, rootCause(err))
+		return usagef("%s: %q: %v", source, value, rootCause(err))
 	}
 	return nil
 }
@@ -94,13 +97,10 @@ func setDefault(flags *pflag.FlagSet, name, value, source string) error {
 // rootCause unwraps err completely. The outer errors of pflag mention a flag that the user has not
 // given.
 func rootCause(err error) error {
-	for {
-		inner := errors.Unwrap(err)
-		if inner == nil {
-			return err
-		}
-		err = inner
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
 	}
+	return err
 }
 
 // EnvName returns the environment variable for an option.
@@ -119,7 +119,7 @@ func environment(env, known []string) (map[string]string, error) {
 		}
 		option := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, envPrefix), "_", "-"))
 		if !slices.Contains(known, option) {
-			return nil, fmt.Errorf("%w: unknown environment variable %s%s", ErrUsage, name, Suggest(name, envNames(known)))
+			return nil, usagef("unknown environment variable %s%s", name, Suggest(name, envNames(known)))
 		}
 		vars[option] = value
 	}

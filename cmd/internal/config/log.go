@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -16,6 +15,10 @@ type Log struct {
 	Format string // text, json, auto
 }
 
+var levels = map[string]slog.Level{
+	"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
+}
+
 func (l *Log) register(flags *pflag.FlagSet) {
 	flags.StringVar(&l.Level, "log-level", "info", "lowest level to log: debug, info, warn or error")
 	flags.StringVar(&l.Format, "log-format", "auto", "text (key=value), json, or auto: text on a terminal, json elsewhere")
@@ -23,22 +26,18 @@ func (l *Log) register(flags *pflag.FlagSet) {
 
 // Validate checks the values.
 func (l *Log) Validate() error {
-	if _, err := l.level(); err != nil {
-		return err
+	if _, ok := levels[l.Level]; !ok {
+		return usagef("--log-level %q: want debug, info, warn or error", l.Level)
 	}
 	if l.Format != "text" && l.Format != "json" && l.Format != "auto" {
-		return fmt.Errorf("%w: --log-format %q: want text, json or auto", ErrUsage, l.Format)
+		return usagef("--log-format %q: want text, json or auto", l.Format)
 	}
 	return nil
 }
 
 // New returns a logger that writes to w. l must be valid.
 func (l *Log) New(w io.Writer) *slog.Logger {
-	level, err := l.level()
-	if err != nil {
-		level = slog.LevelInfo
-	}
-	options := &slog.HandlerOptions{Level: level}
+	options := &slog.HandlerOptions{Level: levels[l.Level]}
 	if l.Format == "json" || l.Format == "auto" && !isTerminal(w) {
 		return slog.New(slog.NewJSONHandler(w, options))
 	}
@@ -53,18 +52,4 @@ func isTerminal(w io.Writer) bool {
 	}
 	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
 	return err == nil
-}
-
-func (l *Log) level() (slog.Level, error) {
-	switch l.Level {
-	case "debug":
-		return slog.LevelDebug, nil
-	case "info":
-		return slog.LevelInfo, nil
-	case "warn":
-		return slog.LevelWarn, nil
-	case "error":
-		return slog.LevelError, nil
-	}
-	return 0, fmt.Errorf("%w: --log-level %q: want debug, info, warn or error", ErrUsage, l.Level)
 }

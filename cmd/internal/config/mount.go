@@ -1,7 +1,7 @@
 package config
 
 import (
-	"fmt"
+	"cmp"
 	"path/filepath"
 	"time"
 
@@ -92,41 +92,30 @@ const inlineMaxMax = 64 << 10
 func (m *Mount) Validate() error {
 	switch {
 	case m.Dir == "":
-		return fmt.Errorf("%w: no mount point given", ErrUsage)
+		return usagef("no mount point given")
 	case m.DirtyMax < 2*fs.BlobMax:
-		return fmt.Errorf("%w: --dirty-max %s: want at least 8MiB", ErrUsage, &m.DirtyMax)
+		return usagef("--dirty-max %s: want at least 8MiB", &m.DirtyMax)
 	case m.InlineMax < 1 || m.InlineMax > inlineMaxMax:
-		return fmt.Errorf("%w: --inline-max %s: want 1B to 64KiB", ErrUsage, &m.InlineMax)
+		return usagef("--inline-max %s: want 1B to 64KiB", &m.InlineMax)
 	case m.CacheMetadata < 1<<20:
-		return fmt.Errorf("%w: --cache-metadata %s: want at least 1MiB", ErrUsage, &m.CacheMetadata)
+		return usagef("--cache-metadata %s: want at least 1MiB", &m.CacheMetadata)
 	case m.CacheSize < 64<<20:
-		return fmt.Errorf("%w: --cache-size %s: want at least 64MiB", ErrUsage, &m.CacheSize)
+		return usagef("--cache-size %s: want at least 64MiB", &m.CacheSize)
 	case m.CacheDir != "" && !filepath.IsAbs(m.CacheDir):
-		return fmt.Errorf("%w: --cache-dir %s: want an absolute path", ErrUsage, m.CacheDir)
+		return usagef("--cache-dir %s: want an absolute path", m.CacheDir)
 	case m.FlushAge <= 0 || m.FlushAge > time.Minute:
-		return fmt.Errorf("%w: --flush-age %s: want up to 1m", ErrUsage, m.FlushAge)
+		return usagef("--flush-age %s: want up to 1m", m.FlushAge)
 	case m.ConnectTimeout <= 0:
-		return fmt.Errorf("%w: --connect-timeout %s: want more than 0s", ErrUsage, m.ConnectTimeout)
+		return usagef("--connect-timeout %s: want more than 0s", m.ConnectTimeout)
 	case m.OpTimeout < time.Second:
-		return fmt.Errorf("%w: --op-timeout %s: want at least 1s", ErrUsage, m.OpTimeout)
+		return usagef("--op-timeout %s: want at least 1s", m.OpTimeout)
 	}
 	if m.JoinToken != "" && (m.TLS.Dir == "" || m.TLS.CA != "" || m.TLS.Cert != "") {
-		return fmt.Errorf("%w: --join-token needs --tls-dir, the directory for the new certificate, and excludes --tls-ca and --tls-cert", ErrUsage)
+		return usagef("--join-token needs --tls-dir, the directory for the new certificate, and excludes --tls-ca and --tls-cert")
 	}
 	if _, err := fs.ParseSubtree(m.Subtree); err != nil {
-		return fmt.Errorf("%w: --subtree: %v", ErrUsage, err)
+		return usagef("--subtree: %v", err)
 	}
-	if err := m.TLS.validate(m.Insecure); err != nil {
-		return err
-	}
-	if err := policy("--write-policy", m.WritePolicy); err != nil {
-		return err
-	}
-	if err := policy("--read-policy", m.ReadPolicy); err != nil {
-		return err
-	}
-	if err := m.Trace.validate(); err != nil {
-		return err
-	}
-	return m.Log.Validate()
+	return cmp.Or(m.TLS.validate(m.Insecure), policy("--write-policy", m.WritePolicy),
+		policy("--read-policy", m.ReadPolicy), m.Trace.validate(), m.Log.Validate())
 }

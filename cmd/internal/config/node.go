@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -181,59 +182,50 @@ func (n *Node) Validate() error {
 	}
 	if n.BootstrapExpect == 0 && n.Join == "" {
 		if n.File != "" { // the file of a fresh package installation must not form a cluster by accident
-			return fmt.Errorf("%w: %s does not say which cluster the node belongs to: set join, and bootstrap-expect to form a new cluster; or set bootstrap-expect: 1 for a cluster of one node", ErrUsage, n.File)
+			return usagef("%s does not say which cluster the node belongs to: set join, and bootstrap-expect to form a new cluster; or set bootstrap-expect: 1 for a cluster of one node", n.File)
 		}
 		n.BootstrapExpect = 1
 	}
 	switch {
 	case n.Encryption.File != "" && n.Encryption.Command != "":
-		return fmt.Errorf("%w: give --encryption-key or --encryption-key-command, not both", ErrUsage)
+		return usagef("give --encryption-key or --encryption-key-command, not both")
 	case n.Dir == "":
-		return fmt.Errorf("%w: --dir must not be empty", ErrUsage)
+		return usagef("--dir must not be empty")
 	case slices.ContainsFunc(n.Stores, func(d string) bool { return !filepath.IsAbs(d) || filepath.Clean(d) != d }):
-		return fmt.Errorf("%w: --store %s: want absolute paths, without a slash at the end", ErrUsage, strings.Join(n.Stores, ","))
+		return usagef("--store %s: want absolute paths, without a slash at the end", strings.Join(n.Stores, ","))
 	case len(slices.Compact(slices.Sorted(slices.Values(n.Stores)))) < len(n.Stores):
-		return fmt.Errorf("%w: --store %s: a disk is given twice", ErrUsage, strings.Join(n.Stores, ","))
+		return usagef("--store %s: a disk is given twice", strings.Join(n.Stores, ","))
 	case n.BootstrapExpect < 0 || n.BootstrapExpect > 9:
-		return fmt.Errorf("%w: --bootstrap-expect %d: want 1 to 9 (further nodes join later), or 0 to join only", ErrUsage, n.BootstrapExpect)
+		return usagef("--bootstrap-expect %d: want 1 to 9 (further nodes join later), or 0 to join only", n.BootstrapExpect)
 	case n.BootstrapExpect > 1 && n.Join == "":
-		return fmt.Errorf("%w: --bootstrap-expect %d needs --join with the addresses of the others", ErrUsage, n.BootstrapExpect)
+		return usagef("--bootstrap-expect %d needs --join with the addresses of the others", n.BootstrapExpect)
 	case n.Voters != 1 && n.Voters != 3 && n.Voters != 5:
-		return fmt.Errorf("%w: --voters %d: want 1, 3 or 5", ErrUsage, n.Voters)
+		return usagef("--voters %d: want 1, 3 or 5", n.Voters)
 	case n.Replicas < 1 || n.Replicas > 9:
-		return fmt.Errorf("%w: --replicas %d: want 1 to 9", ErrUsage, n.Replicas)
+		return usagef("--replicas %d: want 1 to 9", n.Replicas)
 	case n.MinReplicas < 0 || n.MinReplicas > n.Replicas:
-		return fmt.Errorf("%w: --min-replicas %d: want 1 to --replicas (%d)", ErrUsage, n.MinReplicas, n.Replicas)
+		return usagef("--min-replicas %d: want 1 to --replicas (%d)", n.MinReplicas, n.Replicas)
 	case n.SessionTimeout < time.Second || n.SessionTimeout > time.Hour:
-		return fmt.Errorf("%w: --session-timeout %s: want 1s to 1h", ErrUsage, n.SessionTimeout)
+		return usagef("--session-timeout %s: want 1s to 1h", n.SessionTimeout)
 	case n.ReplaceAfter < time.Second:
-		return fmt.Errorf("%w: --replace-after %s: want at least 1s", ErrUsage, n.ReplaceAfter)
+		return usagef("--replace-after %s: want at least 1s", n.ReplaceAfter)
 	case n.GarbageGrace < 0 || n.GarbageGrace > 24*time.Hour:
-		return fmt.Errorf("%w: --garbage-grace %s: want 0s to 24h", ErrUsage, n.GarbageGrace)
+		return usagef("--garbage-grace %s: want 0s to 24h", n.GarbageGrace)
 	case n.CompactEvery != 0 && n.CompactEvery < time.Second:
-		return fmt.Errorf("%w: --compact-every %s: want at least 1s, or 0s for never", ErrUsage, n.CompactEvery)
+		return usagef("--compact-every %s: want at least 1s, or 0s for never", n.CompactEvery)
 	case n.Memory != 0 && n.Memory < memoryMin:
-		return fmt.Errorf("%w: --memory %s: want at least 512MiB", ErrUsage, n.Memory.String())
+		return usagef("--memory %s: want at least 512MiB", n.Memory.String())
 	case n.CodeAfter < 0:
-		return fmt.Errorf("%w: --code-after %s: must not be negative", ErrUsage, n.CodeAfter)
+		return usagef("--code-after %s: must not be negative", n.CodeAfter)
 	case n.SweepInterval < 100*time.Millisecond || n.SweepInterval > time.Hour:
-		return fmt.Errorf("%w: --sweep-interval %s: want 100ms to 1h", ErrUsage, n.SweepInterval)
+		return usagef("--sweep-interval %s: want 100ms to 1h", n.SweepInterval)
 	case n.ScrubInterval < 0:
-		return fmt.Errorf("%w: --scrub-interval %s: must not be negative", ErrUsage, n.ScrubInterval)
+		return usagef("--scrub-interval %s: must not be negative", n.ScrubInterval)
 	}
 	if n.MinReplicas == 0 {
 		n.MinReplicas = n.Replicas/2 + 1
 	}
-	if err := n.validateTLS(); err != nil {
-		return err
-	}
-	if err := policy("--placement", n.Placement); err != nil {
-		return err
-	}
-	if err := n.Trace.validate(); err != nil {
-		return err
-	}
-	return n.Log.Validate()
+	return cmp.Or(n.validateTLS(), policy("--placement", n.Placement), n.Trace.validate(), n.Log.Validate())
 }
 
 // validateToken checks the options for join tokens, and chooses the directory for the certificate.
@@ -242,13 +234,13 @@ func (n *Node) validateToken() error {
 	case n.JoinToken == "" && n.Enrol == "":
 		return nil
 	case n.JoinToken == "":
-		return fmt.Errorf("%w: --enrol needs --join-token", ErrUsage)
+		return usagef("--enrol needs --join-token")
 	case n.Join == "":
-		return fmt.Errorf("%w: --join-token needs the addresses of nodes to join", ErrUsage)
+		return usagef("--join-token needs the addresses of nodes to join")
 	case n.BootstrapExpect > 0:
-		return fmt.Errorf("%w: --join-token is for joining a cluster and --bootstrap-expect for forming one: use only one of them", ErrUsage)
+		return usagef("--join-token is for joining a cluster and --bootstrap-expect for forming one: use only one of them")
 	case n.TLS.CA != "" || n.TLS.Cert != "" || n.TLS.Key != "":
-		return fmt.Errorf("%w: --join-token stores the certificate in --tls-dir, and excludes --tls-ca, --tls-cert and --tls-key", ErrUsage)
+		return usagef("--join-token stores the certificate in --tls-dir, and excludes --tls-ca, --tls-cert and --tls-key")
 	}
 	if n.TLS.Dir == "" {
 		n.TLS.Dir = filepath.Join(n.Dir, "tls")
@@ -266,7 +258,16 @@ func (n *Node) validateTLS() error {
 		n.GossipKey = filepath.Join(n.TLS.Dir, pki.GossipKeyFile)
 	}
 	if n.TLS.Wanted() && n.GossipKey == "" {
-		return fmt.Errorf("%w: TLS without --tls-dir needs --gossip-key too", ErrUsage)
+		return usagef("TLS without --tls-dir needs --gossip-key too")
 	}
 	return nil
+}
+
+// policy checks that name is a placement policy.
+func policy(flag, name string) error {
+	switch name {
+	case "random", "round-robin", "weighted", "p2c":
+		return nil
+	}
+	return usagef("%s %q: want random, round-robin, weighted or p2c", flag, name)
 }

@@ -1,8 +1,6 @@
 package config
 
 import (
-	"fmt"
-
 	"github.com/spf13/pflag"
 
 	"dfs/fs/access"
@@ -34,21 +32,15 @@ func (r *REST) register(flags *pflag.FlagSet) {
 	flags.Uint32Var(&r.GID, "rest-gid", 0, "group of the files that --rest-uid owns")
 }
 
-func (r *REST) tokens() (*rest.Tokens, error) {
-	if r.TokenFile == "" {
-		return nil, nil
-	}
-	t, err := rest.ReadTokens(r.TokenFile)
-	if err != nil {
-		return nil, fmt.Errorf("%w: --rest-token-file: %v", ErrUsage, err)
-	}
-	return t, nil
-}
-
 // Front returns the part of the HTTP front end's configuration that comes from options. The caller
 // sets the rest.
-func (r *REST) Front() (rest.Config, error) {
-	t, err := r.tokens()
-	login := access.Login{Required: r.RequireAccount, Owner: vfs.Caller{UID: r.UID, GID: r.GID}}
-	return rest.Config{Login: login, Tokens: t, MaxBytes: int64(r.MaxBytes)}, err
+func (r *REST) Front() (cfg rest.Config, err error) {
+	cfg.Login = access.Login{Required: r.RequireAccount, Owner: vfs.Caller{UID: r.UID, GID: r.GID}}
+	cfg.MaxBytes = int64(r.MaxBytes)
+	if r.TokenFile != "" {
+		if cfg.Tokens, err = rest.ReadTokens(r.TokenFile); err != nil {
+			return cfg, usagef("--rest-token-file: %v", err)
+		}
+	}
+	return cfg, nil
 }

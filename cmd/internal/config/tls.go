@@ -2,8 +2,12 @@ package config
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -33,11 +37,11 @@ func (t *TLS) validate(insecure bool) error {
 	case !t.Wanted():
 		return nil
 	case insecure:
-		return fmt.Errorf("%w: --insecure and TLS exclude each other", ErrUsage)
+		return usagef("--insecure and TLS exclude each other")
 	case t.Dir == "" && (t.CA == "" || t.Cert == "" || t.Key == ""):
-		return fmt.Errorf("%w: TLS needs --tls-dir, or all of --tls-ca, --tls-cert and --tls-key", ErrUsage)
+		return usagef("TLS needs --tls-dir, or all of --tls-ca, --tls-cert and --tls-key")
 	case (t.Cert == "") != (t.Key == ""):
-		return fmt.Errorf("%w: --tls-cert and --tls-key go together", ErrUsage)
+		return usagef("--tls-cert and --tls-key go together")
 	}
 	return nil
 }
@@ -60,4 +64,46 @@ func (t *TLS) Open(role pki.Role, log *slog.Logger) (*pki.Credentials, error) {
 		files.CA = filepath.Join(t.Dir, pki.CACertFile)
 	}
 	return pki.Open(files, role, log)
+}
+
+// tokenFileMax is how many bytes of a file with a token are read.
+const tokenFileMax = 64 << 10
+
+// ReadToken parses the value of --join-token: the token itself, or @FILE. Its errors never contain
+// the token.
+func ReadToken(value string) (pki.Token, error) {
+	path, isFile := strings.CutPrefix(value, "@")
+	if isFile {
+		var err error
+		if value, err = ReadSecret(path); err != nil {
+			return pki.Token{}, usagef("--join-token: %v", err)
+		}
+	}
+	t, err := pki.ParseToken(value)
+	if err != nil {
+		return pki.Token{}, usagef("--join-token: %v", err)
+	}
+	return t, nil
+}
+
+// ReadSecret returns the first line of a file that is neither empty nor a comment.
+func ReadSecret(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close() // it was only read
+	data, err := io.ReadAll(io.LimitReader(f, tokenFileMax))
+	if err != nil {
+		return "", err
+	}
+	if slices.Contains(data, 0) {
+		return "", fmt.Errorf("%s is no plain text; save it as UTF-8", path)
+	}
+	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			return line, nil
+		}
+	}
+	return "", fmt.Errorf("there is no token in %s", path)
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"net/url"
 	"strings"
 
@@ -33,13 +32,13 @@ func (t *Trace) FromEnv(env []string) {
 
 func (t *Trace) validate() error {
 	if !(t.Sample >= 0 && t.Sample <= 1) { // NaN included
-		return fmt.Errorf("%w: --trace-sample %v: want 0 to 1", ErrUsage, t.Sample)
+		return usagef("--trace-sample %v: want 0 to 1", t.Sample)
 	}
 	if t.Endpoint == "" {
 		return nil
 	}
 	if u, err := url.Parse(t.Endpoint); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return fmt.Errorf("%w: --trace-endpoint %q: want http://HOST:PORT or https://HOST:PORT", ErrUsage, t.Endpoint)
+		return usagef("--trace-endpoint %q: want http://HOST:PORT or https://HOST:PORT", t.Endpoint)
 	}
 	return nil
 }

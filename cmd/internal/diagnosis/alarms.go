@@ -23,7 +23,7 @@ const (
 	// network is faster.
 	slowMountAfter = 3 * time.Second
 	clockSkewMax   = 2 * time.Second        // between two nodes
-	answerTimeMax  = 500 * time.Millisecond // of a status request whose answer is used to compare clocks
+	replyTimeMax   = 500 * time.Millisecond // of a status request whose reply is used to compare clocks
 )
 
 // Alarms returns the problems that a node's status shows, the worst first. The most important words of

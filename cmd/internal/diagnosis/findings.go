@@ -17,7 +17,7 @@ import (
 
 // Examination holds everything that is known about a cluster.
 type Examination struct {
-	Unreachable error        // why no node answered; then Status is nil
+	Unreachable error        // why no node replied; then Status is nil
 	Status      *fs.Status   // of the node that knows most about the cluster, see BestStatus
 	Nodes       []NodeAnswer // one for each member
 	Policies    []fs.Quota   // the directories that have a storage policy
@@ -130,12 +130,12 @@ func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add func(name, cause, remedy
 }
 
 // skew returns the two nodes whose clocks differ most, the one that is behind first. It returns nil
-// if the difference is at most clockSkewMax. It ignores answers that took too long to compare
+// if the difference is at most clockSkewMax. It ignores replies that took too long to compare
 // clocks.
 func skew(nodes []NodeAnswer) (first, last *NodeAnswer) {
 	for i := range nodes {
 		n := &nodes[i]
-		if n.Err != nil || n.Took > answerTimeMax {
+		if n.Err != nil || n.Took > replyTimeMax {
 			continue
 		}
 		if first == nil || n.Offset < first.Offset {

@@ -10,14 +10,14 @@ import (
 	"dfs/raftmeta/metarpc"
 )
 
-// NodeAnswer is a node's answer to a status request.
+// NodeAnswer is a node's reply to a status request.
 type NodeAnswer struct {
 	ID     fs.NodeID
 	Addr   string
 	Err    error
 	Status *fs.Status
 	Offset time.Duration // its clock minus this machine's
-	Took   time.Duration // time until the answer arrived
+	Took   time.Duration // time until the reply arrived
 }
 
 // AskMembers asks all members in s for their status at the same time. If the node that sent s is
@@ -49,7 +49,7 @@ func AskMembers(ctx context.Context, c *metarpc.Client, s *fs.Status) []NodeAnsw
 }
 
 // AskDown asks the leader which data only the members have that do not work. It leaves out nodes
-// for which the leader does not answer within half of the remaining time, because there are too many
+// for which the leader does not reply within half of the remaining time, because there are too many
 // blobs to count.
 func AskDown(ctx context.Context, c fs.Membership, s *fs.Status) (list []fs.Removal) {
 	ctx, cancel := Half(ctx)
@@ -101,7 +101,7 @@ func rank(s *fs.Status) int {
 	return 0
 }
 
-// FromLeader returns the leader's status if the leader answers, and otherwise s.
+// FromLeader returns the leader's status if the leader replies, and otherwise s.
 func FromLeader(ctx context.Context, c *metarpc.Client, s *fs.Status) *fs.Status {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.ID == s.Leader && s.Leader != s.Node {

@@ -77,7 +77,7 @@ func (c *Config) ask(ctx context.Context, token pki.Token, r cluster.EnrolReques
 }
 
 // askEach asks each node until one issues a certificate. If one refuses the token it stops, because
-// that answer came from the leader.
+// that reply came from the leader.
 func (c *Config) askEach(ctx context.Context, token pki.Token, r cluster.EnrolRequest) (*pki.Grant, error) {
 	var errs []error
 	for _, addr := range c.Nodes {

@@ -16,7 +16,7 @@ import (
 	"dfs/fs"
 )
 
-// RPC counts the RPCs that this node answers, by service and method. It does not measure
+// RPC counts the RPCs that this node serves, by service and method. It does not measure
 // streams, which last as long as a mount.
 type RPC struct {
 	log     *slog.Logger
