@@ -45,7 +45,8 @@ func ParseAddrs(list string, defaultPort int) ([]string, error) {
 		}
 	}
 	if len(addrs) > joinAddrsMax {
-		return nil, fmt.Errorf("address list has %d addresses, at most %d are allowed: %w", len(addrs), joinAddrsMax, fs.ErrInvalid)
+		return nil, fmt.Errorf("address list has %d addresses, at most %d are allowed: %w",
+			len(addrs), joinAddrsMax, fs.ErrInvalid)
 	}
 	return addrs, nil
 }

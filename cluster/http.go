@@ -33,7 +33,8 @@ func HTTPClient(insecure bool, credentials *pki.Credentials) *http.Client {
 			return dialHTTPS(ctx, network, addr, credentials)
 		}
 	}
-	return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	return &http.Client{Transport: transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
 func dialHTTPS(ctx context.Context, network, addr string, credentials *pki.Credentials) (net.Conn, error) {

@@ -142,14 +142,17 @@ func SayHello(ctx context.Context, d *Dialer, addr string, about Hello) (Hello, 
 		return Hello{}, err
 	}
 	reply, err := clusterpb.NewClusterClient(conn).Hello(ctx, &clusterpb.HelloRequest{
-		Node: string(about.Node), Cluster: about.Cluster, Version: about.Version, Addr: about.Addr, Directory: about.Directory, Dropped: about.Dropped,
+		Node: string(about.Node), Cluster: about.Cluster, Version: about.Version, Addr: about.Addr,
+		Directory: about.Directory, Dropped: about.Dropped,
 	})
 	if err != nil {
 		return Hello{}, fmt.Errorf("say hello to %s: %w: %w", addr, err, fs.ErrUnavailable)
 	}
-	h := Hello{Node: fs.NodeID(reply.GetNode()), Cluster: reply.GetCluster(), Version: reply.GetVersion(), Addr: reply.GetAddr(), Directory: reply.GetDirectory()}
+	h := Hello{Node: fs.NodeID(reply.GetNode()), Cluster: reply.GetCluster(), Version: reply.GetVersion(),
+		Addr: reply.GetAddr(), Directory: reply.GetDirectory()}
 	if h.Cluster != "" && about.Cluster != "" && h.Cluster != about.Cluster {
-		return h, fmt.Errorf("node %s at %s belongs to cluster %s, not to %s: %w", h.Node, addr, h.Cluster, about.Cluster, fs.ErrWrongCluster)
+		return h, fmt.Errorf("node %s at %s belongs to cluster %s, not to %s: %w",
+			h.Node, addr, h.Cluster, about.Cluster, fs.ErrWrongCluster)
 	}
 	return h, nil
 }
@@ -157,8 +160,9 @@ func SayHello(ctx context.Context, d *Dialer, addr string, about Hello) (Hello, 
 func (s *service) Hello(_ context.Context, r *clusterpb.HelloRequest) (*clusterpb.HelloReply, error) {
 	own := Hello{Node: s.cfg.Node, Cluster: s.cfg.Cluster(), Version: s.cfg.Version, Addr: s.cfg.Addr, Directory: s.cfg.Directory}
 	if s.cfg.Greeted != nil && own.Cluster != "" && r.GetCluster() == own.Cluster {
-		s.cfg.Greeted(Hello{Node: fs.NodeID(r.GetNode()), Cluster: r.GetCluster(), Version: r.GetVersion(), Addr: r.GetAddr(), Directory: r.GetDirectory(),
-			Dropped: r.GetDropped()}, own)
+		s.cfg.Greeted(Hello{Node: fs.NodeID(r.GetNode()), Cluster: r.GetCluster(), Version: r.GetVersion(),
+			Addr: r.GetAddr(), Directory: r.GetDirectory(), Dropped: r.GetDropped()}, own)
 	}
-	return &clusterpb.HelloReply{Node: string(own.Node), Cluster: own.Cluster, Version: own.Version, Addr: own.Addr, Directory: own.Directory}, nil
+	return &clusterpb.HelloReply{Node: string(own.Node), Cluster: own.Cluster, Version: own.Version, Addr: own.Addr,
+		Directory: own.Directory}, nil
 }

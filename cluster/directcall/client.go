@@ -69,7 +69,8 @@ func NewClient(cfg ClientConfig) *Client {
 
 // Intercept is a grpc.UnaryClientInterceptor. It makes the call itself if it has an idle connection,
 // and passes it on to gRPC otherwise. So interceptors behind it see only calls that use gRPC.
-func (c *Client) Intercept(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func (c *Client) Intercept(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	codec, ok := c.codecFor(opts)
 	if !ok {
 		return invoke(ctx, method, req, reply, cc, opts...)
@@ -268,7 +269,8 @@ type clientConn struct {
 func (c *clientConn) drop() { _ = c.Close() }
 
 // call makes one call. The connection is reusable afterwards if the whole reply has arrived.
-func (c *clientConn) call(ctx context.Context, method string, req, reply any, codec encoding.CodecV2, replyMax int) (reusable bool, err error) {
+func (c *clientConn) call(ctx context.Context, method string, req, reply any, codec encoding.CodecV2,
+	replyMax int) (reusable bool, err error) {
 	if ctx.Err() != nil {
 		return true, status.FromContextError(ctx.Err()).Err()
 	}

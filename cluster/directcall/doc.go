@@ -6,10 +6,10 @@
 // the request and reads the reply itself, and one goroutine of the server reads, handles and
 // replies:
 //
-//	client: a call                                server: one goroutine per connection
+//	client: a call              server: one goroutine per connection
 //	  take an idle connection
-//	  write the request    ─────────────────────▶  read the header, run the method's handler,
-//	  read the reply       ◀─────────────────────  which receives the request; write the reply
+//	  write the request    ──▶  read the header, run the method's handler,
+//	  read the reply       ◀──  which receives the request; write the reply
 //	  return the connection
 //
 // The handlers, the codecs, the metadata and the errors are gRPC's. A [Client] has at most

@@ -144,7 +144,8 @@ func (m *keyMaterial) check(want Role) error {
 	if err != nil {
 		return errors.Join(err, fs.ErrInvalid)
 	}
-	chains, err := leaf.Verify(x509.VerifyOptions{Roots: m.pool, Intermediates: pool(chain[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	chains, err := leaf.Verify(x509.VerifyOptions{Roots: m.pool, Intermediates: pool(chain[1:]),
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	if err != nil {
 		return errors.Join(err, fs.ErrPermission)
 	}
@@ -188,7 +189,8 @@ func (c *Credentials) warnBeforeExpiry() {
 		return
 	}
 	c.warnedLeaf, c.warnedAt = leaf, now
-	c.log.Warn("the TLS certificate is about to expire and has not been renewed: earlier log lines say why. Or replace it and its key by hand; no restart is needed",
+	c.log.Warn("the TLS certificate is about to expire and has not been renewed: earlier log lines say why. "+
+		"Or replace it and its key by hand; no restart is needed",
 		"cert", c.files.Cert, "ends", leaf.NotAfter, "left", left.Round(time.Minute))
 }
 

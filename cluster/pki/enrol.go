@@ -109,7 +109,8 @@ func (g *Grant) save(dir, name string, role Role) error {
 	}
 	files := []newFile{{CACertFile, g.Root, publicMode}}
 	if role == RoleNode {
-		files = append(files, newFile{GossipKeyFile, g.GossipKey, secretMode}, newFile{IssuerKeyFile, g.IssuerKey, secretMode}, newFile{IssuerCertFile, g.IssuerCert, publicMode})
+		files = append(files, newFile{GossipKeyFile, g.GossipKey, secretMode},
+			newFile{IssuerKeyFile, g.IssuerKey, secretMode}, newFile{IssuerCertFile, g.IssuerCert, publicMode})
 	}
 	for _, f := range append(files, newFile{name + certSuffix, g.Chain, publicMode}) {
 		if err := durable.WriteFile(filepath.Join(dir, f.name), f.data, f.mode); err != nil {

@@ -100,12 +100,14 @@ func FilesIn(dir string, want Role) (Files, error) {
 	}
 	switch len(fit) {
 	case 1:
-		return Files{CA: filepath.Join(dir, CACertFile), Cert: fit[0], Key: strings.TrimSuffix(fit[0], certSuffix) + keySuffix}, nil
+		return Files{CA: filepath.Join(dir, CACertFile), Cert: fit[0],
+			Key: strings.TrimSuffix(fit[0], certSuffix) + keySuffix}, nil
 	case 0:
-		return Files{}, fmt.Errorf("there is no certificate for the role %q in %s; make one with \"dfs ca issue --role %s\": %w", want, dir, want, fs.ErrNotExist)
+		return Files{}, fmt.Errorf("there is no certificate for the role %q in %s; make one with \"dfs ca issue "+
+			"--role %s\": %w", want, dir, want, fs.ErrNotExist)
 	}
-	return Files{}, fmt.Errorf("there are several certificates for the role %q in %s (%s); choose one with --tls-cert and --tls-key: %w",
-		want, dir, strings.Join(fit, ", "), fs.ErrInvalid)
+	return Files{}, fmt.Errorf("there are several certificates for the role %q in %s (%s); "+
+		"choose one with --tls-cert and --tls-key: %w", want, dir, strings.Join(fit, ", "), fs.ErrInvalid)
 }
 
 // GossipKeyText reads a gossip key's file without decoding it.
@@ -133,7 +135,8 @@ func GossipKey(path string) ([]byte, error) {
 func parseGossipKey(data []byte) ([]byte, error) {
 	key, err := hex.DecodeString(strings.TrimSpace(string(data)))
 	if err != nil || len(key) != gossipKeyBytes {
-		return nil, fmt.Errorf("this is not a gossip key, which has %d hexadecimal digits, as \"dfs ca init\" makes them: %w", 2*gossipKeyBytes, fs.ErrInvalid)
+		return nil, fmt.Errorf("this is not a gossip key, which has %d hexadecimal digits, "+
+			"as \"dfs ca init\" makes them: %w", 2*gossipKeyBytes, fs.ErrInvalid)
 	}
 	return key, nil
 }

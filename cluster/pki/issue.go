@@ -51,7 +51,8 @@ func (r *Request) validate() error {
 		return err
 	}
 	if !ValidName(r.Name) {
-		return fmt.Errorf("name %q: want letters, digits, '.', '_' and '-', 63 at most, and none of \"ca\", \"issuer\" and \"gossip\": %w", r.Name, fs.ErrInvalid)
+		return fmt.Errorf("name %q: want letters, digits, '.', '_' and '-', 63 at most, and none of \"ca\", "+
+			"\"issuer\" and \"gossip\": %w", r.Name, fs.ErrInvalid)
 	}
 	if r.Life < 0 || r.Life > 366*authorityYears*24*time.Hour {
 		return fmt.Errorf("the lifetime %s is out of range: %w", r.Life, fs.ErrInvalid)
@@ -114,7 +115,8 @@ func Issue(dir, out string, r Request) error {
 		files = append(files, newFile{GossipKeyFile, gossip, secretMode})
 	}
 	if r.Role == RoleNode && !r.NoIssuer {
-		files = append(files, newFile{IssuerKeyFile, issuer.keyPEM, secretMode}, newFile{IssuerCertFile, issuer.certPEM, publicMode})
+		files = append(files, newFile{IssuerKeyFile, issuer.keyPEM, secretMode},
+			newFile{IssuerCertFile, issuer.certPEM, publicMode})
 	}
 	return writeNew(out, files)
 }
@@ -133,10 +135,10 @@ func (r *Request) validity(now time.Time) (from, end time.Time) {
 
 // template returns the certificate's template without its validity. authority is the root's name.
 func (r *Request) template(authority string) *x509.Certificate {
+	subject := pkix.Name{CommonName: r.Name, Organization: []string{"dfs"}, OrganizationalUnit: []string{string(r.Role)}}
 	t := &x509.Certificate{
-		Subject:               pkix.Name{CommonName: r.Name, Organization: []string{"dfs"}, OrganizationalUnit: []string{string(r.Role)}},
-		BasicConstraintsValid: true,
-		KeyUsage:              x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Subject: subject, BasicConstraintsValid: true,
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	t.URIs = append(t.URIs, roleURI(authority, r.Role, r.Scope))
 	if r.Role != RoleNode {

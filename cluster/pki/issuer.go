@@ -63,7 +63,8 @@ func (i *Issuer) open(roots []*x509.Certificate, from string) error {
 	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
 	at := slices.IndexFunc(roots, func(r *x509.Certificate) bool { return pair.Leaf.CheckSignatureFrom(r) == nil })
 	if !ok || !pair.Leaf.IsCA || at < 0 {
-		return fmt.Errorf("the issuer in %s was not made by \"dfs ca init\" together with the %s beside it: %w", from, CACertFile, fs.ErrInvalid)
+		return fmt.Errorf("the issuer in %s was not made by \"dfs ca init\" together with the %s beside it: %w",
+			from, CACertFile, fs.ErrInvalid)
 	}
 	i.cert, i.key, i.root = pair.Leaf, key, roots[at]
 	return nil
@@ -85,7 +86,8 @@ func (i *Issuer) Issue(r Request, public *ecdsa.PublicKey) (chain []byte, err er
 	}
 	from, end := r.validity(time.Now())
 	if end.After(i.cert.NotAfter) {
-		return nil, fmt.Errorf("the certificate authority expires on %s, before the certificate would: %w", i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
+		return nil, fmt.Errorf("the certificate authority expires on %s, before the certificate would: %w",
+			i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
 	}
 	template := r.template(i.cert.Issuer.CommonName)
 	template.NotBefore, template.NotAfter = from, end
@@ -98,7 +100,8 @@ func (i *Issuer) Issue(r Request, public *ecdsa.PublicKey) (chain []byte, err er
 // the new certificate would not last longer than old.
 func (i *Issuer) Renew(old *x509.Certificate, public *ecdsa.PublicKey) (chain []byte, err error) {
 	if err := old.CheckSignatureFrom(i.cert); err != nil {
-		return nil, fmt.Errorf("%q has its certificate from another issuer: %w: %w", old.Subject.CommonName, err, fs.ErrPermission)
+		return nil, fmt.Errorf("%q has its certificate from another issuer: %w: %w",
+			old.Subject.CommonName, err, fs.ErrPermission)
 	}
 	life := old.NotAfter.Sub(old.NotBefore)
 	from := time.Now().Add(-min(clockSkewAllowance, life/10)).Truncate(time.Second)
@@ -107,11 +110,13 @@ func (i *Issuer) Renew(old *x509.Certificate, public *ecdsa.PublicKey) (chain []
 		end = i.cert.NotAfter
 	}
 	if !end.After(old.NotAfter) {
-		return nil, fmt.Errorf("the certificate authority expires on %s, and no certificate can last longer: %w", i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
+		return nil, fmt.Errorf("the certificate authority expires on %s, and no certificate can last longer: %w",
+			i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
 	}
 	return i.sign(&x509.Certificate{
 		RawSubject: old.RawSubject, NotBefore: from, NotAfter: end, BasicConstraintsValid: true,
-		KeyUsage: old.KeyUsage, ExtKeyUsage: old.ExtKeyUsage, UnknownExtKeyUsage: old.UnknownExtKeyUsage, ExtraExtensions: subjectAltName(old),
+		KeyUsage: old.KeyUsage, ExtKeyUsage: old.ExtKeyUsage, UnknownExtKeyUsage: old.UnknownExtKeyUsage,
+		ExtraExtensions: subjectAltName(old),
 	}, public)
 }
 

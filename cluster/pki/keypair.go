@@ -31,7 +31,8 @@ func (c *Credentials) readKey(certPEM []byte) ([]byte, error) {
 		err = c.files.completeRenewal()
 	}
 	if err != nil {
-		c.log.Warn("cannot rename the key of the renewed certificate; the key is used from where it is", "key", c.files.nextKey(), "err", err)
+		c.log.Warn("cannot rename the key of the renewed certificate; the key is used from where it is",
+			"key", c.files.nextKey(), "err", err)
 	}
 	return next, nil
 }

@@ -124,7 +124,8 @@ func (c *Credentials) Renew(ctx context.Context, sign Sign) error {
 }
 
 // request obtains a certificate for a new key and checks it.
-func (c *Credentials) request(ctx context.Context, sign Sign, own *keyMaterial, key *ecdsa.PrivateKey, private []byte) (chain []byte, fresh *keyMaterial, err error) {
+func (c *Credentials) request(ctx context.Context, sign Sign, own *keyMaterial, key *ecdsa.PrivateKey,
+	private []byte) (chain []byte, fresh *keyMaterial, err error) {
 	csr, err := newCSR(key)
 	if err != nil {
 		return nil, nil, err

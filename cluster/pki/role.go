@@ -58,16 +58,20 @@ func roleAndScope(cert *x509.Certificate) (Role, fs.Scope, error) {
 		}
 	}
 	if len(found) != 1 {
-		return "", fs.Scope{}, fmt.Errorf("the certificate %q has %d roles, it must have one: %w", cert.Subject.CommonName, len(found), fs.ErrPermission)
+		return "", fs.Scope{}, fmt.Errorf("the certificate %q has %d roles, it must have one: %w",
+			cert.Subject.CommonName, len(found), fs.ErrPermission)
 	}
 	name, ok := strings.CutPrefix(found[0].Path, "/role/")
 	role, err := ParseRole(name)
 	if !ok || err != nil {
-		return "", fs.Scope{}, fmt.Errorf("the certificate %q has the unknown role %q: %w", cert.Subject.CommonName, found[0], fs.ErrPermission)
+		return "", fs.Scope{}, fmt.Errorf("the certificate %q has the unknown role %q: %w",
+			cert.Subject.CommonName, found[0], fs.ErrPermission)
 	}
 	scope, err := parseScope(found[0].RawQuery)
-	if err != nil || scope != (fs.Scope{}) && role != RoleMount || found[0].String() != roleURI(found[0].Host, role, scope).String() {
-		return "", fs.Scope{}, fmt.Errorf("the certificate %q has the role %q with unknown restrictions: %w", cert.Subject.CommonName, found[0], fs.ErrPermission)
+	if err != nil || scope != (fs.Scope{}) && role != RoleMount ||
+		found[0].String() != roleURI(found[0].Host, role, scope).String() {
+		return "", fs.Scope{}, fmt.Errorf("the certificate %q has the role %q with unknown restrictions: %w",
+			cert.Subject.CommonName, found[0], fs.ErrPermission)
 	}
 	return role, scope, nil
 }

@@ -110,7 +110,9 @@ func EnrolClient(root fs.TokenHash) *tls.Config {
 // verifyRootHash verifies a listener's certificate chain as crypto/tls would, with the certificate
 // that has this hash as the root.
 func verifyRootHash(root fs.TokenHash, s tls.ConnectionState) error {
-	at := slices.IndexFunc(s.PeerCertificates, func(c *x509.Certificate) bool { return fs.TokenHash(sha256.Sum256(c.Raw)) == root })
+	at := slices.IndexFunc(s.PeerCertificates, func(c *x509.Certificate) bool {
+		return fs.TokenHash(sha256.Sum256(c.Raw)) == root
+	})
 	if at < 1 {
 		return fmt.Errorf("this node belongs to another cluster than the join token: %w", fs.ErrPermission)
 	}

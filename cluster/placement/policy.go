@@ -54,7 +54,8 @@ func Parse(name string) (Policy, error) {
 			return p, nil
 		}
 	}
-	return nil, fmt.Errorf("unknown placement policy %q; the policies are %s: %w", name, strings.Join(Names(), ", "), fs.ErrInvalid)
+	return nil, fmt.Errorf("unknown placement policy %q; the policies are %s: %w",
+		name, strings.Join(Names(), ", "), fs.ErrInvalid)
 }
 
 // Random picks every node with the same probability.

@@ -110,7 +110,8 @@ func find(local, remote netip.AddrPort) (*reply, error) {
 		return nil, fmt.Errorf("sock_diag: %w", err)
 	}
 	defer conn.Close() // the reply has been read
-	replies, err := conn.Execute(netlink.Message{Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request}, Data: data})
+	header := netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request}
+	replies, err := conn.Execute(netlink.Message{Header: header, Data: data})
 	if err != nil {
 		return nil, fmt.Errorf("sock_diag: %w", err)
 	}
@@ -153,7 +154,8 @@ func checkConnected(conn *net.TCPConn) error {
 	}
 	var info *unix.TCPInfo
 	var failed error
-	if err := raw.Control(func(fd uintptr) { info, failed = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }); err != nil {
+	get := func(fd uintptr) { info, failed = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) }
+	if err := raw.Control(get); err != nil {
 		return err
 	}
 	if failed != nil {

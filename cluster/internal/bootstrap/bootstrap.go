@@ -148,7 +148,8 @@ func (b *Bootstrap) Run(ctx context.Context) (Outcome, error) {
 
 func (b *Bootstrap) joined(seen string, held *Proposal) Outcome {
 	if held != nil && held.Cluster != seen {
-		b.log.Warn("joining a cluster other than the one this node had promised to found", "cluster", seen, "promised", held.String())
+		b.log.Warn("joining a cluster other than the one this node had promised to found",
+			"cluster", seen, "promised", held.String())
 	}
 	b.log.Info("a cluster exists; joining it", "cluster", seen)
 	return Outcome{Cluster: seen}
@@ -211,7 +212,8 @@ func (r *run) propose(ctx context.Context) (time.Duration, error) {
 		r.setStatus(slog.LevelWarn, problem)
 		return pollInterval, nil
 	case len(lowest) < expect:
-		r.setStatus(slog.LevelInfo, fmt.Sprintf("waiting for candidates, %d of %d are here (%s)", len(lowest), expect, ids(lowest)))
+		r.setStatus(slog.LevelInfo,
+			fmt.Sprintf("waiting for candidates, %d of %d are here (%s)", len(lowest), expect, ids(lowest)))
 		return pollInterval, nil
 	case lowest[0] != r.cfg.founder():
 		r.setStatus(slog.LevelInfo, fmt.Sprintf("waiting for node %s at %s to found the cluster", lowest[0].ID, lowest[0].Addr))
@@ -299,9 +301,9 @@ func (r *run) awaitFounding(held *Proposal) time.Duration {
 
 // stuckStatus tells the operator why founding does not progress and how to recover by hand.
 func (r *run) stuckStatus(held *Proposal, why error) string {
-	return fmt.Sprintf("this node has promised to found %s, which does not succeed: %v. It keeps trying. If a founder is lost for good, "+
-		"make sure with `dfs status` that none of the others has formed a cluster, stop them, delete %s in the data directory "+
-		"of each, and start them again", held, why, promiseName)
+	return fmt.Sprintf("this node has promised to found %s, which does not succeed: %v. It keeps trying. If a founder "+
+		"is lost for good, make sure with `dfs status` that none of the others has formed a cluster, stop them, "+
+		"delete %s in the data directory of each, and start them again", held, why, promiseName)
 }
 
 // askAll asks all founders in parallel and returns their replies in the order of p.Founders.

@@ -125,7 +125,8 @@ func (p *promiser) promise(_ context.Context, prop *Proposal, bind bool) error {
 		return Refuse(VerdictLater, "%s", formerMemberReason(p.self.ID))
 	}
 	if len(prop.Founders) != p.expect {
-		return Refuse(VerdictInvalid, "node %s was started with --bootstrap-expect %d, the proposal is for %d", p.self.ID, p.expect, len(prop.Founders))
+		return Refuse(VerdictInvalid, "node %s was started with --bootstrap-expect %d, the proposal is for %d",
+			p.self.ID, p.expect, len(prop.Founders))
 	}
 	if bind {
 		return p.save(prop)
@@ -134,7 +135,8 @@ func (p *promiser) promise(_ context.Context, prop *Proposal, bind bool) error {
 }
 
 func formerMemberReason(id fs.NodeID) string {
-	return fmt.Sprintf("node %s has lost its data, and the cluster that it belonged to is still running: it must join that cluster and not found another", id)
+	return fmt.Sprintf("node %s has lost its data, and the cluster that it belonged to is still running: "+
+		"it must join that cluster and not found another", id)
 }
 
 // refuseNonFounder rejects a proposal that does not contain this node with its present address and
@@ -144,7 +146,8 @@ func (p *promiser) refuseNonFounder(prop *Proposal) *RefusalError {
 		switch {
 		case f.ID != p.self.ID || f.Addr != p.self.Addr:
 		case f.Directory == "":
-			return Refuse(VerdictInvalid, "node %s runs an older version than node %s, which cannot found a cluster with it: upgrade it first", prop.Proposer(), f.ID)
+			return Refuse(VerdictInvalid, "node %s runs an older version than node %s, which cannot found a cluster "+
+				"with it: upgrade it first", prop.Proposer(), f.ID)
 		default:
 			return Refuse(VerdictInvalid, "node %s has lost the data directory with which it was to found %s", f.ID, prop)
 		}

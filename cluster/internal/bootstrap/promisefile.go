@@ -45,8 +45,9 @@ func (f promiseFile) load() (*Proposal, error) {
 	}
 	rec, err := decodePromise(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s cannot be used. If the other nodes have a cluster (see \"dfs status\"), delete this file and start this node again. "+
-			"If not, stop all founders, delete this file on each of them and start them again: %w", f.path(), err)
+		return nil, fmt.Errorf("%s cannot be used. If the other nodes have a cluster (see \"dfs status\"), "+
+			"delete this file and start this node again. If not, stop all founders, delete this file on each of them "+
+			"and start them again: %w", f.path(), err)
 	}
 	return rec, nil
 }
@@ -57,7 +58,8 @@ func decodePromise(data []byte) (*Proposal, error) {
 		return nil, fmt.Errorf("%w: %w", err, fs.ErrCorrupt)
 	}
 	if rec.Version != promiseVersion {
-		return nil, fmt.Errorf("file format version %d, this build reads only version %d: %w", rec.Version, promiseVersion, fs.ErrNotSupported)
+		return nil, fmt.Errorf("file format version %d, this build reads only version %d: %w",
+			rec.Version, promiseVersion, fs.ErrNotSupported)
 	}
 	sum, err := promiseSum(&rec.Proposal)
 	if err == nil && sum != rec.Sum {

@@ -76,8 +76,8 @@ func selectFounders(members []gossip.Member, expect int) (lowest []Founder, prob
 			continue
 		}
 		if m.Expect != expect {
-			problem = fmt.Sprintf("node %s was started with --bootstrap-expect %d, others with %d: the number must be the same everywhere",
-				m.ID, m.Expect, expect)
+			problem = fmt.Sprintf("node %s was started with --bootstrap-expect %d, others with %d: "+
+				"the number must be the same everywhere", m.ID, m.Expect, expect)
 		}
 		lowest = append(lowest, Founder{m.ID, m.Addr, m.Directory})
 	}

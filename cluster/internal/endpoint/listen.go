@@ -34,7 +34,8 @@ func ListenError(err error, addr, flag string) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("listen on %s: another process uses this port; choose another one with %s: %w", addr, flag, fs.ErrBusy)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("listen on %s: this machine does not have this address; choose another one with %s: %w", addr, flag, fs.ErrInvalid)
+		return fmt.Errorf("listen on %s: this machine does not have this address; choose another one with %s: %w",
+			addr, flag, fs.ErrInvalid)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("listen on %s (%s): %w", addr, flag, err)
 	}
@@ -56,7 +57,8 @@ func Advertised(given string, bound net.Addr) (string, error) {
 		return "", fmt.Errorf("advertised address %q is not HOST:PORT (%v): %w", given, err, fs.ErrInvalid)
 	}
 	if IsWildcard(host) {
-		return "", fmt.Errorf("other nodes cannot connect to the wildcard address %s; set this machine's own address with --advertise: %w", given, fs.ErrInvalid)
+		return "", fmt.Errorf("other nodes cannot connect to the wildcard address %s; set this machine's own address "+
+			"with --advertise: %w", given, fs.ErrInvalid)
 	}
 	if len(host) > HostMax {
 		return "", fmt.Errorf("advertised host is %d bytes long, at most %d are allowed: %w", len(host), HostMax, fs.ErrInvalid)

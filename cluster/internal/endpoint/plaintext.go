@@ -33,6 +33,6 @@ func (e PlaintextPolicy) Check(address string) error {
 	if ip, err := netip.ParseAddr(host); err == nil && ip.Unmap().IsLoopback() {
 		return nil
 	}
-	return fmt.Errorf("%s is not a loopback address, and TLS is not configured: set --tls-dir to a directory made by \"dfs ca issue\", "+
-		"or --insecure if every machine on that network is trusted: %w", address, fs.ErrPermission)
+	return fmt.Errorf("%s is not a loopback address, and TLS is not configured: set --tls-dir to a directory made by "+
+		"\"dfs ca issue\", or --insecure if every machine on that network is trusted: %w", address, fs.ErrPermission)
 }

@@ -97,7 +97,8 @@ func (i *clusterFilter) refuse(id fs.NodeID, gossip string, reason error) {
 func (i *clusterFilter) record(r Rejection) {
 	old, known := i.rejected[r.Node]
 	if !known || old.Cluster != r.Cluster || old.Gossip != r.Gossip {
-		i.log.Warn("node is not admitted to this cluster's gossip", "node", r.Node, "gossip", r.Gossip, "cluster", r.Cluster, "err", r.Reason)
+		i.log.Warn("node is not admitted to this cluster's gossip",
+			"node", r.Node, "gossip", r.Gossip, "cluster", r.Cluster, "err", r.Reason)
 	}
 	if !known && len(i.rejected) >= rejectedMax {
 		delete(i.rejected, slices.MinFunc(slices.Collect(maps.Values(i.rejected)), byTime).Node)

@@ -40,7 +40,8 @@ func (r *Ring) joinLoop(ctx context.Context) {
 				r.log.Debug("join failed, trying again later", "gossip", addr, "err", err)
 				if now := time.Now(); now.After(complain) && r.alone() {
 					complain = now.Add(aloneWarnInterval)
-					r.log.Warn("no other node answers yet, trying again; if the error is EOF, the other node may have another gossip key",
+					r.log.Warn("no other node answers yet, trying again; if the error is EOF, "+
+						"the other node may have another gossip key",
 						"gossip", addr, "err", err)
 				}
 			}

@@ -30,7 +30,8 @@ func (w *gossipWriter) Write(line []byte) (int, error) {
 		args := []any{"component", "memberlist"}
 		if strings.Contains(text, "crypt") { // memberlist has no error values to test for
 			args = append(args, "err", text)
-			text = "gossip refused: the other side has another gossip key, or one side has none; gossip.key must be the same on all nodes"
+			text = "gossip refused: the other side has another gossip key, or one side has none; " +
+				"gossip.key must be the same on all nodes"
 		}
 		w.log.Log(context.Background(), level, text, args...)
 	}

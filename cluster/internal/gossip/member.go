@@ -73,14 +73,15 @@ func (t *table) alive(id fs.NodeID, gossip string, r report, now time.Time) fs.N
 	delete(t.foreign, gossip)
 	e.Member = Member{
 		NodeInfo: fs.NodeInfo{ID: id, Addr: r.addr, Zone: r.zone, State: fs.NodeAlive, Load: r.load, Directory: r.directory},
-		Gossip:   gossip, Version: r.version, Cluster: r.cluster, Expect: int(r.expect), Applied: r.applied, Recovered: r.recovered,
-		Since: before.Since,
+		Gossip:   gossip, Version: r.version, Cluster: r.cluster, Expect: int(r.expect), Applied: r.applied,
+		Recovered: r.recovered, Since: before.Since,
 	}
 	e.reportedAt, e.leaving = now, r.leaving
 	if before.State != fs.NodeAlive {
 		e.Since = now
 	}
-	if before.State != e.State || before.Addr != e.Addr || before.Zone != e.Zone || before.Directory != e.Directory || before.Cluster != e.Cluster || before.Expect != e.Expect {
+	if before.State != e.State || before.Addr != e.Addr || before.Zone != e.Zone || before.Directory != e.Directory ||
+		before.Cluster != e.Cluster || before.Expect != e.Expect {
 		t.notifyChange()
 	}
 	return before.State

@@ -109,7 +109,8 @@ func (g *gossipNet) forwardStream(ctx context.Context, conn net.Conn) {
 	select {
 	case g.slots <- struct{}{}:
 	default:
-		g.log.Printf("[WARN] memberlist: stream from %s refused: %d streams are open already", conn.RemoteAddr(), gossipStreamsMax)
+		g.log.Printf("[WARN] memberlist: stream from %s refused: %d streams are open already",
+			conn.RemoteAddr(), gossipStreamsMax)
 		endpoint.Drop(conn)
 		return
 	}

@@ -10,8 +10,11 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"dfs/cluster/internal/clustertest"
 	"dfs/cluster/internal/endpoint"
@@ -88,5 +91,20 @@ func TestGossip_ShutsDownWhileStreamsArrive(t *testing.T) {
 	}
 	for _, conn := range late {
 		clustertest.AwaitClose(t, conn, 2*time.Second)
+	}
+}
+
+// When this fails, checkGossipPorts can go: openGossip can then explain memberlist's own error.
+func TestMemberlist_HidesWhyItCannotListen(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	_, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{
+		BindAddrs: []string{"127.0.0.1"}, BindPort: ln.Addr().(*net.TCPAddr).Port, Logger: log.New(io.Discard, "", 0),
+	})
+	if err == nil || errors.Is(err, syscall.EADDRINUSE) {
+		t.Errorf("got %v, want an error that does not wrap the errno", err)
 	}
 }

@@ -23,7 +23,8 @@ import (
 // TLS, and clients must show a certificate of any role. Without, the plaintext policy applies. The
 // number of connections is limited, in all and per address; refused ones are logged to log, which
 // may be nil. The errors are those of endpoint.ListenTCP and name flag as the one to change.
-func Listen(ctx context.Context, addr string, insecure bool, credentials *pki.Credentials, flag string, log *slog.Logger) (net.Listener, error) {
+func Listen(ctx context.Context, addr string, insecure bool, credentials *pki.Credentials, flag string,
+	log *slog.Logger) (net.Listener, error) {
 	ln, err := endpoint.ListenTCP(ctx, addr, insecure || credentials != nil, flag)
 	if err != nil {
 		return nil, err
@@ -48,8 +49,8 @@ const (
 // request's headers. The handler has to limit the body.
 func New(h http.Handler, log *slog.Logger) *http.Server {
 	return &http.Server{
-		Handler: h, ReadHeaderTimeout: httpHeaderTime, IdleTimeout: httpIdleTime, MaxHeaderBytes: httpHeadersMax, ErrorLog: ErrorLog(log),
-		ConnContext: withClient,
+		Handler: h, ReadHeaderTimeout: httpHeaderTime, IdleTimeout: httpIdleTime, MaxHeaderBytes: httpHeadersMax,
+		ErrorLog: ErrorLog(log), ConnContext: withClient,
 	}
 }
 
@@ -77,7 +78,8 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		}
 		// Too many connections are open.
 		if l.logLimit.Allow() {
-			l.log.Warn("HTTP connection refused: too many connections are open", "peer", conn.RemoteAddr(), "max", httpConnsMax, "max_from_address", httpPeerMax)
+			l.log.Warn("HTTP connection refused: too many connections are open",
+				"peer", conn.RemoteAddr(), "max", httpConnsMax, "max_from_address", httpPeerMax)
 		}
 		endpoint.Drop(conn)
 	}

@@ -92,7 +92,8 @@ type admission struct {
 }
 
 func newAdmission(log *slog.Logger) *admission {
-	in := &admission{log: log, logLimit: rate.NewLimiter(1, 20), messageTimeout: messageTimeout, streamSilenceMax: streamSilenceMax, replyTimeout: replyTimeout}
+	in := &admission{log: log, logLimit: rate.NewLimiter(1, 20), messageTimeout: messageTimeout,
+		streamSilenceMax: streamSilenceMax, replyTimeout: replyTimeout}
 	for c := range in.total {
 		in.total[c] = semaphore.NewWeighted(budgets[c].all)
 	}
@@ -144,7 +145,8 @@ func (t *requestBudget) receive(ss grpc.ServerStream, msg any) error {
 // receive receives one message. It closes the peer's connection if the message is not complete
 // after limit and bytesMoved does not grow (see progressTimeout). A message that is too large or
 // malformed is refused with the reason.
-func (in *admission) receive(ss grpc.ServerStream, request *boundedRequest, method string, from caller, limit time.Duration, bytesMoved func() int64) error {
+func (in *admission) receive(ss grpc.ServerStream, request *boundedRequest, method string, from caller,
+	limit time.Duration, bytesMoved func() int64) error {
 	cut := newProgressTimeout(limit, bytesMoved, func() {
 		in.warn(from, "connection closed: a request was not received completely in time", "method", method, "within", limit)
 		from.disconnect()
@@ -212,7 +214,8 @@ func (in *admission) begin(ctx context.Context, method string) (uncount func(), 
 // isLongStream reports whether a method is a stream that stays open for as long as the peer wants.
 func isLongStream(method string) bool {
 	switch method {
-	case "/dfs.meta.v1.Meta/Attach", "/dfs.meta.v1.Cluster/Watch", "/dfs.meta.v1.Cluster/CheckMetadata", "/dfs.meta.v1.Cluster/DumpMetadata":
+	case "/dfs.meta.v1.Meta/Attach", "/dfs.meta.v1.Cluster/Watch",
+		"/dfs.meta.v1.Cluster/CheckMetadata", "/dfs.meta.v1.Cluster/DumpMetadata":
 		return true
 	}
 	return false
@@ -242,5 +245,6 @@ func (l *longStream) RecvMsg(msg any) error {
 		return budget.receive(l.ServerStream, msg)
 	}
 	_, most := limitOf(l.method)
-	return l.admission.receive(l.ServerStream, &boundedRequest{msg: msg, max: most}, l.method, callerFrom(l.Context()), l.admission.streamSilenceMax, func() int64 { return 0 })
+	return l.admission.receive(l.ServerStream, &boundedRequest{msg: msg, max: most}, l.method, callerFrom(l.Context()),
+		l.admission.streamSilenceMax, func() int64 { return 0 })
 }

@@ -55,8 +55,8 @@ type Dialer struct {
 // NewDialer returns a Dialer. The caller has to close it.
 func NewDialer(cfg DialerConfig) *Dialer {
 	return &Dialer{
-		plaintext: endpoint.PlaintextPolicy{Insecure: cfg.Insecure || cfg.TLS != nil}, tls: cfg.TLS, faults: cfg.Faults, log: endpoint.Logger(cfg.Log),
-		clients: make(map[string]*nodeClient), open: make(map[string]map[*dialled]struct{}),
+		plaintext: endpoint.PlaintextPolicy{Insecure: cfg.Insecure || cfg.TLS != nil}, tls: cfg.TLS, faults: cfg.Faults,
+		log: endpoint.Logger(cfg.Log), clients: make(map[string]*nodeClient), open: make(map[string]map[*dialled]struct{}),
 		breaks: make(map[string]uint64),
 	}
 }

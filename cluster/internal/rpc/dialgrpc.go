@@ -79,8 +79,9 @@ func (d *Dialer) DialGRPC(addr string) (*grpc.ClientConn, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	c.ClientConn, err = d.newClientConn(addr, grpc.WithIdleTimeout(0), // reconnecting costs more than an idle connection
-		grpc.WithChainUnaryInterceptor(sendOriginUnary, d.sendClusterUnary, sendSession, c.tracker.unary, c.direct.Intercept, c.separateLarge),
-		grpc.WithChainStreamInterceptor(sendOriginStream, d.sendClusterStream, c.tracker.stream))
+		grpc.WithChainUnaryInterceptor(sendOriginUnary, d.sendClusterUnary, sendSession, c.tracker.unary,
+			c.direct.Intercept, c.separateLarge),
+		grpc.WithChainStreamInterceptor(d.sendStreamHeaders, c.tracker.stream))
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -109,7 +110,8 @@ type nodeClient struct {
 // separateLarge is the innermost interceptor of ClientConn. It makes calls whose request or reply
 // may be large use a connection of their own, so that keepalives and other calls do not wait for
 // them.
-func (c *nodeClient) separateLarge(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func (c *nodeClient) separateLarge(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if _, large := methodLimits[method]; large || replySizes[method] != nil {
 		cc = c.large
 	}
@@ -131,6 +133,7 @@ func (c *nodeClient) Close() error {
 
 // newClientConn returns a gRPC client that has at most one connection to addr.
 func (d *Dialer) newClientConn(addr string, opts ...grpc.DialOption) (client *grpc.ClientConn, err error) {
+	reconnect := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
 	opts = append(opts,
 		// Use addr and not the dialer's argument, which gRPC has passed through a URL.
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
@@ -143,13 +146,8 @@ func (d *Dialer) newClientConn(addr string, opts ...grpc.DialOption) (client *gr
 		}),
 		// dial does TLS, or checks that plaintext is allowed
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{
-			Time: pingInterval, Timeout: pingTimeout,
-		}),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-			MinConnectTimeout: ConnectTimeout,
-		}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: ConnectTimeout}),
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
 		grpc.WithReadBufferSize(ioBuffer),

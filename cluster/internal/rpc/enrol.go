@@ -96,7 +96,8 @@ func (k *enrolServer) handle(ctx context.Context, m *clusterpb.EnrolRequest) (*c
 	default:
 		return later, fmt.Errorf("%d other requests are being handled: %w", enrolsMax, fs.ErrUnavailable)
 	}
-	g, err := k.decide(ctx, &EnrolRequest{Token: m.GetToken(), Secret: m.GetSecret(), Role: pki.Role(m.GetRole()), CSR: m.GetCsr(), Name: m.GetName(), Hosts: m.GetHosts()})
+	g, err := k.decide(ctx, &EnrolRequest{Token: m.GetToken(), Secret: m.GetSecret(), Role: pki.Role(m.GetRole()),
+		CSR: m.GetCsr(), Name: m.GetName(), Hosts: m.GetHosts()})
 	switch {
 	case errors.Is(err, fs.ErrUnavailable) || ctx.Err() != nil:
 		return later, errors.Join(err, ctx.Err())
@@ -136,7 +137,8 @@ func enrol(ctx context.Context, addr string, token pki.Token, r EnrolRequest) (*
 	if err := clientPreamble(conn, ProtocolEnrol); err != nil {
 		return nil, err
 	}
-	err = writeMessage(conn, &clusterpb.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: string(token.Role), Csr: r.CSR, Name: r.Name, Hosts: r.Hosts})
+	err = writeMessage(conn, &clusterpb.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: string(token.Role),
+		Csr: r.CSR, Name: r.Name, Hosts: r.Hosts})
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +151,8 @@ func enrol(ctx context.Context, addr string, token pki.Token, r EnrolRequest) (*
 		return &pki.Grant{Chain: reply.GetChain(), Root: reply.GetRoot(), GossipKey: reply.GetGossipKey(),
 			IssuerCert: reply.GetIssuerCert(), IssuerKey: reply.GetIssuerKey()}, nil
 	case clusterpb.EnrolStatus_ENROL_STATUS_REFUSED:
-		return nil, fmt.Errorf("the cluster refuses the join token: it is unknown, expired, used up or for another role; the node's log says why: %w", fs.ErrPermission)
+		return nil, fmt.Errorf("the cluster refuses the join token: it is unknown, expired, "+
+			"used up or for another role; the node's log says why: %w", fs.ErrPermission)
 	}
 	return nil, fmt.Errorf("the node cannot enrol machines now; try again later or at another node: %w", fs.ErrUnavailable)
 }

@@ -21,7 +21,8 @@ import (
 const sessionHeader = "dfs-session"
 
 // sendSession is a client interceptor that sends the session in the context with the call.
-func sendSession(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func sendSession(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	opts ...grpc.CallOption) error {
 	if id, epoch := fs.SessionOf(ctx); id != 0 {
 		ctx = metadata.AppendToOutgoingContext(ctx, sessionHeader, fmt.Sprintf("%d.%d", id, epoch))
 	}
@@ -103,12 +104,15 @@ func (d *Dialer) withClusterHeader(ctx context.Context) context.Context {
 	return ctx
 }
 
-func (d *Dialer) sendClusterUnary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func (d *Dialer) sendClusterUnary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	return invoke(d.withClusterHeader(ctx), method, req, reply, cc, opts...)
 }
 
-func (d *Dialer) sendClusterStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	return open(d.withClusterHeader(ctx), desc, cc, method, opts...)
+// sendStreamHeaders is a client interceptor. A stream may outlive the request, so it gets the request's id but no span.
+func (d *Dialer) sendStreamHeaders(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string,
+	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return open(d.withClusterHeader(withOriginHeaders(ctx)), desc, cc, method, opts...)
 }
 
 // checkCluster returns a gRPC status if a call is meant for another cluster than this node's.
@@ -125,7 +129,8 @@ func (s *Server) checkCluster(ctx context.Context, method string) error {
 	case "":
 		return rpcerr.ToStatus(fmt.Errorf("this node belongs to no cluster yet: %w", fs.ErrUnavailable))
 	default:
-		return rpcerr.ToStatus(fmt.Errorf("the call is for cluster %.64s, and this is cluster %s: %w", named[0], own, fs.ErrForeignNode))
+		return rpcerr.ToStatus(fmt.Errorf("the call is for cluster %.64s, and this is cluster %s: %w",
+			named[0], own, fs.ErrForeignNode))
 	}
 }
 
@@ -144,17 +149,12 @@ func withOriginHeaders(ctx context.Context) context.Context {
 }
 
 // sendOriginUnary is a client interceptor. It also records a span for the call.
-func sendOriginUnary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func sendOriginUnary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	opts ...grpc.CallOption) error {
 	ctx, s := spans.Start(ctx, method, trace.SpanKindClient)
 	err := invoke(withOriginHeaders(ctx), method, req, reply, cc, opts...)
 	s.End(rpcerr.FromStatus(err))
 	return err
-}
-
-// sendOriginStream is a client interceptor. A stream may outlive the request, so it gets the
-// request's id but no span.
-func sendOriginStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	return open(withOriginHeaders(ctx), desc, cc, method, opts...)
 }
 
 // receiveRequestID adds the received request id to the context. It drops an id that is too long for

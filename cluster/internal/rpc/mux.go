@@ -55,7 +55,8 @@ type mux struct {
 
 // newMux starts to accept connections from ln. conf is the TLS configuration; nil means plaintext.
 // checkUser may reject a plaintext connection. enrolment serves machines without a certificate.
-func newMux(ln net.Listener, addr net.Addr, conf *tls.Config, checkUser func(net.Conn) error, enrolment *enrolServer, log *slog.Logger, protocols ...Protocol) *mux {
+func newMux(ln net.Listener, addr net.Addr, conf *tls.Config, checkUser func(net.Conn) error, enrolment *enrolServer,
+	log *slog.Logger, protocols ...Protocol) *mux {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &mux{
 		ln: ln, tls: conf, checkUser: checkUser, enrolment: enrolment, routes: make(map[Protocol]*route), log: log,
@@ -86,7 +87,7 @@ func (m *mux) close() error {
 	m.mu.Unlock()
 	m.done.Wait()
 	for _, r := range m.routes {
-		r.close()
+		_ = r.Close() // never fails
 	}
 	return err
 }
@@ -108,7 +109,8 @@ func (m *mux) accept() {
 		}
 		wait.Reset()
 		if !m.addPending(conn) {
-			m.warn("connection refused: too many connections have not completed their handshake", "peer", conn.RemoteAddr(), "max", pendingMax)
+			m.warn("connection refused: too many connections have not completed their handshake",
+				"peer", conn.RemoteAddr(), "max", pendingMax)
 			endpoint.Drop(conn)
 			continue
 		}
@@ -270,8 +272,15 @@ func (r *route) Accept() (net.Conn, error) {
 // Close stops accepting this protocol. The port stays open for the others, and accepted connections
 // stay open.
 func (r *route) Close() error {
-	r.close()
-	return nil
+	r.once.Do(func() { close(r.closed) })
+	for {
+		select {
+		case c := <-r.conns:
+			endpoint.Drop(c)
+		default:
+			return nil
+		}
+	}
 }
 
 func (r *route) Addr() net.Addr { return r.addr }
@@ -285,18 +294,6 @@ func (r *route) isClosed() bool {
 	}
 }
 
-func (r *route) close() {
-	r.once.Do(func() { close(r.closed) })
-	for {
-		select {
-		case c := <-r.conns:
-			endpoint.Drop(c)
-		default:
-			return
-		}
-	}
-}
-
 // put queues conn for Accept. If the route is closed at the same moment, put may queue the
 // connection after close has emptied the queue; so it checks again afterwards.
 func (r *route) put(ctx context.Context, conn net.Conn, wait time.Duration) error {
@@ -305,7 +302,7 @@ func (r *route) put(ctx context.Context, conn net.Conn, wait time.Duration) erro
 	select {
 	case r.conns <- conn:
 		if r.isClosed() {
-			r.close()
+			_ = r.Close() // never fails
 		}
 		return nil
 	case <-r.closed:
@@ -313,7 +310,8 @@ func (r *route) put(ctx context.Context, conn net.Conn, wait time.Duration) erro
 	case <-ctx.Done():
 		return net.ErrClosed
 	case <-timer.C:
-		return errors.Join(errors.New("this protocol's server does not accept its connections; it is overloaded or stuck"), fs.ErrTimeout)
+		stuck := errors.New("this protocol's server does not accept its connections; it is overloaded or stuck")
+		return errors.Join(stuck, fs.ErrTimeout)
 	}
 }
 

@@ -67,13 +67,16 @@ const (
 var (
 	errSpeaksTLS   = fmt.Errorf("the peer uses TLS, but this node was started without --tls-dir: %w", fs.ErrPermission)
 	errSpeaksPlain = fmt.Errorf("the peer does not use TLS, but this node demands it: %w", fs.ErrPermission)
-	errDemandsTLS  = fmt.Errorf("the node speaks TLS only; set --tls-dir to a directory made by \"dfs ca issue\": %w", fs.ErrPermission)
-	ErrOffersPlain = fmt.Errorf("the node does not use TLS: it was started without --tls-dir, or another program listens there: %w", fs.ErrPermission)
+	errDemandsTLS  = fmt.Errorf("the node speaks TLS only; set --tls-dir to a directory made by \"dfs ca issue\": %w",
+		fs.ErrPermission)
+	ErrOffersPlain = fmt.Errorf("the node does not use TLS: it was started without --tls-dir, "+
+		"or another program listens there: %w", fs.ErrPermission)
 )
 
 // errNotThisUser is what the dialler reports after the listener has refused it with errOtherUser.
-var errNotThisUser = fmt.Errorf("without TLS the node serves only root and the user who runs it: run this command as one of them (sudo), "+
-	"give the cluster certificates (dfs ca init), or, if every user of its machine may do everything, start the node with --insecure: %w", fs.ErrPermission)
+var errNotThisUser = fmt.Errorf("without TLS the node serves only root and the user who runs it: run this command as "+
+	"one of them (sudo), give the cluster certificates (dfs ca init), or, if every user of its machine may do "+
+	"everything, start the node with --insecure: %w", fs.ErrPermission)
 
 // recordHandshake is the first byte of every TLS connection; the second is 3.
 const recordHandshake = 0x16

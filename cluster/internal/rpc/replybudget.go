@@ -88,7 +88,8 @@ func (in *admission) reserveReply(ctx context.Context, from caller, method strin
 	if method == "/dfs.blob.v1.Blobs/Get" {
 		cl = blobReplies
 	}
-	a := &replyBudget{admission: in, caller: from, method: method, held: size, budgets: [2]*semaphore.Weighted{from.usage.memory[cl], in.total[cl]}}
+	a := &replyBudget{admission: in, caller: from, method: method, held: size,
+		budgets: [2]*semaphore.Weighted{from.usage.memory[cl], in.total[cl]}}
 	if err := acquire(ctx, a.budgets, size); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
@@ -164,7 +165,8 @@ func (a *replyBudget) endMarker(n int) mem.Buffer {
 	defer a.mu.Unlock()
 	a.shrinkTo(max(int64(n), replyMin))
 	a.timeout = newProgressTimeout(a.admission.replyTimeout, a.caller.sent, func() {
-		a.admission.warn(a.caller, "connection closed: the peer did not read a reply in time", "method", a.method, "within", a.admission.replyTimeout)
+		a.admission.warn(a.caller, "connection closed: the peer did not read a reply in time",
+			"method", a.method, "within", a.admission.replyTimeout)
 		a.caller.disconnect()
 		a.release()
 	})

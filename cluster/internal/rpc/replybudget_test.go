@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"dfs/cluster/internal/clustertest"
@@ -71,4 +72,11 @@ func TestUnreadReply_EndsItsConnection(t *testing.T) {
 	bad.awaitDisconnect(10 * time.Second)
 	h.mustLog(t, "the peer did not read a reply in time", "method="+getMethod, `from="mount bad"`)
 	clustertest.Eventually(t, 5*time.Second, "the memory is returned", func() bool { return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all) })
+}
+
+// gRPC does not report that it has freed a small buffer. Then endMarker would never return a budget.
+func TestEndMarker_IsLargeEnoughForGRPCToFreeIt(t *testing.T) {
+	if mem.IsBelowBufferPoolingThreshold(cap(emptyBytes)) {
+		t.Errorf("%d bytes are below gRPC's threshold", cap(emptyBytes))
+	}
 }

@@ -56,7 +56,8 @@ func (d *Dialer) retire(c *dialled) {
 	d.retiring.Add(1)
 	d.mu.Unlock()
 	defer d.retiring.Done()
-	d.log.Debug("connection is replaced, because a certificate is about to expire or has been renewed", "peer", c.addr, "protocol", c.proto)
+	d.log.Debug("connection is replaced, because a certificate is about to expire or has been renewed",
+		"peer", c.addr, "protocol", c.proto)
 	if c.proto == ProtocolCalls {
 		c.retired.Store(true)
 		return
@@ -82,7 +83,8 @@ const drainMax = 500 * time.Millisecond
 
 // longLived are the streams that stay open for as long as the client runs. Their callers reopen
 // them when they break.
-var longLived = map[string]bool{"/dfs.meta.v1.Meta/Attach": true, "/dfs.meta.v1.Cluster/Watch": true, "/grpc.health.v1.Health/Watch": true}
+var longLived = map[string]bool{"/dfs.meta.v1.Meta/Attach": true, "/dfs.meta.v1.Cluster/Watch": true,
+	"/grpc.health.v1.Health/Watch": true}
 
 // callTracker counts the calls of one gRPC client. It can hold back new calls until the present
 // ones have ended.
@@ -153,7 +155,8 @@ func (t *callTracker) whileIdle(fn func()) {
 }
 
 // unary and stream are client interceptors.
-func (t *callTracker) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func (t *callTracker) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if err := t.begin(ctx); err != nil {
 		return err
 	}
@@ -161,7 +164,8 @@ func (t *callTracker) unary(ctx context.Context, method string, req, reply any, 
 	return invoke(ctx, method, req, reply, cc, opts...)
 }
 
-func (t *callTracker) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (t *callTracker) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string,
+	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if longLived[method] {
 		return open(ctx, desc, cc, method, opts...)
 	}

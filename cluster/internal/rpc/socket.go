@@ -34,7 +34,8 @@ func tune(conn *net.TCPConn, proto Protocol) error {
 	if proto == ProtocolRaft {
 		timeout, unsent = raftPeerTimeout, 0 // 0: the system's default
 	}
-	probes := net.KeepAliveConfig{Enable: true, Idle: keepaliveInterval, Interval: keepaliveInterval, Count: int(timeout / keepaliveInterval)}
+	probes := net.KeepAliveConfig{Enable: true, Idle: keepaliveInterval, Interval: keepaliveInterval,
+		Count: int(timeout / keepaliveInterval)}
 	if err := conn.SetKeepAliveConfig(probes); err != nil {
 		return fmt.Errorf("set TCP keep-alive: %w", err)
 	}

@@ -34,7 +34,8 @@ func newTLSConn(conn *tls.Conn, raw net.Conn, list *revoked) (*tlsConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &tlsConn{Conn: conn, raw: raw, peer: peer, list: list, ends: time.AfterFunc(time.Until(peer.Ends()), func() { endpoint.Drop(raw) })}
+	s := &tlsConn{Conn: conn, raw: raw, peer: peer, list: list,
+		ends: time.AfterFunc(time.Until(peer.Ends()), func() { endpoint.Drop(raw) })}
 	list.add(raw, &peer)
 	return s, nil
 }
@@ -75,7 +76,8 @@ func clientTLSHandshake(ctx context.Context, conn *tls.Conn) error {
 		return ErrOffersPlain
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("the node's certificate is not accepted (was it issued by the authority in our ca.crt?): %w: %w", err, fs.ErrPermission)
+		return fmt.Errorf("the node's certificate is not accepted (was it issued by the authority in our "+
+			"ca.crt?): %w: %w", err, fs.ErrPermission)
 	}
 	if err != nil {
 		return explainTLSAlert(fmt.Errorf("TLS: %w", err))
@@ -88,7 +90,8 @@ func clientTLSHandshake(ctx context.Context, conn *tls.Conn) error {
 // the first read.
 func explainTLSAlert(err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
-		return fmt.Errorf("the node does not accept this machine's certificate (%w); its log says why: %w", op.Err, fs.ErrPermission)
+		return fmt.Errorf("the node does not accept this machine's certificate (%w); its log says why: %w",
+			op.Err, fs.ErrPermission)
 	}
 	return err
 }

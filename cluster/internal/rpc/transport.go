@@ -69,8 +69,9 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	}
 	t := &Transport{
 		Dialer: NewDialer(DialerConfig{Insecure: cfg.Insecure, TLS: cfg.TLS, Faults: cfg.Faults, Log: cfg.Log}),
-		mux:    newMux(ln, addr, conf, checkUser, newEnrolServer(cfg.Enrol), endpoint.Logger(cfg.Log), ProtocolRaft, ProtocolGRPC),
-		addr:   addr,
+		mux: newMux(ln, addr, conf, checkUser, newEnrolServer(cfg.Enrol), endpoint.Logger(cfg.Log),
+			ProtocolRaft, ProtocolGRPC),
+		addr: addr,
 	}
 	t.Dialer.revoked = t.mux.revoked
 	return t, nil

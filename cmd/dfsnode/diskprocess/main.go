@@ -22,7 +22,6 @@ import (
 	"dfs/cmd/dfsnode/service"
 	"dfs/fs"
 	"dfs/fs/keyring"
-	"dfs/fs/retry"
 )
 
 // Requested reports whether this process was started by Start. Then the program must call Main.
@@ -75,7 +74,8 @@ func (s *server) run() (err error) {
 	}
 	methods := handlers{}
 	blobrpc.NewServer(store, blobrpc.ServerConfig{Node: s.cfg.Node}).Register(methods)
-	calls := directcall.NewServer(directcall.ServerConfig{Handle: methods.handle, Codec: blobrpc.Codec(), RequestMax: blobrpc.MessageBytesMax, Log: s.log})
+	calls := directcall.NewServer(directcall.ServerConfig{Handle: methods.handle, Codec: blobrpc.Codec(),
+		RequestMax: blobrpc.MessageBytesMax, Log: s.log})
 	go acceptPassed(conn, calls) // ends with the process
 	if err := s.serve(store); err != nil {
 		return err // closing a store that has failed may hang
@@ -158,14 +158,13 @@ func (s *server) openStore() (store *badgerstore.Store, err error) {
 		return nil, err
 	}
 	for began := time.Now(); ; {
-		store, err = badgerstore.Open(context.Background(), badgerstore.Config{Dir: s.dir(), NodeID: s.cfg.Node, ReserveBytes: s.cfg.ReserveBytes,
-			MaxBytes: s.cfg.MaxBytes, Keys: keys, Compress: s.cfg.Compress, Logger: s.log})
+		store, err = badgerstore.Open(context.Background(),
+			badgerstore.Config{Dir: s.dir(), NodeID: s.cfg.Node, ReserveBytes: s.cfg.ReserveBytes,
+				MaxBytes: s.cfg.MaxBytes, Keys: keys, Compress: s.cfg.Compress, Logger: s.log})
 		if !errors.Is(err, fs.ErrBusy) || time.Since(began) > busyMax {
 			return store, err
 		}
-		if err := retry.Sleep(context.Background(), 200*time.Millisecond); err != nil {
-			return nil, err
-		}
+		time.Sleep(200 * time.Millisecond)
 	}
 }
 
@@ -188,7 +187,7 @@ func (s *server) reportProgress(done <-chan struct{}) {
 // checkPlace makes sure that no store is created where the disk should be mounted.
 func (s *server) checkPlace() error {
 	_, err := os.Stat(filepath.Join(s.dir(), badgerstore.FormatFile))
-	if err == nil || !errors.Is(err, os.ErrNotExist) {
+	if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	if !s.cfg.Create {
@@ -199,7 +198,8 @@ func (s *server) checkPlace() error {
 		return err
 	}
 	if disk.Dev == system.Dev {
-		return &processError{"the disk is not mounted: its directory is on the same filesystem as the data directory " + s.cfg.Apart, fs.ErrInvalid}
+		const text = "the disk is not mounted: its directory is on the same filesystem as the data directory "
+		return &processError{text + s.cfg.Apart, fs.ErrInvalid}
 	}
 	return nil
 }

@@ -43,7 +43,8 @@ type Process struct {
 
 // Start starts a process and waits until it has opened its store.
 func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Process, error) {
-	p := &Process{cfg: cfg, log: log.With("disk", cfg.Path), opened: make(chan struct{}), ended: make(chan struct{}), failed: make(chan error, 1), heard: time.Now()}
+	p := &Process{cfg: cfg, log: log.With("disk", cfg.Path), opened: make(chan struct{}), ended: make(chan struct{}),
+		failed: make(chan error, 1), heard: time.Now()}
 	if err := p.start(); err != nil {
 		return nil, fmt.Errorf("start the process for disk %s: %w", cfg.Path, err)
 	}
@@ -274,7 +275,8 @@ func (p *Process) Close() error {
 	select {
 	case <-p.ended:
 	case <-timeout.C:
-		err = errors.Join(err, p.child.Kill(), fmt.Errorf("disk %s was not closed within %s: %w", p.cfg.Path, closeMax, fs.ErrTimeout))
+		err = errors.Join(err, p.child.Kill(),
+			fmt.Errorf("disk %s was not closed within %s: %w", p.cfg.Path, closeMax, fs.ErrTimeout))
 	}
 	if errors.Is(err, os.ErrProcessDone) || errors.Is(err, io.ErrClosedPipe) {
 		err = nil

@@ -12,7 +12,8 @@ import (
 
 // errRevokedUnknown is the error for callers with a certificate as long as the node does not know which
 // certificates are revoked.
-var errRevokedUnknown = fmt.Errorf("this node has just been started, and does not know yet which certificates are revoked: %w", fs.ErrUnavailable)
+var errRevokedUnknown = fmt.Errorf("this node has just been started, and does not know yet which certificates "+
+	"are revoked: %w", fs.ErrUnavailable)
 
 // authorizeStage checks that the caller may stage a blob. With TLS, the session must belong to the
 // caller and must not be read-only, and the blob's id must belong to the session. Reserved sessions
@@ -40,7 +41,8 @@ func (cs *certificates) authorizeStage(ctx context.Context, tx blob.Tx, id fs.Bl
 // authorizeGet checks that the caller may read a range of a blob. A certificate that is restricted
 // to a subtree may only read data that a file in the subtree maps; ref names that file. For
 // these callers it returns what the metadata knows about the blob. Others may read everything.
-func (cs *certificates) authorizeGet(ctx context.Context, ref *blob.FileRef, id fs.BlobID, off, length uint32) (*fs.BlobInfo, error) {
+func (cs *certificates) authorizeGet(ctx context.Context, ref *blob.FileRef, id fs.BlobID,
+	off, length uint32) (*fs.BlobInfo, error) {
 	caller := fs.CallerOf(ctx).Owner
 	switch {
 	case caller == fs.Owner{}:

@@ -24,8 +24,9 @@ func (n *Node) bindKnown(context.Context) error {
 		return nil
 	}
 	if n.meta.ClusterID() == "" {
-		n.log.Warn("this node has file data of a cluster, but no metadata: it forms no new cluster, and waits for a member of that one (--join); "+
-			"for another cluster, start it with an empty data directory", "cluster", id, "dir", n.dir.Path)
+		n.log.Warn("this node has file data of a cluster, but no metadata: it forms no new cluster, and waits for a "+
+			"member of that one (--join); for another cluster, start it with an empty data directory",
+			"cluster", id, "dir", n.dir.Path)
 	}
 	return n.bind(id)
 }

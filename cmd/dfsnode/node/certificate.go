@@ -36,7 +36,8 @@ func (cs *certificates) obtain(ctx context.Context) error {
 		return err
 	}
 	return enrol.Ensure(ctx, enrol.Config{
-		Token: cs.n.cfg.JoinToken, Dir: cs.n.cfg.TLS.Dir, Role: pki.RoleNode, Name: string(cs.n.dir.ID), Hosts: cs.ownHosts(), Nodes: nodes, Log: cs.n.log,
+		Token: cs.n.cfg.JoinToken, Dir: cs.n.cfg.TLS.Dir, Role: pki.RoleNode, Name: string(cs.n.dir.ID),
+		Hosts: cs.ownHosts(), Nodes: nodes, Log: cs.n.log,
 	})
 }
 

@@ -48,7 +48,8 @@ func (h *httpPorts) newConsole(files *rest.Server, client *metarpc.Client) *cons
 			w.Header().Set("Content-Type", "application/json")
 			w.Header().Set("Cache-Control", "no-store")
 			// This fails only if the client has disconnected.
-			_ = json.NewEncoder(w).Encode(console.Account{Name: nameOf(r, a), Directory: a.Directory, ReadOnly: a.ReadOnly, Files: !a.NoFiles, Cluster: seesCluster(a)})
+			_ = json.NewEncoder(w).Encode(console.Account{Name: nameOf(r, a), Directory: a.Directory,
+				ReadOnly: a.ReadOnly, Files: !a.NoFiles, Cluster: seesCluster(a)})
 			return nil
 		}),
 		Logger: h.n.log,
@@ -80,7 +81,8 @@ func (h *httpPorts) snapshots(ctx context.Context) (list []fs.Snapshot, schedule
 func forCluster(files *rest.Server, next http.Handler) http.Handler {
 	return files.Protect(func(w http.ResponseWriter, r *http.Request, a *access.Account) error {
 		if !seesCluster(a) {
-			return fmt.Errorf("the state of the cluster is not for accounts and certificates that are restricted to a directory: %w", fs.ErrAccess)
+			return fmt.Errorf("the state of the cluster is not for accounts and certificates that are restricted to a "+
+				"directory: %w", fs.ErrAccess)
 		}
 		next.ServeHTTP(w, r)
 		return nil

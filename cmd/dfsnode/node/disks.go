@@ -35,8 +35,10 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 	if len(n.cfg.Stores) == 0 {
 		return nil
 	}
-	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.Sub(datadir.Blobs), Record: n.dir.Sub(datadir.Disks), Open: n.openDisk,
-		Fence: n.fenced, Lost: n.keeper.tell((*replica.Keeper).Inspect), Bad: n.keeper.suspect, Moved: n.keeper.tell((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
+	cfg := disks.Config{Paths: n.cfg.Stores, HomePath: n.dir.Sub(datadir.Blobs),
+		Record: n.dir.Sub(datadir.Disks), Open: n.openDisk, Fence: n.fenced,
+		Lost: n.keeper.tell((*replica.Keeper).Inspect), Bad: n.keeper.suspect,
+		Moved: n.keeper.tell((*replica.Keeper).Moved), Faults: n.deps.Faults, Logger: n.log}
 	if n.home != nil {
 		cfg.Home = homeStore{n.home}
 	}
@@ -49,8 +51,9 @@ func (n *Node) openDisks(ctx context.Context) (err error) {
 }
 
 func (n *Node) openDisk(ctx context.Context, path string, create bool) (disks.Store, error) {
-	p, err := diskprocess.Start(ctx, diskprocess.Config{Path: path, Node: n.dir.ID, Create: create, Apart: n.dir.Path, Keys: n.keys.Plain(), Compress: n.cfg.Compress,
-		ReserveBytes: uint64(n.cfg.Reserve), MaxBytes: uint64(n.cfg.MaxBytes), Debug: n.log.Enabled(ctx, slog.LevelDebug)}, n.log)
+	p, err := diskprocess.Start(ctx, diskprocess.Config{Path: path, Node: n.dir.ID, Create: create, Apart: n.dir.Path,
+		Keys: n.keys.Plain(), Compress: n.cfg.Compress, ReserveBytes: uint64(n.cfg.Reserve),
+		MaxBytes: uint64(n.cfg.MaxBytes), Debug: n.log.Enabled(ctx, slog.LevelDebug)}, n.log)
 	if err != nil {
 		return nil, err // not p, which is nil but would not be as a disks.Store
 	}
@@ -72,7 +75,8 @@ func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
 // changeDisk changes how a disk is used.
 func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 	if n.disks == nil {
-		return fmt.Errorf("this node has only the disk of its data directory; start it with --store for each further disk: %w", fs.ErrInvalid)
+		return fmt.Errorf("this node has only the disk of its data directory; start it with --store for each "+
+			"further disk: %w", fs.ErrInvalid)
 	}
 	return n.disks.Change(path, change)
 }

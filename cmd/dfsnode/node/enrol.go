@@ -55,7 +55,8 @@ func (cs *certificates) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pk
 	// The hash includes the name, so that one use does not serve several machines with the same
 	// key.
 	machine := append([]byte(r.Name+"\x00"), public...)
-	err = cs.redeem(ctx, fs.Redemption{ID: r.Token, Secret: pki.HashSecret(r.Secret), Role: string(r.Role), Key: sha256.Sum256(machine)})
+	err = cs.redeem(ctx,
+		fs.Redemption{ID: r.Token, Secret: pki.HashSecret(r.Secret), Role: string(r.Role), Key: sha256.Sum256(machine)})
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,9 @@ func (cs *certificates) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pk
 // redeem counts one use of the join token at the leader. Its errors say what is wrong with the
 // token.
 func (cs *certificates) redeem(ctx context.Context, r fs.Redemption) error {
-	err := cs.n.peers.AtLeader(cs.n.meta.ClusterID(), redeemTimeout, func(c *metarpc.Client) error { return c.RedeemToken(ctx, r) })
+	err := cs.n.peers.AtLeader(cs.n.meta.ClusterID(), redeemTimeout, func(c *metarpc.Client) error {
+		return c.RedeemToken(ctx, r)
+	})
 	switch fs.CodeOf(err) {
 	case fs.CodeOK, fs.CodeInvalid:
 		return err

@@ -77,15 +77,18 @@ func (s *filesSession) enable(ctx context.Context) error {
 
 // openSession opens a session like a mount, but uses this node's connections and its own disk.
 func (s *filesSession) openSession(ctx context.Context) (*mount.Client, error) {
+	n := s.n
 	c, err := mount.Open(ctx, mount.Config{
-		Hosts: s.n.transport.Addr(), Dir: fs.RestPath + string(s.n.dir.ID), WritePolicy: s.n.cfg.Placement, ReadPolicy: "p2c", Zone: s.n.cfg.Zone,
-		DirtyMax: 64 << 20, FlushAge: time.Second, ConnectTimeout: filesConnect, OpTimeout: filesOp, Insecure: s.n.cfg.Insecure,
-	}, mount.Deps{Version: s.n.deps.Version, Faults: s.n.deps.Faults, Logger: s.n.log, Dialer: s.n.transport.Dialer, OpenStore: s.n.openPeer,
+		Hosts: n.transport.Addr(), Dir: fs.RestPath + string(n.dir.ID), WritePolicy: n.cfg.Placement,
+		ReadPolicy: "p2c", Zone: n.cfg.Zone, DirtyMax: 64 << 20, FlushAge: time.Second, ConnectTimeout: filesConnect,
+		OpTimeout: filesOp, Insecure: n.cfg.Insecure,
+	}, mount.Deps{Version: n.deps.Version, Faults: n.deps.Faults, Logger: n.log, Dialer: n.transport.Dialer,
+		OpenStore:    n.openPeer,
 		WriteThrough: true}) // a write is durable before the client gets the reply
 	if err != nil {
 		return nil, err
 	}
-	c.CountBy(s.n.metrics.REST.Activity)
+	c.CountBy(n.metrics.REST.Activity)
 	return c, nil
 }
 

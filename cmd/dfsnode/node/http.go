@@ -28,6 +28,7 @@ type httpPorts struct {
 // open starts the HTTP servers for files and status, and for metrics. They already respond while
 // the other parts of the node start.
 func (h *httpPorts) open(ctx context.Context) error {
+	n := h.n
 	status := http.NewServeMux()
 	status.Handle("GET /livez", forMachines(func(w http.ResponseWriter, _ *http.Request) { metrics.Health(w, nil) }))
 	status.Handle("GET /readyz", forMachines(h.serveReady))
@@ -40,7 +41,7 @@ func (h *httpPorts) open(ctx context.Context) error {
 		return err
 	}
 	status.Handle("GET /v1/status", h.statusHandler(files))
-	if h.n.addrs.http != "" {
+	if n.addrs.http != "" {
 		client, err := h.newClient(statusTimeout)
 		if err != nil {
 			return err
@@ -48,17 +49,17 @@ func (h *httpPorts) open(ctx context.Context) error {
 		h.console = h.newConsole(files, client)
 		h.console.Register(status)
 	}
-	port := httpport.Config{Addr: h.n.addrs.http, Flag: "--http", Handler: files.Before(status)}
-	if h.n.certs.tls != nil {
-		port.Public = h.n.certs.tls.ServerForAll("http/1.1") // accounts need no certificate
+	port := httpport.Config{Addr: n.addrs.http, Flag: "--http", Handler: files.Before(status)}
+	if n.certs.tls != nil {
+		port.Public = n.certs.tls.ServerForAll("http/1.1") // accounts need no certificate
 	}
 	// There is no Timeout, because the handler limits slow clients itself.
 	if err := h.servePort(ctx, "HTTP", port); err != nil {
 		return err
 	}
-	scrape := metrics.Handler(h.n.metrics.Registry(h.n.deps.Version, h.n.metricsState), h.n.ready)
+	scrape := metrics.Handler(n.metrics.Registry(n.deps.Version, n.metricsState), n.ready)
 	return h.servePort(ctx, "metrics", httpport.Config{
-		Addr: h.n.addrs.metrics, Flag: "--metrics", Timeout: metrics.ServeMax, Handler: forMachines(scrape.ServeHTTP),
+		Addr: n.addrs.metrics, Flag: "--metrics", Timeout: metrics.ServeMax, Handler: forMachines(scrape.ServeHTTP),
 	})
 }
 

@@ -40,14 +40,15 @@ type keeperHost struct {
 // run runs the keeper, which commits, repairs and deletes blobs, until ctx ends. It first
 // waits until the node agrees with its cluster, and has the cluster's configuration.
 func (kh *keeperHost) run(ctx context.Context) (err error) {
-	if err := kh.n.meta.WaitAgreed(ctx); err != nil {
+	n := kh.n
+	if err := n.meta.WaitAgreed(ctx); err != nil {
 		return err
 	}
 	config, err := kh.waitConfig(ctx)
 	if err != nil {
 		return err
 	}
-	b, err := balance.New(kh.n.cfg.Placement, "p2c", kh.n.cfg.Zone, rand.Uint64())
+	b, err := balance.New(n.cfg.Placement, "p2c", n.cfg.Zone, rand.Uint64())
 	if err != nil {
 		return err
 	}
@@ -56,26 +57,26 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 		b.Update(nodes, minReplicas) // otherwise feed does it
 	}
 	set, err := replica.NewSet(replica.Config{
-		Nodes: b.Nodes, Open: kh.n.openPeer, Replicas: config.Replicas, MinReplicas: b.MinReplicas,
-		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: kh.n.deps.Faults, Logger: kh.n.log,
+		Nodes: b.Nodes, Open: n.openPeer, Replicas: config.Replicas, MinReplicas: b.MinReplicas,
+		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: n.deps.Faults, Logger: n.log,
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, set.Close()) }()
-	term, err := kh.n.meta.Term() // before HasAside, because rejoin may change both now
+	term, err := n.meta.Term() // before HasAside, because rejoin may change both now
 	if err != nil {
 		return err
 	}
-	aside, err := storage.HasAside(kh.n.dir.Sub(datadir.Meta))
+	aside, err := storage.HasAside(n.dir.Sub(datadir.Meta))
 	if err != nil {
 		return fmt.Errorf("look for old metadata: %w", err)
 	}
 	keeper, err := replica.StartKeeper(replica.KeeperConfig{
-		Node: kh.n.dir.ID, Store: kh.n.store, Set: set, Catalog: kh.n.catalog, Meta: keeperMeta{kh.n.meta, kh.n}, ScrubFile: kh.n.dir.Sub(datadir.Scrub), KeepUnlisted: aside, Term: term,
-		Grace: kh.n.cfg.GarbageGrace, ReplaceAfter: kh.n.cfg.ReplaceAfter, SweepEvery: kh.n.cfg.SweepInterval, ScrubEvery: kh.n.cfg.ScrubInterval,
-		Code: kh.codeOf(config.Replicas), CodeAfter: kh.n.cfg.CodeAfter,
-		Faults: kh.n.deps.Faults, Logger: kh.n.log,
+		Node: n.dir.ID, Store: n.store, Set: set, Catalog: n.catalog, Meta: keeperMeta{n.meta, n},
+		ScrubFile: n.dir.Sub(datadir.Scrub), KeepUnlisted: aside, Term: term, Grace: n.cfg.GarbageGrace,
+		ReplaceAfter: n.cfg.ReplaceAfter, SweepEvery: n.cfg.SweepInterval, ScrubEvery: n.cfg.ScrubInterval,
+		Code: kh.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter, Faults: n.deps.Faults, Logger: n.log,
 	})
 	if err != nil {
 		return err
@@ -93,7 +94,8 @@ func (kh *keeperHost) codeOf(replicas int) func(*state.BlobRecord) stripe.Code {
 		return nil
 	}
 	if code.Parity < replicas-1 {
-		kh.n.log.Error("file data is not erasure-coded, because it would survive the loss of fewer nodes than now; set another --code", "code", code.String(), "replicas", replicas)
+		kh.n.log.Error("file data is not erasure-coded, because it would survive the loss of fewer nodes than now; "+
+			"set another --code", "code", code.String(), "replicas", replicas)
 		return nil
 	}
 	return func(*state.BlobRecord) stripe.Code { return code }
@@ -253,7 +255,9 @@ func (m keeperMeta) Committed(ctx context.Context) (index uint64, err error) {
 
 // GiveUpReplicas implements replica.Metadata.
 func (m keeperMeta) GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error {
-	return m.n.peers.AtLeader(m.n.ring.Cluster(), committedTimeout, func(c *metarpc.Client) error { return c.GiveUpReplicas(ctx, m.n.dir.ID, blobs) })
+	return m.n.peers.AtLeader(m.n.ring.Cluster(), committedTimeout, func(c *metarpc.Client) error {
+		return c.GiveUpReplicas(ctx, m.n.dir.ID, blobs)
+	})
 }
 
 // committed returns, from the reply of a leader, the last committed entry that has changed the

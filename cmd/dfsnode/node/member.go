@@ -32,14 +32,15 @@ type membership struct {
 // openBootstrap prepares for forming a cluster, unless the node belongs to one or may only join.
 // It reads the promises that the node has made to other candidates.
 func (ms *membership) openBootstrap(context.Context) error {
-	has, err := ms.n.meta.HasState()
-	if err != nil || has || ms.n.cfg.BootstrapExpect == 0 || ms.n.boundCluster() != "" {
+	n := ms.n
+	has, err := n.meta.HasState()
+	if err != nil || has || n.cfg.BootstrapExpect == 0 || n.boundCluster() != "" {
 		return err
 	}
 	ms.bootstrap, err = cluster.NewBootstrap(cluster.BootstrapConfig{
-		Node: ms.n.dir.ID, Addr: ms.n.transport.Addr(), Directory: ms.n.meta.Directory(), Expect: ms.n.cfg.BootstrapExpect, Dir: ms.n.dir.Path, View: ms.n.ring,
-		FormerMember: ms.n.raft.IsFormerMember,
-		Promise:      cluster.PromiseOver(ms.n.transport.Dialer), FormCluster: ms.formCluster, Faults: ms.n.deps.Faults, Log: ms.n.log,
+		Node: n.dir.ID, Addr: n.transport.Addr(), Directory: n.meta.Directory(), Expect: n.cfg.BootstrapExpect,
+		Dir: n.dir.Path, View: n.ring, FormerMember: n.raft.IsFormerMember,
+		Promise: cluster.PromiseOver(n.transport.Dialer), FormCluster: ms.formCluster, Faults: n.deps.Faults, Log: n.log,
 	})
 	return err
 }
@@ -151,7 +152,8 @@ func (ms *membership) join(ctx context.Context, id string) error {
 				return ms.joined(joined)
 			}
 			if errors.Is(err, fs.ErrInvalid) && self.Directory != "" {
-				err = fmt.Errorf("%w; the leader runs an older version, which cannot accept a new data directory: this node joins when a node with this version leads", err)
+				err = fmt.Errorf("%w; the leader runs an older version, which cannot accept a new data directory: "+
+					"this node joins when a node with this version leads", err)
 			}
 			return err
 		})
@@ -174,7 +176,8 @@ func (ms *membership) joined(j fs.Joined) error {
 	if err != nil || !has {
 		return err
 	}
-	ms.n.log.Info("enough other members hold the metadata; this node deletes its own, and only stores file data from now on", "node", ms.n.dir.ID)
+	ms.n.log.Info("enough other members hold the metadata; this node deletes its own, "+
+		"and only stores file data from now on", "node", ms.n.dir.ID)
 	return ms.restart(deleteMetadata, errors.New("it only stores file data from now on"))
 }
 
@@ -202,9 +205,10 @@ const (
 
 // self describes this node to the leader.
 func (ms *membership) self() (fs.NodeInfo, error) {
-	term, err := ms.n.meta.Term()
-	return fs.NodeInfo{ID: ms.n.dir.ID, Addr: ms.n.transport.Addr(), Zone: ms.n.cfg.Zone, Directory: ms.n.meta.Directory(), Level: ms.n.meta.Level(), Term: term,
-		Metadata: ms.n.cfg.Metadata}, err
+	n := ms.n
+	term, err := n.meta.Term()
+	return fs.NodeInfo{ID: n.dir.ID, Addr: n.transport.Addr(), Zone: n.cfg.Zone, Directory: n.meta.Directory(),
+		Level: n.meta.Level(), Term: term, Metadata: n.cfg.Metadata}, err
 }
 
 // stayMember returns when ctx ends or this node does not belong to the cluster any more: it was
@@ -260,14 +264,15 @@ func (ms *membership) nameTaken(err error) error {
 	if ring := ms.n.peers.Ring(); ring != nil {
 		_ = ring.Abandon() // Close returns the error again
 	}
-	return fmt.Errorf("%w; the data directory %s is not part of the cluster: if the other process is the wrong one, stop it and start this one "+
-		"again; if it is the right one, start this node with an empty directory under another --name, and keep this directory, which may hold "+
-		"the last copies of file data, until dfs doctor reports no blobs that lack replicas", err, ms.n.dir.Path)
+	return fmt.Errorf("%w; the data directory %s is not part of the cluster: if the other process is the wrong one, "+
+		"stop it and start this one again; if it is the right one, start this node with an empty directory under "+
+		"another --name, and keep this directory, which may hold the last copies of file data, "+
+		"until dfs doctor reports no blobs that lack replicas", err, ms.n.dir.Path)
 }
 
 // removedError returns the error with which a removed node ends.
 func (ms *membership) removedError(id string) error {
 	ms.n.log.Error("stopping: this node was removed from its cluster", "node", ms.n.dir.ID, "cluster", id)
-	return fmt.Errorf("node %s, cluster %s: %w; to use this machine again, delete %s and start dfsnode with another --name, or without",
-		ms.n.dir.ID, id, fs.ErrRemoved, ms.n.dir.Path)
+	return fmt.Errorf("node %s, cluster %s: %w; to use this machine again, delete %s and start dfsnode with another "+
+		"--name, or without", ms.n.dir.ID, id, fs.ErrRemoved, ms.n.dir.Path)
 }

@@ -121,15 +121,17 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n.onClose("data directory", n.dir.Close)
 	n.peers = &peers.Peers{Self: n.dir.ID, Zone: cfg.Zone, Log: n.log}
 	for _, step := range []func(context.Context) error{
-		n.openKeys, n.certs.obtain, n.certs.open, n.openTransport, n.http.open, n.openSpace, n.openHome, n.openDisks, n.openMeta, n.bindKnown,
-		n.openIncidents, n.openCatalog, n.openRing, n.member.openBootstrap, n.certs.followRevoked, n.serve, n.files.enable,
-		n.certs.keepRenewed, n.http.recordHistory,
+		n.openKeys, n.certs.obtain, n.certs.open, n.openTransport, n.http.open,
+		n.openSpace, n.openHome, n.openDisks, n.openMeta, n.bindKnown, n.openIncidents, n.openCatalog,
+		n.openRing, n.member.openBootstrap, n.certs.followRevoked,
+		n.serve, n.files.enable, n.certs.keepRenewed, n.http.recordHistory,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
-	n.log.Info("node is up", "node", n.dir.ID, "dir", cfg.Dir, "rpc", n.transport.Addr(), "gossip", n.ring.Gossip(), "version", deps.Version)
+	n.log.Info("node is up", "node", n.dir.ID, "dir", cfg.Dir, "rpc", n.transport.Addr(), "gossip", n.ring.Gossip(),
+		"version", deps.Version)
 	return n, nil
 }
 

@@ -90,8 +90,9 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 			Synced:    func(d time.Duration) { n.metrics.Sync.Observe(d.Seconds()) },
 			Committed: func(d time.Duration) { n.metrics.Commit.Observe(d.Seconds()) },
 		},
-		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach, Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log,
-		RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease, MaxLevel: n.cfg.MaxFeatureLevel,
+		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach,
+		Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log, RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease,
+		MaxLevel: n.cfg.MaxFeatureLevel,
 	})
 	if errors.Is(err, fs.ErrExist) {
 		return n.member.nameTaken(err)
@@ -107,10 +108,11 @@ func (n *Node) openRing(ctx context.Context) (err error) {
 	n.sampler = cluster.StartSampler(n.dir.Path, n.log)
 	n.onClose("load sampler", n.sampler.Close)
 	n.ring, err = cluster.OpenRing(ctx, cluster.RingConfig{
-		Node: n.dir.ID, Listen: n.addrs.gossip, Advertise: n.addrs.advertiseGossip, Join: slices.Concat(n.addrs.join, n.deps.Peers),
-		Insecure: n.cfg.Insecure, SecretKey: n.certs.gossipKey, Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version,
-		Cluster: n.boundCluster(), Expect: n.cfg.BootstrapExpect, Directory: n.meta.Directory(),
-		Load: n.load, Applied: n.applied, Recovered: n.meta.Recovered, Dialer: n.transport.Dialer, Log: n.log,
+		Node: n.dir.ID, Listen: n.addrs.gossip, Advertise: n.addrs.advertiseGossip,
+		Join: slices.Concat(n.addrs.join, n.deps.Peers), Insecure: n.cfg.Insecure, SecretKey: n.certs.gossipKey,
+		Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version, Cluster: n.boundCluster(),
+		Expect: n.cfg.BootstrapExpect, Directory: n.meta.Directory(), Load: n.load, Applied: n.applied,
+		Recovered: n.meta.Recovered, Dialer: n.transport.Dialer, Log: n.log,
 	})
 	if err != nil {
 		return err
@@ -123,11 +125,16 @@ func (n *Node) openRing(ctx context.Context) (err error) {
 
 // serve starts the gRPC services.
 func (n *Node) serve(context.Context) error {
-	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer, Cluster: n.boundCluster,
-		Interceptors: []grpc.UnaryServerInterceptor{n.metrics.RPC.Unary}})
-	n.rpc = metarpc.Register(n.grpc, metarpc.Services{Meta: n.meta, Admin: n.Admin(), Scrub: n.keeper.tell((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.member.recover, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Certificates: nodeCertificates{n.meta, n}, Locks: n.meta,
-		Quotas: n.meta, Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, Auditor: nodeAuditor{keeperMeta{n.meta, n}}, Logger: n.log})
-	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage, MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute})
+	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer,
+		Cluster: n.boundCluster, Interceptors: []grpc.UnaryServerInterceptor{n.metrics.RPC.Unary}})
+	n.rpc = metarpc.Register(n.grpc, metarpc.Services{
+		Meta: n.meta, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
+		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta,
+		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
+		Scrub: n.keeper.tell((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
+	})
+	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,
+		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute})
 	blobs.Register(n.grpc)
 	n.blobsNow.Store(blobs)
 	catalog.NewServer(keeperMeta{n.meta, n}, catalog.WaitMax).Register(n.grpc)
@@ -141,7 +148,8 @@ func (n *Node) serve(context.Context) error {
 	grpc_health_v1.RegisterHealthServer(n.grpc, &health{n: n})
 	var serving sync.WaitGroup
 	serving.Go(func() {
-		if err := n.grpc.Serve(n.transport.GRPCListener()); err != nil && !errors.Is(err, grpc.ErrServerStopped) && !errors.Is(err, net.ErrClosed) {
+		err := n.grpc.Serve(n.transport.GRPCListener())
+		if err != nil && !errors.Is(err, grpc.ErrServerStopped) && !errors.Is(err, net.ErrClosed) {
 			n.fail(fmt.Errorf("serve RPC: %w", err))
 		}
 	})

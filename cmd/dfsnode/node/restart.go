@@ -49,8 +49,8 @@ func setMetadataAside(_ context.Context, _ Config, deps *Deps, dir *datadir.Dir)
 	if err != nil {
 		return fmt.Errorf("set the old metadata aside: %w", err)
 	}
-	deps.Logger.Warn("this node joins its cluster again as a new member; delete its old metadata when you are sure that nothing is missing: "+
-		"until then, and until its next start, the node also keeps all file data", "old", old)
+	deps.Logger.Warn("this node joins its cluster again as a new member; delete its old metadata when you are sure "+
+		"that nothing is missing: until then, and until its next start, the node also keeps all file data", "old", old)
 	return nil
 }
 
@@ -90,8 +90,9 @@ func (ms *membership) rejoin(reason error) error {
 	if err != nil {
 		return fmt.Errorf("note that the cluster was recovered: %w", err)
 	}
-	ms.n.log.Warn("this node keeps all file data, because the recovered metadata may lack some; delete this directory when you are sure that nothing is missing: "+
-		"the node then deletes what the metadata does not list, after its next start", "directory", marker)
+	ms.n.log.Warn("this node keeps all file data, because the recovered metadata may lack some; delete this directory "+
+		"when you are sure that nothing is missing: the node then deletes what the metadata does not list, "+
+		"after its next start", "directory", marker)
 	return nil
 }
 
@@ -127,7 +128,8 @@ func becomeSoleVoter(out io.Writer) metadataChange {
 		for _, id := range others {
 			names = append(names, string(id))
 		}
-		_, err = fmt.Fprintf(out, soleVoterDone, dir.ID, diagnosis.MissingSince(last, time.Now()), cmp.Or(strings.Join(names, ", "), "none"))
+		_, err = fmt.Fprintf(out, soleVoterDone, dir.ID, diagnosis.MissingSince(last, time.Now()),
+			cmp.Or(strings.Join(names, ", "), "none"))
 		return err
 	}
 }

@@ -118,7 +118,8 @@ func (c nodeCertificates) keepsQuorum(ctx context.Context, name string) error {
 		}
 	}
 	if lost != "" && left <= voters/2 {
-		return fmt.Errorf("%q is the certificate of node %s, and without it only %d of %d voters would be left, so the cluster would stop for good: add a node first, or remove one with \"dfs node remove\": %w",
+		return fmt.Errorf("%q is the certificate of node %s, and without it only %d of %d voters would be left, "+
+			"so the cluster would stop for good: add a node first, or remove one with \"dfs node remove\": %w",
 			name, lost, left, voters, fs.ErrBusy)
 	}
 	return nil

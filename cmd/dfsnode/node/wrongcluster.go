@@ -35,8 +35,9 @@ func (ms *membership) watchWrongJoin(ctx context.Context) error {
 	for {
 		peer := ms.wrongClusterPeer()
 		if wrong.persists(peer, time.Now()) {
-			return fmt.Errorf("--join leads to another cluster: %w; keep the data directory %s. If node %s has lost its disk and formed a new cluster, "+
-				"stop it, and start it with an empty data directory and --join; otherwise correct --join", peer.Reason, ms.n.dir.Path, peer.Node)
+			return fmt.Errorf("--join leads to another cluster: %w; keep the data directory %s. If node %s has lost "+
+				"its disk and formed a new cluster, stop it, and start it with an empty data directory and --join; "+
+				"otherwise correct --join", peer.Reason, ms.n.dir.Path, peer.Node)
 		}
 		if wrong.since.IsZero() && time.Since(began) > wrongJoinPeriod {
 			return nil
@@ -90,8 +91,9 @@ func (ms *membership) watchOldCluster(ctx context.Context) error {
 		if !ms.n.raft.IsFormerMember() || !ms.leadsEmptyCluster(ctx) {
 			continue
 		}
-		return fmt.Errorf("node %s has formed a new, empty cluster, but another running cluster lists it as a member: its data was lost, or --dir is wrong; "+
-			"to return to that cluster, delete %s and start the node again with --join and the address of a member: %w", ms.n.dir.ID, ms.n.dir.Path, fs.ErrWrongCluster)
+		return fmt.Errorf("node %s has formed a new, empty cluster, but another running cluster lists it as a member: "+
+			"its data was lost, or --dir is wrong; to return to that cluster, delete %s and start the node again with "+
+			"--join and the address of a member: %w", ms.n.dir.ID, ms.n.dir.Path, fs.ErrWrongCluster)
 	}
 	return ctx.Err()
 }

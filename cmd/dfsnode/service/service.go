@@ -90,7 +90,10 @@ func (m *Manager) Run(ctx context.Context, n Node) {
 		select {
 		case <-ctx.Done():
 			if checking {
-				await(results)
+				select {
+				case <-results:
+				case <-time.After(stopWait):
+				}
 			}
 			return
 		case r := <-results:
@@ -98,7 +101,8 @@ func (m *Manager) Run(ctx context.Context, n Node) {
 			m.report(ctx, r)
 		case <-tick.C:
 			if checking {
-				m.send("", fmt.Sprintf("hangs: the disks, the blob store or the metadata have not answered for %s", time.Since(began).Round(time.Second)))
+				m.send("", fmt.Sprintf("hangs: the disks, the blob store or the metadata have not answered for %s",
+					time.Since(began).Round(time.Second)))
 			} else {
 				began, checking = start(), true
 			}
@@ -143,14 +147,6 @@ func (m *Manager) report(ctx context.Context, r result) {
 	default:
 		m.log.Warn("probe failed; no watchdog keepalive is sent", "err", r.err)
 		m.send("", r.status)
-	}
-}
-
-// await waits for a running check, but not longer than stopWait.
-func await(results <-chan result) {
-	select {
-	case <-results:
-	case <-time.After(stopWait):
 	}
 }
 

@@ -3,6 +3,7 @@ package service
 import (
 	"fmt"
 	"os"
+	"sync"
 	"time"
 )
 
@@ -17,14 +18,12 @@ const (
 // So the manager's timeout for the start is extended as long as the node does that. A start that
 // hangs is not extended.
 func (m *Manager) Starting() (started func()) {
-	stop, done := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(done)
-		m.reportProgress(stop)
-	}()
+	stop := make(chan struct{})
+	var reporting sync.WaitGroup
+	reporting.Go(func() { m.reportProgress(stop) })
 	return func() {
 		close(stop)
-		<-done
+		reporting.Wait()
 	}
 }
 

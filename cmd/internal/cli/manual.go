@@ -24,7 +24,8 @@ func manual(cmd *cobra.Command) string {
 	if s, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64); err == nil {
 		date = time.Unix(s, 0)
 	}
-	p.line(".TH %s %s %s %s", quote(strings.ToUpper(pageName(cmd))), section(cmd), date.UTC().Format(time.DateOnly), quote("dfs "+version.String()))
+	p.line(".TH %s %s %s %s", quote(strings.ToUpper(pageName(cmd))), section(cmd), date.UTC().Format(time.DateOnly),
+		quote("dfs "+version.String()))
 	p.heading("NAME")
 	p.text(pageName(cmd) + " - " + cmd.Short)
 	p.heading("SYNOPSIS")

@@ -18,7 +18,8 @@ type Admin struct {
 // Register declares the flags.
 func (a *Admin) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.File, "config", "", "YAML file of options, one \"option: value\" a line")
-	flags.StringVar(&a.Addr, "addr", "127.0.0.1:7400", "nodes to ask, comma-separated, in this order until one answers; default port 7400")
+	flags.StringVar(&a.Addr, "addr", "127.0.0.1:7400",
+		"nodes to ask, comma-separated, in this order until one answers; default port 7400")
 	flags.DurationVar(&a.Timeout, "timeout", 10*time.Second, "give up after this time")
 	flags.BoolVar(&a.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback")
 	a.TLS.register(flags)
@@ -43,7 +44,8 @@ type Files struct {
 
 // Register declares the flags.
 func (f *Files) Register(flags *pflag.FlagSet) {
-	flags.StringVar(&f.HTTP, "http", "127.0.0.1:7480", "HTTP address of a node; default port 7480; with --addr, the default is that port of its nodes")
+	flags.StringVar(&f.HTTP, "http", "127.0.0.1:7480",
+		"HTTP address of a node; default port 7480; with --addr, the default is that port of its nodes")
 	flags.StringVar(&f.TokenFile, "token-file", "", "file with the secret of an account, which \"dfs account add\" has printed")
 }
 

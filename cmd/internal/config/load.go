@@ -137,7 +137,8 @@ func envNames(options []string) []string {
 // optionNames returns the options of all commands.
 func optionNames() []string {
 	var all []string
-	for _, register := range []func(*pflag.FlagSet){new(Node).Register, new(Mount).Register, new(Admin).Register, new(Files).Register} {
+	for _, register := range []func(*pflag.FlagSet){new(Node).Register, new(Mount).Register, new(Admin).Register,
+		new(Files).Register} {
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		register(flags)
 		all = append(all, flagNames(flags)...)

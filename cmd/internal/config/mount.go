@@ -52,35 +52,49 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&m.File, "config", "", "YAML file of options, one \"option: value\" a line")
 	flags.StringSliceVarP(&m.Options, "options", "o", nil, "mount options as in fstab: ro, allow_other, …")
 	flags.BoolVarP(&m.Foreground, "foreground", "f", false, "stay in the foreground and log to standard error")
-	flags.StringVar(&m.LogFile, "log-file", "", "log file of a mount in the background (default: in /var/log/dfs for root, in ~/.local/state/dfs for others)")
+	flags.StringVar(&m.LogFile, "log-file", "",
+		"log file of a mount in the background (default: in /var/log/dfs for root, in ~/.local/state/dfs for others)")
 	flags.StringVar(&m.PIDFile, "pid-file", "", "file for the process id; removed at exit")
-	flags.StringVar(&m.Metrics, "metrics", "", "HOST:PORT or :PORT (on 127.0.0.1) for Prometheus /metrics, /livez and /readyz (default: none)")
-	flags.StringVar(&m.WritePolicy, "write-policy", "weighted", "how to choose the nodes that store new data: random, round-robin, weighted or p2c")
-	flags.StringVar(&m.ReadPolicy, "read-policy", "p2c", "how to choose the replica to read: random, round-robin, weighted or p2c")
-	flags.StringVar(&m.Zone, "zone", "", "failure domain of this machine, such as a rack; replicas in the same zone are read first")
-	flags.StringVar(&m.Subtree, "subtree", "", "mount only this directory, given as a path from the root of the filesystem (default: the directory that the certificate is restricted to, or the root)")
+	flags.StringVar(&m.Metrics, "metrics", "",
+		"HOST:PORT or :PORT (on 127.0.0.1) for Prometheus /metrics, /livez and /readyz (default: none)")
+	flags.StringVar(&m.WritePolicy, "write-policy", "weighted",
+		"how to choose the nodes that store new data: random, round-robin, weighted or p2c")
+	flags.StringVar(&m.ReadPolicy, "read-policy", "p2c",
+		"how to choose the replica to read: random, round-robin, weighted or p2c")
+	flags.StringVar(&m.Zone, "zone", "",
+		"failure domain of this machine, such as a rack; replicas in the same zone are read first")
+	flags.StringVar(&m.Subtree, "subtree", "", "mount only this directory, given as a path from the root of the "+
+		"filesystem (default: the directory that the certificate is restricted to, or the root)")
 	flags.BoolVar(&m.ReadOnly, "read-only", false, "mount read-only; the cluster refuses changes by this mount, too")
 	m.DirtyMax = 64 << 20
 	flags.Var(&m.DirtyMax, "dirty-max", "most file data to hold in memory before it is flushed")
 	m.InlineMax = fs.InlineMax
-	flags.Var(&m.InlineMax, "inline-max", "store files of up to this size with the metadata, which is faster but takes space on the metadata servers; at most 64KiB")
+	flags.Var(&m.InlineMax, "inline-max", "store files of up to this size with the metadata, "+
+		"which is faster but takes space on the metadata servers; at most 64KiB")
 	m.CacheMemory = 128 << 20
-	flags.Var(&m.CacheMemory, "cache-memory", "most file data to keep in memory after reading it; the kernel's page cache comes on top")
+	flags.Var(&m.CacheMemory, "cache-memory",
+		"most file data to keep in memory after reading it; the kernel's page cache comes on top")
 	m.CacheMetadata = 256 << 20
-	flags.Var(&m.CacheMetadata, "cache-metadata", "most metadata to keep in memory: names, attributes, and where file data is stored")
-	flags.StringVar(&m.CacheDir, "cache-dir", "", "keep file data in this directory on a local disk after reading it, also for the next mount; the data in it is not encrypted; not used by mounts that are restricted to a directory")
+	flags.Var(&m.CacheMetadata, "cache-metadata",
+		"most metadata to keep in memory: names, attributes, and where file data is stored")
+	flags.StringVar(&m.CacheDir, "cache-dir", "", "keep file data in this directory on a local disk after reading it, "+
+		"also for the next mount; the data in it is not encrypted; not used by mounts that are restricted to a directory")
 	m.CacheSize = 10 << 30
 	flags.Var(&m.CacheSize, "cache-size", "most space that --cache-dir may take; a twentieth of the disk always stays free")
 	flags.DurationVar(&m.FlushAge, "flush-age", time.Second, "flush file data when it is this old")
-	flags.DurationVar(&m.ConnectTimeout, "connect-timeout", 10*time.Second, "give up mounting if no cluster answers within this time")
-	flags.DurationVar(&m.OpTimeout, "op-timeout", 30*time.Second, "a system call fails (\"No route to host\") if the cluster does not answer within this time")
+	flags.DurationVar(&m.ConnectTimeout, "connect-timeout", 10*time.Second,
+		"give up mounting if no cluster answers within this time")
+	flags.DurationVar(&m.OpTimeout, "op-timeout", 30*time.Second,
+		"a system call fails (\"No route to host\") if the cluster does not answer within this time")
 	flags.BoolVar(&m.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback")
 	m.TLS.register(flags)
-	flags.StringVar(&m.JoinToken, "join-token", "", "token from \"dfs join-token --role mount\", or @FILE with the token in it: gets this machine's certificate and stores it in --tls-dir; ignored if there already is one")
+	flags.StringVar(&m.JoinToken, "join-token", "", "token from \"dfs join-token --role mount\", or @FILE with the "+
+		"token in it: gets this machine's certificate and stores it in --tls-dir; ignored if there already is one")
 	flags.BoolVar(&m.Debug, "debug-fuse", false, "log every FUSE request")
 	flags.BoolVar(&m.BlockDevice, "block-device", true,
 		"as root, mount on an empty loop device (type fuseblk.dfs), so that umount and sync wait for the commit")
-	flags.BoolVar(&m.Inotify, "inotify", false, "report changes by other mounts to programs that use inotify(7); needs root, and not for read-only mounts")
+	flags.BoolVar(&m.Inotify, "inotify", false,
+		"report changes by other mounts to programs that use inotify(7); needs root, and not for read-only mounts")
 	m.Trace.register(flags)
 	m.Log.register(flags)
 }

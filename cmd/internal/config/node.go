@@ -71,47 +71,78 @@ type Node struct {
 // Register declares the flags.
 func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.File, "config", "", "YAML file of options, one \"option: value\" a line")
-	flags.StringVar(&n.Name, "name", "", "this node's name, which never changes (default: the host name and a random part, chosen when the data directory is created)")
+	flags.StringVar(&n.Name, "name", "", "this node's name, which never changes (default: "+
+		"the host name and a random part, chosen when the data directory is created)")
 	flags.StringVar(&n.Dir, "dir", DefaultDir(), "data directory, for metadata and file data")
-	flags.StringSliceVar(&n.Stores, "store", []string{}, "directory on a disk for file data; give one for each disk, and the node survives the loss of each (see SEVERAL DISKS above; default: in --dir)")
-	flags.StringVar(&n.Listen, "listen", "", "address for RPC and Raft (default: port 7400 on the interface that leads to --join, or on 127.0.0.1)")
+	flags.StringSliceVar(&n.Stores, "store", []string{}, "directory on a disk for file data; give one for each disk, "+
+		"and the node survives the loss of each (see SEVERAL DISKS above; default: in --dir)")
+	flags.StringVar(&n.Listen, "listen", "",
+		"address for RPC and Raft (default: port 7400 on the interface that leads to --join, or on 127.0.0.1)")
 	flags.StringVar(&n.Gossip, "gossip", "", "address for gossip, TCP and UDP (default: port 7401 on the host of --listen)")
-	flags.StringVar(&n.HTTP, "http", "", "address for files over HTTP (/v1/fs/), /livez, /readyz and /v1/status, or \"off\" (default: port 7480 on the host of --listen)")
-	flags.StringVar(&n.Metrics, "metrics", "", "address for Prometheus /metrics, /livez and /readyz, or \"off\" (default 127.0.0.1:7490)")
-	flags.StringVar(&n.Advertise, "advertise", "", "host name or address at which other machines reach this node (default: the host of --listen)")
+	flags.StringVar(&n.HTTP, "http", "", "address for files over HTTP (/v1/fs/), /livez, /readyz and /v1/status, "+
+		"or \"off\" (default: port 7480 on the host of --listen)")
+	flags.StringVar(&n.Metrics, "metrics", "",
+		"address for Prometheus /metrics, /livez and /readyz, or \"off\" (default 127.0.0.1:7490)")
+	flags.StringVar(&n.Advertise, "advertise", "",
+		"host name or address at which other machines reach this node (default: the host of --listen)")
 	flags.StringVar(&n.PIDFile, "pid-file", "", "file for the process id; removed at exit")
 	flags.StringVar(&n.Join, "join", "", "gossip addresses of nodes to join, comma-separated; default port 7401")
-	flags.StringVar(&n.JoinToken, "join-token", "", "token from \"dfs join-token\", or @FILE with the token in it: gets this machine's certificate and stores it in --tls-dir; ignored if there already is one")
-	flags.StringVar(&n.Enrol, "enrol", "", "RPC addresses of the nodes that check --join-token, comma-separated; default port 7400 (default: the hosts of --join)")
-	flags.IntVar(&n.BootstrapExpect, "bootstrap-expect", 0, "form a new cluster when this many new nodes see each other (default 1 without --join and --config)")
+	flags.StringVar(&n.JoinToken, "join-token", "", "token from \"dfs join-token\", or @FILE with the token in it: "+
+		"gets this machine's certificate and stores it in --tls-dir; ignored if there already is one")
+	flags.StringVar(&n.Enrol, "enrol", "", "RPC addresses of the nodes that check --join-token, comma-separated; "+
+		"default port 7400 (default: the hosts of --join)")
+	flags.IntVar(&n.BootstrapExpect, "bootstrap-expect", 0,
+		"form a new cluster when this many new nodes see each other (default 1 without --join and --config)")
 	flags.StringVar(&n.Zone, "zone", "", "failure domain of this machine, such as a rack; replicas are spread over zones")
-	flags.IntVar(&n.Voters, "voters", 5, "most nodes that vote in Raft: 1, 3 or 5; with more than three nodes the number of voters is odd; of the other nodes, two hold the metadata, too (see --metadata)")
+	flags.IntVar(&n.Voters, "voters", 5, "most nodes that vote in Raft: 1, 3 or 5; with more than three nodes the "+
+		"number of voters is odd; of the other nodes, two hold the metadata, too (see --metadata)")
 	n.Metadata = fs.MetadataAuto
-	flags.Var((*wish)(&n.Metadata), "metadata", "whether this node holds the metadata, which only the voters and two more nodes need: auto, yes (rather this node than others) or no (only if there are not three others)")
-	flags.BoolVar(&n.SoleVoter, "sole-voter", false, "after a majority was lost for good: make this node the only voter, then exit (see LOST MAJORITY above)")
-	flags.BoolVar(&n.NoReadLease, "no-read-lease", false, "for a virtual machine whose clock stops while it is suspended: when this node leads, it asks a majority before it answers a read, which takes one more round trip")
+	flags.Var((*wish)(&n.Metadata), "metadata", "whether this node holds the metadata, which only the voters and two "+
+		"more nodes need: auto, yes (rather this node than others) or no (only if there are not three others)")
+	flags.BoolVar(&n.SoleVoter, "sole-voter", false,
+		"after a majority was lost for good: make this node the only voter, then exit (see LOST MAJORITY above)")
+	flags.BoolVar(&n.NoReadLease, "no-read-lease", false, "for a virtual machine whose clock stops while it is "+
+		"suspended: when this node leads, it asks a majority before it answers a read, which takes one more round trip")
 	flags.Uint64Var(&n.MaxFeatureLevel, "max-feature-level", 0,
 		"do not let the cluster rise above this feature level, so that the nodes can go back to the older version; "+
 			"set it to the level in \"dfs status\" before an upgrade, and remove it afterwards (0: no limit)")
 	flags.IntVar(&n.Replicas, "replicas", 3, "copies of all file data; only used when the cluster is formed")
-	flags.IntVar(&n.MinReplicas, "min-replicas", 0, "copies that must be on disk before fsync returns, at most one for each node; only used when the cluster is formed (default: a majority of --replicas)")
-	flags.DurationVar(&n.SessionTimeout, "session-timeout", 10*time.Second, "fence a mount that the cluster has not heard from for this time; only used when the cluster is formed")
-	flags.DurationVar(&n.ReplaceAfter, "replace-after", 10*time.Minute, "copy the data of a node to others when it has not worked for this time")
-	flags.DurationVar(&n.GarbageGrace, "garbage-grace", 30*time.Second, "keep the data of removed files for this time, for reads that are still running")
-	flags.DurationVar(&n.SweepInterval, "sweep-interval", 30*time.Second, "how often this node looks for staged data whose transaction has ended")
-	flags.DurationVar(&n.CompactEvery, "compact-every", 10*time.Minute, "how often the leader looks for disk space that overwritten parts of files still take, and for files in many small pieces, and copies what is left of them to new places; 0s: never")
-	flags.Var((*code)(&n.Code), "code", "erasure-code large old file data with so many data and parity blobs, such as 4+2, each on another node: that takes 1.5 times the space of the data instead of 3 times (--replicas); all nodes need the same value")
+	flags.IntVar(&n.MinReplicas, "min-replicas", 0, "copies that must be on disk before fsync returns, "+
+		"at most one for each node; only used when the cluster is formed (default: a majority of --replicas)")
+	flags.DurationVar(&n.SessionTimeout, "session-timeout", 10*time.Second,
+		"fence a mount that the cluster has not heard from for this time; only used when the cluster is formed")
+	flags.DurationVar(&n.ReplaceAfter, "replace-after", 10*time.Minute,
+		"copy the data of a node to others when it has not worked for this time")
+	flags.DurationVar(&n.GarbageGrace, "garbage-grace", 30*time.Second,
+		"keep the data of removed files for this time, for reads that are still running")
+	flags.DurationVar(&n.SweepInterval, "sweep-interval", 30*time.Second,
+		"how often this node looks for staged data whose transaction has ended")
+	flags.DurationVar(&n.CompactEvery, "compact-every", 10*time.Minute, "how often the leader looks for disk space "+
+		"that overwritten parts of files still take, and for files in many small pieces, "+
+		"and copies what is left of them to new places; 0s: never")
+	flags.Var((*code)(&n.Code), "code", "erasure-code large old file data with so many data and parity blobs, "+
+		"such as 4+2, each on another node: that takes 1.5 times the space of the data instead of 3 times "+
+		"(--replicas); all nodes need the same value")
 	flags.DurationVar(&n.CodeAfter, "code-after", time.Hour, "how long file data must exist before it is erasure-coded")
-	flags.DurationVar(&n.ScrubInterval, "scrub-interval", 7*24*time.Hour, "how often this node reads all its file data and replaces damaged copies")
-	flags.Var(&n.Memory, "memory", "memory that this process tries not to exceed, at least 512MiB; the kernel's cache of its files comes on top (default: no limit; it needs up to about 1GiB, whatever the number of files is)")
-	flags.Var(&n.Reserve, "reserve", "disk space that file data never uses (default: 5% of the disk, and at least 1GiB if the disk is large enough)")
+	flags.DurationVar(&n.ScrubInterval, "scrub-interval", 7*24*time.Hour,
+		"how often this node reads all its file data and replaces damaged copies")
+	flags.Var(&n.Memory, "memory", "memory that this process tries not to exceed, at least 512MiB; the kernel's cache "+
+		"of its files comes on top (default: no limit; it needs up to about 1GiB, whatever the number of files is)")
+	flags.Var(&n.Reserve, "reserve",
+		"disk space that file data never uses (default: 5% of the disk, and at least 1GiB if the disk is large enough)")
 	flags.Var(&n.MaxBytes, "max-bytes", "most disk space that file data may use (default: the whole disk)")
-	flags.BoolVar(&n.Compress, "compress", false, "compress new file data on this node's disk; text then takes about a third of the space, but writing and reading it takes more processor time; an older dfsnode cannot read the data directory any more")
-	flags.StringVar(&n.Placement, "placement", "weighted", "how to choose the nodes for copies that replace lost ones: random, round-robin, weighted or p2c")
-	flags.BoolVar(&n.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback, and by all users of this machine")
+	flags.BoolVar(&n.Compress, "compress", false, "compress new file data on this node's disk; text then takes about "+
+		"a third of the space, but writing and reading it takes more processor time; an older dfsnode cannot read the "+
+		"data directory any more")
+	flags.StringVar(&n.Placement, "placement", "weighted",
+		"how to choose the nodes for copies that replace lost ones: random, round-robin, weighted or p2c")
+	flags.BoolVar(&n.Insecure, "insecure", false,
+		"allow unencrypted, unauthenticated traffic beyond loopback, and by all users of this machine")
 	n.TLS.register(flags)
-	flags.StringVar(&n.GossipKey, "gossip-key", "", "file with the gossip key that all nodes share, made by \"dfs ca init\" (default: gossip.key in --tls-dir)")
-	flags.StringVar(&n.Encryption.File, "encryption-key", "", "file with the key that encrypts all data on this node's disk (see ENCRYPTION above)")
+	flags.StringVar(&n.GossipKey, "gossip-key", "",
+		"file with the gossip key that all nodes share, made by \"dfs ca init\" (default: gossip.key in --tls-dir)")
+	flags.StringVar(&n.Encryption.File, "encryption-key", "",
+		"file with the key that encrypts all data on this node's disk (see ENCRYPTION above)")
 	flags.StringVar(&n.Encryption.Command, "encryption-key-command", "", "shell command that prints this key")
 	n.REST.register(flags)
 	n.Trace.register(flags)
@@ -182,7 +213,8 @@ func (n *Node) Validate() error {
 	}
 	if n.BootstrapExpect == 0 && n.Join == "" {
 		if n.File != "" { // the file of a fresh package installation must not form a cluster by accident
-			return usagef("%s does not say which cluster the node belongs to: set join, and bootstrap-expect to form a new cluster; or set bootstrap-expect: 1 for a cluster of one node", n.File)
+			return usagef("%s does not say which cluster the node belongs to: set join, and bootstrap-expect to form "+
+				"a new cluster; or set bootstrap-expect: 1 for a cluster of one node", n.File)
 		}
 		n.BootstrapExpect = 1
 	}

@@ -18,13 +18,15 @@ type REST struct {
 
 // RequireAccount declares the flag --require-account.
 func RequireAccount(flags *pflag.FlagSet, value *bool) {
-	flags.BoolVar(value, "require-account", false, "users of this machine need an account, too, and so does everybody with --insecure; set this behind a proxy")
+	flags.BoolVar(value, "require-account", false,
+		"users of this machine need an account, too, and so does everybody with --insecure; set this behind a proxy")
 }
 
 func (r *REST) register(flags *pflag.FlagSet) {
 	RequireAccount(flags, &r.RequireAccount)
 	flags.StringVar(&r.TokenFile, "rest-token-file", "", "file with bearer tokens, one per line")
-	if err := flags.MarkDeprecated("rest-token-file", "but still works: make accounts with \"dfs account add\", and set --require-account instead"); err != nil {
+	if err := flags.MarkDeprecated("rest-token-file",
+		"but still works: make accounts with \"dfs account add\", and set --require-account instead"); err != nil {
 		panic(err) // there is no such flag
 	}
 	flags.Var(&r.MaxBytes, "rest-max-bytes", "largest file that can be uploaded to /v1/fs/ (default: no limit)")

@@ -13,7 +13,8 @@ import (
 // value and its help text. The options are in the order of their declaration.
 func Sample(w io.Writer, command string, flags *pflag.FlagSet) error {
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "# Options of %s(8) with their defaults. Flags and DFS_* environment variables override this file.\n", command)
+	fmt.Fprintf(out,
+		"# Options of %s(8) with their defaults. Flags and DFS_* environment variables override this file.\n", command)
 	sorted := flags.SortFlags
 	flags.SortFlags = false
 	defer func() { flags.SortFlags = sorted }()

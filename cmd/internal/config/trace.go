@@ -17,7 +17,8 @@ type Trace struct {
 const otlpEndpoint = "OTEL_EXPORTER_OTLP_ENDPOINT="
 
 func (t *Trace) register(flags *pflag.FlagSet) {
-	flags.StringVar(&t.Endpoint, "trace-endpoint", "", "send OpenTelemetry traces to this collector, an OTLP/HTTP URL such as http://127.0.0.1:4318 (default: $OTEL_EXPORTER_OTLP_ENDPOINT, or none)")
+	flags.StringVar(&t.Endpoint, "trace-endpoint", "", "send OpenTelemetry traces to this collector, "+
+		"an OTLP/HTTP URL such as http://127.0.0.1:4318 (default: $OTEL_EXPORTER_OTLP_ENDPOINT, or none)")
 	flags.Float64Var(&t.Sample, "trace-sample", 0.01, "share of requests to trace, 0 to 1")
 }
 

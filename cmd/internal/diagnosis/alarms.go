@@ -37,15 +37,18 @@ func Alarms(s *fs.Status) []Finding {
 		list = append(list, incidentFindings(in, s.Quorum)...)
 	}
 	if !s.Quorum {
-		add("no-quorum", quorumRemedy(s), "NO QUORUM according to node %s: unless other nodes see one, nothing can be changed, and this report may be out of date", s.Node)
+		add("no-quorum", quorumRemedy(s), "NO QUORUM according to node %s: unless other nodes see one, "+
+			"nothing can be changed, and this report may be out of date", s.Node)
 	}
 	if len(s.Differing) > 0 {
 		var names []string
 		for _, id := range s.Differing {
 			names = append(names, string(id))
 		}
-		add("metadata-differs", "start the nodes that are down: with a majority the cluster finds the damaged node by itself. Otherwise look for damage in the logs and on the disks "+
-			"of these nodes, stop the damaged one, move its metadata directory away, and start it again", "METADATA DIFFERS between the nodes %s, and no majority agrees on one version", shorten(names, 4))
+		add("metadata-differs", "start the nodes that are down: with a majority the cluster finds the damaged node by "+
+			"itself. Otherwise look for damage in the logs and on the disks of these nodes, stop the damaged one, "+
+			"move its metadata directory away, and start it again",
+			"METADATA DIFFERS between the nodes %s, and no majority agrees on one version", shorten(names, 4))
 	}
 	if able := writable(s); able < s.MinReplicas {
 		add("writes-fail", "start or add nodes, or free space on those that are full",
@@ -61,20 +64,24 @@ func Alarms(s *fs.Status) []Finding {
 			"%d BLOBS LACK REPLICAS: the cluster copies them if there are enough nodes", u)
 	} else if n := s.Relocation.Stuck; n > 0 {
 		add("no-place", "add nodes, start those that are down, or free space on those that are full",
-			"%d BLOBS SURVIVE FEWER FAILURES than they should: they have replicas on nodes that are dead or being drained, and no other node can take these", n)
+			"%d BLOBS SURVIVE FEWER FAILURES than they should: they have replicas on nodes that are dead or being "+
+				"drained, and no other node can take these", n)
 	}
 	nodeAlarms(s, add)
 	if versions := versions(s); len(versions) > 1 {
-		add("versions", "upgrade all nodes and mounts to the same version, one at a time", "VERSIONS DIFFER: %s", strings.Join(versions, "; "))
+		add("versions", "upgrade all nodes and mounts to the same version, one at a time",
+			"VERSIONS DIFFER: %s", strings.Join(versions, "; "))
 	}
 	for i := range s.Sessions {
 		m := &s.Sessions[i]
 		slowMountAlarm(m, add)
 		silentAfter := max(silentMountAfter, time.Duration(m.TimeoutMillis)*time.Millisecond/2)
 		if idle := time.Duration(m.IdleMillis) * time.Millisecond; idle > silentAfter {
-			remedy := "check that machine; when the session times out, the mount is fenced and loses the changes that it has not flushed"
+			remedy := "check that machine; when the session times out, the mount is fenced and loses the changes that " +
+				"it has not flushed"
 			if strings.HasPrefix(m.Mount.Path, fs.RestPath) {
-				remedy = "check that node; it serves files over HTTP with this session. Uploads that it has acknowledged are not lost"
+				remedy = "check that node; it serves files over HTTP with this session. " +
+					"Uploads that it has acknowledged are not lost"
 			}
 			add("mount-silent", remedy,
 				"MOUNT SILENT: %s on %s, session %d, for %s", m.Mount.Path, m.Mount.Host, m.ID, idle.Round(100*time.Millisecond))
@@ -90,11 +97,14 @@ func slowMountAlarm(m *fs.SessionStatus, add func(name, remedy, cause string, ar
 	if waited <= slowMountAfter {
 		return
 	}
-	cause, remedy := "should release leases and does not", "check that machine; if this continues, the mount is fenced and loses the changes that it has not flushed"
+	cause, remedy := "should release leases and does not",
+		"check that machine; if this continues, the mount is fenced and loses the changes that it has not flushed"
 	if m.Flushing {
-		cause, remedy = "is flushing data", "nothing if its network is slow: it may continue while data arrives; otherwise check that machine's network"
+		cause, remedy = "is flushing data",
+			"nothing if its network is slow: it may continue while data arrives; otherwise check that machine's network"
 	}
-	add("mount-slow", remedy, "OTHER MOUNTS WAIT for %s on %s, session %d, %s, for %s", m.Mount.Path, m.Mount.Host, m.ID, cause, waited.Round(100*time.Millisecond))
+	add("mount-slow", remedy, "OTHER MOUNTS WAIT for %s on %s, session %d, %s, for %s",
+		m.Mount.Path, m.Mount.Host, m.ID, cause, waited.Round(100*time.Millisecond))
 }
 
 // quorumRemedy names the missing voters. They must come back with their data, because without a
@@ -102,7 +112,8 @@ func slowMountAlarm(m *fs.SessionStatus, add func(name, remedy, cause string, ar
 func quorumRemedy(s *fs.Status) string {
 	voters, alive := s.Electorate()
 	if alive > voters/2 {
-		return fmt.Sprintf("wait for an election: %d of %d voters are alive; if it takes long, check the network between them, and whether \"dfs doctor\" names a voter that runs on a copy", alive, voters)
+		return fmt.Sprintf("wait for an election: %d of %d voters are alive; if it takes long, check the network "+
+			"between them, and whether \"dfs doctor\" names a voter that runs on a copy", alive, voters)
 	}
 	var down, lost []string
 	for i := range s.Nodes {
@@ -116,7 +127,8 @@ func quorumRemedy(s *fs.Status) string {
 	}
 	remedy := fmt.Sprintf("%d of %d voters can vote, %d are needed", alive, voters, voters/2+1)
 	if len(down) > 0 {
-		remedy = fmt.Sprintf("start the nodes that are down, with the data that they had (%s): %s", strings.Join(down, ", "), remedy)
+		remedy = fmt.Sprintf("start the nodes that are down, with the data that they had (%s): %s",
+			strings.Join(down, ", "), remedy)
 	}
 	if len(lost) > 0 {
 		remedy += fmt.Sprintf("; %s cannot vote, because it has lost its data directory", strings.Join(lost, ", "))
@@ -128,7 +140,8 @@ func quorumRemedy(s *fs.Status) string {
 func marginRemedy(s *fs.Status) string {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Metadata && !n.Voter && n.State == fs.NodeAlive {
-			return fmt.Sprintf("nothing, if node %s has just joined or got a new data directory: it votes when it has caught up; otherwise start the voters that are down", n.ID)
+			return fmt.Sprintf("nothing, if node %s has just joined or got a new data directory: "+
+				"it votes when it has caught up; otherwise start the voters that are down", n.ID)
 		}
 	}
 	return "start the voters that are down, or add nodes"
@@ -144,16 +157,20 @@ func redundancyAlarms(s *fs.Status, add func(name, remedy, cause string, args ..
 	}
 	switch {
 	case s.MinReplicas < s.MinReplicasWanted:
-		add("redundancy", "add nodes", "REDUNDANCY BELOW what is wanted: fsync returns with %d of %d copies, because no more nodes store blobs",
+		add("redundancy", "add nodes",
+			"REDUNDANCY BELOW what is wanted: fsync returns with %d of %d copies, because no more nodes store blobs",
 			s.MinReplicas, s.MinReplicasWanted)
 	case storing < s.Replicas:
-		add("redundancy", "start or add nodes", "REDUNDANCY BELOW what is wanted: %d nodes are alive for %d replicas", storing, s.Replicas)
+		add("redundancy", "start or add nodes", "REDUNDANCY BELOW what is wanted: %d nodes are alive for %d replicas",
+			storing, s.Replicas)
 	case s.Replicas < replicasSafe:
-		add("redundancy", "form a new cluster with --replicas 3 to have more copies: the number is fixed when a cluster is formed",
+		add("redundancy",
+			"form a new cluster with --replicas 3 to have more copies: the number is fixed when a cluster is formed",
 			"REDUNDANCY BELOW THREE: the cluster keeps %d replicas of each blob", s.Replicas)
 	}
 	if voters, alive := s.Electorate(); s.Quorum && voters > 1 && alive == voters/2+1 {
-		add("quorum-margin", marginRemedy(s), "NO VOTER TO SPARE: %d of %d voters are alive; if one more fails, there is no quorum", alive, voters)
+		add("quorum-margin", marginRemedy(s),
+			"NO VOTER TO SPARE: %d of %d voters are alive; if one more fails, there is no quorum", alive, voters)
 	}
 }
 
@@ -174,33 +191,41 @@ func nodeAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any))
 				cause = "NODE %s was stopped"
 			}
 			if s.Quorum {
-				remedy += "; if its disk is lost, with an empty data directory; if the node will not come back: dfs node remove " + string(n.ID)
+				remedy += "; if its disk is lost, with an empty data directory; if the node will not come back: " +
+					"dfs node remove " + string(n.ID)
 			}
 			add("node-down", remedy, cause, n.ID)
 			continue
 		case n.VoteLost && s.Quorum:
-			add("vote-lost", "nothing: within seconds the leader accepts it as a new member, and its blobs are copied back; if this takes long, see the node's log",
+			add("vote-lost", "nothing: within seconds the leader accepts it as a new member, "+
+				"and its blobs are copied back; if this takes long, see the node's log",
 				"NODE %s HAS A NEW DATA DIRECTORY and does not vote yet", n.ID)
 		case n.VoteLost:
-			add("vote-lost", "start the other voters: when a majority of them is alive, the leader accepts this node as a new member",
+			add("vote-lost",
+				"start the other voters: when a majority of them is alive, the leader accepts this node as a new member",
 				"NODE %s HAS LOST ITS DATA DIRECTORY, and its vote with it", n.ID)
 		case n.State == fs.NodeSuspect:
 			add("node-suspect", "check its machine and network", "NODE %s is suspect: it has not answered for a moment", n.ID)
 		case lag > lagMax:
-			add("node-lags", "check its disk and network; if they work, it catches up by itself", "NODE %s LAGS: it still has to apply %d log entries", n.ID, lag)
+			add("node-lags", "check its disk and network; if they work, it catches up by itself",
+				"NODE %s LAGS: it still has to apply %d log entries", n.ID, lag)
 		}
 		if l.MetaFull {
-			add("metadata-full", "remove files, free space on that node's disk, or enlarge the disk; if that is impossible, remove the node (dfs node remove "+string(n.ID)+")",
-				"NO SPACE FOR METADATA on the disk of node %s: on all nodes, files can be removed but not created or written", n.ID)
+			add("metadata-full", "remove files, free space on that node's disk, or enlarge the disk; "+
+				"if that is impossible, remove the node (dfs node remove "+string(n.ID)+")",
+				"NO SPACE FOR METADATA on the disk of node %s: on all nodes, files can be removed but not "+
+					"created or written", n.ID)
 		}
 		switch {
 		case l.ReadOnly && l.DiskTotalBytes == 0:
-			add("no-disk", "mount or replace its disks; dfs node disk ls shows what is wrong with them", "NO DISK FOR FILE DATA works on node %s", n.ID)
+			add("no-disk", "mount or replace its disks; dfs node disk ls shows what is wrong with them",
+				"NO DISK FOR FILE DATA works on node %s", n.ID)
 		case n.Draining: // it gets no new blobs in any case
 		case l.ReadOnly:
 			add("disk-full", "free space on its disk or add nodes", "DISK FULL on node %s: it accepts no new blobs", n.ID)
 		case l.DiskTotalBytes > 0 && float64(l.DiskFreeBytes) < freeShareMin*float64(l.DiskTotalBytes):
-			add("disk-nearly-full", "free space on its disk or add nodes", "DISK NEARLY FULL on node %s: %.0f%% left for blobs", n.ID,
+			add("disk-nearly-full", "free space on its disk or add nodes",
+				"DISK NEARLY FULL on node %s: %.0f%% left for blobs", n.ID,
 				100*float64(l.DiskFreeBytes)/float64(l.DiskTotalBytes))
 		}
 	}

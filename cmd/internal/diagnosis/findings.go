@@ -45,12 +45,14 @@ func (x *Examination) Findings() []Finding {
 	case x.Unreachable != nil:
 		add("unreachable", fmt.Sprintf("no node answers: %v", x.Unreachable), "start dfsnode, or name running nodes with --addr")
 	case x.Status.Cluster == "":
-		add("no-cluster", fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node), "start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
+		add("no-cluster", fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node),
+			"start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")
 	default:
 		list = append(list, Alarms(x.withAllIncidents())...)
 		for i := range x.Down {
 			if d := &x.Down[i]; d.Last > 0 && !d.Alive {
-				add("data-unavailable", fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, which does not work, and on no node that works", d.Last, d.Node),
+				add("data-unavailable", fmt.Sprintf("FILES CANNOT BE READ: %d blobs have a replica on node %s, "+
+					"which does not work, and on no node that works", d.Last, d.Node),
 					fmt.Sprintf("start node %s with the data that it had; \"dfs fsck\" names the files", d.Node))
 			}
 		}
@@ -84,18 +86,22 @@ func diagnoseNodes(x *Examination, add func(name, cause, remedy string)) {
 			diagnoseNode(x.Status, n, add)
 		}
 		if x.Insecure && !loopback(n.Addr) {
-			add("no-tls", fmt.Sprintf("traffic with node %s at %s is neither encrypted nor authenticated", n.ID, n.Addr), "use TLS, or a network that only the cluster can reach")
+			add("no-tls", fmt.Sprintf("traffic with node %s at %s is neither encrypted nor authenticated", n.ID, n.Addr),
+				"use TLS, or a network that only the cluster can reach")
 		}
 	}
 	if a, b := skew(x.Nodes); a != nil {
-		add("clock-skew", fmt.Sprintf("the clocks of nodes %s and %s differ by %s", a.ID, b.ID, (b.Offset-a.Offset).Round(time.Millisecond)),
-			"synchronize the clocks of all machines with NTP (chrony or systemd-timesyncd): otherwise file times differ between mounts and nodes")
+		add("clock-skew", fmt.Sprintf("the clocks of nodes %s and %s differ by %s",
+			a.ID, b.ID, (b.Offset-a.Offset).Round(time.Millisecond)),
+			"synchronize the clocks of all machines with NTP (chrony or systemd-timesyncd): "+
+				"otherwise file times differ between mounts and nodes")
 	}
 }
 
 func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy string)) {
 	if s.Quorum && !n.Status.Quorum && n.Status.Cluster != "" {
-		add("node-cut-off", fmt.Sprintf("node %s sees no quorum, though node %s does: it is cut off from the leader, and its answers may be out of date", n.ID, s.Node),
+		add("node-cut-off", fmt.Sprintf("node %s sees no quorum, though node %s does: it is cut off from the leader, "+
+			"and its answers may be out of date", n.ID, s.Node),
 			"check the network between it and the other nodes; mounts that can reach only this node fail")
 	}
 	for i := range n.Status.Disks {
@@ -103,16 +109,21 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy stri
 	}
 	u := &n.Status.Upkeep
 	if u.Lost > 0 {
-		add("replica-lost", fmt.Sprintf("node %s has missing or damaged replicas that it could not repair, %d times", n.ID, u.Lost),
-			"start the nodes with the other replicas; the node's log names the blobs, and dfs explain shows which nodes a file needs")
+		add("replica-lost",
+			fmt.Sprintf("node %s has missing or damaged replicas that it could not repair, %d times", n.ID, u.Lost),
+			"start the nodes with the other replicas; the node's log names the blobs, "+
+				"and dfs explain shows which nodes a file needs")
 	}
 	if u.Missing > 0 {
-		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, files have fewer copies than the status shows", n.ID, english.Plural(int(u.Missing), "replica", "")),
+		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
+			"files have fewer copies than the status shows", n.ID, english.Plural(int(u.Missing), "replica", "")),
 			"nothing while the number falls: the node copies them from other nodes; do not stop or remove these meanwhile")
 	}
 	if u.Healed > 0 {
-		add("replica-damaged", fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged", n.ID, english.Plural(int(u.Healed), "replica", "")),
-			"nothing, if its data directory was replaced or a disk has failed; otherwise check its disk (smartctl -a, dmesg) and memory: a healthy machine damages no data")
+		add("replica-damaged", fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged",
+			n.ID, english.Plural(int(u.Healed), "replica", "")),
+			"nothing, if its data directory was replaced or a disk has failed; otherwise check its disk (smartctl -a, "+
+				"dmesg) and memory: a healthy machine damages no data")
 	}
 }
 
@@ -120,12 +131,15 @@ func diagnoseDisk(node fs.NodeID, d *fs.DiskStatus, add func(name, cause, remedy
 	switch {
 	case d.State == fs.DiskFailed:
 		add("disk-failed", fmt.Sprintf("DISK FAILED on node %s: it continues without %s: %s", node, d.Path, d.Error),
-			fmt.Sprintf("mount the disk, or replace it; then run: dfs node disk open %s %s (with --new for an empty disk). If there will be no disk, start the node without this --store", node, d.Path))
+			fmt.Sprintf("mount the disk, or replace it; then run: dfs node disk open %s %s (with --new for an empty "+
+				"disk). If there will be no disk, start the node without this --store", node, d.Path))
 	case d.State == fs.DiskHangs:
-		add("disk-hangs", fmt.Sprintf("disk %s of node %s does not answer", d.Path, node), "check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it")
+		add("disk-hangs", fmt.Sprintf("disk %s of node %s does not answer", d.Path, node),
+			"check the disk and its cable (dmesg, smartctl -a); after a minute the node continues without it")
 	case d.Failures > 0:
 		add("disk-unreliable", fmt.Sprintf("disk %s of node %s has failed and works again", d.Path, node),
-			fmt.Sprintf("check the disk (dmesg, smartctl -a) and the node's log; to replace the disk, run: dfs node disk drain %s %s", node, d.Path))
+			fmt.Sprintf("check the disk (dmesg, smartctl -a) and the node's log; to replace the disk, run: "+
+				"dfs node disk drain %s %s", node, d.Path))
 	}
 }
 
@@ -152,10 +166,6 @@ func skew(nodes []NodeAnswer) (first, last *NodeAnswer) {
 }
 
 func loopback(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return false
-	}
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	host, _, _ := net.SplitHostPort(addr)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }

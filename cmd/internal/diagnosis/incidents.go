@@ -20,15 +20,20 @@ func incidentFindings(in fs.Incident, quorum bool) []Finding {
 	switch {
 	case in.Kind == fs.IncidentDropped:
 		return []Finding{{"changes-dropped",
-			fmt.Sprintf("SYNCED CHANGES WERE DROPPED: node %s has committed changes that the cluster lacks, and has stopped to keep them (%s); probably a voter was restored from an old copy", in.Node, at),
-			fmt.Sprintf("stop writing, keep the data directory of node %s, and choose one of the two histories: see DROPPED CHANGES in \"dfsnode --help\"", in.Node)}}
+			fmt.Sprintf("SYNCED CHANGES WERE DROPPED: node %s has committed changes that the cluster lacks, "+
+				"and has stopped to keep them (%s); probably a voter was restored from an old copy", in.Node, at),
+			fmt.Sprintf("stop writing, keep the data directory of node %s, and choose one of the two histories: "+
+				"see DROPPED CHANGES in \"dfsnode --help\"", in.Node)}}
 	case in.Kind == fs.IncidentClone:
 		return []Finding{{"node-cloned",
-			fmt.Sprintf("NODE %s WAS CLONED: a second process with a copy of its data directory was started at %s, and was refused (%s)", in.Node, in.Addr, at),
-			"start the clone with an empty data directory and another --name; or, to move the node, stop it and copy its directory again. This message ends an hour after the clone's last start"}}
+			fmt.Sprintf("NODE %s WAS CLONED: a second process with a copy of its data directory was started at %s, "+
+				"and was refused (%s)", in.Node, in.Addr, at),
+			"start the clone with an empty data directory and another --name; or, to move the node, " +
+				"stop it and copy its directory again. This message ends an hour after the clone's last start"}}
 	case in.Kind == fs.IncidentRestored && !quorum:
 		return []Finding{{"voter-restored",
-			fmt.Sprintf("NODE %s RUNS ON A COPY of its data directory, which may be old: until it has met a leader, it votes only while all other voters answer", in.Node),
+			fmt.Sprintf("NODE %s RUNS ON A COPY of its data directory, which may be old: until it has met a leader, "+
+				"it votes only while all other voters answer", in.Node),
 			"start all other voters; if some are lost for good, see \"dfs recover\""}}
 	}
 	return nil
@@ -50,7 +55,8 @@ func (x *Examination) withAllIncidents() *fs.Status {
 			continue
 		}
 		for _, in := range n.Status.Incidents {
-			if !slices.ContainsFunc(s.Incidents, func(known fs.Incident) bool { return known.Kind == in.Kind && known.Node == in.Node }) {
+			if !slices.ContainsFunc(s.Incidents,
+				func(known fs.Incident) bool { return known.Kind == in.Kind && known.Node == in.Node }) {
 				s.Incidents = append(s.Incidents, in)
 			}
 		}
@@ -62,7 +68,8 @@ func (x *Examination) withAllIncidents() *fs.Status {
 // written at last; see fs.RaftStatus.LastTime.
 func MissingSince(last fs.Time, now time.Time) string {
 	if last == 0 {
-		return "Missing: all changes since an unknown time, even if they were synced. The node cannot tell how old its\nmetadata is; see in its log when it last had a leader."
+		return "Missing: all changes since an unknown time, even if they were synced. The node cannot tell how old " +
+			"its\nmetadata is; see in its log when it last had a leader."
 	}
 	return fmt.Sprintf("Missing: all changes since %s (%s), even if they were synced.\nOlder changes are there.",
 		last.Std().Local().Format(timeLayout), humanize.RelTime(last.Std(), now, "ago", "from now"))

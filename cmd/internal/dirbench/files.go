@@ -42,7 +42,9 @@ func (b *bench) files() error {
 			if w.name == coldStat {
 				dropCaches()
 			}
-			err := b.threads(w.name, threads, n, func(t, i int) error { return w.op(filepath.Join(base, fmt.Sprint(t), fmt.Sprint(i))) })
+			err := b.threads(w.name, threads, n, func(t, i int) error {
+				return w.op(filepath.Join(base, fmt.Sprint(t), fmt.Sprint(i)))
+			})
 			if err != nil {
 				return err
 			}

@@ -87,7 +87,8 @@ func (b *bench) build() error {
 		return err
 	}
 	return b.once("go build", "pkgs/s", float64(n), func() error {
-		return run(module, "env", "GOWORK=off", "GOFLAGS=", "GOCACHE="+filepath.Join(dir, "cache"), "GOTMPDIR="+dir, "go", "build", "./...")
+		return run(module, "env", "GOWORK=off", "GOFLAGS=", "GOCACHE="+filepath.Join(dir, "cache"), "GOTMPDIR="+dir,
+			"go", "build", "./...")
 	})
 }
 
@@ -95,7 +96,8 @@ func (b *bench) build() error {
 func writeModule(module string, packages int) error {
 	source := []byte("package p\n")
 	for i := range 100 {
-		source = fmt.Appendf(source, "func F%d(list []int) (sum int) { for _, n := range list { sum += n * %[1]d }; return }\n", i)
+		source = fmt.Appendf(source, "func F%d(list []int) (sum int) { for _, n := range list { sum += n * %[1]d "+
+			"}; return }\n", i)
 	}
 	for i := range packages {
 		dir := filepath.Join(module, fmt.Sprint("p", i))

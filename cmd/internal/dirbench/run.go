@@ -51,7 +51,8 @@ func Run(ctx context.Context, o Options, report func(Result)) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	b := &bench{Options: o, ctx: ctx, dir: dir, report: report}
-	run := map[string]func() error{"tree": b.tree, "files": b.files, "sync": b.sync, "large": b.large, "git": b.git, "sql": b.sqlite, "build": b.build}
+	run := map[string]func() error{"tree": b.tree, "files": b.files, "sync": b.sync, "large": b.large, "git": b.git,
+		"sql": b.sqlite, "build": b.build}
 	for _, group := range Groups {
 		if len(o.Groups) > 0 && !slices.Contains(o.Groups, group) {
 			continue

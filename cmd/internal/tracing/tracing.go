@@ -54,7 +54,8 @@ func Open(cfg config.Trace, insecure bool, service, version string, log *slog.Lo
 	}))
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter),
 		sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(cfg.Sample))),
-		sdktrace.WithResource(resource.NewSchemaless(attribute.String("service.name", service), attribute.String("service.version", version))))
+		sdktrace.WithResource(resource.NewSchemaless(attribute.String("service.name", service),
+			attribute.String("service.version", version))))
 	return provider.Tracer(spans.Name), func() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeMax)
 		defer cancel()

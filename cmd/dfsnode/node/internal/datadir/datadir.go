@@ -52,7 +52,8 @@ type Dir struct {
 // new.
 func Open(path, name string) (*Dir, error) {
 	if name != "" && !validName.MatchString(name) {
-		return nil, fmt.Errorf("node name %q: want up to 63 letters, digits, dots, dashes or underscores: %w", name, fs.ErrInvalid)
+		return nil, fmt.Errorf("node name %q: want up to 63 letters, digits, dots, dashes or underscores: %w",
+			name, fs.ErrInvalid)
 	}
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
 		return nil, fmt.Errorf("data directory %s is a file: choose another with --dir: %w", path, fs.ErrNotDir)
@@ -83,7 +84,8 @@ func lockDirectory(path string) (*os.File, error) {
 	lock, err := durable.Lock(filepath.Join(path, lockName))
 	switch {
 	case errors.Is(err, fs.ErrBusy):
-		return nil, fmt.Errorf("data directory %s is in use by another dfsnode: stop that one, or choose another directory with --dir: %w", path, fs.ErrBusy)
+		return nil, fmt.Errorf("data directory %s is in use by another dfsnode: stop that one, "+
+			"or choose another directory with --dir: %w", path, fs.ErrBusy)
 	case err != nil:
 		return nil, Unusable(path, err)
 	}
@@ -102,15 +104,17 @@ func readName(path, name string) (fs.NodeID, error) {
 	}
 	head, id, _ := strings.Cut(strings.TrimSpace(string(data)), "\n")
 	if head != format {
-		return "", fmt.Errorf("data directory %s has the format %q, but this dfsnode only knows %q: use the version that created it; %s: %w",
+		return "", fmt.Errorf("data directory %s has the format %q, but this dfsnode only knows %q: "+
+			"use the version that created it; %s: %w",
 			path, head, format, adviseDamaged(path, name), fs.ErrNotSupported)
 	}
 	if !validName.MatchString(id) {
-		return "", fmt.Errorf("data directory %s: the node's name in the file %s is damaged: %s: %w", path, nodeName, adviseDamaged(path, name), fs.ErrCorrupt)
+		return "", fmt.Errorf("data directory %s: the node's name in the file %s is damaged: %s: %w",
+			path, nodeName, adviseDamaged(path, name), fs.ErrCorrupt)
 	}
 	if name != "" && name != id {
-		return "", fmt.Errorf("data directory %s belongs to node %s, not to %s: leave --name out or choose another directory with --dir; %s: %w",
-			path, id, name, adviseDamaged(path, name), fs.ErrInvalid)
+		return "", fmt.Errorf("data directory %s belongs to node %s, not to %s: leave --name out or choose another "+
+			"directory with --dir; %s: %w", path, id, name, adviseDamaged(path, name), fs.ErrInvalid)
 	}
 	return fs.NodeID(id), nil
 }
@@ -118,7 +122,8 @@ func readName(path, name string) (fs.NodeID, error) {
 // adviseDamaged says how to restore the file with the node's name. It has no checksum, because older
 // versions of dfs would refuse it.
 func adviseDamaged(path, name string) string {
-	return fmt.Sprintf("if the file was damaged, replace it: printf '%s\\n%s\\n' >%s", format, cmp.Or(name, "NAME"), filepath.Join(path, nodeName))
+	return fmt.Sprintf("if the file was damaged, replace it: printf '%s\\n%s\\n' >%s",
+		format, cmp.Or(name, "NAME"), filepath.Join(path, nodeName))
 }
 
 // checkOwner returns an error if the directory contains files of another program.
@@ -137,7 +142,8 @@ func checkOwner(path string) error {
 		}
 	}
 	if foreign != "" {
-		return fmt.Errorf("data directory %s contains %s and was not created by dfsnode: choose an empty one with --dir: %w", path, foreign, fs.ErrExist)
+		return fmt.Errorf("data directory %s contains %s and was not created by dfsnode: "+
+			"choose an empty one with --dir: %w", path, foreign, fs.ErrExist)
 	}
 	return nil
 }

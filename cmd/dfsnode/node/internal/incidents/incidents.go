@@ -83,7 +83,8 @@ func (l *List) Greeted(other, own cluster.Hello) {
 	switch {
 	case other.Dropped:
 		in.Kind = fs.IncidentDropped
-		l.log.Error("a node has committed changes that this cluster has dropped, and has stopped: see \"dfs doctor\"", "member", in.Node, "addr", in.Addr)
+		l.log.Error("a node has committed changes that this cluster has dropped, and has stopped: see \"dfs doctor\"",
+			"member", in.Node, "addr", in.Addr)
 	case other.IsCloneOf(own):
 		in.Kind = fs.IncidentClone
 		l.log.Warn("a second process was started with a copy of this node's data directory, and is refused", "addr", in.Addr)

@@ -35,8 +35,7 @@ func New(log *slog.Logger) *Metrics {
 func (m *Metrics) Registry(version string, read func() *State) *prometheus.Registry {
 	r := metrics.NewRegistry(version)
 	r.MustRegister(m.Commit, m.Sync, stateCollector(read))
-	m.RPC.register(r)
-	m.REST.register(r)
+	r.MustRegister(m.RPC.seconds, m.RPC.errors, m.RPC.bytes, m.REST.seconds, m.REST.errors, m.REST.bytes)
 	return r
 }
 
@@ -167,7 +166,8 @@ const replyAgeMaxMillis = 5000
 func followerLags(s *fs.RaftStatus) map[fs.NodeID]uint64 {
 	lags := map[fs.NodeID]uint64{}
 	for i := range s.Servers {
-		if m := &s.Servers[i]; s.Leader == s.Node && m.ID != s.Node && m.Last > 0 && m.ContactMillis >= 0 && m.ContactMillis < replyAgeMaxMillis {
+		if m := &s.Servers[i]; s.Leader == s.Node && m.ID != s.Node && m.Last > 0 && m.ContactMillis >= 0 &&
+			m.ContactMillis < replyAgeMaxMillis {
 			lags[m.ID] = s.Last - min(m.Last, s.Last)
 		}
 	}

@@ -24,14 +24,11 @@ func newREST() *REST {
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "dfs_rest_request_seconds", Buckets: metrics.Seconds(),
 			Help: "Time to answer an HTTP request for files, its body included, by kind."}, []string{"operation"}),
 		errors: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dfs_rest_errors_total",
-			Help: "HTTP requests for files that failed, \"not_found\" included, by kind and by the code of the error."}, []string{"operation", "code"}),
+			Help: "HTTP requests for files that failed, \"not_found\" included, by kind and by the code of the error."},
+			[]string{"operation", "code"}),
 		bytes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dfs_rest_data_bytes_total",
 			Help: "Bytes of file content in requests (direction in) and answers (out)."}, []string{"direction"}),
 	}
-}
-
-func (m *REST) register(r prometheus.Registerer) {
-	r.MustRegister(m.seconds, m.errors, m.bytes)
 }
 
 // Observe records a request. It is the rest.Config.Observe of the front end.
@@ -52,5 +49,6 @@ func (m *REST) Observe(d rest.Done) {
 // Activity returns the sum over all requests. The front end reports it to the cluster as a mount
 // does.
 func (m *REST) Activity() fs.Activity {
-	return fs.Activity{Ops: m.ops.Load(), Errors: m.failed.Load(), BusyNanos: m.nanos.Load(), ReadBytes: m.read.Load(), WriteBytes: m.written.Load()}
+	return fs.Activity{Ops: m.ops.Load(), Errors: m.failed.Load(), BusyNanos: m.nanos.Load(), ReadBytes: m.read.Load(),
+		WriteBytes: m.written.Load()}
 }

@@ -12,7 +12,7 @@ import (
 
 func TestRequestsForFiles_AreCountedByKind(t *testing.T) {
 	m, r := newREST(), prometheus.NewRegistry()
-	m.register(r)
+	r.MustRegister(m.seconds, m.errors, m.bytes)
 	m.Observe(rest.Done{Operation: "put", Took: time.Second, Written: 10})
 	m.Observe(rest.Done{Operation: "get", Took: time.Second, Read: 7, Code: "aborted"})
 	m.Observe(rest.Done{Operation: "get", Took: time.Second, Code: "not_found"})

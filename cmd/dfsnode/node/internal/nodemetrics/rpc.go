@@ -41,8 +41,6 @@ func newRPC(log *slog.Logger) *RPC {
 	}
 }
 
-func (m *RPC) register(r prometheus.Registerer) { r.MustRegister(m.seconds, m.errors, m.bytes) }
-
 // withData is a request or a response with file data.
 type withData interface{ GetData() []byte }
 
@@ -106,8 +104,8 @@ func (m *RPC) data(msg any, direction string) uint64 {
 
 // Activity returns the sum over the RPCs for files.
 func (m *RPC) Activity() fs.Activity {
-	return fs.Activity{Ops: m.ops.Load(), Errors: m.failed.Load(), BusyNanos: m.nanos.Load(), InFlight: uint64(max(0, m.inFlight.Load())),
-		ReadBytes: m.read.Load(), WriteBytes: m.written.Load()}
+	return fs.Activity{Ops: m.ops.Load(), Errors: m.failed.Load(), BusyNanos: m.nanos.Load(),
+		InFlight: uint64(max(0, m.inFlight.Load())), ReadBytes: m.read.Load(), WriteBytes: m.written.Load()}
 }
 
 // services maps gRPC services to the values of the label "service". All others are "other".

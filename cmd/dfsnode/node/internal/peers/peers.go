@@ -71,16 +71,14 @@ func (p *Peers) WithMetadata() (addrs []string) {
 }
 
 func sortPeers(peers []cluster.Member, node fs.NodeID, zone string) []cluster.Member {
-	rank := func(m *cluster.Member) uint32 { return crc32.ChecksumIEEE([]byte(node + "\x00" + m.ID)) }
-	slices.SortFunc(peers, func(a, b cluster.Member) int {
-		if (a.Zone == zone) != (b.Zone == zone) {
-			if a.Zone == zone {
-				return -1
-			}
-			return 1
+	rank := func(m *cluster.Member) uint64 {
+		r := uint64(crc32.ChecksumIEEE([]byte(node + "\x00" + m.ID)))
+		if m.Zone != zone {
+			r += 1 << 32 // behind all nodes of this zone
 		}
-		return cmp.Compare(rank(&a), rank(&b))
-	})
+		return r
+	}
+	slices.SortFunc(peers, func(a, b cluster.Member) int { return cmp.Compare(rank(&a), rank(&b)) })
 	return peers
 }
 
