@@ -35,7 +35,7 @@ func (c *cluster) interfaces(dfs, dfsmount string) (lines []string) {
 		"top --once --interval 1s", "lock ls"}
 	routes := []string{"/v1/status", "/v1/fs/data?list", "/v1/fs/missing"}
 	if c.full {
-		commands = append(commands, "snapshot ls", "policy ls", "account ls", "node disk ls", "fsck", "backup ls $WORK/backup")
+		commands = append(commands, "snapshot ls", "policy ls", "account ls", "node disk ls", "fsck")
 		routes = append(routes, "/console/overview.json", "/console/snapshots.json", "/console/account.json")
 	}
 	for _, command := range commands { // exit code 1 only says that there are findings

@@ -107,7 +107,7 @@ var (
 	exists  = []unix.Errno{unix.EEXIST}
 	missing = []unix.Errno{unix.ENOENT}
 	// The kernel gives up if a directory is moved twice while it resolves a path to it; see "Known
-	// gaps" in fs/fusefs/DESIGN.md.
+	// gaps" in fs/fusefs/internal/moved/DESIGN.md.
 	movedTwice = []unix.Errno{unix.ENOENT, unix.ESTALE}
 )
 
