@@ -18,8 +18,8 @@ import (
 
 const (
 	// firstFake is the first inode number of fake inodes. The cluster never allocates such high
-	// numbers; see protocol.StatusDirNode.
-	firstFake uint64 = 1 << 62
+	// numbers, and stand-ins have higher ones.
+	firstFake = protocol.FirstStandIn
 	// hiddenIno is the inode number of mounthelper.HiddenDir.
 	hiddenIno = firstFake
 	// replayHandle is the handle of all files that the helper opens for a replay.
@@ -57,7 +57,7 @@ func newHandler(conn *protocol.Conn, inner fuse.RawFileSystem) *handler {
 	return e
 }
 
-func isFake(node uint64) bool { return node >= firstFake && node < protocol.StatusDirNode }
+func isFake(node uint64) bool { return node>>protocol.StandInShift == firstFake>>protocol.StandInShift }
 
 func (f *handler) fromHelper(in *fuse.InHeader) bool {
 	helper := f.helper.Load()

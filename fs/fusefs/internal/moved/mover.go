@@ -103,7 +103,7 @@ func (t *Tracker) StandIn(r *protocol.Request, name string, a *fs.Attr, out *fus
 	}
 	t.places.gaveStandIn(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, parent})
 	t.conn.FillEntry(out, a, vfs.Validity{})
-	out.NodeId = protocol.FirstStandIn | t.standIns.Add(1)<<protocol.StandInShift&(protocol.FirstStandIn-1) | uint64(a.Ino)
+	out.NodeId = protocol.StandIn(t.standIns.Add(1), a.Ino)
 	return true
 }
 
