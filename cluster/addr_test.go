@@ -60,15 +60,15 @@ func TestAdvertiseFor_PicksAnAddressThatOthersCanReach(t *testing.T) {
 		"bind is loopback": {nil, "127.0.0.5", "127.0.0.5"},
 		"other machine":    {[]string{"127.0.0.1:7401", local + ":7401"}, "", local},
 		"wildcard":         {[]string{local + ":7401"}, "0.0.0.0", local},
-		"one unknown name": {[]string{"no-such-host.invalid:1", local + ":7401"}, "", local},
+		"one unknown name": {[]string{"no-such-host..invalid:1", local + ":7401"}, "", local},
 	} {
 		got, err := AdvertiseFor(t.Context(), c.join, c.bind)
 		if err != nil || got != c.want {
 			t.Errorf("%s: got %s, %v; want %s", name, got, err, c.want)
 		}
 	}
-	_, err := AdvertiseFor(t.Context(), []string{"no-such-host.invalid:1"}, "")
-	if err == nil || !strings.Contains(err.Error(), "--listen") || !strings.Contains(err.Error(), "no-such-host.invalid") {
+	_, err := AdvertiseFor(t.Context(), []string{"no-such-host..invalid:1"}, "")
+	if err == nil || !strings.Contains(err.Error(), "--listen") || !strings.Contains(err.Error(), "no-such-host..invalid") {
 		t.Errorf("only an unknown name: %v", err)
 	}
 }

@@ -168,7 +168,7 @@ func TestRing_BreaksConnectionsToDeadNodes(t *testing.T) {
 func TestJoinTargets_IncludeDeadMembersAndLeaveOutLivingOnes(t *testing.T) {
 	// memberlist forgets dead members after half a minute. The Ring must contact them, so that a
 	// longer partition can heal.
-	r := &Ring{cfg: RingConfig{Node: "a", Join: []string{"127.0.0.1:1", "127.0.0.1:2", "localhost:5", "no-such-host.invalid:6"}}, gossip: "127.0.0.1:1", table: newTable()}
+	r := &Ring{cfg: RingConfig{Node: "a", Join: []string{"127.0.0.1:1", "127.0.0.1:2", "localhost:5", "no-such-host..invalid:6"}}, gossip: "127.0.0.1:1", table: newTable()}
 	now := time.Now()
 	r.table.alive("a", "127.0.0.1:1", report{}, now)
 	r.table.alive("b", "127.0.0.1:2", report{}, now)
@@ -305,7 +305,7 @@ func TestOpenRing_NamesTheFlagWhenItCannotListen(t *testing.T) {
 		"bad key":        {func(c *RingConfig) { c.SecretKey = []byte("short") }, fs.ErrInvalid, "key"},
 		"bad address":    {func(c *RingConfig) { c.Addr = "nowhere" }, fs.ErrInvalid, "HOST:PORT"},
 		"bad expect":     {func(c *RingConfig) { c.Expect = ExpectMax + 1 }, fs.ErrInvalid, "bootstrap-expect"},
-		"unknown host":   {func(c *RingConfig) { c.Listen = "no-such-host.invalid:1" }, fs.ErrInvalid, "no-such-host.invalid"},
+		"unknown host":   {func(c *RingConfig) { c.Listen = "no-such-host..invalid:1" }, fs.ErrInvalid, "no-such-host..invalid"},
 		"not an address": {func(c *RingConfig) { c.Listen = "127.0.0.1:http:x" }, fs.ErrInvalid, "HOST:PORT"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -73,7 +73,7 @@ func NotFromEnvironment(flags *pflag.FlagSet, names ...string) {
 // takesList reports whether a flag takes several values, separated by commas.
 func takesList(f *pflag.Flag) bool {
 	_, isSlice := f.Value.(pflag.SliceValue)
-	return isSlice || strings.Contains(f.Usage, "comma")
+	return isSlice || strings.Contains(f.Usage, "comma-separated") || strings.Contains(f.Usage, "commas")
 }
 
 // boolWords are the words for true and false that strconv.ParseBool does not know.

@@ -164,8 +164,7 @@ func redundancyAlarms(s *fs.Status, add func(name, remedy, cause string, args ..
 		add("redundancy", "start or add nodes", "REDUNDANCY BELOW what is wanted: %d nodes are alive for %d replicas",
 			storing, s.Replicas)
 	case s.Replicas < replicasSafe:
-		add("redundancy",
-			"form a new cluster with --replicas 3 to have more copies: the number is fixed when a cluster is formed",
+		add("redundancy", "for more copies, run \"dfs policy set / --replicas 3\"; the default and this alarm stay",
 			"REDUNDANCY BELOW THREE: the cluster keeps %d replicas of each blob", s.Replicas)
 	}
 	if voters, alive := s.Electorate(); s.Quorum && voters > 1 && alive == voters/2+1 {
