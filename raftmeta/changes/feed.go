@@ -61,7 +61,8 @@ func (f *Feed) addWatcher(committed func() uint64) (fs.Position, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.watchers >= watchersMax {
-		return fs.Position{}, fmt.Errorf("%d watchers are connected already, which is the limit: %w", f.watchers, fs.ErrUnavailable)
+		return fs.Position{}, fmt.Errorf("%d watchers are connected already, which is the limit: %w",
+			f.watchers, fs.ErrUnavailable)
 	}
 	f.watchers++
 	if f.idle != nil {

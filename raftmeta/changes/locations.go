@@ -78,7 +78,8 @@ func entriesOf(v state.View, n *nameCache, ino fs.Ino) ([]dirEntry, error) {
 func (p entries) add(ino fs.Ino, at dirEntry) { p[ino] = append(p[ino], at) }
 
 func (p entries) remove(ino fs.Ino, at dirEntry) {
-	p[ino] = slices.DeleteFunc(slices.Clone(p[ino]), func(o dirEntry) bool { return o == at || o.dir == at.dir && o.name == unknownName })
+	p[ino] = slices.DeleteFunc(slices.Clone(p[ino]),
+		func(o dirEntry) bool { return o == at || o.dir == at.dir && o.name == unknownName })
 }
 
 // locate returns the location of an entry, or nil if it cannot be reached from the root.

@@ -39,11 +39,7 @@ func WireBlobID(c *wire.Coder, b *fs.BlobID) {
 }
 
 // WireNodeID codes a NodeID.
-func WireNodeID(c *wire.Coder, n *fs.NodeID) {
-	s := string(*n)
-	c.String(&s)
-	*n = fs.NodeID(s)
-}
+func WireNodeID(c *wire.Coder, n *fs.NodeID) { c.String((*string)(n)) }
 
 // WireBlobInfo codes a BlobInfo.
 func WireBlobInfo(c *wire.Coder, b *fs.BlobInfo) {

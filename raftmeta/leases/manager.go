@@ -1,3 +1,9 @@
+// Package leases is the leader's lease manager. It makes callers wait until other sessions have
+// released the leases that conflict with their call, sends recalls to sessions, and finds out which
+// inodes a transaction changes.
+//
+// Package fs/lease has the protocol and the table that decides. DESIGN.md explains what the manager
+// adds.
 package leases
 
 import (
@@ -38,8 +44,8 @@ type session struct {
 // New begins a term. The live sessions may hold leases from earlier terms, until they have told
 // them (Attach, Told) or have ended (Drop).
 func New(term uint64, clock *Clock, live []fs.SessionID) *Manager {
-	m := &Manager{term: term, clock: clock, done: make(chan struct{}), table: lease.NewTable(live), sessions: map[fs.SessionID]*session{},
-		waiters: map[*lease.Request]chan struct{}{}, names: map[fs.Name]*nameLock{}, fresh: newFresh()}
+	m := &Manager{term: term, clock: clock, done: make(chan struct{}), table: lease.NewTable(live), fresh: newFresh(),
+		sessions: map[fs.SessionID]*session{}, waiters: map[*lease.Request]chan struct{}{}, names: map[fs.Name]*nameLock{}}
 	for _, s := range live {
 		m.Open(s)
 	}

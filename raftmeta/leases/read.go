@@ -114,7 +114,8 @@ func (m *Manager) within(ctx context.Context, moment time.Duration, list []pendi
 // already, or no stream to which a recall could be sent.
 func (m *Manager) reading(s fs.SessionID, want fs.LeaseMode, ino fs.Ino) *lease.Request {
 	r := &lease.Request{Session: s, Ino: ino}
-	if s != 0 && want > fs.LeaseNone && m.sessions[s].push != nil && (m.table.Count(s) < fs.LeasesMax || m.table.Holds(s, ino) >= want) {
+	if s != 0 && want > fs.LeaseNone && m.sessions[s].push != nil &&
+		(m.table.Count(s) < fs.LeasesMax || m.table.Holds(s, ino) >= want) {
 		r.Kind, r.Mode = lease.Hold, want
 	}
 	return r

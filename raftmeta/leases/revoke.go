@@ -119,7 +119,8 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	one := m.sessions[s]
-	if one == nil || len(one.asked) == 0 || m.oldest(s, one, func(a asked) time.Duration { return a.first }) > extensionsMax*one.limit {
+	if one == nil || len(one.asked) == 0 ||
+		m.oldest(s, one, func(a asked) time.Duration { return a.first }) > extensionsMax*one.limit {
 		return false
 	}
 	now := m.clock.Now()

@@ -25,7 +25,8 @@ type Transaction struct {
 // says which leases the session wants on inodes that the transaction creates. resolve is called
 // while nobody else can change what the transaction's names mean. ErrFenced: there is no such
 // session.
-func (m *Manager) Begin(ctx context.Context, s fs.SessionID, tx *fs.Tx, call fs.LeaseCall, resolve Resolver) (*Transaction, error) {
+func (m *Manager) Begin(ctx context.Context, s fs.SessionID, tx *fs.Tx, call fs.LeaseCall,
+	resolve Resolver) (*Transaction, error) {
 	w := &Transaction{manager: m, session: s}
 	if err := w.begin(ctx, tx, call, resolve); err != nil {
 		w.End(false)
@@ -116,7 +117,8 @@ func (w *Transaction) lock(ctx context.Context, names []fs.Name) error {
 func (w *Transaction) grantCreated(inos []fs.Ino, used bool) {
 	_ = w.manager.do(func() error {
 		for _, ino := range inos {
-			if one := w.manager.sessions[w.session]; one == nil || one.push == nil || w.manager.table.Count(w.session) >= fs.LeasesMax {
+			if one := w.manager.sessions[w.session]; one == nil || one.push == nil ||
+				w.manager.table.Count(w.session) >= fs.LeasesMax {
 				break
 			}
 			if g := w.manager.table.Born(w.session, ino, used); g.Mode > fs.LeaseNone {

@@ -119,7 +119,8 @@ func (t *Table) Grant(id fs.SessionID, accounts []Account, want fs.Usage, back f
 // GrantFrom is Grant with accounts that are read while no reservation can end. Otherwise another
 // session could commit something after the accounts were read, and return its reservation before
 // they are used: then the same space would be granted twice.
-func (t *Table) GrantFrom(id fs.SessionID, read func() ([]Account, error), want fs.Usage, back fs.Return) (fs.Reservation, error) {
+func (t *Table) GrantFrom(id fs.SessionID, read func() ([]Account, error), want fs.Usage,
+	back fs.Return) (fs.Reservation, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	accounts, err := read()
@@ -141,7 +142,8 @@ func (t *Table) grant(id fs.SessionID, accounts []Account, want fs.Usage, back f
 		all, own := t.granted(a.ID, id, now)
 		left = least(left, a.Left)
 		full = full || a.Left.Bytes == 0 && a.ID != fs.QuotaID{}
-		free = least(free, fs.Usage{Bytes: a.Left.Bytes - min(a.Left.Bytes, all.Bytes), Inodes: a.Left.Inodes - min(a.Left.Inodes, all.Inodes)})
+		free = least(free, fs.Usage{Bytes: a.Left.Bytes - min(a.Left.Bytes, all.Bytes),
+			Inodes: a.Left.Inodes - min(a.Left.Inodes, all.Inodes)})
 		if a.Left.Inodes != Unlimited {
 			free.Inodes = min(free.Inodes, 2*(sessionInodesMax-min(sessionInodesMax, own.Inodes)))
 		}

@@ -1,3 +1,18 @@
+// Package space reserves disk space for a node's metadata, which shares the disk with blobs and
+// perhaps with other programs.
+//
+// Deleting files needs disk space too: a removal is written to the log and to the state, and space
+// is freed only after the next snapshot. A completely full disk could therefore never recover. In
+// addition, the state database (Badger) writes through memory maps, and the kernel kills a process
+// that writes to a mapped page when the disk is full. So there are three thresholds of free space:
+//
+//	growthThreshold   below it the metadata must not grow (Disk.Free returns 0); removals and changes continue.
+//	                  Some space above it is reserved for data that mounts have already accepted (Accepted)
+//	ballastThreshold  below it the ballast file is deleted, whose only purpose is to reserve space
+//	writeThreshold    below it nothing is written (Disk.Admit fails), so the node stops or waits instead of being killed
+//
+// Caveat: a program that fills the disk between Admit and the write can still get the node killed.
+// That loses no committed data, as with any other crash.
 package space
 
 import (
@@ -176,9 +191,64 @@ func (d *Disk) checkFree(free, want uint64) error {
 	if free >= want {
 		return nil
 	}
-	return fmt.Errorf("the disk of %s is full: %d MiB are free and %d are needed; free space on it: %w", d.dir, free>>20, want>>20, fs.ErrNoSpace)
+	return fmt.Errorf("the disk of %s is full: %d MiB are free and %d are needed; free space on it: %w",
+		d.dir, free>>20, want>>20, fs.ErrNoSpace)
 }
 
 func subtract(a, b uint64) uint64 { return a - min(a, b) }
 
 func (d *Disk) ballastFile() string { return filepath.Join(d.dir, "ballast") }
+
+// ballastFreeUnits is the free space, in units, below which the ballast file is created. A disk
+// with more free space does not need one.
+const ballastFreeUnits = 64
+
+// Maintain creates the ballast file when the disk has begun to fill but still has enough space for it.
+// Call it about every second.
+func (d *Disk) Maintain() error {
+	free, err := d.free()
+	if err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if missing := d.missingBallast(); missing == 0 || free > ballastFreeUnits*d.unit || free < d.growthThreshold()+missing {
+		return nil
+	}
+	return d.allocateBallast()
+}
+
+// allocateBallast creates the ballast file. The caller holds mu.
+func (d *Disk) allocateBallast() error {
+	f, err := os.OpenFile(d.ballastFile(), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	err = unix.Fallocate(int(f.Fd()), 0, 0, int64(d.ballastSize()))
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		err = nil // this filesystem cannot reserve space; the thresholds still apply
+	} else if err == nil {
+		d.ballast = d.ballastSize()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("create the ballast file: %w", errors.Join(err, os.Remove(d.ballastFile())))
+	}
+	return nil
+}
+
+// releaseBallast deletes the ballast file. free is the free space before, the result that
+// afterwards.
+func (d *Disk) releaseBallast(free uint64) (uint64, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ballast == 0 {
+		return free, nil
+	}
+	d.logger.Warn("the disk is nearly full: deleting the ballast file to keep the metadata writable",
+		"dir", d.dir, "freeMiB", free>>20, "ballastMiB", d.ballast>>20)
+	if err := os.Remove(d.ballastFile()); err != nil {
+		return free, fmt.Errorf("delete the ballast file: %w", err)
+	}
+	d.ballast = 0
+	return d.free()
+}

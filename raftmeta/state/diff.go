@@ -1,11 +1,11 @@
 package state
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
@@ -178,7 +178,7 @@ func (v View) window(dir fs.Ino, past, to string) (list []named, last string, fu
 // merge compares two lists of names, which are in order.
 func (d *diff) merge(dir string, old, now []named) error {
 	add := func(kind fs.DiffKind, e *named) {
-		d.found = append(d.found, fs.SnapshotChange{Kind: kind, Type: e.Type, Path: string(bytes.TrimSuffix([]byte(dir), []byte("/"))) + "/" + e.name})
+		d.found = append(d.found, fs.SnapshotChange{Kind: kind, Type: e.Type, Path: strings.TrimSuffix(dir, "/") + "/" + e.name})
 	}
 	for len(old)+len(now) > 0 {
 		order := 0

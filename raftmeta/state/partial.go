@@ -72,7 +72,8 @@ func (r packed) value() []byte { return r.data[r.n:] }
 
 // NewPartial returns a Partial without records.
 func NewPartial() *Partial {
-	p := &Partial{inodes: map[fs.Ino]*record.Inode{}, names: map[fs.Ino]*names{}, tree: btree.NewG(32, packed.less), files: map[fs.Ino]*fileMap{}, refs: newBlobRefs(nil)}
+	p := &Partial{inodes: map[fs.Ino]*record.Inode{}, names: map[fs.Ino]*names{}, tree: btree.NewG(32, packed.less),
+		files: map[fs.Ino]*fileMap{}, refs: newBlobRefs(nil)}
 	p.rules = posix.NewNamespace(p, mountLedger{p.refs})
 	p.rules.HasOrder, p.refs.kv = false, p.rules.KV
 	return p

@@ -26,7 +26,8 @@ func (v View) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 	for _, kind := range []struct {
 		byte
 		wanted bool
-	}{{record.KeyXattr, i.XattrBytes > 0 && i.XattrBytes <= XattrsBundled}, {record.KeyParent, !i.IsDir() && i.Nlink > 1 && i.Nlink <= parentsBundled}} {
+	}{{record.KeyXattr, i.XattrBytes > 0 && i.XattrBytes <= XattrsBundled},
+		{record.KeyParent, !i.IsDir() && i.Nlink > 1 && i.Nlink <= parentsBundled}} {
 		if !kind.wanted {
 			continue
 		}

@@ -68,7 +68,8 @@ func (p *Partial) LearnLayout(from, to uint64, l *fs.Layout) {
 // the same place. Extents here may only be shorter, because the cluster merges small ones.
 func (p *Partial) contradicts(ino fs.Ino, extents []fs.Extent) bool {
 	return slices.ContainsFunc(extents, func(e fs.Extent) bool {
-		return slices.ContainsFunc(p.extents(ino, e.Off, e.End()), func(old fs.Extent) bool { return old.Off < e.Off || old.End() > e.End() })
+		return slices.ContainsFunc(p.extents(ino, e.Off, e.End()),
+			func(old fs.Extent) bool { return old.Off < e.Off || old.End() > e.End() })
 	})
 }
 

@@ -248,7 +248,8 @@ func (v View) Ancestors(ino fs.Ino) ([]fs.Ino, error) {
 			return nil, err
 		}
 		if len(parents) == 0 || len(list) >= record.AncestorsMax {
-			return nil, record.Corrupt("the path from inode %d to the root ends at inode %d after %d steps", ino, i.Ino, len(list))
+			return nil, record.Corrupt("the path from inode %d to the root ends at inode %d after %d steps",
+				ino, i.Ino, len(list))
 		}
 		list = append(list, parents[0])
 		if i, err = v.dir(parents[0]); err != nil {

@@ -38,11 +38,9 @@ func (v clusterView) Blobs(past fs.BlobID, limit int) ([]BlobRecord, error) {
 	if limit < 1 {
 		return nil, fmt.Errorf("list %d blobs: %w", limit, fs.ErrInvalid)
 	}
-	err := record.Each(v.r, record.KeyBlob, record.BlobKey(record.KeyBlob, past), func(_, value []byte) (bool, error) {
-		var b BlobRecord
-		err := record.Decode(value, &b)
-		list = append(list, b)
-		return len(list) < limit, err
+	err := record.List(v.r, record.KeyBlob, record.BlobKey(record.KeyBlob, past), func(_ []byte, b *BlobRecord) bool {
+		list = append(list, *b)
+		return len(list) < limit
 	})
 	return list, err
 }
@@ -100,11 +98,9 @@ func (v clusterView) listedBlobs(kind byte, past fs.BlobID, limit int, fn func(i
 // HasGarbageUpTo reports whether a blob that became garbage up to a Raft index is still to be
 // deleted.
 func (v clusterView) HasGarbageUpTo(index uint64) (found bool, err error) {
-	err = record.Each(v.r, record.KeyGarbage, nil, func(_, value []byte) (bool, error) {
-		var g record.Garbage
-		err := record.Decode(value, &g)
+	err = record.List(v.r, record.KeyGarbage, nil, func(_ []byte, g *record.Garbage) bool {
 		found = g.Since <= index
-		return !found, err
+		return !found
 	})
 	return found, err
 }
@@ -166,11 +162,9 @@ func (v clusterView) Stripes(past fs.BlobID, limit int) ([]StripeRecord, error) 
 		return nil, fmt.Errorf("list %d stripes: %w", limit, fs.ErrInvalid)
 	}
 	var list []StripeRecord
-	err := record.Each(v.r, record.KeyStripe, record.BlobKey(record.KeyStripe, past), func(_, value []byte) (bool, error) {
-		var s StripeRecord
-		err := record.Decode(value, &s)
-		list = append(list, s)
-		return len(list) < limit, err
+	err := record.List(v.r, record.KeyStripe, record.BlobKey(record.KeyStripe, past), func(_ []byte, s *StripeRecord) bool {
+		list = append(list, *s)
+		return len(list) < limit
 	})
 	return list, err
 }

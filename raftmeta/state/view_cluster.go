@@ -31,7 +31,7 @@ func (v clusterView) MinReplicas() (int, error) {
 	return record.MinReplicas(&config, &n), err
 }
 
-// configAndCounters reads what SessionRecord.FillDerived needs.
+// configAndCounters reads what record.FillDerived needs.
 func (v clusterView) configAndCounters() (config Config, n record.Counters, err error) {
 	if config, _, err = v.Config(); err == nil {
 		_, err = record.ReadCounters(v.r, &n)
@@ -49,7 +49,7 @@ func (v clusterView) Session(id fs.SessionID) (SessionRecord, bool, error) {
 	if err != nil {
 		return SessionRecord{}, false, err
 	}
-	s.FillDerived(&config, &n)
+	record.FillDerived(s, &config, &n)
 	return *s, true, nil
 }
 
@@ -60,12 +60,10 @@ func (v clusterView) Sessions() ([]SessionRecord, error) {
 		return nil, err
 	}
 	var list []SessionRecord
-	err = record.Each(v.r, record.KeySession, nil, func(_, value []byte) (bool, error) {
-		var s SessionRecord
-		err := record.Decode(value, &s)
-		s.FillDerived(&config, &n)
-		list = append(list, s)
-		return true, err
+	err = record.List(v.r, record.KeySession, nil, func(_ []byte, s *SessionRecord) bool {
+		record.FillDerived(s, &config, &n)
+		list = append(list, *s)
+		return true
 	})
 	return list, err
 }
@@ -79,13 +77,12 @@ type NodeRecord struct {
 // NodeRecords returns the nodes by id.
 func (v clusterView) NodeRecords() ([]NodeRecord, error) {
 	var list []NodeRecord
-	err := record.Each(v.r, record.KeyNode, nil, func(key, value []byte) (bool, error) {
-		var n record.Node
-		err := record.Decode(value, &n)
+	err := record.List(v.r, record.KeyNode, nil, func(key []byte, n *record.Node) bool {
 		if !n.Removed {
-			list = append(list, NodeRecord{fs.NodeInfo{ID: fs.NodeID(key[1:]), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining}, n.Storing})
+			info := fs.NodeInfo{ID: fs.NodeID(key[1:]), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining}
+			list = append(list, NodeRecord{info, n.Storing})
 		}
-		return true, err
+		return true
 	})
 	return list, err
 }
@@ -144,11 +141,9 @@ func (v clusterView) Level() (uint64, error) {
 // Tokens returns the join tokens by id. It includes expired tokens that have not been deleted yet.
 func (v clusterView) Tokens() ([]fs.JoinToken, error) {
 	var list []fs.JoinToken
-	err := record.Each(v.r, record.KeyToken, nil, func(key, value []byte) (bool, error) {
-		var t record.Token
-		err := record.Decode(value, &t)
+	err := record.List(v.r, record.KeyToken, nil, func(key []byte, t *record.Token) bool {
 		list = append(list, fs.JoinToken{ID: string(key[1:]), Role: t.Role, Expires: t.Expires, Uses: t.Uses})
-		return true, err
+		return true
 	})
 	return list, err
 }
@@ -168,7 +163,75 @@ func WithoutAccounts(r Reader) Reader { return withoutLogins{r} }
 
 type withoutLogins struct{ Reader }
 
-// Scan implements [Reader].
 func (r withoutLogins) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	return r.Reader.Scan(from, to, func(key, value []byte) bool { return key[0] == record.KeyLogin || fn(key, value) })
+}
+
+// Outcome says whether a transaction has committed, as far as the state still knows.
+type Outcome uint8
+
+// The outcomes. Only Undecided can change, except that Committed and Aborted can become Forgotten.
+const (
+	// Undecided: the transaction may still commit.
+	Undecided Outcome = iota
+	// Committed: the transaction was applied.
+	Committed
+	// Aborted: the transaction was refused or aborted.
+	Aborted
+	// Forgotten: the transaction can no longer commit, but may have done so before: its result has
+	// been deleted. If it did commit, its blobs were added to the blob table at that time.
+	Forgotten
+)
+
+func (o Outcome) String() string {
+	switch o {
+	case Undecided:
+		return "undecided"
+	case Committed:
+		return "committed"
+	case Aborted:
+		return "aborted"
+	}
+	return "forgotten"
+}
+
+// Outcome returns the outcome of a transaction. A storage node may drop a blob that is staged under
+// the transaction if the outcome is not Undecided and the blob is not in the blob table. It must
+// ask for the outcome first, or ask both on one read view: otherwise the transaction could commit
+// between the two questions. DESIGN.md explains why the result of this check stays true.
+func (v clusterView) Outcome(tx fs.TxID, epoch fs.Epoch) (Outcome, error) {
+	s, err := record.ReadSession(v.r, tx.Session)
+	if err != nil {
+		return Undecided, err
+	}
+	if s == nil {
+		return v.outcomeWithoutSession(tx.Session)
+	}
+	if s.Epoch != epoch {
+		// session ids are never reused, so no session will ever have this id and epoch
+		return Aborted, nil
+	}
+	result, err := record.ReadResult(v.r, tx)
+	switch {
+	case err != nil:
+		return Undecided, err
+	case result != nil && result.Err == fs.CodeOK:
+		return Committed, nil
+	case result != nil:
+		return Aborted, nil
+	case tx.Seq < s.Done:
+		return Forgotten, nil
+	}
+	return Undecided, nil
+}
+
+// outcomeWithoutSession returns the outcome of a transaction whose session does not exist: either
+// the session has ended, or this state is too old to contain it.
+func (v clusterView) outcomeWithoutSession(id fs.SessionID) (Outcome, error) {
+	var n record.Counters
+	initialized, err := record.ReadCounters(v.r, &n)
+	if err != nil || !initialized || id >= n.NextSession {
+		return Undecided, err
+	}
+	return Forgotten, nil
 }

@@ -61,7 +61,8 @@ func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 	if past.User {
 		from = record.After(record.Key1(record.KeyUser, past.Number))
 	} else {
-		err := v.accounts(record.KeyTree, record.After(record.Key1(record.KeyTree, past.Number)), func(number uint64, a *record.Account) bool {
+		first := record.After(record.Key1(record.KeyTree, past.Number))
+		err := v.accounts(record.KeyTree, first, func(number uint64, a *record.Account) bool {
 			if !a.NoQuota || all {
 				list = append(list, fs.Quota{ID: fs.QuotaID{Number: number}, Limits: a.Limits, Used: a.Used, State: a.State(),
 					Policy: a.Policy, PolicyPending: !a.Policy.IsZero() && policies.Scanned < policies.Raised})

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"dfs/fs"
@@ -190,4 +191,180 @@ func (v clusterView) OldestToFreeSpace(metadata bool) (string, error) {
 		return "", nil
 	}
 	return list[oldest].Name, nil
+}
+
+// These functions tell operators and backups which blobs the snapshots keep. They read all extents
+// in the history.
+
+// eachPastExtent calls fn for the extents in the history of a snapshot that are in blobs.
+func (v View) eachPastExtent(s fs.SnapshotID, fn func(ino fs.Ino, e *fs.Extent, era fs.SnapshotID) error) error {
+	from := record.HistoryKey(s, []byte{record.KeyExtent})
+	return record.Scan(v.r, from, record.PrefixEnd(from), func(history, value []byte) (bool, error) {
+		e, err := record.DecodeExtent(history[9:], value)
+		if err != nil || e.Inline() {
+			return true, err
+		}
+		ino, err := record.KeyNumber(history, 10)
+		if err != nil {
+			return false, err
+		}
+		era, _ := record.SplitEra(value)
+		return true, fn(fs.Ino(ino), &e, era)
+	})
+}
+
+// CountSnapshotBytes sets SnapshotBytes of the given blobs.
+func (v View) CountSnapshotBytes(blobs []fs.BlobOrigin) error {
+	list, err := record.Snapshots(v.r, 0)
+	if err != nil || len(blobs) == 0 {
+		return err
+	}
+	byID := make(map[fs.BlobID]*fs.BlobOrigin, len(blobs))
+	for i := range blobs {
+		byID[blobs[i].ID] = &blobs[i]
+	}
+	for _, s := range list {
+		err := v.eachPastExtent(s.ID, func(_ fs.Ino, e *fs.Extent, _ fs.SnapshotID) error {
+			if b := byID[e.Blob]; b != nil {
+				b.SnapshotBytes += e.Len
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SnapshotsUsing finds the files that have needed one of the given blobs in a snapshot, and were
+// changed or deleted since. It returns at most limit of their paths, each through the newest such
+// snapshot, and the names of all snapshots that keep these blobs, oldest first.
+func (v View) SnapshotsUsing(blobs []fs.BlobID, limit int) (paths, names []string, err error) {
+	list, err := record.Snapshots(v.r, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	wanted := make(map[fs.BlobID]bool, len(blobs))
+	for _, id := range blobs {
+		wanted[id] = true
+	}
+	keeping := map[int]bool{} // indexes in list
+	newest := map[fs.Ino]int{}
+	for n := len(list) - 1; n >= 0; n-- {
+		err := v.eachPastExtent(list[n].ID, func(ino fs.Ino, e *fs.Extent, era fs.SnapshotID) error {
+			for k := n; wanted[e.Blob] && k >= 0 && list[k].ID > era; k-- {
+				if list[k].Removed {
+					continue
+				}
+				keeping[k] = true
+				if _, ok := newest[ino]; !ok && len(newest) < limit {
+					newest[ino] = k
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, k := range slices.Sorted(maps.Keys(keeping)) {
+		names = append(names, list[k].Name)
+	}
+	for _, ino := range slices.Sorted(maps.Keys(newest)) {
+		k := newest[ino]
+		path, err := inPast(v.r, list[k:]).Path(ino)
+		if errors.Is(err, fs.ErrNotExist) {
+			path, err = fmt.Sprintf(": inode %d, which was deleted but still open", ino), nil
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		paths = append(paths, "/"+fs.SnapshotDir+"/"+list[k].Name+path)
+	}
+	return paths, names, nil
+}
+
+// InSnapshot returns the tree as it was in a snapshot. ErrNotExist: there is none of this name.
+func (v View) InSnapshot(name string) (View, error) {
+	list, err := record.Snapshots(v.r, 0)
+	if err != nil {
+		return v, err
+	}
+	n := slices.IndexFunc(list, func(s record.NumberedSnapshot) bool { return s.Name == name && !s.Removed })
+	if n < 0 {
+		return v, fmt.Errorf("snapshot %q: %w", name, fs.ErrNotExist)
+	}
+	return inPast(v.r, list[n:]), nil
+}
+
+// NamedFiles filters the records of a state down to what a restore reads: it leaves out the
+// snapshots and the data of orphans, and subtracts their extents from the live bytes of blobs. The
+// result cannot be the state of a node. All records must go through Count in the order of their
+// keys, and then through Filter. The memory grows with the number of blobs that the dropped extents
+// map.
+type NamedFiles struct {
+	orphans  map[uint64]bool
+	dropped  map[fs.BlobID]uint64 // bytes
+	counters record.Counters
+}
+
+// NewNamedFiles returns a NamedFiles that has counted nothing.
+func NewNamedFiles() *NamedFiles {
+	return &NamedFiles{orphans: map[uint64]bool{}, dropped: map[fs.BlobID]uint64{}}
+}
+
+// Count looks at the next record.
+func (f *NamedFiles) Count(key, value []byte) error {
+	switch {
+	case len(key) == 0:
+		return record.Corrupt("a key is empty")
+	case string(key) == record.KeyCounters:
+		return record.Decode(value, &f.counters)
+	case key[0] == record.KeyOrphan:
+		ino, err := record.KeyNumber(key, 1)
+		f.orphans[ino] = true
+		return err
+	case key[0] == record.KeyHistory && len(key) > 9 && key[9] == record.KeyExtent:
+		key = key[9:]
+	case !f.isOfOrphan(key):
+		return nil
+	}
+	e, err := record.DecodeExtent(key, value)
+	if err == nil && !e.Inline() {
+		f.dropped[e.Blob] += e.Len
+	}
+	return err
+}
+
+// Level returns the feature level of the records that were counted.
+func (f *NamedFiles) Level() uint64 { return f.counters.Level }
+
+// isOfOrphan reports whether a key is that of an extent of an orphan.
+func (f *NamedFiles) isOfOrphan(key []byte) bool {
+	if key[0] != record.KeyExtent {
+		return false
+	}
+	ino, err := record.KeyNumber(key, 1)
+	return err == nil && f.orphans[ino]
+}
+
+// Filter returns the value to keep for a key, or nil.
+func (f *NamedFiles) Filter(key, value []byte) ([]byte, error) {
+	if key[0] == record.KeyHistory || key[0] == record.KeySnapshot || f.isOfOrphan(key) {
+		return nil, nil
+	}
+	if key[0] != record.KeyBlob {
+		return value, nil
+	}
+	b, err := DecodeBlob(value)
+	dropped := f.dropped[b.ID]
+	if err != nil || dropped == 0 {
+		return value, err
+	}
+	if b.LiveBytes < dropped {
+		return nil, record.Corrupt("blob %v has fewer live bytes than its extents map", b.ID)
+	}
+	b.LiveBytes -= dropped
+	return record.Encode(&b), nil
 }

@@ -75,7 +75,8 @@ var (
 
 // NewGenerator returns a Generator. Its first commands initialize a cluster.
 func NewGenerator(choose Chooser) *Generator {
-	return &Generator{choose: choose, now: 1000, inos: []fs.Ino{fs.RootIno}, nodes: slices.Clone(initialNodes), nodeNames: len(initialNodes)}
+	return &Generator{choose: choose, now: 1000, inos: []fs.Ino{fs.RootIno}, nodes: slices.Clone(initialNodes),
+		nodeNames: len(initialNodes)}
 }
 
 // Next returns the next command.
@@ -85,7 +86,8 @@ func (g *Generator) Next() command.Command {
 	case 1:
 		return g.init()
 	case 2, 3:
-		return &command.PutNode{Node: fs.NodeInfo{ID: initialNodes[g.step-1], Addr: "host:1", Zone: "z"}, Storing: g.choose(2) == 0}
+		return &command.PutNode{Node: fs.NodeInfo{ID: initialNodes[g.step-1], Addr: "host:1", Zone: "z"},
+			Storing: g.choose(2) == 0}
 	}
 	if g.EnableQuotas && !g.accounting {
 		g.accounting = true

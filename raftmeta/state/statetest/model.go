@@ -1,3 +1,11 @@
+// Package statetest tests the state machine on any implementation of state.KV. A [Generator]
+// produces random commands, a [Model] executes them in the simplest possible way, and [Compare]
+// reports differences between a state and the model.
+//
+// The model shares no code with the state machine: file contents are a slice with one element per
+// byte, link counts are counted by looking at all directories, and a failed transaction is undone
+// by restoring a copy. The model has no limits such as fs.ExtentsMax, so the generator stays within
+// them.
 package statetest
 
 import (
@@ -76,8 +84,10 @@ type session struct {
 
 // NewModel returns the model of a cluster before Init.
 func NewModel() *Model {
-	return &Model{inodes: map[fs.Ino]*file{}, blobs: map[fs.BlobID]*blob{}, stripes: map[fs.BlobID]*state.StripeRecord{}, sessions: map[fs.SessionID]*session{},
-		nodes: map[fs.NodeID]fs.NodeInfo{}, storing: map[fs.NodeID]bool{}, removed: map[fs.NodeID]bool{}, tokens: map[string]*token{}, accounts: map[string]fs.Account{}, revoked: map[string]fs.Time{},
+	return &Model{inodes: map[fs.Ino]*file{}, blobs: map[fs.BlobID]*blob{}, stripes: map[fs.BlobID]*state.StripeRecord{},
+		sessions: map[fs.SessionID]*session{},
+		nodes:    map[fs.NodeID]fs.NodeInfo{}, storing: map[fs.NodeID]bool{}, removed: map[fs.NodeID]bool{},
+		tokens: map[string]*token{}, accounts: map[string]fs.Account{}, revoked: map[string]fs.Time{},
 		quotas: quotas{users: map[uint32]fs.Limits{}, trees: map[fs.Ino]fs.Limits{}, removing: map[fs.Ino]bool{},
 			policies: map[fs.Ino]fs.Policy{}, noQuota: map[fs.Ino]bool{}}}
 }

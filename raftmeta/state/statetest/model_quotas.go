@@ -272,7 +272,8 @@ func (m *Model) compareQuotas(v state.View) error {
 		if q.ID.User {
 			limits = m.quotas.users[uint32(q.ID.Number)]
 		}
-		if u, ok := used[q.ID]; !ok || q.Used != u || q.Limits != limits || !q.ID.User && q.Policy != m.quotas.policies[fs.Ino(q.ID.Number)] || q.State != fs.QuotaCounted {
+		if u, ok := used[q.ID]; !ok || q.Used != u || q.Limits != limits ||
+			!q.ID.User && q.Policy != m.quotas.policies[fs.Ino(q.ID.Number)] || q.State != fs.QuotaCounted {
 			return fmt.Errorf("quota %+v, in the model %+v of %+v", q, u, limits)
 		}
 	}

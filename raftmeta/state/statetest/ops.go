@@ -33,7 +33,8 @@ func (g *Generator) op(c *client) fs.Op {
 		return &fs.Removexattr{Ino: g.anyEntry().ino, Name: "user." + names[g.choose(2)], Time: g.tick()}
 	case 23, 24:
 		if g.choose(6) == 0 {
-			return &fs.Removexattr{Ino: g.anyEntry().ino, Name: []string{fs.XattrACLAccess, fs.XattrACLDefault}[g.choose(2)], Time: g.tick()}
+			return &fs.Removexattr{Ino: g.anyEntry().ino,
+				Name: []string{fs.XattrACLAccess, fs.XattrACLDefault}[g.choose(2)], Time: g.tick()}
 		}
 		return g.setACL()
 	case 25:

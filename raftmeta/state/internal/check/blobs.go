@@ -30,22 +30,11 @@ func (p *blobPart) contains(id fs.BlobID) bool { return p.past.Less(id) && !p.la
 func (a *audit) checkBlobs() error {
 	for past := (fs.BlobID{}); ; {
 		p, more, err := a.loadBlobs(past)
+		if err == nil {
+			err = a.countForBlobs(p)
+		}
 		if err != nil {
 			return err
-		}
-		if err := a.scanAll(record.KeyExtent, func(key, value []byte) error {
-			return errors.Join(a.mapping(p, key, value), a.checkCovered(p, key, value))
-		}); err != nil {
-			return err
-		}
-		if err := a.scanAll(record.KeyHistory, func(history, value []byte) error { return a.pastMapping(p, history, value) }); err != nil {
-			return err
-		}
-		for _, kind := range []byte{record.KeyGarbage, record.KeyUnderReplicated, record.KeyMisplaced} {
-			to := record.PrefixEnd(record.BlobKey(kind, p.last))
-			if err := a.scan(record.After(record.BlobKey(kind, past)), to, func(key, value []byte) error { return a.blobFlag(p, key, value) }); err != nil {
-				return err
-			}
 		}
 		for _, b := range p.blobs {
 			if err := a.checkBlob(b); err != nil {
@@ -63,7 +52,7 @@ func (a *audit) checkBlobs() error {
 // loadBlobs reads the part of the blob table after past. more says that it is not the last one.
 func (a *audit) loadBlobs(past fs.BlobID) (p *blobPart, more bool, err error) {
 	p = &blobPart{past: past, blobs: map[fs.BlobID]*blobCount{}}
-	err = record.Scan(a.r, record.After(record.BlobKey(record.KeyBlob, past)), record.PrefixEnd([]byte{record.KeyBlob}), func(key, value []byte) (bool, error) {
+	err = record.Each(a.r, record.KeyBlob, record.BlobKey(record.KeyBlob, past), func(key, value []byte) (bool, error) {
 		b := &blobCount{}
 		if err := record.Decode(value, &b.BlobRecord); err != nil {
 			return false, err
@@ -79,6 +68,23 @@ func (a *audit) loadBlobs(past fs.BlobID) (p *blobPart, more bool, err error) {
 		p.last = fs.BlobID{Session: math.MaxUint64, Counter: math.MaxUint64}
 	}
 	return p, more, err
+}
+
+// countForBlobs reads all records that refer to the blobs of a part.
+func (a *audit) countForBlobs(p *blobPart) error {
+	err := a.scanAll(record.KeyExtent, func(key, value []byte) error {
+		return errors.Join(a.mapping(p, key, value), a.checkCovered(p, key, value))
+	})
+	if err == nil {
+		err = a.scanAll(record.KeyHistory, func(key, value []byte) error { return a.pastMapping(p, key, value) })
+	}
+	for _, kind := range []byte{record.KeyGarbage, record.KeyUnderReplicated, record.KeyMisplaced} {
+		if err == nil {
+			from, to := record.After(record.BlobKey(kind, p.past)), record.PrefixEnd(record.BlobKey(kind, p.last))
+			err = a.scan(from, to, func(key, value []byte) error { return a.blobFlag(p, key, value) })
+		}
+	}
+	return err
 }
 
 // mapping counts the bytes that an extent maps.
@@ -167,39 +173,39 @@ func (a *audit) checkBlob(b *blobCount) error {
 	return nil
 }
 
-func repeats(ids []fs.NodeID) bool {
-	sorted := slices.Sorted(slices.Values(ids))
-	return len(slices.Compact(sorted)) != len(ids)
+func repeats[T comparable](list []T) bool {
+	for i := range list {
+		if slices.Contains(list[:i], list[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkStripes examines the stripes and the blobs that they refer to.
-func (a *audit) checkStripes() error {
-	return a.scanAll(record.KeyStripe, func(key, value []byte) error {
-		var s record.StripeRecord
-		if err := record.Decode(value, &s); err != nil {
+func (a *audit) checkStripes() error { return a.scanAll(record.KeyStripe, decoded(a.stripe)) }
+
+func (a *audit) stripe(key []byte, s *record.StripeRecord) error {
+	if id, err := record.KeyBlobID(key); err != nil || id != s.ID() {
+		a.fault("the record of stripe %v is for stripe %v", id, s.ID())
+	}
+	used := map[fs.NodeID]bool{}
+	for i, id := range s.Blobs {
+		var b record.BlobRecord
+		if _, err := record.Get(a.r, record.BlobKey(record.KeyBlob, id), &b); err != nil {
 			return err
 		}
-		if id, err := record.KeyBlobID(key); err != nil || id != s.ID() {
-			a.fault("the record of stripe %v is for stripe %v", id, s.ID())
+		if b.Stripe != s.ID() || i >= s.Data && b.LiveBytes > 0 {
+			a.fault("blob %d of stripe %v: %+v", i, s.ID(), b)
 		}
-		used := map[fs.NodeID]bool{}
-		for i, id := range s.Blobs {
-			var b record.BlobRecord
-			if _, err := record.Get(a.r, record.BlobKey(record.KeyBlob, id), &b); err != nil {
-				return err
+		for _, node := range b.Replicas {
+			if used[node] && !s.Dissolving {
+				a.fault("node %s has two blobs of stripe %v", node, s.ID())
 			}
-			if b.Stripe != s.ID() || i >= s.Data && b.LiveBytes > 0 {
-				a.fault("blob %d of stripe %v: %+v", i, s.ID(), b)
-			}
-			for _, node := range b.Replicas {
-				if used[node] && !s.Dissolving {
-					a.fault("node %s has two blobs of stripe %v", node, s.ID())
-				}
-				used[node] = true
-			}
+			used[node] = true
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // checkMembership examines the stripe to which a blob refers.
@@ -244,11 +250,13 @@ func (a *audit) checkCovered(p *blobPart, key, value []byte) error {
 // checkPlacement checks how many replicas a blob wants by its policy, and whether it is listed as
 // misplaced. replicas is the number of those on members.
 func (a *audit) checkPlacement(b *blobCount, replicas int) {
-	if n := b.Policy.Replicas; n > 0 && b.Wanted != n && b.LiveBytes > 0 && !b.InStripe() || b.Policy.Validate() != nil || b.Policy.Placement == fs.PolicyAny {
+	if n := b.Policy.Replicas; n > 0 && b.Wanted != n && b.LiveBytes > 0 && !b.InStripe() || b.Policy.Validate() != nil ||
+		b.Policy.Placement == fs.PolicyAny {
 		a.fault("blob %v does not want what its policy says: %+v", b.ID, b.BlobRecord)
 	}
 	surplus := b.Needed() && !b.InStripe() && replicas > b.Wanted
-	if b.misplaced != b.BlobRecord.Misplaced || surplus && !b.misplaced && !b.Policy.IsZero() || b.misplaced && !surplus && b.Policy.Zones() == nil {
+	if b.misplaced != b.BlobRecord.Misplaced || surplus && !b.misplaced && !b.Policy.IsZero() ||
+		b.misplaced && !surplus && b.Policy.Zones() == nil {
 		a.fault("blob %v: %d replicas on members, misplaced key %v: %+v", b.ID, replicas, b.misplaced, b.BlobRecord)
 	}
 }
@@ -260,7 +268,8 @@ func (a *audit) checkPolicies() {
 		if !b.Policy.IsZero() {
 			trees++
 		}
-		if b.Policy.Validate() != nil || key[0] == record.KeyUser && !b.Policy.IsZero() || b.NoQuota && b.Limits != (fs.Limits{}) {
+		if b.Policy.Validate() != nil || key[0] == record.KeyUser && !b.Policy.IsZero() ||
+			b.NoQuota && b.Limits != (fs.Limits{}) {
 			a.fault("account %q has an invalid policy: %+v", key, b)
 		}
 	}

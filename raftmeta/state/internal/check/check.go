@@ -24,7 +24,8 @@ const (
 func Run(r record.Reader, part int, progress func(share float64)) error {
 	a := &audit{r: r, part: part, progress: progress, accounts: map[string]*record.Account{}, used: map[string]fs.Usage{},
 		nodes: map[fs.NodeID]record.Node{}, sessions: map[fs.SessionID]*record.SessionRecord{}}
-	for _, step := range []func() error{a.checkSmallTables, a.checkInodes, a.checkBlobs, a.checkStripes, a.checkHistory, a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
+	for _, step := range []func() error{a.checkSmallTables, a.checkInodes, a.checkBlobs, a.checkStripes, a.checkHistory,
+		a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -90,13 +91,28 @@ func (a *audit) scan(from, to []byte, fn func(key, value []byte) error) error {
 	})
 }
 
+// decoded returns a function for scan that decodes each value before it calls fn.
+func decoded[T any, P record.Pointer[T]](fn func(key []byte, r P) error) func(key, value []byte) error {
+	return func(key, value []byte) error {
+		r := P(new(T))
+		if err := record.Decode(value, r); err != nil {
+			return err
+		}
+		return fn(key, r)
+	}
+}
+
 // checkSmallTables reads everything but the files and their data.
 func (a *audit) checkSmallTables() error {
 	for _, table := range []struct {
 		kind byte
 		read func(key, value []byte) error
-	}{{record.KeyGlobal, a.global}, {record.KeyNode, a.node}, {record.KeySession, a.session}, {record.KeyResult, a.storedResult}, {record.KeyToken, a.token}, {record.KeyLogin, a.login}, {record.KeyRevoked, a.revokedCertificate},
-		{record.KeyUser, a.account}, {record.KeyTree, a.account}, {record.KeyWalk, a.walk}} {
+	}{
+		{record.KeyGlobal, a.global}, {record.KeyNode, decoded(a.node)}, {record.KeySession, decoded(a.session)},
+		{record.KeyResult, decoded(a.storedResult)}, {record.KeyToken, decoded(a.token)}, {record.KeyLogin, decoded(a.login)},
+		{record.KeyRevoked, a.revokedCertificate}, {record.KeyUser, a.account}, {record.KeyTree, a.account},
+		{record.KeyWalk, a.walk},
+	} {
 		if err := a.scanAll(table.kind, table.read); err != nil {
 			return err
 		}
@@ -146,37 +162,27 @@ func (a *audit) global(key, value []byte) error {
 	return nil
 }
 
-func (a *audit) node(key, value []byte) error {
-	var n record.Node
-	err := record.Decode(value, &n)
-	a.nodes[fs.NodeID(key[1:])] = n
+func (a *audit) node(key []byte, n *record.Node) error {
+	a.nodes[fs.NodeID(key[1:])] = *n
 	if n.Storing {
 		a.storing++
 	}
 	if n.Storing && n.Removed {
 		a.fault("node %s was removed, but counts as storing", key[1:])
 	}
-	return err
+	return nil
 }
 
-func (a *audit) session(key, value []byte) error {
-	var s record.SessionRecord
-	if err := record.Decode(value, &s); err != nil {
-		return err
-	}
+func (a *audit) session(key []byte, s *record.SessionRecord) error {
 	id, err := record.KeyNumber(key, 1)
 	if s.ID != fs.SessionID(id) || s.ID >= a.n.NextSession || s.Done < 1 {
 		a.fault("session %d: id %d, done %d, next session %d", id, s.ID, s.Done, a.n.NextSession)
 	}
-	a.sessions[s.ID] = &s
+	a.sessions[s.ID] = s
 	return err
 }
 
-func (a *audit) storedResult(key, value []byte) error {
-	var r record.StoredResult
-	if err := record.Decode(value, &r); err != nil {
-		return err
-	}
+func (a *audit) storedResult(key []byte, _ *record.StoredResult) error {
 	id, err := record.KeyNumber(key, 1)
 	if err != nil {
 		return err
@@ -216,32 +222,20 @@ func (a *audit) checkCounters() error {
 	return nil
 }
 
-func (a *audit) token(key, value []byte) error {
-	var t record.Token
-	if err := record.Decode(value, &t); err != nil {
-		return err
-	}
+func (a *audit) token(key []byte, t *record.Token) error {
 	if a.tokens++; a.tokens == fs.TokensMax+1 {
 		a.fault("there are more than %d join tokens", fs.TokensMax)
 	}
 	if n := t.Uses + len(t.Keys); t.Uses < 0 || n < 1 || n > fs.TokenUsesMax {
 		a.fault("join token %s has %d uses left after %d", key[1:], t.Uses, len(t.Keys))
 	}
-	seen := map[fs.TokenHash]bool{}
-	for _, k := range t.Keys {
-		seen[k] = true
-	}
-	if len(seen) < len(t.Keys) {
+	if repeats(t.Keys) {
 		a.fault("a key has used join token %s twice", key[1:])
 	}
 	return nil
 }
 
-func (a *audit) login(key, value []byte) error {
-	var l record.Login
-	if err := record.Decode(value, &l); err != nil {
-		return err
-	}
+func (a *audit) login(key []byte, l *record.Login) error {
 	if a.logins++; a.logins == fs.AccountsMax+1 {
 		a.fault("there are more than %d accounts", fs.AccountsMax)
 	}

@@ -63,7 +63,8 @@ func (a *audit) checkInodes() error {
 // last one.
 func (a *audit) loadInodes(first fs.Ino) (p *inodePart, more bool, err error) {
 	p = &inodePart{first: first, inodes: map[fs.Ino]*inodeCount{}, versions: map[uint64]fs.Ino{}}
-	err = record.Scan(a.r, record.InodeKey(first), record.PrefixEnd([]byte{record.KeyInode}), func(key, value []byte) (bool, error) {
+	end := record.PrefixEnd([]byte{record.KeyInode})
+	err = record.Scan(a.r, record.InodeKey(first), end, func(key, value []byte) (bool, error) {
 		i := &inodeCount{}
 		if err := record.Decode(value, &i.Inode); err != nil {
 			return false, err
@@ -159,7 +160,8 @@ func (a *audit) entry(i *inodeCount, dir fs.Ino, key, value []byte) error {
 	}
 	number, err := record.KeyNumber(key, 9)
 	if cookie := fs.Cookie(number); !i.IsDir() || cookie < fs.FirstCookie || cookie >= i.NextCookie {
-		a.fault("inode %d has an entry with the cookie %d, but is not a directory or has given out fewer cookies: %+v", dir, cookie, i.Inode)
+		a.fault("inode %d has an entry with the cookie %d, but is not a directory or has given out fewer cookies: %+v",
+			dir, cookie, i.Inode)
 	}
 	i.cookies++
 	return err
@@ -283,11 +285,13 @@ func (a *audit) checkInode(p *inodePart, i *inodeCount) {
 		a.fault("inode %d has no version", i.Ino)
 	}
 	if other, taken := p.versions[i.Version]; a.n.Level < record.LevelInodeVersions && (taken || i.Version > a.n.LastVersion) {
-		a.fault("inode %d has version %d, perhaps shared with inode %d; the last assigned is %d", i.Ino, i.Version, other, a.n.LastVersion)
+		a.fault("inode %d has version %d, perhaps shared with inode %d; the last assigned is %d",
+			i.Ino, i.Version, other, a.n.LastVersion)
 	}
 	p.versions[i.Version] = i.Ino
 	if i.Used != i.used || i.XattrBytes != i.xattrs || i.XattrBytes > fs.XattrsMax {
-		a.fault("inode %d has %d mapped bytes and %d bytes of extended attributes, but says %+v", i.Ino, i.used, i.xattrs, i.Inode)
+		a.fault("inode %d has %d mapped bytes and %d bytes of extended attributes, but says %+v",
+			i.Ino, i.used, i.xattrs, i.Inode)
 	}
 	if i.orphan != (i.Nlink == 0) || i.Nameless && i.Nlink != 0 {
 		a.fault("inode %d: orphan key %v, but the inode is %+v", i.Ino, i.orphan, i.Inode)
@@ -323,7 +327,8 @@ func (a *audit) checkParents(p *inodePart, i *inodeCount) {
 		parents = i.within
 	}
 	if i.ParentDir != parent || i.OrphanCount != i.orphansHere || !maps.Equal(parents, i.parentKeys) {
-		a.fault("inode %d has %d orphans and names in directories %v, but says %+v and %v", i.Ino, i.orphansHere, i.within, i.Inode, i.parentKeys)
+		a.fault("inode %d has %d orphans and names in directories %v, but says %+v and %v",
+			i.Ino, i.orphansHere, i.within, i.Inode, i.parentKeys)
 	}
 }
 

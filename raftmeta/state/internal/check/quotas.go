@@ -56,7 +56,8 @@ func plus(used map[string]fs.Usage, key []byte, u fs.Usage) {
 // enclosingTrees lists a tree and all trees that enclose it.
 func (a *audit) enclosingTrees(tree fs.Ino) (list []fs.Ino) {
 	for ; tree != 0; tree = a.accounts[string(record.TreeKey(tree))].Outer {
-		if b := a.accounts[string(record.TreeKey(tree))]; b == nil || b.Phase == record.TreeWaiting || len(list) > len(a.accounts) {
+		if b := a.accounts[string(record.TreeKey(tree))]; b == nil || b.Phase == record.TreeWaiting ||
+			len(list) > len(a.accounts) {
 			a.fault("inodes are charged to tree %d, which is not a valid tree: %+v", tree, b)
 			return list
 		}
@@ -142,7 +143,8 @@ func (a *audit) checkUsage() {
 		if _, ok := a.used[key]; !ok && b.Used != (fs.Usage{}) {
 			a.fault("account %q should have no usage, but is %+v", key, b)
 		}
-		if key[0] == record.KeyUser && (b.Outer != 0 || b.Phase != 0 || b.RemovePending || b.Used == fs.Usage{} && b.Limits == fs.Limits{}) {
+		if key[0] == record.KeyUser &&
+			(b.Outer != 0 || b.Phase != 0 || b.RemovePending || b.Used == fs.Usage{} && b.Limits == fs.Limits{}) {
 			a.fault("the account of user %q is invalid: %+v", key, b)
 		}
 	}
@@ -175,12 +177,14 @@ func (a *audit) checkTrees() error {
 			waiting++
 		}
 		founded := b.Phase == record.TreeCounting || b.Phase == record.TreeCounted
-		if founded != (d.Tree == ino) || (b.Phase == record.TreeCounting || b.Phase == record.TreeRemoving) != (now.Walking == ino) {
+		walking := b.Phase == record.TreeCounting || b.Phase == record.TreeRemoving
+		if founded != (d.Tree == ino) || walking != (now.Walking == ino) {
 			a.fault("tree %d is %+v, its root directory %+v, but the scan is at tree %d", ino, b, d, now.Walking)
 		}
 	}
 	if waiting != now.Waiting || limited != now.Limited || a.walks > 0 && now.Walking == 0 || now.Sweep != 0 && now.Walking == 0 {
-		a.fault("%d trees and %d directories wait for the scan, %d accounts have limits, but the record says %+v", waiting, a.walks, limited, now)
+		a.fault("%d trees and %d directories wait for the scan, %d accounts have limits, but the record says %+v",
+			waiting, a.walks, limited, now)
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package machine
 
 import (
-	"strings"
-
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/posix"
 	"dfs/raftmeta/state/internal/record"
@@ -88,20 +86,12 @@ func (c *change) commit(kv record.KV, failed error) error {
 		return err
 	}
 	c.bumpVersions()
-	if err := c.Store(); err != nil {
-		return err
-	}
-	if err := c.history.keepHistory(); err != nil {
-		return err
-	}
-	if err := c.blobs.storeBlobs(); err != nil {
-		return err
-	}
-	if err := c.quotas.storeAccounts(); err != nil {
-		return err
-	}
-	if err := c.storePolicies(); err != nil {
-		return err
+	for _, store := range [...]func() error{
+		c.Store, c.history.keepHistory, c.blobs.storeBlobs, c.quotas.storeAccounts, c.storePolicies,
+	} {
+		if err := store(); err != nil {
+			return err
+		}
 	}
 	if c.initialized {
 		if err := c.KV.Set([]byte(record.KeyCounters), record.Encode(&c.n)); err != nil {
@@ -145,6 +135,15 @@ func (c *clusterLedger) DropOrphan(i *record.Inode) error {
 	return c.KV.Delete(record.OrphanKey(i.Ino))
 }
 
+// load is record.Get, but refuses with ErrNotExist if there is no such record.
+func (c *env) load(key []byte, r record.Value) error {
+	found, err := record.Get(c.KV, key, r)
+	if err == nil && !found {
+		return record.Refuse(fs.ErrNotExist)
+	}
+	return err
+}
+
 // deleteRange deletes the keys in [from, to).
 func (c *env) deleteRange(from, to []byte) error {
 	var keys [][]byte
@@ -158,32 +157,6 @@ func (c *env) deleteRange(from, to []byte) error {
 		}
 	}
 	return err
-}
-
-// resolvePath returns the directory at a path. It does not follow symlinks.
-func (c *env) resolvePath(path string) (fs.Ino, error) {
-	path, err := fs.ParseSubtree(path)
-	if err != nil {
-		return 0, record.Refuse(fs.ErrInvalid)
-	}
-	at := fs.RootIno
-	if path == "" {
-		return at, nil
-	}
-	for name := range strings.SplitSeq(path[1:], "/") {
-		p, err := c.Lookup(at, name)
-		if err != nil {
-			return 0, err
-		}
-		if !p.Exists() {
-			return 0, record.Refuse(fs.ErrNotExist)
-		}
-		if p.Type != fs.TypeDir {
-			return 0, record.Refuse(fs.ErrNotDir)
-		}
-		at = p.Ino
-	}
-	return at, nil
 }
 
 func (c *env) ancestry() record.Ancestry {

@@ -28,7 +28,8 @@ func (c *credentials) putToken(m *command.PutToken) error {
 	switch {
 	case err != nil:
 		return err
-	case found && (old.Secret != fresh.Secret || old.Role != fresh.Role || old.Expires != fresh.Expires || old.Uses+len(old.Keys) != fresh.Uses):
+	case found && (old.Secret != fresh.Secret || old.Role != fresh.Role || old.Expires != fresh.Expires ||
+		old.Uses+len(old.Keys) != fresh.Uses):
 		return record.Refuse(fs.ErrExist)
 	case found:
 		return nil
@@ -41,15 +42,13 @@ func (c *credentials) putToken(m *command.PutToken) error {
 // expireTokens deletes expired tokens and returns the number of the others.
 func (c *credentials) expireTokens(now fs.Time) (left int, err error) {
 	var over [][]byte
-	err = record.Each(c.KV, record.KeyToken, nil, func(key, value []byte) (bool, error) {
-		var t record.Token
-		err := record.Decode(value, &t)
+	err = record.List(c.KV, record.KeyToken, nil, func(key []byte, t *record.Token) bool {
 		if t.Expires <= now {
 			over = append(over, slices.Clone(key))
 		} else {
 			left++
 		}
-		return true, err
+		return true
 	})
 	for _, key := range over {
 		if err == nil {
@@ -64,12 +63,9 @@ func (c *credentials) redeemToken(m *command.RedeemToken) error {
 		return err
 	}
 	var t record.Token
-	found, err := record.Get(c.KV, record.TokenKey(m.ID), &t)
-	switch {
+	switch err := c.load(record.TokenKey(m.ID), &t); {
 	case err != nil:
 		return err
-	case !found:
-		return record.Refuse(fs.ErrNotExist)
 	case subtle.ConstantTimeCompare(t.Secret[:], m.Secret[:]) != 1 || t.Role != m.Role:
 		return record.Refuse(fs.ErrPermission)
 	case slices.Contains(t.Keys, m.Key):
@@ -83,11 +79,7 @@ func (c *credentials) redeemToken(m *command.RedeemToken) error {
 }
 
 func (c *credentials) revokeToken(m *command.RevokeToken) error {
-	found, err := record.Has(c.KV, record.TokenKey(m.ID))
-	if err == nil && !found {
-		err = record.Refuse(fs.ErrNotExist)
-	}
-	if err != nil {
+	if err := c.load(record.TokenKey(m.ID), nil); err != nil {
 		return err
 	}
 	return c.KV.Delete(record.TokenKey(m.ID))
@@ -153,12 +145,8 @@ func (c *credentials) expireLogins(now fs.Time) (left int, err error) {
 
 func (c *credentials) resetLogin(m *command.ResetAccount) error {
 	var l record.Login
-	found, err := record.Get(c.KV, record.LoginKey(m.Name), &l)
-	if err != nil {
+	if err := c.load(record.LoginKey(m.Name), &l); err != nil {
 		return err
-	}
-	if !found {
-		return record.Refuse(fs.ErrNotExist)
 	}
 	l.Name, l.Secret = m.Name, m.Secret
 	if l.Validate() != nil {
@@ -168,11 +156,7 @@ func (c *credentials) resetLogin(m *command.ResetAccount) error {
 }
 
 func (c *credentials) removeLogin(name string, at fs.Time) error {
-	found, err := record.Has(c.KV, record.LoginKey(name))
-	if err == nil && !found {
-		err = record.Refuse(fs.ErrNotExist)
-	}
-	if err != nil {
+	if err := c.load(record.LoginKey(name), nil); err != nil {
 		return err
 	}
 	return c.deleteLogin(name, at)

@@ -21,7 +21,7 @@ func (c *history) keepHistory() error {
 	if c.n.Newest == 0 {
 		return nil
 	}
-	for _, it := range c.KV.Changes(record.InHistory) {
+	for _, it := range record.Changes(c.KV, record.InHistory) {
 		old, err := c.Stored.Get(it.Key)
 		if err != nil {
 			return fmt.Errorf("read key %x: %w", it.Key, err)
@@ -202,7 +202,8 @@ func (c *history) expireSnapshot(m *command.ExpireSnapshot) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(list, func(s record.NumberedSnapshot) bool { return s.Name == m.Name && s.IsAutomatic() && !s.Removed }) {
+	due := func(s record.NumberedSnapshot) bool { return s.Name == m.Name && s.IsAutomatic() && !s.Removed }
+	if !slices.ContainsFunc(list, due) {
 		return record.Refuse(fs.ErrNotExist)
 	}
 	if err := c.removeSnapshot(&command.RemoveSnapshot{Name: m.Name}); err != nil {

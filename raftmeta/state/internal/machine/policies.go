@@ -64,11 +64,9 @@ func (c *blobTable) setBlobPolicy(b *blob, p fs.Policy) error {
 		return nil
 	}
 	if b.InStripe() {
-		var s record.StripeRecord
-		if ok, err := record.Get(c.KV, record.BlobKey(record.KeyStripe, b.Stripe), &s); err != nil {
+		s, err := c.stripeOf(b)
+		if err != nil {
 			return err
-		} else if !ok {
-			return record.Corrupt("blob %v refers to stripe %v, which does not exist", b.ID, b.Stripe)
 		}
 		if !s.Dissolving {
 			return nil // one replica is enough

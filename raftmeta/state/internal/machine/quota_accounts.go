@@ -18,6 +18,8 @@ type quotaAccounts struct {
 	moved  []*record.Account // accounts that the current operation changed
 }
 
+func (c *quotaAccounts) addWaiting(trees int) { c.Waiting, c.dirty = c.Waiting+uint64(trees), true }
+
 // account returns the change's only copy of an account, an empty one if none is stored.
 func (c *quotaAccounts) account(key []byte) (*record.Account, error) {
 	if a := c.loaded[string(key)]; a != nil {

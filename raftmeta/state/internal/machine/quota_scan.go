@@ -128,8 +128,7 @@ func (c *quotaTrees) startNextWalk(left *int) (bool, error) {
 	if root == 0 {
 		return false, record.Corrupt("%d trees should be waiting for the quota scan, but none was found", c.quotas.Waiting)
 	}
-	c.quotas.Waiting--
-	c.quotas.dirty = true
+	c.quotas.addWaiting(-1)
 	a, err := c.quotas.treeAccount(root)
 	if err != nil {
 		return false, err
@@ -296,7 +295,7 @@ func (c *quotaTrees) setQuota(m *command.SetQuota) error {
 // changeTree changes the limits or the policy of a tree, and makes a new tree if necessary. apply
 // returns whether the tree is still needed.
 func (c *quotaTrees) changeTree(path string, remove bool, apply func(*record.Account) (keep bool, err error)) error {
-	root, err := c.resolvePath(path)
+	root, err := c.ResolvePath(path)
 	if err != nil {
 		return err
 	}
@@ -327,8 +326,7 @@ func (c *quotaTrees) changeTree(path string, remove bool, apply func(*record.Acc
 		a.Exists = true
 		return c.newTree(a, d)
 	case a.RemovePending && a.Phase == record.TreeCounted:
-		c.quotas.Waiting--
-		c.quotas.dirty = true
+		c.quotas.addWaiting(-1)
 	}
 	a.RemovePending = false
 	return nil
@@ -344,8 +342,7 @@ func (c *quotaTrees) newTree(a *record.Account, d *record.Inode) error {
 	case c.quotas.Walking == 0:
 		return c.startWalk(a, d)
 	}
-	c.quotas.Waiting++
-	c.quotas.dirty = true
+	c.quotas.addWaiting(1)
 	return nil
 }
 
@@ -356,14 +353,12 @@ func (c *quotaTrees) removeTree(a *record.Account, d *record.Inode) error {
 		return nil
 	case a.Phase == record.TreeWaiting:
 		a.Exists = false
-		c.quotas.Waiting--
-		c.quotas.dirty = true
+		c.quotas.addWaiting(-1)
 		return nil
 	case a.Phase == record.TreeCounted && c.quotas.Walking == 0:
 		return c.startWalk(a, d)
 	case a.Phase == record.TreeCounted:
-		c.quotas.Waiting++
-		c.quotas.dirty = true
+		c.quotas.addWaiting(1)
 	}
 	a.RemovePending = true
 	return nil
@@ -400,8 +395,7 @@ func (c *quotaTrees) deleteTreeAccount(d *record.Inode) error {
 		return record.Corrupt("directory %d is being reaped, but its quota tree still has the usage %+v", d.Ino, a.Used)
 	}
 	if a.Phase == record.TreeWaiting || a.Phase == record.TreeCounted && a.RemovePending {
-		c.quotas.Waiting--
-		c.quotas.dirty = true
+		c.quotas.addWaiting(-1)
 	}
 	if !a.Policy.IsZero() {
 		c.policies.Trees--

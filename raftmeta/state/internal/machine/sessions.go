@@ -26,14 +26,14 @@ func (c *sessionTable) openSession(m *command.OpenSession) (fs.Session, error) {
 	if err := c.checkCertificate(&m.Owner); err != nil {
 		return fs.Session{}, err
 	}
-	root, err := c.resolvePath(m.Mount.Subtree)
+	root, err := c.ResolvePath(m.Mount.Subtree)
 	if err != nil {
 		return fs.Session{}, err
 	}
 	s := &record.SessionRecord{Owner: m.Owner, Mount: m.Mount, Done: 1}
 	s.ID, s.Epoch, s.Root = c.n.NextSession, fs.Epoch(c.index), root
 	c.n.NextSession++
-	s.FillDerived(&c.config, &c.n)
+	record.FillDerived(s, &c.config, &c.n)
 	return s.Session, c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
 }
 
@@ -90,7 +90,8 @@ func (c *sessionTable) findResult(tx fs.TxID, epoch fs.Epoch) (*record.SessionRe
 }
 
 func (c *sessionTable) storeResult(tx fs.TxID, result *fs.TxResult) error {
-	return c.KV.Set(record.ResultKey(tx.Session, tx.Seq), record.Encode(&record.StoredResult{Result: command.EncodeResult(result)}))
+	r := &record.StoredResult{Result: command.EncodeResult(result)}
+	return c.KV.Set(record.ResultKey(tx.Session, tx.Seq), record.Encode(r))
 }
 
 // raiseDone raises the session's Done and deletes the results below it. A refused transaction does
@@ -148,13 +149,11 @@ func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
 		return record.Refuse(fs.ErrBusy)
 	}
 	var owned []command.EndSession
-	err = record.Each(c.KV, record.KeySession, nil, func(_, value []byte) (bool, error) {
-		var s record.SessionRecord
-		err := record.Decode(value, &s)
+	err = record.List(c.KV, record.KeySession, nil, func(_ []byte, s *record.SessionRecord) bool {
 		if s.Owner.Name == m.Name {
 			owned = append(owned, command.EndSession{Session: s.ID, Epoch: s.Epoch})
 		}
-		return true, err
+		return true
 	})
 	for i := 0; i < len(owned) && err == nil; i++ {
 		err = c.endSession(&owned[i])
@@ -166,11 +165,7 @@ func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
 }
 
 func (c *sessionTable) restoreCertificate(m *command.RestoreCertificate) error {
-	revoked, err := record.Has(c.KV, record.RevokedKey(m.Name))
-	if err == nil && !revoked {
-		err = record.Refuse(fs.ErrNotExist)
-	}
-	if err != nil {
+	if err := c.load(record.RevokedKey(m.Name), nil); err != nil {
 		return err
 	}
 	return c.KV.Delete(record.RevokedKey(m.Name))

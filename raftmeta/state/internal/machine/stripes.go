@@ -81,10 +81,8 @@ func (c *blobTable) newParity(info *fs.BlobInfo, length uint32, placement string
 // dissolveStripe makes the live blobs of a stripe want all their replicas, or ends the stripe.
 func (c *blobTable) dissolveStripe(m *command.DissolveStripe) error {
 	var s record.StripeRecord
-	if ok, err := record.Get(c.KV, record.BlobKey(record.KeyStripe, m.Stripe), &s); err != nil {
+	if err := c.load(record.BlobKey(record.KeyStripe, m.Stripe), &s); err != nil {
 		return err
-	} else if !ok {
-		return record.Refuse(fs.ErrNotExist)
 	}
 	for _, id := range s.Blobs {
 		b, err := c.striped(id)
@@ -131,11 +129,9 @@ func (c *blobTable) checkStriped(b *blob, added []fs.NodeID, count int) error {
 	if len(added) == 0 && count > 0 {
 		return nil
 	}
-	var s record.StripeRecord
-	if ok, err := record.Get(c.KV, record.BlobKey(record.KeyStripe, b.Stripe), &s); err != nil {
+	s, err := c.stripeOf(b)
+	if err != nil {
 		return err
-	} else if !ok {
-		return record.Corrupt("blob %v refers to stripe %v, which does not exist", b.ID, b.Stripe)
 	}
 	others := 0 // that have a replica
 	for _, id := range s.Blobs {
@@ -153,7 +149,8 @@ func (c *blobTable) checkStriped(b *blob, added []fs.NodeID, count int) error {
 		if n > 0 {
 			others++
 		}
-		if !s.Dissolving && slices.ContainsFunc(b.Replicas, func(id fs.NodeID) bool { return slices.Contains(other.Replicas, id) }) {
+		hasOther := func(id fs.NodeID) bool { return slices.Contains(other.Replicas, id) }
+		if !s.Dissolving && slices.ContainsFunc(b.Replicas, hasOther) {
 			return record.Refuse(fs.ErrConflict)
 		}
 	}
@@ -161,4 +158,13 @@ func (c *blobTable) checkStriped(b *blob, added []fs.NodeID, count int) error {
 		return record.Refuse(fs.ErrInvalid)
 	}
 	return nil
+}
+
+// stripeOf returns the stripe that a blob is in.
+func (c *blobTable) stripeOf(b *blob) (s record.StripeRecord, err error) {
+	ok, err := record.Get(c.KV, record.BlobKey(record.KeyStripe, b.Stripe), &s)
+	if err == nil && !ok {
+		err = record.Corrupt("blob %v refers to stripe %v, which does not exist", b.ID, b.Stripe)
+	}
+	return s, err
 }

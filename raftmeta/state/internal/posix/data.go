@@ -5,8 +5,7 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// write maps extents into a file; see fs.Write.
-func (ns *Namespace) write(o *fs.Write) (OpResult, error) {
+func (ns *fileData) write(o *fs.Write) (OpResult, error) {
 	i, err := ns.regularFile(o.Ino)
 	if err != nil {
 		return OpResult{}, err
@@ -32,7 +31,7 @@ func (ns *Namespace) write(o *fs.Write) (OpResult, error) {
 }
 
 // checkExtents refuses extents that are malformed, out of order, or refer to missing blobs.
-func (ns *Namespace) checkExtents(extents []fs.Extent) error {
+func (ns *fileData) checkExtents(extents []fs.Extent) error {
 	end := uint64(0)
 	for n := range extents {
 		e := &extents[n]
@@ -50,7 +49,7 @@ func (ns *Namespace) checkExtents(extents []fs.Extent) error {
 	return nil
 }
 
-func (ns *Namespace) checkSource(e *fs.Extent) error {
+func (ns *fileData) checkSource(e *fs.Extent) error {
 	if !e.Inline() {
 		return ns.ledger.CheckMapping(e)
 	}
@@ -68,8 +67,7 @@ func CheckRange(off, length uint64) error {
 	return nil
 }
 
-// allocate implements fallocate(2); see fs.Allocate.
-func (ns *Namespace) allocate(o *fs.Allocate) (OpResult, error) {
+func (ns *fileData) allocate(o *fs.Allocate) (OpResult, error) {
 	i, err := ns.regularFile(o.Ino)
 	if err != nil {
 		return OpResult{}, err
@@ -102,7 +100,7 @@ func (ns *Namespace) allocate(o *fs.Allocate) (OpResult, error) {
 
 // clone shares a range of one file with another file, or with another range of the same file; see
 // fs.Clone.
-func (ns *Namespace) clone(o *fs.Clone) (OpResult, error) {
+func (ns *fileData) clone(o *fs.Clone) (OpResult, error) {
 	src, err := ns.regularFile(o.Src)
 	if err != nil {
 		return OpResult{}, err
@@ -111,7 +109,7 @@ func (ns *Namespace) clone(o *fs.Clone) (OpResult, error) {
 }
 
 // CloneFrom is clone for a source whose extents are in r.
-func (ns *Namespace) CloneFrom(r record.Reader, src *record.Inode, o *fs.Clone) (OpResult, error) {
+func (ns *fileData) CloneFrom(r record.Reader, src *record.Inode, o *fs.Clone) (OpResult, error) {
 	dst, err := ns.regularFile(o.Dst)
 	if err != nil {
 		return OpResult{}, err
@@ -141,7 +139,7 @@ func (ns *Namespace) CloneFrom(r record.Reader, src *record.Inode, o *fs.Clone) 
 }
 
 // cloneRange maps the extents of n bytes of src into dst. Holes are cloned too.
-func (ns *Namespace) cloneRange(r record.Reader, src *record.Inode, srcOff uint64, dst *record.Inode, dstOff, n uint64) error {
+func (ns *fileData) cloneRange(r record.Reader, src *record.Inode, srcOff uint64, dst *record.Inode, dstOff, n uint64) error {
 	b := ns.NewBudget()
 	shared, err := overlapping(r, src, srcOff, srcOff+n, b)
 	if err != nil {

@@ -7,6 +7,15 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
+// fileData has the rules for the data of files.
+type fileData struct {
+	inodeCache
+	InlineMax   uint64 // up to this length inline extents are merged, bytes
+	ExtentsLeft int    // extents that the operations may still touch
+	inlineLeft  uint64 // bytes of inline data that they may still clone
+	budget      budget // of the current operation
+}
+
 // budget limits how many extents an operation may touch, alone and together with the other
 // operations of its command.
 type budget struct {
@@ -15,7 +24,7 @@ type budget struct {
 }
 
 // NewBudget returns the budget of an operation that begins.
-func (ns *Namespace) NewBudget() *budget {
+func (ns *fileData) NewBudget() *budget {
 	ns.budget = budget{fs.ExtentsMax, &ns.ExtentsLeft}
 	return &ns.budget
 }
@@ -30,7 +39,7 @@ func (b *budget) spend(n int) error {
 }
 
 // Overlapping returns the extents that overlap [from, to), without trimming them.
-func (ns *Namespace) Overlapping(i *record.Inode, from, to uint64, b *budget) ([]fs.Extent, error) {
+func (ns *fileData) Overlapping(i *record.Inode, from, to uint64, b *budget) ([]fs.Extent, error) {
 	return overlapping(ns.KV, i, from, to, b)
 }
 
@@ -48,7 +57,7 @@ func overlapping(r record.Reader, i *record.Inode, from, to uint64, b *budget) (
 
 // unmapRange unmaps [from, to). It deletes the extents inside, trims those at the edges, and splits
 // an extent that reaches beyond both ends.
-func (ns *Namespace) unmapRange(i *record.Inode, from, to uint64, b *budget) error {
+func (ns *fileData) unmapRange(i *record.Inode, from, to uint64, b *budget) error {
 	old, err := ns.Overlapping(i, from, to, b)
 	if err != nil {
 		return err
@@ -57,7 +66,7 @@ func (ns *Namespace) unmapRange(i *record.Inode, from, to uint64, b *budget) err
 }
 
 // cutOut is unmapRange for callers that know the extents which overlap the range.
-func (ns *Namespace) cutOut(i *record.Inode, old []fs.Extent, from, to uint64) error {
+func (ns *fileData) cutOut(i *record.Inode, old []fs.Extent, from, to uint64) error {
 	for _, e := range old {
 		if err := ns.UnmapExtent(i, &e); err != nil {
 			return err
@@ -78,7 +87,7 @@ func (ns *Namespace) cutOut(i *record.Inode, old []fs.Extent, from, to uint64) e
 
 // mapExtent stores an extent in a hole of the file. UnmapExtent deletes one. Both update Used and
 // the blob's live bytes.
-func (ns *Namespace) mapExtent(i *record.Inode, e fs.Extent) error {
+func (ns *fileData) mapExtent(i *record.Inode, e fs.Extent) error {
 	i.Used += e.Len
 	if err := ns.ledger.AddReference(i, &e); err != nil {
 		return err
@@ -86,7 +95,7 @@ func (ns *Namespace) mapExtent(i *record.Inode, e fs.Extent) error {
 	return ns.KV.Set(record.ExtentKey(i.Ino, e.End()), record.Encode(&record.Extent{Extent: e}))
 }
 
-func (ns *Namespace) UnmapExtent(i *record.Inode, e *fs.Extent) error {
+func (ns *fileData) UnmapExtent(i *record.Inode, e *fs.Extent) error {
 	if i.Used < e.Len {
 		return record.Corrupt("inode %d has more mapped bytes than its Used says", i.Ino)
 	}
@@ -99,7 +108,7 @@ func (ns *Namespace) UnmapExtent(i *record.Inode, e *fs.Extent) error {
 
 // ReplaceRange maps e in place of the old contents of its range, and merges it with its neighbours
 // where possible. The caller updates the file's size afterwards.
-func (ns *Namespace) ReplaceRange(i *record.Inode, e fs.Extent, b *budget) error {
+func (ns *fileData) ReplaceRange(i *record.Inode, e fs.Extent, b *budget) error {
 	if err := b.spend(1); err != nil {
 		return err
 	}
@@ -119,7 +128,7 @@ func (ns *Namespace) ReplaceRange(i *record.Inode, e fs.Extent, b *budget) error
 
 // mapMerged maps e into a hole and merges it with its neighbours where possible. Callers pass false
 // for beyond if no extent follows that e could be merged with. That saves a search.
-func (ns *Namespace) mapMerged(i *record.Inode, e fs.Extent, beyond bool) error {
+func (ns *fileData) mapMerged(i *record.Inode, e fs.Extent, beyond bool) error {
 	if e.Inline() && e.Len >= ns.InlineMax { // too long for any neighbour
 		return ns.mapExtent(i, e)
 	}
@@ -149,7 +158,7 @@ func (ns *Namespace) mapMerged(i *record.Inode, e fs.Extent, beyond bool) error 
 	return ns.mapExtent(i, e)
 }
 
-func (ns *Namespace) extentEndingAt(i *record.Inode, off uint64) (*fs.Extent, error) {
+func (ns *fileData) extentEndingAt(i *record.Inode, off uint64) (*fs.Extent, error) {
 	if off == 0 || i.Used == 0 {
 		return nil, nil
 	}
@@ -162,7 +171,7 @@ func (ns *Namespace) extentEndingAt(i *record.Inode, off uint64) (*fs.Extent, er
 	return &e, err
 }
 
-func (ns *Namespace) extentStartingAt(i *record.Inode, off uint64) (*fs.Extent, error) {
+func (ns *fileData) extentStartingAt(i *record.Inode, off uint64) (*fs.Extent, error) {
 	if off >= i.Size || i.Used == 0 {
 		return nil, nil
 	}
@@ -176,7 +185,7 @@ func (ns *Namespace) extentStartingAt(i *record.Inode, off uint64) (*fs.Extent, 
 
 // mergeable reports whether b, which starts where a ends, can be merged with a: the two are
 // adjacent in the same blob, or both are inline and stay within InlineMax together.
-func (ns *Namespace) mergeable(a, b *fs.Extent) bool {
+func (ns *fileData) mergeable(a, b *fs.Extent) bool {
 	if a.Inline() || b.Inline() {
 		return a.Inline() && b.Inline() && a.Len+b.Len <= ns.InlineMax
 	}

@@ -1,12 +1,27 @@
 package posix
 
 import (
+	"fmt"
+
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
 )
 
+// inodeCache decodes each inode once, so that a transaction with many operations in one directory
+// stores that directory once.
+type inodeCache struct {
+	KV       *record.Overlay
+	Stored   record.Reader // the records as they were before; changed inodes are in inodes until Store
+	ledger   Ledger
+	HasFlags bool // inodes can have flags; see attributes.go
+
+	inodes  map[fs.Ino]*record.Inode
+	Loaded  []*record.Inode // the same inodes, in the order of loading
+	Touched []*record.Inode // changed by the current operation, in that order
+}
+
 // Inode returns the only copy of an inode, nil if the inode does not exist.
-func (ns *Namespace) Inode(ino fs.Ino) (*record.Inode, error) {
+func (ns *inodeCache) Inode(ino fs.Ino) (*record.Inode, error) {
 	if i, ok := ns.inodes[ino]; ok {
 		if i.Gone {
 			return nil, nil
@@ -21,20 +36,19 @@ func (ns *Namespace) Inode(ino fs.Ino) (*record.Inode, error) {
 	return i, nil
 }
 
-// AddInode adds a new inode.
-func (ns *Namespace) AddInode(i *record.Inode) {
+func (ns *inodeCache) AddInode(i *record.Inode) {
 	ns.cacheInode(i)
 	ns.Touch(i)
 	ns.ledger.CountInode(i)
 }
 
-func (ns *Namespace) cacheInode(i *record.Inode) {
+func (ns *inodeCache) cacheInode(i *record.Inode) {
 	ns.inodes[i.Ino] = i
 	ns.Loaded = append(ns.Loaded, i)
 }
 
-// existingInode is inode, but refuses with ErrNotExist.
-func (ns *Namespace) existingInode(ino fs.Ino) (*record.Inode, error) {
+// existingInode is Inode, but refuses with ErrNotExist.
+func (ns *inodeCache) existingInode(ino fs.Ino) (*record.Inode, error) {
 	i, err := ns.Inode(ino)
 	if err == nil && i == nil {
 		return nil, record.Refuse(fs.ErrNotExist)
@@ -43,7 +57,7 @@ func (ns *Namespace) existingInode(ino fs.Ino) (*record.Inode, error) {
 }
 
 // MustInode returns an inode that another record refers to. If it is missing, the store is broken.
-func (ns *Namespace) MustInode(ino fs.Ino) (*record.Inode, error) {
+func (ns *inodeCache) MustInode(ino fs.Ino) (*record.Inode, error) {
 	i, err := ns.Inode(ino)
 	if err == nil && i == nil {
 		return nil, record.Corrupt("inode %d is missing, but another record refers to it", ino)
@@ -52,7 +66,7 @@ func (ns *Namespace) MustInode(ino fs.Ino) (*record.Inode, error) {
 }
 
 // dir returns a directory that can have entries. A directory that was removed while open cannot.
-func (ns *Namespace) dir(ino fs.Ino) (*record.Inode, error) {
+func (ns *inodeCache) dir(ino fs.Ino) (*record.Inode, error) {
 	i, err := ns.existingInode(ino)
 	if err != nil {
 		return nil, err
@@ -67,7 +81,7 @@ func (ns *Namespace) dir(ino fs.Ino) (*record.Inode, error) {
 }
 
 // regularFile returns a regular file and refuses other types.
-func (ns *Namespace) regularFile(ino fs.Ino) (*record.Inode, error) {
+func (ns *inodeCache) regularFile(ino fs.Ino) (*record.Inode, error) {
 	i, err := ns.existingInode(ino)
 	if err != nil {
 		return nil, err
@@ -76,7 +90,7 @@ func (ns *Namespace) regularFile(ino fs.Ino) (*record.Inode, error) {
 }
 
 // Touch marks an inode as changed: it will be stored, with a new Version.
-func (ns *Namespace) Touch(i *record.Inode) {
+func (ns *inodeCache) Touch(i *record.Inode) {
 	i.Dirty = true
 	if !i.Touched {
 		i.Touched = true
@@ -86,18 +100,18 @@ func (ns *Namespace) Touch(i *record.Inode) {
 
 // touchCtime marks an inode as changed at t. touchMtime does the same for a change of its data or
 // entries.
-func (ns *Namespace) touchCtime(i *record.Inode, t fs.Time) {
+func (ns *inodeCache) touchCtime(i *record.Inode, t fs.Time) {
 	i.Ctime = t
 	ns.Touch(i)
 }
 
-func (ns *Namespace) touchMtime(i *record.Inode, t fs.Time) {
+func (ns *inodeCache) touchMtime(i *record.Inode, t fs.Time) {
 	i.Mtime = t
 	ns.touchCtime(i, t)
 }
 
 // touchWritten is touchMtime after a write to a file. With killPriv it also clears the set-id bits.
-func (ns *Namespace) touchWritten(i *record.Inode, t fs.Time, killPriv bool) {
+func (ns *inodeCache) touchWritten(i *record.Inode, t fs.Time, killPriv bool) {
 	if killPriv {
 		i.KillPriv()
 	}
@@ -105,10 +119,27 @@ func (ns *Namespace) touchWritten(i *record.Inode, t fs.Time, killPriv bool) {
 }
 
 // RemoveOrphan is called when an orphan gets its first name, or is being reaped.
-func (ns *Namespace) RemoveOrphan(i *record.Inode) error {
+func (ns *inodeCache) RemoveOrphan(i *record.Inode) error {
 	i.Nameless = false
 	if err := ns.detachOrphan(i); err != nil {
 		return err
 	}
 	return ns.ledger.DropOrphan(i)
+}
+
+// Store writes the changed inodes to the buffer.
+func (ns *inodeCache) Store() error {
+	for _, i := range ns.Loaded {
+		var err error
+		switch {
+		case i.Gone:
+			err = ns.KV.Delete(record.InodeKey(i.Ino))
+		case i.Dirty:
+			err = ns.KV.Set(record.InodeKey(i.Ino), record.Encode(i))
+		}
+		if err != nil {
+			return fmt.Errorf("store inode %d: %w", i.Ino, err)
+		}
+	}
+	return nil
 }

@@ -14,10 +14,10 @@ type slot struct {
 	record.Dentry
 }
 
-func (p *slot) Exists() bool { return p.Ino != 0 }
+func (p *slot) exists() bool { return p.Ino != 0 }
 
-// Lookup returns the slot of a name. It refuses if dir is not a directory that can have entries.
-func (ns *Namespace) Lookup(dir fs.Ino, name string) (*slot, error) {
+// lookup returns the slot of a name. It refuses if dir is not a directory that can have entries.
+func (ns *Namespace) lookup(dir fs.Ino, name string) (*slot, error) {
 	if err := record.CheckName(name); err != nil {
 		return nil, err
 	}
@@ -32,8 +32,8 @@ func (ns *Namespace) Lookup(dir fs.Ino, name string) (*slot, error) {
 
 // lookupFree is lookup for a new entry: it refuses with ErrExist if the name exists.
 func (ns *Namespace) lookupFree(dir fs.Ino, name string) (*slot, error) {
-	p, err := ns.Lookup(dir, name)
-	if err == nil && p.Exists() {
+	p, err := ns.lookup(dir, name)
+	if err == nil && p.exists() {
 		return nil, record.Refuse(fs.ErrExist)
 	}
 	if err == nil {
@@ -45,11 +45,11 @@ func (ns *Namespace) lookupFree(dir fs.Ino, name string) (*slot, error) {
 // lookupExisting returns the slot of a name that is about to be removed, and the inode that it refers
 // to. It refuses with ErrNotExist if the name does not exist.
 func (ns *Namespace) lookupExisting(dir fs.Ino, name string) (*slot, *record.Inode, error) {
-	p, err := ns.Lookup(dir, name)
+	p, err := ns.lookup(dir, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	if !p.Exists() {
+	if !p.exists() {
 		return nil, nil, record.Refuse(fs.ErrNotExist)
 	}
 	i, err := ns.MustInode(p.Ino)
@@ -78,7 +78,6 @@ func (ns *Namespace) addEntryAt(p *slot, i *record.Inode, cookie fs.Cookie) erro
 	return ns.KV.Set(record.CookieKey(p.dir.Ino, p.Cookie), record.Encode(&record.Entry{Name: p.name, Ino: i.Ino, Type: i.Type}))
 }
 
-// removeEntry removes an entry.
 func (ns *Namespace) removeEntry(p *slot) error {
 	p.dir.Entries--
 	if ns.HasOrder {
@@ -126,7 +125,6 @@ func (ns *Namespace) dropName(i, dir *record.Inode, t fs.Time) error {
 	return ns.ledger.AddOrphan(i)
 }
 
-// create creates an inode; see fs.Create.
 func (ns *Namespace) create(o *fs.Create, home fs.Ino) (OpResult, error) {
 	if err := checkCreate(o); err != nil {
 		return OpResult{}, err
@@ -213,7 +211,6 @@ func newInode(o *fs.Create) *record.Inode {
 	return i
 }
 
-// link adds a name to an inode; see fs.Link.
 func (ns *Namespace) link(o *fs.Link) (OpResult, error) {
 	i, err := ns.existingInode(o.Ino)
 	if err != nil {
@@ -252,7 +249,6 @@ func (ns *Namespace) link(o *fs.Link) (OpResult, error) {
 	return OpResult{Inode: i, parent: p.dir}, ns.addEntry(p, i)
 }
 
-// unlink removes a name of an inode that is not a directory.
 func (ns *Namespace) unlink(o *fs.Unlink) (OpResult, error) {
 	p, i, err := ns.lookupExisting(o.Parent, o.Name)
 	if err != nil {
@@ -264,7 +260,6 @@ func (ns *Namespace) unlink(o *fs.Unlink) (OpResult, error) {
 	return ns.remove(p, i, o.Time)
 }
 
-// rmdir removes an empty directory.
 func (ns *Namespace) rmdir(o *fs.Rmdir) (OpResult, error) {
 	p, i, err := ns.lookupExisting(o.Parent, o.Name)
 	if err != nil {
@@ -286,4 +281,30 @@ func (ns *Namespace) remove(p *slot, i *record.Inode, t fs.Time) (OpResult, erro
 	unlinkSubdir(p.dir, i)
 	ns.touchMtime(p.dir, t)
 	return OpResult{Inode: i, parent: p.dir}, ns.dropName(i, p.dir, t)
+}
+
+// ResolvePath returns the directory at a path. It does not follow symlinks.
+func (ns *Namespace) ResolvePath(path string) (fs.Ino, error) {
+	path, err := fs.ParseSubtree(path)
+	if err != nil {
+		return 0, record.Refuse(fs.ErrInvalid)
+	}
+	at := fs.RootIno
+	if path == "" {
+		return at, nil
+	}
+	for name := range strings.SplitSeq(path[1:], "/") {
+		p, err := ns.lookup(at, name)
+		if err != nil {
+			return 0, err
+		}
+		if !p.exists() {
+			return 0, record.Refuse(fs.ErrNotExist)
+		}
+		if p.Type != fs.TypeDir {
+			return 0, record.Refuse(fs.ErrNotDir)
+		}
+		at = p.Ino
+	}
+	return at, nil
 }

@@ -5,40 +5,23 @@
 package posix
 
 import (
-	"fmt"
-
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state/internal/record"
 )
 
-// Namespace applies the rules of the directory tree, which are the POSIX semantics of every fs.Op,
-// to records. It buffers all writes. Inodes are decoded once, so that a transaction with many
-// operations in one directory stores that directory once.
+// Namespace applies operations to records, and buffers all writes. It runs on every node as a part
+// of state.Apply, and in a mount on the records that it holds under leases (state.Partial).
 //
-// The rules run in two places: on every node as a part of [Apply], and in a mount on the records
-// that it holds under leases ([Partial.Apply]). They do not touch the cluster's own records, such
-// as blobs, quota accounts and statistics. The ledger keeps these.
+// Its own methods are the rules for names and attributes. They build on those for data and inodes.
 type Namespace struct {
-	KV        *record.Overlay
-	Stored    record.Reader // the records as they were before; changed inodes are in inodes until store
-	ledger    ledger
-	InlineMax uint64 // up to this length inline extents are merged, bytes
-	HasFlags  bool   // inodes can have flags; see flags.go
-	HasOrder  bool   // there are cookie keys; a Partial sorts the names of a directory instead
-
-	ExtentsLeft int    // extents that the operations may still touch
-	budget      budget // of the current operation
-	inlineLeft  uint64 // bytes of inline data that they may still clone
-
-	inodes  map[fs.Ino]*record.Inode
-	Loaded  []*record.Inode // the same inodes, in the order of loading
-	Touched []*record.Inode // changed by the current operation, in that order
+	fileData
+	HasOrder bool // there are cookie keys; a Partial sorts the names of a directory instead
 }
 
-// ledger keeps the cluster's own records about the tree. The rules tell it what they are about to
+// Ledger keeps the cluster's own records about the tree. The rules tell it what they are about to
 // do, and it may refuse.
-type ledger interface {
+type Ledger interface {
 	// CheckNewIno refuses an inode number that was never allocated, or that is in use.
 	CheckNewIno(ino fs.Ino) error
 	CountInode(i *record.Inode)
@@ -55,8 +38,10 @@ type ledger interface {
 	DropReference(e *fs.Extent) error
 }
 
-func NewNamespace(kv record.Reader, l ledger) Namespace {
-	return Namespace{KV: record.NewOverlay(kv), Stored: kv, ledger: l, HasFlags: true, HasOrder: true, ExtentsLeft: fs.TxExtentsMax, inlineLeft: fs.TxBytesMax, inodes: make(map[fs.Ino]*record.Inode)}
+// NewNamespace returns a Namespace that reads from kv.
+func NewNamespace(kv record.Reader, l Ledger) Namespace {
+	c := inodeCache{KV: record.NewOverlay(kv), Stored: kv, ledger: l, HasFlags: true, inodes: map[fs.Ino]*record.Inode{}}
+	return Namespace{fileData{inodeCache: c, ExtentsLeft: fs.TxExtentsMax, inlineLeft: fs.TxBytesMax}, true}
 }
 
 // Reset drops everything that was read and changed, so that ns can be used again.
@@ -102,23 +87,6 @@ func (ns *Namespace) Apply(op fs.Op, home fs.Ino) (OpResult, error) {
 	}
 }
 
-// Store writes the changed inodes to the buffer.
-func (ns *Namespace) Store() error {
-	for _, i := range ns.Loaded {
-		var err error
-		switch {
-		case i.Gone:
-			err = ns.KV.Delete(record.InodeKey(i.Ino))
-		case i.Dirty:
-			err = ns.KV.Set(record.InodeKey(i.Ino), record.Encode(i))
-		}
-		if err != nil {
-			return fmt.Errorf("store inode %d: %w", i.Ino, err)
-		}
-	}
-	return nil
-}
-
 // OpResult holds the inodes that an operation changed or found; each may be nil.
 type OpResult struct {
 	Inode, parent, replaced *record.Inode
@@ -138,7 +106,6 @@ func (a OpResult) Result() fs.Result {
 	return r
 }
 
-// check verifies that an inode still has a given Version. It changes nothing.
 func (ns *Namespace) check(o *fs.Check) (OpResult, error) {
 	i, err := ns.Inode(o.Ino)
 	if err != nil {

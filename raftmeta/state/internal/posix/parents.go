@@ -10,7 +10,7 @@ import (
 // file with hard links. An orphan keeps the directory that held its last name.
 
 // addParent records that an inode got a name in dir. Nlink already includes that name.
-func (ns *Namespace) addParent(i, dir *record.Inode) error {
+func (ns *inodeCache) addParent(i, dir *record.Inode) error {
 	switch {
 	case i.IsDir():
 		return nil
@@ -27,7 +27,7 @@ func (ns *Namespace) addParent(i, dir *record.Inode) error {
 }
 
 // moveParent records that a name of an inode moved to another directory.
-func (ns *Namespace) moveParent(i, from, to *record.Inode) error {
+func (ns *inodeCache) moveParent(i, from, to *record.Inode) error {
 	switch {
 	case i.IsDir() || from == to:
 		return nil
@@ -43,7 +43,7 @@ func (ns *Namespace) moveParent(i, from, to *record.Inode) error {
 
 // removeParent records that an inode lost a name in dir but still has others. Nlink no longer
 // includes the lost name.
-func (ns *Namespace) removeParent(i, dir *record.Inode) error {
+func (ns *inodeCache) removeParent(i, dir *record.Inode) error {
 	if err := ns.adjustParentCount(i, dir.Ino, -1); err != nil || i.Nlink > 1 {
 		return err
 	}
@@ -58,7 +58,7 @@ func (ns *Namespace) removeParent(i, dir *record.Inode) error {
 	return ns.KV.Delete(record.ParentKey(i.Ino, i.ParentDir))
 }
 
-func (ns *Namespace) adjustParentCount(i *record.Inode, dir fs.Ino, by int) error {
+func (ns *inodeCache) adjustParentCount(i *record.Inode, dir fs.Ino, by int) error {
 	key, r := record.ParentKey(i.Ino, dir), record.ParentCount{}
 	if _, err := record.Get(ns.KV, key, &r); err != nil {
 		return err
@@ -74,14 +74,14 @@ func (ns *Namespace) adjustParentCount(i *record.Inode, dir fs.Ino, by int) erro
 
 // attachOrphan records dir as the last parent of a new orphan. dir cannot be reaped before the
 // orphan.
-func (ns *Namespace) attachOrphan(i, dir *record.Inode) {
+func (ns *inodeCache) attachOrphan(i, dir *record.Inode) {
 	i.ParentDir = dir.Ino
 	dir.OrphanCount++
 	i.Dirty, dir.Dirty = true, true
 }
 
 // detachOrphan undoes attachOrphan, because the inode was reaped or got a name.
-func (ns *Namespace) detachOrphan(i *record.Inode) error {
+func (ns *inodeCache) detachOrphan(i *record.Inode) error {
 	if i.ParentDir == 0 {
 		return nil
 	}

@@ -17,11 +17,11 @@ func (ns *Namespace) rename(o *fs.Rename) (OpResult, error) {
 	if err != nil {
 		return OpResult{}, err
 	}
-	to, err := ns.Lookup(o.NewParent, o.NewName)
+	to, err := ns.lookup(o.NewParent, o.NewName)
 	if err != nil {
 		return OpResult{}, err
 	}
-	if !to.Exists() {
+	if !to.exists() {
 		if err := ns.forbid(to.dir, fs.Immutable); err != nil {
 			return OpResult{}, err
 		}

@@ -17,7 +17,6 @@ func checkXattrName(name string) error {
 	return nil
 }
 
-// setxattr sets an extended attribute; see fs.Setxattr.
 func (ns *Namespace) setxattr(o *fs.Setxattr) (OpResult, error) {
 	if o.Flags == fs.XattrSetFlags && ns.HasFlags {
 		return ns.setFlags(o)
@@ -117,7 +116,7 @@ func (ns *Namespace) findXattr(ino fs.Ino, name string) (*record.Inode, *record.
 }
 
 // xattr returns an extended attribute, or nil if there is none.
-func (ns *Namespace) xattr(i *record.Inode, name string) (*record.Xattr, error) {
+func (ns *inodeCache) xattr(i *record.Inode, name string) (*record.Xattr, error) {
 	if i.XattrBytes == 0 {
 		return nil, nil
 	}

@@ -46,7 +46,8 @@ func ParseACL(value []byte) (a ACL, ok bool) {
 	}
 	for at := aclHeader; at < len(value); at += aclEntrySize {
 		e := value[at:]
-		a = append(a, aclEntry{binary.LittleEndian.Uint16(e), binary.LittleEndian.Uint16(e[2:]), binary.LittleEndian.Uint32(e[4:])})
+		a = append(a, aclEntry{binary.LittleEndian.Uint16(e), binary.LittleEndian.Uint16(e[2:]),
+			binary.LittleEndian.Uint32(e[4:])})
 	}
 	return a, len(a) == 0 || a.valid()
 }

@@ -147,13 +147,11 @@ func (r *Node) version() byte {
 
 // ListedNode returns a removed node that blobs may still list as a replica, or "" if there is none.
 func ListedNode(r Reader) (id fs.NodeID, n Node, err error) {
-	err = Each(r, KeyNode, nil, func(key, value []byte) (more bool, err error) {
-		var next Node
-		if err := Decode(value, &next); err != nil || !next.Listed() {
-			return err == nil, err
+	err = List(r, KeyNode, nil, func(key []byte, next *Node) bool {
+		if next.Listed() {
+			id, n = fs.NodeID(key[1:]), *next
 		}
-		id, n = fs.NodeID(key[1:]), next
-		return false, nil
+		return id == ""
 	})
 	return id, n, err
 }

@@ -17,6 +17,7 @@ type versioned interface{ version() byte }
 
 // newestVersion returns the newest format version of a record that this build can read.
 func newestVersion(r Value) byte {
+	// partial: the other records have one version
 	switch r.(type) {
 	case *Counters:
 		return 4
@@ -79,14 +80,14 @@ func Decode(data []byte, r Value) error {
 	return nil
 }
 
-// Get decodes the value of key into r and reports whether the key exists.
+// Get decodes the value of key into r, unless r is nil, and reports whether the key exists.
 func Get(kv Reader, key []byte, r Value) (bool, error) {
 	data, err := kv.Get(key)
 	if err != nil {
 		return false, fmt.Errorf("read key %x: %w", key, err)
 	}
-	if data == nil {
-		return false, nil
+	if data == nil || r == nil {
+		return data != nil, nil
 	}
 	if err := Decode(data, r); err != nil {
 		return false, fmt.Errorf("key %x: %w", key, err)
@@ -94,14 +95,24 @@ func Get(kv Reader, key []byte, r Value) (bool, error) {
 	return true, nil
 }
 
-// Has reports whether a key exists.
-func Has(kv Reader, key []byte) (bool, error) {
-	data, err := kv.Get(key)
-	if err != nil {
-		return false, fmt.Errorf("read key %x: %w", key, err)
-	}
-	return data != nil, nil
+// Pointer is a pointer to a T that is a Value.
+type Pointer[T any] interface {
+	*T
+	Value
 }
+
+// List calls fn with the decoded records of one kind, until it returns false. If past is not nil,
+// it starts after that key.
+func List[T any, P Pointer[T]](r Reader, kind byte, past []byte, fn func(key []byte, record P) bool) error {
+	return Each(r, kind, past, func(key, value []byte) (bool, error) {
+		record := P(new(T))
+		err := Decode(value, record)
+		return err == nil && fn(key, record), err
+	})
+}
+
+// Has reports whether a key exists.
+func Has(kv Reader, key []byte) (bool, error) { return Get(kv, key, nil) }
 
 // Empty is the value of keys that carry all information themselves.
 type Empty struct{}

@@ -45,12 +45,10 @@ func (r *Login) version() byte {
 }
 
 func Logins(r Reader) (list []fs.Account, err error) {
-	err = Each(r, KeyLogin, nil, func(key, value []byte) (bool, error) {
-		var l Login
-		err := Decode(value, &l)
+	err = List(r, KeyLogin, nil, func(key []byte, l *Login) bool {
 		l.Name = string(key[1:])
 		list = append(list, l.Account)
-		return true, err
+		return true
 	})
 	return list, err
 }
@@ -67,11 +65,9 @@ type RevokedCertificate struct{ Time fs.Time }
 func (r *RevokedCertificate) wire(c *wire.Coder) { wire.Int(c, &r.Time) }
 
 func RevokedCertificates(r Reader) (list []fs.RevokedCertificate, err error) {
-	err = Each(r, KeyRevoked, nil, func(key, value []byte) (bool, error) {
-		var at RevokedCertificate
-		err := Decode(value, &at)
+	err = List(r, KeyRevoked, nil, func(key []byte, at *RevokedCertificate) bool {
 		list = append(list, fs.RevokedCertificate{Name: string(key[1:]), Time: at.Time})
-		return true, err
+		return true
 	})
 	return list, err
 }

@@ -18,11 +18,11 @@ type Inode struct {
 	Nameless   bool
 	XattrBytes uint64 // total size of names and values
 	// The directory that holds the only name of a file, or that held the last name of an orphan;
-	// see parents.go.
+	// see posix/parents.go.
 	ParentDir fs.Ino
 	// Of a directory: orphans that have it as their ParentDir.
 	OrphanCount uint64
-	Counted     bool // charged to its user and tree; see quota_accounts.go
+	Counted     bool // charged to its user and tree; see machine/quota_accounts.go
 	// The innermost quota tree that the inode is charged to; 0: none. The trees that enclose it are
 	// charged too.
 	Tree fs.Ino

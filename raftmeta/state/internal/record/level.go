@@ -57,7 +57,8 @@ var ErrTooOld = errors.New("this version of dfs is too old for the cluster: inst
 
 func CheckLevel(level uint64) error {
 	if level > NewestLevel {
-		return fmt.Errorf("the metadata has feature level %d, and this node knows levels up to %d: %w", level, NewestLevel, ErrTooOld)
+		return fmt.Errorf("the metadata has feature level %d, and this node knows levels up to %d: %w",
+			level, NewestLevel, ErrTooOld)
 	}
 	return nil
 }
@@ -77,7 +78,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelPlacement
 	case *command.CreateSnapshot, *command.RemoveSnapshot, *command.ScheduleSnapshots:
 		needs = LevelSnapshots
-	case *command.PutAccount, *command.ResetAccount, *command.RemoveAccount, *command.RevokeCertificate, *command.RestoreCertificate:
+	case *command.PutAccount, *command.ResetAccount, *command.RemoveAccount, *command.RevokeCertificate,
+		*command.RestoreCertificate:
 		needs = levelAccounts
 	case *command.MakeStripe, *command.DissolveStripe:
 		needs = LevelStripes
@@ -93,7 +95,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 	}
 	now, err := level()
 	if err == nil && now < needs {
-		err = fmt.Errorf("this needs feature level %d, and the cluster has level %d until all its nodes run the new version of dfs: %w", needs, now, fs.ErrNotSupported)
+		err = fmt.Errorf("this needs feature level %d, and the cluster has level %d "+
+			"until all its nodes run the new version of dfs: %w", needs, now, fs.ErrNotSupported)
 	}
 	return err
 }

@@ -66,7 +66,7 @@ func (r *SessionRecord) CheckWritable() error {
 
 // FillDerived sets the fields that are not stored with the session, because they follow from the
 // configuration, the nodes and the session's other fields.
-func (r *SessionRecord) FillDerived(config *Config, n *Counters) {
+func FillDerived(r *SessionRecord, config *Config, n *Counters) {
 	r.Cluster = config.Cluster
 	r.ReadOnly, r.NeedsFileRef = r.Mount.ReadOnly, r.Owner.Scope.Subtree != ""
 	r.TimeoutMillis = config.SessionTimeout

@@ -1,9 +1,61 @@
 package posix
 
 import (
+	"math"
+
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
 )
+
+const setAll = fs.SetMode | fs.SetUID | fs.SetGID | fs.SetSize | fs.SetAtime | fs.SetMtime
+
+// setattr changes attributes; see fs.Setattr. Even without any field it sets Ctime, like
+// chown(path, -1, -1).
+func (ns *Namespace) setattr(o *fs.Setattr) (OpResult, error) {
+	if o.Set&^setAll != 0 {
+		return OpResult{}, record.Refuse(fs.ErrInvalid)
+	}
+	i, err := ns.existingInode(o.Ino)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if err := ns.forbid(i, o.ForbiddenBy()); err != nil {
+		return OpResult{}, err
+	}
+	if o.Set&fs.SetSize != 0 {
+		if err := ns.truncate(i, o.Size); err != nil {
+			return OpResult{}, err
+		}
+		i.Mtime = o.Time
+	}
+	if o.Set&fs.SetMode != 0 && i.Type == fs.TypeSymlink {
+		return OpResult{}, record.Refuse(fs.ErrNotSupported)
+	}
+	o.Apply(&i.Attr)
+	ns.Touch(i)
+	if o.Set&fs.SetMode != 0 {
+		return OpResult{Inode: i}, ns.chmodACL(i)
+	}
+	return OpResult{Inode: i}, nil
+}
+
+// truncate sets the size of a regular file. It unmaps the data beyond the new end, so that a later
+// extension reads zeros.
+func (ns *fileData) truncate(i *record.Inode, size uint64) error {
+	if err := record.CheckRegular(i); err != nil {
+		return err
+	}
+	if size > fs.SizeMax {
+		return record.Refuse(fs.ErrFileTooBig)
+	}
+	if size < i.Size {
+		if err := ns.unmapRange(i, size, math.MaxUint64, ns.NewBudget()); err != nil {
+			return err
+		}
+	}
+	i.Size = size
+	return nil
+}
 
 // The flags of chattr(1) are an extended attribute, fs.XattrInodeFlags. So an inode that has no
 // extended attributes costs no look-up, and neither records nor messages have a field for them.
@@ -13,7 +65,7 @@ const fixed = fs.Immutable | fs.AppendOnly
 
 // Flags returns the flags of an inode. Before inodes had flags, the attribute could have any value,
 // and a malformed one means none.
-func (ns *Namespace) Flags(i *record.Inode) (fs.InodeFlags, error) {
+func (ns *inodeCache) Flags(i *record.Inode) (fs.InodeFlags, error) {
 	if !ns.HasFlags {
 		return 0, nil
 	}
@@ -26,7 +78,7 @@ func (ns *Namespace) Flags(i *record.Inode) (fs.InodeFlags, error) {
 }
 
 // forbid refuses a change of an inode that has one of the given flags.
-func (ns *Namespace) forbid(i *record.Inode, by fs.InodeFlags) error {
+func (ns *inodeCache) forbid(i *record.Inode, by fs.InodeFlags) error {
 	f, err := ns.Flags(i)
 	if err == nil && f&by != 0 {
 		return record.Refuse(fs.ErrPermission)
@@ -36,7 +88,7 @@ func (ns *Namespace) forbid(i *record.Inode, by fs.InodeFlags) error {
 
 // mayRemove refuses to take an inode's name away from a directory if the flags of one of them forbid
 // that.
-func (ns *Namespace) mayRemove(dir, i *record.Inode) error {
+func (ns *inodeCache) mayRemove(dir, i *record.Inode) error {
 	if err := ns.forbid(dir, fixed); err != nil {
 		return err
 	}
@@ -44,7 +96,7 @@ func (ns *Namespace) mayRemove(dir, i *record.Inode) error {
 }
 
 // mayWrite refuses to change the data of a file from an offset on if its flags forbid that.
-func (ns *Namespace) mayWrite(i *record.Inode, off uint64) error {
+func (ns *inodeCache) mayWrite(i *record.Inode, off uint64) error {
 	if off >= i.Size {
 		return ns.forbid(i, fs.Immutable)
 	}
