@@ -88,6 +88,13 @@ func filled(t *testing.T, v reflect.Value, path string) {
 	}
 }
 
+func TestOps_SurviveEncoding(t *testing.T) {
+	want := &Tx{fs.Tx{Ops: ops()}}
+	if got, err := Decode(Encode(want)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v becomes %+v, %v", want, got, err)
+	}
+}
+
 // The log entries that version 1 wrote. Never change these lines: new contents need a new kind.
 var goldenCommands = []string{
 	"01010203040e01010161020aff0303040501740c010708020102016106030101610404010161040501016102016202060601020304" +
@@ -170,11 +177,11 @@ func TestDecode_NewerCommandsAreUnknown(t *testing.T) {
 		"kind 0":    {0},
 		"kind 100":  {100},
 		"kind 255":  {255, 1},
-		"operation": Encode(&Tx{fs.Tx{Ops: []fs.Op{&fs.Remap{}}}}),
+		"operation": Encode(&Tx{fs.Tx{Ops: []fs.Op{newOp(opKind(len(ops())))}}}),
 	} {
 		if name == "operation" {
-			at := bytes.IndexByte(data, byte(opKind(len(ops()))))
-			data[at] = byte(opKind(len(ops()))) + 1
+			at := bytes.IndexByte(data, byte(len(ops())))
+			data[at] = byte(len(ops())) + 1
 		}
 		if cmd, err := Decode(data); !errors.Is(err, ErrUnknown) {
 			t.Errorf("%s: %+v, %v", name, cmd, err)

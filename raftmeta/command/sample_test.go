@@ -6,6 +6,9 @@ import (
 	"dfs/fs"
 )
 
+// opsOfVersion1 is how many operations the golden transaction has. Later ones must not change it.
+const opsOfVersion1 = 14
+
 // ops returns one operation of each kind, with a value in every field.
 func ops() []fs.Op {
 	return []fs.Op{
@@ -34,7 +37,7 @@ func info() fs.BlobInfo {
 
 func commands() []Command {
 	return []Command{
-		&Tx{fs.Tx{ID: fs.TxID{Session: 1, Seq: 2}, Epoch: 3, Done: 4, Ops: ops(), Blobs: []fs.BlobInfo{info()}, Replicas: 5}},
+		&Tx{fs.Tx{ID: fs.TxID{Session: 1, Seq: 2}, Epoch: 3, Done: 4, Ops: ops()[:opsOfVersion1], Blobs: []fs.BlobInfo{info()}, Replicas: 5}},
 		&Init{Cluster: "c", Time: 1, Replicas: 2, MinReplicas: 3, InlineMax: 4, SessionTimeout: 5,
 			Founders: []fs.NodeInfo{{ID: "n", Addr: "a:1", Zone: "z"}, {ID: "m", Addr: "b:1", Zone: "y"}}},
 		&OpenSession{Mount: fs.Mount{Host: "h", PID: 1, Path: "/p", Version: "v", Opened: 2, Subtree: "/s/t", ReadOnly: true},
