@@ -132,7 +132,7 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 	case *command.RaiseLevel:
 		err = c.raiseLevel(m)
 	default:
-		err = command.ErrUnknown
+		return command.ErrUnknown
 	}
 	return err
 }
