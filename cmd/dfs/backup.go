@@ -86,6 +86,9 @@ func (a *admin) backupCommand() *cobra.Command {
 			if every < 0 {
 				return fmt.Errorf("%w: --every %v: want a positive duration", config.ErrUsage, every)
 			}
+			if err := a.checkFileAccess(); err != nil { // --every would only log it
+				return err
+			}
 			r, err := backup.Open(cmd.Context(), args[0])
 			if err != nil {
 				return err
@@ -157,6 +160,9 @@ func backupLsCommand() *cobra.Command {
 
 // withMount calls fn with a mount of the filesystem that only this process uses.
 func (a *admin) withMount(ctx context.Context, name string, deps mount.Deps, stderr io.Writer, fn func(*mount.Client, *slog.Logger) error) error {
+	if err := a.checkFileAccess(); err != nil {
+		return err
+	}
 	cfg := mount.Config{}
 	cfg.Register(pflag.NewFlagSet("", pflag.ContinueOnError)) // sets the defaults
 	cfg.Hosts, cfg.Dir, cfg.Insecure, cfg.TLS, cfg.ConnectTimeout = a.Addr, name, a.Insecure, a.TLS, a.Timeout

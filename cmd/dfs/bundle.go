@@ -19,7 +19,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"dfs/cluster"
-	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
@@ -203,7 +202,7 @@ func packNode(ctx context.Context, node fs.Admin, id fs.NodeID, p *packer) {
 }
 
 func (a *admin) packMetrics(ctx context.Context, b *bundle, p *packer) {
-	credentials, err := a.TLS.Open(pki.RoleAdmin, nil)
+	credentials, err := a.TLS.Open(a.reportRole(), nil)
 	if err != nil {
 		p.problems = append(p.problems, fmt.Sprintf("metrics: %v", err))
 		return

@@ -22,6 +22,10 @@ certificate for a mount can be restricted to a directory and everything below it
 reading (--read-only). With the role account, the certificate is for a person or program that uses
 files over HTTP, and its name is that of the account ("dfs account add").
 
+The role admin gives no access to files. An operator who also runs ls, cat, cp, backup or restore needs
+a second certificate, with the role mount and another name, in the same directory (--out). On a node,
+reports such as "dfs status" work with the node's certificate.
+
 RENEWAL
 Certificates expire. dfsnode, dfsmount and dfs renew theirs in time. To replace an expired
 certificate, issue a new one with the same name into another directory (--out) and copy it over the
@@ -93,7 +97,9 @@ func caIssueCommand() *cobra.Command {
 		Example: `  dfs ca issue --role node --name n1 --host n1.example.org,10.0.0.1
   dfs ca issue --role mount --name laptop --days 30
   dfs ca issue --role mount --name web --subtree /www --read-only
-  dfs ca issue --role account --name alice`,
+  dfs ca issue --role account --name alice
+  dfs ca issue --role admin --name operator
+  dfs ca issue --role mount --name operator-files --out dfs-ca/operator`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if request.Role, err = pki.ParseRole(role); err != nil {

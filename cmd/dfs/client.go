@@ -45,33 +45,83 @@ func currentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 }
 
 // connect calls fn with a client for the cluster. Its context ends after --timeout.
+//
+// Without an admin's certificate it uses a node's, if there is one. The cluster allows reports with
+// that, so they work on each node, and it refuses changes.
 func (a *admin) connect(ctx context.Context, fn func(context.Context, *metarpc.Client) error) error {
-	return a.connectAs(ctx, func(ctx context.Context, c *metarpc.Client, _ *pki.Credentials) error { return fn(ctx, c) })
+	role := a.reportRole()
+	err := a.withRole(role, func(client *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
+		return a.timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, client) })
+	})
+	if role == pki.RoleNode && errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w; a node's certificate only allows reports: %s", err, a.howToIssue(pki.RoleAdmin))
+	}
+	return err
 }
 
-// connectAs is like connect, and also passes the credentials, which are nil without TLS. It renews
-// the certificate if that is due.
+// reportRole returns the role of the certificate that connect uses.
+func (a *admin) reportRole() pki.Role {
+	if a.lacks(pki.RoleAdmin) && !a.lacks(pki.RoleNode) {
+		return pki.RoleNode
+	}
+	return pki.RoleAdmin
+}
+
+// lacks reports whether the certificate is to come from --tls-dir, which has none with the role.
+func (a *admin) lacks(role pki.Role) bool {
+	if a.TLS.Dir == "" || a.TLS.Cert != "" {
+		return false
+	}
+	_, err := pki.FilesIn(a.TLS.Dir, role)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// checkFileAccess returns an error if --tls-dir has no certificate that allows access to files.
+func (a *admin) checkFileAccess() error {
+	if !a.lacks(pki.RoleMount) {
+		return nil
+	}
+	return fmt.Errorf("there is no certificate for the role %q in %s, and access to files needs one: %s",
+		pki.RoleMount, a.TLS.Dir, a.howToIssue(pki.RoleMount))
+}
+
+func (a *admin) howToIssue(role pki.Role) string {
+	return fmt.Sprintf(`run "dfs ca issue --role %s --name NEW-NAME" on the machine with the authority, `+
+		"and copy the files that it makes to %s", role, a.TLS.Dir)
+}
+
+// connectAs is like connect, but needs an admin's certificate. It also passes the credentials, which
+// are nil without TLS.
 func (a *admin) connectAs(ctx context.Context, fn func(context.Context, *metarpc.Client, *pki.Credentials) error) error {
 	return a.withClient(func(client *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) error {
-		ctx, cancel := context.WithTimeout(ctx, a.Timeout)
-		defer cancel()
-		err := fn(ctx, client, credentials)
-		if err == nil {
-			renew(ctx)
-		}
-		return err
+		return a.timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, client, credentials) })
 	})
 }
 
-// withClient is like connectAs, but fn may take as long as it needs: --timeout only limits each
-// RPC. fn can call its third argument to renew the certificate if that is due.
-func (a *admin) withClient(fn func(*metarpc.Client, *pki.Credentials, func(context.Context)) error) (err error) {
+// timed gives fn the time of --timeout, and renews the certificate after a success.
+func (a *admin) timed(ctx context.Context, renew func(context.Context), fn func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	err := fn(ctx)
+	if err == nil {
+		renew(ctx)
+	}
+	return err
+}
+
+// clientFunc uses a client for the cluster. It can call renew to renew the certificate if that is due.
+type clientFunc func(c *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) error
+
+// withClient is like connectAs, but fn may take as long as it needs: --timeout only limits each RPC.
+func (a *admin) withClient(fn clientFunc) error { return a.withRole(pki.RoleAdmin, fn) }
+
+func (a *admin) withRole(role pki.Role, fn clientFunc) (err error) {
 	addrs, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
 	if err != nil {
 		return fmt.Errorf("%w: --addr: %v", config.ErrUsage, err)
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	credentials, err := a.TLS.Open(pki.RoleAdmin, log)
+	credentials, err := a.TLS.Open(role, log)
 	if err != nil {
 		return err
 	}
@@ -91,7 +141,7 @@ func (a *admin) withClient(fn func(*metarpc.Client, *pki.Credentials, func(conte
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 	err = fn(client, credentials, func(ctx context.Context) {
-		if credentials == nil || !credentials.Due() {
+		if credentials == nil || role == pki.RoleNode || !credentials.Due() { // dfsnode renews its own
 			return
 		}
 		if err := credentials.Renew(ctx, cluster.RenewAt(dialer, func() []string { return addrs })); err != nil {

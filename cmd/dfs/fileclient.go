@@ -45,6 +45,9 @@ func (a *admin) client(ctx context.Context, flags *pflag.FlagSet, f *config.File
 	if err != nil {
 		return nil, err
 	}
+	if err := a.checkFileAccess(); err != nil {
+		return nil, err
+	}
 	credentials, err := a.TLS.Open(pki.RoleMount, nil)
 	if err != nil {
 		return nil, err

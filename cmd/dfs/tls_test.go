@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
+	dfsnode "dfs/cmd/dfsnode/node"
 	"dfs/cmd/internal/config"
 	"dfs/fs/rest"
 )
@@ -130,5 +132,72 @@ func TestBundle_ScrapesOverTLS(t *testing.T) {
 	files := unpack(t, data)
 	if a, b := files["metrics-0.txt"], files["metrics-1.txt"]; a != "dfs_secure 1\n" || b != "dfs_plain 1\n" {
 		t.Errorf("a node's metrics are %q, a mount's %q", a, b)
+	}
+}
+
+func TestFilesOverTLS_WithAnAdminCertificateSayWhatToIssue(t *testing.T) {
+	n, dir, place := &node{t: t, addr: "127.0.0.1:1"}, issued(t, newCA(t), pki.RoleAdmin), t.TempDir()
+	for _, args := range [][]string{
+		{"ls", "--http", n.addr}, {"backup", place}, {"backup", place, "--every", "1h"}, {"restore", place},
+	} {
+		code, _, errs := n.dfs("", append(args, "--tls-dir", dir, "--addr", n.addr)...)
+		if code == 0 || !strings.Contains(errs, "dfs ca issue --role mount --name NEW-NAME") || !strings.Contains(errs, dir) {
+			t.Errorf("dfs %q: exit code %d, %q", args, code, errs)
+		}
+	}
+}
+
+// startTLSCluster starts a cluster of one node. It returns the node's address and its --tls-dir.
+func startTLSCluster(t *testing.T, ca string) (addr, dir string) {
+	t.Helper()
+	cfg := dfsnode.Config{
+		Name: "n1", Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0",
+		HTTP: "off", Metrics: "off", Voters: 3, Replicas: 1, Placement: "weighted", SessionTimeout: 10 * time.Second,
+		GarbageGrace: time.Minute, ReplaceAfter: time.Minute, SweepInterval: time.Minute,
+	}
+	cfg.Log.Level, cfg.Log.Format, cfg.TLS.Dir = "info", "text", issued(t, ca, pki.RoleNode)
+	if err := cfg.Validate(); err != nil {
+		t.Fatal(err)
+	}
+	n, err := dfsnode.Open(t.Context(), cfg, dfsnode.Deps{Version: "test", Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return n.Addr(), cfg.TLS.Dir
+}
+
+func TestNodeCertificate_AllowsReportsButNoChanges(t *testing.T) {
+	addr, dir := startTLSCluster(t, newCA(t))
+	n, flags := &node{t: t, addr: addr}, " --addr "+addr+" --tls-dir "+dir
+	for _, report := range []string{"quota ls", "status", "node ls", "mount ls", "raft", "tx ls", "lock ls", "policy ls",
+		"snapshot ls", "explain /"} {
+		n.mustDfs(strings.Fields(report + flags)...)
+	}
+	for _, other := range []string{"snapshot create s", "account ls", "join-token create", "fsck"} {
+		code, _, errs := n.dfs("", strings.Fields(other+flags)...)
+		if code == 0 || !strings.Contains(errs, "dfs ca issue --role admin") {
+			t.Errorf("dfs %s: exit code %d, %q", other, code, errs)
+		}
+	}
+}
+
+func TestOperatorWithTwoCertificates_BacksUpAndRestores(t *testing.T) {
+	ca, place := newCA(t), t.TempDir()
+	addr, _ := startTLSCluster(t, ca)
+	n, dir := &node{t: t, addr: addr}, filepath.Join(ca, "operator")
+	n.mustDfs("ca", "issue", "--dir", ca, "--role", "admin", "--name", "operator")
+	n.mustDfs("ca", "issue", "--dir", ca, "--role", "mount", "--name", "operator-files", "--out", dir)
+	for _, args := range [][]string{{"quota", "ls"}, {"status"}, {"backup", place}, {"restore", place}} {
+		if code, _, errs := n.dfs("", append(args, "--addr", addr, "--tls-dir", dir)...); code != 0 {
+			t.Errorf("dfs %q: exit code %d, %q", args, code, errs)
+		}
+	}
+	if code, _, _ := n.dfs("", "ca", "issue", "--dir", newCA(t), "--role", "account", "--out", dir); code == 0 {
+		t.Error("a certificate of another authority was put into the directory")
 	}
 }
