@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs/durable"
+	"dfs/raftmeta/storage/internal/raftlog"
 )
 
 // asideFile exists while SetAside moves the metadata. It contains the name of the directory to
@@ -84,7 +85,7 @@ func finishSetAside(dir string) error {
 	if err := os.MkdirAll(to, 0o700); err != nil {
 		return err
 	}
-	parts := []string{logDir, logDir + nextSuffix, stateDir, snapshotsDir}
+	parts := []string{logDir, logDir + raftlog.NextSuffix, stateDir, snapshotsDir}
 	if filepath.Base(to) != discardPrefix {
 		parts = append(parts, RecoveredFile)
 	}

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"dfs/fs/durable"
+	"dfs/raftmeta/storage/internal/raftlog"
+	"dfs/raftmeta/storage/internal/storagetest"
 )
 
 // The process may be killed before each of the renames. The next Open must find no metadata, and all of
 // the old one must be in its new place.
 func TestSetAside_IsCompletedAfterACrash(t *testing.T) {
-	parts := []string{logDir, logDir + nextSuffix, stateDir, snapshotsDir}
+	parts := []string{logDir, logDir + raftlog.NextSuffix, stateDir, snapshotsDir}
 	for moved := range len(parts) + 1 {
 		dir := t.TempDir()
 		for _, part := range parts {
@@ -30,7 +32,7 @@ func TestSetAside_IsCompletedAfterACrash(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: testKeys, Fail: func(err error) { t.Error(err) }})
+		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, Fail: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatalf("%d parts were moved: %v", moved, err)
 		}
@@ -54,7 +56,7 @@ func TestSetAside_IsCompletedAfterACrash(t *testing.T) {
 // The process may be killed at each step of Discard. The next Open must find no metadata, and delete the old
 // one. What the node follows without metadata stays known.
 func TestDiscard_IsCompletedAfterACrash(t *testing.T) {
-	parts := []string{logDir, logDir + nextSuffix, stateDir, snapshotsDir}
+	parts := []string{logDir, logDir + raftlog.NextSuffix, stateDir, snapshotsDir}
 	for moved := range len(parts) + 2 {
 		dir := t.TempDir()
 		for _, part := range parts {
@@ -78,7 +80,7 @@ func TestDiscard_IsCompletedAfterACrash(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: testKeys, Fail: func(err error) { t.Error(err) }})
+		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, Fail: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatalf("%d parts were moved: %v", moved, err)
 		}

@@ -16,6 +16,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/keyring"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/storage/internal/storagetest"
 )
 
 const secret = "a secret that must not lie on the disk"
@@ -39,7 +40,7 @@ func fillStore(t *testing.T, c Config) {
 	for i := range 5000 { // several records of a snapshot
 		err = errors.Join(err, o.Set(fmt.Appendf(nil, "k%d %s", i, secret), []byte(secret)))
 	}
-	err = errors.Join(err, s.Log.SetUint64([]byte("CurrentTerm"), 1), s.Log.StoreLogs(entries), s.State.Write(o, Position{1500, 1}, nil))
+	err = errors.Join(err, s.Log.SetUint64([]byte("CurrentTerm"), 1), s.Log.StoreLogs(entries), s.State.Write(o, Position{Index: 1500, Term: 1}, nil))
 	snap, readErr := s.State.Read()
 	if err = errors.Join(err, readErr); err != nil {
 		t.Fatal(err)
@@ -90,8 +91,8 @@ func checkStore(t *testing.T, c Config) {
 	if err = errors.Join(err, content.Close()); err != nil || int64(len(dump)) != meta.Size || meta.Index != 1500 || len(meta.Configuration.Servers) != 1 {
 		t.Errorf("the snapshot is %+v, and has %d bytes, %v", meta, len(dump), err)
 	}
-	if m, at, err := loadDump(dump); err != nil || at.Index != 1500 || !bytes.Contains(dump, []byte(secret)) {
-		t.Errorf("the snapshot contains %v at %v, %v", m, at, err)
+	if at, err := VerifyDump(bytes.NewReader(dump)); err != nil || at.Index != 1500 || !bytes.Contains(dump, []byte(secret)) {
+		t.Errorf("the snapshot is at %v, %v", at, err)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
@@ -120,7 +121,7 @@ func filesWith(t *testing.T, dir, text string) (found []string) {
 // The process may be killed at any step. Until the next start is complete, some files are not
 // encrypted yet.
 func TestSwitchedOnEncryption_LeavesNothingReadable(t *testing.T) {
-	keys, killed := newKeys(), errors.New("killed")
+	keys, killed := storagetest.NewKeys(), errors.New("killed")
 	plain := t.TempDir()
 	fillStore(t, encryptionConfig(plain, nil))
 	checkStore(t, encryptionConfig(plain, nil))
@@ -129,7 +130,7 @@ func TestSwitchedOnEncryption_LeavesNothingReadable(t *testing.T) {
 	}
 	for _, at := range []string{"log.write", "log.copied", "log.replace", "log.removed", ""} {
 		t.Run(at, func(t *testing.T) {
-			c := encryptionConfig(copyDir(t, plain), keys)
+			c := encryptionConfig(storagetest.CopyDir(t, plain), keys)
 			c.Faults = func(step string) error {
 				if step == at {
 					return killed
@@ -166,7 +167,7 @@ func TestSwitchedOnEncryption_WithAClockThatIsBehindNeedsANewSnapshot(t *testing
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Keys = newKeys()
+	c.Keys = storagetest.NewKeys()
 	s, err := Open(c)
 	if err != nil {
 		t.Fatal(err)
@@ -181,70 +182,15 @@ func TestSwitchedOnEncryption_WithAClockThatIsBehindNeedsANewSnapshot(t *testing
 
 func TestEncryptedStore_IsRefusedWithoutItsKeys(t *testing.T) {
 	dir := t.TempDir()
-	c := encryptionConfig(dir, newKeys())
+	c := encryptionConfig(dir, storagetest.NewKeys())
 	fillStore(t, c)
 	if found := filesWith(t, dir, secret); len(found) > 0 {
 		t.Errorf("not encrypted: %v", found)
 	}
-	for name, keys := range map[string]*keyring.Keys{"none": nil, "others": newKeys()} {
+	for name, keys := range map[string]*keyring.Keys{"none": nil, "others": storagetest.NewKeys()} {
 		if _, err := Open(encryptionConfig(dir, keys)); !errors.Is(err, fs.ErrCorrupt) || !bytes.Contains([]byte(err.Error()), []byte(keyring.Name)) {
 			t.Errorf("with the keys %s: %v", name, err)
 		}
 	}
 	checkStore(t, c)
-}
-
-func TestEncryptedSnapshot_NoDamageGoesUnnoticed(t *testing.T) {
-	keys := newKeys()
-	for _, size := range []int{0, 1, recordBytes, 3*recordBytes - 1, 3 * recordBytes} {
-		plain := bytes.Repeat([]byte("0123456"), size/7+1)[:size]
-		var file bytes.Buffer
-		w := newSealer(&file, keys, "id")
-		for rest := plain; len(rest) > 0; {
-			n, err := w.Write(rest[:min(len(rest), 50_000)])
-			if rest = rest[n:]; err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := w.close(); err != nil || plainSize(int64(file.Len())) != int64(size) {
-			t.Fatalf("the file for %d bytes seems to have %d, %v", size, plainSize(int64(file.Len())), err)
-		}
-		read := func(file []byte, id string) ([]byte, error) {
-			r, _, err := newOpener(io.NopCloser(bytes.NewReader(file)), keys, id)
-			if err != nil {
-				return nil, err
-			}
-			return io.ReadAll(r)
-		}
-		good := file.Bytes()
-		if got, err := read(good, "id"); err != nil || !bytes.Equal(got, plain) {
-			t.Fatalf("%d bytes were written, and %d read, %v", size, len(got), err)
-		}
-		if _, err := read(good, "another"); !errors.Is(err, fs.ErrCorrupt) {
-			t.Errorf("the file of another snapshot: %v", err)
-		}
-		const record = recordBytes + keyring.Overhead
-		head, records := good[:len(sealedMagic)], good[len(sealedMagic):]
-		for at := 0; at < len(records); at += 9973 {
-			bad := bytes.Clone(good)
-			bad[len(head)+at] ^= 1
-			if _, err := read(bad, "id"); !errors.Is(err, fs.ErrCorrupt) {
-				t.Errorf("byte %d of %d changed: %v", at, size, err)
-			}
-		}
-		if size < 2*recordBytes {
-			continue
-		}
-		for name, bad := range map[string][][]byte{
-			"truncated":   {head, records[:record]},
-			"exchanged":   {head, records[record : 2*record], records[:record], records[2*record:]},
-			"left out":    {head, records[:record], records[2*record:]},
-			"repeated":    {head, records, records[2*record:]},
-			"without end": {head, records[:2*record]},
-		} {
-			if _, err := read(bytes.Join(bad, nil), "id"); !errors.Is(err, fs.ErrCorrupt) {
-				t.Errorf("%s: %v", name, err)
-			}
-		}
-	}
 }

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 	"sync"
 
 	"dfs/fs/durable"
+	"dfs/raftmeta/storage/internal/ondisk"
 )
 
 // Files of a History, in the directory of the state databases.
@@ -65,10 +65,10 @@ func openHistory(dir string) (*History, error) {
 		return nil, errors.Join(err, file.Close())
 	}
 	h := &History{dir: dir, file: file}
-	if b, err := decodeValue([]byte(appliedFile), applied); err == nil && len(b) == positionSize {
-		h.applied = parsePosition(b)
+	if b, err := ondisk.DecodeValue([]byte(appliedFile), applied); err == nil && len(b) == ondisk.PositionSize {
+		h.applied = ondisk.ParsePosition(b)
 	}
-	if b, err := decodeValue([]byte(termsFile), terms); err == nil {
+	if b, err := ondisk.DecodeValue([]byte(termsFile), terms); err == nil {
 		h.changes = ParseTermChanges(b)
 	}
 	return h, nil
@@ -84,7 +84,7 @@ func (h *History) Advance(to Position, changes ...TermChange) error {
 	if to.Index <= h.applied.Index {
 		return nil // the log is being replayed
 	}
-	if _, err := h.file.WriteAt(encodeValue([]byte(appliedFile), to.encode()), 0); err != nil {
+	if _, err := h.file.WriteAt(ondisk.EncodeValue([]byte(appliedFile), ondisk.EncodePosition(to)), 0); err != nil {
 		return fmt.Errorf("record the last applied entry: %w", err)
 	}
 	h.mu.Lock()
@@ -106,7 +106,7 @@ func (h *History) Learn(changes []TermChange) error {
 	if all = all[max(len(all)-termChangesMax, 0):]; slices.Equal(all, h.changes) {
 		return nil
 	}
-	content := encodeValue([]byte(termsFile), AppendTermChanges(nil, all...))
+	content := ondisk.EncodeValue([]byte(termsFile), AppendTermChanges(nil, all...))
 	if err := durable.WriteFile(filepath.Join(h.dir, termsFile), content, 0o600); err != nil {
 		return fmt.Errorf("record where a term begins in the log: %w", err)
 	}
@@ -147,9 +147,9 @@ func (a Applied) ChangeTo(term uint64) (TermChange, bool) {
 // ExcludesEntry reports whether no log can have both this beginning and an entry at p.
 func (a Applied) ExcludesEntry(p Position) bool {
 	if p.Index >= a.Last.Index {
-		return p.excludes(a.Last)
+		return excludes(p, a.Last)
 	}
-	return p.excludes(a.Last) || slices.ContainsFunc(a.Changes, func(c TermChange) bool { return p.excludes(c.Last) || p.excludes(c.First) })
+	return excludes(p, a.Last) || slices.ContainsFunc(a.Changes, func(c TermChange) bool { return excludes(p, c.Last) || excludes(p, c.First) })
 }
 
 // ExcludesChange reports whether no log can have both this beginning and the change c.
@@ -162,28 +162,22 @@ func (a Applied) ExcludesChange(c TermChange) bool {
 
 // excludes reports whether no log has entries at both positions, because terms never fall in a log.
 // The zero Position excludes nothing.
-func (p Position) excludes(q Position) bool {
+func excludes(p, q Position) bool {
 	return p.Index > 0 && q.Index > 0 && (p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term)
-}
-
-const positionSize = 16 // bytes
-
-func parsePosition(b []byte) Position {
-	return Position{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}
 }
 
 // AppendTermChanges encodes changes. The format is stored on disk and sent to other nodes.
 func AppendTermChanges(b []byte, changes ...TermChange) []byte {
 	for _, c := range changes {
-		b = append(append(b, c.Last.encode()...), c.First.encode()...)
+		b = append(append(b, ondisk.EncodePosition(c.Last)...), ondisk.EncodePosition(c.First)...)
 	}
 	return b
 }
 
 // ParseTermChanges is the reverse of AppendTermChanges.
 func ParseTermChanges(b []byte) (changes []TermChange) {
-	for ; len(b) >= 2*positionSize; b = b[2*positionSize:] {
-		changes = append(changes, TermChange{parsePosition(b), parsePosition(b[positionSize:])})
+	for ; len(b) >= 2*ondisk.PositionSize; b = b[2*ondisk.PositionSize:] {
+		changes = append(changes, TermChange{ondisk.ParsePosition(b), ondisk.ParsePosition(b[ondisk.PositionSize:])})
 	}
 	return changes
 }

@@ -14,15 +14,15 @@ func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, ahead := TermChange{Position{4, 1}, Position{6, 2}}, TermChange{Position{20, 2}, Position{22, 5}}
-	if err := errors.Join(h.Advance(Position{9, 2}, first), h.Advance(Position{7, 2}, first), h.Learn([]TermChange{ahead}), h.close()); err != nil {
+	first, ahead := TermChange{Position{Index: 4, Term: 1}, Position{Index: 6, Term: 2}}, TermChange{Position{Index: 20, Term: 2}, Position{Index: 22, Term: 5}}
+	if err := errors.Join(h.Advance(Position{Index: 9, Term: 2}, first), h.Advance(Position{Index: 7, Term: 2}, first), h.Learn([]TermChange{ahead}), h.close()); err != nil {
 		t.Fatal(err)
 	}
 	if h, err = openHistory(dir); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = h.close() }()
-	if got, want := h.Applied(), (Applied{Position{9, 2}, []TermChange{first}}); !reflect.DeepEqual(got, want) {
+	if got, want := h.Applied(), (Applied{Position{Index: 9, Term: 2}, []TermChange{first}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -35,7 +35,7 @@ func TestApplied_ExcludesNothingOfItsOwnLog(t *testing.T) {
 		term := uint64(1)
 		for i := range uint64(rapid.IntRange(1, 30).Draw(t, "length")) {
 			term += rapid.SampledFrom([]uint64{0, 0, 1, 2}).Draw(t, "terms")
-			p := Position{i + 1, term}
+			p := Position{Index: i + 1, Term: term}
 			if entries = append(entries, p); i > 0 && rapid.Bool().Draw(t, "no command") {
 				continue
 			}
@@ -64,16 +64,19 @@ func TestApplied_ExcludesNothingOfItsOwnLog(t *testing.T) {
 }
 
 func TestApplied_ExcludesOtherHistories(t *testing.T) {
-	a := Applied{Position{30, 4}, []TermChange{{Position{20, 2}, Position{23, 4}}}}
-	for _, p := range []Position{{30, 3}, {30, 5}, {25, 5}, {31, 3}, {15, 4}, {24, 2}} {
+	a := Applied{Position{Index: 30, Term: 4}, []TermChange{{Position{Index: 20, Term: 2}, Position{Index: 23, Term: 4}}}}
+	for _, p := range []Position{
+		{Index: 30, Term: 3}, {Index: 30, Term: 5}, {Index: 25, Term: 5},
+		{Index: 31, Term: 3}, {Index: 15, Term: 4}, {Index: 24, Term: 2},
+	} {
 		if !a.ExcludesEntry(p) {
 			t.Errorf("the entry %v is possible", p)
 		}
 	}
 	for name, c := range map[string]TermChange{
-		"another leader of the same term": {Position{20, 2}, Position{22, 4}},
-		"the term ends earlier":           {Position{28, 4}, Position{35, 5}},
-		"the term does not exist":         {Position{10, 2}, Position{12, 6}},
+		"another leader of the same term": {Position{Index: 20, Term: 2}, Position{Index: 22, Term: 4}},
+		"the term ends earlier":           {Position{Index: 28, Term: 4}, Position{Index: 35, Term: 5}},
+		"the term does not exist":         {Position{Index: 10, Term: 2}, Position{Index: 12, Term: 6}},
 	} {
 		if !a.ExcludesChange(c) {
 			t.Errorf("%s: the change %v is possible", name, c)

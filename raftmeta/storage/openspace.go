@@ -5,16 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"dfs/fs"
-	"dfs/fs/durable"
-	"dfs/raftmeta/hclogger"
 	"dfs/raftmeta/space"
+	"dfs/raftmeta/storage/internal/snapshot"
+	"dfs/raftmeta/storage/internal/statedb"
 )
 
 // WaitForSpace returns the disk of dir, a node's metadata directory, when it has enough space for the
@@ -30,18 +27,19 @@ func WaitForSpace(ctx context.Context, dir string, faults fs.Faults, logger *slo
 	if err != nil {
 		return nil, fmt.Errorf("check the space on the disk of the metadata: %w", err)
 	}
-	if err := removeUnfinished(dir); err != nil {
+	if err := snapshot.RemoveUnfinished(dir); err != nil {
 		return nil, err
 	}
 	full := disk.Admit(0)
 	if errors.Is(full, fs.ErrNoSpace) {
-		if err := removeOldSnapshots(dir, logger); err != nil {
+		if err := snapshot.RemoveOld(dir, logger); err != nil {
 			return nil, err
 		}
 		full = disk.Admit(0)
 	}
 	if errors.Is(full, fs.ErrNoSpace) {
-		if err := removeState(dir, faults, logger); err != nil {
+		logger.Warn("the disk is full: removing the state, which is rebuilt from the snapshot and the log", "dir", dir)
+		if err := statedb.Remove(filepath.Join(dir, stateDir), faults); err != nil {
 			return nil, err
 		}
 		full = disk.Admit(0)
@@ -59,52 +57,4 @@ func WaitForSpace(ctx context.Context, dir string, faults fs.Faults, logger *slo
 		}
 	}
 	return disk, full
-}
-
-// removeUnfinished removes snapshots that were being written when the process ended. Raft never
-// removes them.
-func removeUnfinished(dir string) error {
-	left, err := filepath.Glob(filepath.Join(dir, snapshotsDir, "*.tmp"))
-	if err != nil {
-		return err
-	}
-	for _, path := range left {
-		if err := os.RemoveAll(path); err != nil {
-			return fmt.Errorf("remove an unfinished snapshot: %w", err)
-		}
-	}
-	return nil
-}
-
-// removeOldSnapshots removes all snapshots but the newest one.
-func removeOldSnapshots(dir string, logger *slog.Logger) error {
-	store, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, hclogger.New(logger, "snapshots"))
-	if err == nil {
-		err = store.ReapSnapshots()
-	}
-	if err != nil {
-		return fmt.Errorf("remove old snapshots: %w", err)
-	}
-	return nil
-}
-
-// removeState removes the state. It removes the file CURRENT first: otherwise, after a crash in the
-// middle, the next start would use what is left of the state.
-func removeState(dir string, faults fs.Faults, logger *slog.Logger) error {
-	logger.Warn("the disk is full: removing the state, which is rebuilt from the snapshot and the log", "dir", dir)
-	state := filepath.Join(dir, stateDir)
-	err := os.Remove(filepath.Join(state, currentFile))
-	if err == nil || errors.Is(err, os.ErrNotExist) {
-		err = durable.SyncDir(state)
-	}
-	if err == nil || errors.Is(err, os.ErrNotExist) {
-		err = faults.At("state.drop")
-	}
-	if err == nil {
-		err = os.RemoveAll(state)
-	}
-	if err != nil {
-		return fmt.Errorf("remove the state: %w", err)
-	}
-	return nil
 }

@@ -47,7 +47,7 @@ func (s *Store) Recover() (Recovery, error) {
 	if len(list) > 0 {
 		snap = list[0].Index
 	}
-	at, members := s.State.lastWrite()
+	at, members := s.State.LastWrite()
 	applied := at.Index
 	if applied > max(last, snap) {
 		return Recovery{}, fmt.Errorf("the state has applied entry %d, but the log ends at %d: %w", applied, max(last, snap), fs.ErrCorrupt)
@@ -60,14 +60,14 @@ func (s *Store) Recover() (Recovery, error) {
 			return Recovery{}, err
 		}
 	}
-	r := Recovery{HasState: hasState, Restore: s.Log.changesState(applied, snap), Begin: snap, Snapshots: s.Snapshots}
+	r := Recovery{HasState: hasState, Restore: s.Log.ChangesState(applied, snap), Begin: snap, Snapshots: s.Snapshots}
 	if snap > 0 {
 		r.Members = MembersIn(list[0])
 	}
 	if applied > snap && members != nil {
-		r.Begin, r.Members, r.Snapshots = at.Index, members, &startStore{s.Snapshots, members.asSnapshot(at)}
+		r.Begin, r.Members, r.Snapshots = at.Index, members, &startStore{s.Snapshots, asSnapshot(members, at)}
 		if snap > 0 && first > snap {
-			s.Log.snapshotEnd = Position{snap, list[0].Term}
+			s.Log.SetSnapshotEnd(Position{Index: snap, Term: list[0].Term})
 		}
 	}
 	stale := 0 < last && last < snap
@@ -80,18 +80,6 @@ func (s *Store) Recover() (Recovery, error) {
 		return r, s.Log.DeleteRange(first, last)
 	}
 	return r, nil
-}
-
-// changesState reports whether the state after the entry at to may differ from that after the entry at
-// from: there is a command in between, or the log does not have all of these entries.
-func (l *Log) changesState(from, to uint64) bool {
-	for i := from + 1; i <= to; i++ {
-		var entry raft.Log
-		if err := l.read(i, &entry); err != nil || entry.Type == raft.LogCommand {
-			return true
-		}
-	}
-	return false
 }
 
 // checkVotes returns ErrCorrupt if the stable store has no term. It is called for a node with a log
@@ -131,6 +119,33 @@ func (s *Store) estimateStateSize() error {
 	if err != nil {
 		return fmt.Errorf("measure the files of the state: %w", err)
 	}
-	s.State.size.Store(min(size, used))
+	s.State.SetSize(min(size, used))
 	return nil
+}
+
+// MembersIn returns the members at the time of a snapshot.
+func MembersIn(m *raft.SnapshotMeta) *Members {
+	return &Members{Index: m.ConfigurationIndex, Configuration: raft.EncodeConfiguration(m.Configuration)}
+}
+
+// asSnapshot describes the state as if it were a snapshot, from which Raft can begin.
+func asSnapshot(m *Members, at Position) *raft.SnapshotMeta {
+	return &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, ID: "state", Index: at.Index, Term: at.Term,
+		Configuration: raft.DecodeConfiguration(m.Configuration), ConfigurationIndex: m.Index}
+}
+
+// startStore is a SnapshotStore that shows Raft another snapshot the first time it asks. It does so
+// when it starts, and with NoSnapshotRestoreOnStart it does not open the snapshot.
+type startStore struct {
+	*SnapshotStore
+	first *raft.SnapshotMeta
+}
+
+// List implements raft.SnapshotStore.
+func (s *startStore) List() ([]*raft.SnapshotMeta, error) {
+	if m := s.first; m != nil {
+		s.first = nil
+		return []*raft.SnapshotMeta{m}, nil
+	}
+	return s.SnapshotStore.List()
 }

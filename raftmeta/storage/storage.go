@@ -4,57 +4,27 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"path/filepath"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"dfs/fs"
-	"dfs/fs/keyring"
-	"dfs/raftmeta/hclogger"
 	"dfs/raftmeta/space"
+	"dfs/raftmeta/storage/internal/raftlog"
+	"dfs/raftmeta/storage/internal/snapshot"
+	"dfs/raftmeta/storage/internal/statedb"
 )
 
-// Config is the configuration of a Store. Dir, Logger and Fail are required.
-type Config struct {
-	Dir    string      // the node's metadata directory, which the caller has locked
-	Disk   *space.Disk // the disk of Dir, from WaitForSpace; if nil, Open opens it
-	Logger *slog.Logger
-	Faults fs.Faults
-	Keys   *keyring.Keys // encrypt everything; nil: nothing is encrypted
+// VerifyAtOpen limits how long the verification of the tables may delay the start of a node, and how
+// long that of the log may. Scrub and Log.VerifyRest verify the rest right afterwards.
+var VerifyAtOpen = 10 * time.Second // a variable for tests
 
-	// Fail is called when the log or the state has failed, or is damaged. It must stop the node,
-	// and its argument tells the operator what to do. It is called from any goroutine, Raft's
-	// included, so it must not wait for Raft to stop.
-	Fail func(error)
-	// Synced, if not nil, is called after each write of log entries with the time that the write
-	// and its sync took. It must not block.
-	Synced func(time.Duration)
-	// IsLeader, if not nil, reports whether Raft leads now. Then the log accepts commands before
-	// they are synced, and the caller must use WaitSynced and SyncedUpTo.
-	IsLeader func() bool
-
-	// SegmentBytes is the size of the log's files, and MemtableBytes that of the state's memtables.
-	// The default, which is also the maximum, depends on the size of the disk: 16 to 64 MiB.
-	SegmentBytes  int
-	MemtableBytes int64
-	// LogCacheBytes is how many bytes of log entries are kept in memory. Default 16 MiB; a negative
-	// value switches the cache off.
-	LogCacheBytes int
-}
-
-func (c *Config) synced(d time.Duration) {
-	if c.Synced != nil {
-		c.Synced(d)
-	}
-}
+// memtableBytesMax is the default size of a memtable. Small disks have smaller ones.
+const memtableBytesMax = 64 << 20
 
 // Subdirectories of Config.Dir.
 const (
 	logDir       = "wal"
 	stateDir     = "state"
-	snapshotsDir = "snapshots" // hashicorp/raft chooses this name
+	snapshotsDir = snapshot.DirName
 )
 
 // Store is all metadata that a node keeps on disk.
@@ -95,16 +65,14 @@ func (s *Store) open(c *Config) (err error) {
 	unit := s.Disk.Unit()
 	c.SegmentBytes = min(cmp.Or(c.SegmentBytes, int(unit)), int(unit))
 	c.MemtableBytes = min(cmp.Or(c.MemtableBytes, memtableBytesMax), unit)
-	if s.Log, err = openLog(filepath.Join(c.Dir, logDir), c); err != nil {
+	if s.Log, err = raftlog.Open(filepath.Join(c.Dir, logDir), c, VerifyAtOpen); err != nil {
 		return err
 	}
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(c.Dir, snapshotsKept, hclogger.New(c.Logger, "snapshots"))
-	if err != nil {
-		return fmt.Errorf("open the snapshots: %w", err)
+	if s.Snapshots, err = snapshot.OpenStore(c); err != nil {
+		return err
 	}
-	s.Snapshots = &SnapshotStore{FileSnapshotStore: snaps, dir: filepath.Join(c.Dir, snapshotsDir), disk: s.Disk, keys: c.Keys}
 	fresh := false
-	if s.State, fresh, err = openStateDB(filepath.Join(c.Dir, stateDir), c); err != nil {
+	if s.State, fresh, err = statedb.Open(filepath.Join(c.Dir, stateDir), c, VerifyAtOpen); err != nil {
 		return err
 	}
 	if s.History, err = openHistory(filepath.Join(c.Dir, stateDir)); err != nil {
@@ -121,7 +89,7 @@ func (s *Store) open(c *Config) (err error) {
 		}
 	}
 	if c.Keys != nil {
-		if err := s.Snapshots.encrypt(); err != nil {
+		if err := s.Snapshots.Encrypt(); err != nil {
 			c.Logger.Warn("the snapshot is not encrypted yet; a new one replaces it after the next change", "err", err)
 		}
 	}

@@ -1,0 +1,51 @@
+package ondisk
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// NumberedFiles returns the files in dir whose names end with suffix, the oldest first.
+func NumberedFiles(dir, suffix string) ([]string, error) {
+	entries, err := os.ReadDir(dir) // sorted; the names begin with numbers of equal length
+	if err != nil {
+		return nil, err
+	}
+	var paths []string
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), suffix) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths, nil
+}
+
+// SyncNewest syncs the n newest files of NumberedFiles.
+func SyncNewest(dir, suffix string, n int) error {
+	files, err := NumberedFiles(dir, suffix)
+	for _, file := range files[max(len(files)-n, 0):] {
+		err = errors.Join(err, syncFile(file))
+	}
+	return err
+}
+
+func syncFile(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// Uninterrupted repeats a system call as long as signals interrupt it.
+func Uninterrupted(call func() error) error {
+	for {
+		if err := call(); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+}

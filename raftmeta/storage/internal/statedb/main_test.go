@@ -1,0 +1,9 @@
+package statedb
+
+import (
+	"testing"
+
+	"dfs/raftmeta/storage/internal/storagetest"
+)
+
+func TestMain(m *testing.M) { storagetest.Main(m) }

@@ -1,0 +1,115 @@
+// Package storagetest has what the tests of the log, the state and the snapshots share.
+package storagetest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	iofs "io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/fs/keyring"
+	"dfs/raftmeta/state"
+)
+
+// encryptionEnv chooses whether the tests use encryption: 1 or 0. Otherwise half of the runs do.
+const encryptionEnv = "DFS_TEST_ENCRYPTION"
+
+// Keys are nil in runs without encryption.
+var Keys *keyring.Keys
+
+// VerifyAtOpen is what tests pass as the time for verification; see VerifyLater.
+var VerifyAtOpen = 10 * time.Second
+
+// Main is the TestMain of these packages. It sets Keys.
+func Main(m *testing.M) {
+	encrypted := os.Getenv(encryptionEnv)
+	if encrypted == "" {
+		encrypted = fmt.Sprint(rand.IntN(2))
+	}
+	fmt.Printf("%s=%s\n", encryptionEnv, encrypted) // shown if a test fails
+	if encrypted == "1" {
+		Keys = NewKeys()
+	}
+	os.Exit(m.Run())
+}
+
+// NewKeys returns keys that differ from all others.
+func NewKeys() *keyring.Keys {
+	dir, err := os.MkdirTemp("", "keys")
+	if err != nil {
+		panic(err)
+	}
+	keys, err := keyring.Open(dir, []keyring.Master{{1}})
+	if err = errors.Join(err, os.RemoveAll(dir)); err != nil {
+		panic(err)
+	}
+	return keys
+}
+
+// VerifyLater makes a node start without verifying its log and tables first, until the test ends.
+func VerifyLater(t *testing.T) {
+	old := VerifyAtOpen
+	VerifyAtOpen = 0
+	t.Cleanup(func() { VerifyAtOpen = old })
+}
+
+// Flip changes one bit of a file.
+func Flip(t *testing.T, path string, at int64) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b [1]byte
+	if _, err := f.ReadAt(b[:], at); err != nil {
+		t.Fatal(err)
+	}
+	b[0] ^= 1 << (at % 8)
+	if _, err := f.WriteAt(b[:], at); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// CopyDir copies a directory that may be in use. It leaves out files that are deleted meanwhile.
+func CopyDir(t *testing.T, from string) string {
+	t.Helper()
+	to := t.TempDir()
+	err := filepath.WalkDir(from, func(path string, d iofs.DirEntry, err error) error {
+		if errors.Is(err, iofs.ErrNotExist) {
+			return nil
+		}
+		rel, _ := filepath.Rel(from, path) // cannot fail: path begins with from
+		if err != nil || d.IsDir() {
+			return errors.Join(err, os.MkdirAll(filepath.Join(to, rel), 0o700))
+		}
+		data, err := os.ReadFile(path)
+		if errors.Is(err, iofs.ErrNotExist) {
+			return nil
+		}
+		return errors.Join(err, os.WriteFile(filepath.Join(to, rel), data, 0o600))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return to
+}
+
+// Memory returns a state with n keys.
+func Memory(t *testing.T, n int) *state.Memory {
+	t.Helper()
+	m := state.NewMemory()
+	for i := range n {
+		if err := m.Set(fmt.Appendf(nil, "k%06d", i), bytes.Repeat([]byte{byte(i)}, 1+i%900)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return m
+}
