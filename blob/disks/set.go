@@ -26,7 +26,7 @@ type Store interface {
 	SetCluster(id string) error
 	// Failed returns a channel that receives one error when the store can be used no longer.
 	Failed() <-chan error
-	// Hangs reports whether the disk has not answered for a few seconds.
+	// Hangs reports whether the disk has not replied for a few seconds.
 	Hangs() bool
 	Close() error
 }

@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/raftmeta/metarpc"
@@ -49,15 +47,11 @@ func newSecret() fs.Secret {
 }
 
 func (a *admin) accountCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "account",
 		Short: "Let people and programs use files over HTTP, and revoke that",
 		Long:  accountLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.accountAddCommand(), a.accountLsCommand(), a.accountResetCommand(), a.accountRmCommand())
-	return cmd
+	}, a.accountAddCommand(), a.accountLsCommand(), a.accountResetCommand(), a.accountRmCommand())
 }
 
 func (a *admin) accountAddCommand() *cobra.Command {
@@ -76,23 +70,24 @@ func (a *admin) accountAddCommand() *cobra.Command {
 				}
 			}
 			if cmd.Flags().Changed("user") && user == "" {
-				return fmt.Errorf("%w: --user is empty; for the rights of root, leave it out", config.ErrUsage)
+				return usageError("--user is empty; for the rights of root, leave it out")
 			}
 			if user != "" {
 				u, err := access.NamedUser(user)
 				if err != nil {
-					return fmt.Errorf("%w: --user: %v", config.ErrUsage, err)
+					return usageError("--user: %v", err)
 				}
 				account.Root, account.UID, account.GID, account.Groups = u.Root, u.UID, u.GID, u.Groups
 			}
 			if days < 0 {
-				return fmt.Errorf("%w: --days %d: want 1 or more", config.ErrUsage, days)
+				return usageError("--days %d: want 1 or more", days)
 			}
 			if days > 0 {
 				account.Expires = fs.TimeOf(time.Now().AddDate(0, 0, days))
 			}
 			if !fs.ValidName(account.Name) {
-				return fmt.Errorf("%w: the name %q: want letters, digits, '.', '_' and '-', %d at most, and first a letter or a digit", config.ErrUsage, account.Name, fs.AccountNameMax)
+				return usageError("the name %q: want letters, digits, '.', '_' and '-', %d at most, "+
+					"and first a letter or a digit", account.Name, fs.AccountNameMax)
 			}
 			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
 				dir, err := treePath(ctx, c, account.Directory)
@@ -104,12 +99,14 @@ func (a *admin) accountAddCommand() *cobra.Command {
 				}
 				err = c.PutAccount(ctx, account)
 				if errors.Is(err, fs.ErrExist) {
-					return fmt.Errorf("there is an account %s already; \"dfs account reset\" gives it a new secret, and \"dfs account rm\" removes it", account.Name)
+					return fmt.Errorf("there is an account %s already; \"dfs account reset\" gives it a new secret, "+
+						"and \"dfs account rm\" removes it", account.Name)
 				}
 				if err != nil {
 					return err
 				}
-				if _, err = fmt.Fprintln(cmd.OutOrStdout(), string(account.Secret)); err != nil || !isTerminal(cmd.ErrOrStderr()) {
+				if _, err = fmt.Fprintln(cmd.OutOrStdout(), string(account.Secret)); err != nil ||
+					!isTerminal(cmd.ErrOrStderr()) {
 					return err // scripts take all output for the secret
 				}
 				return writeAccounts(cmd.ErrOrStderr(), []fs.Account{account})
@@ -117,8 +114,10 @@ func (a *admin) accountAddCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&user, "user", "", "name or number of a user of this machine, whose permissions and present groups the account gets (default: root)")
-	flags.StringVar(&account.Directory, "directory", "", "what the account sees as the root, given as a path from the root of the filesystem, or in a mount on this machine (default: all files)")
+	flags.StringVar(&user, "user", "", "name or number of a user of this machine, "+
+		"whose permissions and present groups the account gets (default: root)")
+	flags.StringVar(&account.Directory, "directory", "", "what the account sees as the root, "+
+		"given as a path from the root of the filesystem, or in a mount on this machine (default: all files)")
 	flags.BoolVar(&account.ReadOnly, "read-only", false, "restrict the account to reading")
 	flags.IntVar(&days, "days", 0, "number of days until the account expires (default: never)")
 	return cmd
@@ -129,8 +128,7 @@ func (a *admin) accountLsCommand() *cobra.Command {
 }
 
 func writeAccounts(w io.Writer, list []fs.Account) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "ACCOUNT\tUSER\tDIRECTORY\tMAY\tEXPIRES")
+	t := newTable(w, "ACCOUNT\tUSER\tDIRECTORY\tMAY\tEXPIRES")
 	for i := range list {
 		account := &list[i]
 		user, directory, may, expires := "root", "/", "write", "never"
@@ -187,8 +185,7 @@ func (a *admin) accountRmCommand() *cobra.Command {
 				if err := c.RemoveAccount(ctx, args[0]); err != nil {
 					return noAccount(args[0], err)
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "account %s is removed\n", args[0])
-				return err
+				return printf(cmd, "account %s is removed\n", args[0])
 			})
 		},
 	}

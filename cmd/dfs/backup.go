@@ -18,7 +18,6 @@ import (
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/version"
 )
 
@@ -81,10 +80,10 @@ func (a *admin) backupCommand() *cobra.Command {
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keep < 1 {
-				return fmt.Errorf("%w: --keep %d: want at least 1", config.ErrUsage, keep)
+				return usageError("--keep %d: want at least 1", keep)
 			}
 			if every < 0 {
-				return fmt.Errorf("%w: --every %v: want a positive duration", config.ErrUsage, every)
+				return usageError("--every %v: want a positive duration", every)
 			}
 			if err := a.checkFileAccess(); err != nil { // --every would only log it
 				return err
@@ -94,9 +93,11 @@ func (a *admin) backupCommand() *cobra.Command {
 				return err
 			}
 			create := func(ctx context.Context) error {
-				return a.withMount(ctx, "dfs backup", mount.Deps{ReadOnly: true}, cmd.ErrOrStderr(), func(c *mount.Client, _ *slog.Logger) error {
-					return makeBackup(ctx, c, r, backup.CreateConfig{Keep: keep, CheckPercent: cmp.Or(int(check), -1)}, cmd.OutOrStdout(), cmd.ErrOrStderr())
-				})
+				return a.withMount(ctx, "dfs backup", mount.Deps{ReadOnly: true}, cmd.ErrOrStderr(),
+					func(c *mount.Client, _ *slog.Logger) error {
+						return makeBackup(ctx, c, r, backup.CreateConfig{Keep: keep, CheckPercent: cmp.Or(int(check), -1)},
+							cmd.OutOrStdout(), cmd.ErrOrStderr())
+					})
 			}
 			if every == 0 {
 				return create(cmd.Context())
@@ -107,7 +108,8 @@ func (a *admin) backupCommand() *cobra.Command {
 	}
 	cmd.Flags().IntVar(&keep, "keep", keep, "how many backups to keep; older ones are deleted")
 	cmd.Flags().DurationVar(&every, "every", 0, "keep running, and make a backup whenever the newest one is older than this")
-	cmd.Flags().Var(&check, "check", "how much of the data that is stored already to read and check; 0: only what is known to be damaged")
+	cmd.Flags().Var(&check, "check", "how much of the data that is stored already to read and check; 0: "+
+		"only what is known to be damaged")
 	cmd.AddCommand(backupLsCommand(), backupVerifyCommand())
 	return cmd
 }
@@ -159,7 +161,8 @@ func backupLsCommand() *cobra.Command {
 }
 
 // withMount calls fn with a mount of the filesystem that only this process uses.
-func (a *admin) withMount(ctx context.Context, name string, deps mount.Deps, stderr io.Writer, fn func(*mount.Client, *slog.Logger) error) error {
+func (a *admin) withMount(ctx context.Context, name string, deps mount.Deps, stderr io.Writer,
+	fn func(*mount.Client, *slog.Logger) error) error {
 	if err := a.checkFileAccess(); err != nil {
 		return err
 	}
@@ -178,7 +181,8 @@ func (a *admin) withMount(ctx context.Context, name string, deps mount.Deps, std
 	return errors.Join(err, c.Close(ctx))
 }
 
-func makeBackup(ctx context.Context, c *mount.Client, to *backup.Repository, cfg backup.CreateConfig, stdout, stderr io.Writer) error {
+func makeBackup(ctx context.Context, c *mount.Client, to *backup.Repository, cfg backup.CreateConfig, stdout,
+	stderr io.Writer) error {
 	p := newProgress(stderr, "backup", -1)
 	cfg.Cluster, cfg.From, cfg.Progress = c.Cluster, c, p.update
 	r, err := to.Create(ctx, cfg)
@@ -187,7 +191,9 @@ func makeBackup(ctx context.Context, c *mount.Client, to *backup.Repository, cfg
 		return err
 	}
 	if len(r.Missing) > 0 {
-		err = errors.Join(err, fmt.Errorf("%w: %d blobs could not be read from the cluster; \"dfs fsck\" names their files; no backups are deleted until these files are readable again or removed", errIncomplete, len(r.Missing)))
+		err = errors.Join(err, fmt.Errorf("%w: %d blobs could not be read from the cluster; "+
+			"\"dfs fsck\" names their files; no backups are deleted until these files are readable again or "+
+			"removed", errIncomplete, len(r.Missing)))
 	}
 	_, printed := io.WriteString(stdout, describeBackup(r, cfg.Keep))
 	return errors.Join(err, printed)
@@ -200,15 +206,18 @@ func describeBackup(r *backup.Result, keep int) string {
 		state = "incomplete"
 	}
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "backup %s is %s: %s of file data, of which %s were copied now\n", r.Name, state, humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
+	fmt.Fprintf(out, "backup %s is %s: %s of file data, of which %s were copied now\n", r.Name, state,
+		humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
 	if r.Unflushed {
-		fmt.Fprintln(out, "it may lack the last second's writes that were not synced, because some nodes run an older version of dfs")
+		fmt.Fprintln(out, "it may lack the last second's writes that were not synced, "+
+			"because some nodes run an older version of dfs")
 	}
 	if r.CheckedBytes > 0 {
 		fmt.Fprintf(out, "checked %s that earlier backups have stored\n", humanize.IBytes(r.CheckedBytes))
 	}
 	if r.Mended > 0 {
-		fmt.Fprintf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n", plural(int(r.Mended), "blob"))
+		fmt.Fprintf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n",
+			plural(int(r.Mended), "blob"))
 	}
 	for _, name := range r.Deleted {
 		fmt.Fprintf(out, "deleted backup %s, because of --keep %d\n", name, keep)

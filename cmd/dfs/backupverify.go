@@ -77,9 +77,11 @@ func writeVerified(w io.Writer, v *backup.Verified) error {
 	_, err := io.WriteString(w, out.String())
 	switch {
 	case v.NotRecorded != nil:
-		return errors.Join(err, fmt.Errorf("%w, and that could not be noted (%v); run \"dfs backup --check 100\" to copy again what the cluster still has", errDamaged, v.NotRecorded))
+		return errors.Join(err, fmt.Errorf("%w, and that could not be noted (%v); "+
+			"run \"dfs backup --check 100\" to copy again what the cluster still has", errDamaged, v.NotRecorded))
 	case damaged > 0:
-		return errors.Join(err, fmt.Errorf("%w: %d of %d backups cannot be restored completely; run \"dfs backup\" to copy again what the cluster still has", errDamaged, damaged, len(v.Backups)))
+		return errors.Join(err, fmt.Errorf("%w: %d of %d backups cannot be restored completely; "+
+			"run \"dfs backup\" to copy again what the cluster still has", errDamaged, damaged, len(v.Backups)))
 	}
 	return err
 }

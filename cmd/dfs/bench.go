@@ -54,11 +54,14 @@ func benchCommand() *cobra.Command {
 			if err := o.validate(); err != nil {
 				return err
 			}
-			return dirbench.Run(cmd.Context(), o.Options, func(r dirbench.Result) { printResult(cmd.OutOrStdout(), &r, o.asJSON) })
+			return dirbench.Run(cmd.Context(), o.Options, func(r dirbench.Result) {
+				printResult(cmd.OutOrStdout(), &r, o.asJSON)
+			})
 		},
 	}
 	cmd.Flags().StringSliceVar(&o.Groups, "only", nil, "run only these groups: "+strings.Join(dirbench.Groups, ", "))
-	cmd.Flags().IntVar(&o.Files, "files", 2000, "files in the tree, and for each workload of the group files; sql and build grow with it")
+	cmd.Flags().IntVar(&o.Files, "files", 2000,
+		"files in the tree, and for each workload of the group files; sql and build grow with it")
 	cmd.Flags().Var(&o.size, "size", "size of the large file")
 	cmd.Flags().DurationVar(&o.Duration, "time", 5*time.Second, "duration of each workload that is repeated for a fixed time")
 	cmd.Flags().BoolVar(&o.asJSON, "json", false, "print JSON for programs, one line per result")
@@ -68,21 +71,21 @@ func benchCommand() *cobra.Command {
 func (o *benchOptions) validate() error {
 	for _, group := range o.Groups {
 		if !slices.Contains(dirbench.Groups, group) {
-			return fmt.Errorf("%w: --only %s: want some of %s", config.ErrUsage, group, strings.Join(dirbench.Groups, ", "))
+			return usageError("--only %s: want some of %s", group, strings.Join(dirbench.Groups, ", "))
 		}
 	}
 	switch {
 	case o.Files < 1 || o.Files > 1e6:
-		return fmt.Errorf("%w: --files %d: want 1 to 1000000", config.ErrUsage, o.Files)
+		return usageError("--files %d: want 1 to 1000000", o.Files)
 	case o.size < 1<<20:
-		return fmt.Errorf("%w: --size %s: want at least 1MiB", config.ErrUsage, &o.size)
+		return usageError("--size %s: want at least 1MiB", &o.size)
 	case o.Duration <= 0:
-		return fmt.Errorf("%w: --time %s: want more than 0s", config.ErrUsage, o.Duration)
+		return usageError("--time %s: want more than 0s", o.Duration)
 	}
 	if info, err := os.Stat(o.Dir); err != nil {
 		return err
 	} else if !info.IsDir() {
-		return fmt.Errorf("%w: %s is not a directory", config.ErrUsage, o.Dir)
+		return usageError("%s is not a directory", o.Dir)
 	}
 	return nil
 }
@@ -96,7 +99,8 @@ func printResult(w io.Writer, r *dirbench.Result, asJSON bool) {
 	if r.P99Millis > 0 {
 		tail = fmt.Sprintf("   99%% within %s ms", humanize.Ftoa(r.P99Millis))
 	}
-	fmt.Fprintf(w, "%-5s  %-34s %9s %-8s%s\n", r.Group, r.Name, humanize.CommafWithDigits(r.Rate, precision(r.Rate)), r.Unit, tail)
+	fmt.Fprintf(w, "%-5s  %-34s %9s %-8s%s\n", r.Group, r.Name, humanize.CommafWithDigits(r.Rate, precision(r.Rate)),
+		r.Unit, tail)
 }
 
 // precision returns how many digits of a rate after the point mean anything.

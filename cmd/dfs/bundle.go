@@ -60,24 +60,21 @@ type bundle struct {
 }
 
 func (a *admin) debugCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "debug",
 		Short: "Collect information for a bug report",
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.bundleCommand())
-	return cmd
+	}, a.bundleCommand())
 }
 
 func (a *admin) bundleCommand() *cobra.Command {
 	b := &bundle{}
 	cmd := &cobra.Command{
-		Use:     "bundle FILE",
-		Short:   "Collect status, metrics, configuration and logs in a tar.gz file",
-		Long:    bundleLong,
-		Example: "  dfs debug bundle dfs.tar.gz\n  dfs debug bundle - --log /var/log/dfs/node.log --node-config /etc/dfs/node.yaml > dfs.tar.gz",
-		Args:    cli.Args(cobra.ExactArgs(1)),
+		Use:   "bundle FILE",
+		Short: "Collect status, metrics, configuration and logs in a tar.gz file",
+		Long:  bundleLong,
+		Example: "  dfs debug bundle dfs.tar.gz\n  dfs debug bundle - --log /var/log/dfs/node.log --node-config " +
+			"/etc/dfs/node.yaml > dfs.tar.gz",
+		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if args[0] == "-" {
 				return a.writeBundle(cmd.Context(), b, cmd.OutOrStdout())
@@ -85,10 +82,12 @@ func (a *admin) bundleCommand() *cobra.Command {
 			return a.bundleInto(cmd.Context(), b, args[0])
 		},
 	}
-	cmd.Flags().StringSliceVar(&b.metrics, "metrics", []string{"127.0.0.1:7490"}, "metrics addresses of nodes and mounts, comma-separated")
+	cmd.Flags().StringSliceVar(&b.metrics, "metrics", []string{"127.0.0.1:7490"},
+		"metrics addresses of nodes and mounts, comma-separated")
 	cmd.Flags().StringSliceVar(&b.configs, "node-config", nil, "configuration files, comma-separated")
 	cmd.Flags().StringSliceVar(&b.logs, "log", nil, "log files, comma-separated; the last MiB of each is taken")
-	cmd.Flags().StringVar(&b.dir, "dir", config.DefaultDir(), "data directory of the node on this machine, for the findings of the doctor")
+	cmd.Flags().StringVar(&b.dir, "dir", config.DefaultDir(),
+		"data directory of the node on this machine, for the findings of the doctor")
 	return cmd
 }
 
@@ -137,7 +136,8 @@ func (p *packer) add(name string, data []byte) {
 	if p.err != nil {
 		return
 	}
-	if p.err = p.tar.WriteHeader(&tar.Header{Name: "dfs-bundle/" + name, Mode: 0o600, Size: int64(len(data)), ModTime: p.now}); p.err == nil {
+	if p.err = p.tar.WriteHeader(&tar.Header{Name: "dfs-bundle/" + name, Mode: 0o600, Size: int64(len(data)),
+		ModTime: p.now}); p.err == nil {
 		_, p.err = p.tar.Write(data)
 	}
 }

@@ -2,14 +2,12 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 )
 
 const caLong = `Makes the certificates for a cluster with TLS. With them all traffic is encrypted, and the cluster
@@ -42,15 +40,11 @@ that key can make any certificate, too. If one of these keys is stolen, set up a
 ca.crt may contain both root certificates until all machines have changed.`
 
 func (a *admin) caCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "ca",
 		Short: "Make and revoke the certificates for TLS",
 		Long:  caLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(caInitCommand(), caIssueCommand(), a.caRevokeCommand(), a.caRevokedCommand())
-	return cmd
+	}, caInitCommand(), caIssueCommand(), a.caRevokeCommand(), a.caRevokedCommand())
 }
 
 // caDir declares the flag --dir.
@@ -68,8 +62,7 @@ func caInitCommand() *cobra.Command {
 			if err := pki.InitCA(dir); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "created a certificate authority in %s\n", dir)
-			return err
+			return printf(cmd, "created a certificate authority in %s\n", dir)
 		},
 	}
 	caDir(cmd, &dir)
@@ -103,10 +96,10 @@ func caIssueCommand() *cobra.Command {
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if request.Role, err = pki.ParseRole(role); err != nil {
-				return fmt.Errorf("%w: --role: %v", config.ErrUsage, err)
+				return usageError("--role: %v", err)
 			}
 			if request.Days < 1 {
-				return fmt.Errorf("%w: --days %d: want 1 or more", config.ErrUsage, request.Days)
+				return usageError("--days %d: want 1 or more", request.Days)
 			}
 			if request.Name == "" {
 				request.Name = role
@@ -118,19 +111,22 @@ func caIssueCommand() *cobra.Command {
 				return err
 			}
 			if request.Role == pki.RoleAccount {
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "created a certificate for the account %s in %s; it works for the HTTP port of all nodes\n", request.Name, out)
-				return err
+				return printf(cmd, "created a certificate for the account %s in %s; "+
+					"it works for the HTTP port of all nodes\n", request.Name, out)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "created a certificate for the %s %s; copy the directory %s to that machine and name it with --tls-dir\n  %s\n", role, request.Name, out, describeRequest(&request))
-			return err
+			return printf(cmd, "created a certificate for the %s %s; copy the directory %s to that machine and name it "+
+				"with --tls-dir\n  %s\n", role, request.Name, out, describeRequest(&request))
 		},
 	}
 	caDir(cmd, &dir)
 	cmd.Flags().StringVar(&role, "role", "", "role of the machine: node, mount, admin or account")
 	cmd.Flags().StringVar(&request.Name, "name", "", "name of the machine in logs, and of the files (default: the role)")
-	cmd.Flags().StringSliceVar(&request.Hosts, "host", nil, "host names and addresses of a node, which clients of its HTTP ports such as curl check")
-	cmd.Flags().BoolVar(&request.NoIssuer, "no-issuer", false, "do not give this node the issuer's key; other nodes then renew certificates and accept join tokens")
-	cmd.Flags().StringVar(&request.Scope.Subtree, "subtree", "", "restrict a mount to this directory, given as a path from the root of the filesystem")
+	cmd.Flags().StringSliceVar(&request.Hosts, "host", nil,
+		"host names and addresses of a node, which clients of its HTTP ports such as curl check")
+	cmd.Flags().BoolVar(&request.NoIssuer, "no-issuer", false,
+		"do not give this node the issuer's key; other nodes then renew certificates and accept join tokens")
+	cmd.Flags().StringVar(&request.Scope.Subtree, "subtree", "",
+		"restrict a mount to this directory, given as a path from the root of the filesystem")
 	cmd.Flags().BoolVar(&request.Scope.ReadOnly, "read-only", false, "restrict a mount to reading")
 	cmd.Flags().IntVar(&request.Days, "days", pki.DefaultDays, "number of days until the certificate expires")
 	cmd.Flags().StringVar(&out, "out", "", "directory for the files (default: NAME in --dir)")

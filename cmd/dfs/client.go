@@ -11,30 +11,22 @@ import (
 
 	"dfs/cluster"
 	"dfs/cluster/pki"
-	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
 
-// ask calls question with the first node that answers.
-func (a *admin) ask(ctx context.Context, question func(context.Context, fs.Admin) error) error {
-	return a.connect(ctx, func(ctx context.Context, c *metarpc.Client) error { return question(ctx, c) })
+// leaderStatus returns the status of the leader, which knows more than other nodes. If there is no
+// leader, or it does not reply, it returns the status of the node that replied first.
+func leaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
+	s, err := currentStatus(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return diagnosis.FromLeader(ctx, c, s), nil
 }
 
-// askLeader calls answer with the status of the leader, which knows more than other nodes. If there
-// is no leader, or it does not answer, it uses the status of the node that answered first.
-func (a *admin) askLeader(ctx context.Context, answer func(context.Context, *fs.Status) error) error {
-	return a.connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
-		s, err := currentStatus(ctx, c)
-		if err != nil {
-			return err
-		}
-		return answer(ctx, diagnosis.FromLeader(ctx, c, s))
-	})
-}
-
-// currentStatus returns the status of the first node that answers. If that node sees no quorum, because
+// currentStatus returns the status of the first node that responds. If that node sees no quorum, because
 // it is new or cut off, it returns the status of the node that knows most.
 func currentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 	s, err := c.Status(ctx)
@@ -118,7 +110,7 @@ func (a *admin) withClient(fn clientFunc) error { return a.withRole(pki.RoleAdmi
 func (a *admin) withRole(role pki.Role, fn clientFunc) (err error) {
 	addrs, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
 	if err != nil {
-		return fmt.Errorf("%w: --addr: %v", config.ErrUsage, err)
+		return usageError("--addr: %v", err)
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	credentials, err := a.TLS.Open(role, log)

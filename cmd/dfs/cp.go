@@ -48,7 +48,8 @@ func (a *admin) cpCommand() *cobra.Command {
 			return cp.run(cmd.Context(), args[0], args[1])
 		},
 	}
-	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false, "copy directories with their content; symlinks, devices and the like are skipped with a warning")
+	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false,
+		"copy directories with their content; symlinks, devices and the like are skipped with a warning")
 	f.Register(cmd.Flags())
 	return cmd
 }
@@ -57,7 +58,7 @@ func (c *copier) run(ctx context.Context, src, dst string) error {
 	fromRemote, toRemote := strings.HasPrefix(src, remotePrefix), strings.HasPrefix(dst, remotePrefix)
 	switch {
 	case fromRemote == toRemote:
-		return fmt.Errorf("%w: exactly one of SOURCE and TARGET must start with %q", config.ErrUsage, remotePrefix)
+		return usageError("exactly one of SOURCE and TARGET must start with %q", remotePrefix)
 	case toRemote:
 		return c.upload(ctx, src, remotePath(dst))
 	}
@@ -90,7 +91,7 @@ func (c *copier) upload(ctx context.Context, src, dst string) error {
 	case !info.IsDir():
 		return c.putFile(ctx, src, dst)
 	case !c.recursive:
-		return fmt.Errorf("%w: %s is a directory: use -r", config.ErrUsage, src)
+		return usageError("%s is a directory: use -r", src)
 	}
 	return c.uploadTree(ctx, src, dst)
 }
@@ -163,7 +164,7 @@ func (c *copier) download(ctx context.Context, src, dst string) error {
 	case err != nil:
 		return err
 	case dir && !c.recursive:
-		return fmt.Errorf("%w: %s%s is a directory: use -r", config.ErrUsage, remotePrefix, src)
+		return usageError("%s%s is a directory: use -r", remotePrefix, src)
 	case !dir && dst == "-":
 		return c.cat(ctx, href(src), c.stdout)
 	}
@@ -197,7 +198,7 @@ func (c *copier) downloadTree(ctx context.Context, href, dst string) error {
 }
 
 // localName returns the last component of an entry's URL path. It refuses names that lead out of
-// the target directory, because the node's answer is not trusted.
+// the target directory, because the node's reply is not trusted.
 func localName(href string) (string, error) {
 	name, err := url.PathUnescape(href[strings.LastIndexByte(href, '/')+1:])
 	within := err == nil && strings.HasPrefix(href, rest.Prefix+"/") && filepath.IsLocal(name) && name != "."
@@ -221,7 +222,8 @@ func (c *copier) getFile(ctx context.Context, href, dst string) (err error) {
 			return err
 		}
 	}
-	f, err := os.OpenFile(filepath.Join(filepath.Dir(dst), fmt.Sprintf(".dfs-cp-%016x", rand.Uint64())), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+	f, err := os.OpenFile(filepath.Join(filepath.Dir(dst), fmt.Sprintf(".dfs-cp-%016x", rand.Uint64())),
+		os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -19,72 +18,59 @@ import (
 )
 
 func (a *admin) diskCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "disk",
 		Short: "List, drain and replace the disks of nodes",
 		Long:  diskLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.diskLsCommand(), a.diskDrainCommand(), a.diskOpenCommand(),
+	}, a.diskLsCommand(), a.diskDrainCommand(), a.diskOpenCommand(),
 		a.diskChangeCommand("undrain", "Let a disk that was drained store file data again", fs.DiskUndrain))
-	return cmd
 }
 
 // nodeDisks are the disks of one node.
 type nodeDisks struct {
 	Node  fs.NodeID
-	Error string // why the node has not answered
+	Error string // why the node has not replied
 	Disks []fs.DiskStatus
 }
 
 func (a *admin) diskLsCommand() *cobra.Command {
-	asJSON := false
-	cmd := &cobra.Command{
+	return reportCommand(a, &cobra.Command{
 		Use:   "ls [NODE]",
 		Short: "List the disks with file data",
 		Args:  cli.Args(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				s, err := currentStatus(ctx, c)
-				if err != nil {
-					return err
-				}
-				if len(args) > 0 {
-					if _, err := addrOf(s, fs.NodeID(args[0])); err != nil {
-						return err
-					}
-				}
-				list := []nodeDisks{}
-				for _, n := range diagnosis.AskMembers(ctx, c, s) {
-					switch {
-					case len(args) > 0 && string(n.ID) != args[0]:
-					case n.Err != nil:
-						list = append(list, nodeDisks{Node: n.ID, Error: n.Err.Error()})
-					default:
-						list = append(list, nodeDisks{Node: n.ID, Disks: n.Status.Disks})
-					}
-				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), list)
-				}
-				return writeDisks(cmd.OutOrStdout(), list)
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	}, writeDisks, func(ctx context.Context, c *metarpc.Client, args []string) ([]nodeDisks, error) {
+		s, err := currentStatus(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if len(args) > 0 {
+			if _, err := addrOf(s, fs.NodeID(args[0])); err != nil {
+				return nil, err
+			}
+		}
+		list := []nodeDisks{}
+		for _, n := range diagnosis.AskMembers(ctx, c, s) {
+			switch {
+			case len(args) > 0 && string(n.ID) != args[0]:
+			case n.Err != nil:
+				list = append(list, nodeDisks{Node: n.ID, Error: n.Err.Error()})
+			default:
+				list = append(list, nodeDisks{Node: n.ID, Disks: n.Status.Disks})
+			}
+		}
+		return list, nil
+	})
 }
 
 func writeDisks(w io.Writer, list []nodeDisks) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NODE\tDISK\tSTATE\tFREE\tSIZE\tBLOBS\tFAILURES\tERROR")
+	t := newTable(w, "NODE\tDISK\tSTATE\tFREE\tSIZE\tBLOBS\tFAILURES\tERROR")
 	for _, n := range list {
 		if n.Error != "" {
 			fmt.Fprintf(t, "%s\t-\t-\t-\t-\t-\t-\tthe node does not answer: %s\n", n.Node, n.Error)
 		}
 		for _, d := range n.Disks {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", n.Node, d.Path, diskState(&d), humanize.IBytes(d.FreeBytes), humanize.IBytes(d.TotalBytes),
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", n.Node, d.Path, diskState(&d),
+				humanize.IBytes(d.FreeBytes), humanize.IBytes(d.TotalBytes),
 				d.Blobs, d.Failures, dash(d.Error))
 		}
 	}

@@ -49,7 +49,9 @@ func (a *admin) nodeUndrainCommand() *cobra.Command {
 		Short: "Let a node that was drained store file data again",
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error { return c.DrainNode(cmd.Context(), fs.NodeID(args[0]), false) })
+			return a.withMembership(func(c *metarpc.Client) error {
+				return c.DrainNode(cmd.Context(), fs.NodeID(args[0]), false)
+			})
 		},
 	}
 }
@@ -139,7 +141,8 @@ func blobsLeft(plan *fs.Removal, s *fs.Status) string {
 	}
 	text := plural(int(plan.Blobs), "blob") + " left"
 	if len(down) > 0 {
-		text += fmt.Sprintf("; start or remove %s, or wait until the cluster replaces them (dfsnode --replace-after)", strings.Join(down, ", "))
+		text += fmt.Sprintf("; start or remove %s, or wait until the cluster replaces them (dfsnode --replace-after)",
+			strings.Join(down, ", "))
 	}
 	return text
 }
@@ -150,11 +153,14 @@ func unmovable(plan *fs.Removal) error {
 	if plan.Alive || plan.Blobs > plan.Last {
 		return nil
 	}
-	return fmt.Errorf("node %[1]s does not work, and %[2]d blobs have no replica on any other node that does. Start node %[1]s: the cluster then moves them. "+
-		"If its disk is lost, their data is lost, too: \"dfs fsck\" names the files, and \"dfs node remove --force %[1]s\" removes the node", plan.Node, plan.Last)
+	return fmt.Errorf("node %[1]s does not work, and %[2]d blobs have no replica on any other node that does. "+
+		"Start node %[1]s: the cluster then moves them. "+
+		"If its disk is lost, their data is lost, too: \"dfs fsck\" names the files, "+
+		"and \"dfs node remove --force %[1]s\" removes the node", plan.Node, plan.Last)
 }
 
-var errNoPlace = errors.New("no other node can take them. Add a node or free space; the cluster then continues by itself. \"dfs node undrain\" takes the command back")
+var errNoPlace = errors.New("no other node can take them. Add a node or free space; " +
+	"the cluster then continues by itself. \"dfs node undrain\" takes the command back")
 
 // relocationLine describes the progress of a relocation.
 func relocationLine(r *fs.Relocation) string {

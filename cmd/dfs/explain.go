@@ -7,13 +7,13 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
 	"dfs/fs"
+	"dfs/raftmeta/metarpc"
 )
 
 const explainLong = `Shows how the cluster stores a file or directory: its inode, attributes and extents, the blobs with
@@ -29,35 +29,23 @@ selects among the nodes that are alive and not full according to gossip. The clu
 the policy or the load at that time. Repairs follow the same rules when they replace replicas.`
 
 func (a *admin) explainCommand() *cobra.Command {
-	asJSON := false
-	cmd := &cobra.Command{
+	return reportCommand(a, &cobra.Command{
 		Use:     "explain PATH",
 		Short:   "Show how a file is stored: inode, extents, blobs and replicas",
 		Long:    explainLong,
 		Example: "  dfs explain /d/f\n  dfs explain /mnt/x/d/f --json",
 		Args:    cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, node fs.Admin) error {
-				path, err := treePath(ctx, node, args[0])
-				if err != nil {
-					return err
-				}
-				e, err := node.Explain(ctx, path)
-				if errors.Is(err, fs.ErrNotExist) {
-					err = fmt.Errorf("%w (a new file is known here after a second, or after fsync)", err)
-				}
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), e)
-				}
-				return writeExplanation(cmd.OutOrStdout(), e)
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	}, writeExplanation, func(ctx context.Context, c *metarpc.Client, args []string) (*fs.Explanation, error) {
+		path, err := treePath(ctx, c, args[0])
+		if err != nil {
+			return nil, err
+		}
+		e, err := c.Explain(ctx, path)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%w (a new file is known here after a second, or after fsync)", err)
+		}
+		return e, err
+	})
 }
 
 func writeExplanation(w io.Writer, e *fs.Explanation) error {
@@ -65,7 +53,8 @@ func writeExplanation(w io.Writer, e *fs.Explanation) error {
 	writeNoQuorum(out, e.Quorum, e.Node)
 	a := &e.Attr
 	fmt.Fprintf(out, "%s: %s, inode %d, according to node %s at log entry %d\n", e.Path, typeName(a.Type), a.Ino, e.Node, e.Index)
-	fmt.Fprintf(out, "  mode %04o, owner %d:%d, %d links, %d bytes, version %d\n", a.Mode, a.UID, a.GID, a.Nlink, a.Size, a.Version)
+	fmt.Fprintf(out, "  mode %04o, owner %d:%d, %d links, %d bytes, version %d\n", a.Mode, a.UID, a.GID, a.Nlink,
+		a.Size, a.Version)
 	fmt.Fprintf(out, "  modified %s, changed %s, created %s\n", stamp(a.Mtime), stamp(a.Ctime), stamp(a.Btime))
 	if e.Target != "" {
 		fmt.Fprintf(out, "  points to %q\n", e.Target)
@@ -74,8 +63,7 @@ func writeExplanation(w io.Writer, e *fs.Explanation) error {
 	for i := range e.Blobs {
 		writeOrigin(out, &e.Blobs[i], e.Nodes)
 	}
-	_, err := io.WriteString(w, out.String())
-	return err
+	return writeText(w, out.String())
 }
 
 func typeName(t fs.FileType) string {
@@ -93,8 +81,7 @@ func writeExtents(out *strings.Builder, e *fs.Explanation) {
 	if len(e.Extents) == 0 {
 		return
 	}
-	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "\nEXTENT\tBYTES\tIN")
+	t := newTable(out, "\nEXTENT\tBYTES\tIN")
 	for i := range e.Extents {
 		x := &e.Extents[i]
 		where := "the metadata (inline)"
@@ -113,7 +100,8 @@ func writeOrigin(out *strings.Builder, b *fs.BlobOrigin, nodes []fs.NodeInfo) {
 	fmt.Fprintf(out, "\nblob %s: %s, checksum %08x, %s of it in files; added by transaction %s, log entry %d\n", b.ID,
 		humanize.IBytes(uint64(b.Length)), b.Sum, humanize.IBytes(b.LiveBytes-b.SnapshotBytes), b.Tx, b.Index)
 	if b.SnapshotBytes > 0 {
-		fmt.Fprintf(out, "  snapshots keep %s of it for files that were changed or deleted; the policies of these files count, too\n", humanize.IBytes(b.SnapshotBytes))
+		fmt.Fprintf(out, "  snapshots keep %s of it for files that were changed or deleted; "+
+			"the policies of these files count, too\n", humanize.IBytes(b.SnapshotBytes))
 	}
 	zones := map[string]bool{}
 	for _, id := range b.Replicas {
@@ -133,7 +121,8 @@ func writeOrigin(out *strings.Builder, b *fs.BlobOrigin, nodes []fs.NodeInfo) {
 		fmt.Fprint(out, " (nodes without --zone count as one)")
 	}
 	if !b.Stripe.IsZero() {
-		fmt.Fprintf(out, "; erasure-coded in stripe %s: if this replica is lost, its bytes are computed from the others of the stripe\n", b.Stripe)
+		fmt.Fprintf(out, "; erasure-coded in stripe %s: if this replica is lost, "+
+			"its bytes are computed from the others of the stripe\n", b.Stripe)
 		return
 	}
 	fmt.Fprintf(out, "; chosen by session %d or by a later repair (see dfs explain --help)\n", b.ID.Session)

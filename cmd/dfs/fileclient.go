@@ -18,8 +18,8 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/config"
-	"dfs/fs"
 	"dfs/fs/rest"
+	"dfs/raftmeta/metarpc"
 )
 
 // remotePrefix marks arguments that are paths in the cluster.
@@ -68,13 +68,13 @@ func (a *admin) httpAddrs(flags *pflag.FlagSet, f *config.Files) ([]string, erro
 	if flags.Changed("http") || !flags.Changed("addr") {
 		addrs, err := cluster.ParseAddrs(f.HTTP, cluster.PortHTTP)
 		if err != nil || len(addrs) != 1 {
-			return nil, fmt.Errorf("%w: --http %q: want HOST:PORT", config.ErrUsage, f.HTTP)
+			return nil, usageError("--http %q: want HOST:PORT", f.HTTP)
 		}
 		return addrs, nil
 	}
 	nodes, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
 	if err != nil {
-		return nil, fmt.Errorf("%w: --addr: %v", config.ErrUsage, err)
+		return nil, usageError("--addr: %v", err)
 	}
 	var addrs []string
 	for _, node := range nodes {
@@ -83,12 +83,13 @@ func (a *admin) httpAddrs(flags *pflag.FlagSet, f *config.Files) ([]string, erro
 		}
 	}
 	if len(addrs) == 0 {
-		return nil, fmt.Errorf("%w: this command uses a node's HTTP port, and --addr %s does not have the default port that would tell it: give --http HOST:PORT", config.ErrUsage, a.Addr)
+		return nil, usageError("this command uses a node's HTTP port, "+
+			"and --addr %s does not have the default port that would tell it: give --http HOST:PORT", a.Addr)
 	}
 	return addrs, nil
 }
 
-// open sets the client's token, and its URL to the first address that answers, or else the last.
+// open sets the client's token, and its URL to the first address that responds, or else the last.
 func (c *fileClient) open(ctx context.Context, addrs []string, tokenFile string) (err error) {
 	scheme := "http://"
 	if c.credentials != nil {
@@ -102,13 +103,13 @@ func (c *fileClient) open(ctx context.Context, addrs []string, tokenFile string)
 			break
 		}
 		_, err := c.command(ctx, http.MethodGet, "/livez", "")
-		if _, answered := errors.AsType[*remoteError](err); err == nil || answered {
+		if _, replied := errors.AsType[*remoteError](err); err == nil || replied {
 			break
 		}
 	}
 	if tokenFile != "" {
 		if c.token, err = config.ReadSecret(tokenFile); err != nil {
-			return fmt.Errorf("%w: --token-file: %v", config.ErrUsage, err)
+			return usageError("--token-file: %v", err)
 		}
 	}
 	return nil
@@ -159,12 +160,13 @@ func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name s
 	if _, err := c.command(ctx, http.MethodGet, href(name), "list&limit=1"); !hasCode(err, "not_found") {
 		return name, nil
 	}
-	err = a.ask(ctx, func(ctx context.Context, node fs.Admin) (err error) {
+	err = a.connect(ctx, func(ctx context.Context, node *metarpc.Client) (err error) {
 		name, err = treePath(ctx, node, arg)
 		return err
 	})
 	if err != nil {
-		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w", remotePrefix, remotePath(arg), err)
+		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w", remotePrefix,
+			remotePath(arg), err)
 	}
 	return name, err
 }

@@ -24,11 +24,11 @@ import (
 
 // node serves the files of an in-memory cluster over HTTP.
 type node struct {
-	t      *testing.T
-	addr   string
-	files  *vfs.FS
-	front  http.Handler
-	answer func(http.ResponseWriter, *http.Request) bool
+	t         *testing.T
+	addr      string
+	files     *vfs.FS
+	handler   http.Handler
+	intercept func(http.ResponseWriter, *http.Request) bool
 }
 
 func startNode(t *testing.T, cfg rest.Config) *node {
@@ -44,10 +44,10 @@ func startNode(t *testing.T, cfg rest.Config) *node {
 		t.Fatal(err)
 	}
 	cfg.FS = func(context.Context) (*vfs.FS, error) { return n.files, nil }
-	n.front = rest.New(cfg).Before(http.NotFoundHandler())
+	n.handler = rest.New(cfg).Before(http.NotFoundHandler())
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if n.answer == nil || !n.answer(w, r) {
-			n.front.ServeHTTP(w, r)
+		if n.intercept == nil || !n.intercept(w, r) {
+			n.handler.ServeHTTP(w, r)
 		}
 	}))
 	t.Cleanup(func() {
@@ -201,7 +201,7 @@ func TestFailedCp_KeepsTheOldFile(t *testing.T) {
 	n, dir := startNode(t, rest.Config{}), t.TempDir()
 	dst := filepath.Join(dir, "f")
 	writeFile(t, dst, "old")
-	n.answer = func(w http.ResponseWriter, r *http.Request) bool {
+	n.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 		if r.URL.RawQuery != "" {
 			return false
 		}

@@ -38,9 +38,9 @@ their data regularly to find damaged bytes; this command does not.
 The exit code is 0 if there are no problems, or none are left after the repair. It is 1 if there are
 problems, and 2 if the command was used wrongly.`
 
-// fsckPatience is how long the cluster may take to make a missing copy. Usually it needs some
+// fsckRepairWait is how long the cluster may take to make a missing copy. Usually it needs some
 // seconds.
-const fsckPatience = 75 * time.Second
+const fsckRepairWait = 75 * time.Second
 
 func (a *admin) fsckCommand() *cobra.Command {
 	asJSON, repair := false, false
@@ -76,7 +76,8 @@ func (a *admin) fsckCommand() *cobra.Command {
 }
 
 // checkFiles checks the cluster, and shows the progress.
-func (a *admin) checkFiles(ctx context.Context, c *metarpc.Client, credentials *pki.Credentials, repair bool, stderr io.Writer) (r *fsck.Report, err error) {
+func (a *admin) checkFiles(ctx context.Context, c *metarpc.Client, credentials *pki.Credentials, repair bool,
+	stderr io.Writer) (r *fsck.Report, err error) {
 	s, err := currentStatus(ctx, c)
 	if err != nil {
 		return nil, err
@@ -90,10 +91,11 @@ func (a *admin) checkFiles(ctx context.Context, c *metarpc.Client, credentials *
 	}
 	p := newProgress(stderr, "", -1)
 	p.units = count
-	cfg := fsck.Config{Metadata: c, Total: s.Blobs.Count, Patience: fsckPatience, Progress: func(step string, done, all uint64) {
-		p.what = step
-		p.update(done, all)
-	}}
+	cfg := fsck.Config{Metadata: c, Total: s.Blobs.Count, Patience: fsckRepairWait,
+		Progress: func(step string, done, all uint64) {
+			p.what = step
+			p.update(done, all)
+		}}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if !n.Member {
@@ -103,7 +105,8 @@ func (a *admin) checkFiles(ctx context.Context, c *metarpc.Client, credentials *
 		if err != nil {
 			return nil, err
 		}
-		cfg.Nodes = append(cfg.Nodes, fsck.Node{ID: n.ID, Blobs: &patientLister{blobrpc.NewClient(conn, n.ID), a.Timeout}, Storing: n.Storing && !n.Draining})
+		cfg.Nodes = append(cfg.Nodes, fsck.Node{ID: n.ID,
+			Blobs: &retryingLister{blobrpc.NewClient(conn, n.ID), a.Timeout}, Storing: n.Storing && !n.Draining})
 	}
 	check := fsck.Check
 	if repair {
@@ -114,14 +117,14 @@ func (a *admin) checkFiles(ctx context.Context, c *metarpc.Client, credentials *
 	return r, err
 }
 
-// patientLister repeats a call to a node until the node answers or the timeout is over.
-type patientLister struct {
+// retryingLister repeats a call to a node until the node responds or the timeout is over.
+type retryingLister struct {
 	store   blob.Store
 	timeout time.Duration
 }
 
 // List implements fsck.Lister.
-func (l *patientLister) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
+func (l *retryingLister) List(ctx context.Context, after fs.BlobID, limit int) ([]blob.Entry, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
 	wait := retry.Backoff{Min: 100 * time.Millisecond, Max: time.Second}
@@ -134,7 +137,7 @@ func (l *patientLister) List(ctx context.Context, after fs.BlobID, limit int) ([
 }
 
 // Get implements fsck.Lister.
-func (l *patientLister) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+func (l *retryingLister) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
 	return l.store.Get(ctx, info, off, n)
@@ -151,7 +154,8 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 	for i := range r.Nodes {
 		copies += r.Nodes[i].Copies
 	}
-	line("checked %s blobs with %s copies, and the metadata of node %s at log index %d", count(r.Blobs), count(copies), r.Metadata.Node, r.Metadata.Index)
+	line("checked %s blobs with %s copies, and the metadata of node %s at log index %d", count(r.Blobs), count(copies),
+		r.Metadata.Node, r.Metadata.Index)
 	if r.GivenUp > 0 {
 		line("the cluster was asked to replace %s copies", count(r.GivenUp))
 	}
@@ -164,20 +168,24 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 			line("node %s: %s copies are not needed there; the node deletes them within some minutes", n.ID, count(n.Unlisted))
 		}
 		if n.Missing+n.Damaged > 0 {
-			line("node %s: %s copies are missing and %s are damaged; \"dfs fsck --repair\" replaces them at once, the node itself within some minutes", n.ID, count(n.Missing), count(n.Damaged))
+			line("node %s: %s copies are missing and %s are damaged; \"dfs fsck --repair\" replaces them at once, "+
+				"the node itself within some minutes", n.ID, count(n.Missing), count(n.Damaged))
 		}
 	}
 	if r.TooFewCopies > 0 {
-		line("%s blobs have too few copies; the cluster makes more if there are enough nodes with free space (see \"dfs status\")", count(r.TooFewCopies))
+		line("%s blobs have too few copies; the cluster makes more if there are enough nodes with free space (see \"dfs "+
+			"status\")", count(r.TooFewCopies))
 	}
 	if r.OnlyOnSilentNodes > 0 {
-		line("UNREADABLE: %s blobs are only on nodes that do not answer or were removed; start these nodes", count(r.OnlyOnSilentNodes))
+		line("UNREADABLE: %s blobs are only on nodes that do not answer or were removed; start these nodes",
+			count(r.OnlyOnSilentNodes))
 	}
 	for _, fault := range r.Metadata.Faults {
 		line("METADATA: %s", fault)
 	}
 	if len(r.Metadata.Faults) > 0 {
-		line("The metadata contradicts itself. Please report this with the output of \"dfs debug bundle\", and make a backup (dfs backup).")
+		line("The metadata contradicts itself. Please report this with the output of \"dfs debug bundle\", " +
+			"and make a backup (dfs backup).")
 	}
 	if r.Lost > 0 {
 		line("LOST: no node has an intact copy of %s blobs; if a disk was replaced, the old one may have them", count(r.Lost))
@@ -198,7 +206,8 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 			line("    %q", name)
 		}
 	}
-	if r.Lost+r.OnlyOnSilentNodes > fs.LostBlobsMax || max(len(r.Metadata.Files), len(r.Metadata.SnapshotFiles)) == fs.LostFilesMax {
+	if r.Lost+r.OnlyOnSilentNodes > fs.LostBlobsMax ||
+		max(len(r.Metadata.Files), len(r.Metadata.SnapshotFiles)) == fs.LostFilesMax {
 		line("These are only the first such files. After you have restored or removed them, this command names the next ones.")
 	}
 	if r.Clean() {

@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -29,19 +27,20 @@ hash of it, so the token cannot be shown again.`
 func (a *admin) joinTokenCommand() *cobra.Command {
 	role, uses, ttl := "", 1, time.Hour
 	cmd := &cobra.Command{
-		Use:     "join-token",
-		Short:   "Make tokens with which new machines can join, list and revoke them",
-		Long:    joinTokenLong,
-		Example: "  dfs join-token\n  dfs join-token --role mount --ttl 24h --uses 20\n  dfs join-token ls\n  dfs join-token revoke 3f0c8a51d2e94b76",
-		Args:    cli.Args(cobra.NoArgs),
+		Use:   "join-token",
+		Short: "Make tokens with which new machines can join, list and revoke them",
+		Long:  joinTokenLong,
+		Example: "  dfs join-token\n  dfs join-token --role mount --ttl 24h --uses 20\n  dfs join-token ls\n" +
+			"  dfs join-token revoke 3f0c8a51d2e94b76",
+		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case role != string(pki.RoleNode) && role != string(pki.RoleMount):
-				return fmt.Errorf("%w: --role %q: want node or mount", config.ErrUsage, role)
+				return usageError("--role %q: want node or mount", role)
 			case uses < 1 || uses > fs.TokenUsesMax:
-				return fmt.Errorf("%w: --uses %d: want 1 to %d", config.ErrUsage, uses, fs.TokenUsesMax)
+				return usageError("--uses %d: want 1 to %d", uses, fs.TokenUsesMax)
 			case ttl <= 0 || ttl > time.Duration(fs.TokenLifeMax):
-				return fmt.Errorf("%w: --ttl %s: want up to %s", config.ErrUsage, ttl, time.Duration(fs.TokenLifeMax))
+				return usageError("--ttl %s: want up to %s", ttl, time.Duration(fs.TokenLifeMax))
 			}
 			return a.makeToken(cmd.Context(), pki.Role(role), uses, ttl, cmd.OutOrStdout())
 		},
@@ -58,7 +57,7 @@ func (a *admin) joinTokenCommand() *cobra.Command {
 func (a *admin) makeToken(ctx context.Context, role pki.Role, uses int, ttl time.Duration, w io.Writer) error {
 	return a.connectAs(ctx, func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
 		if self == nil {
-			return fmt.Errorf("%w: join tokens need a cluster with TLS: set --tls-dir", config.ErrUsage)
+			return usageError("join tokens need a cluster with TLS: set --tls-dir")
 		}
 		t, err := self.NewToken(role)
 		if err != nil {
@@ -74,12 +73,12 @@ func (a *admin) makeToken(ctx context.Context, role pki.Role, uses int, ttl time
 }
 
 func (a *admin) joinTokenLsCommand() *cobra.Command {
-	return listCommand(a, "ls", "List the tokens that have not expired, without their secrets", (*metarpc.Client).Tokens, writeTokens)
+	return listCommand(a, "ls", "List the tokens that have not expired, without their secrets",
+		(*metarpc.Client).Tokens, writeTokens)
 }
 
 func writeTokens(w io.Writer, list []fs.JoinToken) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "TOKEN\tROLE\tUSES LEFT\tEXPIRES")
+	t := newTable(w, "TOKEN\tROLE\tUSES LEFT\tEXPIRES")
 	for _, token := range list {
 		fmt.Fprintf(t, "%s\t%s\t%d\t%s\n", token.ID, token.Role, token.Uses, token.Expires.Std().Format(time.RFC3339))
 	}
@@ -96,8 +95,7 @@ func (a *admin) joinTokenRevokeCommand() *cobra.Command {
 				if err := c.RevokeToken(ctx, args[0]); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "join token %s is revoked\n", args[0])
-				return err
+				return printf(cmd, "join token %s is revoked\n", args[0])
 			})
 		},
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/metarpc"
 )
 
 const (
@@ -21,7 +22,7 @@ type keepaliveCounter struct {
 
 // add takes the leader's status at the time now. It returns how many mounts have sent fewer than
 // two keepalives so far. Two are needed to be sure that a mount knows about new quotas: the leader
-// tells it in the answer to the first one, and the second one shows that this answer has arrived.
+// tells it in the reply to the first one, and the second one shows that this reply has arrived.
 func (k *keepaliveCounter) add(s *fs.Status, now time.Time) (missing int) {
 	for i := range s.Sessions {
 		m := &s.Sessions[i]
@@ -46,9 +47,12 @@ func (k *keepaliveCounter) add(s *fs.Status, now time.Time) (missing int) {
 func (a *admin) awaitKeepalives(ctx context.Context) (missing int, err error) {
 	k := &keepaliveCounter{map[fs.SessionID]time.Time{}, map[fs.SessionID]int{}, time.Now()}
 	for {
-		err = a.askLeader(ctx, func(_ context.Context, s *fs.Status) error {
-			missing = k.add(s, time.Now())
-			return nil
+		err = a.connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
+			s, err := leaderStatus(ctx, c)
+			if err == nil {
+				missing = k.add(s, time.Now())
+			}
+			return err
 		})
 		waited := time.Since(k.start)
 		if err != nil || missing == 0 && waited > fs.ReservationUse || waited > keepaliveWaitMax {

@@ -11,18 +11,13 @@ import (
 
 	"dfs/cluster/placement"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 )
 
 func (a *admin) lbCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "lb",
 		Short: "Simulate the load balancing policies",
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(simulateCommand())
-	return cmd
+	}, simulateCommand())
 }
 
 // simulation holds the options of "dfs lb simulate".
@@ -56,11 +51,11 @@ func (s *simulation) run(stdin io.Reader, stdout io.Writer) error {
 	policy, err := placement.Parse(s.policy)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: --policy: %v", config.ErrUsage, err)
+		return usageError("--policy: %v", err)
 	case s.file == "":
-		return fmt.Errorf("%w: --nodes is missing: name the file with the nodes", config.ErrUsage)
+		return usageError("--nodes is missing: name the file with the nodes")
 	case s.picks < 1 || s.picks > 100_000_000:
-		return fmt.Errorf("%w: --picks %d: want 1 to 100000000", config.ErrUsage, s.picks)
+		return usageError("--picks %d: want 1 to 100000000", s.picks)
 	}
 	nodes, err := s.read(stdin)
 	if err != nil {

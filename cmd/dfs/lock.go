@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -27,47 +25,32 @@ PID is the process id on the mount's machine, in the PID namespace of the mount.
 since the process requested the lock, or since a new leader learned about it.`
 
 func (a *admin) lockCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "lock",
 		Short: "List file locks and the processes that hold them",
 		Long:  lockLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.lockLsCommand())
-	return cmd
+	}, a.lockLsCommand())
 }
 
 func (a *admin) lockLsCommand() *cobra.Command {
-	limit, asJSON := 1000, false
-	cmd := &cobra.Command{
+	limit := 1000
+	cmd := reportCommand(a, &cobra.Command{
 		Use:     "ls [PATH]",
 		Short:   "List file locks and the processes that hold or wait for them",
 		Long:    lockLsLong,
 		Example: "  dfs lock ls\n  dfs lock ls /d/f\n  dfs lock ls /mnt/x/d/f --json",
 		Args:    cli.Args(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if limit < 1 || limit > fs.LocksListedMax {
-				return fmt.Errorf("%w: --limit %d: want 1 to %d", config.ErrUsage, limit, fs.LocksListedMax)
-			}
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				ino, err := inodeOf(ctx, c, args)
-				if err != nil {
-					return err
-				}
-				list, err := c.Locks(ctx, ino, limit)
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), list)
-				}
-				return writeLocks(cmd.OutOrStdout(), list)
-			})
-		},
-	}
+	}, writeLocks, func(ctx context.Context, c *metarpc.Client, args []string) (*fs.LockList, error) {
+		if limit < 1 || limit > fs.LocksListedMax {
+			return nil, usageError("--limit %d: want 1 to %d", limit, fs.LocksListedMax)
+		}
+		ino, err := inodeOf(ctx, c, args)
+		if err != nil {
+			return nil, err
+		}
+		return c.Locks(ctx, ino, limit)
+	})
 	cmd.Flags().IntVar(&limit, "limit", limit, "most locks to list")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
 	return cmd
 }
 
@@ -89,11 +72,11 @@ func inodeOf(ctx context.Context, c *metarpc.Client, args []string) (fs.Ino, err
 
 func writeLocks(w io.Writer, list *fs.LockList) error {
 	out := &strings.Builder{}
-	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "INODE\tKIND\tTYPE\tBYTES\tSTATE\tAGE\tPID\tSESSION\tMOUNT")
+	t := newTable(out, "INODE\tKIND\tTYPE\tBYTES\tSTATE\tAGE\tPID\tSESSION\tMOUNT")
 	for i := range list.Locks {
 		l := &list.Locks[i]
-		fmt.Fprintf(t, "%d\t%v\t%v\t%s\t%s\t%s\t%s\t%d\t%s\n", l.Ino, l.Kind, l.Type, lockBytes(l), lockState(l), lockAge(l, list.Time),
+		fmt.Fprintf(t, "%d\t%v\t%v\t%s\t%s\t%s\t%s\t%d\t%s\n", l.Ino, l.Kind, l.Type, lockBytes(l), lockState(l),
+			lockAge(l, list.Time),
 			numberOrUnknown(uint64(l.PID)), l.Session, l.Host+":"+l.Path)
 	}
 	_ = t.Flush() // a strings.Builder does not fail
@@ -101,10 +84,10 @@ func writeLocks(w io.Writer, list *fs.LockList) error {
 		fmt.Fprintf(out, "… and %d more; see --limit\n", list.More)
 	}
 	if list.Unreported > 0 {
-		fmt.Fprintf(out, "the list is incomplete: %d mounts have not reported all their locks to the leader yet\n", list.Unreported)
+		fmt.Fprintf(out, "the list is incomplete: %d mounts have not reported all their locks to the leader yet\n",
+			list.Unreported)
 	}
-	_, err := io.WriteString(w, out.String())
-	return err
+	return writeText(w, out.String())
 }
 
 func lockBytes(l *fs.LockStatus) string {

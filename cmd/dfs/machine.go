@@ -20,7 +20,7 @@ type machine struct {
 	Total     uint64   // size of that filesystem in bytes
 	Mounts    []string // mount points of dfs
 	Dead      []string // mounts whose process has died
-	Hung      []string // mounts that do not answer within probeMountMax
+	Hung      []string // mounts that do not respond within probeMountMax
 }
 
 // examineMachine examines this machine without changing anything. dir is the possible data
@@ -54,28 +54,28 @@ func examineMachine(dir string) (*machine, error) {
 	return m, nil
 }
 
-// probeMountMax is how long probeMounts waits for an answer. A mount without a cluster answers only
+// probeMountMax is how long probeMounts waits for a reply. A mount without a cluster responds only
 // after its --op-timeout.
 const probeMountMax = time.Second
 
 // probeMounts calls ask for all mounts at the same time, and waits at most probeMountMax. For each
-// mount that hangs, a goroutine stays behind until the mount answers or the process ends.
+// mount that hangs, a goroutine stays behind until the mount responds or the process ends.
 func probeMounts(mounts []string, ask func(dir string) error) (dead, hung []string) {
-	answers := make([]chan error, len(mounts))
+	replies := make([]chan error, len(mounts))
 	for i, dir := range mounts {
-		answers[i] = make(chan error, 1)
-		go func() { answers[i] <- ask(dir) }()
+		replies[i] = make(chan error, 1)
+		go func() { replies[i] <- ask(dir) }()
 	}
 	timeout := make(chan struct{})
 	defer time.AfterFunc(probeMountMax, func() { close(timeout) }).Stop()
 	for i, dir := range mounts {
 		select {
 		case <-timeout:
-		case err := <-answers[i]:
-			answers[i] <- err // for the next select
+		case err := <-replies[i]:
+			replies[i] <- err // for the next select
 		}
 		select {
-		case err := <-answers[i]:
+		case err := <-replies[i]:
 			if errors.Is(err, unix.ENOTCONN) {
 				dead = append(dead, dir)
 			}
@@ -97,7 +97,8 @@ func fuseDevice() error {
 // filesystemName returns the name of common filesystem types, including those that are unsuitable
 // for a node's data.
 func filesystemName(magic int64) string {
-	names := map[int64]string{unix.TMPFS_MAGIC: "tmpfs", unix.RAMFS_MAGIC: "ramfs", unix.NFS_SUPER_MAGIC: "nfs", 0x65735546: "fuse",
+	names := map[int64]string{unix.TMPFS_MAGIC: "tmpfs", unix.RAMFS_MAGIC: "ramfs", unix.NFS_SUPER_MAGIC: "nfs",
+		0x65735546:                 "fuse",
 		unix.OVERLAYFS_SUPER_MAGIC: "overlay", unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER_MAGIC: "xfs",
 		unix.BTRFS_SUPER_MAGIC: "btrfs", 0xff534d42: "cifs", 0x2fc12fc1: "zfs"}
 	return names[magic]

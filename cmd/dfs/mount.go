@@ -5,28 +5,23 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
 	"dfs/fs"
+	"dfs/raftmeta/metarpc"
 )
 
 func (a *admin) mountCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "mount",
 		Short: "List the mounts",
 		Long:  "Lists the mounts of the cluster. To mount the filesystem use dfsmount.",
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.mountLsCommand())
-	return cmd
+	}, a.mountLsCommand())
 }
 
 func (a *admin) mountLsCommand() *cobra.Command {
-	asJSON := false
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List the mounts with their open files, leases and last contact",
@@ -38,29 +33,27 @@ In the column LEASES, "asked back" counts leases that the leader has revoked and
 released yet.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.askLeader(cmd.Context(), func(_ context.Context, s *fs.Status) error {
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), s.Sessions)
+			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
+				s, err := leaderStatus(ctx, c)
+				if err != nil {
+					return err
 				}
-				return writeMountList(cmd.OutOrStdout(), s)
+				return show(cmd, s.Sessions, func(w io.Writer) error { return writeMountList(w, s) })
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	return withJSON(cmd)
 }
 
 func writeMountList(w io.Writer, s *fs.Status) error {
 	out := &strings.Builder{}
 	writeNoQuorum(out, s.Quorum, s.Node)
-	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "MOUNT\tHOST\tSESSION\tSINCE\tOPEN FILES\tLAST CONTACT\tLEASES\tVERSION")
+	t := newTable(out, "MOUNT\tHOST\tSESSION\tSINCE\tOPEN FILES\tLAST CONTACT\tLEASES\tVERSION")
 	for i := range s.Sessions {
 		writeSession(t, &s.Sessions[i], leases(&s.Sessions[i]), dash(s.Sessions[i].Mount.Version))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
-	_, err := io.WriteString(w, out.String())
-	return err
+	return writeText(w, out.String())
 }
 
 // writeSession writes the line of a mount. Values that only the leader knows are question marks
@@ -95,7 +88,7 @@ func leases(m *fs.SessionStatus) string {
 	return fmt.Sprint(m.Leases)
 }
 
-// writeNoQuorum writes a warning if the answer was given without a quorum.
+// writeNoQuorum writes a warning if the reply was given without a quorum.
 func writeNoQuorum(out *strings.Builder, quorum bool, node fs.NodeID) {
 	if !quorum {
 		fmt.Fprintf(out, "! NO QUORUM: this is the last state that node %s knows, and may be out of date\n", node)

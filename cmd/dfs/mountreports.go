@@ -19,7 +19,7 @@ type mountReport struct {
 	pid    string
 }
 
-// readMountReports returns the reports of the mounts that answer, by their directories.
+// readMountReports returns the reports of the mounts that respond, by their directories.
 func readMountReports(dirs []string) map[string]mountReport {
 	var mu sync.Mutex
 	read := map[string]string{}
@@ -30,7 +30,7 @@ func readMountReports(dirs []string) map[string]mountReport {
 		read[dir] = string(text)
 		return err
 	})
-	mu.Lock() // a mount that hangs may still answer
+	mu.Lock() // a mount that hangs may still respond
 	defer mu.Unlock()
 	reports := map[string]mountReport{}
 	for dir, text := range read {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -17,43 +16,33 @@ import (
 )
 
 func (a *admin) nodeCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "node",
 		Short: "List, drain, replace and remove nodes",
 		Long:  nodeLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeUndrainCommand(), a.nodeReplaceCommand(), a.nodeRemoveCommand(), a.diskCommand())
-	return cmd
+	}, a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeUndrainCommand(), a.nodeReplaceCommand(), a.nodeRemoveCommand(), a.diskCommand())
 }
 
 func (a *admin) nodeLsCommand() *cobra.Command {
-	asJSON := false
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List the nodes",
 		Args:  cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, node fs.Admin) error {
+			return a.connect(cmd.Context(), func(ctx context.Context, node *metarpc.Client) error {
 				s, err := node.Status(ctx)
 				if err != nil {
 					return err
 				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), s.Nodes)
-				}
-				return writeNodeList(cmd.OutOrStdout(), s)
+				return show(cmd, s.Nodes, func(w io.Writer) error { return writeNodeList(w, s) })
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	return withJSON(cmd)
 }
 
 func writeNodeList(w io.Writer, s *fs.Status) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NODE\tADDRESS\tZONE\tROLE\tSTATE\tSTORES\tFREE\tSIZE\tVERSION")
+	t := newTable(w, "NODE\tADDRESS\tZONE\tROLE\tSTATE\tSTORES\tFREE\tSIZE\tVERSION")
 	for _, n := range s.Nodes {
 		stores := "not yet"
 		switch {
@@ -84,7 +73,8 @@ func (a *admin) nodeRemoveCommand() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if it is alive, or has the last replica of a blob, which is then lost")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"remove the node even if it is alive, or has the last replica of a blob, which is then lost")
 	yesFlag(cmd)
 	return cmd
 }
@@ -121,7 +111,8 @@ func removeNode(ctx context.Context, c fs.Membership, id fs.NodeID, force bool, 
 	}
 	switch objections := plan.Objections(); {
 	case !plan.Quorum():
-		return fmt.Errorf("%w: there would be no quorum without it: only %d of the %d remaining voters answer", errRefused, plan.VotersAlive, plan.VotersLeft)
+		return fmt.Errorf("%w: there would be no quorum without it: only %d of the %d remaining voters answer",
+			errRefused, plan.VotersAlive, plan.VotersLeft)
 	case len(objections) > 0 && !force:
 		return fmt.Errorf("%w: %s; use --force to remove it anyway", errRefused, strings.Join(objections, "; "))
 	}
@@ -149,7 +140,8 @@ func describeRemoval(r *fs.Removal) string {
 		fmt.Fprintf(out, "  %d voters are left, %d of them answer\n", r.VotersLeft, r.VotersAlive)
 	}
 	if r.MinReplicas < r.MinReplicasNow {
-		fmt.Fprintf(out, "  fsync will return with %d copies instead of %d, because no more nodes store blobs\n", r.MinReplicas, r.MinReplicasNow)
+		fmt.Fprintf(out, "  fsync will return with %d copies instead of %d, because no more nodes store blobs\n",
+			r.MinReplicas, r.MinReplicasNow)
 	}
 	return out.String()
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cmd/internal/config"
 	"dfs/fs"
 )
 
@@ -28,7 +27,8 @@ func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 	}
 	root, err := local.root(ctx, node)
 	if err != nil {
-		return "", fmt.Errorf("%s is in the mount %s: %w; give the path from the root of the filesystem, as %s/PATH", arg, local.mount.dir, err, remotePrefix)
+		return "", fmt.Errorf("%s is in the mount %s: %w; give the path from the root of the filesystem, as %s/PATH",
+			arg, local.mount.dir, err, remotePrefix)
 	}
 	within := path.Join("/", root, local.name)
 	if !path.IsAbs(arg) || path.Clean(arg) == within {
@@ -36,8 +36,8 @@ func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 	}
 	switch _, err := node.Explain(ctx, arg); {
 	case err == nil:
-		return "", fmt.Errorf("%w: %s exists in the filesystem, and is also %s in the mount %s; write %s or %s",
-			config.ErrUsage, arg, within, local.mount.dir, remotePrefix+path.Clean(arg), remotePrefix+within)
+		return "", usageError("%s exists in the filesystem, and is also %s in the mount %s; write %s or %s", arg,
+			within, local.mount.dir, remotePrefix+path.Clean(arg), remotePrefix+within)
 	case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrNotDir):
 		return "", err
 	}
@@ -53,10 +53,10 @@ func checkDir(arg string) error {
 	}
 	name := strings.TrimPrefix(arg, remotePrefix)
 	if name == "" {
-		return fmt.Errorf("%w: the name of the directory is empty; the root is /", config.ErrUsage)
+		return usageError("the name of the directory is empty; the root is /")
 	}
 	if _, err := fs.ParseSubtree(name); err != nil {
-		return fmt.Errorf("%w: %v", config.ErrUsage, err)
+		return usageError("%v", err)
 	}
 	return nil
 }
@@ -193,7 +193,8 @@ func readMounts() (list []mountLine, err error) {
 	for lines.Scan() {
 		head, tail, _ := strings.Cut(lines.Text(), " - ")
 		if fields := strings.Fields(head); len(fields) >= 5 {
-			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]), strings.HasPrefix(tail, "fuse.dfs ") || strings.HasPrefix(tail, "fuseblk.dfs ")})
+			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]),
+				strings.HasPrefix(tail, "fuse.dfs ") || strings.HasPrefix(tail, "fuseblk.dfs ")})
 		}
 	}
 	return list, lines.Err()

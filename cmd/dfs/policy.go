@@ -37,7 +37,7 @@ A directory with a policy behaves like a filesystem of its own, as one with a qu
 directories into and out of it, and a file cannot have hard links both inside and outside.`
 
 func (a *admin) policyCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "policy",
 		Short: "Set replicas, erasure coding, zones and compression for the files below a directory",
 		Long:  policyLong,
@@ -46,12 +46,8 @@ func (a *admin) policyCommand() *cobra.Command {
   dfs policy set /logs --compress on
   dfs policy show /archive/2024
   dfs policy rm /scratch`,
-		Args: cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.policySetCommand(), a.policyRmCommand(), a.policyShowCommand(),
+	}, a.policySetCommand(), a.policyRmCommand(), a.policyShowCommand(),
 		listCommand(a, "ls", "List the directories that have a policy", policies, writePolicies))
-	return cmd
 }
 
 // policies returns the directories that have a policy.
@@ -63,7 +59,8 @@ func policies(c *metarpc.Client, ctx context.Context) ([]fs.Quota, error) {
 
 // changePolicy gives a directory the policy that edit makes of its own, by calling apply. If data
 // would lose redundancy, it first says how much, and asks.
-func (a *admin) changePolicy(cmd *cobra.Command, arg string, edit func(own fs.Policy) fs.Policy, apply func(ctx context.Context, c *metarpc.Client, dir string) error) error {
+func (a *admin) changePolicy(cmd *cobra.Command, arg string, edit func(own fs.Policy) fs.Policy,
+	apply func(ctx context.Context, c *metarpc.Client, dir string) error) error {
 	var dir, warning string
 	err := a.withClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) (err error) {
 		if dir, err = treePath(cmd.Context(), c, arg); err != nil {
@@ -121,14 +118,15 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 			}
 			for _, name := range policyFlags {
 				if f := cmd.Flags().Lookup(name); err == nil && f.Changed && f.Value.String() == f.DefValue {
-					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others", name, f.DefValue)
+					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others", name,
+						f.DefValue)
 				}
 			}
 			switch {
 			case err != nil:
-				return fmt.Errorf("%w: %v", config.ErrUsage, err)
+				return usageError("%v", err)
 			case p.IsZero():
-				return fmt.Errorf("%w: want --replicas, --code, --placement or --compress", config.ErrUsage)
+				return usageError("want --replicas, --code, --placement or --compress")
 			}
 			return a.changePolicy(cmd, args[0], p.Over, func(ctx context.Context, c *metarpc.Client, dir string) error {
 				if err := c.SetPolicy(ctx, dir, p); err != nil {
@@ -142,10 +140,13 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 			})
 		},
 	}
-	cmd.Flags().IntVar(&p.Replicas, "replicas", 0, fmt.Sprintf("copies of the data, on different nodes: 1 to %d", fs.PolicyReplicasMax))
-	cmd.Flags().StringVar(&p.Code, "code", "", "erasure-code large old files with so many data and parity blobs, such as 4+2, or off")
+	cmd.Flags().IntVar(&p.Replicas, "replicas", 0, fmt.Sprintf("copies of the data, on different nodes: 1 to %d",
+		fs.PolicyReplicasMax))
+	cmd.Flags().StringVar(&p.Code, "code", "",
+		"erasure-code large old files with so many data and parity blobs, such as 4+2, or off")
 	cmd.Flags().StringVar(&p.Placement, "placement", "", "zones for the data, separated by commas, or any (see dfsnode --zone)")
-	cmd.Flags().StringVar(&p.Compress, "compress", "", "whether the nodes compress the data on their disks: on or off; otherwise dfsnode --compress decides for new data")
+	cmd.Flags().StringVar(&p.Compress, "compress", "", "whether the nodes compress the data on their disks: on or off; "+
+		"otherwise dfsnode --compress decides for new data")
 	yesFlag(cmd)
 	config.NotFromEnvironment(cmd.Flags(), policyFlags...)
 	return cmd
@@ -202,13 +203,13 @@ that is compressed stays so, unless another policy says --compress off.`,
 			return a.changePolicy(cmd, args[0], none, func(ctx context.Context, c *metarpc.Client, dir string) error {
 				err := c.RemovePolicy(ctx, dir)
 				if errors.Is(err, fs.ErrNotExist) {
-					err = fmt.Errorf("%s does not exist or has no policy of its own; see \"dfs policy ls\": %w", dir, fs.ErrNotExist)
+					err = fmt.Errorf("%s does not exist or has no policy of its own; see \"dfs policy ls\": %w", dir,
+						fs.ErrNotExist)
 				}
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "the policy of %s is removed\n", dir)
-				return err
+				return printf(cmd, "the policy of %s is removed\n", dir)
 			})
 		},
 	}
@@ -265,13 +266,11 @@ func writePolicy(w io.Writer, s *fs.Status, trees []fs.Quota, dir string) error 
 	for _, f := range diagnosis.UnmetPolicies(s, trees, dir) {
 		out.WriteString(f.String())
 	}
-	_, err := io.WriteString(w, out.String())
-	return err
+	return writeText(w, out.String())
 }
 
 func writePolicies(w io.Writer, list []fs.Quota) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "POLICY OF\tREPLICAS\tCODE\tPLACEMENT\tCOMPRESS\tSTATE")
+	t := newTable(w, "POLICY OF\tREPLICAS\tCODE\tPLACEMENT\tCOMPRESS\tSTATE")
 	for i := range list {
 		q := &list[i]
 		replicas, state := "-", "applied"
@@ -281,7 +280,8 @@ func writePolicies(w io.Writer, list []fs.Quota) error {
 		if q.PolicyPending {
 			state = "being applied to older files"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", ownerOf(q), replicas, dash(q.Policy.Code), dash(q.Policy.Placement), dash(q.Policy.Compress), state)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", ownerOf(q), replicas, dash(q.Policy.Code), dash(q.Policy.Placement),
+			dash(q.Policy.Compress), state)
 	}
 	return t.Flush()
 }

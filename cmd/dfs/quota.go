@@ -7,7 +7,6 @@ import (
 	"os/user"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -29,16 +28,13 @@ A directory with a quota behaves like a filesystem of its own: mv copies directo
 it, and a file cannot have hard links both inside and outside.`
 
 func (a *admin) quotaCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "quota",
-		Short:   "Limit the space and the number of files of directories and users",
-		Long:    quotaLong,
-		Example: "  dfs quota set /projects/a --bytes 10GiB --inodes 100000\n  dfs quota set --user alice --bytes 50GiB\n  dfs quota rm /projects/a\n  dfs quota ls",
-		Args:    cli.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.quotaSetCommand(), a.quotaRmCommand(), a.quotaLsCommand())
-	return cmd
+	return parentCommand(&cobra.Command{
+		Use:   "quota",
+		Short: "Limit the space and the number of files of directories and users",
+		Long:  quotaLong,
+		Example: "  dfs quota set /projects/a --bytes 10GiB --inodes 100000\n" +
+			"  dfs quota set --user alice --bytes 50GiB\n  dfs quota rm /projects/a\n  dfs quota ls",
+	}, a.quotaSetCommand(), a.quotaRmCommand(), a.quotaLsCommand())
 }
 
 // quotaOf returns the directory or user that a command refers to: the path in args, which
@@ -48,16 +44,16 @@ func quotaOf(args []string, name string) (fs.QuotaOf, error) {
 	case len(args) == 1 && name == "":
 		return fs.QuotaOf{Path: args[0]}, checkDir(args[0])
 	case len(args) > 0 || name == "":
-		return fs.QuotaOf{}, fmt.Errorf("%w: give either a path or --user", config.ErrUsage)
+		return fs.QuotaOf{}, usageError("give either a path or --user")
 	}
 	uid, err := strconv.ParseUint(name, 10, 32)
 	if err != nil {
 		u, unknown := user.Lookup(name)
 		if unknown != nil {
-			return fs.QuotaOf{}, fmt.Errorf("%w: --user: %v on this machine; use the user's number instead", config.ErrUsage, unknown)
+			return fs.QuotaOf{}, usageError("--user: %v on this machine; use the user's number instead", unknown)
 		}
 		if uid, err = strconv.ParseUint(u.Uid, 10, 32); err != nil {
-			return fs.QuotaOf{}, fmt.Errorf("%w: --user: the uid of %s is %q", config.ErrUsage, name, u.Uid)
+			return fs.QuotaOf{}, usageError("--user: the uid of %s is %q", name, u.Uid)
 		}
 	}
 	return fs.QuotaOf{User: true, UID: uint32(uid)}, nil
@@ -117,7 +113,7 @@ The command returns when all mounts know about the quota, usually after two seco
 			change := fs.LimitChange{SetBytes: cmd.Flags().Changed("bytes"), SetInodes: cmd.Flags().Changed("inodes"),
 				Limits: fs.Limits{Bytes: uint64(bytes), Inodes: inodes}}
 			if !change.SetBytes && !change.SetInodes {
-				return fmt.Errorf("%w: want --bytes or --inodes", config.ErrUsage)
+				return usageError("want --bytes or --inodes")
 			}
 			err = a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
 				if err := resolveQuota(ctx, c, &of); err != nil {
@@ -130,10 +126,10 @@ The command returns when all mounts know about the quota, usually after two seco
 			}
 			warning := ""
 			if missing, err := a.awaitKeepalives(cmd.Context()); err != nil || missing > 0 {
-				warning = ", but some mounts do not know about it yet: there, only fsync and close may report that a write exceeds the quota"
+				warning = ", but some mounts do not know about it yet: there, " +
+					"only fsync and close may report that a write exceeds the quota"
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the quota of %s is set%s\n  %s\n", quotaName(of), warning, describeLimits(change))
-			return err
+			return printf(cmd, "the quota of %s is set%s\n  %s\n", quotaName(of), warning, describeLimits(change))
 		},
 	}
 	cmd.Flags().StringVar(&name, "user", "", "the quota of a user, by name or number, instead of a directory's")
@@ -160,8 +156,7 @@ func (a *admin) quotaRmCommand() *cobra.Command {
 				if err := c.RemoveQuota(ctx, of); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the quota of %s is removed\n", quotaName(of))
-				return err
+				return printf(cmd, "the quota of %s is removed\n", quotaName(of))
 			})
 		},
 	}
@@ -170,25 +165,14 @@ func (a *admin) quotaRmCommand() *cobra.Command {
 }
 
 func (a *admin) quotaLsCommand() *cobra.Command {
-	asJSON, all := false, false
-	cmd := &cobra.Command{
+	all := false
+	cmd := reportCommand(a, &cobra.Command{
 		Use:   "ls",
 		Short: "List quotas and their usage",
 		Args:  cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				list, err := allQuotas(ctx, c, all)
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), list)
-				}
-				return writeQuotas(cmd.OutOrStdout(), list)
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
+	}, writeQuotas, func(ctx context.Context, c *metarpc.Client, _ []string) ([]fs.Quota, error) {
+		return allQuotas(ctx, c, all)
+	})
 	cmd.Flags().BoolVar(&all, "all", false, "also list users without a limit")
 	return cmd
 }
@@ -205,11 +189,13 @@ func allQuotas(ctx context.Context, c fs.Quotas, all bool) (list []fs.Quota, err
 }
 
 func writeQuotas(w io.Writer, list []fs.Quota) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "QUOTA OF\tUSED\tLIMIT\t%\tINODES\tLIMIT\t%\tSTATE")
+	t := newTable(w, "QUOTA OF\tUSED\tLIMIT\t%\tINODES\tLIMIT\t%\tSTATE")
 	for _, q := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", ownerOf(&q), humanize.IBytes(q.Used.Bytes), limit(q.Limits.Bytes, humanize.IBytes),
-			percent(q.Used.Bytes, q.Limits.Bytes), q.Used.Inodes, limit(q.Limits.Inodes, func(n uint64) string { return strconv.FormatUint(n, 10) }),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", ownerOf(&q), humanize.IBytes(q.Used.Bytes),
+			limit(q.Limits.Bytes, humanize.IBytes),
+			percent(q.Used.Bytes, q.Limits.Bytes), q.Used.Inodes, limit(q.Limits.Inodes, func(n uint64) string {
+				return strconv.FormatUint(n, 10)
+			}),
 			percent(q.Used.Inodes, q.Limits.Inodes), q.State)
 	}
 	return t.Flush()

@@ -35,8 +35,8 @@ keep their old metadata in DIR/meta/before-… in their data directory, and file
 Name the nodes that are left with --addr. The exit code is 0 if the cluster works again and all
 files can be read.`
 
-// recoverPatience is how long the nodes may take to start again and copy the metadata.
-const recoverPatience = 5 * time.Minute
+// recoverTimeout is how long the nodes may take to start again and copy the metadata.
+const recoverTimeout = 5 * time.Minute
 
 var errNotRecovered = errors.New("the cluster was not recovered")
 
@@ -59,8 +59,7 @@ func (a *admin) recoverCommand() *cobra.Command {
 					return err
 				}
 				if !accept {
-					_, err := io.WriteString(out, "\nNothing was changed. To continue like this, add --accept-loss.\n")
-					return err
+					return writeText(out, "\nNothing was changed. To continue like this, add --accept-loss.\n")
 				}
 				if err := plan.carryOut(ctx, c, out); err != nil {
 					return err
@@ -77,7 +76,7 @@ func (a *admin) recoverCommand() *cobra.Command {
 	return cmd
 }
 
-// survivor is a member, with its view of Raft. Raft is nil if the member does not answer, and that of
+// survivor is a member, with its view of Raft. Raft is nil if the member does not respond, and that of
 // another node if the member has no metadata.
 type survivor struct {
 	fs.NodeStatus
@@ -106,7 +105,7 @@ func askRaft(ctx context.Context, c *metarpc.Client, s *fs.Status) []survivor {
 	return list
 }
 
-// recovery is the way in which a cluster can continue with the members that answer.
+// recovery is the way in which a cluster can continue with the members that respond.
 type recovery struct {
 	text string
 	from *survivor // has the newest metadata; nil if there is nothing to recover, or no way
@@ -115,14 +114,15 @@ type recovery struct {
 
 func planRecovery(members []survivor) *recovery {
 	p := &recovery{}
-	var lost, answer []string
+	var lost, present []string
 	voters, alive := 0, 0
-	var copies []string // voters that answer, but vote only together with all others
+	var copies []string // voters that respond, but vote only together with all others
 	for _, m := range members {
 		if m.Voter {
 			voters++
 		}
-		if m.VoteLost || m.Raft != nil && m.Raft.Node != m.ID { // it has no log, or another node answers for it; it joins by itself
+		// It has no log, or another node responds for it; it joins by itself.
+		if m.VoteLost || m.Raft != nil && m.Raft.Node != m.ID {
 			lost = append(lost, string(m.ID)+" (has lost its metadata)")
 			continue
 		}
@@ -130,7 +130,7 @@ func planRecovery(members []survivor) *recovery {
 			lost = append(lost, string(m.ID))
 			continue
 		}
-		p.left, answer = append(p.left, m), append(answer, string(m.ID))
+		p.left, present = append(p.left, m), append(present, string(m.ID))
 		if m.Voter {
 			alive++
 		}
@@ -140,7 +140,8 @@ func planRecovery(members []survivor) *recovery {
 	}
 	switch {
 	case alive == voters && alive > 0, alive-len(copies) > voters/2:
-		p.text = fmt.Sprintf("%d of %d voters answer, which is a majority: there is nothing to recover. \"dfs status\" shows the cluster.\n", alive, voters)
+		p.text = fmt.Sprintf("%d of %d voters answer, which is a majority: there is nothing to recover. "+
+			"\"dfs status\" shows the cluster.\n", alive, voters)
 		return p
 	case len(p.left) == 0:
 		p.text = "No member answers. Start the nodes that are left, and name them with --addr.\n"
@@ -151,12 +152,15 @@ func planRecovery(members []survivor) *recovery {
 	out := &strings.Builder{}
 	without := ""
 	if len(copies) > 0 {
-		without = fmt.Sprintf(" without those that run on a copy of their data\ndirectory, which may be old (%s)", strings.Join(copies, ", "))
+		without = fmt.Sprintf(" without those that run on a copy of their data\ndirectory, which may be old (%s)",
+			strings.Join(copies, ", "))
 	}
-	fmt.Fprintf(out, "%d of %d voters answer, which is no majority%s. These members are missing: %s.\n\n", alive, voters, without, strings.Join(lost, ", "))
+	fmt.Fprintf(out, "%d of %d voters answer, which is no majority%s. These members are missing: %s.\n\n", alive,
+		voters, without, strings.Join(lost, ", "))
 	fmt.Fprintf(out, "If you can start them with the data that they had, do that, and stop here: then nothing is lost.\n\n")
-	fmt.Fprintf(out, "Otherwise the cluster can continue from node %s. Of the nodes that answer (%s), it has the newest\nmetadata: up to log entry %d of term %d.\n",
-		best.ID, strings.Join(answer, ", "), best.Raft.Last, best.Raft.LastTerm)
+	fmt.Fprintf(out, "Otherwise the cluster can continue from node %s. Of the nodes that answer (%s), "+
+		"it has the newest\nmetadata: up to log entry %d of term %d.\n",
+		best.ID, strings.Join(present, ", "), best.Raft.Last, best.Raft.LastTerm)
 	fmt.Fprintln(out, diagnosis.MissingSince(best.Raft.LastTime, time.Now()))
 	fmt.Fprintf(out, "Also missing: files whose data is on no node that is left, or was moved since: \"dfs fsck\" lists these.\n")
 	p.text = out.String()
@@ -166,7 +170,7 @@ func planRecovery(members []survivor) *recovery {
 // carryOut makes the chosen node the only voter, and waits until the other members that are left have
 // joined it.
 func (p *recovery) carryOut(ctx context.Context, c *metarpc.Client, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, recoverPatience)
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	if err := c.Recover(ctx, p.from.Addr, p.from.Raft.End()); err != nil {
 		return err
@@ -177,13 +181,16 @@ func (p *recovery) carryOut(ctx context.Context, c *metarpc.Client, out io.Write
 	missing := []string{string(p.from.ID)}
 	for len(missing) > 0 {
 		if err := retry.Sleep(ctx, time.Second); err != nil {
-			return fmt.Errorf("%w within %s: %s not ready; see the logs of these nodes, and \"dfs doctor\"", errNotRecovered, recoverPatience, strings.Join(missing, ", "))
+			return fmt.Errorf("%w within %s: %s not ready; see the logs of these nodes, and \"dfs doctor\"",
+				errNotRecovered, recoverTimeout, strings.Join(missing, ", "))
 		}
 		if r, err := c.Admin(p.from.Addr).Raft(ctx); err == nil && r.Quorum {
 			missing = p.notJoined(r)
 		}
 	}
-	_, err := fmt.Fprintf(out, "The cluster works again, with these members: %s. If the lost nodes come back, they join it as\nnew members. Remove those that will not, because writes may need copies on them:\n   dfs node remove NODE --force\n\n", p.names())
+	_, err := fmt.Fprintf(out, "The cluster works again, with these members: %s. If the lost nodes come back, "+
+		"they join it as\nnew members. Remove those that will not, because writes may need copies on them:\n"+
+		"   dfs node remove NODE --force\n\n", p.names())
 	return err
 }
 
@@ -197,7 +204,8 @@ func (p *recovery) notJoined(r *fs.RaftStatus) []string {
 	for _, s := range r.Servers {
 		voters[s.ID] = s.Voter
 	}
-	enough := len(slices.DeleteFunc(slices.Clone(r.Servers), func(s fs.RaftServer) bool { return !s.Voter })) >= min(len(p.left), votersMin)
+	enough := len(slices.DeleteFunc(slices.Clone(r.Servers),
+		func(s fs.RaftServer) bool { return !s.Voter })) >= min(len(p.left), votersMin)
 	var missing []string
 	for _, m := range p.left {
 		if votes, joined := voters[m.ID]; !joined || !votes && !enough {

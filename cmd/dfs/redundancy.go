@@ -38,13 +38,13 @@ func confirm(cmd *cobra.Command) error {
 	if _, err := fmt.Fprint(cmd.ErrOrStderr(), "Continue? [y/N] "); err != nil {
 		return err
 	}
-	answer := make(chan string, 1)
+	reply := make(chan string, 1)
 	go func() { // it ends with the process: a read of standard input cannot be interrupted
 		line, _ := bufio.NewReader(in).ReadString('\n') // an error is no consent
-		answer <- strings.ToLower(strings.TrimSpace(line))
+		reply <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
-	case line := <-answer:
+	case line := <-reply:
 		if line == "y" || line == "yes" {
 			return nil
 		}
@@ -61,7 +61,8 @@ type policyChange struct {
 }
 
 // planPolicy returns the change that gives a directory the policy that edit makes of its own.
-func planPolicy(ctx context.Context, c *metarpc.Client, dir string, edit func(own fs.Policy) fs.Policy) (x *policyChange, err error) {
+func planPolicy(ctx context.Context, c *metarpc.Client, dir string,
+	edit func(own fs.Policy) fs.Policy) (x *policyChange, err error) {
 	x = &policyChange{dir: dir}
 	if x.before, err = policies(c, ctx); err != nil {
 		return nil, err
@@ -87,7 +88,8 @@ func (x *policyChange) loss(dir string) string {
 	_, hadParity, _ := fs.ParseCode(before.Code) // the codes have been checked
 	_, hasParity, _ := fs.ParseCode(after.Code)
 	if survived, survives := max(had-1, hadParity), max(has-1, hasParity); has >= had && survives < survived {
-		parts = append(parts, fmt.Sprintf("a form that survives the loss of %s instead of %d", plural(survives, "node"), survived))
+		parts = append(parts, fmt.Sprintf("a form that survives the loss of %s instead of %d",
+			plural(survives, "node"), survived))
 	}
 	if spanned, spans := min(had, x.zones(before)), min(had, x.zones(after)); spans < spanned {
 		parts = append(parts, fmt.Sprintf("copies in %s instead of %d", plural(spans, "zone"), spanned))
@@ -152,7 +154,8 @@ func lookupDir(ctx context.Context, c fs.Reader, name string) (fs.Ino, error) {
 
 // count returns the bytes below a directory that lose redundancy; after an error, those that it has
 // found. linked has the files with several names that it has counted.
-func (x *policyChange) count(ctx context.Context, c fs.Reader, name string, dir fs.Ino, linked map[fs.Ino]bool) (bytes uint64, err error) {
+func (x *policyChange) count(ctx context.Context, c fs.Reader, name string, dir fs.Ino,
+	linked map[fs.Ino]bool) (bytes uint64, err error) {
 	for after := fs.Cookie(0); ; {
 		l, err := c.Readdir(ctx, dir, after, fs.ReaddirMax)
 		if err != nil {

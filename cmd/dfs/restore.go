@@ -15,7 +15,6 @@ import (
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -59,11 +58,11 @@ func (a *admin) restoreCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for name, value := range map[string]string{"path": cfg.Path, "to": cfg.As} {
 				if cmd.Flags().Changed(name) && (value == "" || value == remotePrefix) {
-					return fmt.Errorf("%w: --%s is empty; the root is /", config.ErrUsage, name)
+					return usageError("--%s is empty; the root is /", name)
 				}
 			}
 			if cfg.As != "" && cfg.Path == "" {
-				return fmt.Errorf("%w: --to needs --path", config.ErrUsage)
+				return usageError("--to needs --path")
 			}
 			return a.withClient(func(client *metarpc.Client, self *pki.Credentials, _ func(context.Context)) (err error) {
 				for _, name := range []*string{&cfg.Path, &cfg.As} {
@@ -71,19 +70,21 @@ func (a *admin) restoreCommand() *cobra.Command {
 						return err
 					}
 				}
-				return a.withMount(cmd.Context(), "dfs restore", mount.Deps{}, cmd.ErrOrStderr(), func(c *mount.Client, log *slog.Logger) error {
-					cfg.To, cfg.Quotas, cfg.Logger = c.FS, client, log
-					if self != nil {
-						cfg.Revoke = func(ctx context.Context, list []fs.RevokedCertificate) error {
-							return revokeAgain(ctx, client, self, list, cmd.ErrOrStderr())
+				return a.withMount(cmd.Context(), "dfs restore", mount.Deps{}, cmd.ErrOrStderr(),
+					func(c *mount.Client, log *slog.Logger) error {
+						cfg.To, cfg.Quotas, cfg.Logger = c.FS, client, log
+						if self != nil {
+							cfg.Revoke = func(ctx context.Context, list []fs.RevokedCertificate) error {
+								return revokeAgain(ctx, client, self, list, cmd.ErrOrStderr())
+							}
 						}
-					}
-					return restoreBackup(cmd.Context(), args[0], cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
-				})
+						return restoreBackup(cmd.Context(), args[0], cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
+					})
 			})
 		},
 	}
-	cmd.Flags().StringVar(&cfg.Name, "backup", "", "name of the backup, from \"dfs backup ls\" (default: the newest complete one)")
+	cmd.Flags().StringVar(&cfg.Name, "backup", "",
+		"name of the backup, from \"dfs backup ls\" (default: the newest complete one)")
 	cmd.Flags().StringVar(&cfg.Path, "path", "", "restore only this file or directory")
 	cmd.Flags().StringVar(&cfg.As, "to", "", "new path for --path in the cluster (default: the old one)")
 	cmd.Flags().StringVar(&cfg.Temp, "temp-dir", "", tempDirHelp)
@@ -106,11 +107,13 @@ func restoreBackup(ctx context.Context, place string, cfg backup.RestoreConfig, 
 	}
 	what := "backup " + r.Name + " is restored"
 	if cfg.Path != "" {
-		what = fmt.Sprintf("%s of backup %s is restored as %s", path.Join("/", cfg.Path), r.Name, path.Join("/", cmp.Or(cfg.As, cfg.Path)))
+		what = fmt.Sprintf("%s of backup %s is restored as %s", path.Join("/", cfg.Path), r.Name,
+			path.Join("/", cmp.Or(cfg.As, cfg.Path)))
 	}
 	_, err = fmt.Fprintf(stdout, "%s: %s files and directories\n", what, count(r.Inodes))
 	if r.Newer != "" {
-		err = errors.Join(err, fmt.Errorf("%w: backup %s is newer, but lacks some data; \"dfs backup verify\" names these files, and --backup restores it", errOlder, r.Newer))
+		err = errors.Join(err, fmt.Errorf("%w: backup %s is newer, but lacks some data; "+
+			"\"dfs backup verify\" names these files, and --backup restores it", errOlder, r.Newer))
 	}
 	if r.Damaged > 0 {
 		err = errors.Join(err, fmt.Errorf("%w: %d files are incomplete", errDamaged, r.Damaged))

@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,13 +55,14 @@ func (a *admin) caRevokeCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.connectAs(cmd.Context(), func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
 				if self == nil {
-					return fmt.Errorf("%w: certificates need a cluster with TLS: set --tls-dir", config.ErrUsage)
+					return usageError("certificates need a cluster with TLS: set --tls-dir")
 				}
 				if undo {
 					return restoreName(ctx, c, args[0], cmd.OutOrStdout())
 				}
 				if self.Leaf().Subject.CommonName == args[0] {
-					return fmt.Errorf("this command itself uses a certificate with the name %s: issue one with another name (\"dfs ca issue --role admin --name NAME\"), and revoke with that", args[0])
+					return fmt.Errorf("this command itself uses a certificate with the name %s: issue one with another "+
+						"name (\"dfs ca issue --role admin --name NAME\"), and revoke with that", args[0])
 				}
 				var known []string
 				if !force {
@@ -89,7 +89,8 @@ func revokeName(ctx context.Context, c fs.Certificates, name string, known []str
 	}
 	if len(known) > 0 && !slices.Contains(known, name) {
 		hint := cmp.Or(config.Suggest(name, known), " (known names: "+strings.Join(known, ", ")+")")
-		return fmt.Errorf("no known certificate has the name %q%s; the cluster refuses this name from now on, until --undo, but no other", name, hint)
+		return fmt.Errorf("no known certificate has the name %q%s; the cluster refuses this name from now on, "+
+			"until --undo, but no other", name, hint)
 	}
 	_, err := fmt.Fprintf(w, "certificates with the name %s are revoked\n", name)
 	return err
@@ -132,9 +133,9 @@ func knownNames(ctx context.Context, c *metarpc.Client, self *pki.Credentials, d
 		return nil, err
 	}
 	names := s.Certificates
-	for _, answer := range diagnosis.AskMembers(ctx, c, s) {
-		if answer.Err == nil {
-			names = append(names, answer.Status.Certificates...)
+	for _, reply := range diagnosis.AskMembers(ctx, c, s) {
+		if reply.Err == nil {
+			names = append(names, reply.Status.Certificates...)
 		}
 	}
 	if len(names) == 0 {
@@ -164,12 +165,12 @@ func namesIn(dir string, own *x509.Certificate) (names []string) {
 }
 
 func (a *admin) caRevokedCommand() *cobra.Command {
-	return listCommand(a, "revoked", "List the revoked names (asks the cluster)", (*metarpc.Client).RevokedCertificates, writeRevoked)
+	return listCommand(a, "revoked", "List the revoked names (asks the cluster)", (*metarpc.Client).RevokedCertificates,
+		writeRevoked)
 }
 
 func writeRevoked(w io.Writer, list []fs.RevokedCertificate) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NAME\tREVOKED")
+	t := newTable(w, "NAME\tREVOKED")
 	for i := range list {
 		fmt.Fprintf(t, "%s\t%s\n", list[i].Name, list[i].Time.Std().Format(time.RFC3339))
 	}

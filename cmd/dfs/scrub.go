@@ -67,7 +67,8 @@ func writeScrubs(w io.Writer, nodes []diagnosis.NodeAnswer) error {
 		line := fmt.Sprintf("does not answer: %v", n.Err)
 		if n.Err == nil {
 			u := &n.Status.Upkeep
-			line = fmt.Sprintf("%3.0f%% checked since %s; %d damaged or missing copies were replaced since the node was started, %d could not be",
+			line = fmt.Sprintf("%3.0f%% checked since %s; "+
+				"%d damaged or missing copies were replaced since the node was started, %d could not be",
 				100*u.ScrubDone, u.ScrubBegan.Std().Local().Format(time.DateTime), u.Healed, u.Missing)
 		}
 		if _, err := fmt.Fprintf(w, "%s  %s\n", n.ID, line); err != nil {

@@ -73,15 +73,11 @@ type serveOptions struct {
 }
 
 func (a *admin) serveCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "serve",
 		Short: "Serve the files with WebDAV or S3, and volumes to Kubernetes",
 		Long:  serveLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.serveWebDAVCommand(), a.serveS3Command(), a.serveCSICommand())
-	return cmd
+	}, a.serveWebDAVCommand(), a.serveS3Command(), a.serveCSICommand())
 }
 
 func (o *serveOptions) register(cmd *cobra.Command, port int) {
@@ -94,14 +90,14 @@ func (o *serveOptions) register(cmd *cobra.Command, port int) {
 // public returns the TLS configuration for the clients, or nil without a certificate.
 func (o *serveOptions) public(log *slog.Logger) (*tls.Config, error) {
 	if (o.cert == "") != (o.key == "") {
-		return nil, fmt.Errorf("%w: --cert and --key go together", config.ErrUsage)
+		return nil, usageError("--cert and --key go together")
 	}
 	if o.cert == "" {
 		return nil, nil
 	}
 	c := &certificate{options: o, log: log}
 	if _, err := c.get(nil); err != nil {
-		return nil, fmt.Errorf("%w: --cert: %v", config.ErrUsage, err)
+		return nil, usageError("--cert: %v", err)
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}, GetCertificate: c.get}, nil
 }
@@ -193,14 +189,16 @@ func (a *admin) serve(cmd *cobra.Command, o *serveOptions, name string, run func
 	s.ready = func(addr string) {
 		s.log.Info("serving", "url", map[bool]string{true: "https", false: "http"}[s.public != nil]+"://"+addr+"/")
 	}
-	// What a client has been answered is durable.
-	return a.withMount(cmd.Context(), name, mount.Deps{WriteThrough: true}, cmd.ErrOrStderr(), func(c *mount.Client, _ *slog.Logger) error {
-		s.files, s.accounts = c.FS, access.NewAccounts(c.AccountSecrets)
-		if _, err := c.AccountSecrets(cmd.Context()); err != nil {
-			s.log.Warn("nobody can log in with an account: this needs nodes with this version of dfs, and a certificate without restrictions", "err", err)
-		}
-		return run(cmd.Context(), s)
-	})
+	// Every change that was acknowledged to a client is durable.
+	return a.withMount(cmd.Context(), name, mount.Deps{WriteThrough: true}, cmd.ErrOrStderr(),
+		func(c *mount.Client, _ *slog.Logger) error {
+			s.files, s.accounts = c.FS, access.NewAccounts(c.AccountSecrets)
+			if _, err := c.AccountSecrets(cmd.Context()); err != nil {
+				s.log.Warn("nobody can log in with an account: this needs nodes with this version of dfs, "+
+					"and a certificate without restrictions", "err", err)
+			}
+			return run(cmd.Context(), s)
+		})
 }
 
 // certificate is a server's certificate, which is read again every minute while clients connect.

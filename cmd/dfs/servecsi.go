@@ -13,7 +13,6 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
 	"dfs/fs/csi"
@@ -58,7 +57,7 @@ func (a *admin) serveCSICommand() *cobra.Command {
 				err = errors.New("the volumes cannot be in the root directory")
 			}
 			if err != nil {
-				return fmt.Errorf("%w: --directory: %v", config.ErrUsage, err)
+				return usageError("--directory: %v", err)
 			}
 			o.directory = directory
 			log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
@@ -70,9 +69,11 @@ func (a *admin) serveCSICommand() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&o.socket, "socket", "/csi/csi.sock", "Unix socket to listen on")
-	flags.StringVar(&o.directory, "directory", "/volumes", "directory for the volumes, given as a path from the root of the filesystem")
+	flags.StringVar(&o.directory, "directory", "/volumes",
+		"directory for the volumes, given as a path from the root of the filesystem")
 	flags.StringVar(&o.node, "node", "", "mount volumes on this machine, which has this name in Kubernetes")
-	flags.StringArrayVarP(&o.options, "options", "o", nil, "with --node: an option for all mounts, such as cache-dir=/var/cache/dfs; see dfsmount(8)")
+	flags.StringArrayVarP(&o.options, "options", "o", nil,
+		"with --node: an option for all mounts, such as cache-dir=/var/cache/dfs; see dfsmount(8)")
 	flags.StringVar(&o.cgroup, "cgroup", "", "with --node: directory of a cgroup (version 2) for the mounts")
 	flags.StringVar(&o.logDir, "log-dir", "/var/log/dfs", "with --node: directory for the log files of the mounts")
 	return cmd
@@ -94,7 +95,8 @@ func (a *admin) serveCSINode(ctx context.Context, o *csiOptions, log *slog.Logge
 		return err
 	}
 	command := []string{program, a.Addr}
-	for _, flag := range []struct{ name, value string }{{"tls-dir", a.TLS.Dir}, {"tls-ca", a.TLS.CA}, {"tls-cert", a.TLS.Cert}, {"tls-key", a.TLS.Key}} {
+	for _, flag := range []struct{ name, value string }{{"tls-dir", a.TLS.Dir}, {"tls-ca", a.TLS.CA},
+		{"tls-cert", a.TLS.Cert}, {"tls-key", a.TLS.Key}} {
 		if flag.value != "" {
 			command = append(command, "--"+flag.name, flag.value)
 		}
@@ -111,16 +113,17 @@ func (a *admin) serveCSINode(ctx context.Context, o *csiOptions, log *slog.Logge
 
 func (a *admin) serveCSIController(cmd *cobra.Command, o *csiOptions, log *slog.Logger) error {
 	return a.withClient(func(m *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
-		return a.withMount(cmd.Context(), "dfs serve csi", mount.Deps{}, cmd.ErrOrStderr(), func(c *mount.Client, _ *slog.Logger) error {
-			ctx, stop := context.WithCancel(cmd.Context())
-			ended := make(chan struct{})
-			go func() {
-				defer close(ended)
-				retry.Every(ctx, time.Hour, func() { renew(ctx) })
-			}()
-			defer func() { stop(); <-ended }()
-			return a.serveCSI(ctx, o, csi.Config{Logger: log, Controller: &csi.ControllerConfig{
-				Files: c.FS, Quotas: m, Snapshots: m, Directory: o.directory}})
-		})
+		return a.withMount(cmd.Context(), "dfs serve csi", mount.Deps{}, cmd.ErrOrStderr(),
+			func(c *mount.Client, _ *slog.Logger) error {
+				ctx, stop := context.WithCancel(cmd.Context())
+				ended := make(chan struct{})
+				go func() {
+					defer close(ended)
+					retry.Every(ctx, time.Hour, func() { renew(ctx) })
+				}()
+				defer func() { stop(); <-ended }()
+				return a.serveCSI(ctx, o, csi.Config{Logger: log, Controller: &csi.ControllerConfig{
+					Files: c.FS, Quotas: m, Snapshots: m, Directory: o.directory}})
+			})
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -30,15 +29,11 @@ directory as it was in each snapshot:
 "dfs undelete" finds the newest snapshot that has a file, and copies the file back.`
 
 func (a *admin) snapshotCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "snapshot",
 		Short: "Make, list and remove snapshots of all files",
 		Long:  snapshotLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.snapshotCreateCommand(), a.snapshotLsCommand(), a.snapshotRmCommand(), a.snapshotDiffCommand(), a.snapshotScheduleCommand())
-	return cmd
+	}, a.snapshotCreateCommand(), a.snapshotLsCommand(), a.snapshotRmCommand(), a.snapshotDiffCommand(), a.snapshotScheduleCommand())
 }
 
 func (a *admin) snapshotCreateCommand() *cobra.Command {
@@ -81,7 +76,6 @@ func (a *admin) snapshotRmCommand() *cobra.Command {
 }
 
 func (a *admin) snapshotLsCommand() *cobra.Command {
-	asJSON := false
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List the snapshots, oldest first",
@@ -92,22 +86,18 @@ func (a *admin) snapshotLsCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), list)
-				}
-				return writeSnapshots(cmd.OutOrStdout(), list, schedule)
+				return show(cmd, list, func(w io.Writer) error { return writeSnapshots(w, list, schedule) })
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	return withJSON(cmd)
 }
 
 func writeSnapshots(w io.Writer, list []fs.Snapshot, schedule fs.SnapshotSchedule) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NAME\tMADE\t\tONLY HERE\tORIGIN")
+	t := newTable(w, "NAME\tMADE\t\tONLY HERE\tORIGIN")
 	for _, s := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()), humanize.IBytes(s.Bytes), snapshotOrigin(&s))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()),
+			humanize.IBytes(s.Bytes), snapshotOrigin(&s))
 	}
 	fmt.Fprintln(t)
 	return errors.Join(t.Flush(), writeSchedule(w, schedule))

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -19,30 +18,20 @@ import (
 )
 
 func (a *admin) statusCommand() *cobra.Command {
-	asJSON := false
-	cmd := &cobra.Command{
+	return reportCommand(a, &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster on one screen: problems, nodes, mounts, blobs, snapshots",
 		Long: `Shows the cluster according to the node that the first line names after "seen by". Problems follow
 in the next lines, the worst first. Without a majority the first line says NO QUORUM, and the rest
 is the last state that the node knows.`,
 		Args: cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				s, err := c.Status(ctx)
-				if err != nil {
-					return err
-				}
-				s.Relocation = diagnosis.FromLeader(ctx, c, s).Relocation
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), s)
-				}
-				return writeStatus(cmd.OutOrStdout(), s)
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	}, writeStatus, func(ctx context.Context, c *metarpc.Client, _ []string) (*fs.Status, error) {
+		s, err := c.Status(ctx)
+		if err == nil {
+			s.Relocation = diagnosis.FromLeader(ctx, c, s).Relocation
+		}
+		return s, err
+	})
 }
 
 // writeStatus prints s as text.
@@ -56,8 +45,7 @@ func writeStatus(w io.Writer, s *fs.Status) error {
 	writeSnapshotsStatus(out, s)
 	writeDeletions(out, s)
 	writeRelocation(out, s)
-	_, err := io.WriteString(w, out.String())
-	return err
+	return writeText(w, out.String())
 }
 
 func writeHead(out *strings.Builder, s *fs.Status) {
@@ -69,7 +57,8 @@ func writeHead(out *strings.Builder, s *fs.Status) {
 	if !s.Quorum {
 		quorum = "NO QUORUM"
 	}
-	fmt.Fprintf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n", s.Cluster, quorum, leaderName(s.Leader), s.Term, s.Node)
+	fmt.Fprintf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n", s.Cluster, quorum, leaderName(s.Leader),
+		s.Term, s.Node)
 	writeAlarms(out, diagnosis.Alarms(s))
 }
 
@@ -97,8 +86,7 @@ func leaderName(id fs.NodeID) string {
 }
 
 func writeNodes(out *strings.Builder, s *fs.Status) {
-	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "NODE\tADDRESS\tZONE\tROLE\tSTATE\tAPPLIED\tFREE\tSIZE\tCPU\tMEM\tIN FLIGHT\tVERSION")
+	t := newTable(out, "NODE\tADDRESS\tZONE\tROLE\tSTATE\tAPPLIED\tFREE\tSIZE\tCPU\tMEM\tIN FLIGHT\tVERSION")
 	for _, n := range s.Nodes {
 		applied := "?"
 		switch {
@@ -156,8 +144,7 @@ func writeSessions(out *strings.Builder, sessions []fs.SessionStatus) {
 		return
 	}
 	fmt.Fprintln(out)
-	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "MOUNT\tHOST\tSESSION\tSINCE\tOPEN FILES\tLAST CONTACT")
+	t := newTable(out, "MOUNT\tHOST\tSESSION\tSINCE\tOPEN FILES\tLAST CONTACT")
 	for i := range sessions[:min(len(sessions), mountsShown)] {
 		writeSession(t, &sessions[i])
 	}
@@ -169,7 +156,8 @@ func writeSessions(out *strings.Builder, sessions []fs.SessionStatus) {
 
 func writeBlobs(out *strings.Builder, s *fs.Status) {
 	b := s.Blobs
-	fmt.Fprintf(out, "\n%s inodes; %s blobs of %s, %s of it in files; %d replicas, at least %s\n", humanize.Comma(int64(s.Inodes)),
+	fmt.Fprintf(out, "\n%s inodes; %s blobs of %s, %s of it in files; %d replicas, at least %s\n",
+		humanize.Comma(int64(s.Inodes)),
 		humanize.Comma(int64(b.Count)), humanize.IBytes(b.Bytes), humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes), s.Replicas, minReplicas(s))
 	if b.CodedBytes > 0 {
 		fmt.Fprintf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
@@ -181,7 +169,8 @@ func writeBlobs(out *strings.Builder, s *fs.Status) {
 // writeSnapshotsStatus counts the snapshots, and names the last ones that the cluster has removed.
 func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 	if n := &s.Snapshots; n.Manual+n.Automatic > 0 {
-		fmt.Fprintf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n", n.Manual, n.Automatic, humanize.IBytes(n.Bytes))
+		fmt.Fprintf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n", n.Manual,
+			n.Automatic, humanize.IBytes(n.Bytes))
 	}
 	for _, early := range []bool{false, true} {
 		list := slices.DeleteFunc(slices.Clone(s.Snapshots.Expired), func(e fs.ExpiredSnapshot) bool { return e.Early != early })
@@ -192,7 +181,8 @@ func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 		if early {
 			how = "removed EARLY"
 		}
-		fmt.Fprintf(out, "snapshot %s was %s at %s, because %s", last.Name, how, last.Time.Std().Format(time.DateTime), last.Reason)
+		fmt.Fprintf(out, "snapshot %s was %s at %s, because %s", last.Name, how, last.Time.Std().Format(time.DateTime),
+			last.Reason)
 		if early && len(list) > 1 {
 			fmt.Fprintf(out, "; --json lists %d before it", len(list)-1)
 		}
@@ -200,10 +190,11 @@ func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 	}
 }
 
-// writeDeletions says what the answering node has deleted by itself.
+// writeDeletions says what the responding node has deleted by itself.
 func writeDeletions(out *strings.Builder, s *fs.Status) {
 	if u := &s.Upkeep; u.Collected+u.Dropped > 0 {
-		fmt.Fprintf(out, "since its start, %s has deleted %d blobs that nothing uses, and %d copies that it does not need to keep\n", s.Node, u.Collected, u.Dropped)
+		fmt.Fprintf(out, "since its start, %s has deleted %d blobs that nothing uses, "+
+			"and %d copies that it does not need to keep\n", s.Node, u.Collected, u.Dropped)
 	}
 }
 

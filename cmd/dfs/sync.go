@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/internal/config"
 	"dfs/fs/fusefs"
 )
 
@@ -56,7 +55,7 @@ func mountPointsOf(paths []string) (points []string, err error) {
 			return nil, err
 		}
 		if l == nil {
-			return nil, fmt.Errorf("%w: %s is not in a mount of dfs on this machine", config.ErrUsage, path)
+			return nil, usageError("%s is not in a mount of dfs on this machine", path)
 		}
 		whole := slices.IndexFunc(l.mounts, func(m mountLine) bool { return m.device == l.mount.device && m.root == "/" })
 		if whole < 0 {

@@ -66,7 +66,7 @@ func TestFilesOverTLS_UseAMountCertificate(t *testing.T) {
 	ca := newCA(t)
 	n := startNode(t, rest.Config{})
 	var seen []string
-	plain := n.front
+	plain := n.handler
 	n.addr = serveTLS(t, ca, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p, err := pki.PeerOf(*r.TLS)
 		if err != nil {

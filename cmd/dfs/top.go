@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
@@ -48,7 +47,7 @@ func (a *admin) topCommand() *cobra.Command {
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if t.interval < 100*time.Millisecond || t.interval > time.Hour {
-				return fmt.Errorf("%w: --interval %s: want 100ms to 1h", config.ErrUsage, t.interval)
+				return usageError("--interval %s: want 100ms to 1h", t.interval)
 			}
 			t.clear = !t.asJSON && !t.once && isTerminal(cmd.OutOrStdout())
 			return a.runTop(cmd.Context(), t, cmd.OutOrStdout())
@@ -151,7 +150,8 @@ type rate struct {
 // compare returns the activity between two samples.
 func compare(last, next *sample) *activity {
 	seconds := next.at.Sub(last.at).Seconds()
-	f := &activity{At: next.at, Seconds: seconds, Cluster: next.status.Cluster, Quorum: next.status.Quorum, Leader: next.status.Leader}
+	f := &activity{At: next.at, Seconds: seconds, Cluster: next.status.Cluster, Quorum: next.status.Quorum,
+		Leader: next.status.Leader}
 	for i := range next.nodes {
 		n := &next.nodes[i]
 		r := rate{Name: string(n.ID)}
@@ -204,7 +204,8 @@ func (t *top) show(w io.Writer, f *activity) error {
 	if !f.Quorum {
 		quorum = "   NO QUORUM"
 	}
-	fmt.Fprintf(out, "cluster %s%s   leader %s   %s, over %.1fs\n\n", f.Cluster, quorum, leaderName(f.Leader), f.At.Format(time.TimeOnly), f.Seconds)
+	fmt.Fprintf(out, "cluster %s%s   leader %s   %s, over %.1fs\n\n", f.Cluster, quorum, leaderName(f.Leader),
+		f.At.Format(time.TimeOnly), f.Seconds)
 	columns := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(columns, "NODE\tOPS/S\tERRORS/S\tMEAN\tIN FLIGHT\tREAD/S\tWRITTEN/S\t")
 	for i := range f.Nodes {
@@ -218,8 +219,7 @@ func (t *top) show(w io.Writer, f *activity) error {
 	}
 	_ = columns.Flush() // a strings.Builder does not fail
 	out.WriteByte('\n')
-	_, err := io.WriteString(w, out.String())
-	return err
+	return writeText(w, out.String())
 }
 
 func (r *rate) cells() string {

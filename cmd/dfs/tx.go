@@ -6,88 +6,60 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/fs"
+	"dfs/raftmeta/metarpc"
 )
 
 func (a *admin) txCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "tx",
 		Short: "Show flush transactions (two-phase commits)",
 		Long:  txLong,
-		Args:  cli.Args(cobra.NoArgs),
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.AddCommand(a.txLsCommand(), a.txShowCommand())
-	return cmd
+	}, a.txLsCommand(), a.txShowCommand())
 }
 
 func (a *admin) txLsCommand() *cobra.Command {
-	limit, asJSON := 20, false
-	cmd := &cobra.Command{
+	limit := 20
+	cmd := reportCommand(a, &cobra.Command{
 		Use:   "ls",
 		Short: "List undecided transactions and the latest decided ones, newest first",
 		Args:  cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if limit < 1 || limit > 1000 {
-				return fmt.Errorf("%w: --limit %d: want 1 to 1000", config.ErrUsage, limit)
-			}
-			return a.ask(cmd.Context(), func(ctx context.Context, node fs.Admin) error {
-				list, err := node.Transactions(ctx, limit)
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), list)
-				}
-				return writeTxList(cmd.OutOrStdout(), list)
-			})
-		},
-	}
+	}, writeTxList, func(ctx context.Context, c *metarpc.Client, _ []string) ([]fs.TxStatus, error) {
+		if limit < 1 || limit > 1000 {
+			return nil, usageError("--limit %d: want 1 to 1000", limit)
+		}
+		return c.Transactions(ctx, limit)
+	})
 	cmd.Flags().IntVar(&limit, "limit", limit, "most transactions to list")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
 	return cmd
 }
 
 func (a *admin) txShowCommand() *cobra.Command {
-	asJSON := false
-	cmd := &cobra.Command{
+	return reportCommand(a, &cobra.Command{
 		Use:   "show SESSION.SEQ",
 		Short: "Show one transaction: operations, blobs and their nodes",
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := fs.ParseTxID(args[0])
-			if err != nil {
-				return fmt.Errorf("%w: %v", config.ErrUsage, err)
-			}
-			return a.ask(cmd.Context(), func(ctx context.Context, node fs.Admin) error {
-				tx, err := node.Transaction(ctx, id)
-				if errors.Is(err, fs.ErrNotExist) {
-					return fmt.Errorf("this node does not know transaction %s: nodes keep only the latest transactions, see \"dfs tx ls\"", id)
-				}
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return writeJSON(cmd.OutOrStdout(), tx)
-				}
-				return writeTx(cmd.OutOrStdout(), tx)
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	}, writeTx, func(ctx context.Context, c *metarpc.Client, args []string) (*fs.TxStatus, error) {
+		id, err := fs.ParseTxID(args[0])
+		if err != nil {
+			return nil, usageError("%v", err)
+		}
+		tx, err := c.Transaction(ctx, id)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("this node does not know transaction %s: nodes keep only the latest transactions, "+
+				"see \"dfs tx ls\"", id)
+		}
+		return tx, err
+	})
 }
 
 func writeTxList(w io.Writer, list []fs.TxStatus) error {
-	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(t, "TRANSACTION\tSTATE\tINDEX\tTIME\tOPS\tBLOBS\tSTAGED ON\tFIRST OPERATION")
+	t := newTable(w, "TRANSACTION\tSTATE\tINDEX\tTIME\tOPS\tBLOBS\tSTAGED ON\tFIRST OPERATION")
 	for _, tx := range list {
 		first := "-"
 		if len(tx.Ops) > 0 {
@@ -107,13 +79,13 @@ func writeTx(w io.Writer, tx *fs.TxStatus) error {
 		fmt.Fprintf(out, "  op    %s\n", op)
 	}
 	for _, b := range tx.Blobs {
-		fmt.Fprintf(out, "  blob  %s, %s, checksum %08x, on %s\n", b.ID, humanize.IBytes(uint64(b.Length)), b.Sum, nodeList(b.Replicas))
+		fmt.Fprintf(out, "  blob  %s, %s, checksum %08x, on %s\n", b.ID, humanize.IBytes(uint64(b.Length)), b.Sum,
+			nodeList(b.Replicas))
 	}
 	if len(tx.Staged) > 0 {
 		fmt.Fprintf(out, "  still staged on %s\n", nodeList(tx.Staged))
 	}
-	_, err := io.WriteString(w, out.String())
-	return err
+	return writeText(w, out.String())
 }
 
 func txState(tx *fs.TxStatus) string {

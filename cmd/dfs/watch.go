@@ -97,8 +97,7 @@ func changePrinter(w io.Writer, asJSON bool) func(fs.Changes) error {
 		for i := range c.List {
 			writeChange(out, &c.List[i])
 		}
-		_, err := io.WriteString(w, out.String())
-		return err
+		return writeText(w, out.String())
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 //
 // A compaction drops what follows a damaged block, and writes intact tables. So the Guard keeps an
 // iterator open, which prevents the deletion of tables, and verifies those that a compaction has
-// replaced before it answers again.
+// replaced before it responds again.
 //
 // The database must be in managed mode, without compression. If it is encrypted, its cache must
 // hold all indexes of tables. Any goroutine may call the methods.

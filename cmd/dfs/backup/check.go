@@ -103,5 +103,6 @@ func (r *Repository) readBlob(ctx context.Context, info *fs.BlobInfo) ([]byte, e
 // isDamage reports whether the error of a read proves that an object is missing or damaged.
 // Filesystems with checksums return EIO or EBADMSG for that.
 func isDamage(err error) bool {
-	return errors.Is(err, os.ErrNotExist) || errors.Is(err, fs.ErrCorrupt) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, fs.ErrCorrupt) || errors.Is(err, syscall.EIO) ||
+		errors.Is(err, syscall.EBADMSG)
 }

@@ -362,7 +362,8 @@ func (c *creation) finish(ctx context.Context) error {
 	}
 	name := path.Join(dumpsDir, c.result.Name)
 	if n := len(c.result.Missing); n > 0 {
-		if err := putText(ctx, c.r, name+incompleteSuffix, fmt.Sprintf("%d blobs could not be read from the cluster\n", n)); err != nil {
+		if err := putText(ctx, c.r, name+incompleteSuffix,
+			fmt.Sprintf("%d blobs could not be read from the cluster\n", n)); err != nil {
 			return err
 		}
 	}

@@ -129,7 +129,8 @@ func (d dir) remove(_ context.Context, name string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	for parent := filepath.Dir(path); strings.HasPrefix(parent, string(d)+"/") && os.Remove(parent) == nil; parent = filepath.Dir(parent) {
+	for parent := filepath.Dir(path); strings.HasPrefix(parent, string(d)+"/") &&
+		os.Remove(parent) == nil; parent = filepath.Dir(parent) {
 		// The directory was empty.
 	}
 	return nil

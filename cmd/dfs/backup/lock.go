@@ -69,7 +69,7 @@ func lockWithObject(ctx context.Context, o objects) (locked context.Context, unl
 	}, nil
 }
 
-// writeLock writes a lock, and waits up to lockRenewMax for the answer even if ctx ends. A cancelled
+// writeLock writes a lock, and waits up to lockRenewMax for the reply even if ctx ends. A cancelled
 // write could reach the storage after the lock was removed, and would then keep others out.
 func writeLock(ctx context.Context, o objects, name string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockRenewMax)
@@ -96,7 +96,8 @@ func findOtherLock(ctx context.Context, o objects, own string) error {
 	}
 	for _, l := range locks {
 		if age := now.Sub(l.modified); age < lockDeadAfter {
-			return fmt.Errorf("%s is used by another dfs backup, dfs backup verify or dfs restore; if that has died, try again in %v: %w",
+			return fmt.Errorf("%s is used by another dfs backup, dfs backup verify or dfs restore; if that has died, "+
+				"try again in %v: %w",
 				o, (lockDeadAfter - age).Round(time.Second), fs.ErrBusy)
 		}
 		if err := o.remove(ctx, l.name); err != nil {
@@ -115,7 +116,8 @@ func renewLock(ctx context.Context, o objects, name string, renewed time.Time) e
 	for retry.Sleep(ctx, time.Second) == nil {
 		age := elapsed(renewed)
 		if age >= lockLostAfter {
-			return fmt.Errorf("stopped, because the lock of %s could not be renewed for %v: %w", o, age.Round(time.Second), failure)
+			return fmt.Errorf("stopped, because the lock of %s could not be renewed for %v: %w", o,
+				age.Round(time.Second), failure)
 		}
 		if age < lockRenewEvery {
 			continue

@@ -25,7 +25,8 @@ func (c *creation) prune(ctx context.Context) error {
 		return err
 	}
 	if want := append(slices.Clone(c.earlier), Backup{Name: c.result.Name}); !slices.Equal(all, want) {
-		return fmt.Errorf("%s lists %d backups, which are not the %d that it listed before and the new one; its lists must be complete and up to date",
+		return fmt.Errorf("%s lists %d backups, which are not the %d that it listed before and the new one; "+
+			"its lists must be complete and up to date",
 			c.r, len(all), len(c.earlier))
 	}
 	if err := c.r.verifyDump(ctx, c.result.Name); err != nil {
@@ -65,7 +66,8 @@ func (r *Repository) deleteLeftovers(ctx context.Context, kept map[string]bool) 
 			continue
 		}
 		if len(name) == len(nameFormat) {
-			return fmt.Errorf("%s lists the backup %s, which it did not list before or has deleted; its lists must be complete and up to date", r, name)
+			return fmt.Errorf("%s lists the backup %s, which it did not list before or has deleted; "+
+				"its lists must be complete and up to date", r, name)
 		}
 		if err := r.remove(ctx, o.name); err != nil {
 			return err

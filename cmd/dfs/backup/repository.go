@@ -139,7 +139,8 @@ func (r *Repository) nextName(ctx context.Context) (string, error) {
 }
 
 // withMetadata calls fn with the metadata of a backup, which it loads into a new directory in temp.
-func (r *Repository) withMetadata(ctx context.Context, name, temp string, log *slog.Logger, fn func(state.View) error) (err error) {
+func (r *Repository) withMetadata(ctx context.Context, name, temp string, log *slog.Logger,
+	fn func(state.View) error) (err error) {
 	if temp, err = os.MkdirTemp(temp, "dfs-restore-"); err != nil {
 		return err
 	}
@@ -174,7 +175,8 @@ func (r *Repository) claim(ctx context.Context, cluster string) error {
 		return err
 	}
 	if was := strings.TrimSpace(string(id)); was != cluster {
-		return fmt.Errorf("%s has backups of the cluster %s, but this is the cluster %s; name another place: %w", r, was, cluster, fs.ErrWrongCluster)
+		return fmt.Errorf("%s has backups of the cluster %s, but this is the cluster %s; name another place: %w", r,
+			was, cluster, fs.ErrWrongCluster)
 	}
 	return nil
 }
@@ -214,8 +216,10 @@ func (r *Repository) read(ctx context.Context, name string) ([]byte, error) {
 // the loss of its newest metadata may have used ids again.
 func blobName(info *fs.BlobInfo) string {
 	const perDir = 12 // bits of the counter
-	return fmt.Sprintf("%s/%016x/%013x/%016x-%08x", blobsDir, uint64(info.ID.Session), info.ID.Counter>>perDir, info.ID.Counter, info.Sum)
+	return fmt.Sprintf("%s/%016x/%013x/%016x-%08x", blobsDir, uint64(info.ID.Session), info.ID.Counter>>perDir,
+		info.ID.Counter, info.Sum)
 }
 
 // blobNames matches what blobName returns, and the names of blobs that are being written.
-var blobNames = regexp.MustCompile(`^` + blobsDir + `/[0-9a-f]{16}/[0-9a-f]{13}/[0-9a-f]{16}-[0-9a-f]{8}(` + regexp.QuoteMeta(tempSuffix) + `)?$`)
+var blobNames = regexp.MustCompile(`^` + blobsDir + `/[0-9a-f]{16}/[0-9a-f]{13}/[0-9a-f]{16}-[0-9a-f]{8}(` +
+	regexp.QuoteMeta(tempSuffix) + `)?$`)

@@ -77,7 +77,8 @@ func (r *Repository) Restore(ctx context.Context, cfg RestoreConfig) (done *Rest
 func requireEmpty(ctx context.Context, f *vfs.FS) error {
 	l, err := f.List(ctx, f.Root(), 0, 1)
 	if err == nil && len(l.Entries) > 0 {
-		err = fmt.Errorf("the filesystem contains %q: restore into a new cluster, remove all files first, or restore a part with --path: %w", l.Entries[0].Name, fs.ErrNotEmpty)
+		err = fmt.Errorf("the filesystem contains %q: restore into a new cluster, remove all files first, "+
+			"or restore a part with --path: %w", l.Entries[0].Name, fs.ErrNotEmpty)
 	}
 	return err
 }
@@ -98,7 +99,8 @@ func (r *Repository) find(ctx context.Context, wanted string, log *slog.Logger) 
 	if name = complete[len(complete)-1].Name; name == newest {
 		return name, "", nil
 	}
-	log.Warn("The newest backup is incomplete; restoring the newest complete one. For the other, use --backup", "newest", newest, "restoring", name)
+	log.Warn("The newest backup is incomplete; restoring the newest complete one. For the other, use --backup",
+		"newest", newest, "restoring", name)
 	return name, newest, nil
 }
 
@@ -163,7 +165,8 @@ func (r *restoration) checkRoot() error {
 	if err != nil || r.part == nil && (r.Quotas == nil || len(quotas) == 0) {
 		return err
 	}
-	return fmt.Errorf("--path, quotas and policies need a certificate for mounts that is not restricted to a directory: %w", fs.ErrAccess)
+	return fmt.Errorf("--path, quotas and policies need a certificate for mounts that is not restricted to a directory: "+
+		"%w", fs.ErrAccess)
 }
 
 func (r *restoration) copyAll(ctx context.Context) error {

@@ -46,7 +46,8 @@ func findPart(ctx context.Context, cfg *RestoreConfig) (*part, error) {
 		case err != nil:
 			return nil, fmt.Errorf("restore to %s: %w", p.to, err)
 		case len(p.missing) > 1 && !a.IsDir():
-			return nil, fmt.Errorf("restore to %s: %q is not a directory, and symlinks are not followed: %w", p.to, p.missing[0], fs.ErrNotDir)
+			return nil, fmt.Errorf("restore to %s: %q is not a directory, and symlinks are not followed: %w", p.to,
+				p.missing[0], fs.ErrNotDir)
 		}
 		p.parent = a.Ino
 	}
@@ -88,7 +89,8 @@ func (r *restoration) copyPart(ctx context.Context, p *part) error {
 	}
 	left := removeAll(context.WithoutCancel(ctx), r.To, p.parent, &fs.Dirent{Name: name, Attr: staging})
 	if left != nil {
-		r.Logger.Warn("Cannot remove a temporary directory; remove it yourself", "directory", path.Join(r.above, name), "err", left)
+		r.Logger.Warn("Cannot remove a temporary directory; remove it yourself", "directory", path.Join(r.above, name),
+			"err", left)
 	}
 	if err != nil {
 		return fmt.Errorf("restore to %s: %w", p.to, err)
@@ -107,7 +109,8 @@ func (r *restoration) selectPart(p *part) (top fs.Attr, err error) {
 	for i, dir := 0, top.Ino; i < len(names); i++ {
 		a, err := r.from.Lookup(dir, names[i])
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) {
-			return top, fmt.Errorf("backup %s does not have %s; \"dfs backup ls\" lists the others, for --backup: %w", r.done.Name, p.from, fs.ErrNotExist)
+			return top, fmt.Errorf("backup %s does not have %s; \"dfs backup ls\" lists the others, for --backup: %w",
+				r.done.Name, p.from, fs.ErrNotExist)
 		}
 		if err != nil {
 			return top, fmt.Errorf("find %s in backup %s: %w", p.from, r.done.Name, err)

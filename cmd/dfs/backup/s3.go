@@ -47,14 +47,16 @@ func openBucket(ctx context.Context, url string) (*bucket, error) {
 	if name == "" {
 		return nil, fmt.Errorf("%s names no bucket; want %sBUCKET/PREFIX", url, s3Scheme)
 	}
-	cfg, err := config.LoadDefaultConfig(ctx, config.WithHTTPClient(awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		t.ResponseHeaderTimeout = s3AnswerTimeout
-	})))
+	cfg, err := config.LoadDefaultConfig(ctx,
+		config.WithHTTPClient(awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+			t.ResponseHeaderTimeout = s3AnswerTimeout
+		})))
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration of S3: %w", err)
 	}
 	if _, err := cfg.Credentials.Retrieve(ctx); err != nil {
-		return nil, fmt.Errorf("no credentials for %s: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE: %w", url, err)
+		return nil, fmt.Errorf("no credentials for %s: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE: "+
+			"%w", url, err)
 	}
 	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
 		if o.Region == "" {
@@ -162,7 +164,7 @@ func (b *bucket) list(ctx context.Context, below string) iter.Seq2[object, error
 }
 
 // checkPage fails for a page that cannot be a part of the list of a prefix. A server or a proxy may
-// answer "200 OK" without a list, which the client of AWS takes for an empty one.
+// reply "200 OK" without a list, which the client of AWS takes for an empty one.
 func checkPage(page *s3.ListObjectsV2Output, prefix string) error {
 	switch {
 	case page.IsTruncated == nil:
@@ -186,7 +188,7 @@ func (b *bucket) remove(ctx context.Context, name string) error {
 	return err
 }
 
-// sync has nothing to do: S3 answers when the object is stored.
+// sync has nothing to do: S3 responds when the object is stored.
 func (b *bucket) sync() error { return nil }
 
 // explain adds to an error what the user can do about it.
@@ -205,9 +207,11 @@ func (b *bucket) explain(what, name string, err error) error {
 	case "NoSuchBucket":
 		return fmt.Errorf("%s: the bucket %s does not exist; create it, or correct its name", what, b.name)
 	case "AccessDenied":
-		return fmt.Errorf("%s: %w: the credentials must permit to list the bucket, and to read, write and delete its objects: %w", what, os.ErrPermission, err)
+		return fmt.Errorf("%s: %w: the credentials must permit to list the bucket, and to read, "+
+			"write and delete its objects: %w", what, os.ErrPermission, err)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken":
-		return fmt.Errorf("%s: the server refuses the credentials; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile: %w", what, err)
+		return fmt.Errorf("%s: the server refuses the credentials; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
+			"or the profile: %w", what, err)
 	case "PermanentRedirect", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException":
 		return fmt.Errorf("%s: the bucket is in another region; set AWS_REGION: %w", what, err)
 	}

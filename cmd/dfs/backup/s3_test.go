@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// proxy runs a proxy before the S3 server that clients find. It answers a request by itself if
+// proxy runs a proxy before the S3 server that clients find. It responds a request by itself if
 // reply returns true.
 func proxy(t *testing.T, reply func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()

@@ -235,7 +235,7 @@ func (c *checker) suspicious(p *page) bool {
 	return slices.ContainsFunc(p.blobs, func(b fs.BlobOrigin) bool { return c.short(&b) })
 }
 
-// expects reports whether a node has answered and should have a blob.
+// expects reports whether a node has replied and should have a blob.
 func (c *checker) expects(p *page, node int, b *fs.BlobOrigin) bool {
 	return p.held[node].copies != nil && b.Needed() && slices.Contains(b.Replicas, c.Nodes[node].ID)
 }

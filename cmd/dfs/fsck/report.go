@@ -10,7 +10,7 @@ type Report struct {
 
 	// TooFewCopies counts blobs that have had fewer copies than they should have for a while.
 	TooFewCopies uint64
-	// OnlyOnSilentNodes counts blobs that no node has, apart from nodes that do not answer or were
+	// OnlyOnSilentNodes counts blobs that no node has, apart from nodes that do not respond or were
 	// removed. Lost counts blobs of which no node has an intact copy. Metadata.Files and
 	// Metadata.SnapshotFiles name files that need one of either.
 	OnlyOnSilentNodes uint64
