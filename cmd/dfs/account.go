@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -51,7 +52,9 @@ func (a *admin) accountCommand() *cobra.Command {
 		Use:   "account",
 		Short: "Let people and programs use files over HTTP, and revoke that",
 		Long:  accountLong,
-	}, a.accountAddCommand(), a.accountLsCommand(), a.accountResetCommand(), a.accountRmCommand())
+	}, a.accountAddCommand(),
+		listCommand(a, "ls", "List the accounts, without their secrets", (*metarpc.Client).Accounts, writeAccounts),
+		a.accountResetCommand(), a.accountRmCommand())
 }
 
 func (a *admin) accountAddCommand() *cobra.Command {
@@ -105,8 +108,8 @@ func (a *admin) accountAddCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if _, err = fmt.Fprintln(cmd.OutOrStdout(), string(account.Secret)); err != nil ||
-					!isTerminal(cmd.ErrOrStderr()) {
+				err = printf(cmd.OutOrStdout(), "%s\n", string(account.Secret))
+				if err != nil || !isTerminal(cmd.ErrOrStderr()) {
 					return err // scripts take all output for the secret
 				}
 				return writeAccounts(cmd.ErrOrStderr(), []fs.Account{account})
@@ -114,8 +117,8 @@ func (a *admin) accountAddCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&user, "user", "", "name or number of a user of this machine, "+
-		"whose permissions and present groups the account gets (default: root)")
+	flags.StringVar(&user, "user", "",
+		"name or number of a user of this machine, whose permissions and present groups the account gets (default: root)")
 	flags.StringVar(&account.Directory, "directory", "", "what the account sees as the root, "+
 		"given as a path from the root of the filesystem, or in a mount on this machine (default: all files)")
 	flags.BoolVar(&account.ReadOnly, "read-only", false, "restrict the account to reading")
@@ -123,20 +126,13 @@ func (a *admin) accountAddCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *admin) accountLsCommand() *cobra.Command {
-	return listCommand(a, "ls", "List the accounts, without their secrets", (*metarpc.Client).Accounts, writeAccounts)
-}
-
 func writeAccounts(w io.Writer, list []fs.Account) error {
 	t := newTable(w, "ACCOUNT\tUSER\tDIRECTORY\tMAY\tEXPIRES")
 	for i := range list {
 		account := &list[i]
-		user, directory, may, expires := "root", "/", "write", "never"
+		user, directory, may, expires := "root", cmp.Or(account.Directory, "/"), "write", "never"
 		if !account.Root {
 			user = strconv.FormatUint(uint64(account.UID), 10)
-		}
-		if account.Directory != "" {
-			directory = account.Directory
 		}
 		if account.ReadOnly {
 			may = "read"
@@ -154,16 +150,13 @@ func (a *admin) accountResetCommand() *cobra.Command {
 		Use:   "reset NAME",
 		Short: "Give an account a new secret and print it; the old one stops working",
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				secret := newSecret()
-				if err := c.ResetAccount(ctx, args[0], secret); err != nil {
-					return noAccount(args[0], err)
-				}
-				_, err := fmt.Fprintln(cmd.OutOrStdout(), string(secret))
-				return err
-			})
-		},
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			secret := newSecret()
+			if err := c.ResetAccount(ctx, args[0], secret); err != nil {
+				return noAccount(args[0], err)
+			}
+			return printf(cmd.OutOrStdout(), "%s\n", string(secret))
+		}),
 	}
 }
 
@@ -180,13 +173,11 @@ func (a *admin) accountRmCommand() *cobra.Command {
 		Use:   "rm NAME",
 		Short: "Remove an account; it stops working within a second",
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				if err := c.RemoveAccount(ctx, args[0]); err != nil {
-					return noAccount(args[0], err)
-				}
-				return printf(cmd, "account %s is removed\n", args[0])
-			})
-		},
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			if err := c.RemoveAccount(ctx, args[0]); err != nil {
+				return noAccount(args[0], err)
+			}
+			return printf(cmd.OutOrStdout(), "account %s is removed\n", args[0])
+		}),
 	}
 }

@@ -108,8 +108,8 @@ func (a *admin) backupCommand() *cobra.Command {
 	}
 	cmd.Flags().IntVar(&keep, "keep", keep, "how many backups to keep; older ones are deleted")
 	cmd.Flags().DurationVar(&every, "every", 0, "keep running, and make a backup whenever the newest one is older than this")
-	cmd.Flags().Var(&check, "check", "how much of the data that is stored already to read and check; 0: "+
-		"only what is known to be damaged")
+	cmd.Flags().Var(&check, "check",
+		"how much of the data that is stored already to read and check; 0: only what is known to be damaged")
 	cmd.AddCommand(backupLsCommand(), backupVerifyCommand())
 	return cmd
 }
@@ -206,11 +206,11 @@ func describeBackup(r *backup.Result, keep int) string {
 		state = "incomplete"
 	}
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "backup %s is %s: %s of file data, of which %s were copied now\n", r.Name, state,
-		humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
+	fmt.Fprintf(out, "backup %s is %s: %s of file data, of which %s were copied now\n",
+		r.Name, state, humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
 	if r.Unflushed {
-		fmt.Fprintln(out, "it may lack the last second's writes that were not synced, "+
-			"because some nodes run an older version of dfs")
+		fmt.Fprintln(out,
+			"it may lack the last second's writes that were not synced, because some nodes run an older version of dfs")
 	}
 	if r.CheckedBytes > 0 {
 		fmt.Fprintf(out, "checked %s that earlier backups have stored\n", humanize.IBytes(r.CheckedBytes))

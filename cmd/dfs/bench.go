@@ -99,8 +99,8 @@ func printResult(w io.Writer, r *dirbench.Result, asJSON bool) {
 	if r.P99Millis > 0 {
 		tail = fmt.Sprintf("   99%% within %s ms", humanize.Ftoa(r.P99Millis))
 	}
-	fmt.Fprintf(w, "%-5s  %-34s %9s %-8s%s\n", r.Group, r.Name, humanize.CommafWithDigits(r.Rate, precision(r.Rate)),
-		r.Unit, tail)
+	fmt.Fprintf(w, "%-5s  %-34s %9s %-8s%s\n",
+		r.Group, r.Name, humanize.CommafWithDigits(r.Rate, precision(r.Rate)), r.Unit, tail)
 }
 
 // precision returns how many digits of a rate after the point mean anything.

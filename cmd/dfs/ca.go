@@ -62,7 +62,7 @@ func caInitCommand() *cobra.Command {
 			if err := pki.InitCA(dir); err != nil {
 				return err
 			}
-			return printf(cmd, "created a certificate authority in %s\n", dir)
+			return printf(cmd.OutOrStdout(), "created a certificate authority in %s\n", dir)
 		},
 	}
 	caDir(cmd, &dir)
@@ -111,11 +111,12 @@ func caIssueCommand() *cobra.Command {
 				return err
 			}
 			if request.Role == pki.RoleAccount {
-				return printf(cmd, "created a certificate for the account %s in %s; "+
+				return printf(cmd.OutOrStdout(), "created a certificate for the account %s in %s; "+
 					"it works for the HTTP port of all nodes\n", request.Name, out)
 			}
-			return printf(cmd, "created a certificate for the %s %s; copy the directory %s to that machine and name it "+
-				"with --tls-dir\n  %s\n", role, request.Name, out, describeRequest(&request))
+			return printf(cmd.OutOrStdout(),
+				"created a certificate for the %s %s; copy the directory %s to that machine and name it "+
+					"with --tls-dir\n  %s\n", role, request.Name, out, describeRequest(&request))
 		},
 	}
 	caDir(cmd, &dir)

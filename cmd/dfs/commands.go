@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/raftmeta/metarpc"
@@ -21,19 +22,36 @@ func parentCommand(cmd *cobra.Command, children ...*cobra.Command) *cobra.Comman
 	return cmd
 }
 
+// action is what a command does with a client for the cluster.
+type action func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error
+
+// run returns the RunE of a command that must end within --timeout; see connect.
+func (a *admin) run(do action) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error { return do(ctx, cmd, c, args) })
+	}
+}
+
+// runLong returns the RunE of a command that may take as long as it needs; see withClient.
+func (a *admin) runLong(do action) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.withClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) error {
+			return do(cmd.Context(), cmd, c, args)
+		})
+	}
+}
+
 // reportCommand completes a command that reads something from the cluster, and prints it with write or
 // as JSON.
 func reportCommand[T any](a *admin, cmd *cobra.Command, write func(io.Writer, T) error,
 	read func(ctx context.Context, c *metarpc.Client, args []string) (T, error)) *cobra.Command {
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-			v, err := read(ctx, c, args)
-			if err != nil {
-				return err
-			}
-			return show(cmd, v, func(w io.Writer) error { return write(w, v) })
-		})
-	}
+	cmd.RunE = a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+		v, err := read(ctx, c, args)
+		if err != nil {
+			return err
+		}
+		return show(cmd, v, func(w io.Writer) error { return write(w, v) })
+	})
 	return withJSON(cmd)
 }
 
@@ -65,12 +83,9 @@ func newTable(w io.Writer, header string) *tabwriter.Writer {
 	return t
 }
 
-func printf(cmd *cobra.Command, format string, args ...any) error {
-	return writeText(cmd.OutOrStdout(), fmt.Sprintf(format, args...))
-}
-
-func writeText(w io.Writer, text string) error {
-	_, err := io.WriteString(w, text)
+// printf is fmt.Fprintf without the count.
+func printf(w io.Writer, format string, args ...any) error {
+	_, err := fmt.Fprintf(w, format, args...)
 	return err
 }
 

@@ -125,8 +125,7 @@ func (c *copier) uploadTree(ctx context.Context, src, dst string) error {
 }
 
 func (c *copier) warnSkipped(name string) error {
-	_, err := fmt.Fprintf(c.stderr, "skipped %s: neither a file nor a directory\n", name)
-	return err
+	return printf(c.stderr, "skipped %s: neither a file nor a directory\n", name)
 }
 
 func (c *copier) putFile(ctx context.Context, name, dst string) error {
@@ -222,8 +221,8 @@ func (c *copier) getFile(ctx context.Context, href, dst string) (err error) {
 			return err
 		}
 	}
-	f, err := os.OpenFile(filepath.Join(filepath.Dir(dst), fmt.Sprintf(".dfs-cp-%016x", rand.Uint64())),
-		os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
+	f, err := os.OpenFile(filepath.Join(filepath.Dir(dst), fmt.Sprintf(".dfs-cp-%016x",
+		rand.Uint64())), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o666)
 	if err != nil {
 		return err
 	}

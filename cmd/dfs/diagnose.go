@@ -41,12 +41,12 @@ func diagnoseMachine(m *machine, add func(name, cause, remedy string)) {
 			fmt.Sprintf("raise the limit to at least %d with LimitNOFILE= in the unit, or with ulimit -n", openFilesMin))
 	}
 	for _, dir := range m.Dead {
-		add("mount-dead", fmt.Sprintf("the dfsmount process of the mount at %s has died", dir),
-			"mount again, which replaces the dead mount, or unmount it: fusermount3 -u "+dir)
+		add("mount-dead", fmt.Sprintf("the dfsmount process of the mount at %s has died",
+			dir), "mount again, which replaces the dead mount, or unmount it: fusermount3 -u "+dir)
 	}
 	for _, dir := range m.Hung {
-		add("mount-hangs", fmt.Sprintf("the mount at %s does not answer", dir),
-			"its cluster does not answer, or is very slow; see cat "+dir+"/.dfs/status")
+		add("mount-hangs", fmt.Sprintf("the mount at %s does not answer",
+			dir), "its cluster does not answer, or is very slow; see cat "+dir+"/.dfs/status")
 	}
 	if m.DataDir == "" {
 		return
@@ -56,12 +56,12 @@ func diagnoseMachine(m *machine, add func(name, cause, remedy string)) {
 		add("data-volatile", fmt.Sprintf("the data directory %s is in memory (%s): a power cut loses all of it",
 			m.DataDir, m.DataType), "choose a directory on a disk with --dir")
 	case "nfs", "cifs", "fuse", "overlay":
-		add("data-indirect", fmt.Sprintf("the data directory %s is on %s, where a sync may not reach a disk", m.DataDir,
-			m.DataType), "choose a directory on a local ext4 or XFS with --dir")
+		add("data-indirect", fmt.Sprintf("the data directory %s is on %s, where a sync may not reach a disk",
+			m.DataDir, m.DataType), "choose a directory on a local ext4 or XFS with --dir")
 	}
 	if m.FreeBytes < freeBytesMin {
-		add("data-space", fmt.Sprintf("the disk of the data directory %s has %s left of %s", m.DataDir,
-			humanize.IBytes(m.FreeBytes), humanize.IBytes(m.Total)),
+		add("data-space", fmt.Sprintf("the disk of the data directory %s has %s left of %s",
+			m.DataDir, humanize.IBytes(m.FreeBytes), humanize.IBytes(m.Total)),
 			"free space on it: the metadata needs space, too, and a node that cannot write its log stops")
 	}
 }

@@ -70,8 +70,7 @@ func writeDisks(w io.Writer, list []nodeDisks) error {
 		}
 		for _, d := range n.Disks {
 			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", n.Node, d.Path, diskState(&d),
-				humanize.IBytes(d.FreeBytes), humanize.IBytes(d.TotalBytes),
-				d.Blobs, d.Failures, dash(d.Error))
+				humanize.IBytes(d.FreeBytes), humanize.IBytes(d.TotalBytes), d.Blobs, d.Failures, dash(d.Error))
 		}
 	}
 	return t.Flush()
@@ -118,12 +117,10 @@ func (a *admin) diskChangeCommand(use, short string, change fs.DiskChange) *cobr
 		Use:   use + " NODE DISK",
 		Short: short,
 		Args:  cli.Args(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error {
-				_, err := changeDisk(cmd.Context(), c, args[0], args[1], change)
-				return err
-			})
-		},
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			_, err := changeDisk(ctx, c, args[0], args[1], change)
+			return err
+		}),
 	}
 }
 
@@ -134,15 +131,13 @@ func (a *admin) diskDrainCommand() *cobra.Command {
 		Short: "Move all file data of a disk to other disks",
 		Long:  diskDrainLong,
 		Args:  cli.Args(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error {
-				addr, err := changeDisk(cmd.Context(), c, args[0], args[1], fs.DiskDrain)
-				if err != nil || background {
-					return err
-				}
-				return awaitDrained(cmd.Context(), c, addr, args[1], cmd.OutOrStdout())
-			})
-		},
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			addr, err := changeDisk(ctx, c, args[0], args[1], fs.DiskDrain)
+			if err != nil || background {
+				return err
+			}
+			return awaitDrained(ctx, c, addr, args[1], cmd.OutOrStdout())
+		}),
 	}
 	cmd.Flags().BoolVar(&background, "background", false, "return at once; \"dfs node disk ls\" shows the progress")
 	return cmd
@@ -164,8 +159,7 @@ func awaitDrained(ctx context.Context, c *metarpc.Client, addr, path string, w i
 		case !d.Draining:
 			return fmt.Errorf("disk %s is not to be drained any more", path)
 		case d.Blobs == 0 && d.State == fs.DiskWorks:
-			_, err := fmt.Fprintf(w, "disk %s has no file data any more\n", path)
-			return err
+			return printf(w, "disk %s has no file data any more\n", path)
 		}
 		most = max(most, d.Blobs)
 		p.update(most-d.Blobs, most)
@@ -196,19 +190,17 @@ func (a *admin) diskOpenCommand() *cobra.Command {
 		Short: "Use a disk again after it has failed or was replaced",
 		Long:  diskOpenLong,
 		Args:  cli.Args(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error {
-				change := fs.DiskOpen
-				if fresh {
-					change = fs.DiskNew
-				}
-				addr, err := changeDisk(cmd.Context(), c, args[0], args[1], change)
-				if err != nil {
-					return err
-				}
-				return awaitOpened(cmd.Context(), c, addr, args[1], cmd.OutOrStdout())
-			})
-		},
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			change := fs.DiskOpen
+			if fresh {
+				change = fs.DiskNew
+			}
+			addr, err := changeDisk(ctx, c, args[0], args[1], change)
+			if err != nil {
+				return err
+			}
+			return awaitOpened(ctx, c, addr, args[1], cmd.OutOrStdout())
+		}),
 	}
 	cmd.Flags().BoolVar(&fresh, "new", false, "the disk was replaced by an empty one")
 	return cmd
@@ -224,8 +216,7 @@ func awaitOpened(ctx context.Context, c *metarpc.Client, addr, path string, w io
 		case d.State == fs.DiskFailed:
 			return fmt.Errorf("disk %s cannot be used: %s", path, d.Error)
 		case d.State != fs.DiskOpening:
-			_, err := fmt.Fprintf(w, "disk %s is in use and has %d blobs\n", path, d.Blobs)
-			return err
+			return printf(w, "disk %s is in use and has %d blobs\n", path, d.Blobs)
 		}
 		if err := retry.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return fmt.Errorf("%w; the node continues to open the disk, see \"dfs node disk ls\"", err)

@@ -93,8 +93,8 @@ func writeFindings(w io.Writer, x *examination, list []diagnosis.Finding) error 
 		out.WriteString(list[i].String())
 	}
 	if len(list) == 0 {
-		fmt.Fprintf(out, "no problems found on this machine and in cluster %s with %s\n", x.Status.Cluster,
-			plural(len(x.Nodes), "node"))
+		fmt.Fprintf(out, "no problems found on this machine and in cluster %s with %s\n",
+			x.Status.Cluster, plural(len(x.Nodes), "node"))
 	}
-	return writeText(w, out.String()+limitNotes(x))
+	return printf(w, "%s", out.String()+limitNotes(x))
 }

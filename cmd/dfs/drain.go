@@ -11,7 +11,6 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
@@ -29,15 +28,13 @@ func (a *admin) nodeDrainCommand() *cobra.Command {
 		Short: "Move all file data of a node to others",
 		Long:  nodeDrainLong,
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error {
-				id := fs.NodeID(args[0])
-				if background {
-					return c.DrainNode(cmd.Context(), id, true)
-				}
-				return drainNode(cmd.Context(), c, id, cmd.OutOrStdout())
-			})
-		},
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			id := fs.NodeID(args[0])
+			if background {
+				return c.DrainNode(ctx, id, true)
+			}
+			return drainNode(ctx, c, id, cmd.OutOrStdout())
+		}),
 	}
 	cmd.Flags().BoolVar(&background, "background", false, "return at once; \"dfs status\" shows the progress")
 	return cmd
@@ -48,11 +45,9 @@ func (a *admin) nodeUndrainCommand() *cobra.Command {
 		Use:   "undrain NODE",
 		Short: "Let a node that was drained store file data again",
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error {
-				return c.DrainNode(cmd.Context(), fs.NodeID(args[0]), false)
-			})
-		},
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			return c.DrainNode(ctx, fs.NodeID(args[0]), false)
+		}),
 	}
 }
 
@@ -62,21 +57,14 @@ func (a *admin) nodeReplaceCommand() *cobra.Command {
 		Short: "Move all file data of a node to others, and then remove it",
 		Long:  nodeReplaceLong,
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error {
-				id := fs.NodeID(args[0])
-				if err := drainNode(cmd.Context(), c, id, cmd.OutOrStdout()); err != nil {
-					return err
-				}
-				return removeNode(cmd.Context(), c, id, true, cmd.OutOrStdout()) // it has no data any more
-			})
-		},
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			id := fs.NodeID(args[0])
+			if err := drainNode(ctx, c, id, cmd.OutOrStdout()); err != nil {
+				return err
+			}
+			return removeNode(ctx, c, id, true, cmd.OutOrStdout()) // it has no data any more
+		}),
 	}
-}
-
-// withMembership calls fn with a client, and lets it take as long as it needs.
-func (a *admin) withMembership(fn func(*metarpc.Client) error) error {
-	return a.withClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) error { return fn(c) })
 }
 
 // drainNode has a node drained, and shows the progress until no blob has a replica on it.
@@ -114,8 +102,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		}
 		if plan.Blobs == 0 {
 			line("\n")
-			_, err = fmt.Fprintf(w, "node %s has no file data any more\n", id)
-			return err
+			return printf(w, "node %s has no file data any more\n", id)
 		}
 		if err := unmovable(plan); err != nil {
 			line("\n")

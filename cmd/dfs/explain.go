@@ -53,8 +53,8 @@ func writeExplanation(w io.Writer, e *fs.Explanation) error {
 	writeNoQuorum(out, e.Quorum, e.Node)
 	a := &e.Attr
 	fmt.Fprintf(out, "%s: %s, inode %d, according to node %s at log entry %d\n", e.Path, typeName(a.Type), a.Ino, e.Node, e.Index)
-	fmt.Fprintf(out, "  mode %04o, owner %d:%d, %d links, %d bytes, version %d\n", a.Mode, a.UID, a.GID, a.Nlink,
-		a.Size, a.Version)
+	fmt.Fprintf(out, "  mode %04o, owner %d:%d, %d links, %d bytes, version %d\n",
+		a.Mode, a.UID, a.GID, a.Nlink, a.Size, a.Version)
 	fmt.Fprintf(out, "  modified %s, changed %s, created %s\n", stamp(a.Mtime), stamp(a.Ctime), stamp(a.Btime))
 	if e.Target != "" {
 		fmt.Fprintf(out, "  points to %q\n", e.Target)
@@ -63,7 +63,7 @@ func writeExplanation(w io.Writer, e *fs.Explanation) error {
 	for i := range e.Blobs {
 		writeOrigin(out, &e.Blobs[i], e.Nodes)
 	}
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 func typeName(t fs.FileType) string {

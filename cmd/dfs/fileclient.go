@@ -165,8 +165,8 @@ func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name s
 		return err
 	})
 	if err != nil {
-		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w", remotePrefix,
-			remotePath(arg), err)
+		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w",
+			remotePrefix, remotePath(arg), err)
 	}
 	return name, err
 }

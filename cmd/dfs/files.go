@@ -57,11 +57,9 @@ func (c *fileClient) ls(ctx context.Context, path string, long bool, w io.Writer
 			name += "/"
 		}
 		if !long {
-			_, err := fmt.Fprintln(t, name)
-			return err
+			return printf(t, "%s\n", name)
 		}
-		_, err := fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\n", e.Type, e.Mode, e.Size, e.Mtime.Local().Format(time.DateTime), name)
-		return err
+		return printf(t, "%s\t%s\t%d\t%s\t%s\n", e.Type, e.Mode, e.Size, e.Mtime.Local().Format(time.DateTime), name)
 	}
 	err := c.list(ctx, href(path), show)
 	if hasCode(err, "not_a_directory") {
@@ -79,15 +77,13 @@ func (c *fileClient) lsFile(ctx context.Context, path string, long bool, w io.Wr
 		return err
 	}
 	if !long {
-		_, err = fmt.Fprintln(w, path)
-		return err
+		return printf(w, "%s\n", path)
 	}
 	size, err := strconv.ParseUint(h.Get("Content-Length"), 10, 64)
 	if err != nil {
 		return fmt.Errorf("the node returned no valid file size: %w", err)
 	}
-	_, err = fmt.Fprintf(w, "file\t\t%d\t%s\t%s\n", size, h.Get("Last-Modified"), path)
-	return err
+	return printf(w, "file\t\t%d\t%s\t%s\n", size, h.Get("Last-Modified"), path)
 }
 
 func (a *admin) catCommand() *cobra.Command {

@@ -154,8 +154,8 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 	for i := range r.Nodes {
 		copies += r.Nodes[i].Copies
 	}
-	line("checked %s blobs with %s copies, and the metadata of node %s at log index %d", count(r.Blobs), count(copies),
-		r.Metadata.Node, r.Metadata.Index)
+	line("checked %s blobs with %s copies, and the metadata of node %s at log index %d",
+		count(r.Blobs), count(copies), r.Metadata.Node, r.Metadata.Index)
 	if r.GivenUp > 0 {
 		line("the cluster was asked to replace %s copies", count(r.GivenUp))
 	}

@@ -48,7 +48,8 @@ func (a *admin) joinTokenCommand() *cobra.Command {
 	cmd.Flags().StringVar(&role, "role", string(pki.RoleNode), "role of the new machine: node or mount")
 	cmd.Flags().IntVar(&uses, "uses", uses, "number of machines that can use the token")
 	cmd.Flags().DurationVar(&ttl, "ttl", ttl, "time until the token expires")
-	cmd.AddCommand(a.joinTokenLsCommand(), a.joinTokenRevokeCommand())
+	cmd.AddCommand(listCommand(a, "ls", "List the tokens that have not expired, without their secrets",
+		(*metarpc.Client).Tokens, writeTokens), a.joinTokenRevokeCommand())
 	return cmd
 }
 
@@ -67,14 +68,8 @@ func (a *admin) makeToken(ctx context.Context, role pki.Role, uses int, ttl time
 		if err := c.PutToken(ctx, record, pki.HashSecret(t.Secret())); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintln(w, t.Text())
-		return err
+		return printf(w, "%s\n", t.Text())
 	})
-}
-
-func (a *admin) joinTokenLsCommand() *cobra.Command {
-	return listCommand(a, "ls", "List the tokens that have not expired, without their secrets",
-		(*metarpc.Client).Tokens, writeTokens)
 }
 
 func writeTokens(w io.Writer, list []fs.JoinToken) error {
@@ -90,13 +85,11 @@ func (a *admin) joinTokenRevokeCommand() *cobra.Command {
 		Use:   "revoke TOKEN",
 		Short: "Revoke a token by its id; machines that have joined with it stay",
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				if err := c.RevokeToken(ctx, args[0]); err != nil {
-					return err
-				}
-				return printf(cmd, "join token %s is revoked\n", args[0])
-			})
-		},
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			if err := c.RevokeToken(ctx, args[0]); err != nil {
+				return err
+			}
+			return printf(cmd.OutOrStdout(), "join token %s is revoked\n", args[0])
+		}),
 	}
 }

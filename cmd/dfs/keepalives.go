@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
 )
 
@@ -58,10 +59,8 @@ func (a *admin) awaitKeepalives(ctx context.Context) (missing int, err error) {
 		if err != nil || missing == 0 && waited > fs.ReservationUse || waited > keepaliveWaitMax {
 			return missing, err
 		}
-		select {
-		case <-time.After(keepalivePoll):
-		case <-ctx.Done():
-			return missing, ctx.Err()
+		if err := retry.Sleep(ctx, keepalivePoll); err != nil {
+			return missing, err
 		}
 	}
 }

@@ -76,8 +76,7 @@ func writeLocks(w io.Writer, list *fs.LockList) error {
 	for i := range list.Locks {
 		l := &list.Locks[i]
 		fmt.Fprintf(t, "%d\t%v\t%v\t%s\t%s\t%s\t%s\t%d\t%s\n", l.Ino, l.Kind, l.Type, lockBytes(l), lockState(l),
-			lockAge(l, list.Time),
-			numberOrUnknown(uint64(l.PID)), l.Session, l.Host+":"+l.Path)
+			lockAge(l, list.Time), numberOrUnknown(uint64(l.PID)), l.Session, l.Host+":"+l.Path)
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	if list.More > 0 {
@@ -87,7 +86,7 @@ func writeLocks(w io.Writer, list *fs.LockList) error {
 		fmt.Fprintf(out, "the list is incomplete: %d mounts have not reported all their locks to the leader yet\n",
 			list.Unreported)
 	}
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 func lockBytes(l *fs.LockStatus) string {

@@ -32,15 +32,13 @@ node knows from the log.
 In the column LEASES, "asked back" counts leases that the leader has revoked and the mount has not
 released yet.`,
 		Args: cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				s, err := leaderStatus(ctx, c)
-				if err != nil {
-					return err
-				}
-				return show(cmd, s.Sessions, func(w io.Writer) error { return writeMountList(w, s) })
-			})
-		},
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			s, err := leaderStatus(ctx, c)
+			if err != nil {
+				return err
+			}
+			return show(cmd, s.Sessions, func(w io.Writer) error { return writeMountList(w, s) })
+		}),
 	}
 	return withJSON(cmd)
 }
@@ -53,7 +51,7 @@ func writeMountList(w io.Writer, s *fs.Status) error {
 		writeSession(t, &s.Sessions[i], leases(&s.Sessions[i]), dash(s.Sessions[i].Mount.Version))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 // writeSession writes the line of a mount. Values that only the leader knows are question marks

@@ -20,7 +20,8 @@ func (a *admin) nodeCommand() *cobra.Command {
 		Use:   "node",
 		Short: "List, drain, replace and remove nodes",
 		Long:  nodeLong,
-	}, a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeUndrainCommand(), a.nodeReplaceCommand(), a.nodeRemoveCommand(), a.diskCommand())
+	}, a.nodeLsCommand(), a.nodeDrainCommand(), a.nodeUndrainCommand(),
+		a.nodeReplaceCommand(), a.nodeRemoveCommand(), a.diskCommand())
 }
 
 func (a *admin) nodeLsCommand() *cobra.Command {
@@ -28,15 +29,13 @@ func (a *admin) nodeLsCommand() *cobra.Command {
 		Use:   "ls",
 		Short: "List the nodes",
 		Args:  cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, node *metarpc.Client) error {
-				s, err := node.Status(ctx)
-				if err != nil {
-					return err
-				}
-				return show(cmd, s.Nodes, func(w io.Writer) error { return writeNodeList(w, s) })
-			})
-		},
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, node *metarpc.Client, _ []string) error {
+			s, err := node.Status(ctx)
+			if err != nil {
+				return err
+			}
+			return show(cmd, s.Nodes, func(w io.Writer) error { return writeNodeList(w, s) })
+		}),
 	}
 	return withJSON(cmd)
 }
@@ -67,11 +66,9 @@ func (a *admin) nodeRemoveCommand() *cobra.Command {
 		Short: "Remove a node for good",
 		Long:  nodeRemoveLong,
 		Args:  cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withMembership(func(c *metarpc.Client) error {
-				return removeNode(cmd.Context(), confirmedRemoval{c, cmd}, fs.NodeID(args[0]), force, cmd.OutOrStdout())
-			})
-		},
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			return removeNode(ctx, confirmedRemoval{c, cmd}, fs.NodeID(args[0]), force, cmd.OutOrStdout())
+		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false,
 		"remove the node even if it is alive, or has the last replica of a blob, which is then lost")
@@ -119,8 +116,7 @@ func removeNode(ctx context.Context, c fs.Membership, id fs.NodeID, force bool, 
 	if err := c.RemoveNode(ctx, id, force); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(w, "node %s is removed\n", id)
-	return err
+	return printf(w, "node %s is removed\n", id)
 }
 
 func describeRemoval(r *fs.Removal) string {

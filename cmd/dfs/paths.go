@@ -36,8 +36,8 @@ func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 	}
 	switch _, err := node.Explain(ctx, arg); {
 	case err == nil:
-		return "", usageError("%s exists in the filesystem, and is also %s in the mount %s; write %s or %s", arg,
-			within, local.mount.dir, remotePrefix+path.Clean(arg), remotePrefix+within)
+		return "", usageError("%s exists in the filesystem, and is also %s in the mount %s; write %s or %s",
+			arg, within, local.mount.dir, remotePrefix+path.Clean(arg), remotePrefix+within)
 	case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrNotDir):
 		return "", err
 	}

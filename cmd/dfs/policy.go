@@ -118,8 +118,8 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 			}
 			for _, name := range policyFlags {
 				if f := cmd.Flags().Lookup(name); err == nil && f.Changed && f.Value.String() == f.DefValue {
-					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others", name,
-						f.DefValue)
+					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others",
+						name, f.DefValue)
 				}
 			}
 			switch {
@@ -145,8 +145,8 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 	cmd.Flags().StringVar(&p.Code, "code", "",
 		"erasure-code large old files with so many data and parity blobs, such as 4+2, or off")
 	cmd.Flags().StringVar(&p.Placement, "placement", "", "zones for the data, separated by commas, or any (see dfsnode --zone)")
-	cmd.Flags().StringVar(&p.Compress, "compress", "", "whether the nodes compress the data on their disks: on or off; "+
-		"otherwise dfsnode --compress decides for new data")
+	cmd.Flags().StringVar(&p.Compress, "compress", "",
+		"whether the nodes compress the data on their disks: on or off; otherwise dfsnode --compress decides for new data")
 	yesFlag(cmd)
 	config.NotFromEnvironment(cmd.Flags(), policyFlags...)
 	return cmd
@@ -203,13 +203,13 @@ that is compressed stays so, unless another policy says --compress off.`,
 			return a.changePolicy(cmd, args[0], none, func(ctx context.Context, c *metarpc.Client, dir string) error {
 				err := c.RemovePolicy(ctx, dir)
 				if errors.Is(err, fs.ErrNotExist) {
-					err = fmt.Errorf("%s does not exist or has no policy of its own; see \"dfs policy ls\": %w", dir,
-						fs.ErrNotExist)
+					err = fmt.Errorf("%s does not exist or has no policy of its own; see \"dfs policy ls\": %w",
+						dir, fs.ErrNotExist)
 				}
 				if err != nil {
 					return err
 				}
-				return printf(cmd, "the policy of %s is removed\n", dir)
+				return printf(cmd.OutOrStdout(), "the policy of %s is removed\n", dir)
 			})
 		},
 	}
@@ -266,7 +266,7 @@ func writePolicy(w io.Writer, s *fs.Status, trees []fs.Quota, dir string) error 
 	for _, f := range diagnosis.UnmetPolicies(s, trees, dir) {
 		out.WriteString(f.String())
 	}
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 func writePolicies(w io.Writer, list []fs.Quota) error {
@@ -280,8 +280,8 @@ func writePolicies(w io.Writer, list []fs.Quota) error {
 		if q.PolicyPending {
 			state = "being applied to older files"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", ownerOf(q), replicas, dash(q.Policy.Code), dash(q.Policy.Placement),
-			dash(q.Policy.Compress), state)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
+			ownerOf(q), replicas, dash(q.Policy.Code), dash(q.Policy.Placement), dash(q.Policy.Compress), state)
 	}
 	return t.Flush()
 }

@@ -71,8 +71,8 @@ func (p *progress) line(d time.Duration) string {
 		return fmt.Sprintf("%s  %s  %s", p.what, p.units(uint64(p.done)), rate)
 	}
 	share := min(float64(p.done)/float64(p.total), 1)
-	return fmt.Sprintf("%s  %s %3.0f%%  %s of %s  %s", p.what, progressBar(share), 100*share, p.units(uint64(p.done)),
-		p.units(uint64(p.total)), rate)
+	return fmt.Sprintf("%s  %s %3.0f%%  %s of %s  %s",
+		p.what, progressBar(share), 100*share, p.units(uint64(p.done)), p.units(uint64(p.total)), rate)
 }
 
 func progressBar(share float64) string {

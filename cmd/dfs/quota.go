@@ -129,7 +129,7 @@ The command returns when all mounts know about the quota, usually after two seco
 				warning = ", but some mounts do not know about it yet: there, " +
 					"only fsync and close may report that a write exceeds the quota"
 			}
-			return printf(cmd, "the quota of %s is set%s\n  %s\n", quotaName(of), warning, describeLimits(change))
+			return printf(cmd.OutOrStdout(), "the quota of %s is set%s\n  %s\n", quotaName(of), warning, describeLimits(change))
 		},
 	}
 	cmd.Flags().StringVar(&name, "user", "", "the quota of a user, by name or number, instead of a directory's")
@@ -156,7 +156,7 @@ func (a *admin) quotaRmCommand() *cobra.Command {
 				if err := c.RemoveQuota(ctx, of); err != nil {
 					return err
 				}
-				return printf(cmd, "the quota of %s is removed\n", quotaName(of))
+				return printf(cmd.OutOrStdout(), "the quota of %s is removed\n", quotaName(of))
 			})
 		},
 	}
@@ -191,8 +191,8 @@ func allQuotas(ctx context.Context, c fs.Quotas, all bool) (list []fs.Quota, err
 func writeQuotas(w io.Writer, list []fs.Quota) error {
 	t := newTable(w, "QUOTA OF\tUSED\tLIMIT\t%\tINODES\tLIMIT\t%\tSTATE")
 	for _, q := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", ownerOf(&q), humanize.IBytes(q.Used.Bytes),
-			limit(q.Limits.Bytes, humanize.IBytes),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
+			ownerOf(&q), humanize.IBytes(q.Used.Bytes), limit(q.Limits.Bytes, humanize.IBytes),
 			percent(q.Used.Bytes, q.Limits.Bytes), q.Used.Inodes, limit(q.Limits.Inodes, func(n uint64) string {
 				return strconv.FormatUint(n, 10)
 			}),

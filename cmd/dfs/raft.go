@@ -37,8 +37,8 @@ func writeRaft(w io.Writer, s *fs.RaftStatus) error {
 	out := &strings.Builder{}
 	writeNoQuorum(out, s.Quorum, s.Node)
 	fmt.Fprintf(out, "node %s is %s in term %d; leader %s%s\n", s.Node, s.State, s.Term, leaderName(s.Leader), contact(s))
-	fmt.Fprintf(out, "log entries %d to %d (term %s), committed %d, applied %d, snapshot up to %d\n\n", s.First, s.Last,
-		numberOrUnknown(s.LastTerm), s.Commit, s.Applied, s.Snapshot)
+	fmt.Fprintf(out, "log entries %d to %d (term %s), committed %d, applied %d, snapshot up to %d\n\n",
+		s.First, s.Last, numberOrUnknown(s.LastTerm), s.Commit, s.Applied, s.Snapshot)
 	t := newTable(out, "NODE\tADDRESS\tROLE\tLAST ENTRY\tBEHIND\tAPPLIED\tLAST CONTACT")
 	for _, m := range s.Servers {
 		role := "learner"
@@ -52,11 +52,11 @@ func writeRaft(w io.Writer, s *fs.RaftStatus) error {
 		if m.Last > 0 {
 			behind = fmt.Sprint(s.Last - min(m.Last, s.Last))
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.ID, m.Addr, role, numberOrUnknown(m.Last), behind,
-			numberOrUnknown(m.Applied), ago(m.ContactMillis))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			m.ID, m.Addr, role, numberOrUnknown(m.Last), behind, numberOrUnknown(m.Applied), ago(m.ContactMillis))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 func contact(s *fs.RaftStatus) string {

@@ -59,7 +59,7 @@ func (a *admin) recoverCommand() *cobra.Command {
 					return err
 				}
 				if !accept {
-					return writeText(out, "\nNothing was changed. To continue like this, add --accept-loss.\n")
+					return printf(out, "%s", "\nNothing was changed. To continue like this, add --accept-loss.\n")
 				}
 				if err := plan.carryOut(ctx, c, out); err != nil {
 					return err
@@ -155,8 +155,8 @@ func planRecovery(members []survivor) *recovery {
 		without = fmt.Sprintf(" without those that run on a copy of their data\ndirectory, which may be old (%s)",
 			strings.Join(copies, ", "))
 	}
-	fmt.Fprintf(out, "%d of %d voters answer, which is no majority%s. These members are missing: %s.\n\n", alive,
-		voters, without, strings.Join(lost, ", "))
+	fmt.Fprintf(out, "%d of %d voters answer, which is no majority%s. These members are missing: %s.\n\n",
+		alive, voters, without, strings.Join(lost, ", "))
 	fmt.Fprintf(out, "If you can start them with the data that they had, do that, and stop here: then nothing is lost.\n\n")
 	fmt.Fprintf(out, "Otherwise the cluster can continue from node %s. Of the nodes that answer (%s), "+
 		"it has the newest\nmetadata: up to log entry %d of term %d.\n",

@@ -107,8 +107,8 @@ func restoreBackup(ctx context.Context, place string, cfg backup.RestoreConfig, 
 	}
 	what := "backup " + r.Name + " is restored"
 	if cfg.Path != "" {
-		what = fmt.Sprintf("%s of backup %s is restored as %s", path.Join("/", cfg.Path), r.Name,
-			path.Join("/", cmp.Or(cfg.As, cfg.Path)))
+		what = fmt.Sprintf("%s of backup %s is restored as %s",
+			path.Join("/", cfg.Path), r.Name, path.Join("/", cmp.Or(cfg.As, cfg.Path)))
 	}
 	_, err = fmt.Fprintf(stdout, "%s: %s files and directories\n", what, count(r.Inodes))
 	if r.Newer != "" {

@@ -92,8 +92,7 @@ func revokeName(ctx context.Context, c fs.Certificates, name string, known []str
 		return fmt.Errorf("no known certificate has the name %q%s; the cluster refuses this name from now on, "+
 			"until --undo, but no other", name, hint)
 	}
-	_, err := fmt.Fprintf(w, "certificates with the name %s are revoked\n", name)
-	return err
+	return printf(w, "certificates with the name %s are revoked\n", name)
 }
 
 // revokeAgain revokes the names that a backup lists. It only warns about names that the cluster has

@@ -28,18 +28,16 @@ func (a *admin) scrubCommand() *cobra.Command {
 		Short: "Show how the nodes check their file data, or make them do it now",
 		Long:  scrubLong,
 		Args:  cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				s, err := currentStatus(ctx, c)
-				if err != nil {
-					return err
-				}
-				if now {
-					return scrubNow(ctx, c, s, cmd.OutOrStdout())
-				}
-				return writeScrubs(cmd.OutOrStdout(), diagnosis.AskMembers(ctx, c, s))
-			})
-		},
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			s, err := currentStatus(ctx, c)
+			if err != nil {
+				return err
+			}
+			if now {
+				return scrubNow(ctx, c, s, cmd.OutOrStdout())
+			}
+			return writeScrubs(cmd.OutOrStdout(), diagnosis.AskMembers(ctx, c, s))
+		}),
 	}
 	cmd.Flags().BoolVar(&now, "now", false, "begin a check on all nodes")
 	return cmd

@@ -161,7 +161,8 @@ func (a *admin) serveS3Command() *cobra.Command {
 					return err
 				}
 				return s3server.Run(ctx, s3server.Config{
-					Addr: addr, Cert: o.cert, Key: o.key, FS: s.files, Accounts: s.accounts, Ready: func() { s.ready(addr) }, Logger: s.log,
+					Addr: addr, Cert: o.cert, Key: o.key, FS: s.files, Accounts: s.accounts,
+					Ready: func() { s.ready(addr) }, Logger: s.log,
 				})
 			})
 		},

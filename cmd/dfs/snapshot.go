@@ -33,7 +33,8 @@ func (a *admin) snapshotCommand() *cobra.Command {
 		Use:   "snapshot",
 		Short: "Make, list and remove snapshots of all files",
 		Long:  snapshotLong,
-	}, a.snapshotCreateCommand(), a.snapshotLsCommand(), a.snapshotRmCommand(), a.snapshotDiffCommand(), a.snapshotScheduleCommand())
+	}, a.snapshotCreateCommand(), a.snapshotLsCommand(), a.snapshotRmCommand(),
+		a.snapshotDiffCommand(), a.snapshotScheduleCommand())
 }
 
 func (a *admin) snapshotCreateCommand() *cobra.Command {
@@ -50,8 +51,7 @@ func (a *admin) snapshotCreateCommand() *cobra.Command {
 				if err := c.CreateSnapshot(ctx, name, fs.TimeOf(time.Now())); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintln(cmd.OutOrStdout(), name)
-				return err
+				return printf(cmd.OutOrStdout(), "%s\n", name)
 			})
 		},
 	}
@@ -62,16 +62,14 @@ func (a *admin) snapshotRmCommand() *cobra.Command {
 		Use:   "rm NAME...",
 		Short: "Remove snapshots; their space is freed in the background",
 		Args:  cli.Args(cobra.MinimumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				for _, name := range args {
-					if err := c.RemoveSnapshot(ctx, name); err != nil {
-						return err
-					}
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			for _, name := range args {
+				if err := c.RemoveSnapshot(ctx, name); err != nil {
+					return err
 				}
-				return nil
-			})
-		},
+			}
+			return nil
+		}),
 	}
 }
 
@@ -80,15 +78,13 @@ func (a *admin) snapshotLsCommand() *cobra.Command {
 		Use:   "ls",
 		Short: "List the snapshots, oldest first",
 		Args:  cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				list, schedule, err := c.Snapshots(ctx)
-				if err != nil {
-					return err
-				}
-				return show(cmd, list, func(w io.Writer) error { return writeSnapshots(w, list, schedule) })
-			})
-		},
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			list, schedule, err := c.Snapshots(ctx)
+			if err != nil {
+				return err
+			}
+			return show(cmd, list, func(w io.Writer) error { return writeSnapshots(w, list, schedule) })
+		}),
 	}
 	return withJSON(cmd)
 }
@@ -114,8 +110,7 @@ func snapshotOrigin(s *fs.Snapshot) string {
 }
 
 func writeSchedule(w io.Writer, s fs.SnapshotSchedule) error {
-	_, err := fmt.Fprintf(w, "automatic snapshots: the last %d of each hour, and the last %d of each day\n", s.Hourly, s.Daily)
-	return err
+	return printf(w, "automatic snapshots: the last %d of each hour, and the last %d of each day\n", s.Hourly, s.Daily)
 }
 
 func (a *admin) snapshotDiffCommand() *cobra.Command {
@@ -127,31 +122,29 @@ func (a *admin) snapshotDiffCommand() *cobra.Command {
 Each line begins with + for an added, - for a removed, and M for a changed file. The content of
 added and removed directories is not listed.`,
 		Args: cli.Args(cobra.RangeArgs(1, 2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
 			to := ""
 			if len(args) > 1 {
 				to = args[1]
 			}
-			return a.withMembership(func(c *metarpc.Client) error {
-				out := bufio.NewWriter(cmd.OutOrStdout())
-				for at := (fs.DiffPosition{}); ; {
-					list, next, err := c.SnapshotDiff(cmd.Context(), args[0], to, at)
-					if err != nil {
-						return errors.Join(err, out.Flush())
-					}
-					for _, one := range list {
-						slash := ""
-						if one.Type == fs.TypeDir {
-							slash = "/"
-						}
-						fmt.Fprintf(out, "%c %s%s\n", one.Kind, one.Path, slash)
-					}
-					if at = next; at == (fs.DiffPosition{}) {
-						return out.Flush()
-					}
+			out := bufio.NewWriter(cmd.OutOrStdout())
+			for at := (fs.DiffPosition{}); ; {
+				list, next, err := c.SnapshotDiff(ctx, args[0], to, at)
+				if err != nil {
+					return errors.Join(err, out.Flush())
 				}
-			})
-		},
+				for _, one := range list {
+					slash := ""
+					if one.Type == fs.TypeDir {
+						slash = "/"
+					}
+					fmt.Fprintf(out, "%c %s%s\n", one.Kind, one.Path, slash)
+				}
+				if at = next; at == (fs.DiffPosition{}) {
+					return out.Flush()
+				}
+			}
+		}),
 	}
 }
 
@@ -163,27 +156,25 @@ func (a *admin) snapshotScheduleCommand() *cobra.Command {
 		Long:    snapshotScheduleLong,
 		Example: "  dfs snapshot schedule --hourly 24 --daily 14\n  dfs snapshot schedule --hourly 0 --daily 0",
 		Args:    cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
-				_, schedule, err := c.Snapshots(ctx)
-				if err != nil {
+		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			_, schedule, err := c.Snapshots(ctx)
+			if err != nil {
+				return err
+			}
+			hourly, daily := cmd.Flags().Changed("hourly"), cmd.Flags().Changed("daily")
+			if hourly {
+				schedule.Hourly = wanted.Hourly
+			}
+			if daily {
+				schedule.Daily = wanted.Daily
+			}
+			if hourly || daily {
+				if err := c.ScheduleSnapshots(ctx, schedule); err != nil {
 					return err
 				}
-				hourly, daily := cmd.Flags().Changed("hourly"), cmd.Flags().Changed("daily")
-				if hourly {
-					schedule.Hourly = wanted.Hourly
-				}
-				if daily {
-					schedule.Daily = wanted.Daily
-				}
-				if hourly || daily {
-					if err := c.ScheduleSnapshots(ctx, schedule); err != nil {
-						return err
-					}
-				}
-				return writeSchedule(cmd.OutOrStdout(), schedule)
-			})
-		},
+			}
+			return writeSchedule(cmd.OutOrStdout(), schedule)
+		}),
 	}
 	cmd.Flags().IntVar(&wanted.Hourly, "hourly", 0, "how many hourly snapshots to keep; 0: make none")
 	cmd.Flags().IntVar(&wanted.Daily, "daily", 0, "how many daily snapshots to keep; 0: make none")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -45,7 +46,7 @@ func writeStatus(w io.Writer, s *fs.Status) error {
 	writeSnapshotsStatus(out, s)
 	writeDeletions(out, s)
 	writeRelocation(out, s)
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 func writeHead(out *strings.Builder, s *fs.Status) {
@@ -57,8 +58,8 @@ func writeHead(out *strings.Builder, s *fs.Status) {
 	if !s.Quorum {
 		quorum = "NO QUORUM"
 	}
-	fmt.Fprintf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n", s.Cluster, quorum, leaderName(s.Leader),
-		s.Term, s.Node)
+	fmt.Fprintf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n",
+		s.Cluster, quorum, leaderName(s.Leader), s.Term, s.Node)
 	writeAlarms(out, diagnosis.Alarms(s))
 }
 
@@ -78,12 +79,7 @@ func writeAlarms(out *strings.Builder, list []diagnosis.Finding) {
 	}
 }
 
-func leaderName(id fs.NodeID) string {
-	if id == "" {
-		return "none"
-	}
-	return string(id)
-}
+func leaderName(id fs.NodeID) string { return cmp.Or(string(id), "none") }
 
 func writeNodes(out *strings.Builder, s *fs.Status) {
 	t := newTable(out, "NODE\tADDRESS\tZONE\tROLE\tSTATE\tAPPLIED\tFREE\tSIZE\tCPU\tMEM\tIN FLIGHT\tVERSION")
@@ -158,7 +154,8 @@ func writeBlobs(out *strings.Builder, s *fs.Status) {
 	b := s.Blobs
 	fmt.Fprintf(out, "\n%s inodes; %s blobs of %s, %s of it in files; %d replicas, at least %s\n",
 		humanize.Comma(int64(s.Inodes)),
-		humanize.Comma(int64(b.Count)), humanize.IBytes(b.Bytes), humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes), s.Replicas, minReplicas(s))
+		humanize.Comma(int64(b.Count)), humanize.IBytes(b.Bytes), humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes),
+		s.Replicas, minReplicas(s))
 	if b.CodedBytes > 0 {
 		fmt.Fprintf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
 	}
@@ -169,8 +166,8 @@ func writeBlobs(out *strings.Builder, s *fs.Status) {
 // writeSnapshotsStatus counts the snapshots, and names the last ones that the cluster has removed.
 func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 	if n := &s.Snapshots; n.Manual+n.Automatic > 0 {
-		fmt.Fprintf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n", n.Manual,
-			n.Automatic, humanize.IBytes(n.Bytes))
+		fmt.Fprintf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n",
+			n.Manual, n.Automatic, humanize.IBytes(n.Bytes))
 	}
 	for _, early := range []bool{false, true} {
 		list := slices.DeleteFunc(slices.Clone(s.Snapshots.Expired), func(e fs.ExpiredSnapshot) bool { return e.Early != early })
@@ -181,8 +178,8 @@ func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 		if early {
 			how = "removed EARLY"
 		}
-		fmt.Fprintf(out, "snapshot %s was %s at %s, because %s", last.Name, how, last.Time.Std().Format(time.DateTime),
-			last.Reason)
+		fmt.Fprintf(out, "snapshot %s was %s at %s, because %s",
+			last.Name, how, last.Time.Std().Format(time.DateTime), last.Reason)
 		if early && len(list) > 1 {
 			fmt.Fprintf(out, "; --json lists %d before it", len(list)-1)
 		}
@@ -207,9 +204,4 @@ func minReplicas(s *fs.Status) string {
 	return fmt.Sprintf("%d (wanted: %d)", s.MinReplicas, s.MinReplicasWanted)
 }
 
-func dash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func dash(s string) string { return cmp.Or(s, "-") }

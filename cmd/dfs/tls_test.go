@@ -152,8 +152,8 @@ func startTLSCluster(t *testing.T, ca string) (addr, dir string) {
 	t.Helper()
 	cfg := dfsnode.Config{
 		Name: "n1", Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0",
-		HTTP: "off", Metrics: "off", Voters: 3, Replicas: 1, Placement: "weighted", SessionTimeout: 10 * time.Second,
-		GarbageGrace: time.Minute, ReplaceAfter: time.Minute, SweepInterval: time.Minute,
+		HTTP: "off", Metrics: "off", BootstrapExpect: 1, Voters: 3, Replicas: 1, Placement: "weighted",
+		SessionTimeout: 10 * time.Second, GarbageGrace: time.Minute, ReplaceAfter: time.Minute, SweepInterval: time.Minute,
 	}
 	cfg.Log.Level, cfg.Log.Format, cfg.TLS.Dir = "info", "text", issued(t, ca, pki.RoleNode)
 	if err := cfg.Validate(); err != nil {

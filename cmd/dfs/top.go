@@ -204,8 +204,8 @@ func (t *top) show(w io.Writer, f *activity) error {
 	if !f.Quorum {
 		quorum = "   NO QUORUM"
 	}
-	fmt.Fprintf(out, "cluster %s%s   leader %s   %s, over %.1fs\n\n", f.Cluster, quorum, leaderName(f.Leader),
-		f.At.Format(time.TimeOnly), f.Seconds)
+	fmt.Fprintf(out, "cluster %s%s   leader %s   %s, over %.1fs\n\n",
+		f.Cluster, quorum, leaderName(f.Leader), f.At.Format(time.TimeOnly), f.Seconds)
 	columns := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(columns, "NODE\tOPS/S\tERRORS/S\tMEAN\tIN FLIGHT\tREAD/S\tWRITTEN/S\t")
 	for i := range f.Nodes {
@@ -219,7 +219,7 @@ func (t *top) show(w io.Writer, f *activity) error {
 	}
 	_ = columns.Flush() // a strings.Builder does not fail
 	out.WriteByte('\n')
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 func (r *rate) cells() string {

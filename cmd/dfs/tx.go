@@ -79,13 +79,13 @@ func writeTx(w io.Writer, tx *fs.TxStatus) error {
 		fmt.Fprintf(out, "  op    %s\n", op)
 	}
 	for _, b := range tx.Blobs {
-		fmt.Fprintf(out, "  blob  %s, %s, checksum %08x, on %s\n", b.ID, humanize.IBytes(uint64(b.Length)), b.Sum,
-			nodeList(b.Replicas))
+		fmt.Fprintf(out, "  blob  %s, %s, checksum %08x, on %s\n",
+			b.ID, humanize.IBytes(uint64(b.Length)), b.Sum, nodeList(b.Replicas))
 	}
 	if len(tx.Staged) > 0 {
 		fmt.Fprintf(out, "  still staged on %s\n", nodeList(tx.Staged))
 	}
-	return writeText(w, out.String())
+	return printf(w, "%s", out)
 }
 
 func txState(tx *fs.TxStatus) string {

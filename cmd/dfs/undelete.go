@@ -74,8 +74,7 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 	if err := restoreWithParents(ctx, from, path, to, errs); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(w, "%s is back from %s\n", to, from)
-	return err
+	return printf(w, "%s is back from %s\n", to, from)
 }
 
 // restoreWithParents is restore for a place whose directory may be missing. from is path in a snapshot.
@@ -163,7 +162,8 @@ func publish(copied, to string) error {
 // snapshots only. If it was deleted, too, and perhaps made again, those above it know.
 func newestCopy(path string) (string, error) {
 	seen := 0
-	for dir, within := filepath.Dir(path), filepath.Base(path); ; dir, within = filepath.Dir(dir), filepath.Join(filepath.Base(dir), within) {
+	dir, within := filepath.Dir(path), filepath.Base(path)
+	for ; ; dir, within = filepath.Dir(dir), filepath.Join(filepath.Base(dir), within) {
 		list := filepath.Join(dir, fs.SnapshotDir)
 		names, err := snapshotNames(list)
 		switch {

@@ -97,7 +97,7 @@ func changePrinter(w io.Writer, asJSON bool) func(fs.Changes) error {
 		for i := range c.List {
 			writeChange(out, &c.List[i])
 		}
-		return writeText(w, out.String())
+		return printf(w, "%s", out)
 	}
 }
 

@@ -97,8 +97,7 @@ func findOtherLock(ctx context.Context, o objects, own string) error {
 	for _, l := range locks {
 		if age := now.Sub(l.modified); age < lockDeadAfter {
 			return fmt.Errorf("%s is used by another dfs backup, dfs backup verify or dfs restore; if that has died, "+
-				"try again in %v: %w",
-				o, (lockDeadAfter - age).Round(time.Second), fs.ErrBusy)
+				"try again in %v: %w", o, (lockDeadAfter - age).Round(time.Second), fs.ErrBusy)
 		}
 		if err := o.remove(ctx, l.name); err != nil {
 			return err
@@ -116,8 +115,8 @@ func renewLock(ctx context.Context, o objects, name string, renewed time.Time) e
 	for retry.Sleep(ctx, time.Second) == nil {
 		age := elapsed(renewed)
 		if age >= lockLostAfter {
-			return fmt.Errorf("stopped, because the lock of %s could not be renewed for %v: %w", o,
-				age.Round(time.Second), failure)
+			return fmt.Errorf("stopped, because the lock of %s could not be renewed for %v: %w",
+				o, age.Round(time.Second), failure)
 		}
 		if age < lockRenewEvery {
 			continue

@@ -26,8 +26,7 @@ func (c *creation) prune(ctx context.Context) error {
 	}
 	if want := append(slices.Clone(c.earlier), Backup{Name: c.result.Name}); !slices.Equal(all, want) {
 		return fmt.Errorf("%s lists %d backups, which are not the %d that it listed before and the new one; "+
-			"its lists must be complete and up to date",
-			c.r, len(all), len(c.earlier))
+			"its lists must be complete and up to date", c.r, len(all), len(c.earlier))
 	}
 	if err := c.r.verifyDump(ctx, c.result.Name); err != nil {
 		return err

@@ -175,8 +175,8 @@ func (r *Repository) claim(ctx context.Context, cluster string) error {
 		return err
 	}
 	if was := strings.TrimSpace(string(id)); was != cluster {
-		return fmt.Errorf("%s has backups of the cluster %s, but this is the cluster %s; name another place: %w", r,
-			was, cluster, fs.ErrWrongCluster)
+		return fmt.Errorf("%s has backups of the cluster %s, but this is the cluster %s; name another place: %w",
+			r, was, cluster, fs.ErrWrongCluster)
 	}
 	return nil
 }
@@ -216,8 +216,8 @@ func (r *Repository) read(ctx context.Context, name string) ([]byte, error) {
 // the loss of its newest metadata may have used ids again.
 func blobName(info *fs.BlobInfo) string {
 	const perDir = 12 // bits of the counter
-	return fmt.Sprintf("%s/%016x/%013x/%016x-%08x", blobsDir, uint64(info.ID.Session), info.ID.Counter>>perDir,
-		info.ID.Counter, info.Sum)
+	return fmt.Sprintf("%s/%016x/%013x/%016x-%08x",
+		blobsDir, uint64(info.ID.Session), info.ID.Counter>>perDir, info.ID.Counter, info.Sum)
 }
 
 // blobNames matches what blobName returns, and the names of blobs that are being written.

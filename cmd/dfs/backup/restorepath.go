@@ -46,8 +46,8 @@ func findPart(ctx context.Context, cfg *RestoreConfig) (*part, error) {
 		case err != nil:
 			return nil, fmt.Errorf("restore to %s: %w", p.to, err)
 		case len(p.missing) > 1 && !a.IsDir():
-			return nil, fmt.Errorf("restore to %s: %q is not a directory, and symlinks are not followed: %w", p.to,
-				p.missing[0], fs.ErrNotDir)
+			return nil, fmt.Errorf("restore to %s: %q is not a directory, and symlinks are not followed: %w",
+				p.to, p.missing[0], fs.ErrNotDir)
 		}
 		p.parent = a.Ino
 	}
