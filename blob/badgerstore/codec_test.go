@@ -145,7 +145,7 @@ func TestStore_ReadsBlobsOfAllFormats(t *testing.T) {
 			}
 		}
 		checkAll(t, s, blobs, 100_000, all)
-		if g := s.garbage(); g < -20_000 || g > 40_000 { // headers count as garbage
+		if g := s.reclaimer.garbage(); g < -20_000 || g > 40_000 { // headers count as garbage
 			t.Errorf("step %d: %d bytes count as garbage, although no blob was deleted", n, g)
 		}
 		counted := s.counts.bytes.Load()
@@ -175,7 +175,7 @@ func TestEncryptedStore_HasNothingReadableOnItsDisk(t *testing.T) {
 		u32 := binary.LittleEndian.AppendUint32
 		secrets = append(secrets, u32(u32(nil, uint32(len(b.Sums))), b.Sums[0]), u32(u32(nil, uint32(size)), b.Sums.Root()))
 	}
-	if err := s.submit(t.Context(), &job{exclusive: s.flush}); err != nil {
+	if err := s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}); err != nil {
 		t.Fatal(err)
 	}
 	closeStore(t, s)

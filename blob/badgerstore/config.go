@@ -1,6 +1,7 @@
 package badgerstore
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"time"
@@ -85,30 +86,21 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("blob store: the size of a value-log file is %d bytes, it must be %d to %d: %w",
 			c.ValueLogFileBytes, valueLogFileMin, valueLogFileMax, fs.ErrInvalid)
 	case c.ReclaimEvery != 0 && c.ReclaimEvery < reclaimEveryMin:
-		return fmt.Errorf("blob store: the reclaim interval is %v, it must be at least %v: %w", c.ReclaimEvery, reclaimEveryMin, fs.ErrInvalid)
+		return fmt.Errorf("blob store: the reclaim interval is %v, it must be at least %v: %w",
+			c.ReclaimEvery, reclaimEveryMin, fs.ErrInvalid)
 	}
 	return nil
 }
 
 // withDefaults returns c with defaults for all unset fields. Some depend on the size of the disk.
 func (c Config) withDefaults(diskBytes uint64) Config {
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
-	if c.ValueLogFileBytes == 0 {
-		c.ValueLogFileBytes = defaultValueLogFileBytes(diskBytes)
-	}
-	if c.ReserveBytes == 0 {
-		c.ReserveBytes = min(max(1<<30, diskBytes/20), diskBytes/2)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.ValueLogFileBytes = cmp.Or(c.ValueLogFileBytes, defaultValueLogFileBytes(diskBytes))
+	c.ReserveBytes = cmp.Or(c.ReserveBytes, min(max(1<<30, diskBytes/20), diskBytes/2))
+	c.ReclaimEvery = cmp.Or(c.ReclaimEvery, 10*time.Second)
+	c.ReclaimBytes = cmp.Or(c.ReclaimBytes, uint64(c.ValueLogFileBytes))
 	if c.Shared == nil {
 		c.Shared = unsharedDisk{}
-	}
-	if c.ReclaimEvery == 0 {
-		c.ReclaimEvery = 10 * time.Second
-	}
-	if c.ReclaimBytes == 0 {
-		c.ReclaimBytes = uint64(c.ValueLogFileBytes)
 	}
 	return c
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -52,7 +53,8 @@ func lockDir(dir string) (*os.File, error) {
 	case errors.Is(err, fs.ErrBusy):
 		return nil, fmt.Errorf("the data directory %s is in use by another process: %w", dir, fs.ErrBusy)
 	case err != nil:
-		return nil, fmt.Errorf("the data directory %s cannot be written (user %d; check its owner and mount): %w", dir, os.Geteuid(), addSentinel(err))
+		return nil, fmt.Errorf("the data directory %s cannot be written (user %d; check its owner and mount): %w",
+			dir, os.Geteuid(), addSentinel(err))
 	}
 	return f, nil
 }
@@ -90,15 +92,18 @@ func openFormat(dir string, want format, log *slog.Logger) (format, error) {
 		return format{}, err
 	}
 	if have.node != want.node {
-		return format{}, fmt.Errorf("the data directory %s belongs to node %q, not to this node (%q); start that node, or give this one an empty directory: %w",
-			dir, have.node, want.node, fs.ErrInvalid)
+		return format{}, fmt.Errorf("the data directory %s belongs to node %q, not to this node (%q); start that node, "+
+			"or give this one an empty directory: %w", dir, have.node, want.node, fs.ErrInvalid)
 	}
 	if have.keys != "" && have.keys != want.keys {
-		return format{}, fmt.Errorf("the blobs in %s are encrypted, and this node does not have their data keys any more; restore its file %s, or, if the other nodes work, remove the directory %s: this node then copies its blobs from them: %w",
+		return format{}, fmt.Errorf("the blobs in %s are encrypted, "+
+			"and this node does not have their data keys any more; restore its file %s, or, if the other nodes work, "+
+			"remove the directory %s: this node then copies its blobs from them: %w",
 			dir, keyring.Name, dir, fs.ErrPermission)
 	}
 	if have.keys != want.keys {
-		log.Warn("encryption was switched on: new blobs are encrypted, but older ones stay readable on the disk; the manual of dfsnode says how to encrypt all", "dir", dir)
+		log.Warn("encryption was switched on: new blobs are encrypted, but older ones stay readable on the disk; "+
+			"the manual of dfsnode says how to encrypt all", "dir", dir)
 	}
 	if !have.summed || have.version < want.version || have.keys != want.keys {
 		have.version, have.keys = max(have.version, want.version), want.keys
@@ -135,7 +140,8 @@ func (s *Store) raiseFormat() error {
 	if err := writeFormat(s.cfg.Dir, f); err != nil {
 		return err
 	}
-	s.cfg.Logger.Info("the first blob is compressed because of a policy: an older dfsnode cannot read this data directory any more", "dir", s.cfg.Dir)
+	s.cfg.Logger.Info("the first blob is compressed because of a policy: "+
+		"an older dfsnode cannot read this data directory any more", "dir", s.cfg.Dir)
 	s.format = f
 	return nil
 }
@@ -149,7 +155,8 @@ func checkEmpty(dir string) error {
 		switch e.Name() {
 		case lockFile, formatTemp, "lost+found":
 		default:
-			return fmt.Errorf("the data directory %s contains %s, which does not belong to a blob store; choose an empty directory: %w", dir, e.Name(), fs.ErrInvalid)
+			return fmt.Errorf("the data directory %s contains %s, which does not belong to a blob store; "+
+				"choose an empty directory: %w", dir, e.Name(), fs.ErrInvalid)
 		}
 	}
 	return nil
@@ -182,10 +189,12 @@ func readFormat(dir string) (format, error) {
 		}
 	}
 	if err != nil || f.version == 0 {
-		return format{}, fmt.Errorf("%s is damaged (%q); restore the file, or empty the directory to rejoin as a new node: %w", path, text, fs.ErrCorrupt)
+		return format{}, fmt.Errorf("%s is damaged (%q); restore the file, "+
+			"or empty the directory to rejoin as a new node: %w", path, text, fs.ErrCorrupt)
 	}
 	if f.version > formatVersion {
-		return format{}, fmt.Errorf("the data directory %s has format %d, but this version supports only %d; upgrade dfsnode: %w", dir, f.version, formatVersion, fs.ErrNotSupported)
+		return format{}, fmt.Errorf("the data directory %s has format %d, but this version supports only %d; "+
+			"upgrade dfsnode: %w", dir, f.version, formatVersion, fs.ErrNotSupported)
 	}
 	return f, nil
 }
@@ -205,6 +214,56 @@ func writeFormat(dir string, f format) error {
 	text += sumKey + checksum(text)
 	if err := durable.WriteFile(filepath.Join(dir, FormatFile), []byte(text), 0o600); err != nil {
 		return fmt.Errorf("replace %s: %w", FormatFile, addSentinel(err))
+	}
+	return nil
+}
+
+// removeEmptyLogs deletes empty log files. A power cut leaves one if it comes while Badger creates the
+// file. Badger then refuses to open the store. Nothing was synced to such a file, because that would
+// have stored its size, too.
+func removeEmptyLogs(dir string) error {
+	for _, pattern := range []string{"*.vlog", "*.mem"} {
+		files, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil {
+			return fmt.Errorf("list the log files in %s: %w", dir, err)
+		}
+		for _, path := range files {
+			info, err := os.Stat(path)
+			if err == nil && info.Size() == 0 {
+				err = os.Remove(path)
+			}
+			if err != nil {
+				return fmt.Errorf("remove a log file if it is empty: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// dirSyncer makes new files in a directory durable. Badger syncs its log files, but not always the
+// directory that contains their names.
+type dirSyncer struct {
+	dir  string
+	seen time.Time // modification time of the directory when it was last synced
+}
+
+// clockTick is longer than the resolution of file times. If the directory changed within this time,
+// it may change again without getting a new modification time.
+const clockTick = 50 * time.Millisecond
+
+// sync syncs the directory if it has changed since the last sync.
+func (n *dirSyncer) sync() error {
+	info, err := os.Stat(n.dir)
+	if err != nil {
+		return fmt.Errorf("sync directory: %w", err)
+	}
+	if changed := info.ModTime(); changed.Equal(n.seen) {
+		return nil
+	} else if time.Since(changed) > clockTick {
+		n.seen = changed
+	}
+	if err := durable.SyncDir(n.dir); err != nil {
+		return fmt.Errorf("sync directory %s: %w", n.dir, err)
 	}
 	return nil
 }

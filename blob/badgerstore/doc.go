@@ -2,7 +2,7 @@
 // holds a small index record for each blob; Badger's value log holds the bytes.
 //
 // One goroutine, the writer, makes all changes. It combines the requests of concurrent callers into
-// one transaction with one sync (group commit), and answers a caller after that sync. Reads do not
+// one transaction with one sync (group commit), and replies to a caller after that sync. Reads do not
 // go through the writer. A second goroutine, the reclaimer, frees the disk space of deleted blobs.
 //
 // Caveat: Badger crashes the process when the disk is full, returns an empty value for a damaged

@@ -126,7 +126,7 @@ func TestFaultBeforeStage_FailsOnlyThatCall(t *testing.T) {
 	fill(t, s, 1, 1, 10)
 }
 
-func TestClosedStore_AnswersErrClosed(t *testing.T) {
+func TestClosedStore_ReturnsErrClosed(t *testing.T) {
 	s := openStore(t, testConfig(t, t.TempDir()))
 	b := seeded(1, 1, 10)
 	info := b.Info(nil)
@@ -143,8 +143,8 @@ func TestClosedStore_AnswersErrClosed(t *testing.T) {
 	closeStore(t, s)
 }
 
-// TestClose_WaitsForCallersAndAnswersThem closes a store that other goroutines are using.
-func TestClose_WaitsForCallersAndAnswersThem(t *testing.T) {
+// TestClose_WaitsForCallersAndRepliesToThem closes a store that other goroutines are using.
+func TestClose_WaitsForCallersAndRepliesToThem(t *testing.T) {
 	for range 5 {
 		s := openStore(t, testConfig(t, t.TempDir()))
 		started, done := make(chan struct{}, 8), make(chan error, 8)

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/dgraph-io/badger/v4"
+
+	"dfs/fs/durable"
 )
 
 // flush makes Badger find out which bytes in the value log are garbage. Badger counts a value as
@@ -22,52 +24,44 @@ import (
 // flush runs in the writer, between batches, because Badger refuses writes meanwhile. A compaction
 // drops what it cannot read. So flush verifies the tables before, and counts the index records
 // after.
-func (s *Store) flush() error {
-	if err := s.cfg.Shared.Admit(memTableBytes); err != nil {
+func (c *reclaimer) flush() error {
+	if err := c.store.cfg.Shared.Admit(memTableBytes); err != nil {
 		return err
 	}
-	if err := s.verifyTables(); err != nil {
+	if err := c.store.verifyTables(); err != nil {
 		return err
 	}
-	err := s.db.Update(func(txn *badger.Txn) error {
+	err := c.store.db.Update(func(txn *badger.Txn) error {
 		if err := txn.Set([]byte{lowPrefix}, nil); err != nil {
 			return err
 		}
 		return txn.Set([]byte{highPrefix}, nil)
 	})
 	if err == nil {
-		err = s.db.DropPrefix([]byte{lowPrefix}, []byte{highPrefix})
+		err = c.store.db.DropPrefix([]byte{lowPrefix}, []byte{highPrefix})
 	}
 	if err == nil {
-		err = s.db.Flatten(1) // merges the middle levels that a large tree has
+		err = c.store.db.Flatten(1) // merges the middle levels that a large tree has
 	}
 	if err == nil {
-		err = s.failure.get()
+		err = c.store.failure.get()
 	}
 	if err != nil {
-		s.failure.set(err)
+		c.store.failure.set(err)
 		return err
 	}
-	if err := s.verifyCount(); err != nil {
+	if err := c.store.verifyCount(); err != nil {
 		return err
 	}
-	return s.syncDiscards()
+	return c.syncDiscards()
 }
 
 const discardFile = "DISCARD"
 
 // syncDiscards syncs Badger's counts of garbage. Badger does not do that itself. After a power cut
 // the lost counts would never come back, and that garbage would never be collected.
-func (s *Store) syncDiscards() error {
-	f, err := os.OpenFile(filepath.Join(s.space.dir, discardFile), os.O_RDWR, 0)
-	if err != nil {
-		return fmt.Errorf("sync the discard counts: %w", err)
-	}
-	err = f.Sync()
-	if closed := f.Close(); err == nil {
-		err = closed
-	}
-	if err != nil {
+func (c *reclaimer) syncDiscards() error {
+	if err := durable.SyncFile(filepath.Join(c.store.space.dir, discardFile)); err != nil {
 		return fmt.Errorf("sync the discard counts: %w", err)
 	}
 	return nil
@@ -76,29 +70,29 @@ func (s *Store) syncDiscards() error {
 // gcBlocked reports whether the value log has more garbage than files with a share just below
 // garbageShareBusy can have. Badger looks only at the file with the most garbage. If that is the active
 // file, which it cannot rewrite, it never rewrites the others.
-func (s *Store) gcBlocked() bool {
-	return s.garbage() > s.counts.bytes.Load()+2*s.cfg.ValueLogFileBytes
+func (c *reclaimer) gcBlocked() bool {
+	return c.garbage() > c.store.counts.bytes.Load()+2*c.store.cfg.ValueLogFileBytes
 }
 
 // rotate makes Badger start a new value-log file, by filling the active one with garbage. The
 // reserve has room for that.
-func (s *Store) rotate(ctx context.Context) error {
-	return s.submit(ctx, &job{exclusive: func() error {
-		if err := s.cfg.Shared.Admit(int(s.cfg.ValueLogFileBytes)); err != nil {
+func (c *reclaimer) rotate(ctx context.Context) error {
+	return c.store.submit(ctx, &job{exclusive: func() error {
+		if err := c.store.cfg.Shared.Admit(int(c.store.cfg.ValueLogFileBytes)); err != nil {
 			return err
 		}
-		active, err := s.activeFile()
+		active, err := c.activeFile()
 		if err != nil {
 			return err
 		}
 		filler := make([]byte, 4<<20)
-		for written := int64(0); written <= s.cfg.ValueLogFileBytes; written += int64(len(filler)) {
-			err := s.db.Update(func(txn *badger.Txn) error { return txn.Set([]byte{highPrefix}, filler) })
+		for written := int64(0); written <= c.store.cfg.ValueLogFileBytes; written += int64(len(filler)) {
+			err := c.store.db.Update(func(txn *badger.Txn) error { return txn.Set([]byte{highPrefix}, filler) })
 			if err != nil {
-				s.failure.set(err)
+				c.store.failure.set(err)
 				return fmt.Errorf("fill the active value-log file: %w", err)
 			}
-			if now, err := s.activeFile(); err != nil || now != active {
+			if now, err := c.activeFile(); err != nil || now != active {
 				return err
 			}
 		}
@@ -108,8 +102,8 @@ func (s *Store) rotate(ctx context.Context) error {
 
 // activeFile returns the name of the newest value-log file. Names are numbers with at least six
 // digits, so a longer name is newer.
-func (s *Store) activeFile() (string, error) {
-	list, err := os.ReadDir(s.space.dir)
+func (c *reclaimer) activeFile() (string, error) {
+	list, err := os.ReadDir(c.store.space.dir)
 	if err != nil {
 		return "", fmt.Errorf("find the active value-log file: %w", err)
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"dfs/fs/retry"
-
 	"github.com/dgraph-io/badger/v4"
+
+	"dfs/fs/retry"
 )
 
 const (
@@ -21,22 +21,30 @@ const (
 	garbageShareBusy = 0.5
 )
 
-// reclaimLoop is the loop of the reclaimer.
-func (s *Store) reclaimLoop() {
-	defer close(s.reclaimerDone)
-	ctx := s.ctx
-	s.countOldGarbage()
+// reclaimer frees the disk space of deleted blobs. It changes the database only through the writer, and
+// through Badger's rewriting of value-log files.
+type reclaimer struct {
+	store   *Store
+	running chan struct{} // a semaphore: one round runs at a time
+	done    chan struct{} // closed when run has ended
+}
+
+// run is the loop of the reclaimer.
+func (c *reclaimer) run() {
+	defer close(c.done)
+	ctx := c.store.ctx
+	c.countOldGarbage()
 	var p reclaimPace
-	retry.Every(ctx, s.cfg.ReclaimEvery, func() {
-		if s.failure.get() != nil {
+	retry.Every(ctx, c.store.cfg.ReclaimEvery, func() {
+		if c.store.failure.get() != nil {
 			return
 		}
-		share := p.next(time.Now(), s.counts.freed.Load(), int64(s.cfg.ReclaimBytes), s.lowOnSpace)
+		share := p.next(time.Now(), c.store.counts.freed.Load(), int64(c.store.cfg.ReclaimBytes), c.lowOnSpace)
 		if share == 0 {
 			return
 		}
-		if err := s.reclaimFrom(ctx, share); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Warn("freeing the space of deleted blobs failed; the next round tries again", "err", err)
+		if err := c.reclaimFrom(ctx, share); err != nil && ctx.Err() == nil {
+			c.store.cfg.Logger.Warn("freeing the space of deleted blobs failed; the next round tries again", "err", err)
 		}
 		p.last = time.Now()
 	})
@@ -68,81 +76,82 @@ func (p *reclaimPace) next(now time.Time, freed, much int64, low func() bool) fl
 // countOldGarbage is called at start. If the value-log files are much larger than the blobs in
 // them, it counts the difference as deleted bytes. Otherwise the store would not know of blobs that
 // earlier processes have deleted but not reclaimed.
-func (s *Store) countOldGarbage() {
-	if g := s.garbage(); g >= int64(s.cfg.ReclaimBytes) {
-		s.counts.freed.Add(g)
+func (c *reclaimer) countOldGarbage() {
+	if g := c.garbage(); g >= int64(c.store.cfg.ReclaimBytes) {
+		c.store.counts.freed.Add(g)
 	}
 }
 
 // garbage estimates how many bytes in value-log files no blob needs.
-func (s *Store) garbage() int64 {
-	u, err := measureDir(s.space.dir)
+func (c *reclaimer) garbage() int64 {
+	u, err := measureDir(c.store.space.dir)
 	if err != nil {
 		return 0 // only an estimate; Usage reports the error
 	}
-	return int64(u.vlog) - s.counts.bytes.Load()
+	return int64(u.vlog) - c.store.counts.bytes.Load()
 }
 
 // lowOnSpace reports whether the store refuses new blobs because of the disk space.
-func (s *Store) lowOnSpace() bool {
-	r, err := s.space.state()
+func (c *reclaimer) lowOnSpace() bool {
+	r, err := c.store.space.state()
 	return err == nil && r.readOnly
 }
 
 // Reclaim frees the disk space of deleted blobs, but for what is left in files with little garbage.
-func (s *Store) Reclaim(ctx context.Context) error { return s.reclaimFrom(ctx, garbageShare) }
+func (s *Store) Reclaim(ctx context.Context) error { return s.reclaimer.reclaimFrom(ctx, garbageShare) }
 
 // reclaimFrom rewrites the value-log files of which at least this share is garbage.
-func (s *Store) reclaimFrom(ctx context.Context, share float64) error {
-	done, err := s.beginRead(ctx)
+func (c *reclaimer) reclaimFrom(ctx context.Context, share float64) error {
+	done, err := c.store.beginRead(ctx)
 	if err != nil {
 		return fmt.Errorf("reclaim: %w", err)
 	}
 	defer done()
 	select {
-	case s.reclaiming <- struct{}{}:
-		defer func() { <-s.reclaiming }()
+	case c.running <- struct{}{}:
+		defer func() { <-c.running }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	freed := s.counts.freed.Swap(0)
-	start, before := time.Now(), s.garbage()
-	if err := s.reclaim(ctx, share); err != nil {
-		s.counts.freed.Add(freed) // they are still to be reclaimed
+	freed := c.store.counts.freed.Swap(0)
+	start, before := time.Now(), c.garbage()
+	if err := c.reclaim(ctx, share); err != nil {
+		c.store.counts.freed.Add(freed) // they are still to be reclaimed
 		return fmt.Errorf("reclaim the space of %d deleted bytes: %w", freed, err)
 	}
-	s.space.expire()
-	s.cfg.Logger.Debug("freed the space of deleted blobs", "deletedBytes", freed, "garbageBefore", before, "garbageAfter", s.garbage(), "took", time.Since(start))
+	c.store.space.expire()
+	c.store.cfg.Logger.Debug("freed the space of deleted blobs", "deletedBytes", freed, "garbageBefore", before,
+		"garbageAfter", c.garbage(), "took", time.Since(start))
 	return nil
 }
 
-func (s *Store) reclaim(ctx context.Context, share float64) error {
-	if err := s.sweep(ctx); err != nil {
+func (c *reclaimer) reclaim(ctx context.Context, share float64) error {
+	if err := c.sweep(ctx); err != nil {
 		return err
 	}
-	if err := s.gc(ctx, share); err != nil {
+	if err := c.gc(ctx, share); err != nil {
 		return err
 	}
-	if !s.gcBlocked() {
+	if !c.gcBlocked() {
 		return nil
 	}
-	if err := s.rotate(ctx); err != nil {
+	if err := c.rotate(ctx); err != nil {
 		return err
 	}
-	return s.gc(ctx, share)
+	return c.gc(ctx, share)
 }
 
 // gc makes Badger find the garbage, and rewrites the value-log files that contain much of it.
-func (s *Store) gc(ctx context.Context, share float64) error {
-	if err := s.submit(ctx, &job{exclusive: s.flush}); err != nil {
+func (c *reclaimer) gc(ctx context.Context, share float64) error {
+	if err := c.store.submit(ctx, &job{exclusive: c.flush}); err != nil {
 		return fmt.Errorf("flush: %w", err)
 	}
 	for {
 		start := time.Now()
-		if err := s.rescueDamaged(ctx); err != nil {
+		if err := c.rescueDamaged(ctx); err != nil {
 			return err
 		}
-		err := s.gcOneFile(share)
+		err := c.gcOneFile(share)
 		if errors.Is(err, badger.ErrNoRewrite) {
 			return nil
 		}
@@ -156,9 +165,9 @@ func (s *Store) gc(ctx context.Context, share float64) error {
 }
 
 // gcOneFile rewrites one value-log file, the one with the most garbage.
-func (s *Store) gcOneFile(share float64) error {
-	if err := s.failure.get(); err != nil {
+func (c *reclaimer) gcOneFile(share float64) error {
+	if err := c.store.failure.get(); err != nil {
 		return err
 	}
-	return catchFaults(func() error { return s.db.RunValueLogGC(share) })
+	return catchFaults(func() error { return c.store.db.RunValueLogGC(share) })
 }

@@ -246,7 +246,7 @@ func TestReclaim_IsNotBlockedByTheActiveFile(t *testing.T) {
 	cfg.ValueLogFileBytes = 8 * mib
 	s := openStore(t, cfg)
 	inactive := fillBy(t, s, 1, 120, mib, 1)
-	if err := s.rotate(t.Context()); err != nil {
+	if err := s.reclaimer.rotate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	active := fill(t, s, 2, 7, mib)
@@ -272,7 +272,7 @@ func TestGet_FindsAValueThatMovesWhileItIsRead(t *testing.T) {
 		if step != "get.found" || moves > 0 {
 			return nil
 		}
-		for s.gcOneFile(garbageShare) == nil {
+		for s.reclaimer.gcOneFile(garbageShare) == nil {
 			moves++
 		}
 		return nil
@@ -281,7 +281,7 @@ func TestGet_FindsAValueThatMovesWhileItIsRead(t *testing.T) {
 	blobs := fill(t, s, 1, 64, mib)
 	keep := func(i int) bool { return i%4 == 0 }
 	deleteSome(t, s, blobs, func(i int) bool { return !keep(i) })
-	if err := s.submit(t.Context(), &job{exclusive: s.flush}); err != nil {
+	if err := s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}); err != nil {
 		t.Fatal(err)
 	}
 	checkAll(t, s, blobs, mib, keep)
@@ -293,14 +293,14 @@ func TestGet_FindsAValueThatMovesWhileItIsRead(t *testing.T) {
 func TestRotate_BeginsANewFile(t *testing.T) {
 	s := openStore(t, testConfig(t, t.TempDir()))
 	fill(t, s, 1, 4, mib)
-	before, err := s.activeFile()
+	before, err := s.reclaimer.activeFile()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.rotate(t.Context()); err != nil {
+	if err := s.reclaimer.rotate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if after, err := s.activeFile(); err != nil || after == before {
+	if after, err := s.reclaimer.activeFile(); err != nil || after == before {
 		t.Fatalf("the active file is %s, before it was %s, %v", after, before, err)
 	}
 }
@@ -308,23 +308,23 @@ func TestRotate_BeginsANewFile(t *testing.T) {
 func TestSweep_DeletesValuesWithoutAnIndexRecord(t *testing.T) {
 	s := openStore(t, testConfig(t, t.TempDir()))
 	blobs := fill(t, s, 1, 3, 5000)
-	stray := seeded(1, 4, 5000)
+	unlisted := seeded(1, 4, 5000)
 	err := s.submit(t.Context(), &job{exclusive: func() error {
 		return s.db.Update(func(txn *badger.Txn) error {
-			return txn.Set(keyOf(valuePrefix, stray.ID), s.codec.appendValue(nil, stray))
+			return txn.Set(keyOf(valuePrefix, unlisted.ID), s.codec.appendValue(nil, unlisted))
 		})
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	info := stray.Info(nil)
+	info := unlisted.Info(nil)
 	if _, err := s.Get(t.Context(), &info, 0, 1); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("get a value without an index record: %v", err)
 	}
-	if err := s.sweep(t.Context()); err != nil {
+	if err := s.reclaimer.sweep(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if left, err := s.unindexed(t.Context()); err != nil || len(left) != 0 {
+	if left, err := s.reclaimer.unindexed(t.Context()); err != nil || len(left) != 0 {
 		t.Fatalf("values without an index record are left: %v, %v", left, err)
 	}
 	checkAll(t, s, blobs, 5000, all)

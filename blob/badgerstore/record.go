@@ -98,3 +98,34 @@ func (r *record) entry(id fs.BlobID) blob.Entry {
 
 // castagnoli returns the CRC32C table. The standard library builds it once and shares it.
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
+
+// Prefixes of keys. The index record decides whether the store has a blob; a value without an index
+// record is garbage.
+const (
+	indexPrefix = 'i' // i<id> → record; always in the LSM tree
+	valuePrefix = 'b' // b<id> → header and bytes; in the value log unless it is tiny
+	// These keys sort before and after all others. The store writes and drops them to make Badger
+	// flush and compact; see flush.
+	lowPrefix  = '\x00'
+	highPrefix = '~'
+)
+
+const keyLen = 1 + 8 + 8
+
+// keyOf returns the key of a blob. Keys sort like ids: by session, then by counter.
+func keyOf(prefix byte, id fs.BlobID) []byte {
+	k := make([]byte, 0, keyLen)
+	k = append(k, prefix)
+	k = binary.BigEndian.AppendUint64(k, uint64(id.Session))
+	return binary.BigEndian.AppendUint64(k, id.Counter)
+}
+
+func idOf(key []byte) (fs.BlobID, error) {
+	if len(key) != keyLen {
+		return fs.BlobID{}, fmt.Errorf("key %x is not the key of a blob: %w", key, fs.ErrCorrupt)
+	}
+	return fs.BlobID{
+		Session: fs.SessionID(binary.BigEndian.Uint64(key[1:])),
+		Counter: binary.BigEndian.Uint64(key[9:]),
+	}, nil
+}

@@ -8,7 +8,6 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
-	"dfs/fs/buffers"
 	"dfs/fs/retry"
 )
 
@@ -68,26 +67,17 @@ func (s *Store) repack(ctx context.Context, id fs.BlobID, on bool) (worked bool,
 	} else if r.readOnly || r.free < spareFiles*uint64(s.cfg.ValueLogFileBytes) {
 		return true, fmt.Errorf("only %d bytes are free: %w", r.free, fs.ErrNoSpace)
 	}
-	n := valueLenMax(b)
-	if err := s.staging.Acquire(ctx, int64(n)); err != nil {
-		return true, context.Cause(ctx)
-	}
-	if err := s.space.admit(n); err != nil {
-		s.staging.Release(int64(n))
+	buf, release, err := s.reserve(ctx, valueLenMax(b))
+	if err != nil {
 		return true, err
 	}
-	buf := buffers.Shared.Get(n)
 	codec := *s.codec
 	codec.compress = on
-	value, rec := codec.encode((*buf)[:0], b)
+	value, rec := codec.encode(buf, b)
 	wrote := false
 	j := &job{
 		bytes: len(value), ops: 2,
-		finish: func(err error) {
-			s.space.release(n, err == nil && wrote)
-			buffers.Shared.Put(buf)
-			s.staging.Release(int64(n))
-		},
+		finish: func(err error) { release(err == nil && wrote) },
 		apply: func(batch *batch) error {
 			now, ok, err := batch.lookup(id)
 			if err != nil || !ok || now.stored != old.stored { // it was deleted or replaced meanwhile

@@ -26,11 +26,11 @@ import (
 //
 // Badger also drops every value that it does not find in the LSM tree. So the tables are verified
 // first.
-func (s *Store) rescueDamaged(ctx context.Context) error {
-	if err := s.verifyTables(); err != nil {
+func (c *reclaimer) rescueDamaged(ctx context.Context) error {
+	if err := c.store.verifyTables(); err != nil {
 		return err
 	}
-	path, err := s.nextGCFile()
+	path, err := c.nextGCFile()
 	if err != nil || path == "" {
 		return err
 	}
@@ -43,9 +43,10 @@ func (s *Store) rescueDamaged(ctx context.Context) error {
 		return fmt.Errorf("read the damaged value-log file: %w", err)
 	}
 	ids := findBlobs(data)
-	s.cfg.Logger.Error("a value-log file is damaged; copying its intact blobs to another file", "file", filepath.Base(path), "at", at, "blobs", len(ids))
+	c.store.cfg.Logger.Error("a value-log file is damaged; copying its intact blobs to another file", "file",
+		filepath.Base(path), "at", at, "blobs", len(ids))
 	for _, id := range ids {
-		if err := s.rewriteValue(ctx, id); err != nil {
+		if err := c.rewriteValue(ctx, id); err != nil {
 			return fmt.Errorf("copy blob %s out of the damaged file: %w", id, err)
 		}
 	}
@@ -53,15 +54,16 @@ func (s *Store) rescueDamaged(ctx context.Context) error {
 }
 
 // rewriteValue writes the value of a blob again if it is intact and the index still has the blob.
-func (s *Store) rewriteValue(ctx context.Context, id fs.BlobID) error {
-	return s.submit(ctx, &job{bytes: valueMax, ops: 1, apply: func(b *batch) error {
+func (c *reclaimer) rewriteValue(ctx context.Context, id fs.BlobID) error {
+	return c.store.submit(ctx, &job{bytes: valueMax, ops: 1, apply: func(b *batch) error {
 		r, ok, err := b.lookup(id)
 		if err != nil || !ok {
 			return err
 		}
-		value, err := s.verifiedValue(b.txn, id, r)
+		value, err := c.store.verifiedValue(b.txn, id, r)
 		if errors.Is(err, fs.ErrCorrupt) {
-			s.cfg.Logger.Error("a blob is damaged on disk; it can be read from other nodes only", "blob", id.String(), "err", err)
+			c.store.cfg.Logger.Error("a blob is damaged on disk; it can be read from other nodes only", "blob",
+				id.String(), "err", err)
 			return nil
 		}
 		if err == nil {
@@ -89,8 +91,8 @@ func (s *Store) verifiedValue(txn *badger.Txn, id fs.BlobID, r record) (value []
 // nextGCFile returns the file that Badger will rewrite next: the one with the most garbage. Badger
 // keeps the amounts in the file DISCARD, as pairs of big-endian 64-bit numbers: file number, bytes.
 // It returns "" if there is no file to rewrite.
-func (s *Store) nextGCFile() (string, error) {
-	counts, err := os.ReadFile(filepath.Join(s.space.dir, discardFile))
+func (c *reclaimer) nextGCFile() (string, error) {
+	counts, err := os.ReadFile(filepath.Join(c.store.space.dir, discardFile))
 	if err != nil {
 		return "", fmt.Errorf("read the discard counts: %w", err)
 	}
@@ -101,7 +103,7 @@ func (s *Store) nextGCFile() (string, error) {
 		if file == 0 {
 			break
 		}
-		path := filepath.Join(s.space.dir, fmt.Sprintf("%06d.vlog", file))
+		path := filepath.Join(c.store.space.dir, fmt.Sprintf("%06d.vlog", file))
 		if _, err := os.Lstat(path); errors.Is(err, iofs.ErrNotExist) {
 			continue // deleted already
 		}
@@ -109,7 +111,7 @@ func (s *Store) nextGCFile() (string, error) {
 			most, next = garbage, path
 		}
 	}
-	if active, err := s.activeFile(); err != nil || filepath.Base(next) == active {
+	if active, err := c.activeFile(); err != nil || filepath.Base(next) == active {
 		return "", err
 	}
 	return next, nil

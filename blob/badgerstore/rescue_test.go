@@ -159,14 +159,14 @@ func TestNextGCFile_IsTheFileThatBadgerTakes(t *testing.T) {
 	s := openStore(t, cfg)
 	blobs := fill(t, s, 1, 80, mib)
 	deleteSome(t, s, blobs, func(i int) bool { return i%3 > 0 })
-	if err := s.submit(t.Context(), &job{exclusive: s.flush}); err != nil {
+	if err := s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}); err != nil {
 		t.Fatal(err)
 	}
-	next, err := s.nextGCFile()
+	next, err := s.reclaimer.nextGCFile()
 	if err != nil || next == "" {
 		t.Fatalf("nextGCFile returned %q, %v", next, err)
 	}
-	if err := s.gcOneFile(0.5); err != nil {
+	if err := s.reclaimer.gcOneFile(0.5); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Lstat(next); err == nil {
@@ -181,7 +181,7 @@ func TestFlippedBitInTheDiscardCounts_IsCorrected(t *testing.T) {
 	s := openStore(t, cfg)
 	blobs := fillBy(t, s, 1, 28, mib, 1)
 	deleteSome(t, s, blobs, func(i int) bool { return i%5 > 0 })
-	if err := s.submit(t.Context(), &job{exclusive: s.flush}); err != nil {
+	if err := s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}); err != nil {
 		t.Fatal(err)
 	}
 	closeStore(t, s)

@@ -27,34 +27,37 @@ func (s *Store) stage(ctx context.Context, tx blob.Tx, b *blob.Blob) error {
 	if err := s.cfg.Faults.At("stage.before"); err != nil {
 		return err
 	}
-	n := valueLenMax(b)
-	if err := s.staging.Acquire(ctx, int64(n)); err != nil {
-		return context.Cause(ctx)
-	}
-	if err := s.space.admit(n); err != nil {
-		s.staging.Release(int64(n))
+	buf, release, err := s.reserve(ctx, valueLenMax(b))
+	if err != nil {
 		return err
 	}
-	return s.submitValue(ctx, tx, b, n)
-}
-
-// submitValue passes a copy of b to the writer. It must be a copy, because the caller may stop
-// waiting and reuse b.Data while the writer still works. When the job has finished, the copy's
-// buffer, the reserved disk space and the memory limit are released.
-func (s *Store) submitValue(ctx context.Context, tx blob.Tx, b *blob.Blob, n int) error {
-	buf := buffers.Shared.Get(n)
-	value, rec := s.codec.encode((*buf)[:0], b)
+	// The writer gets a copy, because the caller may stop waiting and reuse b.Data meanwhile.
+	value, rec := s.codec.encode(buf, b)
 	rec.staged, rec.tx = true, tx
 	put := &put{id: b.ID, tx: tx, value: value, rec: rec}
 	return s.submit(ctx, &job{
 		bytes: len(value), ops: 2,
-		apply: func(b *batch) error { return s.put(b, put) },
-		finish: func(err error) {
-			s.space.release(n, err == nil && put.wrote)
-			buffers.Shared.Put(buf)
-			s.staging.Release(int64(n))
-		},
+		apply:  func(b *batch) error { return s.put(b, put) },
+		finish: func(err error) { release(err == nil && put.wrote) },
 	})
+}
+
+// reserve takes memory and disk space for a value of at most n bytes, and returns an empty buffer for
+// it. The caller must call release when the job has finished, and say whether the value is on the disk.
+func (s *Store) reserve(ctx context.Context, n int) (buf []byte, release func(wrote bool), err error) {
+	if err := s.staging.Acquire(ctx, int64(n)); err != nil {
+		return nil, nil, context.Cause(ctx)
+	}
+	if err := s.space.admit(n); err != nil {
+		s.staging.Release(int64(n))
+		return nil, nil, err
+	}
+	pooled := buffers.Shared.Get(n)
+	return (*pooled)[:0], func(wrote bool) {
+		s.space.release(n, wrote)
+		buffers.Shared.Put(pooled)
+		s.staging.Release(int64(n))
+	}, nil
 }
 
 // put is a blob that is to be written.

@@ -27,7 +27,7 @@ const inFlightBytes = 64 << 20
 
 // Store is a blob store on one disk. Open returns one.
 //
-// Goroutines: write (all changes) and reclaimLoop (disk space). Close ends both. Methods that read
+// Goroutines: write (all changes) and reclaimer.run (disk space). Close ends both. Methods that read
 // hold closeMu shared, so that Close does not unmap the files that they read.
 type Store struct {
 	cfg      Config
@@ -44,12 +44,11 @@ type Store struct {
 	dirSync dirSyncer
 	staging *semaphore.Weighted
 
-	queue         chan *job
-	ctx           context.Context // cancelled by Close
-	cancel        context.CancelFunc
-	writerDone    chan struct{} // closed when the writer has ended
-	reclaimerDone chan struct{} // closed when the reclaimer has ended
-	reclaiming    chan struct{} // a semaphore: one Reclaim runs at a time
+	queue      chan *job
+	ctx        context.Context // cancelled by Close
+	cancel     context.CancelFunc
+	writerDone chan struct{} // closed when the writer has ended
+	reclaimer  *reclaimer
 
 	closeMu   sync.RWMutex
 	closed    bool // guarded by closeMu
@@ -79,7 +78,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(removeUnborn(s.space.dir), repairDiscards(s.space.dir), tables.Check(s.space.dir, nil))
+	err = errors.Join(removeEmptyLogs(s.space.dir), repairDiscards(s.space.dir), tables.Check(s.space.dir, nil))
 	if err == nil {
 		s.db, err = badger.Open(s.options())
 	}
@@ -101,10 +100,12 @@ func (s *Store) openError(err error) error {
 		return addSentinel(e)
 	}
 	if errors.Is(err, fs.ErrCorrupt) {
-		return fmt.Errorf("its files are damaged (%w); if the other nodes work, and \"dfs fsck\" finds no data that only this node has, remove the directory %s "+
+		return fmt.Errorf("its files are damaged (%w); if the other nodes work, "+
+			"and \"dfs fsck\" finds no data that only this node has, remove the directory %s "+
 			"and restart this node: it then copies its blobs from the other nodes", err, s.cfg.Dir)
 	}
-	return fmt.Errorf("%w; if you find no other cause, its files may be damaged: move the directory %s away and restart this node, which then copies its blobs "+
+	return fmt.Errorf("%w; if you find no other cause, its files may be damaged: "+
+		"move the directory %s away and restart this node, which then copies its blobs "+
 		"from the other nodes, and keep the directory until \"dfs fsck\" finds no problem", err, s.cfg.Dir)
 }
 
@@ -113,7 +114,8 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := openFormat(cfg.Dir, format{version: codec.formatVersion(), node: cfg.NodeID, cluster: cfg.ClusterID, keys: codec.fingerprint()}, cmp.Or(cfg.Logger, slog.Default()))
+	f, err := openFormat(cfg.Dir, format{version: codec.formatVersion(), node: cfg.NodeID, cluster: cfg.ClusterID,
+		keys: codec.fingerprint()}, cmp.Or(cfg.Logger, slog.Default()))
 	if err != nil {
 		return nil, err
 	}
@@ -132,17 +134,19 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 		return nil, fmt.Errorf("create %s: %w", dir, addSentinel(err))
 	}
 	closed, cancel := context.WithCancel(context.Background())
-	return &Store{
+	s := &Store{
 		cfg: cfg, codec: codec, lock: lock, format: f,
-		space:   space{dir: dir, reserve: cfg.ReserveBytes, shared: cfg.Shared, max: cfg.MaxBytes, filesMax: filesMax, fileBytes: uint64(cfg.ValueLogFileBytes)},
+		space: space{dir: dir, reserve: cfg.ReserveBytes, shared: cfg.Shared, max: cfg.MaxBytes, filesMax: filesMax,
+			fileBytes: uint64(cfg.ValueLogFileBytes)},
 		staged:  stagedSet{ids: map[fs.BlobID]struct{}{}},
 		failure: newFailure(),
 		dirSync: dirSyncer{dir: dir},
 		staging: semaphore.NewWeighted(inFlightBytes),
 		queue:   make(chan *job, queueLen),
-		ctx:     closed, cancel: cancel, writerDone: make(chan struct{}), reclaimerDone: make(chan struct{}),
-		reclaiming: make(chan struct{}, 1),
-	}, nil
+		ctx:     closed, cancel: cancel, writerDone: make(chan struct{}),
+	}
+	s.reclaimer = &reclaimer{store: s, running: make(chan struct{}, 1), done: make(chan struct{})}
+	return s, nil
 }
 
 // options returns the options for Badger:
@@ -174,7 +178,7 @@ func (s *Store) start(ctx context.Context) error {
 		return err
 	}
 	go s.write()
-	go s.reclaimLoop()
+	go s.reclaimer.run()
 	return nil
 }
 
@@ -228,7 +232,7 @@ func (s *Store) Close() (err error) {
 			err = errors.Join(s.failure.get(), s.lock.Close())
 			return
 		}
-		<-s.reclaimerDone
+		<-s.reclaimer.done
 		<-s.writerDone
 		s.closeMu.Lock()
 		defer s.closeMu.Unlock()

@@ -17,15 +17,15 @@ import (
 //
 // The blobs of a damaged table have no index record either. So sweep first searches for such
 // values, then verifies the index, and deletes only if the index is intact.
-func (s *Store) sweep(ctx context.Context) error {
-	stray, err := s.unindexed(ctx)
-	if err == nil && len(stray) > 0 {
-		err = s.submit(ctx, &job{exclusive: s.verifyIndex})
+func (c *reclaimer) sweep(ctx context.Context) error {
+	found, err := c.unindexed(ctx)
+	if err == nil && len(found) > 0 {
+		err = c.store.submit(ctx, &job{exclusive: c.store.verifyIndex})
 	}
 	if err != nil {
 		return fmt.Errorf("sweep: %w", err)
 	}
-	err = changeEach(ctx, s, stray, 1, func(b *batch, id fs.BlobID) error {
+	err = changeEach(ctx, c.store, found, 1, func(b *batch, id fs.BlobID) error {
 		_, ok, err := b.lookup(id) // the blob may have been staged meanwhile
 		if err == nil && !ok {
 			b.delete(keyOf(valuePrefix, id))
@@ -33,7 +33,7 @@ func (s *Store) sweep(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("delete %d values without an index record: %w", len(stray), err)
+		return fmt.Errorf("delete %d values without an index record: %w", len(found), err)
 	}
 	return nil
 }
@@ -43,14 +43,14 @@ const sweepMax = 1 << 16
 
 // unindexed returns the blobs that have a value but no index record. It walks the keys of values
 // and of index records side by side. It may also return a blob that is being staged.
-func (s *Store) unindexed(ctx context.Context) (stray []fs.BlobID, err error) {
-	err = s.db.View(func(txn *badger.Txn) error {
+func (c *reclaimer) unindexed(ctx context.Context) (found []fs.BlobID, err error) {
+	err = c.store.db.View(func(txn *badger.Txn) error {
 		values := txn.NewIterator(keysOnly(valuePrefix))
 		defer values.Close()
 		records := txn.NewIterator(keysOnly(indexPrefix))
 		defer records.Close()
 		records.Rewind()
-		for values.Rewind(); values.Valid() && len(stray) < sweepMax; values.Next() {
+		for values.Rewind(); values.Valid() && len(found) < sweepMax; values.Next() {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -65,9 +65,9 @@ func (s *Store) unindexed(ctx context.Context) (stray []fs.BlobID, err error) {
 			if err != nil {
 				return err
 			}
-			stray = append(stray, id)
+			found = append(found, id)
 		}
 		return nil
 	})
-	return stray, err
+	return found, err
 }

@@ -71,7 +71,8 @@ func (c *codec) valueVersion() uint16 {
 // not say yet whether the blob is staged.
 func (c *codec) encode(buf []byte, b *blob.Blob) ([]byte, record) {
 	value := c.appendValue(buf, b)
-	r := record{length: uint32(len(b.Data)), sum: b.Sums.Root(), stored: uint32(len(value) - headerLen(c.valueVersion(), len(b.Sums)))}
+	r := record{length: uint32(len(b.Data)), sum: b.Sums.Root(),
+		stored: uint32(len(value) - headerLen(c.valueVersion(), len(b.Sums)))}
 	if r.futile = c.compress && !r.compressed(); r.futile {
 		r.stored = r.length
 	}

@@ -48,7 +48,7 @@ func flushed(t *testing.T, cfg Config) (*Store, []*blob.Blob) {
 	t.Helper()
 	s := openStore(t, cfg)
 	blobs := fill(t, s, 1, 400, 2000)
-	if err := s.submit(t.Context(), &job{exclusive: s.flush}); err != nil {
+	if err := s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}); err != nil {
 		t.Fatal(err)
 	}
 	return s, blobs
@@ -61,9 +61,9 @@ func TestFlippedBitInTheIndex_StopsTheStoreBeforeItDeletesAnything(t *testing.T)
 	for name, act := range map[string]func(*Store) error{
 		"list":    func(s *Store) error { _, err := s.List(t.Context(), fs.BlobID{}, 4096); return err },
 		"reclaim": func(s *Store) error { return s.Reclaim(t.Context()) },
-		"sweep":   func(s *Store) error { return s.sweep(t.Context()) },
-		"flush":   func(s *Store) error { return s.submit(t.Context(), &job{exclusive: s.flush}) },
-		"guard":   func(s *Store) error { return s.rescueDamaged(t.Context()) },
+		"sweep":   func(s *Store) error { return s.reclaimer.sweep(t.Context()) },
+		"flush":   func(s *Store) error { return s.submit(t.Context(), &job{exclusive: s.reclaimer.flush}) },
+		"guard":   func(s *Store) error { return s.reclaimer.rescueDamaged(t.Context()) },
 		"compaction": func(s *Store) error {
 			fillLevelZero(t, s, levelZeroMax+1)
 			var err error
@@ -146,10 +146,10 @@ func TestSweep_DeletesNothingWhenTheIndexLacksARecord(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.sweep(t.Context()); !errors.Is(err, fs.ErrCorrupt) {
+	if err := s.reclaimer.sweep(t.Context()); !errors.Is(err, fs.ErrCorrupt) {
 		t.Errorf("sweep: %v", err)
 	}
-	if left, err := s.unindexed(t.Context()); err != nil || len(left) != 1 {
+	if left, err := s.reclaimer.unindexed(t.Context()); err != nil || len(left) != 1 {
 		t.Errorf("values without an index record: %v, %v; want the one, which must not be deleted", left, err)
 	}
 	if err := s.Commit(t.Context(), []fs.BlobID{blobs[0].ID}); !errors.Is(err, fs.ErrUnavailable) {

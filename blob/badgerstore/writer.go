@@ -31,7 +31,7 @@ type job struct {
 	done   chan error // receives the result; has room for it
 }
 
-func (j *job) answer(err error) {
+func (j *job) reply(err error) {
 	if j.finish != nil {
 		j.finish(err)
 	}
@@ -66,9 +66,9 @@ func (s *Store) submit(ctx context.Context, j *job) error {
 	select {
 	case s.queue <- j:
 	case <-ctx.Done():
-		j.answer(context.Cause(ctx))
+		j.reply(context.Cause(ctx))
 	case <-s.ctx.Done():
-		j.answer(fs.ErrClosed)
+		j.reply(fs.ErrClosed)
 	}
 	select {
 	case err := <-j.done:
@@ -101,7 +101,7 @@ func (s *Store) write() {
 			}
 		}
 		if first.exclusive != nil {
-			first.answer(s.runExclusive(first))
+			first.reply(s.runExclusive(first))
 			continue
 		}
 		var jobs []*job
@@ -116,12 +116,12 @@ func (s *Store) write() {
 	}
 }
 
-// refuseQueued answers the jobs that still wait when the store is closed.
+// refuseQueued replies to the jobs that still wait when the store is closed.
 func (s *Store) refuseQueued() {
 	for {
 		select {
 		case j := <-s.queue:
-			j.answer(fs.ErrClosed)
+			j.reply(fs.ErrClosed)
 		default:
 			return
 		}
@@ -154,15 +154,15 @@ func (s *Store) runExclusive(j *job) error {
 	return j.exclusive()
 }
 
-// runBatch applies the jobs, commits them in one transaction with one sync, and then answers all of
+// runBatch applies the jobs, commits them in one transaction with one sync, and then replies to all of
 // them.
 func (s *Store) runBatch(jobs []*job) {
-	answers, err := s.commitBatch(jobs)
+	results, err := s.commitBatch(jobs)
 	for i, j := range jobs {
 		if err != nil {
-			j.answer(err)
+			j.reply(err)
 		} else {
-			j.answer(answers[i])
+			j.reply(results[i])
 		}
 	}
 }
@@ -173,14 +173,14 @@ func (s *Store) commitBatch(jobs []*job) ([]error, error) {
 	}
 	b := &batch{txn: s.db.NewTransaction(true), codec: s.codec, staged: map[fs.BlobID]bool{}}
 	defer b.txn.Discard()
-	answers := make([]error, len(jobs))
+	results := make([]error, len(jobs))
 	for i, j := range jobs {
-		if answers[i] = j.apply(b); b.err != nil {
+		if results[i] = j.apply(b); b.err != nil {
 			return nil, b.err // nothing has been written
 		}
 	}
 	if !b.wrote {
-		return answers, nil
+		return results, nil
 	}
 	if err := s.cfg.Shared.Admit(s.cfg.batchBytes()); err != nil {
 		return nil, err // nothing has been written
@@ -191,7 +191,7 @@ func (s *Store) commitBatch(jobs []*job) ([]error, error) {
 	}
 	s.counts.apply(b.delta)
 	s.staged.apply(b.staged)
-	return answers, nil
+	return results, nil
 }
 
 // commit returns nil when the batch has been synced to disk. Badger syncs the value log before the
@@ -246,12 +246,6 @@ func (c *codec) lookup(txn *badger.Txn, id fs.BlobID) (r record, ok bool, err er
 	if err != nil {
 		return record{}, false, fmt.Errorf("read the index record of blob %s: %w: %w", id, err, fs.ErrCorrupt)
 	}
-	err = item.Value(func(v []byte) error {
-		r, err = c.decodeRecord(id, v)
-		return err
-	})
-	if err != nil {
-		return record{}, false, fmt.Errorf("read the index record of blob %s: %w", id, err)
-	}
-	return r, true, nil
+	_, r, err = c.recordAt(item)
+	return r, err == nil, err
 }

@@ -95,15 +95,15 @@ func TestCancelledStage_ReleasesItsReservations(t *testing.T) {
 	}
 	s := openStore(t, cfg)
 	ctx, cancel := context.WithCancel(t.Context())
-	answer := make(chan error, 1)
+	reply := make(chan error, 1)
 	b := seeded(1, 1, mib)
 	go func() {
 		_, err := s.Stage(ctx, blobtest.Tx(1, 1), b)
-		answer <- err
+		reply <- err
 	}()
 	<-held
 	cancel()
-	if err := <-answer; !errors.Is(err, context.Canceled) {
+	if err := <-reply; !errors.Is(err, context.Canceled) {
 		t.Fatalf("stage: %v", err)
 	}
 	clear(b.Data) // Stage has returned, so the caller may change the data

@@ -55,12 +55,15 @@ func Rename(old, path string) error {
 
 // SyncDir returns when the names in a directory are on disk: files that were created, renamed or
 // removed.
-func SyncDir(dir string) error {
-	d, err := os.Open(dir)
+func SyncDir(dir string) error { return SyncFile(dir) }
+
+// SyncFile returns when all that was written to a file is on disk, also through memory maps.
+func SyncFile(path string) error {
+	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return errors.Join(f.Sync(), f.Close())
 }
 
 // Lock locks a file against other processes, and creates it if necessary. A directory can be locked,
