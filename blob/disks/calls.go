@@ -55,8 +55,8 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 
 // isDiskFault reports whether a Stage may succeed on another disk.
 func isDiskFault(err error) bool {
-	return errors.Is(err, fs.ErrNoSpace) || errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrCorrupt) || errors.Is(err, fs.ErrClosed) ||
-		fs.CodeOf(err) == fs.CodeInternal
+	return errors.Is(err, fs.ErrNoSpace) || errors.Is(err, fs.ErrUnavailable) || errors.Is(err, fs.ErrCorrupt) ||
+		errors.Is(err, fs.ErrClosed) || fs.CodeOf(err) == fs.CodeInternal
 }
 
 func (s *Set) checkFence(tx blob.Tx) error {
@@ -208,7 +208,8 @@ func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 			}
 			continue
 		}
-		all.UsedBytes, all.Content, all.Blobs, all.Staged = all.UsedBytes+u.UsedBytes, all.Content+u.Content, all.Blobs+u.Blobs, all.Staged+u.Staged
+		all.UsedBytes, all.Content = all.UsedBytes+u.UsedBytes, all.Content+u.Content
+		all.Blobs, all.Staged = all.Blobs+u.Blobs, all.Staged+u.Staged
 		if !m.draining {
 			all.TotalBytes, all.FreeBytes = all.TotalBytes+u.TotalBytes, all.FreeBytes+u.FreeBytes
 			all.ReadOnly = all.ReadOnly && (u.ReadOnly || m.store.Hangs())

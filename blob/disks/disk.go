@@ -91,7 +91,8 @@ func (s *Set) run(d *disk, create bool) {
 		}
 		if !s.mayReopen(d, worked, before) {
 			s.setState(func() { d.state, d.err = failed, err })
-			s.log.Error("this node continues without one of its disks; it copies the blobs that it had there from other nodes", "disk", d.path, "err", err)
+			s.log.Error("this node continues without one of its disks; "+
+				"it copies the blobs that it had there from other nodes", "disk", d.path, "err", err)
 			s.cfg.Lost()
 			return
 		}
@@ -195,7 +196,8 @@ func (s *Set) drain(d *disk, drain bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if drain && len(s.disks) == 1 {
-		return fmt.Errorf("%s is the only disk of this node; \"dfs node drain\" moves its blobs to other nodes: %w", d.path, fs.ErrInvalid)
+		return fmt.Errorf("%s is the only disk of this node; \"dfs node drain\" moves its blobs to other nodes: %w",
+			d.path, fs.ErrInvalid)
 	}
 	if err := s.setDraining(d, drain); err != nil {
 		return err

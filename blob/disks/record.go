@@ -43,7 +43,8 @@ func readRecord(path string) ([]listedDisk, error) {
 		return nil, fmt.Errorf("%s does not match its checksum: %w", path, fs.ErrCorrupt)
 	}
 	if r.Version > recordVersion {
-		return nil, fmt.Errorf("%s has version %d, and this program knows version %d: start a newer program: %w", path, r.Version, recordVersion, fs.ErrNotSupported)
+		return nil, fmt.Errorf("%s has version %d, and this program knows version %d: start a newer program: %w",
+			path, r.Version, recordVersion, fs.ErrNotSupported)
 	}
 	return r.Disks, nil
 }

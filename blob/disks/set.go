@@ -104,11 +104,13 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 	if cfg.Moved == nil {
 		cfg.Moved = func() {}
 	}
-	s := &Set{cfg: cfg, log: cfg.Logger, twice: make(chan fs.BlobID, 1024), wake: make(chan struct{}, 1), failed: make(chan error, 1)}
+	s := &Set{cfg: cfg, log: cfg.Logger, twice: make(chan fs.BlobID, 1024), wake: make(chan struct{}, 1),
+		failed: make(chan error, 1)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	used, err := readRecord(cfg.Record)
 	if errors.Is(err, fs.ErrCorrupt) {
-		s.log.Error("the list of this node's disks is damaged and is written anew; disks that were being drained are not any more", "file", cfg.Record, "err", err)
+		s.log.Error("the list of this node's disks is damaged and is written anew; "+
+			"disks that were being drained are not any more", "file", cfg.Record, "err", err)
 		used, err = nil, nil
 	}
 	if err != nil {
@@ -139,7 +141,8 @@ func Open(ctx context.Context, cfg Config) (*Set, error) {
 func (s *Set) warnForgotten(used []listedDisk) {
 	for _, u := range used {
 		if s.disk(u.Path) == nil && u.Path != s.cfg.HomePath {
-			s.log.Warn("this node does not use a disk any more; it copies the blobs that it had there from other nodes", "disk", u.Path)
+			s.log.Warn("this node does not use a disk any more; it copies the blobs that it had there from other nodes",
+				"disk", u.Path)
 		}
 	}
 }
@@ -220,7 +223,8 @@ func (s *Set) Disks(ctx context.Context) []fs.DiskStatus {
 			list[i].State = fs.DiskHangs
 		}
 		if u, err := store.Usage(ctx); err == nil {
-			list[i].TotalBytes, list[i].FreeBytes, list[i].Blobs, list[i].ReadOnly = u.TotalBytes, u.FreeBytes, u.Blobs, u.ReadOnly
+			d := &list[i]
+			d.TotalBytes, d.FreeBytes, d.Blobs, d.ReadOnly = u.TotalBytes, u.FreeBytes, u.Blobs, u.ReadOnly
 		}
 	}
 	return list

@@ -92,7 +92,8 @@ func (k *Keys) update(path string, text, good []byte, master Master) error {
 }
 
 func damaged(path string) error {
-	return fmt.Errorf("%s is damaged, and without it the data of this node cannot be read: restore the file from a backup, or replace the node: %w", path, fs.ErrCorrupt)
+	return fmt.Errorf("%s is damaged, and without it the data of this node cannot be read: "+
+		"restore the file from a backup, or replace the node: %w", path, fs.ErrCorrupt)
 }
 
 // decrypt returns the keys in a half of the file.
@@ -102,7 +103,8 @@ func decrypt(path string, half []byte, masters []Master) (*Keys, error) {
 		return nil, damaged(path)
 	}
 	if f.Version > version {
-		return nil, fmt.Errorf("%s has version %d, and this program knows version %d: start a newer program: %w", path, f.Version, version, fs.ErrNotSupported)
+		return nil, fmt.Errorf("%s has version %d, and this program knows version %d: start a newer program: %w",
+			path, f.Version, version, fs.ErrNotSupported)
 	}
 	var given []string
 	for _, m := range masters {
@@ -122,7 +124,9 @@ func decrypt(path string, half []byte, masters []Master) (*Keys, error) {
 		}
 		return k, nil
 	}
-	return nil, fmt.Errorf("%s needs the encryption key with the fingerprint %s, and the given ones have %s; after a change of the key, the old one must stay in the second line until this node has started: %w", path, f.Master, strings.Join(given, ", "), fs.ErrPermission)
+	return nil, fmt.Errorf("%s needs the encryption key with the fingerprint %s, and the given ones have %s; "+
+		"after a change of the key, the old one must stay in the second line until this node has started: "+
+		"%w", path, f.Master, strings.Join(given, ", "), fs.ErrPermission)
 }
 
 // wrapped is the context with which a data key is encrypted.
@@ -174,7 +178,8 @@ func (k *Keys) Open(dst, sealed, context []byte) ([]byte, error) {
 	}
 	id := binary.LittleEndian.Uint32(sealed)
 	if uint64(id) >= uint64(len(k.cipher)) {
-		return nil, fmt.Errorf("a message is encrypted with data key %d, and this node has %d keys: %w", id, len(k.cipher), fs.ErrCorrupt)
+		return nil, fmt.Errorf("a message is encrypted with data key %d, and this node has %d keys: %w",
+			id, len(k.cipher), fs.ErrCorrupt)
 	}
 	plain, err := k.cipher[id].open(dst, sealed[idSize:][:nonceSize], sealed[idSize+nonceSize:], context)
 	if err != nil {

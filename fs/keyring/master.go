@@ -77,12 +77,14 @@ func (s Source) Read(ctx context.Context) ([]Master, error) {
 		cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.Command)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // also the children of the shell
-		cmd.WaitDelay = time.Second                                                          // a child in the background may keep the pipe open
+		// A child in the background may keep the pipe open.
+		cmd.WaitDelay = time.Second
 		var out, failure output
 		cmd.Stdout, cmd.Stderr = &out, &failure
 		err := cmd.Run()
 		if err = cmp.Or(out.err, context.Cause(ctx), err); err != nil {
-			return nil, fmt.Errorf("encryption keys: the command %q failed: %w: %s", s.Command, err, bytes.TrimSpace(failure.text))
+			return nil, fmt.Errorf("encryption keys: the command %q failed: %w: %s",
+				s.Command, err, bytes.TrimSpace(failure.text))
 		}
 		return parse("the output of "+s.Command, out.text)
 	}
@@ -99,7 +101,8 @@ func parse(where string, text []byte) (keys []Master, err error) {
 		key, err := hex.DecodeString(line)
 		if err != nil || len(key) != keySize {
 			// The line may be a key with a typing error, so it is not shown.
-			return nil, fmt.Errorf("encryption keys: %s, line %d: expected %d hexadecimal digits, as \"openssl rand -hex %d\" prints them: %w", where, n, 2*keySize, keySize, fs.ErrInvalid)
+			return nil, fmt.Errorf("encryption keys: %s, line %d: expected %d hexadecimal digits, "+
+				"as \"openssl rand -hex %d\" prints them: %w", where, n, 2*keySize, keySize, fs.ErrInvalid)
 		}
 		keys = append(keys, Master(key))
 	}

@@ -49,7 +49,8 @@ func (f *filter) excludes(now y.Filter, key []byte) (bool, error) {
 			continue
 		}
 		piece := int(bit / 8 / filterPiece)
-		if crc32.Checksum(f.bits[piece*filterPiece:min((piece+1)*filterPiece, len(f.bits))], y.CastagnoliCrcTable) == f.sums[piece] {
+		bits := f.bits[piece*filterPiece : min((piece+1)*filterPiece, len(f.bits))]
+		if crc32.Checksum(bits, y.CastagnoliCrcTable) == f.sums[piece] {
 			return true, nil
 		}
 	}

@@ -214,7 +214,8 @@ func (g *Guard) arrange(infos []badger.TableInfo, depth int) (levels [][]*guarde
 			if len(encryption) > 0 && !listed {
 				continue // it was written and replaced since the last read
 			}
-			t = &guarded{id: info.ID, path: table.NewFilename(info.ID, dir), first: slices.Clone(info.Left), last: slices.Clone(info.Right), key: key}
+			t = &guarded{id: info.ID, path: table.NewFilename(info.ID, dir), first: slices.Clone(info.Left),
+				last: slices.Clone(info.Right), key: key}
 		}
 		levels[info.Level] = append(levels[info.Level], t)
 	}

@@ -71,7 +71,8 @@ func dataKeys(dir string, key []byte) (map[uint64]*pb.DataKey, error) {
 	}
 	registry := &badger.KeyRegistry{} // has no keys
 	if len(key) > 0 {
-		if registry, err = badger.OpenKeyRegistry(badger.KeyRegistryOptions{Dir: dir, ReadOnly: true, EncryptionKey: key}); err != nil {
+		keys := badger.KeyRegistryOptions{Dir: dir, ReadOnly: true, EncryptionKey: key}
+		if registry, err = badger.OpenKeyRegistry(keys); err != nil {
 			return nil, fmt.Errorf("read the keys of the tables: %w", fs.Unreadable(err))
 		}
 	}
@@ -103,7 +104,8 @@ func checkTable(path string, key *pb.DataKey, blocks bool) error {
 		o := table.Options{ReadOnly: true, ChkMode: options.NoVerification, Compression: options.None, DataKey: key}
 		if key != nil {
 			// Otherwise Badger would decrypt the index again for each block.
-			if o.IndexCache, err = ristretto.NewCache(&ristretto.Config[uint64, *fb.TableIndex]{NumCounters: 10, MaxCost: 1 << 30, BufferItems: 64}); err != nil {
+			cache := &ristretto.Config[uint64, *fb.TableIndex]{NumCounters: 10, MaxCost: 1 << 30, BufferItems: 64}
+			if o.IndexCache, err = ristretto.NewCache(cache); err != nil {
 				return err
 			}
 			defer o.IndexCache.Close()

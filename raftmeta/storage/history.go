@@ -137,7 +137,9 @@ type Applied struct {
 
 // ChangeTo returns the change with which the commands of a term begin, if it is known.
 func (a Applied) ChangeTo(term uint64) (TermChange, bool) {
-	i, ok := slices.BinarySearchFunc(a.Changes, term, func(c TermChange, term uint64) int { return cmp.Compare(c.First.Term, term) })
+	i, ok := slices.BinarySearchFunc(a.Changes, term, func(c TermChange, term uint64) int {
+		return cmp.Compare(c.First.Term, term)
+	})
 	if !ok {
 		return TermChange{}, false
 	}
@@ -149,7 +151,9 @@ func (a Applied) ExcludesEntry(p Position) bool {
 	if p.Index >= a.Last.Index {
 		return excludes(p, a.Last)
 	}
-	return excludes(p, a.Last) || slices.ContainsFunc(a.Changes, func(c TermChange) bool { return excludes(p, c.Last) || excludes(p, c.First) })
+	return excludes(p, a.Last) || slices.ContainsFunc(a.Changes, func(c TermChange) bool {
+		return excludes(p, c.Last) || excludes(p, c.First)
+	})
 }
 
 // ExcludesChange reports whether no log can have both this beginning and the change c.

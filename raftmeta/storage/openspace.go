@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta/space"
 	"dfs/raftmeta/storage/internal/snapshot"
 	"dfs/raftmeta/storage/internal/statedb"
@@ -50,10 +51,8 @@ func WaitForSpace(ctx context.Context, dir string, faults fs.Faults, logger *slo
 			logged = time.Now()
 			logger.Error("this node waits until there is space on its disk, and starts then", "err", full)
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return nil, errors.Join(full, context.Cause(ctx))
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return nil, errors.Join(full, err)
 		}
 	}
 	return disk, full

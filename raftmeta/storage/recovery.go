@@ -31,11 +31,7 @@ func (s *Store) Recover() (Recovery, error) {
 	if err != nil {
 		return Recovery{}, fmt.Errorf("look for an existing log or snapshot: %w", err)
 	}
-	first, err := s.Log.FirstIndex()
-	if err != nil {
-		return Recovery{}, err
-	}
-	last, err := s.Log.LastIndex()
+	first, last, err := s.Log.Bounds()
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -50,10 +46,12 @@ func (s *Store) Recover() (Recovery, error) {
 	at, members := s.State.LastWrite()
 	applied := at.Index
 	if applied > max(last, snap) {
-		return Recovery{}, fmt.Errorf("the state has applied entry %d, but the log ends at %d: %w", applied, max(last, snap), fs.ErrCorrupt)
+		return Recovery{}, fmt.Errorf("the state has applied entry %d, but the log ends at %d: %w",
+			applied, max(last, snap), fs.ErrCorrupt)
 	}
 	if first > snap+1 {
-		return Recovery{}, fmt.Errorf("the log begins at entry %d, but the newest snapshot ends at %d: %w", first, snap, fs.ErrCorrupt)
+		return Recovery{}, fmt.Errorf("the log begins at entry %d, but the newest snapshot ends at %d: %w",
+			first, snap, fs.ErrCorrupt)
 	}
 	if hasState {
 		if err := s.checkVotes(); err != nil {

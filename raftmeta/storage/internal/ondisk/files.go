@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/durable"
 )
 
 // NumberedFiles returns the files in dir whose names end with suffix, the oldest first.
@@ -28,17 +30,9 @@ func NumberedFiles(dir, suffix string) ([]string, error) {
 func SyncNewest(dir, suffix string, n int) error {
 	files, err := NumberedFiles(dir, suffix)
 	for _, file := range files[max(len(files)-n, 0):] {
-		err = errors.Join(err, syncFile(file))
+		err = errors.Join(err, durable.SyncFile(file))
 	}
 	return err
-}
-
-func syncFile(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // Uninterrupted repeats a system call as long as signals interrupt it.

@@ -130,12 +130,8 @@ func (l *Log) copyTo(dir string, c ondisk.Config) (err error) {
 			return err
 		}
 	}
-	first, err := l.wal.FirstIndex()
+	first, last, err := l.Bounds()
 	if err != nil || first == 0 {
-		return err
-	}
-	last, err := l.wal.LastIndex()
-	if err != nil {
 		return err
 	}
 	var batch []*raft.Log

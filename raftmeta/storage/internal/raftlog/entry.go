@@ -37,7 +37,8 @@ func encodeEntry(l *raft.Log) *raft.Log {
 // decodeEntry checks the stored entry l, which was read at index, and removes the checksum from it.
 func decodeEntry(index uint64, l *raft.Log) error {
 	if l.Type&sealedType != 0 {
-		return fmt.Errorf("log entry %d is encrypted, but this node has lost the file %s: restore it from a backup, or replace the node: %w", index, keyring.Name, fs.ErrCorrupt)
+		return fmt.Errorf("log entry %d is encrypted, but this node has lost the file %s: restore it from a backup, "+
+			"or replace the node: %w", index, keyring.Name, fs.ErrCorrupt)
 	}
 	n := len(l.Extensions) - ondisk.ChecksumSize
 	if n < 0 || l.Index != index {

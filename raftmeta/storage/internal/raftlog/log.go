@@ -85,14 +85,16 @@ func openFiles(dir string, c *ondisk.Config, verifyFor time.Duration) (*Log, err
 	}
 	size := cmp.Or(c.SegmentBytes, wal.DefaultSegmentSize)
 	files := &segmentFiles{Filer: segment.NewFiler(dir, entryFiles{walfs.New()})}
-	w, err := wal.Open(dir, wal.WithLogger(hclogger.New(c.Logger, "wal")), wal.WithSegmentSize(size), wal.WithMetaStore(&logMeta{}), wal.WithSegmentFiler(files))
+	w, err := wal.Open(dir, wal.WithLogger(hclogger.New(c.Logger, "wal")), wal.WithSegmentSize(size),
+		wal.WithMetaStore(&logMeta{}), wal.WithSegmentFiler(files))
 	if errors.Is(err, syscall.ENOSPC) {
 		return nil, errors.Join(fmt.Errorf("open the log: %w: %w", err, fs.ErrNoSpace), index.close()) // nothing is damaged
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the log: %w", fs.Unreadable(err)), index.close())
 	}
-	l := &Log{wal: w, keys: c.Keys, syncedIndex: index, cache: newLogCache(cmp.Or(c.LogCacheBytes, logCacheBytes)), fail: c.Fail, disk: c.Disk, faults: c.Faults,
+	l := &Log{wal: w, keys: c.Keys, syncedIndex: index, cache: newLogCache(cmp.Or(c.LogCacheBytes, logCacheBytes)),
+		fail: c.Fail, disk: c.Disk, faults: c.Faults,
 		observeSync: c.Synced, isLeader: c.IsLeader, opened: time.Now()}
 	if l.mustCopy = l.whyCopy(files); l.isPlain() {
 		l.keys = nil
@@ -132,6 +134,14 @@ func (l *Log) LastIndex() (uint64, error) {
 		return w.entries[len(w.entries)-1].Index, nil
 	}
 	return l.wal.LastIndex()
+}
+
+// Bounds returns the indexes of the first and the last entry, without those that are still being written.
+func (l *Log) Bounds() (first, last uint64, err error) {
+	if first, err = l.wal.FirstIndex(); err == nil {
+		last, err = l.wal.LastIndex()
+	}
+	return first, last, err
 }
 
 // GetLog implements raft.LogStore. It returns raft.ErrLogNotFound if the log has no such entry. A
@@ -190,11 +200,7 @@ func (l *Log) decode(index uint64, entry *raft.Log) (err error) {
 
 // checkExists returns raft.ErrLogNotFound if the log has no entry at index.
 func (l *Log) checkExists(index uint64) error {
-	first, err := l.wal.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := l.wal.LastIndex()
+	first, last, err := l.Bounds()
 	if err != nil {
 		return err
 	}
@@ -268,11 +274,7 @@ func (l *Log) DeleteRange(from, to uint64) error {
 		return err
 	}
 	l.cache.remove(from, to)
-	first, err := l.wal.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := l.wal.LastIndex()
+	first, last, err := l.Bounds()
 	if err != nil {
 		return err
 	}

@@ -21,8 +21,8 @@ func (l *Log) verify(synced uint64, limit time.Duration) error {
 		return err
 	}
 	if last < synced {
-		return fmt.Errorf("the log ends at entry %d, but entries up to %d were written: the end of the log is lost or damaged: %w",
-			last, synced, fs.ErrCorrupt)
+		return fmt.Errorf("the log ends at entry %d, but entries up to %d were written: "+
+			"the end of the log is lost or damaged: %w", last, synced, fs.ErrCorrupt)
 	}
 	l.unverified = last
 	began := time.Now()
@@ -45,11 +45,7 @@ const verifyStep = 256
 // verifySome verifies the newest entries that are not verified yet, and returns their size. more says
 // that there are others before them.
 func (l *Log) verifySome() (bytes int, more bool, err error) {
-	first, err := l.wal.FirstIndex()
-	if err != nil {
-		return 0, false, err
-	}
-	last, err := l.wal.LastIndex()
+	first, last, err := l.Bounds()
 	if err != nil {
 		return 0, false, err
 	}

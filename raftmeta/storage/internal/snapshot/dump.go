@@ -140,7 +140,8 @@ func ReadDump(from io.Reader, begin func(ondisk.Position), set func(key, value [
 	case kind != blockHead || c.Err() != nil:
 		return badDump("the first block is not a head")
 	case head.version != dumpVersion:
-		return fmt.Errorf("the snapshot has format version %d, but this version of dfs supports only version %d: %w", head.version, dumpVersion, command.ErrUnknown)
+		return fmt.Errorf("the snapshot has format version %d, but this version of dfs supports only version %d: %w",
+			head.version, dumpVersion, command.ErrUnknown)
 	}
 	begin(head.at)
 	sum, count := sha256.New(), uint64(0)

@@ -114,7 +114,8 @@ func newOpener(from io.ReadCloser, keys *keyring.Keys, id string) (r io.ReadClos
 		}{b, from}, false, nil
 	}
 	if keys == nil {
-		return nil, true, fmt.Errorf("snapshot %s is encrypted, but this node has lost the file %s: restore it from a backup, or replace the node: %w", id, keyring.Name, fs.ErrCorrupt)
+		return nil, true, fmt.Errorf("snapshot %s is encrypted, but this node has lost the file %s: "+
+			"restore it from a backup, or replace the node: %w", id, keyring.Name, fs.ErrCorrupt)
 	}
 	if _, err := b.Discard(len(sealedMagic)); err != nil {
 		return nil, true, err

@@ -46,6 +46,6 @@ func ParseCheckpoint(b []byte) (c Checkpoint, err error) {
 	if len(b) != checkpointSize {
 		return c, fmt.Errorf("want a checkpoint of %d bytes, got %d bytes: %w", checkpointSize, len(b), fs.ErrCorrupt)
 	}
-	u64 := func(at int) uint64 { return binary.BigEndian.Uint64(b[at:]) }
-	return Checkpoint{ondisk.ParsePosition(b), StateChecksum{u64(16), u64(24)}}, nil
+	sum := StateChecksum{binary.BigEndian.Uint64(b[16:]), binary.BigEndian.Uint64(b[24:])}
+	return Checkpoint{ondisk.ParsePosition(b), sum}, nil
 }

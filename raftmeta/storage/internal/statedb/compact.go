@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	iofs "io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -41,7 +40,7 @@ func (s *StateDB) Compact(ctx context.Context) error {
 		err = s.catchUp(next, old)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("compact the state: %w", err), next.close(), os.RemoveAll(filepath.Join(s.dir, next.name)))
+		return errors.Join(fmt.Errorf("compact the state: %w", err), s.discard(next))
 	}
 	return s.replace(next)
 }
@@ -78,13 +77,15 @@ func (s *StateDB) catchUp(next *database, old *ReadView) error {
 	if now.Index == old.Index {
 		return nil
 	}
-	w := newBatchWriter(next, old.Checkpoint, now.Position, next.size, now.db.members.Load(), func() error { return nil }) // not in use yet, so nothing to write to CURRENT
+	split := func() error { return nil } // next is not in use yet, so nothing is written to CURRENT
+	w := newBatchWriter(next, old.Checkpoint, now.Position, next.size, now.db.members.Load(), split)
 	defer w.discard()
 	if err := now.changedSince(old.Index, w); err != nil {
 		return err
 	}
 	if w.to != now.Checkpoint {
-		return fmt.Errorf("the copy has %d keys (checksum %x), but the state has %d (checksum %x): %w", w.to.Keys, w.to.Sum, now.Keys, now.Sum, fs.ErrInternal)
+		return fmt.Errorf("the copy has %d keys (checksum %x), but the state has %d (checksum %x): %w",
+			w.to.Keys, w.to.Sum, now.Keys, now.Sum, fs.ErrInternal)
 	}
 	next.size = w.size
 	return w.commit()

@@ -49,7 +49,8 @@ func readCurrent(dir string) (*current, error) {
 		return nil, err
 	}
 	c := &current{}
-	if json.Unmarshal(b, c) != nil || c.Format > currentFormat || !strings.HasPrefix(c.Name, dbPrefix) || filepath.Base(c.Name) != c.Name {
+	if json.Unmarshal(b, c) != nil || c.Format > currentFormat || !strings.HasPrefix(c.Name, dbPrefix) ||
+		filepath.Base(c.Name) != c.Name {
 		return nil, nil
 	}
 	return c, nil

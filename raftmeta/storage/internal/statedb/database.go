@@ -1,6 +1,7 @@
 package statedb
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -15,7 +16,6 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/tables"
-	"dfs/raftmeta/storage/internal/ondisk"
 )
 
 // dbPrefix begins the name of each database's directory.
@@ -47,7 +47,8 @@ type database struct {
 // openDB opens a database, or creates an empty one. It first verifies the checksums of the tables,
 // for about as long as verify says, because Badger ignores tables that it cannot read.
 func (s *StateDB) openDB(name string, verify time.Duration) (*database, error) {
-	d := &database{name: name, recent: newRecentValues(s.memtableBytes / 8), log: memtableLog{dir: filepath.Join(s.dir, name)}, readers: map[uint64]int{}, refs: 1, unused: make(chan struct{})}
+	d := &database{name: name, recent: newRecentValues(s.memtableBytes / 8),
+		log: memtableLog{dir: filepath.Join(s.dir, name)}, readers: map[uint64]int{}, refs: 1, unused: make(chan struct{})}
 	all, err := tables.CheckFor(filepath.Join(s.dir, name), s.key, verify)
 	if err != nil {
 		return nil, fmt.Errorf("open the state %s: %w", name, err)
@@ -73,7 +74,7 @@ func (d *database) close() error {
 	return errors.Join(d.check.close(), d.db.Close())
 }
 
-// readApplied returns what encodeApplied has encoded, and sets members. The size is 0 if an older
+// readApplied returns what appliedEntry has stored, and sets members. The size is 0 if an older
 // version of dfs has written the database.
 func (d *database) readApplied() (at Checkpoint, size int64, err error) {
 	txn := d.db.NewTransactionAt(math.MaxUint64, false)
@@ -88,19 +89,10 @@ func (d *database) readApplied() (at Checkpoint, size int64, err error) {
 	}
 	d.members.Store(members)
 	if len(b) == checkpointSize+8 {
-		u, err := ondisk.ParseBE64(b[checkpointSize:])
-		if err != nil {
-			return Checkpoint{}, 0, err
-		}
-		b, size = b[:checkpointSize], int64(u)
+		b, size = b[:checkpointSize], int64(binary.BigEndian.Uint64(b[checkpointSize:]))
 	}
 	at, err = ParseCheckpoint(b)
 	return at, size, err
-}
-
-// encodeApplied returns the value for keyApplied. size is the number of bytes of all keys and values.
-func encodeApplied(at Checkpoint, size int64) []byte {
-	return ondisk.EncodeValue([]byte(keyApplied), append(at.Encode(), ondisk.BE64(uint64(size))...))
 }
 
 // createDB creates an empty database. Its name has a higher number than all others.
@@ -148,4 +140,9 @@ func (s *StateDB) removeOthers(keep string) error {
 		}
 	}
 	return nil
+}
+
+// discard closes a database that is not live, and removes its files.
+func (s *StateDB) discard(d *database) error {
+	return errors.Join(d.close(), os.RemoveAll(filepath.Join(s.dir, d.name)))
 }

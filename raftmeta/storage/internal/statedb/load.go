@@ -3,8 +3,6 @@ package statedb
 import (
 	"errors"
 	"io"
-	"os"
-	"path/filepath"
 
 	badger "github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
@@ -35,7 +33,7 @@ func (s *StateDB) Load(from io.Reader) (*Loaded, error) {
 		err = s.faults.At("restore.filled")
 	}
 	if err != nil {
-		return nil, errors.Join(err, next.close(), os.RemoveAll(filepath.Join(s.dir, next.name)))
+		return nil, errors.Join(err, s.discard(next))
 	}
 	return &Loaded{at, s, next}, nil
 }

@@ -58,5 +58,6 @@ func readMembers(check *readCheck, txn *badger.Txn) (*Members, error) {
 // appliedEntry returns what is stored at keyApplied: a position in the log, the size of the state then,
 // and whether keyMembers is right.
 func appliedEntry(at Checkpoint, size int64, members *Members) *badger.Entry {
-	return badger.NewEntry([]byte(keyApplied), encodeApplied(at, size)).WithMeta(members.mark())
+	value := ondisk.EncodeValue([]byte(keyApplied), append(at.Encode(), ondisk.BE64(uint64(size))...))
+	return badger.NewEntry([]byte(keyApplied), value).WithMeta(members.mark())
 }

@@ -36,7 +36,8 @@ func (s *StateDB) reopen(cur *current, verifyFor time.Duration) (*database, erro
 	}
 	d, err := s.openDB(cur.Name, verifyFor)
 	if err == nil && d.applied.Index+1 < cur.Needed {
-		err = errors.Join(fmt.Errorf("the tables end at log entry %d, and contain only a part of those before %d: %w", d.applied.Index, cur.Needed, fs.ErrCorrupt), d.close())
+		err = errors.Join(fmt.Errorf("the tables end at log entry %d, and contain only a part of those before %d: %w",
+			d.applied.Index, cur.Needed, fs.ErrCorrupt), d.close())
 	}
 	if err != nil {
 		return nil, err

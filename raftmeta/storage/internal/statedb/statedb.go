@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -75,8 +74,8 @@ func Open(dir string, c *ondisk.Config, verifyFor time.Duration) (s *StateDB, fr
 			return nil, false, e
 		}
 		if err != nil {
-			s.logger.Warn("the state is incomplete, damaged, or was written before encryption was switched on: it is rebuilt from the snapshot and the log",
-				"phase", cur.Phase, "err", err)
+			s.logger.Warn("the state is incomplete, damaged, or was written before encryption was switched on: "+
+				"it is rebuilt from the snapshot and the log", "phase", cur.Phase, "err", err)
 		}
 	}
 	if s.live == nil {
@@ -222,8 +221,7 @@ func (s *StateDB) replace(next *database) error {
 
 func (s *StateDB) closeReplaced(old *database) {
 	<-old.unused
-	err := errors.Join(old.close(), os.RemoveAll(filepath.Join(s.dir, old.name)))
-	if err != nil {
+	if err := s.discard(old); err != nil {
 		s.logger.Warn("cannot remove the replaced state; the next start will do so", "name", old.name, "err", err)
 	}
 }
