@@ -136,8 +136,8 @@ func (p *packer) add(name string, data []byte) {
 	if p.err != nil {
 		return
 	}
-	if p.err = p.tar.WriteHeader(&tar.Header{Name: "dfs-bundle/" + name, Mode: 0o600, Size: int64(len(data)),
-		ModTime: p.now}); p.err == nil {
+	header := &tar.Header{Name: "dfs-bundle/" + name, Mode: 0o600, Size: int64(len(data)), ModTime: p.now}
+	if p.err = p.tar.WriteHeader(header); p.err == nil {
 		_, p.err = p.tar.Write(data)
 	}
 }

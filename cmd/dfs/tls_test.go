@@ -174,8 +174,8 @@ func startTLSCluster(t *testing.T, ca string) (addr, dir string) {
 func TestNodeCertificate_AllowsReportsButNoChanges(t *testing.T) {
 	addr, dir := startTLSCluster(t, newCA(t))
 	n, flags := &node{t: t, addr: addr}, " --addr "+addr+" --tls-dir "+dir
-	for _, report := range []string{"quota ls", "status", "node ls", "mount ls", "raft", "tx ls", "lock ls", "policy ls",
-		"snapshot ls", "explain /"} {
+	for _, report := range []string{"quota ls", "status", "node ls", "mount ls", "raft status", "tx ls",
+		"lock ls", "policy ls", "snapshot ls", "explain /"} {
 		n.mustDfs(strings.Fields(report + flags)...)
 	}
 	for _, other := range []string{"snapshot create s", "account ls", "join-token create", "fsck"} {

@@ -362,8 +362,8 @@ func (c *creation) finish(ctx context.Context) error {
 	}
 	name := path.Join(dumpsDir, c.result.Name)
 	if n := len(c.result.Missing); n > 0 {
-		if err := putText(ctx, c.r, name+incompleteSuffix,
-			fmt.Sprintf("%d blobs could not be read from the cluster\n", n)); err != nil {
+		text := fmt.Sprintf("%d blobs could not be read from the cluster\n", n)
+		if err := putText(ctx, c.r, name+incompleteSuffix, text); err != nil {
 			return err
 		}
 	}
