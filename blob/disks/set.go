@@ -63,7 +63,9 @@ type Config struct {
 // openWait is how long Open waits for the disks. After that they are opened in the background.
 const openWait = 20 * time.Second
 
-// Set is the store of a node with several disks. Open returns one.
+// Set is the store of a node with several disks. Open returns one. Close ends its goroutines.
+//
+// The order of the locks is binding, the lock of a blob, lists, mu. No disk is called while mu is held.
 type Set struct {
 	cfg Config
 	log *slog.Logger
