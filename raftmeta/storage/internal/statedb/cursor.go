@@ -68,8 +68,8 @@ func (c *cursor) verify(end []byte) {
 // finish ends a scan of the keys before end, and returns its error. panicked and err are its result
 // so far.
 func (c *cursor) finish(panicked any, err error, end []byte) error {
-	if panicked != nil && c.err == nil { // the position is unknown
-		c.err = c.check.scanned(c.from, c.at, end, math.MaxUint64)
+	if panicked != nil && c.err == nil { // the position is unknown, and Badger reads ahead, also beyond end
+		c.err = c.check.scanned(c.from, c.at, []byte{prefixState + 1}, math.MaxUint64)
 	}
 	if panicked != nil && c.err == nil {
 		panic(panicked) // damage does not explain it

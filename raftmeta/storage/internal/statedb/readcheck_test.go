@@ -45,6 +45,15 @@ func TestStateDB_ReadThatMeetsADamagedBlockFails(t *testing.T) {
 			}
 			return nil
 		},
+		"scan that ends before the damage": func(_ *StateDB, s *ReadView) error { // but Badger reads ahead
+			for i := range damageKeys {
+				found := 0
+				if err := s.reader.Scan(key(i), key(i+1), func(_, _ []byte) bool { found++; return true }); err != nil || found != 1 {
+					return fmt.Errorf("%d keys from %d on: %w", found, i, err)
+				}
+			}
+			return nil
+		},
 		"scan that ends early": func(_ *StateDB, s *ReadView) error {
 			for i := range damageKeys {
 				var first []byte

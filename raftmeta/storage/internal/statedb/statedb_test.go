@@ -8,8 +8,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
+
+	badger "github.com/dgraph-io/badger/v4"
 
 	"dfs/fs"
 	"dfs/raftmeta/state"
@@ -341,6 +344,30 @@ func TestStateDB_WritesChangesThatNearlyFillABatch(t *testing.T) {
 		put(t, s, index, "k", strings.Repeat("v", n))
 		if got := get(t, s, "k"); len(got) != n {
 			t.Fatalf("wrote %d bytes, read %d", n, len(got))
+		}
+	}
+}
+
+// If this test fails, batchWriter can leave the counting to Badger.
+func TestLibrary_AcceptsATransactionThatItCannotCommit(t *testing.T) {
+	s, _ := openTestDB(t, t.TempDir())
+	defer func() { _ = s.Close() }()
+	db := s.live.db
+	for n := db.MaxBatchSize() - 1; n > db.MaxBatchSize()-100; n-- {
+		txn := db.NewTransactionAt(1e18, true)
+		if txn.Set([]byte("k"), make([]byte, n)) == nil && errors.Is(txn.CommitAt(1e18, nil), badger.ErrTxnTooBig) {
+			return
+		}
+		txn.Discard()
+	}
+	t.Error("Badger commits each transaction whose entries it has accepted")
+}
+
+// If this test fails, persist, and flush in package badgerstore, may be able to use the new call.
+func TestLibrary_HasNoCallToFlush(t *testing.T) {
+	for m := range reflect.TypeFor[*badger.DB]().Methods() {
+		if strings.Contains(m.Name, "Flush") {
+			t.Errorf("Badger has the method %s", m.Name)
 		}
 	}
 }
