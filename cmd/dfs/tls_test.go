@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -163,7 +164,12 @@ func startTLSCluster(t *testing.T, ca string) (addr, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	done := make(chan error, 1)
+	go func() { done <- n.Run(t.Context()) }()
 	t.Cleanup(func() {
+		if err := <-done; !errors.Is(err, context.Canceled) {
+			t.Error(err)
+		}
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
@@ -178,7 +184,7 @@ func TestNodeCertificate_AllowsReportsButNoChanges(t *testing.T) {
 		"lock ls", "policy ls", "snapshot ls", "explain /"} {
 		n.mustDfs(strings.Fields(report + flags)...)
 	}
-	for _, other := range []string{"snapshot create s", "account ls", "join-token create", "fsck"} {
+	for _, other := range []string{"snapshot create s", "account ls", "join-token", "fsck"} {
 		code, _, errs := n.dfs("", strings.Fields(other+flags)...)
 		if code == 0 || !strings.Contains(errs, "dfs ca issue --role admin") {
 			t.Errorf("dfs %s: exit code %d, %q", other, code, errs)
