@@ -159,8 +159,12 @@ func writeBlobs(out *strings.Builder, s *fs.Status) {
 	if b.CodedBytes > 0 {
 		fmt.Fprintf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
 	}
-	fmt.Fprintf(out, "%d blobs lack replicas; %d are garbage and will be deleted; log applied to %d of %d; feature level %d\n",
+	fmt.Fprintf(out, "%d blobs lack replicas; %d are garbage and will be deleted; log applied to %d of %d; feature level %d",
 		b.UnderReplicated, b.Garbage, s.Applied, s.Commit, s.Level)
+	if len(s.LevelHeldBy) > 0 {
+		fmt.Fprintf(out, ", held by %s", strings.ReplaceAll(nodeList(s.LevelHeldBy), ",", ", "))
+	}
+	fmt.Fprintln(out)
 }
 
 // writeSnapshotsStatus counts the snapshots, and names the last ones that the cluster has removed.
