@@ -30,7 +30,7 @@ root. They are not problems.`
 var errFindings = errors.New("there are problems")
 
 func (a *admin) doctorCommand() *cobra.Command {
-	asJSON, dir := false, ""
+	dir := ""
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Find problems of the cluster and this machine, and say what to do",
@@ -42,11 +42,7 @@ func (a *admin) doctorCommand() *cobra.Command {
 				return err
 			}
 			list := diagnose(x)
-			if asJSON {
-				err = writeJSON(cmd.OutOrStdout(), list)
-			} else {
-				err = writeFindings(cmd.OutOrStdout(), x, list)
-			}
+			err = show(cmd, list, func(w io.Writer) error { return writeFindings(w, x, list) })
 			if err == nil && len(list) > 0 {
 				err = fmt.Errorf("%w: %s", errFindings, plural(len(list), "finding"))
 			}
@@ -54,8 +50,7 @@ func (a *admin) doctorCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", config.DefaultDir(), "data directory of the node on this machine, if there is one")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	return withJSON(cmd)
 }
 
 // examine examines this machine and asks every node for its status.

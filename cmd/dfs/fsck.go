@@ -43,7 +43,7 @@ problems, and 2 if the command was used wrongly.`
 const fsckRepairWait = 75 * time.Second
 
 func (a *admin) fsckCommand() *cobra.Command {
-	asJSON, repair := false, false
+	repair := false
 	cmd := &cobra.Command{
 		Use:   "fsck",
 		Short: "Check all metadata and all copies of file data, and repair them",
@@ -59,11 +59,7 @@ func (a *admin) fsckCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if asJSON {
-				err = writeJSON(cmd.OutOrStdout(), r)
-			} else {
-				err = writeReport(cmd.OutOrStdout(), r)
-			}
+			err = show(cmd, r, func(w io.Writer) error { return writeReport(w, r) })
 			if err == nil && !r.Clean() {
 				err = errFindings
 			}
@@ -71,8 +67,7 @@ func (a *admin) fsckCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&repair, "repair", false, "have the cluster replace missing and damaged copies")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON for programs")
-	return cmd
+	return withJSON(cmd)
 }
 
 // checkFiles checks the cluster, and shows the progress.
@@ -173,8 +168,8 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 		}
 	}
 	if r.TooFewCopies > 0 {
-		line("%s blobs have too few copies; the cluster makes more if there are enough nodes with free space (see \"dfs "+
-			"status\")", count(r.TooFewCopies))
+		line("%s blobs have too few copies; the cluster makes more if there are enough nodes with free space "+
+			"(see \"dfs status\")", count(r.TooFewCopies))
 	}
 	if r.OnlyOnSilentNodes > 0 {
 		line("UNREADABLE: %s blobs are only on nodes that do not answer or were removed; start these nodes",
