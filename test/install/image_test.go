@@ -86,7 +86,8 @@ func (p *pods) statefulSet(tag string) {
 		p.t.Errorf("the image is %s, want %s", c.Image, tag)
 	}
 	harness.Shell(p.t, time.Minute, p.dir, "PATH="+p.image+`/usr/bin; dfs ca init
-		dfs ca issue --role node --name dfs-node --days 1825; dfs ca issue --role mount --name client`)
+		dfs ca issue --role node --name dfs-node --days 1825; dfs ca issue --role mount --name client
+		dfs ca issue --role admin --name operator --out dfs-ca/client`)
 	names := []string{"dfs-0", "dfs-1", "dfs-2"}
 	for _, name := range names {
 		p.hosts += p.fabric.Address(name) + " " + name + ".dfs\n"
