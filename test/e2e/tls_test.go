@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -13,13 +15,13 @@ import (
 	"dfs/test/harness"
 )
 
-// tlsWorld simulates the machines in the README's section "Security". Each has its own network
-// namespace and its own /etc/dfs/tls.
+// tlsWorld simulates the machines of docs/tls.md. Each has its own network namespace and its
+// own /etc/dfs/tls.
 type tlsWorld struct {
 	t      *testing.T
 	fabric *harness.Fabric
 	root   string // ROOT/MACHINE/etc/dfs/tls
-	path   string // PATH with our programs, and an scp that works without a network
+	path   string // PATH with our programs, and an ssh and scp that work without a network
 	nodes  map[string]*harness.Process
 }
 
@@ -31,9 +33,14 @@ func newTLSWorld(t *testing.T) *tlsWorld {
 	harness.NeedProgram(t, "curl")
 	w := &tlsWorld{t: t, fabric: harness.NewFabric(t), root: t.TempDir(), nodes: map[string]*harness.Process{}}
 	bin := filepath.Join(w.root, "bin")
-	// scp -rp DIRECTORY MACHINE:PATH
-	w.must(os.Mkdir(bin, 0o755), os.WriteFile(filepath.Join(bin, "scp"),
-		[]byte(fmt.Sprintf("#!/bin/sh -e\nto=%s/${3%%%%:*}${3#*:}\nmkdir -p ${to%%/*}\nexec cp -rp $2 $to\n", w.root)), 0o755))
+	w.must(os.Mkdir(bin, 0o755))
+	for name, script := range map[string]string{
+		"ssh": `exec $2 $3 ROOT/$1$4`,               // ssh MACHINE mkdir -p PATH
+		"scp": `exec cp $1 $2 ROOT/${3%%:*}${3#*:}`, // scp -rp DIRECTORY MACHINE:PATH; it makes no parents
+	} {
+		script = "#!/bin/sh\n" + strings.ReplaceAll(script, "ROOT", w.root) + "\n"
+		w.must(os.WriteFile(filepath.Join(bin, name), []byte(script), 0o755))
+	}
 	w.path = bin + ":" + filepath.Dir(harness.Program(t, "dfs")) + ":" + os.Getenv("PATH")
 	var curlrc strings.Builder
 	for _, n := range tlsNodes {
@@ -52,33 +59,51 @@ func (w *tlsWorld) must(errs ...error) {
 	}
 }
 
-// readmeBlocks returns the sh blocks of a section of the README.
-func readmeBlocks(t *testing.T, section string) []string {
-	t.Helper()
-	data, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, text, _ := strings.Cut(string(data), "\n## "+section+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
-	var blocks []string
-	for {
-		_, after, found := strings.Cut(text, "```sh\n")
-		if !found {
-			return blocks
+// hostList matches the lists of nodes in the manual's commands: a,b,c anywhere, or a as the last word.
+var hostList = regexp.MustCompile(`(?m)([ =])(a,b,c\b|a$)`)
+
+// here adapts commands of the manual to a machine of this test: names of hosts become addresses, and
+// the machine gets its own /etc/dfs/tls and /backups.
+func (w *tlsWorld) here(machine, script string) string {
+	script = hostList.ReplaceAllStringFunc(script, func(list string) string {
+		var addrs []string
+		for name := range strings.SplitSeq(list[1:], ",") {
+			addrs = append(addrs, w.fabric.Address(name))
 		}
-		block, rest, _ := strings.Cut(after, "```")
-		blocks, text = append(blocks, block), rest
+		return list[:1] + strings.Join(addrs, ",")
+	})
+	backups := " " + filepath.Join(w.root, machine, "backups") + "/"
+	return strings.NewReplacer("/etc/dfs/tls", w.tls(machine), " /backups/", backups).Replace(script)
+}
+
+// run runs commands of the manual on a machine, and returns their output. They must succeed.
+func (w *tlsWorld) run(machine, script string, env ...string) string {
+	w.t.Helper()
+	r := w.fabric.Shell(machine, w.here(machine, script), w.env(env...)...)
+	w.must(r.Failure())
+	return r.Out
+}
+
+// await repeats commands of the manual until they succeed and print all of texts.
+func (w *tlsWorld) await(machine, script string, texts ...string) {
+	w.t.Helper()
+	harness.Eventually(w.t, time.Minute, func() error {
+		r := w.fabric.Shell(machine, w.here(machine, script), w.env()...)
+		return errors.Join(r.Failure(), want(r.Out, texts...))
+	})
+}
+
+// startNodes runs a command of the manual on some machines, each with an empty data directory.
+func (w *tlsWorld) startNodes(line string, machines ...string) {
+	for _, m := range machines {
+		w.nodes[m] = w.fabric.StartShell(m, w.here(m, line), w.env("DFS_DIR="+w.t.TempDir(), "DFS_NAME="+m)...)
 	}
 }
 
-// here adapts a line of the README to a machine of this test.
-func (w *tlsWorld) here(machine, line string) string {
-	var addrs []string
-	for _, n := range tlsNodes {
-		addrs = append(addrs, w.fabric.Address(n))
-	}
-	return strings.NewReplacer(" a,b,c", " "+strings.Join(addrs, ","), "/etc/dfs/tls", w.tls(machine)).Replace(line)
+// atAuthority runs commands of the manual on the machine that has dfs-ca.
+func (w *tlsWorld) atAuthority(script string) {
+	w.t.Helper()
+	w.must(w.fabric.Shell("home", "cd "+w.root+"\n"+script, w.env()...).Failure())
 }
 
 func (w *tlsWorld) tls(machine string) string { return filepath.Join(w.root, machine, "etc/dfs/tls") }
@@ -127,28 +152,20 @@ func (w *tlsWorld) restoreRevocations() {
 	}
 }
 
-func TestTLS_FromTheAuthorityToAMountAsInTheREADME(t *testing.T) {
+func TestTLS_FromTheAuthorityToAMountAsInTheManual(t *testing.T) {
 	t.Parallel()
 	w := newTLSWorld(t)
-	blocks := readmeBlocks(t, "Security")
-	if len(blocks) != 6 {
-		t.Fatalf("the README's section Security has %d blocks: %q", len(blocks), blocks)
-	}
-	r := w.fabric.Shell("home", "cd "+w.root+"\n"+blocks[0], w.env()...)
-	w.must(r.Failure())
-	for _, n := range tlsNodes {
-		w.nodes[n] = w.fabric.StartShell(n, w.here(n, blocks[1]), w.env("DFS_DIR="+filepath.Join(w.root, n, "data"), "DFS_NAME="+n)...)
-	}
-	harness.Eventually(t, time.Minute, func() error {
-		r := w.fabric.Shell("ops", w.here("ops", blocks[3]), w.env()...)
-		if err := r.Failure(); err != nil {
-			return err
-		}
-		return want(r.Out, "quorum ok", "a ", "b ", "c ", "\nok\n")
-	})
+	p := readPage(t, "tls.md")
+	w.atAuthority(p.next("Make the certificates"))
+	w.startNodes(p.next("Start the nodes"), tlsNodes...)
+	exports := p.next("Check the cluster")
+	w.await("ops", exports+p.next("Check the cluster"), "quorum ok", "a ", "b ", "c ", "\nok\n")
+	w.must(want(w.run("b", p.next("Check the cluster")), "quorum ok"))
 	w.restoreRevocations()
 	dir := harness.MountPoint(t)
-	mount := w.fabric.StartShell("laptop", strings.Replace(w.here("laptop", blocks[2]), "/mnt/x", dir, 1), w.env("DFS_FOREGROUND=true")...)
+	mkdir, dfsmount, _ := strings.Cut(strings.ReplaceAll(p.next("Mount"), "/mnt/x", dir), "\n")
+	w.run("laptop", mkdir)
+	mount := w.fabric.StartShell("laptop", w.here("laptop", dfsmount), w.env("DFS_FOREGROUND=true")...)
 	harness.Eventually(t, 30*time.Second, func() error {
 		if !mount.Alive() {
 			t.Fatalf("dfsmount has exited:\n%s", mount.Tail(10))
@@ -158,19 +175,22 @@ func TestTLS_FromTheAuthorityToAMountAsInTheREADME(t *testing.T) {
 	harness.Shell(t, time.Minute, dir, "seq 300000 > f; sync f; seq 300000 | cmp - f; mkdir d; mv f d/; ls d")
 
 	// A backup contains files, so it needs the certificate of a mount. A check needs an operator's.
-	r = w.fabric.Shell("laptop", w.here("laptop", "dfs backup --tls-dir /etc/dfs/tls --addr a,b,c "+filepath.Join(t.TempDir(), "b")), w.env()...)
+	w.must(want(w.run("ops", exports+p.next("List and back up files")), "d/\n", "is complete"))
+	r := w.fabric.Shell("laptop", w.here("laptop", "dfs backup --tls-dir /etc/dfs/tls --addr a,b,c "+filepath.Join(t.TempDir(), "b")), w.env()...)
 	w.must(r.Failure(), want(r.Out, "is complete"))
 	r = w.fabric.Shell("ops", w.here("ops", "dfs fsck --tls-dir /etc/dfs/tls --addr a,b,c"), w.env()...)
 	w.must(r.Failure(), want(r.Out, "no problems"))
 	w.revocation()
-	t.Run("tokens", func(t *testing.T) { w.tokens(t, blocks[4], blocks[5]) })
-	// The certificate of a mount also allows access to files without a mount. That of an operator
+	makeToken, useToken := exports+p.next("Add a machine"), p.next("Add a machine")
+	t.Run("tokens", func(t *testing.T) { w.tokens(t, makeToken, useToken) })
+	// The certificate of a mount also allows access to files without a mount. One with the role admin
 	// does not.
 	local := filepath.Join(t.TempDir(), "x")
 	r = w.fabric.Shell("laptop", w.here("laptop", "export DFS_TLS_DIR=/etc/dfs/tls DFS_HTTP="+w.fabric.Address("a")+
 		"; dfs cat /d/f | cmp - "+filepath.Join(dir, "d/f")+" && echo x > "+local+" && dfs cp "+local+" dfs:/x && dfs ls"), w.env()...)
 	w.must(r.Failure(), want(r.Out, "d", "x"))
-	r = w.fabric.Shell("ops", w.here("ops", "dfs cat /x --tls-dir /etc/dfs/tls --http "+w.fabric.Address("a")), w.env()...)
+	w.must(pki.Issue(filepath.Join(w.root, "dfs-ca"), w.tls("auditor"), pki.Request{Role: pki.RoleAdmin, Name: "auditor"}))
+	r = w.fabric.Shell("auditor", w.here("auditor", "dfs cat /x --tls-dir /etc/dfs/tls --http "+w.fabric.Address("a")), w.env()...)
 	if r.Code == 0 || !strings.Contains(r.Err, `no certificate for the role "mount"`) {
 		t.Errorf("an operator's certificate can read files: %q, %q", r.Out, r.Err)
 	}
@@ -178,6 +198,9 @@ func TestTLS_FromTheAuthorityToAMountAsInTheREADME(t *testing.T) {
 	t.Run("strangers", func(t *testing.T) { w.strangers(t) })
 	t.Run("gossip", func(t *testing.T) { w.wrongGossipKey(t) })
 	mount.Stop(30 * time.Second)
+	w.atAuthority(p.next("Restrict a mount"))
+	w.must(want(w.run("ops", exports+p.next("Revoke a certificate")), "\nlaptop "))
+	p.wantAllUsed()
 }
 
 // bound mounts a subtree with certificates that are restricted to it. whole is a mount of the whole
@@ -273,10 +296,10 @@ func (w *tlsWorld) wrongGossipKey(t *testing.T) {
 	outer := w.t
 	w.t = t
 	defer func() { w.t = outer }()
-	w.must(pki.Issue(filepath.Join(w.root, "dfs-ca"), w.tls("stray"), pki.Request{Role: pki.RoleNode, Name: "stray"}))
+	w.must(pki.Issue(filepath.Join(w.root, "dfs-ca"), w.tls("outsider"), pki.Request{Role: pki.RoleNode, Name: "outsider"}))
 	key := filepath.Join(w.root, "other-ca", pki.GossipKeyFile)
-	d := w.fabric.StartShell("stray", w.here("stray", "dfsnode --tls-dir /etc/dfs/tls --join a,b,c"),
-		w.env("DFS_DIR="+filepath.Join(w.root, "stray", "data"), "DFS_GOSSIP_KEY="+key)...)
+	d := w.fabric.StartShell("outsider", w.here("outsider", "dfsnode --tls-dir /etc/dfs/tls --join a,b,c"),
+		w.env("DFS_DIR="+filepath.Join(w.root, "outsider", "data"), "DFS_GOSSIP_KEY="+key)...)
 	harness.Eventually(t, 20*time.Second, func() error {
 		for _, n := range tlsNodes {
 			if w.nodes[n].Logged("gossip refused: the other side has another gossip key") {

@@ -14,7 +14,7 @@ import (
 	"dfs/test/harness"
 )
 
-// tokens adds machines that have only a join token. make and use are lines of the README.
+// tokens adds machines that have only a join token. make and use are commands of docs/tls.md.
 func (w *tlsWorld) tokens(t *testing.T, make, use string) {
 	outer := w.t
 	w.t = t
