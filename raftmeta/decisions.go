@@ -55,6 +55,7 @@ func (d *decisions) MissedDecisions() bool { return d.missed.Swap(false) }
 
 // onDecided is called by the FSM after it has applied a command.
 func (d *decisions) onDecided(index uint64, cmd command.Command, reply *state.Reply) {
+	// partial: the other commands change nothing about the blobs that this node stores
 	switch m := cmd.(type) {
 	case *command.Tx:
 		d.add(index, m, reply)

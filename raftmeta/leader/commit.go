@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leases"
 	"dfs/raftmeta/state"
 )
 
@@ -16,7 +17,7 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	return l.commit(ctx, tx, command.Encode(cmd))
+	return committer{l}.commit(ctx, tx, command.Encode(cmd))
 }
 
 // Abort implements fs.Committer.
@@ -42,51 +43,54 @@ func decision(reply *state.Reply) (*fs.TxResult, error) {
 	return reply.Tx, nil
 }
 
+// committer takes a transaction through pins, space for the log and leases to its decision.
+type committer struct{ l *Leader }
+
 // commit decides a transaction. It first pins the inodes that the transaction creates with Pin,
 // even if it may be a repetition: an earlier leader may have decided it, whose reply was lost.
-func (l *Leader) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
+func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
 	session := fs.Session{ID: tx.ID.Session, Epoch: tx.Epoch}
-	e, err := l.ownSession(ctx, session)
+	e, err := m.l.ownSession(ctx, session)
 	if err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	fresh, err := l.pinCreated(ctx, e.Session, createdPinned(tx))
+	fresh, err := m.pinCreated(ctx, e.Session, createdPinned(tx))
 	if c := fs.LeasesOf(ctx); err == nil && c != nil { // these stay pinned, whatever the outcome is
-		_, err = l.pinCreated(ctx, e.Session, c.Open)
+		_, err = m.pinCreated(ctx, e.Session, c.Open)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("commit: pin the inodes that the session has open: %w", err)
 	}
 	var result *fs.TxResult
 	if kind := growthOf(tx); kind != fs.AddsNothing {
-		err = l.reserveLogSpace(ctx, kind, len(encoded))
+		err = m.l.logSpace.reserve(ctx, kind, len(encoded))
 	}
 	switch {
 	case err == nil:
-		result, err = l.decide(ctx, tx, encoded)
+		result, err = m.decide(ctx, tx, encoded)
 	case errors.Is(err, fs.ErrNoSpace):
-		l.logger.Debug("a transaction is refused", "tx", tx.ID.String(), "err", err)
-		result, err = l.refuseForSpace(ctx, tx)
+		m.l.logger.Debug("a transaction is refused", "tx", tx.ID.String(), "err", err)
+		result, err = m.refuseForSpace(ctx, tx)
 	default:
 		err = fmt.Errorf("commit: %w", err)
 	}
 	if err == nil && result.Err != fs.CodeOK {
-		l.sessions.unpinRefused(session, fresh)
+		m.l.sessions.unpinRefused(session, fresh)
 	}
 	return result, err
 }
 
 // pinCreated pins inodes that a transaction is about to create, and returns those that were not
 // pinned before.
-func (l *Leader) pinCreated(ctx context.Context, s fs.Session, created []fs.Ino) ([]fs.Ino, error) {
+func (m committer) pinCreated(ctx context.Context, s fs.Session, created []fs.Ino) ([]fs.Ino, error) {
 	if len(created) == 0 {
 		return nil, nil
 	}
-	created, err := l.pinnable(ctx, s, created) // of the others, the transaction will be refused
+	created, err := m.l.pinnable(ctx, s, created) // of the others, the transaction will be refused
 	if err != nil {
 		return nil, err
 	}
-	return l.sessions.pinCreated(ctx, s, created)
+	return m.l.sessions.pinCreated(ctx, s, created)
 }
 
 // createdPinned lists the inodes that a transaction creates with Pin.
@@ -131,4 +135,99 @@ func (t *sessionTable) unpinRefused(s fs.Session, inos []fs.Ino) {
 	for _, ino := range inos {
 		t.unpin(e, ino)
 	}
+}
+
+// decide proposes a transaction after other sessions have released their leases on all that it
+// changes. The transaction is applied in this term or not at all, because a later leader may grant
+// these leases again. It keeps them from being granted until its outcome is known, even if the
+// caller has given up.
+func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
+	work, err := m.begin(ctx, tx)
+	if err != nil {
+		return nil, fmt.Errorf("commit: %w", err)
+	}
+	if encoded, err = m.withoutCapabilities(ctx, tx, encoded); err != nil {
+		work.End(false)
+		return nil, fmt.Errorf("commit: %w", err)
+	}
+	// A session that has applied the transaction to its own records keeps the leases even if an
+	// earlier attempt has carried it out: nobody else could reach the inodes since.
+	journal := fs.LeasesOf(ctx) != nil && fs.LeasesOf(ctx).Journal
+	created := func(a *Outcome) bool { return a.carriedOut() || journal && a.succeeded() }
+	a := m.l.log.Propose(ctx, encoded, func(a Outcome) { work.End(created(&a)) })
+	if a.Err != nil {
+		return nil, fmt.Errorf("commit: %w", a.Err)
+	}
+	result, err := decision(&a.Answer)
+	if err != nil {
+		return nil, err
+	}
+	if created(&a) {
+		m.l.granted(ctx, work.Born(), nil)
+	} else {
+		m.l.granted(ctx, nil, nil)
+	}
+	return result, nil
+}
+
+// withoutCapabilities returns the encoded transaction. It adds the removal of the file capabilities
+// of those files that the caller says it changes.
+func (m committer) withoutCapabilities(ctx context.Context, tx *fs.Tx, encoded []byte) ([]byte, error) {
+	c := fs.LeasesOf(ctx)
+	if c == nil || len(c.Changed) == 0 {
+		return encoded, nil
+	}
+	err := m.l.local(func(s *readView) error {
+		more, err := leases.WithoutCapabilities(tx, c.Changed, s)
+		if err == nil && more != tx {
+			encoded = command.Encode(&command.Tx{Tx: *more})
+		}
+		return err
+	})
+	return encoded, err
+}
+
+// begin waits until a transaction may be proposed. The lease manager locks the names in it, so the
+// local state shows what they mean: nobody else can change them, and all earlier changes have been
+// applied.
+func (m committer) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, error) {
+	if err := m.l.cfg.Faults.At("lease.begin"); err != nil {
+		return nil, err
+	}
+	call := fs.LeaseCall{}
+	if c := fs.LeasesOf(ctx); c != nil {
+		call = *c
+	}
+	work, err := m.l.sessions.leases.Begin(ctx, tx.ID.Session, tx, call, func(dir fs.Ino, name string) (ino fs.Ino, err error) {
+		err = m.l.local(func(s *readView) error {
+			ino, err = s.Child(dir, name)
+			return err
+		})
+		return ino, err
+	})
+	if err == nil {
+		if err = m.l.cfg.Faults.At("lease.begun"); err != nil {
+			work.End(false)
+		}
+	}
+	return work, err
+}
+
+// refuseForSpace refuses a transaction for which there is no space. It proposes an abort, because
+// an earlier attempt may have been committed, or may yet be. If so, the reply is the outcome of
+// that attempt.
+func (m committer) refuseForSpace(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	o := m.l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx.ID, Epoch: tx.Epoch}), nil)
+	if o.Err != nil {
+		return nil, fmt.Errorf("commit: %w", o.Err)
+	}
+	result, err := decision(&o.Answer)
+	if err != nil {
+		return nil, err
+	}
+	m.l.granted(ctx, nil, nil)
+	if result.Err == fs.CodeAborted {
+		return &fs.TxResult{Err: fs.CodeNoSpace, Failed: len(tx.Ops), Index: result.Index}, nil
+	}
+	return result, nil
 }

@@ -55,14 +55,17 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 		return nil, err
 	}
 	l.reservations.Inherit(l.sessions.ids(), time.Now())
-	l.updateLogSpace()
+	l.logSpace.l = l
+	l.logSpace.update()
 	return l, nil
 }
 
 // Run runs the leader's background loops. It returns when the term has ended and the loops have
 // stopped.
 func (l *Leader) Run() {
-	for _, loop := range []func(){l.sessions.run, l.reap, l.doLongWork, l.applyPolicies, l.followSchedule, l.watchLogSpace} {
+	policies := &policyScanner{l: l}
+	loops := []func(){l.sessions.run, reaper{l}.run, stepper{l}.run, policies.run, l.followSchedule, l.logSpace.watch}
+	for _, loop := range loops {
 		l.loops.Go(loop)
 	}
 	<-l.ctx.Done()

@@ -3,12 +3,9 @@ package leader
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"dfs/fs"
-	"dfs/raftmeta/command"
-	"dfs/raftmeta/leases"
 )
 
 // revocationsMax is the number of recalls in one event, so that it fits into a message.
@@ -105,56 +102,6 @@ func recordsOf(seen reading, leases []fs.Lease, withData bool) (records []fs.Rec
 	return records, nil
 }
 
-// decide proposes a transaction after other sessions have released their leases on all that it
-// changes. The transaction is applied in this term or not at all, because a later leader may grant
-// these leases again. It keeps them from being granted until its outcome is known, even if the
-// caller has given up.
-func (l *Leader) decide(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
-	work, err := l.begin(ctx, tx)
-	if err != nil {
-		return nil, fmt.Errorf("commit: %w", err)
-	}
-	if encoded, err = l.withoutCapabilities(ctx, tx, encoded); err != nil {
-		work.End(false)
-		return nil, fmt.Errorf("commit: %w", err)
-	}
-	// A session that has applied the transaction to its own records keeps the leases even if an
-	// earlier attempt has carried it out: nobody else could reach the inodes since.
-	journal := fs.LeasesOf(ctx) != nil && fs.LeasesOf(ctx).Journal
-	created := func(a *Outcome) bool { return a.carriedOut() || journal && a.succeeded() }
-	a := l.log.Propose(ctx, encoded, func(a Outcome) { work.End(created(&a)) })
-	if a.Err != nil {
-		return nil, fmt.Errorf("commit: %w", a.Err)
-	}
-	result, err := decision(&a.Answer)
-	if err != nil {
-		return nil, err
-	}
-	if created(&a) {
-		l.granted(ctx, work.Born(), nil)
-	} else {
-		l.granted(ctx, nil, nil)
-	}
-	return result, nil
-}
-
-// withoutCapabilities returns the encoded transaction. It adds the removal of the file capabilities
-// of those files that the caller says it changes.
-func (l *Leader) withoutCapabilities(ctx context.Context, tx *fs.Tx, encoded []byte) ([]byte, error) {
-	c := fs.LeasesOf(ctx)
-	if c == nil || len(c.Changed) == 0 {
-		return encoded, nil
-	}
-	err := l.local(func(s *readView) error {
-		more, err := leases.WithoutCapabilities(tx, c.Changed, s)
-		if err == nil && more != tx {
-			encoded = command.Encode(&command.Tx{Tx: *more})
-		}
-		return err
-	})
-	return encoded, err
-}
-
 // carriedOut reports whether this proposal has carried out the transaction. If an earlier attempt
 // has, its result may describe an old state.
 func (a *Outcome) carriedOut() bool {
@@ -164,32 +111,6 @@ func (a *Outcome) carriedOut() bool {
 // succeeded reports whether the transaction has been applied, by this proposal or an earlier one.
 func (a *Outcome) succeeded() bool {
 	return a.Err == nil && a.Answer.Tx != nil && a.Answer.Tx.Err == fs.CodeOK
-}
-
-// begin waits until a transaction may be proposed. The lease manager locks the names in it, so the
-// local state shows what they mean: nobody else can change them, and all earlier changes have been
-// applied.
-func (l *Leader) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, error) {
-	if err := l.cfg.Faults.At("lease.begin"); err != nil {
-		return nil, err
-	}
-	call := fs.LeaseCall{}
-	if c := fs.LeasesOf(ctx); c != nil {
-		call = *c
-	}
-	work, err := l.sessions.leases.Begin(ctx, tx.ID.Session, tx, call, func(dir fs.Ino, name string) (ino fs.Ino, err error) {
-		err = l.local(func(s *readView) error {
-			ino, err = s.Child(dir, name)
-			return err
-		})
-		return ino, err
-	})
-	if err == nil {
-		if err = l.cfg.Faults.At("lease.begun"); err != nil {
-			work.End(false)
-		}
-	}
-	return work, err
 }
 
 // named returns the inode that a name means, or 0 if there is no such name or directory.

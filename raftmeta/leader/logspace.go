@@ -9,7 +9,6 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/retry"
-	"dfs/raftmeta/command"
 	"dfs/raftmeta/space"
 )
 
@@ -34,24 +33,25 @@ const (
 // logSpace is how much the log may grow: every member must have space on its disk for what is
 // committed. See raftmeta/storage/DESIGN.md, "Full disks".
 type logSpace struct {
+	l     *Leader
 	left  atomic.Int64              // bytes of log entries that every member has space for, until the next update
 	full  atomic.Pointer[fs.NodeID] // a member that takes accepted data only; nil: none
 	empty atomic.Pointer[fs.NodeID] // a member that takes nothing at all; nil: none
-	// since when left has been too little for new things; of updateLogSpace, which runs one at a time
+	// since when left has been too little for new things; of update, which runs one at a time
 	tight time.Time
 }
 
-// watchLogSpace follows the space on the members' disks until the term ends.
-func (l *Leader) watchLogSpace() {
-	for period := logSpacePeriod; retry.Sleep(l.ctx, period) == nil; {
-		l.updateLogSpace()
-		tenths := min(l.logSpace.left.Load()/(logSpaceAmple/10), 10) // of logSpaceCalm
+// watch follows the space on the members' disks until the term ends.
+func (g *logSpace) watch() {
+	for period := logSpacePeriod; retry.Sleep(g.l.ctx, period) == nil; {
+		g.update()
+		tenths := min(g.left.Load()/(logSpaceAmple/10), 10) // of logSpaceCalm
 		period = min(max(time.Duration(tenths)*logSpaceCalm/10, logSpacePeriod), logSpaceCalm)
 	}
 }
 
-// updateLogSpace finds the member with the least space.
-func (l *Leader) updateLogSpace() {
+// update finds the member with the least space.
+func (g *logSpace) update() {
 	left := int64(math.MaxInt64)
 	var least fs.NodeID // the member that has so little
 	var full, empty *fs.NodeID
@@ -66,26 +66,26 @@ func (l *Leader) updateLogSpace() {
 			empty = &id
 		}
 	}
-	for _, member := range l.log.LogSpace() {
+	for _, member := range g.l.log.LogSpace() {
 		take(member.Node, member.Bytes, member.Full, member.Behind)
 	}
 	// A member that does not catch up counts as full: mounts must not accept data that cannot be
 	// flushed.
 	switch {
 	case left > acceptedLeast:
-		l.logSpace.tight = time.Time{}
-	case l.logSpace.tight.IsZero():
-		l.logSpace.tight = time.Now()
-	case full == nil && time.Since(l.logSpace.tight) > behindMax:
+		g.tight = time.Time{}
+	case g.tight.IsZero():
+		g.tight = time.Now()
+	case full == nil && time.Since(g.tight) > behindMax:
 		full = &least
 	}
-	if before := l.logSpace.full.Swap(full); before == nil && full != nil {
-		l.logger.Warn("a node's disk has no space left for metadata: operations that make it grow are refused", "member", *full)
+	if before := g.full.Swap(full); before == nil && full != nil {
+		g.l.logger.Warn("a node's disk has no space left for metadata: operations that make it grow are refused", "member", *full)
 	} else if before != nil && full == nil {
-		l.logger.Info("all nodes' disks have space for metadata again")
+		g.l.logger.Info("all nodes' disks have space for metadata again")
 	}
-	l.logSpace.empty.Store(empty)
-	l.logSpace.left.Store(left)
+	g.empty.Store(empty)
+	g.left.Store(left)
 }
 
 // growthOf returns how a transaction makes the replicated state grow.
@@ -96,13 +96,13 @@ func growthOf(tx *fs.Tx) (g fs.Growth) {
 	return g
 }
 
-// reserveLogSpace takes size bytes from the space for the log. ErrNoSpace: a member has none.
+// reserve takes size bytes from the space for the log. ErrNoSpace: a member has none.
 // ErrUnavailable: a member is behind with the log, so the leader does not know yet whether its
 // space suffices. The transaction is then undecided, and the caller repeats it.
-func (l *Leader) reserveLogSpace(ctx context.Context, kind fs.Growth, size int) error {
-	g, refusing, least := &l.logSpace, &l.logSpace.full, int64(acceptedLeast)
+func (g *logSpace) reserve(ctx context.Context, kind fs.Growth, size int) error {
+	refusing, least := &g.full, int64(acceptedLeast)
 	if kind == fs.AddsAcceptedData {
-		refusing, least = &l.logSpace.empty, 0
+		refusing, least = &g.empty, 0
 	}
 	for began := time.Now(); ; {
 		if member := refusing.Load(); member != nil {
@@ -127,23 +127,4 @@ func (l *Leader) reserveLogSpace(ctx context.Context, kind fs.Growth, size int) 
 
 func errNoLogSpace(member fs.NodeID) error {
 	return fmt.Errorf("the disk of node %s has no space left for metadata: %w", member, fs.ErrNoSpace)
-}
-
-// refuseForSpace refuses a transaction for which there is no space. It proposes an abort, because
-// an earlier attempt may have been committed, or may yet be. If so, the reply is the outcome of
-// that attempt.
-func (l *Leader) refuseForSpace(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
-	o := l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx.ID, Epoch: tx.Epoch}), nil)
-	if o.Err != nil {
-		return nil, fmt.Errorf("commit: %w", o.Err)
-	}
-	result, err := decision(&o.Answer)
-	if err != nil {
-		return nil, err
-	}
-	l.granted(ctx, nil, nil)
-	if result.Err == fs.CodeAborted {
-		return &fs.TxResult{Err: fs.CodeNoSpace, Failed: len(tx.Ops), Index: result.Index}, nil
-	}
-	return result, nil
 }

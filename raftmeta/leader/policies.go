@@ -48,10 +48,10 @@ type policyScanner struct {
 	held    bool
 }
 
-// applyPolicies makes policy scans whenever they are due. They take at most a quarter of the time of
+// run makes policy scans whenever they are due. They take at most a quarter of the time of
 // one processor.
-func (l *Leader) applyPolicies() {
-	s := policyScanner{l: l}
+func (s *policyScanner) run() {
+	l := s.l
 	for l.ctx.Err() == nil {
 		began := time.Now()
 		err := s.step()

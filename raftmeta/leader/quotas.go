@@ -83,25 +83,3 @@ func aboutQuota(what string, of fs.QuotaOf, err error) error {
 func (l *Leader) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 	return readValue(ctx, l, func(s *readView) ([]fs.Quota, error) { return s.Quotas(after, limit, all) })
 }
-
-// payers returns the quota tree that an addition belongs to. counting says that the quota scan may
-// change that. ErrAccess: the session may not see the inode.
-func (l *Leader) payers(ctx context.Context, s fs.Session, root fs.Ino,
-	add *fs.Addition) (tree fs.Ino, counting bool, err error) {
-	err = l.read(ctx, func(snap *readView) error {
-		if root != fs.RootIno {
-			record, err := snap.session(s)
-			if err == nil {
-				err = snap.As(record).CheckAccess(add.Ino)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		if tree, _, err = snap.PayersFor(add.Ino, add.UID); err == nil {
-			counting, err = snap.PayersMayChange(add.Ino)
-		}
-		return err
-	})
-	return tree, counting, err
-}

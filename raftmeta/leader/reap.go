@@ -14,25 +14,28 @@ const (
 	reapExtents = 4096     // extents freed by one command
 )
 
-// reap frees the orphans that no session has pinned. Each is left alone for Config.Reap after the
+// reaper frees the orphans that no session pins.
+type reaper struct{ l *Leader }
+
+// run frees the orphans that no session has pinned. Each is left alone for Config.Reap after the
 // leader has first seen it.
-func (l *Leader) reap() {
-	for l.ctx.Err() == nil {
-		orphans, err := l.orphans()
+func (r reaper) run() {
+	for r.l.ctx.Err() == nil {
+		orphans, err := r.orphans()
 		if err != nil {
-			l.logger.Warn("cannot list the orphans", "err", err)
+			r.l.logger.Warn("cannot list the orphans", "err", err)
 		}
-		_ = retry.Sleep(l.ctx, l.cfg.Reap)
-		for len(orphans) > 0 && l.ctx.Err() == nil {
+		_ = retry.Sleep(r.l.ctx, r.l.cfg.Reap)
+		for len(orphans) > 0 && r.l.ctx.Err() == nil {
 			piece := orphans[:min(reapInos, len(orphans))]
 			orphans = orphans[len(piece):]
-			l.reapPiece(piece)
+			r.reapPiece(piece)
 		}
 	}
 }
 
-func (l *Leader) orphans() (list []fs.Ino, err error) {
-	err = l.local(func(s *readView) error {
+func (r reaper) orphans() (list []fs.Ino, err error) {
+	err = r.l.local(func(s *readView) error {
 		list, err = s.Orphans(0, reapRound)
 		return err
 	})
@@ -42,20 +45,20 @@ func (l *Leader) orphans() (list []fs.Ino, err error) {
 // reapPiece frees those orphans that no session pins, with as many commands as it takes. It repeats
 // a failed proposal until the term ends: the command may yet be committed, and until its outcome is
 // known the inodes must not be pinned.
-func (l *Leader) reapPiece(orphans []fs.Ino) {
-	list := l.sessions.beginReap(orphans)
-	defer l.sessions.endReap(list)
-	for left := list; len(left) > 0 && l.ctx.Err() == nil; {
-		if err := l.cfg.Faults.At("reap.propose"); err != nil {
-			l.logger.Debug("reap", "err", err)
+func (r reaper) reapPiece(orphans []fs.Ino) {
+	list := r.l.sessions.beginReap(orphans)
+	defer r.l.sessions.endReap(list)
+	for left := list; len(left) > 0 && r.l.ctx.Err() == nil; {
+		if err := r.l.cfg.Faults.At("reap.propose"); err != nil {
+			r.l.logger.Debug("reap", "err", err)
 		}
-		_, err := l.change(l.ctx, &command.Reap{Inos: left, Extents: reapExtents})
+		_, err := r.l.change(r.l.ctx, &command.Reap{Inos: left, Extents: reapExtents})
 		if err == nil {
-			left, err = l.stillOrphans(left)
+			left, err = r.stillOrphans(left)
 		}
 		if err != nil {
-			l.logger.Debug("cannot reap yet", "err", err)
-			_ = retry.Sleep(l.ctx, l.cfg.Retry)
+			r.l.logger.Debug("cannot reap yet", "err", err)
+			_ = retry.Sleep(r.l.ctx, r.l.cfg.Retry)
 		}
 	}
 }
@@ -63,8 +66,8 @@ func (l *Leader) reapPiece(orphans []fs.Ino) {
 // stillOrphans returns the inodes that are left to reap. The local state has applied the command
 // that has just returned. A directory that is still the home of other orphans is not among them; it
 // is reaped after those.
-func (l *Leader) stillOrphans(inos []fs.Ino) (left []fs.Ino, err error) {
-	err = l.local(func(s *readView) error {
+func (r reaper) stillOrphans(inos []fs.Ino) (left []fs.Ino, err error) {
+	err = r.l.local(func(s *readView) error {
 		for _, ino := range inos {
 			reapable, err := s.Reapable(ino)
 			if err != nil {

@@ -27,22 +27,25 @@ var clusterSpace = fs.QuotaID{}
 
 // Reserve implements fs.Space: it reserves space for what a mount has yet to flush or commit.
 func (l *Leader) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {
-	granted, err := l.reserve(ctx, s, &add, back)
+	granted, err := reserver{l}.reserve(ctx, s, &add, back)
 	if err != nil {
 		return fs.Reservation{}, fmt.Errorf("reserve space for inode %d: %w", add.Ino, err)
 	}
 	return granted, nil
 }
 
-func (l *Leader) reserve(ctx context.Context, s fs.Session, add *fs.Addition, back fs.Return) (fs.Reservation, error) {
-	e, err := l.ownSession(ctx, s)
+// reserver decides how much of the quotas and of the free space a session may use.
+type reserver struct{ l *Leader }
+
+func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, back fs.Return) (fs.Reservation, error) {
+	e, err := rs.l.ownSession(ctx, s)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
-	if full := l.logSpace.full.Load(); full != nil { // what is left is for data that was accepted before
+	if full := rs.l.logSpace.full.Load(); full != nil { // what is left is for data that was accepted before
 		return fs.Reservation{}, errNoLogSpace(*full)
 	}
-	tree, counting, err := l.payers(ctx, s, e.Root, add)
+	tree, counting, err := rs.payers(ctx, s, e.Root, add)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
@@ -51,11 +54,11 @@ func (l *Leader) reserve(ctx context.Context, s fs.Session, add *fs.Addition, ba
 		want.Inodes = 0
 	}
 	var list []reservations.Account
-	if left := l.spaceLeft(l.log.Nodes()); left < l.sessions.shortage() {
+	if left := rs.spaceLeft(rs.l.log.Nodes()); left < rs.l.sessions.shortage() {
 		list = append(list, reservations.Account{ID: clusterSpace, Left: fs.Usage{Bytes: left, Inodes: reservations.Unlimited}})
 	}
-	r, err := l.reservations.GrantFrom(s.ID, func() ([]reservations.Account, error) {
-		err := l.local(func(snap *readView) error {
+	r, err := rs.l.reservations.GrantFrom(s.ID, func() ([]reservations.Account, error) {
+		err := rs.l.local(func(snap *readView) error {
 			_, quotas, err := snap.PayersFor(add.Ino, add.UID)
 			for i := range quotas {
 				list = append(list, accountOf(&quotas[i]))
@@ -83,7 +86,7 @@ func accountOf(p *state.Payer) reservations.Account {
 // spaceLeft estimates how many bytes can still be written: the free space on the min-replicas-th
 // emptiest node that takes blobs, less a margin. It is unlimited while gossip does not know any
 // node.
-func (l *Leader) spaceLeft(event fs.Event) uint64 {
+func (rs reserver) spaceLeft(event fs.Event) uint64 {
 	var free []uint64
 	known := false
 	for i := range event.Nodes {
@@ -106,13 +109,13 @@ func (l *Leader) spaceLeft(event fs.Event) uint64 {
 
 // limits says in an event whether mounts have to reserve space before they accept data, and whether
 // they can do that for inodes, too.
-func (l *Leader) limits(event *fs.Event) {
+func (rs reserver) limits(event *fs.Event) {
 	limited := false
-	err := l.local(func(s *readView) (err error) {
+	err := rs.l.local(func(s *readView) (err error) {
 		limited, err = s.HasLimits()
 		return err
 	})
-	short := err != nil || l.logSpace.full.Load() != nil || l.spaceLeft(*event) < l.sessions.shortage()
+	short := err != nil || rs.l.logSpace.full.Load() != nil || rs.spaceLeft(*event) < rs.l.sessions.shortage()
 	event.Limits = limited || short
 	event.ReservesInodes = !short
 }
@@ -125,4 +128,26 @@ func (t *sessionTable) ids() []fs.SessionID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Keys(t.sessions))
+}
+
+// payers returns the quota tree that an addition belongs to. counting says that the quota scan may
+// change that. ErrAccess: the session may not see the inode.
+func (rs reserver) payers(ctx context.Context, s fs.Session, root fs.Ino,
+	add *fs.Addition) (tree fs.Ino, counting bool, err error) {
+	err = rs.l.read(ctx, func(snap *readView) error {
+		if root != fs.RootIno {
+			record, err := snap.session(s)
+			if err == nil {
+				err = snap.As(record).CheckAccess(add.Ino)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if tree, _, err = snap.PayersFor(add.Ino, add.UID); err == nil {
+			counting, err = snap.PayersMayChange(add.Ino)
+		}
+		return err
+	})
+	return tree, counting, err
 }

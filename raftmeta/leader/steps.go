@@ -14,8 +14,11 @@ type longWork struct {
 	next   command.Command // does the next part
 }
 
-// doLongWork does all long work that there is, one command of each kind at a time.
-func (l *Leader) doLongWork() {
+// stepper proposes the commands of all longWork.
+type stepper struct{ l *Leader }
+
+// run does all long work that there is, one command of each kind at a time.
+func (s stepper) run() {
 	all := []longWork{
 		{"count the usage for a new or removed quota", "quotascan.propose", (*readView).QuotaScanning,
 			&command.QuotaScan{Inodes: 1024}},
@@ -24,33 +27,33 @@ func (l *Leader) doLongWork() {
 		{"delete the records of a removed snapshot", "forgethistory.propose", (*readView).ForgettingHistory,
 			&command.ForgetHistory{Records: 4096}},
 	}
-	for l.ctx.Err() == nil {
+	for s.l.ctx.Err() == nil {
 		did, failed := false, false
 		for i := range all {
-			more, err := l.step(&all[i])
-			if err != nil && l.ctx.Err() == nil {
-				l.logger.Warn("cannot "+all[i].what+"; trying again", "err", err)
+			more, err := s.step(&all[i])
+			if err != nil && s.l.ctx.Err() == nil {
+				s.l.logger.Warn("cannot "+all[i].what+"; trying again", "err", err)
 			}
 			did, failed = did || more, failed || err != nil
 		}
 		if !did || failed {
-			_ = retry.Sleep(l.ctx, l.cfg.Steps)
+			_ = retry.Sleep(s.l.ctx, s.l.cfg.Steps)
 		}
 	}
 }
 
 // step proposes the next command, if there is work left.
-func (l *Leader) step(w *longWork) (did bool, err error) {
-	err = l.local(func(s *readView) (err error) {
-		did, err = w.isLeft(s)
+func (s stepper) step(w *longWork) (did bool, err error) {
+	err = s.l.local(func(v *readView) (err error) {
+		did, err = w.isLeft(v)
 		return err
 	})
 	if err != nil || !did {
 		return false, err
 	}
-	if err := l.cfg.Faults.At(w.fault); err != nil {
+	if err := s.l.cfg.Faults.At(w.fault); err != nil {
 		return false, err
 	}
-	_, err = l.change(l.ctx, w.next)
+	_, err = s.l.change(s.l.ctx, w.next)
 	return true, err
 }

@@ -309,7 +309,7 @@ func (t *sessionTable) sendEvent(event fs.Event, atOnce bool) {
 // event returns the state of the nodes, and whether mounts have to reserve space.
 func (t *sessionTable) event() fs.Event {
 	event := t.l.log.Nodes()
-	t.l.limits(&event)
+	reserver{t.l}.limits(&event)
 	return event
 }
 

@@ -13,33 +13,33 @@ import (
 var _ fs.Quotas = (*Client)(nil)
 
 // SetQuota implements fs.Quotas at the leader, like the methods below.
-func (c *Client) SetQuota(ctx context.Context, of fs.QuotaOf, change fs.LimitChange) error {
+func (o operatorCalls) SetQuota(ctx context.Context, of fs.QuotaOf, change fs.LimitChange) error {
 	req := &metapb.SetQuotaRequest{Of: toQuotaOf(of), SetBytes: change.SetBytes, SetInodes: change.SetInodes,
 		Limits: toLimits(change.Limits)}
-	return atLeader(ctx, c, "set quota", req, checkSetQuota, metapb.ClusterClient.SetQuota, nil)
+	return atLeader(ctx, o.client, "set quota", req, checkSetQuota, metapb.ClusterClient.SetQuota, nil)
 }
 
 // RemoveQuota implements fs.Quotas.
-func (c *Client) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
-	return removed(atLeader(ctx, c, "remove quota", toQuotaOf(of), checkQuotaOf, metapb.ClusterClient.RemoveQuota, nil))
+func (o operatorCalls) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
+	return removed(atLeader(ctx, o.client, "remove quota", toQuotaOf(of), checkQuotaOf, metapb.ClusterClient.RemoveQuota, nil))
 }
 
 // SetPolicy implements fs.Quotas.
-func (c *Client) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
-	return atLeader(ctx, c, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)},
+func (o operatorCalls) SetPolicy(ctx context.Context, path string, p fs.Policy) error {
+	return atLeader(ctx, o.client, "set policy", &metapb.SetPolicyRequest{Path: []byte(path), Policy: toPolicy(p)},
 		checkSetPolicy, metapb.ClusterClient.SetPolicy, nil)
 }
 
 // RemovePolicy implements fs.Quotas.
-func (c *Client) RemovePolicy(ctx context.Context, path string) error {
-	return removed(atLeader(ctx, c, "remove policy", &metapb.SetPolicyRequest{Path: []byte(path)}, checkSetPolicy,
+func (o operatorCalls) RemovePolicy(ctx context.Context, path string) error {
+	return removed(atLeader(ctx, o.client, "remove policy", &metapb.SetPolicyRequest{Path: []byte(path)}, checkSetPolicy,
 		metapb.ClusterClient.SetPolicy, nil))
 }
 
 // Quotas implements fs.Quotas.
-func (c *Client) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) (list []fs.Quota, err error) {
+func (o operatorCalls) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) (list []fs.Quota, err error) {
 	req := &metapb.QuotasRequest{After: toQuotaID(after), Limit: count(limit), All: all}
-	err = atLeader(ctx, c, "list quotas", req, checkQuotas, metapb.ClusterClient.Quotas,
+	err = atLeader(ctx, o.client, "list quotas", req, checkQuotas, metapb.ClusterClient.Quotas,
 		func(rep *metapb.QuotasReply) { list = each(rep.GetQuotas(), fromQuota) })
 	return list, err
 }
