@@ -74,7 +74,7 @@ func (n *Node) learnClusterID() {
 
 // withClusterID calls fn with the id of the cluster in the state, if the state contains it.
 func (n *Node) withClusterID(fn func(id string) error) error {
-	return n.local(func(s *storage.Snapshot) error {
+	return n.local(func(s *storage.ReadView) error {
 		config, ok, err := s.Config()
 		if err != nil || !ok {
 			return err

@@ -28,7 +28,7 @@ func checkpointAt(index, term, sum uint64) storage.Checkpoint {
 // node's state differs from those of the other nodes.
 func corrupt(t *testing.T, n *Node) {
 	t.Helper()
-	err := n.local(func(s *storage.Snapshot) error {
+	err := n.local(func(s *storage.ReadView) error {
 		o := state.NewOverlay(s.Reader())
 		if err := o.Set([]byte("zz-corrupt"), []byte("x")); err != nil {
 			return err

@@ -405,7 +405,7 @@ func (c *testCluster) converge() {
 
 func (n *Node) indexAndDigest(t *testing.T) (index uint64, d [32]byte) {
 	t.Helper()
-	err := n.local(func(s *storage.Snapshot) (err error) {
+	err := n.local(func(s *storage.ReadView) (err error) {
 		index = s.Index
 		d, err = state.Digest(s.Reader())
 		return err

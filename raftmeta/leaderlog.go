@@ -16,7 +16,7 @@ func (r *leaderTerm) Local(fn func(v state.View, index uint64) error) error { re
 
 // Read implements leader.Log.
 func (r *leaderTerm) Read(ctx context.Context, fn func(v state.View, index uint64) error) error {
-	return r.readIn(ctx, func(s *storage.Snapshot) error { return fn(s.View, s.Index) })
+	return r.readIn(ctx, func(s *storage.ReadView) error { return fn(s.View, s.Index) })
 }
 
 // AwaitProof implements leader.Log.

@@ -91,7 +91,7 @@ func TestQuotaScan_GoesOnUnderTheNextLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.eventually("it is left", func() bool { return c.quota("/t").Path == "" })
-	if err := c.leader().local(func(s *storage.Snapshot) error { return state.Check(s.Reader()) }); err != nil {
+	if err := c.leader().local(func(s *storage.ReadView) error { return state.Check(s.Reader()) }); err != nil {
 		t.Error(err)
 	}
 }
@@ -172,7 +172,7 @@ func TestSetQuota_BeginsTheAccountsOfAnOlderState(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	n := c.leader()
 	var kept bool
-	if err := n.read(c.ctx(), func(s *storage.Snapshot) (err error) { kept, err = s.Accounting(); return err }); err != nil || !kept {
+	if err := n.read(c.ctx(), func(s *storage.ReadView) (err error) { kept, err = s.Accounting(); return err }); err != nil || !kept {
 		t.Fatal("a new cluster keeps no accounts", err)
 	}
 	kv := state.NewMemory()

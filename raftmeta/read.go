@@ -23,7 +23,7 @@ func (n *Node) bound(ctx context.Context) (context.Context, context.CancelFunc) 
 // It takes the view first, and then proves that this node leads. If this node was the leader at
 // any time after the call arrived, then it, or an earlier leader, had committed all changes
 // acknowledged before. So none of them is above the commit index at the arrival.
-func (n *Node) read(ctx context.Context, fn func(*storage.Snapshot) error) error {
+func (n *Node) read(ctx context.Context, fn func(*storage.ReadView) error) error {
 	ctx, cancel := n.bound(ctx)
 	defer cancel()
 	r, err := n.leading(ctx)
@@ -34,7 +34,7 @@ func (n *Node) read(ctx context.Context, fn func(*storage.Snapshot) error) error
 }
 
 // readIn is read in one leader term. ctx must have a deadline.
-func (r *leaderTerm) readIn(ctx context.Context, fn func(*storage.Snapshot) error) error {
+func (r *leaderTerm) readIn(ctx context.Context, fn func(*storage.ReadView) error) error {
 	arrival := time.Now()
 	if !r.n.adapter.HasReadLease(r.term) {
 		r.requestHeartbeats()
@@ -50,7 +50,7 @@ func (r *leaderTerm) readIn(ctx context.Context, fn func(*storage.Snapshot) erro
 }
 
 // local runs fn on the state that this node has applied.
-func (n *Node) local(fn func(*storage.Snapshot) error) error { return machine.Read(n.store.State, fn) }
+func (n *Node) local(fn func(*storage.ReadView) error) error { return machine.Read(n.store.State, fn) }
 
 // ProveLeader returns nil if this node was the leader in this term at some time after since.
 func (r *leaderTerm) ProveLeader(ctx context.Context, since time.Time) error {
@@ -109,12 +109,12 @@ func (r *leaderTerm) verifyLoop() {
 // Local runs fn on the state that this node has applied, which may be older than the leader's. The
 // View is valid until fn returns, in one goroutine.
 func (n *Node) Local(fn func(v state.View, index uint64) error) error {
-	return n.local(func(s *storage.Snapshot) error { return fn(s.View, s.Index) })
+	return n.local(func(s *storage.ReadView) error { return fn(s.View, s.Index) })
 }
 
 // View is Local with the term of the last applied entry; 0 if there is none.
 func (n *Node) View(fn func(v state.View, index, term uint64) error) error {
-	return n.local(func(s *storage.Snapshot) error { return fn(s.View, s.Index, s.Term) })
+	return n.local(func(s *storage.ReadView) error { return fn(s.View, s.Index, s.Term) })
 }
 
 // AppliedNotify returns the index of the last applied log entry, and a channel that is closed when
@@ -125,7 +125,7 @@ func (n *Node) AppliedNotify() (uint64, <-chan struct{}) { return n.progress.Now
 // be read, it returns false; the leader then refuses the transaction anyway.
 func (n *Node) Fenced(epoch fs.Epoch, id fs.SessionID) bool {
 	fenced := false
-	err := n.local(func(s *storage.Snapshot) error {
+	err := n.local(func(s *storage.ReadView) error {
 		// No session reaches this number, so the transaction is undecided as long as the epoch lasts.
 		outcome, err := s.Outcome(fs.TxID{Session: id, Seq: math.MaxUint64}, epoch)
 		fenced = err == nil && outcome != state.Undecided

@@ -141,7 +141,7 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 		t.Error(err)
 	}
 	c.eventually("only the blob that nobody else has lists the node", func() (done bool) {
-		err := leader.local(func(s *storage.Snapshot) error {
+		err := leader.local(func(s *storage.ReadView) error {
 			blobs, err := s.Blobs(fs.BlobID{}, 10)
 			listing := slices.DeleteFunc(blobs, func(b state.BlobRecord) bool { return !slices.Contains(b.Replicas, dead.cfg.ID) })
 			done = len(listing) == 1 && listing[0].ID == lone.ID

@@ -22,7 +22,7 @@ type Node struct {
 	// Change proposes a command within Timeout. A refusal by the state machine is an error.
 	Change func(context.Context, command.Command) (state.Reply, error)
 	// Read is a linearizable read within Timeout.
-	Read func(context.Context, func(*storage.Snapshot) error) error
+	Read func(context.Context, func(*storage.ReadView) error) error
 }
 
 func (n *Node) bound(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -31,7 +31,7 @@ func (n *Node) bound(ctx context.Context) (context.Context, context.CancelFunc) 
 
 // ask is Read with a result.
 func ask[T any](ctx context.Context, n *Node, fn func(state.View) (T, error)) (result T, err error) {
-	err = n.Read(ctx, func(v *storage.Snapshot) (err error) {
+	err = n.Read(ctx, func(v *storage.ReadView) (err error) {
 		result, err = fn(v.View)
 		return err
 	})

@@ -17,7 +17,7 @@ func (in *Inspector) Blobs(ctx context.Context, after fs.BlobID, limit int) (lis
 	if limit < 1 || limit > fs.BlobsListedMax {
 		return nil, fmt.Errorf("list %d blobs, want 1 … %d: %w", limit, fs.BlobsListedMax, fs.ErrInvalid)
 	}
-	err = in.n.Read(ctx, func(s *storage.Snapshot) error {
+	err = in.n.Read(ctx, func(s *storage.ReadView) error {
 		records, err := s.Blobs(after, limit)
 		list = make([]fs.BlobOrigin, len(records))
 		for i := range records {
@@ -43,7 +43,7 @@ func (in *Inspector) CheckMetadata(ctx context.Context, lost []fs.BlobID,
 		return nil, err
 	}
 	report := &fs.MetadataReport{Node: in.n.ID}
-	err := machine.Read(in.n.State, func(s *storage.Snapshot) error {
+	err := machine.Read(in.n.State, func(s *storage.ReadView) error {
 		report.Index = s.Index
 		r := cancelableReader{s.Reader(), ctx}
 		err := state.CheckWithProgress(r, progress)

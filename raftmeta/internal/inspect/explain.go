@@ -23,7 +23,7 @@ func (in *Inspector) Explain(ctx context.Context, name string) (*fs.Explanation,
 		return nil, err
 	}
 	e := &fs.Explanation{Path: path.Clean("/" + name), Node: in.n.ID, Quorum: in.n.Quorum(ctx)}
-	err := machine.Read(in.n.State, func(s *storage.Snapshot) error {
+	err := machine.Read(in.n.State, func(s *storage.ReadView) error {
 		e.Index = s.Index
 		tree, err := resolveAnywhere(s.View, e)
 		if err == nil {

@@ -24,7 +24,7 @@ type Node struct {
 	Version   func(fs.NodeID) string                                        // of dfsnode; "" if unknown
 	Leading   func() (term uint64, l *leader.Leader, m *membership.Manager) // l is nil unless this node leads
 	Quorum    func(context.Context) bool                                    // whether a leader had a majority a moment ago
-	Read      func(context.Context, func(*storage.Snapshot) error) error    // a linearizable read
+	Read      func(context.Context, func(*storage.ReadView) error) error    // a linearizable read
 	NotLeader func() error
 }
 

@@ -28,7 +28,7 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	}
 	s.Commit = rf.CommitIndex() // after the proof, so that all earlier commits are included
 	s.Applied, _ = in.n.Progress.Now()
-	err := machine.Read(in.n.State, func(v *storage.Snapshot) error {
+	err := machine.Read(in.n.State, func(v *storage.ReadView) error {
 		s.Changed = v.Index
 		config, _, err := v.Config()
 		if err != nil {

@@ -26,7 +26,7 @@ func (in *Inspector) Watch(ctx context.Context, r fs.WatchRequest) (fs.ChangeStr
 	// entries are applied.
 	committed := func() uint64 { return max(in.n.Raft().CommitIndex(), in.n.State.Applied()) }
 	w, err := in.n.Changes.Watch(committed, r.After, who.Scope.Subtree, func() (ino fs.Ino, err error) {
-		err = machine.Read(in.n.State, func(s *storage.Snapshot) error {
+		err = machine.Read(in.n.State, func(s *storage.ReadView) error {
 			ino, err = watched(s.View, r, who.Scope)
 			return err
 		})

@@ -316,7 +316,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 
 type fsmSnapshot struct {
 	ctx    context.Context // see FSM
-	snap   *storage.Snapshot
+	snap   *storage.ReadView
 	faults fs.Faults
 }
 

@@ -6,7 +6,7 @@ package machine
 import "dfs/raftmeta/storage"
 
 // Read runs fn on the state that this node has applied. The view is valid until fn returns.
-func Read(db *storage.StateDB, fn func(*storage.Snapshot) error) error {
+func Read(db *storage.StateDB, fn func(*storage.ReadView) error) error {
 	view, err := db.Read()
 	if err != nil {
 		return err
@@ -18,7 +18,7 @@ func Read(db *storage.StateDB, fn func(*storage.Snapshot) error) error {
 // Level returns the feature level of the state. state.ErrTooOld: this version of dfs does not know
 // that level.
 func Level(db *storage.StateDB) (level uint64, err error) {
-	err = Read(db, func(v *storage.Snapshot) error {
+	err = Read(db, func(v *storage.ReadView) error {
 		level, err = v.Level()
 		return err
 	})

@@ -120,7 +120,7 @@ func (r *Manager) removal(ctx context.Context, id fs.NodeID, count bool) (*fs.Re
 	}
 	heard := r.Heard()
 	alive := func(id fs.NodeID) bool { return r.Replies(id) || heard[id].State == fs.NodeAlive }
-	err := machine.Read(r.State, func(s *storage.Snapshot) error {
+	err := machine.Read(r.State, func(s *storage.ReadView) error {
 		known, removed, err := countReplicas(s, plan)
 		if err != nil {
 			return err
@@ -164,7 +164,7 @@ func (r *Manager) countVoters(plan *fs.Removal) (member bool) {
 }
 
 // countReplicas adds to plan how many replicas a commit needs now, and after the removal.
-func countReplicas(s *storage.Snapshot, plan *fs.Removal) (known, removed bool, err error) {
+func countReplicas(s *storage.ReadView, plan *fs.Removal) (known, removed bool, err error) {
 	records, err := s.NodeRecords()
 	if err != nil {
 		return false, false, err
@@ -192,7 +192,7 @@ const blobsPage = 4096
 
 // countBlobs adds to plan how many blobs are stored on the node, and how many of them on no other
 // living node. The latter does not include blobs in a stripe that the others can compute.
-func countBlobs(ctx context.Context, s *storage.Snapshot, plan *fs.Removal, alive func(fs.NodeID) bool) error {
+func countBlobs(ctx context.Context, s *storage.ReadView, plan *fs.Removal, alive func(fs.NodeID) bool) error {
 	for past := (fs.BlobID{}); ; {
 		page, err := s.Blobs(past, blobsPage)
 		if err != nil {

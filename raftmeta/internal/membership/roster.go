@@ -73,7 +73,7 @@ func (r *Roster) Members() []fs.NodeInfo {
 // membership returns the members from the local state, and how many replicas a commit needs. If the
 // state cannot be read, there are none.
 func (r *Roster) membership() (members []fs.NodeInfo, least int) {
-	err := machine.Read(r.State, func(s *storage.Snapshot) (err error) {
+	err := machine.Read(r.State, func(s *storage.ReadView) (err error) {
 		if members, err = s.Nodes(); err == nil {
 			least, err = s.MinReplicas()
 		}
@@ -98,7 +98,7 @@ func (r *Roster) Heard() map[fs.NodeID]fs.NodeInfo {
 // Records returns the members from the local state, and whether they count for min-replicas.
 func (r *Roster) Records() []state.NodeRecord {
 	var list []state.NodeRecord
-	err := machine.Read(r.State, func(s *storage.Snapshot) (err error) {
+	err := machine.Read(r.State, func(s *storage.ReadView) (err error) {
 		list, err = s.NodeRecords()
 		return err
 	})
@@ -110,7 +110,7 @@ func (r *Roster) Records() []state.NodeRecord {
 
 // Removed reports whether the local state records the removal of a node.
 func (r *Roster) Removed(id fs.NodeID) (removed bool, err error) {
-	err = machine.Read(r.State, func(s *storage.Snapshot) error {
+	err = machine.Read(r.State, func(s *storage.ReadView) error {
 		removed, err = s.Removed(id)
 		return err
 	})
