@@ -25,7 +25,7 @@ var bugs = []bug{
 		"raftmeta/state/internal/machine/sessions.go", "if err != nil || found != nil {\n\t\treturn session, found, err\n\t}", "_ = found\n\tif err != nil {\n\t\treturn session, nil, err\n\t}",
 		"./raftmeta/state", "."},
 	{"a leader answers without a proof that it still leads",
-		"raftmeta/read.go", "if err := n.proveLeader(ctx, r, arrival); err != nil {\n\t\treturn err\n\t}\n\treturn result", "_ = arrival\n\treturn result",
+		"raftmeta/read.go", "if err := r.ProveLeader(ctx, arrival); err != nil {\n\t\treturn err\n\t}\n\treturn result", "_ = arrival\n\treturn result",
 		"./raftmeta", "TestStalledLeader|TestReads"},
 	{"two mounts may change a file at the same time",
 		"fs/lease/queue.go", "if h := &i.holders[k]; h.session != s && h.mode >= m {", "if h := &i.holders[k]; h.session != s && h.mode > m {",
