@@ -17,6 +17,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/access"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
 )
 
 const accountLong = `Accounts let people and programs use the files over HTTP, from any machine. The same account works
@@ -31,9 +32,9 @@ with REST, the web console, WebDAV and S3, on all machines at once:
 An account may be limited to a directory, which it sees as the root, and to reading. It has the
 permissions of a user, or those of root. If it is removed or reset, it stops working within a second
 on all machines. Downloads that have begun continue. A reset does not affect a certificate that names
-the account; "dfs ca revoke" does. The certificate of a removed account does not work for a new
-account with its name. So issue a certificate after adding its account: an older one is refused if any
-account was removed in between.
+the account; "dfs ca revoke" does. From feature level 8 on, the certificate of a removed account does
+not work for a new account with its name. So issue a certificate after adding its account: an older
+one is refused if any account was removed in between.
 
 The cluster has to store the secrets as they are, because S3 needs them. Nodes can read them, and so
 can mounts with an unrestricted certificate, which "dfs serve" uses. Backups do not have them.`
@@ -174,8 +175,16 @@ func (a *admin) accountRmCommand() *cobra.Command {
 		Short: "Remove an account; it stops working within a second",
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			s, err := c.Status(ctx)
+			if err != nil {
+				return err
+			}
 			if err := c.RemoveAccount(ctx, args[0]); err != nil {
 				return noAccount(args[0], err)
+			}
+			if s.Level < state.LevelAccountRemovals {
+				fmt.Fprintf(cmd.ErrOrStderr(), "warning: at feature level %d, a certificate of this account would work for a new one "+
+					"with its name; end it with \"dfs ca revoke %s\"\n", s.Level, args[0])
 			}
 			return printf(cmd.OutOrStdout(), "account %s is removed\n", args[0])
 		}),

@@ -113,7 +113,8 @@ func TestUpgradeThatHoldsTheLevel_CanBeTakenBack(t *testing.T) {
 		}
 		m := c.Mount()
 		c.check(m)
-		c.sh(m, harness.Program(t, "dfs"), "seq 900000 >new; $DFS snapshot create held")
+		c.sh(m, harness.Program(t, "dfs"), "seq 900000 >new; $DFS snapshot create held\n"+
+			"$DFS account add bob; $DFS account rm bob 2>&1 | grep -q 'dfs ca revoke bob'")
 		m.Unmount()
 		c.awaitLevel(r.Level)
 		for _, n := range c.Nodes {
