@@ -32,7 +32,6 @@ const (
 	pieceBytes = 64 << 10
 )
 
-// buffers returns the data as buffers for gRPC.
 func (m *stageMessage) buffers() mem.BufferSlice {
 	if mem.IsBelowBufferPoolingThreshold(len(m.data)) {
 		// gRPC never releases buffers that are this small. A copy is cheap.

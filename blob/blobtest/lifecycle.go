@@ -13,7 +13,6 @@ func (s *suite) run(t *testing.T, name string, test func(s tester)) {
 	t.Run(name, func(t *testing.T) { test(tester{t, s.open(t)}) })
 }
 
-// runLifecycle tests the states of a blob: staged, live, deleted.
 func (s *suite) runLifecycle(t *testing.T) {
 	s.run(t, "Staged_IsReadableAndListedUnderItsTransaction", func(s tester) {
 		b, tx := newBlob(ID(1, 1), 100_000), Tx(1, 1)

@@ -51,7 +51,6 @@ func NewClient(seen *Seen, peers func() []string, dial func(addr string) (grpc.C
 	return &Client{seen: seen, peers: peers, dial: dial, avoided: map[string]time.Time{}}
 }
 
-// question is what a Client asks.
 type question struct {
 	what    string
 	isCheck bool // the reply may be an error such as ErrPermission

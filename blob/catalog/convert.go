@@ -17,7 +17,6 @@ func positionFromPB(p *blobpb.Position) Position {
 	return Position{Index: p.GetIndex(), Term: p.GetTerm()}
 }
 
-// convert applies f to each element of a list.
 func convert[A, B any](list []A, f func(A) B) []B {
 	out := make([]B, len(list))
 	for i, a := range list {

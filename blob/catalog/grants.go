@@ -14,7 +14,6 @@ const (
 	grantsMax = 4096
 )
 
-// stageKey identifies a permission to stage blobs.
 type stageKey struct {
 	caller  fs.Owner
 	session fs.SessionID
@@ -31,7 +30,6 @@ func readKeys(r *Read) (whole, part Read) {
 	return whole, part
 }
 
-// grants remembers permissions.
 type grants struct {
 	mu   sync.Mutex
 	list map[any]grant // by stageKey or Read

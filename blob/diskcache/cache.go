@@ -55,7 +55,6 @@ type Cache struct {
 	failed bool       // a warning about the disk has been logged
 }
 
-// save is a range that is to be written.
 type save struct {
 	info fs.BlobInfo
 	blob.Range
@@ -131,7 +130,6 @@ func (c *Cache) enqueue(info *fs.BlobInfo, r *blob.Range) {
 	c.queue <- save{*info, blob.Range{Off: r.Off, Data: bytes.Clone(r.Data), Sums: r.Sums}}
 }
 
-// write writes the queue until Close.
 func (c *Cache) write() {
 	for s := range c.queue {
 		if err := c.store(&s); err != nil {

@@ -163,7 +163,6 @@ func (c *Client) takeIdle() (found *clientConn) {
 	return found
 }
 
-// connect makes a connection for later calls.
 func (c *Client) connect() {
 	conn, err := c.dial()
 	if err == nil {

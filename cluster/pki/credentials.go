@@ -194,7 +194,6 @@ func (c *Credentials) warnBeforeExpiry() {
 		"cert", c.files.Cert, "ends", leaf.NotAfter, "left", left.Round(time.Minute))
 }
 
-// stamp tells whether a file has changed.
 type stamp struct {
 	mtime time.Time
 	size  int64

@@ -12,7 +12,6 @@ import (
 	"dfs/fs"
 )
 
-// fileMax limits the size of a certificate or key file.
 const fileMax = 1 << 20
 
 const (

@@ -18,7 +18,6 @@ import (
 // DefaultDays is the default lifetime of a certificate.
 const DefaultDays = 90
 
-// hostsMax limits the host names and addresses in one certificate.
 const hostsMax = 32
 
 // Request describes a certificate to be issued.

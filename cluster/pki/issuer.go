@@ -46,7 +46,6 @@ func OpenIssuer(dir string) (*Issuer, error) {
 	return i, i.open(roots, dir)
 }
 
-// markNotExist adds fs.ErrNotExist to an error that wraps os.ErrNotExist.
 func markNotExist(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%w: %w", err, fs.ErrNotExist)

@@ -40,10 +40,8 @@ func Shares(p Policy, nodes []Candidate, n int, seed uint64) ([]Share, error) {
 	return shares, nil
 }
 
-// nodesMax limits the nodes in one file.
 const nodesMax = 10_000
 
-// nodeLine is the JSON form of a node.
 type nodeLine struct {
 	ID        string  `json:"id"`
 	Zone      string  `json:"zone"`

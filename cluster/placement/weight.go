@@ -46,7 +46,6 @@ func weigh(use Use, c *Candidate, freeMax, fastest float64) float64 {
 	return max(w, weightMin)
 }
 
-// weightMin keeps weights above zero.
 const weightMin = 1e-9
 
 // diskFactor returns the node's free space relative to the largest among the nodes. So nodes fill

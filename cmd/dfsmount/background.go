@@ -126,7 +126,6 @@ func openLog(name string) (*os.File, error) {
 	return f, nil
 }
 
-// defaultLogFile returns the default log file of a mount on dir.
 func defaultLogFile(dir string) (string, error) {
 	name := "mount-" + strings.Trim(strings.ReplaceAll(dir, "/", "-"), "-") + ".log"
 	if os.Geteuid() == 0 {

@@ -12,7 +12,6 @@ import (
 
 // The call helper is a second process of this program; see fusefs.Config.Helper.
 
-// callHelperName is the name of the helper's process.
 const callHelperName = "dfsmount-echo"
 
 func isCallHelper(argv0 string) bool { return filepath.Base(argv0) == callHelperName }

@@ -35,7 +35,6 @@ func main() {
 	os.Exit(cli.Main(command(os.Args[1:], os.Environ()), os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// mounter runs one invocation of dfsmount.
 type mounter struct {
 	config.Mount
 	fuse   fuseOptions

@@ -26,7 +26,6 @@ const (
 	exitMount       = 32
 )
 
-// mountHelper runs one invocation as mount.dfs.
 type mountHelper struct {
 	mounter *mounter // made by run
 
@@ -90,7 +89,6 @@ func (h *mountHelper) run(cmd *cobra.Command, env []string, args []string) error
 	return err
 }
 
-// translate returns the arguments for dfsmount.
 func (h *mountHelper) translate(args []string) ([]string, error) {
 	var all []string
 	if h.sloppy {
@@ -108,7 +106,6 @@ func (h *mountHelper) translate(args []string) ([]string, error) {
 	return append(append(all, "--"), args...), nil
 }
 
-// exitCode converts an exit code of package cli to one of mount(8).
 func (h *mountHelper) exitCode(code int) int {
 	switch {
 	case code == cli.ExitOK:

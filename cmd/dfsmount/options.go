@@ -91,7 +91,6 @@ func (o *fuseOptions) set(name string) bool {
 	return true
 }
 
-// isOption reports whether a flag can be used as a mount option.
 func isOption(flags *pflag.FlagSet, name string) bool {
 	f := flags.Lookup(name)
 	return f != nil && !f.Hidden && name != "options" && name != "config"

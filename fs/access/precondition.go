@@ -33,7 +33,6 @@ type tagList struct {
 	weak []string // weak tags, including quotes but without W/
 }
 
-// tagsMax is the maximum number of tags in one header.
 const tagsMax = 64
 
 // ParsePreconditions parses the conditional headers. ErrInvalid: one is malformed.

@@ -33,7 +33,6 @@ type Target struct {
 // Exists reports whether the path leads to a file of any type.
 func (t *Target) Exists() bool { return t.Attr.Ino != 0 }
 
-// walk is the state while a path is being resolved.
 type walk struct {
 	*Tree
 	dirs    []fs.Attr // the directories from the root to the present one, for ".." in symlinks

@@ -47,7 +47,6 @@ func subtreeOf(directory, volume string) (string, error) {
 
 const snapshotPrefix = "csi-"
 
-// snapshotID is the ID of a snapshot in its parts.
 type snapshotID struct {
 	name   string // from idOf
 	volume string

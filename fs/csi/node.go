@@ -215,7 +215,6 @@ func healthOf(path string) (*csi.VolumeHealth_VolumeHealthEntry, error) {
 	return broken, nil
 }
 
-// logFile returns the name of a volume's log file.
 func (n *node) logFile(volume string) string {
 	name := strings.Trim(strings.ReplaceAll(volume, "/", "-"), "-")
 	return filepath.Join(n.LogDir, "csi-"+name[:min(len(name), 200)]+".log")

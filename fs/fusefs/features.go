@@ -66,7 +66,6 @@ func (s *Server) limits() (list []string) {
 	return list
 }
 
-// describeLimits returns the lines for the status file.
 func describeLimits(limits []string) string {
 	var text strings.Builder
 	for _, l := range limits {

@@ -182,7 +182,6 @@ func (o *file) usable() error {
 	return nil
 }
 
-// release closes both handles.
 func (o *file) release() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -193,7 +192,6 @@ func (o *file) release() {
 	}
 }
 
-// fileTable has the open files by their handles.
 type fileTable struct{ protocol.Handles[*file] }
 
 // optional returns the file for a handle that a request may lack; nil if it does, or if the handle is

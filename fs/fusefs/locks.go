@@ -58,7 +58,6 @@ func (f *handler) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	})
 }
 
-// setLock locks or unlocks.
 func (t *fileTable) setLock(ctx context.Context, r *protocol.Request, in *fuse.LkIn, wait bool) error {
 	file, l, err := t.lockOf(in)
 	if err != nil {

@@ -46,7 +46,6 @@ const (
 // restoredAtOnce is how many files are restored at the same time. Each needs replies from the leader.
 const restoredAtOnce = 16
 
-// restoreProgress is how often Restore reports its progress.
 const restoreProgress = 200 * time.Millisecond
 
 // ErrCannotRestore means that the mount does not restore files itself: it runs an older version, or

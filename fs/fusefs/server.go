@@ -134,7 +134,6 @@ func (s *Server) Stats() Stats {
 	return st
 }
 
-// statusFiles returns the status files of the caller and of this package.
 func (s *Server) statusFiles() map[string]func() string {
 	if s.cfg.StatusFiles == nil {
 		return nil

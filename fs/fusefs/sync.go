@@ -46,7 +46,6 @@ func (l Losses) String() string {
 	return strings.Join(quoted, ", ")
 }
 
-// lossRecord keeps the Losses of a mount.
 type lossRecord struct {
 	mu       sync.Mutex
 	all      Losses

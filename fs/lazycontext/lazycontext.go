@@ -83,7 +83,6 @@ func (t *timeout) MakeContext() (context.Context, context.CancelFunc) {
 // such a value, but a context of [WithTimeout] has those of its parent.
 type Key string
 
-// Value implements [context.Context].
 func (t *timeout) Value(key any) any {
 	if _, ok := key.(Key); ok {
 		return t.parent.Value(key)

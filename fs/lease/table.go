@@ -383,7 +383,6 @@ func (t *Table) removeHolder(s fs.SessionID, ino fs.Ino) {
 	t.removeIdle(s)
 }
 
-// unqueue removes a waiting request.
 func (t *Table) unqueue(r *Request) {
 	i := t.inodes[r.Ino]
 	i.queue = slices.DeleteFunc(i.queue, func(q *Request) bool { return q == r })

@@ -152,7 +152,6 @@ func (t *Table) cancel(o owner, l *fs.Lock, ticket uint64) fs.LockState {
 	return fs.LockBusy
 }
 
-// dequeue removes w from its queue.
 func (t *Table) dequeue(w *waiter) {
 	delete(t.session(w.session).waits, w.ticket)
 	t.waits[w.owner] = slices.DeleteFunc(t.waits[w.owner], func(x *waiter) bool { return x == w })

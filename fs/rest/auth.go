@@ -29,7 +29,6 @@ type Tokens struct {
 	sums        [][sha256.Size]byte
 }
 
-// fileVersion identifies a version of the token file.
 type fileVersion struct {
 	mtime time.Time
 	size  int64

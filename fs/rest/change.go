@@ -21,7 +21,6 @@ func (c *call) noContent(err error) error {
 	return err
 }
 
-// mkdir creates a directory.
 func (c *call) mkdir() error {
 	a, err := c.tree.Mkdir(c.ctx, c.path, c.pre.Condition())
 	if errors.Is(err, fs.ErrExist) && c.r.Header.Get("If-None-Match") == "*" {

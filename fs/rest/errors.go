@@ -71,7 +71,6 @@ var errorTable = []struct {
 	{context.Canceled, 503, "unavailable"},
 }
 
-// errorOf returns the reply to the client for err.
 func errorOf(err error) *apiError {
 	if e, ok := errors.AsType[*apiError](err); ok {
 		return e
@@ -100,7 +99,6 @@ func (e *apiError) level() slog.Level {
 	return slog.LevelDebug
 }
 
-// write sends e as the reply.
 func (e *apiError) write(w http.ResponseWriter, r *http.Request, id string) {
 	h := w.Header()
 	for _, stale := range []string{"Content-Length", "Content-Range", "Accept-Ranges", "Last-Modified"} {

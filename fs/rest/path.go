@@ -13,7 +13,6 @@ import (
 // cleanEscaped parses the path of a URL. It percent-decodes each component once.
 func cleanEscaped(raw string) (access.Path, error) { return clean(raw, url.PathUnescape) }
 
-// cleanPlain parses a path that is not percent-encoded.
 func cleanPlain(raw string) (access.Path, error) {
 	return clean(raw, func(s string) (string, error) { return s, nil })
 }

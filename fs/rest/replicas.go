@@ -29,7 +29,6 @@ type NodeBytes struct {
 	Bytes uint64    `json:"bytes"`
 }
 
-// replicas sends which nodes store the content of a file.
 func (c *call) replicas() error {
 	t, err := c.file()
 	if err == nil {

@@ -9,7 +9,6 @@ import (
 	"strings"
 )
 
-// route is one kind of request.
 type route struct {
 	method   string
 	selector string   // the query parameter that selects this route; empty: none

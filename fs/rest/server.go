@@ -91,7 +91,6 @@ func (s *Server) Before(next http.Handler) http.Handler {
 	})
 }
 
-// call is the state of one request.
 type call struct {
 	s    *Server
 	fs   access.Files

@@ -39,7 +39,6 @@ func isBucket(name string) bool {
 	return name != "" && name[0] != '.' && !strings.ContainsAny(name, "/\x00")
 }
 
-// ListBuckets implements backend.Backend.
 func (f *files) ListBuckets(ctx context.Context, in s3response.ListBucketsInput) (s3response.ListAllMyBucketsResult, error) {
 	out := s3response.ListAllMyBucketsResult{Owner: s3response.CanonicalUser{ID: in.Owner}, Prefix: in.Prefix}
 	t, err := f.tree(ctx)
@@ -69,13 +68,11 @@ func (f *files) ListBuckets(ctx context.Context, in s3response.ListBucketsInput)
 	return out, nil
 }
 
-// HeadBucket implements backend.Backend.
 func (f *files) HeadBucket(ctx context.Context, in *s3.HeadBucketInput) (*s3.HeadBucketOutput, error) {
 	_, _, err := f.bucket(ctx, *in.Bucket)
 	return &s3.HeadBucketOutput{}, err
 }
 
-// CreateBucket implements backend.Backend.
 func (f *files) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, _ []byte) error {
 	t, err := f.tree(ctx)
 	if err != nil {

@@ -61,7 +61,6 @@ func (t *tree) deleteCondition(in *s3.DeleteObjectInput) access.Condition {
 	}
 }
 
-// DeleteObjects implements backend.Backend.
 func (f *files) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (s3response.DeleteResult, error) {
 	out := s3response.DeleteResult{}
 	for _, x := range in.Delete.Objects {

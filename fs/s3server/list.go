@@ -20,7 +20,6 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// ListObjectsV2 implements backend.Backend.
 func (f *files) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input) (s3response.ListObjectsV2Result, error) {
 	after := max(value(in.StartAfter), value(in.ContinuationToken))
 	found, err := f.walk(ctx, *in.Bucket, value(in.Prefix), value(in.Delimiter), after, in.MaxKeys)
@@ -32,7 +31,6 @@ func (f *files) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input) (s
 	}, err
 }
 
-// ListObjects implements backend.Backend.
 func (f *files) ListObjects(ctx context.Context, in *s3.ListObjectsInput) (s3response.ListObjectsResult, error) {
 	found, err := f.walk(ctx, *in.Bucket, value(in.Prefix), value(in.Delimiter), value(in.Marker), in.MaxKeys)
 	return s3response.ListObjectsResult{
@@ -99,7 +97,6 @@ func (d *directory) resolve(name string) (p access.Path, a fs.Attr, err error) {
 // Open implements io/fs.FS. Walk does not need it.
 func (d *directory) Open(string) (iofs.File, error) { return nil, fs.ErrNotSupported }
 
-// Stat implements io/fs.StatFS.
 func (d *directory) Stat(name string) (iofs.FileInfo, error) {
 	_, a, err := d.resolve(name)
 	return &entry{path.Base(name), a}, err

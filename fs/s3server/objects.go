@@ -89,7 +89,6 @@ func (t *tree) publish(h *vfs.Handle, p access.Path, m metadata, pre access.Cond
 	return done.Attr, err
 }
 
-// PutObject implements backend.Backend.
 func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3response.PutObjectOutput, error) {
 	none := s3response.PutObjectOutput{}
 	isForm, err := checkForm(ctx)
@@ -215,7 +214,6 @@ func (t *tree) describe(ctx context.Context, a *fs.Attr, in *s3.GetObjectInput) 
 	return out, uint64(from), nil
 }
 
-// HeadObject implements backend.Backend.
 func (f *files) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.HeadObjectOutput, error) {
 	var out *s3.GetObjectOutput
 	err := f.read(ctx, *in.Bucket, *in.Key, func(t *tree, a *fs.Attr) (err error) {
@@ -260,7 +258,6 @@ func (c *content) Close() error {
 	return nil
 }
 
-// GetObjectAttributes implements backend.Backend.
 func (f *files) GetObjectAttributes(ctx context.Context,
 	in *s3.GetObjectAttributesInput) (s3response.GetObjectAttributesResponse, error) {
 	out, err := f.HeadObject(ctx, &s3.HeadObjectInput{Bucket: in.Bucket, Key: in.Key})
@@ -271,7 +268,6 @@ func (f *files) GetObjectAttributes(ctx context.Context,
 		StorageClass: types.StorageClassStandard, LastModified: out.LastModified}, nil
 }
 
-// NormalizeObjectKey implements backend.Backend.
 func (*files) NormalizeObjectKey(_, key string) string {
 	if clean := path.Clean(key); !strings.HasSuffix(key, "/") {
 		return clean

@@ -76,7 +76,6 @@ func (t *tree) uploadMetadata(dir *fs.Attr) (m metadata, err error) {
 	return m, err
 }
 
-// CreateMultipartUpload implements backend.Backend.
 func (f *files) CreateMultipartUpload(ctx context.Context,
 	in s3response.CreateMultipartUploadInput) (s3response.InitiateMultipartUploadResult, error) {
 	out := s3response.InitiateMultipartUploadResult{Bucket: *in.Bucket, Key: *in.Key, UploadId: uuid.NewString()}
@@ -154,7 +153,6 @@ func (t *tree) removeUpload(bucket, id string) error {
 	return err
 }
 
-// UploadPart implements backend.Backend.
 func (f *files) UploadPart(ctx context.Context, in *s3.UploadPartInput) (*s3.UploadPartOutput, error) {
 	t, dir, _, err := f.upload(ctx, *in.Bucket, *in.Key, *in.UploadId)
 	if err != nil {
@@ -307,7 +305,6 @@ func (t *tree) chosenParts(dir *fs.Attr, in *s3.CompleteMultipartUploadInput) (c
 	return chosen, nil
 }
 
-// AbortMultipartUpload implements backend.Backend.
 func (f *files) AbortMultipartUpload(ctx context.Context, in *s3.AbortMultipartUploadInput) error {
 	t, dir, _, err := f.upload(ctx, *in.Bucket, *in.Key, *in.UploadId)
 	if err != nil {
@@ -319,7 +316,6 @@ func (f *files) AbortMultipartUpload(ctx context.Context, in *s3.AbortMultipartU
 	return f.failed(t.removeUpload(*in.Bucket, *in.UploadId))
 }
 
-// part is a part of an upload.
 type part struct {
 	number int32
 	tag    string
@@ -344,7 +340,6 @@ func (t *tree) parts(dir *fs.Attr) ([]part, error) {
 	return list, nil
 }
 
-// ListParts implements backend.Backend.
 func (f *files) ListParts(ctx context.Context, in *s3.ListPartsInput) (s3response.ListPartsResult, error) {
 	out := s3response.ListPartsResult{Bucket: *in.Bucket, Key: *in.Key, UploadID: *in.UploadId,
 		StorageClass: types.StorageClassStandard}
@@ -375,7 +370,6 @@ func (f *files) ListParts(ctx context.Context, in *s3.ListPartsInput) (s3respons
 	return out, f.failed(err)
 }
 
-// ListMultipartUploads implements backend.Backend.
 func (f *files) ListMultipartUploads(ctx context.Context,
 	in *s3.ListMultipartUploadsInput) (s3response.ListMultipartUploadsResult, error) {
 	out := s3response.ListMultipartUploadsResult{

@@ -35,7 +35,6 @@ func (h *Handle) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, 
 	return h.clone(ctx, dst, op)
 }
 
-// copyBytes copies a small range through memory.
 func (h *Handle) copyBytes(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
 	p := make([]byte, op.Len)
 	k, err := h.Read(ctx, p, op.SrcOff)

@@ -74,7 +74,6 @@ func (ns namespace) create(ctx context.Context, who Caller, op fs.Create) (fs.At
 	return r.Attr, err
 }
 
-// fillCreate fills in the fields that every Create needs.
 func (e *engine) fillCreate(ctx context.Context, who Caller, op *fs.Create) error {
 	if err := e.client.MayChange(); err != nil {
 		return err

@@ -98,7 +98,6 @@ func (d *DirHandle) Read(ctx context.Context, after fs.Cookie, emit func(fs.Dire
 	}
 }
 
-// list asks the leader for the next entries.
 func (d *DirHandle) list(ctx context.Context) error {
 	if d.until == 0 {
 		if err := d.f.writer.CommitJournal(ctx, d.Ino()); err != nil { // the commit changes the directory, so it must come first

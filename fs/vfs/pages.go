@@ -163,7 +163,6 @@ type guardedKernel struct {
 	f *FS
 }
 
-// DropPages implements Kernel.
 func (k guardedKernel) DropPages(ino fs.Ino) bool {
 	if k.Kernel.DropPages(ino) {
 		return true

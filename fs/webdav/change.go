@@ -70,7 +70,6 @@ func noParent(err error) error {
 	return err
 }
 
-// mkcol creates a directory.
 func (q *request) mkcol() (int, error) {
 	if n, _ := io.ReadFull(q.r.Body, make([]byte, 1)); n > 0 { // an error, too, means that there is no body
 		return 0, &refusal{http.StatusUnsupportedMediaType, "MKCOL must not have a body"}

@@ -46,7 +46,6 @@ func parseIf(s string) (lists []stateList, err error) {
 	return lists, nil
 }
 
-// cutTerms cuts a list in parentheses off the beginning of s.
 func cutTerms(s string) (terms []term, rest string, err error) {
 	s, ok := strings.CutPrefix(s, "(")
 	for ok {

@@ -13,7 +13,6 @@ import (
 	"dfs/fs/vfs"
 )
 
-// info describes a file.
 type info struct {
 	name string
 	attr *fs.Attr

@@ -40,7 +40,6 @@ func (q *request) failed(name string, err error) error {
 	return err
 }
 
-// find returns the file or directory at a path.
 func (q *request) find(ctx context.Context, name string) (fs.Attr, error) {
 	if a := q.listed[path.Clean(name)]; a != nil {
 		return *a, nil
@@ -73,7 +72,6 @@ func (q *request) list() error {
 	return err
 }
 
-// Stat implements webdav.FileSystem.
 func (q *request) Stat(ctx context.Context, name string) (os.FileInfo, error) {
 	a, err := q.find(ctx, name)
 	if err != nil {

@@ -18,7 +18,6 @@ import (
 // webdav.Property.
 const propertiesXattr = "user.webdav.properties"
 
-// decode returns the properties in a value of propertiesXattr.
 func decode(text []byte) map[xml.Name]webdav.Property {
 	found := map[xml.Name]webdav.Property{}
 	var list []webdav.Property
@@ -41,7 +40,6 @@ func (f *download) DeadProps() (map[xml.Name]webdav.Property, error) {
 	return decode(text), f.request.failed(f.name, err)
 }
 
-// Patch implements webdav.DeadPropsHolder.
 func (f *download) Patch(patches []webdav.Proppatch) (changed []webdav.Propstat, err error) {
 	err = f.request.tree.UpdateXattr(f.ctx, f.attr.Ino, propertiesXattr, f.request.pre, func(old []byte) ([]byte, error) {
 		props := decode(old)

@@ -17,7 +17,6 @@ import (
 	"dfs/fs/access"
 )
 
-// request is the state of one request.
 type request struct {
 	tree     *access.Tree
 	locks    *locks

@@ -2,7 +2,6 @@ package changes
 
 import "dfs/fs"
 
-// emitOp emits the changes that one operation made.
 func (s *Step) emitOp(op fs.Op, r *fs.Result, written map[fs.Ino]bool) {
 	// partial: the default clause reports any other operation by its effects
 	switch o := op.(type) {
@@ -117,12 +116,10 @@ func (s *Step) emitWrite(t fs.Time, r *fs.Result, written map[fs.Ino]bool) {
 	}
 }
 
-// emitInode emits a change of an inode, with all its paths.
 func (s *Step) emitInode(c fs.Change, r *fs.Result) {
 	s.emit(withInode(c, &r.Attr), s.entries.locations(r.Attr.Ino), nil)
 }
 
-// withInode sets the fields of a change that describe the inode.
 func withInode(c fs.Change, a *fs.Attr) fs.Change {
 	c.Ino, c.Type, c.Nlink = a.Ino, a.Type, a.Nlink
 	return c

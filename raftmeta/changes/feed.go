@@ -152,7 +152,6 @@ func (f *Feed) add(c *event) {
 	f.list = f.list[n:]
 }
 
-// size returns the approximate size of a change in bytes.
 func (c *event) size() int {
 	n := eventBytes + len(c.Xattr)
 	for _, list := range [][]*location{c.at, c.to} {
@@ -163,7 +162,6 @@ func (c *event) size() int {
 	return n
 }
 
-// batch is the result of Feed.after.
 type batch struct {
 	list       []*event
 	from, upto fs.Position

@@ -15,7 +15,6 @@ const (
 	pathMax    = 16 << 10 // bytes of a path; longer ones lose their upper part
 )
 
-// dirEntry is a name in a directory.
 type dirEntry struct {
 	dir  fs.Ino
 	name string

@@ -143,7 +143,6 @@ func (w *Watcher) filter(e *event) (fs.Change, bool) {
 	return c, mine && c.Path+c.To != ""
 }
 
-// inSubtree reports whether a path is subtree or lies below it.
 func inSubtree(path, subtree string) bool {
 	return subtree == "" || path == subtree || strings.HasPrefix(path, subtree+"/")
 }

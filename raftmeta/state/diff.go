@@ -152,7 +152,6 @@ func (d *diff) compare(dir fs.Ino, past string) (string, error) {
 	return "", nil
 }
 
-// named is a name in a directory.
 type named struct {
 	name string
 	record.Dentry

@@ -182,7 +182,6 @@ type blobRefs struct {
 
 func newBlobRefs(kv KV) *blobRefs { return &blobRefs{kv, map[fs.BlobID]*BlobRecord{}} }
 
-// reset forgets the records of blobs.
 func (r *blobRefs) reset() {
 	if len(r.blobs) > 1000 { // to clear a large map takes long each time, also when it is almost empty
 		r.blobs = map[fs.BlobID]*BlobRecord{}

@@ -46,7 +46,6 @@ type filePolicy struct {
 	keep  bool // the policy of a file is unknown, so the blob must not get less than it has
 }
 
-// add joins the policy of another file.
 func (w *filePolicy) add(other filePolicy, replicas int) {
 	w.keep = w.keep || other.keep
 	switch {

@@ -33,7 +33,6 @@ const (
 	statusLogInterval = 30 * time.Second
 )
 
-// Config configures a Bootstrap.
 type Config struct {
 	Node fs.NodeID
 	Addr string // host:port of RPC and Raft, as this node gossips it
@@ -73,7 +72,6 @@ type Bootstrap struct {
 	status string
 }
 
-// Outcome is the result of a Bootstrap.
 type Outcome struct {
 	Cluster string
 	Founded bool // this node founded the cluster; otherwise it has to join it

@@ -11,7 +11,6 @@ import (
 	"dfs/fs"
 )
 
-// Verdict is the reason why a candidate rejects a proposal.
 type Verdict int
 
 // The verdicts. A candidate that agrees returns no error and therefore has none.
@@ -22,7 +21,6 @@ const (
 	VerdictInvalid                    // will never agree to this proposal
 )
 
-// RefusalError says why a candidate rejects a proposal.
 type RefusalError struct {
 	Verdict Verdict
 	Reason  string
@@ -43,7 +41,6 @@ func (e *RefusalError) Unwrap() error {
 	return fs.ErrConflict
 }
 
-// Refuse returns a RefusalError with a formatted reason.
 func Refuse(v Verdict, format string, args ...any) *RefusalError {
 	return &RefusalError{Verdict: v, Reason: fmt.Sprintf(format, args...)}
 }

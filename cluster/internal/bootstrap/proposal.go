@@ -27,7 +27,6 @@ type Proposal struct {
 	Founders []Founder `json:"founders"` // ordered by id; the first one is the proposer
 }
 
-// Equal reports whether p and o are the same in every field.
 func (p *Proposal) Equal(o *Proposal) bool {
 	return p.Cluster == o.Cluster && slices.Equal(p.Founders, o.Founders)
 }

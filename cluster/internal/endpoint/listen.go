@@ -26,7 +26,6 @@ func ListenTCP(ctx context.Context, addr string, insecure bool, flag string) (ne
 	return ln, ListenError(err, addr, flag)
 }
 
-// ListenError explains why a port cannot be opened.
 func ListenError(err error, addr, flag string) error {
 	switch {
 	case err == nil:

@@ -12,10 +12,8 @@ import (
 	"dfs/fs"
 )
 
-// rejectedMax limits how many rejected nodes are remembered.
 const rejectedMax = 64
 
-// Rejection describes a node that was not admitted to the ring.
 type Rejection struct {
 	Node    fs.NodeID
 	Gossip  string // host:port

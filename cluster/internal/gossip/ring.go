@@ -37,7 +37,6 @@ const (
 	reclaimAfter     = time.Second // after this, a dead node may return at another address
 )
 
-// RingConfig configures a Ring.
 type RingConfig struct {
 	Node      fs.NodeID
 	Listen    string   // host:port of gossip, TCP and UDP; port 0 chooses a free one
@@ -282,7 +281,6 @@ func (r *Ring) close(tellOthers bool) error {
 	return nil
 }
 
-// reportLoop makes reports about this node until ctx ends.
 func (r *Ring) reportLoop(ctx context.Context) {
 	for {
 		r.announce(time.Nanosecond)
@@ -303,7 +301,6 @@ func (r *Ring) announce(wait time.Duration) {
 	_ = r.list.UpdateNode(wait) // the error says that it has yet to be sent
 }
 
-// report returns the present report about this node.
 func (r *Ring) report() report {
 	r.mu.Lock()
 	seq, leaving := r.reportSeq, r.leaving

@@ -78,7 +78,6 @@ func newGossipNet(ctx context.Context, nt *memberlist.NetTransport, exp endpoint
 	return g
 }
 
-// StreamCh implements memberlist.Transport.
 func (g *gossipNet) StreamCh() <-chan net.Conn { return g.streams }
 
 // Shutdown implements memberlist.Transport. NetTransport.Shutdown waits for its accepting

@@ -65,7 +65,6 @@ type limitedListener struct {
 	byAddr map[string]int // open connections per address
 }
 
-// Accept implements net.Listener.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()

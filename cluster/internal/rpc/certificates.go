@@ -15,7 +15,6 @@ import (
 	"dfs/fs"
 )
 
-// renewTimeout limits one renewal request to one node.
 const renewTimeout = 5 * time.Second
 
 // RegisterCertificates registers the service that renews certificates on a node's gRPC server.
@@ -29,7 +28,6 @@ type certificates struct {
 	issuer func() (*pki.Issuer, error)
 }
 
-// Renew implements clusterpb.CertificatesServer.
 func (s *certificates) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clusterpb.RenewReply, error) {
 	chain, err := s.renew(ctx, r.GetCsr())
 	if err != nil {

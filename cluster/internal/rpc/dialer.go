@@ -23,7 +23,6 @@ import (
 // ConnectTimeout limits one connection attempt, from the name lookup to the reply to the preamble.
 const ConnectTimeout = 2 * time.Second
 
-// DialerConfig configures a Dialer.
 type DialerConfig struct {
 	// Insecure allows plaintext connections to other machines.
 	Insecure bool

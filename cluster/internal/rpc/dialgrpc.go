@@ -89,7 +89,6 @@ func (d *Dialer) DialGRPC(addr string) (*grpc.ClientConn, error) {
 	return c.ClientConn, nil
 }
 
-// dialDirect connects to addr for direct calls.
 func (d *Dialer) dialDirect(ctx context.Context, addr string) (directcall.Conn, error) {
 	conn, err := d.dial(ctx, ProtocolCalls, addr)
 	if err != nil {
@@ -99,7 +98,6 @@ func (d *Dialer) dialDirect(ctx context.Context, addr string) (directcall.Conn, 
 	return directcall.Conn{Conn: c, TCP: c.raw, Retired: c.retired.Load}, nil
 }
 
-// nodeClient is what the Dialer has for one address.
 type nodeClient struct {
 	*grpc.ClientConn                  // callers use it for all calls
 	large            *grpc.ClientConn // carries the calls with large messages; see separateLarge

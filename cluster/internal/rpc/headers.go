@@ -70,7 +70,6 @@ func receiveCaller(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle
 	return handler(ctx, req)
 }
 
-// contextStream is a stream with another context.
 type contextStream struct {
 	grpc.ServerStream
 	ctx context.Context

@@ -8,7 +8,6 @@ import (
 	"dfs/fs"
 )
 
-// Protocol is the purpose of a connection.
 type Protocol byte
 
 // The protocols that share the port.

@@ -225,5 +225,4 @@ type releaseOnFree replyBudget
 // Get implements mem.BufferPool. gRPC never calls it for this pool.
 func (*releaseOnFree) Get(n int) *[]byte { b := make([]byte, n); return &b }
 
-// Put implements mem.BufferPool.
 func (t *releaseOnFree) Put(*[]byte) { (*replyBudget)(t).release() }

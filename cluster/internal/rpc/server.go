@@ -21,7 +21,6 @@ import (
 	"dfs/fs/spans"
 )
 
-// ServerConfig configures a Server.
 type ServerConfig struct {
 	Log    *slog.Logger     // gets the reasons of refused calls; nil: no logging
 	Codec  encoding.CodecV2 // nil: protobuf
@@ -126,7 +125,6 @@ func (s *Server) serveDirect(method string, call grpc.ServerStream) error {
 	return handle(call)
 }
 
-// RegisterService implements grpc.ServiceRegistrar.
 func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	bounded := *desc
 	bounded.Methods, bounded.Streams = nil, nil

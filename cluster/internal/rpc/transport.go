@@ -16,7 +16,6 @@ import (
 	"dfs/fs"
 )
 
-// Config configures a Transport.
 type Config struct {
 	// Listen is the host:port to listen on; port 0 chooses a free one.
 	Listen string

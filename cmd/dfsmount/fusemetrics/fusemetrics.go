@@ -37,14 +37,12 @@ var (
 		"How often cached pages were dropped because they had been read without a lease.")
 )
 
-// Describe implements prometheus.Collector.
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{seconds, failed, inFlight, read, written, files, dirs, panics, aborted, uncovered} {
 		ch <- d
 	}
 }
 
-// Collect implements prometheus.Collector.
 func (stats collector) Collect(ch chan<- prometheus.Metric) {
 	s := stats()
 	bounds := fusefs.LatencyBounds()

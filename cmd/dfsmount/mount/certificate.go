@@ -11,7 +11,6 @@ import (
 	"dfs/fs"
 )
 
-// nodesTimeout bounds the request for the list of nodes.
 const nodesTimeout = 5 * time.Second
 
 // getCertificate gets this machine's certificate from the cluster if there is a join token and no

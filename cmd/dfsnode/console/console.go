@@ -92,7 +92,6 @@ func (c *Console) Register(mux *http.ServeMux) {
 var types = map[string]string{".html": "text/html; charset=utf-8", ".css": "text/css; charset=utf-8",
 	".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml", ".txt": "text/plain; charset=utf-8"}
 
-// page returns a handler for an embedded file.
 func page(name string) http.Handler {
 	body, err := static.ReadFile(name)
 	if err != nil {

@@ -92,7 +92,6 @@ func acceptPassed(conn *net.UnixConn, calls *directcall.Server) {
 // without gRPC.
 type handlers map[string]func(grpc.ServerStream) error
 
-// RegisterService implements grpc.ServiceRegistrar.
 func (h handlers) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	for _, m := range desc.Methods {
 		h["/"+desc.ServiceName+"/"+m.MethodName] = func(call grpc.ServerStream) error {

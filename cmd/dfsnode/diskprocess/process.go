@@ -188,7 +188,6 @@ func (p *Process) crashError() error {
 	return &processError{"its process has crashed: " + p.crash, fs.ErrUnavailable}
 }
 
-// crashLines limits how much of a crash is logged.
 const crashLines = 60
 
 // relay passes on the log of the process. If the process crashes, it logs the stack as one message.

@@ -27,7 +27,6 @@ type nodeAdmin struct {
 	n *Node
 }
 
-// Status implements fs.Admin.
 func (a nodeAdmin) Status(ctx context.Context) (*fs.Status, error) {
 	s, err := a.Node.Status(ctx)
 	if err == nil && s.Term == 0 && s.Cluster != "" {
@@ -190,7 +189,6 @@ type health struct {
 	n *Node
 }
 
-// Check implements grpc_health_v1.HealthServer.
 func (h *health) Check(ctx context.Context, r *grpc_health_v1.HealthCheckRequest) (*grpc_health_v1.HealthCheckResponse, error) {
 	serving := &grpc_health_v1.HealthCheckResponse{Status: grpc_health_v1.HealthCheckResponse_SERVING}
 	switch r.GetService() {

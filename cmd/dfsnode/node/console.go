@@ -18,7 +18,6 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// newConsole makes the web console.
 func (h *httpPorts) newConsole(files *rest.Server, client *metarpc.Client) *console.Console {
 	return console.New(console.Config{
 		Node: h.n.dir.ID,

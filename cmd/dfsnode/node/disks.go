@@ -60,7 +60,6 @@ func (n *Node) openDisk(ctx context.Context, path string, create bool) (disks.St
 	return p, nil
 }
 
-// diskStatus describes the disks with file data.
 func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
 	if n.disks != nil {
 		return n.disks.Disks(ctx)
@@ -72,7 +71,6 @@ func (n *Node) diskStatus(ctx context.Context) []fs.DiskStatus {
 	return []fs.DiskStatus{d}
 }
 
-// changeDisk changes how a disk is used.
 func (n *Node) changeDisk(path string, change fs.DiskChange) error {
 	if n.disks == nil {
 		return fmt.Errorf("this node has only the disk of its data directory; start it with --store for each "+

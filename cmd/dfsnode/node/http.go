@@ -158,7 +158,6 @@ func (h *httpPorts) serveStatus(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s) // fails only if the client has disconnected
 }
 
-// newREST makes the HTTP front end for files.
 func (h *httpPorts) newREST(client *metarpc.Client) (*rest.Server, error) {
 	cfg, err := h.n.cfg.REST.Front()
 	if err != nil {

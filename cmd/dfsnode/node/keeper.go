@@ -222,12 +222,10 @@ type keeperMeta struct {
 	n *Node
 }
 
-// View implements replica.Metadata.
 func (m keeperMeta) View(fn func(v state.View, at catalog.Position) error) error {
 	return m.Node.View(func(v state.View, index, term uint64) error { return fn(v, catalog.Position{Index: index, Term: term}) })
 }
 
-// committedTimeout bounds one call of Committed.
 const committedTimeout = 10 * time.Second
 
 // Committed implements catalog.Source. The leader proves that it leads before it reads the index.
@@ -253,7 +251,6 @@ func (m keeperMeta) Committed(ctx context.Context) (index uint64, err error) {
 	return index, err
 }
 
-// GiveUpReplicas implements replica.Metadata.
 func (m keeperMeta) GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error {
 	return m.n.peers.AtLeader(m.n.ring.Cluster(), committedTimeout, func(c *metarpc.Client) error {
 		return c.GiveUpReplicas(ctx, m.n.dir.ID, blobs)

@@ -165,7 +165,6 @@ func (n *Node) serve(context.Context) error {
 	return nil
 }
 
-// reportTimeout limits telling the other nodes of dropped changes.
 const reportTimeout = 5 * time.Second
 
 // reportDropped tells the other members if err is a raftmeta.DroppedError. It returns err.

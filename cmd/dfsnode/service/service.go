@@ -55,7 +55,6 @@ func New(log *slog.Logger) (*Manager, error) {
 	return &Manager{notify: notify, watchdog: watchdog, log: log, transferred: Transferred}, nil
 }
 
-// interval returns the time between two checks.
 func (m *Manager) interval() time.Duration {
 	if m.watchdog == 0 {
 		return checkIntervalMax
@@ -63,7 +62,6 @@ func (m *Manager) interval() time.Duration {
 	return min(m.watchdog/keepalivesPerTimeout, checkIntervalMax)
 }
 
-// result is the result of one check of the node.
 type result struct {
 	err    error // of the probe
 	status string

@@ -61,7 +61,6 @@ func Main(cmd *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	return ExitFailed
 }
 
-// helpWidth is the length of the lines in help texts.
 const helpWidth = 100
 
 // usageTemplate returns cobra's template for --help, changed so that long flag descriptions wrap.
@@ -88,7 +87,6 @@ func Args(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// procsMin is the lowest value for GOMAXPROCS.
 const procsMin = 8
 
 // RaiseProcs raises GOMAXPROCS to procsMin, unless the operator has set it. A thread keeps its

@@ -15,7 +15,6 @@ type decimal struct{ pflag.Value }
 
 var leadingZeros = regexp.MustCompile(`^([+-]?)(?:0_?)+([0-9])`)
 
-// Set implements pflag.Value.
 func (d decimal) Set(s string) error {
 	err := d.Value.Set(leadingZeros.ReplaceAllString(strings.TrimSpace(s), "$1$2"))
 	if errors.Is(err, strconv.ErrSyntax) {

@@ -17,7 +17,6 @@ import (
 // This file turns help texts into manual pages in the man(7) format. Package cobra/doc cannot be
 // used: it reads help texts as Markdown and would drop underscores, angle brackets and tables.
 
-// manual returns the manual page of one command.
 func manual(cmd *cobra.Command) string {
 	p := &page{}
 	date := time.Now()
@@ -60,7 +59,6 @@ func section(cmd *cobra.Command) string {
 
 func isListed(cmd *cobra.Command) bool { return cmd.IsAvailableCommand() && cmd.Name() != "completion" }
 
-// page builds a manual page.
 type page struct {
 	strings.Builder
 	headed bool // the last line was a heading, after which no .PP may follow

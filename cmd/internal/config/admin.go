@@ -15,7 +15,6 @@ type Admin struct {
 	TLS      TLS
 }
 
-// Register declares the flags.
 func (a *Admin) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.File, "config", "", "YAML file of options, one \"option: value\" a line")
 	flags.StringVar(&a.Addr, "addr", "127.0.0.1:7400",
@@ -42,7 +41,6 @@ type Files struct {
 	TokenFile string
 }
 
-// Register declares the flags.
 func (f *Files) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.HTTP, "http", "127.0.0.1:7480",
 		"HTTP address of a node; default port 7480; with --addr, the default is that port of its nodes")

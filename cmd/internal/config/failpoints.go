@@ -15,7 +15,6 @@ import (
 // failpointsEnv is the environment variable with which tests make a process fail at a chosen step.
 const failpointsEnv = "DFS_FAILPOINTS"
 
-// errInjected is the error that the action "error" returns.
 var errInjected = errors.New("injected by " + failpointsEnv)
 
 // Failpoints reads DFS_FAILPOINTS from env. It returns nil if the variable is not set. The value is

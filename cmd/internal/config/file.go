@@ -62,7 +62,6 @@ func appendEntries(entries []entry, m *yaml.Node) ([]entry, error) {
 	return entries, nil
 }
 
-// scalars returns a scalar, or the scalars in a list.
 func scalars(n *yaml.Node) (values []string, ok bool) {
 	switch {
 	case n.Kind == yaml.AliasNode && n.Alias.Kind == yaml.ScalarNode:

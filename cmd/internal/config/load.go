@@ -15,7 +15,6 @@ const envPrefix = "DFS_"
 // ErrUsage marks errors in options and arguments. The commands then exit with code 2.
 var ErrUsage = errors.New("wrong usage")
 
-// usagef returns an ErrUsage with a formatted reason.
 func usagef(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrUsage, fmt.Sprintf(format, args...))
 }
@@ -103,7 +102,6 @@ func rootCause(err error) error {
 	return err
 }
 
-// EnvName returns the environment variable for an option.
 func EnvName(option string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(option, "-", "_"))
 }
@@ -134,7 +132,6 @@ func envNames(options []string) []string {
 	return all
 }
 
-// optionNames returns the options of all commands.
 func optionNames() []string {
 	var all []string
 	for _, register := range []func(*pflag.FlagSet){new(Node).Register, new(Mount).Register, new(Admin).Register,

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Log holds the options for logging.
 type Log struct {
 	Level  string // debug, info, warn, error
 	Format string // text, json, auto
@@ -24,7 +23,6 @@ func (l *Log) register(flags *pflag.FlagSet) {
 	flags.StringVar(&l.Format, "log-format", "auto", "text (key=value), json, or auto: text on a terminal, json elsewhere")
 }
 
-// Validate checks the values.
 func (l *Log) Validate() error {
 	if _, ok := levels[l.Level]; !ok {
 		return usagef("--log-level %q: want debug, info, warn or error", l.Level)
@@ -44,7 +42,6 @@ func (l *Log) New(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-// isTerminal reports whether w is a terminal.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {

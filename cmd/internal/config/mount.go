@@ -10,7 +10,6 @@ import (
 	"dfs/fs"
 )
 
-// Mount holds the options and arguments of dfsmount.
 type Mount struct {
 	File string // --config
 
@@ -47,7 +46,6 @@ type Mount struct {
 	Log   Log
 }
 
-// Register declares the flags.
 func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&m.File, "config", "", "YAML file of options, one \"option: value\" a line")
 	flags.StringSliceVarP(&m.Options, "options", "o", nil, "mount options as in fstab: ro, allow_other, …")

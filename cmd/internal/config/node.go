@@ -17,7 +17,6 @@ import (
 	"dfs/fs/keyring"
 )
 
-// Node holds the options of dfsnode.
 type Node struct {
 	File string // --config
 
@@ -68,7 +67,6 @@ type Node struct {
 	Log   Log
 }
 
-// Register declares the flags.
 func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.File, "config", "", "YAML file of options, one \"option: value\" a line")
 	flags.StringVar(&n.Name, "name", "", "this node's name, which never changes (default: "+
@@ -154,13 +152,11 @@ type code stripe.Code
 
 func (c *code) String() string { return stripe.Code(*c).String() }
 
-// Set implements pflag.Value.
 func (c *code) Set(s string) (err error) {
 	*(*stripe.Code)(c), err = stripe.Parse(s)
 	return err
 }
 
-// Type implements pflag.Value.
 func (*code) Type() string { return "code" }
 
 // wish is an fs.MetadataWish as a flag.
@@ -170,7 +166,6 @@ var wishes = map[wish]string{wish(fs.MetadataAuto): "auto", wish(fs.MetadataYes)
 
 func (w *wish) String() string { return wishes[*w] }
 
-// Set implements pflag.Value.
 func (w *wish) Set(s string) error {
 	for v, name := range wishes {
 		if s == name {
@@ -181,7 +176,6 @@ func (w *wish) Set(s string) error {
 	return fmt.Errorf("%q is not auto, yes or no", s)
 }
 
-// Type implements pflag.Value.
 func (*wish) Type() string { return "auto|yes|no" }
 
 // DefaultDir returns the default data directory: StateDirectory= under systemd, otherwise

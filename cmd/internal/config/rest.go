@@ -16,7 +16,6 @@ type REST struct {
 	UID, GID       uint32
 }
 
-// RequireAccount declares the flag --require-account.
 func RequireAccount(flags *pflag.FlagSet, value *bool) {
 	flags.BoolVar(value, "require-account", false,
 		"users of this machine need an account, too, and so does everybody with --insecure; set this behind a proxy")

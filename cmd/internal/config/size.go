@@ -48,5 +48,4 @@ func (b *Bytes) Set(s string) error {
 	return nil
 }
 
-// Type returns the name of the value in help texts.
 func (b *Bytes) Type() string { return "size" }

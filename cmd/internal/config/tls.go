@@ -14,7 +14,6 @@ import (
 	"dfs/cluster/pki"
 )
 
-// TLS holds the options for a program's certificate.
 type TLS struct {
 	Dir  string // made by "dfs ca issue"
 	CA   string // each of these overrides a file in Dir

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Trace holds the options for OpenTelemetry traces.
 type Trace struct {
 	Endpoint string  // URL of the collector; empty: no traces
 	Sample   float64 // share of requests to trace, 0 to 1

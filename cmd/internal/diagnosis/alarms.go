@@ -136,7 +136,6 @@ func quorumRemedy(s *fs.Status) string {
 	return remedy + "; if the data of a majority is lost for good, see \"dfs recover\""
 }
 
-// marginRemedy says what to do when the quorum needs every live voter.
 func marginRemedy(s *fs.Status) string {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Metadata && !n.Voter && n.State == fs.NodeAlive {

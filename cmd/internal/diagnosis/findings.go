@@ -25,14 +25,12 @@ type Examination struct {
 	Insecure    bool         // whether plaintext beyond loopback is allowed (--insecure)
 }
 
-// Finding is one problem.
 type Finding struct {
 	Name   string // identifies the kind of problem for programs
 	Cause  string // one line
 	Remedy string // one line: what the operator should do
 }
 
-// String returns the finding in the form that is printed.
 func (f *Finding) String() string {
 	return fmt.Sprintf("! %s\n  → %s\n", strings.ReplaceAll(f.Cause, "\n", " "), f.Remedy)
 }

@@ -16,7 +16,6 @@ func isInstalled(program string) bool {
 	return err == nil
 }
 
-// runGit runs git commands in a directory, one after the other.
 func runGit(dir string, commands ...string) error {
 	const git = "git -c user.name=x -c user.email=x@example.com -c gc.auto=0 "
 	for _, command := range commands {

@@ -14,7 +14,6 @@ import (
 // Groups are the names of the groups of workloads, in the order in which they run.
 var Groups = []string{"tree", "files", "sync", "large", "git", "sql", "build"}
 
-// Options say what to measure.
 type Options struct {
 	Dir       string        // where the files are made
 	Groups    []string      // empty: all
@@ -23,7 +22,6 @@ type Options struct {
 	Duration  time.Duration // of each workload that is repeated for a fixed time
 }
 
-// Result is one measurement.
 type Result struct {
 	Group string
 	Name  string
@@ -34,7 +32,6 @@ type Result struct {
 	P99Millis float64 `json:",omitempty"`
 }
 
-// bench is one run.
 type bench struct {
 	Options
 	ctx    context.Context

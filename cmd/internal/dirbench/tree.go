@@ -41,7 +41,6 @@ func (b *bench) unpack(root string) error {
 	return nil
 }
 
-// walk calls fn for each entry of a tree.
 func walk(root string, fn func(path string, e fs.DirEntry) error) error {
 	return filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {

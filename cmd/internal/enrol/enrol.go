@@ -24,7 +24,6 @@ const (
 	pauseMax = 10 * time.Second
 )
 
-// Config describes the certificate and the nodes to ask.
 type Config struct {
 	Token string   // value of --join-token
 	Dir   string   // directory for the files

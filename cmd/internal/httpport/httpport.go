@@ -17,7 +17,6 @@ import (
 	"dfs/cluster/pki"
 )
 
-// Config describes a port.
 type Config struct {
 	Addr     string           // host:port
 	Flag     string           // the flag that sets Addr, for error messages
@@ -34,7 +33,6 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// Server is a running HTTP server.
 type Server struct {
 	http    *http.Server
 	addr    string

@@ -55,7 +55,6 @@ func (p *poller) shouldPoll(now time.Time) bool {
 	return p.misses < missesMax && !now.Before(p.pausedUntil)
 }
 
-// notePoll records how long a poll has lasted.
 func (p *poller) notePoll(began time.Time, took time.Duration) {
 	if took >= displacedMin {
 		p.pausedUntil = began.Add(took + min(pauseFactor*took, pauseMax))

@@ -92,7 +92,6 @@ func (s *Server) standBy() {
 	s.work()
 }
 
-// send writes a reply to the kernel.
 func (s *Server) send(reply ...[]byte) {
 	_, err := unix.Writev(s.fd, reply)
 	for err == unix.EINTR {

@@ -134,7 +134,6 @@ type directReads struct {
 // replied is the status of a request that directReads has served. No errno has this value.
 const replied fuse.Status = 1 << 20
 
-// Read implements fuse.RawFileSystem.
 func (d directReads) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	result, status := d.RawFileSystem.Read(cancel, in, buf)
 	vector, ok := result.(interface {

@@ -41,7 +41,6 @@ type releaser struct {
 // SetHooks sets all hooks, once, before other goroutines use the cache.
 func (rl *releaser) SetHooks(h Hooks) { rl.hooks = h }
 
-// release is the release of a lease that is in progress.
 type release struct {
 	entry    *entry  // after its records were forgotten
 	attr     fs.Attr // the last known attributes

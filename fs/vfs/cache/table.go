@@ -66,7 +66,6 @@ func (t *table) usable(ino fs.Ino) *entry {
 // remaining returns for how long the records of an inode may be used without asking the leader.
 func (t *table) remaining(ino fs.Ino) time.Duration { return t.holder.Readable(ino, t.cfg.Boottime()) }
 
-// addEntry adds an entry for a new lease.
 func (t *table) addEntry(ino fs.Ino) {
 	if t.entries[ino] == nil {
 		t.now++

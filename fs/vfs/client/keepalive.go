@@ -149,7 +149,6 @@ func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
 	c.Nodes.update(event)
 }
 
-// noteContact records that the leader has just replied.
 func (c *Client) noteContact() {
 	now := time.Now()
 	c.lastContact.Store(&now)

@@ -77,7 +77,6 @@ func (c *committer) build(j *job) *attempt {
 
 func (a *attempt) add(p *part, op fs.Op) { a.ops, a.owners = append(a.ops, op), append(a.owners, p) }
 
-// nextParts returns the parts of the next attempt.
 func (j *job) nextParts() (list []*attemptPart) {
 	span, left := cmp.Or(j.spanMax, fs.SizeMax), cmp.Or(j.opsMax, fs.TxOpsMax)
 	for _, p := range j.parts {
@@ -126,7 +125,6 @@ func (c *committer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64)
 	return blobBytes
 }
 
-// blobBuilder lays out data in a blob.
 type blobBuilder struct {
 	id   fs.BlobID
 	size int64 // of the finished blob

@@ -109,7 +109,6 @@ func (f *flusher) startLocked(j *job) {
 	}
 }
 
-// run commits a job, or fails it.
 func (f *flusher) run(j *job) {
 	if j.batch != nil {
 		f.sealAfterEarlier(j)

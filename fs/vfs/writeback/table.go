@@ -69,7 +69,6 @@ func (n *Inode) Release() {
 	}
 }
 
-// dirtySet is the set of inodes with unflushed changes.
 type dirtySet struct {
 	mu     sync.Mutex
 	inodes map[*Inode]struct{}
@@ -94,7 +93,6 @@ func (d *dirtySet) remove(n *Inode) {
 	delete(d.inodes, n)
 }
 
-// all returns the inodes in no particular order.
 func (d *dirtySet) all() []*Inode {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -99,7 +99,6 @@ func (m *Model) compareInode(v state.View, f *file) error {
 	return nil
 }
 
-// compareWithin compares View.Within for a few directories.
 func (m *Model) compareWithin(v state.View) error {
 	for _, name := range names[:2] {
 		top, ok := m.inodes[fs.RootIno].children[name]

@@ -11,7 +11,6 @@ import (
 // scanAll is more inodes than any test has, so that one QuotaScan counts everything.
 const scanAll = 4096
 
-// quota returns a command about quotas.
 func (g *Generator) quota() command.Command {
 	if !g.accounting {
 		g.accounting, g.scanNext = true, g.QuotaScanInodes == 0

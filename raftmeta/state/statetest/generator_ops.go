@@ -7,7 +7,6 @@ import (
 	"dfs/fs"
 )
 
-// anyEntry returns an entry of any type.
 func (g *Generator) anyEntry() dirEntry {
 	return g.pickEntry(fs.TypeRegular, fs.TypeDir, fs.TypeSymlink, fs.TypeFIFO, fs.TypeChar)
 }
@@ -186,7 +185,6 @@ type dirEntry struct {
 	typ  fs.FileType
 }
 
-// trackNames updates the known entries after a transaction.
 func (g *Generator) trackNames(tx *fs.Tx, r *fs.TxResult) {
 	if r == nil || r.Err != fs.CodeOK {
 		return

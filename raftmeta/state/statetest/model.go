@@ -278,7 +278,6 @@ func (m *Model) attr(f *file) fs.Attr {
 	return a
 }
 
-// names returns the number of names of an inode.
 func (m *Model) names(ino fs.Ino) int {
 	n := 0
 	for _, f := range m.inodes {

@@ -6,7 +6,6 @@ import (
 	"dfs/fs"
 )
 
-// regular returns a regular file.
 func (m *Model) regular(ino fs.Ino) (*file, fs.Code) {
 	f := m.inodes[ino]
 	switch {

@@ -20,10 +20,8 @@ type quotas struct {
 	noQuota  map[fs.Ino]bool // trees that have only a policy
 }
 
-// usages maps accounts to their usage.
 type usages map[fs.QuotaID]fs.Usage
 
-// used counts the usage of all accounts.
 func (m *Model) used() usages {
 	all := usages{}
 	if !m.quotas.on {
@@ -280,7 +278,6 @@ func (m *Model) compareQuotas(v state.View) error {
 	return m.comparePayers(v)
 }
 
-// comparePayers compares View.Payers for each inode.
 func (m *Model) comparePayers(v state.View) error {
 	used := m.used()
 	for _, ino := range slices.Sorted(maps.Keys(m.inodes)) {

@@ -8,7 +8,6 @@ import (
 	"dfs/fs"
 )
 
-// resolve returns the directory at a path.
 func (m *Model) resolve(p string) (fs.Ino, fs.Code) {
 	if p != "" && path.Clean(p) != p || strings.Contains(p, "\x00") {
 		return 0, fs.CodeInvalid

@@ -2,7 +2,6 @@ package statetest
 
 import "dfs/fs"
 
-// op returns an operation.
 func (g *Generator) op(c *client) fs.Op {
 	switch g.choose(27) {
 	case 0, 1, 2, 3, 4, 5:

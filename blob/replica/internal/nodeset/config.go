@@ -11,7 +11,6 @@ import (
 	"dfs/fs"
 )
 
-// Config configures a Set.
 type Config struct {
 	// Nodes returns the storage nodes as they are known now. It must not block.
 	Nodes func() []fs.NodeInfo

@@ -6,7 +6,6 @@ import (
 	"time"
 )
 
-// samplesMax is the number of durations that a latency remembers.
 const samplesMax = 64
 
 // smallMax is the largest size of a small request, in bytes. The duration of a small request

@@ -108,7 +108,6 @@ func stageResult(ctx context.Context, id fs.BlobID, call *hedgedCall[fs.NodeID],
 	return voters, nil
 }
 
-// shortageError returns the error of a Stage that has too few votes.
 func shortageError(failures []failure) error {
 	isOther := func(f failure) bool { return !errors.Is(f.err, fs.ErrNoSpace) }
 	if len(failures) == 0 || slices.ContainsFunc(failures, isOther) {
@@ -117,7 +116,6 @@ func shortageError(failures []failure) error {
 	return fs.ErrNoSpace
 }
 
-// reasons describes why each node has failed.
 func reasons(failures []failure) string {
 	if len(failures) == 0 {
 		return "no nodes are known, or the time was up"

@@ -22,7 +22,6 @@ const (
 	compressRetry = 5 * time.Minute
 )
 
-// Recoding lists copies by whether the store should compress them.
 type Recoding struct{ on, off []fs.BlobID }
 
 func (r *Recoding) add(id fs.BlobID, compress string) {
@@ -47,7 +46,6 @@ type Compressor struct {
 	took     time.Duration // for the metadata lookups of this pass, without the rewriting
 }
 
-// NewCompressor returns a Compressor.
 func NewCompressor(env *task.Env) *Compressor {
 	return &Compressor{Env: env, Queue: make(chan Recoding, compressQueue), missed: make(chan struct{}, 1)}
 }
@@ -88,7 +86,6 @@ func (c *Compressor) Run(ctx context.Context) {
 	}
 }
 
-// Apply compresses and decompresses a batch of copies.
 func (c *Compressor) Apply(ctx context.Context, r Recoding) error {
 	if len(r.on)+len(r.off) == 0 {
 		return nil

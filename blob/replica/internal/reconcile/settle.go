@@ -141,7 +141,6 @@ func (s *Settler) Sweep(ctx context.Context) error {
 	return nil
 }
 
-// settlePlan lists copies by the action to take.
 type settlePlan struct {
 	commit  []fs.BlobID
 	drop    []blob.Staged
@@ -242,7 +241,6 @@ func (s *Settler) learnCommitted(ctx context.Context) uint64 {
 	return s.committed
 }
 
-// add adds the action for one copy.
 func (p *settlePlan) add(e *blob.Entry, v *catalog.Verdict, unconfirmed, keepUnlisted bool, elsewhere map[fs.BlobID]bool) {
 	switch v.Action {
 	case catalog.Commit:
@@ -267,7 +265,6 @@ func (p *settlePlan) add(e *blob.Entry, v *catalog.Verdict, unconfirmed, keepUnl
 	}
 }
 
-// execute commits and drops the copies of a plan.
 func (s *Settler) execute(ctx context.Context, p *settlePlan) error {
 	if len(p.commit) > 0 {
 		if err := s.Step("settle.commit", func() error { return s.Store.Commit(ctx, p.commit) }); err != nil {

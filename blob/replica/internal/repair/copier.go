@@ -31,7 +31,6 @@ type Copy struct {
 // abandonedMax limits the abandoned copies that a Copier remembers. Settle drops the others later.
 const abandonedMax = 1024
 
-// stageOn stages a copy on the target node.
 func (c *Copier) stageOn(ctx context.Context, term uint64, target fs.NodeInfo, label blob.Tx, b *blob.Blob) error {
 	if err := checkTerm(c.Env, term); err != nil {
 		return err

@@ -19,7 +19,6 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// Result is the result of one round.
 type Result int
 
 // The results of a round.

@@ -273,7 +273,6 @@ func (r *Repairer) recordReplica(ctx context.Context, term uint64, c Copy, info 
 	return nil
 }
 
-// setReplicas proposes a change of a blob's replicas.
 func (r *Repairer) setReplicas(ctx context.Context, term uint64, cmd *command.SetReplicas) error {
 	err := propose(ctx, r.Env, "repair.propose", term, cmd)
 	if err != nil && !errors.Is(err, errRefused) {

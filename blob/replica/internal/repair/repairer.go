@@ -70,7 +70,6 @@ func (r *Repairer) excessOf(id fs.NodeID) *atomic.Int64 {
 	return r.excess[id]
 }
 
-// copied records that a new replica was made.
 func (r *Repairer) copied(bytes uint32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

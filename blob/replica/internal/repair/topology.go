@@ -17,7 +17,6 @@ import (
 // Topology is the leader's view of the members for placing replicas, as of one round.
 type Topology map[fs.NodeID]*member
 
-// member is a node in a Topology.
 type member struct {
 	fs.NodeInfo
 	// keeps says that the node's replicas count: it is not draining, and it works or has been dead
@@ -121,7 +120,6 @@ type relocation struct {
 	remove  []fs.NodeID // replicas to remove, after the copy if there is one
 }
 
-// isStep reports whether there is anything to do.
 func (r *relocation) isStep() bool { return r.copyTo != nil || r.remove != nil }
 
 // next returns the next step for a blob.

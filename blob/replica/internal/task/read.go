@@ -47,7 +47,6 @@ func (e *Env) computeWhole(ctx context.Context, info *fs.BlobInfo) (*blob.Range,
 	return j.Run(ctx, e.computingWhole, 0, info.Length)
 }
 
-// newComputation looks up the stripe of a blob.
 func (e *Env) newComputation(ctx context.Context, id fs.BlobID) (*nodeset.Computation, error) {
 	b, _, err := e.Catalog.Blob(ctx, id)
 	if err != nil {

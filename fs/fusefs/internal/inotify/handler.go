@@ -105,7 +105,6 @@ func (f *handler) accept(kind mounthelper.Kind, match func(*mounthelper.Call) bo
 	return fuse.OK
 }
 
-// fakeAttr returns the attributes of a fake inode.
 func fakeAttr(node uint64, t fs.FileType) *fs.Attr {
 	a := &fs.Attr{Ino: fs.Ino(node), Type: t, Mode: 0o600, Nlink: 1}
 	if t == fs.TypeDir {
@@ -215,7 +214,6 @@ func (f *handler) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.
 	return fuse.OK
 }
 
-// Statx is GetAttr with the time of creation.
 func (f *handler) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
 	if !isFake(in.NodeId) {
 		return f.RawFileSystem.Statx(cancel, in, out)

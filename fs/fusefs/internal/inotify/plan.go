@@ -7,7 +7,6 @@ import (
 	"dfs/fs/fusefs/internal/mounthelper"
 )
 
-// hiddenName is the name of files in the hidden directory.
 const hiddenName = "x"
 
 // plan returns the calls that replay a change of another mount, so that programs are notified that

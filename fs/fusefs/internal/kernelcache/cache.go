@@ -35,7 +35,6 @@ type Notifier interface {
 	RaiseSize(node, size uint64) fuse.Status
 }
 
-// New returns a Cache that sends its notifications to kernel.
 func New(conn *protocol.Conn, kernel Notifier) *Cache {
 	return &Cache{conn: conn, kernel: kernel, growth: newGrowth()}
 }

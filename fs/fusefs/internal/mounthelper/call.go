@@ -12,7 +12,6 @@ import (
 	"dfs/fs"
 )
 
-// Kind is the kind of system call that the helper makes.
 type Kind uint8
 
 const (

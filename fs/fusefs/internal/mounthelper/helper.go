@@ -9,7 +9,6 @@ import (
 	"time"
 )
 
-// helperIdle is how long an idle helper process is kept.
 const helperIdle = 10 * time.Second
 
 // Helper makes system calls on the mount, in a helper process (Run). It starts the process

@@ -77,7 +77,6 @@ func (f *fds) root(mount string) (int, error) {
 	return f.keep(unix.Openat(private, ".", flags, 0))
 }
 
-// make executes a call.
 func (h *Hello) make(c *Call) error {
 	var open fds
 	defer open.close()

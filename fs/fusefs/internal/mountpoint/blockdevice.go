@@ -24,7 +24,6 @@ const (
 	loopTries = 16
 )
 
-// mountOnBlockDevice is mount(2) for the type fuseblk.
 func mountOnBlockDevice(dir string, o *Options, data string) error {
 	if !filepath.IsLocal(o.FsName) {
 		return fmt.Errorf("%q cannot be the name of a block device", o.FsName)

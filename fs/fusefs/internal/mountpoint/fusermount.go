@@ -96,7 +96,6 @@ func fusermountError(err error) error {
 	return err
 }
 
-// receive receives the descriptor from fusermount3.
 func receive(from *os.File) (int, error) {
 	buf, oob := make([]byte, 1), make([]byte, unix.CmsgSpace(4))
 	_, n, _, _, err := unix.Recvmsg(int(from.Fd()), buf, oob, unix.MSG_CMSG_CLOEXEC)

@@ -193,7 +193,6 @@ func checkDir(dir string) error {
 	return nil
 }
 
-// describe translates an error about the mount point.
 func describe(dir string, err error) error {
 	switch {
 	case errors.Is(err, os.ErrNotExist):

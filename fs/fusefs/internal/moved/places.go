@@ -138,7 +138,6 @@ func (p *places) elsewhere(node, parent uint64) (is bool) {
 	return is
 }
 
-// failedMovesMax is the number of entries in failedMoves.
 const failedMovesMax = 64
 
 // failedMoves records the last LOOKUPs that found a directory which the kernel has under another

@@ -56,7 +56,6 @@ func (t *Tracker) Renamed(r *protocol.Request, a *fs.Attr, from, to uint64, newN
 	t.noteName(a, to, newName, true)
 }
 
-// Forget handles a FORGET.
 func (t *Tracker) Forget(node, lookups uint64) { t.places.forget(node, lookups) }
 
 // BeforeGetattr is called first for each GETATTR and STATX.

@@ -63,7 +63,6 @@ func (d *Device) IncEpoch() error {
 // KnowsPrune reports whether the kernel has FUSE_NOTIFY_PRUNE. It prunes no inode.
 func (d *Device) KnowsPrune() bool { return d.notify(notifyPrune, 0, 0) == nil }
 
-// InodeNotify implements kernelcache.Notifier.
 func (d *Device) InodeNotify(node uint64, off, length int64) fuse.Status {
 	return fuse.ToStatus(d.notify(notifyInvalInode, node, uint64(off), uint64(length)))
 }

@@ -98,7 +98,6 @@ func TypeOf(mode uint32) fs.FileType {
 	return fs.FileType(mode & syscall.S_IFMT >> 12)
 }
 
-// FillAttr translates a for stat(2).
 func FillAttr(out *fuse.Attr, a *fs.Attr) {
 	*out = fuse.Attr{
 		Ino:     uint64(a.Ino),

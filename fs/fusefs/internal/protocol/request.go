@@ -129,7 +129,6 @@ func (r *Request) Caller(umask uint32) vfs.Caller {
 	return vfs.Caller{UID: r.In.Uid, GID: r.In.Gid, Umask: umask & fs.ModePerm}
 }
 
-// Ino returns the inode of the request.
 func (r *Request) Ino() fs.Ino { return r.conn.InoOf(r.In.NodeId) }
 
 // fatalPoll is how often the waiting thread of a request is checked for a fatal signal.
@@ -160,7 +159,6 @@ func (r *Request) Unprivileged() bool { return r.In.Uid != 0 }
 // MayWait lets other threads serve requests while this one waits for the kernel.
 func (r *Request) MayWait() { r.conn.MayWait(r.unique) }
 
-// FS returns the file system of the mount.
 func (r *Request) FS() *vfs.FS { return r.conn.FS }
 
 // The code below keeps a system call that began under one session from running under the next one. See

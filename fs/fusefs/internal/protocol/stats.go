@@ -11,7 +11,6 @@ import (
 	"dfs/fs"
 )
 
-// Op is the kind of a kernel request, for statistics.
 type Op uint8
 
 // The requests, in the order of their FUSE opcodes.
@@ -66,7 +65,6 @@ func (o Op) String() string {
 		"ioctl", "fallocate", "lseek", "copy_file_range", "tmpfile", "statx"}[o]
 }
 
-// OpStat contains the counters of one kind of request.
 type OpStat struct {
 	Op       Op
 	Count    uint64
@@ -131,7 +129,6 @@ func (c *Counters) End(op Op, took time.Duration, failed bool) {
 	}
 }
 
-// Load returns the present values.
 func (c *Counters) Load() Stats {
 	s := Stats{Ops: make([]OpStat, opCount), Interrupts: c.interrupts.Load(), Survived: c.survived.Load(),
 		Panics: c.panics.Load(), Uncovered: c.Uncovered.Load(), Read: c.Read.Load(), Written: c.Written.Load()}

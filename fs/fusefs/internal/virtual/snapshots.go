@@ -28,7 +28,6 @@ type snapshotDirs struct {
 	places pastPlaces
 }
 
-// pastFile is an open file in a snapshot.
 type pastFile struct {
 	mu sync.Mutex
 	*vfs.FileReader
@@ -59,7 +58,6 @@ func ask[T any](r *protocol.Request, call func(fs.Reader, context.Context, fs.In
 	})
 }
 
-// attr returns the attributes of the inode of a request.
 func (d *snapshotDirs) attr(r *protocol.Request) (fs.Attr, error) {
 	if a, ok := d.listed.attr(r.Ino()); ok {
 		return a, nil
@@ -147,7 +145,6 @@ func (d *snapshotDirs) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *
 	})
 }
 
-// Statx is GetAttr with the time of creation.
 func (d *snapshotDirs) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
 	if !protocol.IsPast(in.NodeId) {
 		return d.RawFileSystem.Statx(cancel, in, out)
@@ -162,7 +159,6 @@ func (d *snapshotDirs) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse
 	})
 }
 
-// Readlink returns the target of a symlink.
 func (d *snapshotDirs) Readlink(cancel <-chan struct{}, in *fuse.InHeader) (target []byte, status fuse.Status) {
 	if !protocol.IsPast(in.NodeId) {
 		return d.RawFileSystem.Readlink(cancel, in)
@@ -210,7 +206,6 @@ func openWants(flags uint32) uint32 {
 	return state.PermRead
 }
 
-// Read returns the bytes that the file had.
 func (d *snapshotDirs) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	if !protocol.IsPast(in.NodeId) {
 		return d.RawFileSystem.Read(cancel, in, buf)
@@ -229,7 +224,6 @@ func (d *snapshotDirs) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte)
 	return fuse.ReadResultData(buf[:n]), status
 }
 
-// Release closes a file.
 func (d *snapshotDirs) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
 	if !protocol.IsPast(in.NodeId) {
 		d.RawFileSystem.Release(cancel, in)
@@ -250,7 +244,6 @@ func (d *snapshotDirs) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fus
 	})
 }
 
-// ReadDir lists a directory.
 func (d *snapshotDirs) ReadDir(cancel <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	if !protocol.IsPast(in.NodeId) {
 		return d.RawFileSystem.ReadDir(cancel, in, out)

@@ -87,7 +87,6 @@ func (d *statusDir) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fus
 	})
 }
 
-// Statx is GetAttr with the time of creation.
 func (d *statusDir) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
 	if !protocol.IsStatusNode(in.NodeId) {
 		return d.RawFileSystem.Statx(cancel, in, out)

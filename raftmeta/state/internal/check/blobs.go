@@ -26,7 +26,6 @@ type blobCount struct {
 
 func (p *blobPart) contains(id fs.BlobID) bool { return p.past.Less(id) && !p.last.Less(id) }
 
-// checkBlobs examines the blob table and everything that refers to it.
 func (a *audit) checkBlobs() error {
 	for past := (fs.BlobID{}); ; {
 		p, more, err := a.loadBlobs(past)
@@ -182,7 +181,6 @@ func repeats[T comparable](list []T) bool {
 	return false
 }
 
-// checkStripes examines the stripes and the blobs that they refer to.
 func (a *audit) checkStripes() error { return a.scanAll(record.KeyStripe, decoded(a.stripe)) }
 
 func (a *audit) stripe(key []byte, s *record.StripeRecord) error {

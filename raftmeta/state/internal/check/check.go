@@ -123,7 +123,6 @@ func (a *audit) checkSmallTables() error {
 // knownKinds are the kinds of all keys, in order.
 const knownKinds = "!abcdefghiklmnopqrstuvwx"
 
-// checkUnknownKeys reports keys of unknown kinds.
 func (a *audit) checkUnknownKeys() error {
 	from := []byte(record.KeysFrom)
 	for _, kind := range []byte(knownKinds + record.KeysTo) {
@@ -195,7 +194,6 @@ func (a *audit) storedResult(key []byte, _ *record.StoredResult) error {
 	return err
 }
 
-// checkCounters compares the counters with the records.
 func (a *audit) checkCounters() error {
 	if !a.initialized {
 		if a.found.Inodes+a.found.Blobs > 0 || len(a.sessions)+len(a.nodes) > 0 {

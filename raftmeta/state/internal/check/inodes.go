@@ -278,7 +278,6 @@ func (a *audit) nameIn(p *inodePart, dir fs.Ino, name string, d record.Dentry) e
 	return nil
 }
 
-// checkInode compares an inode with what was counted for it.
 func (a *audit) checkInode(p *inodePart, i *inodeCount) {
 	a.found.Inodes++
 	if i.Version == 0 {

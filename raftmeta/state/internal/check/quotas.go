@@ -119,7 +119,6 @@ func (a *audit) liesIn(tree, in fs.Ino) bool {
 	return in == 0
 }
 
-// checkAccounts compares the accounts with the recount.
 func (a *audit) checkAccounts() error {
 	if a.accounting == nil {
 		if len(a.accounts)+a.walks > 0 {

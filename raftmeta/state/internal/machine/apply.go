@@ -13,7 +13,6 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// Reply is the result of a command.
 type Reply struct {
 	// Err is the reason why the command was refused. For a Tx or an Abort it means that there is no
 	// result to return: ErrFenced (the session has ended), ErrStale (the transaction was decided,

@@ -165,7 +165,6 @@ func (c *quotaTrees) setPolicy(m *command.SetPolicy) error {
 	})
 }
 
-// setBlobPolicies records the results of a policy scan.
 func (c *blobTable) setBlobPolicies(m *command.SetBlobPolicies) error {
 	if c.n.Level < record.LevelPolicies {
 		return record.Refuse(fs.ErrNotSupported)

@@ -64,7 +64,6 @@ func (c *quotaAccounts) eachOuterTree(root fs.Ino, fn func(*record.Account) erro
 	return nil
 }
 
-// chargeMode says how a usage is added to an account.
 type chargeMode struct {
 	refund bool // subtract the usage instead of adding it
 	// the usage existed before the current operation, so it does not count against the limits

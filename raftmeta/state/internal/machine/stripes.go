@@ -160,7 +160,6 @@ func (c *blobTable) checkStriped(b *blob, added []fs.NodeID, count int) error {
 	return nil
 }
 
-// stripeOf returns the stripe that a blob is in.
 func (c *blobTable) stripeOf(b *blob) (s record.StripeRecord, err error) {
 	ok, err := record.Get(c.KV, record.BlobKey(record.KeyStripe, b.Stripe), &s)
 	if err == nil && !ok {

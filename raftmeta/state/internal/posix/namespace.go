@@ -38,7 +38,6 @@ type Ledger interface {
 	DropReference(e *fs.Extent) error
 }
 
-// NewNamespace returns a Namespace that reads from kv.
 func NewNamespace(kv record.Reader, l Ledger) Namespace {
 	c := inodeCache{KV: record.NewOverlay(kv), Stored: kv, ledger: l, HasFlags: true, inodes: map[fs.Ino]*record.Inode{}}
 	return Namespace{fileData{inodeCache: c, ExtentsLeft: fs.TxExtentsMax, inlineLeft: fs.TxBytesMax}, true}

@@ -9,7 +9,6 @@ import (
 // ReplicasMax bounds how many replicas a blob can have or want.
 const ReplicasMax = 64
 
-// BlobRecord is the record of a blob in the blob table.
 type BlobRecord struct {
 	fs.BlobInfo
 	Wanted int // wanted number of replicas
@@ -31,7 +30,6 @@ type BlobRecord struct {
 	Misplaced bool   // the blob has a misplaced key
 }
 
-// InStripe reports whether the blob is in a stripe.
 func (r *BlobRecord) InStripe() bool { return !r.Stripe.IsZero() }
 
 // CodedBytes returns what the blob adds to Stats.CodedBytes.

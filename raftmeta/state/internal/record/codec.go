@@ -111,7 +111,6 @@ func List[T any, P Pointer[T]](r Reader, kind byte, past []byte, fn func(key []b
 	})
 }
 
-// Has reports whether a key exists.
 func Has(kv Reader, key []byte) (bool, error) { return Get(kv, key, nil) }
 
 // Empty is the value of keys that carry all information themselves.

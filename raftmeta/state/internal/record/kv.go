@@ -63,34 +63,28 @@ const treeDegree = 32
 // Memory is a [KV] in memory, for tests, fuzzing and simulation. It is not safe for concurrent use.
 type Memory struct{ tree *btree.BTreeG[Item] }
 
-// NewMemory returns an empty Memory.
 func NewMemory() *Memory { return &Memory{tree: btree.NewG(treeDegree, Item.less)} }
 
 // Clone returns an independent copy, in constant time.
 func (m *Memory) Clone() *Memory { return &Memory{tree: m.tree.Clone()} }
 
-// Len returns the number of keys.
 func (m *Memory) Len() int { return m.tree.Len() }
 
-// Get implements [Reader].
 func (m *Memory) Get(key []byte) ([]byte, error) {
 	it, _ := m.tree.Get(Item{Key: key})
 	return it.Value, nil
 }
 
-// Scan implements [Reader].
 func (m *Memory) Scan(from, to []byte, fn func(key, value []byte) bool) error {
 	m.tree.AscendRange(Item{Key: from}, Item{Key: to}, func(it Item) bool { return fn(it.Key, it.Value) })
 	return nil
 }
 
-// Set implements [KV].
 func (m *Memory) Set(key, value []byte) error {
 	m.tree.ReplaceOrInsert(Item{Key: key, Value: value})
 	return nil
 }
 
-// Delete implements [KV].
 func (m *Memory) Delete(key []byte) error {
 	m.tree.Delete(Item{Key: key})
 	return nil
@@ -104,7 +98,6 @@ type Overlay struct {
 	tree *btree.BTreeG[Item]
 }
 
-// NewOverlay returns an Overlay without changes.
 func NewOverlay(base Reader) *Overlay {
 	// Discard keeps one node of the tree for the next changes. That is enough for most operations.
 	return &Overlay{base: base, tree: btree.NewWithFreeListG(treeDegree, Item.less, btree.NewFreeListG[Item](1))}
@@ -113,7 +106,6 @@ func NewOverlay(base Reader) *Overlay {
 // Len returns the number of keys with buffered changes.
 func (o *Overlay) Len() int { return o.tree.Len() }
 
-// Get implements [Reader].
 func (o *Overlay) Get(key []byte) ([]byte, error) {
 	if it, ok := o.tree.Get(Item{Key: key}); ok {
 		return it.Value, nil
@@ -121,13 +113,11 @@ func (o *Overlay) Get(key []byte) ([]byte, error) {
 	return o.base.Get(key)
 }
 
-// Set implements [KV].
 func (o *Overlay) Set(key, value []byte) error {
 	o.tree.ReplaceOrInsert(Item{Key: key, Value: value})
 	return nil
 }
 
-// Delete implements [KV].
 func (o *Overlay) Delete(key []byte) error {
 	o.tree.ReplaceOrInsert(Item{Key: key, Gone: true})
 	return nil
@@ -201,7 +191,6 @@ func (o *Overlay) Flush(to KV) error {
 	return nil
 }
 
-// Discard drops the changes.
 func (o *Overlay) Discard() { o.tree.Clear(true) }
 
 // Changes returns the buffered writes whose keys are wanted, by key.

@@ -84,7 +84,6 @@ func (r *Snapshot) MadeBy() fs.SnapshotOrigin {
 
 func (r *Snapshot) IsAutomatic() bool { return r.MadeBy().Automatic() }
 
-// NumberedSnapshot is a Snapshot with its number.
 type NumberedSnapshot struct {
 	ID fs.SnapshotID
 	Snapshot

@@ -8,7 +8,6 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// CheckName refuses strings that cannot be the name of a directory entry.
 func CheckName(name string) error {
 	switch {
 	case name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00"):

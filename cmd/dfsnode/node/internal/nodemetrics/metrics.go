@@ -133,7 +133,6 @@ func (stateCollector) Describe(ch chan<- *prometheus.Desc) {
 	collect(s, map[fs.NodeID]uint64{"": 0}, func(m prometheus.Metric) { ch <- m.Desc() })
 }
 
-// Collect implements prometheus.Collector.
 func (read stateCollector) Collect(ch chan<- prometheus.Metric) {
 	if s := read(); s != nil {
 		collect(s, followerLags(s.Raft), func(m prometheus.Metric) { ch <- m })
