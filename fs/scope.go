@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"strings"
@@ -44,9 +45,7 @@ func (s Scope) Narrow(asked Scope) (Scope, error) {
 		return Scope{}, fmt.Errorf("%s does not lie within %s, the subtree that the certificate is bound to: %w",
 			asked.Subtree, s.Subtree, ErrAccess)
 	}
-	if asked.Subtree == "" {
-		asked.Subtree = s.Subtree
-	}
+	asked.Subtree = cmp.Or(asked.Subtree, s.Subtree)
 	asked.ReadOnly = asked.ReadOnly || s.ReadOnly
 	return asked, nil
 }

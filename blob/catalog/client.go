@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -100,11 +101,7 @@ func (c *Client) order() []string {
 	peers := slices.Clone(c.peers())
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for addr, until := range c.avoided {
-		if time.Now().After(until) {
-			delete(c.avoided, addr)
-		}
-	}
+	maps.DeleteFunc(c.avoided, func(_ string, until time.Time) bool { return time.Now().After(until) })
 	slices.SortStableFunc(peers, func(a, b string) int { return c.avoided[a].Compare(c.avoided[b]) })
 	return peers
 }

@@ -50,9 +50,7 @@ var _ blob.Store = (*Store)(nil)
 
 // New returns an empty store.
 func New(cfg Config) *Store {
-	if cfg.CapacityBytes == 0 {
-		cfg.CapacityBytes = 1 << 40
-	}
+	cfg.CapacityBytes = cmp.Or(cfg.CapacityBytes, 1<<40)
 	return &Store{cfg: cfg, blobs: make(map[fs.BlobID]*stored)}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -25,9 +26,7 @@ func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats,
 	if err != nil {
 		return nil, fmt.Errorf("%w: --metrics %q: want HOST:PORT or :PORT", config.ErrUsage, m.Metrics)
 	}
-	if host == "" {
-		host = "127.0.0.1"
-	}
+	host = cmp.Or(host, "127.0.0.1")
 	// A mount that replies is ready, even without a cluster: the nodes' metrics report that
 	// problem.
 	ready := func(context.Context) error { return nil }

@@ -1,4 +1,4 @@
-// Package broadcast wakes all goroutines that wait for a change.
+// Package broadcast wakes goroutines that wait for a change.
 package broadcast
 
 // Change tells any number of goroutines that something has changed. The zero value is ready to use.
@@ -20,5 +20,14 @@ func (c *Change) Announce() {
 	if c.next != nil {
 		close(c.next)
 		c.next = nil
+	}
+}
+
+// Notify wakes the one goroutine that receives from c, a channel of capacity 1. It never blocks: if
+// a notification is pending already, the two count as one.
+func Notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }

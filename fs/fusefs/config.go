@@ -85,9 +85,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.MaxBackground = cmp.Or(c.MaxBackground, defaultBackground)
 	c.MaxWrite = cmp.Or(c.MaxWrite, defaultMaxWrite)
 	c.ReadAhead = cmp.Or(c.ReadAhead, defaultReadAhead)
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return c, c.validate()
 }
 

@@ -67,9 +67,7 @@ func (c *call) list() error {
 	if err != nil {
 		return err
 	}
-	if at.end == 0 {
-		at.end = l.End
-	}
+	at.end = cmp.Or(at.end, l.End)
 	page := c.listing(l, at, limit)
 	page.Writable = c.tree.MayAdd(c.ctx, &t.Attr) == nil
 	body, err := json.Marshal(page)

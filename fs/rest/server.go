@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -57,15 +58,11 @@ type Server struct {
 
 // New returns a Server.
 func New(cfg Config) *Server {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Tokens != nil {
 		cfg.Login.Required = true
 	}
-	if cfg.Idle == 0 {
-		cfg.Idle = idleTimeout
-	}
+	cfg.Idle = cmp.Or(cfg.Idle, idleTimeout)
 	return &Server{cfg: cfg, transfers: make(chan struct{}, transfersMax)}
 }
 

@@ -68,9 +68,7 @@ func (c *Config) setDefaults() {
 	if c.Activity == nil {
 		c.Activity = func() fs.Activity { return fs.Activity{} }
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 }
 
 // Validate returns an error for values that cannot work.

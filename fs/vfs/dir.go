@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,9 +110,7 @@ func (d *DirHandle) list(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list directory %d: %w", d.Ino(), fs.StaleIfGone(err))
 	}
-	if d.until == 0 {
-		d.until = l.End
-	}
+	d.until = cmp.Or(d.until, l.End)
 	d.ahead = before(l.Entries, d.until)
 	d.end = len(d.ahead) < d.limit
 	d.limit = min(2*d.limit, listMax)

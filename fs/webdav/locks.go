@@ -2,7 +2,6 @@ package webdav
 
 import (
 	"crypto/hmac"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"path"
@@ -25,8 +24,6 @@ type locks struct {
 	directory string
 	key       []byte // of the server, for the signatures
 }
-
-func newLockKey() []byte { return []byte(rand.Text()) }
 
 func (l *locks) Confirm(now time.Time, name0, name1 string, conditions ...webdav.Condition) (release func(), err error) {
 	conditions = slices.Clone(conditions)

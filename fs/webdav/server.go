@@ -6,6 +6,8 @@
 package webdav
 
 import (
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -35,18 +37,14 @@ type Config struct {
 type Server struct {
 	cfg   Config
 	locks webdav.LockSystem
-	key   []byte // signs the tokens of locks
+	key   []byte // random; signs the tokens of locks
 }
 
 // New returns a Server.
 func New(cfg Config) *Server {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
-	if cfg.Idle == 0 {
-		cfg.Idle = idleTimeout
-	}
-	return &Server{cfg: cfg, locks: webdav.NewMemLS(), key: newLockKey()}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	cfg.Idle = cmp.Or(cfg.Idle, idleTimeout)
+	return &Server{cfg: cfg, locks: webdav.NewMemLS(), key: []byte(rand.Text())}
 }
 
 // ServeHTTP implements http.Handler.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"dfs/fs"
@@ -68,10 +69,7 @@ const (
 // NewPolicyScan returns a scan that begins with the state at a Raft index. part is how many blobs it
 // examines at a time; 0 means the default.
 func NewPolicyScan(began uint64, part int) *PolicyScan {
-	if part == 0 {
-		part = policyScanPart
-	}
-	return &PolicyScan{began: began, part: part, wanted: map[fs.BlobID]*filePolicy{}}
+	return &PolicyScan{began: began, part: cmp.Or(part, policyScanPart), wanted: map[fs.BlobID]*filePolicy{}}
 }
 
 // Next looks at up to limit records. It returns a command if there are results. The scan is complete

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -274,10 +275,7 @@ func (v View) Path(ino fs.Ino) (string, error) {
 		}
 		path, ino = "/"+name+path, parent
 	}
-	if path == "" {
-		path = "/"
-	}
-	return path, nil
+	return cmp.Or(path, "/"), nil
 }
 
 func (v View) nameIn(dir, ino fs.Ino) (string, error) {

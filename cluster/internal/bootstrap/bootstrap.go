@@ -180,8 +180,6 @@ func (r *run) setStatus(level slog.Level, status string) {
 
 // pause waits for d, for a change among the members, or for this node's first promise.
 func (r *run) pause(ctx context.Context, d time.Duration, changed <-chan struct{}) {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	bound := r.promiser.decided
 	if held, _ := r.promiser.state(); held != nil {
 		bound = nil
@@ -190,7 +188,7 @@ func (r *run) pause(ctx context.Context, d time.Duration, changed <-chan struct{
 	case <-ctx.Done():
 	case <-changed:
 	case <-bound:
-	case <-t.C:
+	case <-time.After(d):
 	}
 }
 

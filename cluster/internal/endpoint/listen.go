@@ -48,9 +48,7 @@ func Advertised(given string, bound net.Addr) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("listener's address %q: %w", bound, err)
 	}
-	if given == "" {
-		given = bound.String()
-	}
+	given = cmp.Or(given, bound.String())
 	host, port, err := net.SplitHostPort(given)
 	if err != nil {
 		return "", fmt.Errorf("advertised address %q is not HOST:PORT (%v): %w", given, err, fs.ErrInvalid)

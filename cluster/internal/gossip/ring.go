@@ -18,6 +18,7 @@ import (
 	"dfs/cluster/internal/endpoint"
 	"dfs/cluster/internal/rpc"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 )
 
 // Timing of the gossip. A dead node is detected within three to five seconds. A machine with two
@@ -245,10 +246,7 @@ func (r *Ring) SetCluster(id string) error {
 	if err := r.filter.set(id); err != nil {
 		return err
 	}
-	select {
-	case r.reportNow <- struct{}{}:
-	default: // a report is due already
-	}
+	broadcast.Notify(r.reportNow)
 	return nil
 }
 

@@ -141,11 +141,9 @@ func (t *callTracker) whileIdle(fn func()) {
 		t.idle = nil
 	}
 	t.mu.Unlock()
-	over := time.NewTimer(drainMax)
-	defer over.Stop()
 	select {
 	case <-idle:
-	case <-over.C:
+	case <-time.After(drainMax):
 	}
 	fn()
 	t.mu.Lock()

@@ -4,6 +4,7 @@
 package mount
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,10 +71,7 @@ type Client struct {
 
 // Open finds the cluster and opens a session, within cfg.ConnectTimeout. cfg must be valid.
 func Open(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) {
-	hosts := cfg.Hosts
-	if hosts == "" {
-		hosts = "127.0.0.1"
-	}
+	hosts := cmp.Or(cfg.Hosts, "127.0.0.1")
 	addrs, err := cluster.ParseAddrs(hosts, cluster.PortRPC)
 	if err != nil {
 		return nil, fmt.Errorf("nodes to mount from: %w", err)

@@ -269,11 +269,9 @@ func (p *Process) SetCluster(id string) error {
 // Close makes the process close its store and end. If that takes too long, the process is killed.
 func (p *Process) Close() error {
 	err := p.stdin.Close()
-	timeout := time.NewTimer(closeMax)
-	defer timeout.Stop()
 	select {
 	case <-p.ended:
-	case <-timeout.C:
+	case <-time.After(closeMax):
 		err = errors.Join(err, p.child.Kill(),
 			fmt.Errorf("disk %s was not closed within %s: %w", p.cfg.Path, closeMax, fs.ErrTimeout))
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -77,9 +78,7 @@ func listenAddr(flag, value, host string, port int) (addr, addrHost string, err 
 	} else if p = strconv.FormatUint(n, 10); h == "" {
 		h = host
 	}
-	if h == "" {
-		h = loopback
-	}
+	h = cmp.Or(h, loopback)
 	return net.JoinHostPort(h, p), h, nil
 }
 

@@ -1,8 +1,6 @@
 package node
 
-import (
-	"context"
-)
+import "context"
 
 // The ids of nodes, sessions and blobs are the same in every cluster. So a node uses its blobs only
 // after it has checked that they, and its metadata, belong to one cluster: it is then bound to that

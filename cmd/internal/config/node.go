@@ -248,9 +248,7 @@ func (n *Node) Validate() error {
 	case n.ScrubInterval < 0:
 		return usagef("--scrub-interval %s: must not be negative", n.ScrubInterval)
 	}
-	if n.MinReplicas == 0 {
-		n.MinReplicas = n.Replicas/2 + 1
-	}
+	n.MinReplicas = cmp.Or(n.MinReplicas, n.Replicas/2+1)
 	return cmp.Or(n.validateTLS(), policy("--placement", n.Placement), n.Trace.validate(), n.Log.Validate())
 }
 
@@ -268,9 +266,7 @@ func (n *Node) validateToken() error {
 	case n.TLS.CA != "" || n.TLS.Cert != "" || n.TLS.Key != "":
 		return usagef("--join-token stores the certificate in --tls-dir, and excludes --tls-ca, --tls-cert and --tls-key")
 	}
-	if n.TLS.Dir == "" {
-		n.TLS.Dir = filepath.Join(n.Dir, "tls")
-	}
+	n.TLS.Dir = cmp.Or(n.TLS.Dir, filepath.Join(n.Dir, "tls"))
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -59,9 +60,7 @@ func (t *TLS) Open(role pki.Role, log *slog.Logger) (*pki.Credentials, error) {
 		}
 		files.Cert, files.Key = found.Cert, found.Key
 	}
-	if files.CA == "" {
-		files.CA = filepath.Join(t.Dir, pki.CACertFile)
-	}
+	files.CA = cmp.Or(files.CA, filepath.Join(t.Dir, pki.CACertFile))
 	return pki.Open(files, role, log)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 )
 
 // releasesMax bounds the released leases in one keepalive.
@@ -30,7 +31,7 @@ func (k *keepalives) BeginKeepalive(seq uint64) []fs.LeaseRelease {
 	n := min(len(k.released), releasesMax)
 	list := k.released[:n:n]
 	if k.released = k.released[n:]; len(k.released) > 0 {
-		signal(k.due)
+		broadcast.Notify(k.due)
 	}
 	return list
 }
@@ -60,14 +61,6 @@ func (k *keepalives) Reclaim() []fs.Lease {
 // sent at once, unless lazy is true.
 func (k *keepalives) queueRelease(r fs.LeaseRelease, lazy bool) {
 	if k.released = append(k.released, r); !lazy || len(k.released) >= releasedMax {
-		signal(k.due)
-	}
-}
-
-// signal puts a token into a channel with room for one, unless it has one.
-func signal(token chan<- struct{}) {
-	select {
-	case token <- struct{}{}:
-	default:
+		broadcast.Notify(k.due)
 	}
 }

@@ -1,8 +1,6 @@
 package cache
 
-import (
-	"dfs/fs"
-)
+import "dfs/fs"
 
 // Many programs look up one name after the other without listing the directory first: git status,
 // make, tar. The mount would ask the leader for each name. So it counts these lookups, and after

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/vfs/session"
 )
 
@@ -119,10 +120,7 @@ func (u *unresolvedTxs) add(tx unresolvedTx) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.list = append(u.list, tx)
-	select {
-	case u.added <- struct{}{}:
-	default:
-	}
+	broadcast.Notify(u.added)
 }
 
 func (u *unresolvedTxs) takeAll() (list []unresolvedTx) {

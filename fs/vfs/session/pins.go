@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 )
 
 // unpinsMax bounds the inodes that one keepalive unpins.
@@ -167,12 +168,7 @@ func (p *Pins) Len() int {
 }
 
 // ReportNow has a keepalive sent soon.
-func (p *Pins) ReportNow() {
-	select {
-	case p.Due <- struct{}{}:
-	default:
-	}
-}
+func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 
 // TakeUnreported returns the pins that the next keepalive reports.
 func (p *Pins) TakeUnreported() (list []fs.Ino) {

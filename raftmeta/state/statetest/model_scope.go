@@ -29,12 +29,7 @@ func (m *Model) resolve(p string) (fs.Ino, fs.Code) {
 }
 
 func (s *session) allocated(ino fs.Ino) bool {
-	for _, r := range s.inos {
-		if ino >= r.From && ino < r.From+fs.Ino(r.N) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.inos, func(r fs.InoRange) bool { return ino >= r.From && ino < r.From+fs.Ino(r.N) })
 }
 
 // placeNameless puts an inode that a bound session created without a name into the session's root,

@@ -1,6 +1,10 @@
 package statetest
 
-import "dfs/fs"
+import (
+	"slices"
+
+	"dfs/fs"
+)
 
 func (g *Generator) op(c *client) fs.Op {
 	switch g.choose(27) {
@@ -90,12 +94,7 @@ func (m *Model) inScope(s *session, op fs.Op) bool {
 	}
 	below := m.below(s.Root)
 	in := func(inos ...fs.Ino) bool {
-		for _, ino := range inos {
-			if !below[ino] && ino != s.Root {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(inos, func(ino fs.Ino) bool { return !below[ino] && ino != s.Root })
 	}
 	// This does not use fs.Effects, so that the model checks them.
 	switch o := op.(type) {

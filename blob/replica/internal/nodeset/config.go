@@ -1,6 +1,7 @@
 package nodeset
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -62,9 +63,7 @@ func (c *Config) Validate() error {
 	if c.Bad == nil {
 		c.Bad = func(fs.NodeID, fs.BlobID, error) {}
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
 

@@ -82,12 +82,8 @@ func (p *Pool) StageOn(ctx context.Context, id fs.NodeID, to blob.Store, tx blob
 // isRequestError reports errors that are caused by the request, not by the node. Every other node
 // would return the same.
 func isRequestError(err error) bool {
-	for _, refusal := range []error{fs.ErrFenced, fs.ErrInvalid, fs.ErrTooLarge, fs.ErrAccess, fs.ErrReadOnly} {
-		if errors.Is(err, refusal) {
-			return true
-		}
-	}
-	return false
+	refusals := []error{fs.ErrFenced, fs.ErrInvalid, fs.ErrTooLarge, fs.ErrAccess, fs.ErrReadOnly}
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // stageResult returns the nodes that have voted yes, or the error of Stage.

@@ -11,6 +11,7 @@ import (
 	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 )
 
 const (
@@ -63,7 +64,7 @@ func (c *Compressor) enqueue(r Recoding) {
 }
 
 // RequestPass makes Run check all copies soon. It never blocks.
-func (c *Compressor) RequestPass() { notify(c.missed) }
+func (c *Compressor) RequestPass() { broadcast.Notify(c.missed) }
 
 // Run applies the policies to new live copies at once, and to all other copies in passes.
 func (c *Compressor) Run(ctx context.Context) {

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 )
 
 const (
@@ -88,7 +90,7 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 }
 
 // Request makes Run inspect at once, and then as often as after a start. It never blocks.
-func (in *Inspector) Request() { notify(in.requested) }
+func (in *Inspector) Request() { broadcast.Notify(in.requested) }
 
 // inspectExpected checks that the store has all blobs that the metadata lists on this node, and
 // heals missing ones. It reads no data. It returns how many records of the blob table were
@@ -101,9 +103,7 @@ func (in *Inspector) inspectExpected(ctx context.Context) (examined uint64, err 
 			return examined, fmt.Errorf("read the list of blobs: %w", err)
 		}
 		examined += page.Examined
-		if began == 0 {
-			began = page.At.Index
-		}
+		began = cmp.Or(began, page.At.Index)
 		if len(page.Blobs) > 0 {
 			left, err := in.inspectPage(ctx, page.Blobs, nil)
 			if err != nil {

@@ -28,11 +28,3 @@ func eachPage(ctx context.Context, store blob.Store, fn func([]blob.Entry) error
 		after = page[len(page)-1].ID
 	}
 }
-
-// notify signals a channel of capacity 1, unless a signal is pending already.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -13,6 +13,7 @@ import (
 
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/durable"
 	"dfs/fs/retry"
 )
@@ -63,7 +64,7 @@ func (sc *Scrubber) Suspect(id fs.BlobID) {
 }
 
 // Request makes Run begin a new scrub at once, at full speed. It never blocks.
-func (sc *Scrubber) Request() { notify(sc.requested) }
+func (sc *Scrubber) Request() { broadcast.Notify(sc.requested) }
 
 // Progress returns when the last scrub began, and the share of the blobs that it has reached.
 func (sc *Scrubber) Progress() (began time.Time, done float64) {

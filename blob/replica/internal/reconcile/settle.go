@@ -11,6 +11,7 @@ import (
 	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
+	"dfs/fs/broadcast"
 )
 
 const (
@@ -64,18 +65,18 @@ func (s *Settler) Decided(d Decision) {
 	select {
 	case s.decided <- d:
 	default:
-		notify(s.sweep)
+		broadcast.Notify(s.sweep)
 	}
 }
 
 // RequestSweep makes Run sweep soon. It never blocks.
-func (s *Settler) RequestSweep() { notify(s.sweep) }
+func (s *Settler) RequestSweep() { broadcast.Notify(s.sweep) }
 
 // Run settles staged copies: after each decision, when a sweep is requested, and regularly.
 func (s *Settler) Run(ctx context.Context) {
 	tick := time.NewTicker(s.SweepEvery)
 	defer tick.Stop()
-	notify(s.sweep)
+	broadcast.Notify(s.sweep)
 	var failed error // of the last attempt
 	for ctx.Err() == nil {
 		var err error

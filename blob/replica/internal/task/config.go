@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -73,9 +74,7 @@ func (c *KeeperConfig) Validate() error {
 	setDefault(&c.RepairBytesPerSecond, 64<<20)
 	setDefault(&c.ScrubBytesPerSecond, 64<<20)
 	setDefault(&c.CodeBytesPerSecond, 32<<20)
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
 

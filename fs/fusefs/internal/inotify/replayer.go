@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/fusefs/internal/mounthelper"
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/retry"
@@ -96,10 +97,7 @@ func (p *Replayer) scanWatches(ctx context.Context, dev uint64) {
 		before = found
 		p.watched.Store(&watched)
 		if len(watched) > 0 {
-			select {
-			case p.some <- struct{}{}:
-			default:
-			}
+			broadcast.Notify(p.some)
 		}
 		select {
 		case <-tick.C:
