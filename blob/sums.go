@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"dfs/fs"
 )
@@ -22,10 +23,8 @@ type Sums []uint32
 // SumsOf computes the checksums of a blob's data.
 func SumsOf(data []byte) Sums {
 	s := make(Sums, 0, (len(data)+ChunkSize-1)/ChunkSize)
-	for len(data) > 0 {
-		n := min(len(data), ChunkSize)
-		s = append(s, crc32.Checksum(data[:n], castagnoli))
-		data = data[n:]
+	for chunk := range slices.Chunk(data, ChunkSize) {
+		s = append(s, crc32.Checksum(chunk, castagnoli))
 	}
 	return s
 }

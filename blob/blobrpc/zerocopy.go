@@ -60,12 +60,10 @@ func (m *stageMessage) waitReleased() bool {
 	if m.pieces == nil {
 		return true
 	}
-	t := time.NewTimer(releaseTimeout)
-	defer t.Stop()
 	select {
 	case <-m.pieces.released:
 		return true
-	case <-t.C:
+	case <-time.After(releaseTimeout):
 		return false
 	}
 }

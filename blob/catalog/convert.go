@@ -51,10 +51,8 @@ func verdictToPB(v Verdict) *blobpb.Verdict {
 
 // verdictFromPB converts a verdict. An action that only a newer version knows becomes Keep.
 func verdictFromPB(p *blobpb.Verdict) Verdict {
-	v := Verdict{Registered: p.GetRegistered(), Compress: p.GetCompress()}
-	if i := slices.Index(actions, p.GetAction()); i >= 0 {
-		v.Action = Action(i)
-	}
+	action := max(Action(slices.Index(actions, p.GetAction())), Keep)
+	v := Verdict{Action: action, Registered: p.GetRegistered(), Compress: p.GetCompress()}
 	if v.Action == Surplus {
 		v.Blob = infoFromPB(p.GetBlob())
 	}

@@ -79,7 +79,6 @@ func (l *Local) Judge(ctx context.Context, c *Copies) (*Judgment, error) {
 		}
 		for i := range c.List {
 			verdict, e := &j.Verdicts[i], &c.List[i]
-			var err error
 			if verdict.Action, err = actionFor(c.Node, &m, e); err != nil {
 				return err
 			}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 
 	"dfs/cmd/dfsmount/mount"
 	"dfs/fs/fusefs"
@@ -13,8 +12,6 @@ import (
 // The call helper is a second process of this program; see fusefs.Config.Helper.
 
 const callHelperName = "dfsmount-echo"
-
-func isCallHelper(argv0 string) bool { return filepath.Base(argv0) == callHelperName }
 
 // runCallHelper is the helper's main function. It returns the exit code.
 func runCallHelper() int {

@@ -18,7 +18,7 @@ import (
 )
 
 func main() {
-	if isCallHelper(os.Args[0]) {
+	if filepath.Base(os.Args[0]) == callHelperName {
 		os.Exit(runCallHelper())
 	}
 	if isUmountHelper(os.Args[0]) {

@@ -130,26 +130,13 @@ func codeOf(err error) codes.Code {
 }
 
 // busy has the names for which an operation is running.
-type busy struct {
-	mu    sync.Mutex
-	names map[string]bool
-}
+type busy struct{ names sync.Map }
 
 // begin returns ErrBusy if an operation for the name is running. Otherwise the caller calls end
 // after its own.
 func (b *busy) begin(name string) (end func(), err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.names[name] {
+	if _, running := b.names.LoadOrStore(name, true); running {
 		return nil, fmt.Errorf("an earlier call for %s is still running: %w", name, fs.ErrBusy)
 	}
-	if b.names == nil {
-		b.names = map[string]bool{}
-	}
-	b.names[name] = true
-	return func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		delete(b.names, name)
-	}, nil
+	return func() { b.names.Delete(name) }, nil
 }

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -42,10 +43,7 @@ func (rt *route) hasBody() bool { return rt.method == http.MethodPut && rt.selec
 
 // operation is the route's name in metrics.
 func (rt *route) operation() string {
-	if rt.selector != "" {
-		return rt.selector
-	}
-	return strings.ToLower(rt.method)
+	return cmp.Or(rt.selector, strings.ToLower(rt.method))
 }
 
 // findRoute returns the route of a request. It refuses unknown query parameters: a mistyped "?lsit"

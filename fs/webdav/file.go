@@ -1,6 +1,7 @@
 package webdav
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"mime"
@@ -39,10 +40,7 @@ func (i *info) ETag(context.Context) (string, error) { return access.ETag(i.attr
 func (i *info) ContentType(context.Context) (string, error) { return contentType(i.name), nil }
 
 func contentType(name string) string {
-	if t := mime.TypeByExtension(path.Ext(name)); t != "" {
-		return t
-	}
-	return "application/octet-stream"
+	return cmp.Or(mime.TypeByExtension(path.Ext(name)), "application/octet-stream")
 }
 
 // download is a file or directory that is open for reading.

@@ -10,6 +10,7 @@
 package wire
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 )
@@ -53,9 +54,7 @@ func (c *Coder) End() error {
 // Fail records an error that the caller has found, such as a value out of range, and ends the
 // decoding.
 func (c *Coder) Fail(err error) {
-	if c.err == nil {
-		c.err = err
-	}
+	c.err = cmp.Or(c.err, err)
 	if c.decoding {
 		c.buf = nil
 	}

@@ -213,7 +213,7 @@ func (p *Partial) Delete(key []byte) error {
 // Learn adds records that the cluster has sent, if wanted returns true for their inode. The records
 // of an inode replace those that are here; a name that is known already stays as it is.
 func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) bool) error {
-	contents := newContents()
+	contents := &contents{map[fs.Ino]*fs.Layout{}, map[fs.BlobID]fs.BlobInfo{}}
 	defer contents.learn(p)
 	for _, r := range records {
 		if r.Key[0] == record.KeyBlob {

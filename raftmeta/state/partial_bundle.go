@@ -122,10 +122,6 @@ type contents struct {
 	blobs map[fs.BlobID]fs.BlobInfo
 }
 
-func newContents() *contents {
-	return &contents{map[fs.Ino]*fs.Layout{}, map[fs.BlobID]fs.BlobInfo{}}
-}
-
 func (c *contents) addBlob(value []byte) error {
 	var b BlobRecord
 	if err := record.Decode(value, &b); err != nil {

@@ -110,9 +110,8 @@ func nameOf(r *http.Request, a *access.Account) string {
 
 // recordHistory records the activity of the mounts for the web console, until Close.
 func (h *httpPorts) recordHistory(context.Context) error {
-	if h.console == nil {
-		return nil
+	if h.console != nil {
+		h.n.background("history of the web console", h.console.Record)
 	}
-	h.n.background("history of the web console", h.console.Record)
 	return nil
 }

@@ -48,20 +48,15 @@ func (n *Node) staged() []fs.TxStatus {
 		n.log.Warn("cannot list the staged blobs", "err", err)
 		return nil
 	}
-	byTx := map[fs.TxID]*fs.TxStatus{}
-	var order []fs.TxID
+	all := []fs.TxStatus{}
+	indexOf := map[fs.TxID]int{}
 	for _, e := range list {
-		tx := byTx[e.Tx.ID]
-		if tx == nil {
-			tx = &fs.TxStatus{ID: e.Tx.ID, State: fs.TxPrepared, Staged: []fs.NodeID{n.dir.ID}}
-			byTx[e.Tx.ID] = tx
-			order = append(order, e.Tx.ID)
+		if _, ok := indexOf[e.Tx.ID]; !ok {
+			indexOf[e.Tx.ID] = len(all)
+			all = append(all, fs.TxStatus{ID: e.Tx.ID, State: fs.TxPrepared, Staged: []fs.NodeID{n.dir.ID}})
 		}
+		tx := &all[indexOf[e.Tx.ID]]
 		tx.Blobs = append(tx.Blobs, fs.BlobInfo{ID: e.ID, Length: e.Length, Sum: e.Sum, Replicas: []fs.NodeID{n.dir.ID}})
-	}
-	all := make([]fs.TxStatus, 0, len(order))
-	for _, id := range order {
-		all = append(all, *byTx[id])
 	}
 	return all
 }

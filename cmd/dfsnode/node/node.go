@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,7 +34,6 @@ import (
 	"dfs/fs/spans"
 	"dfs/raftmeta"
 	"dfs/raftmeta/consensus"
-	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/space"
 )
 
@@ -75,7 +75,6 @@ type Node struct {
 	ring      *cluster.Ring
 	peers     *peers.Peers // has the same ring, for goroutines that run before it is set
 	grpc      *cluster.Server
-	rpc       *metarpc.Server
 	blobsNow  atomic.Pointer[blobrpc.Server] // nil before the node serves
 	metrics   *nodemetrics.Metrics
 
@@ -192,8 +191,7 @@ func (n *Node) Close() error {
 	done := make(chan error, 1)
 	go func() {
 		var errs []error
-		for i := len(n.closers) - 1; i >= 0; i-- {
-			c := n.closers[i]
+		for _, c := range slices.Backward(n.closers) {
 			if err := c.close(); err != nil {
 				errs = append(errs, fmt.Errorf("close %s: %w", c.name, err))
 			}

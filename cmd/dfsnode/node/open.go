@@ -127,7 +127,7 @@ func (n *Node) openRing(ctx context.Context) (err error) {
 func (n *Node) serve(context.Context) error {
 	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer,
 		Cluster: n.boundCluster, Interceptors: []grpc.UnaryServerInterceptor{n.metrics.RPC.Unary}})
-	n.rpc = metarpc.Register(n.grpc, metarpc.Services{
+	meta := metarpc.Register(n.grpc, metarpc.Services{
 		Meta: n.meta, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
 		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta,
 		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
@@ -156,7 +156,7 @@ func (n *Node) serve(context.Context) error {
 	n.onClose("RPC server", func() error {
 		n.grpc.Stop() // GracefulStop would wait for ever for the streams to mounts
 		serving.Wait()
-		n.rpc.Close()
+		meta.Close()
 		return nil
 	})
 	// Closing runs in reverse order. So the node leaves gossip while it still serves requests, and

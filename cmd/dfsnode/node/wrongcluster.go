@@ -30,8 +30,6 @@ const (
 func (ms *membership) watchWrongJoin(ctx context.Context) error {
 	began := time.Now()
 	var wrong wrongJoin
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		peer := ms.wrongClusterPeer()
 		if wrong.persists(peer, time.Now()) {
@@ -39,13 +37,9 @@ func (ms *membership) watchWrongJoin(ctx context.Context) error {
 				"its disk and formed a new cluster, stop it, and start it with an empty data directory and --join; "+
 				"otherwise correct --join", peer.Reason, ms.n.dir.Path, peer.Node)
 		}
-		if wrong.since.IsZero() && time.Since(began) > wrongJoinPeriod {
+		over := wrong.since.IsZero() && time.Since(began) > wrongJoinPeriod
+		if over || retry.Sleep(ctx, 200*time.Millisecond) != nil {
 			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
 		}
 	}
 }

@@ -45,7 +45,8 @@ func Main(cmd *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	cmd.SetArgs(args)
 	cmd.SetOut(stdout)
 	cmd.SetErr(stderr)
-	cmd.SetUsageTemplate(usageTemplate(cmd))
+	wrapped := fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth) // so that long flag descriptions wrap
+	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages ", wrapped))
 	cmd.SilenceErrors = true
 	cmd.SilenceUsage = true
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fmt.Errorf("%w: %v", config.ErrUsage, err) })
@@ -62,11 +63,6 @@ func Main(cmd *cobra.Command, args []string, stdout, stderr io.Writer) int {
 }
 
 const helpWidth = 100
-
-// usageTemplate returns cobra's template for --help, changed so that long flag descriptions wrap.
-func usageTemplate(cmd *cobra.Command) string {
-	return strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages ", fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth))
-}
 
 // NoArgs refuses arguments, for commands without subcommands. The error of cobra.NoArgs would call
 // the argument an unknown command.

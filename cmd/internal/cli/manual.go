@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -50,12 +51,7 @@ func manual(cmd *cobra.Command) string {
 // pageName returns the name of a command's page: dfs-node-ls for "dfs node ls".
 func pageName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 
-func section(cmd *cobra.Command) string {
-	if s := cmd.Root().Annotations[Section]; s != "" {
-		return s
-	}
-	return "1"
-}
+func section(cmd *cobra.Command) string { return cmp.Or(cmd.Root().Annotations[Section], "1") }
 
 func isListed(cmd *cobra.Command) bool { return cmd.IsAvailableCommand() && cmd.Name() != "completion" }
 

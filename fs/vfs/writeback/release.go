@@ -66,10 +66,6 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 // isClean reports whether an inode has no data to flush or offload.
 func (w *Writer) isClean(ino fs.Ino) bool { return !w.offloads.has(ino) && !w.IsUnflushed(ino) }
 
-// released cancels the offload of a file, because other mounts may write to it from now on. Data
-// that was committed inline after the lease was closed stays inline.
-func (w *Writer) released(ino fs.Ino) { w.offloads.remove(ino) }
-
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
 // mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses
 // the same link and goes first.

@@ -1,6 +1,7 @@
 package statetest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -281,13 +282,7 @@ func (m *Model) compareCluster(v state.View) error {
 	if least, err := v.MinReplicas(); err != nil || m.initialized && least != m.minReplicas() {
 		return fmt.Errorf("at least %d replicas (%w), in the model %d", least, err, m.minReplicas())
 	}
-	if err := m.compareAccounts(v); err != nil {
-		return err
-	}
-	if err := m.compareTokens(v); err != nil {
-		return err
-	}
-	return m.compareOutcomes(v)
+	return cmp.Or(m.compareAccounts(v), m.compareTokens(v), m.compareOutcomes(v))
 }
 
 // compareOutcomes compares View.Outcome for every transaction that a live session may have sent.

@@ -235,12 +235,7 @@ func (g *Generator) subtree() string {
 }
 
 func (g *Generator) end(c *client) command.Command {
-	for n := range g.sessions {
-		if g.sessions[n] == c {
-			g.sessions = append(g.sessions[:n:n], g.sessions[n+1:]...)
-			break
-		}
-	}
+	g.sessions = slices.DeleteFunc(g.sessions, func(other *client) bool { return other == c })
 	g.ended = append(g.ended, c)
 	return &command.EndSession{Session: c.ID, Epoch: c.Epoch, Expired: g.choose(2) == 0}
 }

@@ -150,13 +150,9 @@ func (g *Generator) setACL() fs.Op {
 // owner, 2 a named user, 4 the group, 8 a named group, 16 the mask, and 32 all others.
 func (g *Generator) acl() []byte {
 	tags := []byte{1}
-	for range g.choose(3) {
-		tags = append(tags, 2)
-	}
+	tags = append(tags, slices.Repeat([]byte{2}, g.choose(3))...)
 	tags = append(tags, 4)
-	for range g.choose(2) {
-		tags = append(tags, 8)
-	}
+	tags = append(tags, slices.Repeat([]byte{8}, g.choose(2))...)
 	if len(tags) > 2 && g.choose(10) > 0 || g.choose(4) == 0 {
 		tags = append(tags, 16)
 	}

@@ -1,6 +1,7 @@
 package statetest
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 
@@ -44,10 +45,7 @@ func aclPerm(v string, tag byte) int {
 // aclClasses returns the offsets of the permissions that the mode shows for owner, group and
 // others.
 func aclClasses(v string) [3]int {
-	group := aclPerm(v, 4)
-	if mask := aclPerm(v, 16); mask != 0 {
-		group = mask
-	}
+	group := cmp.Or(aclPerm(v, 16), aclPerm(v, 4))
 	return [3]int{aclPerm(v, 1), group, aclPerm(v, 32)}
 }
 

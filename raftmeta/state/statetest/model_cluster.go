@@ -53,11 +53,7 @@ func (m *Model) tx(t *fs.Tx) state.Reply {
 	}
 	s.results[t.ID.Seq] = result
 	s.done = max(s.done, min(t.Done, t.ID.Seq))
-	for seq := range s.results {
-		if seq < s.done {
-			delete(s.results, seq)
-		}
-	}
+	maps.DeleteFunc(s.results, func(seq uint64, _ *fs.TxResult) bool { return seq < s.done })
 	return state.Reply{Tx: result}
 }
 
@@ -142,7 +138,7 @@ func (m *Model) setReplicas(c *command.SetReplicas) fs.Code {
 			list = append(list, id)
 		}
 	}
-	if code := m.mayHaveReplicas(b, list, c.Add); code != fs.CodeOK {
+	if code := m.mayHaveReplicas(b, list); code != fs.CodeOK {
 		return code
 	}
 	b.info.Replicas = list

@@ -13,7 +13,7 @@ import (
 )
 
 // mayHaveReplicas returns the error of a SetReplicas after which these nodes have a blob.
-func (m *Model) mayHaveReplicas(b *blob, list, added []fs.NodeID) fs.Code {
+func (m *Model) mayHaveReplicas(b *blob, list []fs.NodeID) fs.Code {
 	left := m.countMembers(list)
 	if b.stripe.IsZero() {
 		if left == 0 {

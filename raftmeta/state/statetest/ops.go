@@ -111,12 +111,8 @@ func (m *Model) inScope(s *session, op fs.Op) bool {
 	case *fs.Setattr:
 		return in(o.Ino)
 	case *fs.Write:
-		for _, e := range o.Extents {
-			if !e.Inline() && e.Blob.Session != s.ID {
-				return false
-			}
-		}
-		return in(o.Ino)
+		foreign := func(e fs.Extent) bool { return !e.Inline() && e.Blob.Session != s.ID }
+		return in(o.Ino) && !slices.ContainsFunc(o.Extents, foreign)
 	case *fs.Allocate:
 		return in(o.Ino)
 	case *fs.Clone:

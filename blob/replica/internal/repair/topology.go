@@ -190,10 +190,7 @@ func (from *member) betterPlaces(free []*member, zones map[string]int) []fs.Node
 			even = append(even, to.ID)
 		}
 	}
-	if spread != nil {
-		return spread
-	}
-	return even
+	return cmp.Or(spread, even)
 }
 
 // leastNeeded returns the best replica to remove: in the zone with the most replicas, the one on

@@ -126,17 +126,17 @@ func (a *audit) blobFlag(p *blobPart, key, value []byte) error {
 		a.fault("blob %v has a key of kind %c, but is missing", id, key[0])
 		return nil
 	}
-	if key[0] == record.KeyGarbage {
+	switch key[0] {
+	case record.KeyGarbage:
 		b.garbage = true
 		a.found.Garbage++
 		return record.Decode(value, &record.Garbage{})
-	}
-	if key[0] == record.KeyMisplaced {
+	case record.KeyMisplaced:
 		b.misplaced = true
-		return record.Decode(value, &record.Empty{})
+	default:
+		b.underReplicated = true
+		a.found.UnderReplicated++
 	}
-	b.underReplicated = true
-	a.found.UnderReplicated++
 	return record.Decode(value, &record.Empty{})
 }
 

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -92,9 +93,7 @@ func (a *audit) find(p *inodePart, ino fs.Ino) *record.Inode {
 		return nil
 	}
 	i, err := record.ReadInode(a.r, ino)
-	if err != nil && p.err == nil {
-		p.err = err
-	}
+	p.err = cmp.Or(p.err, err)
 	return i
 }
 

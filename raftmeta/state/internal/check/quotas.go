@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -103,20 +104,13 @@ func (i *inodeCount) parents() []fs.Ino {
 // toVisit reports whether the quota scan still has to visit a directory.
 func (a *audit) toVisit(p *inodePart, dir fs.Ino) bool {
 	ok, err := record.Has(a.r, record.WalkKey(dir))
-	if err != nil && p.err == nil {
-		p.err = err
-	}
+	p.err = cmp.Or(p.err, err)
 	return ok
 }
 
 // liesIn reports whether tree equals in, or lies inside it.
 func (a *audit) liesIn(tree, in fs.Ino) bool {
-	for _, t := range a.enclosingTrees(tree) {
-		if t == in {
-			return true
-		}
-	}
-	return in == 0
+	return slices.Contains(a.enclosingTrees(tree), in) || in == 0
 }
 
 func (a *audit) checkAccounts() error {

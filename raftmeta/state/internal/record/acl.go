@@ -1,6 +1,9 @@
 package record
 
-import "encoding/binary"
+import (
+	"cmp"
+	"encoding/binary"
+)
 
 // The rules of POSIX ACLs, as Linux implements them (fs/posix_acl.c). acl(5) explains the terms.
 
@@ -102,12 +105,7 @@ func (a ACL) Of(tag uint16) *aclEntry {
 
 // group returns the entry that the mode's group bits stand for: the mask if there is one, else the
 // owning group.
-func (a ACL) group() *aclEntry {
-	if mask := a.Of(ACLMask); mask != nil {
-		return mask
-	}
-	return a.Of(ACLGroupObj)
-}
+func (a ACL) group() *aclEntry { return cmp.Or(a.Of(ACLMask), a.Of(ACLGroupObj)) }
 
 // Mode returns the permission bits that correspond to the ACL.
 func (a ACL) Mode() uint32 {

@@ -138,12 +138,7 @@ func (r *Node) wire(c *wire.Coder) {
 
 // version returns the record version that r needs. Versions of dfs that cannot drain nodes know only
 // version 1.
-func (r *Node) version() byte {
-	if r.Draining {
-		return 2
-	}
-	return recordVersion
-}
+func (r *Node) version() byte { return version2If(r.Draining) }
 
 // ListedNode returns a removed node that blobs may still list as a replica, or "" if there is none.
 func ListedNode(r Reader) (id fs.NodeID, n Node, err error) {

@@ -15,6 +15,15 @@ const recordVersion = 1
 // versioned is a record with several format versions. Its wire method reads all of them.
 type versioned interface{ version() byte }
 
+// version2If returns the format version of a record with two formats. The record stays in the first
+// format unless it needs the second, so that older versions of dfs can read it.
+func version2If(needed bool) byte {
+	if needed {
+		return 2
+	}
+	return recordVersion
+}
+
 // newestVersion returns the newest format version of a record that this build can read.
 func newestVersion(r Value) byte {
 	// partial: the other records have one version

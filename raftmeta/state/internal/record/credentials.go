@@ -37,12 +37,7 @@ func (r *Login) wire(c *wire.Coder) {
 	}
 }
 
-func (r *Login) version() byte {
-	if r.CertificatesFrom != 0 {
-		return 2
-	}
-	return recordVersion
-}
+func (r *Login) version() byte { return version2If(r.CertificatesFrom != 0) }
 
 func Logins(r Reader) (list []fs.Account, err error) {
 	err = List(r, KeyLogin, nil, func(key []byte, l *Login) bool {

@@ -50,13 +50,7 @@ func (r *Inode) wire(c *wire.Coder) {
 	}
 }
 
-// version returns the record version that i needs.
-func (i *Inode) version() byte {
-	if i.Counted {
-		return 2
-	}
-	return recordVersion
-}
+func (i *Inode) version() byte { return version2If(i.Counted) }
 
 // CurrentCharge returns what the inode costs in its present state.
 func (i *Inode) CurrentCharge() Charge {

@@ -2,6 +2,7 @@ package record
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"github.com/google/btree"
@@ -34,10 +35,7 @@ func Scan(r Reader, from, to []byte, fn func(key, value []byte) (more bool, err 
 		failed = err
 		return more && err == nil
 	})
-	if failed != nil {
-		return failed
-	}
-	return err
+	return cmp.Or(failed, err)
 }
 
 // Each scans the keys of one kind. If past is not nil it starts after that key.

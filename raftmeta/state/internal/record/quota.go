@@ -43,12 +43,7 @@ func (a *Account) wire(c *wire.Coder) {
 
 // version returns the record version that a needs. Versions of dfs that have no policies know only
 // version 1.
-func (a *Account) version() byte {
-	if !a.Policy.IsZero() {
-		return 2
-	}
-	return recordVersion
-}
+func (a *Account) version() byte { return version2If(!a.Policy.IsZero()) }
 
 // State returns the state of a tree's quota, as shown to operators.
 func (a *Account) State() string {

@@ -67,12 +67,7 @@ func (r *Snapshot) wire(c *wire.Coder) {
 	}
 }
 
-func (r *Snapshot) version() byte {
-	if r.Origin != "" {
-		return 2
-	}
-	return recordVersion
-}
+func (r *Snapshot) version() byte { return version2If(r.Origin != "") }
 
 // MadeBy returns the origin of the snapshot, whether it was recorded or not.
 func (r *Snapshot) MadeBy() fs.SnapshotOrigin {
