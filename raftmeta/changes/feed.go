@@ -116,7 +116,7 @@ func (f *Feed) Publish(entries []*Entry, upto uint64) {
 		}
 	}
 	f.upto = fs.Position{Index: upto, N: allOfEntry}
-	f.wake()
+	f.changed.Announce()
 }
 
 // Lose records that the changes up to an index are unknown, for example because a snapshot was
@@ -132,10 +132,6 @@ func (f *Feed) Lose(upto uint64) {
 	f.list, f.bytes = nil, 0
 	f.from = fs.Position{Index: upto, N: allOfEntry}
 	f.upto = f.from
-	f.wake()
-}
-
-func (f *Feed) wake() {
 	f.changed.Announce()
 }
 

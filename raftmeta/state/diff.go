@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -180,20 +179,11 @@ func (d *diff) merge(dir string, old, now []named) error {
 		d.found = append(d.found, fs.SnapshotChange{Kind: kind, Type: e.Type, Path: strings.TrimSuffix(dir, "/") + "/" + e.name})
 	}
 	for len(old)+len(now) > 0 {
-		order := 0
 		switch {
-		case len(old) == 0:
-			order = 1
-		case len(now) == 0:
-			order = -1
-		default:
-			order = cmp.Compare(old[0].name, now[0].name)
-		}
-		switch {
-		case order < 0:
+		case len(now) == 0 || len(old) > 0 && old[0].name < now[0].name:
 			add(fs.DiffRemoved, &old[0])
 			old = old[1:]
-		case order > 0:
+		case len(old) == 0 || old[0].name > now[0].name:
 			add(fs.DiffAdded, &now[0])
 			now = now[1:]
 		default:

@@ -97,7 +97,7 @@ func (b ScopedView) Getattr(ino fs.Ino) (fs.Attr, error) {
 		a, _, err := b.snapshotDir(dir)
 		return a, err
 	}
-	a, err := readInScope(b, ino, func(v View, ino fs.Ino) (fs.Attr, error) { return v.Getattr(ino) })
+	a, err := readInScope(b, ino, View.Getattr)
 	b.s.HideParent(&a)
 	return a, err
 }
@@ -105,7 +105,7 @@ func (b ScopedView) Getattr(ino fs.Ino) (fs.Attr, error) {
 // InodeRecords is View.InodeRecords. For a session that is bound to a subtree it leaves out the
 // numbers of inodes outside.
 func (b ScopedView) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
-	list, err := readInScope(b, ino, func(v View, ino fs.Ino) ([]fs.Record, error) { return v.InodeRecords(ino) })
+	list, err := readInScope(b, ino, View.InodeRecords)
 	if err != nil || len(list) == 0 || !b.s.Bound() {
 		return list, err
 	}
@@ -146,9 +146,7 @@ func (b ScopedView) Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing,
 }
 
 // Readlink is View.Readlink.
-func (b ScopedView) Readlink(ino fs.Ino) (string, error) {
-	return readInScope(b, ino, func(v View, ino fs.Ino) (string, error) { return v.Readlink(ino) })
-}
+func (b ScopedView) Readlink(ino fs.Ino) (string, error) { return readInScope(b, ino, View.Readlink) }
 
 // Layout is View.Layout. For a session whose certificate restricts it to a subtree (Claims) it
 // hides the blobs' checksums, because a blob may also contain data of other files.
@@ -169,7 +167,7 @@ func (b ScopedView) Getxattr(ino fs.Ino, name string) ([]byte, error) {
 
 // Listxattr is View.Listxattr.
 func (b ScopedView) Listxattr(ino fs.Ino) ([]string, error) {
-	return readInScope(b, ino, func(v View, ino fs.Ino) ([]string, error) { return v.Listxattr(ino) })
+	return readInScope(b, ino, View.Listxattr)
 }
 
 // Statfs is View.Statfs.

@@ -118,12 +118,7 @@ func (v clusterView) SnapshotSchedule() (fs.SnapshotSchedule, error) {
 // ForgettingHistory reports whether a removed snapshot still has records.
 func (v clusterView) ForgettingHistory() (bool, error) {
 	all, err := record.Snapshots(v.r, 0)
-	for _, s := range all {
-		if s.Removed {
-			return true, err
-		}
-	}
-	return false, err
+	return slices.ContainsFunc(all, func(s record.NumberedSnapshot) bool { return s.Removed }), err
 }
 
 // SnapshotsStatus counts the snapshots, and lists the last ones that the cluster has removed.
@@ -291,9 +286,9 @@ func (v View) InSnapshot(name string) (View, error) {
 	if err != nil {
 		return v, err
 	}
-	n := slices.IndexFunc(list, func(s record.NumberedSnapshot) bool { return s.Name == name && !s.Removed })
-	if n < 0 {
-		return v, fmt.Errorf("snapshot %q: %w", name, fs.ErrNotExist)
+	n, err := findSnapshot(list, name)
+	if err != nil {
+		return v, err
 	}
 	return inPast(v.r, list[n:]), nil
 }
