@@ -8,7 +8,6 @@ import (
 	"dfs/fs"
 )
 
-// run runs one test with a new store.
 func (s *suite) run(t *testing.T, name string, test func(s tester)) {
 	t.Run(name, func(t *testing.T) { test(tester{t, s.open(t)}) })
 }

@@ -83,7 +83,6 @@ func (s tester) mustDelete(ids ...fs.BlobID) {
 	}
 }
 
-// checkBlob checks that the store returns all bytes of b.
 func (s tester) checkBlob(b *blob.Blob) {
 	s.t.Helper()
 	s.checkRange(b, 0, uint32(len(b.Data)))

@@ -35,7 +35,6 @@ func infoFromPB(p *blobpb.BlobInfo) fs.BlobInfo {
 		Replicas: convert(p.GetReplicas(), func(id string) fs.NodeID { return fs.NodeID(id) })}
 }
 
-// actions are the actions in the protocol, by Action.
 var actions = []blobpb.Verdict_Action{
 	Keep: blobpb.Verdict_KEEP, Commit: blobpb.Verdict_COMMIT, Drop: blobpb.Verdict_DROP,
 	Surplus: blobpb.Verdict_SURPLUS, Unknown: blobpb.Verdict_UNKNOWN,

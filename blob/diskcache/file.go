@@ -86,7 +86,6 @@ func sizeOnDisk(info os.FileInfo) int64 {
 	return info.Size()
 }
 
-// bits returns the bits of the chunks in [from, to) of a blob.
 func bits(from, to uint32) uint64 {
 	n := blob.Chunks(to - from)
 	return (1<<n - 1) << (from / blob.ChunkSize)

@@ -141,7 +141,6 @@ func (c *Client) take() (found *clientConn) {
 	return found
 }
 
-// takeIdle returns an idle connection, or nil.
 func (c *Client) takeIdle() (found *clientConn) {
 	var ended []*clientConn
 	c.mu.Lock()

@@ -70,7 +70,6 @@ func twoArgs(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// run runs dfsmount with equivalent arguments.
 func (h *mountHelper) run(cmd *cobra.Command, env []string, args []string) error {
 	translated, err := h.translate(args)
 	if err != nil {

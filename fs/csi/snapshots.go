@@ -13,7 +13,6 @@ import (
 	"dfs/fs"
 )
 
-// snapshot is a snapshot that CreateSnapshot has made.
 type snapshot struct {
 	fs.Snapshot
 	id snapshotID

@@ -113,7 +113,6 @@ func await(ctx context.Context, order func(uint64) (uint64, error), progress fun
 	}
 }
 
-// restorer makes the copies.
 type restorer struct {
 	fs      *vfs.FS
 	cache   *kernelcache.Cache
@@ -142,7 +141,6 @@ func (s *restorer) prepare(r *protocol.Request, value string) error {
 	return nil
 }
 
-// ioctl handles restoreIoctl.
 func (s *restorer) ioctl(r *protocol.Request, arg, reply []byte) (err error) {
 	v, ok := s.running.Load(r.Ino())
 	if !ok {

@@ -73,7 +73,6 @@ func (c *call) receive(parent fs.Ino, in *idleReader) (*vfs.Handle, error) {
 	return h, nil
 }
 
-// fill copies the body to h.
 func (c *call) fill(h *vfs.Handle, in *idleReader, buf []byte) error {
 	for off := uint64(0); ; {
 		n, end, err := in.fill(buf)

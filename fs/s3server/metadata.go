@@ -48,7 +48,6 @@ func (m metadata) encode() []byte {
 	return text
 }
 
-// headers are the headers that S3 stores with an object.
 type headers struct {
 	ContentType        string `json:",omitempty"`
 	ContentEncoding    string `json:",omitempty"`

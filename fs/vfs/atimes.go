@@ -86,7 +86,6 @@ func (u atimeUpdater) sendAtimes(ctx context.Context) {
 	}
 }
 
-// sendLastAtimes is sendAtimes for Close.
 func (u atimeUpdater) sendLastAtimes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastAtimesMax)
 	defer cancel()

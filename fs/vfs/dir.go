@@ -164,7 +164,6 @@ func (f *FS) List(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (
 	}
 }
 
-// before returns the entries with a cookie below end.
 func before(entries []fs.Dirent, end fs.Cookie) []fs.Dirent {
 	n := sort.Search(len(entries), func(i int) bool { return entries[i].Cookie >= end })
 	return entries[:n]

@@ -106,7 +106,6 @@ func (p entries) locate(at dirEntry) *location {
 	return w
 }
 
-// locations returns the locations of all names of an inode.
 func (p entries) locations(ino fs.Ino) []*location {
 	if ino == fs.RootIno {
 		return []*location{{path: "/"}}

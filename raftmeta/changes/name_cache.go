@@ -53,7 +53,6 @@ func (n *nameCache) drop(dir, ino fs.Ino, name string) {
 	}
 }
 
-// lookup returns a name of an inode in a directory that has one.
 func (n *nameCache) lookup(v state.View, dir, ino fs.Ino) (string, error) {
 	for {
 		if name, ok := n.names[nameKey{dir, ino}]; ok {

@@ -70,7 +70,6 @@ func (m *Manager) leaveName(n fs.Name, l *nameLock) {
 	}
 }
 
-// sorted sorts names and removes duplicates.
 func sorted(names []fs.Name) []fs.Name {
 	slices.SortFunc(names, compareNames)
 	return slices.Compact(names)

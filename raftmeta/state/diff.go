@@ -61,7 +61,6 @@ func (v View) SnapshotDiff(from, to string, at fs.DiffPosition) (changes []fs.Sn
 	return d.found, fs.DiffPosition{}, nil
 }
 
-// findSnapshot returns the place of a snapshot in the list of all.
 func findSnapshot(all []record.NumberedSnapshot, name string) (int, error) {
 	at := slices.IndexFunc(all, func(s record.NumberedSnapshot) bool { return s.Name == name && !s.Removed })
 	if at < 0 {

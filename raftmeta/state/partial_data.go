@@ -9,7 +9,6 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// fileExtentsMax bounds the extents of one file in a Partial.
 const fileExtentsMax = 64 << 10
 
 // fileMap says which extents of a file are in a Partial: all that overlap the known ranges.

@@ -335,7 +335,6 @@ func (f *NamedFiles) Count(key, value []byte) error {
 // Level returns the feature level of the records that were counted.
 func (f *NamedFiles) Level() uint64 { return f.counters.Level }
 
-// isOfOrphan reports whether a key is that of an extent of an orphan.
 func (f *NamedFiles) isOfOrphan(key []byte) bool {
 	if key[0] != record.KeyExtent {
 		return false

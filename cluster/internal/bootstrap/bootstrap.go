@@ -21,7 +21,6 @@ import (
 	"dfs/fs"
 )
 
-// Timing of the bootstrap.
 const (
 	// how long the N lowest candidates must stay the same before one proposes
 	stableTime = time.Second

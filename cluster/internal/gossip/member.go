@@ -141,7 +141,6 @@ func (t *table) at(e *memberEntry, now time.Time) Member {
 	return m
 }
 
-// get returns the member with this id, or a zero Member.
 func (t *table) get(id fs.NodeID, now time.Time) Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -20,7 +20,6 @@ import (
 	"dfs/fs/retry"
 )
 
-// Limits of the listener.
 const (
 	// for TLS and the preamble, and for the request of a machine that enrols
 	preambleTimeout = 3 * time.Second

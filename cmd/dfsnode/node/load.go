@@ -14,7 +14,6 @@ func (n *Node) details(id fs.NodeID) raftmeta.NodeDetails {
 	return raftmeta.NodeDetails{Applied: m.Applied, Version: m.Version}
 }
 
-// load returns the load that this node reports by gossip.
 func (n *Node) load() fs.Load {
 	l := n.sampler.Load()
 	if s := n.blobsNow.Load(); s != nil {

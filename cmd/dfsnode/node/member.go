@@ -203,7 +203,6 @@ const (
 	noLeaderPeriod = 10 * time.Second
 )
 
-// self describes this node to the leader.
 func (ms *membership) self() (fs.NodeInfo, error) {
 	n := ms.n
 	term, err := n.meta.Term()
@@ -270,7 +269,6 @@ func (ms *membership) nameTaken(err error) error {
 		"until dfs doctor reports no blobs that lack replicas", err, ms.n.dir.Path)
 }
 
-// removedError returns the error with which a removed node ends.
 func (ms *membership) removedError(id string) error {
 	ms.n.log.Error("stopping: this node was removed from its cluster", "node", ms.n.dir.ID, "cluster", id)
 	return fmt.Errorf("node %s, cluster %s: %w; to use this machine again, delete %s and start dfsnode with another "+

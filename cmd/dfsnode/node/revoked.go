@@ -62,7 +62,6 @@ func (cs *certificates) readRevoked(ctx context.Context) error {
 	return nil
 }
 
-// nodeCertificates is the fs.Certificates that a node serves.
 type nodeCertificates struct {
 	fs.Certificates
 	n *Node

@@ -18,7 +18,6 @@ import (
 	"dfs/cmd/internal/config"
 )
 
-// The exit codes.
 const (
 	ExitOK     = 0
 	ExitFailed = 1

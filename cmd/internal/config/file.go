@@ -12,7 +12,6 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// entry is one option in a file.
 type entry struct {
 	name, value string // the value in the form that a flag accepts: a list is comma-separated
 	items       int    // of a list

@@ -285,7 +285,6 @@ func (n *Node) validateTLS() error {
 	return nil
 }
 
-// policy checks that name is a placement policy.
 func policy(flag, name string) error {
 	switch name {
 	case "random", "round-robin", "weighted", "p2c":

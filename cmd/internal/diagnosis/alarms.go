@@ -9,7 +9,6 @@ import (
 	"dfs/fs"
 )
 
-// Thresholds of the alarms.
 const (
 	replicasSafe = 3    // with fewer copies, a second failure during a repair can lose data
 	freeShareMin = 0.10 // share of free space below which a disk is nearly full

@@ -87,7 +87,6 @@ func (b *bench) sync() error {
 	})
 }
 
-// large measures one large file.
 func (b *bench) large() error {
 	path, mib := filepath.Join(b.dir, "large"), float64(b.FileBytes)/(1<<20)
 	data := make([]byte, chunk)

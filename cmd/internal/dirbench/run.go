@@ -62,7 +62,6 @@ func Run(ctx context.Context, o Options, report func(Result)) (err error) {
 	return nil
 }
 
-// once measures work that does n units.
 func (b *bench) once(name, unit string, n float64, work func() error) error {
 	if err := b.ctx.Err(); err != nil {
 		return err

@@ -114,7 +114,6 @@ func (c *Cache) Has(w Want) bool {
 // chunkEnd returns the end of the part of a chunk that begins at an offset.
 func (w *Want) chunkEnd(from uint32) uint32 { return min((from/blob.ChunkSize+1)*blob.ChunkSize, w.To) }
 
-// cut returns a part of what is wanted.
 func (w Want) cut(from, to uint32) Want {
 	if w.File != nil {
 		file := *w.File

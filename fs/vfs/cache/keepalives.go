@@ -8,7 +8,6 @@ import (
 	"dfs/fs/broadcast"
 )
 
-// releasesMax bounds the released leases in one keepalive.
 const releasesMax = 16384
 
 // keepalives renews the leases, and queues released ones for the next keepalive.

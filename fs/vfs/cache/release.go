@@ -77,7 +77,6 @@ func (rl *releaser) release(inos []fs.Ino) (begun []fs.Ino) {
 	return rl.beginRelease(inos)
 }
 
-// revoke takes in revocations from the leader.
 func (rl *releaser) revoke(list []fs.Revocation) {
 	var held []fs.Ino
 	for _, r := range list {

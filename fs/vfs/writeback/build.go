@@ -38,7 +38,6 @@ type attempt struct {
 	longest uint64     // the longest range of a file that one of them maps, bytes
 }
 
-// attemptPart is the share of one part in an attempt.
 type attemptPart struct {
 	*part
 	runs      []dirty.Segments // one for each Write operation

@@ -68,7 +68,6 @@ func (f *flusher) StartCommit() {
 	}
 }
 
-// current returns the open job, or nil.
 func (q *journalJobs) current() *job {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -91,7 +90,6 @@ func (q *journalJobs) oldest(count int) *job {
 	return q.jobs[0]
 }
 
-// uncommittedInodes returns how many inodes the journal creates.
 func (q *journalJobs) uncommittedInodes() (n uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -42,7 +42,6 @@ func (t *inodeTable) useIfPresent(ino fs.Ino) *Inode {
 	return n
 }
 
-// ifInUse calls fn with an inode if that is in use.
 func (t *inodeTable) ifInUse(ino fs.Ino, fn func(*Inode)) {
 	if n := t.useIfPresent(ino); n != nil {
 		defer n.Release()

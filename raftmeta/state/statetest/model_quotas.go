@@ -205,7 +205,6 @@ func (m *Model) quotaScan() {
 	m.joinFiles(found)
 }
 
-// removeTree dissolves a tree.
 func (m *Model) removeTree(root fs.Ino) {
 	outer := m.inodes[root].outer
 	m.inodes[root].outer = 0

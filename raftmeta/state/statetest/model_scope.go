@@ -47,7 +47,6 @@ func (s *session) placeNameless(m *Model, op fs.Op) fs.Code {
 	return fs.CodeOK
 }
 
-// hideParent hides the parent of the session's root in a result.
 func (s *session) hideParent(r fs.Result) fs.Result {
 	for _, a := range []*fs.Attr{&r.Attr, &r.Parent, &r.Replaced} {
 		if a.Ino == s.Root && s.Root != fs.RootIno && a.Parent != 0 {

@@ -27,7 +27,6 @@ type Computation struct {
 	HedgeDelay, Timeout time.Duration
 }
 
-// NewComputation prepares the computation of the blob id of a stripe.
 func (p *Pool) NewComputation(s *catalog.Stripe, id fs.BlobID) (*Computation, error) {
 	at := slices.IndexFunc(s.Blobs, func(m fs.BlobInfo) bool { return m.ID == id })
 	if at < 0 {

@@ -75,7 +75,6 @@ type Order func([]fs.NodeInfo) []fs.NodeInfo
 // Request is a kind of request. Each kind has its own typical duration.
 type Request uint8
 
-// The kinds of requests.
 const (
 	StageRequest Request = iota
 	GetRequest
@@ -93,7 +92,6 @@ type noObserver struct{}
 
 func (noObserver) Begin(fs.NodeID, Request) func(error) { return func(error) {} }
 
-// shuffled is the default Order.
 func shuffled(nodes []fs.NodeInfo) []fs.NodeInfo {
 	out := slices.Clone(nodes)
 	rand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })

@@ -42,7 +42,6 @@ type success[T any] struct {
 	value T
 }
 
-// request is an in-flight request.
 type request struct {
 	start time.Duration
 	// lastProgress is when bytes were last sent to the node (blob.WithProgress), in nanoseconds.

@@ -58,7 +58,6 @@ func stageHedgeDelay(p95 time.Duration) time.Duration {
 	return clamp(3*p95, stageHedgeDelayMin, max(stageHedgeDelayMax, p95/2))
 }
 
-// vote stages the blob on one node.
 func (p *Pool) vote(ctx context.Context, n fs.NodeInfo, tx blob.Tx, b *blob.Blob) (fs.NodeID, error) {
 	store, err := p.Store(n)
 	if err != nil {

@@ -37,7 +37,6 @@ type Inspector struct {
 	requested chan struct{}
 }
 
-// NewInspector returns an Inspector that settles copies with s.
 func NewInspector(s *Settler) *Inspector {
 	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1)}
 }
@@ -165,7 +164,6 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 // healsLogged is the largest number of heals in a page that are logged one by one.
 const healsLogged = 8
 
-// listRange lists the store's blobs with ids in [from, to].
 func (in *Inspector) listRange(ctx context.Context, from, to fs.BlobID) (map[fs.BlobID]blob.Entry, error) {
 	held := map[fs.BlobID]blob.Entry{}
 	for after := task.JustBelow(from); ; {

@@ -38,7 +38,6 @@ type Scrubber struct {
 	progress  atomic.Pointer[Scrub] // a copy
 }
 
-// NewScrubber returns a Scrubber that heals copies with in.
 func NewScrubber(in *Inspector) *Scrubber {
 	return &Scrubber{Env: in.Env, Rate: rate.NewLimiter(rate.Limit(in.ScrubBytesPerSecond), fs.BlobMax), inspector: in,
 		suspects: make(chan fs.BlobID, suspectsMax), requested: make(chan struct{}, 1)}

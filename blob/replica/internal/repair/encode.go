@@ -44,7 +44,6 @@ type Encoder struct {
 	encoderTerm
 }
 
-// encoderTerm is the state of an Encoder in one leader term.
 type encoderTerm struct {
 	ages
 	term uint64
@@ -60,7 +59,6 @@ type encoderTerm struct {
 	nextStripePass time.Time    // no StripePass begins earlier
 }
 
-// NewEncoder returns an Encoder that makes copies with c.
 func NewEncoder(c *Copier) *Encoder {
 	return &Encoder{Copier: c, MinLength: encodeMin, rate: rate.NewLimiter(rate.Limit(c.CodeBytesPerSecond), fs.BlobMax)}
 }

@@ -21,7 +21,6 @@ import (
 
 type Result int
 
-// The results of a round.
 const (
 	Idle       Result = iota // there was nothing to do
 	Progressed               // some work was done

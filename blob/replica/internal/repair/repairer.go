@@ -31,7 +31,6 @@ type Repairer struct {
 	progress  fs.Relocation
 }
 
-// NewRepairer returns a Repairer that makes copies with c.
 func NewRepairer(c *Copier) *Repairer {
 	r := &Repairer{Copier: c, rate: rate.NewLimiter(rate.Limit(c.RepairBytesPerSecond), fs.BlobMax)}
 	r.begin(0)

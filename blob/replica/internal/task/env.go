@@ -29,7 +29,6 @@ type Counters struct {
 	Unknown, Missing, Whole                                                atomic.Uint64
 }
 
-// NewEnv returns the Env for a valid configuration.
 func NewEnv(cfg KeeperConfig) *Env {
 	return &Env{KeeperConfig: cfg, Pool: nodeset.PoolOf(cfg.Set), Log: cfg.Logger.With("node", cfg.Node),
 		computing: make(chan struct{}, computeMax), computingWhole: make(chan struct{}, computeWholeMax)}

@@ -29,7 +29,6 @@ type Tracker struct {
 	standIns atomic.Uint64
 }
 
-// New returns a Tracker without a Mover.
 func New(conn *protocol.Conn, cache *kernelcache.Cache) *Tracker {
 	return &Tracker{conn: conn, cache: cache}
 }

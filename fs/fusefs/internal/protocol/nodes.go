@@ -34,7 +34,6 @@ func (c *Conn) InoOf(node uint64) fs.Ino {
 	return fs.Ino(node)
 }
 
-// NodeOf is the inverse of InoOf.
 func (c *Conn) NodeOf(ino fs.Ino) uint64 {
 	if ino == c.FS.Root() {
 		return fuse.FUSE_ROOT_ID

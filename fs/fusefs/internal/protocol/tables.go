@@ -48,7 +48,6 @@ func (h *Handles[T]) Count() int {
 	return len(h.open)
 }
 
-// Drain removes and returns all values.
 func (h *Handles[T]) Drain() []T {
 	h.mu.Lock()
 	defer h.mu.Unlock()

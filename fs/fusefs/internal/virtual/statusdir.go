@@ -137,7 +137,6 @@ func (d *statusDir) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (f
 	return fuse.ReadResultData(buf[:n]), st
 }
 
-// Release drops the text.
 func (d *statusDir) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
 	if !protocol.IsStatusNode(in.NodeId) {
 		d.RawFileSystem.Release(cancel, in)

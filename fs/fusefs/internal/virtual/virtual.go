@@ -32,7 +32,6 @@ type Source interface {
 	CopyTo(context.Context, *vfs.Handle, fs.Clone) (uint64, error)
 }
 
-// Wrap returns inner with the virtual directories.
 func Wrap(conn *protocol.Conn, inner fuse.RawFileSystem, cfg *Config) fuse.RawFileSystem {
 	inner = &readOnly{RawFileSystem: inner, reserved: cfg.StatusFiles != nil}
 	if cfg.StatusFiles != nil {

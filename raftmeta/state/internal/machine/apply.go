@@ -25,7 +25,6 @@ type Reply struct {
 	Inos    fs.InoRange // of AllocInos
 }
 
-// Apply executes one command; see state.Apply.
 func Apply(kv record.KV, index uint64, cmd command.Command) (Reply, error) {
 	reply, err := apply(kv, index, cmd)
 	if refused, ok := errors.AsType[record.Refusal](err); ok {

@@ -144,7 +144,6 @@ func (c *env) load(key []byte, r record.Value) error {
 	return err
 }
 
-// deleteRange deletes the keys in [from, to).
 func (c *env) deleteRange(from, to []byte) error {
 	var keys [][]byte
 	err := c.KV.Scan(from, to, func(key, _ []byte) bool {

@@ -137,7 +137,6 @@ func (c *quotaTrees) movePolicy(i *record.Inode, from, to fs.Ino) error {
 	return nil
 }
 
-// setPolicy sets or removes the policy of a directory.
 func (c *quotaTrees) setPolicy(m *command.SetPolicy) error {
 	if c.n.Level < record.LevelPolicies || !c.quotas.on {
 		return record.Refuse(fs.ErrNotSupported)

@@ -7,7 +7,6 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// fileData has the rules for the data of files.
 type fileData struct {
 	inodeCache
 	InlineMax   uint64 // up to this length inline extents are merged, bytes
@@ -23,7 +22,6 @@ type budget struct {
 	command *int
 }
 
-// NewBudget returns the budget of an operation that begins.
 func (ns *fileData) NewBudget() *budget {
 	ns.budget = budget{fs.ExtentsMax, &ns.ExtentsLeft}
 	return &ns.budget

@@ -82,7 +82,6 @@ func (a ACL) valid() bool {
 	return counts[ACLUserObj] == 1 && counts[ACLGroupObj] == 1 && counts[ACLOther] == 1 && (counts[ACLMask] == 1 || !named)
 }
 
-// Encode is the inverse of ParseACL.
 func (a ACL) Encode() []byte {
 	b := binary.LittleEndian.AppendUint32(make([]byte, 0, aclHeader+len(a)*aclEntrySize), aclVersion)
 	for _, e := range a {

@@ -104,7 +104,6 @@ func Get(kv Reader, key []byte, r Value) (bool, error) {
 	return true, nil
 }
 
-// Pointer is a pointer to a T that is a Value.
 type Pointer[T any] interface {
 	*T
 	Value

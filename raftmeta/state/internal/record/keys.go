@@ -103,10 +103,8 @@ func PrefixEnd(prefix []byte) []byte {
 	return end
 }
 
-// After returns the first key after key.
 func After(key []byte) []byte { return append(append(make([]byte, 0, len(key)+1), key...), 0) }
 
-// KeyNumber decodes the number at offset at of a key.
 func KeyNumber(key []byte, at int) (uint64, error) {
 	if len(key) < at+8 {
 		return 0, Corrupt("key %x is too short", key)

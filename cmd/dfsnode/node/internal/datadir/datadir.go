@@ -175,10 +175,8 @@ func chooseName() string {
 	return host + "-" + hex.EncodeToString(random[:])
 }
 
-// Sub returns the path of a name in the directory.
 func (d *Dir) Sub(name string) string { return filepath.Join(d.Path, name) }
 
-// Close unlocks the directory.
 func (d *Dir) Close() error { return d.lock.Close() }
 
 // keyCommandRetryTime is how long --encryption-key-command is repeated if it fails: after a power cut,

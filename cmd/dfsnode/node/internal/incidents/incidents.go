@@ -54,7 +54,6 @@ func Open(dir *datadir.Dir, log *slog.Logger) (*List, error) {
 	return l, nil
 }
 
-// All returns a copy of the list.
 func (l *List) All() []fs.Incident {
 	l.mu.Lock()
 	defer l.mu.Unlock()

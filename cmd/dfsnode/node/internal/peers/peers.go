@@ -140,7 +140,6 @@ func (p *Peers) Client(cfg metarpc.Config) (*metarpc.Client, error) {
 	return metarpc.NewClient(cfg)
 }
 
-// Dial returns the gRPC client for the node at addr.
 func (p *Peers) Dial(addr string) (grpc.ClientConnInterface, error) { return p.Dialer.DialGRPC(addr) }
 
 // Reach returns nil if the node at addr serves requests.
