@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"dfs/fs"
@@ -26,13 +27,6 @@ type Draw struct {
 
 // NewDraw starts a series of picks. The same seed gives the same series.
 func NewDraw(seed uint64) *Draw { return &Draw{Rand: rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15))} }
-
-var (
-	_ Policy = Random{}
-	_ Policy = RoundRobin{}
-	_ Policy = Weighted{}
-	_ Policy = P2C{}
-)
 
 // policies returns all policies in the order in which users see them.
 func policies() []Policy { return []Policy{Random{}, RoundRobin{}, Weighted{}, P2C{}} }
@@ -76,13 +70,7 @@ func (RoundRobin) Name() string { return "round-robin" }
 
 // Pick implements Policy.
 func (RoundRobin) Pick(d *Draw, _ Use, nodes []Candidate) int {
-	next := 0
-	for i := range nodes {
-		if nodes[i].ID > d.Turn {
-			next = i
-			break
-		}
-	}
+	next := max(slices.IndexFunc(nodes, func(c Candidate) bool { return c.ID > d.Turn }), 0)
 	d.Turn = nodes[next].ID
 	return next
 }

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"maps"
 	"math"
 	"sync"
 	"time"
@@ -58,11 +59,7 @@ func (t *Tracker) Update(nodes []fs.NodeInfo, now time.Time) {
 		}
 		k.smooth(n.Load, now)
 	}
-	for id, k := range t.nodes {
-		if !listed[id] && k.inFlight == 0 {
-			delete(t.nodes, id)
-		}
-	}
+	maps.DeleteFunc(t.nodes, func(id fs.NodeID, k *trackedNode) bool { return !listed[id] && k.inFlight == 0 })
 	t.initialized = t.initialized || len(nodes) > 0
 }
 

@@ -153,3 +153,7 @@ func TestOpenAPI_IsServed(t *testing.T) {
 		t.Errorf("PUT: %d", a.StatusCode)
 	}
 }
+
+// commonStatuses are the HTTP statuses that every request can get: bad request, no token,
+// forbidden, not found, internal error, no cluster.
+var commonStatuses = []int{400, 401, 403, 404, 500, 503}

@@ -14,13 +14,9 @@ type route struct {
 	method   string
 	selector string   // the query parameter that selects this route; empty: none
 	params   []string // other query parameters that are allowed
-	statuses []int    // HTTP statuses of its replies, besides commonStatuses
+	statuses []int    // HTTP statuses of its replies, besides those that every request can get
 	serve    func(*call) error
 }
-
-// commonStatuses are the HTTP statuses that every request can get: bad request, no token,
-// forbidden, not found, internal error, no cluster.
-var commonStatuses = []int{400, 401, 403, 404, 500, 503}
 
 // routes lists everything that is served under Prefix. openapi.yaml describes the same for clients.
 var routes = []route{

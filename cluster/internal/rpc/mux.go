@@ -296,8 +296,6 @@ func (r *route) isClosed() bool {
 // put queues conn for Accept. If the route is closed at the same moment, put may queue the
 // connection after close has emptied the queue; so it checks again afterwards.
 func (r *route) put(ctx context.Context, conn net.Conn, wait time.Duration) error {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
 	select {
 	case r.conns <- conn:
 		if r.isClosed() {
@@ -308,7 +306,7 @@ func (r *route) put(ctx context.Context, conn net.Conn, wait time.Duration) erro
 		return net.ErrClosed
 	case <-ctx.Done():
 		return net.ErrClosed
-	case <-timer.C:
+	case <-time.After(wait):
 		stuck := errors.New("this protocol's server does not accept its connections; it is overloaded or stuck")
 		return errors.Join(stuck, fs.ErrTimeout)
 	}

@@ -332,10 +332,7 @@ func (m *Model) below(top fs.Ino) map[fs.Ino]bool {
 	var walk func(ino fs.Ino)
 	walk = func(ino fs.Ino) {
 		found[ino] = true
-		for _, child := range m.inodes[ino].children {
-			walk(child)
-		}
-		for _, child := range left[ino] {
+		for _, child := range slices.AppendSeq(left[ino], maps.Values(m.inodes[ino].children)) {
 			walk(child)
 		}
 	}

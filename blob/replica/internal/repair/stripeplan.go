@@ -100,10 +100,7 @@ func spread(nodes []fs.NodeInfo, n int) (chosen []fs.NodeInfo) {
 // planOf plans a stripe of the first blobs that have replicas on distinct nodes. If these are too
 // few and copy is true, it adds blobs that must first be copied to a node.
 func planOf(code stripe.Code, list []state.BlobRecord, nodes []fs.NodeInfo, copy bool) *stripePlan {
-	m := matching{list: list, nodes: nodes, on: make([]int, len(nodes))}
-	for n := range m.on {
-		m.on[n] = free
-	}
+	m := matching{list: list, nodes: nodes, on: slices.Repeat([]int{free}, len(nodes))}
 	taken := 0
 	for i := 0; i < len(list) && taken < code.Data; i++ {
 		if m.place(i, make([]bool, len(nodes))) {

@@ -190,7 +190,10 @@ func (from *member) betterPlaces(free []*member, zones map[string]int) []fs.Node
 			even = append(even, to.ID)
 		}
 	}
-	return cmp.Or(spread, even)
+	if spread != nil {
+		return spread
+	}
+	return even
 }
 
 // leastNeeded returns the best replica to remove: in the zone with the most replicas, the one on

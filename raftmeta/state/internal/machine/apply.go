@@ -88,7 +88,7 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 	case *command.RedeemToken:
 		err = c.credentials.redeemToken(m)
 	case *command.RevokeToken:
-		err = c.credentials.revokeToken(m)
+		err = c.deleteExisting(record.TokenKey(m.ID))
 	case *command.EnableQuotas:
 		err = c.trees.enableAccounting()
 	case *command.SetQuota:
@@ -120,7 +120,7 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 	case *command.RevokeCertificate:
 		err = c.sessions.revokeCertificate(m)
 	case *command.RestoreCertificate:
-		err = c.sessions.restoreCertificate(m)
+		err = c.deleteExisting(record.RevokedKey(m.Name))
 	case *command.SetPolicy:
 		err = c.trees.setPolicy(m)
 	case *command.SetBlobPolicies:

@@ -144,6 +144,14 @@ func (c *env) load(key []byte, r record.Value) error {
 	return err
 }
 
+// deleteExisting deletes a key, and refuses with ErrNotExist if there is none.
+func (c *env) deleteExisting(key []byte) error {
+	if err := c.load(key, nil); err != nil {
+		return err
+	}
+	return c.KV.Delete(key)
+}
+
 func (c *env) deleteRange(from, to []byte) error {
 	var keys [][]byte
 	err := c.KV.Scan(from, to, func(key, _ []byte) bool {

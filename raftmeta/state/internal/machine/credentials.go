@@ -78,13 +78,6 @@ func (c *credentials) redeemToken(m *command.RedeemToken) error {
 	return c.KV.Set(record.TokenKey(m.ID), record.Encode(&t))
 }
 
-func (c *credentials) revokeToken(m *command.RevokeToken) error {
-	if err := c.load(record.TokenKey(m.ID), nil); err != nil {
-		return err
-	}
-	return c.KV.Delete(record.TokenKey(m.ID))
-}
-
 func (c *credentials) putLogin(m *command.PutAccount) error {
 	if err := m.Account.Validate(); err != nil || m.Account.Expires != 0 && m.Account.Expires <= m.Now {
 		return record.Refuse(fs.ErrInvalid)

@@ -81,10 +81,8 @@ func (c *history) createSnapshot(r *record.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range list {
-		if s.Name == r.Name && !s.Removed {
-			return record.Refuse(fs.ErrExist)
-		}
+	if slices.ContainsFunc(list, func(s record.NumberedSnapshot) bool { return s.Name == r.Name && !s.Removed }) {
+		return record.Refuse(fs.ErrExist)
 	}
 	if len(list) >= fs.SnapshotsMax || c.n.LastSnapshot >= fs.SnapshotIDMax {
 		return record.Refuse(fs.ErrTooLarge)

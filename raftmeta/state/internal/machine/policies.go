@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -77,12 +78,7 @@ func (c *blobTable) setBlobPolicy(b *blob, p fs.Policy) error {
 }
 
 // replicasOf returns how many replicas a blob should have, if it is not in a stripe.
-func (c *blobTable) replicasOf(b *blob) int {
-	if b.Policy.Replicas > 0 {
-		return b.Policy.Replicas
-	}
-	return c.config.Replicas
-}
+func (c *blobTable) replicasOf(b *blob) int { return cmp.Or(b.Policy.Replicas, c.config.Replicas) }
 
 // policiesDiffer reports whether the files in two trees have different policies.
 func (c *quotaAccounts) policiesDiffer(a, b fs.Ino) (bool, error) {

@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"slices"
+
 	"dfs/fs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/state/internal/record"
@@ -137,13 +139,8 @@ func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
 		return record.Refuse(fs.ErrInvalid)
 	}
 	list, err := record.RevokedCertificates(c.KV)
-	if err != nil {
+	if err != nil || slices.ContainsFunc(list, func(r fs.RevokedCertificate) bool { return r.Name == m.Name }) {
 		return err
-	}
-	for i := range list {
-		if list[i].Name == m.Name {
-			return nil
-		}
 	}
 	if len(list) >= fs.RevokedMax {
 		return record.Refuse(fs.ErrBusy)
@@ -162,13 +159,6 @@ func (c *sessionTable) revokeCertificate(m *command.RevokeCertificate) error {
 		return err
 	}
 	return c.KV.Set(record.RevokedKey(m.Name), record.Encode(&record.RevokedCertificate{Time: m.Time}))
-}
-
-func (c *sessionTable) restoreCertificate(m *command.RestoreCertificate) error {
-	if err := c.load(record.RevokedKey(m.Name), nil); err != nil {
-		return err
-	}
-	return c.KV.Delete(record.RevokedKey(m.Name))
 }
 
 // checkCertificate refuses owners whose certificate is revoked.
