@@ -60,7 +60,11 @@ func newCommand(m *mounter) *cobra.Command {
 	}
 	m.Register(cmd.Flags())
 	cmd.Flags().IntVar(&m.ready.fd, readyFlag, 0, "")
-	m.acceptMountHelperFlags(cmd)
+	// mount(8) passes these flags to the helper of a filesystem type. Only --sloppy has an effect.
+	cmd.Flags().BoolP("no-mtab", "n", false, "")
+	cmd.Flags().BoolVarP(&m.sloppy, "sloppy", "s", false, "")
+	cmd.Flags().Bool("verbose", false, "")
+	cmd.Flags().StringP("type", "t", "", "")
 	for _, hidden := range []string{readyFlag, "no-mtab", "sloppy", "verbose", "type"} {
 		cmd.Flags().Lookup(hidden).Hidden = true
 	}
@@ -76,15 +80,6 @@ func oneOrTwo(_ *cobra.Command, args []string) error {
 		return nil
 	}
 	return fmt.Errorf("want at most two arguments, NODES and DIRECTORY, not %d", len(args))
-}
-
-// acceptMountHelperFlags declares the flags that mount(8) passes to the helper of a filesystem
-// type. Only --sloppy has an effect.
-func (m *mounter) acceptMountHelperFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolP("no-mtab", "n", false, "")
-	cmd.Flags().BoolVarP(&m.sloppy, "sloppy", "s", false, "")
-	cmd.Flags().Bool("verbose", false, "")
-	cmd.Flags().StringP("type", "t", "", "")
 }
 
 func (m *mounter) run(cmd *cobra.Command, args []string) error {

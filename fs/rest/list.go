@@ -130,7 +130,7 @@ func (c *call) listing(l fs.Listing, at cursor, limit int) Listing {
 		}
 		page.Entries = append(page.Entries, Entry{
 			Name: strings.ToValidUTF8(e.Name, "\ufffd"), Href: escape(append(slices.Clip(c.path.Names), e.Name)),
-			Type: typeName(e.Attr.Type), Size: e.Attr.Size, Mode: fmt.Sprintf("%04o", e.Attr.Mode),
+			Type: cmp.Or(typeNames[e.Attr.Type], "unknown"), Size: e.Attr.Size, Mode: fmt.Sprintf("%04o", e.Attr.Mode),
 			Mtime: e.Attr.Mtime.Std().UTC(), Etag: access.ETag(&e.Attr),
 		})
 		at.after = e.Cookie
@@ -141,22 +141,7 @@ func (c *call) listing(l fs.Listing, at cursor, limit int) Listing {
 	return page
 }
 
-func typeName(t fs.FileType) string {
-	switch t {
-	case fs.TypeRegular:
-		return "file"
-	case fs.TypeDir:
-		return "directory"
-	case fs.TypeSymlink:
-		return "symlink"
-	case fs.TypeFIFO:
-		return "fifo"
-	case fs.TypeSocket:
-		return "socket"
-	case fs.TypeChar:
-		return "char"
-	case fs.TypeBlock:
-		return "block"
-	}
-	return "unknown"
+var typeNames = map[fs.FileType]string{
+	fs.TypeRegular: "file", fs.TypeDir: "directory", fs.TypeSymlink: "symlink", fs.TypeFIFO: "fifo",
+	fs.TypeSocket: "socket", fs.TypeChar: "char", fs.TypeBlock: "block",
 }

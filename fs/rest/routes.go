@@ -38,9 +38,7 @@ var routes = []route{
 func (rt *route) hasBody() bool { return rt.method == http.MethodPut && rt.selector == "" }
 
 // operation is the route's name in metrics.
-func (rt *route) operation() string {
-	return cmp.Or(rt.selector, strings.ToLower(rt.method))
-}
+func (rt *route) operation() string { return cmp.Or(rt.selector, strings.ToLower(rt.method)) }
 
 // findRoute returns the route of a request. It refuses unknown query parameters: a mistyped "?lsit"
 // must not read or write the file instead. It also refuses a malformed query, of which URL.Query

@@ -33,8 +33,7 @@ func (t *tree) putDirectory(p access.Path, m metadata, pre access.Condition) (fs
 func (t *tree) putDirectoryOnce(p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
 	m.ETag = emptyMD5
 	text := m.encode()
-	put := access.Put{If: pre, Base: 1, Xattrs: func(_,
-		_ fs.Time) []vfs.Xattr {
+	put := access.Put{If: pre, Base: 1, Xattrs: func(_, _ fs.Time) []vfs.Xattr {
 		return []vfs.Xattr{{Name: metadataXattr, Value: text}}
 	}}
 	done, err := t.EnsureDir(t.life, p, put)
@@ -112,7 +111,7 @@ func (t *tree) removeImplicit(names []string) {
 	for ; len(names) > 1; names = names[:len(names)-1] {
 		// It fails if the directory must stay, somebody has put a file there, or the user may not
 		// remove it.
-		if t.Remove(t.life, access.Path{Names: names}, func(a *fs.Attr) error { return t.checkUnused(a) }) != nil {
+		if t.Remove(t.life, access.Path{Names: names}, t.checkUnused) != nil {
 			return
 		}
 	}

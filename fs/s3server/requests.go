@@ -1,6 +1,7 @@
 package s3server
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -40,10 +41,7 @@ func screen(c fiber.Ctx) error {
 	reads, honoured := c.Method() == http.MethodGet || c.Method() == http.MethodHead, honouredConditions(c)
 	for key, text := range c.Request().Header.All() {
 		name, value := strings.ToLower(string(key)), string(text)
-		if err := checkFeature(name, value); err != nil {
-			return err
-		}
-		if err := checkCondition(name, value, honoured, reads); err != nil {
+		if err := cmp.Or(checkFeature(name, value), checkCondition(name, value, honoured, reads)); err != nil {
 			return err
 		}
 	}

@@ -52,9 +52,8 @@ type GarbageRecord struct {
 }
 
 // Garbage returns at most limit garbage blobs with ids above past.
-func (v clusterView) Garbage(past fs.BlobID, limit int) ([]GarbageRecord, error) {
-	var list []GarbageRecord
-	err := v.listedBlobs(record.KeyGarbage, past, limit, func(info fs.BlobInfo, value []byte) error {
+func (v clusterView) Garbage(past fs.BlobID, limit int) (list []GarbageRecord, err error) {
+	err = v.listedBlobs(record.KeyGarbage, past, limit, func(info fs.BlobInfo, value []byte) error {
 		var g record.Garbage
 		err := record.Decode(value, &g)
 		list = append(list, GarbageRecord{info, g.Since})
@@ -64,9 +63,8 @@ func (v clusterView) Garbage(past fs.BlobID, limit int) ([]GarbageRecord, error)
 }
 
 // UnderReplicated returns at most limit under-replicated live blobs with ids above past.
-func (v clusterView) UnderReplicated(past fs.BlobID, limit int) ([]fs.BlobInfo, error) {
-	var list []fs.BlobInfo
-	err := v.listedBlobs(record.KeyUnderReplicated, past, limit, func(info fs.BlobInfo, _ []byte) error {
+func (v clusterView) UnderReplicated(past fs.BlobID, limit int) (list []fs.BlobInfo, err error) {
+	err = v.listedBlobs(record.KeyUnderReplicated, past, limit, func(info fs.BlobInfo, _ []byte) error {
 		list = append(list, info)
 		return nil
 	})

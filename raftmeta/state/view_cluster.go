@@ -75,9 +75,8 @@ type NodeRecord struct {
 }
 
 // NodeRecords returns the nodes by id.
-func (v clusterView) NodeRecords() ([]NodeRecord, error) {
-	var list []NodeRecord
-	err := record.List(v.r, record.KeyNode, nil, func(key []byte, n *record.Node) bool {
+func (v clusterView) NodeRecords() (list []NodeRecord, err error) {
+	err = record.List(v.r, record.KeyNode, nil, func(key []byte, n *record.Node) bool {
 		if !n.Removed {
 			info := fs.NodeInfo{ID: fs.NodeID(key[1:]), Addr: n.Addr, Zone: n.Zone, Draining: n.Draining}
 			list = append(list, NodeRecord{info, n.Storing})
@@ -139,9 +138,8 @@ func (v clusterView) Level() (uint64, error) {
 }
 
 // Tokens returns the join tokens by id. It includes expired tokens that have not been deleted yet.
-func (v clusterView) Tokens() ([]fs.JoinToken, error) {
-	var list []fs.JoinToken
-	err := record.List(v.r, record.KeyToken, nil, func(key []byte, t *record.Token) bool {
+func (v clusterView) Tokens() (list []fs.JoinToken, err error) {
+	err = record.List(v.r, record.KeyToken, nil, func(key []byte, t *record.Token) bool {
 		list = append(list, fs.JoinToken{ID: string(key[1:]), Role: t.Role, Expires: t.Expires, Uses: t.Uses})
 		return true
 	})

@@ -58,6 +58,5 @@ func (cs *certificates) authorizeGet(ctx context.Context, ref *blob.FileRef, id 
 	if err != nil {
 		return nil, err
 	}
-	info := g.Blob
-	return &info, nil
+	return new(g.Blob), nil
 }

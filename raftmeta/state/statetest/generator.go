@@ -171,8 +171,8 @@ func (g *Generator) housekeeping(c *client) command.Command {
 		return g.forget()
 	case 8, 9:
 		return &command.SetReplicas{Blob: g.blob().ID, Add: g.replicas(), Remove: g.replicas()}
-	case 10, 13, 14:
-		return g.putNode()
+	case 10, 13, 14: // adds or updates a node, or tries to add a removed one again
+		return &command.PutNode{Node: fs.NodeInfo{ID: g.node(), Addr: "host:2"}, Storing: g.choose(2) == 0}
 	case 11:
 		return g.removeNode()
 	case 15, 16:
@@ -246,11 +246,6 @@ func (g *Generator) node() fs.NodeID {
 		return g.removedNode
 	}
 	return g.nodes[g.choose(len(g.nodes))]
-}
-
-// putNode adds or updates a node, or tries to add a removed one again.
-func (g *Generator) putNode() command.Command {
-	return &command.PutNode{Node: fs.NodeInfo{ID: g.node(), Addr: "host:2"}, Storing: g.choose(2) == 0}
 }
 
 // removeNode removes a node and replaces it by a new name in g.nodes.
