@@ -1,7 +1,7 @@
 // Command compare measures this version of dfs beside other filesystems: the local disk, go-fuse's
 // loopback example on it, and any others that are given as NAME=DIRECTORY. A filesystem that should
 // have the machine for itself can be measured before: NAME=FILE takes what "dfs bench --json" printed.
-// It prints a table, and writes a plot for the README. "make bench" runs it.
+// It prints a table, and writes a plot for docs/benchmarks.md. "make bench" runs it.
 //
 // dfs is the demo: three nodes and a mount on one machine, with three replicas. So its nodes, the mount
 // and the workload share the processors.
