@@ -141,7 +141,7 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 		}
 		return nil
 	})
-	a.Sh(time.Minute, "for i in $(seq 12); do head -c 5M /dev/zero > tree/m$i; done; sync")
+	a.Sh(time.Minute, "for i in $(seq 12); do head -c 5M /dev/zero > tree/m$i; done; sync tree/m*")
 }
 
 func TestQuota_OfAUserFollowsTheOwner(t *testing.T) {
