@@ -92,7 +92,7 @@ func (f *handler) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.S
 		err = file.h.Allocate(r, fs.Allocate{Mode: mode, Off: in.Offset, Len: in.Length, KeepSize: keepSize,
 			KillPriv: r.Unprivileged()})
 		if err == nil && !keepSize {
-			f.cache.Filled(file.ino, in.Offset, in.Length)
+			f.cache.Extended(file.ino, in.Offset, in.Length)
 		}
 		return err
 	})
@@ -152,6 +152,6 @@ func (f *handler) copyRange(r *protocol.Request, in *fuse.CopyFileRangeIn, src v
 	}
 	n, err := src.CopyTo(r, dst.h, fs.Clone{SrcOff: in.OffIn, DstOff: in.OffOut, Len: min(in.Len, copyMax),
 		KillPriv: r.Unprivileged()})
-	f.cache.Filled(dst.ino, in.OffOut, n)
+	f.cache.Extended(dst.ino, in.OffOut, n)
 	return uint32(n), err
 }

@@ -85,14 +85,21 @@ func (p *pages) IsOpen(ino fs.Ino) bool { return p.withOpen(ino, func(*fileState
 // next call of needsDrop.
 func (p *pages) Changed(a *fs.Attr) {
 	p.withOpen(a.Ino, func(t *fileState) {
+		t.kernel.extended = t.kernel.extended || a.Size > t.sizeMin
 		t.mtime, t.size, t.sizeMin = a.Mtime, a.Size, a.Size
 		t.kernel.access = accessOf(a)
 	})
 }
 
-// Filled records that a request of this mount has written or allocated n bytes at off. The kernel
-// raises its size to their end.
-func (p *pages) Filled(ino fs.Ino, off, n uint64) {
+// Extended records that fallocate(2) or copy_file_range(2) on this mount has filled n bytes at off.
+// The kernel raises its size to their end.
+func (p *pages) Extended(ino fs.Ino, off, n uint64) {
+	p.withOpen(ino, func(t *fileState) { t.kernel.extended = t.kernel.extended || n > 0 && off+n > t.sizeMin })
+	p.filled(ino, off, n)
+}
+
+// filled is Extended for a WRITE, during which the kernel does not limit stat(2) to its size.
+func (p *pages) filled(ino fs.Ino, off, n uint64) {
 	if n > 0 {
 		p.withOpen(ino, func(t *fileState) { t.sizeMin = max(t.sizeMin, off+n) })
 	}

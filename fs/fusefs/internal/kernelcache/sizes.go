@@ -22,6 +22,9 @@ type kernelSize struct {
 	size    uint64 // in these attributes
 	grown   bool   // the size has grown, and raiseSize has not dropped the pages since then
 	shrunk  bool   // the size has fallen below the kernel's, and has not grown since then
+	// extended is true if a resize by this mount has increased sizeMin since the last raise. The kernel may
+	// not have processed the reply yet.
+	extended bool
 
 	// current is true if the kernel already has the right size. The mount told it the size while
 	// holding a lease, and still holds that lease, so no other mount has changed the file since.
@@ -43,7 +46,9 @@ func accessOf(a *fs.Attr) access { return access{a.Mode, a.UID, a.GID} }
 // truncation or fallocate(2), Linux 7.3 limits the result of stat(2) to the kernel's size. A raise
 // makes the kernel ignore the reply. So there is none if the kernel needs a new mode or owner.
 func (p *pages) mayRaiseForStat(a *fs.Attr) (may bool) {
-	p.withOpen(a.Ino, func(t *fileState) { may = a.Size > t.sizeMin && t.kernel.access == accessOf(a) })
+	p.withOpen(a.Ino, func(t *fileState) {
+		may = (a.Size > t.sizeMin || t.kernel.extended) && t.kernel.access == accessOf(a)
+	})
 	return may
 }
 
@@ -94,6 +99,7 @@ func (p *pages) endRaise(ino fs.Ino, size uint64, leased bool, invalidations uin
 		s := &t.kernel
 		s.current = leased && s.invalidations == invalidations
 		s.grown = s.grown && s.size > size
+		s.extended = s.extended && t.sizeMin > size
 		t.sizeMin = max(t.sizeMin, min(size, s.size))
 		if s.raises--; s.raises == 0 {
 			s.raisingTo = 0

@@ -50,7 +50,7 @@ func (c *Cache) Write(r *protocol.Request, h *vfs.Handle, flags uint32, in *fuse
 	if n == 0 {
 		return 0, err
 	}
-	c.Filled(ino, in.Offset, uint64(n))
+	c.filled(ino, in.Offset, uint64(n))
 	if appends {
 		written = c.appendedRange(ino, written)
 	}
