@@ -31,7 +31,8 @@ func TestParseAddrs_ReadsHostsPortsAndV6(t *testing.T) {
 }
 
 func TestParseAddrs_RefusesMalformedListsAndQuotesThem(t *testing.T) {
-	for _, list := range []string{",", "a,,b", "a:", ":7401", "a:0", "a:65536", "a:-1", "a:x", "a:1:2", "[::1", "::1]", "[::1]]:1", "[a", "http://a:1", "a b", "a:1,b:y",
+	for _, list := range []string{",", "a,,b", "a:", ":7401", "a:0", "a:65536", "a:-1", "a:x", "a:1:2", "[::1", "::1]",
+		"[::1]]:1", "[a", "http://a:1", "a b", "a:1,b:y",
 		strings.Repeat("h", 254)} {
 		got, err := ParseAddrs(list, PortGossip)
 		if !errors.Is(err, fs.ErrInvalid) || !strings.Contains(err.Error(), list) {

@@ -59,6 +59,7 @@ func TestSampler_MeasuresThisMachine(t *testing.T) {
 	defer s.Close()
 	clustertest.Eventually(t, 5*time.Second, "memory and disk are measured", func() bool {
 		l := s.Load()
-		return l.Memory > 0 && l.Memory < 1 && l.DiskTotalBytes > 0 && l.DiskFreeBytes <= l.DiskTotalBytes && l.CPU >= 0 && l.CPU <= 1
+		return l.Memory > 0 && l.Memory < 1 && l.DiskTotalBytes > 0 && l.DiskFreeBytes <= l.DiskTotalBytes &&
+			l.CPU >= 0 && l.CPU <= 1
 	})
 }

@@ -30,14 +30,16 @@ type machine struct {
 func startMachine(t *testing.T, id string, expect int, founded *atomic.Int32, gossip string, join ...string) *machine {
 	t.Helper()
 	tr := listen(t)
-	cfg := RingConfig{Node: fs.NodeID(id), Listen: gossip, Join: join, Addr: tr.Addr(), Expect: expect, Dialer: tr.Dialer, Log: clustertest.Log(t)}
+	cfg := RingConfig{Node: fs.NodeID(id), Listen: gossip, Join: join, Addr: tr.Addr(), Expect: expect, Dialer: tr.Dialer,
+		Log: clustertest.Log(t)}
 	ring, err := OpenRing(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = ring.Abandon() }) // the test has its result already
 	boot, err := NewBootstrap(BootstrapConfig{
-		Node: cfg.Node, Addr: cfg.Addr, Expect: expect, Dir: t.TempDir(), View: ring, Promise: PromiseOver(tr.Dialer), Log: cfg.Log,
+		Node: cfg.Node, Addr: cfg.Addr, Expect: expect, Dir: t.TempDir(), View: ring, Promise: PromiseOver(tr.Dialer),
+		Log:         cfg.Log,
 		FormCluster: func(context.Context, *Proposal) error { founded.Add(1); return nil },
 	})
 	if err != nil {
@@ -115,7 +117,8 @@ func TestSayHello_IdentifiesTheNodeAndRefusesAnotherCluster(t *testing.T) {
 			t.Errorf("from a node of cluster %q: got %+v, %v", own, h, err)
 		}
 	}
-	if _, err := SayHello(ctx, d, tr.Addr(), Hello{Cluster: "two"}); !errors.Is(err, fs.ErrWrongCluster) || !strings.Contains(err.Error(), "belongs to cluster one, not to two") {
+	if _, err := SayHello(ctx, d, tr.Addr(), Hello{Cluster: "two"}); !errors.Is(err, fs.ErrWrongCluster) ||
+		!strings.Contains(err.Error(), "belongs to cluster one, not to two") {
 		t.Errorf("from a node of another cluster: %v", err)
 	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -139,7 +142,8 @@ func TestSayHello_IdentifiesTheNodeAndRefusesAnotherCluster(t *testing.T) {
 // Any proposal can be converted without a panic, and is the same after a conversion to protobuf and
 // back.
 func FuzzProposal(f *testing.F) {
-	seed, err := proto.Marshal(toProto(&Proposal{Cluster: "c", Founders: []Founder{{ID: "a", Addr: "h:1"}, {ID: "b", Addr: "h:2"}}}))
+	seed, err := proto.Marshal(toProto(&Proposal{Cluster: "c", Founders: []Founder{{ID: "a", Addr: "h:1"},
+		{ID: "b", Addr: "h:2"}}}))
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -65,7 +65,8 @@ func TestFromCode_UnknownCodeIsInternalErrorWithItsNumber(t *testing.T) {
 func TestNotLeaderError_HasTheLeadersAddress(t *testing.T) {
 	err := fmt.Errorf("commit: %w", &fs.NotLeaderError{Leader: "host:1"})
 	var to *fs.NotLeaderError
-	if !errors.Is(err, fs.ErrNotLeader) || !errors.As(err, &to) || to.Leader != "host:1" || !strings.Contains(err.Error(), "host:1") {
+	if !errors.Is(err, fs.ErrNotLeader) || !errors.As(err, &to) || to.Leader != "host:1" ||
+		!strings.Contains(err.Error(), "host:1") {
 		t.Errorf("%v", err)
 	}
 	if text := (&fs.NotLeaderError{}).Error(); !strings.Contains(text, "none") {
@@ -108,7 +109,8 @@ func TestExtent_SliceReturnsTheOverlap(t *testing.T) {
 		off, len uint64
 		data     string
 	}{
-		{0, 100, 10, 4, "abcd"}, {10, 14, 10, 4, "abcd"}, {11, 13, 11, 2, "bc"}, {0, 11, 10, 1, "a"}, {13, math.MaxUint64, 13, 1, "d"},
+		{0, 100, 10, 4, "abcd"}, {10, 14, 10, 4, "abcd"}, {11, 13, 11, 2, "bc"}, {0, 11, 10, 1, "a"},
+		{13, math.MaxUint64, 13, 1, "d"},
 	} {
 		e := inline.Slice(test.from, test.to)
 		if e.Off != test.off || e.Len != test.len || string(e.Data) != test.data || !e.Inline() || e.End() != test.off+test.len {

@@ -11,7 +11,8 @@ import (
 // The state machine joins the policies of files in any order, and some of them more than once.
 func TestPolicyJoin_DependsOnNeitherOrderNorRepetition(t *testing.T) {
 	draw := func(t *rapid.T, name string) fs.Policy {
-		return fs.Policy{Replicas: rapid.IntRange(0, fs.PolicyReplicasMax).Draw(t, name), Code: rapid.SampledFrom([]string{"", "off", "2+1", "4+2"}).Draw(t, name),
+		return fs.Policy{Replicas: rapid.IntRange(0, fs.PolicyReplicasMax).Draw(t, name),
+			Code:      rapid.SampledFrom([]string{"", "off", "2+1", "4+2"}).Draw(t, name),
 			Placement: rapid.SampledFrom([]string{"", "a", "b", "a,b", "b,c"}).Draw(t, name),
 			Compress:  rapid.SampledFrom([]string{"", "on", "off"}).Draw(t, name)}
 	}

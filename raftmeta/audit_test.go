@@ -85,7 +85,8 @@ func TestCheckAndExplain_KnowWhatOnlySnapshotsHave(t *testing.T) {
 	snapshot("after")
 
 	r, err := n.CheckMetadata(c.ctx(), []fs.BlobID{id}, func(float64) {})
-	if err != nil || len(r.Files) != 0 || !slices.Equal(r.SnapshotFiles, []string{"/.snapshots/tuesday/d/f"}) || !slices.Equal(r.Snapshots, []string{"monday", "tuesday"}) {
+	if err != nil || len(r.Files) != 0 || !slices.Equal(r.SnapshotFiles, []string{"/.snapshots/tuesday/d/f"}) ||
+		!slices.Equal(r.Snapshots, []string{"monday", "tuesday"}) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	for _, path := range []string{"/.snapshots/monday/d/f", "/d/.snapshots/tuesday/f"} {

@@ -82,7 +82,8 @@ func BenchmarkCommit(b *testing.B) {
 						i := seq.Add(1)
 						ino := s.next + fs.Ino(i)
 						tx := &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: i}, Epoch: s.Epoch, Done: 1, Replicas: 1,
-							Ops: []fs.Op{&fs.Create{Parent: fs.RootIno, Name: fmt.Sprint(i), Ino: ino, Type: fs.TypeRegular}, write(ino, data)}}
+							Ops: []fs.Op{&fs.Create{Parent: fs.RootIno, Name: fmt.Sprint(i), Ino: ino,
+								Type: fs.TypeRegular}, write(ino, data)}}
 						if r, err := n.Commit(b.Context(), tx); err != nil || r.Err != fs.CodeOK {
 							b.Errorf("%+v %v", r, err)
 						}

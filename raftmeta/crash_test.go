@@ -102,9 +102,11 @@ func crashVictim(t *testing.T, dir string) {
 	}
 	have := int(stats.Inodes)
 	for i := range 10000 {
-		create := &fs.Create{Parent: fs.RootIno, Name: fmt.Sprintf("%d-%d", s.ID, i), Ino: r.From + fs.Ino(i), Type: fs.TypeRegular, Time: 1}
-		res, err := n.Commit(t.Context(), &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: uint64(i + 1)}, Epoch: s.Epoch, Done: uint64(i + 1),
-			Ops: []fs.Op{create}, Replicas: 1})
+		create := &fs.Create{Parent: fs.RootIno, Name: fmt.Sprintf("%d-%d", s.ID, i), Ino: r.From + fs.Ino(i),
+			Type: fs.TypeRegular, Time: 1}
+		res, err := n.Commit(t.Context(), &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: uint64(i + 1)}, Epoch: s.Epoch,
+			Done: uint64(i + 1),
+			Ops:  []fs.Op{create}, Replicas: 1})
 		if err != nil || res.Err != fs.CodeOK {
 			t.Fatalf("%+v %v", res, err)
 		}

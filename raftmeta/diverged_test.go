@@ -20,7 +20,8 @@ import (
 
 // checkpointAt is a state of one key.
 func checkpointAt(index, term, sum uint64) storage.Checkpoint {
-	return storage.Checkpoint{Position: storage.Position{Index: index, Term: term}, StateChecksum: storage.StateChecksum{Keys: 1, Sum: sum}}
+	return storage.Checkpoint{Position: storage.Position{Index: index, Term: term},
+		StateChecksum: storage.StateChecksum{Keys: 1, Sum: sum}}
 }
 
 // corrupt changes one value of a node's state, as a bug in applying the log would. The caller makes

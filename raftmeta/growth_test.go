@@ -72,7 +72,8 @@ func TestFullDisk_TakesDataThatWasAcceptedBefore(t *testing.T) {
 	if !n.probe().Event().Limits {
 		t.Error("mounts are not told that they have to ask for room")
 	}
-	if _, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1}}, fs.Return{}); !errors.Is(err, fs.ErrNoSpace) {
+	if _, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1}},
+		fs.Return{}); !errors.Is(err, fs.ErrNoSpace) {
 		t.Errorf("room for more data: %v", err)
 	}
 
@@ -108,7 +109,10 @@ func TestFullDisk_RefusesNoDataWhileAMemberCatchesUp(t *testing.T) {
 		return full && n.probe().Event().Limits
 	})
 	c.report(fs.NodeInfo{ID: follower, State: fs.NodeAlive, Load: fs.Load{MetaFreeBytes: 100 << 20}})
-	c.eventually("the leader knows", func() bool { left, full, _ := n.probe().LogSpace(); return left > space.Accepted/2 && !full })
+	c.eventually("the leader knows", func() bool {
+		left, full, _ := n.probe().LogSpace()
+		return left > space.Accepted/2 && !full
+	})
 	c.must(n, flush) // the same transactions: nothing has decided them
 	c.must(n, create)
 }

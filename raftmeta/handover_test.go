@@ -54,7 +54,8 @@ type deafness struct {
 	until  time.Time
 }
 
-func (d deafTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (d deafTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse) error {
 	if now := d.deaf.Load(); now != nil && now.server == id && time.Now().Before(now.until) {
 		return fmt.Errorf("not sent: %w", fs.ErrUnavailable)
 	}

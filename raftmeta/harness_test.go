@@ -41,7 +41,8 @@ type testCluster struct {
 
 // fast are short time-outs for tests. They are long enough that a busy machine causes no elections.
 var fast = Timings{Heartbeat: 150 * time.Millisecond, Commit: 5 * time.Millisecond, Operation: 3 * time.Second,
-	NodesInterval: 100 * time.Millisecond, Reap: 50 * time.Millisecond, Stable: 200 * time.Millisecond, Failed: 600 * time.Millisecond,
+	NodesInterval: 100 * time.Millisecond, Reap: 50 * time.Millisecond, Stable: 200 * time.Millisecond,
+	Failed: 600 * time.Millisecond,
 	Expiry: 100 * time.Millisecond}
 
 func newCluster(t *testing.T, n int, tune func(*Config)) *testCluster {
@@ -51,8 +52,9 @@ func newCluster(t *testing.T, n int, tune func(*Config)) *testCluster {
 
 func newClusterOf(t *testing.T, n int, init command.Init, tune func(*Config)) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, dir: t.TempDir(), tune: tune, nodes: map[fs.NodeID]*Node{}, trans: map[fs.NodeID]*raft.InmemTransport{},
-		cut: map[fs.NodeID]bool{}, gossip: map[fs.NodeID]fs.NodeInfo{}, faults: map[fs.NodeID]map[string]func() error{}}
+	c := &testCluster{t: t, dir: t.TempDir(), tune: tune, nodes: map[fs.NodeID]*Node{},
+		trans: map[fs.NodeID]*raft.InmemTransport{},
+		cut:   map[fs.NodeID]bool{}, gossip: map[fs.NodeID]fs.NodeInfo{}, faults: map[fs.NodeID]map[string]func() error{}}
 	t.Cleanup(c.close)
 	var servers []fs.NodeInfo
 	for i := range n {
@@ -82,19 +84,23 @@ func newClusterOf(t *testing.T, n int, init command.Init, tune func(*Config)) *t
 // info returns what a running node reports about itself.
 func (c *testCluster) info(id fs.NodeID, zone string) fs.NodeInfo {
 	n := c.node(id)
-	return fs.NodeInfo{ID: id, Addr: addrOf(id), Zone: zone, Directory: n.directory, Level: n.cfg.newestLevel(), Metadata: n.cfg.Metadata}
+	return fs.NodeInfo{ID: id, Addr: addrOf(id), Zone: zone, Directory: n.directory, Level: n.cfg.newestLevel(),
+		Metadata: n.cfg.Metadata}
 }
 
 func nodeID(i int) fs.NodeID     { return fs.NodeID(fmt.Sprintf("n%d", i+1)) }
 func addrOf(id fs.NodeID) string { return string(id) + ":1" }
 
 func testInit() command.Init {
-	return command.Init{Cluster: "test-cluster", Time: fs.TimeOf(time.Now()), Replicas: 3, MinReplicas: 2, InlineMax: 4096, SessionTimeout: 60_000}
+	return command.Init{Cluster: "test-cluster", Time: fs.TimeOf(time.Now()), Replicas: 3, MinReplicas: 2,
+		InlineMax: 4096, SessionTimeout: 60_000}
 }
 
 func (c *testCluster) config(id fs.NodeID, trans raft.Transport) Config {
-	cfg := Config{ID: id, Dir: filepath.Join(c.dir, string(id)), Addr: addrOf(id), Version: "test", Transport: trans, Timings: fast,
-		SnapshotInterval: time.Hour, Gossip: c.gossiped, Faults: func(step string) error { return c.fault(id, step) }, segmentSize: 1 << 20, stateTableSize: 4 << 20}
+	cfg := Config{ID: id, Dir: filepath.Join(c.dir, string(id)), Addr: addrOf(id), Version: "test",
+		Transport: trans, Timings: fast,
+		SnapshotInterval: time.Hour, Gossip: c.gossiped, Faults: func(step string) error { return c.fault(id, step) },
+		segmentSize: 1 << 20, stateTableSize: 4 << 20}
 	cfg.Keys = testKeys(cfg.Dir)
 	if testing.Verbose() && os.Getenv("RAFTMETA_LOG") != "" {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -426,7 +432,8 @@ func setBigXattr(ino fs.Ino) fs.Op {
 
 func openTestStorage(t *testing.T, dir string) *storage.Store {
 	t.Helper()
-	s, err := storage.Open(storage.Config{Dir: dir, Keys: testKeys(dir), Logger: slog.New(slog.DiscardHandler), SegmentBytes: 64 << 10,
+	s, err := storage.Open(storage.Config{Dir: dir, Keys: testKeys(dir), Logger: slog.New(slog.DiscardHandler),
+		SegmentBytes:  64 << 10,
 		MemtableBytes: 1 << 20, Fail: func(error) {}})
 	if err != nil {
 		t.Fatal(err)

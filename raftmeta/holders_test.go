@@ -208,14 +208,18 @@ func TestSecondProcessWithTheNameOfAStorageMember_IsRefused(t *testing.T) {
 	if _, err := w.leader().Join(w.ctx(), second, "test-cluster"); fs.CodeOf(err) != fs.CodeBusy {
 		t.Errorf("the second process gets %v", err)
 	}
-	if i := slices.IndexFunc(w.leader().roster.Members(), func(m fs.NodeInfo) bool { return m.ID == without[0] }); w.leader().roster.Members()[i].Addr != addrOf(without[0]) {
+	if i := slices.IndexFunc(w.leader().roster.Members(), func(m fs.NodeInfo) bool {
+		return m.ID == without[0]
+	}); w.leader().roster.Members()[i].Addr != addrOf(without[0]) {
 		t.Error("others look for the member where the second process is")
 	}
 	second.Addr = addrOf(without[0]) // the first one has ended, because the address is free
 	if _, err := w.leader().Join(w.ctx(), second, "test-cluster"); err != nil {
 		t.Errorf("the next process gets %v", err)
 	}
-	if slices.ContainsFunc(w.leader().adapter.Servers(), func(s raft.Server) bool { return consensus.NodeOf(s.ID) == without[0] }) {
+	if slices.ContainsFunc(w.leader().adapter.Servers(), func(s raft.Server) bool {
+		return consensus.NodeOf(s.ID) == without[0]
+	}) {
 		t.Error("it is in Raft's configuration")
 	}
 }

@@ -14,7 +14,8 @@ func TestRaftStatus_TellsOfEveryMemberAtTheLeader(t *testing.T) {
 	leader := c.leader()
 	c.eventually("the leader knows the others' logs", func() bool {
 		s, err := leader.Raft(c.ctx())
-		if err != nil || s.State != "leader" || !s.Quorum || s.Leader != leader.cfg.ID || s.Term == 0 || s.LastTerm == 0 || s.LastTerm > s.Term || s.First != 1 || s.Last < s.Commit || len(s.Servers) != 3 {
+		if err != nil || s.State != "leader" || !s.Quorum || s.Leader != leader.cfg.ID || s.Term == 0 ||
+			s.LastTerm == 0 || s.LastTerm > s.Term || s.First != 1 || s.Last < s.Commit || len(s.Servers) != 3 {
 			t.Fatalf("%+v, %v", s, err)
 		}
 		for _, m := range s.Servers {
@@ -51,7 +52,8 @@ func TestExplain_LeadsToTheTransactionThatBroughtABlob(t *testing.T) {
 	file := fs.Create{Parent: dir.Ino, Name: "f", Ino: dir.Ino + 1, Type: fs.TypeRegular, Mode: 0o644}
 	link := fs.Create{Parent: dir.Ino, Name: "l", Ino: dir.Ino + 2, Type: fs.TypeSymlink, Target: "f"}
 	id := fs.BlobID{Session: s.ID, Counter: 9}
-	tx := s.tx(&dir, &file, &link, &fs.Write{Ino: file.Ino, Extents: []fs.Extent{{Off: 0, Len: 100, Blob: id}, {Off: 100, Len: 3, Data: []byte("abc")}}})
+	tx := s.tx(&dir, &file, &link, &fs.Write{Ino: file.Ino, Extents: []fs.Extent{{Off: 0, Len: 100, Blob: id},
+		{Off: 100, Len: 3, Data: []byte("abc")}}})
 	tx.Blobs = []fs.BlobInfo{{ID: id, Length: 100, Sum: 7, Replicas: []fs.NodeID{"n1"}}}
 	result := c.must(n, tx)
 	for _, path := range []string{"/d/f", "d//./f", "/d/x/../f"} {
@@ -59,11 +61,13 @@ func TestExplain_LeadsToTheTransactionThatBroughtABlob(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e.Path != "/d/f" || e.Attr.Ino != file.Ino || !e.Quorum || e.Index < result.Index || len(e.Extents) != 2 || e.Extents[1].Data != nil || len(e.Blobs) != 1 {
+		if e.Path != "/d/f" || e.Attr.Ino != file.Ino || !e.Quorum || e.Index < result.Index || len(e.Extents) != 2 ||
+			e.Extents[1].Data != nil || len(e.Blobs) != 1 {
 			t.Fatalf("%+v", e)
 		}
 		b := e.Blobs[0]
-		if b.ID != id || b.Tx != tx.ID || b.Index != result.Index || b.Wanted != 3 || b.LiveBytes != 100 || len(e.Nodes) != 1 || e.Nodes[0].Addr != "n1:1" {
+		if b.ID != id || b.Tx != tx.ID || b.Index != result.Index || b.Wanted != 3 || b.LiveBytes != 100 ||
+			len(e.Nodes) != 1 || e.Nodes[0].Addr != "n1:1" {
 			t.Errorf("%+v on %+v, the decision was at %d", b, e.Nodes, result.Index)
 		}
 	}
@@ -73,7 +77,8 @@ func TestExplain_LeadsToTheTransactionThatBroughtABlob(t *testing.T) {
 	if e, err := n.Explain(c.ctx(), "/"); err != nil || e.Attr.Ino != fs.RootIno || e.Path != "/" {
 		t.Errorf("%+v, %v", e, err)
 	}
-	for path, want := range map[string]error{"/x": fs.ErrNotExist, "/d/f/g": fs.ErrNotDir, "/" + strings.Repeat("x", fs.PathMax): fs.ErrInvalid, "/\x00": fs.ErrInvalid} {
+	for path, want := range map[string]error{"/x": fs.ErrNotExist, "/d/f/g": fs.ErrNotDir,
+		"/" + strings.Repeat("x", fs.PathMax): fs.ErrInvalid, "/\x00": fs.ErrInvalid} {
 		if _, err := n.Explain(c.ctx(), path); !errors.Is(err, want) {
 			t.Errorf("%.10q: %v", path, err)
 		}
@@ -104,6 +109,7 @@ func TestRaft_OfANodeThatCaughtUpByASnapshotEndsWhereThatDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.Snapshot == 0 || got.Last < got.Snapshot || got.First > got.Last || got.LastTerm != got.Term {
-		t.Errorf("log entries %d to %d (term %d of %d), snapshot up to %d", got.First, got.Last, got.LastTerm, got.Term, got.Snapshot)
+		t.Errorf("log entries %d to %d (term %d of %d), snapshot up to %d", got.First, got.Last, got.LastTerm,
+			got.Term, got.Snapshot)
 	}
 }

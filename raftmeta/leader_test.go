@@ -129,7 +129,8 @@ func TestStalledLeader_DoesNotAnswerFromThePast(t *testing.T) {
 			if !old.IsLeader() {
 				t.Fatal("the stalled leader has noticed: this tests nothing")
 			}
-			if a, err := old.Lookup(c.ctx(), fs.RootIno, "new"); !errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrNotLeader) {
+			if a, err := old.Lookup(c.ctx(), fs.RootIno, "new"); !errors.Is(err, fs.ErrUnavailable) &&
+				!errors.Is(err, fs.ErrNotLeader) {
 				t.Errorf("the stalled leader answered %+v, %v", a, err)
 			}
 			if _, err := old.Attach(c.ctx(), s.Session, fs.Held{}); err == nil {
@@ -271,7 +272,8 @@ func TestPropose_IsBoundToItsTerm(t *testing.T) {
 	if a, err := n.proposer.propose(ctx, command.Encode(&command.OpenSession{}), term); err != nil || a.Err != fs.CodeOK {
 		t.Errorf("in its term: %+v %v", a, err)
 	}
-	if a, err := n.proposer.propose(ctx, command.Encode(&command.OpenSession{}), term-1); err != nil || a.Err != fs.CodeUnavailable {
+	if a, err := n.proposer.propose(ctx, command.Encode(&command.OpenSession{}), term-1); err != nil ||
+		a.Err != fs.CodeUnavailable {
 		t.Errorf("made for an earlier term: %+v %v", a, err)
 	}
 }

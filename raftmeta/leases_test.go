@@ -285,7 +285,8 @@ func TestChange_DoesNotWaitLongerForWhatWasFlushedBefore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k := slices.IndexFunc(status.Sessions, func(s fs.SessionStatus) bool { return s.ID == b.ID }); k < 0 || status.Sessions[k].Flushing {
+	if k := slices.IndexFunc(status.Sessions, func(s fs.SessionStatus) bool { return s.ID == b.ID }); k < 0 ||
+		status.Sessions[k].Flushing {
 		t.Errorf("the leader sees progress: %+v", status.Sessions)
 	}
 	b.beat(b.ack(r))
@@ -396,7 +397,8 @@ func TestBorn_ComeWithTheAnswerThatMadeThemOnly(t *testing.T) {
 	tx := a.tx(file)
 	ctx, call := a.call(fs.LeaseExclusive)
 	r, err := c.leader().Commit(ctx, tx)
-	if err != nil || r.Err != fs.CodeOK || len(call.Got) != 1 || call.Got[0].Ino != file.Ino || call.Got[0].Mode != fs.LeaseExclusive {
+	if err != nil || r.Err != fs.CodeOK || len(call.Got) != 1 || call.Got[0].Ino != file.Ino ||
+		call.Got[0].Mode != fs.LeaseExclusive {
 		t.Fatalf("%+v, %v, with %+v", r, err, call)
 	}
 	a.beat(a.ack(fs.Revocation{Ino: file.Ino, Seq: call.Got[0].Seq}))
@@ -529,7 +531,8 @@ func TestReaddir_ComesWithLeasesOnAllThatItLists(t *testing.T) {
 	for _, l := range call.Got {
 		modes[l.Ino] = l.Mode
 	}
-	if len(modes) != 3 || modes[fs.RootIno] != fs.LeaseExclusive || modes[one.Ino] != fs.LeaseExclusive || modes[two.Ino] != fs.LeaseShared {
+	if len(modes) != 3 || modes[fs.RootIno] != fs.LeaseExclusive || modes[one.Ino] != fs.LeaseExclusive ||
+		modes[two.Ino] != fs.LeaseShared {
 		t.Errorf("granted %v", modes)
 	}
 }

@@ -66,7 +66,8 @@ func TestFeatureLevel_RisesWithTheLastUpgradedMember(t *testing.T) {
 	}
 	c.eventually("all members answer the leader, which tries to raise the level", func() bool {
 		r, _ := c.leader().leader.get()
-		return r != nil && !slices.ContainsFunc(c.ids(), func(id fs.NodeID) bool { return !r.members.Replies(id) }) && r.members.RaiseLevel(c.ctx()) == nil
+		return r != nil && !slices.ContainsFunc(c.ids(), func(id fs.NodeID) bool { return !r.members.Replies(id) }) &&
+			r.members.RaiseLevel(c.ctx()) == nil
 	})
 	if level := c.level(c.leader().cfg.ID); level != 0 {
 		t.Fatalf("with an old learner the level is %d", level)

@@ -15,7 +15,8 @@ func TestLogThatCannotBeRead_StopsTheNodeWithoutTheAdviceToDeleteIt(t *testing.T
 	f := c.follower()
 	c.onStep(f.cfg.ID, "log.read", func() error { return syscall.ENOMEM })
 	c.must(c.leader(), s.tx(s.create("a")))
-	if err := c.stopped(f); !errors.Is(err, syscall.ENOMEM) || errors.Is(err, fs.ErrCorrupt) || strings.Contains(err.Error(), "delete") {
+	if err := c.stopped(f); !errors.Is(err, syscall.ENOMEM) || errors.Is(err, fs.ErrCorrupt) ||
+		strings.Contains(err.Error(), "delete") {
 		t.Errorf("stopped with %v", err)
 	}
 }

@@ -111,7 +111,8 @@ func TestLock_IsHandedOverWithANotice(t *testing.T) {
 	m[1].must(fs.LockBusy, fs.LockTry, 0, m[1].lock(9, 9))
 	m[1].must(fs.LockQueued, fs.LockWait, 3, m[1].lock(9, 9))
 	list, err := c.leader().Locks(c.ctx(), fs.RootIno, 10)
-	if err != nil || len(list.Locks) != 2 || list.Locks[0].Waiting || !list.Locks[1].Waiting || list.Locks[1].Host != "h" || list.Locks[1].Path != "/mnt" {
+	if err != nil || len(list.Locks) != 2 || list.Locks[0].Waiting || !list.Locks[1].Waiting ||
+		list.Locks[1].Host != "h" || list.Locks[1].Path != "/mnt" {
 		t.Errorf("%+v, %v", list, err)
 	}
 	m[0].must(fs.LockGranted, fs.LockUnlock, 0, m[0].lock(0, fs.LockEnd))
@@ -159,7 +160,8 @@ func TestEndOfASession_FreesItsLocks(t *testing.T) {
 func TestDelegation_OfASilentSessionEndsWithIt(t *testing.T) {
 	c := shortSessions(t, 1, 500*time.Millisecond, nil)
 	silent := c.lockMounts(1)[0]
-	a, err := c.leader().Lock(c.ctx(), silent.Session, &fs.LockCall{Seq: 1, Action: fs.LockTry, Lock: silent.lock(0, 9), Delegable: true})
+	a, err := c.leader().Lock(c.ctx(), silent.Session, &fs.LockCall{Seq: 1, Action: fs.LockTry,
+		Lock: silent.lock(0, 9), Delegable: true})
 	if err != nil || !a.Delegated {
 		t.Fatalf("not delegated: %+v, %v", a, err)
 	}
@@ -268,7 +270,8 @@ func TestDeposedLeader_GrantsNothing(t *testing.T) {
 			_ = retry.Sleep(c.ctx(), time.Millisecond)
 		}
 	})
-	if a, err := old.Lock(context.WithoutCancel(c.ctx()), m.Session, &fs.LockCall{Seq: 1, Action: fs.LockTry, Lock: m.lock(0, 9)}); err == nil {
+	if a, err := old.Lock(context.WithoutCancel(c.ctx()), m.Session, &fs.LockCall{Seq: 1, Action: fs.LockTry,
+		Lock: m.lock(0, 9)}); err == nil {
 		t.Errorf("it answers %+v", a)
 	}
 	<-cut

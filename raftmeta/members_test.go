@@ -131,7 +131,8 @@ func TestJoin_OfAnotherClusterIsRefused(t *testing.T) {
 func TestJoin_AgainUpdatesAddressAndZone(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	f := c.follower()
-	_, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: f.cfg.ID, Addr: "elsewhere:1", Zone: "z", Directory: f.directory, Level: state.NewestLevel}, "")
+	_, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: f.cfg.ID, Addr: "elsewhere:1", Zone: "z", Directory: f.directory,
+		Level: state.NewestLevel}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +183,8 @@ func TestTransactions_AreRemembered(t *testing.T) {
 	if err != nil || len(list) != 4 {
 		t.Fatalf("%+v %v", list, err)
 	}
-	if list[0].State != fs.TxPrepared || list[1].ID != refused.ID || list[1].State != fs.TxAborted || list[1].Err != fs.CodeExist ||
+	if list[0].State != fs.TxPrepared || list[1].ID != refused.ID || list[1].State != fs.TxAborted ||
+		list[1].Err != fs.CodeExist ||
 		list[2].State != fs.TxDecided || len(list[2].Blobs) != 1 {
 		t.Errorf("%+v", list)
 	}
@@ -233,7 +235,8 @@ func (l layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn
 
 func openTCP(t *testing.T, dir string, id fs.NodeID, ln net.Listener) *Node {
 	t.Helper()
-	n, err := Open(Config{ID: id, Dir: dir, Addr: ln.Addr().String(), Transport: consensus.NewTransport(layer{ln}, nil), Timings: fast,
+	n, err := Open(Config{ID: id, Dir: dir, Addr: ln.Addr().String(), Transport: consensus.NewTransport(layer{ln}, nil),
+		Timings:     fast,
 		segmentSize: 1 << 20, stateTableSize: 4 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -309,7 +312,8 @@ func TestNewNodeAtAnOldAddress_DoesNotAnswerForTheOldOne(t *testing.T) {
 	}
 	nodes[other] = openTCP(t, filepath.Join(dir, string(otherID)), otherID, listen(t, otherAddr))
 	eventually(t, "the new node has joined", func() bool {
-		_, err := leaderOf().Join(t.Context(), fs.NodeInfo{ID: "fresh", Addr: addr, Directory: nodes[lost].directory, Level: state.NewestLevel}, "")
+		_, err := leaderOf().Join(t.Context(), fs.NodeInfo{ID: "fresh", Addr: addr, Directory: nodes[lost].directory,
+			Level: state.NewestLevel}, "")
 		return err == nil
 	})
 	eventually(t, "it has the state", func() bool { return nodes[lost].ClusterID() == "test-cluster" })

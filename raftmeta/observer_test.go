@@ -10,7 +10,9 @@ func TestObserver_IsToldOfCommitsSyncsAndLeaders(t *testing.T) {
 	var synced, committed atomic.Int64
 	c := newCluster(t, 3, func(cfg *Config) {
 		if cfg.ID == "n1" {
-			cfg.Observer = Observer{Synced: func(d time.Duration) { synced.Add(int64(d)) }, Committed: func(d time.Duration) { committed.Add(int64(d)) }}
+			cfg.Observer = Observer{Synced: func(d time.Duration) {
+				synced.Add(int64(d))
+			}, Committed: func(d time.Duration) { committed.Add(int64(d)) }}
 		}
 	})
 	n1 := c.node("n1")

@@ -83,7 +83,8 @@ func uses(n *Node, s fs.Session, ino fs.Ino) map[string]func(context.Context) er
 			return errOf(n.Commit(ctx, &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch, Replicas: 3}))
 		},
 		"commit a new file": func(ctx context.Context) error {
-			return errOf(n.Commit(ctx, &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 2}, Epoch: s.Epoch, Replicas: 3, Ops: []fs.Op{&fs.Create{Pin: true}}}))
+			return errOf(n.Commit(ctx, &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 2}, Epoch: s.Epoch, Replicas: 3,
+				Ops: []fs.Op{&fs.Create{Pin: true}}}))
 		},
 		"abort": func(ctx context.Context) error { return errOf(n.Abort(ctx, s.Epoch, fs.TxID{Session: s.ID, Seq: 3})) },
 		"alloc": func(ctx context.Context) error { return errOf(n.AllocInos(ctx, s, 1)) },
@@ -96,7 +97,8 @@ func uses(n *Node, s fs.Session, ino fs.Ino) map[string]func(context.Context) er
 			return err
 		},
 		"statfs under": func(ctx context.Context) error {
-			return errOf(n.Statfs(fs.WithCaller(ctx, fs.Caller{Owner: fs.CallerOf(ctx).Owner, Session: s.ID, Epoch: s.Epoch}), s.Root))
+			return errOf(n.Statfs(fs.WithCaller(ctx, fs.Caller{Owner: fs.CallerOf(ctx).Owner, Session: s.ID,
+				Epoch: s.Epoch}), s.Root))
 		},
 	}
 }
@@ -255,7 +257,8 @@ func TestOpenSession_StaysWithinTheCertificate(t *testing.T) {
 		{bob, fs.Mount{Subtree: "/in/../x"}, fs.ErrInvalid, "subtree", 0, false},
 	} {
 		s, err := n.OpenSession(by(c.ctx(), test.owner), test.asked)
-		if !errors.Is(err, test.err) || s.Root != test.root || s.ReadOnly != test.ro || err != nil && !strings.Contains(err.Error(), test.says) {
+		if !errors.Is(err, test.err) || s.Root != test.root || s.ReadOnly != test.ro || err != nil &&
+			!strings.Contains(err.Error(), test.says) {
 			t.Errorf("%+v of %+v: %+v, %v", test.asked, test.owner, s, err)
 		}
 	}
@@ -263,7 +266,8 @@ func TestOpenSession_StaysWithinTheCertificate(t *testing.T) {
 	if _, err := n.AllocInos(by(c.ctx(), carol), ro, 1); !errors.Is(err, fs.ErrReadOnly) {
 		t.Errorf("alloc: %v", err)
 	}
-	if _, err := n.Commit(by(c.ctx(), carol), &fs.Tx{ID: fs.TxID{Session: ro.ID, Seq: 1}, Epoch: ro.Epoch}); !errors.Is(err, fs.ErrReadOnly) {
+	if _, err := n.Commit(by(c.ctx(), carol), &fs.Tx{ID: fs.TxID{Session: ro.ID, Seq: 1},
+		Epoch: ro.Epoch}); !errors.Is(err, fs.ErrReadOnly) {
 		t.Errorf("commit: %v", err)
 	}
 	if _, err := n.Abort(by(c.ctx(), carol), ro.Epoch, fs.TxID{Session: ro.ID, Seq: 1 << 40}); !errors.Is(err, fs.ErrReadOnly) {

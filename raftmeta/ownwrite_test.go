@@ -27,7 +27,9 @@ func TestLeaderWithSlowDisk_SendsEntriesButNobodyAppliesThemBeforeItHasSynced(t 
 		}
 		done <- err
 	}()
-	c.eventually("Raft takes the entry for committed, because a follower has synced it", func() bool { return l.raft.Load().CommitIndex() > before })
+	c.eventually("Raft takes the entry for committed, because a follower has synced it", func() bool {
+		return l.raft.Load().CommitIndex() > before
+	})
 	time.Sleep(20 * fast.Commit) // the leader tells its followers the commit index every fast.Commit
 	for _, id := range c.ids() {
 		if now, _ := c.node(id).progress.Now(); now != before {

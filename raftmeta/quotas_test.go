@@ -172,7 +172,10 @@ func TestSetQuota_BeginsTheAccountsOfAnOlderState(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	n := c.leader()
 	var kept bool
-	if err := n.read(c.ctx(), func(s *storage.ReadView) (err error) { kept, err = s.Accounting(); return err }); err != nil || !kept {
+	if err := n.read(c.ctx(), func(s *storage.ReadView) (err error) {
+		kept, err = s.Accounting()
+		return err
+	}); err != nil || !kept {
 		t.Fatal("a new cluster keeps no accounts", err)
 	}
 	kv := state.NewMemory()
@@ -197,39 +200,48 @@ func TestRoom_IsGrantedAgainstTheQuotaAndToSessionsOfTheirOwners(t *testing.T) {
 			Load: fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: free, ReadOnly: readOnly}}
 	}
 	space(1<<40, true)
-	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}}, fs.Return{}); err != nil || r.Bytes != 0 {
+	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}},
+		fs.Return{}); err != nil || r.Bytes != 0 {
 		t.Errorf("no node takes blobs: %+v, %v", r, err)
 	}
 	space(64<<20+4000, false) // the leader counts 64 MiB on each node as used
-	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}}, fs.Return{}); err != nil || r.Bytes != 2000 || r.Left != 4000 {
+	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}},
+		fs.Return{}); err != nil || r.Bytes != 2000 || r.Left != 4000 {
 		t.Errorf("little space: %+v, %v", r, err)
 	}
 	space(1<<40, false)
-	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}}, fs.Return{}); err != nil || r.Bytes < 1<<20 {
+	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}},
+		fs.Return{}); err != nil || r.Bytes < 1<<20 {
 		t.Errorf("enough space: %+v, %v", r, err)
 	}
-	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}}, fs.Return{}); err != nil || r.Bytes < 1<<20 {
+	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}},
+		fs.Return{}); err != nil || r.Bytes < 1<<20 {
 		t.Errorf("without a quota: %+v, %v", r, err)
 	}
 	if err := n.SetQuota(c.ctx(), fs.QuotaOf{}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 4000}}); err != nil {
 		t.Fatal(err)
 	}
 	c.eventually("it is counted", func() bool { return c.quota("/").State == fs.QuotaCounted })
-	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}}, fs.Return{}); err != nil || r.Bytes != 2000 || r.Left != 4000 {
+	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1000}},
+		fs.Return{}); err != nil || r.Bytes != 2000 || r.Left != 4000 {
 		t.Errorf("%+v, %v", r, err)
 	}
-	if r, err := n.Reserve(c.ctx(), other.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1500}}, fs.Return{}); err != nil || r.Bytes != 0 || !r.Wait {
+	if r, err := n.Reserve(c.ctx(), other.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1500}},
+		fs.Return{}); err != nil || r.Bytes != 0 || !r.Wait {
 		t.Errorf("beside another's grant: %+v, %v", r, err)
 	}
-	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 4000}}, fs.Return{All: true}); err != nil || r.Bytes != 0 || r.Wait {
+	if r, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 4000}},
+		fs.Return{All: true}); err != nil || r.Bytes != 0 || r.Wait {
 		t.Errorf("more than is left: %+v, %v", r, err)
 	}
 	gone := s.Session
 	gone.Epoch++
-	if _, err := n.Reserve(c.ctx(), gone, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1}}, fs.Return{}); !errors.Is(err, fs.ErrFenced) {
+	if _, err := n.Reserve(c.ctx(), gone, fs.Addition{Ino: file.Ino, Usage: fs.Usage{Bytes: 1}},
+		fs.Return{}); !errors.Is(err, fs.ErrFenced) {
 		t.Error(err)
 	}
-	if _, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: 999, Usage: fs.Usage{Bytes: 1}}, fs.Return{}); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := n.Reserve(c.ctx(), s.Session, fs.Addition{Ino: 999, Usage: fs.Usage{Bytes: 1}},
+		fs.Return{}); !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
 }

@@ -144,7 +144,8 @@ func TestCrashedNode_HasTheStateOfTheLog(t *testing.T) {
 		"with another state": func(dir string) { markState(t, dir, 1) },
 	} {
 		c2 := &testCluster{t: t, dir: copyDir(t, crashed), tune: c.tune, nodes: map[fs.NodeID]*Node{},
-			trans: map[fs.NodeID]*raft.InmemTransport{}, cut: map[fs.NodeID]bool{}, faults: map[fs.NodeID]map[string]func() error{}}
+			trans: map[fs.NodeID]*raft.InmemTransport{}, cut: map[fs.NodeID]bool{},
+			faults: map[fs.NodeID]map[string]func() error{}}
 		prepare(filepath.Join(c2.dir, "n1"))
 		n := c2.start("n1")
 		c2.leader()
@@ -206,7 +207,8 @@ func markState(t *testing.T, dir string, needed int) {
 	s := openTestStorage(t, dir)
 	o := state.NewOverlay(state.NewMemory())
 	at := s.State.Checkpoint().Position
-	if err := errors.Join(o.Set([]byte("zzz"), []byte{1}), s.State.Write(o, at, nil), s.Close(), os.WriteFile(current, was, 0o600)); err != nil {
+	if err := errors.Join(o.Set([]byte("zzz"), []byte{1}), s.State.Write(o, at, nil), s.Close(),
+		os.WriteFile(current, was, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 }

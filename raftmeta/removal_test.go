@@ -60,10 +60,14 @@ func TestRemoveNode_TakesItOutForGood(t *testing.T) {
 	if plan := c.plan(f.cfg.ID); !plan.Removed || len(plan.Objections()) > 0 {
 		t.Errorf("the plan is now %+v", plan)
 	}
-	if _, err := leader.Join(c.ctx(), fs.NodeInfo{ID: f.cfg.ID, Addr: "elsewhere:1"}, "test-cluster"); !errors.Is(err, fs.ErrRemoved) {
+	if _, err := leader.Join(c.ctx(), fs.NodeInfo{ID: f.cfg.ID, Addr: "elsewhere:1"},
+		"test-cluster"); !errors.Is(err, fs.ErrRemoved) {
 		t.Errorf("it joins again: %v", err)
 	}
-	for _, err := range []error{leader.RemoveNode(c.ctx(), "never was", true), func() error { _, err := leader.Removal(c.ctx(), "never was"); return err }()} {
+	for _, err := range []error{leader.RemoveNode(c.ctx(), "never was", true), func() error {
+		_, err := leader.Removal(c.ctx(), "never was")
+		return err
+	}()} {
 		if !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("a node that never was: %v", err)
 		}
@@ -123,7 +127,8 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 	safe := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 1}, Length: 10, Replicas: []fs.NodeID{dead.cfg.ID, others[0]}}
 	lone := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 2}, Length: 10, Replicas: []fs.NodeID{dead.cfg.ID, others[1]}}
 	elsewhere := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 3}, Length: 10, Replicas: others}
-	tx := s.tx(&fs.Write{Ino: file.Ino, Time: 1, Extents: []fs.Extent{{Len: 10, Blob: safe.ID}, {Off: 10, Len: 10, Blob: lone.ID}, {Off: 20, Len: 10, Blob: elsewhere.ID}}})
+	tx := s.tx(&fs.Write{Ino: file.Ino, Time: 1, Extents: []fs.Extent{{Len: 10, Blob: safe.ID},
+		{Off: 10, Len: 10, Blob: lone.ID}, {Off: 20, Len: 10, Blob: elsewhere.ID}}})
 	tx.Blobs = []fs.BlobInfo{safe, lone, elsewhere}
 	c.must(leader, tx)
 	if _, err := leader.change(c.ctx(), &command.SetReplicas{Blob: lone.ID, Remove: others[1:]}); err != nil {
@@ -143,7 +148,9 @@ func TestRemoveNode_SparesTheLastReplicaOfABlob(t *testing.T) {
 	c.eventually("only the blob that nobody else has lists the node", func() (done bool) {
 		err := leader.local(func(s *storage.ReadView) error {
 			blobs, err := s.Blobs(fs.BlobID{}, 10)
-			listing := slices.DeleteFunc(blobs, func(b state.BlobRecord) bool { return !slices.Contains(b.Replicas, dead.cfg.ID) })
+			listing := slices.DeleteFunc(blobs, func(b state.BlobRecord) bool {
+				return !slices.Contains(b.Replicas, dead.cfg.ID)
+			})
 			done = len(listing) == 1 && listing[0].ID == lone.ID
 			return err
 		})
@@ -164,7 +171,8 @@ func TestRemoveNode_DoesNotSpareACodedBlob(t *testing.T) {
 	c.must(leader, tx)
 	others := slices.DeleteFunc(c.ids(), func(id fs.NodeID) bool { return id == dead.cfg.ID })
 	parity := fs.BlobInfo{ID: fs.BlobID{Session: fs.ParitySession, Counter: 1}, Length: 10, Replicas: []fs.NodeID{leader.cfg.ID}}
-	if _, err := leader.change(c.ctx(), &command.MakeStripe{Data: []command.SetReplicas{{Blob: b.ID, Remove: others}}, Sums: [][]byte{{1}}, Parity: []fs.BlobInfo{parity}}); err != nil {
+	if _, err := leader.change(c.ctx(), &command.MakeStripe{Data: []command.SetReplicas{{Blob: b.ID, Remove: others}},
+		Sums: [][]byte{{1}}, Parity: []fs.BlobInfo{parity}}); err != nil {
 		t.Fatal(err)
 	}
 	c.stop(dead.cfg.ID)

@@ -96,7 +96,8 @@ func TestReplacedDisk_AgainWhileALearner(t *testing.T) {
 func TestNameThatIsTaken_IsRefused(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	for _, n := range []*Node{c.leader(), c.follower()} {
-		_, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: n.cfg.ID, Addr: "elsewhere:1", Directory: "other", Level: state.NewestLevel}, "")
+		_, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: n.cfg.ID, Addr: "elsewhere:1", Directory: "other",
+			Level: state.NewestLevel}, "")
 		if !errors.Is(err, fs.ErrExist) {
 			t.Errorf("a second %s joins: %v", n.cfg.ID, err)
 		}

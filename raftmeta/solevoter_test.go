@@ -148,7 +148,8 @@ func TestRecoveryTerm_OfALaterRecoveryIsHigher(t *testing.T) {
 	if membership.RecoveredAt(first) >= membership.RecoveredAt(second) {
 		t.Errorf("the terms are %d and %d", first, second)
 	}
-	for name, now := range map[string]time.Time{"the clock was set back": now.Add(-time.Hour), "the clock is not set": time.Unix(0, 0)} {
+	for name, now := range map[string]time.Time{"the clock was set back": now.Add(-time.Hour),
+		"the clock is not set": time.Unix(0, 0)} {
 		if again := membership.RecoveryTerm(first+12, now); membership.RecoveredAt(again) <= membership.RecoveredAt(first) {
 			t.Errorf("%s: the term after %d is %d", name, first+12, again)
 		}
@@ -215,7 +216,8 @@ func TestSoleVoter_RefusesStorageMembersUntilTheyKnowOfTheRecovery(t *testing.T)
 		t.Fatal(err)
 	}
 	c.start(first)
-	for name, replace := range map[string]func(string) error{"it was running": nil, "it has deleted its metadata": storage.Discard} {
+	for name, replace := range map[string]func(string) error{"it was running": nil,
+		"it has deleted its metadata": storage.Discard} {
 		if err := join(replace); !errors.Is(err, ErrOutdated) {
 			t.Errorf("%s: the member joins: %v", name, err)
 		}
@@ -237,7 +239,8 @@ func TestSoleVoter_RefusesStorageMembersUntilTheyKnowOfTheRecovery(t *testing.T)
 // A leader of the old members must not tell a member of the recovered cluster to delete its metadata.
 func TestOutdatedLeader_AcceptsNobodyWhoKnowsMore(t *testing.T) {
 	c := newCluster(t, 1, nil)
-	recovered := fs.NodeInfo{ID: "n2", Addr: addrOf("n2"), Directory: "0123456789abcdef", Level: c.leader().cfg.newestLevel(), Term: membership.RecoveryTerm(1, time.Now())}
+	recovered := fs.NodeInfo{ID: "n2", Addr: addrOf("n2"), Directory: "0123456789abcdef",
+		Level: c.leader().cfg.newestLevel(), Term: membership.RecoveryTerm(1, time.Now())}
 	if _, err := c.leader().Join(c.ctx(), recovered, "test-cluster"); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("it gets %v", err)
 	}

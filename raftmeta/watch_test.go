@@ -81,8 +81,10 @@ func TestWatch_OfWhatACallerMayNotSeeIsRefused(t *testing.T) {
 	}{
 		{t.Context(), fs.WatchRequest{Path: "/none"}, fs.ErrNotExist}, {t.Context(), fs.WatchRequest{Path: "/f/g"}, fs.ErrNotDir},
 		{t.Context(), fs.WatchRequest{Ino: 1 << 40}, fs.ErrNotExist}, {t.Context(), fs.WatchRequest{Path: "/f"}, nil},
-		{bound, fs.WatchRequest{Path: "/"}, fs.ErrAccess}, {bound, fs.WatchRequest{Path: "/f"}, fs.ErrAccess}, {bound, fs.WatchRequest{Path: "/dd"}, fs.ErrAccess},
-		{bound, fs.WatchRequest{Ino: f.Ino}, fs.ErrAccess}, {bound, fs.WatchRequest{Path: "/d"}, nil}, {bound, fs.WatchRequest{Ino: d.Ino}, nil},
+		{bound, fs.WatchRequest{Path: "/"}, fs.ErrAccess}, {bound, fs.WatchRequest{Path: "/f"}, fs.ErrAccess},
+		{bound, fs.WatchRequest{Path: "/dd"}, fs.ErrAccess},
+		{bound, fs.WatchRequest{Ino: f.Ino}, fs.ErrAccess}, {bound, fs.WatchRequest{Path: "/d"}, nil},
+		{bound, fs.WatchRequest{Ino: d.Ino}, nil},
 	} {
 		stream, err := n.Watch(x.ctx, x.r)
 		if !errors.Is(err, x.want) || (err == nil) != (x.want == nil) {

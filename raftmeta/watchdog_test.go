@@ -65,7 +65,8 @@ func TestDiskWatch_DoesNotCountTheTimeInWhichTheProcessWasStopped(t *testing.T) 
 		{time.Second, 100 * time.Millisecond, 100 * time.Millisecond}, // the next write
 	} {
 		if got := w.observe(step.passed, step.pending); got != step.want {
-			t.Errorf("after %v more, with an operation that is %v old: hung for %v, want %v", step.passed, step.pending, got, step.want)
+			t.Errorf("after %v more, with an operation that is %v old: hung for %v, want %v", step.passed,
+				step.pending, got, step.want)
 		}
 	}
 }

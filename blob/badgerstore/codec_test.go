@@ -39,11 +39,13 @@ func text(n int, seed uint64) []byte {
 }
 
 func TestValue_IsReadBackInEachFormat(t *testing.T) {
-	mixed := slices.Concat(text(3*blob.ChunkSize, 1), blobtest.Bytes(5*blob.ChunkSize, 1), make([]byte, 4*blob.ChunkSize), text(777, 2))
+	mixed := slices.Concat(text(3*blob.ChunkSize, 1), blobtest.Bytes(5*blob.ChunkSize, 1), make([]byte, 4*blob.ChunkSize),
+		text(777, 2))
 	inEachFormat(t, func(t *testing.T, config configFunc) {
 		c := codecOf(t, config)
 		for name, data := range map[string][]byte{
-			"a byte": {1}, "text": text(100_000, 1), "random": blobtest.Bytes(fs.BlobMax, 1), "zeros": make([]byte, fs.BlobMax), "mixed": mixed,
+			"a byte": {1}, "text": text(100_000, 1), "random": blobtest.Bytes(fs.BlobMax, 1),
+			"zeros": make([]byte, fs.BlobMax), "mixed": mixed,
 		} {
 			b := blob.New(blobtest.ID(3, 4), data)
 			value := c.appendValue([]byte("before"), b)[len("before"):]
@@ -140,7 +142,8 @@ func TestStore_ReadsBlobsOfAllFormats(t *testing.T) {
 		checkAll(t, s, blobs, 100_000, all)
 		blobs = append(blobs, fill(t, s, uint64(n+1), 3, 100_000)...)
 		for _, b := range blobs { // the store compares them with its copies
-			if _, err := s.Stage(t.Context(), blobtest.Tx(9, uint64(n+1)), seeded(uint64(b.ID.Session), b.ID.Counter, 100_000)); err != nil {
+			if _, err := s.Stage(t.Context(), blobtest.Tx(9, uint64(n+1)), seeded(uint64(b.ID.Session), b.ID.Counter,
+				100_000)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -39,7 +39,8 @@ func BenchmarkFormats(b *testing.B) {
 			all := make([][]cost, len(formats))
 			for range b.N {
 				for i, f := range formats {
-					all[i] = append(all[i], measure(b, Config{Dir: b.TempDir(), NodeID: "n1", Keys: f.keys, Compress: f.compress}, data.bytes))
+					all[i] = append(all[i], measure(b, Config{Dir: b.TempDir(), NodeID: "n1", Keys: f.keys,
+						Compress: f.compress}, data.bytes))
 				}
 			}
 			for i, f := range formats {

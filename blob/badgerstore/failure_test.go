@@ -85,7 +85,9 @@ func TestBadgerLogger_ReportsEveryErrorAsAFailureExceptThoseOfReads(t *testing.T
 		"Key: %v, Version : %v, meta: %v, userMeta: %v %v": false,
 	} {
 		failed := false
-		w := &badgerLogger{log: slog.New(slog.DiscardHandler), fail: func(error) { failed = true }, leak: func(error) { failed = true }}
+		w := &badgerLogger{log: slog.New(slog.DiscardHandler), fail: func(error) {
+			failed = true
+		}, leak: func(error) { failed = true }}
 		w.Errorf(text, "x")
 		if failed != fatal {
 			t.Errorf("%q: reported as a failure: %v", text, failed)

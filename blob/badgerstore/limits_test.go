@@ -25,7 +25,8 @@ func TestOpen_WithoutDescriptorsCallsNothingDamaged(t *testing.T) {
 	if err = errors.Join(err, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old)); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: uint64(len(open) + vlogs), Max: old.Max}); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: uint64(len(open) + vlogs),
+		Max: old.Max}); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Open(t.Context(), cfg)

@@ -28,7 +28,9 @@ func holds(t *testing.T, s *Store, b *blob.Blob) {
 func TestCompress_ChangesEachBlobOnce(t *testing.T) {
 	keys := testKeys(t, t.TempDir())
 	for name, change := range map[string]func(*Config){
-		"plain": func(*Config) {}, "compressed": func(c *Config) { c.Compress = true }, "encrypted": func(c *Config) { c.Keys = keys },
+		"plain": func(*Config) {}, "compressed": func(c *Config) {
+			c.Compress = true
+		}, "encrypted": func(c *Config) { c.Keys = keys },
 		"both": func(c *Config) { c.Compress, c.Keys = true, keys },
 	} {
 		t.Run(name, func(t *testing.T) {

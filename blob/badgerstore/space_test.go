@@ -82,7 +82,8 @@ func TestFullDisk_ReadsAndDeletesGoOnAndSpaceComesBack(t *testing.T) {
 // Other files take all space but the store's reserve.
 func TestDiskFilledByOthers_RefusesStagesAndDeletes(t *testing.T) {
 	dir := smallDisk(t, 300*mib)
-	cfg := Config{Dir: filepath.Join(dir, "store"), NodeID: "n1", ReserveBytes: 64 * mib, ReclaimEvery: time.Hour, Logger: testConfig(t, "").Logger}
+	cfg := Config{Dir: filepath.Join(dir, "store"), NodeID: "n1", ReserveBytes: 64 * mib, ReclaimEvery: time.Hour,
+		Logger: testConfig(t, "").Logger}
 	s := openStore(t, cfg)
 	kept := fill(t, s, 1, 60, mib)
 	_, free, err := statfs(dir)
@@ -177,7 +178,8 @@ func TestConfig_DefaultsFollowTheDisk(t *testing.T) {
 	} {
 		cfg := Config{}.withDefaults(c.disk)
 		if cfg.ReserveBytes != c.reserve || cfg.ValueLogFileBytes != c.file {
-			t.Errorf("a disk of %d bytes gets a reserve of %d and value-log files of %d", c.disk, cfg.ReserveBytes, cfg.ValueLogFileBytes)
+			t.Errorf("a disk of %d bytes gets a reserve of %d and value-log files of %d", c.disk, cfg.ReserveBytes,
+				cfg.ValueLogFileBytes)
 		}
 		if cfg.ReserveBytes < cfg.reserveMin() {
 			t.Errorf("a disk of %d bytes gets a reserve of %d, but Badger needs %d", c.disk, cfg.ReserveBytes, cfg.reserveMin())

@@ -21,7 +21,8 @@ import (
 func testConfig(t *testing.T, dir string) Config {
 	return Config{
 		Dir: dir, NodeID: "n1", ClusterID: "c1", ReserveBytes: 64 << 20, ValueLogFileBytes: 16 << 20,
-		ReclaimEvery: time.Hour, Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		ReclaimEvery: time.Hour, Logger: slog.New(slog.NewTextHandler(testWriter{t},
+			&slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 }
 

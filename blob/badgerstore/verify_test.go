@@ -91,7 +91,8 @@ func TestFlippedBitInTheIndex_StopsTheStoreBeforeItDeletesAnything(t *testing.T)
 				t.Errorf("a failed store claims that the blob does not exist: %v", err)
 			}
 			closeStore(t, s)
-			if _, err := Open(t.Context(), cfg); !errors.Is(err, fs.ErrCorrupt) || !strings.Contains(err.Error(), "remove the directory "+cfg.Dir) {
+			if _, err := Open(t.Context(), cfg); !errors.Is(err, fs.ErrCorrupt) ||
+				!strings.Contains(err.Error(), "remove the directory "+cfg.Dir) {
 				t.Errorf("open: %v", err)
 			}
 			repair()

@@ -54,7 +54,8 @@ func TestStage_WaitsWhileRequestsTakeAllMemory(t *testing.T) {
 			if i%10 == 0 { // a client may have about 15 requests under way
 				conn = dial()
 			}
-			if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, blobpb.Blobs_Stage_FullMethodName); err != nil {
+			if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true},
+				blobpb.Blobs_Stage_FullMethodName); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -166,9 +166,12 @@ func TestServer_ChecksRequestsBeforeTheStoreSeesThem(t *testing.T) {
 		many[i], manyStaged[i] = id, &blobpb.Staged{Id: id, Tx: tx}
 	}
 	for name, call := range map[string]func() error{
-		"stage without tx":  func() error { _, err := rpc.Stage(ctx, &blobpb.StageRequest{Id: id, Data: []byte{1}}); return err },
-		"commit without id": func() error { _, err := rpc.Commit(ctx, &blobpb.CommitRequest{Ids: []*blobpb.BlobID{{}}}); return err },
-		"commit too many":   func() error { _, err := rpc.Commit(ctx, &blobpb.CommitRequest{Ids: many}); return err },
+		"stage without tx": func() error { _, err := rpc.Stage(ctx, &blobpb.StageRequest{Id: id, Data: []byte{1}}); return err },
+		"commit without id": func() error {
+			_, err := rpc.Commit(ctx, &blobpb.CommitRequest{Ids: []*blobpb.BlobID{{}}})
+			return err
+		},
+		"commit too many": func() error { _, err := rpc.Commit(ctx, &blobpb.CommitRequest{Ids: many}); return err },
 		"delete without id": func() error {
 			_, err := rpc.Delete(ctx, &blobpb.DeleteRequest{Ids: []*blobpb.BlobID{id, {}}})
 			return err
@@ -271,7 +274,8 @@ func TestSlowStore_LeavesStreamsToOthers(t *testing.T) {
 		}
 		return nil
 	}})
-	conn := serve(t, blobrpc.NewServer(store, blobrpc.ServerConfig{Node: node}), bulk(), grpc.MaxConcurrentStreams(blobrpc.ConcurrentCalls+1))
+	conn := serve(t, blobrpc.NewServer(store, blobrpc.ServerConfig{Node: node}), bulk(),
+		grpc.MaxConcurrentStreams(blobrpc.ConcurrentCalls+1))
 	b := sample(1, 100)
 	info := b.Info(nil)
 	slow, other := blobrpc.NewClient(conn, node), blobrpc.NewClient(conn, node)
@@ -344,7 +348,8 @@ func TestCancelledStage_ReportsOnlyBytesThatWereSent(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(200*time.Millisecond, cancel)
 	var bytes atomic.Int64
-	_, err = blobrpc.NewClient(conn, node).Stage(blob.WithProgress(ctx, func(n int) { bytes.Add(int64(n)) }), blobtest.Tx(1, 1), sample(1, fs.BlobMax))
+	_, err = blobrpc.NewClient(conn, node).Stage(blob.WithProgress(ctx, func(n int) { bytes.Add(int64(n)) }),
+		blobtest.Tx(1, 1), sample(1, fs.BlobMax))
 	if err == nil || bytes.Load() > 128<<10 {
 		t.Errorf("%d bytes were sent to a node that reads nothing, %v", bytes.Load(), err)
 	}

@@ -65,7 +65,8 @@ func TestCodec_LeavesReceivedDataWhereItIs(t *testing.T) {
 			reply := &blobpb.GetReply{Off: 65536, Sums: []uint32{6, 7}}
 			request := stageRequest(0)
 			for _, m := range []struct{ head, data, want, got proto.Message }{
-				{reply, &blobpb.GetReply{Data: bytes.Repeat([]byte{8}, n)}, &blobpb.GetReply{Off: reply.Off, Sums: reply.Sums, Data: bytes.Repeat([]byte{8}, n)}, new(blobpb.GetReply)},
+				{reply, &blobpb.GetReply{Data: bytes.Repeat([]byte{8}, n)}, &blobpb.GetReply{Off: reply.Off,
+					Sums: reply.Sums, Data: bytes.Repeat([]byte{8}, n)}, new(blobpb.GetReply)},
 				{request, &blobpb.StageRequest{Data: bytes.Repeat([]byte{8}, n)}, stageRequest(n), new(blobpb.StageRequest)},
 			} {
 				fields := make([][]byte, 2)

@@ -77,7 +77,9 @@ func testClient(t *testing.T, seen *Seen, nodes ...*metadata) *Client {
 		peers = append(peers, string(rune('a'+i)))
 		conns[peers[i]] = conn
 	}
-	return NewClient(seen, func() []string { return peers }, func(addr string) (grpc.ClientConnInterface, error) { return conns[addr], nil })
+	return NewClient(seen, func() []string { return peers }, func(addr string) (grpc.ClientConnInterface, error) {
+		return conns[addr], nil
+	})
 }
 
 // newHistory returns a log that ends with the registration of a blob on nodes x and y.
@@ -101,10 +103,11 @@ func newHistory(t *testing.T) (*history, fs.BlobInfo) {
 		t.Fatal(err)
 	}
 	h.file = answer.Inos.From
-	h.log = append(h.log, inos, &command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch, Replicas: 2, Blobs: []fs.BlobInfo{info}, Ops: []fs.Op{
-		&fs.Create{Parent: fs.RootIno, Name: "file", Ino: answer.Inos.From, Type: fs.TypeRegular},
-		&fs.Write{Ino: answer.Inos.From, Extents: []fs.Extent{{Len: 200, Blob: info.ID}}},
-	}}})
+	h.log = append(h.log, inos, &command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch, Replicas: 2,
+		Blobs: []fs.BlobInfo{info}, Ops: []fs.Op{
+			&fs.Create{Parent: fs.RootIno, Name: "file", Ino: answer.Inos.From, Type: fs.TypeRegular},
+			&fs.Write{Ino: answer.Inos.From, Extents: []fs.Extent{{Len: 200, Blob: info.ID}}},
+		}}})
 	return h, info
 }
 
@@ -169,18 +172,21 @@ func TestCatalogs_GiveTheSameAnswers(t *testing.T) {
 	for _, c := range []Catalog{remote, local} {
 		for _, node := range []fs.NodeID{"x", "z"} {
 			p, err := c.Expected(t.Context(), node, fs.BlobID{})
-			if err != nil || !p.End || p.Examined != 1 || p.Total != 1 || p.Last != info.ID || p.At != m.at || (len(p.Blobs) == 1) != (node == "x") {
+			if err != nil || !p.End || p.Examined != 1 || p.Total != 1 || p.Last != info.ID || p.At != m.at ||
+				(len(p.Blobs) == 1) != (node == "x") {
 				t.Errorf("%T: node %s: %+v, %v", c, node, p, err)
 			}
 		}
-		if b, at, err := c.Blob(t.Context(), info.ID); err != nil || b.Sum != info.Sum || !slices.Equal(b.Replicas, info.Replicas) || b.Stripe != nil || at != m.at {
+		if b, at, err := c.Blob(t.Context(), info.ID); err != nil || b.Sum != info.Sum ||
+			!slices.Equal(b.Replicas, info.Replicas) || b.Stripe != nil || at != m.at {
 			t.Errorf("%T: %+v, %v, %v", c, b, at, err)
 		}
 		if b, _, err := c.Blob(t.Context(), fs.BlobID{Session: 1, Counter: 99}); err != nil || b != nil {
 			t.Errorf("%T: an unknown blob is %+v, %v", c, b, err)
 		}
 		j, err := c.Judge(t.Context(), &Copies{Node: "z", List: []blob.Entry{{ID: info.ID}}, Committed: 1})
-		if err != nil || j.Verdicts[0].Action != Surplus || j.Verdicts[0].Blob.Length != info.Length || !j.Verdicts[0].Registered {
+		if err != nil || j.Verdicts[0].Action != Surplus || j.Verdicts[0].Blob.Length != info.Length ||
+			!j.Verdicts[0].Registered {
 			t.Errorf("%T: %+v, %v", c, j, err)
 		}
 		if index, err := c.Committed(t.Context()); err != nil || index != m.at.Index {
@@ -211,7 +217,8 @@ func TestAccess_IsCheckedAndRemembered(t *testing.T) {
 		if err := c.MayStage(t.Context(), stranger, tx); !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%T: a stranger stages: %v", c, err)
 		}
-		if err := c.MayStage(t.Context(), s.Owner, blob.Tx{ID: fs.TxID{Session: s.ID + 1, Seq: 1}, Epoch: s.Epoch}); !errors.Is(err, fs.ErrFenced) {
+		if err := c.MayStage(t.Context(), s.Owner, blob.Tx{ID: fs.TxID{Session: s.ID + 1, Seq: 1},
+			Epoch: s.Epoch}); !errors.Is(err, fs.ErrFenced) {
 			t.Errorf("%T: a session that does not exist stages: %v", c, err)
 		}
 		if g, err := c.MayGet(t.Context(), read); err != nil || !g.Whole || g.Blob.Sum != info.Sum {

@@ -29,7 +29,8 @@ func TestLabels_IncreaseWithinATermAndFromTermToTerm(t *testing.T) {
 		t.Errorf("label %v has term %d, index %d", l.ID, labelTerm(l), labelIndex(l))
 	}
 	writer := blob.Tx{ID: fs.TxID{Session: 1 << 50, Seq: math.MaxUint64}}
-	heal, repair := first.Next(blob.HealSession, Position{Index: 1 << 30}, 0), second.Next(blob.RepairSession, Position{Index: 1}, 4)
+	heal, repair := first.Next(blob.HealSession, Position{Index: 1 << 30}, 0), second.Next(blob.RepairSession,
+		Position{Index: 1}, 4)
 	if writer.Supersedes(heal) || !heal.Supersedes(writer) || heal.Supersedes(repair) || !repair.Supersedes(heal) {
 		t.Error("labels are not in the order writer, heal, repair")
 	}

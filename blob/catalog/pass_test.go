@@ -12,11 +12,12 @@ func TestPass_WaitsForChangesInProportionToItsSize(t *testing.T) {
 		at   Position
 		want bool
 	}{
-		"the first one":                   {Pass{}, at, true},
-		"nothing has changed":             {Pass{At: at}, at, false},
-		"a small table has changed":       {Pass{At: at, Records: 10_000}, Position{Index: 101, Term: 2}, true},
-		"a large table has changed":       {Pass{At: at, Records: 1_000_000, began: now}, Position{Index: 199, Term: 2}, false},
-		"and that was long ago":           {Pass{At: at, Records: 1_000_000, began: now.Add(-passWait)}, Position{Index: 101, Term: 2}, true},
+		"the first one":             {Pass{}, at, true},
+		"nothing has changed":       {Pass{At: at}, at, false},
+		"a small table has changed": {Pass{At: at, Records: 10_000}, Position{Index: 101, Term: 2}, true},
+		"a large table has changed": {Pass{At: at, Records: 1_000_000, began: now}, Position{Index: 199, Term: 2}, false},
+		"and that was long ago": {Pass{At: at, Records: 1_000_000, began: now.Add(-passWait)},
+			Position{Index: 101, Term: 2}, true},
 		"nothing has changed for long":    {Pass{At: at, began: now.Add(-2 * passWait)}, at, false},
 		"a large table has changed a lot": {Pass{At: at, Records: 1_000_000}, Position{Index: 200, Term: 2}, true},
 		"something is left to do":         {Pass{At: at, Unfinished: true}, at, true},

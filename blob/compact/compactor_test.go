@@ -30,7 +30,8 @@ type cluster struct {
 
 func newCluster(t *testing.T, level uint64) *cluster {
 	c := &cluster{t: t, kv: state.NewMemory(), fail: func() error { return nil }}
-	c.do(&command.Init{Cluster: "c", Replicas: 1, MinReplicas: 1, InlineMax: 4096, SessionTimeout: 1, Founders: []fs.NodeInfo{{ID: "n", Addr: "a"}}})
+	c.do(&command.Init{Cluster: "c", Replicas: 1, MinReplicas: 1, InlineMax: 4096, SessionTimeout: 1,
+		Founders: []fs.NodeInfo{{ID: "n", Addr: "a"}}})
 	c.do(&command.RaiseLevel{Level: level})
 	c.session = c.do(&command.OpenSession{}).Session
 	c.do(&command.AllocInos{Session: c.session.ID, Epoch: c.session.Epoch, N: 20_000})
@@ -49,13 +50,15 @@ func (c *cluster) do(cmd command.Command) state.Reply {
 
 func (c *cluster) tx(blobs []fs.BlobInfo, ops ...fs.Op) {
 	c.t.Helper()
-	c.do(&command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: c.session.ID, Seq: c.index}, Epoch: c.session.Epoch, Ops: ops, Blobs: blobs, Replicas: 1}})
+	c.do(&command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: c.session.ID, Seq: c.index}, Epoch: c.session.Epoch, Ops: ops,
+		Blobs: blobs, Replicas: 1}})
 }
 
 // sparse creates a file with one byte of a blob of 4 MiB.
 func (c *cluster) sparse(ino fs.Ino) {
 	c.t.Helper()
-	info := fs.BlobInfo{ID: fs.BlobID{Session: c.session.ID, Counter: uint64(ino)}, Length: fs.BlobMax, Replicas: []fs.NodeID{"n"}}
+	info := fs.BlobInfo{ID: fs.BlobID{Session: c.session.ID, Counter: uint64(ino)}, Length: fs.BlobMax,
+		Replicas: []fs.NodeID{"n"}}
 	c.tx([]fs.BlobInfo{info}, &fs.Create{Parent: fs.RootIno, Name: fmt.Sprint(ino), Ino: ino, Type: fs.TypeRegular},
 		&fs.Write{Ino: ino, Extents: []fs.Extent{{Len: 1, Blob: info.ID}}})
 }
@@ -135,7 +138,8 @@ func TestRun_WaitsForChanges(t *testing.T) {
 		c.sparse(2)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		go New(Config{Meta: c, Files: func(context.Context) (Files, error) { return c, nil }, Every: time.Minute, Logger: slog.New(slog.DiscardHandler)}).Run(ctx)
+		go New(Config{Meta: c, Files: func(context.Context) (Files, error) { return c, nil }, Every: time.Minute,
+			Logger: slog.New(slog.DiscardHandler)}).Run(ctx)
 		for range 2 {
 			c.moved = nil
 			c.sparse(fs.Ino(3 + c.asked))
@@ -170,7 +174,8 @@ func TestRound_MovesNoByteTwiceIfAFileChangesBetweenTwoPages(t *testing.T) {
 			c.full(ino)
 		}
 		inline := func(off uint64) fs.Extent { return fs.Extent{Off: off, Len: 4000, Data: make([]byte, 4000)} }
-		c.tx(nil, &fs.Create{Parent: fs.RootIno, Name: "last", Ino: last, Type: fs.TypeRegular}, &fs.Write{Ino: last, Extents: []fs.Extent{inline(0), inline(4000)}})
+		c.tx(nil, &fs.Create{Parent: fs.RootIno, Name: "last", Ino: last, Type: fs.TypeRegular},
+			&fs.Write{Ino: last, Extents: []fs.Extent{inline(0), inline(4000)}})
 		c.paused = func() {
 			c.paused = nil
 			c.tx(nil, &fs.Write{Ino: last, Extents: []fs.Extent{inline(7000), inline(11_000), inline(15_000)}})

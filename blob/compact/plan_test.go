@@ -28,7 +28,8 @@ func newTable() *table { return &table{ino: 1} }
 // store adds an extent in a new blob of so many bytes, of which so many are in use.
 func (t *table) store(bytes, length, live uint64) *table {
 	t.next++
-	return t.again(&state.BlobRecord{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: t.next}, Length: uint32(length)}, LiveBytes: live}, bytes)
+	return t.again(&state.BlobRecord{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: t.next},
+		Length: uint32(length)}, LiveBytes: live}, bytes)
 }
 
 // full adds an extent that is all of a new blob.
@@ -86,8 +87,10 @@ func TestPlan_MovesWhatIsWorthIt(t *testing.T) {
 		{"full blobs", newTable().full(4*mib, 4*mib, 4*mib), ""},
 		{"a blob of which half is left", newTable().store(2*mib, 4*mib, 2*mib), "0"},
 		{"a blob of which more is left", newTable().store(2*mib+1, 4*mib, 2*mib+1), ""},
-		{"what is left of several blobs, in several files", newTable().store(kib, mib, kib).hole().store(kib, mib, kib).full(mib).file().store(kib, mib, kib), "0 1 3"},
-		{"more than a new blob can hold", newTable().store(2*mib, 4*mib, 2*mib).hole().store(2*mib, 4*mib, 2*mib).hole().store(kib, 4*mib, kib), "0 1 | 2"},
+		{"what is left of several blobs, in several files", newTable().store(kib, mib, kib).hole().store(kib, mib,
+			kib).full(mib).file().store(kib, mib, kib), "0 1 3"},
+		{"more than a new blob can hold", newTable().store(2*mib, 4*mib, 2*mib).hole().store(2*mib, 4*mib,
+			2*mib).hole().store(kib, 4*mib, kib), "0 1 | 2"},
 
 		{"a log", newTable().full(kib, kib, kib, kib), "0 1 2 3"},
 		{"a log with little behind a large blob", newTable().full(mib, kib, kib, kib), "1 2 3"},
@@ -189,10 +192,12 @@ func TestPlan_GivesLogsLongExtentsAndCopiesTheirBytesFewTimes(t *testing.T) {
 			log, copied = next, copied+n
 		}
 		if most := 20 + int(length/mib); len(log) > most {
-			t.Errorf("steps of up to %d bytes, %d between two rounds: %d MiB have %d extents, want at most %d", step, perRound, length/mib, len(log), most)
+			t.Errorf("steps of up to %d bytes, %d between two rounds: %d MiB have %d extents, want at most %d", step,
+				perRound, length/mib, len(log), most)
 		}
 		if copied > 4*length {
-			t.Errorf("steps of up to %d bytes, %d between two rounds: each byte was copied %d times", step, perRound, copied/length)
+			t.Errorf("steps of up to %d bytes, %d between two rounds: each byte was copied %d times", step,
+				perRound, copied/length)
 		}
 	}
 }

@@ -166,7 +166,8 @@ func TestCache_KeepsItsBound(t *testing.T) {
 func TestCache_ServesOneMountAtATime(t *testing.T) {
 	w := newWorld(t)
 	w.open(1 << 20)
-	if _, err := Open(Config{Dir: w.dir, Cluster: "c1", Max: 1, Logger: slog.New(slog.DiscardHandler)}, w.src); !errors.Is(err, fs.ErrBusy) {
+	if _, err := Open(Config{Dir: w.dir, Cluster: "c1", Max: 1, Logger: slog.New(slog.DiscardHandler)},
+		w.src); !errors.Is(err, fs.ErrBusy) {
 		t.Errorf("a second mount: %v", err)
 	}
 }
@@ -190,7 +191,8 @@ func TestCache_IsNotUsedForPartsOfBlobs(t *testing.T) {
 	w.settle(c, 0, 0, 200_000)
 	info := w.blobs[0].Info(nil)
 	before := w.src.gets.Load()
-	if _, err := c.Get(blob.WithFileRef(t.Context(), blob.FileRef{Session: 1}), &info, 5, 5); err != nil && w.src.gets.Load() == before {
+	if _, err := c.Get(blob.WithFileRef(t.Context(), blob.FileRef{Session: 1}), &info, 5, 5); err != nil &&
+		w.src.gets.Load() == before {
 		t.Error(err)
 	}
 	if w.src.gets.Load() == before {

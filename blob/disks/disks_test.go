@@ -59,7 +59,8 @@ type machine struct {
 }
 
 func newMachine(t *testing.T, disks int, bytes uint64) *machine {
-	m := &machine{t: t, record: filepath.Join(t.TempDir(), "DISKS"), mounted: map[string]*testDisk{}, lost: make(chan struct{}, 100), bad: make(chan fs.BlobID, 100)}
+	m := &machine{t: t, record: filepath.Join(t.TempDir(), "DISKS"), mounted: map[string]*testDisk{},
+		lost: make(chan struct{}, 100), bad: make(chan fs.BlobID, 100)}
 	for i := range disks {
 		path := fmt.Sprintf("/mnt/%d", i+1)
 		m.paths = append(m.paths, path)
@@ -72,7 +73,8 @@ func newMachine(t *testing.T, disks int, bytes uint64) *machine {
 func (m *machine) plug(path string, bytes uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mounted[path] = &testDisk{Store: memstore.New(memstore.Config{Node: "n1", CapacityBytes: bytes}), failed: make(chan error, 1)}
+	m.mounted[path] = &testDisk{Store: memstore.New(memstore.Config{Node: "n1", CapacityBytes: bytes}),
+		failed: make(chan error, 1)}
 }
 
 func (m *machine) disk(path string) *testDisk {
@@ -91,7 +93,8 @@ func (m *machine) pull(path string) {
 }
 
 func (m *machine) open() *Set {
-	s, err := Open(m.t.Context(), Config{Paths: m.paths, Record: m.record, Faults: m.faults, Fence: m.fence, Lost: func() { m.lost <- struct{}{} }, Bad: func(id fs.BlobID) { m.bad <- id }, Moved: func() { m.moved.Add(1) },
+	s, err := Open(m.t.Context(), Config{Paths: m.paths, Record: m.record, Faults: m.faults, Fence: m.fence,
+		Lost: func() { m.lost <- struct{}{} }, Bad: func(id fs.BlobID) { m.bad <- id }, Moved: func() { m.moved.Add(1) },
 		Open: func(_ context.Context, path string, _ bool) (Store, error) {
 			if m.slow != nil {
 				<-m.slow
@@ -115,7 +118,9 @@ func TestSet_IsABlobStore(t *testing.T) {
 	for _, disks := range []int{1, 2, 5} {
 		t.Run(fmt.Sprint(disks), func(t *testing.T) {
 			blobtest.Run(t, func(t *testing.T) blob.Store { return newMachine(t, disks, 0).open() },
-				blobtest.WithCapacity(func(t *testing.T, bytes uint64) blob.Store { return newMachine(t, disks, bytes/uint64(disks)).open() }),
+				blobtest.WithCapacity(func(t *testing.T, bytes uint64) blob.Store {
+					return newMachine(t, disks, bytes/uint64(disks)).open()
+				}),
 				blobtest.WithFence(func(t *testing.T, fence func(fs.Epoch, fs.SessionID) bool) blob.Store {
 					m := newMachine(t, disks, 0)
 					m.fence = fence

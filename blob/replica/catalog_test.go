@@ -219,7 +219,8 @@ func TestKeeper_WarnsOnceWhileTheMetadataCannotBeReached(t *testing.T) {
 		w := newWorld(t, "a", "b", "c")
 		defer w.close()
 		n, log := w.nodes["c"], &bytes.Buffer{}
-		if _, err := n.disk.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}, Epoch: 1}, blob.New(fs.BlobID{Session: 1, Counter: 1}, []byte("x"))); err != nil {
+		if _, err := n.disk.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}, Epoch: 1},
+			blob.New(fs.BlobID{Session: 1, Counter: 1}, []byte("x"))); err != nil {
 			t.Fatal(err)
 		}
 		cfg := n.keeper.env.KeeperConfig
@@ -284,7 +285,8 @@ func TestKeeper_ListsItsBlobsLessOftenIfThereAreMany(t *testing.T) {
 				cfg := w.nodes["c"].keeper.env.KeeperConfig
 				large := &largeCatalog{Catalog: cfg.Catalog, began: time.Now(), perHour: c.perHour}
 				cfg.Catalog, cfg.ScrubFile = large, filepath.Join(t.TempDir(), "scrub")
-				if err := os.WriteFile(cfg.ScrubFile, fmt.Appendf(nil, `{"Began":%q,"Done":true}`, time.Now().Format(time.RFC3339)), 0o600); err != nil {
+				if err := os.WriteFile(cfg.ScrubFile, fmt.Appendf(nil, `{"Began":%q,"Done":true}`,
+					time.Now().Format(time.RFC3339)), 0o600); err != nil {
 					t.Fatal(err) // a scrub lists the blobs, too
 				}
 				k, err := StartKeeper(cfg)

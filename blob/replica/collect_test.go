@@ -15,7 +15,8 @@ import (
 // discard makes blobs garbage, by punching holes into their file.
 func discard(w *world, list []*write) {
 	for _, p := range list {
-		p.m.commit(&fs.Tx{ID: p.m.next(), Ops: []fs.Op{&fs.Allocate{Ino: p.m.ino, Off: p.slot * blobLength, Len: blobLength, Mode: fs.AllocatePunch}}})
+		p.m.commit(&fs.Tx{ID: p.m.next(), Ops: []fs.Op{&fs.Allocate{Ino: p.m.ino, Off: p.slot * blobLength,
+			Len: blobLength, Mode: fs.AllocatePunch}}})
 	}
 	w.catchUp()
 }

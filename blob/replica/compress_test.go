@@ -70,7 +70,8 @@ func TestCompress_TakesNewCopiesAtOnce(t *testing.T) {
 	p.decide()
 	w.setPolicy(fs.Policy{Compress: fs.PolicyOn})
 	n := w.nodes["b"]
-	if err := n.keeper.settler.SettleDecided(t.Context(), reconcile.Decision{Tx: blob.Tx{ID: p.tx, Epoch: p.m.session.Epoch}, Blobs: []fs.BlobID{p.id}}); err != nil {
+	if err := n.keeper.settler.SettleDecided(t.Context(),
+		reconcile.Decision{Tx: blob.Tx{ID: p.tx, Epoch: p.m.session.Epoch}, Blobs: []fs.BlobID{p.id}}); err != nil {
 		t.Fatal(err)
 	}
 	if len(n.keeper.compressor.Queue) != 1 {

@@ -28,7 +28,8 @@ func striped(w *world, list []*write, on ...fs.NodeID) (ids []fs.BlobID) {
 	for i, p := range list {
 		b := blobOf(p.id)
 		others := slices.DeleteFunc(slices.Clone(p.voters), func(id fs.NodeID) bool { return id == on[i] })
-		m.Data, m.Sums = append(m.Data, command.SetReplicas{Blob: p.id, Remove: others}), append(m.Sums, nodeset.EncodeSums(b.Sums))
+		m.Data, m.Sums = append(m.Data, command.SetReplicas{Blob: p.id, Remove: others}),
+			append(m.Sums, nodeset.EncodeSums(b.Sums))
 		data, ids = append(data, b.Data), append(ids, p.id)
 	}
 	parity, err := stripe.Code{Data: len(list), Parity: 2}.Encode(data)
@@ -38,7 +39,8 @@ func striped(w *world, list []*write, on ...fs.NodeID) (ids []fs.BlobID) {
 	for i, p := range parity {
 		b := blob.New(fs.BlobID{Session: fs.ParitySession, Counter: list[0].id.Counter<<8 + uint64(i) + 1}, p)
 		node := on[len(list)+i]
-		_, err := w.nodes[node].disk.Stage(context.Background(), blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: uint64(w.end() + 9)}}, b)
+		_, err := w.nodes[node].disk.Stage(context.Background(),
+			blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: uint64(w.end() + 9)}}, b)
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -49,7 +51,8 @@ func striped(w *world, list []*write, on ...fs.NodeID) (ids []fs.BlobID) {
 	}
 	w.catchUp()
 	for _, id := range w.ids {
-		if err := errors.Join(w.nodes[id].keeper.settler.Sweep(context.Background()), w.nodes[id].keeper.inspector.InspectStore(context.Background())); err != nil {
+		if err := errors.Join(w.nodes[id].keeper.settler.Sweep(context.Background()),
+			w.nodes[id].keeper.inspector.InspectStore(context.Background())); err != nil {
 			w.t.Fatal(err)
 		}
 	}

@@ -111,7 +111,8 @@ func TestEncode_WaitsForChanges(t *testing.T) {
 		day()
 		day()
 		if blobs, stripes := day(); blobs != 0 || stripes != 0 || len(w.stripes()) != 2 {
-			t.Errorf("an idle leader has looked at all blobs again: %t; at all stripes: %t; there are %d", blobs != 0, stripes != 0, len(w.stripes()))
+			t.Errorf("an idle leader has looked at all blobs again: %t; at all stripes: %t; there are %d", blobs != 0,
+				stripes != 0, len(w.stripes()))
 		}
 		written(w, m, 4, "a", "b", "c")
 		if day(); len(w.stripes()) != 3 {

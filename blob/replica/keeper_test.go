@@ -300,7 +300,8 @@ func TestInspect_DeletesUnlistedLiveBlobsOnlyWhenItHasCaughtUp(t *testing.T) {
 		if caughtUp {
 			want = Counts{Dropped: 2}
 		}
-		if c := n.keeper.Counts(); c.Unknown != want.Unknown || c.Dropped != want.Dropped || n.has(gone[0].id) == caughtUp || n.has(gone[1].id) == caughtUp {
+		if c := n.keeper.Counts(); c.Unknown != want.Unknown || c.Dropped != want.Dropped ||
+			n.has(gone[0].id) == caughtUp || n.has(gone[1].id) == caughtUp {
 			t.Errorf("caught up %v: counts %+v; it has the blobs: %v, %v", caughtUp, c, n.has(gone[0].id), n.has(gone[1].id))
 		}
 	}

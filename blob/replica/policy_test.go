@@ -59,7 +59,9 @@ func TestRepair_GivesBlobsTheReplicasOfTheirPolicy(t *testing.T) {
 			if p.IsZero() && len(zones) != 3 {
 				t.Errorf("without a policy, blob %s is on %v, and not in three zones", r.ID, r.Replicas)
 			}
-			elsewhere := slices.ContainsFunc(r.Replicas, func(id fs.NodeID) bool { return p.Placement != "" && w.nodes[id].zone != p.Placement })
+			elsewhere := slices.ContainsFunc(r.Replicas, func(id fs.NodeID) bool {
+				return p.Placement != "" && w.nodes[id].zone != p.Placement
+			})
 			if len(r.Replicas) != want || elsewhere {
 				t.Errorf("%+v: blob %s is on %v", p, r.ID, r.Replicas)
 			}

@@ -109,7 +109,8 @@ func TestRepair_RemovesNoReplicaWhileTheOthersAreEmpty(t *testing.T) {
 	w := newWorld(t, "a", "b", "c", "d")
 	defer w.close()
 	p := written(w, w.newWriter(), 1, "a", "b", "c")[0]
-	if _, err := w.nodes["d"].disk.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: 1}}, blobOf(p.id)); err != nil {
+	if _, err := w.nodes["d"].disk.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: 1}},
+		blobOf(p.id)); err != nil {
 		t.Fatal(err)
 	}
 	w.decide(&command.SetReplicas{Blob: p.id, Add: []fs.NodeID{"d"}})

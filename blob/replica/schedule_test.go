@@ -71,8 +71,10 @@ func randomSchedule(t *rapid.T, from metadataAt) []entry {
 	w.decide(&command.RaiseLevel{Level: state.LevelPolicies})
 	c.writers = append(c.writers, w.newWriter(), w.newWriter())
 	actions := []func(){c.write, c.write, c.write, c.decideOne, c.decideOne, c.abortOne, c.restage, c.deliver, c.deliver,
-		c.endSession, c.applySome, c.applySome, c.applySome, c.elect, c.sweepOne, c.sweepOne, c.sweepOne, c.settleRecent, c.inspectOne,
-		c.leaderRound, c.leaderRound, c.leaderRound, c.leaderRound, c.encodeStripes, c.encodeStripes, c.compressOne, c.compressOne, c.truncate, c.policy, c.spoil, c.crash, c.fail, c.recover}
+		c.endSession, c.applySome, c.applySome, c.applySome, c.elect, c.sweepOne, c.sweepOne, c.sweepOne,
+		c.settleRecent, c.inspectOne,
+		c.leaderRound, c.leaderRound, c.leaderRound, c.leaderRound, c.encodeStripes, c.encodeStripes, c.compressOne,
+		c.compressOne, c.truncate, c.policy, c.spoil, c.crash, c.fail, c.recover}
 	for range rapid.IntRange(20, 150).Draw(t, "steps") {
 		actions[c.pick("action", len(actions))]()
 		c.check()
@@ -265,7 +267,8 @@ func (c *chaos) policy() {
 	if !c.code.IsZero() {
 		p.Code = []string{"", fs.PolicyOff, c.code.String()}[c.pick("code", 3)]
 	}
-	c.decide(&command.SetBlobPolicies{Began: uint64(c.end()), Blobs: []command.BlobPolicy{{Blob: table[c.pick("blob", len(table))].ID, Policy: p}}})
+	c.decide(&command.SetBlobPolicies{Began: uint64(c.end()),
+		Blobs: []command.BlobPolicy{{Blob: table[c.pick("blob", len(table))].ID, Policy: p}}})
 }
 
 // truncate removes all data of a writer's file.

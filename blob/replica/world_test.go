@@ -102,7 +102,8 @@ func (n *node) restart() {
 	}
 	n.pool = nodeset.PoolOf(n.set)
 	n.pool.HedgeDelayMin = time.Minute
-	n.keeper, err = newKeeper(KeeperConfig{Node: n.id, Store: n.disk, Set: n.set, Catalog: n.catalog(), Meta: n, Faults: n.w.fault,
+	n.keeper, err = newKeeper(KeeperConfig{Node: n.id, Store: n.disk, Set: n.set, Catalog: n.catalog(),
+		Meta: n, Faults: n.w.fault,
 		RepairParallel: 1})
 	if err != nil {
 		n.w.t.Fatal(err)
@@ -128,7 +129,8 @@ func (w *world) view() []fs.NodeInfo {
 		if w.nodes[id].down {
 			s = fs.NodeDead
 		}
-		list = append(list, fs.NodeInfo{ID: id, Addr: string(id), State: s, Zone: w.nodes[id].zone, Load: w.nodes[id].load, Draining: w.nodes[id].drains})
+		list = append(list, fs.NodeInfo{ID: id, Addr: string(id), State: s, Zone: w.nodes[id].zone,
+			Load: w.nodes[id].load, Draining: w.nodes[id].drains})
 	}
 	return list
 }
@@ -388,7 +390,8 @@ func (w *world) settled() error {
 		}
 		for _, id := range r.Replicas {
 			want[id] = append(want[id], r.ID)
-			if on := w.nodes[id].disk.Compressed(r.ID); r.Policy.Compress == fs.PolicyOn && !on || r.Policy.Compress == fs.PolicyOff && on {
+			if on := w.nodes[id].disk.Compressed(r.ID); r.Policy.Compress == fs.PolicyOn && !on ||
+				r.Policy.Compress == fs.PolicyOff && on {
 				return fmt.Errorf("node %s: compression of blob %s is %v; want %s", id, r.ID, on, r.Policy.Compress)
 			}
 		}

@@ -23,7 +23,8 @@ func (w *world) newWriter() *writer {
 	s := w.decide(&command.OpenSession{}).Session
 	inos := w.decide(&command.AllocInos{Session: s.ID, Epoch: s.Epoch, N: 1}).Inos
 	m := &writer{w: w, session: s, ino: inos.From}
-	answer := m.commit(&fs.Tx{ID: m.next(), Ops: []fs.Op{&fs.Create{Parent: fs.RootIno, Name: fmt.Sprint(s.ID), Ino: m.ino, Type: fs.TypeRegular}}})
+	answer := m.commit(&fs.Tx{ID: m.next(), Ops: []fs.Op{&fs.Create{Parent: fs.RootIno, Name: fmt.Sprint(s.ID),
+		Ino: m.ino, Type: fs.TypeRegular}}})
 	if answer.Err != fs.CodeOK || answer.Tx.Err != fs.CodeOK {
 		w.t.Fatalf("create a file: %+v", answer)
 	}

@@ -44,7 +44,8 @@ func newPair(t *testing.T, handle func(method string, call grpc.ServerStream) er
 		t.Fatal(err)
 	}
 	p := &pair{t: t, ln: ln}
-	p.server = NewServer(ServerConfig{Handle: handle, Codec: encoding.GetCodecV2("proto"), RequestMax: messageMax, Log: slog.New(slog.DiscardHandler)})
+	p.server = NewServer(ServerConfig{Handle: handle, Codec: encoding.GetCodecV2("proto"), RequestMax: messageMax,
+		Log: slog.New(slog.DiscardHandler)})
 	var accepting sync.WaitGroup
 	accepting.Go(func() {
 		for {
@@ -55,14 +56,15 @@ func newPair(t *testing.T, handle func(method string, call grpc.ServerStream) er
 			p.server.Serve(Conn{Conn: conn, TCP: conn.(*net.TCPConn)}, &peer.Peer{Addr: conn.RemoteAddr()})
 		}
 	})
-	p.client = NewClient(ClientConfig{ReplyMax: messageMax, Log: slog.New(slog.DiscardHandler), Dial: func(ctx context.Context) (Conn, error) {
-		p.dialed.Add(1)
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", ln.Addr().String())
-		if err != nil {
-			return Conn{}, err
-		}
-		return Conn{conn, conn.(*net.TCPConn), p.retired.Load}, nil
-	}})
+	p.client = NewClient(ClientConfig{ReplyMax: messageMax, Log: slog.New(slog.DiscardHandler),
+		Dial: func(ctx context.Context) (Conn, error) {
+			p.dialed.Add(1)
+			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", ln.Addr().String())
+			if err != nil {
+				return Conn{}, err
+			}
+			return Conn{conn, conn.(*net.TCPConn), p.retired.Load}, nil
+		}})
 	t.Cleanup(func() {
 		p.client.Close()
 		_ = ln.Close()
@@ -102,7 +104,8 @@ func (p *pair) mustReply(method, text, want string) {
 	p.t.Helper()
 	got, viaGRPC, err := p.call(p.t.Context(), method, text)
 	if err != nil || viaGRPC || got != want {
-		p.t.Fatalf("%s(%.20q) = %.20q (%d bytes), via gRPC: %v, error: %v; want %.20q", method, text, got, len(got), viaGRPC, err, want)
+		p.t.Fatalf("%s(%.20q) = %.20q (%d bytes), via gRPC: %v, error: %v; want %.20q", method, text, got,
+			len(got), viaGRPC, err, want)
 	}
 }
 
@@ -261,10 +264,11 @@ func TestCall_ServerDiesDuringTheCall_IsUnavailable(t *testing.T) {
 
 func TestClient_OlderServer_UsesGRPCAndRarelyAsksAgain(t *testing.T) {
 	var dials atomic.Int32
-	c := NewClient(ClientConfig{ReplyMax: messageMax, Log: slog.New(slog.DiscardHandler), Dial: func(context.Context) (Conn, error) {
-		dials.Add(1)
-		return Conn{}, fmt.Errorf("unknown protocol: %w", fs.ErrNotSupported)
-	}})
+	c := NewClient(ClientConfig{ReplyMax: messageMax, Log: slog.New(slog.DiscardHandler),
+		Dial: func(context.Context) (Conn, error) {
+			dials.Add(1)
+			return Conn{}, fmt.Errorf("unknown protocol: %w", fs.ErrNotSupported)
+		}})
 	defer c.Close()
 	p := &pair{t: t, client: c}
 	for range 10 {
@@ -357,7 +361,8 @@ func FuzzReadHeader(f *testing.F) {
 		}
 		metadata.Pairs(h.metadata...) // panics if a value is missing
 		again, size2, err := readHeader(bufio.NewReader(bytes.NewReader(h.encode(size))))
-		if err != nil || size2 != size || again.method != h.method || again.timeout != h.timeout || len(again.metadata) != len(h.metadata) {
+		if err != nil || size2 != size || again.method != h.method || again.timeout != h.timeout ||
+			len(again.metadata) != len(h.metadata) {
 			t.Errorf("%+v was decoded as %+v (%v)", h, again, err)
 		}
 	})
@@ -383,7 +388,8 @@ func TestIdleConnections_NeedLittleMemory(t *testing.T) {
 		}
 		defer c.drop()
 		reply := new(wrapperspb.StringValue)
-		if _, err := c.call(t.Context(), "/echo", wrapperspb.String("x"), reply, encoding.GetCodecV2("proto"), messageMax); err != nil {
+		if _, err := c.call(t.Context(), "/echo", wrapperspb.String("x"), reply, encoding.GetCodecV2("proto"),
+			messageMax); err != nil {
 			t.Fatal(err)
 		}
 		all[i] = c

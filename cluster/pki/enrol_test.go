@@ -52,7 +52,8 @@ func (g *fakeNode) ask(_ context.Context, csr []byte) (*Grant, error) {
 func newMachine(t *testing.T, role Role) (g *fakeNode, token Token, dir string) {
 	ca := authorityIn(t)
 	admin := open(t, issue(t, ca, Request{Role: RoleAdmin, Name: "x"}), RoleAdmin, nil)
-	return &fakeNode{t: t, ca: ca, role: role, name: "n", keys: map[string]bool{}}, newToken(t, admin, role), filepath.Join(t.TempDir(), "a", "tls")
+	return &fakeNode{t: t, ca: ca, role: role, name: "n", keys: map[string]bool{}}, newToken(t, admin, role),
+		filepath.Join(t.TempDir(), "a", "tls")
 }
 
 func TestEnrol_WritesTheSameFilesAsIssue(t *testing.T) {

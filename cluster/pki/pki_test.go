@@ -155,7 +155,8 @@ func TestInvalidRequest_IsRefused(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := Issue(t.TempDir(), t.TempDir(), Request{Role: RoleNode, Name: "x"}); err == nil || !strings.Contains(err.Error(), "dfs ca init") {
+	if err := Issue(t.TempDir(), t.TempDir(), Request{Role: RoleNode, Name: "x"}); err == nil ||
+		!strings.Contains(err.Error(), "dfs ca init") {
 		t.Errorf("no authority: %v", err)
 	}
 }
@@ -169,7 +170,8 @@ func TestOpen_RefusesCertificatesThatPeersWouldRefuse(t *testing.T) {
 		"not yet valid": {issue(t, ca, Request{Role: RoleNode, Name: "x", From: time.Now().Add(day), Days: 1}), "not yet valid"},
 		"another CA":    {issue(t, other, Request{Role: RoleNode, Name: "x"}), "unknown authority"},
 	} {
-		files := Files{CA: filepath.Join(good, CACertFile), Cert: filepath.Join(c.dir, "x.crt"), Key: filepath.Join(c.dir, "x.key")}
+		files := Files{CA: filepath.Join(good, CACertFile), Cert: filepath.Join(c.dir, "x.crt"),
+			Key: filepath.Join(c.dir, "x.key")}
 		if _, err := Open(files, RoleNode, nil); !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), c.reason) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -183,7 +185,8 @@ func TestFilesIn_NeedsExactlyOneCertificateOfTheRole(t *testing.T) {
 		t.Errorf("no certificate of the role: %v", err)
 	}
 	for _, name := range []string{"n2.crt", "n2.key"} {
-		if err := os.WriteFile(filepath.Join(dir, name), read(t, filepath.Join(dir, "n1"+filepath.Ext(name))), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), read(t, filepath.Join(dir, "n1"+filepath.Ext(name))),
+			0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -233,7 +236,8 @@ func TestChangedFiles_AreReadAtTheNextHandshake(t *testing.T) {
 	mount := open(t, issue(t, ca, Request{Role: RoleMount, Name: "m"}), RoleMount, nil)
 	connect := func() time.Time {
 		t.Helper()
-		if seen, err, other := handshake(t, node.Server(), mount.Client()); err != nil || other != nil || seen.Role != RoleMount || seen.Name != "m" {
+		if seen, err, other := handshake(t, node.Server(), mount.Client()); err != nil || other != nil ||
+			seen.Role != RoleMount || seen.Name != "m" {
 			t.Fatalf("server: %v, sees %v; client: %v", err, seen, other)
 		}
 		return node.current().pair.Leaf.NotAfter
@@ -308,7 +312,8 @@ func forge(t *testing.T, ca string, change func(*x509.Certificate)) *Credentials
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Credentials{loaded: &keyMaterial{pair: pair, pool: pool([]*x509.Certificate{issuer.root})}, log: slog.New(slog.DiscardHandler)}
+	return &Credentials{loaded: &keyMaterial{pair: pair, pool: pool([]*x509.Certificate{issuer.root})},
+		log: slog.New(slog.DiscardHandler)}
 }
 
 func TestDialler_AcceptsOnlyNodes(t *testing.T) {

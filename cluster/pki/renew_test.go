@@ -64,7 +64,8 @@ func TestRenewal_ChangesOnlyTheKeyAndTheDates(t *testing.T) {
 		if !after.Equal(c.Leaf()) || after.Equal(before) {
 			t.Errorf("%s: the certificate in use is not the one in the files, or was not renewed", role)
 		}
-		if !bytes.Equal(after.RawSubject, before.RawSubject) || !bytes.Equal(subjectAltName(after)[0].Value, subjectAltName(before)[0].Value) ||
+		if !bytes.Equal(after.RawSubject, before.RawSubject) || !bytes.Equal(subjectAltName(after)[0].Value,
+			subjectAltName(before)[0].Value) ||
 			life(after) != life(before) || len(after.ExtKeyUsage) != len(before.ExtKeyUsage) {
 			t.Errorf("%s: more than the key and the dates has changed: got\n%+v, was\n%+v", role, after, before)
 		}
@@ -97,7 +98,8 @@ func TestRenewal_KeepsTheRoleByteForByte(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(subjectAltName(list[0])[0].Value, subjectAltName(before)[0].Value) || !bytes.Contains(list[0].Raw, []byte(uri.String())) {
+	if !bytes.Equal(subjectAltName(list[0])[0].Value, subjectAltName(before)[0].Value) ||
+		!bytes.Contains(list[0].Raw, []byte(uri.String())) {
 		t.Errorf("the URI is %v, was %v", list[0].URIs, before.URIs)
 	}
 }
@@ -221,9 +223,12 @@ func TestRenewal_AnInvalidReplyIsNotUsed(t *testing.T) {
 	ca := authorityIn(t)
 	c := open(t, issue(t, ca, dueRequest(RoleMount)), RoleMount, nil)
 	before, key := c.Leaf(), read(t, c.files.Key)
-	for name, dir := range map[string]string{"another role": issue(t, ca, Request{Role: RoleNode, Name: "x"}), "another key": issue(t, ca, Request{Role: RoleMount, Name: "x"})} {
+	for name, dir := range map[string]string{"another role": issue(t, ca, Request{Role: RoleNode, Name: "x"}),
+		"another key": issue(t, ca, Request{Role: RoleMount, Name: "x"})} {
 		chain := read(t, filepath.Join(dir, "x.crt"))
-		if err := c.Renew(t.Context(), func(context.Context, *x509.Certificate, []byte) ([]byte, error) { return chain, nil }); err == nil {
+		if err := c.Renew(t.Context(), func(context.Context, *x509.Certificate, []byte) ([]byte, error) {
+			return chain, nil
+		}); err == nil {
 			t.Errorf("%s: the reply was accepted", name)
 		}
 	}
@@ -294,7 +299,8 @@ func TestParseCSR_AcceptsOnlyASmallRequestSignedByItsKey(t *testing.T) {
 	tampered := bytes.Clone(good)
 	tampered[len(tampered)-1] ^= 1
 	for name, der := range map[string][]byte{"nothing": nil, "no CSR": []byte("x"), "extra byte": append(bytes.Clone(good), 0),
-		"too long": append(bytes.Clone(good), bytes.Repeat([]byte{0}, csrMax)...), "tampered": tampered, "RSA": newRequest(rsaKey), "P-384": newRequest(p384Key)} {
+		"too long": append(bytes.Clone(good), bytes.Repeat([]byte{0}, csrMax)...), "tampered": tampered,
+		"RSA": newRequest(rsaKey), "P-384": newRequest(p384Key)} {
 		if _, err := ParseCSR(der); !errors.Is(err, fs.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}

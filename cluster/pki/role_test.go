@@ -12,7 +12,8 @@ import (
 
 // A certificate may contain any URIs. Only a single dfs URI with a known path gives a role.
 func FuzzRoleOf(f *testing.F) {
-	for _, s := range []string{"dfs://ca/role/node", "dfs://ca/role/root", "dfs://ca/role/node/", "dfs:role/node", "dfs://ca/role/%6eode", "https://ca/role/node", "dfs://ca/ROLE/node"} {
+	for _, s := range []string{"dfs://ca/role/node", "dfs://ca/role/root", "dfs://ca/role/node/", "dfs:role/node",
+		"dfs://ca/role/%6eode", "https://ca/role/node", "dfs://ca/ROLE/node"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -59,13 +60,18 @@ func TestScope_OnlyTheExactURIIsAccepted(t *testing.T) {
 		}
 	}
 	for _, uri := range []string{
-		"dfs://ca/role/mount?ro=0", "dfs://ca/role/mount?ro=true", "dfs://ca/role/mount?ro", "dfs://ca/role/mount?ro=1&ro=1", "dfs://ca/role/mount?RO=1",
-		"dfs://ca/role/mount?subtree=", "dfs://ca/role/mount?subtree=%2F", "dfs://ca/role/mount?subtree=a", "dfs://ca/role/mount?subtree=%2Fa%2F",
-		"dfs://ca/role/mount?subtree=%2Fa%2F..%2Fb", "dfs://ca/role/mount?subtree=/a", "dfs://ca/role/mount?subtree=%2Fa&subtree=%2Fb",
-		"dfs://ca/role/mount?ro=1&subtree=%2Fa", "dfs://ca/role/mount?subtree=%2Fa&quota=1", "dfs://ca/role/mount?x=1", "dfs://ca/role/mount?ro=1;x=2",
+		"dfs://ca/role/mount?ro=0", "dfs://ca/role/mount?ro=true", "dfs://ca/role/mount?ro",
+		"dfs://ca/role/mount?ro=1&ro=1", "dfs://ca/role/mount?RO=1",
+		"dfs://ca/role/mount?subtree=", "dfs://ca/role/mount?subtree=%2F", "dfs://ca/role/mount?subtree=a",
+		"dfs://ca/role/mount?subtree=%2Fa%2F",
+		"dfs://ca/role/mount?subtree=%2Fa%2F..%2Fb", "dfs://ca/role/mount?subtree=/a",
+		"dfs://ca/role/mount?subtree=%2Fa&subtree=%2Fb",
+		"dfs://ca/role/mount?ro=1&subtree=%2Fa", "dfs://ca/role/mount?subtree=%2Fa&quota=1", "dfs://ca/role/mount?x=1",
+		"dfs://ca/role/mount?ro=1;x=2",
 		"dfs://ca/role/mount?&ro=1", "dfs://ca/role/mount?subtree=%2Fa%00", "dfs://ca/role/mount?%zz",
 		"dfs://ca/role/node?ro=1", "dfs://ca/role/admin?subtree=%2Fa",
-		"dfs://ca/role/mount?", "dfs://ca/role/mount#ro=1", "dfs://ca/role/mount?ro=1#x", "dfs://ro@ca/role/mount", "dfs://ca/role/%6dount",
+		"dfs://ca/role/mount?", "dfs://ca/role/mount#ro=1", "dfs://ca/role/mount?ro=1#x", "dfs://ro@ca/role/mount",
+		"dfs://ca/role/%6dount",
 	} {
 		if role, scope, err := roleAndScope(certificateWith(t, uri)); !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%s: %q, %+v, %v", uri, role, scope, err)
@@ -80,7 +86,8 @@ func TestIssue_RestrictsOnlyMounts(t *testing.T) {
 	}
 	restricted := fs.Scope{Subtree: "/a/b", ReadOnly: true}
 	for name, r := range map[string]Request{
-		"node": {Role: RoleNode, Name: "n", Scope: restricted}, "admin": {Role: RoleAdmin, Name: "n", Scope: fs.Scope{ReadOnly: true}},
+		"node": {Role: RoleNode, Name: "n", Scope: restricted}, "admin": {Role: RoleAdmin, Name: "n",
+			Scope: fs.Scope{ReadOnly: true}},
 		"subtree": {Role: RoleMount, Name: "n", Scope: fs.Scope{Subtree: "a/../b"}},
 	} {
 		if err := Issue(dir, dir+"/"+name, r); !errors.Is(err, fs.ErrInvalid) {

@@ -39,7 +39,8 @@ func TestToken_FormattingHidesTheSecret(t *testing.T) {
 	token := newToken(t, c, RoleNode)
 	text := token.Text()
 	for _, shown := range []string{fmt.Sprintf("%v %+v %#v %s %q", token, token, token, token, token), fmt.Sprint(&token)} {
-		if !strings.Contains(shown, token.ID) || strings.Contains(shown, text[len(text)-30:]) || strings.Contains(shown, fmt.Sprintf("%x", token.Secret())) ||
+		if !strings.Contains(shown, token.ID) || strings.Contains(shown, text[len(text)-30:]) ||
+			strings.Contains(shown, fmt.Sprintf("%x", token.Secret())) ||
 			strings.Contains(shown, fmt.Sprint(token.Secret()[:5])[1:10]) {
 			t.Errorf("the token is formatted as %s", shown)
 		}

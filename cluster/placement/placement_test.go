@@ -15,7 +15,8 @@ import (
 
 // node returns a node that is alive, half full and idle, with some changes.
 func node(id string, change ...func(*Candidate)) Candidate {
-	c := Candidate{NodeInfo: fs.NodeInfo{ID: fs.NodeID(id), State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1 << 39}}}
+	c := Candidate{NodeInfo: fs.NodeInfo{ID: fs.NodeID(id), State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 1 << 40,
+		DiskFreeBytes: 1 << 39}}}
 	for _, f := range change {
 		f(&c)
 	}
@@ -189,7 +190,8 @@ func TestPolicies_DependOnTheSeedAndNotOnTheOrderOfNodes(t *testing.T) {
 }
 
 func TestWeights_EveryNodeGetsSomeRequests(t *testing.T) {
-	nodes := []Candidate{node("a"), node("b", cpu(1), busy(10_000), latency(time.Hour), free(fs.BlobMax)), node("c", latency(time.Millisecond))}
+	nodes := []Candidate{node("a"), node("b", cpu(1), busy(10_000), latency(time.Hour), free(fs.BlobMax)),
+		node("c", latency(time.Millisecond))}
 	w := Weights(Write, nodes)
 	if w[1] != weightFloor {
 		t.Errorf("weights %v", w)
@@ -207,7 +209,8 @@ func TestWeights_AreFiniteAndPositiveWhateverTheLoads(t *testing.T) {
 	for range 2000 {
 		var nodes []Candidate
 		for i := range 3 {
-			nodes = append(nodes, node(fmt.Sprint(i), cpu(odd[rng.IntN(len(odd))]), free([]uint64{0, 1, math.MaxUint64}[rng.IntN(3)]),
+			nodes = append(nodes, node(fmt.Sprint(i), cpu(odd[rng.IntN(len(odd))]),
+				free([]uint64{0, 1, math.MaxUint64}[rng.IntN(3)]),
 				latency([]time.Duration{-1, 0, 1, math.MaxInt64}[rng.IntN(4)]), busy([]int{-5, 0, math.MaxInt}[rng.IntN(3)]),
 				func(c *Candidate) {
 					c.Load.DiskTotalBytes, c.Fresh, c.Ramp = uint64(rng.IntN(2)), rng.IntN(2) == 0, odd[rng.IntN(len(odd))]
@@ -275,7 +278,9 @@ func TestForWrite_SpreadsOverZones(t *testing.T) {
 				t.Fatalf("%s: the third replica is on %s, %v; want c1", p.Name(), ids(picked), err)
 			}
 			picked, err = ForWrite(p, d, nodes, []fs.NodeID{"a1", "b1", "c1"}, 6)
-			if err != nil || len(picked) != 3 || slices.ContainsFunc(picked, func(c Candidate) bool { return c.Zone != "a" || c.ID == "a1" }) {
+			if err != nil || len(picked) != 3 || slices.ContainsFunc(picked, func(c Candidate) bool {
+				return c.Zone != "a" || c.ID == "a1"
+			}) {
 				t.Fatalf("%s: more replicas are on %s, %v; want a2, a3 and a4", p.Name(), ids(picked), err)
 			}
 		}
@@ -284,7 +289,8 @@ func TestForWrite_SpreadsOverZones(t *testing.T) {
 
 func TestForWrite_SkipsUnwritableNodesAndPicksSuspectsLast(t *testing.T) {
 	nodes := []Candidate{
-		node("dead", state(fs.NodeDead)), node("left", state(fs.NodeLeft)), node("ro", readOnly), node("full", free(fs.BlobMax-1)),
+		node("dead", state(fs.NodeDead)), node("left", state(fs.NodeLeft)), node("ro", readOnly),
+		node("full", free(fs.BlobMax-1)),
 		node("suspect", state(fs.NodeSuspect), zone("other")), node("unknown", state(fs.NodeUnknown)), node("ok1"), node("ok2"),
 	}
 	for _, p := range policies() {
@@ -312,9 +318,10 @@ func TestForWrite_SaysWhyThereIsNoNode(t *testing.T) {
 		have  []fs.NodeID
 		want  error
 	}{
-		"no nodes":           {nil, nil, fs.ErrUnavailable},
-		"all dead":           {[]Candidate{node("a", state(fs.NodeDead)), node("b", state(fs.NodeLeft))}, nil, fs.ErrUnavailable},
-		"all full":           {[]Candidate{node("a", readOnly), node("b", free(0)), node("c", state(fs.NodeDead))}, nil, fs.ErrNoSpace},
+		"no nodes": {nil, nil, fs.ErrUnavailable},
+		"all dead": {[]Candidate{node("a", state(fs.NodeDead)), node("b", state(fs.NodeLeft))}, nil, fs.ErrUnavailable},
+		"all full": {[]Candidate{node("a", readOnly), node("b", free(0)), node("c", state(fs.NodeDead))},
+			nil, fs.ErrNoSpace},
 		"all have a replica": {[]Candidate{node("a")}, []fs.NodeID{"a"}, fs.ErrUnavailable},
 		"dead and read-only": {[]Candidate{node("a", readOnly, state(fs.NodeDead))}, nil, fs.ErrUnavailable},
 	} {
@@ -325,7 +332,8 @@ func TestForWrite_SaysWhyThereIsNoNode(t *testing.T) {
 }
 
 func TestForRead_ReturnsAllNodesAndTheLivingFirst(t *testing.T) {
-	nodes := []Candidate{node("d", state(fs.NodeDead)), node("s", state(fs.NodeSuspect)), node("a", readOnly), node("b"), node("l", state(fs.NodeLeft))}
+	nodes := []Candidate{node("d", state(fs.NodeDead)), node("s", state(fs.NodeSuspect)), node("a", readOnly), node("b"),
+		node("l", state(fs.NodeLeft))}
 	for _, p := range policies() {
 		d := NewDraw(1)
 		first := map[fs.NodeID]int{}

@@ -11,8 +11,9 @@ import (
 
 func TestParseNodes_ReadsArraysAndLines(t *testing.T) {
 	want := Candidate{
-		NodeInfo: fs.NodeInfo{ID: "a", Zone: "z", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 100, DiskFreeBytes: 50, CPU: 0.5, Memory: 0.25, InFlight: 3}},
-		Latency:  1500 * time.Microsecond,
+		NodeInfo: fs.NodeInfo{ID: "a", Zone: "z", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 100,
+			DiskFreeBytes: 50, CPU: 0.5, Memory: 0.25, InFlight: 3}},
+		Latency: 1500 * time.Microsecond,
 	}
 	a := `{"id":"a","zone":"z","disk_total":100,"disk_free":50,"cpu":0.5,"memory":0.25,"in_flight":3,"latency_ms":1.5}`
 	for name, in := range map[string]string{

@@ -70,7 +70,8 @@ func TestTracker_LowersTheLatencyOfANodeThatIsNotUsed(t *testing.T) {
 func TestTracker_SmoothsLoadsButNotDiskSpaceAndFlags(t *testing.T) {
 	var tr Tracker
 	now := time.Unix(1000, 0)
-	idle, full := fs.Load{DiskFreeBytes: 100, InFlight: 0}, fs.Load{CPU: 1, Memory: 0.5, InFlight: 10, DiskFreeBytes: 7, ReadOnly: true}
+	idle, full := fs.Load{DiskFreeBytes: 100, InFlight: 0}, fs.Load{CPU: 1, Memory: 0.5, InFlight: 10,
+		DiskFreeBytes: 7, ReadOnly: true}
 	tr.Update([]fs.NodeInfo{info("a", idle)}, now)
 	now = now.Add(loadHalfLife)
 	nodes := []fs.NodeInfo{info("a", full)}

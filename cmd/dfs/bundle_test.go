@@ -45,7 +45,8 @@ func TestBundle_ContainsWhatIsAvailableButNoSecrets(t *testing.T) {
 	defer func(old string) { mountinfo = old }(mountinfo)
 	mountinfo = os.DevNull // probing the mounts of other tests would make their umount(2) fail
 	dir := t.TempDir()
-	conf, log, broken, alias := filepath.Join(dir, "node.yaml"), filepath.Join(dir, "log"), filepath.Join(dir, "broken.yaml"), filepath.Join(dir, "alias.yaml")
+	conf, log, broken, alias := filepath.Join(dir, "node.yaml"), filepath.Join(dir, "log"),
+		filepath.Join(dir, "broken.yaml"), filepath.Join(dir, "alias.yaml")
 	for path, text := range map[string]string{
 		conf:   "# hush-1\nlisten: 10.0.0.1\njoin-token: hush-2\nrest: {Api-Key: [hush-3], name: x} # hush-4\n",
 		log:    strings.Repeat("a line of the log\n", 1<<17),
@@ -56,10 +57,13 @@ func TestBundle_ContainsWhatIsAvailableButNoSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte("dfs_up_for " + r.URL.Path)) }))
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write([]byte("dfs_up_for " + r.URL.Path))
+	}))
 	defer srv.Close()
 	a := &admin{Admin: config.Admin{Addr: "127.0.0.1:1", Timeout: 2 * time.Second}} // nobody listens there
-	b := &bundle{metrics: []string{strings.TrimPrefix(srv.URL, "http://"), "127.0.0.1:1"}, configs: []string{conf, broken, alias}, logs: []string{log, filepath.Join(dir, "none")}, dir: dir}
+	b := &bundle{metrics: []string{strings.TrimPrefix(srv.URL, "http://"), "127.0.0.1:1"}, configs: []string{conf, broken,
+		alias}, logs: []string{log, filepath.Join(dir, "none")}, dir: dir}
 	path := filepath.Join(dir, "out.tar.gz")
 	if err := a.bundleInto(t.Context(), b, path); err != nil {
 		t.Fatal(err)

@@ -21,20 +21,25 @@ import (
 
 // healthy returns the status of a cluster of three nodes without problems.
 func healthy() *fs.Status {
-	s := &fs.Status{Cluster: "c1", Node: "a", Leader: "a", Term: 3, Quorum: true, Applied: 10, Commit: 10, Replicas: 3, MinReplicas: 2, MinReplicasWanted: 2,
-		Sessions: []fs.SessionStatus{{Session: fs.Session{ID: 7}, Mount: fs.Mount{Host: "m", Path: "/mnt/x", Version: "v1"}, IdleMillis: 900}}}
+	s := &fs.Status{Cluster: "c1", Node: "a", Leader: "a", Term: 3, Quorum: true, Applied: 10, Commit: 10, Replicas: 3,
+		MinReplicas: 2, MinReplicasWanted: 2,
+		Sessions: []fs.SessionStatus{{Session: fs.Session{ID: 7}, Mount: fs.Mount{Host: "m", Path: "/mnt/x",
+			Version: "v1"}, IdleMillis: 900}}}
 	for _, id := range []fs.NodeID{"a", "b", "c"} {
 		s.Nodes = append(s.Nodes, fs.NodeStatus{NodeInfo: fs.NodeInfo{ID: id, Addr: "127.0.0.1:7400", State: fs.NodeAlive,
-			Load: fs.Load{DiskTotalBytes: 100 << 30, DiskFreeBytes: 50 << 30}}, Voter: true, Member: true, Metadata: true, Storing: true, Applied: 10, Version: "v1"})
+			Load: fs.Load{DiskTotalBytes: 100 << 30, DiskFreeBytes: 50 << 30}}, Voter: true, Member: true, Metadata: true,
+			Storing: true, Applied: 10, Version: "v1"})
 	}
 	return s
 }
 
 // sound returns an examination without problems.
 func sound() *examination {
-	x := &examination{Examination: diagnosis.Examination{Status: healthy()}, Machine: &machine{OpenFiles: 1 << 20, DataDir: "/data", DataType: "ext4", FreeBytes: 50 << 30, Total: 100 << 30}}
+	x := &examination{Examination: diagnosis.Examination{Status: healthy()}, Machine: &machine{OpenFiles: 1 << 20,
+		DataDir: "/data", DataType: "ext4", FreeBytes: 50 << 30, Total: 100 << 30}}
 	for i := range x.Status.Nodes {
-		x.Nodes = append(x.Nodes, diagnosis.NodeAnswer{ID: x.Status.Nodes[i].ID, Addr: x.Status.Nodes[i].Addr, Status: x.Status, Took: time.Millisecond})
+		x.Nodes = append(x.Nodes, diagnosis.NodeAnswer{ID: x.Status.Nodes[i].ID, Addr: x.Status.Nodes[i].Addr,
+			Status: x.Status, Took: time.Millisecond})
 	}
 	return x
 }
@@ -45,54 +50,95 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 		wants []string // the findings, in order
 		says  string
 	}{
-		"nothing":        {func(*examination) {}, nil, ""},
-		"nobody answers": {func(x *examination) { x.Status, x.Nodes, x.Unreachable = nil, nil, errors.New("refused") }, []string{"unreachable"}, "refused"},
-		"no cluster":     {func(x *examination) { x.Status.Cluster = "" }, []string{"no-cluster"}, "node a belongs to no cluster"},
-		"no quorum":      {func(x *examination) { x.Status.Quorum = false }, []string{"no-quorum"}, "NO QUORUM"},
-		"a node cut off": {func(x *examination) { s := *x.Status; s.Quorum = false; x.Nodes[1].Status = &s }, []string{"node-cut-off"}, "node b sees no quorum, though node a does"},
+		"nothing": {func(*examination) {}, nil, ""},
+		"nobody answers": {func(x *examination) { x.Status, x.Nodes, x.Unreachable = nil, nil, errors.New("refused") },
+			[]string{"unreachable"}, "refused"},
+		"no cluster": {func(x *examination) { x.Status.Cluster = "" }, []string{"no-cluster"},
+			"node a belongs to no cluster"},
+		"no quorum": {func(x *examination) { x.Status.Quorum = false }, []string{"no-quorum"}, "NO QUORUM"},
+		"a node cut off": {func(x *examination) {
+			s := *x.Status
+			s.Quorum = false
+			x.Nodes[1].Status = &s
+		}, []string{"node-cut-off"}, "node b sees no quorum, though node a does"},
 		"a long timeout": {func(x *examination) {
 			x.Status.Sessions[0].TimeoutMillis, x.Status.Sessions[0].IdleMillis = 60_000, 20_000
 		}, nil, ""},
-		"a dead node": {func(x *examination) { x.Status.Nodes[2].State = fs.NodeDead }, []string{"redundancy", "quorum-margin", "node-down"}, "dfs node remove c"},
+		"a dead node": {func(x *examination) { x.Status.Nodes[2].State = fs.NodeDead },
+			[]string{"redundancy", "quorum-margin", "node-down"}, "dfs node remove c"},
 		"the only replicas are down": {func(x *examination) {
-			x.Down = []fs.Removal{{Node: "a", Blobs: 9}, {Node: "b", Blobs: 9, Last: 9, Alive: true}, {Node: "c", Blobs: 9, Last: 4}}
+			x.Down = []fs.Removal{{Node: "a", Blobs: 9}, {Node: "b", Blobs: 9, Last: 9, Alive: true},
+				{Node: "c", Blobs: 9, Last: 4}}
 		}, []string{"data-unavailable"}, "4 blobs have a replica on node c"},
-		"a new disk":         {func(x *examination) { x.Status.Nodes[2].VoteLost = true }, []string{"quorum-margin", "vote-lost"}, "NODE c HAS A NEW DATA DIRECTORY"},
-		"no vote for it yet": {func(x *examination) { x.Status.Nodes[2].Voter = false }, []string{"quorum-margin"}, "it votes when it has caught up"},
-		"missing replicas":   {func(x *examination) { x.Nodes[0].Status.Upkeep.Missing = 2; x.Nodes = x.Nodes[:1] }, []string{"replicas-missing"}, "lacks 2 replicas"},
-		"it says no more":    {func(x *examination) { x.Status.Nodes[2].State = fs.NodeDead; x.Nodes[2].Err = errors.New("refused") }, []string{"redundancy", "quorum-margin", "node-down"}, ""},
-		"a suspect node":     {func(x *examination) { x.Status.Nodes[2].State = fs.NodeSuspect }, []string{"redundancy", "quorum-margin", "node-suspect"}, "NODE c"},
-		"a silent node":      {func(x *examination) { x.Nodes[1].Err = errors.New("time-out") }, []string{"node-silent"}, "node b at 127.0.0.1:7400 does not answer: time-out"},
-		"a hanging node":     {func(x *examination) { x.Nodes[1].Err = fmt.Errorf("status: %w", context.DeadlineExceeded) }, []string{"node-silent"}, "node b at 127.0.0.1:7400 does not answer\n"},
-		"a stopped node":     {func(x *examination) { x.Status.Nodes[2].State = fs.NodeLeft }, []string{"redundancy", "quorum-margin", "node-down"}, "NODE c was stopped"},
+		"a new disk": {func(x *examination) { x.Status.Nodes[2].VoteLost = true },
+			[]string{"quorum-margin", "vote-lost"}, "NODE c HAS A NEW DATA DIRECTORY"},
+		"no vote for it yet": {func(x *examination) { x.Status.Nodes[2].Voter = false }, []string{"quorum-margin"},
+			"it votes when it has caught up"},
+		"missing replicas": {func(x *examination) {
+			x.Nodes[0].Status.Upkeep.Missing = 2
+			x.Nodes = x.Nodes[:1]
+		}, []string{"replicas-missing"}, "lacks 2 replicas"},
+		"it says no more": {func(x *examination) {
+			x.Status.Nodes[2].State = fs.NodeDead
+			x.Nodes[2].Err = errors.New("refused")
+		}, []string{"redundancy", "quorum-margin", "node-down"}, ""},
+		"a suspect node": {func(x *examination) { x.Status.Nodes[2].State = fs.NodeSuspect },
+			[]string{"redundancy", "quorum-margin", "node-suspect"}, "NODE c"},
+		"a silent node": {func(x *examination) { x.Nodes[1].Err = errors.New("time-out") }, []string{"node-silent"},
+			"node b at 127.0.0.1:7400 does not answer: time-out"},
+		"a hanging node": {func(x *examination) {
+			x.Nodes[1].Err = fmt.Errorf("status: %w", context.DeadlineExceeded)
+		}, []string{"node-silent"}, "node b at 127.0.0.1:7400 does not answer\n"},
+		"a stopped node": {func(x *examination) { x.Status.Nodes[2].State = fs.NodeLeft },
+			[]string{"redundancy", "quorum-margin", "node-down"}, "NODE c was stopped"},
 		"a lagging node": {func(x *examination) {
 			x.Status.Commit, x.Status.Nodes[0].Applied, x.Status.Nodes[1].Applied = 5000, 5000, 5000
 		}, []string{"node-lags"}, "NODE c LAGS: it still has to apply 4990"},
-		"unknown is no lag":  {func(x *examination) { x.Status.Commit, x.Status.Nodes[2].Applied = 10, 0 }, nil, ""},
-		"differing nodes":    {func(x *examination) { x.Status.Differing = []fs.NodeID{"a", "c"} }, []string{"metadata-differs"}, "the nodes a, c,"},
-		"a full disk":        {func(x *examination) { x.Status.Nodes[1].Load.ReadOnly = true }, []string{"disk-full"}, "DISK FULL on node b"},
-		"a draining node":    {func(x *examination) { x.Status.Nodes[1].Draining, x.Status.Nodes[1].Load.ReadOnly = true, true }, nil, ""},
-		"no place for some":  {func(x *examination) { x.Status.Relocation.Stuck = 5 }, []string{"no-place"}, "5 BLOBS SURVIVE FEWER FAILURES"},
-		"a nearly full disk": {func(x *examination) { x.Status.Nodes[1].Load.DiskFreeBytes = 5 << 30 }, []string{"disk-nearly-full"}, "5% left"},
-		"too few writable":   {func(x *examination) { x.Status.Nodes[1].Load.ReadOnly, x.Status.Nodes[2].Load.ReadOnly = true, true }, []string{"writes-fail", "disk-full", "disk-full"}, "WRITES OF FILE DATA FAIL"},
-		"few storing nodes":  {func(x *examination) { x.Status.MinReplicas = 1 }, []string{"redundancy"}, "1 of 2 copies"},
-		"two replicas":       {func(x *examination) { x.Status.Replicas = 2 }, []string{"redundancy"}, "BELOW THREE"},
-		"a node of v2":       {func(x *examination) { x.Status.Nodes[1].Version = "v2" }, []string{"versions"}, "v1 on a, c, m:/mnt/x; v2 on b"},
-		"a mount of v2":      {func(x *examination) { x.Status.Sessions[0].Mount.Version = "v2" }, []string{"versions"}, "v2 on m:/mnt/x"},
-		"a silent mount":     {func(x *examination) { x.Status.Sessions[0].IdleMillis = 8000 }, []string{"mount-silent"}, "/mnt/x on m, session 7, for 8s"},
+		"unknown is no lag": {func(x *examination) { x.Status.Commit, x.Status.Nodes[2].Applied = 10, 0 }, nil, ""},
+		"differing nodes": {func(x *examination) { x.Status.Differing = []fs.NodeID{"a", "c"} },
+			[]string{"metadata-differs"}, "the nodes a, c,"},
+		"a full disk": {func(x *examination) { x.Status.Nodes[1].Load.ReadOnly = true }, []string{"disk-full"},
+			"DISK FULL on node b"},
+		"a draining node": {func(x *examination) {
+			x.Status.Nodes[1].Draining, x.Status.Nodes[1].Load.ReadOnly = true, true
+		}, nil, ""},
+		"no place for some": {func(x *examination) { x.Status.Relocation.Stuck = 5 }, []string{"no-place"},
+			"5 BLOBS SURVIVE FEWER FAILURES"},
+		"a nearly full disk": {func(x *examination) { x.Status.Nodes[1].Load.DiskFreeBytes = 5 << 30 },
+			[]string{"disk-nearly-full"}, "5% left"},
+		"too few writable": {func(x *examination) {
+			x.Status.Nodes[1].Load.ReadOnly, x.Status.Nodes[2].Load.ReadOnly = true, true
+		}, []string{"writes-fail", "disk-full", "disk-full"}, "WRITES OF FILE DATA FAIL"},
+		"few storing nodes": {func(x *examination) { x.Status.MinReplicas = 1 }, []string{"redundancy"}, "1 of 2 copies"},
+		"two replicas":      {func(x *examination) { x.Status.Replicas = 2 }, []string{"redundancy"}, "BELOW THREE"},
+		"a node of v2": {func(x *examination) { x.Status.Nodes[1].Version = "v2" }, []string{"versions"},
+			"v1 on a, c, m:/mnt/x; v2 on b"},
+		"a mount of v2": {func(x *examination) { x.Status.Sessions[0].Mount.Version = "v2" },
+			[]string{"versions"}, "v2 on m:/mnt/x"},
+		"a silent mount": {func(x *examination) { x.Status.Sessions[0].IdleMillis = 8000 }, []string{"mount-silent"},
+			"/mnt/x on m, session 7, for 8s"},
 		"a mount that flushes over a slow link": {func(x *examination) {
 			x.Status.Sessions[0].RecallMillis, x.Status.Sessions[0].Flushing = 8000, true
 		}, []string{"mount-slow"}, "/mnt/x on m, session 7, is flushing data, for 8s"},
-		"a mount that gives nothing back": {func(x *examination) { x.Status.Sessions[0].RecallMillis = 8000 }, []string{"mount-slow"}, "does not, for 8s"},
-		"a mount that flushes quickly":    {func(x *examination) { x.Status.Sessions[0].RecallMillis = 2000 }, nil, ""},
-		"no space for metadata":           {func(x *examination) { x.Status.Nodes[1].Load.MetaFull = true }, []string{"metadata-full"}, "NO SPACE FOR METADATA on the disk of node b"},
+		"a mount that gives nothing back": {func(x *examination) { x.Status.Sessions[0].RecallMillis = 8000 },
+			[]string{"mount-slow"}, "does not, for 8s"},
+		"a mount that flushes quickly": {func(x *examination) { x.Status.Sessions[0].RecallMillis = 2000 }, nil, ""},
+		"no space for metadata": {func(x *examination) { x.Status.Nodes[1].Load.MetaFull = true },
+			[]string{"metadata-full"}, "NO SPACE FOR METADATA on the disk of node b"},
 		"a node's own": {func(x *examination) {
 			x.Status.Sessions[0].IdleMillis, x.Status.Sessions[0].Mount.Path = 8000, "rest of b"
 		}, []string{"mount-silent"}, "rest of b on m"},
 		"nobody can tell": {func(x *examination) { x.Status.Sessions[0].IdleMillis = -1 }, nil, ""},
-		"repair debt":     {func(x *examination) { x.Status.Blobs.UnderReplicated = 5 }, []string{"under-replicated"}, "5 BLOBS LACK REPLICAS"},
-		"lost replicas":   {func(x *examination) { x.Nodes[0].Status.Upkeep.Lost = 2; x.Nodes = x.Nodes[:1] }, []string{"replica-lost"}, "2 times"},
-		"mended replicas": {func(x *examination) { x.Nodes[0].Status.Upkeep.Healed = 2; x.Nodes = x.Nodes[:1] }, []string{"replica-damaged"}, "2 replicas"},
+		"repair debt": {func(x *examination) { x.Status.Blobs.UnderReplicated = 5 }, []string{"under-replicated"},
+			"5 BLOBS LACK REPLICAS"},
+		"lost replicas": {func(x *examination) {
+			x.Nodes[0].Status.Upkeep.Lost = 2
+			x.Nodes = x.Nodes[:1]
+		}, []string{"replica-lost"}, "2 times"},
+		"mended replicas": {func(x *examination) {
+			x.Nodes[0].Status.Upkeep.Healed = 2
+			x.Nodes = x.Nodes[:1]
+		}, []string{"replica-damaged"}, "2 replicas"},
 		"a failed disk": {func(x *examination) {
 			x.Nodes[0].Status.Disks = []fs.DiskStatus{{Path: "/mnt/a", State: fs.DiskFailed, Error: "input/output error"}}
 			x.Nodes = x.Nodes[:1]
@@ -105,21 +151,27 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 			x.Nodes[0].Status.Disks = []fs.DiskStatus{{Path: "/mnt/a", State: fs.DiskWorks, Failures: 1}}
 			x.Nodes = x.Nodes[:1]
 		}, []string{"disk-unreliable"}, "dfs node disk drain a /mnt/a"},
-		"clocks differ": {func(x *examination) { x.Nodes[0].Offset, x.Nodes[2].Offset = time.Second, -2*time.Second }, []string{"clock-skew"}, "nodes c and a differ by 3s"},
+		"clocks differ": {func(x *examination) { x.Nodes[0].Offset, x.Nodes[2].Offset = time.Second, -2*time.Second },
+			[]string{"clock-skew"}, "nodes c and a differ by 3s"},
 		"all off alike": {func(x *examination) {
 			x.Nodes[0].Offset, x.Nodes[1].Offset, x.Nodes[2].Offset = time.Hour, time.Hour, time.Hour
 		}, nil, ""},
-		"a slow answer":       {func(x *examination) { x.Nodes[0].Offset, x.Nodes[0].Took = 5*time.Second, 10*time.Second }, nil, ""},
-		"no TLS":              {func(x *examination) { x.Insecure, x.Nodes[1].Addr = true, "10.0.0.2:7400" }, []string{"no-tls"}, "10.0.0.2"},
+		"a slow answer": {func(x *examination) {
+			x.Nodes[0].Offset, x.Nodes[0].Took = 5*time.Second, 10*time.Second
+		}, nil, ""},
+		"no TLS": {func(x *examination) { x.Insecure, x.Nodes[1].Addr = true, "10.0.0.2:7400" },
+			[]string{"no-tls"}, "10.0.0.2"},
 		"on loopback, no TLS": {func(x *examination) { x.Insecure = true }, nil, ""},
 		"no FUSE":             {func(x *examination) { x.Machine.Device = "no such file" }, []string{"no-fuse"}, "no such file"},
 		"few open files":      {func(x *examination) { x.Machine.OpenFiles = 1024 }, []string{"open-files"}, "1024"},
 		"a dead mount":        {func(x *examination) { x.Machine.Dead = []string{"/mnt/y"} }, []string{"mount-dead"}, "/mnt/y"},
-		"a hung mount":        {func(x *examination) { x.Machine.Hung = []string{"/mnt/z"} }, []string{"mount-hangs"}, "/mnt/z/.dfs/status"},
-		"data in memory":      {func(x *examination) { x.Machine.DataType = "tmpfs" }, []string{"data-volatile"}, "power cut"},
-		"data on NFS":         {func(x *examination) { x.Machine.DataType = "nfs" }, []string{"data-indirect"}, "nfs"},
-		"no room":             {func(x *examination) { x.Machine.FreeBytes = 1 << 20 }, []string{"data-space"}, "1.0 MiB left of 100 GiB"},
-		"no node here":        {func(x *examination) { x.Machine.DataDir, x.Machine.FreeBytes = "", 0 }, nil, ""},
+		"a hung mount": {func(x *examination) { x.Machine.Hung = []string{"/mnt/z"} }, []string{"mount-hangs"},
+			"/mnt/z/.dfs/status"},
+		"data in memory": {func(x *examination) { x.Machine.DataType = "tmpfs" }, []string{"data-volatile"}, "power cut"},
+		"data on NFS":    {func(x *examination) { x.Machine.DataType = "nfs" }, []string{"data-indirect"}, "nfs"},
+		"no room": {func(x *examination) { x.Machine.FreeBytes = 1 << 20 }, []string{"data-space"},
+			"1.0 MiB left of 100 GiB"},
+		"no node here": {func(x *examination) { x.Machine.DataDir, x.Machine.FreeBytes = "", 0 }, nil, ""},
 	} {
 		x := sound()
 		c.harm(x)
@@ -150,7 +202,8 @@ func TestDoctor_WithoutAQuorumNamesTheVotersThatMustComeBack(t *testing.T) {
 	for _, f := range diagnose(x) {
 		out.WriteString(f.String())
 	}
-	for _, want := range []string{"start the nodes that are down, with the data that they had (a)", "1 of 3 voters", "b cannot vote", "NODE b HAS LOST ITS DATA", "dfs recover"} {
+	for _, want := range []string{"start the nodes that are down, with the data that they had (a)", "1 of 3 voters",
+		"b cannot vote", "NODE b HAS LOST ITS DATA", "dfs recover"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("it does not say %q:\n%s", want, out)
 		}
@@ -172,7 +225,8 @@ func TestDoctor_UsesTheMostInformativeStatus(t *testing.T) {
 		rest  []*fs.Status
 		want  *fs.Status
 	}{
-		{cutOff, nil, cutOff}, {cutOff, []*fs.Status{cutOff, follower}, follower}, {follower, []*fs.Status{cutOff, oldLeader, leader, follower}, leader},
+		{cutOff, nil, cutOff}, {cutOff, []*fs.Status{cutOff, follower}, follower},
+		{follower, []*fs.Status{cutOff, oldLeader, leader, follower}, leader},
 		{cutOff, []*fs.Status{nil, leader, oldLeader}, leader}, {follower, []*fs.Status{other}, follower},
 		{&fs.Status{Node: "new"}, []*fs.Status{cutOff}, cutOff},
 	} {
@@ -225,7 +279,8 @@ func TestHangingMounts_DoNotBlockTheDoctor(t *testing.T) {
 			<-forever
 			return nil
 		})
-		if !slices.Equal(dead, []string{"/dead"}) || !slices.Equal(hung, []string{"/hung", "/hung2"}) || time.Since(began) != probeMountMax {
+		if !slices.Equal(dead, []string{"/dead"}) || !slices.Equal(hung, []string{"/hung", "/hung2"}) ||
+			time.Since(began) != probeMountMax {
 			t.Errorf("dead %v, hung %v after %v", dead, hung, time.Since(began))
 		}
 		close(forever)

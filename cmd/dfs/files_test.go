@@ -39,7 +39,8 @@ func startNode(t *testing.T, cfg rest.Config) *node {
 	}
 	t.Cleanup(meta.Close)
 	n := &node{t: t}
-	n.files, err = vfs.New(t.Context(), vfs.Config{OpTimeout: 10 * time.Second}, meta.Mount(nil), memstore.New(memstore.Config{Node: "n1"}))
+	n.files, err = vfs.New(t.Context(), vfs.Config{OpTimeout: 10 * time.Second}, meta.Mount(nil),
+		memstore.New(memstore.Config{Node: "n1"}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,13 +133,15 @@ func TestCpOfATree_CopiesEverything(t *testing.T) {
 	if err := os.Symlink("f", filepath.Join(dir, "src", "link")); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := n.dfs("", "cp", "-r", filepath.Join(dir, "src"), "dfs:/dst"); code != 0 || !strings.Contains(errs, "link: neither a file") {
+	if code, _, errs := n.dfs("", "cp", "-r", filepath.Join(dir, "src"), "dfs:/dst"); code != 0 ||
+		!strings.Contains(errs, "link: neither a file") {
 		t.Fatalf("up: %d %s", code, errs)
 	}
 	if _, err := n.files.Symlink(t.Context(), vfs.Caller{}, fs.RootIno, "out", "/etc"); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := n.dfs("", "cp", "-r", "dfs:/", filepath.Join(dir, "back")); code != 0 || !strings.Contains(errs, "/out: neither a file") {
+	if code, _, errs := n.dfs("", "cp", "-r", "dfs:/", filepath.Join(dir, "back")); code != 0 ||
+		!strings.Contains(errs, "/out: neither a file") {
 		t.Fatalf("down: %d %s", code, errs)
 	}
 	for name, content := range tree {
@@ -179,7 +182,8 @@ func TestCp_TreatsExistingTargetsLikeCp(t *testing.T) {
 	}
 	n.mustDfs("cp", "dfs:/copy/f", oldLink)
 	info, err := os.Stat(old)
-	if got, readErr := os.ReadFile(old); err != nil || readErr != nil || string(got) != "in the tree" || info.Mode().Perm() != 0o640 {
+	if got, readErr := os.ReadFile(old); err != nil || readErr != nil || string(got) != "in the tree" ||
+		info.Mode().Perm() != 0o640 {
 		t.Errorf("what a link leads to: %q, %v, %v, %v", got, info.Mode(), err, readErr)
 	}
 	reader, err := os.OpenFile(pipe, os.O_RDWR, 0)
@@ -248,7 +252,8 @@ func TestFileErrors_IncludeTheNodesMessage(t *testing.T) {
 
 func TestNamesFromANode_StayInTheDirectory(t *testing.T) {
 	for href, want := range map[string]string{
-		"/v1/fs/d/a%20b": "a b", "/v1/fs/d/...": "...", "/v1/fs/..": "", "/v1/fs/%2e%2e": "", "/v1/fs/%2fetc": "", "/v1/fs/": "", "/etc/x": "", "/v1/fs/%zz": "",
+		"/v1/fs/d/a%20b": "a b", "/v1/fs/d/...": "...", "/v1/fs/..": "", "/v1/fs/%2e%2e": "", "/v1/fs/%2fetc": "",
+		"/v1/fs/": "", "/etc/x": "", "/v1/fs/%zz": "",
 	} {
 		if got, err := localName(href); got != want || (err == nil) != (want != "") {
 			t.Errorf("%s: %q, %v", href, got, err)
@@ -267,7 +272,8 @@ func TestProgress_IsShownOnlyOnATerminal(t *testing.T) {
 		t.Errorf("shown: %q", out.String())
 	}
 	p.done = 50
-	if got := p.line(time.Second); !strings.Contains(got, " 50% ") || !strings.Contains(got, "50 B of 100 B") || strings.Count(got, "#") != progressWidth/2 {
+	if got := p.line(time.Second); !strings.Contains(got, " 50% ") || !strings.Contains(got, "50 B of 100 B") ||
+		strings.Count(got, "#") != progressWidth/2 {
 		t.Errorf("line %q", got)
 	}
 	p.total = -1

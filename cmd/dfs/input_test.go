@@ -91,7 +91,8 @@ func TestRevoke_SucceedsOnlyForAKnownName(t *testing.T) {
 	for name, want := range map[string]bool{"laptop": true, "Laptop": false, "laptop-2": false, "phone": false} {
 		c := &revokedNames{}
 		err := revokeName(t.Context(), c, name, namesIn(ca, own.Leaf()), io.Discard)
-		if (err == nil) != want || !slices.Equal(c.names, []string{name}) || err != nil && !strings.Contains(err.Error(), "laptop") {
+		if (err == nil) != want || !slices.Equal(c.names, []string{name}) || err != nil &&
+			!strings.Contains(err.Error(), "laptop") {
 			t.Errorf("%s: %v; revoked: %q", name, err, c.names)
 		}
 	}
@@ -165,7 +166,8 @@ func TestPolicyChange_NamesEachLossOfRedundancy(t *testing.T) {
 		{fs.Policy{Replicas: 1}, fs.Policy{Replicas: 1, Placement: "a"}, ""},
 		{fs.Policy{}, fs.Policy{Replicas: 4, Code: "4+3", Compress: "on"}, ""},
 	} {
-		x := policyChange{status: status, before: []fs.Quota{{Path: "/d", Policy: c.before}}, after: []fs.Quota{{Path: "/d", Policy: c.after}}}
+		x := policyChange{status: status, before: []fs.Quota{{Path: "/d", Policy: c.before}},
+			after: []fs.Quota{{Path: "/d", Policy: c.after}}}
 		if got := x.loss("/d/inner"); got != c.says {
 			t.Errorf("%+v to %+v: %q, want %q", c.before, c.after, got, c.says)
 		}

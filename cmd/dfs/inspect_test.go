@@ -8,8 +8,10 @@ import (
 )
 
 func TestRaftStatus_MarksUnknownValues(t *testing.T) {
-	s := &fs.RaftStatus{Node: "a", State: "leader", Leader: "a", Term: 4, Quorum: true, First: 3, Last: 20, LastTerm: 4, Commit: 19, Applied: 18, Snapshot: 2,
-		Servers: []fs.RaftServer{{ID: "a", Addr: "h:1", Voter: true, Last: 20, Applied: 18}, {ID: "b", Addr: "h:2", Voter: true, Last: 15, Applied: 14, ContactMillis: 60},
+	s := &fs.RaftStatus{Node: "a", State: "leader", Leader: "a", Term: 4, Quorum: true, First: 3, Last: 20, LastTerm: 4,
+		Commit: 19, Applied: 18, Snapshot: 2,
+		Servers: []fs.RaftServer{{ID: "a", Addr: "h:1", Voter: true, Last: 20, Applied: 18},
+			{ID: "b", Addr: "h:2", Voter: true, Last: 15, Applied: 14, ContactMillis: 60},
 			{ID: "c", Addr: "h:3", ContactMillis: -1}}}
 	out := &strings.Builder{}
 	if err := writeRaft(out, s); err != nil {
@@ -30,7 +32,8 @@ func TestRaftStatus_MarksUnknownValues(t *testing.T) {
 	}
 	s.Quorum, s.Leader, s.State = false, "", "candidate"
 	out.Reset()
-	if err := writeRaft(out, s); err != nil || !strings.HasPrefix(out.String(), "! NO QUORUM") || !strings.Contains(out.String(), "leader none") {
+	if err := writeRaft(out, s); err != nil || !strings.HasPrefix(out.String(), "! NO QUORUM") ||
+		!strings.Contains(out.String(), "leader none") {
 		t.Error(out, err)
 	}
 }
@@ -51,17 +54,22 @@ func TestMountList_MarksValuesThatOnlyTheLeaderKnows(t *testing.T) {
 }
 
 func TestExplanation_ShowsExtentsBlobsAndLogEntries(t *testing.T) {
-	e := &fs.Explanation{Path: "/d/f", Node: "a", Quorum: true, Index: 44, Attr: fs.Attr{Ino: 17, Type: fs.TypeRegular, Mode: 0o644, Size: 4196, Nlink: 1},
+	e := &fs.Explanation{Path: "/d/f", Node: "a", Quorum: true, Index: 44, Attr: fs.Attr{Ino: 17, Type: fs.TypeRegular,
+		Mode: 0o644, Size: 4196, Nlink: 1},
 		Extents: []fs.Extent{{Off: 0, Len: 4096, Blob: fs.BlobID{Session: 3, Counter: 5}, BlobOff: 512}, {Off: 4096, Len: 100}},
-		Blobs: []fs.BlobOrigin{{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 3, Counter: 5}, Length: 8192, Sum: 0xabcd, Replicas: []fs.NodeID{"a", "gone"}},
+		Blobs: []fs.BlobOrigin{{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 3, Counter: 5}, Length: 8192, Sum: 0xabcd,
+			Replicas: []fs.NodeID{"a", "gone"}},
 			Wanted: 3, LiveBytes: 4096, Tx: fs.TxID{Session: 3, Seq: 17}, Index: 40}},
-		Nodes: []fs.NodeInfo{{ID: "a", Addr: "h:1", Zone: "r1", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 2 << 30, DiskFreeBytes: 1 << 30}}, {ID: "gone"}}}
+		Nodes: []fs.NodeInfo{{ID: "a", Addr: "h:1", Zone: "r1", State: fs.NodeAlive,
+			Load: fs.Load{DiskTotalBytes: 2 << 30, DiskFreeBytes: 1 << 30}}, {ID: "gone"}}}
 	out := &strings.Builder{}
 	if err := writeExplanation(out, e); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"/d/f: file, inode 17, according to node a at log entry 44", "mode 0644", "blob 3-5 from 512", "the metadata (inline)",
-		"added by transaction 3.17, log entry 40", "on a at h:1, zone r1, alive, 1.0 GiB free now", "on gone at -, zone -, unknown", "2 of 3 replicas, in 2 zones"} {
+	for _, want := range []string{"/d/f: file, inode 17, according to node a at log entry 44", "mode 0644",
+		"blob 3-5 from 512", "the metadata (inline)",
+		"added by transaction 3.17, log entry 40", "on a at h:1, zone r1, alive, 1.0 GiB free now",
+		"on gone at -, zone -, unknown", "2 of 3 replicas, in 2 zones"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing:\n%s", want, out)
 		}

@@ -12,8 +12,9 @@ func TestJSON_HasNoNullsAndNamesStates(t *testing.T) {
 		v     any
 		wants []string
 	}{
-		"a list":   {[]fs.TxStatus(nil), []string{"[]"}},
-		"a status": {&fs.Status{Nodes: []fs.NodeStatus{{NodeInfo: fs.NodeInfo{State: fs.NodeSuspect}}}}, []string{`"Sessions": []`, `"State": "suspect"`}},
+		"a list": {[]fs.TxStatus(nil), []string{"[]"}},
+		"a status": {&fs.Status{Nodes: []fs.NodeStatus{{NodeInfo: fs.NodeInfo{State: fs.NodeSuspect}}}},
+			[]string{`"Sessions": []`, `"State": "suspect"`}},
 		"within":   {[]fs.TxStatus{{}}, []string{`"Ops": []`, `"Blobs": []`}},
 		"activity": {&activity{}, []string{`"Nodes": []`, `"Mounts": []`}},
 	} {

@@ -10,8 +10,10 @@ import (
 func TestLocks_AreListedWithHoldersAndWaiters(t *testing.T) {
 	out := &strings.Builder{}
 	err := writeLocks(out, &fs.LockList{Time: 90e9, More: 3, Unreported: 2, Locks: []fs.LockStatus{
-		{Lock: fs.Lock{Ino: 7, Kind: fs.LockRange, Type: fs.LockRead, PID: 42, Start: 10, End: 19}, Since: 30e9, Session: 3, Host: "h", Path: "/mnt"},
-		{Lock: fs.Lock{Ino: 7, Kind: fs.LockRange, Type: fs.LockWrite, Start: 10, End: fs.LockEnd}, Since: 88.5e9, Waiting: true, Session: 4},
+		{Lock: fs.Lock{Ino: 7, Kind: fs.LockRange, Type: fs.LockRead, PID: 42, Start: 10, End: 19}, Since: 30e9,
+			Session: 3, Host: "h", Path: "/mnt"},
+		{Lock: fs.Lock{Ino: 7, Kind: fs.LockRange, Type: fs.LockWrite, Start: 10, End: fs.LockEnd}, Since: 88.5e9,
+			Waiting: true, Session: 4},
 		{Lock: fs.Lock{Ino: 8, Kind: fs.LockFlock, Type: fs.LockWrite, End: fs.LockEnd}, Since: 91e9, Session: 4},
 	}})
 	if err != nil {

@@ -166,7 +166,8 @@ func TestKubernetesManifests_AgreeWithTheProgram(t *testing.T) {
 			t.Errorf("%s is for the driver %q, not %q", o.Kind, name, csi.Name)
 		}
 	}
-	for _, kind := range []string{"CSIDriver", "StorageClass", "VolumeSnapshotClass", "ClusterRoleBinding", "Deployment", "DaemonSet"} {
+	for _, kind := range []string{"CSIDriver", "StorageClass", "VolumeSnapshotClass", "ClusterRoleBinding",
+		"Deployment", "DaemonSet"} {
 		if seen[kind] != 1 {
 			t.Errorf("there are %d objects of the kind %s", seen[kind], kind)
 		}

@@ -14,13 +14,17 @@ func exampleStatus() *fs.Status {
 		Cluster: "c1", Node: "a", Leader: "b", Term: 3, Quorum: true, Applied: 10, Commit: 12, Inodes: 1234, Level: 5,
 		Replicas: 3, MinReplicas: 2, MinReplicasWanted: 2,
 		Nodes: []fs.NodeStatus{
-			{NodeInfo: fs.NodeInfo{ID: "a", Addr: "h:1", Zone: "r1", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 2 << 30, DiskFreeBytes: 1 << 30, CPU: 0.256}}, Voter: true, Member: true, Metadata: true, Applied: 10, Version: "v1"},
-			{NodeInfo: fs.NodeInfo{ID: "b", Addr: "h:2", State: fs.NodeAlive, Load: fs.Load{ReadOnly: true}}, Voter: true, Member: true, Metadata: true, Applied: 12},
+			{NodeInfo: fs.NodeInfo{ID: "a", Addr: "h:1", Zone: "r1", State: fs.NodeAlive,
+				Load: fs.Load{DiskTotalBytes: 2 << 30, DiskFreeBytes: 1 << 30, CPU: 0.256}}, Voter: true, Member: true,
+				Metadata: true, Applied: 10, Version: "v1"},
+			{NodeInfo: fs.NodeInfo{ID: "b", Addr: "h:2", State: fs.NodeAlive, Load: fs.Load{ReadOnly: true}}, Voter: true,
+				Member: true, Metadata: true, Applied: 12},
 			{NodeInfo: fs.NodeInfo{ID: "c", Addr: "h:3", State: fs.NodeDead}, Member: true, Metadata: true},
 			{NodeInfo: fs.NodeInfo{ID: "d", Addr: "h:4", State: fs.NodeAlive}},
 		},
-		Sessions: []fs.SessionStatus{{Session: fs.Session{ID: 7}, Mount: fs.Mount{Host: "m", PID: 42, Path: "/mnt/x"}, Pins: 2, IdleMillis: 1500}},
-		Blobs:    fs.BlobsStatus{Count: 4, Bytes: 8 << 20, LiveBytes: 6 << 20, UnderReplicated: 1, Garbage: 2},
+		Sessions: []fs.SessionStatus{{Session: fs.Session{ID: 7}, Mount: fs.Mount{Host: "m", PID: 42, Path: "/mnt/x"},
+			Pins: 2, IdleMillis: 1500}},
+		Blobs: fs.BlobsStatus{Count: 4, Bytes: 8 << 20, LiveBytes: 6 << 20, UnderReplicated: 1, Garbage: 2},
 	}
 }
 
@@ -99,7 +103,8 @@ func TestStatusOfASingleNode_ReportsMissingRedundancy(t *testing.T) {
 
 func TestStatusWithTooFewWritableNodes_ReportsThatWritesFail(t *testing.T) {
 	s := exampleStatus() // a is healthy, b is full, c is dead, d is no member
-	if got := render(t, s); !strings.Contains(got, "! WRITES OF FILE DATA FAIL: 1 nodes are alive and have space, 2 copies are needed") {
+	if got := render(t, s); !strings.Contains(got,
+		"! WRITES OF FILE DATA FAIL: 1 nodes are alive and have space, 2 copies are needed") {
 		t.Error(got)
 	}
 	s.Nodes[1].Load.ReadOnly = false
@@ -111,7 +116,8 @@ func TestStatusWithTooFewWritableNodes_ReportsThatWritesFail(t *testing.T) {
 func TestStatusOfABigClusterWithManyProblems_FitsOnOneScreen(t *testing.T) {
 	s := healthy()
 	for i := range 30 {
-		s.Sessions = append(s.Sessions, fs.SessionStatus{Session: fs.Session{ID: fs.SessionID(100 + i)}, Mount: fs.Mount{Path: "/m", Version: "v1"}, IdleMillis: 60_000})
+		s.Sessions = append(s.Sessions, fs.SessionStatus{Session: fs.Session{ID: fs.SessionID(100 + i)},
+			Mount: fs.Mount{Path: "/m", Version: "v1"}, IdleMillis: 60_000})
 	}
 	got := render(t, s)
 	if n := strings.Count(got, "\n"); n > 30 {
@@ -130,13 +136,15 @@ func TestStatusWithoutCluster_ReportsThat(t *testing.T) {
 
 func TestTransactions_AreShown(t *testing.T) {
 	tx := fs.TxStatus{ID: fs.TxID{Session: 3, Seq: 17}, State: fs.TxDecided, Index: 99, Ops: []string{"create 1/foo → 17"},
-		Blobs: []fs.BlobInfo{{ID: fs.BlobID{Session: 3, Counter: 5}, Length: 4096, Sum: 0xabcd, Replicas: []fs.NodeID{"a", "b"}}}, Staged: []fs.NodeID{"b"}}
+		Blobs: []fs.BlobInfo{{ID: fs.BlobID{Session: 3, Counter: 5}, Length: 4096, Sum: 0xabcd,
+			Replicas: []fs.NodeID{"a", "b"}}}, Staged: []fs.NodeID{"b"}}
 	refused := fs.TxStatus{ID: fs.TxID{Session: 3, Seq: 18}, State: fs.TxDecided, Err: fs.CodeExist}
 	out := &strings.Builder{}
 	if err := writeTxList(out, []fs.TxStatus{tx, refused}); err != nil {
 		t.Fatal(err)
 	}
-	if l := line(t, out.String(), "3.17"); !strings.Contains(l, "committed") || !strings.Contains(l, "create 1/foo → 17") || !strings.Contains(l, "99") {
+	if l := line(t, out.String(), "3.17"); !strings.Contains(l, "committed") ||
+		!strings.Contains(l, "create 1/foo → 17") || !strings.Contains(l, "99") {
 		t.Error(l)
 	}
 	if l := line(t, out.String(), "3.18"); !strings.Contains(l, "refused (file exists)") {
@@ -146,7 +154,8 @@ func TestTransactions_AreShown(t *testing.T) {
 	if err := writeTx(out, &tx); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"transaction 3.17: committed", "create 1/foo → 17", "3-5, 4.0 KiB, checksum 0000abcd, on a,b", "still staged on b"} {
+	for _, want := range []string{"transaction 3.17: committed", "create 1/foo → 17",
+		"3-5, 4.0 KiB, checksum 0000abcd, on a,b", "still staged on b"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing:\n%s", want, out)
 		}
@@ -161,7 +170,8 @@ func TestNodes_AreListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for first, wants := range map[string][]string{
-		"a": {"h:1", "r1", "voter", "alive", "yes", "1.0 GiB"}, "b": {"leader", "alive, full", "not yet"}, "c": {"learner", "dead"}, "d": {"alive", "no "},
+		"a": {"h:1", "r1", "voter", "alive", "yes", "1.0 GiB"}, "b": {"leader", "alive, full", "not yet"},
+		"c": {"learner", "dead"}, "d": {"alive", "no "},
 	} {
 		for _, want := range wants {
 			if l := line(t, out.String(), first); !strings.Contains(l, want) {
@@ -245,8 +255,10 @@ func TestMountCall_IsDistinguishedFromSubcommands(t *testing.T) {
 	root := command(nil)
 	for args, want := range map[string]bool{
 		"a,b /mnt/x": true, "a,b /mnt/x -o ro": true, "status": false, "status /x": false, "tx ls": false,
-		"--addr /x": false, "help /x": false, "completion /x": false, "__complete /x": false, "a,b relative": false, "lb /x": false,
-		"rm /mnt": false, "statu /mnt": false, "a.txt /mnt": false, "dfs:/f /tmp": false, "a /mnt/x -o rw,dev,suid": true, "10.0.0.1 /mnt/x": true,
+		"--addr /x": false, "help /x": false, "completion /x": false, "__complete /x": false,
+		"a,b relative": false, "lb /x": false,
+		"rm /mnt": false, "statu /mnt": false, "a.txt /mnt": false, "dfs:/f /tmp": false, "a /mnt/x -o rw,dev,suid": true,
+		"10.0.0.1 /mnt/x": true,
 	} {
 		if got := isMountCall(root, strings.Fields(args)); got != want {
 			t.Errorf("%q: %v", args, got)
@@ -257,7 +269,8 @@ func TestMountCall_IsDistinguishedFromSubcommands(t *testing.T) {
 func TestStatus_NamesTheNodesThatHoldTheFeatureLevel(t *testing.T) {
 	for want, nodes := range map[string][]fs.NodeID{"feature level 7\n": nil, "feature level 7, held by n1, n2\n": {"n1", "n2"}} {
 		out := &strings.Builder{}
-		if err := writeStatus(out, &fs.Status{Level: 7, LevelHeldBy: nodes}); err != nil || !strings.Contains(out.String(), want) {
+		if err := writeStatus(out, &fs.Status{Level: 7, LevelHeldBy: nodes}); err != nil ||
+			!strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q (%v):\n%s", want, err, out)
 		}
 	}

@@ -92,7 +92,8 @@ func TestFilesOverTLS_UseAMountCertificate(t *testing.T) {
 		"another authority": {issued(t, newCA(t), pki.RoleMount), "unknown authority"},
 		"an admin":          {issued(t, ca, pki.RoleAdmin), `no certificate for the role "mount"`},
 	} {
-		if code, out, errs := n.dfs("", "cat", "/x", "--tls-dir", c.dir); code == 0 || out != "" || !strings.Contains(errs, c.says) {
+		if code, out, errs := n.dfs("", "cat", "/x", "--tls-dir", c.dir); code == 0 || out != "" ||
+			!strings.Contains(errs, c.says) {
 			t.Errorf("%s: exit code %d, %q, %q", name, code, out, errs)
 		}
 	}
@@ -121,7 +122,8 @@ func TestBundle_ScrapesOverTLS(t *testing.T) {
 		<-done
 	}()
 	out := filepath.Join(t.TempDir(), "b.tar.gz")
-	a := &admin{Admin: config.Admin{Addr: "127.0.0.1:1", Timeout: 2 * time.Second, TLS: config.TLS{Dir: issued(t, ca, pki.RoleAdmin)}}}
+	a := &admin{Admin: config.Admin{Addr: "127.0.0.1:1", Timeout: 2 * time.Second,
+		TLS: config.TLS{Dir: issued(t, ca, pki.RoleAdmin)}}}
 	b := &bundle{metrics: []string{serveTLS(t, ca, metrics), ln.Addr().String()}, dir: t.TempDir()}
 	if err := a.bundleInto(t.Context(), b, out); err != nil {
 		t.Fatal(err)

@@ -13,14 +13,17 @@ import (
 func TestTop_ShowsRatesBetweenTwoSamples(t *testing.T) {
 	began := time.Now()
 	last := &sample{at: began, status: healthy(), nodes: []diagnosis.NodeAnswer{
-		{ID: "a", Status: &fs.Status{Activity: fs.Activity{Ops: 100, Errors: 1, BusyNanos: 1e9, ReadBytes: 0, WriteBytes: 1 << 20}}},
+		{ID: "a", Status: &fs.Status{Activity: fs.Activity{Ops: 100, Errors: 1, BusyNanos: 1e9, ReadBytes: 0,
+			WriteBytes: 1 << 20}}},
 		{ID: "b", Err: errors.New("refused")}, {ID: "c", Status: &fs.Status{Activity: fs.Activity{Ops: 500}}}}}
 	next := &sample{at: began.Add(2 * time.Second), status: healthy(), nodes: []diagnosis.NodeAnswer{
-		{ID: "a", Status: &fs.Status{Activity: fs.Activity{Ops: 300, Errors: 3, BusyNanos: 2e9, ReadBytes: 4 << 20, WriteBytes: 1 << 20, InFlight: 7}}},
+		{ID: "a", Status: &fs.Status{Activity: fs.Activity{Ops: 300, Errors: 3, BusyNanos: 2e9, ReadBytes: 4 << 20,
+			WriteBytes: 1 << 20, InFlight: 7}}},
 		{ID: "b", Status: &fs.Status{}}, {ID: "c", Status: &fs.Status{Activity: fs.Activity{Ops: 20}}}}}
 	last.status.Sessions[0].Activity = fs.Activity{Ops: 10, BusyNanos: 10e6}
 	next.status.Sessions[0].Activity = fs.Activity{Ops: 60, BusyNanos: 60e6}
-	next.status.Sessions = append(next.status.Sessions, fs.SessionStatus{Session: fs.Session{ID: 8}, Mount: fs.Mount{Host: "h", Path: "/new"}, Activity: fs.Activity{Ops: 9}})
+	next.status.Sessions = append(next.status.Sessions, fs.SessionStatus{Session: fs.Session{ID: 8},
+		Mount: fs.Mount{Host: "h", Path: "/new"}, Activity: fs.Activity{Ops: 9}})
 	out := &strings.Builder{}
 	if err := (&top{}).show(out, compare(last, next)); err != nil {
 		t.Fatal(err)

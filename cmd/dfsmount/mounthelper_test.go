@@ -26,7 +26,8 @@ func TestMountHelper_AcceptsTheArgumentsOfMount(t *testing.T) {
 	for _, args := range [][]string{
 		{"a,b", dir, "-o", "ro,allow_other,tls_dir=/x,log_level=debug"},
 		{"a,b", dir, "-n", "-v", "-s", "-o", "ro,allow_other,tls-dir=/x,log-level=debug,nosuch", "-t", "dfs"},
-		{"-o", "ro,_netdev,nofail,noauto,user,user=joe,x-systemd.automount,X-mount.mkdir", "-o", "allow_other,tls_dir=/x,log_level=debug", "a,b", dir},
+		{"-o", "ro,_netdev,nofail,noauto,user,user=joe,x-systemd.automount,X-mount.mkdir", "-o",
+			"allow_other,tls_dir=/x,log_level=debug", "a,b", dir},
 	} {
 		h, code, said := asHelper(t, args...)
 		if code != 0 {
@@ -34,7 +35,8 @@ func TestMountHelper_AcceptsTheArgumentsOfMount(t *testing.T) {
 			continue
 		}
 		m := h.mounter
-		if m.Hosts != "a,b" || m.Dir != dir || !m.fuse.readOnly || !m.fuse.allowOther || m.TLS.Dir != "/x" || m.Log.Level != "debug" || m.Foreground {
+		if m.Hosts != "a,b" || m.Dir != dir || !m.fuse.readOnly || !m.fuse.allowOther || m.TLS.Dir != "/x" ||
+			m.Log.Level != "debug" || m.Foreground {
 			t.Errorf("%q: %+v %+v", args, m.Mount, m.fuse)
 		}
 	}
@@ -55,10 +57,12 @@ func TestMountHelper_FailsWithTheExitCodesOfMount(t *testing.T) {
 			t.Errorf("%q: exit code %d: %s", args, code, said)
 		}
 	}
-	if _, code, said := asHelper(t, "a", filepath.Join(dir, "x")); code != exitMount || !strings.Contains(said, "does not exist") {
+	if _, code, said := asHelper(t, "a", filepath.Join(dir, "x")); code != exitMount ||
+		!strings.Contains(said, "does not exist") {
 		t.Errorf("exit code %d: %s", code, said)
 	}
-	for err, want := range map[error]int{errInterrupted: exitInterrupted, fmt.Errorf("x: %w", errNoProcess): exitSystem, errors.New("x"): exitMount} {
+	for err, want := range map[error]int{errInterrupted: exitInterrupted, fmt.Errorf("x: %w", errNoProcess): exitSystem,
+		errors.New("x"): exitMount} {
 		if got := (&mountHelper{err: err}).exitCode(cli.ExitFailed); got != want {
 			t.Errorf("%v: %d, want %d", err, got, want)
 		}

@@ -73,7 +73,8 @@ func TestFlag_BeatsMountOptionBeatsEnvironment(t *testing.T) {
 
 func TestKernelOptions_HaveSafeDefaults(t *testing.T) {
 	m, err := parse(t, nil, "/x")
-	if err != nil || m.fuse.suid || m.fuse.dev || m.fuse.noExec || m.fuse.allowOther || m.fuse.readOnly || !m.fuse.defaultPermissions {
+	if err != nil || m.fuse.suid || m.fuse.dev || m.fuse.noExec || m.fuse.allowOther || m.fuse.readOnly ||
+		!m.fuse.defaultPermissions {
 		t.Errorf("%+v %v", m.fuse, err)
 	}
 	m, err = parse(t, nil, "/x", "-o", "suid,dev,noexec,no_default_permissions")
@@ -88,7 +89,8 @@ func TestKernelOptions_HaveSafeDefaults(t *testing.T) {
 
 func TestRubbishOption_IsAUsageErrorThatNamesIt(t *testing.T) {
 	for _, option := range []string{"nosuch", "zone", "dirty-max=lots", "ready-fd=3", "options=ro", "config=/x", "remount"} {
-		if _, err := parse(t, nil, "/x", "-o", option); !errors.Is(err, config.ErrUsage) || !strings.Contains(err.Error(), option) {
+		if _, err := parse(t, nil, "/x", "-o", option); !errors.Is(err, config.ErrUsage) ||
+			!strings.Contains(err.Error(), option) {
 			t.Errorf("%s: got %v", option, err)
 		}
 	}
@@ -104,7 +106,8 @@ func TestLogFile_IsNamedForTheMountPoint(t *testing.T) {
 
 func TestAtimeOptions_SelectWhichReadsAreRecorded(t *testing.T) {
 	for options, want := range map[string]fuseOptions{
-		"rw": {}, "relatime": {}, "noatime": {noAtime: true}, "noatime,atime": {}, "noatime,relatime": {}, "nodiratime": {noDirAtime: true},
+		"rw": {}, "relatime": {}, "noatime": {noAtime: true}, "noatime,atime": {}, "noatime,relatime": {},
+		"nodiratime":          {noDirAtime: true},
 		"nodiratime,diratime": {}, "noatime,nodiratime,acl": {noAtime: true, noDirAtime: true},
 	} {
 		m, err := parse(t, nil, "/x", "-o", options)
@@ -114,7 +117,8 @@ func TestAtimeOptions_SelectWhichReadsAreRecorded(t *testing.T) {
 		}
 	}
 	for _, option := range []string{"strictatime", "norelatime"} {
-		if _, err := parse(t, nil, "/x", "-o", option); !errors.Is(err, config.ErrUsage) || !strings.Contains(err.Error(), "relatime is the default") {
+		if _, err := parse(t, nil, "/x", "-o", option); !errors.Is(err, config.ErrUsage) ||
+			!strings.Contains(err.Error(), "relatime is the default") {
 			t.Errorf("%s: %v", option, err)
 		}
 	}

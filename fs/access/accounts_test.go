@@ -102,7 +102,8 @@ func TestManyRequests_AskTheClusterOnceASecond(t *testing.T) {
 			var all sync.WaitGroup
 			for range 100 {
 				all.Go(func() {
-					if found, err := a.Find(t.Context(), "alice"); (found == nil) != (failure != nil) || failure != nil && !errors.Is(err, fs.ErrUnavailable) {
+					if found, err := a.Find(t.Context(), "alice"); (found == nil) != (failure != nil) || failure != nil &&
+						!errors.Is(err, fs.ErrUnavailable) {
 						t.Errorf("found %+v, %v", found, err)
 					}
 				})
@@ -128,17 +129,22 @@ func TestLogin_FindsOutWhoSendsARequest(t *testing.T) {
 		want     Account
 		err      error
 	}{
-		{what: "token", header: "bearer " + aliceSecret, want: Account{Name: "alice", Directory: "/users/alice", User: User{UID: 7}}},
-		{what: "password", header: "Basic YWxpY2U6YWxpY2UtaGFzLWEtc2VjcmV0LWhlcmU=", want: Account{Name: "alice", Directory: "/users/alice", User: User{UID: 7}}},
+		{what: "token", header: "bearer " + aliceSecret, want: Account{Name: "alice", Directory: "/users/alice",
+			User: User{UID: 7}}},
+		{what: "password", header: "Basic YWxpY2U6YWxpY2UtaGFzLWEtc2VjcmV0LWhlcmU=",
+			want: Account{Name: "alice", Directory: "/users/alice", User: User{UID: 7}}},
 		{what: "password of another account", header: "Basic cm9vdDphbGljZS1oYXMtYS1zZWNyZXQtaGVyZQ==", err: ErrWrongLogin},
 		{what: "account without a secret", header: "Basic Ymxhbms6", err: ErrWrongLogin},
 		{what: "empty token", header: "Bearer ", err: ErrWrongLogin},
 		{what: "unknown scheme", header: "Digest " + aliceSecret, err: ErrWrongLogin},
 		{what: "wrong token with a certificate", header: "Bearer x", role: "mount", err: ErrWrongLogin},
-		{what: "token with TLS", header: "Bearer root-has-a-secret-here", role: "-", want: Account{Name: "root", User: User{UID: 5, Root: true}}},
+		{what: "token with TLS", header: "Bearer root-has-a-secret-here", role: "-",
+			want: Account{Name: "root", User: User{UID: 5, Root: true}}},
 		{what: "TLS only", role: "-", err: ErrNoLogin},
-		{what: "certificate of the account", role: "account", want: Account{Name: "alice", Directory: "/users/alice", User: User{UID: 7}}},
-		{what: "certificate of a mount", role: "mount?subtree=%2Fwww&ro=1", required: true, want: Account{Directory: "/www", ReadOnly: true, User: User{UID: 5, Root: true}}},
+		{what: "certificate of the account", role: "account", want: Account{Name: "alice", Directory: "/users/alice",
+			User: User{UID: 7}}},
+		{what: "certificate of a mount", role: "mount?subtree=%2Fwww&ro=1", required: true,
+			want: Account{Directory: "/www", ReadOnly: true, User: User{UID: 5, Root: true}}},
 		{what: "certificate of an operator", role: "admin", want: Account{NoFiles: true, User: User{UID: 5, Root: true}}},
 		{what: "certificate without a role", role: "none", err: fs.ErrPermission},
 		{what: "local user", want: Account{User: User{UID: 5, Root: true}}},
@@ -165,7 +171,8 @@ func TestLogin_FindsOutWhoSendsARequest(t *testing.T) {
 		if !errors.Is(err, c.err) {
 			t.Errorf("%s: %v, want %v", c.what, err, c.err)
 		}
-		if c.err == nil && (got.Name != c.want.Name || got.Directory != c.want.Directory || got.ReadOnly != c.want.ReadOnly || got.NoFiles != c.want.NoFiles ||
+		if c.err == nil && (got.Name != c.want.Name || got.Directory != c.want.Directory ||
+			got.ReadOnly != c.want.ReadOnly || got.NoFiles != c.want.NoFiles ||
 			got.User.UID != c.want.User.UID || got.User.Root != c.want.User.Root) {
 			t.Errorf("%s: %+v, want %+v", c.what, got, c.want)
 		}
@@ -187,7 +194,8 @@ func TestCertificateOfARemovedAccount_DoesNotCountForItsSuccessor(t *testing.T) 
 	successor := alice()
 	successor.CertificatesFrom = fs.TimeOf(removed)
 	l := &Login{Accounts: NewAccounts((&directory{list: []fs.Account{successor}}).source)}
-	for after, want := range map[time.Duration]error{-time.Minute: fs.ErrPermission, -time.Second: fs.ErrPermission, 1: nil, time.Minute: nil} {
+	for after, want := range map[time.Duration]error{-time.Minute: fs.ErrPermission, -time.Second: fs.ErrPermission,
+		1: nil, time.Minute: nil} {
 		issued := removed.Add(after).Truncate(time.Second)
 		leaf := &x509.Certificate{URIs: []*url.URL{{Scheme: "dfs", Host: "ca", Path: "/role/account"}},
 			NotBefore: issued.Add(-time.Hour), NotAfter: issued.AddDate(0, 0, 90)}

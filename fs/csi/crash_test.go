@@ -17,7 +17,8 @@ var anyUse = []*csi.VolumeCapability{{AccessType: &csi.VolumeCapability_Mount{Mo
 	AccessMode: &csi.VolumeCapability_AccessMode{Mode: csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER}}}
 
 func creation(name string, bytes int64, from *csi.VolumeContentSource) *csi.CreateVolumeRequest {
-	return &csi.CreateVolumeRequest{Name: name, VolumeCapabilities: anyUse, CapacityRange: &csi.CapacityRange{RequiredBytes: bytes}, VolumeContentSource: from}
+	return &csi.CreateVolumeRequest{Name: name, VolumeCapabilities: anyUse,
+		CapacityRange: &csi.CapacityRange{RequiredBytes: bytes}, VolumeContentSource: from}
 }
 
 func volumeSource(id string) *csi.VolumeContentSource {
@@ -144,7 +145,8 @@ func TestCrashAtAnyStep_NeverShowsAnIncompleteVolume(t *testing.T) {
 	first := w.start(nil)
 	dir := w.origin(first)
 	whole := w.describe(dir)
-	must[*csi.CreateSnapshotResponse](t)(first.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: "s", SourceVolumeId: "origin"}))
+	must[*csi.CreateSnapshotResponse](t)(first.CreateSnapshot(t.Context(), &csi.CreateSnapshotRequest{Name: "s",
+		SourceVolumeId: "origin"}))
 	first.close()
 	created := func(from *csi.VolumeContentSource) func(context.Context, *controller) error {
 		return func(ctx context.Context, c *controller) error {

@@ -117,7 +117,8 @@ func TestVolume_WithoutASizeGetsThatOfItsOrigin(t *testing.T) {
 		request := creation("v", r.required, r.from)
 		request.CapacityRange.LimitBytes = r.limit
 		for range 2 { // the second call finds the volume
-			if got := must[*csi.CreateVolumeResponse](t)(c.CreateVolume(t.Context(), request)); got.Volume.CapacityBytes != r.want {
+			if got := must[*csi.CreateVolumeResponse](t)(c.CreateVolume(t.Context(),
+				request)); got.Volume.CapacityBytes != r.want {
 				t.Errorf("%+v: the volume has %d bytes", r, got.Volume.CapacityBytes)
 			}
 		}
@@ -128,7 +129,8 @@ func TestVolume_WithoutASizeGetsThatOfItsOrigin(t *testing.T) {
 func TestIDs_AreShortAndUniqueForAllNames(t *testing.T) {
 	long := strings.Repeat("x", 127)
 	seen := map[string]string{}
-	for _, name := range []string{"pvc-4f1c0d52-8a3b-4c5e-9f0a-1b2c3d4e5f60", long + "1", long + "2", "a/b", "a@b", "../a", ".", ".hidden", "ü", idOf("ü"), "A", "a"} {
+	for _, name := range []string{"pvc-4f1c0d52-8a3b-4c5e-9f0a-1b2c3d4e5f60", long + "1", long + "2", "a/b", "a@b",
+		"../a", ".", ".hidden", "ü", idOf("ü"), "A", "a"} {
 		id := idOf(name)
 		if other, ok := seen[id]; ok || !plainID.MatchString(id) {
 			t.Errorf("%q and %q have the ID %q", name, other, id)
@@ -150,7 +152,8 @@ func TestVolumeWithImmutableFiles_CanBeDeleted(t *testing.T) {
 	w := newWorld(t)
 	c := w.start(nil)
 	dir := w.origin(c)
-	for name, flags := range map[string]fs.InodeFlags{dir + "/d/large": fs.Immutable, dir + "/d": fs.AppendOnly, dir: fs.Immutable} {
+	for name, flags := range map[string]fs.InodeFlags{dir + "/d/large": fs.Immutable, dir + "/d": fs.AppendOnly,
+		dir: fs.Immutable} {
 		if err := w.user.FS.SetFlags(t.Context(), w.ino(name), flags); err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,8 @@ import (
 func TestConfig_SetsDefaultsAndRefusesInvalidValues(t *testing.T) {
 	good := Config{Dir: "/x", FS: &vfs.FS{}}
 	c, err := good.withDefaults()
-	if err != nil || c.MaxWrite != 1<<20 || c.MaxBackground < 64 || c.Subtype != "dfs" || c.FsName != "dfs" || c.CacheTimeout != 0 {
+	if err != nil || c.MaxWrite != 1<<20 || c.MaxBackground < 64 || c.Subtype != "dfs" || c.FsName != "dfs" ||
+		c.CacheTimeout != 0 {
 		t.Errorf("%+v, %v", c, err)
 	}
 	for what, change := range map[string]func(*Config){

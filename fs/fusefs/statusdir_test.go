@@ -44,7 +44,8 @@ func TestStatusFiles_AreReadableWithoutTheCluster(t *testing.T) {
 	}
 	for n := 1; n < 3; n++ {
 		var open fuse.OpenOut
-		if st := d.Open(nil, &fuse.OpenIn{InHeader: header(b.NodeId)}, &open); st != fuse.OK || open.OpenFlags&fuse.FOPEN_DIRECT_IO == 0 {
+		if st := d.Open(nil, &fuse.OpenIn{InHeader: header(b.NodeId)}, &open); st != fuse.OK ||
+			open.OpenFlags&fuse.FOPEN_DIRECT_IO == 0 {
 			t.Fatal(st, open)
 		}
 		want := fmt.Sprint("text ", n)
@@ -54,7 +55,8 @@ func TestStatusFiles_AreReadableWithoutTheCluster(t *testing.T) {
 				t.Errorf("at %d: %q, %v, want %q", off, data, st, rest)
 			}
 		}
-		if res, st := d.Read(nil, &fuse.ReadIn{InHeader: header(b.NodeId), Fh: open.Fh, Offset: 1 << 40}, make([]byte, 9)); st != fuse.OK || res.Size() != 0 {
+		if res, st := d.Read(nil, &fuse.ReadIn{InHeader: header(b.NodeId), Fh: open.Fh, Offset: 1 << 40},
+			make([]byte, 9)); st != fuse.OK || res.Size() != 0 {
 			t.Errorf("behind the end: %v", st)
 		}
 		d.Release(nil, &fuse.ReleaseIn{InHeader: header(b.NodeId), Fh: open.Fh})
@@ -69,7 +71,8 @@ func TestStatusFiles_AreReadableWithoutTheCluster(t *testing.T) {
 	if st := d.Lookup(nil, &in, "c", &fuse.EntryOut{}); st != fuse.ENOENT {
 		t.Error(st)
 	}
-	if st := d.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(protocol.StatusDirNode + 3)}, &fuse.AttrOut{}); st != fuse.Status(syscall.ESTALE) {
+	if st := d.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(protocol.StatusDirNode + 3)},
+		&fuse.AttrOut{}); st != fuse.Status(syscall.ESTALE) {
 		t.Error(st)
 	}
 }
@@ -96,15 +99,17 @@ func TestStatusDirectory_CannotBeChangedNorReplaced(t *testing.T) {
 		"create within":  {d.Create(nil, &fuse.CreateIn{InHeader: in}, "x", &fuse.CreateOut{}), fuse.EROFS},
 		"tmpfile within": {d.Tmpfile(nil, &fuse.CreateIn{InHeader: in}, &fuse.CreateOut{}), fuse.EROFS},
 		"unlink within":  {d.Unlink(nil, &in, "b"), fuse.EROFS},
-		"chmod":          {d.SetAttr(nil, &fuse.SetAttrIn{SetAttrInCommon: fuse.SetAttrInCommon{InHeader: header(b)}}, &fuse.AttrOut{}), fuse.EROFS},
-		"open to write":  {d.Open(nil, &fuse.OpenIn{InHeader: header(b), Flags: unix.O_WRONLY}, &fuse.OpenOut{}), fuse.EROFS},
+		"chmod": {d.SetAttr(nil, &fuse.SetAttrIn{SetAttrInCommon: fuse.SetAttrInCommon{InHeader: header(b)}},
+			&fuse.AttrOut{}), fuse.EROFS},
+		"open to write": {d.Open(nil, &fuse.OpenIn{InHeader: header(b), Flags: unix.O_WRONLY}, &fuse.OpenOut{}), fuse.EROFS},
 	} {
 		if got.st != got.want {
 			t.Errorf("%s: %v, want %v", what, got.st, got.want)
 		}
 	}
 	sub := r.mkdir("sub")
-	if st := d.Mkdir(nil, &fuse.MkdirIn{InHeader: header(sub), Mode: 0o755}, fs.StatusDir, &out); st != fuse.OK || out.NodeId >= protocol.StatusDirNode {
+	if st := d.Mkdir(nil, &fuse.MkdirIn{InHeader: header(sub), Mode: 0o755}, fs.StatusDir, &out); st != fuse.OK ||
+		out.NodeId >= protocol.StatusDirNode {
 		t.Errorf("the name is reserved in the root only: %v", st)
 	}
 }

@@ -76,7 +76,8 @@ func TestNewMasterKey_ReplacesTheOldOneAndKeepsTheData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(dir, []Master{fresh}); !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), old.Fingerprint()) {
+	if _, err := Open(dir, []Master{fresh}); !errors.Is(err, fs.ErrPermission) ||
+		!strings.Contains(err.Error(), old.Fingerprint()) {
 		t.Errorf("without the old key: %v", err)
 	}
 	open(t, dir, fresh, old)
@@ -160,7 +161,8 @@ func TestSource_ExplainsWhatIsWrong(t *testing.T) {
 				t.Fatal(err)
 			}
 			keys, err := Source{File: file}.Read(t.Context())
-			if c.want == "" && (err != nil || keys[0][0] != 10) || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+			if c.want == "" && (err != nil || keys[0][0] != 10) || c.want != "" &&
+				(err == nil || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("%v, %v", keys, err)
 			}
 		})
@@ -168,7 +170,8 @@ func TestSource_ExplainsWhatIsWrong(t *testing.T) {
 	if keys, err := (Source{Command: "echo " + good}).Read(t.Context()); err != nil || len(keys) != 1 {
 		t.Errorf("a command: %v, %v", keys, err)
 	}
-	if _, err := (Source{Command: "echo no such vault >&2; false"}).Read(t.Context()); err == nil || !strings.Contains(err.Error(), "no such vault") {
+	if _, err := (Source{Command: "echo no such vault >&2; false"}).Read(t.Context()); err == nil ||
+		!strings.Contains(err.Error(), "no such vault") {
 		t.Errorf("a command that fails: %v", err)
 	}
 	if _, err := (Source{Command: "yes"}).Read(t.Context()); err == nil || !strings.Contains(err.Error(), "more than") {

@@ -192,8 +192,9 @@ func TestMissingRule_IsFound(t *testing.T) {
 		"a change does not wait for those who cache":      {"two writers", rules{changeOpenly: true}},
 		"a page that came while pages were dropped stays": {"a mapping and a writer", rules{leavePages: true}},
 		"a page is taken that no lease covers":            {"a mapping and a writer", rules{fillAnyway: true}},
-		"a new file comes without its lease":              {"a file is created in a journal, and the leader dies", rules{grantLate: true}},
-		"dropping does not wait for locked pages":         {"a mapping and a writer", rules{dropOnce: true}},
+		"a new file comes without its lease": {"a file is created in a journal, and the leader dies",
+			rules{grantLate: true}},
+		"dropping does not wait for locked pages": {"a mapping and a writer", rules{dropOnce: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			states, bad := explore(t, 5_000_000, func() *world { return scenarios[test.scenario](test.rules) })

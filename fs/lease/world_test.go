@@ -113,7 +113,8 @@ type fill struct {
 }
 
 func newWorld(r rules, crashes, lapses int, scripts ...[]string) *world {
-	w := &world{rules: r, ended: map[fs.SessionID]bool{}, done: map[string]bool{}, crash: crashes, lapse: lapses, table: NewTable(nil), term: 1,
+	w := &world{rules: r, ended: map[fs.SessionID]bool{}, done: map[string]bool{}, crash: crashes, lapse: lapses,
+		table: NewTable(nil), term: 1,
 		up: map[fs.SessionID][]message{}, down: map[fs.SessionID][]Recall{}}
 	for i, s := range scripts {
 		m := &mount{id: fs.SessionID(i + 1), holder: NewHolder(), script: s, term: 1}
@@ -260,7 +261,8 @@ func (w *world) writeLocal(m *mount) {
 
 func (w *world) returned(m *mount, v int) {
 	if v >= 0 && !m.seen[v] {
-		w.broken = fmt.Sprintf("mount %d read %d; between call and return the file held only %v", m.id, v, slices.Sorted(maps.Keys(m.seen)))
+		w.broken = fmt.Sprintf("mount %d read %d; between call and return the file held only %v", m.id, v,
+			slices.Sorted(maps.Keys(m.seen)))
 	}
 	m.next++
 	m.seen = nil
@@ -514,9 +516,11 @@ func (w *world) stuck() string {
 // String contains all state that influences later steps. Equal strings mean equal worlds.
 func (w *world) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d %d %v %v %d %d %d %d %d %v|", w.value, w.version, w.ended, w.done, w.ghost, w.term, w.crash, w.lapse, w.spare, w.secret)
+	fmt.Fprintf(&b, "%d %d %v %v %d %d %d %d %d %v|", w.value, w.version, w.ended, w.done, w.ghost, w.term, w.crash,
+		w.lapse, w.spare, w.secret)
 	for _, m := range w.mounts {
-		fmt.Fprintf(&b, "%d %d %d %d %v %d %v %v %v %v %d|", m.now, m.term, m.cached, m.known, m.dirty, m.next, m.gone, m.use != nil, m.call != nil, m.seen, m.txs)
+		fmt.Fprintf(&b, "%d %d %d %d %v %d %v %v %v %v %d|", m.now, m.term, m.cached, m.known, m.dirty, m.next, m.gone,
+			m.use != nil, m.call != nil, m.seen, m.txs)
 		fmt.Fprintf(&b, "%d %v %v", m.leases, m.pass, m.again)
 		if m.page != nil {
 			fmt.Fprint(&b, "p", *m.page)

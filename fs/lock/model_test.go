@@ -216,8 +216,9 @@ type twin struct {
 }
 
 func newTwin(t *rapid.T) *twin {
-	w := &twin{t: t, table: NewTable(), model: &naive{held: map[place]map[owner]fs.LockType{}, unreclaimed: map[fs.SessionID]bool{},
-		delegated: map[fs.Ino]naiveDelegation{}},
+	w := &twin{t: t, table: NewTable(), model: &naive{held: map[place]map[owner]fs.LockType{},
+		unreclaimed: map[fs.SessionID]bool{},
+		delegated:   map[fs.Ino]naiveDelegation{}},
 		sessions: []fs.SessionID{1, 2, 3}, seq: map[fs.SessionID]uint64{}, returns: map[fs.SessionID]fs.LockCall{}}
 	for _, s := range w.sessions[:rapid.IntRange(0, 3).Draw(t, "unreclaimed")] {
 		w.table.Owe(s)
@@ -227,8 +228,10 @@ func newTwin(t *rapid.T) *twin {
 }
 
 func (w *twin) lock() fs.Lock {
-	l := fs.Lock{Ino: fs.Ino(rapid.IntRange(1, inosMax).Draw(w.t, "ino")), Kind: fs.LockKind(rapid.IntRange(1, 2).Draw(w.t, "kind")),
-		Owner: uint64(rapid.IntRange(1, ownersMax).Draw(w.t, "owner")), Type: fs.LockType(rapid.IntRange(1, 2).Draw(w.t, "type")), End: fs.LockEnd}
+	l := fs.Lock{Ino: fs.Ino(rapid.IntRange(1, inosMax).Draw(w.t, "ino")),
+		Kind:  fs.LockKind(rapid.IntRange(1, 2).Draw(w.t, "kind")),
+		Owner: uint64(rapid.IntRange(1, ownersMax).Draw(w.t, "owner")),
+		Type:  fs.LockType(rapid.IntRange(1, 2).Draw(w.t, "type")), End: fs.LockEnd}
 	if l.Kind == fs.LockRange {
 		l.Start = uint64(rapid.IntRange(0, bytesMax-1).Draw(w.t, "start"))
 		if end := rapid.IntRange(int(l.Start), bytesMax-1).Draw(w.t, "end"); end < bytesMax-1 {
@@ -394,7 +397,9 @@ func (w *twin) Test(*rapid.T) {
 		w.same("test", a.State, fs.LockLater)
 	case len(blockers) > 0:
 		o := a.Conflict
-		found := slices.ContainsFunc(w.sessions, func(x fs.SessionID) bool { return blockers[ownerOf(x, &o)] && (x == s) == a.Own })
+		found := slices.ContainsFunc(w.sessions, func(x fs.SessionID) bool {
+			return blockers[ownerOf(x, &o)] && (x == s) == a.Own
+		})
 		if a.State != fs.LockBusy || !found {
 			w.t.Fatalf("%+v is answered %+v, in the way are %v", l, a, blockers)
 		}
@@ -509,7 +514,8 @@ func (w *twin) compare(at place) {
 func TestTable_EqualsASimpleModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newTwin(t)
-		t.Repeat(map[string]func(*rapid.T){"try": w.Try, "wait": w.Wait, "again": w.AskAgain, "unlock": w.Unlock, "cancel": w.Cancel,
+		t.Repeat(map[string]func(*rapid.T){"try": w.Try, "wait": w.Wait, "again": w.AskAgain,
+			"unlock": w.Unlock, "cancel": w.Cancel,
 			"test": w.Test, "drop": w.Drop, "reclaim": w.Reclaim, "close": w.Close, "": w.Check})
 	})
 }

@@ -191,7 +191,8 @@ func TestDeadlock_IsFoundWhenADelegationEnds(t *testing.T) {
 	s.do(1, fs.LockWait, 5, write(2, 1, 0, 9), fs.LockQueued)
 	s.do(2, fs.LockWait, 6, write(1, 1, 0, 9), fs.LockQueued)
 	s.seq[1]++
-	s.Do(1, 1, &fs.LockCall{Seq: s.seq[1], Action: fs.LockCancel, Ticket: 7, Lock: write(1, 9, 0, 9), Returns: 1, Held: []fs.Lock{write(1, 1, 0, 9)}})
+	s.Do(1, 1, &fs.LockCall{Seq: s.seq[1], Action: fs.LockCancel, Ticket: 7, Lock: write(1, 9, 0, 9), Returns: 1,
+		Held: []fs.Lock{write(1, 1, 0, 9)}})
 	if woken := s.Take(); len(woken) != 1 || woken[0] != (Wake{2, 6}) {
 		t.Errorf("woken: %v", woken)
 	}

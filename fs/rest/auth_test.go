@@ -112,7 +112,8 @@ func TestTokenFile_IsReadAgainWhenItChanges(t *testing.T) {
 func TestHostNameOnLoopback_NeedsAToken(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.put("/f", "x").is(t, 201, "")
-	for host, status := range map[string]int{"127.0.0.1": 200, "localhost:1": 200, "[::1]:7480": 200, "evil.example": 403, "evil.example:7480": 403} {
+	for host, status := range map[string]int{"127.0.0.1": 200, "localhost:1": 200, "[::1]:7480": 200, "evil.example": 403,
+		"evil.example:7480": 403} {
 		req, err := http.NewRequestWithContext(t.Context(), "GET", w.url+Prefix+"/f", nil)
 		if err != nil {
 			t.Fatal(err)

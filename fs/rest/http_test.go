@@ -120,9 +120,11 @@ func TestPath_IsDecodedOnceOrRefused(t *testing.T) {
 		t.Errorf("%%2541 was not decoded once: %v", err)
 	}
 	for path, code := range map[string]string{
-		"/d/../x": "invalid_path", "/d/%2e%2e/x": "invalid_path", "/./x": "invalid_path", "/d//x": "invalid_path", "//x": "invalid_path",
-		"//": "invalid_path", "/d/a%00b": "invalid_path", "/d/a%2Fb": "invalid_path", "/d/" + long + "n": "name_too_long",
-		"/" + strings.Repeat("nn/", 2000) + "n": "name_too_long", "/f?mkdri": "invalid", "/f?list&mkdir": "invalid", "/f?limit=1": "invalid",
+		"/d/../x": "invalid_path", "/d/%2e%2e/x": "invalid_path", "/./x": "invalid_path", "/d//x": "invalid_path",
+		"//x": "invalid_path",
+		"//":  "invalid_path", "/d/a%00b": "invalid_path", "/d/a%2Fb": "invalid_path", "/d/" + long + "n": "name_too_long",
+		"/" + strings.Repeat("nn/", 2000) + "n": "name_too_long", "/f?mkdri": "invalid", "/f?list&mkdir": "invalid",
+		"/f?limit=1":      "invalid",
 		"/d?list;limit=1": "invalid", "/d?li%zzst": "invalid", "/d?list&limit=1&limit=2": "invalid",
 	} {
 		w.get(path).is(t, 400, code)
@@ -293,7 +295,8 @@ func TestList_PagesEndWhileTheDirectoryGrows(t *testing.T) {
 		}
 		for _, e := range l.Entries {
 			names = append(names, e.Name)
-			if a := w.ask("GET", e.Href, nil).is(t, 200, ""); a.Header.Get("Etag") != e.Etag || e.Type != "file" || e.Size != 1 || e.Mtime.IsZero() {
+			if a := w.ask("GET", e.Href, nil).is(t, 200, ""); a.Header.Get("Etag") != e.Etag || e.Type != "file" ||
+				e.Size != 1 || e.Mtime.IsZero() {
 				t.Errorf("entry %+v, ETag %s", e, a.Header.Get("Etag"))
 			}
 		}

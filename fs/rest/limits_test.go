@@ -72,7 +72,8 @@ func TestRequests_AreObserved(t *testing.T) {
 	w.get("/?list").is(t, 200, "")
 	w.get("/f?x").is(t, 400, "invalid")
 	w.get("/f", "If-None-Match: *").is(t, 304, "")
-	for i, want := range []Done{{Operation: "put", Written: 5}, {Operation: "get", Read: 2}, {Operation: "get", Code: "not_found"},
+	for i, want := range []Done{{Operation: "put", Written: 5}, {Operation: "get", Read: 2},
+		{Operation: "get", Code: "not_found"},
 		{Operation: "list"}, {Operation: "none", Code: "invalid"}, {Operation: "get"}} {
 		got := <-seen
 		if got.Took <= 0 {
@@ -89,7 +90,8 @@ func TestPanic_IsObservedAsAnError(t *testing.T) {
 	s := New(Config{Observe: func(d Done) { got = d }, FS: func(context.Context) (*vfs.FS, error) { panic("a bug") }})
 	func() {
 		defer func() { _ = recover() }() // as net/http does
-		s.Before(http.NotFoundHandler()).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, Prefix+"/f", nil))
+		s.Before(http.NotFoundHandler()).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(),
+			http.MethodGet, Prefix+"/f", nil))
 	}()
 	if got.Code != "internal" || got.Operation != "get" {
 		t.Errorf("%+v", got)

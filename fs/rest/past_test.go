@@ -57,9 +57,11 @@ func TestSnapshots_AreReadAndNeverChanged(t *testing.T) {
 		t.Errorf("%q, writable %v", names, l.Writable)
 	}
 	for _, c := range []struct{ method, path string }{
-		{"PUT", "/.snapshots/monday/d/f"}, {"PUT", "/.snapshots/monday/d/new"}, {"PUT", "/.snapshots/monday/d/new?mkdir"}, {"PUT", "/d/.snapshots/new"},
+		{"PUT", "/.snapshots/monday/d/f"}, {"PUT", "/.snapshots/monday/d/new"}, {"PUT", "/.snapshots/monday/d/new?mkdir"},
+		{"PUT", "/d/.snapshots/new"},
 		{"DELETE", "/.snapshots/monday/d/f"}, {"DELETE", "/.snapshots/monday"}, {"DELETE", "/.snapshots"},
-		{"POST", "/.snapshots/monday/d/f?rename=/x"}, {"POST", "/d/f?rename=/.snapshots/monday/d/f"}, {"POST", "/.snapshots?rename=/x"},
+		{"POST", "/.snapshots/monday/d/f?rename=/x"}, {"POST", "/d/f?rename=/.snapshots/monday/d/f"},
+		{"POST", "/.snapshots?rename=/x"},
 		{"POST", "/.snapshots/monday/d/f?restore=/.snapshots/monday/x"},
 	} {
 		w.ask(c.method, Prefix+c.path, nil).is(t, 403, "read_only")
@@ -73,7 +75,8 @@ func TestRestore_BringsAFileBackAsItWas(t *testing.T) {
 	was := w.write("f", content)
 	when := fs.TimeOf(time.Unix(1e9, 0))
 	// The file ends with a hole.
-	set := fs.Setattr{Set: fs.SetMode | fs.SetUID | fs.SetMtime | fs.SetSize, Mode: 0o604, UID: alice, Mtime: when, Size: 400 << 10}
+	set := fs.Setattr{Set: fs.SetMode | fs.SetUID | fs.SetMtime | fs.SetSize, Mode: 0o604, UID: alice,
+		Mtime: when, Size: 400 << 10}
 	if _, err := w.mount.Setattr(t.Context(), was.Ino, set); err != nil {
 		t.Fatal(err)
 	}

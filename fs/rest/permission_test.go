@@ -98,10 +98,12 @@ type deed struct {
 }
 
 var deeds = map[string]deed{
-	"read":   {"GET", "/d/f", func(d string) error { return openOnly(d+"/d/f", unix.O_RDONLY) }, ""},
-	"head":   {"HEAD", "/d/f", func(d string) error { return openOnly(d+"/d/f", unix.O_RDONLY) }, ""},
-	"write":  {"PUT", "/d/f", func(d string) error { return openOnly(d+"/d/f", unix.O_WRONLY|unix.O_TRUNC) }, ""},
-	"create": {"PUT", "/d/new", func(d string) error { return openOnly(d+"/d/new", unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL) }, "new"},
+	"read":  {"GET", "/d/f", func(d string) error { return openOnly(d+"/d/f", unix.O_RDONLY) }, ""},
+	"head":  {"HEAD", "/d/f", func(d string) error { return openOnly(d+"/d/f", unix.O_RDONLY) }, ""},
+	"write": {"PUT", "/d/f", func(d string) error { return openOnly(d+"/d/f", unix.O_WRONLY|unix.O_TRUNC) }, ""},
+	"create": {"PUT", "/d/new", func(d string) error {
+		return openOnly(d+"/d/new", unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
+	}, "new"},
 	"mkdir":  {"PUT", "/d/new?mkdir", func(d string) error { return unix.Mkdir(d+"/d/new", 0o777) }, "new"},
 	"unlink": {"DELETE", "/d/f", func(d string) error { return unix.Unlink(d + "/d/f") }, ""},
 	"rmdir":  {"DELETE", "/d/s", func(d string) error { return unix.Rmdir(d + "/d/s") }, ""},
@@ -130,7 +132,8 @@ func as(u User, fn func() error) error {
 	go func() {
 		runtime.LockOSThread()
 		// The package's own calls change all threads of the process.
-		if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(u.Groups)), uintptr(unsafe.Pointer(&u.Groups[0])), 0); errno != 0 {
+		if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(u.Groups)),
+			uintptr(unsafe.Pointer(&u.Groups[0])), 0); errno != 0 {
 			done <- fmt.Errorf("setgroups: %w", errno)
 			return
 		}
@@ -155,7 +158,8 @@ func onDisk(t *testing.T, root string, d, f, s node) {
 		}
 	}
 	must(os.RemoveAll(root))
-	must(errors.Join(os.Mkdir(root, 0o755), os.Mkdir(root+"/d", 0o755), os.Mkdir(root+"/d/s", 0o755), os.Mkdir(root+"/e", 0o777), os.Chmod(root+"/e", 0o777)))
+	must(errors.Join(os.Mkdir(root, 0o755), os.Mkdir(root+"/d", 0o755), os.Mkdir(root+"/d/s", 0o755),
+		os.Mkdir(root+"/e", 0o777), os.Chmod(root+"/e", 0o777)))
 	for _, name := range []string{"/d/f", "/d/g", "/e/x"} {
 		must(os.WriteFile(root+name, []byte("x"), 0o644))
 	}
@@ -195,7 +199,8 @@ func (w *world) inCluster(d, f, s node) fs.Ino {
 	file(dir, "g", vfs.Caller{})
 	file(e, "x", vfs.Caller{UID: alice, GID: staff})
 	for ino, n := range inos {
-		_, err := w.mount.Setattr(ctx, ino, fs.Setattr{Set: fs.SetUID | fs.SetGID | fs.SetMode, UID: n.uid, GID: n.gid, Mode: n.mode})
+		_, err := w.mount.Setattr(ctx, ino, fs.Setattr{Set: fs.SetUID | fs.SetGID | fs.SetMode, UID: n.uid,
+			GID: n.gid, Mode: n.mode})
 		if err == nil && n.access != nil {
 			err = w.mount.Setxattr(ctx, ino, fs.XattrACLAccess, n.access, 0)
 		}
@@ -245,13 +250,15 @@ func TestPermissions_EqualTheKernels(t *testing.T) {
 	for round := range rounds {
 		for name, op := range deeds {
 			d, f, s := randomNode(r, true), randomNode(r, false), randomNode(r, true)
-			user = pick(r, User{UID: alice, GID: staff, Groups: []uint32{staff}}, User{UID: bob, GID: none, Groups: []uint32{none, wheel}}, User{UID: carol, GID: none, Groups: []uint32{none}})
+			user = pick(r, User{UID: alice, GID: staff, Groups: []uint32{staff}},
+				User{UID: bob, GID: none, Groups: []uint32{none, wheel}}, User{UID: carol, GID: none, Groups: []uint32{none}})
 			onDisk(t, root, d, f, s)
 			dir := w.inCluster(d, f, s)
 			want := as(user, func() error { return op.syscall(root) })
 			answer := w.ask(op.method, Prefix+op.query, nil)
 			if (answer.StatusCode == http.StatusForbidden) != (want != nil) || want == nil && answer.StatusCode >= 300 {
-				t.Errorf("seed %d: %s by %+v: HTTP %d %s, the kernel: %v\nd %v\nf %v\ns %v", seed, name, user, answer.StatusCode, answer.body, want, d, f, s)
+				t.Errorf("seed %d: %s by %+v: HTTP %d %s, the kernel: %v\nd %v\nf %v\ns %v", seed, name, user,
+					answer.StatusCode, answer.body, want, d, f, s)
 			}
 			if all++; want == nil {
 				allowed++

@@ -193,7 +193,8 @@ func TestConcurrentPuts_LeaveOneCompleteContent(t *testing.T) {
 		whole[content] = true
 		wg.Go(func() {
 			for range 5 {
-				if a, err := w.try("PUT", Prefix+"/f", strings.NewReader(content)); err != nil || a.StatusCode != 201 && a.StatusCode != 204 {
+				if a, err := w.try("PUT", Prefix+"/f", strings.NewReader(content)); err != nil || a.StatusCode != 201 &&
+					a.StatusCode != 204 {
 					t.Errorf("%v %v", a, err)
 				}
 			}

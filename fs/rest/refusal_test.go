@@ -21,7 +21,8 @@ func TestHeadersOfAChange_AreHonouredOrRefused(t *testing.T) {
 		m, s1, s256 := md5.Sum([]byte(content)), sha1.Sum([]byte(content)), sha256.Sum256([]byte(content))
 		text := base64.StdEncoding.EncodeToString
 		return []string{
-			"Content-MD5: " + text(m[:]), "Digest: SHA-256=" + text(s256[:]), "Content-Digest: unknown=:AA==:, sha-256=:" + text(s256[:]) + ":",
+			"Content-MD5: " + text(m[:]), "Digest: SHA-256=" + text(s256[:]),
+			"Content-Digest: unknown=:AA==:, sha-256=:" + text(s256[:]) + ":",
 			"Repr-Digest: sha-256=:" + text(s256[:]) + ":", fmt.Sprintf("OC-Checksum: SHA1:%x", s1),
 		}
 	}
@@ -29,7 +30,8 @@ func TestHeadersOfAChange_AreHonouredOrRefused(t *testing.T) {
 		w.put("/f", "new", header).is(t, 400, "bad_digest")
 	}
 	for _, header := range []string{
-		"Content-Range: bytes 1-3/4", "Range: bytes=1-3", "X-Update-Range: append", "Content-Encoding: gzip", "Digest: unknown=1", "Content-MD5: short",
+		"Content-Range: bytes 1-3/4", "Range: bytes=1-3", "X-Update-Range: append", "Content-Encoding: gzip",
+		"Digest: unknown=1", "Content-MD5: short",
 		"If-Unmodified-Since: yesterday", "If-Modified-Since: Mon, 02 Jan 2006 15:04:05 GMT", `If: (["x"])`,
 	} {
 		w.put("/f", "new", header).is(t, 400, "invalid")
@@ -95,7 +97,8 @@ func TestPut_ComesAfterWhatAMountHasNotFlushed(t *testing.T) {
 func TestRenameOfADirectoryOutOfAQuota_IsRefusedAsOnAMount(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.ask("PUT", Prefix+"/team?mkdir", nil).is(t, 201, "")
-	if err := w.meta.SetQuota(fs.QuotaOf{Path: "/team"}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 20}}); err != nil {
+	if err := w.meta.SetQuota(fs.QuotaOf{Path: "/team"}, &fs.LimitChange{SetBytes: true,
+		Limits: fs.Limits{Bytes: 1 << 20}}); err != nil {
 		t.Fatal(err)
 	}
 	w.ask("PUT", Prefix+"/team/d?mkdir", nil).is(t, 201, "")

@@ -24,7 +24,8 @@ import (
 // secondServer returns the backend of another server, and the context of a request of root.
 func secondServer(t *testing.T, faults fs.Faults) (*files, context.Context) {
 	t.Helper()
-	engine, err := vfs.New(t.Context(), vfs.Config{OpTimeout: 10 * time.Second, WriteThrough: true}, world.meta.Mount(faults), world.store)
+	engine, err := vfs.New(t.Context(), vfs.Config{OpTimeout: 10 * time.Second, WriteThrough: true},
+		world.meta.Mount(faults), world.store)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +72,8 @@ func TestFailedPut_ChangesNothing(t *testing.T) {
 			before := []fs.Attr{b.attr(""), b.attr("old")}
 			left.Store(step)
 			_, err := f.PutObject(ctx, s3response.PutObjectInput{
-				Bucket: b.name, Key: &key, Body: strings.NewReader(""), Metadata: map[string]string{"colour": "red", mtimeKey: "1234567890"},
+				Bucket: b.name, Key: &key, Body: strings.NewReader(""), Metadata: map[string]string{"colour": "red",
+					mtimeKey: "1234567890"},
 			})
 			reached = left.Swap(0) <= 0
 			if err == nil {
@@ -93,11 +95,13 @@ func TestTwoServers_NeverShowTheETagOfAnotherContent(t *testing.T) {
 	defer writers.Wait()
 	servers := []func(string) error{
 		func(s string) error {
-			_, err := f.PutObject(ctx, s3response.PutObjectInput{Bucket: b.name, Key: aws.String("f"), Body: strings.NewReader(s)})
+			_, err := f.PutObject(ctx, s3response.PutObjectInput{Bucket: b.name, Key: aws.String("f"),
+				Body: strings.NewReader(s)})
 			return err
 		},
 		func(s string) error {
-			_, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("f"), Body: strings.NewReader(s)})
+			_, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("f"),
+				Body: strings.NewReader(s)})
 			return err
 		},
 	}

@@ -30,7 +30,8 @@ func TestLastObject_LeavesADirectoryThatSomebodyHasMadeOrSetUp(t *testing.T) {
 	b.expect(204, b.signed("DELETE", "/quota/sub/missing", ""))
 	b.put("quota/f", "x")
 	b.expect(204, b.signed("DELETE", "/quota/sub/f", ""))
-	if err := world.meta.SetQuota(fs.QuotaOf{Path: "/" + *b.name + "/quota"}, &fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: 1000}}); err != nil {
+	if err := world.meta.SetQuota(fs.QuotaOf{Path: "/" + *b.name + "/quota"}, &fs.LimitChange{SetInodes: true,
+		Limits: fs.Limits{Inodes: 1000}}); err != nil {
 		t.Fatal(err)
 	}
 	b.expect(204, b.signed("DELETE", "/quota/f", ""))
@@ -45,7 +46,8 @@ func TestLastObject_LeavesADirectoryThatSomebodyHasMadeOrSetUp(t *testing.T) {
 // Clients empty a bucket by deleting the keys of a listing, in their order.
 func TestDeletingAllListedKeys_EmptiesABucket(t *testing.T) {
 	b := newBucket(t)
-	_, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("a/b/"), Metadata: map[string]string{"mode": "16877"}})
+	_, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("a/b/"),
+		Metadata: map[string]string{"mode": "16877"}})
 	if err != nil {
 		t.Fatal(err)
 	}

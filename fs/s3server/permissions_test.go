@@ -73,7 +73,8 @@ func TestNewObjects_InheritAsFilesOnAMountDo(t *testing.T) {
 	if err := world.mount.Setxattr(t.Context(), dir, fs.XattrACLDefault, []byte(privateACL), 0); err != nil {
 		t.Fatal(err)
 	}
-	want, h, err := world.mount.Create(t.Context(), vfs.Caller{Umask: access.Umask}, dir, "mount", access.FileMode, syscall.O_RDWR)
+	want, h, err := world.mount.Create(t.Context(), vfs.Caller{Umask: access.Umask}, dir, "mount",
+		access.FileMode, syscall.O_RDWR)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,11 +108,13 @@ func TestUnreadableFile_CannotBecomeAPart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := world.mount.Rename(t.Context(), b.dir, "private", b.attr(uploadsDir+"/"+*u.UploadId).Ino, partName(1, tag), 0); err != nil {
+	if err := world.mount.Rename(t.Context(), b.dir, "private", b.attr(uploadsDir+"/"+*u.UploadId).Ino,
+		partName(1, tag), 0); err != nil {
 		t.Fatal(err)
 	}
 	_, err = user.CompleteMultipartUpload(t.Context(), &s3.CompleteMultipartUploadInput{
-		Bucket: b.name, Key: u.Key, UploadId: u.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: &tag}}},
+		Bucket: b.name, Key: u.Key, UploadId: u.UploadId,
+		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: &tag}}},
 	})
 	refused(t, "complete", err, "AccessDenied")
 }
@@ -133,7 +136,8 @@ func TestUserWhoMayNotWrite_CannotBeginAnUploadOrEndThoseOfOthers(t *testing.T) 
 
 // keys returns the keys and common prefixes of all pages of a listing.
 func (b *bucket) keys(prefix, delimiter string) (keys []string, err error) {
-	pages := s3.NewListObjectsV2Paginator(b, &s3.ListObjectsV2Input{Bucket: b.name, Prefix: &prefix, Delimiter: optional(delimiter), MaxKeys: aws.Int32(1)})
+	pages := s3.NewListObjectsV2Paginator(b, &s3.ListObjectsV2Input{Bucket: b.name, Prefix: &prefix,
+		Delimiter: optional(delimiter), MaxKeys: aws.Int32(1)})
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(b.t.Context())
 		if err != nil {
@@ -163,7 +167,8 @@ func TestListing_IsCompleteOrAnError(t *testing.T) {
 		refused(t, fmt.Sprintf("list %q", c), err, "AccessDenied")
 	}
 	for c, want := range map[[2]string]string{
-		{"", "/"}: "closed/ open/ private", {"open", ""}: "open/" + uploadsDir + "/f", {uploadsDir + "/", "/"}: "", {"../" + *b.name + "/", "/"}: "",
+		{"", "/"}: "closed/ open/ private", {"open", ""}: "open/" + uploadsDir + "/f", {uploadsDir + "/", "/"}: "",
+		{"../" + *b.name + "/", "/"}: "",
 	} {
 		if got, err := user.keys(c[0], c[1]); err != nil || strings.Join(got, " ") != want {
 			t.Errorf("list %q: %q, %v", c, got, err)

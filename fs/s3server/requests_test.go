@@ -70,8 +70,10 @@ func TestMissingProtections_AreRefused(t *testing.T) {
 	b.put("f", "old")
 	b.put("source", "new")
 	for _, header := range []string{
-		"X-Amz-Server-Side-Encryption: aws:kms", "X-Amz-Server-Side-Encryption-Customer-Algorithm: AES256", "X-Amz-Object-Lock-Legal-Hold: ON",
-		"X-Amz-Object-Lock-Mode: COMPLIANCE", "X-Amz-Acl: public-read", "X-Amz-Grant-Read: id=guest", "X-Amz-Tagging: a=b", "X-Amz-Write-Offset-Bytes: 3",
+		"X-Amz-Server-Side-Encryption: aws:kms", "X-Amz-Server-Side-Encryption-Customer-Algorithm: AES256",
+		"X-Amz-Object-Lock-Legal-Hold: ON",
+		"X-Amz-Object-Lock-Mode: COMPLIANCE", "X-Amz-Acl: public-read", "X-Amz-Grant-Read: id=guest",
+		"X-Amz-Tagging: a=b", "X-Amz-Write-Offset-Bytes: 3",
 		"Content-Range: bytes 3-5/6", "If-Unmodified-Since: Mon, 02 Jan 2006 15:04:05 GMT",
 	} {
 		b.expect(501, b.signed("PUT", "/f", "new", header))
@@ -90,7 +92,8 @@ func TestMissingProtections_AreRefused(t *testing.T) {
 	b.expect(400, b.signed("PUT", "/f", "", "X-Amz-Copy-Source: "+*b.name+"/source?versionId=3"))
 	b.expect(501, b.signed("PUT", "-locked", "", "X-Amz-Bucket-Object-Lock-Enabled: true"))
 	b.has("f", "old")
-	b.expect(200, b.signed("PUT", "/f?x-id=PutObject&x-amz-meta-colour=red", "new", "X-Amz-Acl: private", "X-Amz-Object-Lock-Legal-Hold: OFF"))
+	b.expect(200, b.signed("PUT", "/f?x-id=PutObject&x-amz-meta-colour=red", "new", "X-Amz-Acl: private",
+		"X-Amz-Object-Lock-Legal-Hold: OFF"))
 	if out, _ := b.get("f"); out.Metadata["colour"] != "red" {
 		t.Errorf("the metadata is %v", out.Metadata)
 	}
@@ -102,8 +105,10 @@ func TestMissingProtections_AreRefused(t *testing.T) {
 
 func TestFormWithAMissingProtection_IsRefused(t *testing.T) {
 	b := newBucket(t)
-	for status, extra := range map[int]map[string]string{204: {"acl": "private"}, 501: {"x-amz-server-side-encryption": "AES256"}} {
-		form, err := s3.NewPresignClient(b.Client).PresignPostObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("f")}, func(o *s3.PresignPostOptions) {
+	for status, extra := range map[int]map[string]string{204: {"acl": "private"},
+		501: {"x-amz-server-side-encryption": "AES256"}} {
+		form, err := s3.NewPresignClient(b.Client).PresignPostObject(t.Context(), &s3.PutObjectInput{Bucket: b.name,
+			Key: aws.String("f")}, func(o *s3.PresignPostOptions) {
 			o.Conditions = append(o.Conditions, extra)
 		})
 		if err != nil {
@@ -151,13 +156,15 @@ func TestConditions_AreHonouredOrRefused(t *testing.T) {
 	b.expect(501, b.signed("DELETE", "/f", "", "If-None-Match: *"))
 	remove := func(x types.ObjectIdentifier) *s3.DeleteObjectsOutput {
 		x.Key = aws.String("f")
-		out, err := b.DeleteObjects(t.Context(), &s3.DeleteObjectsInput{Bucket: b.name, Delete: &types.Delete{Objects: []types.ObjectIdentifier{x}}})
+		out, err := b.DeleteObjects(t.Context(), &s3.DeleteObjectsInput{Bucket: b.name,
+			Delete: &types.Delete{Objects: []types.ObjectIdentifier{x}}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return out
 	}
-	for _, x := range []types.ObjectIdentifier{{ETag: aws.String(`"other"`)}, {Size: aws.Int64(1)}, {VersionId: aws.String("3")}} {
+	for _, x := range []types.ObjectIdentifier{{ETag: aws.String(`"other"`)}, {Size: aws.Int64(1)},
+		{VersionId: aws.String("3")}} {
 		if out := remove(x); len(out.Errors) != 1 {
 			t.Fatalf("%+v: %+v", x, out)
 		}
@@ -173,7 +180,8 @@ func TestConditions_AreHonouredOrRefused(t *testing.T) {
 	}
 
 	u := b.begin("late", "If-None-Match: *")
-	b.expect(412, b.signed("DELETE", "/late?uploadId="+*u.UploadId, "", "X-Amz-If-Match-Initiated-Time: Mon, 02 Jan 2006 15:04:05 GMT"))
+	b.expect(412, b.signed("DELETE", "/late?uploadId="+*u.UploadId, "",
+		"X-Amz-If-Match-Initiated-Time: Mon, 02 Jan 2006 15:04:05 GMT"))
 	u.add(b, "parts")
 	b.put("late", "first")
 	_, err := b.CompleteMultipartUpload(t.Context(), u.CompleteMultipartUploadInput)
@@ -189,7 +197,8 @@ func (b *bucket) begin(key string, headers ...string) multi {
 	b.t.Helper()
 	_, id, _ := strings.Cut(b.expect(200, b.signed("POST", "/"+key+"?uploads", "", headers...)), "<UploadId>")
 	id, _, _ = strings.Cut(id, "<")
-	return multi{&s3.CompleteMultipartUploadInput{Bucket: b.name, Key: &key, UploadId: &id, MultipartUpload: &types.CompletedMultipartUpload{}}}
+	return multi{&s3.CompleteMultipartUploadInput{Bucket: b.name, Key: &key, UploadId: &id,
+		MultipartUpload: &types.CompletedMultipartUpload{}}}
 }
 
 // add uploads the next part. The SDK sends its CRC-32.
@@ -197,7 +206,8 @@ func (u multi) add(b *bucket, content string) {
 	b.t.Helper()
 	n := int32(len(u.MultipartUpload.Parts) + 1)
 	out, err := b.UploadPart(b.t.Context(), &s3.UploadPartInput{
-		Bucket: u.Bucket, Key: u.Key, UploadId: u.UploadId, PartNumber: &n, Body: strings.NewReader(content), ChecksumAlgorithm: types.ChecksumAlgorithmCrc32,
+		Bucket: u.Bucket, Key: u.Key, UploadId: u.UploadId, PartNumber: &n, Body: strings.NewReader(content),
+		ChecksumAlgorithm: types.ChecksumAlgorithmCrc32,
 	})
 	if err != nil {
 		b.t.Fatal(err)

@@ -43,7 +43,8 @@ func TestObject_IsAFileOfTheMount(t *testing.T) {
 		t.Errorf("the mount sees the time %v", a.Mtime.Std())
 	}
 	out, got := b.get("a/b/f.txt")
-	if got != content || *out.ETag != fmt.Sprintf(`"%x"`, md5.Sum([]byte(content))) || *out.ContentType != "text/x-test" || out.Metadata["colour"] != "red" {
+	if got != content || *out.ETag != fmt.Sprintf(`"%x"`, md5.Sum([]byte(content))) ||
+		*out.ContentType != "text/x-test" || out.Metadata["colour"] != "red" {
 		t.Errorf("%q, %s, %s, %v", got, *out.ETag, *out.ContentType, out.Metadata)
 	}
 
@@ -57,7 +58,8 @@ func TestObject_IsAFileOfTheMount(t *testing.T) {
 	if a, err = world.mount.Getattr(t.Context(), a.Ino); err != nil || *out.ETag != access.ETag(&a) {
 		t.Errorf("after a write: ETag %s, want %s, %v", *out.ETag, access.ETag(&a), err)
 	}
-	part, err := b.GetObject(t.Context(), &s3.GetObjectInput{Bucket: b.name, Key: aws.String("a/b/f.txt"), Range: aws.String("bytes=8-9")})
+	part, err := b.GetObject(t.Context(), &s3.GetObjectInput{Bucket: b.name, Key: aws.String("a/b/f.txt"),
+		Range: aws.String("bytes=8-9")})
 	if err != nil || *part.ContentRange != "bytes 8-9/13" {
 		t.Fatalf("%v, %v", part, err)
 	}
@@ -70,7 +72,8 @@ func TestObject_IsAFileOfTheMount(t *testing.T) {
 func TestMultipartUpload_CopiesNoData(t *testing.T) {
 	b := newBucket(t)
 	key := aws.String("big")
-	begun, err := b.CreateMultipartUpload(t.Context(), &s3.CreateMultipartUploadInput{Bucket: b.name, Key: key, ContentType: aws.String("text/x-test")})
+	begun, err := b.CreateMultipartUpload(t.Context(), &s3.CreateMultipartUploadInput{Bucket: b.name, Key: key,
+		ContentType: aws.String("text/x-test")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +82,8 @@ func TestMultipartUpload_CopiesNoData(t *testing.T) {
 	contents := map[int32][]byte{1: data[:5<<20], 2: data[5<<20 : 11<<20], 3: data[11<<20:]}
 	tags := map[int32]*string{}
 	upload := func(n int32, content []byte) *string {
-		out, err := b.UploadPart(t.Context(), &s3.UploadPartInput{Bucket: b.name, Key: key, UploadId: begun.UploadId, PartNumber: &n, Body: bytes.NewReader(content)})
+		out, err := b.UploadPart(t.Context(), &s3.UploadPartInput{Bucket: b.name, Key: key, UploadId: begun.UploadId,
+			PartNumber: &n, Body: bytes.NewReader(content)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +98,8 @@ func TestMultipartUpload_CopiesNoData(t *testing.T) {
 		t.Errorf("%+v, %v", listed, err)
 	}
 	complete := func(parts ...types.CompletedPart) (*s3.CompleteMultipartUploadOutput, error) {
-		return b.CompleteMultipartUpload(t.Context(), &s3.CompleteMultipartUploadInput{Bucket: b.name, Key: key, UploadId: begun.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}})
+		return b.CompleteMultipartUpload(t.Context(), &s3.CompleteMultipartUploadInput{Bucket: b.name, Key: key,
+			UploadId: begun.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}})
 	}
 	part := func(n int32, tag *string) types.CompletedPart { return types.CompletedPart{PartNumber: &n, ETag: tag} }
 	_, err = complete(part(2, tags[2]), part(1, tags[1]))
@@ -110,7 +115,8 @@ func TestMultipartUpload_CopiesNoData(t *testing.T) {
 	if !bytes.Equal(b.content("big"), data) {
 		t.Error("the content is wrong")
 	}
-	if got, _ := b.get("big"); *got.ETag != *out.ETag || !strings.HasSuffix(*got.ETag, `-3"`) || *got.ContentType != "text/x-test" {
+	if got, _ := b.get("big"); *got.ETag != *out.ETag || !strings.HasSuffix(*got.ETag, `-3"`) ||
+		*got.ContentType != "text/x-test" {
 		t.Errorf("ETag %s, want %s; %s", *got.ETag, *out.ETag, *got.ContentType)
 	}
 	if grown := liveBytes(t) - before; grown > uint64(len(data))+4096 {
@@ -157,7 +163,8 @@ func TestConditionalPut_HasOneWinner(t *testing.T) {
 
 func TestDamagedBody_IsRefused(t *testing.T) {
 	b := newBucket(t)
-	for _, in := range []s3.PutObjectInput{{ChecksumCRC32: aws.String("AAAAAA==")}, {ChecksumXXHASH64: aws.String("AAAAAAAAAAA=")}} {
+	for _, in := range []s3.PutObjectInput{{ChecksumCRC32: aws.String("AAAAAA==")},
+		{ChecksumXXHASH64: aws.String("AAAAAAAAAAA=")}} {
 		in.Bucket, in.Key, in.Body = b.name, aws.String("f"), strings.NewReader("x")
 		_, err := b.PutObject(t.Context(), &in)
 		refused(t, "put", err, "BadDigest")
@@ -179,7 +186,8 @@ func TestAccounts_StayInTheirDirectories(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	if l, err := alice.ListBuckets(t.Context(), &s3.ListBucketsInput{}); err != nil || len(l.Buckets) != 1 || *l.Buckets[0].Name != "own" {
+	if l, err := alice.ListBuckets(t.Context(), &s3.ListBucketsInput{}); err != nil || len(l.Buckets) != 1 ||
+		*l.Buckets[0].Name != "own" {
 		t.Errorf("%+v, %v", l, err)
 	}
 	_, err := alice.GetObject(t.Context(), &s3.GetObjectInput{Bucket: b.name, Key: aws.String("f")})
@@ -194,7 +202,8 @@ func TestAccounts_StayInTheirDirectories(t *testing.T) {
 	_, err = client("stranger").ListBuckets(t.Context(), &s3.ListBucketsInput{})
 	refused(t, "a stranger", err, "InvalidAccessKeyId")
 	for _, key := range []string{"../accounts/own", "a/../../f", ".s3-uploads/x", "a//b"} {
-		if _, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: &key, Body: strings.NewReader("y")}); err == nil {
+		if _, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: &key,
+			Body: strings.NewReader("y")}); err == nil {
 			t.Errorf("%s was written", key)
 		}
 	}
@@ -213,7 +222,10 @@ func TestListing_EqualsASortedList(t *testing.T) {
 			key += "/" + names[r.IntN(len(names))]
 		}
 		// A file cannot be a directory at the same time.
-		if !slices.ContainsFunc(keys, func(k string) bool { return k == key || strings.HasPrefix(k, key+"/") || strings.HasPrefix(key, k+"/") }) {
+		if !slices.ContainsFunc(keys, func(k string) bool {
+			return k == key || strings.HasPrefix(k, key+"/") ||
+				strings.HasPrefix(key, k+"/")
+		}) {
 			keys = append(keys, key)
 			b.put(key, "")
 		}
@@ -233,7 +245,8 @@ func TestListing_EqualsASortedList(t *testing.T) {
 			}
 			slices.Sort(want)
 			var got []string
-			pages := s3.NewListObjectsV2Paginator(b, &s3.ListObjectsV2Input{Bucket: b.name, Prefix: &prefix, Delimiter: optional(delimiter), MaxKeys: aws.Int32(3)})
+			pages := s3.NewListObjectsV2Paginator(b, &s3.ListObjectsV2Input{Bucket: b.name, Prefix: &prefix,
+				Delimiter: optional(delimiter), MaxKeys: aws.Int32(3)})
 			for pages.HasMorePages() {
 				page, err := pages.NextPage(t.Context())
 				if err != nil {
@@ -261,7 +274,8 @@ func TestParallelPuts_CreateTheirDirectoryOnce(t *testing.T) {
 		for i := range 16 {
 			writers.Go(func() {
 				key := fmt.Sprintf("%d/a/b/%d", round, i)
-				if _, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: &key, Body: strings.NewReader("x")}); err != nil {
+				if _, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: &key,
+					Body: strings.NewReader("x")}); err != nil {
 					t.Errorf("%s: %v", key, err)
 				}
 			})
@@ -301,7 +315,8 @@ func TestDelete_LeavesNoEmptyDirectories(t *testing.T) {
 func TestCopy_KeepsOrReplacesTheMetadata(t *testing.T) {
 	b := newBucket(t)
 	content := string(noise(100_000))
-	_, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("f"), Body: strings.NewReader(content), Metadata: map[string]string{"colour": "red"}})
+	_, err := b.PutObject(t.Context(), &s3.PutObjectInput{Bucket: b.name, Key: aws.String("f"),
+		Body: strings.NewReader(content), Metadata: map[string]string{"colour": "red"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -310,7 +325,8 @@ func TestCopy_KeepsOrReplacesTheMetadata(t *testing.T) {
 		directive  types.MetadataDirective
 	}{{"copy", "red", types.MetadataDirectiveCopy}, {"f", "blue", types.MetadataDirectiveReplace}} {
 		_, err := b.CopyObject(t.Context(), &s3.CopyObjectInput{
-			Bucket: b.name, Key: &c.to, CopySource: aws.String(*b.name + "/f"), MetadataDirective: c.directive, Metadata: map[string]string{"colour": "blue"},
+			Bucket: b.name, Key: &c.to, CopySource: aws.String(*b.name + "/f"), MetadataDirective: c.directive,
+			Metadata: map[string]string{"colour": "blue"},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -73,7 +73,8 @@ func serveWhile(run func() int) (code int, err error) {
 	world.store, world.known = store, known
 	var engines [2]*vfs.FS
 	for i := range engines {
-		engines[i], err = vfs.New(context.Background(), vfs.Config{OpTimeout: 10 * time.Second, WriteThrough: i == 0}, world.meta.Mount(nil), store)
+		engines[i], err = vfs.New(context.Background(), vfs.Config{OpTimeout: 10 * time.Second, WriteThrough: i == 0},
+			world.meta.Mount(nil), store)
 		if err != nil {
 			return 0, err
 		}
@@ -94,7 +95,9 @@ func serveWhile(run func() int) (code int, err error) {
 	ctx, stop := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan error, 1)
 	go func() {
-		ended <- Run(ctx, Config{Addr: world.addr, FS: engines[0], Accounts: known, Ready: func() { close(ready) }, Logger: slog.New(slog.DiscardHandler)})
+		ended <- Run(ctx, Config{Addr: world.addr, FS: engines[0], Accounts: known, Ready: func() {
+			close(ready)
+		}, Logger: slog.New(slog.DiscardHandler)})
 	}()
 	select {
 	case <-ready:

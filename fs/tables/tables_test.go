@@ -94,7 +94,8 @@ func TestCheck_FindsAFlippedBitAnywhereInATable(t *testing.T) {
 func TestCheck_RefusesAnotherKey(t *testing.T) {
 	for name, key := range testKeys {
 		dir, _, _ := databaseWithTable(t, key)
-		for other, wrong := range map[string][]byte{"plain": nil, "encrypted": testKeys["encrypted"], "another": make([]byte, 32)} {
+		for other, wrong := range map[string][]byte{"plain": nil, "encrypted": testKeys["encrypted"],
+			"another": make([]byte, 32)} {
 			if err := Check(dir, wrong); other != name && !errors.Is(err, fs.ErrCorrupt) {
 				t.Errorf("%s, with the key %s: %v", name, other, err)
 			}

@@ -291,7 +291,8 @@ func TestRead_IsNotRecordedWhereNobodyWantsIt(t *testing.T) {
 		cfg   Config
 		flags uint32
 	}{
-		"noatime": {Config{NoAtime: true}, rw}, "read-only": {Config{ReadOnly: true}, syscall.O_RDONLY}, "O_NOATIME": {Config{}, rw | syscall.O_NOATIME},
+		"noatime": {Config{NoAtime: true}, rw}, "read-only": {Config{ReadOnly: true}, syscall.O_RDONLY},
+		"O_NOATIME": {Config{}, rw | syscall.O_NOATIME},
 	} {
 		h := w.mount(t, Config{}).createKnown(name)
 		m := w.mount(t, test.cfg)

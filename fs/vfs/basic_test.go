@@ -152,7 +152,8 @@ func TestTruncate_IsNotDurableWithoutTheWritesBeforeIt(t *testing.T) {
 		}
 		w.dropUndecided(t)
 		want := append([]byte("0123456789"), make([]byte, 90)...)[:size]
-		if got := w.mount(t, Config{}).open("f", syscall.O_RDONLY).content(t); !bytes.Equal(got, want) && string(got) != "0123456789" && len(got) > 0 {
+		if got := w.mount(t, Config{}).open("f", syscall.O_RDONLY).content(t); !bytes.Equal(got, want) &&
+			string(got) != "0123456789" && len(got) > 0 {
 			t.Errorf("cut to %d bytes it is %q", size, got)
 		}
 	}

@@ -221,7 +221,11 @@ func TestReopenedFile_HasNoLocksFromBefore(t *testing.T) {
 		m.sw.set("beat", nil)
 	}()
 	mustLock(t, h, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)
-	eventually(t, "the leader knows one lock", func() bool { list := w.meta.Locks(); return len(list) == 1 && list[0].Owner == 2 })
+	eventually(t, "the leader knows one lock", func() bool {
+		list := w.meta.Locks()
+		return len(list) == 1 &&
+			list[0].Owner == 2
+	})
 }
 
 func TestClosedFile_IsNotDelegatedAnyMore(t *testing.T) {

@@ -127,7 +127,8 @@ func (s *strict) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 func TestDividedFlush_KeepsEveryByteAndItsOrder(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
-		line := &strict{span: rapid.Uint64Range(spanMin, 4*spanMin).Draw(rt, "span"), writes: rapid.IntRange(1, 5).Draw(rt, "writes")}
+		line := &strict{span: rapid.Uint64Range(spanMin, 4*spanMin).Draw(rt, "span"),
+			writes: rapid.IntRange(1, 5).Draw(rt, "writes")}
 		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
 		m := w.start(t, Config{NoAtime: true, InlineMax: rapid.SampledFrom([]int{-1, 1000, fs.InlineMax}).Draw(rt, "inline")})
 		w.wrap = nil

@@ -56,7 +56,8 @@ func TestLateErrorNobodySaw_IsReportedByTheNextOpener(t *testing.T) {
 }
 
 func TestOutage_KeepsTheDataAndFlushesItLater(t *testing.T) {
-	for _, step := range []string{"stage", "stage.answer", "commit", "commit.answer", "flush.prepare.before", "flush.decide.after"} {
+	for _, step := range []string{"stage", "stage.answer", "commit", "commit.answer", "flush.prepare.before",
+		"flush.decide.after"} {
 		t.Run(step, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			m := w.mount(t, Config{OpTimeout: 100 * time.Millisecond})

@@ -491,7 +491,8 @@ func TestJournal_ARenameNeedsItsOwnData(t *testing.T) {
 	}
 	m.writer.StartCommit()
 	eventually(t, "the first job is committed", func() bool { return m.cache.Pending(fs.RootIno) == nil })
-	if _, err := m.writer.DoAfter(ctxT(t), needs, &fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno, NewName: "old", Time: m.FS.now()}); err != nil {
+	if _, err := m.writer.DoAfter(ctxT(t), needs, &fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno,
+		NewName: "old", Time: m.FS.now()}); err != nil {
 		t.Fatal(err)
 	}
 	done(fs.ErrNoSpace)
@@ -521,7 +522,8 @@ func TestExchange_AfterACrashShowsWholeFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.dropUndecided(t)
-		if got, want := w.mount(t, Config{}).tree(), (tree{"old": string(pattern(1, 100_000)), "new": "old content"}); !want.is(got) {
+		if got, want := w.mount(t, Config{}).tree(),
+			(tree{"old": string(pattern(1, 100_000)), "new": "old content"}); !want.is(got) {
 			t.Errorf("exchange of %v: got %s", names, got)
 		}
 	}

@@ -291,7 +291,10 @@ func TestOwnUnlinkOfAnOpenFile_KeepsIt(t *testing.T) {
 	h.mustWrite(t, []byte("data"), 0)
 	h.mustFlush(t)
 	h.Release()
-	eventually(t, "the pin of the first handle is gone", func() bool { a.client.Pins.Due <- struct{}{}; return !a.client.Pins.Has(h.Ino()) })
+	eventually(t, "the pin of the first handle is gone", func() bool {
+		a.client.Pins.Due <- struct{}{}
+		return !a.client.Pins.Has(h.Ino())
+	})
 	r := a.open("f", syscall.O_RDONLY)
 	if err := a.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
 		t.Fatal(err)

@@ -201,7 +201,8 @@ func TestMapping_StoresOutliveTheMountAfterItsDelegation(t *testing.T) {
 		eventually(t, "the delegation is returned", func() bool { return m.sw.count("lock") > 2 })
 		expire(t, w, m)
 		var p [8]byte
-		if _, err := w.leased(t, Config{}).open("f", rw).Read(ctxT(t), p[:], 0); err != nil || binary.LittleEndian.Uint64(p[:]) != 5 {
+		if _, err := w.leased(t, Config{}).open("f", rw).Read(ctxT(t), p[:], 0); err != nil ||
+			binary.LittleEndian.Uint64(p[:]) != 5 {
 			t.Errorf("the other mount reads %v: %v", p, err)
 		}
 		m.sw.set("*", nil)

@@ -72,7 +72,8 @@ func (tw *twins) allocate(rt *rapid.T) {
 	off, n := drawRange(rt)
 	mode := rapid.SampledFrom([]fs.AllocateMode{fs.AllocatePlain, fs.AllocatePunch, fs.AllocateZero}).Draw(rt, "mode")
 	keep := rapid.Bool().Draw(rt, "keep") || mode == fs.AllocatePunch
-	if err := tw.h().Allocate(ctxT(tw.t()), fs.Allocate{Mode: mode, Off: uint64(off), Len: uint64(n), KeepSize: keep}); err != nil {
+	if err := tw.h().Allocate(ctxT(tw.t()), fs.Allocate{Mode: mode, Off: uint64(off), Len: uint64(n),
+		KeepSize: keep}); err != nil {
 		rt.Fatalf("allocate: %v", err)
 	}
 	if !keep {

@@ -47,7 +47,9 @@ func syncedBig(t testing.TB, m *mount) (h *Handle, content []byte) {
 func TestSmallSync_MovesItsDataToStorageNodesLater(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var ahead atomic.Int64
-	m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
+	m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time {
+		return time.Now().Add(time.Duration(ahead.Load()))
+	}})
 	h, content := syncedBig(t, m)
 	if n := w.inlineBytes(t, h.Ino()); n != 5000 {
 		t.Fatalf("the metadata has %d bytes", n)
@@ -97,7 +99,9 @@ func TestSmallSync_LeavesNothingInTheMetadataForOtherMounts(t *testing.T) {
 func TestSmallSync_IsNotLostWhenItsDataCannotBeMoved(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var ahead atomic.Int64
-	m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
+	m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time {
+		return time.Now().Add(time.Duration(ahead.Load()))
+	}})
 	h, content := syncedBig(t, m)
 	staged := m.sw.count("stage")
 	m.sw.set("stage", fs.ErrNoSpace)

@@ -37,7 +37,10 @@ func (q *queue) AwaitReleases(context.Context, fs.Ino) error {
 func replaceSession(t *testing.T, w *world, m *mount) {
 	t.Helper()
 	old := expire(t, w, m)
-	eventually(t, "a new session is open", func() bool { s := m.client.Session(); return s != nil && s != old && m.cache.Valid() })
+	eventually(t, "a new session is open", func() bool {
+		s := m.client.Session()
+		return s != nil && s != old && m.cache.Valid()
+	})
 }
 
 // The next session has all leases, and unflushed data, so each change could be made in memory.

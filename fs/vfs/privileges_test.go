@@ -43,7 +43,9 @@ func TestEveryChange_RemovesCapabilitiesWhoeverMakesIt(t *testing.T) {
 		"privileged write":    func(ctx context.Context) error { _, err := h.Write(ctx, []byte("x"), 0); return err },
 		"truncate":            set(fs.Setattr{Set: fs.SetSize, Size: 7}),
 		"truncate to nothing": set(fs.Setattr{Set: fs.SetSize}),
-		"punch a hole":        func(ctx context.Context) error { return h.Allocate(ctx, fs.Allocate{Len: 5, Mode: fs.AllocatePunch}) },
+		"punch a hole": func(ctx context.Context) error {
+			return h.Allocate(ctx, fs.Allocate{Len: 5, Mode: fs.AllocatePunch})
+		},
 		"privileged copy": func(ctx context.Context) error {
 			_, err := h.CopyTo(ctx, h, fs.Clone{DstOff: 10 * cloneMin, Len: 10})
 			return err

@@ -213,7 +213,8 @@ func TestSmallFiles_AreReadTogether(t *testing.T) {
 			}
 		}, "lookup", "getattr", "pin", "layout", "get")
 		if asked > 3 {
-			t.Errorf("%d calls for 50 files of %d bytes, %d %d %d %d %d", asked, size, other.sw.count("lookup"), other.sw.count("getattr"), other.sw.count("pin"), other.sw.count("layout"), other.sw.count("get"))
+			t.Errorf("%d calls for 50 files of %d bytes, %d %d %d %d %d", asked, size, other.sw.count("lookup"),
+				other.sw.count("getattr"), other.sw.count("pin"), other.sw.count("layout"), other.sw.count("get"))
 		}
 	}
 }
@@ -228,7 +229,8 @@ func TestReadPages_ReturnsCachedBytesWithoutACopy(t *testing.T) {
 	h.mustWrite(t, pattern(3, 5000), 400_000) // not flushed
 	h.mustWrite(t, pattern(4, 10), 850_000)
 	want := h.content(t)
-	for _, s := range []fs.Range{{From: 0, To: 100}, {From: 0, To: 1 << 20}, {From: 390_000, To: 410_000}, {From: 402_000, To: 1_600_000}, {From: 0, To: 2_400_000}, {From: 3_000_000, To: 3_000_100}} {
+	for _, s := range []fs.Range{{From: 0, To: 100}, {From: 0, To: 1 << 20}, {From: 390_000, To: 410_000},
+		{From: 402_000, To: 1_600_000}, {From: 0, To: 2_400_000}, {From: 3_000_000, To: 3_000_100}} {
 		p := make([]byte, s.To-s.From)
 		data, _, err := h.ReadPages(ctxT(t), p, s.From)
 		if err != nil {

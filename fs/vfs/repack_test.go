@@ -97,7 +97,8 @@ func TestCompaction_FreesTheSpaceOfPunchedFiles(t *testing.T) {
 	h.mustFlush(t)
 	for at := range len(content) / fs.BlobMax {
 		hole := fs.Range{From: uint64(at*fs.BlobMax + 4096), To: uint64((at + 1) * fs.BlobMax)}
-		if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: hole.From, Len: hole.To - hole.From, KeepSize: true}); err != nil {
+		if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: hole.From, Len: hole.To - hole.From,
+			KeepSize: true}); err != nil {
 			t.Fatal(err)
 		}
 		clear(content[hole.From:hole.To])
@@ -241,8 +242,9 @@ func TestCompaction_DoesNotLowerTheNumberOfReplicas(t *testing.T) {
 // needs as many replicas as any other blob.
 func TestMostReplicas_OfACodedBlobIsAll(t *testing.T) {
 	for want, b := range map[int]*state.BlobRecord{
-		2:           {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a", "b"}}},
-		math.MaxInt: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a"}}, Stripe: fs.BlobID{Session: fs.ParitySession, Counter: 1}},
+		2: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a", "b"}}},
+		math.MaxInt: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a"}},
+			Stripe: fs.BlobID{Session: fs.ParitySession, Counter: 1}},
 	} {
 		e := state.MappedExtent{Extent: fs.Extent{Len: 1, Blob: fs.BlobID{Session: 1, Counter: 1}}, Stored: b}
 		if got := mostReplicas([]state.MappedExtent{e}); got != want {
@@ -280,7 +282,8 @@ func TestCompaction_LosesNothingOfConcurrentWriters(t *testing.T) {
 		off := r.IntN(len(want))
 		length := 1 + r.IntN(min(len(want)-off, []int{100, 5000, 50_000}[r.IntN(3)]))
 		if r.IntN(4) == 0 {
-			if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: uint64(off), Len: uint64(length), KeepSize: true}); err != nil {
+			if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: uint64(off), Len: uint64(length),
+				KeepSize: true}); err != nil {
 				t.Fatal(err)
 			}
 			clear(want[off : off+length])
@@ -312,14 +315,16 @@ func TestCompaction_LosesNothingOfConcurrentWriters(t *testing.T) {
 
 // The node that compacts crashes at each step, or the step fails.
 func TestCompaction_LeavesTheOldOrTheNewExtents(t *testing.T) {
-	for _, step := range []string{"get", "flush.prepare.before", "stage", "stage.answer", "flush.prepare.after", "op.decide.before", "commit", "commit.answer", "op.decide.after"} {
+	for _, step := range []string{"get", "flush.prepare.before", "stage", "stage.answer", "flush.prepare.after",
+		"op.decide.before", "commit", "commit.answer", "op.decide.after"} {
 		t.Run(step, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			m := w.leased(t, Config{})
 			h, content := m.create("f"), pattern(1, 300_000)
 			h.mustWrite(t, content, 0)
 			h.mustFlush(t)
-			if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: 1000, Len: 280_000, KeepSize: true}); err != nil {
+			if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: 1000, Len: 280_000,
+				KeepSize: true}); err != nil {
 				t.Fatal(err)
 			}
 			clear(content[1000:281_000])
@@ -356,7 +361,9 @@ func TestCompaction_OfAFileThatIsReadLater(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var slept atomic.Int64
 	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	reader := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
+	reader := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
+		return uptime() + time.Duration(slept.Load())
+	}})
 	h, content := m.create("f"), pattern(1, 100_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)
@@ -385,7 +392,9 @@ func TestCompaction_OfAFileThatIsClonedLater(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var slept atomic.Int64
 	node := w.leased(t, Config{})
-	m := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
+	m := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
+		return uptime() + time.Duration(slept.Load())
+	}})
 	h, content := m.create("f"), pattern(1, 100_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)
@@ -441,7 +450,9 @@ func TestCompaction_OfAFileWithAFileReader(t *testing.T) {
 func TestRead_OfAFileThatWasOpenForLongWorksWithoutALeader(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	var slept atomic.Int64
-	m := w.leased(t, Config{OpTimeout: 3 * time.Second, CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
+	m := w.leased(t, Config{OpTimeout: 3 * time.Second, CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
+		return uptime() + time.Duration(slept.Load())
+	}})
 	h, content := m.create("f"), pattern(1, 100_000)
 	h.mustWrite(t, content, 0)
 	h.mustFlush(t)

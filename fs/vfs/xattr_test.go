@@ -171,7 +171,8 @@ func TestFlush_DoesNotSetTheCtimeBack(t *testing.T) {
 		before := m.attr(h.Ino())
 		h.mustFlush(t)
 		if after := m.attr(h.Ino()); after.Ctime != before.Ctime || after.Mtime != before.Mtime {
-			t.Errorf("%s: the flush changed the ctime by %d ns and the mtime by %d ns", name, after.Ctime-before.Ctime, after.Mtime-before.Mtime)
+			t.Errorf("%s: the flush changed the ctime by %d ns and the mtime by %d ns", name, after.Ctime-before.Ctime,
+				after.Mtime-before.Mtime)
 		}
 	}
 }

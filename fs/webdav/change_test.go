@@ -60,7 +60,8 @@ func (w *world) refuses(status int, user, method, path string, headers ...string
 	before := w.tree()
 	got := w.ask(user, method, path, nil, headers...)
 	if after := w.tree(); got.StatusCode != status || !maps.Equal(before, after) {
-		w.t.Fatalf("%s %s %q: status %d, want %d: %s\nbefore: %q\nafter:  %q", method, path, headers, got.StatusCode, status, got.text, before, after)
+		w.t.Fatalf("%s %s %q: status %d, want %d: %s\nbefore: %q\nafter:  %q", method, path, headers, got.StatusCode,
+			status, got.text, before, after)
 	}
 }
 
@@ -135,7 +136,8 @@ func TestChangeThatIsAllowedOnlyInPart_ChangesNothing(t *testing.T) {
 func TestMoveOutOfAQuota_LeavesTheDestination(t *testing.T) {
 	w := newWorld(t, nil)
 	w.build("root", "/team/", "/old/", "/old/f")
-	if err := w.meta.SetQuota(fs.QuotaOf{Path: "/team"}, &fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: 4}}); err != nil {
+	if err := w.meta.SetQuota(fs.QuotaOf{Path: "/team"}, &fs.LimitChange{SetInodes: true,
+		Limits: fs.Limits{Inodes: 4}}); err != nil {
 		t.Fatal(err)
 	}
 	w.build("root", "/team/d/", "/team/d/f")
@@ -173,7 +175,8 @@ func TestFailureAtAnyStep_ChangesAllOrNothing(t *testing.T) {
 					return
 				}
 				_, old := after["/dst/old"]
-				if _, has := after[c.has]; !has || old && strings.Contains(c.path+c.header, "/dst") || !reached && strings.Contains(fmt.Sprint(after), ".dfs-") {
+				if _, has := after[c.has]; !has || old && strings.Contains(c.path+c.header, "/dst") || !reached &&
+					strings.Contains(fmt.Sprint(after), ".dfs-") {
 					t.Errorf("status %d, and there are %q", status, after)
 				}
 			})
@@ -220,10 +223,12 @@ func TestHeadersOfAChange_AreHonouredOrRefused(t *testing.T) {
 	w := newWorld(t, nil)
 	w.build("root", "/f", "/g", "/d/", "/d/f")
 	const past = "Mon, 02 Jan 2006 15:04:05 GMT"
-	for _, header := range []string{"Content-Range: bytes 6-9/10", "X-Update-Range: append", "Content-Encoding: gzip", "OC-Checksum: SHA1:" + strings.Repeat("0", 40)} {
+	for _, header := range []string{"Content-Range: bytes 6-9/10", "X-Update-Range: append", "Content-Encoding: gzip",
+		"OC-Checksum: SHA1:" + strings.Repeat("0", 40)} {
 		w.refuses(400, "root", "PUT", "/f", header)
 	}
-	for _, header := range []string{`If-Match: "other"`, "If-Match: W/" + w.put("/f", "x").Header.Get("Etag"), "If-None-Match: *", "If-Unmodified-Since: " + past, `If: (["other"])`} {
+	for _, header := range []string{`If-Match: "other"`, "If-Match: W/" + w.put("/f", "x").Header.Get("Etag"),
+		"If-None-Match: *", "If-Unmodified-Since: " + past, `If: (["other"])`} {
 		for _, method := range []string{"PUT", "DELETE", "COPY", "MOVE", "PROPPATCH", "LOCK"} {
 			w.refuses(412, "root", method, "/f", header, "Destination: /g")
 		}
@@ -248,11 +253,14 @@ func TestIfHeader_IsEvaluatedWhole(t *testing.T) {
 	token := w.ask("root", "LOCK", "/f", strings.NewReader(exclusiveLock)).is(t, 200).Header.Get("Lock-Token")
 	other := w.ask("root", "LOCK", "/g", strings.NewReader(exclusiveLock)).is(t, 200).Header.Get("Lock-Token")
 	for header, status := range map[string]int{
-		`(TOKEN [ETAG])`: 201, `(TOKEN ["old"])`: 412, `(TOKEN Not [ETAG])`: 412, `(Not TOKEN)`: 412, `(TOKEN ["old"]) (Not <DAV:no-lock> [ETAG])`: 201,
-		`([ETAG])`: 423, `</g> (OTHER)`: 423, `</f> (OTHER) (TOKEN)`: 201, `<http://elsewhere/f> (TOKEN)`: 412, `(TOKEN) </f>`: 400, `()`: 400,
+		`(TOKEN [ETAG])`: 201, `(TOKEN ["old"])`: 412, `(TOKEN Not [ETAG])`: 412, `(Not TOKEN)`: 412,
+		`(TOKEN ["old"]) (Not <DAV:no-lock> [ETAG])`: 201,
+		`([ETAG])`: 423, `</g> (OTHER)`: 423, `</f> (OTHER) (TOKEN)`: 201, `<http://elsewhere/f> (TOKEN)`: 412,
+		`(TOKEN) </f>`: 400, `()`: 400,
 	} {
 		a := w.attr("/f")
-		w.put("/f", "x", "If: "+strings.NewReplacer("TOKEN", token, "OTHER", other, "ETAG", access.ETag(&a)).Replace(header)).is(t, status)
+		w.put("/f", "x", "If: "+strings.NewReplacer("TOKEN", token, "OTHER", other, "ETAG",
+			access.ETag(&a)).Replace(header)).is(t, status)
 	}
 	w.refuses(423, "root", "MOVE", "/f", "Destination: /g", "If: ("+token+")")
 	w.ask("root", "MOVE", "/f", nil, "Destination: /g", "If: </f> ("+token+") </g> ("+other+")").is(t, 204)
@@ -262,7 +270,8 @@ func TestIfHeader_IsEvaluatedWhole(t *testing.T) {
 func TestLock_NeverEmptiesAFile(t *testing.T) {
 	w := newWorld(t, nil)
 	w.build("root", "/f")
-	q := &request{tree: &access.Tree{FS: w.mount, User: access.User{Root: true}}, path: access.Path{Names: []string{"f"}}, response: &response{}, r: httptest.NewRequest("LOCK", "/f", nil)}
+	q := &request{tree: &access.Tree{FS: w.mount, User: access.User{Root: true}}, path: access.Path{Names: []string{"f"}},
+		response: &response{}, r: httptest.NewRequest("LOCK", "/f", nil)}
 	f, err := q.OpenFile(t.Context(), "/f", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666)
 	if err == nil {
 		err = f.Close()

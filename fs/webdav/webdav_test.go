@@ -30,7 +30,8 @@ func TestWebDAV_AndMountSeeEachOthersChangesAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if get.text != content || get.Header.Get("Etag") != access.ETag(&a) || put.Header.Get("Etag") != access.ETag(&a) {
-			t.Errorf("%s: %d bytes, ETags %s and %s, want %s", path, len(get.text), put.Header.Get("Etag"), get.Header.Get("Etag"), access.ETag(&a))
+			t.Errorf("%s: %d bytes, ETags %s and %s, want %s", path, len(get.text), put.Header.Get("Etag"),
+				get.Header.Get("Etag"), access.ETag(&a))
 		}
 	}
 	w.write("/big", "new") // the mount has not flushed it yet
@@ -90,7 +91,8 @@ func TestAccounts_StayInTheirDirectories(t *testing.T) {
 	if got := w.content("/users/alice/mine"); got != "mine" {
 		t.Errorf("got %q", got)
 	}
-	for _, path := range []string{"/secret", "/../secret", "/..%2fsecret", "/%2e%2e/%2e%2e/secret", "/up", "/absolute", "/users/f"} {
+	for _, path := range []string{"/secret", "/../secret", "/..%2fsecret", "/%2e%2e/%2e%2e/secret", "/up",
+		"/absolute", "/users/f"} {
 		if got := w.ask("alice", "GET", path, nil); got.StatusCode != 404 {
 			t.Errorf("%s: %d %q", path, got.StatusCode, got.text)
 		}
@@ -98,7 +100,8 @@ func TestAccounts_StayInTheirDirectories(t *testing.T) {
 	if got := w.ask("guest", "GET", "/alice/mine", nil).is(t, 200); got.text != "mine" {
 		t.Errorf("got %q", got.text)
 	}
-	for _, r := range [][]string{{"PUT", "/f"}, {"PUT", "/new"}, {"DELETE", "/f"}, {"MKCOL", "/d"}, {"MOVE", "/f", "Destination: /g"}, {"COPY", "/f", "Destination: /g"}} {
+	for _, r := range [][]string{{"PUT", "/f"}, {"PUT", "/new"}, {"DELETE", "/f"}, {"MKCOL", "/d"},
+		{"MOVE", "/f", "Destination: /g"}, {"COPY", "/f", "Destination: /g"}} {
 		w.ask("guest", r[0], r[1], nil, r[2:]...).is(t, 403)
 	}
 	for _, user := range []string{"", "stranger"} {
@@ -226,7 +229,8 @@ func TestModificationTime_IsThatOfTheOriginal(t *testing.T) {
 	for range 2 { // a new file and an existing one
 		got := w.put("/f", "x", "X-OC-Mtime: 1234567890").is(t, 201)
 		a, err := w.find("/f")
-		if err != nil || !a.Mtime.Std().Equal(time.Unix(1234567890, 0)) || got.Header.Get("X-Oc-Mtime") != "accepted" || got.Header.Get("Etag") != access.ETag(&a) {
+		if err != nil || !a.Mtime.Std().Equal(time.Unix(1234567890, 0)) || got.Header.Get("X-Oc-Mtime") != "accepted" ||
+			got.Header.Get("Etag") != access.ETag(&a) {
 			t.Errorf("%v, %v, %v", a.Mtime.Std(), err, got.Header)
 		}
 	}
@@ -293,7 +297,8 @@ func TestSnapshots_CanBeReadAndCopiedBack(t *testing.T) {
 	if got := w.ask("root", "GET", "/users/.snapshots/monday/f", nil).is(t, 200); got.text != "old" {
 		t.Errorf("got %q", got.text)
 	}
-	if got := w.ask("root", "PROPFIND", "/users/.snapshots/monday", nil, "Depth: 1").is(t, 207); strings.Count(got.text, "<D:href>") != 4 {
+	if got := w.ask("root", "PROPFIND", "/users/.snapshots/monday", nil, "Depth: 1").is(t,
+		207); strings.Count(got.text, "<D:href>") != 4 {
 		t.Errorf("the listing has not 3 files: %s", got.text)
 	}
 	w.ask("root", "COPY", "/users/.snapshots/monday/big", nil, "Destination: /users/big").is(t, 201)

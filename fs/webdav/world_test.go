@@ -49,7 +49,8 @@ func newWorld(t *testing.T, faults fs.Faults) *world {
 	w := &world{t: t, meta: meta}
 	store := memstore.New(memstore.Config{Node: "n1"})
 	engine := func(faults fs.Faults, through bool) *vfs.FS {
-		f, err := vfs.New(t.Context(), vfs.Config{FlushAge: time.Hour, OpTimeout: 10 * time.Second, WriteThrough: through}, meta.Mount(faults), store)
+		f, err := vfs.New(t.Context(), vfs.Config{FlushAge: time.Hour, OpTimeout: 10 * time.Second,
+			WriteThrough: through}, meta.Mount(faults), store)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,8 @@ func TestChanges_LeadToTheTreeThatTheStateHas(t *testing.T) {
 				}
 			}
 			if want := walk(t, state.NewView(w.kv), fs.RootIno, "", tree{}); !maps.Equal(tr, want) {
-				t.Fatalf("seed %d, after %+v: the changes %v lead to the tree %v, but the state has %v", seed, cmd, paths(list), tr, want)
+				t.Fatalf("seed %d, after %+v: the changes %v lead to the tree %v, but the state has %v", seed, cmd,
+					paths(list), tr, want)
 			}
 		}
 	}
@@ -93,7 +94,8 @@ func TestChanges_OfADirectoryAreThoseBelowItsPath(t *testing.T) {
 				if c.Nlink > 1 && c.Type != fs.TypeDir {
 					continue // an inode with several names is reported with one of them
 				}
-				if top != 0 && (c.Ino == top || c.Replaced == top || at != "" && strings.HasPrefix(c.Path, at+"/") || to != "" && strings.HasPrefix(c.To, to+"/")) {
+				if top != 0 && (c.Ino == top || c.Replaced == top || at != "" && strings.HasPrefix(c.Path, at+"/") ||
+					to != "" && strings.HasPrefix(c.To, to+"/")) {
 					want[c.Position] = true
 				}
 			}
@@ -162,17 +164,21 @@ func begun(t *testing.T) *world {
 func TestTransaction_IsToldInOrderWithThePathsOfEachMoment(t *testing.T) {
 	w := begun(t)
 	watcher := w.watch(fs.RootIno, fs.Position{}, "")
-	a := w.apply(w.tx(1, mkdir(1, "d", 2), mkfile(2, "f", 3), inline(3), &fs.Rename{Parent: 1, Name: "d", NewParent: 1, NewName: "e", Time: 7}, inline(3),
+	a := w.apply(w.tx(1, mkdir(1, "d", 2), mkfile(2, "f", 3), inline(3), &fs.Rename{Parent: 1, Name: "d", NewParent: 1,
+		NewName: "e", Time: 7}, inline(3),
 		&fs.Link{Ino: 3, Parent: 1, Name: "l", Time: 8}, &fs.Rename{Parent: 2, Name: "f", NewParent: 1, NewName: "l", Time: 8},
-		&fs.Unlink{Parent: 2, Name: "f", Time: 9}, &fs.Setattr{Ino: 3, Set: fs.SetSize, Time: 10}, &fs.Setxattr{Ino: 3, Name: "user.x", Value: []byte("v"), Time: 11},
+		&fs.Unlink{Parent: 2, Name: "f", Time: 9}, &fs.Setattr{Ino: 3, Set: fs.SetSize, Time: 10},
+		&fs.Setxattr{Ino: 3, Name: "user.x", Value: []byte("v"), Time: 11},
 		&fs.Setattr{Ino: 3, Set: fs.SetMode, Mode: 0o600, Time: 12}, &fs.Rmdir{Parent: 1, Name: "e", Time: 13}))
 	if a[0].Tx == nil || a[0].Tx.Err != fs.CodeOK {
 		t.Fatal(a[0])
 	}
 	list, missing := told(t, watcher)
-	same(t, "changes of the transaction", list, "mkdir /d", "create /d/f", "write /d/f", "rename /d /e", "link /l", "unlink /e/f", "truncate /l", "xattr /l",
+	same(t, "changes of the transaction", list, "mkdir /d", "create /d/f", "write /d/f", "rename /d /e", "link /l",
+		"unlink /e/f", "truncate /l", "xattr /l",
 		"attributes /l", "rmdir /e")
-	if c := list[1]; missing || c.Session != 1 || c.Host != "h" || c.Mount != "/mnt" || c.Ino != 3 || c.Type != fs.TypeRegular || c.Time != 5 || c.Dir != 2 {
+	if c := list[1]; missing || c.Session != 1 || c.Host != "h" || c.Mount != "/mnt" || c.Ino != 3 ||
+		c.Type != fs.TypeRegular || c.Time != 5 || c.Dir != 2 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -221,7 +227,8 @@ func TestLargeDirectory_IsReadInPartsAndOnce(t *testing.T) {
 		a := w.apply(&command.AllocInos{Session: 1, Epoch: 2, N: 1000})
 		var ops []fs.Op
 		for i := range 1000 {
-			ops = append(ops, mkfile(1, "f"+string(rune('a'+at/1000))+strings.Repeat("x", i%200)+string(rune(0x4e00+i)), a[0].Inos.From+fs.Ino(i)))
+			ops = append(ops, mkfile(1, "f"+string(rune('a'+at/1000))+strings.Repeat("x", i%200)+string(rune(0x4e00+i)),
+				a[0].Inos.From+fs.Ino(i)))
 		}
 		if a := w.apply(w.tx(uint64(at+1), ops...)); a[0].Tx == nil || a[0].Tx.Err != fs.CodeOK {
 			t.Fatal(a[0])

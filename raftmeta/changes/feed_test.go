@@ -30,7 +30,8 @@ func TestWatch_TellsWhatIsAppliedFromNowOn(t *testing.T) {
 	}
 	w.apply(w.tx(2, mkfile(1, "elsewhere", 3), mkfile(2, "f", 4)))
 	w.apply(w.tx(3, &fs.Rename{Parent: 1, Name: "d", NewParent: 1, NewName: "e", Time: 6}))
-	w.apply(w.tx(4, &fs.Rename{Parent: 1, Name: "elsewhere", NewParent: 2, NewName: "g", Time: 6}, &fs.Rename{Parent: 2, Name: "f", NewParent: 1, NewName: "h", Time: 6}))
+	w.apply(w.tx(4, &fs.Rename{Parent: 1, Name: "elsewhere", NewParent: 2, NewName: "g", Time: 6},
+		&fs.Rename{Parent: 2, Name: "f", NewParent: 1, NewName: "h", Time: 6}))
 	list, _ := told(t, watcher)
 	same(t, "changes below inode 2", list, "create /d/f", "rename /d /e", "rename /elsewhere /e/g", "rename /e/f /h")
 }
@@ -39,13 +40,15 @@ func TestWatch_TellsWhatIsAppliedFromNowOn(t *testing.T) {
 // entry must be reported.
 func TestWatch_BeginsBehindWhatIsBeingApplied(t *testing.T) {
 	w := begun(t)
-	watcher, err := w.feed.Watch(func() uint64 { return w.index + 1 }, fs.Position{}, "", func() (fs.Ino, error) { return 1, nil })
+	watcher, err := w.feed.Watch(func() uint64 { return w.index + 1 }, fs.Position{}, "",
+		func() (fs.Ino, error) { return 1, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = watcher.Close() }()
 	of := func(index uint64, path string) *Entry {
-		return &Entry{list: []*event{{Change: fs.Change{Kind: fs.ChangeMkdir, Position: fs.Position{Index: index, N: 1}}, at: []*location{{path: path, dirs: []fs.Ino{1}}}}}}
+		return &Entry{list: []*event{{Change: fs.Change{Kind: fs.ChangeMkdir, Position: fs.Position{Index: index, N: 1}},
+			at: []*location{{path: path, dirs: []fs.Ino{1}}}}}}
 	}
 	w.feed.Publish([]*Entry{of(w.index+1, "/d"), of(w.index+2, "/e")}, w.index+2)
 	list, missing := told(t, watcher)
@@ -91,7 +94,8 @@ func TestMemory_IsBoundedInBytesToo(t *testing.T) {
 	}
 	big := &location{path: string(make([]byte, 1<<20))}
 	for n := range uint32(100) {
-		f.Publish([]*Entry{{list: []*event{{Change: fs.Change{Position: fs.Position{Index: 1, N: n + 1}}, at: []*location{big}}}}}, 1)
+		f.Publish([]*Entry{{list: []*event{{Change: fs.Change{Position: fs.Position{Index: 1, N: n + 1}},
+			at: []*location{big}}}}}, 1)
 	}
 	if f.bytes > keptBytesMax || len(f.list) == 0 || len(f.list) > 16 {
 		t.Errorf("%d changes with %d bytes are kept", len(f.list), f.bytes)
@@ -169,7 +173,8 @@ func TestBoundCertificate_SeesWhatLiesBeneathItsSubtree(t *testing.T) {
 	w.apply(w.tx(1, mkdir(1, "a", 2), mkdir(2, "sub", 3), mkdir(1, "ab", 4)))
 	watcher := w.watch(2, fs.Position{}, "/a/sub")
 	w.apply(w.tx(2, mkfile(2, "no", 5), mkfile(3, "yes", 6), mkfile(4, "no", 7),
-		&fs.Rename{Parent: 3, Name: "yes", NewParent: 4, NewName: "out", Time: 7}, &fs.Rename{Parent: 4, Name: "out", NewParent: 3, NewName: "in", Time: 7}))
+		&fs.Rename{Parent: 3, Name: "yes", NewParent: 4, NewName: "out", Time: 7}, &fs.Rename{Parent: 4, Name: "out",
+			NewParent: 3, NewName: "in", Time: 7}))
 	list, _ := told(t, watcher)
 	if len(list) != 3 {
 		t.Fatal(paths(list))
@@ -241,7 +246,9 @@ func TestWatchers_AreBoundedInNumber(t *testing.T) {
 		t.Error(err)
 	}
 	w.feed.removeWatcher()
-	if _, err := w.feed.Watch(func() uint64 { return 1 }, fs.Position{}, "", func() (fs.Ino, error) { return 0, fs.ErrNotExist }); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := w.feed.Watch(func() uint64 { return 1 }, fs.Position{}, "", func() (fs.Ino, error) {
+		return 0, fs.ErrNotExist
+	}); !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
 	w.watch(1, fs.Position{}, "") // a watch that failed does not count

@@ -73,8 +73,10 @@ func TestSamples_HaveAValueInEveryField(t *testing.T) {
 // filled fails if a field is zero, except for fields that codecs leave out on purpose.
 func filled(t *testing.T, v reflect.Value, path string) {
 	t.Helper()
-	leftOut := map[string]bool{"*command.PutNode.Node.State": true, "*command.PutNode.Node.Load": true, "*command.PutNode.Node.Directory": true,
-		"*command.PutNode.Node.Level": true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true, "*command.PutNode.Node.Draining": true,
+	leftOut := map[string]bool{"*command.PutNode.Node.State": true, "*command.PutNode.Node.Load": true,
+		"*command.PutNode.Node.Directory": true,
+		"*command.PutNode.Node.Level":     true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true,
+		"*command.PutNode.Node.Draining":               true,
 		"*command.PutAccount.Account.CertificatesFrom": true}
 	for n := range v.NumField() {
 		name, f := path+"."+v.Type().Field(n).Name, v.Field(n)
@@ -207,7 +209,8 @@ func TestDecodeBatch_RefusesOtherVersionsAndMalformedInput(t *testing.T) {
 			t.Errorf("version %d: %v", v, err)
 		}
 	}
-	for name, data := range map[string][]byte{"empty": nil, "cut": {1, 2, 1, 7}, "longer": {1, 0, 0}, "huge": {1, 0xff, 0xff, 0xff, 0x7f}} {
+	for name, data := range map[string][]byte{"empty": nil, "cut": {1, 2, 1, 7}, "longer": {1, 0, 0},
+		"huge": {1, 0xff, 0xff, 0xff, 0x7f}} {
 		if b, err := DecodeBatch(data); !errors.Is(err, wire.ErrMalformed) {
 			t.Errorf("%s: %v, %v", name, b, err)
 		}

@@ -12,7 +12,8 @@ const opsOfVersion1 = 14
 // ops returns one operation of each kind, with a value in every field.
 func ops() []fs.Op {
 	return []fs.Op{
-		&fs.Create{Parent: 1, Name: "a", Ino: 2, Type: fs.TypeSymlink, Mode: 0o777, UID: 3, GID: 4, Rdev: 5, Target: "t", Time: 6, Pin: true, Near: 7, Umask: 8},
+		&fs.Create{Parent: 1, Name: "a", Ino: 2, Type: fs.TypeSymlink, Mode: 0o777, UID: 3, GID: 4, Rdev: 5, Target: "t",
+			Time: 6, Pin: true, Near: 7, Umask: 8},
 		&fs.Link{Ino: 1, Parent: 2, Name: "a", Time: 3},
 		&fs.Unlink{Parent: 1, Name: "a", Time: 2},
 		&fs.Rmdir{Parent: 1, Name: "a", Time: 2},
@@ -37,7 +38,8 @@ func info() fs.BlobInfo {
 
 func commands() []Command {
 	return []Command{
-		&Tx{fs.Tx{ID: fs.TxID{Session: 1, Seq: 2}, Epoch: 3, Done: 4, Ops: ops()[:opsOfVersion1], Blobs: []fs.BlobInfo{info()}, Replicas: 5}},
+		&Tx{fs.Tx{ID: fs.TxID{Session: 1, Seq: 2}, Epoch: 3, Done: 4, Ops: ops()[:opsOfVersion1],
+			Blobs: []fs.BlobInfo{info()}, Replicas: 5}},
 		&Init{Cluster: "c", Time: 1, Replicas: 2, MinReplicas: 3, InlineMax: 4, SessionTimeout: 5,
 			Founders: []fs.NodeInfo{{ID: "n", Addr: "a:1", Zone: "z"}, {ID: "m", Addr: "b:1", Zone: "y"}}},
 		&OpenSession{Mount: fs.Mount{Host: "h", PID: 1, Path: "/p", Version: "v", Opened: 2, Subtree: "/s/t", ReadOnly: true},
@@ -65,16 +67,19 @@ func commands() []Command {
 		&RemoveSnapshot{Name: "monday"},
 		&ForgetHistory{Records: 1},
 		&ScheduleSnapshots{fs.SnapshotSchedule{Hourly: 1, Daily: 2}},
-		&PutAccount{Account: fs.Account{Name: "n", Secret: "s", Directory: "/d", ReadOnly: true, Root: true, UID: 1, GID: 2, Groups: []uint32{3}, Expires: 4}, Now: 5},
+		&PutAccount{Account: fs.Account{Name: "n", Secret: "s", Directory: "/d", ReadOnly: true, Root: true, UID: 1,
+			GID: 2, Groups: []uint32{3}, Expires: 4}, Now: 5},
 		&ResetAccount{Name: "n", Secret: "s"},
 		&RemoveAccount{Name: "n"},
 		&RevokeCertificate{Name: "n", Time: 1},
 		&RestoreCertificate{Name: "n"},
-		&MakeStripe{Data: []SetReplicas{{Blob: fs.BlobID{Session: 1, Counter: 2}, Add: []fs.NodeID{"a"}, Remove: []fs.NodeID{"b"}}},
+		&MakeStripe{Data: []SetReplicas{{Blob: fs.BlobID{Session: 1, Counter: 2}, Add: []fs.NodeID{"a"},
+			Remove: []fs.NodeID{"b"}}},
 			Sums: [][]byte{{1, 2}}, Parity: []fs.BlobInfo{info()}},
 		&DissolveStripe{Stripe: fs.BlobID{Session: 1, Counter: 2}, End: true},
 		&SetPolicy{Path: "/p", Policy: fs.Policy{Replicas: 1, Code: "2+1", Placement: "z", Compress: "on"}, Remove: true},
-		&SetBlobPolicies{Began: 1, Blobs: []BlobPolicy{{Blob: fs.BlobID{Session: 2, Counter: 3}, Policy: fs.Policy{Replicas: 4, Code: "off", Placement: "z", Compress: "off"}}}, Done: true},
+		&SetBlobPolicies{Began: 1, Blobs: []BlobPolicy{{Blob: fs.BlobID{Session: 2, Counter: 3},
+			Policy: fs.Policy{Replicas: 4, Code: "off", Placement: "z", Compress: "off"}}}, Done: true},
 		&MakeSnapshot{Name: "n", Time: 1, Origin: fs.OriginDaily, By: "b"},
 		&ExpireSnapshot{fs.ExpiredSnapshot{Name: "n", Time: 1, Reason: "r", Early: true}},
 		&RemoveAccountAt{Name: "n", Now: 1},

@@ -108,7 +108,8 @@ func (c *testCluster) start(id raft.ServerID, heartbeat time.Duration, servers r
 		Timings: Timings{Heartbeat: heartbeat, Election: heartbeat, LeaderLease: heartbeat, ReadLease: heartbeat * 3 / 4}})
 	cfg := raft.DefaultConfig()
 	cfg.LocalID, cfg.Logger = id, hclogger.New(log, "raft")
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout, cfg.CommitTimeout = heartbeat, heartbeat, heartbeat, heartbeat/20
+	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout, cfg.CommitTimeout = heartbeat, heartbeat,
+		heartbeat, heartbeat/20
 	if err := raft.BootstrapCluster(cfg, store, m.votes, snapshots, m.network, servers); err != nil {
 		c.t.Fatal(err)
 	}

@@ -57,7 +57,9 @@ func TestBusyMachine_SilentLeaderKeepsLeading(t *testing.T) {
 	busy := func() {
 		for _, m := range c.members {
 			m.delays.add(heartbeat)
-			eventually(t, "the time-outs have grown", func() bool { return m.raft.Load().ReloadableConfig().ElectionTimeout >= delayFactor*heartbeat })
+			eventually(t, "the time-outs have grown", func() bool {
+				return m.raft.Load().ReloadableConfig().ElectionTimeout >= delayFactor*heartbeat
+			})
 		}
 	}
 	for range 3 {

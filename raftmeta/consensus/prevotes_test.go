@@ -20,7 +20,8 @@ var slow = Timings{Heartbeat: 400 * time.Millisecond, Election: 400 * time.Milli
 
 // requested requests a pre-vote from a server that answers with answer. It returns the outcome and the
 // number of requests.
-func requested(t *testing.T, v *preVotes, ctx context.Context, isCandidate func() bool, reply func(n int) (raft.RequestPreVoteResponse, error)) (granted bool, n int, err error) {
+func requested(t *testing.T, v *preVotes, ctx context.Context, isCandidate func() bool,
+	reply func(n int) (raft.RequestPreVoteResponse, error)) (granted bool, n int, err error) {
 	t.Helper()
 	var resp raft.RequestPreVoteResponse
 	err = v.request(ctx, candidate("b", 7), &resp, isCandidate, func(resp *raft.RequestPreVoteResponse) (err error) {
@@ -44,7 +45,8 @@ func TestPreVotes_AreRequestedUntilTheAnswerIsFinal(t *testing.T) {
 		granted     bool
 		asks        int
 	}{
-		{name: "the server has lost its leader, too", last: raft.RequestPreVoteResponse{Term: 5, Granted: true}, granted: true, asks: 3},
+		{name: "the server has lost its leader, too", last: raft.RequestPreVoteResponse{Term: 5, Granted: true},
+			granted: true, asks: 3},
 		{name: "a newer term", last: raft.RequestPreVoteResponse{Term: 6}, asks: 3},
 		{name: "it cannot be reached", err: unreachable, asks: 3},
 		{name: "the node stops", ctx: ended, asks: 1},
@@ -56,12 +58,13 @@ func TestPreVotes_AreRequestedUntilTheAnswerIsFinal(t *testing.T) {
 		if c.isCandidate == nil {
 			c.isCandidate = always
 		}
-		granted, n, err := requested(t, newPreVotes(&slow, newDelays(slow.Heartbeat)), c.ctx, c.isCandidate, func(n int) (raft.RequestPreVoteResponse, error) {
-			if n < 3 {
-				return raft.RequestPreVoteResponse{Term: 4}, nil
-			}
-			return c.last, c.err
-		})
+		granted, n, err := requested(t, newPreVotes(&slow, newDelays(slow.Heartbeat)), c.ctx, c.isCandidate,
+			func(n int) (raft.RequestPreVoteResponse, error) {
+				if n < 3 {
+					return raft.RequestPreVoteResponse{Term: 4}, nil
+				}
+				return c.last, c.err
+			})
 		if granted != c.granted || n != c.asks || !errors.Is(err, c.err) {
 			t.Errorf("%s: granted %v after asking %d times, %v", c.name, granted, n, err)
 		}
@@ -70,9 +73,10 @@ func TestPreVotes_AreRequestedUntilTheAnswerIsFinal(t *testing.T) {
 
 func TestPreVotes_EndWithTheRound(t *testing.T) {
 	began := time.Now()
-	granted, n, err := requested(t, newPreVotes(&slow, newDelays(slow.Heartbeat)), t.Context(), always, func(int) (raft.RequestPreVoteResponse, error) {
-		return raft.RequestPreVoteResponse{Term: 4}, nil
-	})
+	granted, n, err := requested(t, newPreVotes(&slow, newDelays(slow.Heartbeat)), t.Context(), always,
+		func(int) (raft.RequestPreVoteResponse, error) {
+			return raft.RequestPreVoteResponse{Term: 4}, nil
+		})
 	if granted || err != nil || n < 2 || n > 20 || time.Since(began) < slow.Election/2 {
 		t.Errorf("granted %v, %v, after asking %d times in %v", granted, err, n, time.Since(began))
 	}

@@ -52,7 +52,8 @@ func TestReceiver_RefusesALateTimeoutNow(t *testing.T) {
 	c := newCluster(t, 3, testHeartbeat)
 	leader, f := c.leader(), c.follower()
 	term := f.raft.Load().CurrentTerm()
-	err := leader.network.TimeoutNow(f.id, addrOf(f.id), &raft.TimeoutNowRequest{RPCHeader: header(leader.id)}, &raft.TimeoutNowResponse{})
+	err := leader.network.TimeoutNow(f.id, addrOf(f.id), &raft.TimeoutNowRequest{RPCHeader: header(leader.id)},
+		&raft.TimeoutNowResponse{})
 	if !errors.Is(err, fs.ErrStale) {
 		t.Fatalf("a transfer although the leader does not hand over: %v", err)
 	}
@@ -113,7 +114,8 @@ func TestReceiver_AnswersNoHeartbeatWhileAVoteIsStored(t *testing.T) {
 
 	replies := make(chan raft.RPCResponse, 2)
 	for range 2 {
-		go (*f.network.onHeartbeat.Load())(raft.RPC{RespChan: replies, Command: &raft.AppendEntriesRequest{RPCHeader: header(leader.id), Term: term}})
+		go (*f.network.onHeartbeat.Load())(raft.RPC{RespChan: replies,
+			Command: &raft.AppendEntriesRequest{RPCHeader: header(leader.id), Term: term}})
 	}
 	refused := func(reply raft.RPCResponse) {
 		t.Helper()
@@ -192,7 +194,8 @@ func TestReceiver_RefusesPreVotesDuringAPromise(t *testing.T) {
 	if !own.refusePreVote(rpc, candidate("x", 100)) {
 		t.Fatal("it was left to Raft")
 	}
-	if resp, ok := (<-reply).Response.(*raft.RequestPreVoteResponse); !ok || resp.Granted || resp.Term != f.raft.Load().CurrentTerm() {
+	if resp, ok := (<-reply).Response.(*raft.RequestPreVoteResponse); !ok || resp.Granted ||
+		resp.Term != f.raft.Load().CurrentTerm() {
 		t.Errorf("answered %v", resp)
 	}
 	if !f.preVotes.hasBetterRival(rank{term: 4, index: 99}) {
@@ -218,7 +221,8 @@ func TestReceiver_OfADeposedLeader_WaitsForItsOwnWrite(t *testing.T) {
 	}
 	g.synced = func() error { return fs.ErrNoSpace }
 	reply := make(chan raft.RPCResponse, 1)
-	g.receive(t.Context(), raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 7, PrevLogTerm: 4}})
+	g.receive(t.Context(), raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{Term: 5,
+		PrevLogEntry: 7, PrevLogTerm: 4}})
 	if a := <-reply; !errors.Is(a.Error, fs.ErrNoSpace) {
 		t.Errorf("after a failed write the answer is %v", a.Error)
 	}
@@ -234,7 +238,8 @@ func TestLeader_DeposedByAHeartbeat_StoresNoCommandInTheNewTerm(t *testing.T) {
 	r := leader.raft.Load()
 	term := r.CurrentTerm() + 1
 	reply := make(chan raft.RPCResponse, 1)
-	(*leader.network.onHeartbeat.Load())(raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{RPCHeader: header(f.id), Term: term}})
+	(*leader.network.onHeartbeat.Load())(raft.RPC{RespChan: reply,
+		Command: &raft.AppendEntriesRequest{RPCHeader: header(f.id), Term: term}})
 	<-reply
 	_ = r.Apply([]byte("x"), 0).Error() // on a slow machine, this node may lead again, in a later term
 	log := leader.votes.StableStore.(*raft.InmemStore)

@@ -30,7 +30,8 @@ func rpcOf(t testing.TB, kind byte, msg any) []byte {
 func fullEntries(size int) []*raft.Log {
 	entries := make([]*raft.Log, EntriesMax)
 	for i := range entries {
-		entries[i] = &raft.Log{Index: math.MaxUint64, Term: math.MaxUint64, Data: make([]byte, size), Extensions: make([]byte, 8), AppendedAt: time.Now()}
+		entries[i] = &raft.Log{Index: math.MaxUint64, Term: math.MaxUint64, Data: make([]byte, size),
+			Extensions: make([]byte, 8), AppendedAt: time.Now()}
 	}
 	return entries
 }
@@ -43,7 +44,8 @@ func ordinary(t testing.TB, snapshot int) []byte {
 	limitEntries(capped)
 	return bytes.Join([][]byte{
 		rpcOf(t, 0, capped),
-		rpcOf(t, 0, &raft.AppendEntriesRequest{RPCHeader: rpcHeader, Term: 7, Entries: fullEntries(10), LeaderCommitIndex: math.MaxUint64}),
+		rpcOf(t, 0, &raft.AppendEntriesRequest{RPCHeader: rpcHeader, Term: 7, Entries: fullEntries(10),
+			LeaderCommitIndex: math.MaxUint64}),
 		rpcOf(t, 0, &raft.AppendEntriesRequest{RPCHeader: rpcHeader, Term: 7}),
 		rpcOf(t, 0, &raft.AppendEntriesRequest{Entries: []*raft.Log{{Data: make([]byte, fs.TxBytesMax+1000)}}}),
 		rpcOf(t, 1, &raft.RequestVoteRequest{RPCHeader: rpcHeader, Term: 1 << 40, LeadershipTransfer: true}),
@@ -75,16 +77,17 @@ func TestRPCLimit_LetsThroughWhatRaftSends(t *testing.T) {
 
 // absurd is what Raft does not send, by name, and what is said about it.
 var absurd = map[string]struct{ sent, reason string }{
-	"kind":                  {"\x05", "kind 5"},
-	"no map":                {"\x00\x93", "not a map"},
-	"a reserved byte":       {"\x00\x81\xa1x\xc1", "byte 0xc1"},
-	"a long string":         {"\x00\x81\xa4Data\xc6\xff\xff\xff\xff", "a string of 4294967295 bytes"},
-	"a long extension":      {"\x00\x81\xa4Data\xc9\xff\xff\xff\xff\x01", "a string of 4294967296 bytes"},
-	"many entries":          {"\x00\x81\xa7Entries\xdd\xff\xff\xff\xff", "4294967295 values"},
-	"many fields":           {"\x00\xdf\xff\xff\xff\xff", "8589934590 values"},
-	"empty entries":         {"\x00\x81\xa7Entries\xdc\x0f\xff" + strings.Repeat("\x80", 5000), "more than 4096 values"},
-	"deep":                  {"\x00\x81\xa1x\x91\x91\x91\x91", "depth 5"},
-	"strings without end":   {"\x00\xde\x00\xff" + strings.Repeat("\xa1x\xc6\x00\x40\x00\x00"+strings.Repeat("y", 4<<20), 5), "more than 16777216 bytes"},
+	"kind":             {"\x05", "kind 5"},
+	"no map":           {"\x00\x93", "not a map"},
+	"a reserved byte":  {"\x00\x81\xa1x\xc1", "byte 0xc1"},
+	"a long string":    {"\x00\x81\xa4Data\xc6\xff\xff\xff\xff", "a string of 4294967295 bytes"},
+	"a long extension": {"\x00\x81\xa4Data\xc9\xff\xff\xff\xff\x01", "a string of 4294967296 bytes"},
+	"many entries":     {"\x00\x81\xa7Entries\xdd\xff\xff\xff\xff", "4294967295 values"},
+	"many fields":      {"\x00\xdf\xff\xff\xff\xff", "8589934590 values"},
+	"empty entries":    {"\x00\x81\xa7Entries\xdc\x0f\xff" + strings.Repeat("\x80", 5000), "more than 4096 values"},
+	"deep":             {"\x00\x81\xa1x\x91\x91\x91\x91", "depth 5"},
+	"strings without end": {"\x00\xde\x00\xff" + strings.Repeat("\xa1x\xc6\x00\x40\x00\x00"+strings.Repeat("y", 4<<20),
+		5), "more than 16777216 bytes"},
 	"a negative snapshot":   {"\x02\x81\xa4Size\xd0\xff", "is negative"},
 	"a negative snapshot 2": {"\x02\x81\xa4Size\xd3\xff\xff\xff\xff\xff\xff\xff\xff", "is negative"},
 	"a negative snapshot 3": {"\x02\x81\xa4Size\xff", "no number"},
@@ -120,7 +123,8 @@ func FuzzRPCLimit(f *testing.F) {
 		for at := 0; at < len(data) && errParts == nil; at += piece {
 			errParts = parts.feed(data[at : min(len(data)-at, piece)+at])
 		}
-		if (errWhole == nil) != (errParts == nil) || errWhole == nil && (whole.state != parts.state || whole.begun != parts.begun) {
+		if (errWhole == nil) != (errParts == nil) || errWhole == nil && (whole.state != parts.state ||
+			whole.begun != parts.begun) {
 			t.Fatalf("at once %v, state %d; in pieces %v, state %d", errWhole, whole.state, errParts, parts.state)
 		}
 		compareWithDecoder(t, data)

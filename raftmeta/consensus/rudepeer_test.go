@@ -225,7 +225,8 @@ type capturing struct {
 	reqs []*raft.AppendEntriesRequest
 }
 
-func (c *capturing) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) error {
+func (c *capturing) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest,
+	_ *raft.AppendEntriesResponse) error {
 	c.reqs = append(c.reqs, req)
 	return nil
 }
@@ -239,7 +240,8 @@ type capturingPipeline struct {
 	raft.AppendPipeline
 }
 
-func (p capturingPipeline) AppendEntries(req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (p capturingPipeline) AppendEntries(req *raft.AppendEntriesRequest,
+	_ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.c.reqs = append(p.c.reqs, req)
 	return nil, nil
 }

@@ -34,6 +34,9 @@ func TestWatchLeader_FollowersNoticeASilentLeaderInTime(t *testing.T) {
 			t.Errorf("elected %v after the leader was cut off, later than %v", took, most)
 		}
 		c.setCut(old, false)
-		eventually(t, "the old leader follows", func() bool { _, id := old.raft.Load().LeaderWithID(); return id != "" && id != old.id })
+		eventually(t, "the old leader follows", func() bool {
+			_, id := old.raft.Load().LeaderWithID()
+			return id != "" && id != old.id
+		})
 	}
 }

@@ -57,7 +57,8 @@ func TestTransport_RefusesWhatIsMeantForAnotherNode(t *testing.T) {
 		t.Error("b takes c for itself")
 	}
 	resp = raft.RequestVoteResponse{}
-	if err := a.RequestVote("b#lost", a.AddressOf("b#lost", at), &raft.RequestVoteRequest{}, &resp); err == nil || resp.Granted || !b.IsFormerMember() {
+	if err := a.RequestVote("b#lost", a.AddressOf("b#lost", at), &raft.RequestVoteRequest{}, &resp); err == nil ||
+		resp.Granted || !b.IsFormerMember() {
 		t.Errorf("meant for b with the directory that it had: %+v %v, former member %v", resp, err, b.IsFormerMember())
 	}
 	if err := a.RequestVote("b", at, &raft.RequestVoteRequest{}, &resp); !errors.Is(err, fs.ErrInvalid) {
@@ -75,7 +76,8 @@ func TestTransport_CloseEndsMessagesUnderWay(t *testing.T) {
 	go func() { done <- a.RequestVote("deaf", at, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}) }()
 	go func() {
 		snapshot := io.MultiReader(bytes.NewReader(make([]byte, 1<<20)))
-		done <- a.InstallSnapshot("deaf", at, &raft.InstallSnapshotRequest{Size: 1 << 20}, &raft.InstallSnapshotResponse{}, snapshot)
+		done <- a.InstallSnapshot("deaf", at, &raft.InstallSnapshotRequest{Size: 1 << 20},
+			&raft.InstallSnapshotResponse{}, snapshot)
 	}()
 	eventually(t, "both are under way", func() bool {
 		a.layer.mu.Lock()

@@ -38,7 +38,8 @@ func newScheduled(t *testing.T, level uint64, schedule fs.SnapshotSchedule) *sch
 	for _, id := range []fs.NodeID{"a", "b", "c"} {
 		s.nodes = append(s.nodes, fs.NodeInfo{ID: id, State: fs.NodeAlive, Load: roomy})
 	}
-	s.l = &Leader{log: s, ctx: t.Context(), cfg: Config{Operation: time.Minute}, logger: slog.New(slog.NewTextHandler(&s.logged, nil))}
+	s.l = &Leader{log: s, ctx: t.Context(), cfg: Config{Operation: time.Minute},
+		logger: slog.New(slog.NewTextHandler(&s.logged, nil))}
 	s.do(&command.Init{Cluster: "c", Time: fs.TimeOf(s.now), Replicas: 3, MinReplicas: 1, SessionTimeout: 1, Founders: s.nodes})
 	s.do(&command.RaiseLevel{Level: level})
 	s.do(&command.ScheduleSnapshots{SnapshotSchedule: schedule})
@@ -83,7 +84,8 @@ func (s *scheduled) do(cmd command.Command) state.Reply {
 func (s *scheduled) commit(blobs []fs.BlobInfo, ops ...fs.Op) {
 	s.t.Helper()
 	s.seq++
-	s.do(&command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: s.session.ID, Seq: s.seq}, Epoch: s.session.Epoch, Ops: ops, Blobs: blobs, Replicas: 3}})
+	s.do(&command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: s.session.ID, Seq: s.seq}, Epoch: s.session.Epoch, Ops: ops,
+		Blobs: blobs, Replicas: 3}})
 }
 
 // write creates a file with a blob of its own, and returns the blob.
@@ -139,7 +141,8 @@ func TestSchedule_KeepsAsManySnapshotsAsItSaysAndAllManualOnes(t *testing.T) {
 		s.pass(59 * time.Minute)
 		s.want("daily-before-upgrade", "hourly-2020-01-01_00.00")
 		s.pass(49*time.Hour + time.Minute)
-		s.want("daily-before-upgrade", "hourly-2020-01-01_00.00", "daily-2026-03-03_10.30", "hourly-2026-03-03_11.30", "hourly-2026-03-03_12.30")
+		s.want("daily-before-upgrade", "hourly-2020-01-01_00.00", "daily-2026-03-03_10.30", "hourly-2026-03-03_11.30",
+			"hourly-2026-03-03_12.30")
 		if want := `snapshot=daily-2026-03-02_10.30 reason="the schedule keeps the last 1 daily snapshots"`; !strings.Contains(s.logged.String(), want) {
 			t.Errorf("at level %d the log lacks %s", level, want)
 		}
@@ -151,7 +154,8 @@ func TestSchedule_KeepsAManualSnapshotWithTheNameOfAnAutomaticOne(t *testing.T) 
 	s.makeByHand("hourly-2026-03-01_10.30")
 	s.pass(2 * time.Hour)
 	s.want("hourly-2026-03-01_10.30", "hourly-2026-03-01_12.30")
-	if status := s.status(); status.Manual != 1 || status.Automatic != 1 || len(status.Expired) != 1 || status.Expired[0].Name != "hourly-2026-03-01_11.30" {
+	if status := s.status(); status.Manual != 1 || status.Automatic != 1 || len(status.Expired) != 1 ||
+		status.Expired[0].Name != "hourly-2026-03-01_11.30" {
 		t.Errorf("%+v", status)
 	}
 	expire := &command.ExpireSnapshot{ExpiredSnapshot: fs.ExpiredSnapshot{Name: "hourly-2026-03-01_10.30"}}
@@ -189,13 +193,15 @@ func TestSchedule_RemovesNothingEarlyWithoutEvidenceOfAShortage(t *testing.T) {
 	closed, metaFull := roomy, fs.NodeID("a")
 	closed.ReadOnly = true
 	for name, change := range map[string]func(s *scheduled){
-		"a node is drained":           func(s *scheduled) { s.nodes[0].Draining, s.nodes[0].Load = true, closed },
-		"a full node is drained":      func(s *scheduled) { s.nodes[0].Draining, s.nodes[0].Load = true, tight },
-		"a disk hangs":                func(s *scheduled) { s.nodes[0].Load = closed },
-		"a node has no working disk":  func(s *scheduled) { s.nodes[0].Load = fs.Load{ReadOnly: true} },
-		"a full node is dead":         func(s *scheduled) { s.nodes[0].State, s.nodes[0].Load = fs.NodeDead, tight },
-		"a member is behind":          func(s *scheduled) { s.l.logSpace.full.Store(&metaFull) },
-		"the others have enough room": func(s *scheduled) { s.nodes = append(s.nodes, fs.NodeInfo{ID: "d", State: fs.NodeAlive, Load: tight}) },
+		"a node is drained":          func(s *scheduled) { s.nodes[0].Draining, s.nodes[0].Load = true, closed },
+		"a full node is drained":     func(s *scheduled) { s.nodes[0].Draining, s.nodes[0].Load = true, tight },
+		"a disk hangs":               func(s *scheduled) { s.nodes[0].Load = closed },
+		"a node has no working disk": func(s *scheduled) { s.nodes[0].Load = fs.Load{ReadOnly: true} },
+		"a full node is dead":        func(s *scheduled) { s.nodes[0].State, s.nodes[0].Load = fs.NodeDead, tight },
+		"a member is behind":         func(s *scheduled) { s.l.logSpace.full.Store(&metaFull) },
+		"the others have enough room": func(s *scheduled) {
+			s.nodes = append(s.nodes, fs.NodeInfo{ID: "d", State: fs.NodeAlive, Load: tight})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScheduled(t, state.NewestLevel, fs.DefaultSnapshotSchedule)

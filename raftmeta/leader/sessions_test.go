@@ -30,7 +30,8 @@ func TestClaims_OfASessionThatNeverBeatsAreBounded(t *testing.T) {
 	if err := table.registerPins(e, []fs.Ino{1}, pinsToldMax); err != nil {
 		t.Fatal(err)
 	}
-	if err := table.registerPins(e, make([]fs.Ino, pinsToldMax), pinsToldMax); !errors.Is(err, fs.ErrTooLarge) || len(e.pins) != 1 {
+	if err := table.registerPins(e, make([]fs.Ino, pinsToldMax), pinsToldMax); !errors.Is(err, fs.ErrTooLarge) ||
+		len(e.pins) != 1 {
 		t.Errorf("%d pins, %v", len(e.pins), err)
 	}
 }
@@ -130,7 +131,8 @@ func (l *staleLog) Local(fn func(state.View, uint64) error) error { return fn(l.
 // The loop that looks for new sessions may have opened its snapshot just before a session ended.
 func TestEndedSession_DoesNotComeBackFromAnOldSnapshot(t *testing.T) {
 	kv := state.NewMemory()
-	for index, cmd := range []command.Command{&command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1, SessionTimeout: 1000}, &command.OpenSession{}} {
+	for index, cmd := range []command.Command{&command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1,
+		SessionTimeout: 1000}, &command.OpenSession{}} {
 		if a, err := state.Apply(kv, uint64(index+1), cmd); err != nil || a.Err != fs.CodeOK {
 			t.Fatal(a.Err, err)
 		}

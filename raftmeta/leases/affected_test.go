@@ -48,16 +48,20 @@ func TestTouch_ListsWhatEachOperationChanges(t *testing.T) {
 		{[]fs.Op{&fs.Rename{Parent: 1, Name: "b", NewParent: 2, NewName: "x", Flags: fs.RenameExchange}}, []fs.Ino{1, 2, 11, 20}},
 		{[]fs.Op{&fs.Write{Ino: 10}}, []fs.Ino{10}},
 		{[]fs.Op{&fs.Clone{Src: 11, Dst: 10}}, []fs.Ino{10}},
-		{[]fs.Op{&fs.Setattr{Ino: 10}, &fs.Allocate{Ino: 11}, &fs.Setxattr{Ino: 20}, &fs.Removexattr{Ino: 21}}, []fs.Ino{10, 11, 20, 21}},
+		{[]fs.Op{&fs.Setattr{Ino: 10}, &fs.Allocate{Ino: 11}, &fs.Setxattr{Ino: 20}, &fs.Removexattr{Ino: 21}},
+			[]fs.Ino{10, 11, 20, 21}},
 		{[]fs.Op{&fs.Check{Ino: 10}}, nil},
 		{[]fs.Op{&fs.UpdateAtime{Ino: 10}}, nil},
 		// What went before counts.
 		{[]fs.Op{&fs.Create{Parent: 1, Name: "n", Ino: 30}, &fs.Unlink{Parent: 1, Name: "n"}}, []fs.Ino{1, 30}},
-		{[]fs.Op{&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "n"}, &fs.Rename{Parent: 1, Name: "n", NewParent: 2, NewName: "x"}},
+		{[]fs.Op{&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "n"}, &fs.Rename{Parent: 1, Name: "n",
+			NewParent: 2, NewName: "x"}},
 			[]fs.Ino{1, 2, 10, 20}},
-		{[]fs.Op{&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "b", Flags: fs.RenameExchange}, &fs.Unlink{Parent: 1, Name: "a"}},
+		{[]fs.Op{&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "b", Flags: fs.RenameExchange},
+			&fs.Unlink{Parent: 1, Name: "a"}},
 			[]fs.Ino{1, 10, 11}},
-		{[]fs.Op{&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "c"}, &fs.Unlink{Parent: 1, Name: "a"}}, []fs.Ino{1, 10}},
+		{[]fs.Op{&fs.Rename{Parent: 1, Name: "a", NewParent: 1, NewName: "c"}, &fs.Unlink{Parent: 1, Name: "a"}},
+			[]fs.Ino{1, 10}},
 	} {
 		set, err := all(&fs.Tx{Ops: x.ops}, false, func(dir fs.Ino, n string) (fs.Ino, error) { return dirs[name{dir, n}], nil })
 		if got := slices.Sorted(maps.Keys(set)); err != nil || !slices.Equal(got, x.want) {
@@ -67,14 +71,16 @@ func TestTouch_ListsWhatEachOperationChanges(t *testing.T) {
 }
 
 func TestTouch_ListsWhatIsOnlyRead(t *testing.T) {
-	got := touch(&fs.Tx{Ops: []fs.Op{&fs.Clone{Src: 1, Dst: 2}, &fs.Check{Ino: 3}, &fs.Create{Near: 4, Ino: 9}, &fs.UpdateAtime{Ino: 5}}}, false).looks
+	got := touch(&fs.Tx{Ops: []fs.Op{&fs.Clone{Src: 1, Dst: 2}, &fs.Check{Ino: 3}, &fs.Create{Near: 4, Ino: 9},
+		&fs.UpdateAtime{Ino: 5}}}, false).looks
 	if want := map[fs.Ino]bool{1: true, 3: true, 4: true}; !maps.Equal(got, want) {
 		t.Errorf("reads %v, want %v", got, want)
 	}
 }
 
 func TestTouch_OnlyMappedPagesCountIfNothingElseIsDoneToTheInode(t *testing.T) {
-	got := touch(&fs.Tx{Ops: []fs.Op{&fs.Write{Ino: 1}, &fs.Write{Ino: 2}, &fs.Setattr{Ino: 2}, &fs.Setattr{Ino: 3}, &fs.Write{Ino: 3}}}, true).changes
+	got := touch(&fs.Tx{Ops: []fs.Op{&fs.Write{Ino: 1}, &fs.Write{Ino: 2}, &fs.Setattr{Ino: 2}, &fs.Setattr{Ino: 3},
+		&fs.Write{Ino: 3}}}, true).changes
 	if want := map[fs.Ino]bool{1: true, 2: false, 3: false}; !maps.Equal(got, want) {
 		t.Errorf("mapped pages %v, want %v", got, want)
 	}

@@ -28,14 +28,16 @@ func TestWithoutCapabilities_RemovesThemFromWhatChangesAndHasThem(t *testing.T) 
 		changed []fs.Ino
 		want    []fs.Op
 	}{
-		"a write":                                {[]fs.Op{&fs.Write{Ino: 5, Time: 1}}, []fs.Ino{5}, []fs.Op{removal(5, 1)}},
-		"a write behind a mapping":               {[]fs.Op{&fs.Write{Ino: 5, Time: 1}}, nil, nil},
-		"a file without any":                     {[]fs.Op{&fs.Write{Ino: 4, Time: 1}}, []fs.Ino{4}, nil},
-		"a file that is created":                 {[]fs.Op{&fs.Create{Ino: 5}, &fs.Write{Ino: 5, Time: 1}}, []fs.Ino{5}, nil},
-		"a file that is not changed":             {[]fs.Op{&fs.Write{Ino: 4, Time: 1}, &fs.Setattr{Ino: 5, Set: fs.SetMode}}, []fs.Ino{4, 5, 6}, nil},
+		"a write":                  {[]fs.Op{&fs.Write{Ino: 5, Time: 1}}, []fs.Ino{5}, []fs.Op{removal(5, 1)}},
+		"a write behind a mapping": {[]fs.Op{&fs.Write{Ino: 5, Time: 1}}, nil, nil},
+		"a file without any":       {[]fs.Op{&fs.Write{Ino: 4, Time: 1}}, []fs.Ino{4}, nil},
+		"a file that is created":   {[]fs.Op{&fs.Create{Ino: 5}, &fs.Write{Ino: 5, Time: 1}}, []fs.Ino{5}, nil},
+		"a file that is not changed": {[]fs.Op{&fs.Write{Ino: 4, Time: 1},
+			&fs.Setattr{Ino: 5, Set: fs.SetMode}}, []fs.Ino{4, 5, 6}, nil},
 		"a chown, which the kernel has prepared": {[]fs.Op{&fs.Setattr{Ino: 5, Set: fs.SetUID}}, []fs.Ino{5}, nil},
 		"two writes and a chmod: once, with the last ctime": {
-			[]fs.Op{&fs.Write{Ino: 5, Time: 1}, &fs.Write{Ino: 5, Time: 2}, &fs.Setattr{Ino: 5, Set: fs.SetMode, Time: 3}, &fs.Clone{Src: 7, Dst: 6, Time: 4}},
+			[]fs.Op{&fs.Write{Ino: 5, Time: 1}, &fs.Write{Ino: 5, Time: 2}, &fs.Setattr{Ino: 5, Set: fs.SetMode, Time: 3},
+				&fs.Clone{Src: 7, Dst: 6, Time: 4}},
 			[]fs.Ino{5, 6}, []fs.Op{removal(5, 3), removal(6, 4)}},
 	} {
 		tx := &fs.Tx{ID: fs.TxID{Session: 1, Seq: 2}, Ops: c.ops}

@@ -262,7 +262,8 @@ func TestNames_AreNotLockedWhileTheirDirectoryIsWaitedFor(t *testing.T) {
 func TestBorn_AreKeptIfMadeAndOnlyThen(t *testing.T) {
 	for _, done := range []bool{false, true} {
 		at(t, nil, func(t *testing.T, o *office) {
-			w := o.begin(t.Context(), 1, fs.LeaseCall{Want: fs.LeaseExclusive}, nil, &fs.Create{Parent: 1, Name: "x", Ino: 9}, write(9))
+			w := o.begin(t.Context(), 1, fs.LeaseCall{Want: fs.LeaseExclusive}, nil,
+				&fs.Create{Parent: 1, Name: "x", Ino: 9}, write(9))
 			if w.waits() || w.err != nil {
 				t.Fatalf("it waits, or %v", w.err)
 			}

@@ -22,7 +22,8 @@ type line struct {
 }
 
 func newLine() *line {
-	return &line{beats: make(chan fs.Keepalive, 16), notices: make(chan fs.Event, 16), fail: make(chan error, 1), closed: make(chan struct{})}
+	return &line{beats: make(chan fs.Keepalive, 16), notices: make(chan fs.Event, 16), fail: make(chan error, 1),
+		closed: make(chan struct{})}
 }
 
 func (l *line) Send(b fs.Keepalive) error { l.beats <- b; return nil }
@@ -51,7 +52,8 @@ func TestAttach_CarriesEveryFieldBothWays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t)
 		l, session := newLine(), fill[fs.Session]()
-		held := fs.Held{Pins: []fs.Ino{5, 6}, Leases: []fs.Lease{{Ino: 7, Mode: fs.LeaseShared}, {Ino: 8, Mode: fs.LeaseExclusive}}, Flushed: 9}
+		held := fs.Held{Pins: []fs.Ino{5, 6}, Leases: []fs.Lease{{Ino: 7, Mode: fs.LeaseShared},
+			{Ino: 8, Mode: fs.LeaseExclusive}}, Flushed: 9}
 		n.serve("a", attachable(func(s fs.Session, h fs.Held) (fs.Stream, error) {
 			if !reflect.DeepEqual(s, session) || !reflect.DeepEqual(h, held) {
 				t.Errorf("session %+v arrived, holding %+v", s, h)

@@ -175,7 +175,8 @@ func TestCancelledCaller_ReturnsAtOnceWithItsOwnError(t *testing.T) {
 			c := n.client(peer)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			within(t, time.Second+time.Millisecond, "the call", func() {
-				if _, err := c.Lookup(ctx, 1, "x"); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, fs.ErrUnavailable) {
+				if _, err := c.Lookup(ctx, 1, "x"); !errors.Is(err, context.DeadlineExceeded) ||
+					errors.Is(err, fs.ErrUnavailable) {
 					t.Errorf("lookup at %s: %v, want the caller's deadline", peer, err)
 				}
 			})
@@ -227,7 +228,8 @@ func TestFence_SaysWhetherAnEarlierAttemptIsInDoubt(t *testing.T) {
 					return nil, fs.ErrFenced
 				}))
 				_, err := n.client("a").Commit(t.Context(), sampleTx())
-				if !errors.Is(err, fs.ErrFenced) || fs.CodeOf(err) != fs.CodeFenced || errors.Is(err, fs.ErrUnavailable) != c.inDoubt {
+				if !errors.Is(err, fs.ErrFenced) || fs.CodeOf(err) != fs.CodeFenced ||
+					errors.Is(err, fs.ErrUnavailable) != c.inDoubt {
 					t.Errorf("commit: %v, want ErrFenced, and that the outcome is unknown: %v", err, c.inDoubt)
 				}
 			})
@@ -347,7 +349,8 @@ func TestAdmin_GoesOnToAPeerThatAnswers(t *testing.T) {
 		if s, err := c.Status(t.Context()); err != nil || s.Node != "b" {
 			t.Errorf("status: %+v, %v", s, err)
 		}
-		if _, err := c.Admin("a").Status(t.Context()); !errors.Is(err, fs.ErrUnavailable) || !strings.Contains(err.Error(), "a: ") {
+		if _, err := c.Admin("a").Status(t.Context()); !errors.Is(err, fs.ErrUnavailable) ||
+			!strings.Contains(err.Error(), "a: ") {
 			t.Errorf("status of a dead node: %v", err)
 		}
 	})

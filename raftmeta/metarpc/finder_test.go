@@ -141,7 +141,8 @@ func TestRound_GoesWhereAnswersPointButNotInCircles(t *testing.T) {
 
 func TestPeers_KeepTheSeedsAndTheLatestMembers(t *testing.T) {
 	p := newPeers([]string{"seed", "a"})
-	p.learn([]fs.NodeInfo{{Addr: "dead", State: fs.NodeDead}, {Addr: "a", State: fs.NodeAlive}, {Addr: "left", State: fs.NodeLeft}, {}})
+	p.learn([]fs.NodeInfo{{Addr: "dead", State: fs.NodeDead}, {Addr: "a", State: fs.NodeAlive},
+		{Addr: "left", State: fs.NodeLeft}, {}})
 	p.learn(nil) // no news
 	if got := p.list(); len(got) != 3 || got[0] != "a" || got[1] != "dead" || got[2] != "seed" {
 		t.Errorf("the peers are %v, want a, dead and seed", got)

@@ -16,7 +16,8 @@ import (
 var leased = []string{"commit", "lookup", "getattr", "readdir", "layout", "getxattr", "listxattr", "pin"}
 
 func sampleCall() *fs.LeaseCall {
-	return &fs.LeaseCall{Session: 3, Epoch: 4, Want: fs.LeaseExclusive, Stray: true, Changed: []fs.Ino{7, 8}, Also: []fs.Ino{9}, FirstOpen: true, Speculative: true}
+	return &fs.LeaseCall{Session: 3, Epoch: 4, Want: fs.LeaseExclusive, Stray: true, Changed: []fs.Ino{7, 8},
+		Also: []fs.Ino{9}, FirstOpen: true, Speculative: true}
 }
 
 func TestLeases_TravelWithTheCallAndItsAnswer(t *testing.T) {

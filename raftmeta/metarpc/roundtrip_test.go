@@ -46,7 +46,8 @@ func exactCalls() []exact {
 		id      = fs.TxID{Session: 3, Seq: 4}
 		token   = fs.JoinToken{ID: "0123456789abcdef", Role: "node", Expires: 5, Uses: 6}
 		use     = fs.Redemption{ID: token.ID, Secret: fs.TokenHash{7}, Role: "node", Key: fs.TokenHash{31: 8}}
-		account = fs.Account{Name: "alice", Secret: "alice-has-a-secret-here", Directory: "/d\xff", ReadOnly: true, Root: true, UID: 1, GID: 2, Groups: []uint32{3}, Expires: 4}
+		account = fs.Account{Name: "alice", Secret: "alice-has-a-secret-here", Directory: "/d\xff", ReadOnly: true,
+			Root: true, UID: 1, GID: 2, Groups: []uint32{3}, Expires: 4}
 	)
 	// The first extent of the layout is in a blob, the second one is inline.
 	layout.Extents[0].Data = nil
@@ -65,59 +66,117 @@ func exactCalls() []exact {
 
 	return []exact{
 		{"commit", []any{tx}, &result, func(ctx context.Context, c *Client) (any, error) { return c.Commit(ctx, tx) }},
-		{"abort", []any{fs.Epoch(9), id}, &result, func(ctx context.Context, c *Client) (any, error) { return c.Abort(ctx, 9, id) }},
-		{"lookup", []any{fs.Ino(7), "n\xffame"}, attr, func(ctx context.Context, c *Client) (any, error) { return c.Lookup(ctx, 7, "n\xffame") }},
+		{"abort", []any{fs.Epoch(9), id}, &result, func(ctx context.Context, c *Client) (any, error) {
+			return c.Abort(ctx, 9, id)
+		}},
+		{"lookup", []any{fs.Ino(7), "n\xffame"}, attr, func(ctx context.Context, c *Client) (any, error) {
+			return c.Lookup(ctx, 7, "n\xffame")
+		}},
 		{"getattr", []any{fs.Ino(7)}, attr, func(ctx context.Context, c *Client) (any, error) { return c.Getattr(ctx, 7) }},
-		{"readdir", []any{fs.Ino(7), fs.Cookie(8), 9}, listing, func(ctx context.Context, c *Client) (any, error) { return c.Readdir(ctx, 7, 8, 9) }},
-		{"readlink", []any{fs.Ino(7)}, "tar\xffget", func(ctx context.Context, c *Client) (any, error) { return c.Readlink(ctx, 7) }},
-		{"layout", []any{fs.Ino(7), uint64(8), uint64(9)}, &layout, func(ctx context.Context, c *Client) (any, error) { return c.Layout(ctx, 7, 8, 9) }},
-		{"getxattr", []any{fs.Ino(7), "user.x"}, []byte{0, 1, 255}, func(ctx context.Context, c *Client) (any, error) { return c.Getxattr(ctx, 7, "user.x") }},
-		{"listxattr", []any{fs.Ino(7)}, []string{"user.a", "user.\xff"}, func(ctx context.Context, c *Client) (any, error) { return c.Listxattr(ctx, 7) }},
+		{"readdir", []any{fs.Ino(7), fs.Cookie(8), 9}, listing, func(ctx context.Context, c *Client) (any, error) {
+			return c.Readdir(ctx, 7, 8, 9)
+		}},
+		{"readlink", []any{fs.Ino(7)}, "tar\xffget", func(ctx context.Context, c *Client) (any, error) {
+			return c.Readlink(ctx, 7)
+		}},
+		{"layout", []any{fs.Ino(7), uint64(8), uint64(9)}, &layout, func(ctx context.Context, c *Client) (any, error) {
+			return c.Layout(ctx, 7, 8, 9)
+		}},
+		{"getxattr", []any{fs.Ino(7), "user.x"}, []byte{0, 1, 255}, func(ctx context.Context, c *Client) (any, error) {
+			return c.Getxattr(ctx, 7, "user.x")
+		}},
+		{"listxattr", []any{fs.Ino(7)}, []string{"user.a", "user.\xff"}, func(ctx context.Context, c *Client) (any,
+			error) {
+			return c.Listxattr(ctx, 7)
+		}},
 		{"statfs", []any{fs.Ino(7)}, statfs, func(ctx context.Context, c *Client) (any, error) { return c.Statfs(ctx, 7) }},
 		{"room", []any{session, fill[fs.Addition](), fill[fs.Return]()}, room, func(ctx context.Context, c *Client) (any, error) {
 			return c.Reserve(ctx, session, fill[fs.Addition](), fill[fs.Return]())
 		}},
-		{"set quota", []any{tree, limits}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.SetQuota(ctx, tree, limits) }},
-		{"set quota", []any{user, limits}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.SetQuota(ctx, user, limits) }},
-		{"remove quota", []any{tree}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RemoveQuota(ctx, tree) }},
-		{"set policy", []any{"/d\xff", fs.Policy{Replicas: 2, Code: "4+2", Placement: "a,b", Compress: "on"}}, nil, func(ctx context.Context, c *Client) (any, error) {
-			return nil, c.SetPolicy(ctx, "/d\xff", fs.Policy{Replicas: 2, Code: "4+2", Placement: "a,b", Compress: "on"})
+		{"set quota", []any{tree, limits}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.SetQuota(ctx, tree, limits)
 		}},
-		{"remove policy", []any{"/d"}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RemovePolicy(ctx, "/d") }},
+		{"set quota", []any{user, limits}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.SetQuota(ctx, user, limits)
+		}},
+		{"remove quota", []any{tree}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RemoveQuota(ctx, tree)
+		}},
+		{"set policy", []any{"/d\xff", fs.Policy{Replicas: 2, Code: "4+2", Placement: "a,b", Compress: "on"}}, nil,
+			func(ctx context.Context, c *Client) (any, error) {
+				return nil, c.SetPolicy(ctx, "/d\xff", fs.Policy{Replicas: 2, Code: "4+2", Placement: "a,b", Compress: "on"})
+			}},
+		{"remove policy", []any{"/d"}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RemovePolicy(ctx, "/d")
+		}},
 		{"quotas", []any{fs.QuotaID{User: true, Number: 8}, 9, true}, quotas, func(ctx context.Context, c *Client) (any, error) {
 			return c.Quotas(ctx, fs.QuotaID{User: true, Number: 8}, 9, true)
 		}},
 		{"open", []any{mount}, session, func(ctx context.Context, c *Client) (any, error) { return c.OpenSession(ctx, mount) }},
-		{"close", []any{session}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.CloseSession(ctx, session) }},
-		{"pin", []any{session, fs.Ino(7)}, attr, func(ctx context.Context, c *Client) (any, error) { return c.Pin(ctx, session, 7) }},
-		{"alloc", []any{session, 12}, inos, func(ctx context.Context, c *Client) (any, error) { return c.AllocInos(ctx, session, 12) }},
-		{"lock", []any{session, call}, locked, func(ctx context.Context, c *Client) (any, error) { return c.Lock(ctx, session, call) }},
+		{"close", []any{session}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.CloseSession(ctx, session)
+		}},
+		{"pin", []any{session, fs.Ino(7)}, attr, func(ctx context.Context, c *Client) (any, error) {
+			return c.Pin(ctx, session, 7)
+		}},
+		{"alloc", []any{session, 12}, inos, func(ctx context.Context, c *Client) (any, error) {
+			return c.AllocInos(ctx, session, 12)
+		}},
+		{"lock", []any{session, call}, locked, func(ctx context.Context, c *Client) (any, error) {
+			return c.Lock(ctx, session, call)
+		}},
 		{"locks", []any{fs.Ino(7), 8}, &locks, func(ctx context.Context, c *Client) (any, error) { return c.Locks(ctx, 7, 8) }},
-		{"join", []any{node, "cluster"}, fs.Joined{Cluster: "cluster", Metadata: true, Recovered: 9}, func(ctx context.Context, c *Client) (any, error) { return c.Join(ctx, node, "cluster") }},
-		{"removal", []any{fs.NodeID("n")}, &removal, func(ctx context.Context, c *Client) (any, error) { return c.Removal(ctx, "n") }},
-		{"drain", []any{fs.NodeID("n"), true}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.DrainNode(ctx, "n", true) }},
+		{"join", []any{node, "cluster"}, fs.Joined{Cluster: "cluster", Metadata: true, Recovered: 9},
+			func(ctx context.Context, c *Client) (any, error) { return c.Join(ctx, node, "cluster") }},
+		{"removal", []any{fs.NodeID("n")}, &removal, func(ctx context.Context, c *Client) (any, error) {
+			return c.Removal(ctx, "n")
+		}},
+		{"drain", []any{fs.NodeID("n"), true}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.DrainNode(ctx, "n", true)
+		}},
 		{"give up", []any{fs.NodeID("n"), []fs.BlobID{{Session: 1, Counter: 2}}}, nil,
 			func(ctx context.Context, c *Client) (any, error) {
 				return nil, c.GiveUpReplicas(ctx, "n", []fs.BlobID{{Session: 1, Counter: 2}})
 			}},
-		{"remove", []any{fs.NodeID("n"), true}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RemoveNode(ctx, "n", true) }},
-		{"put token", []any{token, use.Secret}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.PutToken(ctx, token, use.Secret) }},
+		{"remove", []any{fs.NodeID("n"), true}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RemoveNode(ctx, "n", true)
+		}},
+		{"put token", []any{token, use.Secret}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.PutToken(ctx, token, use.Secret)
+		}},
 		{"tokens", nil, []fs.JoinToken{token}, func(ctx context.Context, c *Client) (any, error) { return c.Tokens(ctx) }},
-		{"revoke token", []any{token.ID}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RevokeToken(ctx, token.ID) }},
-		{"redeem token", []any{use}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RedeemToken(ctx, use) }},
-		{"put account", []any{account}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.PutAccount(ctx, account) }},
+		{"revoke token", []any{token.ID}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RevokeToken(ctx, token.ID)
+		}},
+		{"redeem token", []any{use}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RedeemToken(ctx, use)
+		}},
+		{"put account", []any{account}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.PutAccount(ctx, account)
+		}},
 		{"reset account", []any{"alice", account.Secret}, nil, func(ctx context.Context, c *Client) (any, error) {
 			return nil, c.ResetAccount(ctx, "alice", account.Secret)
 		}},
-		{"remove account", []any{"alice"}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RemoveAccount(ctx, "alice") }},
+		{"remove account", []any{"alice"}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RemoveAccount(ctx, "alice")
+		}},
 		{"accounts", nil, []fs.Account{account}, func(ctx context.Context, c *Client) (any, error) { return c.Accounts(ctx) }},
-		{"account secrets", nil, []fs.Account{account}, func(ctx context.Context, c *Client) (any, error) { return c.AccountSecrets(ctx) }},
-		{"revoke certificate", []any{"alice"}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RevokeCertificate(ctx, "alice") }},
-		{"restore certificate", []any{"alice"}, nil, func(ctx context.Context, c *Client) (any, error) { return nil, c.RestoreCertificate(ctx, "alice") }},
-		{"revoked certificates", nil, []fs.RevokedCertificate{{Name: "alice", Time: 1}}, func(ctx context.Context, c *Client) (any, error) { return c.RevokedCertificates(ctx) }},
+		{"account secrets", nil, []fs.Account{account}, func(ctx context.Context, c *Client) (any, error) {
+			return c.AccountSecrets(ctx)
+		}},
+		{"revoke certificate", []any{"alice"}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RevokeCertificate(ctx, "alice")
+		}},
+		{"restore certificate", []any{"alice"}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.RestoreCertificate(ctx, "alice")
+		}},
+		{"revoked certificates", nil, []fs.RevokedCertificate{{Name: "alice", Time: 1}},
+			func(ctx context.Context, c *Client) (any, error) { return c.RevokedCertificates(ctx) }},
 		{"status", nil, &status, func(ctx context.Context, c *Client) (any, error) { return c.Status(ctx) }},
 		{"transactions", []any{13}, txs, func(ctx context.Context, c *Client) (any, error) { return c.Transactions(ctx, 13) }},
-		{"transaction", []any{id}, &txs[1], func(ctx context.Context, c *Client) (any, error) { return c.Admin("a").Transaction(ctx, id) }},
+		{"transaction", []any{id}, &txs[1], func(ctx context.Context, c *Client) (any, error) {
+			return c.Admin("a").Transaction(ctx, id)
+		}},
 		{"raft", nil, &raft, func(ctx context.Context, c *Client) (any, error) { return c.Raft(ctx) }},
 		{"blobs", []any{fs.BlobID{Session: 7, Counter: 8}, 9}, why.Blobs, func(ctx context.Context, c *Client) (any, error) {
 			return c.Blobs(ctx, fs.BlobID{Session: 7, Counter: 8}, 9)
@@ -130,7 +189,9 @@ func exactCalls() []exact {
 			err := c.DumpMetadata(ctx, &b)
 			return b.Bytes(), err
 		}},
-		{"explain", []any{"/d\xff/f"}, &why, func(ctx context.Context, c *Client) (any, error) { return c.Explain(ctx, "/d\xff/f") }},
+		{"explain", []any{"/d\xff/f"}, &why, func(ctx context.Context, c *Client) (any, error) {
+			return c.Explain(ctx, "/d\xff/f")
+		}},
 	}
 }
 

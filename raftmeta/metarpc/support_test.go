@@ -259,13 +259,15 @@ type network struct {
 }
 
 func newNetwork(t *testing.T) *network {
-	n := &network{t: t, listeners: map[string]*bufconn.Listener{}, conns: map[string]*grpc.ClientConn{}, servers: map[string]func(){}}
+	n := &network{t: t, listeners: map[string]*bufconn.Listener{}, conns: map[string]*grpc.ClientConn{},
+		servers: map[string]func(){}}
 	t.Cleanup(n.close)
 	return n
 }
 
 func (n *network) serve(addr string, m *fakeMeta) {
-	n.serveServices(addr, Services{Meta: m, Admin: m, Membership: m, Tokens: m, Accounts: m, Certificates: m, Locks: m, Quotas: m, Auditor: m})
+	n.serveServices(addr, Services{Meta: m, Admin: m, Membership: m, Tokens: m, Accounts: m, Certificates: m, Locks: m,
+		Quotas: m, Auditor: m})
 }
 
 func (n *network) serveServices(addr string, s Services) {

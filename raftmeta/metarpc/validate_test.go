@@ -72,7 +72,10 @@ func TestServer_RefusesMalformedRequests(t *testing.T) {
 		"commit without an id":              {commit(encodeTx(noID)), fs.ErrInvalid},
 		"commit of many ops":                {commit(encodeTx(many)), fs.ErrTooLarge},
 		"commit of many bytes":              {commit(make([]byte, fs.TxBytesMax+1)), fs.ErrTooLarge},
-		"abort without an id":               {func() error { _, err := m.Abort(ctx, &metapb.AbortRequest{Epoch: 1}); return err }, fs.ErrInvalid},
+		"abort without an id": {func() error {
+			_, err := m.Abort(ctx, &metapb.AbortRequest{Epoch: 1})
+			return err
+		}, fs.ErrInvalid},
 		"abort without an epoch": {func() error {
 			_, err := m.Abort(ctx, &metapb.AbortRequest{Tx: &metapb.TxID{Session: 1, Seq: 1}})
 			return err
@@ -115,7 +118,10 @@ func TestServer_RefusesMalformedRequests(t *testing.T) {
 		"getattr of nothing":    {func() error { _, err := m.Getattr(ctx, &metapb.InoRequest{}); return err }, fs.ErrInvalid},
 		"readlink of nothing":   {func() error { _, err := m.Readlink(ctx, &metapb.InoRequest{}); return err }, fs.ErrInvalid},
 		"listxattr of nothing":  {func() error { _, err := m.Listxattr(ctx, &metapb.InoRequest{}); return err }, fs.ErrInvalid},
-		"readdir of none":       {func() error { _, err := m.Readdir(ctx, &metapb.ReaddirRequest{Dir: 1}); return err }, fs.ErrInvalid},
+		"readdir of none": {func() error {
+			_, err := m.Readdir(ctx, &metapb.ReaddirRequest{Dir: 1})
+			return err
+		}, fs.ErrInvalid},
 		"readdir of too many": {func() error {
 			_, err := m.Readdir(ctx, &metapb.ReaddirRequest{Dir: 1, Limit: fs.ReaddirMax + 1})
 			return err
@@ -124,32 +130,66 @@ func TestServer_RefusesMalformedRequests(t *testing.T) {
 			_, err := m.Layout(ctx, &metapb.LayoutRequest{Ino: 1, Off: 1, Length: 1<<64 - 1})
 			return err
 		}, fs.ErrInvalid},
-		"getxattr of nothing":     {func() error { _, err := m.Getxattr(ctx, &metapb.XattrRequest{Ino: 1}); return err }, fs.ErrInvalid},
-		"getxattr of a long name": {func() error { _, err := m.Getxattr(ctx, &metapb.XattrRequest{Ino: 1, Name: []byte(long)}); return err }, fs.ErrNameTooLong},
+		"getxattr of nothing": {func() error {
+			_, err := m.Getxattr(ctx, &metapb.XattrRequest{Ino: 1})
+			return err
+		}, fs.ErrInvalid},
+		"getxattr of a long name": {func() error {
+			_, err := m.Getxattr(ctx, &metapb.XattrRequest{Ino: 1, Name: []byte(long)})
+			return err
+		}, fs.ErrNameTooLong},
 		"open by a long host": {func() error {
 			_, err := m.OpenSession(ctx, &metapb.Mount{Host: make([]byte, mountTextMax+1)})
 			return err
 		}, fs.ErrTooLarge},
-		"open a subtree that is no path": {func() error { _, err := m.OpenSession(ctx, &metapb.Mount{Subtree: []byte("a/../b")}); return err }, fs.ErrInvalid},
-		"open by a negative pid":         {func() error { _, err := m.OpenSession(ctx, &metapb.Mount{Pid: -1}); return err }, fs.ErrInvalid},
-		"close of nothing":               {func() error { _, err := m.CloseSession(ctx, &metapb.Session{}); return err }, fs.ErrInvalid},
-		"pin of nothing":                 {func() error { _, err := m.Pin(ctx, &metapb.PinRequest{Session: session}); return err }, fs.ErrInvalid},
-		"pin by nobody":                  {func() error { _, err := m.Pin(ctx, &metapb.PinRequest{Ino: 1}); return err }, fs.ErrInvalid},
-		"alloc of none":                  {func() error { _, err := m.AllocInos(ctx, &metapb.AllocInosRequest{Session: session}); return err }, fs.ErrInvalid},
+		"open a subtree that is no path": {func() error {
+			_, err := m.OpenSession(ctx, &metapb.Mount{Subtree: []byte("a/../b")})
+			return err
+		}, fs.ErrInvalid},
+		"open by a negative pid": {func() error {
+			_, err := m.OpenSession(ctx, &metapb.Mount{Pid: -1})
+			return err
+		}, fs.ErrInvalid},
+		"close of nothing": {func() error {
+			_, err := m.CloseSession(ctx, &metapb.Session{})
+			return err
+		}, fs.ErrInvalid},
+		"pin of nothing": {func() error {
+			_, err := m.Pin(ctx, &metapb.PinRequest{Session: session})
+			return err
+		}, fs.ErrInvalid},
+		"pin by nobody": {func() error {
+			_, err := m.Pin(ctx, &metapb.PinRequest{Ino: 1})
+			return err
+		}, fs.ErrInvalid},
+		"alloc of none": {func() error {
+			_, err := m.AllocInos(ctx, &metapb.AllocInosRequest{Session: session})
+			return err
+		}, fs.ErrInvalid},
 		"alloc of too many": {func() error {
 			_, err := m.AllocInos(ctx, &metapb.AllocInosRequest{Session: session, N: fs.InoRangeMax + 1})
 			return err
 		}, fs.ErrInvalid},
-		"removal of nobody":        {func() error { _, err := c.Removal(ctx, &metapb.RemovalRequest{}); return err }, fs.ErrInvalid},
-		"remove a long name":       {func() error { _, err := c.RemoveNode(ctx, &metapb.RemoveNodeRequest{Node: long}); return err }, fs.ErrInvalid},
-		"join of nobody":           {join(&metapb.JoinRequest{}), fs.ErrInvalid},
-		"join without a port":      {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: "n", Addr: "host"}}), fs.ErrInvalid},
-		"join under a long name":   {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: long, Addr: "h:1"}}), fs.ErrInvalid},
-		"join under an odd name":   {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: "a\nb", Addr: "h:1"}}), fs.ErrInvalid},
-		"join in an unknown state": {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: "n", Addr: "h:1", State: 9}}), fs.ErrInvalid},
-		"no locks to list":         {func() error { _, err := c.Locks(ctx, &metapb.LocksRequest{}); return err }, fs.ErrInvalid},
-		"no transactions":          {func() error { _, err := c.Transactions(ctx, &metapb.TransactionsRequest{}); return err }, fs.ErrInvalid},
-		"no transaction":           {func() error { _, err := c.Transaction(ctx, &metapb.TxID{}); return err }, fs.ErrInvalid},
+		"removal of nobody": {func() error {
+			_, err := c.Removal(ctx, &metapb.RemovalRequest{})
+			return err
+		}, fs.ErrInvalid},
+		"remove a long name": {func() error {
+			_, err := c.RemoveNode(ctx, &metapb.RemoveNodeRequest{Node: long})
+			return err
+		}, fs.ErrInvalid},
+		"join of nobody":         {join(&metapb.JoinRequest{}), fs.ErrInvalid},
+		"join without a port":    {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: "n", Addr: "host"}}), fs.ErrInvalid},
+		"join under a long name": {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: long, Addr: "h:1"}}), fs.ErrInvalid},
+		"join under an odd name": {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: "a\nb", Addr: "h:1"}}), fs.ErrInvalid},
+		"join in an unknown state": {join(&metapb.JoinRequest{Node: &metapb.NodeInfo{Id: "n", Addr: "h:1", State: 9}}),
+			fs.ErrInvalid},
+		"no locks to list": {func() error { _, err := c.Locks(ctx, &metapb.LocksRequest{}); return err }, fs.ErrInvalid},
+		"no transactions": {func() error {
+			_, err := c.Transactions(ctx, &metapb.TransactionsRequest{})
+			return err
+		}, fs.ErrInvalid},
+		"no transaction": {func() error { _, err := c.Transaction(ctx, &metapb.TxID{}); return err }, fs.ErrInvalid},
 	} {
 		if err := rpcerr.FromStatus(r.call()); !errors.Is(err, r.want) {
 			t.Errorf("%s: %v, want %v", name, err, r.want)
@@ -165,13 +205,15 @@ func TestServer_RefusesMalformedStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, first := range map[string]*metapb.FromMount{
-		"nothing":          {},
-		"a keepalive":      {Kind: &metapb.FromMount_Beat{Beat: &metapb.Beat{Seq: 1}}},
-		"no session":       {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{}}},
-		"a pin of nothing": {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Id: 1, Epoch: 1}, Pins: []uint64{0}}}},
-		"too many pins":    {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Id: 1, Epoch: 1}, Pins: make([]uint64, pinsMax+1)}}},
-		"no epoch":         {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Id: 1}}}},
-		"no session id":    {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Epoch: 1}}}},
+		"nothing":     {},
+		"a keepalive": {Kind: &metapb.FromMount_Beat{Beat: &metapb.Beat{Seq: 1}}},
+		"no session":  {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{}}},
+		"a pin of nothing": {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Id: 1, Epoch: 1},
+			Pins: []uint64{0}}}},
+		"too many pins": {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Id: 1, Epoch: 1},
+			Pins: make([]uint64, pinsMax+1)}}},
+		"no epoch":      {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Id: 1}}}},
+		"no session id": {Kind: &metapb.FromMount_Hello{Hello: &metapb.Hello{Session: &metapb.Session{Epoch: 1}}}},
 	} {
 		s, err := metapb.NewMetaClient(conn).Attach(t.Context())
 		if err != nil {

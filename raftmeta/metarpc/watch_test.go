@@ -180,7 +180,8 @@ func (s *fakeChanges) Recv(ctx context.Context) (fs.Changes, error) {
 func (s *fakeChanges) Close() error { return nil }
 
 // watched starts a watch at several nodes that have the same log.
-func watched(t *testing.T, remembers bool, addrs ...string) (n *network, log *fakeLog, nodes map[string]*fakeWatcher, stream fs.ChangeStream) {
+func watched(t *testing.T, remembers bool, addrs ...string) (n *network, log *fakeLog, nodes map[string]*fakeWatcher,
+	stream fs.ChangeStream) {
 	n, log, nodes = newNetwork(t), &fakeLog{end: 10, changed: make(chan struct{})}, map[string]*fakeWatcher{}
 	for _, addr := range addrs {
 		nodes[addr] = &fakeWatcher{log: log, remembers: remembers}

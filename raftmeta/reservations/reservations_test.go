@@ -33,9 +33,11 @@ func TestGrant_LeavesRoomForWhatIsGranted(t *testing.T) {
 	check("too much", table.Grant(3, tree(1000), bytes(63), none, now), 0, true)
 	check("the first has flushed 625 and returns", table.Grant(1, tree(375), bytes(63), all, now), 0, true)
 	check("what fits", table.Grant(1, tree(375), bytes(62), none, now), 62, false)
-	check("it returns with something in memory", table.Grant(1, tree(375), bytes(50), fs.Return{All: true, Held: bytes(60)}, now), 0, true)
+	check("it returns with something in memory", table.Grant(1, tree(375), bytes(50),
+		fs.Return{All: true, Held: bytes(60)}, now), 0, true)
 	check("the other returns", table.Grant(2, tree(375), bytes(150), all, now), 157, false)
-	if full, short := table.Grant(1, tree(0), bytes(1), none, now), table.Grant(1, []Account{{ID: fs.QuotaID{}}}, bytes(1), none, now); !full.Full || short.Full {
+	if full, short := table.Grant(1, tree(0), bytes(1), none, now), table.Grant(1, []Account{{ID: fs.QuotaID{}}},
+		bytes(1), none, now); !full.Full || short.Full {
 		t.Errorf("a quota that leaves nothing: %+v; space that may be exhausted: %+v", full, short)
 	}
 	// The scarcest account decides, and each of them remembers.
@@ -64,7 +66,8 @@ func TestGrant_HoldsWhatIsWrittenThrough(t *testing.T) {
 		t.Errorf("its own next one: %+v", r)
 	}
 	table.Keepalive(1, false, now.Add(grantLife))
-	if r := table.Grant(2, []Account{{fs.QuotaID{Number: 9}, bytesLeft(0)}}, bytes(20), all, now.Add(grantLife)); r.Bytes != 0 || r.Wait {
+	if r := table.Grant(2, []Account{{fs.QuotaID{Number: 9}, bytesLeft(0)}}, bytes(20), all,
+		now.Add(grantLife)); r.Bytes != 0 || r.Wait {
 		t.Errorf("nothing is left, nor in the way: %+v", r)
 	}
 }
@@ -92,7 +95,8 @@ func TestGrant_ForgetsWhatIsOver(t *testing.T) {
 	table, now := NewTable(), time.Now()
 	for n := range 1000 {
 		table.Keepalive(1, false, now.Add(time.Duration(n)*grantLife))
-		table.Grant(1, []Account{{fs.QuotaID{Number: 2}, bytesLeft(1 << 40)}}, bytes(1), fs.Return{}, now.Add(time.Duration(n)*grantLife))
+		table.Grant(1, []Account{{fs.QuotaID{Number: 2}, bytesLeft(1 << 40)}}, bytes(1), fs.Return{},
+			now.Add(time.Duration(n)*grantLife))
 	}
 	if n := len(table.grants[fs.QuotaID{Number: 2}]); n != 1 {
 		t.Errorf("%d grants are remembered", n)

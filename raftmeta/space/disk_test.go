@@ -46,7 +46,8 @@ func TestDisk_StopsGrowthLongBeforeItStopsWriting(t *testing.T) {
 	for _, x := range []struct {
 		free          uint64
 		grows, spares bool
-	}{{600, true, true}, {250, true, true}, {200, false, true}, {60, false, true}, {50, false, true}, {40, false, false}, {10, false, true}} {
+	}{{600, true, true}, {250, true, true}, {200, false, true}, {60, false, true}, {50, false, true}, {40, false, false},
+		{10, false, true}} {
 		*free = x.free
 		room, full, err := d.Free()
 		if err != nil || full == x.grows || room > last || d.Low() == x.grows {

@@ -113,15 +113,18 @@ func TestSetACL_RefusesInvalidACLs(t *testing.T) {
 	if a := c.setACL(1, fs.XattrACLDefault, good); a.Mode != 0o755 {
 		t.Errorf("a default ACL changed the mode to %o", a.Mode)
 	}
-	for _, text := range []string{"u::rwx", "u::rwx g::r-x", "g::r-x o::---", "u::rwx u::rwx g::r-x o::---", "u::rwx g::r-x o::--- o::---",
-		"g::r-x u::rwx o::---", "u::rwx u:7:rwx g::r-x o::---", "u::rwx g::r-x g:8:r-x o::---", "u::rwx g::r-x m::r-x m::r-x o::---",
+	for _, text := range []string{"u::rwx", "u::rwx g::r-x", "g::r-x o::---", "u::rwx u::rwx g::r-x o::---",
+		"u::rwx g::r-x o::--- o::---",
+		"g::r-x u::rwx o::---", "u::rwx u:7:rwx g::r-x o::---", "u::rwx g::r-x g:8:r-x o::---",
+		"u::rwx g::r-x m::r-x m::r-x o::---",
 		"u::rwx u:4294967295:rwx g::r-x m::rwx o::---"} {
 		for _, name := range []string{fs.XattrACLAccess, fs.XattrACLDefault} {
 			c.refused(fs.CodeInvalid, &fs.Setxattr{Ino: 1, Name: name, Value: acl(t, text)})
 		}
 	}
 	value := acl(t, good)
-	for what, v := range map[string][]byte{"nothing": nil, "half an entry": value[:len(value)-4], "a version": append([]byte{1}, value[1:]...),
+	for what, v := range map[string][]byte{"nothing": nil, "half an entry": value[:len(value)-4],
+		"a version":    append([]byte{1}, value[1:]...),
 		"a permission": append(append([]byte{}, value[:6]...), append([]byte{8}, value[7:]...)...),
 		"a tag":        append(append([]byte{}, value[:len(value)-8]...), 64, 0, 0, 0, 0, 0, 0, 0)} {
 		if r := c.try(&fs.Setxattr{Ino: 1, Name: fs.XattrACLAccess, Value: v}); r.Err != fs.CodeInvalid {

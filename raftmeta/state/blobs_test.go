@@ -55,7 +55,8 @@ func TestBlob_IsLiveThenGarbageThenDeleted(t *testing.T) {
 	c.ok(&fs.Setattr{Ino: 3, Set: fs.SetSize, Size: 4, Time: 9})
 	c.ok(&fs.Setattr{Ino: 3, Set: fs.SetSize, Size: 0, Time: 9})
 	garbage, err := c.view().Garbage(fs.BlobID{}, 10)
-	if err != nil || len(garbage) != 1 || garbage[0].ID != info.ID || garbage[0].Index != c.index || len(c.underReplicated()) != 0 {
+	if err != nil || len(garbage) != 1 || garbage[0].ID != info.ID || garbage[0].Index != c.index ||
+		len(c.underReplicated()) != 0 {
 		t.Errorf("garbage: %+v, %v; under-replicated: %v", garbage, err, c.underReplicated())
 	}
 	if s := c.stats(); s.Blobs != 1 || s.BlobBytes != 10 || s.LiveBytes != 0 || s.UnderReplicated != 0 {
@@ -222,7 +223,8 @@ func (c *cluster) wantMinReplicas(want int) {
 	least, err := c.view().MinReplicas()
 	s, ok, errSession := c.view().Session(c.s.ID)
 	if err != nil || errSession != nil || !ok || least != want || s.MinReplicas != want {
-		c.t.Errorf("a commit needs %d replicas, and %d according to the session (%v, %v), want %d", least, s.MinReplicas, err, errSession, want)
+		c.t.Errorf("a commit needs %d replicas, and %d according to the session (%v, %v), want %d", least, s.MinReplicas,
+			err, errSession, want)
 	}
 	for n := 1; n <= 3; n++ {
 		wantCode := fs.CodeOK

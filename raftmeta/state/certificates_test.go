@@ -27,7 +27,8 @@ func TestRevokedCertificate_HasNoSessions(t *testing.T) {
 	if err != nil || len(sessions) != 2 || sessions[1].Owner.Name != "desktop" {
 		t.Errorf("the sessions are %+v, %v", sessions, err)
 	}
-	if list, err := c.view().RevokedCertificates(); err != nil || len(list) != 1 || list[0] != (fs.RevokedCertificate{Name: "laptop", Time: 1}) {
+	if list, err := c.view().RevokedCertificates(); err != nil || len(list) != 1 ||
+		list[0] != (fs.RevokedCertificate{Name: "laptop", Time: 1}) {
 		t.Errorf("revoked: %+v, %v", list, err)
 	}
 	c.do(&command.RestoreCertificate{Name: "laptop"})

@@ -72,7 +72,8 @@ func codedSample(t *testing.T) *Memory {
 	t.Helper()
 	kv := sample(t)
 	for i, cmd := range []command.Command{&command.RaiseLevel{Level: record.LevelStripes},
-		&command.MakeStripe{Data: []command.SetReplicas{{Blob: fs.BlobID{Session: 1, Counter: 1}, Remove: []fs.NodeID{"n1", "n2"}}}, Sums: [][]byte{{1}},
+		&command.MakeStripe{Data: []command.SetReplicas{{Blob: fs.BlobID{Session: 1, Counter: 1},
+			Remove: []fs.NodeID{"n1", "n2"}}}, Sums: [][]byte{{1}},
 			Parity: []fs.BlobInfo{{ID: sampleParity, Length: 10, Replicas: []fs.NodeID{"n1"}}}}} {
 		if a, err := Apply(kv, uint64(90+i), cmd); err != nil || a.Err != fs.CodeOK {
 			t.Fatalf("%+v: %+v, %v", cmd, a, err)
@@ -87,7 +88,9 @@ func codedSample(t *testing.T) *Memory {
 var sampleParity = fs.BlobID{Session: fs.ParitySession, Counter: 1}
 
 // sampleACL is an ACL that agrees with the file's mode, 0640.
-var sampleACL = record.ACL{{Tag: record.ACLUserObj, Perm: 6, ID: record.ACLNobody}, {Tag: record.ACLUser, Perm: 6, ID: 7}, {Tag: record.ACLGroupObj, Perm: 4, ID: record.ACLNobody}, {Tag: record.ACLMask, Perm: 4, ID: record.ACLNobody}, {Tag: record.ACLOther, Perm: 0, ID: record.ACLNobody}}
+var sampleACL = record.ACL{{Tag: record.ACLUserObj, Perm: 6, ID: record.ACLNobody}, {Tag: record.ACLUser, Perm: 6, ID: 7},
+	{Tag: record.ACLGroupObj, Perm: 4, ID: record.ACLNobody}, {Tag: record.ACLMask, Perm: 4, ID: record.ACLNobody},
+	{Tag: record.ACLOther, Perm: 0, ID: record.ACLNobody}}
 
 // checkBoth returns what Check reports. It must not matter how large the parts are in which it
 // examines the state.
@@ -95,7 +98,8 @@ func checkBoth(t *testing.T, r Reader) error {
 	t.Helper()
 	whole := Check(r)
 	for part := 1; part < 9; part++ {
-		if err := check.Run(r, part, func(float64) {}); (err == nil) != (whole == nil) || errors.Is(err, record.ErrBroken) != errors.Is(whole, record.ErrBroken) {
+		if err := check.Run(r, part, func(float64) {}); (err == nil) != (whole == nil) ||
+			errors.Is(err, record.ErrBroken) != errors.Is(whole, record.ErrBroken) {
 			t.Errorf("in parts of %d, Check reports: %v\nas a whole: %v", part, err, whole)
 		}
 	}
@@ -108,7 +112,8 @@ func TestCheck_ReportsEveryMissingRecord(t *testing.T) {
 	kinds := map[byte]bool{}
 	err := kv.Scan([]byte(record.KeysFrom), []byte(record.KeysTo), func(key, _ []byte) bool {
 		kinds[key[0]] = true
-		if key[0] == record.KeyResult || key[0] == record.KeyNode || key[0] == record.KeyToken || key[0] == record.KeyLogin || key[0] == record.KeyRevoked { // no other record refers to these
+		if key[0] == record.KeyResult || key[0] == record.KeyNode || key[0] == record.KeyToken ||
+			key[0] == record.KeyLogin || key[0] == record.KeyRevoked { // no other record refers to these
 			return true
 		}
 		broken := kv.Clone()
@@ -157,7 +162,9 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 		"size": func() { i.Size = 10 }, "used": func() { i.Used++ }, "version": func() { i.Version = 0 },
 		"future version": func() { i.Version += 1000 }, "parent": func() { i.Parent = 1 },
 		"nameless": func() { i.Nameless = true }, "xattrs": func() { i.XattrBytes++ },
-		"parent directory": func() { i.ParentDir = 1 }, "no parent directory": func() { i.ParentDir = 0 }, "orphan count": func() { i.OrphanCount++ },
+		"parent directory": func() { i.ParentDir = 1 }, "no parent directory": func() {
+			i.ParentDir = 0
+		}, "orphan count": func() { i.OrphanCount++ },
 		"not the ACL's mode": func() { i.Mode ^= 0o10 },
 	} {
 		i = record.Inode{}
@@ -165,7 +172,9 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 	}
 	for what, change := range map[string]func(){
 		"nlink": func() { i.Nlink++ }, "parent": func() { i.Parent = 2 }, "entries": func() { i.Entries++ },
-		"cookie": func() { i.NextCookie-- }, "parent directory": func() { i.ParentDir = 1 }, "orphan count": func() { i.OrphanCount-- },
+		"cookie": func() { i.NextCookie-- }, "parent directory": func() {
+			i.ParentDir = 1
+		}, "orphan count": func() { i.OrphanCount-- },
 	} {
 		i = record.Inode{}
 		alter("directory: "+what, record.InodeKey(2), &i, change)
@@ -189,7 +198,9 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 		var b record.Account
 		for what, change := range map[string]func(){
 			"bytes": func() { b.Used.Bytes++ }, "inodes": func() { b.Used.Inodes-- }, "outer": func() { b.Outer = 2 },
-			"phase": func() { b.Phase = record.TreeRemoving }, "removal pending": func() { b.Phase, b.RemovePending = record.TreeCounted, true },
+			"phase": func() { b.Phase = record.TreeRemoving }, "removal pending": func() {
+				b.Phase, b.RemovePending = record.TreeCounted, true
+			},
 		} {
 			b = record.Account{}
 			alter(fmt.Sprintf("account %q: %s", key, what), key, &b, change)
@@ -197,7 +208,9 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 	}
 	var now record.Accounting
 	for what, change := range map[string]func(){
-		"walking": func() { now.Walking = 0 }, "waiting": func() { now.Waiting++ }, "limited": func() { now.Limited++ }, "sweep": func() { now.Walking, now.Sweep = 0, 1 },
+		"walking": func() { now.Walking = 0 }, "waiting": func() { now.Waiting++ }, "limited": func() {
+			now.Limited++
+		}, "sweep": func() { now.Walking, now.Sweep = 0, 1 },
 	} {
 		now = record.Accounting{}
 		alter("accounting: "+what, []byte(record.KeyAccounting), &now, change)
@@ -239,7 +252,9 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 	}
 	var l record.Login
 	for what, change := range map[string]func(){
-		"no secret": func() { l.Secret = "" }, "directory": func() { l.Directory = "x" }, "groups": func() { l.Groups = make([]uint32, fs.AccountGroupsMax+1) },
+		"no secret": func() { l.Secret = "" }, "directory": func() { l.Directory = "x" }, "groups": func() {
+			l.Groups = make([]uint32, fs.AccountGroupsMax+1)
+		},
 	} {
 		l = record.Login{}
 		alter("account: "+what, record.LoginKey("alice"), &l, change)
@@ -266,7 +281,8 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 	}
 	var striped StripeRecord
 	for what, change := range map[string]func(){
-		"id": func() { striped.Blobs[1].Counter++ }, "blob": func() { striped.Blobs[0].Counter = 2 }, "another blob": func() { striped.Blobs = append(striped.Blobs, id(2)) },
+		"id": func() { striped.Blobs[1].Counter++ }, "blob": func() { striped.Blobs[0].Counter = 2 },
+		"another blob": func() { striped.Blobs = append(striped.Blobs, id(2)) },
 	} {
 		striped = record.StripeRecord{}
 		alter("stripe: "+what, record.BlobKey(record.KeyStripe, sampleParity), &striped, change)
@@ -274,7 +290,9 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 	kv = sample(t)
 	var n record.Counters
 	for what, change := range map[string]func(){
-		"inodes": func() { n.Stats.Inodes++ }, "live": func() { n.Stats.LiveBytes++ }, "under-replicated": func() { n.Stats.UnderReplicated-- },
+		"inodes": func() { n.Stats.Inodes++ }, "live": func() { n.Stats.LiveBytes++ }, "under-replicated": func() {
+			n.Stats.UnderReplicated--
+		},
 		"next ino": func() { n.NextIno = 5 }, "next session": func() { n.NextSession = 1 },
 		"storing": func() { n.Storing++ },
 	} {
@@ -285,17 +303,20 @@ func TestCheck_ReportsWrongRecords(t *testing.T) {
 	alter("session: done", record.SessionKey(1), &s, func() { s.Done = 2 })
 	plant("orphan that has a name", record.OrphanKey(3), &record.Empty{})
 	plant("orphan that does not exist", record.OrphanKey(19), &record.Empty{})
-	plant("under-replicated record of a blob with enough replicas", record.BlobKey(record.KeyUnderReplicated, id(1)), &record.Empty{})
+	plant("under-replicated record of a blob with enough replicas", record.BlobKey(record.KeyUnderReplicated, id(1)),
+		&record.Empty{})
 	plant("garbage record of a live blob", record.BlobKey(record.KeyGarbage, id(1)), &record.Garbage{})
 	plant("garbage record of a missing blob", record.BlobKey(record.KeyGarbage, id(7)), &record.Garbage{})
 	plant("overlapping extent", record.ExtentKey(3, 6), &record.Extent{Extent: fs.Extent{Off: 4, Len: 2, Data: []byte("xy")}})
-	plant("extent beyond the size", record.ExtentKey(3, 20), &record.Extent{Extent: fs.Extent{Off: 18, Len: 2, Data: []byte("xy")}})
+	plant("extent beyond the size", record.ExtentKey(3, 20),
+		&record.Extent{Extent: fs.Extent{Off: 18, Len: 2, Data: []byte("xy")}})
 	plant("extent of a directory", record.ExtentKey(2, 2), &record.Extent{Extent: fs.Extent{Off: 0, Len: 2, Data: []byte("xy")}})
 	plant("xattr of a missing inode", record.XattrKey(19, "user.x"), &record.Xattr{})
 	plant("name in a file", record.NameKey(3, "x"), &record.Dentry{Ino: 4, Type: fs.TypeSymlink, Cookie: 3})
 	plant("directory entry without a dentry", record.CookieKey(1, 99), &record.Entry{Name: "x", Ino: 3, Type: fs.TypeRegular})
 	plant("result of a missing session", record.ResultKey(9, 1), &record.StoredResult{})
-	plant("inode without a name", record.InodeKey(8), &record.Inode{Attr: fs.Attr{Ino: 8, Type: fs.TypeFIFO, Nlink: 1, Version: 2}})
+	plant("inode without a name", record.InodeKey(8),
+		&record.Inode{Attr: fs.Attr{Ino: 8, Type: fs.TypeFIFO, Nlink: 1, Version: 2}})
 	plant("key of an unknown kind", []byte("zzz"), &record.Empty{})
 	plant("unknown global key", []byte("!zzz"), &record.Empty{})
 }
@@ -338,9 +359,10 @@ func TestApply_ABrokenReferenceStopsTheNode(t *testing.T) {
 		cmd  command.Command
 	}{
 		"a named inode": {record.InodeKey(3), tx(&fs.Unlink{Parent: 2, Name: "f"})},
-		"a mapped blob": {record.BlobKey(record.KeyBlob, fs.BlobID{Session: 1, Counter: 1}), tx(&fs.Setattr{Ino: 3, Set: fs.SetSize})},
-		"an orphan":     {record.InodeKey(5), &command.Reap{Inos: []fs.Ino{5}, Extents: 9}},
-		"the counters":  {[]byte(record.KeyCounters), tx()},
+		"a mapped blob": {record.BlobKey(record.KeyBlob, fs.BlobID{Session: 1, Counter: 1}),
+			tx(&fs.Setattr{Ino: 3, Set: fs.SetSize})},
+		"an orphan":    {record.InodeKey(5), &command.Reap{Inos: []fs.Ino{5}, Extents: 9}},
+		"the counters": {[]byte(record.KeyCounters), tx()},
 	} {
 		kv := good.Clone()
 		_ = kv.Delete(test.lost)
@@ -386,7 +408,8 @@ func TestFilesUsing_NamesTheFilesThatNeedABlob(t *testing.T) {
 
 func TestApply_ARecordOfANewerVersionStopsTheNode(t *testing.T) {
 	good := sample(t)
-	for _, key := range [][]byte{[]byte(record.KeyConfig), []byte(record.KeyCounters), record.SessionKey(1), record.InodeKey(3), record.NameKey(2, "f"),
+	for _, key := range [][]byte{[]byte(record.KeyConfig), []byte(record.KeyCounters), record.SessionKey(1),
+		record.InodeKey(3), record.NameKey(2, "f"),
 		record.ExtentKey(3, 5), record.BlobKey(record.KeyBlob, fs.BlobID{Session: 1, Counter: 1})} {
 		kv := good.Clone()
 		value, err := kv.Get(key)

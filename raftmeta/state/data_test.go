@@ -255,7 +255,8 @@ func TestClone_OfMuchInlineDataIsRefused(t *testing.T) {
 	c.ok(&fs.Write{Ino: 2, Extents: []fs.Extent{inline(0, half)}})
 	c.ok(&fs.Write{Ino: 2, Extents: []fs.Extent{inline(uint64(len(half)), half+"x")}})
 	c.refused(fs.CodeTooManyExtents, &fs.Clone{Src: 2, Dst: 3, Len: fs.SizeMax})
-	c.refused(fs.CodeTooManyExtents, &fs.Clone{Src: 2, Dst: 3, Len: fs.TxBytesMax / 2}, &fs.Clone{Src: 2, Dst: 3, Len: fs.TxBytesMax/2 + 1})
+	c.refused(fs.CodeTooManyExtents, &fs.Clone{Src: 2, Dst: 3, Len: fs.TxBytesMax / 2},
+		&fs.Clone{Src: 2, Dst: 3, Len: fs.TxBytesMax/2 + 1})
 	if r := c.ok(&fs.Clone{Src: 2, Dst: 3, Len: fs.TxBytesMax}); r.N != fs.TxBytesMax {
 		t.Errorf("cloned %d bytes, want %d", r.N, fs.TxBytesMax)
 	}

@@ -71,7 +71,8 @@ func (p *Partial) Differs(cluster Reader) error {
 				return false
 			}
 			refs[a.ID] -= a.LiveBytes
-			b.Replicas, b.Wanted, b.LiveBytes, b.Seq, b.Index, b.UnderReplicated, b.Stripe = a.Replicas, 0, a.LiveBytes, 0, 0, false, fs.BlobID{}
+			b.Replicas, b.Wanted, b.LiveBytes, b.Seq, b.Index, b.UnderReplicated, b.Stripe = a.Replicas, 0, a.LiveBytes,
+				0, 0, false, fs.BlobID{}
 			b.Policy, b.Mapped, b.Misplaced = fs.Policy{}, 0, false
 			want = record.Encode(&b)
 		}

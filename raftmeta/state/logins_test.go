@@ -13,7 +13,8 @@ import (
 const aliceSecret = "alice-has-a-secret-here"
 
 func putAccount(change func(*fs.Account)) *command.PutAccount {
-	m := &command.PutAccount{Account: fs.Account{Name: "alice", Secret: aliceSecret, Directory: "/users", UID: 7, GID: 8, Groups: []uint32{8, 9}, Expires: 100}, Now: 1}
+	m := &command.PutAccount{Account: fs.Account{Name: "alice", Secret: aliceSecret, Directory: "/users", UID: 7, GID: 8,
+		Groups: []uint32{8, 9}, Expires: 100}, Now: 1}
 	change(&m.Account)
 	return m
 }
@@ -34,7 +35,8 @@ func TestAccount_KeepsItsRightsWhenItGetsANewSecret(t *testing.T) {
 		t.Error("the secret is printed")
 	}
 	c.do(&command.RemoveAccount{Name: "alice"})
-	for _, m := range []command.Command{&command.RemoveAccount{Name: "alice"}, &command.ResetAccount{Name: "alice", Secret: aliceSecret}} {
+	for _, m := range []command.Command{&command.RemoveAccount{Name: "alice"}, &command.ResetAccount{Name: "alice",
+		Secret: aliceSecret}} {
 		if a := c.send(m); a.Err != fs.CodeNotExist {
 			t.Errorf("%T of a removed account: %+v", m, a)
 		}

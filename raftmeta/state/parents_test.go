@@ -60,7 +60,8 @@ func TestHomes_FollowTheNamesOfAnInode(t *testing.T) {
 	} {
 		c.ok(step.op)
 		if got := c.homes(10); !slices.Equal(got, step.parents) || c.homeKeys() != step.keys {
-			t.Errorf("step %d: the parent directories are %v, with %d records, want %v and %d", n, got, c.homeKeys(), step.parents, step.keys)
+			t.Errorf("step %d: the parent directories are %v, with %d records, want %v and %d", n, got, c.homeKeys(),
+				step.parents, step.keys)
 		}
 		if err := state.Check(c.kv); err != nil {
 			t.Fatalf("step %d: %v", n, err)

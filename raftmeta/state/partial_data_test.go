@@ -100,7 +100,8 @@ func mustHave(rt *rapid.T, l *fs.Layout, want []fs.Extent) {
 		has[b.ID] = b.Length == 1000
 	}
 	for n, e := range l.Extents {
-		if e.Off != want[n].Off || e.Len != want[n].Len || e.Blob != want[n].Blob || e.BlobOff != want[n].BlobOff || len(e.Data) != len(want[n].Data) {
+		if e.Off != want[n].Off || e.Len != want[n].Len || e.Blob != want[n].Blob || e.BlobOff != want[n].BlobOff ||
+			len(e.Data) != len(want[n].Data) {
 			rt.Fatalf("extent %+v, want %+v", e, want[n])
 		}
 		if !e.Inline() && !has[e.Blob] {

@@ -57,7 +57,8 @@ func knowSome(t *testing.T, kv state.Reader, share float64) *state.Partial {
 func TestPartial_GivesTheResultsOfTheCluster(t *testing.T) {
 	// The cluster also refuses for reasons that a mount does not see: its own numbers, quotas,
 	// blobs and sessions.
-	own := map[fs.Code]bool{fs.CodeQuota: true, fs.CodeInvalid: true, fs.CodeFenced: true, fs.CodeAccess: true, fs.CodeReadOnly: true, fs.CodeConflict: true}
+	own := map[fs.Code]bool{fs.CodeQuota: true, fs.CodeInvalid: true, fs.CodeFenced: true, fs.CodeAccess: true,
+		fs.CodeReadOnly: true, fs.CodeConflict: true}
 	applied, unknown, refused, followed := 0, 0, 0, 0
 	for seed := range uint64(30) {
 		g, kv := statetest.NewGenerator(rand.New(rand.NewPCG(seed, 2)).IntN), state.NewMemory()
@@ -100,7 +101,8 @@ func TestPartial_GivesTheResultsOfTheCluster(t *testing.T) {
 				unknown++
 			case reply.Tx.Err == fs.CodeOK && local == nil:
 				applied++
-				if want := statetest.WithoutVersions(reply.Tx).Results; len(got) > 0 && !reflect.DeepEqual(statetest.WithoutVersions(&fs.TxResult{Results: got}).Results, want) {
+				if want := statetest.WithoutVersions(reply.Tx).Results; len(got) > 0 &&
+					!reflect.DeepEqual(statetest.WithoutVersions(&fs.TxResult{Results: got}).Results, want) {
 					t.Fatalf("seed %d, command %d: %+v\nthe mount gets %+v\nthe cluster    %+v", seed, index, tx.Ops, got, want)
 				}
 				if err := p.Differs(kv); err != nil {

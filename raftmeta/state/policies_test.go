@@ -205,7 +205,8 @@ func TestPolicy_InheritsWhatItDoesNotSet(t *testing.T) {
 	c := withPolicies(t)
 	c.make(fs.TypeDir, 2, 5, "inner")
 	c.do(&command.SetPolicy{Path: "/one/inner", Policy: fs.Policy{Placement: "z"}})
-	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/one/inner"}, Change: fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1000}}})
+	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/one/inner"}, Change: fs.LimitChange{SetBytes: true,
+		Limits: fs.Limits{Bytes: 1000}}})
 	c.make(fs.TypeRegular, 5, 10, "f")
 	info := c.info(10)
 	c.store(10, 0, info)
@@ -336,7 +337,8 @@ func TestSetPolicy_RefusesWhatIsNotPossible(t *testing.T) {
 	c.do(&command.RaiseLevel{Level: state.NewestLevel})
 	c.refuse(fs.CodeNotExist, &command.SetPolicy{Path: "/no", Policy: p})
 	c.refuse(fs.CodeNotExist, &command.SetPolicy{Remove: true})
-	for _, bad := range []fs.Policy{{}, {Replicas: 6}, {Replicas: -1}, {Code: "4"}, {Code: "1+1"}, {Placement: "b,a"}, {Placement: "a,any"}, {Placement: "a,,b"}} {
+	for _, bad := range []fs.Policy{{}, {Replicas: 6}, {Replicas: -1}, {Code: "4"}, {Code: "1+1"}, {Placement: "b,a"},
+		{Placement: "a,any"}, {Placement: "a,,b"}} {
 		c.refuse(fs.CodeInvalid, &command.SetPolicy{Policy: bad})
 	}
 	c.do(&command.SetQuota{Change: fs.LimitChange{SetBytes: true}})

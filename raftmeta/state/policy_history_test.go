@@ -193,7 +193,8 @@ func (c *cluster) checkSnapshotReplicas(when string) (checked int) {
 			check(err)
 			for _, info := range layout.Blobs {
 				if p := c.blob(info.ID).Policy; cmp.Or(p.Replicas, config.Replicas) < replicas {
-					c.t.Fatalf("%s: blob %v of inode %x has the policy %+v, but needs %d replicas", when, info.ID, e.Attr.Ino, p, replicas)
+					c.t.Fatalf("%s: blob %v of inode %x has the policy %+v, but needs %d replicas", when, info.ID,
+						e.Attr.Ino, p, replicas)
 				}
 				checked++
 			}

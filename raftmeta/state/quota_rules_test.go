@@ -11,7 +11,8 @@ import (
 func (c *cluster) limit(of fs.QuotaOf, bytes, inodes uint64) {
 	c.t.Helper()
 	c.do(&command.EnableQuotas{})
-	c.do(&command.SetQuota{Of: of, Change: fs.LimitChange{SetBytes: true, SetInodes: true, Limits: fs.Limits{Bytes: bytes, Inodes: inodes}}})
+	c.do(&command.SetQuota{Of: of, Change: fs.LimitChange{SetBytes: true, SetInodes: true,
+		Limits: fs.Limits{Bytes: bytes, Inodes: inodes}}})
 	c.finishScan()
 }
 
@@ -98,7 +99,8 @@ func TestQuota_LimitsInodesAndALimitBelowTheUsageRefusesOnlyGrowth(t *testing.T)
 	file := &fs.Create{Parent: 2, Name: "g", Ino: 4, Type: fs.TypeRegular, Time: 9}
 	c.refused(fs.CodeQuota, file)
 	c.refused(fs.CodeQuota, &fs.Create{Parent: 2, Name: "l", Ino: 4, Type: fs.TypeSymlink, Target: "x", Time: 9})
-	c.ok(&fs.Setattr{Ino: 3, Set: fs.SetMode, Mode: 0o600, Time: 9}, put(3, 20, 10), size(3, 40), &fs.Link{Ino: 3, Parent: 2, Name: "h", Time: 9})
+	c.ok(&fs.Setattr{Ino: 3, Set: fs.SetMode, Mode: 0o600, Time: 9}, put(3, 20, 10), size(3, 40),
+		&fs.Link{Ino: 3, Parent: 2, Name: "h", Time: 9})
 	c.refused(fs.CodeQuota, put(3, 40, 1))
 	c.limit(fs.QuotaOf{Path: "/d"}, 0, 3)
 	c.ok(file, put(3, 40, 1000))
@@ -144,7 +146,8 @@ func TestQuota_NestedTreesAreAllCharged(t *testing.T) {
 		t.Errorf("%+v, %v", s, err)
 	}
 	c.limit(fs.QuotaOf{Path: "/a"}, 0, 10)
-	if s, err := c.view().Statfs(4, whole); err != nil || s != (fs.Statfs{TotalBytes: 100, FreeBytes: 50, Inodes: 3, InodesLimit: 10}) {
+	if s, err := c.view().Statfs(4, whole); err != nil ||
+		s != (fs.Statfs{TotalBytes: 100, FreeBytes: 50, Inodes: 3, InodesLimit: 10}) {
 		t.Errorf("%+v, %v", s, err)
 	}
 	whole.FreeBytes = 20 // less than the quota allows
@@ -175,7 +178,8 @@ func TestQuota_OnlyFilesWithOneNameMoveBetweenTrees(t *testing.T) {
 	c.uses(treeID(2), 30, 3)
 	c.ok(&fs.Create{Parent: 1, Name: "g", Ino: 7, Type: fs.TypeRegular, Time: 9}, put(7, 0, 11))
 	c.refused(fs.CodeQuota, move(1, "g", 2))
-	c.refused(fs.CodeCrossDevice, &fs.Rename{Parent: 1, Name: "e", NewParent: 2, NewName: "in", Flags: fs.RenameExchange, Time: 9})
+	c.refused(fs.CodeCrossDevice, &fs.Rename{Parent: 1, Name: "e", NewParent: 2, NewName: "in", Flags: fs.RenameExchange,
+		Time: 9})
 	c.ok(&fs.Rename{Parent: 1, Name: "g", NewParent: 2, NewName: "f", Flags: fs.RenameExchange, Time: 9})
 	c.uses(treeID(2), 11, 3)
 	c.ok(&fs.Link{Ino: 7, Parent: 2, Name: "twin", Time: 9})
@@ -194,8 +198,10 @@ func TestTreeQuota_IsDeletedWithItsDirectory(t *testing.T) {
 		c.make(fs.TypeDir, 2, 3, "e")
 		c.make(fs.TypeRegular, 3, 4, "f")
 		c.limit(fs.QuotaOf{Path: path}, 40, 0)
-		c.ok(put(4, 0, 30), &fs.Unlink{Parent: 3, Name: "f", Time: 9}, &fs.Rmdir{Parent: 2, Name: "e", Time: 9}, &fs.Rmdir{Parent: 1, Name: "d", Time: 9})
-		if list, err := c.view().Quotas(fs.QuotaID{}, 10, false); err != nil || len(list) != 1 || list[0].Path != "" || list[0].Used.Bytes != 30 {
+		c.ok(put(4, 0, 30), &fs.Unlink{Parent: 3, Name: "f", Time: 9}, &fs.Rmdir{Parent: 2, Name: "e", Time: 9},
+			&fs.Rmdir{Parent: 1, Name: "d", Time: 9})
+		if list, err := c.view().Quotas(fs.QuotaID{}, 10, false); err != nil || len(list) != 1 || list[0].Path != "" ||
+			list[0].Used.Bytes != 30 {
 			t.Errorf("%s: with an open file the quotas are %+v, %v", what, list, err)
 		}
 		for range 3 {
@@ -266,7 +272,8 @@ func TestQuota_CountsInodesThatAreRenamedBeforeTheScanVisitsThem(t *testing.T) {
 	}
 	c.make(fs.TypeDir, 2, 20, "s")
 	c.make(fs.TypeRegular, 20, 21, "f")
-	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/d"}, Change: fs.LimitChange{SetBytes: true, SetInodes: true, Limits: fs.Limits{Bytes: 15, Inodes: 2}}})
+	c.do(&command.SetQuota{Of: fs.QuotaOf{Path: "/d"}, Change: fs.LimitChange{SetBytes: true, SetInodes: true,
+		Limits: fs.Limits{Bytes: 15, Inodes: 2}}})
 	move := func(name, to string, dir fs.Ino) fs.Op {
 		return &fs.Rename{Parent: 2, Name: name, NewParent: dir, NewName: to, Time: 9}
 	}

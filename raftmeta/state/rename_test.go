@@ -135,7 +135,8 @@ func TestRename_AllCases(t *testing.T) {
 			if r.Err == fs.CodeOK && r.Results[0].Replaced.Ino != test.replaced {
 				t.Errorf("the result has the replaced inode %+v, want %d", r.Results[0].Replaced, test.replaced)
 			}
-			if changed := c.attr(1).Ctime == 500 || c.attr(test.dir).Ctime == 500; changed != (test.tree != "") && test.want == 0 {
+			if changed := c.attr(1).Ctime == 500 || c.attr(test.dir).Ctime == 500; changed != (test.tree != "") &&
+				test.want == 0 {
 				t.Errorf("the ctime of the directories has changed: %v", changed)
 			}
 		})
@@ -145,7 +146,8 @@ func TestRename_AllCases(t *testing.T) {
 func TestRename_UpdatesTheTimestampsOfAllInvolvedInodes(t *testing.T) {
 	c := newTree(t)
 	c.ok(&fs.Rename{Parent: 4, Name: "e", NewParent: 1, NewName: "p", Time: 500})
-	for ino, want := range map[fs.Ino][2]bool{1: {true, true}, 4: {true, true}, 5: {false, true}, 7: {false, true}, 6: {false, false}} {
+	for ino, want := range map[fs.Ino][2]bool{1: {true, true}, 4: {true, true}, 5: {false, true}, 7: {false, true},
+		6: {false, false}} {
 		a := c.attr(ino)
 		if got := [2]bool{a.Mtime == 500, a.Ctime == 500}; got != want {
 			t.Errorf("inode %d: mtime and ctime were set: %v, want %v", ino, got, want)

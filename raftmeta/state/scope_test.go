@@ -81,9 +81,11 @@ func TestBoundSession_CannotChangeInodesOutsideItsSubtree(t *testing.T) {
 		"exchange": {func(d, _ fs.Ino) fs.Op {
 			return &fs.Rename{Parent: d, Name: "f", NewParent: 4, NewName: "both", Flags: fs.RenameExchange}
 		}, "d"},
-		"setattr":      {func(_, f fs.Ino) fs.Op { return &fs.Setattr{Ino: f, Set: fs.SetMode, Mode: 0o600} }, "f"},
-		"setattr dir":  {func(d, _ fs.Ino) fs.Op { return &fs.Setattr{Ino: d, Set: fs.SetMode, Mode: 0o700} }, "d"},
-		"write":        {func(_, f fs.Ino) fs.Op { return &fs.Write{Ino: f, Extents: []fs.Extent{{Len: 1, Data: []byte("x")}}} }, "f"},
+		"setattr":     {func(_, f fs.Ino) fs.Op { return &fs.Setattr{Ino: f, Set: fs.SetMode, Mode: 0o600} }, "f"},
+		"setattr dir": {func(d, _ fs.Ino) fs.Op { return &fs.Setattr{Ino: d, Set: fs.SetMode, Mode: 0o700} }, "d"},
+		"write": {func(_, f fs.Ino) fs.Op {
+			return &fs.Write{Ino: f, Extents: []fs.Extent{{Len: 1, Data: []byte("x")}}}
+		}, "f"},
 		"allocate":     {func(_, f fs.Ino) fs.Op { return &fs.Allocate{Ino: f, Len: 5} }, "f"},
 		"clone from":   {func(_, f fs.Ino) fs.Op { return &fs.Clone{Src: f, Dst: 12, Len: 1} }, "f"},
 		"clone to":     {func(_, f fs.Ino) fs.Op { return &fs.Clone{Src: 12, Dst: f, Len: 1} }, "f"},
@@ -209,7 +211,8 @@ func TestBoundSession_KeepsAccessToOpenUnlinkedFiles(t *testing.T) {
 	s, own := c.bind(fs.Mount{Subtree: "/in"})
 	c.ok(&fs.Unlink{Parent: 3, Name: "f", Time: 5})
 	c.as(s, func() {
-		c.ok(&fs.Create{Parent: 2, Name: "t", Ino: own, Type: fs.TypeDir}, &fs.Create{Parent: own, Name: "t", Ino: own + 1, Type: fs.TypeRegular})
+		c.ok(&fs.Create{Parent: 2, Name: "t", Ino: own, Type: fs.TypeDir}, &fs.Create{Parent: own, Name: "t",
+			Ino: own + 1, Type: fs.TypeRegular})
 		c.ok(&fs.Unlink{Parent: own, Name: "t"}, &fs.Rmdir{Parent: 2, Name: "t"})
 	})
 	c.do(&command.Reap{Inos: []fs.Ino{own}, Extents: 9})
@@ -272,8 +275,10 @@ func TestMaps_IsTrueOnlyForExactlyTheGivenBytes(t *testing.T) {
 	c := newCluster(t)
 	c.file(2, "f")
 	info, other := c.info(100), c.info(100)
-	tx := c.newTx(&fs.Write{Ino: 2, Time: 5, Extents: []fs.Extent{{Off: 10, Len: 20, Blob: info.ID, BlobOff: 5}, {Off: 30, Len: 5, Blob: info.ID, BlobOff: 50},
-		{Off: 35, Len: 5, Blob: other.ID, BlobOff: 55}, {Off: 50, Len: 5, Blob: other.ID, BlobOff: 60}, {Off: 60, Len: 2, Data: []byte("ab")}}},
+	tx := c.newTx(&fs.Write{Ino: 2, Time: 5, Extents: []fs.Extent{{Off: 10, Len: 20, Blob: info.ID, BlobOff: 5},
+		{Off: 30, Len: 5, Blob: info.ID, BlobOff: 50},
+		{Off: 35, Len: 5, Blob: other.ID, BlobOff: 55}, {Off: 50, Len: 5, Blob: other.ID, BlobOff: 60},
+		{Off: 60, Len: 2, Data: []byte("ab")}}},
 		&fs.Write{Ino: 2, Time: 5, Extents: []fs.Extent{{Off: 20, Len: 2, Blob: other.ID, BlobOff: 99 - 1}}},
 		&fs.Write{Ino: 2, Time: 5, Extents: []fs.Extent{{Off: 20, Len: 2, Blob: info.ID, BlobOff: 15}}}) // the original bytes again, perhaps as three extents
 	tx.Blobs = []fs.BlobInfo{info, other}
@@ -315,12 +320,14 @@ func keys(t interface{ Fatal(...any) }, kv *state.Memory) map[string]string {
 // checkConfined compares the records before and after a transaction of a bound session. It returns
 // an error if a record of an inode outside the subtree was changed. beneath lists the inodes
 // inside.
-func checkConfined(w *world, cmd command.Command, before map[string]string, beneath map[fs.Ino]bool, reply state.Reply, after map[string]string) error {
+func checkConfined(w *world, cmd command.Command, before map[string]string, beneath map[fs.Ino]bool, reply state.Reply,
+	after map[string]string) error {
 	for key := range after {
 		ino := fs.Ino(binary.BigEndian.Uint64([]byte(key[1:])))
 		_, existed := before[string(binary.BigEndian.AppendUint64([]byte("i"), uint64(ino)))]
 		if after[key] != before[key] && existed && !beneath[ino] {
-			return fmt.Errorf("key %q of inode %d, which lies outside the subtree, was changed by %+v (%+v)", key, ino, cmd, reply.Tx)
+			return fmt.Errorf("key %q of inode %d, which lies outside the subtree, was changed by %+v (%+v)",
+				key, ino, cmd, reply.Tx)
 		}
 	}
 	for key := range before {
@@ -401,7 +408,8 @@ func TestBoundSession_ScopeChecksOfATransactionAreLimited(t *testing.T) {
 		var ops []fs.Op
 		for ; done < own.N && len(ops) < fs.TxOpsMax-1; done++ {
 			dir := own.From + fs.Ino(done)
-			ops = append(ops, &fs.Create{Parent: 2, Name: fmt.Sprint("d", done), Ino: dir, Type: fs.TypeDir, Time: 5}, &fs.Link{Ino: 10, Parent: dir, Name: "f", Time: 5})
+			ops = append(ops, &fs.Create{Parent: 2, Name: fmt.Sprint("d", done), Ino: dir, Type: fs.TypeDir, Time: 5},
+				&fs.Link{Ino: 10, Parent: dir, Name: "f", Time: 5})
 		}
 		c.ok(ops...)
 	}
@@ -425,7 +433,8 @@ func TestBoundSession_ScopeChecksOfATransactionAreLimited(t *testing.T) {
 
 // An operation whose effects omit its inode could be used on any inode.
 func TestScope_BindsEveryOperation(t *testing.T) {
-	for _, op := range []fs.Op{&fs.Create{Parent: 99}, &fs.Link{}, &fs.Unlink{}, &fs.Rmdir{}, &fs.Rename{}, &fs.Setattr{}, &fs.Write{}, &fs.Allocate{},
+	for _, op := range []fs.Op{&fs.Create{Parent: 99}, &fs.Link{}, &fs.Unlink{}, &fs.Rmdir{}, &fs.Rename{}, &fs.Setattr{},
+		&fs.Write{}, &fs.Allocate{},
 		&fs.Clone{}, &fs.Setxattr{}, &fs.Removexattr{}, &fs.Check{}, &fs.Remap{}} {
 		c := grove(t)
 		s, _ := c.bind(fs.Mount{Subtree: "/in"})

@@ -24,7 +24,8 @@ func striped(t *testing.T) (c *cluster, a, b fs.BlobID) {
 	c.store(2, 0, first)
 	c.store(2, 10, second)
 	c.do(&command.MakeStripe{
-		Data:   []command.SetReplicas{{Blob: first.ID, Remove: []fs.NodeID{"n2", "n3"}}, {Blob: second.ID, Remove: []fs.NodeID{"n1", "n3"}}},
+		Data: []command.SetReplicas{{Blob: first.ID, Remove: []fs.NodeID{"n2", "n3"}},
+			{Blob: second.ID, Remove: []fs.NodeID{"n1", "n3"}}},
 		Sums:   [][]byte{{1}, {2}},
 		Parity: []fs.BlobInfo{{ID: parity, Length: 10, Replicas: []fs.NodeID{"n3"}}},
 	})
@@ -104,8 +105,10 @@ func TestMakeStripe_RefusesWhatHasChanged(t *testing.T) {
 	old := c.info(10, "n1", "n2", "n3")
 	c.store(2, 20, old)
 	next := func(change func(*command.MakeStripe)) *command.MakeStripe {
-		m := &command.MakeStripe{Data: []command.SetReplicas{{Blob: old.ID, Remove: []fs.NodeID{"n2", "n3"}}}, Sums: [][]byte{{1}},
-			Parity: []fs.BlobInfo{{ID: fs.BlobID{Session: fs.ParitySession, Counter: 2}, Length: 10, Replicas: []fs.NodeID{"n4"}}}}
+		m := &command.MakeStripe{Data: []command.SetReplicas{{Blob: old.ID, Remove: []fs.NodeID{"n2", "n3"}}},
+			Sums: [][]byte{{1}},
+			Parity: []fs.BlobInfo{{ID: fs.BlobID{Session: fs.ParitySession, Counter: 2}, Length: 10,
+				Replicas: []fs.NodeID{"n4"}}}}
 		change(m)
 		return m
 	}
@@ -120,7 +123,9 @@ func TestMakeStripe_RefusesWhatHasChanged(t *testing.T) {
 		{"parity nowhere", fs.CodeConflict, func(m *command.MakeStripe) { m.Parity[0].Replicas = nil }},
 		{"parity of another length", fs.CodeInvalid, func(m *command.MakeStripe) { m.Parity[0].Length++ }},
 		{"parity that exists", fs.CodeExist, func(m *command.MakeStripe) { m.Parity[0].ID = parity }},
-		{"parity with the id of a mount's blob", fs.CodeInvalid, func(m *command.MakeStripe) { m.Parity[0].ID = fs.BlobID{Session: 1, Counter: 99} }},
+		{"parity with the id of a mount's blob", fs.CodeInvalid, func(m *command.MakeStripe) {
+			m.Parity[0].ID = fs.BlobID{Session: 1, Counter: 99}
+		}},
 		{"a blob in another stripe", fs.CodeExist, func(m *command.MakeStripe) { m.Data[0].Blob = a }},
 		{"no such blob", fs.CodeStale, func(m *command.MakeStripe) { m.Data[0].Blob.Counter = 99 }},
 		{"no checksums", fs.CodeInvalid, func(m *command.MakeStripe) { m.Sums = nil }},

@@ -11,11 +11,13 @@ import (
 const tokenID = "0123456789abcdef"
 
 func putToken(uses int, expires, now fs.Time) *command.PutToken {
-	return &command.PutToken{Token: fs.JoinToken{ID: tokenID, Role: "node", Expires: expires, Uses: uses}, Secret: fs.TokenHash{1}, Now: now}
+	return &command.PutToken{Token: fs.JoinToken{ID: tokenID, Role: "node", Expires: expires, Uses: uses},
+		Secret: fs.TokenHash{1}, Now: now}
 }
 
 func redeem(key byte, now fs.Time) *command.RedeemToken {
-	return &command.RedeemToken{Redemption: fs.Redemption{ID: tokenID, Secret: fs.TokenHash{1}, Role: "node", Key: fs.TokenHash{key}}, Now: now}
+	return &command.RedeemToken{Redemption: fs.Redemption{ID: tokenID, Secret: fs.TokenHash{1}, Role: "node",
+		Key: fs.TokenHash{key}}, Now: now}
 }
 
 func TestToken_CanBeUsedOnlyAsOftenAsItSays(t *testing.T) {

@@ -253,7 +253,8 @@ func TestCheckOperation_FailsTheTransactionIfTheVersionChanged(t *testing.T) {
 	c.file(2, "a")
 	v := c.attr(2).Version
 	touch := &fs.Setattr{Ino: 2, Time: 5}
-	if r := c.try(&fs.Check{Ino: 2, Version: v}, touch, &fs.Check{Ino: 2, Version: v}); r.Err != fs.CodeConflict || r.Failed != 2 {
+	if r := c.try(&fs.Check{Ino: 2, Version: v}, touch, &fs.Check{Ino: 2, Version: v}); r.Err != fs.CodeConflict ||
+		r.Failed != 2 {
 		t.Errorf("Check has missed a change in its own transaction: %+v", r)
 	}
 	if a := c.ok(&fs.Check{Ino: 2, Version: v}).Attr; a.Version != v {

@@ -127,7 +127,8 @@ func TestView_LayoutIsTruncatedAndContinued(t *testing.T) {
 	for ino, want := range map[fs.Ino][]int{2: {fs.LayoutMax, 10}, 3: {1, 1}} {
 		first, err := c.view().Layout(ino, 0, fs.SizeMax)
 		if err != nil || len(first.Extents) != want[0] || first.More == 0 {
-			t.Fatalf("inode %d: the first layout has %d extents and continues at %d, %v", ino, len(first.Extents), first.More, err)
+			t.Fatalf("inode %d: the first layout has %d extents and continues at %d, %v", ino,
+				len(first.Extents), first.More, err)
 		}
 		rest, err := c.view().Layout(ino, first.More, fs.SizeMax)
 		if err != nil || len(rest.Extents) != want[1] || rest.More != 0 || rest.Extents[0].Off < first.More {

@@ -19,12 +19,14 @@ func TestSetAside_IsCompletedAfterACrash(t *testing.T) {
 	for moved := range len(parts) + 1 {
 		dir := t.TempDir()
 		for _, part := range parts {
-			if err := errors.Join(os.Mkdir(filepath.Join(dir, part), 0o700), os.WriteFile(filepath.Join(dir, part, "f"), []byte(part), 0o600)); err != nil {
+			if err := errors.Join(os.Mkdir(filepath.Join(dir, part), 0o700), os.WriteFile(filepath.Join(dir, part, "f"),
+				[]byte(part), 0o600)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		const to = "before-now"
-		if err := errors.Join(durable.WriteFile(filepath.Join(dir, asideFile), []byte(to), 0o600), os.Mkdir(filepath.Join(dir, to), 0o700)); err != nil {
+		if err := errors.Join(durable.WriteFile(filepath.Join(dir, asideFile), []byte(to), 0o600),
+			os.Mkdir(filepath.Join(dir, to), 0o700)); err != nil {
 			t.Fatal(err)
 		}
 		for _, part := range parts[:moved] {
@@ -32,7 +34,8 @@ func TestSetAside_IsCompletedAfterACrash(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, Fail: func(err error) { t.Error(err) }})
+		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys,
+			Fail: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatalf("%d parts were moved: %v", moved, err)
 		}
@@ -60,7 +63,8 @@ func TestDiscard_IsCompletedAfterACrash(t *testing.T) {
 	for moved := range len(parts) + 2 {
 		dir := t.TempDir()
 		for _, part := range parts {
-			if err := errors.Join(os.Mkdir(filepath.Join(dir, part), 0o700), os.WriteFile(filepath.Join(dir, part, "f"), nil, 0o600)); err != nil {
+			if err := errors.Join(os.Mkdir(filepath.Join(dir, part), 0o700), os.WriteFile(filepath.Join(dir, part, "f"),
+				nil, 0o600)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -72,7 +76,8 @@ func TestDiscard_IsCompletedAfterACrash(t *testing.T) {
 			if err := Discard(dir); err != nil {
 				t.Fatal(err)
 			}
-		} else if err := errors.Join(durable.WriteFile(filepath.Join(dir, asideFile), []byte(discardPrefix), 0o600), os.Mkdir(filepath.Join(dir, discardPrefix), 0o700)); err != nil {
+		} else if err := errors.Join(durable.WriteFile(filepath.Join(dir, asideFile), []byte(discardPrefix), 0o600),
+			os.Mkdir(filepath.Join(dir, discardPrefix), 0o700)); err != nil {
 			t.Fatal(err)
 		}
 		for _, part := range parts[:moved%(len(parts)+1)] {
@@ -80,7 +85,8 @@ func TestDiscard_IsCompletedAfterACrash(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, Fail: func(err error) { t.Error(err) }})
+		store, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys,
+			Fail: func(err error) { t.Error(err) }})
 		if err != nil {
 			t.Fatalf("%d parts were moved: %v", moved, err)
 		}

@@ -13,7 +13,8 @@ import (
 
 func TestOpenDump_ReadsTheStateOfAnotherNode(t *testing.T) {
 	m := state.NewMemory()
-	init := &command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1, InlineMax: 8, SessionTimeout: 9, Founders: []fs.NodeInfo{{ID: "n1", Addr: "h:1"}}}
+	init := &command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1, InlineMax: 8, SessionTimeout: 9,
+		Founders: []fs.NodeInfo{{ID: "n1", Addr: "h:1"}}}
 	if reply, err := state.Apply(m, 1, init); err != nil || reply.Err != fs.CodeOK {
 		t.Fatal(reply, err)
 	}

@@ -22,7 +22,8 @@ import (
 const secret = "a secret that must not lie on the disk"
 
 func encryptionConfig(dir string, keys *keyring.Keys) Config {
-	return Config{Dir: dir, Keys: keys, Logger: slog.New(slog.DiscardHandler), SegmentBytes: 64 << 10, MemtableBytes: 1 << 20, Fail: func(error) {}}
+	return Config{Dir: dir, Keys: keys, Logger: slog.New(slog.DiscardHandler), SegmentBytes: 64 << 10,
+		MemtableBytes: 1 << 20, Fail: func(error) {}}
 }
 
 // fillStore writes the secret to each part of a store, and closes it.
@@ -40,12 +41,14 @@ func fillStore(t *testing.T, c Config) {
 	for i := range 5000 { // several records of a snapshot
 		err = errors.Join(err, o.Set(fmt.Appendf(nil, "k%d %s", i, secret), []byte(secret)))
 	}
-	err = errors.Join(err, s.Log.SetUint64([]byte("CurrentTerm"), 1), s.Log.StoreLogs(entries), s.State.Write(o, Position{Index: 1500, Term: 1}, nil))
+	err = errors.Join(err, s.Log.SetUint64([]byte("CurrentTerm"), 1), s.Log.StoreLogs(entries),
+		s.State.Write(o, Position{Index: 1500, Term: 1}, nil))
 	snap, readErr := s.State.Read()
 	if err = errors.Join(err, readErr); err != nil {
 		t.Fatal(err)
 	}
-	sink, err := s.Snapshots.Create(1, 1500, 1, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "h:1"}}}, 1, &raft.InmemTransport{})
+	sink, err := s.Snapshots.Create(1, 1500, 1, raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "h:1"}}}, 1,
+		&raft.InmemTransport{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +91,8 @@ func checkStore(t *testing.T, c Config) {
 		t.Fatal(err)
 	}
 	dump, err := io.ReadAll(content)
-	if err = errors.Join(err, content.Close()); err != nil || int64(len(dump)) != meta.Size || meta.Index != 1500 || len(meta.Configuration.Servers) != 1 {
+	if err = errors.Join(err, content.Close()); err != nil || int64(len(dump)) != meta.Size || meta.Index != 1500 ||
+		len(meta.Configuration.Servers) != 1 {
 		t.Errorf("the snapshot is %+v, and has %d bytes, %v", meta, len(dump), err)
 	}
 	if at, err := VerifyDump(bytes.NewReader(dump)); err != nil || at.Index != 1500 || !bytes.Contains(dump, []byte(secret)) {
@@ -162,7 +166,8 @@ func TestSwitchedOnEncryption_WithAClockThatIsBehindNeedsANewSnapshot(t *testing
 	}
 	old, later := filepath.Base(found[0]), "1-1500-9999999999999"
 	meta, err := os.ReadFile(filepath.Join(found[0], "meta.json"))
-	err = errors.Join(err, os.WriteFile(filepath.Join(found[0], "meta.json"), bytes.ReplaceAll(meta, []byte(old), []byte(later)), 0o600),
+	err = errors.Join(err, os.WriteFile(filepath.Join(found[0], "meta.json"), bytes.ReplaceAll(meta, []byte(old),
+		[]byte(later)), 0o600),
 		os.Remove(filepath.Join(found[0], "meta.crc")), os.Rename(found[0], filepath.Join(c.Dir, snapshotsDir, later)))
 	if err != nil {
 		t.Fatal(err)
@@ -188,7 +193,8 @@ func TestEncryptedStore_IsRefusedWithoutItsKeys(t *testing.T) {
 		t.Errorf("not encrypted: %v", found)
 	}
 	for name, keys := range map[string]*keyring.Keys{"none": nil, "others": storagetest.NewKeys()} {
-		if _, err := Open(encryptionConfig(dir, keys)); !errors.Is(err, fs.ErrCorrupt) || !bytes.Contains([]byte(err.Error()), []byte(keyring.Name)) {
+		if _, err := Open(encryptionConfig(dir, keys)); !errors.Is(err, fs.ErrCorrupt) ||
+			!bytes.Contains([]byte(err.Error()), []byte(keyring.Name)) {
 			t.Errorf("with the keys %s: %v", name, err)
 		}
 	}

@@ -14,8 +14,10 @@ func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, ahead := TermChange{Position{Index: 4, Term: 1}, Position{Index: 6, Term: 2}}, TermChange{Position{Index: 20, Term: 2}, Position{Index: 22, Term: 5}}
-	if err := errors.Join(h.Advance(Position{Index: 9, Term: 2}, first), h.Advance(Position{Index: 7, Term: 2}, first), h.Learn([]TermChange{ahead}), h.close()); err != nil {
+	first, ahead := TermChange{Position{Index: 4, Term: 1}, Position{Index: 6, Term: 2}},
+		TermChange{Position{Index: 20, Term: 2}, Position{Index: 22, Term: 5}}
+	if err := errors.Join(h.Advance(Position{Index: 9, Term: 2}, first), h.Advance(Position{Index: 7, Term: 2}, first),
+		h.Learn([]TermChange{ahead}), h.close()); err != nil {
 		t.Fatal(err)
 	}
 	if h, err = openHistory(dir); err != nil {

@@ -22,7 +22,9 @@ func TestRecover_BeginsAtTheStateIfThatKnowsTheMembers(t *testing.T) {
 	dir := t.TempDir()
 	open := func() *Store {
 		t.Helper()
-		s, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Fail: func(err error) { t.Error(err) }, MemtableBytes: 1 << 20, SegmentBytes: 1 << 20})
+		s, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Fail: func(err error) {
+			t.Error(err)
+		}, MemtableBytes: 1 << 20, SegmentBytes: 1 << 20})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +60,8 @@ func TestRecover_BeginsAtTheStateIfThatKnowsTheMembers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r.Begin != begin || (r.Members == nil) != (members == nil) || members != nil && (r.Members.Index != members.Index || !bytes.Equal(r.Members.Configuration, members.Configuration)) {
+		if r.Begin != begin || (r.Members == nil) != (members == nil) || members != nil &&
+			(r.Members.Index != members.Index || !bytes.Equal(r.Members.Configuration, members.Configuration)) {
 			t.Errorf("%s: Raft begins after entry %d with members %+v, want %d and %+v", what, r.Begin, r.Members, begin, members)
 		}
 		first, err := r.Snapshots.List()

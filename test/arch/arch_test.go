@@ -121,7 +121,8 @@ func TestPlantedViolation_IsReportedByItsRule(t *testing.T) {
 		"no catch-all packages":                                   {"cmd/internal/util/x.go": `package util`},
 		"libraries are used through their public interfaces":      {"fs/x.go": "package fs\n//go:linkname a b.a\nfunc a()"},
 		"a package has about 25 files at most":                    many,
-		"lines end at about 120 columns":                          {"fs/x.go": "package fs // " + strings.Repeat("x", columnsMax)},
+		"lines end at about 120 columns": {"fs/x.go": "package fs // " + strings.Repeat("x",
+			columnsMax)},
 	}
 	for _, rule := range Rules {
 		t.Run(rule.Name, func(t *testing.T) {
@@ -189,7 +190,8 @@ func TestUnknownFileInTheRoot_IsReported(t *testing.T) {
 func TestSources_ContainNoPathsOfAMachine(t *testing.T) {
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			if rel, relErr := filepath.Rel(root, name); relErr == nil && err == nil && rel != "." && skipDir(filepath.ToSlash(rel)) {
+			if rel, relErr := filepath.Rel(root, name); relErr == nil && err == nil && rel != "." &&
+				skipDir(filepath.ToSlash(rel)) {
 				return filepath.SkipDir
 			}
 			return err

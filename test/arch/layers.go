@@ -9,19 +9,26 @@ import (
 // layers assigns each package to a layer. A package may import packages of lower layers, and those
 // of its own layer that sameLayer lists.
 var layers = map[string]int{
-	"fs": 0, "fs/spans": 0, "fs/wire": 0, "fs/tables": 0, "fs/retry": 0, "fs/durable": 0, "fs/keyring": 0, "fs/buffers": 0, "fs/lazycontext": 0, "fs/broadcast": 0, "raftmeta/command": 0, "raftmeta/metapb": 0, "raftmeta/hclogger": 0, "blob/blobpb": 0, "cluster/clusterpb": 0, "cluster/sockowner": 0,
+	"fs": 0, "fs/spans": 0, "fs/wire": 0, "fs/tables": 0, "fs/retry": 0, "fs/durable": 0, "fs/keyring": 0,
+	"fs/buffers": 0, "fs/lazycontext": 0, "fs/broadcast": 0, "raftmeta/command": 0, "raftmeta/metapb": 0,
+	"raftmeta/hclogger": 0, "blob/blobpb": 0, "cluster/clusterpb": 0, "cluster/sockowner": 0,
 
-	"raftmeta/state": 1, "raftmeta/state/statetest": 1, "raftmeta/metarpc": 1, "raftmeta/reservations": 1, "raftmeta/space": 1, "raftmeta/storage": 1, "fs/lease": 1, "raftmeta/leases": 1, "raftmeta/consensus": 1, "fs/lock": 1, "raftmeta/changes": 1,
+	"raftmeta/state": 1, "raftmeta/state/statetest": 1, "raftmeta/metarpc": 1, "raftmeta/reservations": 1,
+	"raftmeta/space": 1, "raftmeta/storage": 1, "fs/lease": 1, "raftmeta/leases": 1, "raftmeta/consensus": 1,
+	"fs/lock": 1, "raftmeta/changes": 1,
 	"cluster": 1, "cluster/pki": 1, "cluster/placement": 1, "cluster/rpcerr": 1, "cluster/directcall": 1,
-	"blob": 1, "blob/badgerstore": 1, "blob/memstore": 1, "blob/blobrpc": 1, "blob/blobtest": 1, "blob/diskcache": 1, "blob/disks": 1, "blob/stripe": 1,
+	"blob": 1, "blob/badgerstore": 1, "blob/memstore": 1, "blob/blobrpc": 1, "blob/blobtest": 1, "blob/diskcache": 1,
+	"blob/disks": 1, "blob/stripe": 1,
 
-	"fs/vfs/blobcache": 1, "fs/vfs/dirty": 1, "fs/vfs/session": 1, "fs/vfs/mapped": 1, "fs/vfs/locktable": 1, "fs/vfs/atime": 1, "fs/vfs/uplink": 1,
+	"fs/vfs/blobcache": 1, "fs/vfs/dirty": 1, "fs/vfs/session": 1, "fs/vfs/mapped": 1, "fs/vfs/locktable": 1,
+	"fs/vfs/atime": 1, "fs/vfs/uplink": 1,
 	"fs/vfs/tasks": 1, "fs/vfs/journal": 1, "fs/vfs/reservation": 1,
 
 	"fs/vfs": 2, "fs/vfs/cache": 2, "fs/vfs/client": 2, "fs/vfs/writeback": 2, "fs/vfs/locks": 2, "fs/vfs/blobreader": 2,
 	"raftmeta": 2, "raftmeta/leader": 2, "raftmeta/memleader": 2, "blob/catalog": 2, "blob/replica": 2, "blob/compact": 2,
 
-	"fs/fusefs": 3, "fs/fusefs/dispatch": 1, "fs/access": 3, "fs/rest": 3, "fs/webdav": 3, "fs/s3server": 3, "fs/treecopy": 3, "fs/csi": 3,
+	"fs/fusefs": 3, "fs/fusefs/dispatch": 1, "fs/access": 3, "fs/rest": 3, "fs/webdav": 3, "fs/s3server": 3,
+	"fs/treecopy": 3, "fs/csi": 3,
 }
 
 // All packages below cmd/ are in layerCmd, and all below test/ in layerTest.

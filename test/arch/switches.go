@@ -32,7 +32,8 @@ func CheckSwitches(packages []Package) (bad []string) {
 						continue
 					}
 					if missing := set.missing(s, p.Path, all); len(missing) > 0 {
-						bad = append(bad, fmt.Sprintf("%s: the switch lacks %s", f.Set.Position(s.Pos()), strings.Join(missing, ", ")))
+						bad = append(bad, fmt.Sprintf("%s: the switch lacks %s", f.Set.Position(s.Pos()),
+							strings.Join(missing, ", ")))
 					}
 				}
 			}

@@ -21,7 +21,8 @@ func CheckTopLevel(fsys fs.FS, ignored []string) ([]string, error) {
 	for _, e := range entries {
 		name := e.Name()
 		if !strings.HasPrefix(name, ".") && !slices.Contains(topLevel, name) && !slices.Contains(ignored, name) {
-			bad = append(bad, name+" must not be in the root, only "+strings.Join(topLevel, ", ")+" and names that start with a dot")
+			bad = append(bad, name+" must not be in the root, only "+strings.Join(topLevel,
+				", ")+" and names that start with a dot")
 		}
 	}
 	return bad, nil

@@ -33,7 +33,8 @@ func BenchmarkCoding(b *testing.B) {
 		c.WaitFormed(6)
 		m := c.Mount()
 		m.Sh(time.Minute, "mkdir coded plain")
-		if err := errors.Join(c.Dfs(c.Addrs(), "policy", "set", "/coded", "--code", "4+2").Failure(), c.Dfs(c.Addrs(), "policy", "set", "/plain", "--code", "off").Failure()); err != nil {
+		if err := errors.Join(c.Dfs(c.Addrs(), "policy", "set", "/coded", "--code", "4+2").Failure(),
+			c.Dfs(c.Addrs(), "policy", "set", "/plain", "--code", "off").Failure()); err != nil {
 			b.Fatal(err)
 		}
 		writeCodingFiles(b, m, "plain", codingSample, func(int) {})

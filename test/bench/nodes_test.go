@@ -68,8 +68,9 @@ func measure(b *testing.B, c *harness.Cluster, f *harness.Fabric) map[string]usa
 	b.Helper()
 	all := map[string]usage{}
 	for _, n := range c.Nodes {
-		all[n.Name] = usage{network: float64(f.Traffic(n)), metadata: size(b, filepath.Join(n.Data, "meta")), blobs: size(b, filepath.Join(n.Data, "blobs")),
-			cpu: n.CPU()}
+		all[n.Name] = usage{network: float64(f.Traffic(n)), metadata: size(b, filepath.Join(n.Data, "meta")),
+			blobs: size(b, filepath.Join(n.Data, "blobs")),
+			cpu:   n.CPU()}
 	}
 	return all
 }
@@ -105,7 +106,8 @@ func average(b *testing.B, c *harness.Cluster, from, to map[string]usage) map[st
 	for _, n := range s.Nodes {
 		kind := kindOf(&n)
 		was, is, u := from[string(n.ID)], to[string(n.ID)], sum[kind]
-		sum[kind] = usage{u.network + is.network - was.network, u.metadata + is.metadata - was.metadata, u.blobs + is.blobs - was.blobs, u.cpu + is.cpu - was.cpu}
+		sum[kind] = usage{u.network + is.network - was.network, u.metadata + is.metadata - was.metadata,
+			u.blobs + is.blobs - was.blobs, u.cpu + is.cpu - was.cpu}
 		count[kind]++
 	}
 	for kind, u := range sum {

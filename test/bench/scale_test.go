@@ -20,7 +20,8 @@ import (
 
 var (
 	scaleFiles   = flag.Int("scale.files", 100_000, "number of files for BenchmarkScale; a multiple of 2000")
-	scaleCluster = flag.String("scale.cluster", "", "RPC addresses of a running cluster: BenchmarkScale makes the files there, and measures nothing else")
+	scaleCluster = flag.String("scale.cluster", "",
+		"RPC addresses of a running cluster: BenchmarkScale makes the files there, and measures nothing else")
 )
 
 const (
@@ -83,7 +84,8 @@ func fullDir(s *harness.MetaSession, parent fs.Ino, dir int) []fs.Op {
 	for file := range scaleDirFiles {
 		ino := s.NewIno()
 		ops = append(ops, create(self, fmt.Sprint("file", file), ino, fs.TypeRegular),
-			&fs.Write{Ino: ino, Extents: []fs.Extent{{Len: uint64(len(scaleData)), Data: []byte(scaleData)}}, Time: fs.TimeOf(time.Now())})
+			&fs.Write{Ino: ino, Extents: []fs.Extent{{Len: uint64(len(scaleData)), Data: []byte(scaleData)}},
+				Time: fs.TimeOf(time.Now())})
 	}
 	return ops
 }

@@ -29,8 +29,10 @@ var fileKinds = []fileKind{
 	{"log", []string{"meta/wal/*.wal"}},
 	{"votes", []string{"meta/wal/wal-meta.db"}},
 	{"state", []string{"meta/state/db-*/*.sst", "meta/state/db-*/*.mem", "meta/state/db-*/*.vlog", "meta/state/db-*/MANIFEST"}},
-	{"small files", []string{"NODE", "scrub", "bootstrap-promise.json", "PROBE", "*/PROBE", "blobs/FORMAT", "*/LOCK", "*/*/LOCK", "*/*/*/LOCK", "meta/cluster",
-		"meta/ballast", "meta/wal/mark", "meta/wal/seal", "meta/state/CURRENT", "*/*/KEYREGISTRY", "*/*/*/KEYREGISTRY", "*/*/DISCARD", "*/*/*/DISCARD"}},
+	{"small files", []string{"NODE", "scrub", "bootstrap-promise.json", "PROBE", "*/PROBE", "blobs/FORMAT", "*/LOCK",
+		"*/*/LOCK", "*/*/*/LOCK", "meta/cluster",
+		"meta/ballast", "meta/wal/mark", "meta/wal/seal", "meta/state/CURRENT", "*/*/KEYREGISTRY", "*/*/*/KEYREGISTRY",
+		"*/*/DISCARD", "*/*/*/DISCARD"}},
 	{"snapshots", []string{"meta/snapshots/*/*"}}, // last, because the first snapshot takes some time
 }
 
@@ -49,7 +51,8 @@ type bitrot struct {
 func TestBitrot_IsRepairedAndNobodyReadsIt(t *testing.T) {
 	t.Parallel()
 	mustRun(t)
-	c := harness.StartClusterOnDisks(t, 3, diskBytes, "--garbage-grace", "1s", "--session-timeout", "3s", "--sweep-interval", "1s")
+	c := harness.StartClusterOnDisks(t, 3, diskBytes, "--garbage-grace", "1s", "--session-timeout", "3s",
+		"--sweep-interval", "1s")
 	b := &bitrot{newRun(t, c, c.Mount(), c.Mount()), map[string]map[string]int{}, 0}
 	b.provokeSnapshots()
 	kinds := slices.DeleteFunc(slices.Clone(fileKinds), func(k fileKind) bool { return !strings.Contains(k.name, *only) })
@@ -84,7 +87,8 @@ for _ in range(320):
     os.setxattr(f, "user.a", os.urandom(60000))
     os.fsync(f)
 `
-	if err := (harness.Command{Dir: b.mounts[0].Dir, Argv: []string{"python3", "-c", script}, Timeout: patience}).Exec().Failure(); err != nil {
+	if err := (harness.Command{Dir: b.mounts[0].Dir, Argv: []string{"python3", "-c", script},
+		Timeout: patience}).Exec().Failure(); err != nil {
 		b.t.Fatal(err)
 	}
 }
@@ -169,7 +173,8 @@ func (b *bitrot) flipOne(n *harness.Node, k fileKind) {
 	})
 	content = content[:min(len(bytes.TrimRight(content, "\x00"))+8, len(content))]
 	at := b.chance.IntN(len(content))
-	b.t.Logf("%s %s: flip a bit of byte %d of %d in %s", time.Now().Format("05.0"), n.Name, at, len(content), strings.TrimPrefix(path, n.Data+"/"))
+	b.t.Logf("%s %s: flip a bit of byte %d of %d in %s", time.Now().Format("05.0"), n.Name, at, len(content),
+		strings.TrimPrefix(path, n.Data+"/"))
 	b.flip(path, int64(at), 1<<b.chance.IntN(8))
 }
 
@@ -239,7 +244,8 @@ func (b *bitrot) waitWhole(n *harness.Node) (outcome string) {
 			return fmt.Errorf("%d of %d voters are alive", alive, voters)
 		}
 		if s.Upkeep.ScrubBegan.Std().Before(began) {
-			return errors.Join(errors.New("the check of all blobs has not begun"), b.cluster.Dfs(n.RPC, "scrub", "--now").Failure())
+			return errors.Join(errors.New("the check of all blobs has not begun"),
+				b.cluster.Dfs(n.RPC, "scrub", "--now").Failure())
 		}
 		if u := s.Upkeep; u.Missing > 0 || u.ScrubDone < 1 {
 			return fmt.Errorf("%s lacks %d blobs; it has checked %.0f%%", n.Name, u.Missing, 100*u.ScrubDone)

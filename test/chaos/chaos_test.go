@@ -35,7 +35,8 @@ func TestChaos_LosesNothingSynced(t *testing.T) {
 	if !slices.ContainsFunc(everyFault(), func(f fault) bool { return strings.Contains(f.name, *only) }) {
 		return // it may be the name of an operator's task
 	}
-	c, fabric := harness.StartNetnsClusterOnDisks(t, 3, diskBytes, "--garbage-grace", "1s", "--session-timeout", "3s", "--scrub-interval", "1s")
+	c, fabric := harness.StartNetnsClusterOnDisks(t, 3, diskBytes, "--garbage-grace", "1s", "--session-timeout", "3s",
+		"--scrub-interval", "1s")
 	x := &chaos{run: newRun(t, c, c.MountAt(mountHost(0)), c.MountAt(mountHost(1))), fabric: fabric, impact: map[string]*impact{}}
 	for range cmp.Or(*cycles, 3) {
 		faults := x.draw()
@@ -47,7 +48,8 @@ func TestChaos_LosesNothingSynced(t *testing.T) {
 	t.Logf("%d records acknowledged, none of them lost; %d other records lost, %d operations failed", x.acked, x.lost, x.failed)
 	for _, f := range everyFault() {
 		if i := x.impact[f.name]; i != nil {
-			t.Logf("%-28s %3d times, meanwhile %6d records acknowledged, %4d operations failed", f.name, i.times, i.acked, i.failed)
+			t.Logf("%-28s %3d times, meanwhile %6d records acknowledged, %4d operations failed", f.name,
+				i.times, i.acked, i.failed)
 		}
 	}
 }

@@ -36,7 +36,8 @@ func TestCheck_FindsWhatIsLostOrWrong(t *testing.T) {
 	intact := string(data)
 	for name, content := range map[string]string{
 		"empty": "", "without its end": intact[:5], "with a flipped bit": intact[:10] + "\x00" + intact[11:],
-		"with something behind its end": intact + "more", "without its beginning": intact[1:], "without its first record": intact[first:],
+		"with something behind its end": intact + "more", "without its beginning": intact[1:],
+		"without its first record": intact[first:],
 	} {
 		if err := os.WriteFile(victim, []byte(content), 0o600); err != nil {
 			t.Fatal(err)

@@ -86,7 +86,8 @@ func (c *crew) waitForProgress() {
 // check compares what a mount shows with the notes.
 func (c *crew) check(mount string) *findings {
 	c.t.Helper()
-	r := harness.Command{Argv: []string{"/proc/self/exe", mount, c.notes}, Env: []string{jobEnv + "=check"}, Timeout: patience}.Exec()
+	r := harness.Command{Argv: []string{"/proc/self/exe", mount, c.notes}, Env: []string{jobEnv + "=check"},
+		Timeout: patience}.Exec()
 	if err := r.Failure(); err != nil {
 		c.t.Fatalf("check: %v", err)
 	}

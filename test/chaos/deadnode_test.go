@@ -22,7 +22,8 @@ const replaceAfter = 2 * time.Second
 func TestDeadNode_IsReplacedUnderLoad(t *testing.T) {
 	t.Parallel()
 	mustRun(t)
-	c := harness.StartCluster(t, 5, "--replace-after", replaceAfter.String(), "--garbage-grace", "1s", "--session-timeout", "3s", "--sweep-interval", "1s")
+	c := harness.StartCluster(t, 5, "--replace-after", replaceAfter.String(), "--garbage-grace", "1s",
+		"--session-timeout", "3s", "--sweep-interval", "1s")
 	r := newRun(t, c, c.Mount(), c.Mount())
 	bytes := int64(*gib * (1 << 30))
 	sum := r.mounts[0].Sh(time.Hour, fmt.Sprintf("head -c %d /dev/urandom >bulk; sync bulk .; sha256sum bulk", bytes))

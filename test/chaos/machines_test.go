@@ -55,7 +55,9 @@ func (x *operator) addNode() {
 	added.Start()
 	x.nodes = append(slices.Clone(x.nodes), added)
 	harness.Eventually(x.t, patience, func() error {
-		if !slices.ContainsFunc(show[fs.Status](x, "status").Nodes, func(n fs.NodeStatus) bool { return string(n.ID) == added.Name && n.Storing }) {
+		if !slices.ContainsFunc(show[fs.Status](x, "status").Nodes, func(n fs.NodeStatus) bool {
+			return string(n.ID) == added.Name && n.Storing
+		}) {
 			return fmt.Errorf("%s stores no data", added.Name)
 		}
 		return nil
@@ -161,7 +163,9 @@ func (x *operator) awaitDisk(d *harness.Disk, want fs.DiskState) {
 	x.t.Helper()
 	harness.Eventually(x.t, patience, func() error {
 		s, err := x.cluster.Status(x.diskNode)
-		if err == nil && !slices.ContainsFunc(s.Disks, func(is fs.DiskStatus) bool { return is.Path == d.Dir && is.State == want }) {
+		if err == nil && !slices.ContainsFunc(s.Disks, func(is fs.DiskStatus) bool {
+			return is.Path == d.Dir && is.State == want
+		}) {
 			err = fmt.Errorf("the state of %s is not %q: %+v", d.Dir, want, s.Disks)
 		}
 		return err

@@ -72,7 +72,9 @@ var risks = []task{
 func TestChaos_OperatorLosesNothing(t *testing.T) {
 	t.Parallel()
 	mustRun(t)
-	if *only != "" && !slices.ContainsFunc(slices.Concat(chores, risks), func(k task) bool { return strings.Contains(k.name, *only) }) {
+	if *only != "" && !slices.ContainsFunc(slices.Concat(chores, risks), func(k task) bool {
+		return strings.Contains(k.name, *only)
+	}) {
 		if !slices.ContainsFunc(everyFault(), func(f fault) bool { return strings.Contains(f.name, *only) }) {
 			t.Fatalf("no fault or task has %q in its name", *only)
 		}
@@ -95,7 +97,8 @@ func TestChaos_OperatorLosesNothing(t *testing.T) {
 	for _, k := range slices.Concat(chores, risks) {
 		if took := x.took[k.name]; took != nil {
 			slices.Sort(took)
-			t.Logf("%-28s %3d times, median %.1fs, at most %.1fs", k.name, len(took), took[len(took)/2].Seconds(), slices.Max(took).Seconds())
+			t.Logf("%-28s %3d times, median %.1fs, at most %.1fs", k.name, len(took), took[len(took)/2].Seconds(),
+				slices.Max(took).Seconds())
 		}
 	}
 	t.Logf("%d records acknowledged and %d changes of the tree, none of them lost; %d snapshots and %d restored backups compared; fsck found something %d times, and so did doctor",
@@ -111,7 +114,8 @@ func newOperator(t *testing.T) *operator {
 	plain.Start()
 	diskNode.Start()
 	c.WaitFormed(len(c.Nodes))
-	x := &operator{run: newRun(t, c, c.Mount(), c.Mount()), diskNode: diskNode, disks: disks, policies: map[string]fs.Policy{}, took: map[string][]time.Duration{}}
+	x := &operator{run: newRun(t, c, c.Mount(), c.Mount()), diskNode: diskNode, disks: disks,
+		policies: map[string]fs.Policy{}, took: map[string][]time.Duration{}}
 	x.pause = 300 * time.Millisecond // snapshots and backups keep what the writers write
 	x.tree = newTree(t, x.chance, x.mounts)
 	x.backups.place = filepath.Join(c.Dir, "backups")
@@ -124,7 +128,9 @@ func newOperator(t *testing.T) *operator {
 // occurs equally often.
 func (x *operator) draw(deck *[]task, all []task, n int) []task {
 	if len(*deck) == 0 {
-		*deck = slices.DeleteFunc(slices.Clone(all), func(k task) bool { return k.long && *cycles == 0 || !strings.Contains(k.name, *only) })
+		*deck = slices.DeleteFunc(slices.Clone(all), func(k task) bool {
+			return k.long && *cycles == 0 || !strings.Contains(k.name, *only)
+		})
 		x.shuffle(*deck)
 	}
 	n = min(n, len(*deck))
@@ -205,7 +211,8 @@ func show[T any](x *operator, args ...string) T {
 type finding struct{ Name, Cause string }
 
 // aboutCopies lists the findings of doctor that say that copies are missing, or cannot be reached.
-var aboutCopies = []string{"under-replicated", "no-place", "node-down", "node-suspect", "node-silent", "disk-failed", "disk-hangs",
+var aboutCopies = []string{"under-replicated", "no-place", "node-down", "node-suspect", "node-silent",
+	"disk-failed", "disk-hangs",
 	"no-disk", "replicas-missing", "replica-lost", "data-unavailable"}
 
 // examine returns an error if fsck finds something. Then doctor must name a cause, just before or just

@@ -52,7 +52,8 @@ func lastRecord(file string, data []byte) (last int, err error) {
 		case !whole && bytes.HasPrefix(want, rest):
 			return last, err
 		default:
-			return last, fmt.Errorf("%d bytes; from byte %d on they are %.40q, want record %d", len(data), len(data)-len(rest), rest, n)
+			return last, fmt.Errorf("%d bytes; from byte %d on they are %.40q, want record %d", len(data),
+				len(data)-len(rest), rest, n)
 		}
 	}
 	return last, err

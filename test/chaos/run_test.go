@@ -54,7 +54,8 @@ func newRun(t *testing.T, c *harness.Cluster, mounts ...*harness.Mount) *run {
 		chosen = rand.Uint64()
 	}
 	t.Logf("seed %d", chosen)
-	r := &run{t: t, cluster: c, nodes: c.Nodes, mounts: mounts, chance: rand.New(rand.NewPCG(chosen, 0)), notes: filepath.Join(c.Dir, "notes")}
+	r := &run{t: t, cluster: c, nodes: c.Nodes, mounts: mounts, chance: rand.New(rand.NewPCG(chosen, 0)),
+		notes: filepath.Join(c.Dir, "notes")}
 	if err := os.Mkdir(r.notes, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +118,8 @@ func (r *run) check() {
 func (r *run) judge(f *findings) int {
 	r.t.Helper()
 	if len(f.Wrong) > 0 {
-		r.t.Fatalf("after round %d %d things are wrong:\n%s", r.round, len(f.Wrong), strings.Join(f.Wrong[:min(len(f.Wrong), 10)], "\n"))
+		r.t.Fatalf("after round %d %d things are wrong:\n%s", r.round, len(f.Wrong),
+			strings.Join(f.Wrong[:min(len(f.Wrong), 10)], "\n"))
 	}
 	return f.Lost
 }

@@ -23,7 +23,8 @@ func fromRoot(name string) string { return path.Join("/", treeDir, name) }
 func (x *operator) setPolicy(dir string, p fs.Policy) {
 	x.t.Helper()
 	args := []string{"policy", "set", pick(x.chance, x.mounts).Path(fromRoot(dir))}
-	for flag, value := range map[string]string{"--replicas": strconv.Itoa(p.Replicas), "--code": p.Code, "--compress": p.Compress} {
+	for flag, value := range map[string]string{"--replicas": strconv.Itoa(p.Replicas), "--code": p.Code,
+		"--compress": p.Compress} {
 		if value != "" && value != "0" {
 			args = append(args, flag, value)
 		}
@@ -67,7 +68,8 @@ func (x *operator) changePolicy() func() {
 	if _, has := x.policies[fromRoot(dir)]; has && x.chance.IntN(3) == 0 {
 		x.removePolicy(dir)
 	} else {
-		x.setPolicy(dir, pick(x.chance, []fs.Policy{{Replicas: 2}, {Replicas: 3}, {Compress: fs.PolicyOn}, {Replicas: 2, Compress: fs.PolicyOff}, {Code: "2+2"}, {Code: fs.PolicyOff}}))
+		x.setPolicy(dir, pick(x.chance, []fs.Policy{{Replicas: 2}, {Replicas: 3}, {Compress: fs.PolicyOn},
+			{Replicas: 2, Compress: fs.PolicyOff}, {Code: "2+2"}, {Code: fs.PolicyOff}}))
 	}
 	return x.awaitPolicies
 }
@@ -162,14 +164,16 @@ func (x *operator) setQuota() func() {
 		harness.Eventually(x.t, patience, func() error {
 			list := show[[]fs.Quota](x, "quota", "ls")
 			if !slices.ContainsFunc(list, func(q fs.Quota) bool {
-				return q.Path == dir && q.State == fs.QuotaCounted && q.Used.Inodes == inodes && least <= q.Used.Bytes && q.Used.Bytes <= most
+				return q.Path == dir && q.State == fs.QuotaCounted && q.Used.Inodes == inodes && least <= q.Used.Bytes &&
+					q.Used.Bytes <= most
 			}) {
 				return fmt.Errorf("%s has %d inodes with %d to %d bytes, but the quotas are %+v", dir, inodes, least, most, list)
 			}
 			return nil
 		})
 		x.dfs("quota", "set", dir, "--inodes", fmt.Sprint(inodes))
-		r := harness.Command{Argv: []string{"touch", pick(x.chance, x.mounts).Path(dir + "/more")}, Env: []string{"LC_ALL=C"}}.Exec()
+		r := harness.Command{Argv: []string{"touch", pick(x.chance, x.mounts).Path(dir + "/more")},
+			Env: []string{"LC_ALL=C"}}.Exec()
 		if !strings.Contains(r.Err, "quota exceeded") {
 			x.t.Fatalf("round %d: one more file in %s: %v", x.round, dir, cmp.Or(r.Err, "no error"))
 		}

@@ -59,7 +59,8 @@ func newTree(t *testing.T, chance *rand.Rand, mounts []*harness.Mount) *tree {
 	for _, dir := range allDirs {
 		x.files[dir] = file{mode: 0o755, dir: true}
 	}
-	mounts[0].Sh(patience, fmt.Sprintf("mkdir %[1]s; cd %[1]s; mkdir -m 755 %s; echo 0 >version; sync version . ..", treeDir, strings.Join(allDirs, " ")))
+	mounts[0].Sh(patience, fmt.Sprintf("mkdir %[1]s; cd %[1]s; mkdir -m 755 %s; echo 0 >version; sync version . ..",
+		treeDir, strings.Join(allDirs, " ")))
 	x.record()
 	return x
 }
@@ -81,7 +82,8 @@ func (x *tree) change(script string, stdin []byte, changed ...string) {
 	script = fmt.Sprintf(`umask 022; mark() { echo "$1" >version.new; sync version.new; mv version.new version; sync .; }
 		mark "%d changing"; %s; mark %d`, x.version(), script, x.version()+1)
 	m := pick(x.chance, x.mounts)
-	if err := (harness.Command{Dir: m.Path(treeDir), Argv: []string{"sh", "-ec", script}, Stdin: string(stdin), Timeout: patience}).Exec().Failure(); err != nil {
+	if err := (harness.Command{Dir: m.Path(treeDir), Argv: []string{"sh", "-ec", script}, Stdin: string(stdin),
+		Timeout: patience}).Exec().Failure(); err != nil {
 		x.t.Fatalf("on %s: %s: %v", m.Dir, script, err)
 	}
 	x.record(changed...)
@@ -116,7 +118,8 @@ func (x *tree) write(name string, at, n, piece int) {
 	x.t.Helper()
 	old, more := x.files[name], x.noise(n)
 	x.files[name] = regular(cmp.Or(old.mode, 0o644), slices.Concat(old.data[:at], more, old.data[min(at+n, len(old.data)):]))
-	x.change(fmt.Sprintf("dd of=%s seek=%d bs=%d iflag=fullblock oflag=seek_bytes,sync conv=notrunc status=none", name, at, piece), more, name)
+	x.change(fmt.Sprintf("dd of=%s seek=%d bs=%d iflag=fullblock oflag=seek_bytes,sync conv=notrunc status=none", name,
+		at, piece), more, name)
 }
 
 func (x *tree) punch(name string, at, n int) {
@@ -159,7 +162,9 @@ const userFilesMax = 12
 // changeAtRandom does what users do.
 func (x *tree) changeAtRandom() {
 	x.t.Helper()
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(x.files)), func(name string) bool { return !strings.HasPrefix(path.Base(name), userFile) })
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(x.files)), func(name string) bool {
+		return !strings.HasPrefix(path.Base(name), userFile)
+	})
 	fresh := x.newName(pick(x.chance, userDirs), userFile)
 	if len(names) == 0 || len(names) < userFilesMax && x.chance.IntN(3) == 0 {
 		x.create(fresh, 1+x.chance.IntN(pick(x.chance, []int{4 << 10, 200 << 10, 2 << 20})))
@@ -196,7 +201,8 @@ type span struct{ first, last int }
 
 // compare returns an error unless root has the tree in one of some versions.
 func (x *tree) compare(root string, want span) error {
-	r := harness.Command{Argv: []string{"bash", "-eo", "pipefail", "-c", `cd "$0"; ` + listScript, path.Join(root, treeDir)}, Timeout: patience}.Exec()
+	r := harness.Command{Argv: []string{"bash", "-eo", "pipefail", "-c",
+		`cd "$0"; ` + listScript, path.Join(root, treeDir)}, Timeout: patience}.Exec()
 	if err := r.Failure(); err != nil {
 		return fmt.Errorf("read %s: %w", root, err)
 	}

@@ -33,12 +33,14 @@ func writeUntilEOF(mount, notesPath string, pause time.Duration) error {
 	if err != nil {
 		return err
 	}
-	w := &writer{mount: mount, dir: filepath.Base(notesPath), notes: notes, pause: pause, began: time.Now(), ended: make(chan struct{})}
+	w := &writer{mount: mount, dir: filepath.Base(notesPath), notes: notes, pause: pause, began: time.Now(),
+		ended: make(chan struct{})}
 	if err := errors.Join(os.Mkdir(w.path(w.dir), 0o755), w.syncDir(w.dir), w.syncDir(".")); err != nil {
 		return err
 	}
 	var all sync.WaitGroup
-	for kind, write := range map[string]func(file string) error{"appended": w.appendTo, replaced: w.replace, "created": w.create} {
+	for kind, write := range map[string]func(file string) error{"appended": w.appendTo, replaced: w.replace,
+		"created": w.create} {
 		for worker := range 2 {
 			all.Go(func() { w.repeat(fmt.Sprintf("%s/%s%d", w.dir, kind, worker), write) })
 		}

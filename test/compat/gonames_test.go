@@ -42,7 +42,8 @@ func TestExportedGoNames_StillCompile(t *testing.T) {
 		for line := range strings.Lines(harness.Shell(t, buildTime, "../..", tool+" -m -incompatible "+names+" dfs")) {
 			line = strings.TrimSpace(line)
 			change := changedType.FindStringSubmatch(line)
-			if strings.HasPrefix(line, "- ") && !unpromised.MatchString(line) && (change == nil || now.resolve(change[1]) != now.resolve(change[2])) {
+			if strings.HasPrefix(line, "- ") && !unpromised.MatchString(line) &&
+				(change == nil || now.resolve(change[1]) != now.resolve(change[2])) {
 				t.Errorf("since %s: %s", r.Commit, line)
 			}
 		}
@@ -73,7 +74,9 @@ func load(t *testing.T, dir string) typeNames {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		files[path] = file
 	}
-	packages := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
+	packages := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
+		return os.Open(files[path])
+	})
 	all := typeNames{}
 	for path, file := range files {
 		if !strings.HasPrefix(path, "dfs/") || file == "" {

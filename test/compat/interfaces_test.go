@@ -31,7 +31,8 @@ func (c *cluster) interfaces(dfs, dfsmount string) (lines []string) {
 	node := c.Nodes[0].URL("")
 	lines = strings.Split(c.sh(m, dfs, "URL="+node+requests), "\n")
 
-	commands := []string{"status", "node ls", "mount ls", "raft status", "tx ls", "quota ls", "explain /data/large", "explain /data/small/3",
+	commands := []string{"status", "node ls", "mount ls", "raft status", "tx ls", "quota ls", "explain /data/large",
+		"explain /data/small/3",
 		"top --once --interval 1s", "lock ls"}
 	routes := []string{"/v1/status", "/v1/fs/data?list", "/v1/fs/missing"}
 	if c.full {

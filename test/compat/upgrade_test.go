@@ -65,7 +65,8 @@ func (c *cluster) whileWriting(m *harness.Mount, do func()) (check string) {
 	c.t.Helper()
 	stop, done := filepath.Join(c.work, "stop"), make(chan harness.Result, 1)
 	go func() {
-		done <- harness.Command{Argv: []string{"sh", "-ec", writer}, Dir: m.Dir, Env: []string{"STOP=" + stop}, Timeout: buildTime}.Exec()
+		done <- harness.Command{Argv: []string{"sh", "-ec", writer}, Dir: m.Dir, Env: []string{"STOP=" + stop},
+			Timeout: buildTime}.Exec()
 	}()
 	func() {
 		defer func() { must(c.t, os.WriteFile(stop, nil, 0o600)) }() // also if the test ends
@@ -73,7 +74,8 @@ func (c *cluster) whileWriting(m *harness.Mount, do func()) (check string) {
 	}()
 	r := <-done
 	must(c.t, r.Failure())
-	return fmt.Sprintf("n=%s; test $n -gt 0; for i in $(seq $n); do seq $((i %% 3 * 20000 + i)) | cmp - written/$i; done", strings.TrimSpace(r.Out))
+	return fmt.Sprintf("n=%s; test $n -gt 0; for i in $(seq $n); do seq $((i %% 3 * 20000 + i)) | cmp - written/$i; done",
+		strings.TrimSpace(r.Out))
 }
 
 func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {

@@ -25,7 +25,8 @@ func TestOperator_CanWatchTheCluster(t *testing.T) {
 	if err := status.Failure(); err != nil {
 		t.Fatal(err)
 	}
-	if err := want(status.Out, "quorum ok", "n1", "n2", "n3", "leader", "voter", "r1", m.Dir, "3 replicas, at least 2"); err != nil {
+	if err := want(status.Out, "quorum ok", "n1", "n2", "n3", "leader", "voter", "r1", m.Dir,
+		"3 replicas, at least 2"); err != nil {
 		t.Error(err)
 	}
 	harness.Eventually(t, 20*time.Second, func() error {
@@ -79,10 +80,11 @@ func TestHTTP_TellsOfLifeAndLoad(t *testing.T) {
 	c := harness.StartCluster(t, 1)
 	n := c.Nodes[0]
 	for url, wants := range map[string][]string{
-		n.URL("/livez"):          {"ok"},
-		n.URL("/readyz"):         {"ok"},
-		n.URL("/v1/status"):      {`"Quorum":true`, `"n1"`},
-		n.MetricsURL("/metrics"): {"dfs_build_info{", "dfs_raft_is_leader 1", "dfs_disk_free_bytes", "dfs_raft_term", "dfs_rpc_seconds_bucket{", "go_goroutines"},
+		n.URL("/livez"):     {"ok"},
+		n.URL("/readyz"):    {"ok"},
+		n.URL("/v1/status"): {`"Quorum":true`, `"n1"`},
+		n.MetricsURL("/metrics"): {"dfs_build_info{", "dfs_raft_is_leader 1", "dfs_disk_free_bytes", "dfs_raft_term",
+			"dfs_rpc_seconds_bucket{", "go_goroutines"},
 	} {
 		code, body := get(t, url)
 		if code != http.StatusOK {

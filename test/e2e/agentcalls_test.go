@@ -198,7 +198,9 @@ func repeat(w *world, r *request) ([]byte, error) {
 			began := time.Now()
 			_, err := call(w, &step)
 			worst = max(worst, time.Since(began))
-			allowed := errors.Is(err, errFault) || slices.ContainsFunc(step.Allow, func(e syscall.Errno) bool { return errors.Is(err, e) })
+			allowed := errors.Is(err, errFault) || slices.ContainsFunc(step.Allow, func(e syscall.Errno) bool {
+				return errors.Is(err, e)
+			})
 			if err != nil && !allowed {
 				return nil, fmt.Errorf("round %d: %s %s%s: %w", round, step.Do, step.Path, step.Handle, err)
 			}

@@ -14,7 +14,8 @@ import (
 // operate runs a command of dfs that may take minutes.
 func operate(t testing.TB, c *harness.Cluster, code int, args ...string) string {
 	t.Helper()
-	r := harness.Command{Argv: append([]string{harness.Program(t, "dfs"), "--addr", c.Addrs()}, args...), Timeout: 5 * time.Minute}.Exec()
+	r := harness.Command{Argv: append([]string{harness.Program(t, "dfs"), "--addr", c.Addrs()}, args...),
+		Timeout: 5 * time.Minute}.Exec()
 	if r.Code != code || r.Hung {
 		t.Fatalf("dfs %s: exit code %d, want %d\n%s%s", strings.Join(args, " "), r.Code, code, r.Out, r.Err)
 	}
@@ -54,7 +55,8 @@ find . -type f -exec sync {} +`)
 	first := operate(t, old, 0, "backup", dir)
 	m.Sh(time.Minute, "rm -r source/netfilter; head -c 3M /dev/urandom > new; mv d/e/copy moved; sync new .")
 	operate(t, old, 0, "backup", dir)
-	if names, err := os.ReadDir(filepath.Join(dir, "metadata")); err != nil || len(names) != 2 || !strings.Contains(first, names[0].Name()) {
+	if names, err := os.ReadDir(filepath.Join(dir, "metadata")); err != nil || len(names) != 2 ||
+		!strings.Contains(first, names[0].Name()) {
 		t.Errorf("after %s the backups are %v, %v", first, names, err)
 	}
 	want := m.Sh(time.Minute, manifest)
@@ -121,7 +123,8 @@ done`
 	dir, count := filepath.Join(t.TempDir(), "backups"), filepath.Join(t.TempDir(), "count")
 	writer := make(chan error, 1)
 	go func() {
-		writer <- harness.Command{Argv: []string{"sh", "-eu", "-c", write}, Env: []string{"COUNT=" + count}, Dir: m.Dir, Timeout: 3 * time.Minute}.Exec().Failure()
+		writer <- harness.Command{Argv: []string{"sh", "-eu", "-c", write}, Env: []string{"COUNT=" + count}, Dir: m.Dir,
+			Timeout: 3 * time.Minute}.Exec().Failure()
 	}()
 	for round := range 8 {
 		harness.Eventually(t, time.Minute, func() error {
@@ -160,7 +163,8 @@ func TestFsck_RepairsANodeThatHasLostItsBlobs(t *testing.T) {
 	operate(t, c, 0, "fsck")
 	n := c.Follower()
 	n.Kill()
-	if out := operate(t, c, 1, "fsck", "--timeout", "3s"); !strings.Contains(out, "node "+n.Name+": its copies could not be checked") {
+	if out := operate(t, c, 1, "fsck", "--timeout",
+		"3s"); !strings.Contains(out, "node "+n.Name+": its copies could not be checked") {
 		t.Errorf("a node is down, but fsck says\n%s", out)
 	}
 	if err := os.RemoveAll(filepath.Join(n.Data, "blobs")); err != nil {

@@ -61,7 +61,8 @@ func TestBadUsage_IsExplained(t *testing.T) {
 		{"unknown policy", nil, []string{"dfsnode", "--placement", "best"}, 2, []string{"best", "weighted"}},
 		{"rubbish size", nil, []string{"dfsnode", "--reserve", "much"}, 2, []string{"much", "512MiB"}},
 		{"even voters", nil, []string{"dfsnode", "--voters", "4"}, 2, []string{"--voters", "1, 3 or 5"}},
-		{"unknown variable", []string{"DFS_BOOTSTRAP_EXPCT=3"}, []string{"dfsnode"}, 2, []string{"DFS_BOOTSTRAP_EXPCT", "DFS_BOOTSTRAP_EXPECT"}},
+		{"unknown variable", []string{"DFS_BOOTSTRAP_EXPCT=3"}, []string{"dfsnode"}, 2, []string{"DFS_BOOTSTRAP_EXPCT",
+			"DFS_BOOTSTRAP_EXPECT"}},
 		{"rubbish in a variable", []string{"DFS_VOTERS=many"}, []string{"dfsnode"}, 2, []string{"DFS_VOTERS", "many"}},
 		{"unknown key", nil, []string{"dfsnode", "--config", file}, 2, []string{file, "votes", "voters"}},
 		{"no configuration file", nil, []string{"dfsnode", "--config", file + "x"}, 2, []string{file + "x"}},
@@ -72,8 +73,10 @@ func TestBadUsage_IsExplained(t *testing.T) {
 		{"rubbish nodes", nil, []string{"dfsmount", "a b", "/mnt"}, 2, []string{"a b"}},
 		{"unknown subcommand", nil, []string{"dfs", "nosuch"}, 2, []string{"nosuch"}},
 		{"rubbish transaction", nil, []string{"dfs", "tx", "show", "x"}, 2, []string{"SESSION.SEQ"}},
-		{"policy without a value", nil, []string{"dfs", "policy", "set", "/x", "--replicas", "2", "--code", ""}, 2, []string{"--code", "remove the policy"}},
-		{"no replicas", nil, []string{"dfs", "policy", "set", "/x", "--replicas", "0", "--code", "4+2"}, 2, []string{"--replicas"}},
+		{"policy without a value", nil, []string{"dfs", "policy", "set", "/x", "--replicas", "2", "--code", ""}, 2,
+			[]string{"--code", "remove the policy"}},
+		{"no replicas", nil, []string{"dfs", "policy", "set", "/x", "--replicas", "0", "--code", "4+2"}, 2,
+			[]string{"--replicas"}},
 		{"no node list", nil, []string{"dfs", "lb", "simulate", "--policy", "p2c"}, 2, []string{"--nodes"}},
 		{"no such node list", nil, []string{"dfs", "lb", "simulate", "--nodes", file + "x"}, 1, []string{file + "x"}},
 	})
@@ -95,7 +98,8 @@ func TestBadSurroundings_AreExplained(t *testing.T) {
 	closed := "127.0.0.1:9" // the port of the discard service, which is closed
 
 	runBad(t, []badCase{
-		{"busy port", nil, node("--dir", dir+"/a", "--listen", busy.Addr().String()), 1, []string{busy.Addr().String(), "--listen"}},
+		{"busy port", nil, node("--dir", dir+"/a", "--listen", busy.Addr().String()), 1,
+			[]string{busy.Addr().String(), "--listen"}},
 		{"busy HTTP port", nil, []string{"dfsnode", "--dir", dir + "/b", "--listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0",
 			"--metrics", "off", "--http", busy.Addr().String()}, 1, []string{busy.Addr().String(), "--http"}},
 		{"directory below a file", nil, node("--dir", plain+"/x", "--listen", "127.0.0.1:0"), 1, []string{plain, "--dir"}},
@@ -104,10 +108,14 @@ func TestBadSurroundings_AreExplained(t *testing.T) {
 		{"not loopback", nil, node("--dir", dir+"/c", "--listen", "0.0.0.0:0"), 1, []string{"--insecure"}},
 		{"mount point missing", nil, []string{"dfsmount", closed, dir + "/none"}, 1, []string{dir + "/none"}},
 		{"mount point is a file", nil, []string{"dfsmount", closed, plain}, 1, []string{plain, "directory"}},
-		{"no cluster for a mount", nil, []string{"dfsmount", "--connect-timeout", "3s", "--log-file", dir + "/log", closed, dir + "/empty"}, 1, []string{closed}},
-		{"no cluster for a mount that stays", nil, []string{"dfsmount", "-f", "--connect-timeout", "3s", closed, dir + "/empty"}, 1, []string{closed}},
-		{"remote nodes without insecure", nil, []string{"dfsmount", "-f", "--connect-timeout", "3s", "192.0.2.1", dir + "/empty"}, 1, []string{"--insecure"}},
-		{"small reserve", nil, node("--dir", dir+"/d", "--listen", "127.0.0.1:0", "--reserve", "16MiB"), 1, []string{"--reserve", "16 MiB", "at least"}},
+		{"no cluster for a mount", nil, []string{"dfsmount", "--connect-timeout", "3s", "--log-file", dir + "/log",
+			closed, dir + "/empty"}, 1, []string{closed}},
+		{"no cluster for a mount that stays", nil, []string{"dfsmount", "-f", "--connect-timeout", "3s", closed,
+			dir + "/empty"}, 1, []string{closed}},
+		{"remote nodes without insecure", nil, []string{"dfsmount", "-f", "--connect-timeout", "3s", "192.0.2.1",
+			dir + "/empty"}, 1, []string{"--insecure"}},
+		{"small reserve", nil, node("--dir", dir+"/d", "--listen", "127.0.0.1:0", "--reserve", "16MiB"), 1,
+			[]string{"--reserve", "16 MiB", "at least"}},
 		{"no node for files", nil, []string{"dfs", "ls", "--http", closed, "/"}, 1, []string{closed, "--http"}},
 		{"no cluster for dfs", nil, []string{"dfs", "status", "--timeout", "3s", "--addr", closed}, 1, []string{closed}},
 	})
@@ -120,7 +128,8 @@ func TestDirectoryInUse_IsRefused(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1)
 	n := c.Nodes[0]
-	args := []string{"dfsnode", "--listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--http", "off", "--metrics", "off", "--dir", n.Data}
+	args := []string{"dfsnode", "--listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--http", "off", "--metrics",
+		"off", "--dir", n.Data}
 	runBad(t, []badCase{{"while it runs", nil, args, 1, []string{n.Data, "in use"}}})
 	n.Kill()
 	runBad(t, []badCase{{"under another name", nil, append(args, "--name", "other"), 1, []string{"other", n.Name}}})
@@ -146,7 +155,8 @@ func TestFullDisk_IsENOSPCAndHeals(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1, "--max-bytes", "120MiB", "--garbage-grace", "1s")
 	m := c.Mount()
-	r := harness.Command{Dir: m.Dir, Argv: []string{"dd", "if=/dev/urandom", "of=big", "bs=1M", "count=200", "conv=fsync"}, Timeout: 3 * time.Minute}.Exec()
+	r := harness.Command{Dir: m.Dir, Argv: []string{"dd", "if=/dev/urandom", "of=big", "bs=1M", "count=200",
+		"conv=fsync"}, Timeout: 3 * time.Minute}.Exec()
 	if r.Code == 0 || !strings.Contains(r.Err, "No space left on device") {
 		t.Fatalf("writing more than fits: exit code %d\n%s", r.Code, r.Err)
 	}

@@ -50,7 +50,8 @@ func TestFileCapabilities_GoWithAWriteThroughAnyMount(t *testing.T) {
 		writer.Sh(time.Minute, asNobody+fmt.Sprintf("'echo changed >> %s'", prog))
 		for _, m := range []*harness.Mount{a, b, a} {
 			if got := m.Sh(time.Minute, read); got == "secret\n" {
-				t.Errorf("the user nobody has changed %s through %s, but it still has its capability on %s", prog, writer.Dir, m.Dir)
+				t.Errorf("the user nobody has changed %s through %s, but it still has its capability on %s",
+					prog, writer.Dir, m.Dir)
 			}
 		}
 	}

@@ -153,7 +153,8 @@ func readWhileWritten(t *testing.T, a, b side) {
 	finish(t,
 		a.again(100, request{Do: "peek", Handle: "f", Len: size}, request{Do: "peek", Handle: "f", Off: size / 2, Len: 1}),
 		a.again(100, request{Do: "pread", Handle: "f", Len: size}, request{Do: "read", Path: "f"}),
-		b.again(200, request{Do: "pwrite", Handle: "f", Data: []byte("x"), Off: 70_000}, request{Do: "pwrite", Handle: "f", Data: []byte("y")}),
+		b.again(200, request{Do: "pwrite", Handle: "f", Data: []byte("x"), Off: 70_000},
+			request{Do: "pwrite", Handle: "f", Data: []byte("y")}),
 	)
 }
 
@@ -182,8 +183,10 @@ func mapWhileTruncated(t *testing.T, a, b side) {
 	a.mapped("f", 128<<10, 0)
 	b.opened("f", unix.O_RDWR|unix.O_APPEND)
 	finish(t,
-		a.again(500, request{Do: "peek", Handle: "f", Len: 32 << 10}, request{Do: "peek", Handle: "f", Off: 64 << 10, Len: 4096}, request{Do: "fstat", Handle: "f"}),
-		b.again(100, request{Do: "pwrite", Handle: "f", Data: make([]byte, 8<<10)}, request{Do: "ftruncate", Handle: "f", Off: 100},
+		a.again(500, request{Do: "peek", Handle: "f", Len: 32 << 10}, request{Do: "peek", Handle: "f", Off: 64 << 10,
+			Len: 4096}, request{Do: "fstat", Handle: "f"}),
+		b.again(100, request{Do: "pwrite", Handle: "f", Data: make([]byte, 8<<10)},
+			request{Do: "ftruncate", Handle: "f", Off: 100},
 			request{Do: "truncate", Path: "f", Off: 64 << 10}),
 	)
 }
@@ -214,7 +217,8 @@ func bothRename(t *testing.T, a, b side) {
 		}
 	}
 	if there != 2 {
-		t.Errorf("x contains %q and y contains %q, want each entry once", a.does(request{Do: "list", Path: "x"}), a.does(request{Do: "list", Path: "y"}))
+		t.Errorf("x contains %q and y contains %q, want each entry once", a.does(request{Do: "list", Path: "x"}),
+			a.does(request{Do: "list", Path: "y"}))
 	}
 }
 

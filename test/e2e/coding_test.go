@@ -98,7 +98,8 @@ func flipBit(t testing.TB, n *harness.Node, data []byte) {
 // Six nodes erasure-code old files. Then two nodes fail, a bit flips, and a node is replaced.
 func TestErasureCoding_SavesSpaceAndSurvivesTwoNodes(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, 5, "--code", "4+2", "--code-after", "2s", "--sweep-interval", "1s", "--garbage-grace", "1s", "--replace-after", "5m")
+	c := harness.StartCluster(t, 5, "--code", "4+2", "--code-after", "2s", "--sweep-interval", "1s", "--garbage-grace",
+		"1s", "--replace-after", "5m")
 	c.Add().Start()
 	c.WaitFormed(6)
 	m := c.Mount("--flush-age", "1m") // so that a busy machine does not divide the files into short blobs, which are not coded

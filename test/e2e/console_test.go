@@ -35,7 +35,8 @@ func browse(t *testing.T) func(what string, actions ...action) {
 			t.Error(err)
 		}
 	})
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program), chromedp.UserDataDir(t.TempDir()), chromedp.WindowSize(1280, 900),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program),
+		chromedp.UserDataDir(t.TempDir()), chromedp.WindowSize(1280, 900),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Env("TMPDIR="+temp))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // Chromium does not start as root otherwise
@@ -103,30 +104,36 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	do("open the console", chromedp.Navigate(c.Nodes[0].URL("/")), chromedp.WaitVisible(with("div", "Everything works")))
 	do("see what makes it slow", chromedp.Evaluate[chromedp.Void](slowness, chromedp.EvalAwaitPromise))
 	do("find the deleted file", chromedp.Click(with("nav/a", "Files")), chromedp.Click(with("th/a", "docs")),
-		chromedp.Click(with("button", "Deleted files")), chromedp.Click(with("th/button", nasty)), chromedp.WaitVisible(with("pre", "how it was")))
+		chromedp.Click(with("button", "Deleted files")), chromedp.Click(with("th/button", nasty)),
+		chromedp.WaitVisible(with("pre", "how it was")))
 	do("bring it back", chromedp.Click(with("dialog//button", "Bring back")), chromedp.WaitVisible(with("p", "is back")),
 		chromedp.WaitNotPresent(with("section", "Deleted from this folder")), chromedp.WaitVisible(with("th/button", nasty)))
 	if got := m.Sh(time.Minute, `cat "docs/`+nasty+`"`); got != "how it was\n" {
 		t.Errorf("the file has %q", got)
 	}
 
-	do("bring back another copy from the snapshot itself", chromedp.Click(with("nav/a", "Snapshots")), chromedp.Click(with("th/a", "monday")),
-		chromedp.Click(with("th/a", "docs")), chromedp.Click(with("td/button", "Bring back")), chromedp.WaitVisible(with("label", "Upload")),
+	do("bring back another copy from the snapshot itself", chromedp.Click(with("nav/a", "Snapshots")),
+		chromedp.Click(with("th/a", "monday")),
+		chromedp.Click(with("th/a", "docs")), chromedp.Click(with("td/button", "Bring back")),
+		chromedp.WaitVisible(with("label", "Upload")),
 		chromedp.WaitVisible(with("th/button", nasty+" (monday)")))
 	do("see why a change fails", chromedp.Click(with("th/button", nasty+" (monday)")), chromedp.Click(with("button", "Rename")),
-		chromedp.SetValue("//input[@id='name']", nasty), chromedp.Click(with("form/button", "Rename")), chromedp.WaitVisible(with("div", "There is a file with the name")))
+		chromedp.SetValue("//input[@id='name']", nasty), chromedp.Click(with("form/button", "Rename")),
+		chromedp.WaitVisible(with("div", "There is a file with the name")))
 
 	c.Nodes[2].Kill() // the others notice it while the test goes on
 	upload := filepath.Join(t.TempDir(), "new.txt")
 	if err := os.WriteFile(upload, []byte("uploaded"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	do("upload a file", chromedp.SetUploadFiles("//input[@type='file']", []string{upload}), chromedp.WaitVisible(with("th/button", "new.txt")))
+	do("upload a file", chromedp.SetUploadFiles("//input[@type='file']", []string{upload}),
+		chromedp.WaitVisible(with("th/button", "new.txt")))
 	if got := m.Sh(time.Minute, `cat docs/new.txt`); got != "uploaded" {
 		t.Errorf("the file has %q", got)
 	}
 
-	do("see which node is down", chromedp.Click(with("nav/a", "Overview")), chromedp.WaitVisible(with("div", "NODE "+c.Nodes[2].Name+" is dead")),
+	do("see which node is down", chromedp.Click(with("nav/a", "Overview")),
+		chromedp.WaitVisible(with("div", "NODE "+c.Nodes[2].Name+" is dead")),
 		chromedp.WaitVisible(with("p", "start dfsnode on its machine")))
 }
 
@@ -145,7 +152,8 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 	do("log in", chromedp.Navigate(c.Nodes[0].URL("/")), chromedp.SendKeys("//input[@name='token']", secret+"\n"),
 		chromedp.WaitVisible(with("span", "alice (only /docs, read-only)")), chromedp.WaitVisible(with("th/button", "report")),
 		chromedp.WaitNotPresent(with("nav/a", "Overview")), chromedp.WaitNotPresent(with("label", "Upload")))
-	do("see deleted files, but no way to change anything", chromedp.Click(with("button", "Deleted files")), chromedp.Click(with("th/button", "draft")),
+	do("see deleted files, but no way to change anything", chromedp.Click(with("button", "Deleted files")),
+		chromedp.Click(with("th/button", "draft")),
 		chromedp.WaitVisible(with("dd", "first")), chromedp.WaitNotPresent(with("button", "Bring back")))
 	account(t, c, "rm", "alice")
 	do("be logged out", chromedp.WaitVisible(with("h1", "Log in")))

@@ -25,7 +25,8 @@ func TestCSI_PassesTheConformanceTests(t *testing.T) {
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)
 	harness.InstallTool(t, c.Dir, sanityTests)
-	argv := []string{filepath.Join(c.Dir, "csi-sanity"), "--csi.endpoint", k.machine(t).socket, "--csi.controllerendpoint", k.socket, "--ginkgo.no-color",
+	argv := []string{filepath.Join(c.Dir, "csi-sanity"), "--csi.endpoint", k.machine(t).socket,
+		"--csi.controllerendpoint", k.socket, "--ginkgo.no-color",
 		"--csi.mountdir", filepath.Join(c.Dir, "target"), "--csi.stagingdir", filepath.Join(c.Dir, "staging")}
 	r := harness.Command{Argv: argv, Timeout: 5 * time.Minute}.Exec()
 	if err := r.Failure(); err != nil {
@@ -91,7 +92,8 @@ func (k *kubernetes) machine(t *testing.T, flags ...string) *machine {
 	m.start = func() {
 		t.Helper()
 		starts++
-		m.Process = k.cluster.StartDfs(fmt.Sprint(name, "-", starts), k.cluster.Addrs(), append([]string{"serve", "csi", "--socket", m.socket, "--node", name, "--log-dir", k.cluster.Dir}, flags...)...)
+		m.Process = k.cluster.StartDfs(fmt.Sprint(name, "-", starts), k.cluster.Addrs(),
+			append([]string{"serve", "csi", "--socket", m.socket, "--node", name, "--log-dir", k.cluster.Dir}, flags...)...)
 		m.WaitPrinted(time.Minute, "serving")
 		m.NodeClient = csi.NewNodeClient(dialSocket(t, m.socket))
 	}
@@ -100,7 +102,8 @@ func (k *kubernetes) machine(t *testing.T, flags ...string) *machine {
 }
 
 // ask calls fn, and fails the test after an error. Its context bounds the call.
-func ask[Request, Response any](t *testing.T, fn func(context.Context, Request, ...grpc.CallOption) (Response, error), r Request) Response {
+func ask[Request, Response any](t *testing.T, fn func(context.Context, Request, ...grpc.CallOption) (Response, error),
+	r Request) Response {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -126,8 +129,10 @@ func (m *machine) publish(t *testing.T, volume, pod string, readOnly bool) (dir 
 		t.Fatal(err)
 	}
 	dir = filepath.Join(m.dir, pod)
-	ask(t, m.NodeStageVolume, &csi.NodeStageVolumeRequest{VolumeId: volume, StagingTargetPath: m.staging(volume), VolumeCapability: shared})
-	ask(t, m.NodePublishVolume, &csi.NodePublishVolumeRequest{VolumeId: volume, StagingTargetPath: m.staging(volume), VolumeCapability: shared, TargetPath: dir, Readonly: readOnly})
+	ask(t, m.NodeStageVolume, &csi.NodeStageVolumeRequest{VolumeId: volume, StagingTargetPath: m.staging(volume),
+		VolumeCapability: shared})
+	ask(t, m.NodePublishVolume, &csi.NodePublishVolumeRequest{VolumeId: volume, StagingTargetPath: m.staging(volume),
+		VolumeCapability: shared, TargetPath: dir, Readonly: readOnly})
 	return dir
 }
 
@@ -151,7 +156,8 @@ func TestCSI_VolumesAreSharedLimitedCopiedAndRemoved(t *testing.T) {
 	v := k.create(t, "pvc-1", nil)
 	writer, reader := m1.publish(t, v, "writer", false), m2.publish(t, v, "reader", true)
 	sh(writer, "echo one >f; head -c 20M /dev/urandom >big")
-	if got := sh(reader, "cat f; ls; ! touch x 2>&1"); !strings.HasPrefix(got, "one\nbig\nf\n") || !strings.Contains(got, "Read-only") {
+	if got := sh(reader, "cat f; ls; ! touch x 2>&1"); !strings.HasPrefix(got, "one\nbig\nf\n") ||
+		!strings.Contains(got, "Read-only") {
 		t.Errorf("the reader gets %q", got)
 	}
 
@@ -159,7 +165,8 @@ func TestCSI_VolumesAreSharedLimitedCopiedAndRemoved(t *testing.T) {
 	if got := sh(writer, "(head -c 50M /dev/zero >more; sync more) 2>&1 || true; rm more"); !strings.Contains(got, "quota") {
 		t.Errorf("70 MB fit into a volume of 64 MiB: %q", got)
 	}
-	grown := ask(t, k.ControllerExpandVolume, &csi.ControllerExpandVolumeRequest{VolumeId: v, CapacityRange: &csi.CapacityRange{RequiredBytes: 2 * volumeSize}})
+	grown := ask(t, k.ControllerExpandVolume, &csi.ControllerExpandVolumeRequest{VolumeId: v,
+		CapacityRange: &csi.CapacityRange{RequiredBytes: 2 * volumeSize}})
 	if grown.CapacityBytes != 2*volumeSize || grown.NodeExpansionRequired {
 		t.Errorf("the larger volume: %v", grown)
 	}
@@ -178,7 +185,9 @@ func TestCSI_VolumesAreSharedLimitedCopiedAndRemoved(t *testing.T) {
 	before := blobBytes(t, c)
 	old := k.create(t, "pvc-2", &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Snapshot{Snapshot: &csi.VolumeContentSource_SnapshotSource{SnapshotId: snapshot.SnapshotId}}})
 	clone := k.create(t, "pvc-3", &csi.VolumeContentSource{Type: &csi.VolumeContentSource_Volume{Volume: &csi.VolumeContentSource_VolumeSource{VolumeId: v}}})
-	if got := sh(m1.publish(t, old, "old", false), "cat f; cmp big "+reader+"/big; echo three >f; cat f") + sh(m2.publish(t, clone, "clone", false), "cat f; cmp big "+reader+"/big"); got != "one\nthree\ntwo\n" {
+	if got := sh(m1.publish(t, old, "old", false),
+		"cat f; cmp big "+reader+"/big; echo three >f; cat f") + sh(m2.publish(t, clone, "clone", false),
+		"cat f; cmp big "+reader+"/big"); got != "one\nthree\ntwo\n" {
 		t.Errorf("the copies have %q", got)
 	}
 	if after := blobBytes(t, c); after-before > 5e6 {

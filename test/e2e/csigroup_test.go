@@ -18,20 +18,23 @@ func TestCSI_FSGroupIsAppliedOnce(t *testing.T) {
 	t.Parallel()
 	k := startCSI(t, harness.StartCluster(t, 1))
 	m, v := k.machine(t), k.create(t, "v", nil)
-	if !slices.ContainsFunc(ask(t, m.NodeGetCapabilities, &csi.NodeGetCapabilitiesRequest{}).Capabilities, func(c *csi.NodeServiceCapability) bool {
-		return c.GetRpc().GetType() == csi.NodeServiceCapability_RPC_VOLUME_MOUNT_GROUP
-	}) {
+	if !slices.ContainsFunc(ask(t, m.NodeGetCapabilities, &csi.NodeGetCapabilitiesRequest{}).Capabilities,
+		func(c *csi.NodeServiceCapability) bool {
+			return c.GetRpc().GetType() == csi.NodeServiceCapability_RPC_VOLUME_MOUNT_GROUP
+		}) {
 		t.Error("the driver leaves fsGroup to kubelet")
 	}
 	dir, outside := m.publish(t, v, "first", false), t.TempDir()
 	harness.Shell(t, time.Minute, dir, "umask 077; mkdir d; touch d/f "+outside+"/f; ln -s "+outside+"/f link")
 	publish := func(pod, group string, mode csi.VolumeCapability_AccessMode_Mode) string {
-		ask(t, m.NodePublishVolume, &csi.NodePublishVolumeRequest{VolumeId: v, StagingTargetPath: m.staging(v), TargetPath: filepath.Join(m.dir, pod),
+		ask(t, m.NodePublishVolume, &csi.NodePublishVolumeRequest{VolumeId: v, StagingTargetPath: m.staging(v),
+			TargetPath: filepath.Join(m.dir, pod),
 			VolumeCapability: &csi.VolumeCapability{AccessMode: &csi.VolumeCapability_AccessMode{Mode: mode},
 				AccessType: &csi.VolumeCapability_Mount{Mount: &csi.VolumeCapability_MountVolume{VolumeMountGroup: group}}}})
 		return harness.Shell(t, time.Minute, dir, "stat -L --printf '%a:%g ' . d d/f link")
 	}
-	const writer, reader = csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER, csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY
+	const writer, reader = csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER,
+		csi.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY
 	if got := publish("a", "4242", writer); got != "2775:4242 2770:4242 660:4242 600:0 " {
 		t.Errorf("for a pod with a group: %s", got)
 	}

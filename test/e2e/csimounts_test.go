@@ -18,7 +18,8 @@ import (
 
 func (m *machine) health(t *testing.T, volume, dir string) string {
 	t.Helper()
-	r := ask(t, m.NodeGetVolumeHealth, &csi.NodeGetVolumeHealthRequest{VolumeId: volume, StagingTargetPath: m.staging(volume), VolumePublishPath: dir})
+	r := ask(t, m.NodeGetVolumeHealth, &csi.NodeGetVolumeHealthRequest{VolumeId: volume,
+		StagingTargetPath: m.staging(volume), VolumePublishPath: dir})
 	var reasons []string
 	for _, s := range r.VolumeHealth.HealthStatuses {
 		reasons = append(reasons, s.Reason)
@@ -85,7 +86,8 @@ func TestCSI_VolumeCanLeaveWhileAContainerHasACopyOfTheMount(t *testing.T) {
 	ready := filepath.Join(c.Dir, "ready")
 	ended := make(chan harness.Result, 1)
 	go func() {
-		ended <- harness.Command{Argv: []string{"unshare", "--mount", "--propagation", "private", "sh", "-c", "touch " + ready + "; until [ -e " + ready + ".end ]; do sleep 0.1; done"}}.Exec()
+		ended <- harness.Command{Argv: []string{"unshare", "--mount", "--propagation", "private", "sh", "-c",
+			"touch " + ready + "; until [ -e " + ready + ".end ]; do sleep 0.1; done"}}.Exec()
 	}()
 	harness.Eventually(t, time.Minute, func() error { _, err := os.Stat(ready); return err })
 	harness.Shell(t, time.Minute, dir, "echo written >f")

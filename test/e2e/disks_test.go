@@ -100,7 +100,8 @@ func TestPulledDisk_CostsNeitherDataNorTheNode(t *testing.T) {
 
 	// A new disk is used only when the operator says so.
 	a.Replace()
-	if r := c.Dfs(c.Addrs(), "node", "disk", "open", n.Name, a.Dir); r.Failure() == nil || !strings.Contains(r.Err, "another one") {
+	if r := c.Dfs(c.Addrs(), "node", "disk", "open", n.Name, a.Dir); r.Failure() == nil ||
+		!strings.Contains(r.Err, "another one") {
 		t.Errorf("an empty disk is taken for the old one: %s%s", r.Out, r.Err)
 	}
 	if r := c.Dfs(c.Addrs(), "node", "disk", "open", n.Name, a.Dir, "--new"); r.Failure() != nil {
@@ -133,7 +134,8 @@ func lacksNothing(t *testing.T, c *harness.Cluster, n *harness.Node) {
 	harness.Eventually(t, 2*time.Minute, func() error {
 		s, err := c.Status(n)
 		if err == nil && s.Upkeep.Whole < commit {
-			err = fmt.Errorf("%s had all its replicas as of log entry %d, want %d; %d are missing", n.Name, s.Upkeep.Whole, commit, s.Upkeep.Missing)
+			err = fmt.Errorf("%s had all its replicas as of log entry %d, want %d; %d are missing", n.Name,
+				s.Upkeep.Whole, commit, s.Upkeep.Missing)
 		}
 		return err
 	})
@@ -211,7 +213,9 @@ echo the longest write took $longest ms; [ $longest -lt 10000 ]`
 	t.Log(m.Sh(2*time.Minute, writes))
 	expectDoctor(t, c, a.Dir+" of node "+n.Name+" does not answer")
 	harness.Eventually(t, 2*time.Minute, func() error {
-		return diskIs(c, n, a.Dir, "is used again after a failure", func(d fs.DiskStatus) bool { return d.State == fs.DiskWorks && d.Failures == 1 })
+		return diskIs(c, n, a.Dir, "is used again after a failure", func(d fs.DiskStatus) bool {
+			return d.State == fs.DiskWorks && d.Failures == 1
+		})
 	})
 	lacksNothing(t, c, n)
 	if got := c.Mount().Sh(time.Minute, "sha256sum f*"); got != sums {

@@ -137,7 +137,8 @@ func decode(t *testing.T, text string) (list []seen) {
 func progress(before, now []seen) error {
 	for i, s := range now {
 		if s.Count < before[i].Count+3 {
-			return fmt.Errorf("mount %d: %s has done only %d operations since the fault", s.Mount, s.Name, s.Count-before[i].Count)
+			return fmt.Errorf("mount %d: %s has done only %d operations since the fault", s.Mount, s.Name,
+				s.Count-before[i].Count)
 		}
 	}
 	return nil

@@ -37,8 +37,10 @@ func changes() []change {
 	return []change{
 		{"data", request{Do: "write", Path: "data", Data: now},
 			[]request{{Do: "pread", Handle: "data", Len: 8192}, {Do: "read", Path: "data"}}, is(string(old))},
-		{"size", request{Do: "truncate", Path: "size", Off: 5}, []request{{Do: "stat", Path: "size"}, {Do: "fstat", Handle: "size"}}, is("8192 755")},
-		{"name", request{Do: "unlink", Path: "gone"}, []request{{Do: "stat", Path: "gone"}, {Do: "open", Path: "gone", To: "x"}}, isThere},
+		{"size", request{Do: "truncate", Path: "size", Off: 5}, []request{{Do: "stat", Path: "size"},
+			{Do: "fstat", Handle: "size"}}, is("8192 755")},
+		{"name", request{Do: "unlink", Path: "gone"}, []request{{Do: "stat", Path: "gone"},
+			{Do: "open", Path: "gone", To: "x"}}, isThere},
 		{"no name", request{Do: "mkdir", Path: "new"}, []request{{Do: "stat", Path: "new"}}, isMissing},
 		{"moved", request{Do: "rename", Path: "old name", To: "new name"}, []request{{Do: "stat", Path: "old name"}}, isThere},
 		{"listing", request{Do: "write", Path: "list/two"}, []request{{Do: "list", Path: "list"}}, is("one")},
@@ -196,7 +198,8 @@ func changeBehind(t *testing.T, a, b *harness.Mount, leave, back func()) {
 	if got := ba.do(in(b, request{Do: "read", Path: "again"})); got != "again" {
 		t.Errorf("got %q", got)
 	}
-	if got, want := aa.do(in(a, request{Do: "list", Path: "list"})), ba.do(in(b, request{Do: "list", Path: "list"})); got != want {
+	if got, want := aa.do(in(a, request{Do: "list", Path: "list"})),
+		ba.do(in(b, request{Do: "list", Path: "list"})); got != want {
 		t.Errorf("the mounts list %q and %q", got, want)
 	}
 }
@@ -288,7 +291,8 @@ func TestMountStoppedInAFlush_ChangesNothingWhenItGoesOn(t *testing.T) {
 			t.Parallel()
 			name := step
 			ba := newAgent(t)
-			old, late, now := bytes.Repeat([]byte("o"), 100_000), bytes.Repeat([]byte("l"), 100_000), bytes.Repeat([]byte("n"), 100_000)
+			old, late, now := bytes.Repeat([]byte("o"), 100_000), bytes.Repeat([]byte("l"), 100_000),
+				bytes.Repeat([]byte("n"), 100_000)
 			ba.do(in(b, request{Do: "write", Path: name, Data: old}))
 			a, aa := c.MountWith([]string{"DFS_FAILPOINTS=" + step + "=stop@1"}, longFlush), newAgent(t)
 			aa.do(in(a, request{Do: "open", Path: name, To: "f", Flags: unix.O_RDWR}))

@@ -196,7 +196,8 @@ func expectSpace(t *testing.T, c *harness.Cluster, m *harness.Mount, empty []int
 			}
 		}
 		// The nodes report their free space about once a second.
-		return harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec", "echo again > again; sync again; setfattr -n user.a -v b again"}}.Exec().Failure()
+		return harness.Command{Dir: m.Dir, Argv: []string{"sh", "-ec",
+			"echo again > again; sync again; setfattr -n user.a -v b again"}}.Exec().Failure()
 	})
 	t.Logf("the space was free again after %s", time.Since(began).Round(time.Second))
 	usage(t, c, "everything removed")
@@ -206,7 +207,8 @@ func expectSpace(t *testing.T, c *harness.Cluster, m *harness.Mount, empty []int
 func usage(t *testing.T, c *harness.Cluster, when string) (free []int64) {
 	t.Helper()
 	for _, n := range c.Nodes {
-		r := harness.Command{Argv: []string{"sh", "-c", "cd " + n.Data + " && du -sm blobs meta/* 2>/dev/null | tr '\\n\\t' ', '"}}.Exec()
+		r := harness.Command{Argv: []string{"sh", "-c",
+			"cd " + n.Data + " && du -sm blobs meta/* 2>/dev/null | tr '\\n\\t' ', '"}}.Exec()
 		free = append(free, n.Disk.Free())
 		t.Logf("%s: %s is running: %v, %d MiB free; MiB used: %s", when, n.Name, n.Alive(), n.Disk.Free()>>20, r.Out)
 	}

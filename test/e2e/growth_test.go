@@ -38,7 +38,8 @@ func TestClusterGrowsToTenNodesAndShrinksToFive_WhileFilesAreCopied(t *testing.T
 			voters, holders, storing = voters+one(n.Voter), holders+one(n.Metadata), storing+one(n.Storing)
 		}
 		if voters != 5 || holders != 7 || storing != 10 {
-			return fmt.Errorf("%d nodes vote, %d hold the metadata and %d store file data, want 5, 7 and 10", voters, holders, storing)
+			return fmt.Errorf("%d nodes vote, %d hold the metadata and %d store file data, want 5, 7 and 10",
+				voters, holders, storing)
 		}
 		return nil
 	})

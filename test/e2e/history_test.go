@@ -18,7 +18,8 @@ func TestBackup_HasClosedFilesThatWereNotSynced(t *testing.T) {
 	stop, writer := filepath.Join(t.TempDir(), "stop"), make(chan error, 1)
 	go func() {
 		const write = `mkdir busy; n=0; while [ ! -e "$STOP" ]; do n=$((n + 1)); head -c 300000 /dev/urandom > busy/$((n % 50)); done`
-		writer <- harness.Command{Argv: []string{"sh", "-eu", "-c", write}, Env: []string{"STOP=" + stop}, Dir: m.Dir, Timeout: 5 * time.Minute}.Exec().Failure()
+		writer <- harness.Command{Argv: []string{"sh", "-eu", "-c", write}, Env: []string{"STOP=" + stop}, Dir: m.Dir,
+			Timeout: 5 * time.Minute}.Exec().Failure()
 	}()
 	const sums = "find . -type f | sort | xargs sha256sum"
 	want := m.Sh(time.Minute, "mkdir -p new/a/b; cd new; head -c 5M /dev/urandom > a/dump; for n in $(seq 100); do echo $n > a/b/$n; done;"+sums)
@@ -91,7 +92,8 @@ func TestDrain_LeavesAutomaticSnapshots(t *testing.T) {
 
 	operate(t, c, 0, "snapshot", "schedule", "--hourly", "0", "--daily", "0")
 	harness.Eventually(t, time.Minute, func() error {
-		if out := operate(t, c, 0, "status"); !strings.Contains(out, "1 manual and 0 automatic") || !strings.Contains(out, "because the schedule keeps the last 0") {
+		if out := operate(t, c, 0, "status"); !strings.Contains(out, "1 manual and 0 automatic") ||
+			!strings.Contains(out, "because the schedule keeps the last 0") {
 			return errorf("the status is\n%s", out)
 		}
 		return nil

@@ -114,7 +114,8 @@ func TestDroppedChanges_DoctorTellsAndTheOperatorGetsThemBack(t *testing.T) {
 	n1.Kill()
 	n2.Kill()
 	// Without its origin, the node cannot tell that the directory is a copy.
-	if err := errors.Join(os.RemoveAll(n2.Data), os.Rename(old.Data, n2.Data), os.Truncate(filepath.Join(n2.Data, "meta", "wal", "mark"), 12)); err != nil {
+	if err := errors.Join(os.RemoveAll(n2.Data), os.Rename(old.Data, n2.Data),
+		os.Truncate(filepath.Join(n2.Data, "meta", "wal", "mark"), 12)); err != nil {
 		t.Fatal(err)
 	}
 	for range 4 { // each time the term rises, until it is higher than that of n1
@@ -136,7 +137,9 @@ func TestDroppedChanges_DoctorTellsAndTheOperatorGetsThemBack(t *testing.T) {
 	n3.Kill()
 	n2.Restart()
 	n3.Restart()
-	harness.Eventually(t, time.Minute, func() error { return dfs(c, n2.RPC, 1, []string{"SYNCED CHANGES WERE DROPPED: node n1"}, "doctor") })
+	harness.Eventually(t, time.Minute, func() error {
+		return dfs(c, n2.RPC, 1, []string{"SYNCED CHANGES WERE DROPPED: node n1"}, "doctor")
+	})
 
 	r := harness.Command{Argv: []string{harness.Program(t, "dfsnode"), "--dir", n1.Data, "--sole-voter"}}.Exec()
 	if err := r.Failure(); err != nil || !strings.Contains(r.Out, "Missing: all changes since 2") {

@@ -31,7 +31,8 @@ func watchPaths(t *testing.T, paths map[string]string) *inotify {
 	n := &inotify{t: t, fd: fd, names: map[int32]string{}}
 	t.Cleanup(n.close)
 	for name, path := range paths {
-		wd, err := unix.InotifyAddWatch(fd, path, unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVE|unix.IN_MODIFY|unix.IN_ATTRIB|unix.IN_CLOSE_WRITE|unix.IN_DELETE_SELF)
+		wd, err := unix.InotifyAddWatch(fd, path,
+			unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVE|unix.IN_MODIFY|unix.IN_ATTRIB|unix.IN_CLOSE_WRITE|unix.IN_DELETE_SELF)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +52,8 @@ func (n *inotify) close() {
 var eventNames = []struct {
 	bit  uint32
 	name string
-}{{unix.IN_CREATE, "create"}, {unix.IN_DELETE, "delete"}, {unix.IN_MOVED_FROM, "from"}, {unix.IN_MOVED_TO, "to"}, {unix.IN_MODIFY, "modify"},
+}{{unix.IN_CREATE, "create"}, {unix.IN_DELETE, "delete"}, {unix.IN_MOVED_FROM, "from"}, {unix.IN_MOVED_TO, "to"},
+	{unix.IN_MODIFY, "modify"},
 	{unix.IN_ATTRIB, "attrib"}, {unix.IN_CLOSE_WRITE, "written"}, {unix.IN_DELETE_SELF, "gone"}, {unix.IN_ISDIR, "dir"}}
 
 // read records all events that have arrived.
@@ -130,7 +132,8 @@ func TestInotify_HearsWhatAnotherMountDoes(t *testing.T) {
 	c := startForInotify(t)
 	a, b := c.Mount(), c.Mount("--inotify")
 	a.Sh(time.Minute, "mkdir d e plain; echo x > d/f; echo x > d/g; echo y > d/run; chmod 755 d/run; echo z > plain/far; mkdir d/old; sync .")
-	n := watchPaths(t, map[string]string{"d": b.Path("d"), "e": b.Path("e"), "f": b.Path("d/f"), "far": b.Path("plain/far"), "g": b.Path("d/g")})
+	n := watchPaths(t, map[string]string{"d": b.Path("d"), "e": b.Path("e"), "f": b.Path("d/f"),
+		"far": b.Path("plain/far"), "g": b.Path("d/g")})
 	n.heard(a, "touch d/probe$$; sync d", "d create probe")
 
 	a.Sh(time.Minute, "echo 1 > d/new; mkdir d/sub; ln -s x d/link; ln d/g d/hard; sync d/new d")
@@ -149,7 +152,8 @@ func TestInotify_HearsWhatAnotherMountDoes(t *testing.T) {
 
 	// Both mounts must show the same files. For a change that b itself makes, there must be one
 	// event only, from the kernel.
-	if x, y := a.Sh(time.Minute, "find . -path ./.dfs -prune -o -printf '%p %y %s %n %i\\n' | sort"), b.Sh(time.Minute, "find . -path ./.dfs -prune -o -printf '%p %y %s %n %i\\n' | sort"); x != y {
+	if x, y := a.Sh(time.Minute, "find . -path ./.dfs -prune -o -printf '%p %y %s %n %i\\n' | sort"),
+		b.Sh(time.Minute, "find . -path ./.dfs -prune -o -printf '%p %y %s %n %i\\n' | sort"); x != y {
 		t.Errorf("the mounts differ. Mount a:\n%sMount b:\n%s", x, y)
 	}
 	n.read()
@@ -191,7 +195,8 @@ func TestInotify_AFileWatchedAloneIsGone(t *testing.T) {
 	a, b := c.Mount(), c.Mount("--inotify")
 	a.Sh(time.Minute, "mkdir d; echo x > d/one; ln d/one d/two; ln d/one d/three; echo x > d/log; echo x > d/moved; echo x > 'd/x (deleted)'; sync .")
 	b.Sh(time.Minute, "stat d/*")
-	n := watchPaths(t, map[string]string{"one": b.Path("d/one"), "log": b.Path("d/log"), "moved": b.Path("d/moved"), "odd": b.Path("d/x (deleted)")})
+	n := watchPaths(t, map[string]string{"one": b.Path("d/one"), "log": b.Path("d/log"), "moved": b.Path("d/moved"),
+		"odd": b.Path("d/x (deleted)")})
 	n.heard(a, `for f in d/*; do echo x >> "$f"; done; sync d/*`, "one modify", "log modify", "moved modify", "odd modify")
 	a.Sh(time.Minute, "rm d/one d/log 'd/x (deleted)'; mv d/moved d/elsewhere; sync d")
 	n.expect("log gone", "odd gone")

@@ -103,7 +103,8 @@ func TestFileLocks_HoldAcrossMounts(t *testing.T) {
 	}
 	waits := inBackground(func() error { return unix.Flock(int(b.Fd()), unix.LOCK_EX) })
 	list := waitForLine(t, c, 1, mb.Path("f"))
-	if l := list.Locks; len(l) != 2 || l[0].Kind != "flock" || l[0].Type != "write" || l[0].Path != ma.Dir || l[1].Path != mb.Dir {
+	if l := list.Locks; len(l) != 2 || l[0].Kind != "flock" || l[0].Type != "write" || l[0].Path != ma.Dir ||
+		l[1].Path != mb.Dir {
 		t.Errorf("%+v", l)
 	}
 	if out := c.Dfs(c.Addrs(), "lock", "ls").Out; !strings.Contains(out, "waiting") || !strings.Contains(out, ma.Dir) {
@@ -191,7 +192,8 @@ func insertFromAll(t *testing.T, mounts []*harness.Mount, mode string) {
 	for i, m := range mounts {
 		script := fmt.Sprintf(`for n in $(seq %d); do echo "insert into t values (%d, $n);"; done | sqlite3 -bail -cmd '.timeout 120000' %s.db`, rows, i, mode)
 		done = append(done, inBackground(func() error {
-			return harness.Command{Argv: []string{"sh", "-eu", "-c", script}, Dir: m.Dir, Timeout: 4 * time.Minute}.Exec().Failure()
+			return harness.Command{Argv: []string{"sh", "-eu", "-c", script}, Dir: m.Dir,
+				Timeout: 4 * time.Minute}.Exec().Failure()
 		}))
 	}
 	for _, d := range done {

@@ -96,7 +96,8 @@ func (a *agent) waitsIn(calls int) error {
 	return err
 }
 
-var fileCalls = []int{unix.SYS_PWRITE64, unix.SYS_FTRUNCATE, unix.SYS_TRUNCATE, unix.SYS_OPENAT, unix.SYS_UNLINKAT, unix.SYS_RENAMEAT}
+var fileCalls = []int{unix.SYS_PWRITE64, unix.SYS_FTRUNCATE, unix.SYS_TRUNCATE, unix.SYS_OPENAT,
+	unix.SYS_UNLINKAT, unix.SYS_RENAMEAT}
 
 // HDF5 locks a file without waiting, and unlocks it by closing it.
 func TestClosedFile_IsNotLockedAnyMore(t *testing.T) {

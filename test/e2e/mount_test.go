@@ -36,7 +36,9 @@ func TestMountInTheBackground_WorksWhenTheCommandReturns(t *testing.T) {
 	}
 	mount()
 	harness.Run(t, "sh", "-c", "echo kept > "+dir+"/f && sync "+dir+"/f")
-	if got := harness.Run(t, "findmnt", "-no", "FSTYPE,SOURCE", dir); !strings.Contains(strings.Replace(got, "fuseblk.", "fuse.", 1), "fuse.dfs") || !strings.Contains(got, c.Nodes[0].RPC) {
+	if got := harness.Run(t, "findmnt", "-no", "FSTYPE,SOURCE",
+		dir); !strings.Contains(strings.Replace(got, "fuseblk.", "fuse.", 1), "fuse.dfs") ||
+		!strings.Contains(got, c.Nodes[0].RPC) {
 		t.Errorf("findmnt prints %q", got)
 	}
 	again := background(t, c, "dfsmount", "--log-file", filepath.Join(c.Dir, "again.log"), c.Addrs(), dir)

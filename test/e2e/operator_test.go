@@ -59,7 +59,9 @@ func TestOperator_SeesWhatIsWrongWithoutAQuorumToo(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
 	began := time.Now()
-	harness.Eventually(t, 20*time.Second, func() error { return dfs(c, keep.RPC, 0, []string{"! NO QUORUM", "is dead"}, "status") })
+	harness.Eventually(t, 20*time.Second, func() error {
+		return dfs(c, keep.RPC, 0, []string{"! NO QUORUM", "is dead"}, "status")
+	})
 	t.Log("dfs status has reported the lost quorum after", time.Since(began))
 	for _, err := range []error{
 		dfs(c, keep.RPC, 1, []string{"NO QUORUM", "start the nodes that are down", "NODE n"}, "doctor"),
@@ -80,7 +82,8 @@ func TestOperator_SeesWhatIsWrongWithoutAQuorumToo(t *testing.T) {
 		t.Error(body)
 	}
 	harness.Eventually(t, 30*time.Second, func() error { // these files come from the mount alone
-		r := harness.Command{Argv: []string{"cat", ".dfs/status", ".dfs/nodes", ".dfs/config"}, Dir: m.Dir, Timeout: 10 * time.Second}.Exec()
+		r := harness.Command{Argv: []string{"cat", ".dfs/status", ".dfs/nodes", ".dfs/config"}, Dir: m.Dir,
+			Timeout: 10 * time.Second}.Exec()
 		if err := r.Failure(); err != nil {
 			return err
 		}

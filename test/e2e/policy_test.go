@@ -106,16 +106,19 @@ func TestPolicy_AppliesToNewAndOldFiles(t *testing.T) {
 	policy("set", "/coded/not", "--code", "off", "--replicas", "2")
 	policy("set", "/near", "--placement", "b", "--replicas", "2")
 	write("new")
-	expect(map[string]stored{"one": {replicas: 1}, "five": {replicas: 5}, "coded": {coded: true}, "coded/not": {replicas: 2}, "near": {replicas: 2, zone: "b"}})
+	expect(map[string]stored{"one": {replicas: 1}, "five": {replicas: 5}, "coded": {coded: true},
+		"coded/not": {replicas: 2}, "near": {replicas: 2, zone: "b"}})
 
 	if err := dfs(c, c.Addrs(), 0, []string{"/coded/not   2", "2+2", "applied"}, "policy", "ls"); err != nil {
 		t.Error(err)
 	}
-	if err := dfs(c, c.Addrs(), 0, []string{"replicas    2", "/coded/not", "off"}, "policy", "show", "/coded/not/deep"); err != nil {
+	if err := dfs(c, c.Addrs(), 0, []string{"replicas    2", "/coded/not", "off"}, "policy", "show",
+		"/coded/not/deep"); err != nil {
 		t.Error(err)
 	}
 	policy("set", "/near", "--replicas", "3")
-	if err := dfs(c, c.Addrs(), 1, []string{"THE POLICY OF /near wants 3 replicas, and zone b has 2 nodes"}, "doctor"); err != nil {
+	if err := dfs(c, c.Addrs(), 1, []string{"THE POLICY OF /near wants 3 replicas, and zone b has 2 nodes"},
+		"doctor"); err != nil {
 		t.Error(err)
 	}
 
@@ -123,7 +126,8 @@ func TestPolicy_AppliesToNewAndOldFiles(t *testing.T) {
 	for _, dir := range []string{"/one", "/five", "/near", "/coded/not"} {
 		policy("rm", dir)
 	}
-	expect(map[string]stored{"one": {replicas: 3}, "five": {replicas: 3}, "coded": {replicas: 3}, "coded/not": {replicas: 3}, "near": {replicas: 3}})
+	expect(map[string]stored{"one": {replicas: 3}, "five": {replicas: 3}, "coded": {replicas: 3},
+		"coded/not": {replicas: 3}, "near": {replicas: 3}})
 	c.WaitSettled(time.Minute)
 	other := c.Mount()
 	other.Sh(time.Minute, "sha256sum --quiet -c old.sum new.sum")

@@ -24,10 +24,12 @@ func TestCommands_OnAMountOfASubtreeConcernOnlyThat(t *testing.T) {
 	}
 	onTerminal := func(answer string) harness.Result {
 		script := `echo "$1" | script -qec "$2 --addr $3 policy set . --replicas 1" /dev/null`
-		return harness.Command{Argv: []string{"sh", "-c", script, "sh", answer, harness.Program(t, "dfs"), c.Addrs()}, Dir: m.Dir, Timeout: time.Minute}.Exec()
+		return harness.Command{Argv: []string{"sh", "-c", script, "sh", answer, harness.Program(t, "dfs"), c.Addrs()},
+			Dir: m.Dir, Timeout: time.Minute}.Exec()
 	}
 	check(0, "the policy of /scratch/own is set: 3 replicas", "policy", "set", m.Path("own"), "--replicas", "3")
-	if r := onTerminal("n"); r.Code != 1 || !strings.Contains(r.Out, "3.0 MiB of files in /scratch will have 1 replica instead of 3") {
+	if r := onTerminal("n"); r.Code != 1 || !strings.Contains(r.Out,
+		"3.0 MiB of files in /scratch will have 1 replica instead of 3") {
 		t.Errorf("declined: exit code %d, %s", r.Code, r.Out)
 	}
 	check(0, "replicas    3", "policy", "show", m.Dir)
@@ -36,7 +38,8 @@ func TestCommands_OnAMountOfASubtreeConcernOnlyThat(t *testing.T) {
 	}
 	check(0, "replicas    3", "policy", "show", "/")
 	check(0, "3.0 MiB of files in /scratch/own will have 1 replica", "policy", "rm", m.Path("own"))
-	check(0, "the quota of /scratch is set\n  1.5 GiB (1610612736 bytes), 10 inodes", "quota", "set", m.Dir, "--bytes", "1.5GiB", "--inodes", "010")
+	check(0, "the quota of /scratch is set\n  1.5 GiB (1610612736 bytes), 10 inodes", "quota", "set", m.Dir, "--bytes",
+		"1.5GiB", "--inodes", "010")
 	check(2, "empty", "quota", "set", "", "--bytes", "1")
 	check(0, "/scratch/f: file", "explain", m.Path("f"))
 	check(0, "own/", "ls", m.Dir, "--http", c.Nodes[0].URL(""))
@@ -67,7 +70,8 @@ func TestSnapshot_IsProtectedByTodaysPermissionsToo(t *testing.T) {
 		for _, path := range []string{"d/.snapshots/s/" + name, ".snapshots/s/d/" + name} {
 			for _, argv := range [][]string{{"cat", m.Path(path)}, {"curl", "-sSf", c.Nodes[0].URL("/v1/fs/" + path)}} {
 				r := runAsNobody(argv...)
-				if denied := strings.Contains(r.Err, "Permission denied") || strings.Contains(r.Err, "403"); readable && r.Out != "old\n" || !readable && !denied {
+				if denied := strings.Contains(r.Err, "Permission denied") || strings.Contains(r.Err, "403"); readable &&
+					r.Out != "old\n" || !readable && !denied {
 					t.Errorf("%s: %q, %q; readable: want %v", argv, r.Out, r.Err, readable)
 				}
 			}

@@ -37,7 +37,9 @@ func quotas(t testing.TB, c *harness.Cluster) map[string]fs.Quota {
 func heard(t testing.TB, mounts ...*harness.Mount) {
 	t.Helper()
 	for _, m := range mounts {
-		harness.Eventually(t, 20*time.Second, func() error { return want(m.Sh(time.Minute, "cat .dfs/status"), "there are quotas") })
+		harness.Eventually(t, 20*time.Second, func() error {
+			return want(m.Sh(time.Minute, "cat .dfs/status"), "there are quotas")
+		})
 	}
 }
 
@@ -74,7 +76,8 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 	}
 	const limit = 48 << 20
 	a.Sh(time.Minute, "mkdir -p tree/sub; head -c 1M /dev/urandom > tree/sub/old; ln tree/sub/old tree/twin; sync tree/sub/old")
-	if err := dfs(c, c.Addrs(), 0, []string{"is set"}, "quota", "set", "/tree", "--bytes", strconv.Itoa(limit), "--inodes", "10"); err != nil {
+	if err := dfs(c, c.Addrs(), 0, []string{"is set"}, "quota", "set", "/tree", "--bytes", strconv.Itoa(limit),
+		"--inodes", "10"); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, 20*time.Second, func() error {
@@ -100,7 +103,8 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 	sizes := make(chan int, 2)
 	for _, m := range []*harness.Mount{a, b} {
 		go func() {
-			r := harness.Command{Argv: []string{"sh", "-c", fmt.Sprintf(script, filepath.Base(m.Dir))}, Dir: m.Dir, Timeout: 2 * time.Minute}.Exec()
+			r := harness.Command{Argv: []string{"sh", "-c", fmt.Sprintf(script, filepath.Base(m.Dir))}, Dir: m.Dir,
+				Timeout: 2 * time.Minute}.Exec()
 			n, err := strconv.Atoi(strings.TrimSpace(r.Out))
 			if err != nil {
 				t.Errorf("dd: %v\n%s%s", r.Failure(), r.Out, r.Err)
@@ -149,7 +153,8 @@ func TestQuota_OfAUserFollowsTheOwner(t *testing.T) {
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	m.Sh(time.Minute, "mkdir d; chmod 777 d; touch d/mine; chown 4321 d/mine; head -c 2M /dev/zero > d/roots; sync d/roots")
-	if err := dfs(c, c.Addrs(), 0, []string{"is set"}, "quota", "set", "--user", "4321", "--bytes", "5MiB", "--inodes", "2"); err != nil {
+	if err := dfs(c, c.Addrs(), 0, []string{"is set"}, "quota", "set", "--user", "4321", "--bytes", "5MiB",
+		"--inodes", "2"); err != nil {
 		t.Fatal(err)
 	}
 	heard(t, m)
@@ -184,6 +189,7 @@ func TestSpace_ThatIsUsedUpIsToldByWrite(t *testing.T) {
 	m.Sh(3*time.Minute, `dd if=/dev/urandom of=f bs=1M count=1000 2>&1 | tee /dev/stderr | grep 'error writing.*No space left on device'
 		sync f; size=$(stat -c %s f); test $size -gt 100000000; test $(cat f | wc -c) = $size; rm f`)
 	harness.Eventually(t, 2*time.Minute, func() error {
-		return harness.Command{Argv: []string{"sh", "-c", "head -c 1M /dev/zero > g && sync g"}, Dir: m.Dir, Timeout: time.Minute}.Exec().Failure()
+		return harness.Command{Argv: []string{"sh", "-c", "head -c 1M /dev/zero > g && sync g"}, Dir: m.Dir,
+			Timeout: time.Minute}.Exec().Failure()
 	})
 }

@@ -29,7 +29,8 @@ func TestRecover_TheClusterContinuesWithTheNodesThatAreLeft(t *testing.T) {
 	}
 
 	harness.Eventually(t, time.Minute, func() error { return dfs(c, addrs, 0, []string{"NO QUORUM"}, "status") })
-	if err := dfs(c, addrs, 0, []string{"2 of 5 voters answer", "can continue from node n", "Nothing was changed"}, "recover"); err != nil {
+	if err := dfs(c, addrs, 0, []string{"2 of 5 voters answer", "can continue from node n", "Nothing was changed"},
+		"recover"); err != nil {
 		t.Error(err)
 	}
 	if err := dfs(c, addrs, 0, []string{"The cluster works again"}, "recover", "--accept-loss"); err != nil {
@@ -87,7 +88,8 @@ func TestRecover_StorageNodesGoOnAndKeepTheirBlobs(t *testing.T) {
 	survivor.Restart()
 	addrs := survivor.RPC + "," + storing[0].RPC
 	harness.Eventually(t, time.Minute, func() error { return dfs(c, survivor.RPC, 0, []string{"NO QUORUM", "voter"}, "status") })
-	if err := dfs(c, addrs, 0, []string{"1 of 3 voters answer", "The cluster works again"}, "recover", "--accept-loss"); err != nil {
+	if err := dfs(c, addrs, 0, []string{"1 of 3 voters answer", "The cluster works again"}, "recover",
+		"--accept-loss"); err != nil {
 		t.Fatal(err)
 	}
 	all := c.Nodes

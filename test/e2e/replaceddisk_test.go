@@ -119,7 +119,8 @@ func whole(t testing.TB, c *harness.Cluster, n *harness.Node, before disk) {
 	harness.Eventually(t, 3*time.Minute, func() error {
 		s, err := c.Status(n)
 		if err == nil && s.Upkeep.Whole < before.commit {
-			err = fmt.Errorf("%s had all its replicas as of log entry %d, want %d; %d are missing", n.Name, s.Upkeep.Whole, before.commit, s.Upkeep.Missing)
+			err = fmt.Errorf("%s had all its replicas as of log entry %d, want %d; %d are missing", n.Name,
+				s.Upkeep.Whole, before.commit, s.Upkeep.Missing)
 		}
 		return err
 	})

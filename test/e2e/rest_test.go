@@ -47,7 +47,8 @@ func TestREST_AndAMountAreOneFilesystem(t *testing.T) {
 	}
 
 	// An interrupted upload leaves nothing.
-	harness.Run(t, "sh", "-c", fmt.Sprintf("head -c 5M %s | timeout 1 curl -sS -T - --limit-rate 1M %s; :", local, c.Nodes[0].URL("/v1/fs/cut")))
+	harness.Run(t, "sh", "-c", fmt.Sprintf("head -c 5M %s | timeout 1 curl -sS -T - --limit-rate 1M %s; :", local,
+		c.Nodes[0].URL("/v1/fs/cut")))
 	if got := status(t, c.Nodes[0].URL("/v1/fs/cut")); got != "404" {
 		t.Errorf("GET after an interrupted upload: %s", got)
 	}

@@ -27,10 +27,12 @@ func TestServe_AllProtocolsAndAMountAreOneFilesystem(t *testing.T) {
 
 	// Each protocol changes the same file, and all others see it at once.
 	file, tags := c.Nodes[1].URL("/v1/fs/bucket/f"), map[string]bool{}
-	for i, write := range []string{"echo %d | rclone rcat s3:bucket/f", "echo %d | rclone rcat dav:bucket/f", "echo %d | curl -sSf -T - " + file} {
+	for i, write := range []string{"echo %d | rclone rcat s3:bucket/f", "echo %d | rclone rcat dav:bucket/f",
+		"echo %d | curl -sSf -T - " + file} {
 		sh(fmt.Sprintf(write, i))
 		want := fmt.Sprintln(i)
-		if got := sh("rclone cat s3:bucket/f; rclone cat dav:bucket/f; curl -sSf "+file) + m.Sh(time.Minute, "cat bucket/f"); got != strings.Repeat(want, 4) {
+		if got := sh("rclone cat s3:bucket/f; rclone cat dav:bucket/f; curl -sSf "+file) + m.Sh(time.Minute,
+			"cat bucket/f"); got != strings.Repeat(want, 4) {
 			t.Errorf("after %s: %q", write, got)
 		}
 		tags[sh("curl -sSfI "+file+" | grep -i ^etag")] = true
@@ -77,11 +79,15 @@ func TestAccount_HasTheSameRightsEverywhereUntilItIsRemoved(t *testing.T) {
 	for protocol, commands := range map[string][2]string{
 		"WebDAV": {"rclone cat dav:%s", "echo new | rclone rcat dav:%s"},
 		"S3":     {"rclone cat s3:%s", "echo new | rclone rcat s3:%s"},
-		"REST":   {"curl -sSf -u alice:$S " + c.Nodes[1].URL("/v1/fs/%s"), "echo new | curl -sSf -u alice:$S -T - " + c.Nodes[1].URL("/v1/fs/%s")},
+		"REST": {"curl -sSf -u alice:$S " + c.Nodes[1].URL("/v1/fs/%s"),
+			"echo new | curl -sSf -u alice:$S -T - " + c.Nodes[1].URL("/v1/fs/%s")},
 	} {
-		read, write := func(path string) string { return fmt.Sprintf(commands[0], path) }, func(path string) string { return fmt.Sprintf(commands[1], path) }
+		read, write := func(path string) string { return fmt.Sprintf(commands[0], path) }, func(path string) string {
+			return fmt.Sprintf(commands[1], path)
+		}
 		got := harness.Shell(t, 2*time.Minute, c.Dir, begin+strings.Join([]string{
-			"set +e", read("bucket/f"), read("bucket/private"), read("outside"), read("../outside"), write("bucket/f") + " && echo can write everywhere",
+			"set +e", read("bucket/f"), read("bucket/private"), read("outside"), read("../outside"),
+			write("bucket/f") + " && echo can write everywhere",
 			write("bucket/drop/"+protocol) + " || echo cannot write", read("bucket/drop/" + protocol), "true",
 		}, "\n"))
 		if got != "inside\nnew\n" {

@@ -149,7 +149,8 @@ func TestUnits_AreSound(t *testing.T) {
 		}
 		unit := filepath.Join(t.TempDir(), name+".service")
 		// systemd-analyze complains about files that are not installed here.
-		installed := strings.NewReplacer("/usr/bin/"+program+" ", harness.Program(t, program)+" ", "Documentation=man:", "Documentation=http://").Replace(string(text))
+		installed := strings.NewReplacer("/usr/bin/"+program+" ", harness.Program(t, program)+" ", "Documentation=man:",
+			"Documentation=http://").Replace(string(text))
 		if err := os.WriteFile(unit, []byte(installed), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -58,14 +58,17 @@ func TestSnapshot_HasWhatWasWrittenBefore(t *testing.T) {
 			dir := fmt.Sprintf(".snapshots/%s/w%d", name, n)
 			last := number(t, reader, "tail -n 1 "+dir+"/log")
 			if last < before[n] || after[n] > 0 && last > after[n] {
-				t.Errorf("%s: the log of writer %d ends at %d; %d was written before, and %d had begun afterwards", name, n, last, before[n], after[n])
+				t.Errorf("%s: the log of writer %d ends at %d; %d was written before, and %d had begun afterwards", name,
+					n, last, before[n], after[n])
 			}
 			if lines := number(t, reader, "wc -l < "+dir+"/log"); lines != last+1 {
 				t.Errorf("%s: the log of writer %d has %d lines and ends at %d", name, n, lines, last)
 			}
 			// What was written during the command may be there or not.
-			if files := number(t, reader, "cat "+dir+"/f* | sort -n | tail -n 1"); files < before[n] || after[n] > 0 && files > after[n] {
-				t.Errorf("%s: the last file of writer %d is %d; %d was written before, and %d had begun afterwards", name, n, files, before[n], after[n])
+			if files := number(t, reader, "cat "+dir+"/f* | sort -n | tail -n 1"); files < before[n] ||
+				after[n] > 0 && files > after[n] {
+				t.Errorf("%s: the last file of writer %d is %d; %d was written before, and %d had begun afterwards", name,
+					n, files, before[n], after[n])
 			}
 		}
 	}
@@ -82,7 +85,8 @@ func TestUndelete_ChangesNothingThroughAReadOnlyBindMount(t *testing.T) {
 	operate(t, c, 0, "snapshot", "create", "s")
 	m.Sh(time.Minute, "rm f")
 	script := `mount --bind "$1" /mnt && mount -o remount,bind,ro /mnt && ! "$2" undelete /mnt/f`
-	r := harness.Command{Argv: []string{"unshare", "--mount", "sh", "-c", script, "sh", m.Dir, harness.Program(t, "dfs")}, Timeout: time.Minute}.Exec()
+	r := harness.Command{Argv: []string{"unshare", "--mount", "sh", "-c", script, "sh", m.Dir, harness.Program(t, "dfs")},
+		Timeout: time.Minute}.Exec()
 	if got := m.Sh(time.Minute, "ls -A"); r.Failure() != nil || !strings.Contains(r.Err, "read-only") || got != "" {
 		t.Errorf("%v: %s\nthe directory has %q", r.Failure(), r.Err, got)
 	}
@@ -172,8 +176,10 @@ func TestUndelete_BringsBackATreeAsItWas(t *testing.T) {
 	if got := number(t, m, "ls -A other/.snapshots | wc -l"); got != 0 {
 		t.Errorf("a new directory is in %d snapshots", got)
 	}
-	for _, change := range []string{"echo x > .snapshots/first/docs/new", "rm .snapshots/first/docs/big", "mv .snapshots/first/docs/big .", "echo x >> .snapshots/first/docs/big", "chmod 777 .snapshots/first/docs"} {
-		if r := (harness.Command{Argv: []string{"sh", "-c", change}, Dir: m.Dir, Timeout: time.Minute}).Exec(); !strings.Contains(r.Err, "Read-only file system") {
+	for _, change := range []string{"echo x > .snapshots/first/docs/new", "rm .snapshots/first/docs/big",
+		"mv .snapshots/first/docs/big .", "echo x >> .snapshots/first/docs/big", "chmod 777 .snapshots/first/docs"} {
+		if r := (harness.Command{Argv: []string{"sh", "-c", change}, Dir: m.Dir,
+			Timeout: time.Minute}).Exec(); !strings.Contains(r.Err, "Read-only file system") {
 			t.Errorf("%s: %v: %s", change, r.Failure(), r.Err)
 		}
 	}

@@ -129,7 +129,8 @@ func (w *tlsWorld) revocation() {
 	w.t.Helper()
 	r := w.fabric.Shell("ops", w.here("ops", "export DFS_TLS_DIR=/etc/dfs/tls; for n in a b c ops; do dfs ca revoke --addr a,b,c $n || true; done"+
 		"; dfs status --addr a,b,c; dfs ca revoked --addr a,b,c | tail -n +2 | while read name time; do dfs ca revoke --addr a,b,c --undo $name; done"), w.env()...)
-	w.must(r.Failure(), want(r.Out, "quorum ok"), want(r.Err, "is the certificate of the leader", "of 3 voters would be left", "this command itself uses"))
+	w.must(r.Failure(), want(r.Out, "quorum ok"), want(r.Err, "is the certificate of the leader",
+		"of 3 voters would be left", "this command itself uses"))
 	if n := strings.Count(r.Out, "are valid again"); n != 1 {
 		w.t.Errorf("%d names were revoked, want 1: %s", n, r.Out)
 	}
@@ -145,7 +146,8 @@ func (w *tlsWorld) restoreRevocations() {
 	}
 	r := w.fabric.Shell("vault", w.here("vault", `export DFS_TLS_DIR=/etc/dfs/tls
 		dfs ca revoke --addr a,b,c --force thief; dfs backup --addr a,b,c $PLACE; dfs ca revoke --addr a,b,c --undo thief
-		dfs restore --addr a,b,c $PLACE; dfs ca revoke --addr a,b,c --undo thief`), w.env("PLACE="+filepath.Join(w.root, "backups"))...)
+		dfs restore --addr a,b,c $PLACE; dfs ca revoke --addr a,b,c --undo thief`),
+		w.env("PLACE="+filepath.Join(w.root, "backups"))...)
 	w.must(r.Failure())
 	if n := strings.Count(r.Out+r.Err, "thief are revoked"); n != 2 {
 		w.t.Errorf("the restore has not revoked the name: %s%s", r.Out, r.Err)
@@ -170,13 +172,15 @@ func TestTLS_FromTheAuthorityToAMountAsInTheManual(t *testing.T) {
 		if !mount.Alive() {
 			t.Fatalf("dfsmount has exited:\n%s", mount.Tail(10))
 		}
-		return harness.Command{Argv: []string{"sh", "-c", "mountpoint -q . && ls"}, Dir: dir, Timeout: 10 * time.Second}.Exec().Failure()
+		return harness.Command{Argv: []string{"sh", "-c", "mountpoint -q . && ls"}, Dir: dir,
+			Timeout: 10 * time.Second}.Exec().Failure()
 	})
 	harness.Shell(t, time.Minute, dir, "seq 300000 > f; sync f; seq 300000 | cmp - f; mkdir d; mv f d/; ls d")
 
 	// A backup contains files, so it needs the certificate of a mount. A check needs an operator's.
 	w.must(want(w.run("ops", exports+p.next("List and back up files")), "d/\n", "is complete"))
-	r := w.fabric.Shell("laptop", w.here("laptop", "dfs backup --tls-dir /etc/dfs/tls --addr a,b,c "+filepath.Join(t.TempDir(), "b")), w.env()...)
+	r := w.fabric.Shell("laptop", w.here("laptop",
+		"dfs backup --tls-dir /etc/dfs/tls --addr a,b,c "+filepath.Join(t.TempDir(), "b")), w.env()...)
 	w.must(r.Failure(), want(r.Out, "is complete"))
 	r = w.fabric.Shell("ops", w.here("ops", "dfs fsck --tls-dir /etc/dfs/tls --addr a,b,c"), w.env()...)
 	w.must(r.Failure(), want(r.Out, "no problems"))
@@ -187,10 +191,12 @@ func TestTLS_FromTheAuthorityToAMountAsInTheManual(t *testing.T) {
 	// does not.
 	local := filepath.Join(t.TempDir(), "x")
 	r = w.fabric.Shell("laptop", w.here("laptop", "export DFS_TLS_DIR=/etc/dfs/tls DFS_HTTP="+w.fabric.Address("a")+
-		"; dfs cat /d/f | cmp - "+filepath.Join(dir, "d/f")+" && echo x > "+local+" && dfs cp "+local+" dfs:/x && dfs ls"), w.env()...)
+		"; dfs cat /d/f | cmp - "+filepath.Join(dir,
+		"d/f")+" && echo x > "+local+" && dfs cp "+local+" dfs:/x && dfs ls"), w.env()...)
 	w.must(r.Failure(), want(r.Out, "d", "x"))
 	w.must(pki.Issue(filepath.Join(w.root, "dfs-ca"), w.tls("auditor"), pki.Request{Role: pki.RoleAdmin, Name: "auditor"}))
-	r = w.fabric.Shell("auditor", w.here("auditor", "dfs cat /x --tls-dir /etc/dfs/tls --http "+w.fabric.Address("a")), w.env()...)
+	r = w.fabric.Shell("auditor", w.here("auditor", "dfs cat /x --tls-dir /etc/dfs/tls --http "+w.fabric.Address("a")),
+		w.env()...)
 	if r.Code == 0 || !strings.Contains(r.Err, `no certificate for the role "mount"`) {
 		t.Errorf("an operator's certificate can read files: %q, %q", r.Out, r.Err)
 	}
@@ -211,16 +217,19 @@ func (w *tlsWorld) bound(t *testing.T, whole string) {
 	defer func() { w.t = outer }()
 	harness.Shell(t, time.Minute, whole, "seq 9 > secret; mkdir d/sub; ln d/f hard; sync d/f")
 	for machine, scope := range map[string]fs.Scope{"web": {Subtree: "/d"}, "reader": {Subtree: "/d", ReadOnly: true}} {
-		w.must(pki.Issue(filepath.Join(w.root, "dfs-ca"), w.tls(machine), pki.Request{Role: pki.RoleMount, Name: machine, Scope: scope}))
+		w.must(pki.Issue(filepath.Join(w.root, "dfs-ca"), w.tls(machine), pki.Request{Role: pki.RoleMount,
+			Name: machine, Scope: scope}))
 	}
 	mount := func(machine, flags string) string {
 		dir := harness.MountPoint(t)
-		p := w.fabric.StartShell(machine, w.here(machine, "dfsmount --tls-dir /etc/dfs/tls "+flags+" a,b,c "+dir), w.env("DFS_FOREGROUND=true")...)
+		p := w.fabric.StartShell(machine, w.here(machine, "dfsmount --tls-dir /etc/dfs/tls "+flags+" a,b,c "+dir),
+			w.env("DFS_FOREGROUND=true")...)
 		harness.Eventually(t, 30*time.Second, func() error {
 			if !p.Alive() {
 				t.Fatalf("dfsmount has exited:\n%s", p.Tail(10))
 			}
-			return harness.Command{Argv: []string{"sh", "-c", "mountpoint -q . && ls"}, Dir: dir, Timeout: 10 * time.Second}.Exec().Failure()
+			return harness.Command{Argv: []string{"sh", "-c", "mountpoint -q . && ls"}, Dir: dir,
+				Timeout: 10 * time.Second}.Exec().Failure()
 		})
 		t.Cleanup(func() { p.Stop(30 * time.Second) })
 		return dir
@@ -230,7 +239,8 @@ func (w *tlsWorld) bound(t *testing.T, whole string) {
 sub"; seq 300000 | cmp - f
 mkdir new; seq 100000 > new/g; sync new/g; echo x >> f; mv new/g sub/g; rm -r new; df . > /dev/null`)
 	harness.Shell(t, time.Minute, whole, "seq 100000 | cmp - d/sub/g; tail -n 1 hard | grep -q x; test ! -e d/new")
-	r := w.fabric.Shell("web", w.here("web", "dfs backup --tls-dir /etc/dfs/tls --addr a,b,c "+filepath.Join(t.TempDir(), "b")), w.env()...)
+	r := w.fabric.Shell("web", w.here("web", "dfs backup --tls-dir /etc/dfs/tls --addr a,b,c "+filepath.Join(t.TempDir(),
+		"b")), w.env()...)
 	if r.Code == 0 || !strings.Contains(r.Err, "restricted to a subtree") {
 		t.Errorf("a backup with a restricted certificate: %q, %q", r.Out, r.Err)
 	}
@@ -240,11 +250,14 @@ mkdir new; seq 100000 > new/g; sync new/g; echo x >> f; mv new/g sub/g; rm -r ne
 	harness.Shell(t, time.Minute, reader, `seq 100000 | cmp - sub/g; touch t 2>&1 | grep -q "Read-only file system"`)
 	for _, c := range []struct{ machine, script, says string }{
 		{"web", "dfsmount -f --tls-dir /etc/dfs/tls --subtree /other a,b,c " + t.TempDir(), "/other does not lie within /d"},
-		{"web", "dfsmount -f --tls-dir /etc/dfs/tls --subtree /d/none a,b,c " + t.TempDir(), "open session in /d/none: no such file or directory"},
-		{"laptop", "dfsmount -f --tls-dir /etc/dfs/tls --subtree /d/f a,b,c " + t.TempDir(), "open session in /d/f: not a directory"},
+		{"web", "dfsmount -f --tls-dir /etc/dfs/tls --subtree /d/none a,b,c " + t.TempDir(),
+			"open session in /d/none: no such file or directory"},
+		{"laptop", "dfsmount -f --tls-dir /etc/dfs/tls --subtree /d/f a,b,c " + t.TempDir(),
+			"open session in /d/f: not a directory"},
 		{"web", "curl -sS -m 10 --cacert /etc/dfs/tls/ca.crt --cert /etc/dfs/tls/web.crt --key /etc/dfs/tls/web.key https://a:7480/v1/fs/secret; exit 1", "not_found"},
 	} {
-		if r := w.fabric.Shell(c.machine, w.here(c.machine, c.script), w.env()...); r.Code == 0 || !strings.Contains(r.Err+r.Out, c.says) {
+		if r := w.fabric.Shell(c.machine, w.here(c.machine, c.script), w.env()...); r.Code == 0 ||
+			!strings.Contains(r.Err+r.Out, c.says) {
 			t.Errorf("%s: %s: exit code %d, %q, %q", c.machine, c.script, r.Code, r.Out, r.Err)
 		}
 	}
@@ -275,7 +288,8 @@ func (w *tlsWorld) strangers(t *testing.T) {
 		{"foreign", cacert + withCert, "curl", "unknown authority"},
 		{"late", cacert + withCert, "curl", "has expired"},
 		{"early", cacert + withCert, "curl", "is not yet valid"},
-		{"nobody", "dfs status --insecure --addr a,b,c", "speaks TLS only; set --tls-dir", "the peer does not use TLS, but this node demands it"},
+		{"nobody", "dfs status --insecure --addr a,b,c",
+			"speaks TLS only; set --tls-dir", "the peer does not use TLS, but this node demands it"},
 		{"nobody", "dfs status --addr a,b,c", "TLS is not configured: set --tls-dir", ""},
 		{"foreign", "dfs status --tls-dir /etc/dfs/tls --addr a,b,c --timeout 5s", "unknown authority", "bad certificate"},
 		{"mounter", "dfs status --tls-dir /etc/dfs/tls --addr a,b,c", `no certificate for the role "admin"`, ""},

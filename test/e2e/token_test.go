@@ -36,11 +36,13 @@ func (w *tlsWorld) tokens(t *testing.T, make, use string) {
 	// An operator's command must find the leader from any node, and must not be refused.
 	t.Run("by any node", func(t *testing.T) {
 		for _, name := range []string{"a", "b", "c"} {
-			r := w.fabric.Shell("ops", w.here("ops", strings.TrimSpace(strings.Replace(make, "join-token", "join-token ls", 1))+" --addr "+w.fabric.Address(name)), w.env()...)
+			r := w.fabric.Shell("ops", w.here("ops", strings.TrimSpace(strings.Replace(make, "join-token",
+				"join-token ls", 1))+" --addr "+w.fabric.Address(name)), w.env()...)
 			if err := r.Failure(); err != nil {
 				t.Error(err)
 			}
-			if w.nodes[name].Logged("method=/dfs.meta.v1.Meta/Getattr") || w.nodes[name].Logged(`"method":"/dfs.meta.v1.Meta/Getattr"`) {
+			if w.nodes[name].Logged("method=/dfs.meta.v1.Meta/Getattr") ||
+				w.nodes[name].Logged(`"method":"/dfs.meta.v1.Meta/Getattr"`) {
 				t.Errorf("%s refused to tell an operator's command whether it is the leader", name)
 			}
 		}
@@ -64,7 +66,8 @@ func (w *tlsWorld) tokens(t *testing.T, make, use string) {
 		token := w.token(strings.Replace(make, "join-token", "join-token --role mount", 1))
 		w.refused(t, "g", use, token, "") // it is not valid for a node
 		dir := harness.MountPoint(t)
-		m := w.fabric.StartShell("phone", w.here("phone", "dfsmount --join-token "+token+" --tls-dir /etc/dfs/tls a,b,c "+dir), w.env("DFS_FOREGROUND=true")...)
+		m := w.fabric.StartShell("phone", w.here("phone",
+			"dfsmount --join-token "+token+" --tls-dir /etc/dfs/tls a,b,c "+dir), w.env("DFS_FOREGROUND=true")...)
 		w.mounted(m, dir)
 		harness.Shell(t, time.Minute, dir, "echo hello > from-the-phone; sync from-the-phone; ls d/f")
 		m.Stop(30 * time.Second)
@@ -86,7 +89,8 @@ func (w *tlsWorld) token(line string) string {
 }
 
 func (w *tlsWorld) startByToken(machine, line, token string) *harness.Process {
-	return w.fabric.StartShell(machine, w.here(machine, strings.Replace(line, "TOKEN", token, 1)), w.env("DFS_DIR="+filepath.Join(w.root, machine, "data"), "DFS_NAME="+machine)...)
+	return w.fabric.StartShell(machine, w.here(machine, strings.Replace(line, "TOKEN", token, 1)),
+		w.env("DFS_DIR="+filepath.Join(w.root, machine, "data"), "DFS_NAME="+machine)...)
 }
 
 // refused starts a node that the cluster must refuse, and waits until it exits.
@@ -122,7 +126,8 @@ func (w *tlsWorld) member(name string) {
 			return err
 		}
 		for line := range strings.Lines(r.Out) {
-			if f := strings.Fields(line); len(f) > 5 && f[0] == name && strings.Contains(line, "alive") && strings.Contains(line, "yes") {
+			if f := strings.Fields(line); len(f) > 5 && f[0] == name && strings.Contains(line, "alive") &&
+				strings.Contains(line, "yes") {
 				return nil
 			}
 		}
@@ -137,7 +142,8 @@ func (w *tlsWorld) mounted(m *harness.Process, dir string) {
 		if !m.Alive() {
 			w.t.Fatalf("dfsmount has exited:\n%s", m.Tail(10))
 		}
-		return harness.Command{Argv: []string{"sh", "-c", "mountpoint -q . && ls"}, Dir: dir, Timeout: 10 * time.Second}.Exec().Failure()
+		return harness.Command{Argv: []string{"sh", "-c", "mountpoint -q . && ls"}, Dir: dir,
+			Timeout: 10 * time.Second}.Exec().Failure()
 	})
 }
 
@@ -157,7 +163,8 @@ func TestTLS_CertificatesOfSecondsAreRenewedUnderAWorkload(t *testing.T) {
 	w.must(pki.Issue(ca, w.tls("laptop"), pki.Request{Role: pki.RoleMount, Name: "laptop", Life: life}))
 	first := w.ends("laptop")
 	dir := harness.MountPoint(t)
-	m := w.fabric.StartShell("laptop", w.here("laptop", "dfsmount --tls-dir /etc/dfs/tls --connect-timeout 60s a,b,c "+dir), w.env("DFS_FOREGROUND=true")...)
+	m := w.fabric.StartShell("laptop", w.here("laptop",
+		"dfsmount --tls-dir /etc/dfs/tls --connect-timeout 60s a,b,c "+dir), w.env("DFS_FOREGROUND=true")...)
 	w.mounted(m, dir)
 	// Work for four times the lifetime of a certificate. No call may fail.
 	harness.Shell(t, 3*time.Minute, dir, fmt.Sprintf(`set -e

@@ -48,7 +48,8 @@ func TestOrdinaryTools_WorkOnAMount(t *testing.T) {
 				fmt.Fprintf(sql, "begin; insert into t(s) values('%s'); commit;\n", strings.Repeat("x", 10*i))
 			}
 			db := mode + ".db"
-			r := harness.Command{Dir: m.Dir, Argv: []string{"sqlite3", "-bail", db}, Stdin: sql.String(), Timeout: 3 * time.Minute}.Exec()
+			r := harness.Command{Dir: m.Dir, Argv: []string{"sqlite3", "-bail", db}, Stdin: sql.String(),
+				Timeout: 3 * time.Minute}.Exec()
 			if err := r.Failure(); err != nil {
 				t.Fatal(err)
 			}
@@ -86,7 +87,8 @@ func makeTree(t *testing.T, dir string, n int) {
 		if i%50 == 0 {
 			size = len(content) - i
 		}
-		if err := os.WriteFile(filepath.Join(sub, fmt.Sprintf("f%d", i)), []byte(content[i%40:][:min(size, len(content)-40)]), 0o600|os.FileMode(i%2*0o155)); err != nil {
+		if err := os.WriteFile(filepath.Join(sub, fmt.Sprintf("f%d", i)),
+			[]byte(content[i%40:][:min(size, len(content)-40)]), 0o600|os.FileMode(i%2*0o155)); err != nil {
 			t.Fatal(err)
 		}
 	}

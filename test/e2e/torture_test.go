@@ -14,10 +14,14 @@ import (
 )
 
 var (
-	tortureOps       = flag.Int("torture.ops", 0, "number of operations (200000 take about half an hour); 0: inject each fault once")
-	tortureSeed      = flag.Uint64("torture.seed", 0, "repeat the operations and faults of a run that has printed this seed (default: random)")
-	tortureFault     = flag.String("torture.fault", "", "inject only faults whose names contain this, and skip rounds without a fault")
-	torturePublished = flag.Bool("torture.published", false, "expect other mounts to see only fsynced changes, instead of behaving like one machine")
+	tortureOps = flag.Int("torture.ops", 0,
+		"number of operations (200000 take about half an hour); 0: inject each fault once")
+	tortureSeed = flag.Uint64("torture.seed", 0,
+		"repeat the operations and faults of a run that has printed this seed (default: random)")
+	tortureFault = flag.String("torture.fault", "",
+		"inject only faults whose names contain this, and skip rounds without a fault")
+	torturePublished = flag.Bool("torture.published", false,
+		"expect other mounts to see only fsynced changes, instead of behaving like one machine")
 )
 
 // The parameters of a round. Its phases are: before a fault, during it, at its end, and after it.
@@ -58,7 +62,8 @@ func newTorment(t *testing.T) *torment {
 		promise = torture.Published
 	}
 	t.Logf("-torture.seed %d", seed)
-	return &torment{t: t, plan: torture.Plan{Seed: seed, Promise: promise}, chance: rand.New(rand.NewPCG(seed, 1<<32)), faults: map[string]int{}}
+	return &torment{t: t, plan: torture.Plan{Seed: seed, Promise: promise}, chance: rand.New(rand.NewPCG(seed, 1<<32)),
+		faults: map[string]int{}}
 }
 
 func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }
@@ -213,7 +218,8 @@ func TestTorture_FindsStaleCaches(t *testing.T) {
 		s.collect()
 	}
 	if len(s.result.Violations) == 0 {
-		t.Fatalf("%d operations on a mount that does not invalidate the kernel's cache, but no violation was found", s.result.Total())
+		t.Fatalf("%d operations on a mount that does not invalidate the kernel's cache, but no violation was found",
+			s.result.Total())
 	}
 	t.Logf("found in round %d:\n%s", s.rounds, s.result.Violations[0])
 }

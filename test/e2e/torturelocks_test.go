@@ -123,7 +123,8 @@ func (s *torment) lockRound(f fault, workers []*agent) int {
 		running.Go(func() {
 			for n := 0; !stop.Load(); n++ {
 				record := fmt.Sprintf("%d:%013d\n", w, n)
-				got, ok := worker.begin(request{Do: "guarded", Path: m.Path(file), To: m.Path(guard), Flags: kind, Data: []byte(record)}).within(2 * patience)
+				got, ok := worker.begin(request{Do: "guarded", Path: m.Path(file), To: m.Path(guard), Flags: kind,
+					Data: []byte(record)}).within(2 * patience)
 				switch {
 				case ok && got.Err == "":
 					synced.Store(record, string(got.Data))

@@ -12,7 +12,8 @@ import (
 
 // runAsNobody runs a command as a user without any rights.
 func runAsNobody(argv ...string) harness.Result {
-	return harness.Command{Argv: append([]string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"}, argv...), Timeout: 30 * time.Second}.Exec()
+	return harness.Command{Argv: append([]string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"}, argv...),
+		Timeout: 30 * time.Second}.Exec()
 }
 
 // ownAddress returns an IPv4 address of this machine: not a loopback address, if there is another
@@ -55,7 +56,8 @@ func TestLocalUsers_GetTheirOwnPermissions(t *testing.T) {
 		}
 	}
 	for _, denied := range [][]string{
-		{url + "/secret/f"}, {"-I", url + "/secret/f"}, {url + "/secret?list"}, {"-X", "DELETE", url + "/secret/f"}, {"-X", "DELETE", url + "/tmp/f"},
+		{url + "/secret/f"}, {"-I", url + "/secret/f"}, {url + "/secret?list"}, {"-X", "DELETE", url + "/secret/f"},
+		{"-X", "DELETE", url + "/tmp/f"},
 		{"-X", "PUT", "-d", "x", url + "/new"}, {"-X", "PUT", "-d", "x", url + "/tmp/f"}, {"-X", "PUT", url + "/d?mkdir"},
 		{"-X", "POST", url + "/secret?rename=/own/s"}, {"-X", "POST", url + "/tmp/f?rename=/tmp/g"},
 	} {

@@ -38,8 +38,10 @@ func TestWatch_PrintsWhatMountsDoBelowAPath(t *testing.T) {
 	a.Sh(time.Minute, "echo no > other/no; sync other/no; mv d e; rm e/sub/g; rmdir e/sub; mkdir e/end; sync e")
 	w.WaitPrinted(20*time.Second, "/e/end")
 	w.Stop(10 * time.Second)
-	for _, want := range []string{"mkdir       /d/sub  (", "create      /d/sub/f", "write       /d/", "link        /d/l", "symlink     /d/s", "rename      /d/sub/f → /d/sub/g",
-		"attributes  /d/", "xattr       /d/", "  user.x  (", "truncate    /d/", "unlink      /d/l", "rename      /d → /e", "unlink      /e/sub/g", "rmdir       /e/sub", a.Dir, b.Dir} {
+	for _, want := range []string{"mkdir       /d/sub  (", "create      /d/sub/f", "write       /d/", "link        /d/l",
+		"symlink     /d/s", "rename      /d/sub/f → /d/sub/g",
+		"attributes  /d/", "xattr       /d/", "  user.x  (", "truncate    /d/", "unlink      /d/l", "rename      /d → /e",
+		"unlink      /e/sub/g", "rmdir       /e/sub", a.Dir, b.Dir} {
 		if !strings.Contains(w.Output(), want) {
 			t.Errorf("dfs watch has not printed %q", want)
 		}

@@ -63,7 +63,8 @@ var jumpingPrograms = sync.OnceValues(func() (string, error) {
 	}
 	text := strings.Replace(string(source), now, jump, 1)
 	text = strings.Replace(text, "import (\n", "import (\n\t\"syscall\"\n", 1) + jumpCode
-	changed, overlay, bin := filepath.Join(work, "time.go"), filepath.Join(work, "overlay.json"), filepath.Join(work, "bin", "jumping")
+	changed, overlay, bin := filepath.Join(work, "time.go"), filepath.Join(work, "overlay.json"),
+		filepath.Join(work, "bin", "jumping")
 	files, err := json.Marshal(map[string]map[string]string{"Replace": {original: changed}})
 	if err != nil {
 		return "", err

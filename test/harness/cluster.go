@@ -143,7 +143,8 @@ func (n *Node) Start(env ...string) {
 	if n.cluster.net != nil {
 		argv = n.cluster.net.within(n.Name, append(argv, "--insecure"))
 	}
-	n.Process = start(n.cluster.root, n.Name, filepath.Join(n.cluster.Dir, n.Name+".log"), slices.Concat(n.cluster.env, env), argv...)
+	n.Process = start(n.cluster.root, n.Name, filepath.Join(n.cluster.Dir, n.Name+".log"),
+		slices.Concat(n.cluster.env, env), argv...)
 }
 
 // Restart starts a node whose process has ended.
@@ -233,7 +234,8 @@ func formed(s *fs.Status, n int) error {
 		}
 	}
 	if s.Cluster == "" || !s.Quorum || s.Leader == "" || members < n || alive < n {
-		return fmt.Errorf("%s sees cluster %q, quorum %v, leader %q, %d members, %d alive of %d", s.Node, s.Cluster, s.Quorum, s.Leader, members, alive, n)
+		return fmt.Errorf("%s sees cluster %q, quorum %v, leader %q, %d members, %d alive of %d", s.Node, s.Cluster,
+			s.Quorum, s.Leader, members, alive, n)
 	}
 	return nil
 }

@@ -38,7 +38,8 @@ func TestCommand_ReportsHowItEnded(t *testing.T) {
 
 func TestCommand_DoesNotInheritOptions(t *testing.T) {
 	t.Setenv("DFS_ZONE", "tester")
-	if r := (Command{Argv: []string{"env"}, Env: []string{"DFS_NAME=x"}}).Exec(); strings.Contains(r.Out, "DFS_ZONE") || !strings.Contains(r.Out, "DFS_NAME=x") {
+	if r := (Command{Argv: []string{"env"}, Env: []string{"DFS_NAME=x"}}).Exec(); strings.Contains(r.Out, "DFS_ZONE") ||
+		!strings.Contains(r.Out, "DFS_NAME=x") {
 		t.Errorf("%s", r.Out)
 	}
 }
@@ -55,7 +56,9 @@ func TestLeftoverProcess_IsFoundAndRemoved(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if left := leftovers(dir); !slices.ContainsFunc(left, func(s string) bool { return strings.HasPrefix(s, fmt.Sprintf("process %d:", cmd.Process.Pid)) }) {
+	if left := leftovers(dir); !slices.ContainsFunc(left, func(s string) bool {
+		return strings.HasPrefix(s, fmt.Sprintf("process %d:", cmd.Process.Pid))
+	}) {
 		t.Errorf("leftovers returned %q", left)
 	}
 	sweep(dir)

@@ -83,7 +83,8 @@ func (l *Local) start(n, founders int) {
 		l.Nodes = append(l.Nodes, &LocalNode{Name: name, Faults: newSteps(), local: l, config: node.Config{
 			Name: name, Dir: filepath.Join(l.dir, name), Listen: address(ports[2*i]), Gossip: address(ports[2*i+1]),
 			HTTP: "off", Metrics: "off", BootstrapExpect: founders, Voters: 5, Replicas: 3, Placement: "weighted",
-			SessionTimeout: 2 * time.Second, GarbageGrace: 200 * time.Millisecond, SweepInterval: 300 * time.Millisecond, CompactEvery: time.Second, ReplaceAfter: 10 * time.Minute,
+			SessionTimeout: 2 * time.Second, GarbageGrace: 200 * time.Millisecond, SweepInterval: 300 * time.Millisecond,
+			CompactEvery: time.Second, ReplaceAfter: 10 * time.Minute,
 		}})
 	}
 	var join []string
@@ -155,7 +156,8 @@ func (x *LocalNode) Crash() {
 	mark := filepath.Join("meta", "wal", "mark")
 	content, err := os.ReadFile(filepath.Join(copied, mark))
 	if err == nil {
-		err = errors.Join(os.WriteFile(filepath.Join(x.config.Dir, mark), content, 0o600), os.Rename(filepath.Join(x.config.Dir, mark), filepath.Join(copied, mark)))
+		err = errors.Join(os.WriteFile(filepath.Join(x.config.Dir, mark), content, 0o600),
+			os.Rename(filepath.Join(x.config.Dir, mark), filepath.Join(copied, mark)))
 	}
 	if err != nil {
 		x.local.t.Fatal(err)
@@ -382,7 +384,8 @@ func (x *LocalNode) settled() error {
 		return err
 	}
 	if b := s.Blobs; !s.Quorum || b.UnderReplicated > 0 || b.Garbage > 0 {
-		return fmt.Errorf("%s: quorum %v, %d blobs have too few replicas, %d are garbage", x.Name, s.Quorum, b.UnderReplicated, b.Garbage)
+		return fmt.Errorf("%s: quorum %v, %d blobs have too few replicas, %d are garbage", x.Name, s.Quorum,
+			b.UnderReplicated, b.Garbage)
 	}
 	list, err := x.Transactions()
 	if err != nil {

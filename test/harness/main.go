@@ -26,7 +26,8 @@ var programs = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(dir, "bin")
-	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", bin+"/", "./cmd/dfsnode", "./cmd/dfsmount", "./cmd/dfs")
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", bin+"/", "./cmd/dfsnode",
+		"./cmd/dfsmount", "./cmd/dfs")
 	cmd.Dir = moduleRoot()
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -125,7 +126,8 @@ func NeedProgram(t testing.TB, names ...string) {
 // skips the test if that fails, because it needs the network.
 func InstallTool(t testing.TB, dir, program string) {
 	t.Helper()
-	r := Command{Argv: []string{"go", "install", "-ldflags", "-s -w", program}, Env: []string{"GOBIN=" + dir}, Timeout: 10 * time.Minute}.Exec()
+	r := Command{Argv: []string{"go", "install", "-ldflags", "-s -w", program}, Env: []string{"GOBIN=" + dir},
+		Timeout: 10 * time.Minute}.Exec()
 	if err := r.Failure(); err != nil {
 		t.Skipf("cannot fetch a program that the test needs: %v", err)
 	}

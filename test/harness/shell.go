@@ -35,5 +35,6 @@ func (f *Fabric) StartShell(host, line string, env ...string) *Process {
 	f.host(host)
 	dir := testDir(f.t)
 	f.t.Cleanup(func() { showLogs(f.t, dir) })
-	return start(f.t, host, filepath.Join(dir, host+".log"), env, f.within(host, []string{"sh", "-c", fmt.Sprintf("exec %s", line)})...)
+	return start(f.t, host, filepath.Join(dir, host+".log"), env,
+		f.within(host, []string{"sh", "-c", fmt.Sprintf("exec %s", line)})...)
 }

@@ -84,7 +84,8 @@ func TestPackage_InstallsServesAndMountsOnDebian(t *testing.T) {
 	harness.NeedProgram(t, "mmdebstrap", "gzip")
 	url, suite := mirror(t)
 	dist := t.TempDir()
-	r := harness.Command{Argv: []string{"../../.packaging/build", "deb/" + runtime.GOARCH}, Env: []string{"DIST=" + dist}, Timeout: 5 * time.Minute}.Exec()
+	r := harness.Command{Argv: []string{"../../.packaging/build", "deb/" + runtime.GOARCH}, Env: []string{"DIST=" + dist},
+		Timeout: 5 * time.Minute}.Exec()
 	if err := r.Failure(); err != nil {
 		if regexp.MustCompile(`nfpm@.*(dial|Forbidden|lookup|timeout)`).MatchString(r.Err) {
 			t.Skipf("nfpm cannot be downloaded: %s", r.Err)
@@ -100,7 +101,8 @@ func TestPackage_InstallsServesAndMountsOnDebian(t *testing.T) {
 	if err := unix.Mount("tmpfs", root, "tmpfs", 0, "size=4g,mode=755"); err != nil {
 		t.Skipf("no tmpfs: %v", err)
 	}
-	r = harness.Command{Argv: []string{"mmdebstrap", "--quiet", "--variant=essential", "--include=mount,passwd", suite, root, url}, Timeout: 5 * time.Minute}.Exec()
+	r = harness.Command{Argv: []string{"mmdebstrap", "--quiet", "--variant=essential", "--include=mount,passwd", suite,
+		root, url}, Timeout: 5 * time.Minute}.Exec()
 	if err := r.Failure(); err != nil {
 		t.Skipf("mmdebstrap of %s from %s: %v", suite, url, err)
 	}
@@ -108,8 +110,9 @@ func TestPackage_InstallsServesAndMountsOnDebian(t *testing.T) {
 	harness.Shell(t, time.Minute, root, "test -e dev/fuse || mknod dev/fuse c 10 229")
 	write(t, filepath.Join(root, "tmp/installed"), installed)
 	write(t, filepath.Join(root, "tmp/threenodes"), threeNodes)
-	r = harness.Command{Timeout: 2 * time.Minute, Env: []string{"VERSION=" + version(t)}, Argv: []string{"unshare", "--mount", "--pid", "--fork", "--net", "--kill-child",
-		"sh", "-ec", `ip link set lo up; exec chroot "$1" sh -eux /tmp/installed`, "sh", root}}.Exec()
+	r = harness.Command{Timeout: 2 * time.Minute, Env: []string{"VERSION=" + version(t)},
+		Argv: []string{"unshare", "--mount", "--pid", "--fork", "--net", "--kill-child",
+			"sh", "-ec", `ip link set lo up; exec chroot "$1" sh -eux /tmp/installed`, "sh", root}}.Exec()
 	if err := r.Failure(); err != nil || !strings.HasSuffix(r.Out, "all is well\n") {
 		t.Errorf("the script has failed: %v", err)
 	}
@@ -129,7 +132,8 @@ func mirror(t *testing.T) (url, suite string) {
 			text += string(data) + "\n"
 		}
 	}
-	for _, form := range []string{`(?m)^URIs: *(http\S+/debian/?)\s*\nSuites: *(\S+)`, `(?m)^deb +(?:\[.*\] +)?(http\S+/debian/?) +(\S+) `} {
+	for _, form := range []string{`(?m)^URIs: *(http\S+/debian/?)\s*\nSuites: *(\S+)`,
+		`(?m)^deb +(?:\[.*\] +)?(http\S+/debian/?) +(\S+) `} {
 		if m := regexp.MustCompile(form).FindStringSubmatch(text); m != nil {
 			url, suite = strings.TrimSuffix(m[1], "/"), m[2]
 			break

@@ -33,7 +33,8 @@ func TestImage_RunsThreeNodesAndAMount(t *testing.T) {
 	harness.NeedProgram(t, "make", "tar")
 	dir := harness.MountPoint(t)
 	harness.RunFor(t, 10*time.Minute, "make", "-C", repository, "image", "DIST="+dir)
-	manifest := harness.Shell(t, time.Minute, dir, "tar -xf dfs-*.tar; mkdir image; tar -C image -xzf *.tar.gz; cat manifest.json")
+	manifest := harness.Shell(t, time.Minute, dir,
+		"tar -xf dfs-*.tar; mkdir image; tar -C image -xzf *.tar.gz; cat manifest.json")
 	tag := "dfs:" + version(t)
 	if !strings.Contains(manifest, `"`+tag+`"`) {
 		t.Fatalf("the image is not called %s: %s", tag, manifest)

@@ -45,7 +45,8 @@ func TestMakeInstall_FromACloneRunsThreeNodesAndAMount(t *testing.T) {
 	harness.Shell(t, 10*time.Minute, dir, `make -C clone install DESTDIR="$PWD/stage"; rm -rf clone`)
 	write(t, filepath.Join(dir, "threenodes"), threeNodes)
 	r := harness.Command{Dir: dir, Env: []string{"VERSION=" + version(t)}, Timeout: 3 * time.Minute,
-		Argv: []string{"unshare", "--mount", "--pid", "--fork", "--mount-proc", "--net", "--kill-child", "sh", "-euxc", fromSource}}.Exec()
+		Argv: []string{"unshare", "--mount", "--pid", "--fork", "--mount-proc", "--net", "--kill-child", "sh",
+			"-euxc", fromSource}}.Exec()
 	if err := r.Failure(); err != nil || !strings.HasSuffix(r.Out, "all is well\n") {
 		t.Errorf("the script has failed: %v", err)
 	}
@@ -54,7 +55,8 @@ func TestMakeInstall_FromACloneRunsThreeNodesAndAMount(t *testing.T) {
 func TestGoInstall_GivesTheVersionOfThePackages(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	r := harness.Command{Argv: []string{"go", "install", "./cmd/..."}, Dir: repository, Env: []string{"GOBIN=" + dir}, Timeout: 10 * time.Minute}.Exec()
+	r := harness.Command{Argv: []string{"go", "install", "./cmd/..."}, Dir: repository, Env: []string{"GOBIN=" + dir},
+		Timeout: 10 * time.Minute}.Exec()
 	if err := r.Failure(); err != nil {
 		t.Fatal(err)
 	}

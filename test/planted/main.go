@@ -90,7 +90,8 @@ func plant(dir string, b *bug) (caught bool, err error) {
 	if err := os.WriteFile(file, overlay, 0o600); err != nil {
 		return false, err
 	}
-	cmd := exec.Command("go", "test", "-count=1", "-failfast", "-vet=off", "-timeout", "5m", "-overlay", file, "-run", b.run, b.pkg)
+	cmd := exec.Command("go", "test", "-count=1", "-failfast", "-vet=off", "-timeout", "5m", "-overlay", file,
+		"-run", b.run, b.pkg)
 	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=1") // the source tree stays as it is
 	out, err := cmd.CombinedOutput()
 	if err == nil {

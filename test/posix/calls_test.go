@@ -136,17 +136,29 @@ func TestNames_AnswerAsTheManualSays(t *testing.T) {
 		{"link across filesystems", touch("f"), func(d string) error { return unix.Link("/proc/self/stat", d+"/g") }, unix.EXDEV},
 		{"symlink", nil, func(d string) error { return unix.Symlink("x", d+"/l") }, 0},
 		{"symlink to what exists", touch("l"), func(d string) error { return unix.Symlink("x", d+"/l") }, unix.EEXIST},
-		{"readlink of a file", touch("f"), func(d string) error { _, err := unix.Readlink(d+"/f", make([]byte, 9)); return err }, unix.EINVAL},
+		{"readlink of a file", touch("f"), func(d string) error {
+			_, err := unix.Readlink(d+"/f", make([]byte, 9))
+			return err
+		}, unix.EINVAL},
 		{"mkfifo", nil, func(d string) error { return unix.Mkfifo(d+"/p", 0o644) }, 0},
-		{"mknod of what exists", touch("f"), func(d string) error { return unix.Mknod(d+"/f", unix.S_IFREG|0o644, 0) }, unix.EEXIST},
+		{"mknod of what exists", touch("f"), func(d string) error { return unix.Mknod(d+"/f", unix.S_IFREG|0o644, 0) },
+			unix.EEXIST},
 		{"mknod of a directory", nil, func(d string) error { return unix.Mknod(d+"/f", unix.S_IFDIR|0o644, 0) }, unix.EPERM},
 		{"chmod of nothing", nil, func(d string) error { return unix.Chmod(d+"/f", 0o600) }, unix.ENOENT},
 		{"truncate of a directory", mkdir("d"), func(d string) error { return unix.Truncate(d+"/d", 0) }, unix.EISDIR},
 		{"truncate below zero", touch("f"), func(d string) error { return unix.Truncate(d+"/f", -1) }, unix.EINVAL},
-		{"truncate beyond the largest size", touch("f"), func(d string) error { return unix.Truncate(d+"/f", 1<<60+1) }, unix.EFBIG},
+		{"truncate beyond the largest size", touch("f"), func(d string) error {
+			return unix.Truncate(d+"/f", 1<<60+1)
+		}, unix.EFBIG},
 		{"truncate to the largest size", touch("f"), func(d string) error { return unix.Truncate(d+"/f", 1<<60) }, 0},
-		{"write to a read-only handle", touch("f"), with("f", unix.O_RDONLY, func(fd int) error { _, err := unix.Write(fd, []byte("x")); return err }), unix.EBADF},
-		{"ioctl", touch("f"), with("f", unix.O_RDWR, func(fd int) error { _, err := unix.IoctlGetTermios(fd, unix.TCGETS); return err }), unix.ENOTTY},
+		{"write to a read-only handle", touch("f"), with("f", unix.O_RDONLY, func(fd int) error {
+			_, err := unix.Write(fd, []byte("x"))
+			return err
+		}), unix.EBADF},
+		{"ioctl", touch("f"), with("f", unix.O_RDWR, func(fd int) error {
+			_, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+			return err
+		}), unix.ENOTTY},
 		{"fsync of a directory", mkdir("d"), with("d", unix.O_RDONLY, unix.Fsync), 0},
 		{"fdatasync", touch("f"), with("f", unix.O_RDWR, unix.Fdatasync), 0},
 		{"syncfs", touch("f"), with("f", unix.O_RDWR, unix.Syncfs), 0},

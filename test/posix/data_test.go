@@ -232,7 +232,8 @@ func TestHoles_ReadAsZerosAndAreFound(t *testing.T) {
 		off    int64
 		whence int
 		want   int64
-	}{{0, unix.SEEK_HOLE, 0}, {0, unix.SEEK_DATA, 10 << 20}, {10 << 20, unix.SEEK_HOLE, 10<<20 + 3}, {0, unix.SEEK_END, 10<<20 + 3}} {
+	}{{0, unix.SEEK_HOLE, 0}, {0, unix.SEEK_DATA, 10 << 20}, {10 << 20, unix.SEEK_HOLE, 10<<20 + 3},
+		{0, unix.SEEK_END, 10<<20 + 3}} {
 		if at, err := unix.Seek(fd, s.off, s.whence); err != nil || at != s.want {
 			t.Errorf("seek %d whence %d: %d, %v; want %d", s.off, s.whence, at, err, s.want)
 		}

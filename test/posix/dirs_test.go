@@ -77,7 +77,8 @@ func TestListing_HasEveryNameOnceWithItsType(t *testing.T) {
 				}
 				seen[e.Name] = e.Mode
 			}
-			if len(seen) != 3004 || seen["sub"] != unix.S_IFDIR || seen["link"] != unix.S_IFLNK || seen[strings.Repeat("n", 250)+"7"] != unix.S_IFREG {
+			if len(seen) != 3004 || seen["sub"] != unix.S_IFDIR || seen["link"] != unix.S_IFLNK ||
+				seen[strings.Repeat("n", 250)+"7"] != unix.S_IFREG {
 				t.Errorf("%d names; sub %o, link %o", len(seen), seen["sub"], seen["link"])
 			}
 		})

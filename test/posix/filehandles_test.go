@@ -207,7 +207,8 @@ func TestFileHandle_ShowsWhatOtherMountsWrite(t *testing.T) {
 	wantHandle(t, "before", r.opts.Dirs[1], h, "old", 0) // one filesystem, one handle
 	must(t, os.WriteFile(r.opts.Dirs[1]+"/f", []byte("newer"), 0o644))
 	wantHandle(t, "after", r.dir(), h, "newer", 0)
-	for _, bad := range []unix.FileHandle{unix.NewFileHandle(h.Type(), make([]byte, h.Size())), unix.NewFileHandle(h.Type(), h.Bytes()[:4])} {
+	for _, bad := range []unix.FileHandle{unix.NewFileHandle(h.Type(), make([]byte, h.Size())),
+		unix.NewFileHandle(h.Type(), h.Bytes()[:4])} {
 		_, err := openHandle(t, r.dir(), bad, unix.O_RDONLY)
 		want(t, "rubbish", err, unix.ESTALE)
 	}

@@ -47,7 +47,8 @@ func TestOverlayfs_KeepsTheUpperLayerOfAContainer(t *testing.T) {
 		t.Run("options"+opts, func(t *testing.T) {
 			d, err := os.MkdirTemp(r.dir(), "")
 			must(t, err)
-			script(t, d, "unshare -m --propagation private bash -euo pipefail -c '"+strings.ReplaceAll(overlay, "'", `'\''`)+"' - '"+opts+"'")
+			script(t, d, "unshare -m --propagation private bash -euo pipefail -c '"+strings.ReplaceAll(overlay, "'",
+				`'\''`)+"' - '"+opts+"'")
 		})
 	}
 }

@@ -54,7 +54,8 @@ func TestCopyFileRange_CopiesAnyBytes(t *testing.T) {
 	out, err := os.OpenFile(d+"/dst", os.O_RDWR, 0)
 	must(t, err)
 	defer out.Close()
-	for _, c := range []struct{ from, to, n int }{{0, 1 << 20, 5 << 20}, {12345, 54321, 67}, {10 << 20, 100, 1000}, {1 << 20, 9<<20 + 1, 1<<20 + 1}} {
+	for _, c := range []struct{ from, to, n int }{{0, 1 << 20, 5 << 20}, {12345, 54321, 67}, {10 << 20, 100, 1000},
+		{1 << 20, 9<<20 + 1, 1<<20 + 1}} {
 		from, to := int64(c.from), int64(c.to)
 		n, err := unix.CopyFileRange(int(in.Fd()), &from, int(out.Fd()), &to, c.n, 0)
 		must(t, err)

@@ -124,8 +124,10 @@ func (s *server) mount(i int) error {
 	}
 	m, err := fusefs.Mount(fusefs.Config{
 		Dir: dir, FS: engine, ReadOnly: opts.ReadOnly, AllowOther: opts.AllowOther, Suid: opts.Suid, Debug: opts.Debug,
-		NoPermissionChecks: opts.NoPermissionChecks, NoAtime: opts.NoAtime, MaxWrite: opts.MaxWrite, StatusFiles: files, Logger: logger,
-		BlockDevice: opts.BlockDevice, OldKernel: opts.OldKernel, CacheTimeout: time.Duration(opts.CacheMillis) * time.Millisecond,
+		NoPermissionChecks: opts.NoPermissionChecks, NoAtime: opts.NoAtime, MaxWrite: opts.MaxWrite,
+		StatusFiles: files, Logger: logger,
+		BlockDevice: opts.BlockDevice, OldKernel: opts.OldKernel,
+		CacheTimeout: time.Duration(opts.CacheMillis) * time.Millisecond,
 	})
 	if err != nil {
 		return err

@@ -52,7 +52,9 @@ func TestEveryCall_UpdatesTheTimesThatItShould(t *testing.T) {
 			return onFile(f, 0, func(o *os.File) error { _, err := o.Write([]byte("new")); return err })
 		}, "mc", ""},
 		{"read what is written", func() error { _, err := os.ReadFile(f); return err }, "a", ""},
-		{"write nothing", func() error { return onFile(f, 0, func(o *os.File) error { _, err := o.Write(nil); return err }) }, "", ""},
+		{"write nothing", func() error {
+			return onFile(f, 0, func(o *os.File) error { _, err := o.Write(nil); return err })
+		}, "", ""},
 		{"chmod", func() error { return unix.Chmod(f, 0o600) }, "c", ""},
 		{"chown", func() error { return unix.Chown(f, 0, 0) }, "c", ""},
 		{"link", func() error { return os.Link(f, d+"/g") }, "c", "mc"},

@@ -38,7 +38,8 @@ func TestXattr_AnswersAsTheManualSays(t *testing.T) {
 	want(t, "of nothing", unix.Setxattr(d+"/g", "user.a", nil, 0), unix.ENOENT)
 	want(t, "a longer name", unix.Setxattr(f, "user."+tooLong, nil, 0), unix.ERANGE)
 	want(t, "another of the system's", unix.Setxattr(f, "system.a", []byte("v"), 0), unix.EOPNOTSUPP)
-	want(t, "an ACL that says what the mode says", unix.Setxattr(f, "system.posix_acl_access", []byte("\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff\x04\x00\x04\x00\xff\xff\xff\xff\x20\x00\x04\x00\xff\xff\xff\xff"), 0), 0)
+	want(t, "an ACL that says what the mode says", unix.Setxattr(f, "system.posix_acl_access",
+		[]byte("\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff\x04\x00\x04\x00\xff\xff\xff\xff\x20\x00\x04\x00\xff\xff\xff\xff"), 0), 0)
 	must(t, unix.Removexattr(f, "user.a"))
 	if n, err := unix.Listxattr(f, nil); n != 0 || err != nil { // none of the refused ones was stored, nor the ACL
 		t.Errorf("list of none: %d, %v", n, err)

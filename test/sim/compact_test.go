@@ -67,7 +67,8 @@ func scribble(ctx context.Context, c *harness.LocalClient, name string, want []b
 		}
 		copy(want[off:], p)
 		off = r.IntN(len(want) - 200_000)
-		if err := h.Allocate(ctx, fs.Allocate{Mode: fs.AllocatePunch, Off: uint64(off), Len: 200_000, KeepSize: true}); err != nil {
+		if err := h.Allocate(ctx, fs.Allocate{Mode: fs.AllocatePunch, Off: uint64(off), Len: 200_000,
+			KeepSize: true}); err != nil {
 			return fmt.Errorf("punch: %w", err)
 		}
 		clear(want[off : off+200_000])

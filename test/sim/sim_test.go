@@ -149,7 +149,8 @@ func TestParticipantFailingAtEachStep_NothingAcknowledgedIsLost(t *testing.T) {
 	last := content(0, fileSize)
 	mustPut(t, c, "f", last)
 	for i, step := range []string{"stage.before", "batch.before", "batch.synced",
-		"keeper.settle.commit.before", "keeper.settle.commit.after", "keeper.collect.delete.before", "keeper.collect.forget.before"} {
+		"keeper.settle.commit.before", "keeper.settle.commit.after", "keeper.collect.delete.before",
+		"keeper.collect.forget.before"} {
 		t.Run(step, func(t *testing.T) {
 			leader := l.Leader()
 			victim := leader

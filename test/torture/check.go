@@ -71,7 +71,8 @@ func (t *Result) Total() int {
 func Check(promise Promise, round *Round) Result {
 	t := Result{Ops: map[Kind]int{}}
 	violation := func(format string, args ...any) {
-		t.Violations = append(t.Violations, fmt.Sprintf("round %d (%s): ", round.Number, round.Fault.Name)+fmt.Sprintf(format, args...))
+		t.Violations = append(t.Violations, fmt.Sprintf("round %d (%s): ", round.Number,
+			round.Fault.Name)+fmt.Sprintf(format, args...))
 	}
 	for i := range round.Records {
 		r := &round.Records[i]
@@ -120,7 +121,8 @@ func (t *Result) judge(h history, most time.Duration) {
 		t.undecided = append(t.undecided, h)
 	case porcupine.Illegal:
 		_, info := porcupine.CheckOperationsVerbose(h.model, h.ops, checkMax)
-		t.Violations = append(t.Violations, fmt.Sprintf("%s: no order of these operations can produce their results:\n%s", h.of, explain(h.ops, info)))
+		t.Violations = append(t.Violations, fmt.Sprintf("%s: no order of these operations can produce their results:\n%s",
+			h.of, explain(h.ops, info)))
 	}
 }
 

@@ -147,7 +147,8 @@ func (g *generator) onContent(mount int) Op {
 	switch op.File {
 	case narrow, wide:
 		op.Slot = g.IntN(slots)
-		op.Kind = pick(g, []weighted[Kind]{{Write, 30}, {Truncate, 8}, {Read, 22}, {ReadAll, 8}, {ReadMap, 10}, {Size, 14}, {Sync, 4}, {Reopen, 4}})
+		op.Kind = pick(g, []weighted[Kind]{{Write, 30}, {Truncate, 8}, {Read, 22}, {ReadAll, 8}, {ReadMap, 10},
+			{Size, 14}, {Sync, 4}, {Reopen, 4}})
 	case log:
 		op.Kind = pick(g, []weighted[Kind]{{Append, 50}, {Read, 15}, {ReadAll, 15}, {Size, 12}, {Sync, 4}, {Reopen, 4}})
 		op.Slot = g.IntN(4 * slots)

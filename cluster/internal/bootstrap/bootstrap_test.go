@@ -134,7 +134,8 @@ func TestBootstrap_NamesAFounderThatWasLostAfterItsPromise(t *testing.T) {
 		for i := range 3 {
 			s.add(fs.NodeID(fmt.Sprintf("n%d", i)), time.Second)
 		}
-		p := &Proposal{Cluster: "c", Founders: []Founder{{ID: "n0", Addr: simAddr("n0")}, {ID: "n1", Addr: simAddr("n1")}, {ID: "n8", Addr: simAddr("n8")}}}
+		p := &Proposal{Cluster: "c", Founders: []Founder{{ID: "n0", Addr: simAddr("n0")}, {ID: "n1", Addr: simAddr("n1")},
+			{ID: "n8", Addr: simAddr("n8")}}}
 		// n0 and n1 have promised a proposal together with n8, which was then lost and replaced by
 		// n2
 		for _, id := range []string{"n0", "n1"} {
@@ -196,7 +197,8 @@ func TestPromiseFile_DamagedFileIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	damaged := map[string]string{
-		"empty": "", "cut": string(good[:len(good)/2]), "other id": strings.Replace(string(good), `"cluster"`+": \"cluster\"", `"cluster": "clustes"`, 1),
+		"empty": "", "cut": string(good[:len(good)/2]), "other id": strings.Replace(string(good),
+			`"cluster"`+": \"cluster\"", `"cluster": "clustes"`, 1),
 		"newer": strings.Replace(string(good), `"version": 1`, `"version": 2`, 1), "zeros": strings.Repeat("\x00", len(good)),
 	}
 	for name, data := range damaged {
@@ -262,8 +264,10 @@ func TestPromise_ChecksTheProposal(t *testing.T) {
 	}
 	b := open()
 	for name, p := range map[string]*Proposal{
-		"without id": proposal("", "a", "b"), "unordered": proposal("c", "b", "a"), "twice the same": proposal("c", "b", "b"), "without this node": proposal("c", "a", "c"),
-		"wrong number": proposal("c", "a", "b", "c"), "empty": {}, "no address": {Cluster: "c", Founders: []Founder{{ID: "a", Addr: "x"}, {ID: "b", Addr: simAddr("b")}}},
+		"without id": proposal("", "a", "b"), "unordered": proposal("c", "b", "a"), "twice the same": proposal("c", "b",
+			"b"), "without this node": proposal("c", "a", "c"),
+		"wrong number": proposal("c", "a", "b", "c"), "empty": {},
+		"no address":               {Cluster: "c", Founders: []Founder{{ID: "a", Addr: "x"}, {ID: "b", Addr: simAddr("b")}}},
 		"old address of this node": {Cluster: "c", Founders: []Founder{{ID: "a", Addr: simAddr("a")}, {ID: "b", Addr: "old:1"}}},
 	} {
 		for _, bind := range []bool{false, true} {
@@ -288,7 +292,8 @@ func TestPromise_ChecksTheProposal(t *testing.T) {
 	if err := b.Promise(t.Context(), proposal("e", "b", "c"), true); err != nil {
 		t.Errorf("a promise does not depend on earlier agreements and on the candidates, but got: %v", err)
 	}
-	if err := b.Promise(t.Context(), proposal("c", "a", "b"), true); verdict(err) != VerdictBound || !errors.Is(err, fs.ErrConflict) {
+	if err := b.Promise(t.Context(), proposal("c", "a", "b"), true); verdict(err) != VerdictBound ||
+		!errors.Is(err, fs.ErrConflict) {
 		t.Errorf("a second promise: %v", err)
 	}
 	for _, bind := range []bool{false, true} {
@@ -297,7 +302,8 @@ func TestPromise_ChecksTheProposal(t *testing.T) {
 		}
 	}
 	s.nodes[1].cluster = "x"
-	if err := b.Promise(t.Context(), proposal("e", "b", "c"), true); verdict(err) != VerdictMember || !errors.Is(err, fs.ErrWrongCluster) {
+	if err := b.Promise(t.Context(), proposal("e", "b", "c"), true); verdict(err) != VerdictMember ||
+		!errors.Is(err, fs.ErrWrongCluster) {
 		t.Errorf("as a member of another cluster: %v", err)
 	}
 }

@@ -35,8 +35,10 @@ func TestBootstrap_AFormerMemberFoundsNoCluster(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			_, err = b.Run(ctx)
-			if founded == former || former && (!errors.Is(err, context.DeadlineExceeded) || !strings.Contains(b.Status(), "has lost its data")) {
-				t.Errorf("an existing cluster calls the node: %v; it founded a cluster: %v, %v, %s", former, founded, err, b.Status())
+			if founded == former || former && (!errors.Is(err, context.DeadlineExceeded) ||
+				!strings.Contains(b.Status(), "has lost its data")) {
+				t.Errorf("an existing cluster calls the node: %v; it founded a cluster: %v, %v, %s", former,
+					founded, err, b.Status())
 			}
 		})
 	}

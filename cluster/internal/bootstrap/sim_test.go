@@ -190,7 +190,8 @@ func (n *simNode) Details() []gossip.Member {
 	var members []gossip.Member
 	for _, o := range s.nodes {
 		if o.up && s.link(n.id, o.id) {
-			members = append(members, gossip.Member{NodeInfo: fs.NodeInfo{ID: o.id, Addr: simAddr(o.id), State: fs.NodeAlive}, Cluster: o.cluster, Expect: s.expect})
+			members = append(members, gossip.Member{NodeInfo: fs.NodeInfo{ID: o.id, Addr: simAddr(o.id),
+				State: fs.NodeAlive}, Cluster: o.cluster, Expect: s.expect})
 			if o.cluster != "" && n.seen == "" {
 				n.seen = o.cluster
 			}

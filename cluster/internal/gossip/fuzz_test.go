@@ -19,7 +19,8 @@ func FuzzClusterFilter(f *testing.F) {
 	f.Add("n", other.encode())
 	f.Add("", []byte("\x02"))
 	f.Fuzz(func(t *testing.T, name string, meta []byte) {
-		ring := &Ring{table: newTable(), filter: &clusterFilter{self: "me", cluster: "c", log: endpoint.Logger(nil), rejected: map[fs.NodeID]Rejection{}}}
+		ring := &Ring{table: newTable(), filter: &clusterFilter{self: "me", cluster: "c", log: endpoint.Logger(nil),
+			rejected: map[fs.NodeID]Rejection{}}}
 		d := (*delegate)(ring)
 		for i := range rejectedMax + 8 {
 			n := &memberlist.Node{Name: fmt.Sprint(name, i), Meta: meta}

@@ -111,7 +111,8 @@ func TestTable_RemovesLongDeadMembersAndStaysBounded(t *testing.T) {
 	tab.alive("new", "g", report{}, now)
 	list := tab.list(now)
 	if len(list) != membersMax || list[0].ID != "dead0001" || list[len(list)-1].ID != "new" {
-		t.Errorf("%d members, first %s, last %s; want %d, without the one that died first", len(list), list[0].ID, list[len(list)-1].ID, membersMax)
+		t.Errorf("%d members, first %s, last %s; want %d, without the one that died first", len(list), list[0].ID,
+			list[len(list)-1].ID, membersMax)
 	}
 	tab.alive("newer", "g", report{}, now.Add(forgetAfter+time.Second))
 	if list := tab.list(now); len(list) != 2 {

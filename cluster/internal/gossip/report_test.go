@@ -16,7 +16,8 @@ func largestReport() report {
 	return report{directory: strings.Repeat("d", DirectoryMax), recovered: recoveredMax,
 		addr: strings.Repeat("a", AddrMax), zone: strings.Repeat("z", zoneMax), version: strings.Repeat("v", versionMax),
 		cluster: strings.Repeat("c", ClusterMax), expect: ExpectMax, leaving: true, seq: math.MaxUint64, applied: math.MaxUint64,
-		load: fs.Load{DiskTotalBytes: math.MaxUint64, DiskFreeBytes: math.MaxUint64, CPU: 1, Memory: 1, InFlight: math.MaxUint32, ReadOnly: true,
+		load: fs.Load{DiskTotalBytes: math.MaxUint64, DiskFreeBytes: math.MaxUint64, CPU: 1, Memory: 1,
+			InFlight: math.MaxUint32, ReadOnly: true,
 			MetaFreeBytes: metaFreeMaxMiB << 20, MetaFull: true},
 	}
 }
@@ -88,7 +89,8 @@ func TestReport_ClampsShares(t *testing.T) {
 func TestReport_OtherVersionsAndTruncatedOnesAreRefused(t *testing.T) {
 	r := largestReport()
 	good := r.encode()
-	if _, err := decodeReport(append([]byte{reportVersion + 1}, good[1:]...)); !errors.Is(err, fs.ErrNotSupported) || !errors.Is(err, errReport) {
+	if _, err := decodeReport(append([]byte{reportVersion + 1}, good[1:]...)); !errors.Is(err, fs.ErrNotSupported) ||
+		!errors.Is(err, errReport) {
 		t.Errorf("newer version: %v", err)
 	}
 	for n := range good {

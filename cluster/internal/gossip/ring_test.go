@@ -74,7 +74,9 @@ func TestRing_FindsMembersThatStartLater(t *testing.T) {
 	}
 	cfg.Applied = func() uint64 { return 77 }
 	b := openRing(t, cfg)
-	clustertest.Eventually(t, 10*time.Second, "both see both", func() bool { return seesAlive(a, "a", "b") && seesAlive(b, "a", "b") })
+	clustertest.Eventually(t, 10*time.Second, "both see both", func() bool {
+		return seesAlive(a, "a", "b") && seesAlive(b, "a", "b")
+	})
 	got := member(a, "b")
 	want := Member{
 		NodeInfo: fs.NodeInfo{ID: "b", Addr: cfg.Addr, Zone: "z-b", State: fs.NodeAlive, Load: cfg.Load()},
@@ -135,7 +137,9 @@ func TestRing_CloseTellsTheOthers(t *testing.T) {
 	if took := time.Since(start); took > 3*time.Second {
 		t.Errorf("Close took %v", took)
 	}
-	clustertest.Eventually(t, 3*time.Second, "a knows that b has left", func() bool { return member(a, "b").State == fs.NodeLeft })
+	clustertest.Eventually(t, 3*time.Second, "a knows that b has left", func() bool {
+		return member(a, "b").State == fs.NodeLeft
+	})
 }
 
 func TestRing_BreaksConnectionsToDeadNodes(t *testing.T) {
@@ -168,7 +172,8 @@ func TestRing_BreaksConnectionsToDeadNodes(t *testing.T) {
 func TestJoinTargets_IncludeDeadMembersAndLeaveOutLivingOnes(t *testing.T) {
 	// memberlist forgets dead members after half a minute. The Ring must contact them, so that a
 	// longer partition can heal.
-	r := &Ring{cfg: RingConfig{Node: "a", Join: []string{"127.0.0.1:1", "127.0.0.1:2", "localhost:5", "no-such-host..invalid:6"}}, gossip: "127.0.0.1:1", table: newTable()}
+	r := &Ring{cfg: RingConfig{Node: "a", Join: []string{"127.0.0.1:1", "127.0.0.1:2", "localhost:5",
+		"no-such-host..invalid:6"}}, gossip: "127.0.0.1:1", table: newTable()}
 	now := time.Now()
 	r.table.alive("a", "127.0.0.1:1", report{}, now)
 	r.table.alive("b", "127.0.0.1:2", report{}, now)
@@ -208,7 +213,9 @@ func TestRing_RefusesNodesOfAnotherCluster(t *testing.T) {
 		}
 		return false
 	}
-	clustertest.Eventually(t, 10*time.Second, "both have refused the other", func() bool { return rejected(a, "b") && rejected(b, "a") })
+	clustertest.Eventually(t, 10*time.Second, "both have refused the other", func() bool {
+		return rejected(a, "b") && rejected(b, "a")
+	})
 	if !seesAlive(a, "a") || !seesAlive(b, "b") {
 		t.Errorf("a sees %v, b sees %v", a.Members(), b.Members())
 	}
@@ -228,7 +235,9 @@ func TestRing_ANodeWithoutAClusterStaysWithTheFirstThatItMeets(t *testing.T) {
 	cfg.Cluster = "two"
 	b := openRing(t, cfg)
 	c := openRing(t, ringConfig(t, "c", a.Gossip()))
-	clustertest.Eventually(t, 10*time.Second, "c has met a", func() bool { return seesAlive(a, "a", "c") && seesAlive(c, "a", "c") })
+	clustertest.Eventually(t, 10*time.Second, "c has met a", func() bool {
+		return seesAlive(a, "a", "c") && seesAlive(c, "a", "c")
+	})
 	if _, err := c.list.Join([]string{b.Gossip()}); err == nil {
 		t.Error("c could join the second cluster as well")
 	}
@@ -247,7 +256,9 @@ func TestRing_SetClusterIsFinalAndReported(t *testing.T) {
 	if err := a.SetCluster("one"); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.Eventually(t, 3*time.Second, "b has seen the cluster", func() bool { return b.SeenCluster() == "one" && member(b, "a").Cluster == "one" })
+	clustertest.Eventually(t, 3*time.Second, "b has seen the cluster", func() bool {
+		return b.SeenCluster() == "one" && member(b, "a").Cluster == "one"
+	})
 	if err := a.SetCluster("one"); err != nil {
 		t.Errorf("the same cluster again: %v", err)
 	}
@@ -262,7 +273,9 @@ func TestRing_ReportsTwoMachinesWithOneID(t *testing.T) {
 	clustertest.Eventually(t, 10*time.Second, "a sees b", func() bool { return seesAlive(a, "a", "b") })
 	openRing(t, ringConfig(t, "b", a.Gossip()))
 	clustertest.Eventually(t, 10*time.Second, "a reports the second machine", func() bool {
-		return slices.ContainsFunc(a.Rejected(), func(r Rejection) bool { return r.Node == "b" && errors.Is(r.Reason, fs.ErrExist) })
+		return slices.ContainsFunc(a.Rejected(), func(r Rejection) bool {
+			return r.Node == "b" && errors.Is(r.Reason, fs.ErrExist)
+		})
 	})
 }
 
@@ -286,7 +299,9 @@ func TestRing_RefusesNodesWithoutTheKey(t *testing.T) {
 	}
 	const reason = "gossip.key must be the same on all nodes"
 	clustertest.Eventually(t, 5*time.Second, reason, func() bool { return log.Contains(reason) })
-	clustertest.Eventually(t, 10*time.Second, "a and b, which have the key, see each other", func() bool { return seesAlive(a, "a", "b") && seesAlive(b, "a", "b") })
+	clustertest.Eventually(t, 10*time.Second, "a and b, which have the key, see each other", func() bool {
+		return seesAlive(a, "a", "b") && seesAlive(b, "a", "b")
+	})
 }
 
 func TestOpenRing_NamesTheFlagWhenItCannotListen(t *testing.T) {

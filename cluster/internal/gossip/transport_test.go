@@ -48,12 +48,16 @@ func TestGossip_LimitsStreams(t *testing.T) {
 	if grown := clustertest.Heap() - before; grown > 32<<20 {
 		t.Errorf("the heap has grown by %d MiB", grown>>20)
 	}
-	clustertest.Eventually(t, 5*time.Second, "the reason is logged", func() bool { return log.Contains("a gossip stream has more than") })
+	clustertest.Eventually(t, 5*time.Second, "the reason is logged", func() bool {
+		return log.Contains("a gossip stream has more than")
+	})
 	var idle []net.Conn
 	for range gossipStreamsMax + 1 {
 		idle = append(idle, clustertest.RawDial(t, ring.Gossip()))
 	}
-	clustertest.Eventually(t, 5*time.Second, "the last stream is refused", func() bool { return log.Contains("refused: 32 streams are open") })
+	clustertest.Eventually(t, 5*time.Second, "the last stream is refused", func() bool {
+		return log.Contains("refused: 32 streams are open")
+	})
 	clustertest.AwaitClose(t, idle[gossipStreamsMax], 2*time.Second)
 }
 

@@ -26,7 +26,8 @@ func TestHTTP_LimitsConnectionsAndHeaders(t *testing.T) {
 	}()
 	get := func(headerSize int) string {
 		c := clustertest.RawDial(t, ln.Addr().String())
-		_, _ = fmt.Fprintf(c, "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Long: %s\r\n\r\n", strings.Repeat("x", headerSize))
+		_, _ = fmt.Fprintf(c, "GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Long: %s\r\n\r\n",
+			strings.Repeat("x", headerSize))
 		_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
 		line := make([]byte, 15)
 		_, _ = io.ReadFull(c, line) // the caller compares what has arrived

@@ -67,8 +67,9 @@ func newTestServer(t *testing.T, tune func(*admission)) *testServer {
 		tune(h.server.admission)
 	}
 	clusterpb.RegisterClusterServer(h.server, helloService{})
-	h.server.RegisterService(&grpc.ServiceDesc{ServiceName: "dfs.blob.v1.Blobs", HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
-		{MethodName: "Stage", Handler: h.stage}, {MethodName: "Get", Handler: h.get}}}, h)
+	h.server.RegisterService(&grpc.ServiceDesc{ServiceName: "dfs.blob.v1.Blobs", HandlerType: (*any)(nil),
+		Methods: []grpc.MethodDesc{
+			{MethodName: "Stage", Handler: h.stage}, {MethodName: "Get", Handler: h.get}}}, h)
 	healthpb.RegisterHealthServer(h.server, health.NewServer())
 	done := make(chan error, 1)
 	go func() { done <- h.server.Serve(h.tr.GRPCListener()) }()
@@ -139,7 +140,8 @@ func callRaw(t *testing.T, d *Dialer, addr, method string, request []byte) error
 	if err != nil {
 		t.Fatal(err)
 	}
-	return rpcerr.FromStatus(conn.Invoke(clustertest.Context(t, 20*time.Second), method, request, new(emptypb.Empty), grpc.ForceCodecV2(rawCodec{encoding.GetCodecV2("proto")})))
+	return rpcerr.FromStatus(conn.Invoke(clustertest.Context(t, 20*time.Second), method, request, new(emptypb.Empty),
+		grpc.ForceCodecV2(rawCodec{encoding.GetCodecV2("proto")})))
 }
 
 type rawCodec struct{ encoding.CodecV2 }
@@ -160,9 +162,10 @@ func TestRequests_TooLargeOrMalformedAreRefusedWithTheReason(t *testing.T) {
 	}{
 		"too large for its method": {helloMethod, make([]byte, requestMax+1), fs.ErrTooLarge, "16385 bytes, at most 16384"},
 		"too large for any":        {stageMethod, make([]byte, receiveMax+1), fs.ErrTooLarge, "larger than max"},
-		"a million founders":       {promiseMethod, bytes.Repeat([]byte("\x0a\x02\x12\x00"), 1<<20), fs.ErrTooLarge, "4194304 bytes, at most 16384"},
-		"not protobuf":             {helloMethod, []byte("\xff\xff\xff"), fs.ErrInvalid, "cannot be decoded"},
-		"a length beyond the end":  {helloMethod, []byte("\x0a\xff\xff\xff\xff\x0f"), fs.ErrInvalid, "cannot be decoded"},
+		"a million founders": {promiseMethod, bytes.Repeat([]byte("\x0a\x02\x12\x00"), 1<<20), fs.ErrTooLarge,
+			"4194304 bytes, at most 16384"},
+		"not protobuf":            {helloMethod, []byte("\xff\xff\xff"), fs.ErrInvalid, "cannot be decoded"},
+		"a length beyond the end": {helloMethod, []byte("\x0a\xff\xff\xff\xff\x0f"), fs.ErrInvalid, "cannot be decoded"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := callRaw(t, bad, h.tr.Addr(), c.method, c.request)
@@ -256,7 +259,9 @@ func TestTenThousandStreams_AreRefused(t *testing.T) {
 		}
 		return n
 	}
-	clustertest.Eventually(t, 30*time.Second, "all calls beyond the limit are refused", func() bool { return ended() >= 10000-callsMax })
+	clustertest.Eventually(t, 30*time.Second, "all calls beyond the limit are refused", func() bool {
+		return ended() >= 10000-callsMax
+	})
 	h.mustLog(t, fmt.Sprintf("the peer has more than %d calls", callsMax), `from="mount bad"`)
 	if grown := clustertest.Heap() - before; grown > 128<<20 {
 		t.Errorf("the heap has grown by %d MiB", grown>>20)
@@ -266,7 +271,9 @@ func TestTenThousandStreams_AreRefused(t *testing.T) {
 	for range 10000 {
 		one.open(stageMethod)
 	}
-	one.await(30*time.Second, "all calls beyond the limit of one connection are refused", func() bool { return one.reset >= 10000-grpcStreamsMax })
+	one.await(30*time.Second, "all calls beyond the limit of one connection are refused", func() bool {
+		return one.reset >= 10000-grpcStreamsMax
+	})
 	h.mustServe(t)
 }
 
@@ -286,14 +293,17 @@ func TestPeerUsage_IsReturnedWhenCallsEnd(t *testing.T) {
 		h.tr.mux.peers.mu.Lock()
 		defer h.tr.mux.peers.mu.Unlock()
 		usage := h.tr.mux.peers.byPeer["mount m"]
-		if usage == nil || usage.calls.Load() != 0 || usage.conns[ProtocolGRPC] != 1 || !usage.memory[blobRequests].TryAcquire(budgets[blobRequests].peer) {
+		if usage == nil || usage.calls.Load() != 0 || usage.conns[ProtocolGRPC] != 1 ||
+			!usage.memory[blobRequests].TryAcquire(budgets[blobRequests].peer) {
 			return false
 		}
 		usage.memory[blobRequests].Release(budgets[blobRequests].peer)
 		return true
 	})
 	for c, s := range h.server.admission.total {
-		clustertest.Eventually(t, 5*time.Second, fmt.Sprintf("all memory of class %d is returned", c), func() bool { return s.TryAcquire(budgets[c].all) })
+		clustertest.Eventually(t, 5*time.Second, fmt.Sprintf("all memory of class %d is returned", c), func() bool {
+			return s.TryAcquire(budgets[c].all)
+		})
 	}
 }
 

@@ -62,7 +62,8 @@ func TestDirectCalls_OverTLS_ObeyRolesAndLimits(t *testing.T) {
 		t.Errorf("a mount made a call that only nodes may make: %v", err)
 	}
 	h.mustLog(t, "the certificate's role does not allow it", "method="+promiseMethod, `from="mount m"`)
-	if _, err := callDirectly(t, d, h.tr.Addr(), getMethod, make([]byte, requestMax+1)); status.Code(err) != codes.ResourceExhausted {
+	if _, err := callDirectly(t, d, h.tr.Addr(), getMethod,
+		make([]byte, requestMax+1)); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("a request that is too large for its method: %v", err)
 	}
 	h.mustLog(t, "request refused", "method="+getMethod, `from="mount m"`)
@@ -80,7 +81,8 @@ func TestDirectCalls_OfGeneratedCode(t *testing.T) {
 		return direct.Intercept(t.Context(), method, in, out, nil,
 			refuseGRPC, opts...)
 	}})
-	if r, err := c.Hello(t.Context(), &clusterpb.HelloRequest{}, grpc.MaxCallRecvMsgSize(MessageMax), grpc.ForceCodecV2(encoding.GetCodecV2("proto"))); err != nil || r.GetNode() != "n" {
+	if r, err := c.Hello(t.Context(), &clusterpb.HelloRequest{}, grpc.MaxCallRecvMsgSize(MessageMax),
+		grpc.ForceCodecV2(encoding.GetCodecV2("proto"))); err != nil || r.GetNode() != "n" {
 		t.Errorf("%v, %v", r, err)
 	}
 }
@@ -127,7 +129,9 @@ func TestUnreadReplyToADirectCall_EndsItsConnection(t *testing.T) {
 		})
 	}()
 	h.mustLog(t, "the peer did not read a reply in time", "method="+getMethod, `from="mount bad"`)
-	clustertest.Eventually(t, 5*time.Second, "the memory is returned", func() bool { return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all) })
+	clustertest.Eventually(t, 5*time.Second, "the memory is returned", func() bool {
+		return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all)
+	})
 	close(end)
 	<-done
 	bad.Close()
@@ -142,7 +146,8 @@ func BenchmarkUnaryCall(b *testing.B) {
 	s := NewServer(ServerConfig{})
 	clusterpb.RegisterClusterServer(s, helloService{})
 	h := &testServer{}
-	s.RegisterService(&grpc.ServiceDesc{ServiceName: "dfs.blob.v1.Blobs", HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{{MethodName: "Get", Handler: h.get}}}, h)
+	s.RegisterService(&grpc.ServiceDesc{ServiceName: "dfs.blob.v1.Blobs", HandlerType: (*any)(nil),
+		Methods: []grpc.MethodDesc{{MethodName: "Get", Handler: h.get}}}, h)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(tr.GRPCListener()) }()
 	defer func() {
@@ -161,7 +166,8 @@ func BenchmarkUnaryCall(b *testing.B) {
 		}{{"direct", nil}, {"gRPC", []grpc.CallOption{grpc.WaitForReady(true)}}} {
 			b.Run(method[strings.LastIndex(method, "/")+1:]+"/"+transport.name, func(b *testing.B) {
 				for b.Loop() {
-					if err := conn.Invoke(b.Context(), method, new(wrapperspb.BytesValue), new(wrapperspb.BytesValue), transport.opts...); err != nil {
+					if err := conn.Invoke(b.Context(), method, new(wrapperspb.BytesValue), new(wrapperspb.BytesValue),
+						transport.opts...); err != nil {
 						b.Fatal(err)
 					}
 				}

@@ -54,14 +54,20 @@ func dialEnrol(t *testing.T, addr string, token pki.Token, p Protocol) (*tls.Con
 }
 
 func TestEnrol_CarriesRequestAndGrant(t *testing.T) {
-	want := pki.Grant{Chain: []byte("c"), Root: []byte("r"), GossipKey: []byte("g"), IssuerCert: []byte("i"), IssuerKey: []byte("k")}
+	want := pki.Grant{Chain: []byte("c"), Root: []byte("r"), GossipKey: []byte("g"), IssuerCert: []byte("i"),
+		IssuerKey: []byte("k")}
 	var got *EnrolRequest
-	tr, token := enrolNode(t, &clustertest.LogBuffer{}, func(_ context.Context, r *EnrolRequest) (*pki.Grant, error) { got = r; return &want, nil })
-	g, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token, EnrolRequest{CSR: []byte("csr"), Name: "n", Hosts: []string{"h"}})
+	tr, token := enrolNode(t, &clustertest.LogBuffer{}, func(_ context.Context, r *EnrolRequest) (*pki.Grant, error) {
+		got = r
+		return &want, nil
+	})
+	g, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token, EnrolRequest{CSR: []byte("csr"), Name: "n",
+		Hosts: []string{"h"}})
 	if err != nil || !bytes.Equal(slices.Concat(g.Chain, g.Root, g.GossipKey, g.IssuerCert, g.IssuerKey), []byte("crgik")) {
 		t.Fatalf("%v, %v", g, err)
 	}
-	if got.Token != token.ID || !bytes.Equal(got.Secret, token.Secret()) || got.Role != pki.RoleMount || string(got.CSR) != "csr" || got.Name != "n" || !slices.Equal(got.Hosts, []string{"h"}) {
+	if got.Token != token.ID || !bytes.Equal(got.Secret, token.Secret()) || got.Role != pki.RoleMount ||
+		string(got.CSR) != "csr" || got.Name != "n" || !slices.Equal(got.Hosts, []string{"h"}) {
 		t.Errorf("the node received %+v", got)
 	}
 }
@@ -71,7 +77,8 @@ func TestEnrol_RefusalsLookTheSameAndTheLogSaysWhy(t *testing.T) {
 	var reason error
 	tr, token := enrolNode(t, log, func(context.Context, *EnrolRequest) (*pki.Grant, error) { return nil, reason })
 	replies := map[string]bool{}
-	for _, reason = range []error{fmt.Errorf("secret 1: %w", fs.ErrPermission), fmt.Errorf("secret 2: %w", fs.ErrNotExist), errors.New("secret 3")} {
+	for _, reason = range []error{fmt.Errorf("secret 1: %w", fs.ErrPermission),
+		fmt.Errorf("secret 2: %w", fs.ErrNotExist), errors.New("secret 3")} {
 		_, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token, EnrolRequest{Name: "n"})
 		if !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%v: %v", reason, err)
@@ -83,7 +90,8 @@ func TestEnrol_RefusalsLookTheSameAndTheLogSaysWhy(t *testing.T) {
 		t.Errorf("the errors differ or reveal the reason: %v", replies)
 	}
 	reason = fmt.Errorf("no leader: %w", fs.ErrUnavailable)
-	if _, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token, EnrolRequest{Name: "n"}); !errors.Is(err, fs.ErrUnavailable) {
+	if _, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token,
+		EnrolRequest{Name: "n"}); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("without a leader: %v", err)
 	}
 	if !log.Contains(token.ID) || log.Contains(token.Text()[60:]) || log.Contains(string(token.Secret())) {
@@ -107,7 +115,9 @@ func TestEnrol_GivesAccessToNoOtherProtocol(t *testing.T) {
 		if rest, err := io.ReadAll(conn); len(rest) > 0 || err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("%s: after the reply came %q, %v", p, rest, err)
 		}
-		clustertest.Eventually(t, 2*time.Second, "the log says why", func() bool { return log.Contains(fmt.Sprintf("asks for %s without a certificate", p)) })
+		clustertest.Eventually(t, 2*time.Second, "the log says why", func() bool {
+			return log.Contains(fmt.Sprintf("asks for %s without a certificate", p))
+		})
 	}
 	// without the ALPN protocol, the TLS handshake fails
 	for _, p := range []Protocol{ProtocolRaft, ProtocolGRPC, ProtocolEnrol} {
@@ -144,11 +154,13 @@ func TestHTTP_RefusesMachinesThatEnrol(t *testing.T) {
 
 func TestEnrol_IsNotServedWithoutAnEnrollerNorInPlaintext(t *testing.T) {
 	tr, token := enrolNode(t, &clustertest.LogBuffer{}, nil)
-	if _, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token, EnrolRequest{}); !errors.Is(err, fs.ErrNotSupported) {
+	if _, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token,
+		EnrolRequest{}); !errors.Is(err, fs.ErrNotSupported) {
 		t.Errorf("without an enroller: %v", err)
 	}
 	plain := listen(t, Config{Enrol: func(context.Context, *EnrolRequest) (*pki.Grant, error) { return nil, nil }})
-	if _, err := Enrol(clustertest.Context(t, 10*time.Second), plain.Addr(), token, EnrolRequest{}); !errors.Is(err, fs.ErrPermission) {
+	if _, err := Enrol(clustertest.Context(t, 10*time.Second), plain.Addr(), token,
+		EnrolRequest{}); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("in plaintext: %v", err)
 	}
 	conn := clustertest.RawDial(t, plain.Addr())
@@ -164,7 +176,9 @@ func TestEnrol_SendsNoSecretToAnotherCluster(t *testing.T) {
 		return &pki.Grant{}, nil
 	})
 	_, token := enrolNode(t, &clustertest.LogBuffer{}, nil)
-	if _, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token, EnrolRequest{}); !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "belongs to another cluster than the join token") {
+	if _, err := Enrol(clustertest.Context(t, 10*time.Second), tr.Addr(), token,
+		EnrolRequest{}); !errors.Is(err, fs.ErrPermission) ||
+		!strings.Contains(err.Error(), "belongs to another cluster than the join token") {
 		t.Error(err)
 	}
 }
@@ -246,7 +260,8 @@ func TestEnrol_EndsWhenTheListenerCloses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr, err := Listen(t.Context(), Config{Listen: "127.0.0.1:0", TLS: c, Enrol: func(ctx context.Context, _ *EnrolRequest) (*pki.Grant, error) {
+	tr, err := Listen(t.Context(), Config{Listen: "127.0.0.1:0", TLS: c, Enrol: func(ctx context.Context,
+		_ *EnrolRequest) (*pki.Grant, error) {
 		close(began)
 		<-ctx.Done()
 		return nil, ctx.Err()

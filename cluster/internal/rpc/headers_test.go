@@ -16,7 +16,8 @@ import (
 func TestSession_IsSentWithACall(t *testing.T) {
 	send := func(ctx context.Context) context.Context {
 		var out metadata.MD
-		err := sendSession(ctx, "/m", nil, nil, nil, func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+		err := sendSession(ctx, "/m", nil, nil, nil, func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn,
+			_ ...grpc.CallOption) error {
 			out, _ = metadata.FromOutgoingContext(ctx)
 			return nil
 		})
@@ -37,7 +38,8 @@ func TestSession_IsSentWithACall(t *testing.T) {
 }
 
 func TestSession_MalformedHeaderIsRefused(t *testing.T) {
-	for _, named := range [][]string{{""}, {"7"}, {"7."}, {".9"}, {"0.9"}, {"7.0"}, {"-7.9"}, {"7.9.1"}, {"7.9", "7.9"}, {"99999999999999999999.1"}} {
+	for _, named := range [][]string{{""}, {"7"}, {"7."}, {".9"}, {"0.9"}, {"7.0"}, {"-7.9"}, {"7.9.1"}, {"7.9", "7.9"},
+		{"99999999999999999999.1"}} {
 		ctx := metadata.NewIncomingContext(t.Context(), metadata.MD{sessionHeader: named})
 		if _, err := withCaller(ctx); !errors.Is(rpcerr.FromStatus(err), fs.ErrInvalid) {
 			t.Errorf("%q: %v", named, err)
@@ -52,10 +54,11 @@ func TestRequestID_IsSentAndInvalidOnesAreDropped(t *testing.T) {
 		err := sendOriginUnary(fs.WithRequestID(t.Context(), sent), "/m", nil, nil, nil,
 			func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 				md, _ := metadata.FromOutgoingContext(ctx)
-				_, err := receiveOrigin(nil)(metadata.NewIncomingContext(t.Context(), md), nil, nil, func(ctx context.Context, _ any) (any, error) {
-					got = fs.RequestID(ctx)
-					return nil, nil
-				})
+				_, err := receiveOrigin(nil)(metadata.NewIncomingContext(t.Context(), md), nil, nil,
+					func(ctx context.Context, _ any) (any, error) {
+						got = fs.RequestID(ctx)
+						return nil, nil
+					})
 				return err
 			})
 		if err != nil || got != want {

@@ -121,7 +121,8 @@ func (r *badClient) open(method string) uint32 {
 			r.t.Error(err)
 		}
 	}
-	if r.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: r.headerBlock.Bytes(), EndHeaders: true}) != nil {
+	if r.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: r.headerBlock.Bytes(),
+		EndHeaders: true}) != nil {
 		return 0
 	}
 	return id

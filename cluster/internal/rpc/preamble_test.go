@@ -19,7 +19,8 @@ func (c *scriptedPeer) Write(p []byte) (int, error) { return c.received.Write(p)
 // Whatever the other side sends, both halves of the handshake read at most one preamble and accept
 // only a valid one. The listener replies with a valid status or not at all.
 func FuzzPreamble(f *testing.F) {
-	for _, s := range []string{"", "\xdfdf", "\xdfdfs\x01\x01rest", "\xdfdfs\x01\x02", "\xdfdfs\x09\x01", "\xdfdfs\x01\x00", "\x16\x03\x01\x02\x00\x01", "GET / HTTP/1.1\r\n"} {
+	for _, s := range []string{"", "\xdfdf", "\xdfdfs\x01\x01rest", "\xdfdfs\x01\x02", "\xdfdfs\x09\x01",
+		"\xdfdfs\x01\x00", "\x16\x03\x01\x02\x00\x01", "GET / HTTP/1.1\r\n"} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -37,7 +38,8 @@ func FuzzPreamble(f *testing.F) {
 		if (err == nil) != (valid && (Protocol(data[5]) == ProtocolRaft || Protocol(data[5]) == ProtocolGRPC)) {
 			t.Errorf("serverPreamble after %q: %v, %v", data, proto, err)
 		}
-		if reply := dialler.received.Bytes(); len(reply) != 0 && (len(reply) != preambleSize || reply[5] > statusPlain || (reply[5] == statusOK) != (err == nil)) {
+		if reply := dialler.received.Bytes(); len(reply) != 0 && (len(reply) != preambleSize || reply[5] > statusPlain ||
+			(reply[5] == statusOK) != (err == nil)) {
 			t.Errorf("serverPreamble after %q replies %q, %v", data, reply, err)
 		}
 		listener := &scriptedPeer{sends: bytes.NewReader(data)}

@@ -31,7 +31,8 @@ func (h *testServer) mustGet(t *testing.T, d *Dialer, blobs int) {
 	}
 	for range blobs {
 		reply := new(wrapperspb.BytesValue)
-		if err := conn.Invoke(clustertest.Context(t, 20*time.Second), getMethod, new(wrapperspb.BytesValue), reply, grpc.WaitForReady(true)); err != nil || len(reply.GetValue()) != 4<<20 {
+		if err := conn.Invoke(clustertest.Context(t, 20*time.Second), getMethod, new(wrapperspb.BytesValue), reply,
+			grpc.WaitForReady(true)); err != nil || len(reply.GetValue()) != 4<<20 {
 			t.Fatalf("a peer that reads its replies got %d bytes, %v", len(reply.GetValue()), err)
 		}
 	}
@@ -59,7 +60,9 @@ func TestThousandUnreadReplies_AreNotMade(t *testing.T) {
 		t.Errorf("the heap has grown by %d MiB", grown>>20)
 	}
 	endpoint.Drop(bad.conn)
-	clustertest.Eventually(t, 5*time.Second, "the memory is returned when the connection ends", func() bool { return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all) })
+	clustertest.Eventually(t, 5*time.Second, "the memory is returned when the connection ends", func() bool {
+		return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all)
+	})
 	h.server.admission.total[blobReplies].Release(budgets[blobReplies].all)
 	h.mustGet(t, d, 1)
 }
@@ -71,7 +74,9 @@ func TestUnreadReply_EndsItsConnection(t *testing.T) {
 	h.mustServe(t)
 	bad.awaitDisconnect(10 * time.Second)
 	h.mustLog(t, "the peer did not read a reply in time", "method="+getMethod, `from="mount bad"`)
-	clustertest.Eventually(t, 5*time.Second, "the memory is returned", func() bool { return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all) })
+	clustertest.Eventually(t, 5*time.Second, "the memory is returned", func() bool {
+		return h.server.admission.total[blobReplies].TryAcquire(budgets[blobReplies].all)
+	})
 }
 
 // gRPC does not report that it has freed a small buffer. Then endMarker would never return a budget.

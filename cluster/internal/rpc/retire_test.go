@@ -18,7 +18,8 @@ import (
 
 // shortLived returns credentials whose certificate has the given lifetime. If sign is not nil, it
 // is renewed with the result of sign.
-func shortLived(t *testing.T, ca string, role pki.Role, life time.Duration, sign func(*pki.Credentials) pki.Sign) *pki.Credentials {
+func shortLived(t *testing.T, ca string, role pki.Role, life time.Duration,
+	sign func(*pki.Credentials) pki.Sign) *pki.Credentials {
 	t.Helper()
 	dir := issueIn(t, ca, pki.Request{Role: role, Name: "the-" + string(role), Life: life})
 	files, err := pki.FilesIn(dir, role)
@@ -88,7 +89,8 @@ func TestRenewal_NoCallFailsWhenConnectionsAreReplaced(t *testing.T) {
 	})
 	workers.Wait()
 	if mount.Leaf().Equal(first) || time.Now().Before(first.NotAfter) || watched.Load() < 3 || calls.Load() < 1000 {
-		t.Errorf("the certificate was renewed: %v; %d streams, want at least 3; %d calls, want at least 1000", !mount.Leaf().Equal(first), watched.Load(), calls.Load())
+		t.Errorf("the certificate was renewed: %v; %d streams, want at least 3; %d calls, want at least 1000",
+			!mount.Leaf().Equal(first), watched.Load(), calls.Load())
 	}
 }
 
@@ -137,7 +139,8 @@ func TestRetireTime_IsAfterTheRenewalAndBeforeTheFirstExpiry(t *testing.T) {
 	long, short := credentialsFor(t, ca, pki.RoleNode).Leaf(), shortLived(t, ca, pki.RoleMount, time.Hour, nil).Leaf()
 	for range 100 {
 		left := short.NotAfter.Sub(retireTime(long, short))
-		if life := short.NotAfter.Sub(short.NotBefore); left < life/6 || left > life/4 || !retireTime(short, long).Before(short.NotAfter) {
+		if life := short.NotAfter.Sub(short.NotBefore); left < life/6 || left > life/4 ||
+			!retireTime(short, long).Before(short.NotAfter) {
 			t.Fatalf("the connection is replaced when %s of %s are left, want a sixth to a quarter", left, life)
 		}
 	}

@@ -53,7 +53,9 @@ func TestRevokedCertificate_EndsConnectionsInBothDirections(t *testing.T) {
 	}
 
 	a.Revoke(nil)
-	clustertest.Eventually(t, 10*time.Second, "the certificate is valid again", func() bool { return checkHealth(ctx, t, mount, a.Addr()) == nil })
+	clustertest.Eventually(t, 10*time.Second, "the certificate is valid again", func() bool {
+		return checkHealth(ctx, t, mount, a.Addr()) == nil
+	})
 }
 
 // An HTTP request that runs when its sender's certificate is revoked ends, too: an upload could take
@@ -84,7 +86,8 @@ func TestRevokedCertificate_EndsRunningHTTPRequests(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: credentialsFor(t, ca, pki.RoleMount).Client(), DisableKeepAlives: true}}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: credentialsFor(t, ca, pki.RoleMount).Client(),
+		DisableKeepAlives: true}}
 	upload, more := io.Pipe()
 	go func() {
 		if reply, err := client.Post("https://"+ln.Addr().String(), "", upload); err == nil {

@@ -83,7 +83,8 @@ func TestSlowLink_LargeMessagesDoNotDelayStreams(t *testing.T) {
 			case <-time.After(20 * time.Second):
 				t.Fatal("the call did not use the link")
 			}
-			watch, err := healthpb.NewHealthClient(conn).Watch(clustertest.Context(t, 10*time.Second), &healthpb.HealthCheckRequest{})
+			watch, err := healthpb.NewHealthClient(conn).Watch(clustertest.Context(t, 10*time.Second),
+				&healthpb.HealthCheckRequest{})
 			if err == nil {
 				_, err = watch.Recv()
 			}

@@ -166,10 +166,12 @@ func TestInvalidCertificates_AreRefusedAndOnlyTheLogSaysWhy(t *testing.T) {
 		reason string // in the log
 		reply  string
 	}{
-		"none":             {nil, ProtocolGRPC, "didn't provide a certificate", ""},
-		"another CA":       {pair(other, pki.Request{Role: pki.RoleNode}), ProtocolGRPC, "unknown authority", ""},
-		"expired":          {pair(ca, pki.Request{Role: pki.RoleNode, From: time.Now().Add(-3 * day), Days: 1}), ProtocolRaft, "expired", ""},
-		"not yet valid":    {pair(ca, pki.Request{Role: pki.RoleNode, From: time.Now().Add(day), Days: 1}), ProtocolRaft, "not yet valid", ""},
+		"none":       {nil, ProtocolGRPC, "didn't provide a certificate", ""},
+		"another CA": {pair(other, pki.Request{Role: pki.RoleNode}), ProtocolGRPC, "unknown authority", ""},
+		"expired": {pair(ca, pki.Request{Role: pki.RoleNode, From: time.Now().Add(-3 * day), Days: 1}),
+			ProtocolRaft, "expired", ""},
+		"not yet valid": {pair(ca, pki.Request{Role: pki.RoleNode, From: time.Now().Add(day), Days: 1}), ProtocolRaft,
+			"not yet valid", ""},
 		"a mount as node":  {pair(ca, pki.Request{Role: pki.RoleMount}), ProtocolRaft, "may not use raft", "\xdfdfs\x01\x03"},
 		"an admin as node": {pair(ca, pki.Request{Role: pki.RoleAdmin}), ProtocolRaft, "may not use raft", "\xdfdfs\x01\x03"},
 	} {
@@ -234,8 +236,10 @@ func TestPlaintextAndTLS_BothSidesNameTheMismatch(t *testing.T) {
 		listens, dials *pki.Credentials
 		err, log       string
 	}{
-		"plaintext dialler": {credentialsFor(t, ca, pki.RoleNode), nil, "speaks TLS only; set --tls-dir", "does not use TLS, but this node demands it"},
-		"TLS dialler":       {nil, credentialsFor(t, ca, pki.RoleNode), "the node does not use TLS", "uses TLS, but this node was started without --tls-dir"},
+		"plaintext dialler": {credentialsFor(t, ca, pki.RoleNode), nil,
+			"speaks TLS only; set --tls-dir", "does not use TLS, but this node demands it"},
+		"TLS dialler": {nil, credentialsFor(t, ca, pki.RoleNode), "the node does not use TLS",
+			"uses TLS, but this node was started without --tls-dir"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			log := &clustertest.LogBuffer{}
@@ -296,7 +300,8 @@ func TestConnection_EndsWithItsCertificate(t *testing.T) {
 		}
 	}()
 	dir := issueIn(t, ca, pki.Request{Role: pki.RoleNode, Name: "x", Days: 1, From: time.Now().Add(-day + 4*time.Second)})
-	conn := tls.Client(clustertest.RawDial(t, tr.Addr()), &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{loadPair(t, dir, "x")}})
+	conn := tls.Client(clustertest.RawDial(t, tr.Addr()), &tls.Config{InsecureSkipVerify: true,
+		Certificates: []tls.Certificate{loadPair(t, dir, "x")}})
 	if err := clientPreamble(conn, ProtocolRaft); err != nil {
 		t.Fatal(err)
 	}
@@ -389,7 +394,8 @@ func TestHTTP_DemandsACertificateAndProvesTheHost(t *testing.T) {
 	get := func(certs ...tls.Certificate) (string, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		conn, err := (&tls.Dialer{Config: &tls.Config{RootCAs: pool, Certificates: certs}}).DialContext(ctx, "tcp", ln.Addr().String())
+		conn, err := (&tls.Dialer{Config: &tls.Config{RootCAs: pool, Certificates: certs}}).DialContext(ctx,
+			"tcp", ln.Addr().String())
 		if err != nil {
 			return "", err
 		}

@@ -299,7 +299,8 @@ func TestPlaintext_IsRefusedBeyondLoopbackUnlessInsecure(t *testing.T) {
 		}
 	}
 	d := dialer(t, DialerConfig{})
-	if _, err := d.DialGRPC("192.0.2.77:7400"); !errors.Is(err, fs.ErrPermission) || !strings.Contains(err.Error(), "--insecure") {
+	if _, err := d.DialGRPC("192.0.2.77:7400"); !errors.Is(err, fs.ErrPermission) ||
+		!strings.Contains(err.Error(), "--insecure") {
 		t.Errorf("DialGRPC: %v", err)
 	}
 	if _, err := d.dial(t.Context(), ProtocolRaft, "192.0.2.77:7400"); !errors.Is(err, fs.ErrPermission) {

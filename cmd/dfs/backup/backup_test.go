@@ -121,7 +121,8 @@ func TestRestore_GivesTheSameTree(t *testing.T) {
 		quotas := func(w *world) (text []string) {
 			w.View(func(v state.View) {
 				for _, q := range must[[]fs.Quota](t)(v.Quotas(fs.QuotaID{}, fs.QuotasMax, false)) {
-					text = append(text, q.Path, q.State, fmt.Sprint(q.Policy), fs.TxID{Session: fs.SessionID(q.Limits.Bytes), Seq: q.Used.Bytes}.String())
+					text = append(text, q.Path, q.State, fmt.Sprint(q.Policy),
+						fs.TxID{Session: fs.SessionID(q.Limits.Bytes), Seq: q.Used.Bytes}.String())
 				}
 			})
 			return text
@@ -153,7 +154,8 @@ func TestSecondBackup_CopiesNewBlobsAndDeletesUnneededOnes(t *testing.T) {
 		old.restore(d.Repository, first.Name)
 		requireEqual(t, old.list(), before)
 		third := create(t, d, w, 2)
-		if names := backups(t, d); !slices.Equal(names, []string{second.Name, third.Name}) || third.Copied != 0 || len(blobFiles(t, d)) != 2 {
+		if names := backups(t, d); !slices.Equal(names, []string{second.Name, third.Name}) || third.Copied != 0 ||
+			len(blobFiles(t, d)) != 2 {
 			t.Errorf("%v: %+v, with %d blobs in the directory", names, third, len(blobFiles(t, d)))
 		}
 	})
@@ -303,7 +305,8 @@ func TestIncompleteBackup_DeletesNoOlderOnes(t *testing.T) {
 		w.remove(w.fs.Root(), "old")
 		w.write(w.fs.Root(), "lost", 0o644, 0, append(make([]byte, 100_000), 1))
 		incomplete := create(t, d, &source{w, func(*fs.BlobInfo) error { return fs.ErrNotExist }}, 1)
-		if all, want := must[[]Backup](t)(d.Backups(t.Context())), []Backup{{complete.Name, false}, {incomplete.Name, true}}; !slices.Equal(all, want) {
+		if all, want := must[[]Backup](t)(d.Backups(t.Context())), []Backup{{complete.Name, false},
+			{incomplete.Name, true}}; !slices.Equal(all, want) {
 			t.Errorf("the backups are %v, want %v", all, want)
 		}
 		old := newWorld(t)
@@ -383,7 +386,8 @@ func TestDamageInABackup_IsReported(t *testing.T) {
 			t.Errorf("a damaged blob: %+v, %v", done, damaged)
 		}
 		flipBit(t, filepath.Join(d.path, dumpsDir, r.Name))
-		if _, err := d.Restore(t.Context(), RestoreConfig{To: newWorld(t).fs, Temp: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}); !errors.Is(err, fs.ErrCorrupt) {
+		if _, err := d.Restore(t.Context(), RestoreConfig{To: newWorld(t).fs, Temp: t.TempDir(),
+			Logger: slog.New(slog.DiscardHandler)}); !errors.Is(err, fs.ErrCorrupt) {
 			t.Errorf("a damaged dump: %v", err)
 		}
 	})

@@ -24,7 +24,8 @@ func flipBit(t *testing.T, path string) {
 
 func verify(t *testing.T, d repository, name string) []VerifiedBackup {
 	t.Helper()
-	v, err := d.Verify(t.Context(), VerifyConfig{Name: name, Temp: t.TempDir(), Logger: slog.New(slog.DiscardHandler), Progress: func(uint64) {}})
+	v, err := d.Verify(t.Context(), VerifyConfig{Name: name, Temp: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
+		Progress: func(uint64) {}})
 	if err != nil || v.NotRecorded != nil {
 		t.Fatalf("%+v, %v", v, err)
 	}
@@ -34,7 +35,8 @@ func verify(t *testing.T, d repository, name string) []VerifiedBackup {
 // createUnchecked makes a backup that checks only what is known to be damaged.
 func createUnchecked(t *testing.T, d repository, from Source) *Result {
 	t.Helper()
-	return must[*Result](t)(d.Create(t.Context(), CreateConfig{Cluster: "c1", From: from, Keep: 9, CheckPercent: -1, Progress: func(_, _ uint64) {}}))
+	return must[*Result](t)(d.Create(t.Context(), CreateConfig{Cluster: "c1", From: from, Keep: 9, CheckPercent: -1,
+		Progress: func(_, _ uint64) {}}))
 }
 
 func TestFlippedBit_IsMendedByTheNextBackup(t *testing.T) {

@@ -200,7 +200,8 @@ func TestLostConnectionDuringARestore_IsReported(t *testing.T) {
 	for step := int32(1); ; step++ {
 		f := &faulty{objects: d.objects, fail: step, dead: true}
 		var damaged []error
-		done, err := (&Repository{f, d.temp}).Restore(t.Context(), RestoreConfig{To: newWorld(t).fs, Temp: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
+		done, err := (&Repository{f, d.temp}).Restore(t.Context(), RestoreConfig{To: newWorld(t).fs, Temp: t.TempDir(),
+			Logger: slog.New(slog.DiscardHandler),
 			Report: func(err error) { damaged = append(damaged, err) }, Progress: func(_, _ uint64) {}})
 		if f.calls.Load() < step {
 			break

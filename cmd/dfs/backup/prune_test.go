@@ -44,7 +44,9 @@ func TestIncompleteListInAnyStep_LosesNoBackup(t *testing.T) {
 	w.remove(w.fs.Root(), "old")
 	w.write(w.fs.Root(), "new", 0o644, 0, make([]byte, 100_001))
 	create(t, first, w, 3)
-	for _, omits := range []func(string) bool{func(string) bool { return true }, func(name string) bool { return strings.HasSuffix(name, old) }} {
+	for _, omits := range []func(string) bool{func(string) bool { return true }, func(name string) bool {
+		return strings.HasSuffix(name, old)
+	}} {
 		for n, lists := 1, 1; n <= lists; n++ {
 			d := openDir(t)
 			w.check(os.CopyFS(d.path, os.DirFS(first.path)))
@@ -110,7 +112,8 @@ func (s spoiling) put(ctx context.Context, name string, content io.ReadSeeker) e
 func TestDumpThatWasStoredDamaged_DeletesNoOlderBackup(t *testing.T) {
 	w, d := newWorld(t), openDir(t)
 	old := create(t, d, w, 1).Name
-	if _, err := tryCreate(t.Context(), &Repository{spoiling{d.objects}, d.temp}, w, 1); fs.CodeOf(err) != fs.CodeCorrupt || !slices.Contains(backups(t, d), old) {
+	if _, err := tryCreate(t.Context(), &Repository{spoiling{d.objects}, d.temp}, w,
+		1); fs.CodeOf(err) != fs.CodeCorrupt || !slices.Contains(backups(t, d), old) {
 		t.Errorf("%v, and the backups are %v", err, backups(t, d))
 	}
 }

@@ -17,7 +17,8 @@ import (
 )
 
 func (w *world) restorePath(d *Repository, path, as string) error {
-	_, err := d.Restore(w.t.Context(), RestoreConfig{Path: path, As: as, To: w.fs, Quotas: w, Temp: w.t.TempDir(), Logger: slog.New(slog.DiscardHandler),
+	_, err := d.Restore(w.t.Context(), RestoreConfig{Path: path, As: as, To: w.fs, Quotas: w, Temp: w.t.TempDir(),
+		Logger: slog.New(slog.DiscardHandler),
 		Report: func(err error) { w.t.Error(err) }, Progress: func(_, _ uint64) {}})
 	w.check(w.Check())
 	return err
@@ -91,7 +92,8 @@ func TestRestorePath_ChangesNothingIfItFails(t *testing.T) {
 		want     error
 	}{
 		{"/d/f", "", fs.ErrExist}, {"/d/f", "/d/g", fs.ErrExist}, {"/d", "/", fs.ErrExist}, {"/", "", fs.ErrNotEmpty},
-		{"/d/h", "", fs.ErrNotExist}, {"/d/f/x", "/x", fs.ErrNotExist}, {"/d/f", "/no/f", fs.ErrNotExist}, {"/d/f", "/link/h", fs.ErrNotDir},
+		{"/d/h", "", fs.ErrNotExist}, {"/d/f/x", "/x", fs.ErrNotExist}, {"/d/f", "/no/f", fs.ErrNotExist},
+		{"/d/f", "/link/h", fs.ErrNotDir},
 	} {
 		if err := w.restorePath(d.Repository, c.path, c.as); !errors.Is(err, c.want) {
 			t.Errorf("%s as %q: %v, want %v", c.path, c.as, err, c.want)

@@ -141,7 +141,8 @@ func TestS3_RestoreNeedsNoPermissionToWrite(t *testing.T) {
 	fresh := newWorld(t)
 	fresh.restore(openS3(t, place), "")
 	requireEqual(t, fresh.list(), w.list())
-	if _, err := tryCreate(t.Context(), openS3(t, place), w, 1); err == nil || !strings.Contains(err.Error(), "the credentials must permit") {
+	if _, err := tryCreate(t.Context(), openS3(t, place), w, 1); err == nil ||
+		!strings.Contains(err.Error(), "the credentials must permit") {
 		t.Errorf("a backup without permission to write: %v", err)
 	}
 }

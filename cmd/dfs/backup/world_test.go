@@ -34,7 +34,8 @@ func newWorld(t *testing.T) *world {
 	}
 	t.Cleanup(meta.Close)
 	w := &world{Cluster: meta, Store: memstore.New(memstore.Config{Node: "n1"}), t: t}
-	if w.fs, err = vfs.New(t.Context(), vfs.Config{OpTimeout: 10 * time.Second, FlushAge: time.Hour}, meta.Mount(nil), w.Store); err != nil {
+	if w.fs, err = vfs.New(t.Context(), vfs.Config{OpTimeout: 10 * time.Second, FlushAge: time.Hour}, meta.Mount(nil),
+		w.Store); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -138,7 +139,8 @@ func (w *world) fill() {
 	dir := ino(w.fs.Mkdir(ctx, who, root, "dir", 0o2750)).Ino
 	w.check(w.fs.Setxattr(ctx, dir, fs.XattrACLDefault, acl, 0))
 	program := w.write(dir, "program", 0o755, 0, []byte("#!/bin/sh"))
-	w.check(w.fs.Setxattr(ctx, program, fs.CapabilityXattr, []byte{0, 0, 0, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, 0))
+	w.check(w.fs.Setxattr(ctx, program, fs.CapabilityXattr, []byte{0, 0, 0, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+		0, 0, 0, 0, 0, 0}, 0))
 	file := w.write(dir, "small", 0o4711, 0, []byte("a few bytes"))
 	w.check(w.fs.Setxattr(ctx, file, "user.note", []byte{0, 1, 255}, 0))
 	large := w.write(dir, "large \xff", 0o640, 0, bytes.Repeat([]byte("0123456789abcdef"), 9<<16))
@@ -174,7 +176,8 @@ func (w *world) list() map[string]string {
 		if first[a.Ino] == "" {
 			first[a.Ino] = path
 		}
-		text := fmt.Sprintf("%d %o %d:%d device %x size %d/%d times %d %d links %d, first %q", a.Type, a.Mode, a.UID, a.GID, a.Rdev, a.Size, a.Used,
+		text := fmt.Sprintf("%d %o %d:%d device %x size %d/%d times %d %d links %d, first %q", a.Type, a.Mode, a.UID,
+			a.GID, a.Rdev, a.Size, a.Used,
 			a.Atime, a.Mtime, a.Nlink, first[a.Ino])
 		if a.Type != fs.TypeSymlink {
 			text += fmt.Sprintf(" flags %x", must[fs.InodeFlags](w.t)(w.fs.Flags(w.t.Context(), a.Ino)))
@@ -230,7 +233,8 @@ func (w *world) tail(a fs.Attr) string {
 func (w *world) restore(d *Repository, name string) (*Restored, []error) {
 	w.t.Helper()
 	var damaged []error
-	done, err := d.Restore(w.t.Context(), RestoreConfig{Name: name, To: w.fs, Quotas: w, Temp: w.t.TempDir(), Logger: slog.New(slog.DiscardHandler),
+	done, err := d.Restore(w.t.Context(), RestoreConfig{Name: name, To: w.fs, Quotas: w, Temp: w.t.TempDir(),
+		Logger: slog.New(slog.DiscardHandler),
 		Report: func(err error) { damaged = append(damaged, err) }, Progress: func(_, _ uint64) {}})
 	w.check(err)
 	w.check(w.Check())

@@ -165,7 +165,8 @@ func TestCheck_FindsEachKindOfDifference(t *testing.T) {
 		began := time.Now()
 		r := w.check()
 		want := &Report{Blobs: 3001, TooFewCopies: 1, Lost: 1, Metadata: &fs.MetadataReport{}, Nodes: []NodeReport{
-			{ID: "a", Copies: 2999, Missing: 2}, {ID: "b", Copies: 2999, Missing: 2}, {ID: "c", Copies: 2998, Missing: 1, Damaged: 1}, {ID: "d", Unlisted: 2}}}
+			{ID: "a", Copies: 2999, Missing: 2}, {ID: "b", Copies: 2999, Missing: 2}, {ID: "c", Copies: 2998, Missing: 1,
+				Damaged: 1}, {ID: "d", Unlisted: 2}}}
 		if !reflect.DeepEqual(r, want) || r.Clean() || !slices.Equal(w.unread, []fs.BlobID{id(2500)}) {
 			t.Errorf("found %+v, lost %v\nwant %+v", r, w.unread, want)
 		}
@@ -282,7 +283,8 @@ func TestSilentNode_IsAFinding(t *testing.T) {
 		w.add(51, 0)
 		w.blobs[11].Wanted, w.blobs[11].Replicas = 1, []fs.NodeID{"removed"}
 		w.drop(0, 51)
-		if r := w.check(); r.Clean() || r.Nodes[1].Error == "" || len(w.unread) != 2 || r.OnlyOnSilentNodes != 2 || r.Lost != 0 || r.Nodes[0].Missing != 0 {
+		if r := w.check(); r.Clean() || r.Nodes[1].Error == "" || len(w.unread) != 2 || r.OnlyOnSilentNodes != 2 ||
+			r.Lost != 0 || r.Nodes[0].Missing != 0 {
 			t.Errorf("%+v", r)
 		}
 	})

@@ -30,7 +30,8 @@ func serve(cfg Config) *http.ServeMux {
 	if cfg.Examine == nil {
 		cfg.Examine = func(context.Context) (*diagnosis.Examination, error) {
 			s := &dfs.Status{Cluster: "c", Node: "a", Leader: "a", Quorum: true, Replicas: 3, Nodes: []dfs.NodeStatus{
-				{NodeInfo: dfs.NodeInfo{ID: "a", State: dfs.NodeAlive}, Member: true, Metadata: true}, {NodeInfo: dfs.NodeInfo{ID: "b", Addr: "b:7400", State: dfs.NodeDead}, Member: true, Metadata: true}}}
+				{NodeInfo: dfs.NodeInfo{ID: "a", State: dfs.NodeAlive}, Member: true, Metadata: true},
+				{NodeInfo: dfs.NodeInfo{ID: "b", Addr: "b:7400", State: dfs.NodeDead}, Member: true, Metadata: true}}}
 			return &diagnosis.Examination{Status: s, Nodes: []diagnosis.NodeAnswer{
 				{ID: "a", Status: &dfs.Status{Activity: dfs.Activity{Ops: 7}}}, {ID: "b", Err: errors.New("refused")}}}, nil
 		}
@@ -62,11 +63,13 @@ func TestPages_LoadNothingFromOtherMachines(t *testing.T) {
 			address = "/"
 		}
 		w := get(mux, address)
-		if w.Code != 200 || w.Header().Get("Content-Type") != types[path.Ext(name)] || w.Header().Get("X-Content-Type-Options") != "nosniff" {
+		if w.Code != 200 || w.Header().Get("Content-Type") != types[path.Ext(name)] ||
+			w.Header().Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: %d, %v", address, w.Code, w.Header())
 		}
 		csp := w.Header().Get("Content-Security-Policy")
-		for _, want := range []string{"default-src 'none'", "script-src 'self';", "style-src 'self';", "frame-ancestors 'none'", "require-trusted-types-for 'script'"} {
+		for _, want := range []string{"default-src 'none'", "script-src 'self';", "style-src 'self';",
+			"frame-ancestors 'none'", "require-trusted-types-for 'script'"} {
 			if !strings.Contains(csp, want) {
 				t.Errorf("%s: the policy %q does not have %q", address, csp, want)
 			}
@@ -99,7 +102,8 @@ func TestOverview_SaysWhatIsWrongAndWhatToDo(t *testing.T) {
 			down = f.Cause + ": " + f.Remedy
 		}
 	}
-	if !strings.Contains(down, "NODE b is dead: start dfsnode on its machine (b:7400)") || o.Nodes[0].Activity.Ops != 7 || o.Nodes[1].Error != "refused" {
+	if !strings.Contains(down, "NODE b is dead: start dfsnode on its machine (b:7400)") || o.Nodes[0].Activity.Ops != 7 ||
+		o.Nodes[1].Error != "refused" {
 		t.Errorf("%s", w.Body)
 	}
 }
@@ -128,7 +132,8 @@ func TestManyBrowsers_ExamineTheClusterOncePerSecond(t *testing.T) {
 			var all sync.WaitGroup
 			for range 50 {
 				all.Go(func() {
-					if w := get(mux, "/console/overview.json"); w.Code != 503 || !strings.Contains(w.Body.String(), dfs.ErrUnavailable.Error()) {
+					if w := get(mux, "/console/overview.json"); w.Code != 503 ||
+						!strings.Contains(w.Body.String(), dfs.ErrUnavailable.Error()) {
 						t.Errorf("%d: %s", w.Code, w.Body)
 					}
 				})

@@ -14,7 +14,8 @@ func TestAddresses_FollowTheHostOfListen(t *testing.T) {
 		o    config.Node
 		want addresses
 	}{
-		"nothing said": {config.Node{}, addresses{rpc: "127.0.0.1:7400", gossip: "127.0.0.1:7401", http: "127.0.0.1:7480", metrics: "127.0.0.1:7490"}},
+		"nothing said": {config.Node{}, addresses{rpc: "127.0.0.1:7400", gossip: "127.0.0.1:7401", http: "127.0.0.1:7480",
+			metrics: "127.0.0.1:7490"}},
 		"only a port": {config.Node{Listen: ":7500"},
 			addresses{rpc: "127.0.0.1:7500", gossip: "127.0.0.1:7401", http: "127.0.0.1:7480", metrics: "127.0.0.1:7490"}},
 		"only a host": {config.Node{Listen: "10.0.0.1"},
@@ -38,7 +39,8 @@ func TestAddresses_FollowTheHostOfListen(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got.rpc != c.want.rpc || got.gossip != c.want.gossip || got.http != c.want.http || got.metrics != c.want.metrics ||
-				got.advertise != c.want.advertise || got.advertiseGossip != c.want.advertiseGossip || !slices.Equal(got.join, c.want.join) {
+				got.advertise != c.want.advertise || got.advertiseGossip != c.want.advertiseGossip ||
+				!slices.Equal(got.join, c.want.join) {
 				t.Errorf("got  %+v\nwant %+v", *got, c.want)
 			}
 		})

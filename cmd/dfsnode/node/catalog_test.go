@@ -18,8 +18,10 @@ import (
 func startNode(t *testing.T, name, join string, change func(*Node)) *Node {
 	t.Helper()
 	cfg := Config{
-		Name: name, Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", HTTP: "off", Metrics: "off", Join: join,
-		Voters: 3, Replicas: 3, MinReplicas: 2, Placement: "weighted", SessionTimeout: 2 * time.Second, GarbageGrace: time.Second, ReplaceAfter: time.Minute, SweepInterval: time.Hour,
+		Name: name, Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", HTTP: "off",
+		Metrics: "off", Join: join,
+		Voters: 3, Replicas: 3, MinReplicas: 2, Placement: "weighted", SessionTimeout: 2 * time.Second,
+		GarbageGrace: time.Second, ReplaceAfter: time.Minute, SweepInterval: time.Hour,
 	}
 	if join == "" {
 		cfg.BootstrapExpect = 1
@@ -63,11 +65,14 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	first := startNode(t, "n1", "", func(*Node) {})
 	nodes := []*Node{first}
 	for _, name := range []string{"n2", "n3"} {
-		nodes = append(nodes, startNode(t, name, first.Gossip(), func(n *Node) { n.catalog.HasLocal = func() bool { return false } }))
+		nodes = append(nodes, startNode(t, name, first.Gossip(), func(n *Node) {
+			n.catalog.HasLocal = func() bool { return false }
+		}))
 	}
 	eventually(t, "the nodes are members", func() error {
 		for _, n := range nodes {
-			if o, err := n.overview(t.Context()); err != nil || len(o.Nodes) != 3 || o.MinReplicas != 2 || n.keeper.running.Load() == nil {
+			if o, err := n.overview(t.Context()); err != nil || len(o.Nodes) != 3 || o.MinReplicas != 2 ||
+				n.keeper.running.Load() == nil {
 				return fmt.Errorf("node %s: %+v, %w", n.ID(), o, err)
 			}
 		}
@@ -88,7 +93,8 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	_, info, _ := w.layout(ino)
 	isLive := func(n *Node) error {
 		list, err := n.store.List(t.Context(), fs.BlobID{}, blob.ListMax)
-		if i := slices.IndexFunc(list, func(e blob.Entry) bool { return e.ID == info.ID }); err != nil || i < 0 || list[i].Staged {
+		if i := slices.IndexFunc(list, func(e blob.Entry) bool { return e.ID == info.ID }); err != nil ||
+			i < 0 || list[i].Staged {
 			return fmt.Errorf("node %s has %+v, %w", n.ID(), list, err)
 		}
 		return nil
@@ -107,7 +113,8 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	began := time.Now()
 	for i := range uint64(4) {
 		stray := blob.New(fs.BlobID{Session: 1, Counter: 1<<40 + i}, pattern(1000, 2))
-		if _, err := lost.store.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: blob.HealSession, Seq: 1}, Epoch: 1}, stray); err != nil {
+		if _, err := lost.store.Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: blob.HealSession, Seq: 1}, Epoch: 1},
+			stray); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "the stray copy is dropped", func() error {
@@ -160,7 +167,8 @@ func TestNodeWithoutMetadata_ShowsNoMountsToCallersOfASubtree(t *testing.T) {
 		}
 		return nil
 	})
-	limited := fs.WithCaller(t.Context(), fs.Caller{Owner: fs.Owner{Name: "laptop", Role: "mount", Scope: fs.Scope{Subtree: "/in"}}})
+	limited := fs.WithCaller(t.Context(), fs.Caller{Owner: fs.Owner{Name: "laptop", Role: "mount",
+		Scope: fs.Scope{Subtree: "/in"}}})
 	if s, err := n.Admin().Status(limited); err != nil || len(s.Sessions) > 0 {
 		t.Errorf("a caller who is restricted to a subtree gets %+v, %v", s, err)
 	}

@@ -28,8 +28,10 @@ func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
 		want    console.Account
 		status  int // of the overview
 	}{
-		{fs.Account{Name: "alice", Directory: "/in", UID: 7}, console.Account{Name: "alice", Directory: "/in", Files: true}, http.StatusForbidden},
-		{fs.Account{Name: "guest", ReadOnly: true, Root: true}, console.Account{Name: "guest", ReadOnly: true, Files: true, Cluster: true}, http.StatusOK},
+		{fs.Account{Name: "alice", Directory: "/in", UID: 7}, console.Account{Name: "alice", Directory: "/in",
+			Files: true}, http.StatusForbidden},
+		{fs.Account{Name: "guest", ReadOnly: true, Root: true}, console.Account{Name: "guest", ReadOnly: true,
+			Files: true, Cluster: true}, http.StatusOK},
 	}
 	for i := range cases {
 		cases[i].account.Secret = fs.Secret(cases[i].account.Name + "-has-a-secret-here")
@@ -61,7 +63,8 @@ func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
 func TestRequireAccount_AlsoProtectsTheStatus(t *testing.T) {
 	w := newBoundWorld(t)
 	for name, directory := range map[string]string{"all": "", "part": "/in"} {
-		if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: name, Secret: fs.Secret(name + "-has-a-secret-here"), Directory: directory, Root: true}); err != nil {
+		if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: name,
+			Secret: fs.Secret(name + "-has-a-secret-here"), Directory: directory, Root: true}); err != nil {
 			t.Fatal(err)
 		}
 	}

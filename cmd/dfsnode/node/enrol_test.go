@@ -68,7 +68,8 @@ func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {
 	if err := n.meta.PutToken(ctx, known, pki.HashSecret(token.Secret())); err != nil {
 		t.Fatal(err)
 	}
-	good := cluster.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: pki.RoleNode, CSR: csr(t), Name: "new", Hosts: []string{"h"}}
+	good := cluster.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: pki.RoleNode, CSR: csr(t), Name: "new",
+		Hosts: []string{"h"}}
 	for name, change := range map[string]func(*cluster.EnrolRequest){
 		"no token":       func(r *cluster.EnrolRequest) { r.Token = "0123456789abcdef" },
 		"another secret": func(r *cluster.EnrolRequest) { r.Secret = []byte("x") },
@@ -116,7 +117,8 @@ func TestEnrol_AMountGetsOnlyItsCertificate(t *testing.T) {
 	if err := n.meta.PutToken(t.Context(), known, pki.HashSecret(token.Secret())); err != nil {
 		t.Fatal(err)
 	}
-	g, err := n.certs.enrol(t.Context(), &cluster.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: pki.RoleMount, CSR: csr(t), Name: "m"})
+	g, err := n.certs.enrol(t.Context(), &cluster.EnrolRequest{Token: token.ID, Secret: token.Secret(),
+		Role: pki.RoleMount, CSR: csr(t), Name: "m"})
 	if err != nil || len(g.Chain) == 0 || g.GossipKey != nil || g.IssuerKey != nil || g.IssuerCert != nil {
 		t.Errorf("%+v, %v", g, err)
 	}
@@ -139,7 +141,8 @@ func TestEnrol_WithoutIssuerOrClusterIsUnavailable(t *testing.T) {
 // role.
 func TestRenew_ReturnsOnlyTheCallersOwnCertificate(t *testing.T) {
 	n, ca := tlsNode(t, true)
-	requests := []pki.Request{{Role: pki.RoleMount, Scope: fs.Scope{Subtree: "/a b/\u00fc", ReadOnly: true}}, {Role: pki.RoleMount, Scope: fs.Scope{ReadOnly: true}}}
+	requests := []pki.Request{{Role: pki.RoleMount, Scope: fs.Scope{Subtree: "/a b/\u00fc", ReadOnly: true}},
+		{Role: pki.RoleMount, Scope: fs.Scope{ReadOnly: true}}}
 	for role := range allowed {
 		requests = append(requests, pki.Request{Role: role})
 	}
@@ -162,7 +165,8 @@ func TestRenew_ReturnsOnlyTheCallersOwnCertificate(t *testing.T) {
 		if err := c.Renew(t.Context(), cluster.RenewAt(d, func() []string { return []string{n.Addr()} })); err != nil {
 			t.Error(err)
 		}
-		if after := c.Leaf(); after.Equal(before) || after.URIs[0].String() != before.URIs[0].String() || after.Subject.CommonName != "x" {
+		if after := c.Leaf(); after.Equal(before) || after.URIs[0].String() != before.URIs[0].String() ||
+			after.Subject.CommonName != "x" {
 			t.Errorf("%s: renewed as %+v", role, after)
 		}
 		if who := ownerIn(t, c.Leaf()); who != (fs.Owner{Name: "x", Role: string(role), Scope: r.Scope}) {
@@ -194,7 +198,8 @@ func renewGreedily(t *testing.T, d *cluster.Dialer, addr string) *x509.Certifica
 		t.Fatal(err)
 	}
 	role := &url.URL{Scheme: "dfs", Host: "ca", Path: "/role/admin"}
-	constraints := pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 19}, Critical: true, Value: []byte{0x30, 3, 1, 1, 0xff}} // CA: true
+	constraints := pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 19}, Critical: true,
+		Value: []byte{0x30, 3, 1, 1, 0xff}} // CA: true
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"},
 		URIs: []*url.URL{role}, DNSNames: []string{pki.ServerName}, ExtraExtensions: []pkix.Extension{constraints}}, key)
 	if err != nil {

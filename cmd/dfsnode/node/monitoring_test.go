@@ -166,8 +166,9 @@ func TestDashboard_UsesExistingMetrics(t *testing.T) {
 func TestMonitoringCheck_FindsUnknownNames(t *testing.T) {
 	names := known(t)
 	for expr, want := range map[string]int{
-		"dfs_raft_term": 0, "dfs_no_such": 1, "rate(dfs_rpc_seconds_count[5m])": 0, "dfs_raft_term_count": 1, `sum by (operation) (dfs_rpc_errors_total)`: 0,
-		`sum by (path) (dfs_rpc_errors_total)`: 1, `dfs_rpc_errors_total{kind="x"}`: 1, "vector(1)": 1,
+		"dfs_raft_term": 0, "dfs_no_such": 1, "rate(dfs_rpc_seconds_count[5m])": 0, "dfs_raft_term_count": 1,
+		`sum by (operation) (dfs_rpc_errors_total)`: 0,
+		`sum by (path) (dfs_rpc_errors_total)`:      1, `dfs_rpc_errors_total{kind="x"}`: 1, "vector(1)": 1,
 	} {
 		if bad := check(names, expr); len(bad) != want {
 			t.Errorf("%s: %v", expr, bad)

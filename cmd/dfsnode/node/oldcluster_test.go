@@ -17,8 +17,10 @@ import (
 // The first node of a cluster has lost its disk and starts again before the others.
 func TestEmptyClusterOfOne_EndsWhenTheOldClusterCalls(t *testing.T) {
 	cfg := Config{
-		Name: "n1", Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", HTTP: "off", Metrics: "off", BootstrapExpect: 1,
-		Voters: 3, Replicas: 3, Placement: "weighted", SessionTimeout: 2 * time.Second, GarbageGrace: time.Second, ReplaceAfter: time.Minute, SweepInterval: time.Second,
+		Name: "n1", Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", HTTP: "off",
+		Metrics: "off", BootstrapExpect: 1,
+		Voters: 3, Replicas: 3, Placement: "weighted", SessionTimeout: 2 * time.Second, GarbageGrace: time.Second,
+		ReplaceAfter: time.Minute, SweepInterval: time.Second,
 	}
 	cfg.Log.Level, cfg.Log.Format = "info", "text"
 	if err := cfg.Validate(); err != nil {

@@ -73,11 +73,14 @@ func tlsNode(t *testing.T, secure bool) (*Node, string) {
 	t.Helper()
 	ca := filepath.Join(t.TempDir(), "ca")
 	cfg := Config{
-		Name: "n1", Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", HTTP: "off", Metrics: "off",
-		Voters: 3, Replicas: 3, Placement: "weighted", SessionTimeout: 2 * time.Second, GarbageGrace: time.Second, ReplaceAfter: time.Minute, SweepInterval: time.Second,
+		Name: "n1", Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0",
+		HTTP: "off", Metrics: "off",
+		Voters: 3, Replicas: 3, Placement: "weighted", SessionTimeout: 2 * time.Second, GarbageGrace: time.Second,
+		ReplaceAfter: time.Minute, SweepInterval: time.Second,
 	}
 	cfg.Log.Level, cfg.Log.Format = "info", "text"
-	if err := errors.Join(pki.InitCA(ca), pki.Issue(ca, filepath.Join(ca, "n1"), pki.Request{Role: pki.RoleNode, Name: "n1"})); err != nil {
+	if err := errors.Join(pki.InitCA(ca), pki.Issue(ca, filepath.Join(ca, "n1"), pki.Request{Role: pki.RoleNode,
+		Name: "n1"})); err != nil {
 		t.Fatal(err)
 	}
 	if secure {
@@ -173,7 +176,8 @@ func refused(err error) bool {
 // of the health service.
 func reached(err error) bool {
 	code := status.Code(err)
-	return (code != codes.Unavailable || len(status.Convert(err).Details()) > 0) && (code != codes.Unimplemented || strings.HasPrefix(status.Convert(err).Message(), "method "))
+	return (code != codes.Unavailable || len(status.Convert(err).Details()) > 0) && (code != codes.Unimplemented ||
+		strings.HasPrefix(status.Convert(err).Message(), "method "))
 }
 
 func TestEveryRPC_IsAllowedOnlyForItsRoles(t *testing.T) {
@@ -197,13 +201,15 @@ func TestEveryRPC_IsAllowedOnlyForItsRoles(t *testing.T) {
 		}
 	}
 	// Accounts are for HTTP.
-	if err := call(t, client(t, n, ca, pki.RoleAccount), "/dfs.meta.v1.Cluster/Status", nil); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "does not allow grpc") {
+	if err := call(t, client(t, n, ca, pki.RoleAccount), "/dfs.meta.v1.Cluster/Status",
+		nil); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "does not allow grpc") {
 		t.Errorf("the certificate of an account opens a connection: %v", err)
 	}
 	// Without a certificate there is no connection.
 	conn := client(t, n, ca, "")
 	for _, method := range all {
-		if err := call(t, conn, method, nil); status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "speaks TLS only") {
+		if err := call(t, conn, method, nil); status.Code(err) != codes.Unavailable ||
+			!strings.Contains(err.Error(), "speaks TLS only") {
 			t.Errorf("%s as nobody: %v", method, err)
 		}
 	}
@@ -246,7 +252,8 @@ func TestMount_CannotStageAsAKeeper(t *testing.T) {
 		tx := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), uint64(c.session))
 		request := protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), tx)
 		request = protowire.AppendBytes(protowire.AppendTag(request, 2, protowire.BytesType), tx) // the blob id
-		if err := call(t, client(t, n, ca, c.role), "/dfs.blob.v1.Blobs/Stage", request); err == nil || refused(err) != c.refused {
+		if err := call(t, client(t, n, ca, c.role), "/dfs.blob.v1.Blobs/Stage", request); err == nil ||
+			refused(err) != c.refused {
 			t.Errorf("session %d as %s: %v", c.session, c.role, err)
 		}
 	}

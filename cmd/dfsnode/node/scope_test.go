@@ -145,7 +145,8 @@ func (w *boundWorld) rpc(dir string) (*metarpc.Client, *blobrpc.Client) {
 		w.t.Fatal(err)
 	}
 	d := cluster.NewDialer(cluster.DialerConfig{TLS: credentials})
-	meta, err := metarpc.NewClient(metarpc.Config{Peers: []string{w.node.Addr()}, Dial: func(addr string) (grpc.ClientConnInterface, error) { return d.DialGRPC(addr) }})
+	meta, err := metarpc.NewClient(metarpc.Config{Peers: []string{w.node.Addr()},
+		Dial: func(addr string) (grpc.ClientConnInterface, error) { return d.DialGRPC(addr) }})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -255,7 +256,8 @@ func TestMount_CanChooseASubtree(t *testing.T) {
 		{bob, "/other", fs.ErrAccess, "/other does not lie within /in"}, {bob, "/in/none", fs.ErrNotExist, "/in/none"},
 		{boss, "/none", fs.ErrNotExist, "/none"}, {boss, "/in/f", fs.ErrNotDir, "/in/f"},
 	} {
-		if _, err := w.open(c.dir, mount.Config{Subtree: c.subtree}); !errors.Is(err, c.err) || !strings.Contains(err.Error(), c.says) {
+		if _, err := w.open(c.dir, mount.Config{Subtree: c.subtree}); !errors.Is(err, c.err) ||
+			!strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", c.subtree, err)
 		}
 	}
@@ -279,7 +281,8 @@ func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
 	if info.ID != other.ID || index == 0 {
 		t.Fatalf("the files lie in %v and %v: this shows nothing", info.ID, other.ID)
 	}
-	bob, eve, boss := w.issue("bob", fs.Scope{Subtree: "/in"}), w.issue("eve", fs.Scope{Subtree: "/in"}), w.issue("boss", fs.Scope{})
+	bob, eve, boss := w.issue("bob", fs.Scope{Subtree: "/in"}), w.issue("eve", fs.Scope{Subtree: "/in"}),
+		w.issue("boss", fs.Scope{})
 	meta, blobs := w.rpc(bob)
 	_, eves := w.rpc(eve)
 	_, bosses := w.rpc(boss)
@@ -302,7 +305,8 @@ func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if data, err := r.VerifyCut(info.ID, uint32(mine.BlobOff), uint32(n)); err != nil || !bytes.Equal(data, w.data[:n]) || len(r.Data) != int(n) {
+		if data, err := r.VerifyCut(info.ID, uint32(mine.BlobOff), uint32(n)); err != nil ||
+			!bytes.Equal(data, w.data[:n]) || len(r.Data) != int(n) {
 			t.Errorf("%d bytes: %d bytes and %d checksums, %v", n, len(r.Data), len(r.Sums), err)
 		}
 	}
@@ -317,17 +321,19 @@ func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
 		off, n uint64
 		want   error
 	}{
-		"without a file":             {blobs, nil, mine.BlobOff, 10, fs.ErrAccess},
-		"one byte more":              {blobs, &good, mine.BlobOff, mine.Len + 1, fs.ErrAccess},
-		"other bytes of the blob":    {blobs, &good, theirs.BlobOff, 10, fs.ErrAccess},
-		"shifted":                    {blobs, alter(func(c *blob.FileRef) { c.Off += 10 }), mine.BlobOff, 10, fs.ErrAccess},
-		"a file outside":             {blobs, alter(func(c *blob.FileRef) { c.Ino, c.Off = w.outside, theirs.Off }), theirs.BlobOff, 10, fs.ErrAccess},
-		"no file":                    {blobs, alter(func(c *blob.FileRef) { c.Ino = 1 << 40 }), mine.BlobOff, 10, fs.ErrAccess},
-		"a directory":                {blobs, alter(func(c *blob.FileRef) { c.Ino = w.in }), mine.BlobOff, 10, fs.ErrAccess},
-		"another one's session":      {eves, &good, mine.BlobOff, 10, fs.ErrPermission},
-		"another epoch":              {blobs, alter(func(c *blob.FileRef) { c.Epoch-- }), mine.BlobOff, 10, fs.ErrFenced},
-		"no session":                 {blobs, alter(func(c *blob.FileRef) { c.Session += 100 }), mine.BlobOff, 10, fs.ErrFenced},
-		"of a state yet to come":     {blobs, alter(func(c *blob.FileRef) { c.Index = 1 << 40 }), mine.BlobOff, 10, fs.ErrUnavailable},
+		"without a file":          {blobs, nil, mine.BlobOff, 10, fs.ErrAccess},
+		"one byte more":           {blobs, &good, mine.BlobOff, mine.Len + 1, fs.ErrAccess},
+		"other bytes of the blob": {blobs, &good, theirs.BlobOff, 10, fs.ErrAccess},
+		"shifted":                 {blobs, alter(func(c *blob.FileRef) { c.Off += 10 }), mine.BlobOff, 10, fs.ErrAccess},
+		"a file outside": {blobs, alter(func(c *blob.FileRef) { c.Ino, c.Off = w.outside, theirs.Off }),
+			theirs.BlobOff, 10, fs.ErrAccess},
+		"no file":               {blobs, alter(func(c *blob.FileRef) { c.Ino = 1 << 40 }), mine.BlobOff, 10, fs.ErrAccess},
+		"a directory":           {blobs, alter(func(c *blob.FileRef) { c.Ino = w.in }), mine.BlobOff, 10, fs.ErrAccess},
+		"another one's session": {eves, &good, mine.BlobOff, 10, fs.ErrPermission},
+		"another epoch":         {blobs, alter(func(c *blob.FileRef) { c.Epoch-- }), mine.BlobOff, 10, fs.ErrFenced},
+		"no session":            {blobs, alter(func(c *blob.FileRef) { c.Session += 100 }), mine.BlobOff, 10, fs.ErrFenced},
+		"of a state yet to come": {blobs, alter(func(c *blob.FileRef) { c.Index = 1 << 40 }), mine.BlobOff,
+			10, fs.ErrUnavailable},
 		"by who may read everything": {bosses, nil, theirs.BlobOff, 10, nil},
 	} {
 		r, err := get(c.client, c.ref, c.off, c.n)
@@ -446,7 +452,8 @@ func TestRestrictedCertificate_OverTheNetwork(t *testing.T) {
 func TestHTTPOverTLS_PermitsWhatCertificatesAndAccountsPermit(t *testing.T) {
 	w := newBoundWorld(t)
 	const secret = "alice-has-a-secret-here"
-	if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: "alice", Secret: secret, Directory: "/in", ReadOnly: true, Root: true}); err != nil {
+	if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: "alice", Secret: secret, Directory: "/in",
+		ReadOnly: true, Root: true}); err != nil {
 		t.Fatal(err)
 	}
 	client, err := w.node.http.newClient(statusTimeout)
@@ -533,7 +540,8 @@ func TestHTTPStatus_HidesSessionsFromRestrictedCertificates(t *testing.T) {
 		reply := httptest.NewRecorder()
 		w.node.http.serveStatus(reply, r)
 		var status fs.Status
-		if err := errors.Join(json.Unmarshal(reply.Body.Bytes(), &status), credentials.Close()); err != nil || len(status.Nodes) == 0 {
+		if err := errors.Join(json.Unmarshal(reply.Body.Bytes(), &status), credentials.Close()); err != nil ||
+			len(status.Nodes) == 0 {
 			t.Fatalf("%s: %d, %s, %v", name, reply.Code, reply.Body, err)
 		}
 		if shown := len(status.Sessions) > 0; shown != c.shown {

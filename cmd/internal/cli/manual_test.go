@@ -24,8 +24,10 @@ func TestManual_EscapesTheHelpText(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		".TH \"X\" 1 1970-01-01 ", "\n.SH NAME\nx \\- Do\n", "\n\\&.dot and 'quote' and back\\eslash\n\\&'quoted\n.PP\nsecond _it_ <x>\\[u2026]\n",
-		"\n.PP\n.nf\n    a\tb\n\n    \\-c\n.fi\nafter\n", "\n.TP\n\\fB\\-n\\fP, \\fB\\-\\-name\\fP \\fIWORD\\fP\nits WORD (default d)\n",
+		".TH \"X\" 1 1970-01-01 ", "\n.SH NAME\nx \\- Do\n",
+		"\n\\&.dot and 'quote' and back\\eslash\n\\&'quoted\n.PP\nsecond _it_ <x>\\[u2026]\n",
+		"\n.PP\n.nf\n    a\tb\n\n    \\-c\n.fi\nafter\n",
+		"\n.TP\n\\fB\\-n\\fP, \\fB\\-\\-name\\fP \\fIWORD\\fP\nits WORD (default d)\n",
 		"\n.SH EXAMPLES\n.nf\n  x \\-v\n.fi\n",
 	} {
 		if !strings.Contains(string(page), want) {
@@ -38,7 +40,8 @@ func TestManual_HasTheSectionsAndCommandGroupsOfTheHelp(t *testing.T) {
 	run := func(*cobra.Command, []string) {}
 	cmd := &cobra.Command{Use: "x", Short: "Do", Long: "first\n\nHOW TO\nsecond\n\nA b\n\nPORTS\n    1 one", Run: run}
 	cmd.AddGroup(&cobra.Group{ID: "g", Title: "See:"})
-	cmd.AddCommand(&cobra.Command{Use: "in", Short: "In", GroupID: "g", Run: run}, &cobra.Command{Use: "out", Short: "Out", Run: run})
+	cmd.AddCommand(&cobra.Command{Use: "in", Short: "In", GroupID: "g", Run: run},
+		&cobra.Command{Use: "out", Short: "Out", Run: run})
 	page := manual(cmd)
 	for _, want := range []string{
 		"\nfirst\n.SS \"How to\"\nsecond\n.PP\nA b\n.SS \"Ports\"\n.nf\n    1 one\n.fi\n",

@@ -31,7 +31,8 @@ func load(t *testing.T, args, env []string, file string) (*Node, error) {
 }
 
 func TestOptions_FlagBeatsEnvironmentBeatsFileBeatsDefault(t *testing.T) {
-	n, err := load(t, []string{"--zone", "flag"}, []string{"DFS_ZONE=env", "DFS_VOTERS=5", "HOME=/x"}, "zone: file\nvoters: 1\nname: file\n")
+	n, err := load(t, []string{"--zone", "flag"}, []string{"DFS_ZONE=env", "DFS_VOTERS=5", "HOME=/x"},
+		"zone: file\nvoters: 1\nname: file\n")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +132,8 @@ func TestNodeDefaults_AreAOneNodeCluster(t *testing.T) {
 }
 
 func TestMinReplicas_DefaultToAMajorityOfReplicas(t *testing.T) {
-	for _, c := range []struct{ expect, replicas, given, want int }{{1, 3, 0, 2}, {3, 3, 0, 2}, {5, 5, 0, 3}, {3, 1, 0, 1}, {0, 3, 0, 2}, {1, 3, 1, 1}, {3, 3, 3, 3}} {
+	for _, c := range []struct{ expect, replicas, given, want int }{{1, 3, 0, 2}, {3, 3, 0, 2}, {5, 5, 0, 3},
+		{3, 1, 0, 1}, {0, 3, 0, 2}, {1, 3, 1, 1}, {3, 3, 3, 3}} {
 		n, err := load(t, []string{"--join", "a"}, nil, "")
 		if err != nil {
 			t.Fatal(err)
@@ -144,8 +146,10 @@ func TestMinReplicas_DefaultToAMajorityOfReplicas(t *testing.T) {
 }
 
 func TestNodeValidate_RefusesInvalidOptions(t *testing.T) {
-	for _, args := range []string{"--dir=", "--bootstrap-expect=10 --join=a", "--bootstrap-expect=-1", "--bootstrap-expect=3", "--voters=2",
-		"--replicas=0", "--replicas=2 --min-replicas=3", "--session-timeout=10ms", "--garbage-grace=-1s", "--replace-after=0s", "--sweep-interval=0s", "--placement=x",
+	for _, args := range []string{"--dir=", "--bootstrap-expect=10 --join=a", "--bootstrap-expect=-1",
+		"--bootstrap-expect=3", "--voters=2",
+		"--replicas=0", "--replicas=2 --min-replicas=3", "--session-timeout=10ms", "--garbage-grace=-1s",
+		"--replace-after=0s", "--sweep-interval=0s", "--placement=x",
 		"--log-level=loud", "--log-format=xml"} {
 		n, err := load(t, strings.Fields(args), nil, "")
 		if err != nil {
@@ -160,7 +164,8 @@ func TestNodeValidate_RefusesInvalidOptions(t *testing.T) {
 }
 
 func TestMountValidate_RefusesInvalidOptions(t *testing.T) {
-	for _, args := range []string{"--dirty-max=1MiB", "--inline-max=1MiB", "--cache-metadata=1KiB", "--flush-age=0s", "--connect-timeout=0s", "--op-timeout=1ms", "--write-policy=x", "--read-policy=x"} {
+	for _, args := range []string{"--dirty-max=1MiB", "--inline-max=1MiB", "--cache-metadata=1KiB", "--flush-age=0s",
+		"--connect-timeout=0s", "--op-timeout=1ms", "--write-policy=x", "--read-policy=x"} {
 		m := &Mount{Dir: "/x"}
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		m.Register(flags)
@@ -214,13 +219,15 @@ func TestFile_AsPeopleWriteIt(t *testing.T) {
 }
 
 func TestSize_IsReadAsMeantOrRefused(t *testing.T) {
-	for text, want := range map[string]Bytes{"0": 0, "010": 10, "1.5GiB": 3 << 29, " 10 gb ": 1e10, "1,000": 1000, "1,048,576 KiB": 1 << 30, ".5KiB": 512} {
+	for text, want := range map[string]Bytes{"0": 0, "010": 10, "1.5GiB": 3 << 29, " 10 gb ": 1e10, "1,000": 1000,
+		"1,048,576 KiB": 1 << 30, ".5KiB": 512} {
 		var got Bytes
 		if err := got.Set(text); err != nil || got != want {
 			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"1,5GiB", "1,500GiB", "1,5", "0,500", "0.5", "1.000", "1.5B", "0.0001KiB", "1.000,5MiB", "1 000", "9EiB", "-1", ""} {
+	for _, text := range []string{"1,5GiB", "1,500GiB", "1,5", "0,500", "0.5", "1.000", "1.5B", "0.0001KiB", "1.000,5MiB",
+		"1 000", "9EiB", "-1", ""} {
 		var got Bytes
 		if err := got.Set(text); err == nil {
 			t.Errorf("%q is read as %d", text, got)

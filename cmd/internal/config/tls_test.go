@@ -30,7 +30,8 @@ func TestTLSOptions_MustBeComplete(t *testing.T) {
 		if err := n.validateTLS(); (err != nil) != c.bad || err != nil && !errors.Is(err, ErrUsage) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if want := map[bool]string{true: "d/gossip.key"}[c.tls.Dir != "" && !c.insecure && !c.bad]; want != "" && n.GossipKey != want {
+		if want := map[bool]string{true: "d/gossip.key"}[c.tls.Dir != "" && !c.insecure && !c.bad]; want != "" &&
+			n.GossipKey != want {
 			t.Errorf("%s: gossip key %q, want %q", name, n.GossipKey, want)
 		}
 	}
@@ -49,7 +50,8 @@ func TestJoinToken_NeedsANodeThatJoins(t *testing.T) {
 		"files said":       {Node{Dir: "d", JoinToken: "t", Join: "a", TLS: TLS{CA: "a", Cert: "c", Key: "k"}}, ""},
 		"neither, nothing": {Node{Dir: "d", TLS: TLS{Dir: "e"}}, "e"},
 	} {
-		if err := c.n.validateToken(); (err == nil) != (c.want != "") || err != nil && !errors.Is(err, ErrUsage) || err == nil && c.n.TLS.Dir != c.want {
+		if err := c.n.validateToken(); (err == nil) != (c.want != "") || err != nil && !errors.Is(err, ErrUsage) ||
+			err == nil && c.n.TLS.Dir != c.want {
 			t.Errorf("%s: %q, %v", name, c.n.TLS.Dir, err)
 		}
 	}

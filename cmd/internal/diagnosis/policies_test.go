@@ -11,10 +11,12 @@ func TestPolicyAt_TakesEachSettingFromTheInnermostDirectory(t *testing.T) {
 	trees := []fs.Quota{{Path: "/", Policy: fs.Policy{Code: "4+2"}}, {Path: "/a", Policy: fs.Policy{Replicas: 5, Placement: "x"}},
 		{Path: "/a/b", Policy: fs.Policy{Replicas: 1}}}
 	for dir, want := range map[string]AppliedPolicy{
-		"/":      {Policy: fs.Policy{Code: "4+2"}, CodeFrom: "/"},
-		"/ab":    {Policy: fs.Policy{Code: "4+2"}, CodeFrom: "/"},
-		"/a":     {Policy: fs.Policy{Replicas: 5, Code: "4+2", Placement: "x"}, ReplicasFrom: "/a", CodeFrom: "/", PlacementFrom: "/a"},
-		"/a/b/c": {Policy: fs.Policy{Replicas: 1, Code: "4+2", Placement: "x"}, ReplicasFrom: "/a/b", CodeFrom: "/", PlacementFrom: "/a"},
+		"/":   {Policy: fs.Policy{Code: "4+2"}, CodeFrom: "/"},
+		"/ab": {Policy: fs.Policy{Code: "4+2"}, CodeFrom: "/"},
+		"/a": {Policy: fs.Policy{Replicas: 5, Code: "4+2", Placement: "x"}, ReplicasFrom: "/a", CodeFrom: "/",
+			PlacementFrom: "/a"},
+		"/a/b/c": {Policy: fs.Policy{Replicas: 1, Code: "4+2", Placement: "x"}, ReplicasFrom: "/a/b", CodeFrom: "/",
+			PlacementFrom: "/a"},
 	} {
 		if got := PolicyAt(trees, dir); got != want {
 			t.Errorf("%s: %+v, want %+v", dir, got, want)

@@ -47,7 +47,8 @@ func newWorld(t *testing.T, answer func(issuer *pki.Issuer, r *cluster.EnrolRequ
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr, err := cluster.Listen(t.Context(), cluster.Config{Listen: "127.0.0.1:0", TLS: c, Enrol: func(_ context.Context, r *cluster.EnrolRequest) (*pki.Grant, error) {
+	tr, err := cluster.Listen(t.Context(), cluster.Config{Listen: "127.0.0.1:0", TLS: c, Enrol: func(_ context.Context,
+		r *cluster.EnrolRequest) (*pki.Grant, error) {
 		n := int(w.asked.Add(1))
 		return answer(issuer, r, n)
 	}})

@@ -38,7 +38,8 @@ func newStoppedRig(t *testing.T) (*rig, *slowFiles) {
 	r.must(err)
 	r.kernel = os.NewFile(uintptr(pair[0]), "kernel")
 	r.send(opInit, bytesOf(&fuse.InitIn{Major: 7, Minor: 40}))
-	r.server, err = New(pair[1], files, &fuse.MountOptions{MaxWrite: largeBytes, MaxBackground: 8, Logger: log.New(t.Output(), "", 0)})
+	r.server, err = New(pair[1], files, &fuse.MountOptions{MaxWrite: largeBytes, MaxBackground: 8,
+		Logger: log.New(t.Output(), "", 0)})
 	r.must(err)
 	r.expect(r.unique, fuse.OK)
 	t.Cleanup(func() {

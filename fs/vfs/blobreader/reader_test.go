@@ -20,7 +20,8 @@ func TestClaims_NameTheirBytesOfTheFile(t *testing.T) {
 		fetched = append(fetched, w)
 		c.Fill(p, make([]byte, w.To-w.From), nil)
 	})
-	for _, r := range []fs.Range{{From: 150_000, To: 150_010}, {From: 1000, To: 301_000}, {From: 300_999, To: 301_000}, {From: 1000, To: 1001}} {
+	for _, r := range []fs.Range{{From: 150_000, To: 150_010}, {From: 1000, To: 301_000}, {From: 300_999, To: 301_000},
+		{From: 1000, To: 1001}} {
 		p := Piece{Extent: whole.Slice(r.From, r.To), Info: info, whole: whole, ino: 9, index: 5}
 		list := c.Start(p.want(session))
 		first, last := list[0], list[len(list)-1]
@@ -34,7 +35,8 @@ func TestClaims_NameTheirBytesOfTheFile(t *testing.T) {
 		if uint64(w.From) < whole.BlobOff || uint64(w.To) > whole.BlobOff+whole.Len || w.To <= w.From {
 			t.Errorf("fetched %d … %d, which the extent does not map", w.From, w.To)
 		}
-		if c := w.File; c == nil || c.Off-whole.Off != uint64(w.From)-whole.BlobOff || c.Ino != 9 || c.Index != 5 || c.Session != 3 || c.Epoch != 4 {
+		if c := w.File; c == nil || c.Off-whole.Off != uint64(w.From)-whole.BlobOff || c.Ino != 9 || c.Index != 5 ||
+			c.Session != 3 || c.Epoch != 4 {
 			t.Errorf("byte %d of the blob is claimed as %+v", w.From, w.File)
 		}
 	}

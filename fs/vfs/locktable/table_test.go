@@ -83,7 +83,9 @@ func TestDelegation_DoesNotCountWhileALockMayBeWeakerThanTheMountKnows(t *testin
 		defer table.Release(o)
 		table.Requesting(o, l)
 		c := table.BeginCall(fs.LockCall{Action: fs.LockTry, Lock: *l})
-		table.Accept(0, s, o, c, &fs.LockAnswer{State: fs.LockGranted, Delegated: true}, func(fs.LockState) { table.Grant(o, h, l) })
+		table.Accept(0, s, o, c, &fs.LockAnswer{State: fs.LockGranted, Delegated: true}, func(fs.LockState) {
+			table.Grant(o, h, l)
+		})
 		table.EndCall(c)
 		table.Requested(o, l, true)
 		delegated, _ = table.Delegated(l.Ino)
@@ -112,7 +114,9 @@ func TestDelegation_DoesNotCountIfItsRecallComesFirst(t *testing.T) {
 	o := table.Use(&l)
 	c := table.BeginCall(fs.LockCall{Action: fs.LockTry, Lock: l})
 	table.Recalled(l.Ino)
-	if !table.Accept(0, s, o, c, &fs.LockAnswer{State: fs.LockGranted, Delegated: true}, func(fs.LockState) { table.Grant(o, &handle{}, &l) }) {
+	if !table.Accept(0, s, o, c, &fs.LockAnswer{State: fs.LockGranted, Delegated: true}, func(fs.LockState) {
+		table.Grant(o, &handle{}, &l)
+	}) {
 		t.Fatal("the lock does not count")
 	}
 	if here, _ := table.Delegated(l.Ino); here {

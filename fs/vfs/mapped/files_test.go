@@ -33,7 +33,8 @@ func TestPages_OfAFencedSessionAreNotWrittenBackUnderTheNext(t *testing.T) {
 		m := NewFiles()
 		read := func(r *session.Session, fill, page uint64) (drop bool) {
 			m.BeginRead(5, fill)
-			return m.Given(5, &Read{Session: r, Moment: fill, Off: page * PageSize, Length: PageSize, Covered: true, Alone: alone})
+			return m.Given(5, &Read{Session: r, Moment: fill, Off: page * PageSize, Length: PageSize,
+				Covered: true, Alone: alone})
 		}
 		old, next := session.New(fs.Session{ID: 1}), session.New(fs.Session{ID: 2})
 		if read(old, 0, 0) || read(old, 0, 1) {

@@ -49,14 +49,17 @@ func startRig(t *testing.T, cluster *memleader.Cluster, store *memstore.Store) *
 	group, log, mappings := tasks.New(t.Context()), slog.New(slog.DiscardHandler), mapped.NewFiles()
 	t.Cleanup(group.Cancel)
 	records := cache.New(cache.Config{LeasesMax: 1000, BytesMax: 1 << 20, Mappings: mappings, Logger: log})
-	c, err := client.Open(t.Context(), client.Config{Meta: cluster.Mount(nil), Cache: records, Locks: locktable.New(), Tasks: group,
+	c, err := client.Open(t.Context(), client.Config{Meta: cluster.Mount(nil), Cache: records,
+		Locks: locktable.New(), Tasks: group,
 		OpTimeout: timeout, Now: time.Now, Activity: func() fs.Activity { return fs.Activity{} }, Logger: log})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Writer = New(Config{Client: c, Cache: records, Store: (*rigStore)(r), BlobCache: blobcache.New(0, nil), Mappings: mappings, Tasks: group,
+	r.Writer = New(Config{Client: c, Cache: records, Store: (*rigStore)(r), BlobCache: blobcache.New(0, nil),
+		Mappings: mappings, Tasks: group,
 		DirtyMax: 1 << 20, BlobSize: fs.BlobMax, InlineMax: fs.InlineMax, OpTimeout: timeout, Now: time.Now, Logger: log})
-	c.Start(client.Hooks{CommitJournal: r.CommitJournal, EndSession: r.EndSession, Gone: r.Gone, Flushed: r.Progress, Late: r.IsLate,
+	c.Start(client.Hooks{CommitJournal: r.CommitJournal, EndSession: r.EndSession, Gone: r.Gone,
+		Flushed: r.Progress, Late: r.IsLate,
 		Recall: func([]fs.Ino) {}})
 	r.eventually("the journal may be used", func() bool { return records.Valid() && c.Nodes.AcceptJournal() })
 	return r
@@ -123,7 +126,8 @@ func (r *rig) rename(n *Inode, from, to string) {
 	r.t.Helper()
 	needs, err := r.PrepareName(r.t.Context(), n.ino)
 	r.must(err)
-	_, err = r.DoAfter(r.t.Context(), needs, &fs.Rename{Parent: fs.RootIno, Name: from, NewParent: fs.RootIno, NewName: to, Time: 1})
+	_, err = r.DoAfter(r.t.Context(), needs, &fs.Rename{Parent: fs.RootIno, Name: from, NewParent: fs.RootIno,
+		NewName: to, Time: 1})
 	r.must(err)
 }
 

@@ -23,7 +23,8 @@ import (
 
 func openTestStorage(t *testing.T, dir string) *storage.Store {
 	t.Helper()
-	s, err := storage.Open(storage.Config{Dir: dir, Keys: testKeys(dir), Logger: slog.New(slog.DiscardHandler), SegmentBytes: 64 << 10,
+	s, err := storage.Open(storage.Config{Dir: dir, Keys: testKeys(dir), Logger: slog.New(slog.DiscardHandler),
+		SegmentBytes:  64 << 10,
 		MemtableBytes: 1 << 20, Fail: func(error) {}})
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +78,8 @@ func TestFSM_OnBadgerEqualsOnMemory(t *testing.T) {
 		logs = append(logs, entryOf(index, cmds...))
 		if rng.IntN(4) == 0 {
 			index++
-			logs = append(logs, &raft.Log{Index: index, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})})
+			logs = append(logs, &raft.Log{Index: index, Term: 1, Type: raft.LogConfiguration,
+				Data: raft.EncodeConfiguration(raft.Configuration{})})
 		}
 	}
 	var got []state.Reply
@@ -196,10 +198,11 @@ func TestFollower_AppliesWhatItHasPostponed(t *testing.T) {
 func TestFSM_StopsAtWhatItDoesNotKnow(t *testing.T) {
 	newer := []byte{2, 0}
 	for name, bad := range map[string]*raft.Log{
-		"batch version":  {Index: 2, Term: 1, Type: raft.LogCommand, Data: newer},
-		"command kind":   {Index: 2, Term: 1, Type: raft.LogCommand, Data: command.EncodeBatch(command.Batch{{0x7f}})},
-		"rubbish":        {Index: 2, Term: 1, Type: raft.LogCommand, Data: command.EncodeBatch(command.Batch{{1, 2, 3}})},
-		"operation kind": {Index: 2, Term: 1, Type: raft.LogCommand, Data: command.EncodeBatch(command.Batch{{1, 1, 1, 1, 1, 1, 0x7f}})},
+		"batch version": {Index: 2, Term: 1, Type: raft.LogCommand, Data: newer},
+		"command kind":  {Index: 2, Term: 1, Type: raft.LogCommand, Data: command.EncodeBatch(command.Batch{{0x7f}})},
+		"rubbish":       {Index: 2, Term: 1, Type: raft.LogCommand, Data: command.EncodeBatch(command.Batch{{1, 2, 3}})},
+		"operation kind": {Index: 2, Term: 1, Type: raft.LogCommand,
+			Data: command.EncodeBatch(command.Batch{{1, 1, 1, 1, 1, 1, 0x7f}})},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openTestStorage(t, t.TempDir())
@@ -291,14 +294,16 @@ func TestFSM_AppliesTheLargestTransaction(t *testing.T) {
 	f, _ := newTestFSM(t, s.State)
 	init := testInit()
 	open := f.ApplyBatch([]*raft.Log{entryOf(1, &init), entryOf(2, &command.OpenSession{})})[1].(*Applied).Replies[0].Session
-	inos := f.ApplyBatch([]*raft.Log{entryOf(3, &command.AllocInos{Session: open.ID, Epoch: open.Epoch, N: 5000})})[0].(*Applied).Replies[0].Inos
+	inos := f.ApplyBatch([]*raft.Log{entryOf(3, &command.AllocInos{Session: open.ID, Epoch: open.Epoch,
+		N: 5000})})[0].(*Applied).Replies[0].Inos
 	tx := &command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: open.ID, Seq: 1}, Epoch: open.Epoch, Done: 1, Replicas: 3}}
 	names := make([]byte, 200)
 	for i := range names {
 		names[i] = 'x'
 	}
 	for i := range fs.TxOpsMax {
-		tx.Ops = append(tx.Ops, &fs.Create{Parent: fs.RootIno, Name: string(names) + string(rune(0x4e00+i)), Ino: inos.From + fs.Ino(i),
+		tx.Ops = append(tx.Ops, &fs.Create{Parent: fs.RootIno, Name: string(names) + string(rune(0x4e00+i)),
+			Ino:  inos.From + fs.Ino(i),
 			Type: fs.TypeRegular, Mode: 0o644, Time: 1})
 	}
 	a := f.ApplyBatch([]*raft.Log{entryOf(4, tx)})[0].(*Applied)
@@ -324,7 +329,8 @@ func TestRestore_ForgetsWhatTheOldStateWas(t *testing.T) {
 	other := openTestStorage(t, t.TempDir())
 	defer func() { _ = other.Close() }()
 	o := state.NewOverlay(state.NewMemory())
-	if err := errors.Join(o.Set([]byte("key"), []byte("value")), other.State.Write(o, storage.Position{Index: 900, Term: 2}, nil)); err != nil {
+	if err := errors.Join(o.Set([]byte("key"), []byte("value")),
+		other.State.Write(o, storage.Position{Index: 900, Term: 2}, nil)); err != nil {
 		t.Fatal(err)
 	}
 	snap, err := other.State.Read()
@@ -353,7 +359,8 @@ func TestPersist_ReportsThatTheSnapshotIsIncomplete(t *testing.T) {
 	s := openTestStorage(t, t.TempDir())
 	defer func() { _ = s.Close() }()
 	f, _ := newTestFSM(t, s.State)
-	f.ApplyBatch([]*raft.Log{entryOf(1, &command.Init{Cluster: "c", Replicas: 1, MinReplicas: 1, InlineMax: 4096, SessionTimeout: 1000})})
+	f.ApplyBatch([]*raft.Log{entryOf(1, &command.Init{Cluster: "c", Replicas: 1, MinReplicas: 1, InlineMax: 4096,
+		SessionTimeout: 1000})})
 	snap, err := f.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -365,7 +372,8 @@ func TestPersist_ReportsThatTheSnapshotIsIncomplete(t *testing.T) {
 }
 
 func TestFSM_StopsAtAFeatureLevelThatItDoesNotKnow(t *testing.T) {
-	first := []*raft.Log{entryOf(1, &command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1, SessionTimeout: 1}, &command.RaiseLevel{Level: state.NewestLevel})}
+	first := []*raft.Log{entryOf(1, &command.Init{Cluster: "c", Time: 1, Replicas: 1, MinReplicas: 1, SessionTimeout: 1},
+		&command.RaiseLevel{Level: state.NewestLevel})}
 	s := openTestStorage(t, t.TempDir())
 	defer func() { _ = s.Close() }()
 	f, failure := newTestFSM(t, s.State)
@@ -417,12 +425,14 @@ func raiseTooFar(t *testing.T, s *storage.StateDB) {
 }
 
 func testInit() command.Init {
-	return command.Init{Cluster: "test-cluster", Time: fs.TimeOf(time.Now()), Replicas: 3, MinReplicas: 2, InlineMax: 4096, SessionTimeout: 60_000}
+	return command.Init{Cluster: "test-cluster", Time: fs.TimeOf(time.Now()), Replicas: 3, MinReplicas: 2,
+		InlineMax: 4096, SessionTimeout: 60_000}
 }
 
 // checkpointAt is a state of one key.
 func checkpointAt(index, term, sum uint64) storage.Checkpoint {
-	return storage.Checkpoint{Position: storage.Position{Index: index, Term: term}, StateChecksum: storage.StateChecksum{Keys: 1, Sum: sum}}
+	return storage.Checkpoint{Position: storage.Position{Index: index, Term: term},
+		StateChecksum: storage.StateChecksum{Keys: 1, Sum: sum}}
 }
 
 // A snapshot that was taken during a replay would have the index of the replay, but contain later

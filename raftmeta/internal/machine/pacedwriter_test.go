@@ -9,7 +9,8 @@ import (
 
 // A snapshot of a small state is written at once. A large one takes twice the time of its work.
 func TestPacedWriter_PausesHalfOfTheTime(t *testing.T) {
-	for work, want := range map[time.Duration]time.Duration{900 * time.Millisecond: 900 * time.Millisecond, 20 * time.Second: 40 * time.Second} {
+	for work, want := range map[time.Duration]time.Duration{900 * time.Millisecond: 900 * time.Millisecond,
+		20 * time.Second: 40 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			began, w := time.Now(), newPacedWriter(t.Context(), io.Discard)
 			for range work / (10 * time.Millisecond) {

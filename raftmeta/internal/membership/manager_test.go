@@ -17,7 +17,8 @@ type lateTransport struct {
 	delay time.Duration
 }
 
-func (t lateTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t lateTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse) error {
 	time.Sleep(t.delay)
 	*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true}
 	return nil
@@ -33,11 +34,13 @@ func TestBusyMachine_SlowMembersCountAsAlive(t *testing.T) {
 			if busy {
 				replies.delay = late
 			}
-			adapter := consensus.New(t.Context(), consensus.Config{Self: "n1", Transport: replies, Checkpoints: &consensus.Checkpoints{},
-				Raft: func() *consensus.Raft { return nil }, Logger: slog.New(slog.DiscardHandler),
+			adapter := consensus.New(t.Context(), consensus.Config{Self: "n1", Transport: replies,
+				Checkpoints: &consensus.Checkpoints{},
+				Raft:        func() *consensus.Raft { return nil }, Logger: slog.New(slog.DiscardHandler),
 				Timings: consensus.Timings{Heartbeat: 600 * time.Millisecond}})
 			r := &Manager{Roster: &Roster{Server: "n1", Adapter: adapter}, term: 3}
-			if err := adapter.AppendEntries("n2", "n2:1", &raft.AppendEntriesRequest{Term: r.term}, &raft.AppendEntriesResponse{}); err != nil {
+			if err := adapter.AppendEntries("n2", "n2:1", &raft.AppendEntriesRequest{Term: r.term},
+				&raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(late - replies.delay)

@@ -23,20 +23,32 @@ func TestPromoter_Chooses(t *testing.T) {
 		members         []member
 		promote, demote string
 	}{
-		"a second member votes":                 {3, []member{{"a", l, true, ""}, {"b", n, true, ""}}, "b", ""},
-		"a third too":                           {3, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", n, true, ""}}, "c", ""},
-		"one that is not well does not":         {3, []member{{"a", l, true, ""}, {"b", n, false, ""}}, "", ""},
-		"a fourth does not":                     {3, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""}, {"d", n, true, ""}}, "", ""},
-		"nor does a fourth of five":             {5, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""}, {"d", n, true, ""}}, "", ""},
-		"a fifth makes room for two":            {5, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""}, {"d", n, true, ""}, {"e", n, true, ""}}, "d", ""},
-		"a failed voter is replaced":            {3, []member{{"a", l, true, ""}, {"b", v, false, ""}, {"c", v, true, ""}, {"d", n, true, ""}}, "d", "b"},
-		"but not by a failed one":               {3, []member{{"a", l, true, ""}, {"b", v, false, ""}, {"c", v, true, ""}, {"d", n, false, ""}}, "", ""},
-		"one too many goes":                     {3, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""}, {"d", v, true, ""}}, "", "d"},
-		"the failed one first":                  {3, []member{{"a", l, true, ""}, {"b", v, false, ""}, {"c", v, true, ""}, {"d", v, true, ""}}, "", "b"},
-		"an empty zone is preferred":            {3, []member{{"a", l, true, "x"}, {"b", v, true, "y"}, {"c", n, true, "y"}, {"d", n, true, "z"}}, "d", ""},
-		"a crowded zone gives way":              {3, []member{{"a", l, true, "x"}, {"b", v, true, "x"}, {"c", v, true, "y"}, {"d", n, true, "z"}}, "d", ""},
-		"of the crowd one that is not the head": {3, []member{{"a", l, true, "x"}, {"b", v, true, "x"}, {"c", v, true, "y"}, {"d", v, true, "z"}}, "", "b"},
-		"zones that are spread stay":            {3, []member{{"a", l, true, "x"}, {"b", v, true, "y"}, {"c", v, true, "z"}, {"d", n, true, "x"}}, "", ""},
+		"a second member votes": {3, []member{{"a", l, true, ""}, {"b", n, true, ""}}, "b", ""},
+		"a third too": {3, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", n, true, ""}},
+			"c", ""},
+		"one that is not well does not": {3, []member{{"a", l, true, ""}, {"b", n, false, ""}}, "", ""},
+		"a fourth does not": {3, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""},
+			{"d", n, true, ""}}, "", ""},
+		"nor does a fourth of five": {5, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""},
+			{"d", n, true, ""}}, "", ""},
+		"a fifth makes room for two": {5, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""},
+			{"d", n, true, ""}, {"e", n, true, ""}}, "d", ""},
+		"a failed voter is replaced": {3, []member{{"a", l, true, ""}, {"b", v, false, ""}, {"c", v, true, ""},
+			{"d", n, true, ""}}, "d", "b"},
+		"but not by a failed one": {3, []member{{"a", l, true, ""}, {"b", v, false, ""}, {"c", v, true, ""},
+			{"d", n, false, ""}}, "", ""},
+		"one too many goes": {3, []member{{"a", l, true, ""}, {"b", v, true, ""}, {"c", v, true, ""},
+			{"d", v, true, ""}}, "", "d"},
+		"the failed one first": {3, []member{{"a", l, true, ""}, {"b", v, false, ""}, {"c", v, true, ""},
+			{"d", v, true, ""}}, "", "b"},
+		"an empty zone is preferred": {3, []member{{"a", l, true, "x"}, {"b", v, true, "y"},
+			{"c", n, true, "y"}, {"d", n, true, "z"}}, "d", ""},
+		"a crowded zone gives way": {3, []member{{"a", l, true, "x"}, {"b", v, true, "x"},
+			{"c", v, true, "y"}, {"d", n, true, "z"}}, "d", ""},
+		"of the crowd one that is not the head": {3, []member{{"a", l, true, "x"}, {"b", v, true, "x"},
+			{"c", v, true, "y"}, {"d", v, true, "z"}}, "", "b"},
+		"zones that are spread stay": {3, []member{{"a", l, true, "x"}, {"b", v, true, "y"},
+			{"c", v, true, "z"}, {"d", n, true, "x"}}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &autopilot.State{Servers: map[raft.ServerID]*autopilot.ServerState{}}
@@ -55,7 +67,8 @@ func TestPromoter_Chooses(t *testing.T) {
 				}
 				s.Servers[m.id], zones[m.id] = st, m.zone
 			}
-			p := &promoter{voters: c.voters, failed: time.Minute, members: len(c.members), zone: func() map[raft.ServerID]string { return zones }}
+			p := &promoter{voters: c.voters, failed: time.Minute, members: len(c.members),
+				zone: func() map[raft.ServerID]string { return zones }}
 			got := p.CalculatePromotionsAndDemotions(&autopilot.Config{}, s)
 			if fmt.Sprint(got.Promotions, got.Demotions) != fmt.Sprintf("[%s] [%s]", c.promote, c.demote) {
 				t.Errorf("promotes %v, demotes %v", got.Promotions, got.Demotions)
@@ -101,7 +114,9 @@ func TestPromoter_ChangesNothingWithAnOutdatedState(t *testing.T) {
 		"removed":   {a},
 		"moved":     {a, {ID: "b", Suffrage: raft.Nonvoter, Address: "new:1"}},
 	} {
-		p := &promoter{voters: 3, zone: func() map[raft.ServerID]string { return nil }, servers: func() []raft.Server { return now }}
+		p := &promoter{voters: 3, zone: func() map[raft.ServerID]string {
+			return nil
+		}, servers: func() []raft.Server { return now }}
 		got := p.CalculatePromotionsAndDemotions(&autopilot.Config{}, s).Promotions
 		if (len(got) > 0) != (name == "unchanged") {
 			t.Errorf("the learner is %s: promotes %v", name, got)

@@ -73,7 +73,8 @@ func run(plot string, flags []string, rounds int, others []string) (err error) {
 		t.add(n, s.saved)
 	}
 	t.print(os.Stdout)
-	fmt.Printf("\nCosts of dfs, for the three nodes and the mount together:\n%s  memory after all workloads: %.0f MiB\n", costs, measure().memory/(1<<20))
+	fmt.Printf("\nCosts of dfs, for the three nodes and the mount together:\n%s  memory after all workloads: %.0f MiB\n",
+		costs, measure().memory/(1<<20))
 	if plot == "" {
 		return nil
 	}

@@ -40,7 +40,8 @@ func start(others []string) (systems []system, stop func() error, err error) {
 			return nil, stop, err
 		}
 	}
-	if err := command("go", "build", "-o", filepath.Join(work, "serve"), "github.com/hanwen/go-fuse/v2/example/loopback"); err != nil {
+	if err := command("go", "build", "-o", filepath.Join(work, "serve"),
+		"github.com/hanwen/go-fuse/v2/example/loopback"); err != nil {
 		return nil, stop, err
 	}
 	serve := exec.Command(filepath.Join(work, "serve"), "-q", loopback, filepath.Join(work, "below"))
@@ -89,7 +90,8 @@ func command(argv ...string) error {
 
 func awaitMount(dir string) error {
 	for range 100 {
-		if mounts, err := os.ReadFile("/proc/self/mounts"); err == nil && strings.Contains(string(mounts), filepath.Base(filepath.Dir(dir))+"/loopback fuse") {
+		if mounts, err := os.ReadFile("/proc/self/mounts"); err == nil &&
+			strings.Contains(string(mounts), filepath.Base(filepath.Dir(dir))+"/loopback fuse") {
 			return nil
 		}
 		time.Sleep(50 * time.Millisecond)

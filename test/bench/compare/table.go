@@ -140,7 +140,8 @@ func (t *table) svg() []byte {
 			width := rate / most * barsWidth
 			plot.Bars = append(plot.Bars, bar{barsLeft, y, barHeight - 1, width, colors[n%len(colors)]})
 			if rate == most {
-				plot.Texts = append(plot.Texts, text{barsLeft + int(width) + 4, y + barHeight - 1, "start", fmt.Sprintf("%.0f %s", rate, r.Unit)})
+				plot.Texts = append(plot.Texts, text{barsLeft + int(width) + 4, y + barHeight - 1, "start",
+					fmt.Sprintf("%.0f %s", rate, r.Unit)})
 			}
 			y += barHeight
 		}

@@ -91,7 +91,8 @@ func (c *cluster) place(g *group) {
 			if slices.Contains(g.nodes, n) {
 				continue
 			}
-			if best < 0 || cmp.Or(cmp.Compare(zones[c.zone(n)], zones[c.zone(best)]), cmp.Compare(c.state(n), c.state(best))) < 0 {
+			if best < 0 || cmp.Or(cmp.Compare(zones[c.zone(n)], zones[c.zone(best)]),
+				cmp.Compare(c.state(n), c.state(best))) < 0 {
 				best = n
 			}
 		}

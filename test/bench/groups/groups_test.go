@@ -8,7 +8,8 @@ import (
 )
 
 func sample() *params {
-	return &params{files: 1e9, subtrees: 5000, skew: 0.8, groups: 20, nodes: 50, zones: 5, calls: 50_000, writes: 0.3, cores: 2, seed: 1,
+	return &params{files: 1e9, subtrees: 5000, skew: 0.8, groups: 20, nodes: 50, zones: 5, calls: 50_000,
+		writes: 0.3, cores: 2, seed: 1,
 		leaderCPU: 150 * time.Microsecond, followerCPU: 50 * time.Microsecond, stateBytes: 400, failover: time.Second}
 }
 
@@ -40,7 +41,8 @@ func TestPlay_FollowsTheFailure(t *testing.T) {
 	}
 	c := newCluster(p)
 	c.fail(c.busiest())
-	if r := c.play(10 * time.Second); r.longest < 700*time.Millisecond || r.longest > 1400*time.Millisecond || r.normal < r.longest || r.normal > 3*time.Second {
+	if r := c.play(10 * time.Second); r.longest < 700*time.Millisecond || r.longest > 1400*time.Millisecond ||
+		r.normal < r.longest || r.normal > 3*time.Second {
 		t.Errorf("after the failure of a leader: %+v", r)
 	}
 	p.cores = 0.05
@@ -50,7 +52,9 @@ func TestPlay_FollowsTheFailure(t *testing.T) {
 }
 
 func TestRun_RefusesImpossibleClusters(t *testing.T) {
-	for _, change := range []func(*params){func(p *params) { p.nodes = 4 }, func(p *params) { p.groups = 0 }, func(p *params) { p.calls = math.NaN() }, func(p *params) { p.zones = 0 }} {
+	for _, change := range []func(*params){func(p *params) { p.nodes = 4 }, func(p *params) {
+		p.groups = 0
+	}, func(p *params) { p.calls = math.NaN() }, func(p *params) { p.zones = 0 }} {
 		p := sample()
 		change(p)
 		if err := run(p, &strings.Builder{}); err == nil {

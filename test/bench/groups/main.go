@@ -76,9 +76,12 @@ func run(p *params, out io.Writer) error {
 	}
 	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	c := newCluster(p)
-	fmt.Fprintf(t, "largest group\t%.0f million files, %.1f times the average\n", c.largest().files/1e6, c.largest().files/p.files*float64(p.groups))
-	fmt.Fprintf(t, "metadata on a node\t%.1f GB on average, at most %.1f GB\n", p.files*p.stateBytes*voters/float64(p.nodes)/1e9, c.mostState()/1e9)
-	fmt.Fprintf(t, "processors in use\t%.0f %% on average, at most %.0f %% on one node\n", 100*c.averageLoad(), 100*c.highestLoad())
+	fmt.Fprintf(t, "largest group\t%.0f million files, %.1f times the average\n", c.largest().files/1e6,
+		c.largest().files/p.files*float64(p.groups))
+	fmt.Fprintf(t, "metadata on a node\t%.1f GB on average, at most %.1f GB\n",
+		p.files*p.stateBytes*voters/float64(p.nodes)/1e9, c.mostState()/1e9)
+	fmt.Fprintf(t, "processors in use\t%.0f %% on average, at most %.0f %% on one node\n", 100*c.averageLoad(),
+		100*c.highestLoad())
 	fmt.Fprintln(t, "\nwhat fails\tcalls that wait\tlongest wait\tall is normal after\tbusiest node then")
 	for _, f := range []struct {
 		name string
@@ -97,7 +100,8 @@ func run(p *params, out io.Writer) error {
 		} else if r.normal < 0 {
 			normal = "never: too little processor time is left"
 		}
-		fmt.Fprintf(t, "%s\t%.1f %% of one second's\t%.1f s\t%s\t%.0f %%\n", f.name, 100*r.delayed/p.calls, r.longest.Seconds(), normal, 100*math.Min(c.highestLoad(), 9.99))
+		fmt.Fprintf(t, "%s\t%.1f %% of one second's\t%.1f s\t%s\t%.0f %%\n", f.name, 100*r.delayed/p.calls,
+			r.longest.Seconds(), normal, 100*math.Min(c.highestLoad(), 9.99))
 	}
 	return t.Flush()
 }

@@ -87,7 +87,8 @@ func TestGet_FindsABlobThatHasMoved(t *testing.T) {
 func TestGet_DistinguishesMissingDamagedAndUnreachableReplicas(t *testing.T) {
 	absent := func(*disk) {}
 	present := func(d *disk) {
-		_, err := d.Store.Stage(context.Background(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}}, blobOf(fs.BlobID{Session: 1, Counter: 1}))
+		_, err := d.Store.Stage(context.Background(), blob.Tx{ID: fs.TxID{Session: 1, Seq: 1}},
+			blobOf(fs.BlobID{Session: 1, Counter: 1}))
 		if err != nil {
 			panic(err)
 		}

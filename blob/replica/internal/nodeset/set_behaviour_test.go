@@ -337,7 +337,8 @@ func TestDelete_ReachesTheOtherNodesWhenOneFails(t *testing.T) {
 			return c.disks[n.ID], nil
 		}
 		c.set.pool.stores = map[fs.NodeID]opened{}
-		if err := c.set.Delete(t.Context(), []fs.BlobID{id}); !errors.Is(err, fs.ErrUnavailable) || !strings.Contains(err.Error(), "b: ") {
+		if err := c.set.Delete(t.Context(), []fs.BlobID{id}); !errors.Is(err, fs.ErrUnavailable) ||
+			!strings.Contains(err.Error(), "b: ") {
 			t.Errorf("delete: %v", err)
 		}
 		if _, err := c.set.List(t.Context(), fs.BlobID{}, 10); !errors.Is(err, fs.ErrUnavailable) {

@@ -36,7 +36,9 @@ func TestSet_PassesTheSuite(t *testing.T) {
 	}
 	blobtest.Run(t,
 		func(t *testing.T) blob.Store { return open(t, memstore.Config{}) },
-		blobtest.WithCapacity(func(t *testing.T, bytes uint64) blob.Store { return open(t, memstore.Config{CapacityBytes: bytes}) }),
+		blobtest.WithCapacity(func(t *testing.T, bytes uint64) blob.Store {
+			return open(t, memstore.Config{CapacityBytes: bytes})
+		}),
 		blobtest.WithFence(func(t *testing.T, fence func(fs.Epoch, fs.SessionID) bool) blob.Store {
 			return open(t, memstore.Config{Fence: fence})
 		}),

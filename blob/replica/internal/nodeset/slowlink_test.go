@@ -32,7 +32,8 @@ func TestStage_EndsWhenNoNodeMakesProgress(t *testing.T) {
 			d.delay, d.progressFor = hangs, 20*time.Second
 		}
 		_, took, err := c.stage(1)
-		if want := 20*time.Second + c.set.pool.StageTimeout; !errors.Is(err, fs.ErrUnavailable) || took < want-time.Second || took > want {
+		if want := 20*time.Second + c.set.pool.StageTimeout; !errors.Is(err, fs.ErrUnavailable) ||
+			took < want-time.Second || took > want {
 			t.Errorf("%v after %v, want about %v", err, took, want)
 		}
 	})

@@ -32,7 +32,8 @@ func TestPlanOf_CopiesBlobsOnlyIfNecessary(t *testing.T) {
 	}
 	var list []state.BlobRecord
 	for i := range uint64(4) {
-		b := state.BlobRecord{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: i + 1}, Replicas: []fs.NodeID{"a", "b", "c"}}}
+		b := state.BlobRecord{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: i + 1},
+			Replicas: []fs.NodeID{"a", "b", "c"}}}
 		list = append(list, b)
 	}
 	code := stripe.Code{Data: 4, Parity: 2}

@@ -22,22 +22,37 @@ func TestPlan_ReplaysOnlyWhatIsWatched(t *testing.T) {
 		c    fs.Change
 		want []mounthelper.Call
 	}{
-		"create":           {fs.Change{Kind: fs.ChangeCreate, Dir: 2, Path: "/d/f", Ino: 20, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallCreate, Dir: 2, Name: "f", Type: file}}},
-		"mkdir":            {fs.Change{Kind: fs.ChangeMkdir, Dir: 2, Path: "/d/s", Ino: 20, Type: dir}, []mounthelper.Call{{Kind: mounthelper.CallCreate, Dir: 2, Name: "s", Type: dir}}},
-		"elsewhere":        {fs.Change{Kind: fs.ChangeCreate, Dir: 4, Path: "/e/f", Ino: 20, Type: file}, nil},
-		"unlink":           {fs.Change{Kind: fs.ChangeUnlink, Dir: 2, Path: "/d/f", Ino: 20, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRemove, Dir: 2, Name: "f", Type: file}}},
-		"unlink, watched":  {fs.Change{Kind: fs.ChangeUnlink, Dir: 2, Path: "/d/f", Ino: 10, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRemove, Dir: 2, Name: "f", Node: 10, Type: file}}},
-		"unlink, one left": {fs.Change{Kind: fs.ChangeUnlink, Dir: 2, Path: "/d/f", Ino: 10, Nlink: 1, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRemove, Dir: 2, Name: "f", Type: file}}},
-		"unlink, far":      {fs.Change{Kind: fs.ChangeUnlink, Dir: 4, Path: "/e/f", Ino: 10, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRemove, Name: hiddenName, Node: 10, Type: file}}},
-		"move within":      {fs.Change{Kind: fs.ChangeRename, Dir: 2, Path: "/d/f", ToDir: 3, To: "/g/h", Ino: 20, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRename, Dir: 2, Name: "f", ToDir: 3, ToName: "h", Type: file}}},
-		"move out":         {fs.Change{Kind: fs.ChangeRename, Dir: 2, Path: "/d/f", ToDir: 4, To: "/e/h", Ino: 20, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRename, Dir: 2, Name: "f", ToName: hiddenName, Type: file}}},
-		"move in, over a watched one": {fs.Change{Kind: fs.ChangeRename, Dir: 4, Path: "/e/f", ToDir: 3, To: "/g/h", Ino: 20, Type: file, Replaced: 10, ReplacedType: file},
-			[]mounthelper.Call{{Kind: mounthelper.CallRename, Name: hiddenName, ToDir: 3, ToName: "h", Type: file}, {Kind: mounthelper.CallRemove, Name: hiddenName, Node: 10, Type: file}}},
-		"moves, nobody watches": {fs.Change{Kind: fs.ChangeRename, Dir: 4, Path: "/e/f", ToDir: 4, To: "/e/h", Ino: 20, Type: file}, nil},
-		"write":                 {fs.Change{Kind: fs.ChangeWrite, Dir: 2, Path: "/d/f", Ino: 20, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallWrite, Dir: 2, Name: "f", Node: 20, Type: file}}},
-		"write, far":            {fs.Change{Kind: fs.ChangeWrite, Dir: 4, Path: "/e/f", Ino: 10, Type: file}, []mounthelper.Call{{Kind: mounthelper.CallWrite, Name: "f", Node: 10, Type: file, ByNode: true}}},
-		"write, no name":        {fs.Change{Kind: fs.ChangeWrite, Dir: 2, Path: "/d/?", Ino: 20, Type: file}, nil},
-		"chmod of a directory":  {fs.Change{Kind: fs.ChangeAttr, Path: "/d", Ino: 2, Type: dir}, []mounthelper.Call{{Kind: mounthelper.CallSetattr, Name: "d", Node: 2, Type: dir, ByNode: true}}},
+		"create": {fs.Change{Kind: fs.ChangeCreate, Dir: 2, Path: "/d/f", Ino: 20, Type: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallCreate, Dir: 2, Name: "f", Type: file}}},
+		"mkdir": {fs.Change{Kind: fs.ChangeMkdir, Dir: 2, Path: "/d/s", Ino: 20, Type: dir},
+			[]mounthelper.Call{{Kind: mounthelper.CallCreate, Dir: 2, Name: "s", Type: dir}}},
+		"elsewhere": {fs.Change{Kind: fs.ChangeCreate, Dir: 4, Path: "/e/f", Ino: 20, Type: file}, nil},
+		"unlink": {fs.Change{Kind: fs.ChangeUnlink, Dir: 2, Path: "/d/f", Ino: 20, Type: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallRemove, Dir: 2, Name: "f", Type: file}}},
+		"unlink, watched": {fs.Change{Kind: fs.ChangeUnlink, Dir: 2, Path: "/d/f", Ino: 10, Type: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallRemove, Dir: 2, Name: "f", Node: 10, Type: file}}},
+		"unlink, one left": {fs.Change{Kind: fs.ChangeUnlink, Dir: 2, Path: "/d/f", Ino: 10, Nlink: 1, Type: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallRemove, Dir: 2, Name: "f", Type: file}}},
+		"unlink, far": {fs.Change{Kind: fs.ChangeUnlink, Dir: 4, Path: "/e/f", Ino: 10, Type: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallRemove, Name: hiddenName, Node: 10, Type: file}}},
+		"move within": {fs.Change{Kind: fs.ChangeRename, Dir: 2, Path: "/d/f", ToDir: 3, To: "/g/h", Ino: 20,
+			Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRename, Dir: 2, Name: "f", ToDir: 3,
+			ToName: "h", Type: file}}},
+		"move out": {fs.Change{Kind: fs.ChangeRename, Dir: 2, Path: "/d/f", ToDir: 4, To: "/e/h", Ino: 20,
+			Type: file}, []mounthelper.Call{{Kind: mounthelper.CallRename, Dir: 2, Name: "f", ToName: hiddenName, Type: file}}},
+		"move in, over a watched one": {fs.Change{Kind: fs.ChangeRename, Dir: 4, Path: "/e/f", ToDir: 3, To: "/g/h",
+			Ino: 20, Type: file, Replaced: 10, ReplacedType: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallRename, Name: hiddenName, ToDir: 3, ToName: "h", Type: file},
+				{Kind: mounthelper.CallRemove, Name: hiddenName, Node: 10, Type: file}}},
+		"moves, nobody watches": {fs.Change{Kind: fs.ChangeRename, Dir: 4, Path: "/e/f", ToDir: 4, To: "/e/h",
+			Ino: 20, Type: file}, nil},
+		"write": {fs.Change{Kind: fs.ChangeWrite, Dir: 2, Path: "/d/f", Ino: 20, Type: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallWrite, Dir: 2, Name: "f", Node: 20, Type: file}}},
+		"write, far": {fs.Change{Kind: fs.ChangeWrite, Dir: 4, Path: "/e/f", Ino: 10, Type: file},
+			[]mounthelper.Call{{Kind: mounthelper.CallWrite, Name: "f", Node: 10, Type: file, ByNode: true}}},
+		"write, no name": {fs.Change{Kind: fs.ChangeWrite, Dir: 2, Path: "/d/?", Ino: 20, Type: file}, nil},
+		"chmod of a directory": {fs.Change{Kind: fs.ChangeAttr, Path: "/d", Ino: 2, Type: dir},
+			[]mounthelper.Call{{Kind: mounthelper.CallSetattr, Name: "d", Node: 2, Type: dir, ByNode: true}}},
 	} {
 		if got := plan(&x.c, watched, node); !reflect.DeepEqual(got, x.want) {
 			t.Errorf("%s: %+v, want %+v", what, got, x.want)
@@ -125,8 +140,10 @@ func TestReplay_ChangesNothing(t *testing.T) {
 		},
 		"removexattr": func(h fuse.InHeader) fuse.Status { return f.RemoveXAttr(nil, &h, mounthelper.ReplayXattr) },
 	}
-	replays := map[string]mounthelper.Call{"unlink": {Kind: mounthelper.CallRemove, Dir: 2, Name: "f"}, "mknod": {Kind: mounthelper.CallCreate, Dir: 2, Name: "f"},
-		"rename": {Kind: mounthelper.CallRename, Dir: 2, Name: "f", ToDir: 3, ToName: "g"}, "removexattr": {Kind: mounthelper.CallSetattr, Node: 2}}
+	replays := map[string]mounthelper.Call{"unlink": {Kind: mounthelper.CallRemove, Dir: 2, Name: "f"},
+		"mknod":       {Kind: mounthelper.CallCreate, Dir: 2, Name: "f"},
+		"rename":      {Kind: mounthelper.CallRename, Dir: 2, Name: "f", ToDir: 3, ToName: "g"},
+		"removexattr": {Kind: mounthelper.CallSetattr, Node: 2}}
 	below.reached = nil
 	for call, do := range calls {
 		if st := do(helper); st != fuse.EPERM {

@@ -24,7 +24,8 @@ func TestStats_CountLatenciesInBuckets(t *testing.T) {
 	if read.Count != 5 || read.Errors != 1 {
 		t.Errorf("%+v", read)
 	}
-	if a := s.Activity(); a.Ops != 5 || a.Errors != 1 || a.InFlight != 1 || a.ReadBytes != 100 || a.BusyNanos != uint64(time.Hour+time.Second+101*time.Microsecond) {
+	if a := s.Activity(); a.Ops != 5 || a.Errors != 1 || a.InFlight != 1 || a.ReadBytes != 100 ||
+		a.BusyNanos != uint64(time.Hour+time.Second+101*time.Microsecond) {
 		t.Errorf("%+v", a)
 	}
 }

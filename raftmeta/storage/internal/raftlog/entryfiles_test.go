@@ -68,7 +68,8 @@ func TestTailFile_WritesZerosAhead(t *testing.T) {
 		}
 		want = append(want, entry...)
 		got, err := os.ReadFile(filepath.Join(dir, "segment"))
-		if err != nil || int64(len(got)) != size || !bytes.Equal(got[:len(want)], want) || len(bytes.Trim(got[len(want):], "\x00")) > 0 {
+		if err != nil || int64(len(got)) != size || !bytes.Equal(got[:len(want)], want) ||
+			len(bytes.Trim(got[len(want):], "\x00")) > 0 {
 			t.Fatalf("after %d writes, the file of %d bytes is wrong: %v", i+1, len(got), err)
 		}
 	}

@@ -19,7 +19,8 @@ func withFreeDescriptors(t *testing.T, n int, fn func()) {
 	if err = errors.Join(err, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old)); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: uint64(len(open) - 1 + n), Max: old.Max}); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: uint64(len(open) - 1 + n),
+		Max: old.Max}); err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &old) }()

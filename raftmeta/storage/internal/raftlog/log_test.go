@@ -20,7 +20,8 @@ import (
 
 func openTestLog(t *testing.T, dir string) (*Log, error) {
 	t.Helper()
-	return Open(dir, &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, SegmentBytes: 64 << 10, Fail: func(error) {}}, storagetest.VerifyAtOpen)
+	return Open(dir, &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, SegmentBytes: 64 << 10,
+		Fail: func(error) {}}, storagetest.VerifyAtOpen)
 }
 
 func mustOpenLog(t *testing.T, dir string) *Log {
@@ -33,7 +34,8 @@ func mustOpenLog(t *testing.T, dir string) *Log {
 }
 
 func testEntry(index uint64) *raft.Log {
-	return &raft.Log{Index: index, Term: 1 + index/10, Type: raft.LogCommand, Data: bytes.Repeat([]byte{byte(index)}, 100+int(index)),
+	return &raft.Log{Index: index, Term: 1 + index/10, Type: raft.LogCommand,
+		Data:       bytes.Repeat([]byte{byte(index)}, 100+int(index)),
 		Extensions: bytes.Repeat([]byte{7}, int(index%3)*8)}
 }
 
@@ -56,7 +58,8 @@ func wantEntries(l *Log, from, to uint64) error {
 		if err := l.GetLog(i, &got); err != nil {
 			return err
 		}
-		if want := testEntry(i); got.Term != want.Term || !bytes.Equal(got.Data, want.Data) || !bytes.Equal(got.Extensions, want.Extensions) {
+		if want := testEntry(i); got.Term != want.Term || !bytes.Equal(got.Data, want.Data) ||
+			!bytes.Equal(got.Extensions, want.Extensions) {
 			return fmt.Errorf("entry %d differs from the one that was stored", i)
 		}
 	}
@@ -67,7 +70,8 @@ func TestLog_KeepsEntriesAndValuesOverRestart(t *testing.T) {
 	dir := t.TempDir()
 	l := mustOpenLog(t, dir)
 	fillLog(t, l, 1, 40)
-	if err := errors.Join(wantEntries(l, 1, 40), l.SetUint64([]byte("CurrentTerm"), 9), l.Set([]byte("LastVoteCand"), []byte("x")),
+	if err := errors.Join(wantEntries(l, 1, 40), l.SetUint64([]byte("CurrentTerm"), 9),
+		l.Set([]byte("LastVoteCand"), []byte("x")),
 		l.DeleteRange(31, 40), l.DeleteRange(1, 5), l.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +266,8 @@ func TestLog_CutOnPurposeIsNoLoss(t *testing.T) {
 
 func TestLog_FailureIsForGood(t *testing.T) {
 	var failure error
-	l, err := Open(t.TempDir(), &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, Fail: func(err error) { failure = err }}, storagetest.VerifyAtOpen)
+	l, err := Open(t.TempDir(), &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys,
+		Fail: func(err error) { failure = err }}, storagetest.VerifyAtOpen)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -309,7 +314,8 @@ func TestLogCache_IsTheLogOrNothing(t *testing.T) {
 		for i := uint64(1); i <= last+1; i++ {
 			var e raft.Log
 			if c.get(i, &e) && (e.Index != i || e.Term != stored[i]) {
-				t.Fatalf("the cache returns entry %d of term %d for index %d, where the log has one of term %d", e.Index, e.Term, i, stored[i])
+				t.Fatalf("the cache returns entry %d of term %d for index %d, where the log has one of term %d", e.Index,
+					e.Term, i, stored[i])
 			}
 		}
 		if c.size > 3000 {

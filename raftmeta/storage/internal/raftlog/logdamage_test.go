@@ -95,7 +95,8 @@ func checkClose(t *testing.T, last uint64) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	l, err := openFiles(dir, &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys}, storagetest.VerifyAtOpen)
+	l, err := openFiles(dir, &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys},
+		storagetest.VerifyAtOpen)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,8 @@ import (
 )
 
 func vote(l *Log, term uint64, candidate string) error {
-	return errors.Join(l.SetUint64([]byte("CurrentTerm"), term), l.SetUint64([]byte("LastVoteTerm"), term), l.Set([]byte("LastVoteCand"), []byte(candidate)))
+	return errors.Join(l.SetUint64([]byte("CurrentTerm"), term), l.SetUint64([]byte("LastVoteTerm"), term),
+		l.Set([]byte("LastVoteCand"), []byte(candidate)))
 }
 
 func wantVote(l *Log, term uint64, candidate string) error {
@@ -24,7 +25,8 @@ func wantVote(l *Log, term uint64, candidate string) error {
 	voted, err2 := l.GetUint64([]byte("LastVoteTerm"))
 	cand, err3 := l.Get([]byte("LastVoteCand"))
 	if now != term || voted != term || string(cand) != candidate {
-		return fmt.Errorf("the term is %d, and the last vote was in term %d for %q, want %d and %q (%w)", now, voted, cand, term, candidate, errors.Join(err1, err2, err3))
+		return fmt.Errorf("the term is %d, and the last vote was in term %d for %q, want %d and %q (%w)", now, voted,
+			cand, term, candidate, errors.Join(err1, err2, err3))
 	}
 	return nil
 }
@@ -38,7 +40,8 @@ func TestLog_AnyFlippedBitBesideTheVotesIsRefusedOrHarmless(t *testing.T) {
 		t.Fatal(err)
 	}
 	fillLog(t, l, 1, 20)
-	err = errors.Join(l.Set([]byte("Directory"), []byte("abcdefgh")), vote(l, 4, "n2"), vote(l, 5, "n1"), l.DeleteRange(1, 4), l.Close())
+	err = errors.Join(l.Set([]byte("Directory"), []byte("abcdefgh")), vote(l, 4, "n2"), vote(l, 5, "n1"),
+		l.DeleteRange(1, 4), l.Close())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +161,8 @@ func TestNewestRoot_IsFoundWithAnyPageSize(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, free, err := newestRoot(file); err != nil || got != uint64(want) || len(free) != size {
-				t.Errorf("pages of %d bytes: the last transaction is %d, with %d bytes of free pages, %v; want %d", size, got, len(free), err, want)
+				t.Errorf("pages of %d bytes: the last transaction is %d, with %d bytes of free pages, %v; want %d", size,
+					got, len(free), err, want)
 			}
 			_ = file.Close() // it was only read
 		}

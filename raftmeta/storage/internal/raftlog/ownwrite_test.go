@@ -17,7 +17,8 @@ import (
 // allow may block, or return the error with which the write fails.
 func openLeadersLog(t *testing.T, allow func() error) *Log {
 	t.Helper()
-	l, err := Open(t.TempDir(), &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys, SegmentBytes: 64 << 10, Fail: func(error) {},
+	l, err := Open(t.TempDir(), &ondisk.Config{Logger: slog.New(slog.DiscardHandler), Keys: storagetest.Keys,
+		SegmentBytes: 64 << 10, Fail: func(error) {},
 		IsLeader: func() bool { return true }, Faults: func(step string) error {
 			if step == "log.write" {
 				return allow()

@@ -120,7 +120,8 @@ func TestStateDB_ValueThatDoesNotMatchItsChecksumIsDistrusted(t *testing.T) {
 	good := ondisk.EncodeValue(stateKey([]byte("k000007")), []byte("x"))
 	bad := bytes.Clone(good)
 	bad[0] ^= 1
-	for name, stored := range map[string][]byte{"flipped": bad, "another key's": ondisk.EncodeValue(stateKey([]byte("k000008")), []byte("x")), "short": {1, 2}} {
+	for name, stored := range map[string][]byte{"flipped": bad,
+		"another key's": ondisk.EncodeValue(stateKey([]byte("k000008")), []byte("x")), "short": {1, 2}} {
 		for way, read := range map[string]func(*StateDB, *ReadView) error{
 			"get": func(_ *StateDB, s *ReadView) error { _, err := s.reader.Get([]byte("k000007")); return err },
 			"scan": func(_ *StateDB, s *ReadView) error {
@@ -265,7 +266,8 @@ func TestStateChecksum_FollowsEveryWayToWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(o.Delete([]byte("k000003")), o.Delete([]byte("none")), s.Write(o, Position{Index: 10, Term: 2}, nil)); err != nil {
+	if err := errors.Join(o.Delete([]byte("k000003")), o.Delete([]byte("none")),
+		s.Write(o, Position{Index: 10, Term: 2}, nil)); err != nil {
 		t.Fatal(err)
 	}
 	view, err := s.Read()

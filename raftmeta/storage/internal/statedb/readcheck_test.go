@@ -39,7 +39,8 @@ func TestStateDB_ReadThatMeetsADamagedBlockFails(t *testing.T) {
 		"scan": func(_ *StateDB, s *ReadView) error {
 			for i := 0; i < damageKeys; i += 5 {
 				found := 0
-				if err := s.reader.Scan(key(i), key(i+5), func(_, _ []byte) bool { found++; return true }); err != nil || found != 5 {
+				if err := s.reader.Scan(key(i), key(i+5), func(_, _ []byte) bool { found++; return true }); err != nil ||
+					found != 5 {
 					return fmt.Errorf("%d keys from %d on: %w", found, i, err)
 				}
 			}
@@ -48,7 +49,8 @@ func TestStateDB_ReadThatMeetsADamagedBlockFails(t *testing.T) {
 		"scan that ends before the damage": func(_ *StateDB, s *ReadView) error { // but Badger reads ahead
 			for i := range damageKeys {
 				found := 0
-				if err := s.reader.Scan(key(i), key(i+1), func(_, _ []byte) bool { found++; return true }); err != nil || found != 1 {
+				if err := s.reader.Scan(key(i), key(i+1), func(_, _ []byte) bool { found++; return true }); err != nil ||
+					found != 1 {
 					return fmt.Errorf("%d keys from %d on: %w", found, i, err)
 				}
 			}
@@ -57,7 +59,10 @@ func TestStateDB_ReadThatMeetsADamagedBlockFails(t *testing.T) {
 		"scan that ends early": func(_ *StateDB, s *ReadView) error {
 			for i := range damageKeys {
 				var first []byte
-				if err := s.reader.Scan(key(i), []byte("l"), func(k, _ []byte) bool { first = bytes.Clone(k); return false }); err != nil || !bytes.Equal(first, key(i)) {
+				if err := s.reader.Scan(key(i), []byte("l"), func(k, _ []byte) bool {
+					first = bytes.Clone(k)
+					return false
+				}); err != nil || !bytes.Equal(first, key(i)) {
 					return fmt.Errorf("key %q instead of %d: %w", first, i, err)
 				}
 			}

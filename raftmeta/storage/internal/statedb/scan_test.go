@@ -88,7 +88,8 @@ func TestDelete_HidesOlderVersions(t *testing.T) {
 		}
 		d := &database{db: db, recent: newRecentValues(0), log: memtableLog{dir: dir}}
 		for ts := 2*round + 1; ts <= 2*round+2; ts++ {
-			w := newBatchWriter(d, Checkpoint{Position: Position{Index: ts - 1}}, Position{Index: ts}, 0, nil, func() error { return nil })
+			w := newBatchWriter(d, Checkpoint{Position: Position{Index: ts - 1}}, Position{Index: ts}, 0, nil,
+				func() error { return nil })
 			if ts%2 == 0 {
 				err = w.Delete([]byte("k"))
 			} else {

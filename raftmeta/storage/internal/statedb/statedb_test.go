@@ -106,7 +106,8 @@ func TestStateDB_UnreadableCurrentIsRebuilt(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"", "{", `{"Format":1,"Name":"../x","Phase":"closed"}`, `{"Format":5,"Name":"db-1","Phase":"closed"}`} {
+	for _, text := range []string{"", "{", `{"Format":1,"Name":"../x","Phase":"closed"}`,
+		`{"Format":5,"Name":"db-1","Phase":"closed"}`} {
 		if err := os.WriteFile(filepath.Join(s.dir, currentFile), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -109,7 +109,8 @@ func TestUnusablePath_IsNamedInTheErrorWithAdvice(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range []string{file, filepath.Join(file, "x")} {
-		if _, err := open(t, path, ""); err == nil || !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "--dir") {
+		if _, err := open(t, path, ""); err == nil || !strings.Contains(err.Error(), path) ||
+			!strings.Contains(err.Error(), "--dir") {
 			t.Errorf("%s: got %v", path, err)
 		}
 	}

@@ -27,7 +27,8 @@ func TestRequestsForFiles_AreCountedByKind(t *testing.T) {
 	for _, f := range families {
 		series[f.GetName()] = len(f.GetMetric())
 	}
-	for name, want := range map[string]int{"dfs_rest_request_seconds": 2, "dfs_rest_errors_total": 2, "dfs_rest_data_bytes_total": 2} {
+	for name, want := range map[string]int{"dfs_rest_request_seconds": 2, "dfs_rest_errors_total": 2,
+		"dfs_rest_data_bytes_total": 2} {
 		if series[name] != want {
 			t.Errorf("%s: %d series, want %d", name, series[name], want)
 		}

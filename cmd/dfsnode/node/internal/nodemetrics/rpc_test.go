@@ -21,12 +21,13 @@ func TestCalls_AreCountedByKind(t *testing.T) {
 	logs := &strings.Builder{}
 	m := newRPC(slog.New(slog.NewTextHandler(logs, nil)))
 	call := func(method string, req, rep any, err error) {
-		_, got := m.Unary(fs.WithRequestID(t.Context(), "m1-7"), req, &grpc.UnaryServerInfo{FullMethod: method}, func(context.Context, any) (any, error) {
-			if m.Activity().InFlight != 1 && !strings.Contains(method, "Cluster") {
-				t.Error("a call that is being answered is not in flight")
-			}
-			return rep, err
-		})
+		_, got := m.Unary(fs.WithRequestID(t.Context(), "m1-7"), req, &grpc.UnaryServerInfo{FullMethod: method},
+			func(context.Context, any) (any, error) {
+				if m.Activity().InFlight != 1 && !strings.Contains(method, "Cluster") {
+					t.Error("a call that is being answered is not in flight")
+				}
+				return rep, err
+			})
 		if !errors.Is(got, err) {
 			t.Errorf("%s: %v", method, got)
 		}
@@ -35,7 +36,8 @@ func TestCalls_AreCountedByKind(t *testing.T) {
 	call("/dfs.blob.v1.Blobs/Get", nil, &dataMessage{make([]byte, 7)}, nil)
 	call("/dfs.meta.v1.Meta/Lookup", &dataMessage{make([]byte, 100)}, nil, errors.New("no such file"))
 	call("/dfs.meta.v1.Meta/Lookup", nil, nil, rpcerr.ToStatus(fs.ErrNotExist))
-	if strings.Contains(logs.String(), "m1-7") != strings.Contains(logs.String(), "level=ERROR") || strings.Count(logs.String(), "\n") != 1 {
+	if strings.Contains(logs.String(), "m1-7") != strings.Contains(logs.String(), "level=ERROR") ||
+		strings.Count(logs.String(), "\n") != 1 {
 		t.Errorf("logged is\n%s", logs)
 	}
 	call("/dfs.meta.v1.Cluster/Status", nil, nil, nil) // status requests are not counted

@@ -27,7 +27,8 @@ func TestMetadataPeers_AreThoseOfTheSameZoneFirst(t *testing.T) {
 	for i := range 20 {
 		var peers []cluster.Member
 		for j := range 6 {
-			peers = append(peers, cluster.Member{NodeInfo: fs.NodeInfo{ID: fs.NodeID(fmt.Sprint("m", j)), Zone: []string{"east", "west"}[j%2]}})
+			peers = append(peers, cluster.Member{NodeInfo: fs.NodeInfo{ID: fs.NodeID(fmt.Sprint("m", j)),
+				Zone: []string{"east", "west"}[j%2]}})
 		}
 		got := sortPeers(peers, fs.NodeID(fmt.Sprint("n", i)), "west")
 		if slices.ContainsFunc(got[:3], func(m cluster.Member) bool { return m.Zone != "west" }) {
