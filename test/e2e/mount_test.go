@@ -135,3 +135,19 @@ func TestDiskCache_ServesTheNextMount(t *testing.T) {
 	}
 	harness.Shell(t, time.Minute, m.Dir, "grep 'answered [1-9][0-9]* of' .dfs/status")
 }
+
+// The mount ends with its namespace, inside of the process's exit. If that waited for the process, the
+// process would stay for ever, and every sync(2) on the machine with it.
+func TestKilledMount_EndsIfItIsTheLastProcessOfItsContainer(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root for a mount namespace")
+	}
+	harness.NeedFUSE(t)
+	c := harness.StartCluster(t, 1)
+	harness.Shell(t, time.Minute, c.Dir, fmt.Sprintf(`
+		unshare --mount %s --pid-file pid --log-file mount.log %s %s
+		pid=$(cat pid); grep -q "/container .* fuseblk.dfs " /proc/$pid/mountinfo; kill -9 $pid
+		while [ "$(ls /proc/$pid/task 2>/dev/null | wc -l)" -gt 1 ] || grep -qs '^State:.*[DRS] ' /proc/$pid/status; do sleep 0.05; done`,
+		harness.Program(t, "dfsmount"), c.Addrs(), c.MountPoint("container")))
+}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -27,6 +28,9 @@ const (
 func mountOnBlockDevice(dir string, o *Options, data string) error {
 	if !filepath.IsLocal(o.FsName) {
 		return fmt.Errorf("%q cannot be the name of a block device", o.FsName)
+	}
+	if _, err := pinNamespace(); err != nil {
+		return fmt.Errorf("open the mount namespace: %w", err)
 	}
 	device, err := attachLoopDevice()
 	if err != nil {
@@ -50,6 +54,17 @@ func mountOnBlockDevice(dir string, o *Options, data string) error {
 			fmt.Sprintf("%s,blksize=%d", data, blockBytes))
 	})
 }
+
+// pinNamespace opens the mount namespace, and keeps it open until the process ends.
+//
+// When the last process of a namespace exits, as in a container, the kernel unmounts there before it
+// closes the files of that process. If it is this process, the unmount would wait for ever for our
+// reply to DESTROY, and block every sync(2) on the machine. With this descriptor, the namespace ends
+// only while the files are closed. The kernel defers the unmount until it has closed all of them
+// (task_work_run), and the end of /dev/fuse fails the DESTROY.
+var pinNamespace = sync.OnceValues(func() (int, error) {
+	return unix.Open("/proc/self/ns/mnt", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+})
 
 // attachLoopDevice returns an open loop device, which the kernel detaches when its last user is gone.
 func attachLoopDevice() (*os.File, error) {
