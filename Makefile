@@ -47,7 +47,7 @@ NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json 
 
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
 test: build ## all tests, apart from those of compat and test-install
-	$(TEST) -p 4 -parallel 4 ./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./blob/badgerstore ./cluster ./test/sim \
+	$(TEST) -p 4 -parallel 6 ./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/sim \
 		$$(go list ./... | grep -vE 'test/(compat|install)$$')
 	$(NO_SKIPS)
 
@@ -60,7 +60,7 @@ test-install: build ## install the package, the image and a clone, and run a clu
 	$(NO_SKIPS)
 
 # These packages start processes, or take more than a few seconds.
-SLOW := test/[^a]|raftmeta$$|raftmeta/consensus$$|cluster$$|blob/replica$$|blob/badgerstore$$|fs/vfs$$|cmd/dfsnode/node$$|cmd/dfs/backup$$
+SLOW := test/[^a]|raftmeta$$|raftmeta/consensus$$|cluster/internal/(rpc|gossip)$$|fs/lease$$|raftmeta/state$$|blob/replica$$|blob/badgerstore$$|fs/vfs$$|cmd/dfsnode/node$$|cmd/dfs/backup$$
 
 quick: format vet ## fast tests for the edit loop, in less than a minute; results of unchanged packages are cached
 	go test -p 4 $$(go list ./... | grep -vE '$(SLOW)')
