@@ -68,6 +68,8 @@ func TestLostFiles_AreToldByName(t *testing.T) {
 			return strings.Contains(string(status), `"`+path+`"`) && strings.Contains(r.log.String(), "path="+path)
 		})
 	}
+	// The new name is lost separately from the data.
+	eventually(t, "the log names the directory", func() bool { return strings.Contains(r.log.String(), "path=/new/ ") })
 	for d, errno := range map[string]unix.Errno{"/new": unix.EIO, "/changed": unix.EIO, "/untouched": 0} {
 		f := openFile(t, dir+d, os.O_RDONLY)
 		want(t, "fsync of "+d, f.Sync(), errno)
