@@ -141,8 +141,8 @@ generate: ## Go code from the .proto files; needs protoc
 	$(call GENERATE,.)
 
 generated:
-	rm -rf bin/generated && mkdir -p bin/generated
-	$(call GENERATE,bin/generated)
-	@cd bin/generated && for f in $$(find . -name '*.go'); do \
+	rm -rf bin/_generated && mkdir -p bin/_generated
+	$(call GENERATE,bin/_generated)
+	@cd bin/_generated && for f in $$(find . -name '*.go'); do \
 		diff -I '^//.* protoc  *v' $$f ../../$$f || { echo "$$f is out of date: run make generate"; exit 1; }; \
 	done

@@ -183,8 +183,8 @@ func (a *admin) accountRmCommand() *cobra.Command {
 				return noAccount(args[0], err)
 			}
 			if s.Level < state.LevelAccountRemovals {
-				fmt.Fprintf(cmd.ErrOrStderr(), "warning: at feature level %d, a certificate of this account would work for a new one "+
-					"with its name; end it with \"dfs ca revoke %s\"\n", s.Level, args[0])
+				fmt.Fprintf(cmd.ErrOrStderr(), "warning: at feature level %d, a certificate of this account would work "+
+					"for a new one with its name; end it with \"dfs ca revoke %s\"\n", s.Level, args[0])
 			}
 			return printf(cmd.OutOrStdout(), "account %s is removed\n", args[0])
 		}),
