@@ -45,18 +45,27 @@ SCRATCH = $(shell findmnt -fnbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 
 TEST = $(SCRATCH) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json -- -count=1 -vet=off -ldflags '-s -w' -timeout 25m
 NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json || { echo "tests were skipped"; exit 1; }
 
+# These tests of test/e2e build an earlier release or a foreign program, which takes minutes the first time.
+WITH_RELEASE := TestRollingUpgrade_|TestUpgradedCluster_|TestMountOfALostCluster_
+WITH_CSI_SANITY := TestCSI_PassesTheConformanceTests
+
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
 test: build ## all tests, apart from those of compat and test-install
-	$(TEST) -p 4 -parallel 6 ./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/sim \
+	$(TEST) -p 4 -parallel 6 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)' \
+		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/sim \
 		$$(go list ./... | grep -vE 'test/(compat|install)$$')
 	$(NO_SKIPS)
 
 compat: build ## today's programs keep the data and the interfaces of each release; needs the git history
 	$(TEST) -parallel 4 ./test/compat
 	$(NO_SKIPS)
+	$(TEST) -parallel 4 -run '$(WITH_RELEASE)' ./test/e2e
+	$(NO_SKIPS)
 
 test-install: build ## install the package, the image and a clone, and run a cluster with each; needs root
 	$(TEST) -parallel 4 ./test/install
+	$(NO_SKIPS)
+	$(TEST) -run '$(WITH_CSI_SANITY)' ./test/e2e
 	$(NO_SKIPS)
 
 # These packages start processes, or take more than a few seconds.
@@ -69,7 +78,8 @@ quick: format vet ## fast tests for the edit loop, in less than a minute; result
 CONCURRENT := fs/vfs|fs/fusefs|fs/lock|raftmeta(/(internal|consensus|leader|leases|changes|metarpc)|$$)|blob/(replica|disks|diskcache)|cluster
 
 race: ## the packages with concurrency, under the race detector; needs a C compiler
-	$(SCRATCH) CGO_ENABLED=1 go test -race -count=1 -vet=off -p 4 -timeout 25m $$(go list ./... | grep -E '^dfs/($(CONCURRENT))')
+	$(SCRATCH) CGO_ENABLED=1 go test -race -count=1 -vet=off -p 4 -timeout 25m ./raftmeta ./fs/vfs \
+		$$(go list ./... | grep -E '^dfs/($(CONCURRENT))')
 
 FUZZTIME ?= 60s
 fuzz: ## every fuzz target for FUZZTIME each; their seeds are part of the tests
