@@ -22,8 +22,11 @@ var (
 	// constant that exists to be raised.
 	unpromised = regexp.MustCompile(`^- (package dfs|\.)/(test/|raftmeta/state/statetest|raftmeta/memleader|blob/(blobtest|memstore))` +
 		`|^- \./raftmeta/state\.NewestLevel: value changed`)
-	changedType = regexp.MustCompile(`: changed from (.*) to (.*)$`)
+	changedType = regexp.MustCompile(`^- \./([\w/]+)\..*: changed from (.*) to (.*)$`)
 	typeName    = regexp.MustCompile(`dfs/[\w/]+\.\w+`)
+	// bareName matches the name of a type in the package that a report is about.
+	bareName       = regexp.MustCompile(`(^|[^\w./])([A-Z]\w+)`)
+	typeParameters = regexp.MustCompile(`\[[A-Z]( [^]]+)?\]`)
 )
 
 // The Go names are promised since the second release.
@@ -41,32 +44,61 @@ func TestExportedGoNames_StillCompile(t *testing.T) {
 		harness.Shell(t, buildTime, r.Source(t), tool+" -m -w "+names+" dfs")
 		for line := range strings.Lines(harness.Shell(t, buildTime, "../..", tool+" -m -incompatible "+names+" dfs")) {
 			line = strings.TrimSpace(line)
-			change := changedType.FindStringSubmatch(line)
-			if strings.HasPrefix(line, "- ") && !unpromised.MatchString(line) &&
-				(change == nil || now.resolve(change[1]) != now.resolve(change[2])) {
+			if strings.HasPrefix(line, "- ") && !unpromised.MatchString(line) && !now.onlyMoved(line) {
 				t.Errorf("since %s: %s", r.Commit, line)
 			}
 		}
 		for name, old := range load(t, r.Source(t)) {
-			if moved := now[name]; moved != nil && moved.IsAlias() && old.Exported() && !strings.Contains(name, "/internal/") {
-				had, has := now.members(old.Type()), now.members(moved.Type())
-				for _, member := range had {
-					if !slices.Contains(has, member) {
-						t.Errorf("since %s: %s has lost: %s", r.Commit, name, member)
-					}
-				}
-				if types.IsInterface(old.Type()) && len(has) > len(had) {
-					t.Errorf("since %s: the interface %s has more methods: %q", r.Commit, name, has)
+			if now[name] != nil && old.Exported() && !strings.Contains(name, "/internal/") {
+				for _, lost := range now.lost(old, now[name]) {
+					t.Errorf("since %s: %s: %s", r.Commit, name, lost)
 				}
 			}
 		}
 	}
 }
 
-// typeNames has the types of a module by their full names, such as "dfs/fs.Ino".
-type typeNames map[string]*types.TypeName
+// onlyMoved reports whether a line of apidiff is about types that are the same today.
+func (all declarations) onlyMoved(line string) bool {
+	change := changedType.FindStringSubmatch(line)
+	if change == nil {
+		return false
+	}
+	full := func(text string) string {
+		return all.resolve(bareName.ReplaceAllString(typeParameters.ReplaceAllString(text, ""), "${1}dfs/"+change[1]+".$2"))
+	}
+	return full(change[2]) == full(change[3])
+}
 
-func load(t *testing.T, dir string) typeNames {
+// lost compares what apidiff leaves out for a moved type: its members, and the values of its constants.
+func (all declarations) lost(old, now types.Object) (lost []string) {
+	switch now := now.(type) {
+	case *types.Const:
+		_, typed := old.Type().(*types.Named)
+		if c, ok := old.(*types.Const); ok && typed && c.Val().ExactString() != now.Val().ExactString() {
+			return []string{"its value has changed"}
+		}
+	case *types.TypeName:
+		if !now.IsAlias() {
+			return nil
+		}
+		had, has := all.members(old.Type()), all.members(now.Type())
+		for _, member := range had {
+			if !slices.Contains(has, member) {
+				lost = append(lost, "it has lost "+member)
+			}
+		}
+		if types.IsInterface(old.Type()) && len(has) > len(had) {
+			lost = append(lost, "the interface has more methods")
+		}
+	}
+	return lost
+}
+
+// declarations has the declarations of a module by their full names, such as "dfs/fs.Ino".
+type declarations map[string]types.Object
+
+func load(t *testing.T, dir string) declarations {
 	t.Helper()
 	files := map[string]string{}
 	list := "go list -trimpath -export -deps -f '{{.ImportPath}} {{.Export}}' ./blob/... ./cluster/... ./cmd/... ./fs/... ./raftmeta/..."
@@ -77,7 +109,7 @@ func load(t *testing.T, dir string) typeNames {
 	packages := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
 		return os.Open(files[path])
 	})
-	all := typeNames{}
+	all := declarations{}
 	for path, file := range files {
 		if !strings.HasPrefix(path, "dfs/") || file == "" {
 			continue
@@ -85,26 +117,24 @@ func load(t *testing.T, dir string) typeNames {
 		p, err := packages.Import(path)
 		must(t, err)
 		for _, name := range p.Scope().Names() {
-			if object, ok := p.Scope().Lookup(name).(*types.TypeName); ok {
-				all[path+"."+name] = object
-			}
+			all[path+"."+name] = p.Scope().Lookup(name)
 		}
 	}
 	return all
 }
 
 // resolve replaces the aliases in the text of a type by what they stand for.
-func (all typeNames) resolve(text string) string {
+func (all declarations) resolve(text string) string {
 	return typeName.ReplaceAllStringFunc(text, func(name string) string {
-		if object := all[name]; object != nil {
-			return types.Unalias(object.Type()).String()
+		if object, ok := all[name].(*types.TypeName); ok {
+			return typeParameters.ReplaceAllString(types.Unalias(object.Type()).String(), "")
 		}
 		return name
 	})
 }
 
 // members describes what other packages can use of a type: its kind, exported fields and methods.
-func (all typeNames) members(t types.Type) (list []string) {
+func (all declarations) members(t types.Type) (list []string) {
 	if types.Comparable(t) {
 		list = append(list, "comparable")
 	}
@@ -130,7 +160,7 @@ func (all typeNames) members(t types.Type) (list []string) {
 }
 
 // describe returns the text of a type, without the names of parameters.
-func (all typeNames) describe(t types.Type) string {
+func (all declarations) describe(t types.Type) string {
 	f, ok := t.(*types.Signature)
 	if !ok {
 		return all.resolve(t.String())
