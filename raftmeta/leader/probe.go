@@ -90,12 +90,12 @@ func (p Probe) Expire(s fs.Session) error {
 // Reap frees all orphans that no session pins, without waiting for Config.Reap.
 func (p Probe) Reap() error {
 	for before := -1; ; {
-		orphans, err := reaper{p.l}.orphans()
+		orphans, err := reaper(p).orphans()
 		if err != nil || len(orphans) == 0 || len(orphans) == before {
 			return err
 		}
 		before = len(orphans)
-		reaper{p.l}.reapPiece(orphans) // directories may become free for the next round
+		reaper(p).reapPiece(orphans) // directories may become free for the next round
 	}
 }
 
