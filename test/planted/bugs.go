@@ -69,7 +69,7 @@ var bugs = []bug{
 		"blob/disks/list.go", "if !complete {", "if _ = complete; false {",
 		"./blob/disks", "TestDiskThatIsOpened"},
 	{"after a crash a node uses changes of its state that were not synced",
-		"raftmeta/storage/internal/statedb/powercut.go", "err = errors.Join(err, os.Remove(log))", "_ = log",
+		"raftmeta/storage/internal/statedb/powercut.go", "err = errors.Join(err, os.Remove(log))", "_, _ = log, os.Remove",
 		"./raftmeta/storage/internal/statedb", "TestStateDB_HasAllChanges"},
 	{"a state is used although it has only a part of a transaction",
 		"raftmeta/storage/internal/statedb/powercut.go", "d.applied.Index+1 < cur.Needed", "cur.Needed == 0",
