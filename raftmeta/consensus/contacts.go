@@ -96,8 +96,8 @@ func (c *contacts) majority(of map[raft.ServerID]time.Time, term uint64, voters 
 	return times[len(times)/2]
 }
 
-// of returns when the last heartbeat was sent that a server has replied to in term, and what the
-// reply said. It returns false if the server has not replied.
+// of describes the last heartbeat to which the server has replied in term: when the leader sent it, and
+// the server's reply. ok is false if the server has not replied in that term.
 func (c *contacts) of(term uint64, id raft.ServerID) (sent time.Time, last Report, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -287,8 +287,8 @@ type merge struct {
 }
 
 // next returns the next message from the streams' pending ones, or false if it has to wait for one.
-// If all streams start after last, and lost says that no other node can help, the changes between
-// are missing.
+// lost means that no other node can supply older changes. If it is set, and every stream begins after
+// the last delivered change, the changes in between are missing.
 func (m *merge) next(lines []**fs.Changes, lost bool) (fs.Changes, bool) {
 	var best **fs.Changes
 	all := true

@@ -3,9 +3,9 @@ package blobreader
 // lendMin is the size of the smallest part that is lent. Copying fewer bytes costs less.
 const lendMin = 16 << 10
 
-// Lender collects the parts of a reply that lie in the cache of blobs. They are returned as they
-// are, and not copied into the reader's buffer. Blobs never change, so the reader may use them for
-// as long as it wants. It must not change them.
+// Lender avoids copying data for a read: it collects slices that point into the blob cache, instead of
+// filling the reader's buffer. Blobs never change, so the reader may keep the slices for as long as it
+// wants. It must not modify them.
 type Lender struct{ parts []lentPart }
 
 type lentPart struct {

@@ -1,6 +1,6 @@
-// Package moved handles renames by other mounts, which the kernel cannot be told of. It keeps ".."
-// from leading to the old parent of a directory (mover.go), and two mounts from both winning the same
-// rename (renames.go).
+// Package moved handles renames by other mounts, for which FUSE has no notification. It makes ".." lead
+// to the new parent of a moved directory (mover.go). It also ensures that only one mount succeeds if
+// two perform the same rename (renames.go).
 //
 // Caveat: its records follow from the replies that the kernel has got, so a handler must report each
 // reply that names an inode. See DESIGN.md.

@@ -8,8 +8,8 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// OwnInosMax is how many ranges of inode numbers the state remembers for a bound session. It can
-// create inodes only with numbers from these last ranges.
+// OwnInosMax is how many allocated ranges of inode numbers the state remembers for a bound session
+// (one that is restricted to a subtree). The session can create inodes only in these newest ranges.
 const OwnInosMax = 8
 
 // SessionRecord is a live session.
