@@ -20,18 +20,23 @@ func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string,
 			return err
 		}
 		a, valid, err := findName(r, name)
-		if keep := f.EntryTimeout(valid); keep > 0 && errors.Is(err, fs.ErrNotExist) {
-			out.SetEntryTimeout(keep)
-			return nil // node id 0 means "no such name"
+		if errors.Is(err, fs.ErrNotExist) {
+			f.moves.NotFound(r)
+			if keep := f.EntryTimeout(valid); keep > 0 {
+				out.SetEntryTimeout(keep)
+				return nil // node id 0 means "no such name"
+			}
 		}
 		if err != nil {
 			return err
 		}
-		if err := f.moves.CheckRenamed(r, name, &a); err != nil {
+		standIn, err := f.moves.CheckRenamed(r, name, &a)
+		if err != nil {
 			return err
 		}
 		f.cache.BeforeReply(&a)
-		if f.moves.StandIn(r, name, &a, out) {
+		if standIn {
+			f.moves.StandIn(r, &a, out)
 			return nil
 		}
 		f.moves.Found(r, name, &a)
@@ -133,6 +138,7 @@ func (f *handler) Rename(cancel <-chan struct{}, in *fuse.RenameIn, name, newNam
 		} else {
 			done, err = f.FS.RenameOp(r, nil, op)
 		}
+		f.moves.AfterRename(r, &done)
 		if err != nil {
 			return err
 		}

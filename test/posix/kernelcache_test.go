@@ -271,6 +271,32 @@ func TestKernelCache_RenameHasOneWinner(t *testing.T) {
 	})
 }
 
+// The kernel resolves the paths of a rename again after ESTALE, but only once.
+func TestKernelCache_RenamesBackAndForthSucceedInTurns(t *testing.T) {
+	onBothKernels(t, func(t *testing.T, a, b string) {
+		must(t, errors.Join(os.Mkdir(a+"/x", 0o755), os.Mkdir(a+"/y", 0o755), os.WriteFile(a+"/x/f", nil, 0o644)))
+		var inY atomic.Int64
+		var workers sync.WaitGroup
+		move := func(from, to string, change int64) {
+			for range rounds(400) {
+				if err := unix.Rename(from, to); err == nil {
+					inY.Add(change)
+				} else if err != unix.ENOENT {
+					t.Errorf("rename %s: %v", from, err)
+				}
+			}
+		}
+		for _, mount := range []string{a, b} {
+			workers.Go(func() { move(mount+"/x/f", mount+"/y/f", 1) })
+			workers.Go(func() { move(mount+"/y/f", mount+"/x/f", -1) })
+		}
+		workers.Wait()
+		if name, ok := map[int64]string{0: "/x/f", 1: "/y/f"}[inY.Load()]; !ok || stat(b+name) != nil {
+			t.Errorf("%d more renames to y than from y have succeeded; x/f: %v", inY.Load(), stat(b+"/x/f"))
+		}
+	})
+}
+
 func TestKernelCache_SQLiteInWALModeWorksFromOneMount(t *testing.T) {
 	need(t, "sqlite3")
 	onBothKernels(t, func(t *testing.T, a, b string) {

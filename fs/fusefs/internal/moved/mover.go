@@ -10,9 +10,6 @@ import (
 	"dfs/fs/fusefs/internal/mounthelper"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
-	"dfs/fs/vfs"
-
-	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
 const (
@@ -88,23 +85,6 @@ func (t *Tracker) isMover(r *protocol.Request) bool {
 func (t *Tracker) Misplaced(a *fs.Attr) bool {
 	return a.IsDir() && a.Nlink > 0 && a.Ino != t.conn.FS.Root() && a.Parent != 0 &&
 		t.places.elsewhere(t.conn.NodeOf(a.Ino), t.conn.NodeOf(a.Parent))
-}
-
-// StandIn replies to a LOOKUP by a thread that renames a directory which the kernel has elsewhere. The
-// thread holds the locks that the kernel needs to move the directory, so with the real inode,
-// rename(2) would fail with ESTALE. Instead the kernel gets a new inode, a stand-in, and renames
-// that. No other program uses the stand-in, because the kernel looks the name up again before each
-// use.
-func (t *Tracker) StandIn(r *protocol.Request, name string, a *fs.Attr, out *fuse.EntryOut) bool {
-	parent := placeOf(r, name)
-	if !a.IsDir() || parent == 0 || a.Ino >= 1<<protocol.StandInShift || !t.places.elsewhere(t.conn.NodeOf(a.Ino), parent) ||
-		!t.holdsRenameLocks(r) {
-		return false
-	}
-	t.places.gaveStandIn(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, parent})
-	t.conn.FillEntry(out, a, vfs.Validity{})
-	out.NodeId = protocol.StandIn(t.standIns.Add(1), a.Ino)
-	return true
 }
 
 // move waits for the Mover, and makes the kernel move a directory to its present parent.

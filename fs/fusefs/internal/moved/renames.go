@@ -9,6 +9,9 @@ import (
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // This file keeps two mounts from both winning the same rename. See DESIGN.md, "Renames".
@@ -27,26 +30,65 @@ func (t *Tracker) noteName(a *fs.Attr, dir uint64, name string, own bool) *oldNa
 	return old
 }
 
-// CheckRenamed is called before the reply to a LOOKUP with an inode. It returns ErrStale if the thread
-// may be in a rename(2) that has found the same inode under a name that it has lost.
-func (t *Tracker) CheckRenamed(r *protocol.Request, name string, a *fs.Attr) error {
+// CheckRenamed is called before the reply to a LOOKUP with an inode. If the thread may be in a
+// rename(2) that has found the same inode under a name that it has lost, the kernel must not get the
+// inode: CheckRenamed returns ErrStale, or asks for a stand-in.
+func (t *Tracker) CheckRenamed(r *protocol.Request, name string, a *fs.Attr) (standIn bool, err error) {
 	dir := placeOf(r, name)
 	if dir == 0 {
-		return nil
+		return false, nil
 	}
 	old := t.noteName(a, dir, name, false)
+	if a.IsDir() && t.places.elsewhere(t.conn.NodeOf(a.Ino), dir) { // the kernel would have to move it
+		return t.mayGetStandIn(r, a), nil
+	}
 	if old == nil || time.Since(old.replaced) > oldNameUse || t.isMover(r) {
-		return nil
+		return false, nil
 	}
-	if a.IsDir() && t.places.elsewhere(t.conn.NodeOf(a.Ino), dir) { // see Tracker.StandIn
-		return nil
+	last := t.names.lastRetry(r.In.Pid)
+	if last.clock >= old.clock || !procfs.MayRename("/proc", r.In.Pid) {
+		return false, nil
 	}
-	if !procfs.MayRename("/proc", r.In.Pid) || !t.names.retry(r.In.Pid, old, lookupOf{dir, name}) {
-		return nil
+	if last.unfinished && t.mayGetStandIn(r, a) { // the program would get a second ESTALE
+		return true, nil
 	}
+	t.names.refuse(r.In.Pid, lookupOf{dir, name})
 	t.cache.DropNames()         // so the thread's next rename, too, uses only names from after this moment
 	t.cache.Notify(r.Ino(), -1) // see CheckRepeated
-	return fmt.Errorf("another mount has renamed inode %d to %q: %w", a.Ino, name, fs.ErrStale)
+	return false, fmt.Errorf("another mount has renamed inode %d to %q: %w", a.Ino, name, fs.ErrStale)
+}
+
+// mayGetStandIn reports whether a thread looks up an inode only to rename or to replace it.
+func (t *Tracker) mayGetStandIn(r *protocol.Request, a *fs.Attr) bool {
+	if a.Ino >= 1<<protocol.StandInShift {
+		return false
+	}
+	// A directory may also be a part of one of the paths.
+	return !a.IsDir() && procfs.Renames("/proc", r.In.Pid) || t.holdsRenameLocks(r)
+}
+
+// StandIn replies to a LOOKUP by a thread in rename(2) with a new inode, a stand-in, which the
+// kernel renames or replaces instead of the real one. No other program uses the stand-in, because
+// the kernel looks the name up again before each use.
+func (t *Tracker) StandIn(r *protocol.Request, a *fs.Attr, out *fuse.EntryOut) {
+	t.places.gaveStandIn(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, r.In.NodeId})
+	t.conn.FillEntry(out, a, vfs.Validity{})
+	out.NodeId = protocol.StandIn(t.standIns.Add(1), a.Ino)
+}
+
+// NotFound is called when a LOOKUP finds no inode. A rename(2) looks up no name after that.
+func (t *Tracker) NotFound(r *protocol.Request) { t.names.finishRetry(r.In.Pid) }
+
+// AfterRename is called before each reply to a RENAME. done is empty if the request has failed.
+func (t *Tracker) AfterRename(r *protocol.Request, done *fs.Result) {
+	if !t.names.finishRetry(r.In.Pid) {
+		return
+	}
+	for _, ino := range []fs.Ino{done.Attr.Ino, done.Replaced.Ino} {
+		if ino != 0 { // the kernel may update a stand-in instead
+			t.cache.Notify(ino, -1)
+		}
+	}
 }
 
 // CheckRepeated is called first for each LOOKUP. If the kernel has only checked a cached name, it
@@ -68,8 +110,14 @@ type toldNames struct {
 	mu      sync.Mutex
 	clock   uint64 // counts the names that the kernel has got
 	inodes  protocol.RecentMap[fs.Ino, toldName]
-	retries protocol.RecentMap[uint32, uint64] // for each thread, the clock at its last ESTALE
-	refused map[uint32]lookupOf                // LOOKUPs that got ESTALE, while they are the last request of their thread
+	retries protocol.RecentMap[uint32, retry] // by thread
+	refused map[uint32]lookupOf               // LOOKUPs that got ESTALE, while they are the last request of their thread
+}
+
+// retry is the last ESTALE of a thread, after which the kernel resolves the paths once more.
+type retry struct {
+	clock      uint64 // the thread holds no name from before
+	unfinished bool   // the thread may still be in the same system call
 }
 
 // lookupOf is a name in the directory with a node id.
@@ -111,19 +159,33 @@ func (n *toldNames) told(a *fs.Attr, dir fs.Ino, name string, own bool) (old *ol
 	return t.old, n.inodes.Put(a.Ino, t)
 }
 
-// retry reports whether a thread must look up its names again, because it may hold an old one. It
-// does not if it has had an ESTALE since the kernel got that name.
-func (n *toldNames) retry(thread uint32, old *oldName, l lookupOf) bool {
+func (n *toldNames) lastRetry(thread uint32) retry {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if last, _ := n.retries.Get(thread); last >= old.clock {
-		return false
-	}
-	if n.retries.Put(thread, n.clock) || n.refused == nil {
+	last, _ := n.retries.Get(thread)
+	return last
+}
+
+// refuse records that a LOOKUP of a thread gets ESTALE.
+func (n *toldNames) refuse(thread uint32, l lookupOf) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.retries.Put(thread, retry{clock: n.clock, unfinished: true}) || n.refused == nil {
 		n.refused = map[uint32]lookupOf{}
 	}
 	n.refused[thread] = lookupOf{l.dir, strings.Clone(l.name)}
-	return true
+}
+
+// finishRetry records that a thread has looked up all names of its system call. It reports whether
+// that may have been a retry.
+func (n *toldNames) finishRetry(thread uint32) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	last, _ := n.retries.Get(thread)
+	if last.unfinished {
+		n.retries.Put(thread, retry{clock: last.clock})
+	}
+	return last.unfinished
 }
 
 // takeRefused is called for each LOOKUP and GETATTR. It returns the LOOKUP that has got ESTALE if that

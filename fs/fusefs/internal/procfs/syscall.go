@@ -72,6 +72,12 @@ func MayRename(proc string, thread uint32) bool {
 	return !call.Known || renameCalls == nil || slices.Contains(renameCalls, call.Number)
 }
 
+// Renames returns true if a thread is certainly in rename(2).
+func Renames(proc string, thread uint32) bool {
+	call := SystemCallOf(proc, thread)
+	return call.Known && slices.Contains(renameCalls, call.Number)
+}
+
 // HoldsRenameLocks reports whether a thread is in rename(2) and has locked the two directories. Then
 // the kernel can move no directory until the thread has its reply. While the kernel resolves the
 // paths, the thread holds no lock yet. Only the names in its kernel stack tell these phases apart,

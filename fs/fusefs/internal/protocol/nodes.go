@@ -10,14 +10,14 @@ import (
 )
 
 // Node ids from FirstStandIn up are those of stand-ins; see package moved. The lower bits, below
-// StandInShift, are the inode number. The bits above distinguish stand-ins for the same directory.
+// StandInShift, are the inode number. The bits above distinguish stand-ins for the same inode.
 // They are never all zero: those ids belong to the fake inodes of package inotify.
 const (
 	FirstStandIn uint64 = 1 << 62
 	StandInShift        = 42
 )
 
-// StandIn returns the node id of the nth stand-in, which is for the directory ino.
+// StandIn returns the node id of the nth stand-in, which is for the inode ino.
 func StandIn(n uint64, ino fs.Ino) uint64 {
 	return FirstStandIn | (1+n%(FirstStandIn>>StandInShift-1))<<StandInShift | uint64(ino)
 }
