@@ -41,11 +41,13 @@ func (s Sums) Root() uint32 {
 }
 
 // Range is the reply to a Get: whole chunks of a blob, and the checksums of all of its chunks. The
-// reply to a Get with a FileRef is different: see Cut.
+// reply to a Get with a FileRef or WithTrim may have fewer bytes: see Cut and Trim.
 type Range struct {
-	Off  uint32 // offset of Data in the blob: a multiple of ChunkSize
+	Off  uint32 // offset of Data in the blob: a multiple of ChunkSize, unless it is cut or trimmed
 	Data []byte // the caller owns it
 	Sums Sums
+	// Checksums of the bytes that Trim has removed from the first chunk, and from the last one.
+	HeadSum, TailSum uint32
 
 	verified bool // Data was compared with Sums
 }
@@ -62,7 +64,8 @@ func Cover(length, off, n uint32) (from, to uint32) {
 // computes the checksums of r.Data only once, also if it is called again.
 func (r *Range) Verify(info *fs.BlobInfo, off, n uint32) ([]byte, error) {
 	from, to := Cover(info.Length, off, n)
-	if r.Off != from || uint32(len(r.Data)) != to-from {
+	trimmed := r.Off == off && uint32(len(r.Data)) == n
+	if !trimmed && (r.Off != from || uint32(len(r.Data)) != to-from) {
 		return nil, fmt.Errorf("blob %s: got %d bytes at offset %d, want %d at %d: %w",
 			info.ID, len(r.Data), r.Off, to-from, from, fs.ErrCorrupt)
 	}
@@ -73,13 +76,13 @@ func (r *Range) Verify(info *fs.BlobInfo, off, n uint32) ([]byte, error) {
 		return nil, fmt.Errorf("blob %s: the root checksum is %08x, want %08x: %w", info.ID, root, info.Sum, fs.ErrCorrupt)
 	}
 	if !r.verified {
-		for i, sum := range SumsOf(r.Data) {
-			if chunk := int(from/ChunkSize) + i; sum != r.Sums[chunk] {
+		for chunk := int(from / ChunkSize); chunk < Chunks(to); chunk++ {
+			if sum := r.chunkSum(chunk, info.Length); sum != r.Sums[chunk] {
 				return nil, fmt.Errorf("blob %s: chunk %d has the checksum %08x, want %08x: %w",
 					info.ID, chunk, sum, r.Sums[chunk], fs.ErrCorrupt)
 			}
 		}
 		r.verified = true
 	}
-	return r.Data[off-from : off-from+n], nil
+	return r.Data[off-r.Off : off-r.Off+n], nil
 }

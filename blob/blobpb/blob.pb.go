@@ -530,6 +530,7 @@ type GetRequest struct {
 	N             uint32                 `protobuf:"varint,5,opt,name=n,proto3" json:"n,omitempty"`                            // number of bytes to read
 	Claim         *Claim                 `protobuf:"bytes,6,opt,name=claim,proto3" json:"claim,omitempty"`                     // only from sessions that may not read all files
 	OwnCopy       bool                   `protobuf:"varint,7,opt,name=own_copy,json=ownCopy,proto3" json:"own_copy,omitempty"` // only the copy on the node's own disk, not bytes that it computes from other blobs
+	Trim          bool                   `protobuf:"varint,8,opt,name=trim,proto3" json:"trim,omitempty"`                      // the node may leave out the rest of the first and of the last chunk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -609,6 +610,13 @@ func (x *GetRequest) GetClaim() *Claim {
 func (x *GetRequest) GetOwnCopy() bool {
 	if x != nil {
 		return x.OwnCopy
+	}
+	return false
+}
+
+func (x *GetRequest) GetTrim() bool {
+	if x != nil {
+		return x.Trim
 	}
 	return false
 }
@@ -694,7 +702,9 @@ type GetReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Off           uint32                 `protobuf:"varint,1,opt,name=off,proto3" json:"off,omitempty"` // offset of data in the blob
 	Sums          []uint32               `protobuf:"fixed32,2,rep,packed,name=sums,proto3" json:"sums,omitempty"`
-	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"` // must stay the last field; see the codec in blobrpc
+	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`                        // the codec in blobrpc sends this field last
+	HeadSum       uint32                 `protobuf:"fixed32,4,opt,name=head_sum,json=headSum,proto3" json:"head_sum,omitempty"` // checksum of the bytes that were trimmed from the first chunk
+	TailSum       uint32                 `protobuf:"fixed32,5,opt,name=tail_sum,json=tailSum,proto3" json:"tail_sum,omitempty"` // and from the last chunk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -748,6 +758,20 @@ func (x *GetReply) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *GetReply) GetHeadSum() uint32 {
+	if x != nil {
+		return x.HeadSum
+	}
+	return 0
+}
+
+func (x *GetReply) GetTailSum() uint32 {
+	if x != nil {
+		return x.TailSum
+	}
+	return 0
 }
 
 type ListRequest struct {
@@ -1047,7 +1071,7 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x03(\v2\x13.dfs.blob.v1.BlobIDR\x03ids\"H\n" +
 	"\x0fCompressRequest\x12%\n" +
 	"\x03ids\x18\x01 \x03(\v2\x13.dfs.blob.v1.BlobIDR\x03ids\x12\x0e\n" +
-	"\x02on\x18\x02 \x01(\bR\x02on\"\xc0\x01\n" +
+	"\x02on\x18\x02 \x01(\bR\x02on\"\xd4\x01\n" +
 	"\n" +
 	"GetRequest\x12#\n" +
 	"\x02id\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x16\n" +
@@ -1056,17 +1080,20 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x03off\x18\x04 \x01(\rR\x03off\x12\f\n" +
 	"\x01n\x18\x05 \x01(\rR\x01n\x12(\n" +
 	"\x05claim\x18\x06 \x01(\v2\x12.dfs.blob.v1.ClaimR\x05claim\x12\x19\n" +
-	"\bown_copy\x18\a \x01(\bR\aownCopy\"q\n" +
+	"\bown_copy\x18\a \x01(\bR\aownCopy\x12\x12\n" +
+	"\x04trim\x18\b \x01(\bR\x04trim\"q\n" +
 	"\x05Claim\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03ino\x18\x03 \x01(\x04R\x03ino\x12\x10\n" +
 	"\x03off\x18\x04 \x01(\x04R\x03off\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"D\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"z\n" +
 	"\bGetReply\x12\x10\n" +
 	"\x03off\x18\x01 \x01(\rR\x03off\x12\x12\n" +
 	"\x04sums\x18\x02 \x03(\aR\x04sums\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"f\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x19\n" +
+	"\bhead_sum\x18\x04 \x01(\aR\aheadSum\x12\x19\n" +
+	"\btail_sum\x18\x05 \x01(\aR\atailSum\"f\n" +
 	"\vListRequest\x12)\n" +
 	"\x05after\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x05after\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +

@@ -135,7 +135,7 @@ func inParts[T any](ctx context.Context, c *Client, what string, items []T, call
 // Get implements blob.Store. It does not check the bytes: the caller does, with Range.VerifyFor.
 func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	req := &blobpb.GetRequest{Id: IDToPB(info.ID), Length: info.Length, Sum: info.Sum, Off: off, N: n,
-		OwnCopy: blob.WantsOwnCopy(ctx)}
+		OwnCopy: blob.WantsOwnCopy(ctx), Trim: blob.WantsTrim(ctx)}
 	if ref, ok := blob.FileRefOf(ctx); ok {
 		req.Claim = FileRefToPB(ref)
 	}
@@ -143,7 +143,7 @@ func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*bl
 	if err != nil {
 		return nil, c.callError("get blob "+info.ID.String(), err)
 	}
-	return &blob.Range{Off: reply.Off, Data: reply.Data, Sums: reply.Sums}, nil
+	return &blob.Range{Off: reply.Off, Data: reply.Data, Sums: reply.Sums, HeadSum: reply.HeadSum, TailSum: reply.TailSum}, nil
 }
 
 // List implements blob.Store.

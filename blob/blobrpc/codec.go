@@ -21,7 +21,7 @@ func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2("proto")} }
 
 type codec struct{ encoding.CodecV2 }
 
-// Numbers of the data fields in blob.proto. Each is the last field of its message.
+// Numbers of the data fields in blob.proto. Marshal puts each at the end of its message.
 const (
 	stageDataField = protowire.Number(4)
 	getDataField   = protowire.Number(3)
@@ -33,7 +33,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return appendData(m.req, stageDataField, m.buffers())
 	case *blobpb.GetReply:
 		data := m.Data // belongs to the server, which uses it for nothing else
-		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums}, getDataField,
+		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums, HeadSum: m.HeadSum, TailSum: m.TailSum}, getDataField,
 			mem.BufferSlice{mem.NewBuffer(&data, &buffers.Shared)})
 	}
 	return c.CodecV2.Marshal(v)

@@ -174,7 +174,7 @@ func (s *Server) Get(ctx context.Context, req *blobpb.GetRequest) (*blobpb.GetRe
 		if err != nil {
 			return nil, err
 		}
-		return &blobpb.GetReply{Off: r.Off, Sums: r.Sums, Data: r.Data}, nil
+		return &blobpb.GetReply{Off: r.Off, Sums: r.Sums, Data: r.Data, HeadSum: r.HeadSum, TailSum: r.TailSum}, nil
 	})
 }
 
@@ -187,7 +187,11 @@ func (s *Server) get(ctx context.Context, info *fs.BlobInfo, req *blobpb.GetRequ
 		}
 	}
 	if recorded == nil {
-		return s.read(ctx, info, req)
+		r, err := s.read(ctx, info, req)
+		if err == nil && req.Trim {
+			r.Trim(req.Off, req.N)
+		}
+		return r, err
 	}
 	if err := blob.CheckRange(recorded, req.Off, req.N); err != nil {
 		return nil, fmt.Errorf("get: %w", err)

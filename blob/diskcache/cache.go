@@ -112,7 +112,8 @@ func (c *Cache) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blo
 		return r, nil
 	}
 	c.misses.Add(1)
-	r, err := c.Blobs.Get(ctx, info, off, n)
+	from, to := blob.Cover(info.Length, off, n) // the cache keeps whole chunks, so the reply must not be trimmed
+	r, err := c.Blobs.Get(ctx, info, from, to-from)
 	if err == nil {
 		c.enqueue(info, r)
 	}

@@ -199,3 +199,27 @@ func TestCache_IsNotUsedForPartsOfBlobs(t *testing.T) {
 		t.Error("the answer came from the cache")
 	}
 }
+
+// trimming trims its replies, as a storage node does if the reader allows it.
+type trimming struct{ Blobs }
+
+func (s trimming) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
+	r, err := s.Blobs.Get(ctx, info, off, n)
+	if err == nil {
+		r.Trim(off, n)
+	}
+	return r, err
+}
+
+func TestNodeThatTrims_StillFillsTheCacheWithWholeChunks(t *testing.T) {
+	w := newWorld(t, 400_000)
+	c := w.open(1 << 30)
+	c.Blobs = trimming{w.src}
+	w.read(c, 0, 100_000, 110_000)
+	if err := c.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if w.read(w.open(1<<30), 0, blob.ChunkSize, 3*blob.ChunkSize) {
+		t.Error("the chunks were not cached")
+	}
+}
