@@ -44,6 +44,8 @@ type world struct {
 	store *memstore.Store
 	wrap  func(fs.Meta) fs.Meta // if not nil, it wraps the connection of the next mounts to meta
 	votes func() []fs.NodeID    // if not nil, these nodes seem to store the blobs of the next mounts
+
+	wrapBlobs func(Blobs) Blobs // like wrap, for store
 }
 
 func newWorld(t testing.TB, cfg memleader.Config) *world {
@@ -173,6 +175,9 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 	var blobs Blobs = faultyBlobs{w.store, sw.at}
 	if w.votes != nil {
 		blobs = voting{blobs, w.votes}
+	}
+	if w.wrapBlobs != nil {
+		blobs = w.wrapBlobs(blobs)
 	}
 	f, err := New(ctxT(t), cfg, line, blobs)
 	if err != nil {

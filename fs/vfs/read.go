@@ -18,9 +18,6 @@ const (
 	readTries = 3
 	// locateWait is for how long a read waits for the leader to say again where bytes are.
 	locateWait = time.Second
-	// smallFile is the size up to which the neighbours of a file in its blob are read together with
-	// it.
-	smallFile = 256 << 10
 )
 
 // Read fills p from off on and returns the number of bytes. It is less than len(p) only at the end
@@ -47,7 +44,7 @@ func (h *Handle) read(ctx context.Context, p []byte, off uint64, l *blobreader.L
 		return 0, err
 	}
 	h.noteRead()
-	if k > 0 && h.flags&OpenNoReadAhead == 0 && h.f.cfg.ReadAhead > 0 {
+	if k > 0 && h.readsAhead() {
 		h.readAhead(off, uint64(k))
 	}
 	return k, nil
@@ -86,6 +83,9 @@ func (h *Handle) readOnce(ctx context.Context, p []byte, off uint64, l *blobread
 		if !located && h.locateAgain(ctx, plan.pieces) {
 			located = true
 			continue
+		}
+		if off == 0 && done == 0 && h.readsAhead() {
+			h.f.reader.PrefetchNeighbours(plan.pieces)
 		}
 		if err := h.f.reader.Fill(ctx, p[done:], off+uint64(done), plan.pieces, l); err != nil {
 			return 0, err
@@ -182,15 +182,12 @@ func (h *Handle) locateAgain(ctx context.Context, pieces []blobreader.Piece) boo
 	return err == nil
 }
 
+func (h *Handle) readsAhead() bool { return h.flags&OpenNoReadAhead == 0 && h.f.cfg.ReadAhead > 0 }
+
 // readAhead starts to fetch data that the reader will probably want after a read of length bytes at
 // off. It does not wait.
 func (h *Handle) readAhead(off, length uint64) {
 	f := h.f
-	if whole := (fs.Range{To: smallFile}); off == 0 {
-		if layout, _, _ := f.cache.Layout(h.Ino(), whole); layout != nil && layout.Attr.Size <= smallFile {
-			f.reader.PrefetchNeighbours(blobreader.Pieces(layout, whole))
-		}
-	}
 	var next fs.Range
 	if next.From, next.To = h.ahead.Next(off, length, uint64(f.cfg.ReadAhead)); next.From < next.To {
 		if layout, _, _ := f.cache.Layout(h.Ino(), next); layout != nil {

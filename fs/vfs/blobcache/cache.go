@@ -3,6 +3,8 @@ package blobcache
 import (
 	"container/list"
 	"context"
+	"slices"
+	"sort"
 	"sync"
 
 	"dfs/blob"
@@ -17,9 +19,19 @@ type Want struct {
 	Info     *fs.BlobInfo
 	From, To uint32
 	// File is set for a session that may read only the bytes of its own files: it says which file
-	// maps the byte at From. Then the range [From, To) is fetched as it is. Otherwise it is
-	// extended to whole chunks.
+	// maps the byte at From.
 	File *blob.FileRef
+	// With Exact or File, the range [From, To) is fetched as it is. Otherwise it is extended to whole
+	// chunks.
+	Exact bool
+}
+
+// span returns the range to fetch.
+func (w *Want) span() (from, to uint32) {
+	if w.Exact || w.File != nil {
+		return w.From, w.To
+	}
+	return blob.Cover(w.Info.Length, w.From, w.To-w.From)
 }
 
 // Cache keeps parts of blobs. Its methods may be called from any goroutine.
@@ -28,15 +40,9 @@ type Cache struct {
 	fetch func(Want, *Part)
 
 	mu   sync.Mutex
-	have map[chunk]*Part
-	lru  *list.List // of *Part with data, the least recently used in front
-	size int64      // bytes of their data
-}
-
-// chunk is a chunk of a blob, or a part of one if it was fetched with a FileRef.
-type chunk struct {
-	blob     fs.BlobID
-	from, to uint32
+	have map[fs.BlobID][]*Part // in the order of their offsets; they do not overlap
+	lru  *list.List            // of *Part with data, the least recently used in front
+	size int64                 // bytes of their data
 }
 
 // Part is a run of a blob's bytes. It is filled once. Readers may use its data even after it has
@@ -49,43 +55,34 @@ type Part struct {
 	data  []byte
 	err   error
 
-	chunks []chunk       // that lead to this part in Cache.have
-	place  *list.Element // guarded by Cache.mu
+	place *list.Element // guarded by Cache.mu
 }
 
 // New returns an empty cache of at most max bytes. If a part is missing, the cache calls fetch.
 // That must return at once, and call Fill when it has the data.
 func New(max int64, fetch func(Want, *Part)) *Cache {
-	return &Cache{max: max, fetch: fetch, have: map[chunk]*Part{}, lru: list.New()}
+	return &Cache{max: max, fetch: fetch, have: map[fs.BlobID][]*Part{}, lru: list.New()}
 }
 
 // Start returns the parts that cover what is wanted, in order, and has missing ones fetched.
 func (c *Cache) Start(w Want) (parts []*Part) {
-	if w.File == nil {
-		w.From, w.To = blob.Cover(w.Info.Length, w.From, w.To-w.From)
-	}
 	var missing []*Part
+	from, to := w.span()
 	c.mu.Lock()
-	for from := w.From; from < w.To; {
-		to := w.chunkEnd(from)
-		key := chunk{w.Info.ID, from, to}
-		p := c.have[key]
-		if p == nil {
-			if k := len(missing) - 1; k >= 0 && missing[k].To == from && to-missing[k].From <= fetchMax {
-				p = missing[k]
-			} else {
-				p = &Part{Blob: w.Info.ID, From: from, ready: make(chan struct{})}
-				missing = append(missing, p)
+	have := c.have[w.Info.ID]
+	for i := firstBehind(have, from); from < to; i++ {
+		if i == len(have) || have[i].From > from {
+			p := &Part{Blob: w.Info.ID, From: from, To: min(to, from/blob.ChunkSize*blob.ChunkSize+fetchMax),
+				ready: make(chan struct{})}
+			if i < len(have) {
+				p.To = min(p.To, have[i].From)
 			}
-			p.To, p.chunks = to, append(p.chunks, key)
-			c.have[key] = p
-		} else if p.place != nil {
-			c.lru.MoveToBack(p.place)
+			have, missing = slices.Insert(have, i, p), append(missing, p)
+			c.have[p.Blob] = have
+		} else if have[i].place != nil {
+			c.lru.MoveToBack(have[i].place)
 		}
-		if k := len(parts); k == 0 || parts[k-1] != p {
-			parts = append(parts, p)
-		}
-		from = to
+		parts, from = append(parts, have[i]), have[i].To
 	}
 	c.mu.Unlock()
 	for _, p := range missing {
@@ -96,23 +93,23 @@ func (c *Cache) Start(w Want) (parts []*Part) {
 
 // Has reports whether the cache has all of what is wanted, or is fetching it.
 func (c *Cache) Has(w Want) bool {
-	if w.File == nil {
-		w.From, w.To = blob.Cover(w.Info.Length, w.From, w.To-w.From)
-	}
+	from, to := w.span()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for from := w.From; from < w.To; {
-		to := w.chunkEnd(from)
-		if c.have[chunk{w.Info.ID, from, to}] == nil {
+	have := c.have[w.Info.ID]
+	for i := firstBehind(have, from); from < to; i++ {
+		if i == len(have) || have[i].From > from {
 			return false
 		}
-		from = to
+		from = have[i].To
 	}
 	return true
 }
 
-// chunkEnd returns the end of the part of a chunk that begins at an offset.
-func (w *Want) chunkEnd(from uint32) uint32 { return min((from/blob.ChunkSize+1)*blob.ChunkSize, w.To) }
+// firstBehind returns the index of the first part that ends behind an offset.
+func firstBehind(parts []*Part, off uint32) int {
+	return sort.Search(len(parts), func(i int) bool { return parts[i].To > off })
+}
 
 func (w Want) cut(from, to uint32) Want {
 	if w.File != nil {
@@ -146,10 +143,13 @@ func (c *Cache) Fill(p *Part, data []byte, err error) {
 
 // forget removes a part from have; mu is held.
 func (c *Cache) forget(p *Part) {
-	for _, key := range p.chunks {
-		if c.have[key] == p {
-			delete(c.have, key)
-		}
+	have := c.have[p.Blob]
+	switch i := firstBehind(have, p.From); {
+	case i == len(have) || have[i] != p: // Put or Clear has removed it
+	case len(have) == 1:
+		delete(c.have, p.Blob)
+	default:
+		c.have[p.Blob] = slices.Delete(have, i, i+1)
 	}
 }
 
@@ -157,11 +157,7 @@ func (c *Cache) forget(p *Part) {
 func (c *Cache) Put(id fs.BlobID, data []byte) {
 	p := &Part{Blob: id, To: uint32(len(data)), ready: make(chan struct{})}
 	c.mu.Lock()
-	for from := uint32(0); from < p.To; from += blob.ChunkSize {
-		key := chunk{id, from, min(from+blob.ChunkSize, p.To)}
-		p.chunks = append(p.chunks, key)
-		c.have[key] = p
-	}
+	c.have[id] = []*Part{p}
 	c.mu.Unlock()
 	c.Fill(p, data, nil)
 }

@@ -101,7 +101,7 @@ func TestCache_FetchesNoMoreThanTheFileHas(t *testing.T) {
 	s.Start(Want{Info: &s.info, From: 70_000, To: 70_100, File: file})
 	s.Start(Want{Info: &s.info, From: 60_000, To: 70_050, File: file})
 	if len(s.got) != 2 || s.got[0].From != 70_000 || s.got[0].To != 70_100 || s.got[1].From != 60_000 ||
-		s.got[1].To != 70_050 || s.got[1].File.Off != 1000 {
+		s.got[1].To != 70_000 || s.got[1].File.Off != 1000 {
 		t.Errorf("fetched %+v", s.got)
 	}
 }

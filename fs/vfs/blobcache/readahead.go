@@ -3,19 +3,25 @@ package blobcache
 import "sync"
 
 const (
-	// reorderMax is how far out of order the reads of one sequential reader arrive, bytes: the
-	// kernel sends several at once.
-	reorderMax = 2 << 20
-	windowMin  = 1 << 20
+	// reorderMax is how far out of order the reads of one sequential reader end, bytes: the kernel
+	// sends several at once.
+	reorderMax = 4 << 20
+	// windowGrowth is how many bytes are read ahead for each byte of a run.
+	windowGrowth = 4
 )
 
-// ReadAhead guesses what a reader of a file will read next. The window grows while the reads are
-// sequential. The zero value is ready; it may be used from any goroutine.
+// ReadAhead guesses what a reader of a file will read next. The window grows with the bytes of a
+// run of sequential reads, and shrinks with those that the reader skips. When the reader jumps, what
+// was read ahead is lost. So the next run gets a window only when it has become longer than the
+// last one, or than the limit: a program that reads records at random fetches only these.
+//
+// The zero value is ready; it may be used from any goroutine.
 type ReadAhead struct {
-	mu     sync.Mutex
-	next   uint64 // where a sequential read would continue
-	window uint64 // how far to read ahead, bytes; 0: the reads are not sequential
-	ahead  uint64 // the end of what has been asked for
+	mu      sync.Mutex
+	next    uint64 // where a sequential read would continue
+	run     uint64 // bytes read since the last jump, less those skipped; at most twice the limit
+	lastRun uint64 // run before the last jump; at most the limit
+	ahead   uint64 // the end of what has been asked for
 }
 
 // Next is told of a read of n bytes at an offset. It returns the range to read ahead, at most limit
@@ -23,18 +29,18 @@ type ReadAhead struct {
 func (r *ReadAhead) Next(off, n, limit uint64) (from, to uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch {
-	case off == 0 && r.next == 0:
-		r.window = min(windowMin, limit)
-	case off+reorderMax < r.next || off > r.next+reorderMax:
-		r.next, r.window, r.ahead = off+n, 0, 0
+	if off+reorderMax < r.next || off > r.next+reorderMax {
+		r.next, r.run, r.lastRun, r.ahead = off+n, n, min(r.run, limit), 0
 		return 0, 0
-	default:
-		r.window = min(max(2*r.window, windowMin), limit)
 	}
-	r.next = max(r.next, off+n)
-	from, to = max(r.ahead, r.next), r.next+r.window
-	if to < from+r.window/2 {
+	skipped := max(off, r.next) - r.next
+	r.next, r.run = max(r.next, off+n), min(r.run-min(skipped, r.run)+n, 2*limit)
+	if skipped > n || r.run <= r.lastRun {
+		return 0, 0
+	}
+	window := min(windowGrowth*(r.run-r.lastRun), limit)
+	from, to = max(r.ahead, r.next), r.next+window
+	if to < from+window/2 {
 		return 0, 0 // enough is on its way
 	}
 	r.ahead = to

@@ -6,9 +6,12 @@
 package blobreader
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"dfs/blob"
 	"dfs/fs"
@@ -19,8 +22,9 @@ import (
 )
 
 const (
-	// fetchesMax is how many ranges are fetched at the same time.
-	fetchesMax = 16
+	// fetchingBytesMax and fetchesMax bound the ranges that are fetched at the same time.
+	fetchingBytesMax = 16 << 20
+	fetchesMax       = 128
 	// fetchTries is how often a fetch is tried. Each time the store asks several nodes.
 	fetchTries = 3
 )
@@ -42,14 +46,15 @@ type Config struct {
 
 // Reader reads for one mount. Its methods may be called from any goroutine.
 type Reader struct {
-	cfg     Config
-	cache   *blobcache.Cache
-	fetches chan struct{} // a token for each fetch that runs
+	cfg        Config
+	cache      *blobcache.Cache
+	neighbours blobcache.Neighbours
+	fetching   *semaphore.Weighted // bytes
 }
 
 // New returns a Reader with an empty cache.
 func New(cfg Config) *Reader {
-	r := &Reader{cfg: cfg, fetches: make(chan struct{}, fetchesMax)}
+	r := &Reader{cfg: cfg, fetching: semaphore.NewWeighted(fetchingBytesMax)}
 	r.cache = blobcache.New(cfg.CacheBytes, r.fetch)
 	return r
 }
@@ -106,20 +111,26 @@ func (r *Reader) Prefetch(pieces []Piece) {
 	}
 }
 
-// neighbourBytes is how much of a blob PrefetchNeighbours reads.
-const neighbourBytes = 1 << 20
+// smallFile is the size up to which a file may be fetched with its neighbours, bytes.
+const smallFile = 256 << 10
 
-// PrefetchNeighbours starts to fetch what surrounds pieces in their blobs: files that were written
-// together are often read together. A session that may read only its own files does not get the
-// neighbours.
+// PrefetchNeighbours is called before the first pieces of a file are read. If the file is small, it
+// may start to fetch what surrounds the pieces in their blobs: files that were written together are
+// often read together. A session that may read only its own files does not get the neighbours.
 func (r *Reader) PrefetchNeighbours(pieces []Piece) {
 	if s := r.cfg.Session(); s == nil || s.NeedsFileRef {
 		return
 	}
+	var last fs.BlobID // several pieces in one blob are no sign of a walk
 	for i := range pieces {
-		if e := &pieces[i]; !e.Inline() && e.Len < uint64(e.Info.Length) {
-			from := uint32(e.BlobOff) / neighbourBytes * neighbourBytes
-			r.cache.Start(blobcache.Want{Info: &e.Info, From: from, To: min(from+neighbourBytes, e.Info.Length)})
+		e := &pieces[i]
+		if e.Inline() || !e.isInBlob() || e.fileSize > smallFile || e.whole.Len >= uint64(e.Info.Length) || e.Blob == last {
+			continue
+		}
+		last = e.Blob
+		if from, to := r.neighbours.Next(&e.Info, uint32(e.whole.BlobOff), uint32(e.whole.Len)); from < to {
+			r.Prefetch(pieces[i : i+1]) // by itself, so that the reader does not wait for the neighbours
+			r.cache.Start(blobcache.Want{Info: &e.Info, From: from, To: to})
 		}
 	}
 }
@@ -141,14 +152,15 @@ func (r *Reader) fetch(w blobcache.Want, p *blobcache.Part) {
 func (r *Reader) fetchRange(ctx context.Context, w blobcache.Want) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
-	select {
-	case r.fetches <- struct{}{}:
-		defer func() { <-r.fetches }()
-	case <-ctx.Done():
-		return nil, fs.Unavailable(ctx.Err())
+	weight := max(int64(w.To-w.From), fetchingBytesMax/fetchesMax)
+	if err := r.fetching.Acquire(ctx, weight); err != nil {
+		return nil, fs.Unavailable(err)
 	}
+	defer r.fetching.Release(weight)
 	if w.File != nil {
 		ctx = blob.WithFileRef(ctx, *w.File)
+	} else {
+		ctx = blob.WithTrim(ctx)
 	}
 	wait := retry.Backoff{Min: 10 * time.Millisecond, Max: 500 * time.Millisecond}
 	for try := 1; ; try++ {
@@ -173,7 +185,11 @@ func (r *Reader) get(ctx context.Context, w blobcache.Want) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return got.VerifyFor(ctx, w.Info, w.From, w.To-w.From)
+	data, err := got.VerifyFor(ctx, w.Info, w.From, w.To-w.From)
+	if len(data) < len(got.Data) {
+		data = bytes.Clone(data) // the cache would keep the whole chunks alive, and not count them
+	}
+	return data, err
 }
 
 // Piece is a part of a file that one extent maps.
@@ -181,8 +197,10 @@ type Piece struct {
 	fs.Extent
 	Info fs.BlobInfo // none if the data is inline
 
+	whole    fs.Extent // the extent that the piece is a part of
+	fileSize uint64
+
 	// A session that may read only its own files needs these, too.
-	whole fs.Extent // the extent that the piece is a part of
 	ino   fs.Ino
 	index uint64 // the Raft index of a state in which the extent is the file's
 }
@@ -193,7 +211,7 @@ func Pieces(l *fs.Layout, r fs.Range) (list []Piece) {
 		if e.End() <= r.From || e.Off >= r.To {
 			continue
 		}
-		p := Piece{Extent: e.Slice(r.From, r.To), whole: e, ino: l.Attr.Ino, index: l.Index}
+		p := Piece{Extent: e.Slice(r.From, r.To), whole: e, fileSize: l.Attr.Size, ino: l.Attr.Ino, index: l.Index}
 		for n := range l.Blobs {
 			if l.Blobs[n].ID == e.Blob {
 				p.Info = l.Blobs[n]
@@ -206,14 +224,23 @@ func Pieces(l *fs.Layout, r fs.Range) (list []Piece) {
 
 func (p *Piece) isInBlob() bool { return p.BlobOff+p.Len <= uint64(p.Info.Length) }
 
-// want returns what to fetch for a piece. A session that may read only its own files names the
-// file, and gets all of the chunks that the extent maps. s may be nil.
+// want returns what to fetch for a piece: the chunks that cover it, because the file's next bytes
+// are probably there. But what lies before the file's first byte or behind its last one belongs to
+// other files. A session that may read only its own files names the file, and gets no more than the
+// extent maps. s may be nil.
 func (p *Piece) want(s *session.Session) blobcache.Want {
-	w := blobcache.Want{Info: &p.Info, From: uint32(p.BlobOff), To: uint32(p.BlobOff + p.Len)}
-	if s != nil && s.NeedsFileRef {
-		whole := &p.whole
-		from, to := blob.Cover(p.Info.Length, w.From, w.To-w.From)
-		w.From, w.To = max(from, uint32(whole.BlobOff)), min(to, uint32(whole.BlobOff+whole.Len))
+	w, whole, restricted := blobcache.Want{Info: &p.Info, Exact: true}, &p.whole, s != nil && s.NeedsFileRef
+	w.From, w.To = blob.Cover(p.Info.Length, uint32(p.BlobOff), uint32(p.Len))
+	if whole.Len == 0 { // the piece is not from Pieces
+		return w
+	}
+	if restricted || whole.Off == 0 {
+		w.From = max(w.From, uint32(whole.BlobOff))
+	}
+	if restricted || whole.End() == p.fileSize {
+		w.To = min(w.To, uint32(whole.BlobOff+whole.Len))
+	}
+	if restricted {
 		w.File = &blob.FileRef{Session: s.ID, Epoch: s.Epoch, Ino: p.ino, Index: p.index,
 			Off: whole.Off + uint64(w.From) - whole.BlobOff}
 	}
