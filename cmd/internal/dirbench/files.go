@@ -2,9 +2,9 @@ package dirbench
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -35,7 +35,10 @@ func (b *bench) files() error {
 			{"create", func(path string) error { return os.WriteFile(path, nil, 0o644) }},
 			{coldStat, func(path string) error { _, err := os.Stat(path); return err }},
 			{"write 4 KiB", func(path string) error { return os.WriteFile(path, data, 0o644) }},
-			{"read 4 KiB", func(path string) error { _, err := os.ReadFile(path); return err }},
+			{"read 4 KiB", func(path string) error {
+				got, err := os.ReadFile(path)
+				return cmp.Or(err, checkData(path, got, data))
+			}},
 			{"rename", func(path string) error { return os.Rename(path, path+"+") }},
 			{"unlink", func(path string) error { return os.Remove(path + "+") }},
 		} {
@@ -87,12 +90,35 @@ func (b *bench) sync() error {
 	})
 }
 
+// pattern is the content of the large file: random bytes that repeat, but not from chunk to chunk.
+type pattern []byte
+
+const patternPeriod = chunk - 1
+
+func newPattern() pattern {
+	period := make([]byte, patternPeriod)
+	for i := range period {
+		period[i] = byte(rand.Uint32())
+	}
+	return bytes.Repeat(period, 3)
+}
+
+// at returns the n bytes at an offset of the file, at most a chunk.
+func (p pattern) at(off int64, n int) []byte { return p[off%patternPeriod:][:n] }
+
+// read fills the buffer from an offset of the file, and checks its last block. To compare all of a
+// chunk would slow down reads from the kernel's cache.
+func (p pattern) read(f *os.File, buffer []byte, off int64) error {
+	if _, err := f.ReadAt(buffer, off); err != nil {
+		return err
+	}
+	last := len(buffer) - block
+	return checkData(f.Name(), buffer[last:], p.at(off+int64(last), block))
+}
+
 func (b *bench) large() error {
 	path, mib := filepath.Join(b.dir, "large"), float64(b.FileBytes)/(1<<20)
-	data := make([]byte, chunk)
-	for i := range data {
-		data[i] = byte(rand.Uint32())
-	}
+	data := newPattern()
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -100,8 +126,7 @@ func (b *bench) large() error {
 	defer f.Close()
 	err = b.once("write in order, fsync", "MiB/s", mib, func() error {
 		for off := int64(0); off < b.FileBytes; off += chunk {
-			data[0]++
-			if _, err := f.Write(data); err != nil {
+			if _, err := f.Write(data.at(off, chunk)); err != nil {
 				return err
 			}
 		}
@@ -117,8 +142,11 @@ func (b *bench) large() error {
 	defer r.Close()
 	dropCaches()
 	for _, name := range []string{"read in order, cold", "read in order, warm"} {
-		err := b.once(name, "MiB/s", mib, func() error {
-			_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, io.NewSectionReader(r, 0, b.FileBytes), data)
+		err := b.once(name, "MiB/s", mib, func() (err error) {
+			buffer := make([]byte, chunk)
+			for off := int64(0); off < b.FileBytes && err == nil; off += chunk {
+				err = data.read(r, buffer, off)
+			}
 			return err
 		})
 		if err != nil {
@@ -129,8 +157,7 @@ func (b *bench) large() error {
 	for _, threads := range []int{1, 16} {
 		dropCaches()
 		err := b.threads("read 4 KiB at random", threads, 0, func(int, int) error {
-			_, err := r.ReadAt(make([]byte, block), at())
-			return err
+			return data.read(r, make([]byte, block), at())
 		})
 		if err != nil {
 			return err
@@ -139,7 +166,7 @@ func (b *bench) large() error {
 	n := 0
 	began := time.Now()
 	for time.Since(began) < b.Duration {
-		if _, err := f.WriteAt(data[:block], at()); err != nil {
+		if _, err := f.WriteAt(data.at(0, block), at()); err != nil {
 			return err
 		}
 		n++

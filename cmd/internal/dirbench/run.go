@@ -1,6 +1,7 @@
 package dirbench
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -74,9 +75,31 @@ func (b *bench) once(name, unit string, n float64, work func() error) error {
 	return nil
 }
 
+// errWrong means that the filesystem has returned something else than it was given.
+var errWrong = errors.New("wrong result")
+
+// checkCount returns an error unless a count is as expected.
+func checkCount(what string, got, want int64) error {
+	if got != want {
+		return fmt.Errorf("%w: %d %s instead of %d", errWrong, got, what, want)
+	}
+	return nil
+}
+
+// checkData returns an error unless a file has returned the expected data.
+func checkData(path string, got, want []byte) error {
+	if !bytes.Equal(got, want) {
+		return fmt.Errorf("%w: %s has other bytes than were written", errWrong, path)
+	}
+	return nil
+}
+
 // dropCaches empties the kernel's cache, so that the next reads come from the filesystem. Only root
 // can do that. If another user runs the program, the data of the "cold" reads may still be cached.
 func dropCaches() {
+	if os.Geteuid() != 0 {
+		return
+	}
 	unix.Sync()
 	_ = os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0)
 }

@@ -1,7 +1,9 @@
 package dirbench
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -38,5 +40,26 @@ func TestRun_OnlyTheChosenGroup(t *testing.T) {
 	})
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+func TestRun_NoticesFilesThatWereDamagedAfterWriting(t *testing.T) {
+	for _, c := range []struct{ group, after, files string }{
+		{"tree", "unpack", "*/tree/*/*/file0.txt"},
+		{"files", "write 4 KiB", "*/1/0/0"},
+		{"large", "write in order, fsync", "*/large"},
+	} {
+		o := Options{Dir: t.TempDir(), Groups: []string{c.group}, Files: 1, FileBytes: chunk}
+		err := Run(t.Context(), o, func(r Result) {
+			paths, _ := filepath.Glob(filepath.Join(o.Dir, c.files))
+			if r.Name == c.after && len(paths) == 1 {
+				if err := os.WriteFile(paths[0], make([]byte, chunk), 0o644); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		if !errors.Is(err, errWrong) {
+			t.Errorf("%s: got %v", c.group, err)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package dirbench
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -50,26 +51,45 @@ func walk(root string, fn func(path string, e fs.DirEntry) error) error {
 	})
 }
 
-func readTree(root string) error {
-	return walk(root, func(path string, e fs.DirEntry) error {
-		if !e.Type().IsRegular() {
-			return nil
+// checkTree calls size for each file of the tree, and checks the number of files and their total size.
+func (b *bench) checkTree(root string, size func(path string, e fs.DirEntry) (int64, error)) error {
+	var files, total, want int64
+	err := walk(root, func(path string, e fs.DirEntry) error {
+		n, err := size(path, e)
+		if e.Type().IsRegular() {
+			files, total = files+1, total+n
 		}
-		f, err := os.Open(path)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		_, err = io.Copy(io.Discard, f)
 		return err
 	})
+	for i := range b.Files {
+		want += int64(treeSizes[i%len(treeSizes)])
+	}
+	return cmp.Or(err, checkCount("files", files, int64(b.Files)), checkCount("bytes", total, want))
+}
+
+func listedSize(_ string, e fs.DirEntry) (int64, error) {
+	info, err := e.Info()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+func readSize(path string, e fs.DirEntry) (int64, error) {
+	if !e.Type().IsRegular() {
+		return 0, nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return io.Copy(io.Discard, f)
 }
 
 func (b *bench) tree() error {
 	root, n := filepath.Join(b.dir, "tree"), float64(b.Files)
-	list := func() error {
-		return walk(root, func(_ string, e fs.DirEntry) error { _, err := e.Info(); return err })
-	}
+	list := func() error { return b.checkTree(root, listedSize) }
 	if err := b.once("unpack", "files/s", n, func() error { return b.unpack(root) }); err != nil {
 		return err
 	}
@@ -78,7 +98,7 @@ func (b *bench) tree() error {
 	}
 	dropCaches()
 	for _, name := range []string{"read, cold", "read, warm"} {
-		if err := b.once(name, "files/s", n, func() error { return readTree(root) }); err != nil {
+		if err := b.once(name, "files/s", n, func() error { return b.checkTree(root, readSize) }); err != nil {
 			return err
 		}
 	}
