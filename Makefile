@@ -132,9 +132,10 @@ vet:
 staticcheck:
 	$(STATICCHECK) ./...
 
-# Other filesystems to measure: make bench SYSTEMS="gluster=/mnt/gluster nfs=/mnt/nfs"
-bench: build ## dfs beside the local disk and a pass-through mount; takes some minutes and writes a plot
-	go run ./test/bench/compare -plot test/bench/results.svg $(SYSTEMS)
+# A part of it, and more systems: make bench BENCH="-settings one,three" SYSTEMS="old=../old/bin nfs=/mnt/a,/mnt/b,/mnt/c"
+bench: build ## dfs beside other filesystems: one mount, three, and as root simulated networks; BENCH=-help lists the flags
+	go build -o bin/compare ./test/bench/compare
+	bin/compare -json bin/bench.json -plot bin/bench.svg $(BENCH) $(SYSTEMS)
 
 microbench: ## benchmarks of single packages
 	go test -run '^$$' -bench . -benchtime 2s $$(go list ./... | grep -v /test/bench)

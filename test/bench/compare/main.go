@@ -1,127 +1,132 @@
-// Command compare measures this version of dfs beside other filesystems: the local disk, go-fuse's
-// loopback example on it, and any others that are given as NAME=DIRECTORY. A filesystem that should
-// have the machine for itself can be measured before: NAME=FILE takes what "dfs bench --json" printed.
-// It prints a table, and writes a plot for docs/benchmarks.md. "make bench" runs it.
+// Command compare measures dfs beside other filesystems: with one mount, with three, and on simulated
+// networks. "make bench" runs it, in the root of the repository. ../DESIGN.md has the method.
 //
-// dfs is the demo: three nodes and a mount on one machine, with three replicas. So its nodes, the mount
-// and the workload share the processors.
+// It starts the clusters itself, and lets the systems take turns at each workload. It prints tables
+// in Markdown, and writes the raw results and a plot. Progress goes to standard error.
 //
-// Each group of workloads runs on all systems before the next one, so that all of them meet the same
-// moods of the machine. The table has medians of several rounds.
+// The exit code is 1 if a workload has failed or the run was interrupted, and 2 after wrong usage.
 package main
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/json"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"log"
 	"os"
-	"os/exec"
+	"os/signal"
+	"runtime"
 	"strings"
+	"syscall"
+	"time"
+
+	"dfs/test/bench/internal/report"
+	"dfs/test/bench/internal/testbed"
+	"dfs/test/bench/internal/workload"
 )
 
-// result is a line of "dfs bench --json".
-type result struct {
-	Group, Name, Unit string
-	Rate              float64
+// config is the command line.
+type config struct {
+	settings, systems, workloads list // empty: all
+	reports                      list
+	rounds                       int
+	options                      workload.Options
+	programs, dir                string
+	json, plot                   string
+	peers                        []string
 }
 
-func main() {
-	plot := flag.String("plot", "", "write a plot to this SVG file")
-	extra := flag.String("flags", "", "flags for dfs bench, such as \"--files 500 --only tree\"")
-	rounds := flag.Int("rounds", 3, "how often to run all workloads")
-	flag.Usage = func() {
-		fmt.Fprintln(flag.CommandLine.Output(), "usage: compare [-plot FILE] [-flags FLAGS] [-rounds N] [NAME=DIRECTORY|FILE …]")
-		flag.PrintDefaults()
-	}
-	flag.Parse()
-	if *rounds < 1 {
-		fmt.Fprintln(os.Stderr, "compare: -rounds must be at least 1")
-		os.Exit(2)
-	}
-	if err := run(*plot, strings.Fields(*extra), *rounds, flag.Args()); err != nil {
-		fmt.Fprintln(os.Stderr, "compare:", err)
-		os.Exit(1)
-	}
-}
+// list is a flag with comma-separated values.
+type list []string
 
-func run(plot string, flags []string, rounds int, others []string) (err error) {
-	systems, stop, err := start(others)
-	defer func() { err = errors.Join(err, stop()) }()
-	if err != nil {
-		return err
-	}
-	t := &table{systems: systems}
-	costsDir, err := os.MkdirTemp(systems[0].dir, "costs-")
-	if err != nil {
-		return err
-	}
-	// At the end, so that the nodes do not delete the data while dfs is being timed.
-	defer func() { err = errors.Join(err, os.RemoveAll(costsDir)) }()
-	costs, err := measureCosts(costsDir) // first, while the nodes have no garbage to collect
-	if err != nil {
-		return fmt.Errorf("measure the costs: %w", err)
-	}
-	for range rounds {
-		if err := t.round(flags); err != nil {
-			return err
-		}
-	}
-	for n, s := range systems {
-		t.add(n, s.saved)
-	}
-	t.print(os.Stdout)
-	fmt.Printf("\nCosts of dfs, for the three nodes and the mount together:\n%s  memory after all workloads: %.0f MiB\n",
-		costs, measure().memory/(1<<20))
-	if plot == "" {
-		return nil
-	}
-	return os.WriteFile(plot, t.svg(), 0o644)
-}
+func (l *list) String() string { return strings.Join(*l, ",") }
 
-// round runs all workloads once.
-func (t *table) round(flags []string) error {
-	for _, group := range []string{"tree", "files", "sync", "large", "git", "sql", "build"} {
-		for n, s := range t.systems {
-			if s.saved != nil {
-				continue
-			}
-			results, err := bench(s.dir, group, flags)
-			if err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
-			}
-			t.add(n, results)
-		}
-	}
+func (l *list) Set(values string) error {
+	*l = append(*l, strings.Split(values, ",")...)
 	return nil
 }
 
-// bench runs one group of workloads in a directory. It returns nothing if flags exclude the group.
-func bench(dir, group string, flags []string) (list []result, err error) {
-	for n, f := range flags {
-		if f == "--only" && n+1 < len(flags) && !strings.Contains(flags[n+1], group) {
-			return nil, nil
-		}
+const usage = `usage: compare [FLAGS] [PEER…]
+
+A PEER is one more system to measure:
+  NAME=DIRECTORY      another build of dfs, if the directory has dfsnode, dfsmount and dfs
+  NAME=DIRECTORY      otherwise a mounted filesystem, for the setting "one"
+  NAME=DIR,DIR,DIR    one directory of a filesystem through three mounts, also for the setting "three"
+
+Settings and their workloads:
+%s
+Flags:
+`
+
+func parseFlags() *config {
+	c := &config{}
+	flag.Var(&c.settings, "settings", "run only these `settings`, comma-separated")
+	flag.Var(&c.workloads, "workloads", "run only these `workloads`")
+	flag.Var(&c.systems, "systems", "measure only these `systems`, and the peers: dfs, dfs-tls, moosefs, loopback, local;\n"+
+		"the first one is compared with the others")
+	flag.IntVar(&c.rounds, "rounds", 3, "how often each workload runs")
+	flag.DurationVar(&c.options.Duration, "time", 3*time.Second, "duration of each workload that runs for a fixed time")
+	flag.IntVar(&c.options.Files, "files", 2000, "files for the workloads of the setting \"one\"")
+	flag.IntVar(&c.options.LargeMiB, "size", 512, "size of the large file in the setting \"one\", `MiB`")
+	flag.IntVar(&c.options.Shrink, "shrink", 1, "divide the tree, the dataset and the files on limited links by this `number`, for a trial")
+	flag.StringVar(&c.programs, "programs", "bin", "`directory` with the programs of dfs")
+	flag.StringVar(&c.dir, "dir", "bin", "`directory` for the data of all clusters, on the disk that is to be used")
+	flag.StringVar(&c.json, "json", "", "write the raw results to this `file`")
+	flag.StringVar(&c.plot, "plot", "", "write a plot to this SVG `file`")
+	flag.Var(&c.reports, "report", "measure nothing, but merge and show the raw results in these `files`")
+	flag.Usage = func() {
+		fmt.Fprintf(flag.CommandLine.Output(), usage, describeSettings())
+		flag.PrintDefaults()
 	}
-	c := exec.Command("bin/dfs", append(append([]string{"bench", dir, "--json"}, flags...), "--only", group)...)
-	c.Stderr = os.Stderr
-	out, err := c.Output()
-	if err != nil {
-		return nil, fmt.Errorf("dfs bench --only %s: %w", group, err)
-	}
-	return parse(out)
+	flag.Parse()
+	c.peers = flag.Args()
+	return c
 }
 
-// parse reads what "dfs bench --json" prints.
-func parse(text []byte) (list []result, err error) {
-	for lines := bufio.NewScanner(bytes.NewReader(text)); lines.Scan(); {
-		var r result
-		if err := json.Unmarshal(lines.Bytes(), &r); err != nil {
-			return nil, err
-		}
-		list = append(list, r)
+func main() {
+	log.SetFlags(0)
+	log.SetPrefix("compare: ")
+	// A goroutine that blocks in a system call keeps the others from its processor for a while. So each
+	// thread of a workload, and of the proxy, must have one of its own.
+	runtime.GOMAXPROCS(max(runtime.NumCPU(), 32))
+	if len(os.Args) > 1 && os.Args[1] == testbed.ProxyCommand {
+		log.Fatal(testbed.Proxy(os.Args[2:]))
 	}
-	return list, nil
+	c := parseFlags()
+	b, err := plan(c)
+	if err != nil {
+		log.Print(err)
+		os.Exit(2)
+	}
+	if err := run(c, b); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(c *config, b *benchmark) error {
+	if len(c.reports) > 0 {
+		results, err := report.Load(c.reports...)
+		if err != nil {
+			return err
+		}
+		return publish(c, results)
+	}
+	// Further signals are ignored, so that the clusters are removed in any case. SIGPIPE comes when
+	// Ctrl-C has ended a program that reads the output.
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	err := b.run(ctx)
+	return errors.Join(err, publish(c, &b.results))
+}
+
+func publish(c *config, results *report.Results) (err error) {
+	if c.json != "" {
+		err = results.Save(c.json)
+	}
+	if c.plot != "" {
+		err = errors.Join(err, os.WriteFile(c.plot, results.Plot(localDisk), 0o644))
+	}
+	fmt.Print(results.Headline("dfs", "moosefs"), results.Markdown())
+	return err
 }

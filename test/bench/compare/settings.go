@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"dfs/test/bench/internal/testbed"
+	w "dfs/test/bench/internal/workload"
+)
+
+// setting is an arrangement of machines, with the workloads that run on it. It makes one table.
+type setting struct {
+	name, title string
+	shapes      []testbed.Shape // each is a new cluster of each system
+	writerMiB   int             // what each mount writes, if the links are limited
+	workloads   []w.Workload
+}
+
+// linkMbit is so low that one machine can fill all links.
+const linkMbit = 100
+
+var settings = []setting{{
+	name: "one", title: "One mount",
+	shapes: []testbed.Shape{{Nodes: 3, Mounts: 1}},
+	workloads: []w.Workload{w.Costs, w.DfsBench("tree", ""), w.DfsBench("files", ""), w.DfsBench("sync", ""), w.DfsBench("large", ""),
+		w.DfsBench("git", "git"), w.DfsBench("sql", "sqlite3"), w.DfsBench("build", "go"), w.Fio},
+}, {
+	name: "three", title: "Three mounts",
+	shapes: []testbed.Shape{{Nodes: 3, Mounts: 3}},
+	workloads: []w.Workload{w.Handover, w.Dataset, w.SharedDirectory, w.OwnDirectories, w.Strided, w.Segments, w.Log, w.Watched,
+		w.Queue, w.Counter},
+}, {
+	name: "delay", title: "Three mounts, a round trip of 2 ms",
+	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 3, RoundTrip: 2 * time.Millisecond}},
+	workloads: []w.Workload{w.Handover, w.Dataset, w.SharedDirectory, w.Queue, w.Counter},
+}, {
+	name: "links", title: "Nine nodes and three mounts, each with a link of 100 Mbit/s",
+	shapes:    []testbed.Shape{{Nodes: 9, Mounts: 3, LinkMbit: linkMbit}},
+	writerMiB: 64,
+	workloads: []w.Workload{w.OneWriter, w.OwnFiles, w.Parts},
+}, {
+	name: "scale", title: "From 3 to 12 nodes and mounts, each with a link of 100 Mbit/s",
+	shapes: []testbed.Shape{{Nodes: 3, Mounts: 3, LinkMbit: linkMbit}, {Nodes: 6, Mounts: 6, LinkMbit: linkMbit},
+		{Nodes: 12, Mounts: 12, LinkMbit: linkMbit}},
+	writerMiB: 16, // the nodes' links allow each mount a third of its own
+	workloads: []w.Workload{w.Throughput},
+}}
+
+func (s setting) workloadNames() (names []string) {
+	for _, work := range s.workloads {
+		names = append(names, work.Name)
+	}
+	return names
+}
+
+func describeSettings() (text string) {
+	for _, s := range settings {
+		text += fmt.Sprintf("  %-6s %s\n         %s\n", s.name, s.title, strings.Join(s.workloadNames(), ", "))
+	}
+	return text
+}

@@ -1,0 +1,44 @@
+package report
+
+import (
+	"slices"
+	"strings"
+)
+
+// headline has the rows of the README's table. They are fixed, so that it shows dfs where it is slow, too.
+var headline = []struct {
+	setting, label string
+	rows           []string
+}{
+	{"one", "one mount", []string{"tree: unpack", "git: clone", "large: write in order, fsync", "sync: append 4 KiB, fsync"}},
+	{"three", "three mounts", []string{"read another mount's tree", "remove another mount's tree", "read a dataset in random order",
+		"create in one directory", "write one file, strided", "counter under a lock"}},
+	{"delay", "round trip of 2 ms", []string{"read another mount's tree", "job queue"}},
+	{"links", "100 Mbit/s", []string{"one mount writes", "all mounts read each other's files", "all mounts write one file"}},
+}
+
+// Headline returns a short table in Markdown that compares two systems in all settings. It is empty if
+// they have no row in common.
+func (r *Results) Headline(ours, theirs string) string {
+	table := &Setting{Systems: []string{ours, theirs}}
+	for _, part := range headline {
+		s := r.setting(part.setting)
+		if s == nil {
+			continue
+		}
+		for _, row := range s.Rows {
+			if slices.Contains(part.rows, row.Name) && row.ratio(ours, theirs) != missing {
+				labelled := *row
+				labelled.Name = part.label + " – " + row.Name
+				table.Rows = append(table.Rows, &labelled)
+			}
+		}
+	}
+	if len(table.Rows) == 0 {
+		return ""
+	}
+	var out strings.Builder
+	out.WriteString("### Headline\n\n")
+	table.writeTable(&out)
+	return out.String()
+}

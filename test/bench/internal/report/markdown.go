@@ -1,0 +1,89 @@
+package report
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+)
+
+const missing = "–"
+
+// Markdown returns a table for each setting, followed by what has failed or was left out.
+func (r *Results) Markdown() string {
+	var out strings.Builder
+	for _, s := range r.Settings {
+		fmt.Fprintf(&out, "### %s\n\n", s.Title)
+		s.writeTable(&out)
+		writeList(&out, "Failed:", s.Failures)
+	}
+	writeList(&out, "Left out:", r.LeftOut)
+	return out.String()
+}
+
+// writeTable writes the medians of all systems, and then the ratios of the first one to the others.
+func (s *Setting) writeTable(out *strings.Builder) {
+	first, others := s.Systems[0], s.Systems[1:]
+	head := append([]string{"Workload"}, s.Systems...)
+	for _, other := range others {
+		head = append(head, first+" ÷ "+other)
+	}
+	writeLine(out, head)
+	out.WriteString("|---" + strings.Repeat("|--:", len(head)-1) + "|\n")
+	for _, row := range s.Rows {
+		cells := []string{row.label()}
+		for _, system := range s.Systems {
+			cells = append(cells, row.cell(system))
+		}
+		for _, other := range others {
+			cells = append(cells, row.ratio(first, other))
+		}
+		writeLine(out, cells)
+	}
+	out.WriteString("\n")
+}
+
+func writeLine(out *strings.Builder, cells []string) {
+	fmt.Fprintf(out, "| %s |\n", strings.Join(cells, " | "))
+}
+
+func writeList(out *strings.Builder, title string, items []string) {
+	if len(items) > 0 {
+		fmt.Fprintf(out, "%s\n\n* %s\n\n", title, strings.Join(items, "\n* "))
+	}
+}
+
+func (r *Row) cell(system string) string {
+	value, ok := r.median(system)
+	if !ok {
+		return missing
+	}
+	return number(value)
+}
+
+// ratio divides the medians of two systems. The result is bold if the first system is worse.
+func (r *Row) ratio(first, other string) string {
+	ours, ok := r.median(first)
+	theirs, _ := r.median(other)
+	if !ok || theirs == 0 {
+		return missing
+	}
+	text := number(ours / theirs)
+	if text != number(1) && (ours < theirs) != r.LowerIsBetter {
+		return "**" + text + "**"
+	}
+	return text
+}
+
+// number formats a value with two or three significant digits, or as an integer if it has more.
+func number(value float64) string {
+	switch {
+	case value >= 10:
+		return humanize.Comma(int64(math.Round(value)))
+	case value >= 0.01 || value == 0:
+		return strconv.FormatFloat(value, 'f', 2, 64)
+	}
+	return strconv.FormatFloat(value, 'g', 2, 64)
+}

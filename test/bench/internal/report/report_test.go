@@ -1,0 +1,48 @@
+package report
+
+import (
+	"encoding/xml"
+	"path/filepath"
+	"testing"
+
+	"dfs/test/bench/internal/workload"
+)
+
+func saved(t *testing.T, system string, rounds ...[2]float64) string {
+	s := &Setting{Name: "three", Title: "Three mounts", Systems: []string{system}}
+	for _, r := range rounds {
+		s.Add(system, []workload.Figure{{Name: "read", Unit: "files/s", Value: r[0]},
+			{Name: "<stat>", Unit: "ms", Value: r[1], LowerIsBetter: true}})
+	}
+	path := filepath.Join(t.TempDir(), "results.json")
+	if err := (&Results{Settings: []*Setting{s}}).Save(path); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestSavedRuns_AreMergedIntoMediansAndRatios(t *testing.T) {
+	r, err := Load(saved(t, "dfs", [2]float64{1, 1}), saved(t, "peer", [2]float64{1000, 1}, [2]float64{2000, 3}),
+		saved(t, "dfs", [2]float64{9000, 4}, [2]float64{10, 5}, [2]float64{3000, 90}), saved(t, "failed"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = `### Three mounts
+
+| Workload | dfs | peer | failed | dfs ÷ peer | dfs ÷ failed |
+|---|--:|--:|--:|--:|--:|
+| read, files/s | 3,000 | 1,500 | – | 2.00 | – |
+| <stat>, ms (less is better) | 5.00 | 2.00 | – | **2.50** | – |
+
+`
+	if got := r.Markdown(); got != want {
+		t.Errorf("got\n%s", got)
+	}
+	var image struct {
+		Bars []struct{} `xml:"rect"`
+	}
+	// The background, and for each of two systems its key and two bars.
+	if err := xml.Unmarshal(r.Plot("failed"), &image); err != nil || len(image.Bars) != 7 {
+		t.Errorf("the plot has %d rectangles: %v", len(image.Bars), err)
+	}
+}

@@ -1,0 +1,48 @@
+package testbed
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/prometheus/procfs"
+)
+
+// Usage is what the servers and the mounts of a cluster have used.
+type Usage struct {
+	CPUSeconds   float64
+	WrittenBytes float64 // to disk
+	MemoryBytes  float64 // anonymous memory, at present
+}
+
+// Usage adds up the running processes.
+func (c *Cluster) Usage() (u Usage, err error) {
+	for _, p := range c.processes() {
+		proc, err := procfs.NewProc(p.cmd.Process.Pid)
+		if err != nil {
+			return u, p.failure(err)
+		}
+		stat, statErr := proc.Stat()
+		io, ioErr := proc.IO()
+		status, statusErr := proc.NewStatus()
+		if err := errors.Join(statErr, ioErr, statusErr); err != nil {
+			return u, err
+		}
+		u.CPUSeconds += stat.CPUTime()
+		u.WrittenBytes += float64(io.WriteBytes)
+		u.MemoryBytes += float64(status.RssAnon)
+	}
+	return u, nil
+}
+
+// Received returns how many bytes have arrived at the machine of a mount, with all headers. If the
+// machines share a loopback device, that is all traffic on it.
+func (c *Cluster) Received(mount int) (uint64, error) { return c.mountProcess(mount).received() }
+
+func (p *process) received() (uint64, error) {
+	proc, err := procfs.NewProc(p.cmd.Process.Pid)
+	if err != nil {
+		return 0, p.failure(fmt.Errorf("the process has ended: %w", err))
+	}
+	devices, err := proc.NetDev()
+	return devices.Total().RxBytes, err
+}
