@@ -28,6 +28,9 @@ const LeasesMax = 1 << 17
 // AlsoMax bounds LeaseCall.Also.
 const AlsoMax = 64
 
+// GuessMax bounds LeaseCall.Upgrade, and the directories and entries of a Walk.
+const GuessMax = 1024
+
 // Lease is a session's right to cache or to change one inode. The leader grants it. Package
 // fs/lease describes the protocol.
 type Lease struct {
@@ -46,6 +49,10 @@ type Revocation struct {
 	Ino     Ino
 	Seq     uint64
 	To      LeaseMode
+	// Optional says that another session has only guessed that it will need the inode. The mount
+	// releases the lease if it has no use for it, and otherwise does nothing. No call waits for that.
+	// Mounts of older versions do not receive these.
+	Optional bool
 }
 
 // LeaseRelease releases a lease: the session keeps no more than Mode of the lease Seq. Before, the
@@ -64,7 +71,7 @@ var ErrStillFlushing = fmt.Errorf("another mount is still flushing what it has w
 
 // LeaseCall is attached to the context of a call to [Meta]. It tells the leader which session makes
 // the call and which leases the session would like to get with the reply. The call fills in Term,
-// Got and Records.
+// Got, Records and Listings.
 //
 // A call without a LeaseCall, or without a session, gets no leases. It still waits until
 // conflicting leases of other sessions are released.
@@ -107,12 +114,25 @@ type LeaseCall struct {
 	// The leader returns ErrNotExist if it is a file that has no name and that no other session has
 	// open. Leaders of older versions do not.
 	FirstOpen bool
-	// Speculative is for a Readdir that no program has asked for. The leader revokes no lease on the
-	// listed inodes, and does not wait for any. It grants only the leases that are available at once
-	// and that the session lacks, in the mode Want at most. The attributes of the other inodes may be
-	// old. On the directory it asks for a shared lease at most. Leaders of older versions treat the
-	// call like any Readdir.
+	// Speculative is for a Readdir that no program has asked for. The leader does not wait for leases
+	// on the listed inodes, except for Name. It grants only the leases that are available at once and
+	// that the session lacks, in the mode Want at most. The attributes of the other inodes may be old.
+	// On the directory it asks for a shared lease at most. Leaders of older versions treat the call
+	// like any Readdir.
 	Speculative bool
+
+	// The next three fields are guesses of what the session will need. If the call revokes a lease of
+	// another session anyway, that session also gets optional revocations for the guessed inodes. The
+	// leader then grants the leases that are available. Leaders of older versions ignore guesses.
+
+	// Name is for a Speculative Readdir: the name that a program is looking up. The other listed
+	// inodes are the guess.
+	Name string
+	// Upgrade is for a Getattr that wants an exclusive lease. It lists inodes on which the session
+	// holds shared leases and would like exclusive ones. These come without records.
+	Upgrade []Ino
+	// Walk is for a Readdir that wants leases, and is not Speculative.
+	Walk Walk
 
 	Term uint64 // the Raft term of the leader that granted Got
 	// Got lists the leases that were granted, in no order. A wanted lease that is missing, or has
@@ -122,6 +142,23 @@ type LeaseCall struct {
 	// files are stored. For a Lookup it also has the record of the name. A Commit, and leaders of
 	// older versions, send none.
 	Records []Record
+	// Listings has the directories that were listed for Walk, in the order of the walk.
+	Listings []DirListing
+}
+
+// Walk asks the leader to list the directories that a program will probably list next: depth first
+// the subdirectories among the entries of the reply, and then Dirs and their subdirectories. The
+// leader skips directories that do not fit. It grants shared leases on the others and on their
+// entries, where these are available.
+type Walk struct {
+	Entries int // how many entries to list at most; each directory counts as one more
+	Dirs    []Ino
+}
+
+// DirListing has all entries of a directory. Of their attributes only Ino and Type are set.
+type DirListing struct {
+	Dir     Ino
+	Entries []Dirent
 }
 
 type leaseCallKey struct{}

@@ -140,6 +140,11 @@ var scenarios = map[string]func(r rules) *world{
 		w.spare = 1
 		return w
 	},
+	"an exclusive lease is guessed, and goes back unasked": func(r rules) *world {
+		w := newWorld(r, 0, 0, []string{"read", "guess", "read"}, []string{"write"})
+		w.spare = 1
+		return w
+	},
 }
 
 // longer scenarios take minutes: go test -run EveryOrder ./fs/lease -long
@@ -154,6 +159,9 @@ var longer = map[string]func(r rules) *world{
 		w := newWorld(r, 1, 0, []string{"read", "write"}, []string{"write"})
 		w.spare = 1
 		return w
+	},
+	"the leader dies, and an exclusive lease is guessed": func(r rules) *world {
+		return newWorld(r, 1, 0, []string{"read", "guess", "write"}, []string{"read"})
 	},
 	"the leader dies and a session ends": func(r rules) *world {
 		return newWorld(r, 1, 1, []string{"read", "write"}, []string{"write"})

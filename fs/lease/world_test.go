@@ -174,6 +174,9 @@ func (w *world) mountChoices(m *mount, add func(func(), string, ...any)) {
 	}
 	if _, leaving := m.holder.Leaving(1); w.spare > 0 && !leaving && m.holder.Held(1).Mode > None {
 		add(func() { w.spare--; m.holder.Unwanted(1, None) }, "%d has no more use for its lease", m.id)
+		if m.holder.Held(1).Mode == Exclusive {
+			add(func() { w.spare--; m.holder.Unwanted(1, Shared) }, "%d follows an optional revocation", m.id)
+		}
 	}
 	if m.holder.Closable(1) && (!m.dirty || w.rules.ackUnflushed) {
 		add(func() { m.holder.Close(1) }, "%d closes", m.id)
@@ -223,6 +226,11 @@ func (w *world) begin(m *mount) {
 	if m.script[m.next] == "create" {
 		m.holder.Create(1)
 		w.writeLocal(m)
+		return
+	}
+	if m.script[m.next] == "guess" { // a call for another file guesses this one; the script does not wait
+		w.send(m, "upgrade", 0)
+		w.returned(m, -1)
 		return
 	}
 	if m.script[m.next] == "map" {
@@ -306,6 +314,12 @@ func (w *world) arrive(c *rpc) {
 		c.asked.Kind, c.asked.Mode, c.asked.Page = Hold, Shared, true
 	case "own":
 		c.asked.Kind, c.asked.Mode = Hold, Exclusive
+	case "upgrade":
+		if w.table.Holds(c.mount.id, 1) != Shared || w.table.Available(c.mount.id, 1) != Exclusive {
+			c.asked.state = finished
+			return
+		}
+		c.asked.Kind, c.asked.Mode = Hold, Exclusive
 	default:
 		c.asked.Kind = Change
 		if w.rules.changeOpenly {
@@ -336,6 +350,7 @@ func (w *world) execute(c *rpc) {
 		c.err = true
 	case c.kind == "read" || c.kind == "own" || c.kind == "page":
 		c.value, c.version = w.value, w.version
+	case c.kind == "upgrade": // the reply has no content
 	case !w.done[c.id]:
 		w.done[c.id] = true
 		w.version++
@@ -360,6 +375,12 @@ func (w *world) reply(c *rpc) {
 			clear(m.holder.lastRevoked)
 		}
 		kept = m.holder.Granted(c.mark, uint64(c.term), c.asked.grantOr())
+	}
+	if c.kind == "upgrade" {
+		had := m.holder.Held(1).Mode > None
+		if m.holder.Granted(c.mark, uint64(c.term), c.asked.grantOr()) && !had {
+			m.cached = -1 // a lease without content: the mount will ask for that
+		}
 	}
 	if c.kind == "create" && !c.err {
 		w.secret = false // from now on the mount may release its lease on the directory

@@ -106,7 +106,13 @@ func (d *DirHandle) list(ctx context.Context) error {
 		}
 		d.began = d.f.cache.Now()
 	}
-	l, err := d.f.client.Readdir(ctx, d.Ino(), d.after, d.limit)
+	var walk fs.Walk
+	if d.after == 0 {
+		if walk = d.f.cache.GuessWalk(d.Ino()); walk.Entries > 0 { // a walk reads whole directories
+			d.limit = listMax
+		}
+	}
+	l, err := d.f.client.Walk(ctx, d.Ino(), d.after, d.limit, walk)
 	if err != nil {
 		return fmt.Errorf("list directory %d: %w", d.Ino(), fs.StaleIfGone(err))
 	}

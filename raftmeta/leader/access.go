@@ -13,6 +13,8 @@ type reading interface {
 	Lookup(dir fs.Ino, name string) (fs.Attr, error)
 	Getattr(ino fs.Ino) (fs.Attr, error)
 	Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error)
+	Names(dir fs.Ino, after fs.Cookie, limit int) ([]fs.Dirent, error)
+	CheckAccess(ino fs.Ino) error
 	Readlink(ino fs.Ino) (string, error)
 	Layout(ino fs.Ino, off, length uint64) (*fs.Layout, error)
 	Getxattr(ino fs.Ino, name string) ([]byte, error)

@@ -28,7 +28,7 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		}
 		return err
 	}
-	look := func(snap *readView) error { return read(snap) }
+	look := func(snap *readView) error { return read(snap.Whole()) }
 	e, err := l.ownSession(ctx, s)
 	if err == nil && e.Root != fs.RootIno { // what it may not see it shall not pin either, not even for a moment
 		look = func(snap *readView) error {

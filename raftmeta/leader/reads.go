@@ -61,10 +61,10 @@ func readLeased[T any](r leasedRead, fn func(reading, *readView) (T, error)) (re
 func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading, *readView) (T, error)) (T, error) {
 	return leased(ctx, l, func(r leasedRead) (result T, err error) {
 		for {
-			var leases []fs.Lease
+			var leases, upgraded []fs.Lease
 			there := r.exists(ino)
 			if there {
-				if leases, err = r.awaitLeasesAs(r.call, r.leaseCall, ino); err != nil {
+				if leases, upgraded, err = r.awaitAndUpgrade(ino); err != nil {
 					return result, err
 				}
 			}
@@ -81,13 +81,34 @@ func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading,
 				return result, err
 			})
 			if err == nil && there {
-				r.granted(r.call, leases, records)
+				r.granted(r.call, append(leases, upgraded...), records)
 			}
 			if err != nil || there { // else it has just been created
 				return result, err
 			}
 		}
 	})
+}
+
+// awaitAndUpgrade waits for the leases on an inode. Then it grants the exclusive leases that the
+// caller has guessed it will need (fs.LeaseCall.Upgrade), as far as they are available.
+func (r leasedRead) awaitAndUpgrade(ino fs.Ino) (leases, upgraded []fs.Lease, err error) {
+	w := r.leaseCall
+	if w.Want == fs.LeaseExclusive && len(fs.LeasesOf(r.call).Upgrade) > 0 {
+		_ = r.peek(func(s reading) error { // after an error there is no guess
+			for _, other := range fs.LeasesOf(r.call).Upgrade {
+				if s.CheckAccess(other) == nil {
+					w.Upgrade = append(w.Upgrade, other)
+				}
+			}
+			return nil
+		})
+	}
+	if leases, err = r.awaitLeasesAs(r.call, w, ino); err != nil || len(w.Upgrade) == 0 {
+		return leases, nil, err
+	}
+	upgraded, err = r.sessions.leases.Upgrade(w.Session, w.Upgrade)
+	return leases, upgraded, err
 }
 
 // Lookup implements fs.Reader. It waits for the leases on the directory and then for those on the
@@ -175,90 +196,6 @@ func (l *Leader) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte,
 // Listxattr implements fs.Reader.
 func (l *Leader) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
 	return ofInode(ctx, l, ino, func(s reading, _ *readView) ([]string, error) { return s.Listxattr(ino) })
-}
-
-// Readdir implements fs.Reader. It waits for the leases on the directory, and for a moment for
-// those on the listed inodes. Entries whose leases are not released by then, or that are new since,
-// come without a lease.
-func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
-	return leased(ctx, l, func(r leasedRead) (list fs.Listing, err error) {
-		for {
-			var leases []fs.Lease
-			there := r.exists(dir)
-			if there {
-				if leases, err = r.readdir(dir, after, limit); err != nil {
-					return list, err
-				}
-			}
-			var records []fs.Record
-			list, err = readLeased(r, func(s reading, _ *readView) (fs.Listing, error) {
-				list, err := s.Readdir(dir, after, limit)
-				if err == nil {
-					leases = listed(leases, dir, list.Entries)
-					records, err = recordsOf(s, leases, false)
-				}
-				return list, err
-			})
-			if err == nil && there {
-				r.granted(r.call, leases, records)
-			}
-			if err != nil || there {
-				return list, err
-			}
-		}
-	})
-}
-
-// readdir waits for the leases on a directory and, unless a mount asks without wanting leases, for
-// those on the inodes in it.
-func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) ([]fs.Lease, error) {
-	onDir := r.leaseCall
-	if onDir.Speculative { // it must not take the directory away from other readers
-		onDir.Want = min(onDir.Want, fs.LeaseShared)
-	}
-	leases, err := r.awaitLeasesAs(r.call, onDir, dir)
-	if err != nil {
-		return nil, err
-	}
-	if r.leaseCall.Session != 0 && r.leaseCall.Want == fs.LeaseNone {
-		return leases, nil // the mount wants to know the names only
-	}
-	var inos []fs.Ino
-	seen := map[fs.Ino]bool{dir: true}
-	err = r.peek(func(s reading) error {
-		list, err := s.Readdir(dir, after, limit)
-		for _, e := range list.Entries {
-			if !seen[e.Attr.Ino] {
-				seen[e.Attr.Ino] = true
-				inos = append(inos, e.Attr.Ino)
-			}
-		}
-		return err
-	})
-	if err != nil {
-		return leases, nil // the read that follows tells
-	}
-	var more []fs.Lease
-	if c := r.leaseCall; c.Speculative {
-		more, err = r.sessions.leases.Available(c.Session, c.Want, inos)
-	} else {
-		more, err = r.sessions.leases.List(r.call, c.Session, c.Want, inos)
-	}
-	return append(leases, more...), err
-}
-
-// listed returns the leases on a directory and on the inodes that its listing has.
-func listed(leases []fs.Lease, dir fs.Ino, entries []fs.Dirent) (list []fs.Lease) {
-	there := map[fs.Ino]bool{dir: true}
-	for _, e := range entries {
-		there[e.Attr.Ino] = true
-	}
-	for _, one := range leases {
-		if there[one.Ino] {
-			list = append(list, one)
-		}
-	}
-	return list
 }
 
 // look is a linearizable read of what the caller may see, without leases.

@@ -19,12 +19,23 @@ type pending struct {
 	wake chan struct{}
 }
 
+// guess lists inodes on which a session will probably want leases of some mode; see
+// lease.Table.Guess.
+type guess struct {
+	mode fs.LeaseMode
+	inos []fs.Ino
+}
+
 // Read waits until a session may read some inodes, and returns the leases that it is granted: want
 // or a stronger one, or none if that is not possible. Session 0 gets none. The caller must take its
 // snapshot afterwards. ErrFenced: there is no such session. Otherwise the error is that of ctx or
 // Close.
 func (m *Manager) Read(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos ...fs.Ino) ([]fs.Lease, error) {
-	list, err := m.ask(s, inos, func(ino fs.Ino) *lease.Request { return m.reading(s, want, ino) })
+	return m.read(ctx, s, want, inos, guess{})
+}
+
+func (m *Manager) read(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos []fs.Ino, g guess) ([]fs.Lease, error) {
+	list, err := m.askAndGuess(s, inos, g, func(ino fs.Ino) *lease.Request { return m.reading(s, want, ino) })
 	if err == nil {
 		err = m.wait(ctx, list)
 	}
@@ -40,7 +51,8 @@ func (m *Manager) Read(ctx context.Context, s fs.SessionID, want fs.LeaseMode, i
 const pageWait = time.Second
 
 // ReadAs is Read with the options of a call. A page fault first waits for its turn, for at most
-// pageWait; then it is served without a lease.
+// pageWait; then it is served without a lease. call.Upgrade causes optional revocations, and the caller
+// gets these leases from Upgrade afterwards.
 func (m *Manager) ReadAs(ctx context.Context, call fs.LeaseCall, inos ...fs.Ino) ([]fs.Lease, error) {
 	if call.Page {
 		list, err := m.page(ctx, call.Session, inos)
@@ -48,7 +60,19 @@ func (m *Manager) ReadAs(ctx context.Context, call fs.LeaseCall, inos ...fs.Ino)
 			return list, err
 		}
 	}
-	return m.Read(ctx, call.Session, call.Want, inos...)
+	return m.read(ctx, call.Session, call.Want, inos, guess{fs.LeaseExclusive, call.Upgrade})
+}
+
+// Upgrade makes a session's shared leases on some inodes exclusive, where no other session holds or
+// wants a lease. It neither revokes nor waits.
+func (m *Manager) Upgrade(s fs.SessionID, inos []fs.Ino) ([]fs.Lease, error) {
+	list, err := m.ask(s, inos, func(ino fs.Ino) *lease.Request {
+		if m.table.Holds(s, ino) != fs.LeaseShared || m.table.Available(s, ino) != fs.LeaseExclusive {
+			return nil
+		}
+		return m.reading(s, fs.LeaseExclusive, ino)
+	})
+	return grants(list), err
 }
 
 // page returns the shared leases for page faults, or none if their turn has not come in time.
@@ -69,7 +93,13 @@ func (m *Manager) page(ctx context.Context, s fs.SessionID, inos []fs.Ino) ([]fs
 // elsewhere. For inodes that others hold exclusively it waits for listWait in all. The rest comes
 // without leases, and its attributes may be old.
 func (m *Manager) List(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos []fs.Ino) ([]fs.Lease, error) {
-	list, err := m.ask(s, inos, func(ino fs.Ino) *lease.Request {
+	return m.ListBefore(ctx, s, want, inos, nil)
+}
+
+// ListBefore is List for a session that will probably read the inodes in next afterwards. These get
+// optional revocations, and the caller gets their leases from Available.
+func (m *Manager) ListBefore(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos, next []fs.Ino) ([]fs.Lease, error) {
+	list, err := m.askAndGuess(s, inos, guess{fs.LeaseShared, next}, func(ino fs.Ino) *lease.Request {
 		mode := min(want, fs.LeaseShared)
 		if mode == fs.LeaseShared && m.table.Available(s, ino) == fs.LeaseExclusive {
 			mode = fs.LeaseExclusive
@@ -92,6 +122,18 @@ func (m *Manager) Available(s fs.SessionID, want fs.LeaseMode, inos []fs.Ino) ([
 			return nil
 		}
 		return m.reading(s, mode, ino)
+	})
+	return grants(list), err
+}
+
+// Share grants a session shared leases where that needs neither a revocation nor a wait. Unlike
+// Available, it also grants anew the leases that the session has.
+func (m *Manager) Share(s fs.SessionID, inos []fs.Ino) ([]fs.Lease, error) {
+	list, err := m.ask(s, inos, func(ino fs.Ino) *lease.Request {
+		if m.table.Available(s, ino) == fs.LeaseNone {
+			return nil
+		}
+		return m.reading(s, fs.LeaseShared, ino)
 	})
 	return grants(list), err
 }
@@ -131,7 +173,13 @@ func grants(list []pending) (leases []fs.Lease) {
 }
 
 // ask makes a request for each inode for which make returns one.
-func (m *Manager) ask(s fs.SessionID, inos []fs.Ino, make func(fs.Ino) *lease.Request) (list []pending, err error) {
+func (m *Manager) ask(s fs.SessionID, inos []fs.Ino, make func(fs.Ino) *lease.Request) ([]pending, error) {
+	return m.askAndGuess(s, inos, guess{}, make)
+}
+
+// askAndGuess is ask that adds optional revocations to the revocations that the requests cause.
+func (m *Manager) askAndGuess(s fs.SessionID, inos []fs.Ino, g guess,
+	make func(fs.Ino) *lease.Request) (list []pending, err error) {
 	err = m.do(func() error {
 		if s != 0 && m.sessions[s] == nil {
 			return fenced(s)
@@ -141,6 +189,9 @@ func (m *Manager) ask(s fs.SessionID, inos []fs.Ino, make func(fs.Ino) *lease.Re
 				m.table.Ask(r)
 				list = append(list, m.watch(r))
 			}
+		}
+		if len(g.inos) > 0 {
+			m.table.Guess(s, g.mode, g.inos)
 		}
 		return nil
 	})

@@ -44,12 +44,14 @@ func (m *Manager) recall(send map[*session]*sending, recalls []fs.Revocation, no
 			m.table.Ack(r.Session, fs.LeaseRelease{Ino: r.Ino, Seq: r.Seq})
 			continue
 		}
-		a, ok := one.asked[r.Ino]
-		if !ok || a.seq != r.Seq {
-			a = asked{seq: r.Seq, first: clock, moved: clock}
+		if !r.Optional {
+			a, ok := one.asked[r.Ino]
+			if !ok || a.seq != r.Seq {
+				a = asked{seq: r.Seq, first: clock, moved: clock}
+			}
+			a.last = clock + wait
+			one.asked[r.Ino] = a
 		}
-		a.last = clock + wait
-		one.asked[r.Ino] = a
 		if wait > 0 {
 			late[r.Session] = append(late[r.Session], r)
 		} else if one.push != nil {
@@ -70,7 +72,7 @@ func (m *Manager) sendLate(s fs.SessionID, recalls []fs.Revocation) {
 	m.mu.Lock()
 	var due []fs.Revocation
 	for _, r := range recalls {
-		if m.table.Recalled(s, r.Ino, r.Seq) {
+		if r.Optional || m.table.Recalled(s, r.Ino, r.Seq) {
 			r.Session = 0
 			due = append(due, r)
 		}

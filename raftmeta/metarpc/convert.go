@@ -173,14 +173,15 @@ func fromBeat(b *metapb.Beat) fs.Keepalive {
 
 func toNotice(n fs.Event) *metapb.Notice {
 	return &metapb.Notice{Ack: n.Ack, Nodes: each(n.Nodes, toNodeInfo), MinReplicas: uint32(n.MinReplicas), Limits: n.Limits,
-		Term: n.Term, Recalls: toRecalls(n.Revocations), Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal,
+		Term: n.Term, Recalls: toRecalls(n.Revocations, false), OptionalRecalls: toRecalls(n.Revocations, true),
+		Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal,
 		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes,
 		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck}
 }
 
 func fromNotice(n *metapb.Notice) fs.Event {
 	return fs.Event{Ack: n.GetAck(), Nodes: each(n.GetNodes(), fromNodeInfo), MinReplicas: int(n.GetMinReplicas()),
-		Limits: n.GetLimits(), Term: n.GetTerm(), Revocations: fromRecalls(n.GetRecalls()), Tickets: n.GetTickets(),
+		Limits: n.GetLimits(), Term: n.GetTerm(), Revocations: fromRecalls(n), Tickets: n.GetTickets(),
 		Extended: n.GetExtended(), Journal: n.GetJournal(), LockRecalls: each(n.GetLockRecalls(), fromIno),
 		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck()}
 }

@@ -25,7 +25,9 @@ func toWish(ctx context.Context) *metapb.Wish {
 	}
 	return &metapb.Wish{Session: uint64(c.Session), Epoch: uint64(c.Epoch), Want: uint32(c.Want), Stray: c.Stray,
 		Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
-		Speculative: c.Speculative, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) })}
+		Speculative: c.Speculative, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) }),
+		Name: []byte(c.Name), Upgrade: each(c.Upgrade, toIno), WalkEntries: count(c.Walk.Entries),
+		WalkDirs: each(c.Walk.Dirs, toIno)}
 }
 
 // returnLeases hands the leases in a reply to the client's caller. Only the reply of the successful
@@ -39,6 +41,15 @@ func returnLeases(ctx context.Context, reply any) {
 		return
 	}
 	c.Term, c.Got, c.Records = b.GetLeases().GetTerm(), fromLeases(b.GetLeases()), fromRecords(b.GetLeases())
+	c.Listings = each(b.GetLeases().GetListings(), fromDirListing)
+}
+
+func toDirListing(l fs.DirListing) *metapb.DirListing {
+	return &metapb.DirListing{Dir: uint64(l.Dir), Entries: each(l.Entries, toDirent)}
+}
+
+func fromDirListing(l *metapb.DirListing) fs.DirListing {
+	return fs.DirListing{Dir: fs.Ino(l.GetDir()), Entries: each(l.GetEntries(), fromDirent)}
 }
 
 // withLeaseCall returns a context with the leases that the request asks for. The LeaseCall is nil
@@ -55,7 +66,9 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 	c := &fs.LeaseCall{Session: fs.SessionID(wish.GetSession()), Epoch: fs.Epoch(wish.GetEpoch()),
 		Want: fs.LeaseMode(wish.GetWant()), Stray: wish.GetStray(), Page: wish.GetPage(), Journal: wish.GetJournal(),
 		Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
-		Speculative: wish.GetSpeculative(), Changed: each(wish.GetChanged(), fromIno)}
+		Speculative: wish.GetSpeculative(), Changed: each(wish.GetChanged(), fromIno),
+		Name: string(wish.GetName()), Upgrade: each(wish.GetUpgrade(), fromIno),
+		Walk: fs.Walk{Entries: int(wish.GetWalkEntries()), Dirs: each(wish.GetWalkDirs(), fromIno)}}
 	return fs.WithLeases(ctx, c), c, nil
 }
 
@@ -67,6 +80,9 @@ func addLeases(reply any, c *fs.LeaseCall) {
 	l := toLeases(c.Term, c.Got)
 	for _, r := range c.Records {
 		l.Keys, l.Values = append(l.Keys, r.Key), append(l.Values, r.Value)
+	}
+	for _, one := range c.Listings {
+		l.Listings = append(l.Listings, toDirListing(one))
 	}
 	switch r := reply.(type) {
 	case *metapb.CommitReply:
@@ -142,20 +158,27 @@ func fromAcks(l *metapb.Leases) (list []fs.LeaseRelease) {
 	return list
 }
 
-func toRecalls(list []fs.Revocation) *metapb.Leases {
-	if len(list) == 0 {
-		return nil
-	}
+// toRecalls converts either the optional revocations of a list, or the others. They travel in
+// different fields, so that mounts of older versions ignore the optional ones.
+func toRecalls(list []fs.Revocation, optional bool) *metapb.Leases {
 	l := &metapb.Leases{}
 	for _, r := range list {
-		add(l, r.Ino, r.To, r.Seq)
+		if r.Optional == optional {
+			add(l, r.Ino, r.To, r.Seq)
+		}
+	}
+	if len(l.Inos) == 0 {
+		return nil
 	}
 	return l
 }
 
-func fromRecalls(l *metapb.Leases) (list []fs.Revocation) {
-	eachLease(l, func(ino fs.Ino, mode fs.LeaseMode, seq uint64) {
+func fromRecalls(n *metapb.Notice) (list []fs.Revocation) {
+	eachLease(n.GetRecalls(), func(ino fs.Ino, mode fs.LeaseMode, seq uint64) {
 		list = append(list, fs.Revocation{Ino: ino, Seq: seq, To: mode})
+	})
+	eachLease(n.GetOptionalRecalls(), func(ino fs.Ino, mode fs.LeaseMode, seq uint64) {
+		list = append(list, fs.Revocation{Ino: ino, Seq: seq, To: mode, Optional: true})
 	})
 	return list
 }
@@ -199,6 +222,9 @@ func checkWish(w *metapb.Wish) error {
 	}
 	if n := len(w.GetAlso()); n > fs.AlsoMax {
 		return fmt.Errorf("request refused: %d other files, at most %d: %w", n, fs.AlsoMax, fs.ErrTooLarge)
+	}
+	if n := max(int64(len(w.GetUpgrade())), int64(len(w.GetWalkDirs())), int64(w.GetWalkEntries())); n > fs.GuessMax {
+		return fmt.Errorf("request refused: a guess of %d inodes, at most %d: %w", n, fs.GuessMax, fs.ErrTooLarge)
 	}
 	return nil
 }

@@ -17,12 +17,14 @@ var leased = []string{"commit", "lookup", "getattr", "readdir", "layout", "getxa
 
 func sampleCall() *fs.LeaseCall {
 	return &fs.LeaseCall{Session: 3, Epoch: 4, Want: fs.LeaseExclusive, Stray: true, Changed: []fs.Ino{7, 8},
-		Also: []fs.Ino{9}, FirstOpen: true, Speculative: true}
+		Also: []fs.Ino{9}, FirstOpen: true, Speculative: true, Name: "\xff", Upgrade: []fs.Ino{10},
+		Walk: fs.Walk{Entries: 11, Dirs: []fs.Ino{12}}}
 }
 
 func TestLeases_TravelWithTheCallAndItsAnswer(t *testing.T) {
 	n := newNetwork(t)
 	got := []fs.Lease{{Ino: 5, Mode: fs.LeaseExclusive, Seq: 6}, {Ino: 7}}
+	listings := []fs.DirListing{{Dir: 12, Entries: []fs.Dirent{{Name: "f", Cookie: 3, Attr: fs.Attr{Ino: 5, Type: fs.TypeDir}}}}}
 	replies := map[string]any{}
 	for _, x := range exactCalls() {
 		replies[x.method] = x.reply
@@ -33,7 +35,7 @@ func TestLeases_TravelWithTheCallAndItsAnswer(t *testing.T) {
 			t.Errorf("%s arrived with the lease request %+v", method, c)
 			return nil, fs.ErrInternal
 		}
-		c.Term, c.Got = 9, got
+		c.Term, c.Got, c.Listings = 9, got, listings
 		return replies[method], nil
 	}))
 	client := n.client("a")
@@ -42,7 +44,8 @@ func TestLeases_TravelWithTheCallAndItsAnswer(t *testing.T) {
 			continue
 		}
 		c := sampleCall()
-		if _, err := x.call(fs.WithLeases(t.Context(), c), client); err != nil || c.Term != 9 || !reflect.DeepEqual(c.Got, got) {
+		if _, err := x.call(fs.WithLeases(t.Context(), c), client); err != nil || c.Term != 9 || !reflect.DeepEqual(c.Got, got) ||
+			!reflect.DeepEqual(c.Listings, listings) {
 			t.Errorf("%s: %v, with the leases %+v", x.method, err, c)
 		}
 	}
@@ -90,6 +93,27 @@ func TestServer_RefusesMalformedWishes(t *testing.T) {
 	}
 }
 
+func TestGuesses_AreBounded(t *testing.T) {
+	many := make([]uint64, fs.GuessMax+1)
+	for _, w := range []*metapb.Wish{{Upgrade: many}, {WalkDirs: many}, {WalkEntries: fs.GuessMax + 1}} {
+		if err := checkWish(w); !errors.Is(err, fs.ErrTooLarge) {
+			t.Errorf("%v, want %v", err, fs.ErrTooLarge)
+		}
+	}
+}
+
+// A mount of an older version would take an optional revocation for a binding one.
+func TestOptionalRevocations_HaveAFieldOfTheirOwn(t *testing.T) {
+	list := []fs.Revocation{{Ino: 5, Seq: 6}, {Ino: 7, Seq: 8, To: fs.LeaseShared, Optional: true}}
+	sent := toNotice(fs.Event{Revocations: list})
+	if old := sent.GetRecalls().GetInos(); !slices.Equal(old, []uint64{5}) {
+		t.Errorf("an older mount releases %v", old)
+	}
+	if got := fromRecalls(sent); !slices.Equal(got, list) {
+		t.Errorf("%v have arrived", got)
+	}
+}
+
 func TestHello_BoundsAllThatItTells(t *testing.T) {
 	hello := func(pins, leases int) *metapb.Hello {
 		h := &metapb.Hello{Session: &metapb.Session{Id: 1, Epoch: 1}, Leases: &metapb.Leases{}}
@@ -129,7 +153,7 @@ func FuzzLeases(f *testing.F) {
 				return // answers may have more leases
 			}
 		}
-		if n := len(fromLeases(l)) + len(fromAcks(l)) + len(fromRecalls(l)); n != 3*want {
+		if n := len(fromLeases(l)) + len(fromAcks(l)) + len(fromRecalls(&metapb.Notice{Recalls: l})); n != 3*want {
 			t.Errorf("%d leases were read from %v", n, l)
 		}
 	})

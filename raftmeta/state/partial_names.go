@@ -143,6 +143,19 @@ func (p *Partial) Cookie(dir fs.Ino, name string) fs.Cookie {
 	return d.Cookie
 }
 
+// Parent returns the directory that has the name of an inode. It is 0 if the record is not here, and
+// may be 0 for a file with several names.
+func (p *Partial) Parent(ino fs.Ino) fs.Ino {
+	switch i := p.inodes[ino]; {
+	case i == nil:
+		return 0
+	case i.IsDir():
+		return i.Parent
+	default:
+		return i.ParentDir
+	}
+}
+
 // EntryCount returns how many entries a directory has, and false if its record is not here.
 func (p *Partial) EntryCount(dir fs.Ino) (uint64, bool) {
 	if d := p.inodes[dir]; d != nil {

@@ -145,6 +145,16 @@ func (b ScopedView) Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing,
 	return readInScope(b, dir, func(v View, dir fs.Ino) (fs.Listing, error) { return v.Readdir(dir, after, limit) })
 }
 
+// Names is a cheaper Readdir. Of the entries' attributes it may set only Ino and Type, and it may
+// treat a directory that does not exist as empty.
+func (b ScopedView) Names(dir fs.Ino, after fs.Cookie, limit int) ([]fs.Dirent, error) {
+	if s, _ := dir.Snapshot(); s != 0 || limit < 1 || limit > fs.ReaddirMax {
+		list, err := b.Readdir(dir, after, limit)
+		return list.Entries, err
+	}
+	return readInScope(b, dir, func(v View, dir fs.Ino) ([]fs.Dirent, error) { return v.Names(dir, after, limit) })
+}
+
 // Readlink is View.Readlink.
 func (b ScopedView) Readlink(ino fs.Ino) (string, error) { return readInScope(b, ino, View.Readlink) }
 

@@ -112,6 +112,7 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 		}
 	}
 	for _, ino := range inos {
+		c.noteChanging(ino)
 		if c.markChanged(ino); c.pending[ino] != b {
 			c.pending[ino] = b
 			b.Inos = append(b.Inos, ino)

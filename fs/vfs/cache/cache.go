@@ -57,20 +57,22 @@ func New(cfg Config) *Cache {
 	}
 	cfg.LargeDir = cmp.Or(cfg.LargeDir, 1024)
 	cfg.LookupsMissing = cmp.Or(cfg.LookupsMissing, lookupsMissing)
-	t := &table{cfg: cfg, holder: lease.NewHolder(), entries: map[fs.Ino]*entry{}, lru: list.New(),
+	t := &table{cfg: cfg, holder: lease.NewHolder(), entries: map[fs.Ino]*entry{}, lru: list.New(), arrivals: list.New(),
 		records: state.NewPartial(), pending: map[fs.Ino]*journal.Batch{}, calls: newCallsInFlight()}
 	kernel := &kernelCache{table: t}
 	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
 	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel}, evictAt: cfg.BytesMax,
-		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{}}}
+		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{},
+			yields: yields{byIno: map[fs.Ino]yield{}}}}
 }
 
 // HandleEvent takes in what the leader says about leases. It does not wait for the releases.
 func (c *Cache) HandleEvent(event *fs.Event) {
+	binding, optional := c.sortRevocations(event.Revocations)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.holder.Attached(event.Term)
-	c.revoke(event.Revocations)
+	c.revoke(binding, optional)
 	if event.Extended {
 		c.holder.Extended()
 	}
@@ -94,6 +96,7 @@ func (c *Cache) LoseAll() {
 	c.holder.Lose()
 	clear(c.entries)
 	c.lru.Init()
+	c.arrivals.Init()
 	c.records = state.NewPartial()
 	clear(c.sentAt)
 	c.released = nil

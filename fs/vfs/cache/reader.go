@@ -78,10 +78,12 @@ func (rd *reader) Lookup(dir fs.Ino, name string) (a fs.Attr, valid Validity, ok
 func (rd *reader) List(dir fs.Ino) (all []fs.Dirent, end fs.Cookie, ok bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
-	if rd.usable(dir) == nil || !rd.records.Whole(dir) {
+	d := rd.usable(dir)
+	if d == nil || !rd.records.Whole(dir) {
 		return nil, 0, false
 	}
 	all, end, err := rd.records.Entries(dir)
+	rd.noteListed(d, all)
 	return all, end, err == nil
 }
 

@@ -21,6 +21,9 @@ type Hooks struct {
 	Release func(inos []fs.Ino)
 	// IsOpen reports whether a program has an inode open.
 	IsOpen func(fs.Ino) bool
+	// IsClean reports whether the lease on an inode can be released without a flush of data. It may
+	// be nil.
+	IsClean func(fs.Ino) bool
 	// FlushStores flushes what the kernel has written back of a file's mappings, and waits for
 	// that.
 	FlushStores func(fs.Ino)
@@ -35,6 +38,7 @@ type releaser struct {
 	keepalives *keepalives
 	hooks      Hooks
 	releasing  map[fs.Ino]*release
+	yields     yields
 	drops      uint64 // how often the kernel has been told to drop pages
 }
 
@@ -77,9 +81,11 @@ func (rl *releaser) release(inos []fs.Ino) (begun []fs.Ino) {
 	return rl.beginRelease(inos)
 }
 
-func (rl *releaser) revoke(list []fs.Revocation) {
-	var held []fs.Ino
-	for _, r := range list {
+// revoke begins to release leases. The optional ones come first: the leader grants those that are
+// free at the moment when it gets the others.
+func (rl *releaser) revoke(binding, optional []fs.Revocation) {
+	held := rl.yield(optional)
+	for _, r := range binding {
 		if ack, notHeld := rl.holder.Recalled(r); notHeld {
 			rl.keepalives.queueRelease(ack, false)
 			continue

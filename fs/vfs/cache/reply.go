@@ -16,8 +16,10 @@ type Call struct {
 // Reply adds the rest of a reply to the cache, after its leases and records. It is valid only in
 // the function that EndCall calls. That function must not use the Cache itself.
 type Reply struct {
-	c       *Cache
-	granted map[fs.Ino]bool // the leases that came with the reply
+	c        *Cache
+	granted  map[fs.Ino]bool // the leases that came with the reply
+	listings []fs.DirListing
+	sent     Stamp
 }
 
 // Answer is the old name of Reply.
@@ -38,7 +40,7 @@ func (c *Cache) BeginCall() Call {
 func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Reply)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	re := Reply{c, make(map[fs.Ino]bool, len(got.Got))}
+	re := Reply{c, make(map[fs.Ino]bool, len(got.Got)), got.Listings, call.sent}
 	for _, grant := range got.Got {
 		if c.holder.Granted(call.mark, got.Term, grant) {
 			re.granted[grant.Ino] = true

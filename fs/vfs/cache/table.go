@@ -30,6 +30,10 @@ type table struct {
 	now     Stamp
 	calls   callsInFlight
 	changed broadcast.Change // announced when a change has ended, and at each step of a release
+
+	arrivals *list.List // of *entry, in the order in which the leases came
+	upgrades upgrades
+	walk     walk
 }
 
 // entry is a lease that the mount has. The records that it covers are removed with it.
@@ -44,6 +48,10 @@ type entry struct {
 	lookups  lookups       // of a directory: which names the leader was asked for
 	located  time.Duration // no extent among the records is older, by Boottime
 	stale    bool          // the records may be wrong, so the lease is being released
+
+	arrival     *list.Element // in table.arrivals
+	upgraded    bool          // the lease is exclusive by a guess, and no program has changed the inode since
+	listedAhead bool          // the directory was listed by a guess, and no program has listed it since
 }
 
 // Now returns the stamp of the present moment.
@@ -70,7 +78,7 @@ func (t *table) addEntry(ino fs.Ino) {
 	if t.entries[ino] == nil {
 		t.now++
 		e := &entry{ino: ino, since: t.now, cleared: t.calls.changed[ino], located: t.cfg.Boottime()}
-		e.elem = t.lru.PushBack(e)
+		e.elem, e.arrival = t.lru.PushBack(e), t.arrivals.PushBack(e)
 		t.entries[ino] = e
 	}
 }
@@ -79,6 +87,7 @@ func (t *table) addEntry(ino fs.Ino) {
 func (t *table) removeEntry(e *entry) {
 	t.calls.noteChange(e.ino, max(e.changed, e.cleared))
 	t.lru.Remove(e.elem)
+	t.arrivals.Remove(e.arrival)
 	delete(t.entries, e.ino)
 	t.records.Forget(e.ino)
 }
@@ -190,6 +199,7 @@ func (t *table) BeginChange(inos, also []fs.Ino) (_ Change, obstacle fs.Ino, ret
 		for _, ino := range list {
 			if use, ok := t.holder.Begin(ino, fs.LeaseExclusive, now); ok {
 				change = append(change, use)
+				t.noteChanging(ino)
 			}
 		}
 	}

@@ -82,7 +82,8 @@ func (c *Client) acquire(ctx context.Context, inos, also []fs.Ino) (done func(),
 // requestExclusive requests the exclusive lease on an inode. It returns false if none can be used:
 // the leader does not support leases, or the session is about to end.
 func (c *Client) requestExclusive(ctx context.Context, ino fs.Ino) (bool, error) {
-	r := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseExclusive}, func(cache.Reply, fs.Attr) {})
+	call := fs.LeaseCall{Want: fs.LeaseExclusive, Upgrade: c.cache.GuessUpgrades(ino)}
+	r := c.attrRequest(ino, call, func(re cache.Reply, _ fs.Attr) { re.LearnUpgrades(call.Upgrade) })
 	term, err := retryInSession(ctx, c, func(ctx context.Context, s *session.Session) (uint64, error) {
 		_, term, err := r.once(ctx, c, s)
 		return term, err

@@ -82,7 +82,7 @@ func (r request[T]) once(ctx context.Context, c *Client, s *session.Session) (v 
 	call := c.cache.BeginCall()
 	v, err = r.send(fs.WithLeases(fs.WithSession(ctx, &s.Session), &leases))
 	if err != nil {
-		leases.Got, leases.Records = nil, nil
+		leases.Got, leases.Records, leases.Listings = nil, nil, nil
 	}
 	undecodable := c.cache.EndCall(call, &leases, func(a cache.Reply) {
 		if r.learn != nil {

@@ -13,7 +13,7 @@ import (
 // format it would take half of the time.
 func (c *Client) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, cache.Validity, error) {
 	a, valid, ok := c.cache.Lookup(dir, name)
-	if !ok && c.lookAhead(ctx, dir) {
+	if !ok && c.lookAhead(ctx, dir, name) {
 		a, valid, ok = c.cache.Lookup(dir, name)
 	}
 	switch {
@@ -50,12 +50,15 @@ func (c *Client) FetchName(ctx context.Context, dir fs.Ino, name string) (attr f
 
 // lookAhead lists a directory if that is cheaper than further lookups, and reports whether it has.
 // An error is ignored: the caller then asks for its name alone.
-func (c *Client) lookAhead(ctx context.Context, dir fs.Ino) bool {
+func (c *Client) lookAhead(ctx context.Context, dir fs.Ino, name string) bool {
 	ahead, end := c.cache.BeginLookAhead(dir)
 	if end == nil {
 		return false
 	}
 	defer end()
+	if ahead.Call.Speculative {
+		ahead.Call.Name = name
+	}
 	_, err := request[fs.Listing]{
 		leases: ahead.Call,
 		send: func(ctx context.Context) (fs.Listing, error) {
@@ -76,4 +79,17 @@ func (c *Client) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit
 	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) (fs.Listing, error) {
 		return m.Readdir(ctx, dir, after, limit)
 	}, dir)
+}
+
+// Walk is Readdir for a caller that lists directories from the cache if it can. The directories that
+// walk asks for go into the cache.
+func (c *Client) Walk(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int, walk fs.Walk) (fs.Listing, error) {
+	if err := c.hooks.CommitJournal(ctx, dir); err != nil {
+		return fs.Listing{}, err
+	}
+	return request[fs.Listing]{
+		leases: fs.LeaseCall{Want: fs.LeaseShared, Walk: walk},
+		send:   func(ctx context.Context) (fs.Listing, error) { return c.meta.Readdir(ctx, dir, after, limit) },
+		learn:  func(a cache.Reply, list fs.Listing, _ error) { a.LearnWalk(list.Entries) },
+	}.do(ctx, c)
 }
