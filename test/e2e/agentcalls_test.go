@@ -70,7 +70,6 @@ func calls(name string) func(*world, *request) ([]byte, error) {
 		"exec":      func(_ *world, r *request) ([]byte, error) { return exec.Command(r.Path).Output() },
 		"ftruncate": func(w *world, r *request) ([]byte, error) { return nil, unix.Ftruncate(w.fd(r), r.Off) },
 		"flock":     func(w *world, r *request) ([]byte, error) { return nil, unix.Flock(w.fd(r), r.Flags) },
-		"guarded":   guardedWrite,
 		"repeat":    repeat,
 	}[name]
 }

@@ -15,26 +15,20 @@ import (
 
 var (
 	tortureOps = flag.Int("torture.ops", 0,
-		"number of operations (200000 take about half an hour); 0: inject each fault once")
+		"number of operations (40000 take about five minutes); 0: inject each fault once")
 	tortureSeed = flag.Uint64("torture.seed", 0,
 		"repeat the operations and faults of a run that has printed this seed (default: random)")
 	tortureFault = flag.String("torture.fault", "",
 		"inject only faults whose names contain this, and skip rounds without a fault")
-	torturePublished = flag.Bool("torture.published", false,
-		"expect other mounts to see only fsynced changes, instead of behaving like one machine")
+	tortureRelease = flag.Bool("torture.release", false, "one of the three mounts is of the last release")
 )
 
-// The parameters of a round. Its phases are: before a fault, during it, at its end, and after it.
 const (
-	tortureSession  = 3 * time.Second // session timeout of the cluster
-	torturePhases   = 4
-	torturePerPhase = 15 // operations of each worker
-	// tortureBeforeEnd is how long before the end of a fault the workers get more operations.
-	tortureBeforeEnd = 100 * time.Millisecond
-	tortureRoundsMax = 12 // a planted bug must be found within so many rounds
+	tortureSession   = 3 * time.Second // session timeout of the cluster
+	tortureRoundsMax = 12              // a planted bug must be found within so many rounds
 )
 
-// torment is a cluster with two mounts, each on its own host, and the workers on them.
+// torment is a cluster with three mounts, each on its own host, and the workers on them.
 type torment struct {
 	t        *testing.T
 	cluster  *harness.Cluster
@@ -42,7 +36,6 @@ type torment struct {
 	mounts   [torture.Mounts]*harness.Mount
 	crew     *torture.Crew
 	plan     torture.Plan
-	chance   *rand.Rand
 	rounds   int
 	faults   map[string]int
 	replaced *harness.Node // the node whose disk was replaced last
@@ -57,13 +50,8 @@ func newTorment(t *testing.T) *torment {
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	promise := torture.Coherent
-	if *torturePublished {
-		promise = torture.Published
-	}
 	t.Logf("-torture.seed %d", seed)
-	return &torment{t: t, plan: torture.Plan{Seed: seed, Promise: promise}, chance: rand.New(rand.NewPCG(seed, 1<<32)),
-		faults: map[string]int{}}
+	return &torment{t: t, plan: torture.Plan{Seed: seed, OldMount: *tortureRelease}, faults: map[string]int{}}
 }
 
 func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }
@@ -71,7 +59,7 @@ func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }
 // staff starts the workers. They end before the mounts do.
 func (s *torment) staff() {
 	s.t.Helper()
-	crew, err := torture.NewCrew([torture.Mounts]string{s.mounts[0].Dir, s.mounts[1].Dir}, s.plan.Promise)
+	crew, err := torture.NewCrew([torture.Mounts]string{s.mounts[0].Dir, s.mounts[1].Dir, s.mounts[2].Dir})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -87,11 +75,15 @@ func TestTorture_TwoMountsAreAsOneMachine(t *testing.T) {
 	s := newTorment(t)
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
-		s.mounts[m] = s.cluster.MountAt(mountHost(m))
+		if m == 0 && s.plan.OldMount {
+			s.mounts[m] = harness.Releases[len(harness.Releases)-1].MountAt(s.cluster, mountHost(m))
+		} else {
+			s.mounts[m] = s.cluster.MountAt(mountHost(m))
+		}
 	}
 	s.staff()
 	began := time.Now()
-	faults := slices.DeleteFunc(everyFault(), func(f fault) bool { return !strings.Contains(f.name, *tortureFault) })
+	faults := slices.DeleteFunc(tortureRounds(), func(f fault) bool { return !strings.Contains(f.name, *tortureFault) })
 	for i := 0; *tortureOps == 0 && i < len(faults) || s.result.Total() < *tortureOps; i++ {
 		s.round(faults[i%len(faults)])
 		s.report()
@@ -100,8 +92,9 @@ func TestTorture_TwoMountsAreAsOneMachine(t *testing.T) {
 	took := time.Since(began)
 	s.result.CheckAgain()
 	s.report()
-	t.Logf("%d operations in %s, %.0f per second, %d rounds; %d calls returned ESTALE, %d calls have an unknown outcome, %d histories were not checked in time", s.result.Total(), took.Round(time.Millisecond),
-		float64(s.result.Total())/took.Seconds(), s.rounds, s.result.Stale, s.result.InDoubt, len(s.result.Undecided()))
+	t.Logf("%d operations in %s and %d rounds; those on trees had %d steps", s.result.Total(), took.Round(time.Second),
+		s.rounds, s.result.Steps)
+	t.Logf("%d calls returned ESTALE, %d calls have an unknown outcome", s.result.Stale, s.result.InDoubt)
 	t.Logf("operations: %v", s.result.Ops)
 	t.Logf("faults: %v", s.faults)
 	t.Logf("violations: %d", len(s.result.Violations))
@@ -113,65 +106,41 @@ func TestTorture_TwoMountsAreAsOneMachine(t *testing.T) {
 	}
 }
 
+// tortureRounds returns the faults of the rounds. In a long run, a round without a fault comes before
+// each.
+func tortureRounds() (all []fault) {
+	for _, f := range everyFault() {
+		if *tortureOps > 0 {
+			all = append(all, noFault)
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
 // round runs one round with a fault.
 func (s *torment) round(f fault) {
 	s.t.Helper()
 	s.faults[f.name]++
 	s.rounds++
-	dir := fmt.Sprintf("r%d", s.rounds)
-	s.must(s.crew.Make(dir))
-	s.must(s.crew.Enter(dir))
-	round := s.play(f)
-	looks, err := s.crew.Look()
-	s.must(err)
-	round.Records = append(round.Records, looks...)
-	s.must(s.crew.Leave())
-	if f.begin != nil {
-		s.cluster.WaitFormed(len(s.cluster.Nodes))
+	script := s.plan.Round(s.rounds)
+	injection := torture.Injection{Name: f.name, Lasts: f.lasts, Effect: f.effect}
+	if f.aim != nil {
+		injection.Begin, injection.End = f.aim(s, script.Victim)
+	}
+	began := time.Now()
+	round, err := s.crew.Play(script, injection)
+	if *tortureOps > 0 {
+		s.t.Logf("round %d (%s; fault: %s) took %s", s.rounds, script.Focus, f.name, time.Since(began).Round(time.Millisecond))
 	}
 	s.check(round)
-}
-
-// play makes the workers execute their operations, and injects the fault meanwhile.
-func (s *torment) play(f fault) *torture.Round {
-	s.t.Helper()
-	mount := s.chance.IntN(torture.Mounts)
-	round := &torture.Round{Number: s.rounds, Fault: torture.Fault{Name: f.name, Ends: -1}}
-	if f.ends {
-		round.Fault.Ends = mount
-	}
-	phases := s.plan.Round(s.rounds, torturePhases, torturePerPhase)
-	round.Records = s.done(s.crew.Start(phases[0]))
-	shifts := []*torture.Shift{s.crew.Start(phases[1])}
-	mend := func() {}
-	if f.begin != nil {
-		round.Fault.From = torture.Now()
-		mend = f.begin(s, mount)
-		time.Sleep(f.lasts) // the duration of the fault; the test does not wait for anything here
-	}
-	shifts = append(shifts, s.crew.Start(phases[2]))
-	if f.begin != nil {
-		time.Sleep(tortureBeforeEnd) // the same
-		round.Fault.To = torture.Now()
-	}
-	mend()
-	for _, shift := range append(shifts, s.crew.Start(phases[3])) {
-		round.Records = append(round.Records, s.done(shift)...)
-	}
-	return round
-}
-
-func (s *torment) done(shift *torture.Shift) []torture.Record {
-	s.t.Helper()
-	records, err := shift.Wait()
-	s.must(err)
-	return records
-}
-
-func (s *torment) must(err error) {
-	s.t.Helper()
 	if err != nil {
-		s.t.Fatalf("round %d: %v", s.rounds, err)
+		s.collect()
+		s.report()
+		s.t.Fatalf("round %d (%s; fault: %s): %v", s.rounds, script.Focus, f.name, err)
+	}
+	if f.aim != nil {
+		s.cluster.WaitFormed(len(s.cluster.Nodes))
 	}
 }
 
@@ -180,7 +149,7 @@ func (s *torment) check(round *torture.Round) {
 	s.collect()
 	pending := make(chan torture.Result, 1)
 	s.pending = pending
-	go func() { pending <- torture.Check(s.plan.Promise, round) }()
+	go func() { pending <- torture.Check(round) }()
 }
 
 // collect waits until the last round has been checked.
@@ -200,22 +169,19 @@ func (s *torment) report() {
 	if s.reported >= 10 {
 		s.t.Fatal("the test ends after ten violations")
 	}
-	if s.rounds%200 == 0 {
-		s.t.Logf("round %d, %d operations", s.rounds, s.result.Total())
-	}
 }
 
 func TestTorture_FindsStaleCaches(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1)
 	s := newTorment(t)
-	s.cluster = c
-	s.mounts[0] = c.Mount()
+	s.mounts[0], s.mounts[2] = c.Mount(), c.Mount()
 	s.mounts[1] = c.MountBy("/proc/self/exe", []string{staleEnv + "=1"})
 	s.staff()
 	for len(s.result.Violations) == 0 && s.rounds < tortureRoundsMax {
-		s.round(fault{name: "none"})
-		s.collect()
+		s.rounds++
+		round, _ := s.crew.Play(s.plan.Round(s.rounds), torture.Injection{Name: noFault.name}) // the bug may also break the clean-up
+		s.result.Add(torture.Check(round))
 	}
 	if len(s.result.Violations) == 0 {
 		t.Fatalf("%d operations on a mount that does not invalidate the kernel's cache, but no violation was found",

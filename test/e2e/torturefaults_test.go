@@ -5,15 +5,17 @@ import (
 	"time"
 
 	"dfs/test/harness"
+	"dfs/test/torture"
 )
 
 // fault is a fault that is injected in a round.
 type fault struct {
-	name  string
-	lasts time.Duration
-	ends  bool // it affects a mount for longer than a session
-	// begin begins the fault and returns a function that ends it; nil: no fault.
-	begin func(s *torment, mount int) func()
+	name   string
+	lasts  time.Duration
+	effect torture.Effect
+	// aim chooses what the fault will hit, which takes too long to do while the workers run. It returns
+	// functions that begin and end the fault. nil: no fault.
+	aim func(s *torment, mount int) (begin, end func())
 }
 
 // Durations of faults: within the session timeout, and long enough for the session to end.
@@ -22,75 +24,77 @@ const (
 	tooLong = 2*tortureSession + tortureSession/4
 )
 
-// everyFault returns each fault, and before each a round without one.
+var noFault = fault{name: "none"}
+
+// everyFault returns each fault. Their number has no divisor in common with that of torture.Focuses,
+// so that in a long run each fault meets each focus.
 func everyFault() []fault {
-	none := fault{name: "none"}
 	return []fault{
-		none, {name: "mount stopped", lasts: briefly, begin: (*torment).stopMount},
-		none, {name: "leader killed", lasts: time.Second, begin: (*torment).killLeader},
-		none, {name: "mount stopped, session over", lasts: tooLong, ends: true, begin: (*torment).stopMount},
-		none, {name: "mount cut off", lasts: briefly, begin: (*torment).cutMount},
-		none, {name: "leader stopped", lasts: 3 * time.Second, begin: (*torment).stopLeader},
-		none, {name: "mount cut off, session over", lasts: tooLong, ends: true, begin: (*torment).cutMount},
-		none, {name: "leader cut off", lasts: 3 * time.Second, begin: (*torment).cutLeader},
-		none, {name: "follower killed", lasts: time.Second, begin: (*torment).killFollower},
-		none, {name: "follower's disk replaced", lasts: time.Second, begin: (*torment).replaceFollower},
-		none, {name: "leader's disk replaced", lasts: time.Second, begin: (*torment).replaceLeader},
+		{name: "mount stopped", lasts: briefly, aim: (*torment).stopMount},
+		{name: "leader killed", lasts: time.Second, aim: (*torment).killLeader},
+		{name: "mount stopped, session over", lasts: tooLong, effect: torture.EndsSession, aim: (*torment).stopMount},
+		{name: "mount cut off", lasts: briefly, aim: (*torment).cutMount},
+		{name: "leader stopped", lasts: 3 * time.Second, aim: (*torment).stopLeader},
+		{name: "mount cut off, session over", lasts: tooLong, effect: torture.EndsSession, aim: (*torment).cutMount},
+		{name: "leader cut off", lasts: 3 * time.Second, aim: (*torment).cutLeader},
+		{name: "follower killed", lasts: time.Second, aim: (*torment).killFollower},
+		{name: "mount crashed", effect: torture.Crashes, aim: (*torment).crashMount},
+		{name: "follower's disk replaced", lasts: time.Second, aim: (*torment).replaceFollower},
+		{name: "leader's disk replaced", lasts: time.Second, aim: (*torment).replaceLeader},
 	}
 }
 
-func (s *torment) stopMount(mount int) func() {
+func stopProcess(p *harness.Process) (begin, end func()) {
+	return func() { p.Signal(syscall.SIGSTOP) }, func() { p.Signal(syscall.SIGCONT) }
+}
+
+func (s *torment) cut(host string) (begin, end func()) {
+	return func() { s.fabric.CutHost(host) }, func() { s.fabric.HealHost(host) }
+}
+
+func killNode(n *harness.Node) (begin, end func()) { return n.Kill, func() { n.Restart() } }
+
+func (s *torment) stopMount(mount int) (begin, end func()) {
+	return stopProcess(s.mounts[mount].Process)
+}
+
+func (s *torment) cutMount(mount int) (begin, end func()) { return s.cut(mountHost(mount)) }
+
+// crashMount kills a mount. A new one takes its place while the session of the old one still lives.
+func (s *torment) crashMount(mount int) (begin, end func()) {
 	m := s.mounts[mount]
-	m.Signal(syscall.SIGSTOP)
-	return func() { m.Signal(syscall.SIGCONT) }
+	return m.Crash, func() { m.Start(nil) }
 }
 
-func (s *torment) cutMount(mount int) func() {
-	s.fabric.CutHost(mountHost(mount))
-	return func() { s.fabric.HealHost(mountHost(mount)) }
+func (s *torment) stopLeader(int) (begin, end func()) { return stopProcess(s.cluster.Leader().Process) }
+
+func (s *torment) cutLeader(int) (begin, end func()) { return s.cut(s.cluster.Leader().Name) }
+
+func (s *torment) killLeader(int) (begin, end func()) { return killNode(s.cluster.Leader()) }
+
+func (s *torment) killFollower(int) (begin, end func()) { return killNode(s.cluster.Follower()) }
+
+func (s *torment) replaceFollower(int) (begin, end func()) {
+	return s.replaceDisk(s.cluster.Follower())
 }
 
-func (s *torment) killLeader(int) func() {
-	leader := s.cluster.Leader()
-	leader.Kill()
-	return func() { leader.Restart() }
-}
+func (s *torment) replaceLeader(int) (begin, end func()) { return s.replaceDisk(s.cluster.Leader()) }
 
-func (s *torment) killFollower(int) func() {
-	follower := s.cluster.Follower()
-	follower.Kill()
-	return func() { follower.Restart() }
-}
-
-func (s *torment) replaceFollower(int) func() { return s.replaceDisk(s.cluster.Follower()) }
-
-func (s *torment) replaceLeader(int) func() { return s.replaceDisk(s.cluster.Leader()) }
-
-// replaceDisk kills a node and deletes its data. The returned function starts it again with the
+// replaceDisk kills a node and deletes its data. The end of the fault starts it again with the
 // same name, and waits until it votes. Before another disk is replaced, the node must have all its
 // replicas again.
-func (s *torment) replaceDisk(n *harness.Node) func() {
+func (s *torment) replaceDisk(n *harness.Node) (begin, end func()) {
 	if s.replaced != nil {
 		whole(s.t, s.cluster, s.replaced, s.lost)
 	}
 	before := diskOf(s.t, s.cluster, n)
 	s.replaced, s.lost = n, before
-	n.Kill()
-	wipe(s.t, n)
-	return func() {
+	begin = func() {
+		n.Kill()
+		wipe(s.t, n)
+	}
+	return begin, func() {
 		n.Start()
 		harness.Eventually(s.t, time.Minute, func() error { return replaced(s.cluster, n, before) })
 	}
-}
-
-func (s *torment) stopLeader(int) func() {
-	leader := s.cluster.Leader()
-	leader.Signal(syscall.SIGSTOP)
-	return func() { leader.Signal(syscall.SIGCONT) }
-}
-
-func (s *torment) cutLeader(int) func() {
-	leader := s.cluster.Leader()
-	s.fabric.Cut(leader)
-	return func() { s.fabric.Heal(leader) }
 }

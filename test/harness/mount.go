@@ -117,6 +117,15 @@ func (m *Mount) Unmount() {
 	}
 }
 
+// Crash kills the mount and detaches its directory, as "umount -f" does. Descriptors that are open
+// fail from then on. Start mounts again.
+func (m *Mount) Crash() {
+	m.cluster.t.Helper()
+	m.Signal(syscall.SIGKILL)
+	detach(m.cluster.t, m.Dir) // before Wait: a thread may wait in the kernel for one of its own replies
+	m.Wait(30 * time.Second)
+}
+
 // detach removes all mounts on dir, even if their process is dead or hangs.
 func detach(t testing.TB, dir string) {
 	for isMounted(dir) {

@@ -82,6 +82,13 @@ func (r *Release) StartCluster(t testing.TB, n int, prepare func(*Node), flags .
 	return c
 }
 
+// MountAt is Cluster.MountAt with the mount of the release.
+func (r *Release) MountAt(c *Cluster, host string, flags ...string) *Mount {
+	c.t.Helper()
+	c.net.host(host)
+	return c.start(&Mount{host: host, program: r.Program(c.t, "dfsmount")}, nil, flags)
+}
+
 // PreviousProgram returns the path of a command of the oldest release.
 func PreviousProgram(t testing.TB, name string) string {
 	t.Helper()

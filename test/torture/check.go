@@ -15,6 +15,7 @@ import (
 // Round has the records of one round.
 type Round struct {
 	Number  int
+	Focus   Focus
 	Records []Record
 	Fault   Fault
 }
@@ -25,8 +26,12 @@ type Fault struct {
 	// Ends is the mount whose session ended at some time between From and To; -1: none. Only its
 	// calls may fail without a definite answer, and only its unsynced changes may be lost.
 	Ends     int
-	From, To int64 // times as returned by Now
+	From, To int64 // times as in a Record
+	Crashed  bool  // that mount has died, and a new one has taken its place before To
 }
+
+// excuses reports whether r may fail without a definite answer.
+func (f Fault) excuses(r *Record) bool { return r.Mount == f.Ends && (!f.Crashed || r.Call < f.To) }
 
 // checkMax limits the time to check one history. checkAgainMax is the limit for the second attempt.
 const (
@@ -37,6 +42,7 @@ const (
 // Result is the result of checks.
 type Result struct {
 	Ops        map[Kind]int // number of operations
+	Steps      int          // of the operations on trees
 	Stale      int          // calls that returned ESTALE, see DESIGN.md
 	InDoubt    int          // failed operations that may or may not have taken effect
 	Violations []string
@@ -52,6 +58,7 @@ func (t *Result) Add(other Result) {
 	for k, n := range other.Ops {
 		t.Ops[k] += n
 	}
+	t.Steps += other.Steps
 	t.Stale += other.Stale
 	t.InDoubt += other.InDoubt
 	t.undecided = append(t.undecided, other.undecided...)
@@ -68,31 +75,37 @@ func (t *Result) Total() int {
 }
 
 // Check compares a round with the models.
-func Check(promise Promise, round *Round) Result {
+func Check(round *Round) Result {
 	t := Result{Ops: map[Kind]int{}}
-	violation := func(format string, args ...any) {
-		t.Violations = append(t.Violations, fmt.Sprintf("round %d (%s): ", round.Number,
-			round.Fault.Name)+fmt.Sprintf(format, args...))
-	}
+	title := fmt.Sprintf("round %d (%s; fault: %s): ", round.Number, round.Focus, round.Fault.Name)
 	for i := range round.Records {
 		r := &round.Records[i]
 		t.Ops[r.Kind]++
-		switch {
-		case r.Wrong != "":
-			violation("%s: %s", r, r.Wrong)
-		case !r.outcomeKnown() && r.Mount != round.Fault.Ends:
-			violation("%s failed", r)
-		case !r.outcomeKnown():
-			t.InDoubt++
-		case r.Errno == syscall.ESTALE:
-			t.Stale++
+		t.Steps += len(r.Steps)
+		t.checkAnswer(title, r, round.Fault)
+		for k := range r.Steps {
+			t.checkAnswer(title, &r.Steps[k], round.Fault)
 		}
 	}
-	for _, h := range round.histories(promise) {
-		h.of = fmt.Sprintf("round %d (%s): %s", round.Number, round.Fault.Name, h.of)
+	for _, h := range round.histories() {
+		h.of = title + h.of
 		t.judge(h, checkMax)
 	}
 	return t
+}
+
+// checkAnswer checks what can be said of a record without the others.
+func (t *Result) checkAnswer(title string, r *Record, fault Fault) {
+	switch {
+	case r.Wrong != "":
+		t.Violations = append(t.Violations, fmt.Sprintf("%s%s: %s", title, r, r.Wrong))
+	case !r.outcomeKnown() && !fault.excuses(r):
+		t.Violations = append(t.Violations, fmt.Sprintf("%s%s failed", title, r))
+	case !r.outcomeKnown():
+		t.InDoubt++
+	case r.Errno == syscall.ESTALE:
+		t.Stale++
+	}
 }
 
 // Undecided describes the histories that could not be checked in time.
@@ -126,7 +139,7 @@ func (t *Result) judge(h history, most time.Duration) {
 	}
 }
 
-// history lists the operations on one file, or on all names.
+// history lists the operations on one file, on one path in a tree, or on all other names.
 type history struct {
 	of    string
 	model porcupine.Model
@@ -143,35 +156,46 @@ func (r *Record) moves() bool {
 }
 
 // histories splits a round into parts that can be checked separately.
-func (round *Round) histories(promise Promise) []history {
-	namesFenced := round.Fault.Ends
-	if promise == Published { // changes of names are durable immediately
-		namesFenced = -1
-	}
-	all := []history{{of: "names", model: namesModel{namesFenced}.model()}}
-	for f := range files {
-		all = append(all, history{of: fmt.Sprintf("file %d", f), model: contentModel{stride(f), round.Fault.Ends}.model()})
-	}
+func (round *Round) histories() []history {
+	var names, steps []*Record
+	var content [files][]*Record
 	for i := range round.Records {
-		r := &round.Records[i]
-		h := &all[0]
-		if r.onContent() {
-			h = &all[1+r.File]
-		}
-		for _, part := range r.parts() {
-			if part.Kind == linked {
-				part.Return = round.linkCountValidUntil(part)
+		switch r := &round.Records[i]; {
+		case r.onTree():
+			for k := range r.Steps {
+				steps = append(steps, &r.Steps[k])
 			}
-			h.add(part)
+		case r.onContent():
+			content[r.File] = append(content[r.File], r.parts()...)
+		default:
+			names = append(names, r.parts()...)
 		}
 	}
-	if round.Fault.Ends >= 0 {
-		ended := &Record{Op: Op{Kind: fence}, Mount: round.Fault.Ends, Call: round.Fault.From, Return: round.Fault.To}
+	for _, part := range names {
+		if part.Kind == linked {
+			part.Return = round.linkCountValidUntil(part)
+		}
+	}
+	fenced := round.Fault.Ends
+	all := append(splitTrees(steps, fenced), newHistory("names", namesModel{fenced}.model(), names))
+	for f, records := range content {
+		all = append(all, newHistory(fmt.Sprint("file ", f), newContentModel(f, fenced, records).model(), records))
+	}
+	if fenced >= 0 {
+		ended := &Record{Op: Op{Kind: fence}, Mount: fenced, Call: round.Fault.From, Return: round.Fault.To}
 		for i := range all {
 			all[i].add(ended)
 		}
 	}
 	return all
+}
+
+func newHistory(of string, model porcupine.Model, records []*Record) history {
+	h := history{of: of, model: model}
+	for _, r := range records {
+		h.add(r)
+	}
+	return h
 }
 
 // linkCountValidUntil returns the end of the time in which the link count that r has read must
@@ -181,7 +205,7 @@ func (round *Round) linkCountValidUntil(r *Record) int64 {
 	end := r.Return
 	for i := range round.Records {
 		o := &round.Records[i]
-		if o.Mount == r.Mount && (o.Kind == Unlink || o.moves()) && o.Call <= r.Return && r.Call <= o.Return {
+		if o.Mount == r.Mount && (o.Kind == Unlink || o.moves()) && o.overlaps(r) {
 			end = max(end, o.Return)
 		}
 	}
@@ -208,15 +232,27 @@ func (r *Record) parts() []*Record {
 		links := *r
 		links.Kind = linked
 		return []*Record{r, &links}
-	case r.Kind == ReadAll && r.File != log:
+	case r.Kind == ReadAll && r.File != log && r.File != counter:
 		return r.scan()
-	case r.Kind == Link && r.Ino == 0, r.Kind == Reopen:
+	case r.Kind == Write && r.More >= len(layouts[r.File].starts):
+		return r.requests()
+	case r.Kind == Link && r.Ino == 0, r.Kind == Reopen, r.Kind == Count && r.Size == notTried:
 		return nil
 	case r.Kind == ReadMap && r.Errno == syscall.EFAULT:
 		// The kernel decides this by the file size that it saw last, which may be old.
 		return nil
 	}
 	return []*Record{r}
+}
+
+// requests returns the two requests into which the kernel cuts a write of more than requestMax bytes.
+// Other mounts may come between them.
+func (r *Record) requests() []*Record {
+	period := len(layouts[r.File].starts)
+	head, tail := *r, *r
+	head.More = period - 1
+	tail.Slot, tail.Value, tail.More = r.Slot+period, r.Value+uint32(period), r.More-period
+	return []*Record{&head, &tail}
 }
 
 // listing returns one part per name, because a listing is not a snapshot.

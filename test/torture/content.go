@@ -14,60 +14,88 @@ import (
 
 // openFile is a file that a worker has opened.
 type openFile struct {
-	path    string
-	file    int // number of the file
-	fd      int
-	append  int    // descriptor with O_APPEND
-	mapping []byte // shared, for reading
+	fd       int
+	append   int    // descriptor with O_APPEND
+	mapping  []byte // shared, for reading; only of narrow and wide
+	failures int    // operations in a row that have failed
 }
 
-func openContent(path string, file int) (*openFile, error) {
-	fd, err := unix.Open(path, unix.O_RDWR, 0)
-	if err != nil {
-		return nil, err
+// failuresMax is the number of failures after which a worker opens a file again. After its mount has
+// lost a lock, every call on the old descriptors fails, and each would be in doubt for the checker.
+const failuresMax = 2
+
+func fileName(file int) string { return fmt.Sprint("f", file) }
+
+func (w *worker) openContent(file int) (err error) {
+	f := &openFile{}
+	if f.fd, err = unix.Openat(w.top, fileName(file), unix.O_RDWR, 0); err != nil {
+		return err
 	}
-	appending, err := unix.Open(path, unix.O_RDWR|unix.O_APPEND, 0)
-	if err != nil {
-		return nil, errors.Join(err, unix.Close(fd))
+	if f.append, err = unix.Openat(w.top, fileName(file), unix.O_RDWR|unix.O_APPEND, 0); err != nil {
+		return errors.Join(err, unix.Close(f.fd))
 	}
-	mapping, err := unix.Mmap(fd, 0, slots*wideApart, unix.PROT_READ, unix.MAP_SHARED)
-	if err != nil {
-		return nil, errors.Join(err, unix.Close(fd), unix.Close(appending))
+	if file == narrow || file == wide {
+		if f.mapping, err = unix.Mmap(f.fd, 0, slots*wideApart, unix.PROT_READ, unix.MAP_SHARED); err != nil {
+			return errors.Join(err, f.close())
+		}
 	}
-	return &openFile{path: path, file: file, fd: fd, append: appending, mapping: mapping}, nil
+	w.files[file] = f
+	return nil
+}
+
+func (w *worker) closeContent(file int) error {
+	f := w.files[file]
+	if f == nil {
+		return nil
+	}
+	w.files[file] = nil
+	return f.close()
 }
 
 func (f *openFile) sync() error {
 	return errors.Join(unix.Fsync(f.fd), unix.Fsync(f.append))
 }
 
-func (f *openFile) close() error {
-	return errors.Join(unix.Munmap(f.mapping), unix.Close(f.fd), unix.Close(f.append))
+func (f *openFile) close() (err error) {
+	if f.mapping != nil {
+		err = unix.Munmap(f.mapping)
+	}
+	return errors.Join(err, unix.Close(f.fd), unix.Close(f.append))
 }
 
 func (w *worker) doContent(r *Record) error {
-	f := w.files[r.File]
-	if f == nil { // the last attempt to open it has failed
-		var err error
-		if f, err = openContent(fmt.Sprintf("%s/f%d", w.round, r.File), r.File); err != nil {
+	if w.files[r.File] == nil {
+		if err := w.openContent(r.File); err != nil {
 			return err
 		}
-		w.files[r.File] = f
 	}
-	switch at := int64(r.Slot) * stride(r.File); r.Kind {
+	f := w.files[r.File]
+	err := w.onFile(f, r)
+	if err == nil {
+		f.failures = 0
+	} else if !errors.Is(err, syscall.EFAULT) {
+		if f.failures++; f.failures == failuresMax {
+			_ = w.closeContent(r.File) // it fails for the same reason
+		}
+	}
+	return err
+}
+
+func (w *worker) onFile(f *openFile, r *Record) error {
+	switch at := layouts[r.File].offset(r.Slot); r.Kind {
 	case Write:
-		return f.write(r.Op, f.fd, func(b []byte) (int, error) { return unix.Pwrite(f.fd, b, at) })
+		return w.write(f.fd, r.Op, at)
 	case Append:
-		return f.write(r.Op, f.append, func(b []byte) (int, error) { return unix.Write(f.append, b) })
+		return w.write(f.append, r.Op, atTheEnd)
 	case Truncate:
 		if err := unix.Ftruncate(f.fd, at); err != nil || !r.Op.Sync {
 			return err
 		}
 		return unix.Fsync(f.fd)
 	case Read:
-		return f.read(r, at)
+		return w.read(f.fd, r, r.Slot)
 	case ReadAll:
-		return f.readAll(r)
+		return w.readAll(f.fd, r)
 	case ReadMap:
 		// A mount that was disconnected for longer than its session keeps mapped pages. This fstat
 		// of a directory fails then, and does not ask for the file.
@@ -83,83 +111,65 @@ func (w *worker) doContent(r *Record) error {
 	case Sync:
 		return f.sync()
 	case Reopen:
-		err := f.close()
-		again, openErr := openContent(f.path, f.file)
-		w.files[r.File] = again
-		return errors.Join(err, openErr)
+		return errors.Join(w.closeContent(r.File), w.openContent(r.File))
 	}
 	return fmt.Errorf("no operation on content: %s", r.Kind)
 }
 
-// encode returns the content of a slot: the value and its complement, so that a partly written slot
-// is detected. A slot of zeros was never written.
-func encode(value uint32) []byte {
-	b := make([]byte, 8)
-	binary.LittleEndian.PutUint32(b, value)
-	binary.LittleEndian.PutUint32(b[4:], ^value)
-	return b
-}
+// atTheEnd is the offset of a write to a descriptor with O_APPEND.
+const atTheEnd = -1
 
-func decode(b []byte) (uint32, error) {
-	value, other := binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint32(b[4:])
-	if value == 0 && other == 0 || other == ^value {
-		return value, nil
+// write fills the slots of op with one system call.
+func (w *worker) write(fd int, op Op, at int64) (err error) {
+	l := layouts[op.File]
+	b := encode(w.buffer[:l.end(op.Slot+op.More)-l.offset(op.Slot)], op.Value)
+	var n int
+	if at == atTheEnd {
+		n, err = unix.Write(fd, b)
+	} else {
+		n, err = unix.Pwrite(fd, b, at)
 	}
-	return 0, fmt.Errorf("nobody has written % x", b[:8])
-}
-
-func (f *openFile) write(op Op, fd int, do func([]byte) (int, error)) error {
-	n, err := do(encode(op.Value))
 	switch {
 	case err != nil:
 		return err
-	case n != 8:
-		return fmt.Errorf("%d of 8 bytes written", n)
+	case n == requestMax && n < len(b): // the kernel does not return the error of a later request
+		return syscall.EIO
+	case n != len(b):
+		return fmt.Errorf("%d of %d bytes written", n, len(b))
 	case op.Sync:
 		return unix.Fsync(fd)
 	}
 	return nil
 }
 
-func (f *openFile) read(r *Record, at int64) error {
-	b := make([]byte, 8)
-	n, err := unix.Pread(f.fd, b, at)
+// read reads one slot.
+func (w *worker) read(fd int, r *Record, slot int) error {
+	l := layouts[r.File]
+	n, err := unix.Pread(fd, w.buffer[:l.end(slot)-l.offset(slot)], l.offset(slot))
 	if err != nil || n == 0 {
 		return err
 	}
-	if n != 8 {
-		return fmt.Errorf("%d of 8 bytes read", n)
-	}
-	value, err := decode(b)
+	value, err := l.decode(w.buffer[:n], slot)
 	r.Values = []uint32{value}
 	return err
 }
 
-// readAll reads the whole file with one system call.
-func (f *openFile) readAll(r *Record) error {
-	gap := stride(f.file)
-	b := make([]byte, slotsRead*8+slots*gap)
-	n, err := unix.Pread(f.fd, b, 0)
-	if err != nil {
-		return err
-	}
-	r.Size = int64(n)
-	for at := int64(0); at < r.Size; at += gap {
-		if r.Size-at < 8 {
-			return fmt.Errorf("the size %d is not at the end of a slot", n)
-		}
-		value, err := decode(b[at:])
+// readAll reads the whole file with one system call. If that ends with a full request, the next
+// request may have failed, and only another call can tell.
+func (w *worker) readAll(fd int, r *Record) (err error) {
+	l := layouts[r.File]
+	b := w.buffer[:min(l.offset(slotsRead-1), int64(len(w.buffer)))]
+	for {
+		n, err := unix.Pread(fd, b[r.Size:], r.Size)
 		if err != nil {
 			return err
 		}
-		r.Values = append(r.Values, value)
-		for _, c := range b[at+8 : min(at+gap, r.Size)] {
-			if c != 0 {
-				return fmt.Errorf("the hole after offset %d is not zero", at)
-			}
+		if r.Size += int64(n); n == 0 || n%requestMax != 0 {
+			break
 		}
 	}
-	return nil
+	r.Values, err = l.decodeAll(b[:r.Size])
+	return err
 }
 
 // readMap reads through the mapping. It returns EFAULT if the page is beyond the end of the file.
@@ -172,7 +182,7 @@ func (f *openFile) readMap(r *Record, at int64) (err error) {
 	}()
 	b := make([]byte, 8)
 	binary.LittleEndian.PutUint64(b, atomic.LoadUint64((*uint64)(unsafe.Pointer(&f.mapping[at]))))
-	value, err := decode(b)
+	value, err := layouts[r.File].decode(b, r.Slot)
 	r.Values = []uint32{value}
 	return err
 }

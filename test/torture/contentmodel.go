@@ -3,6 +3,7 @@ package torture
 import (
 	"encoding/binary"
 	"hash/maphash"
+	"math"
 	"slices"
 	"strings"
 
@@ -23,22 +24,22 @@ func (c content) at(slot int) uint32 {
 }
 
 // with returns c after a value was written to a slot.
-func (c content) with(slot int, value uint32, stride int64) content {
+func (c content) with(slot int, value uint32, l layout) content {
 	b := []byte(c.values)
 	for len(b) < 4*(slot+1) {
 		b = append(b, 0)
 	}
 	binary.LittleEndian.PutUint32(b[4*slot:], value)
-	return content{max(c.size, int64(slot)*stride+8), string(b)}
+	return content{max(c.size, l.end(slot)), string(b)}
 }
 
 // cut returns c truncated at a slot.
-func (c content) cut(slot int, stride int64) content {
+func (c content) cut(slot int, l layout) content {
 	values := c.values[:min(len(c.values), 4*slot)]
 	for strings.HasSuffix(values, "\x00\x00\x00\x00") && len(values)%4 == 0 {
 		values = values[:len(values)-4]
 	}
-	return content{int64(slot) * stride, values}
+	return content{l.offset(slot), values}
 }
 
 // contentState is the state of a file, as a list of versions. The last version is the current
@@ -46,11 +47,31 @@ func (c content) cut(slot int, stride int64) content {
 // may remain.
 type contentState []content
 
-// contentModel is the model of a file whose slots are stride bytes apart. fenced is the mount whose
-// session ends, so that its unsynced changes may be lost; -1: none.
+// contentModel is the model of a file. fenced is the mount whose session ends, so that its unsynced
+// changes may be lost; -1: none.
 type contentModel struct {
-	stride int64
+	layout layout
 	fenced int
+	// read has the slot of each value that somebody has read. It spares the checker the orders of
+	// concurrent changes that nobody could tell apart, and those that a later read will refute.
+	read map[uint32]int
+}
+
+// unread stands in the model for all values that nobody has read.
+const unread = math.MaxUint32
+
+func newContentModel(file, fenced int, records []*Record) contentModel {
+	m := contentModel{layouts[file], fenced, map[uint32]int{}}
+	for _, r := range records {
+		first := r.Slot
+		if r.Kind == Count {
+			first = m.layout.slotFrom(max(0, r.Size)) - 1
+		}
+		for i, value := range r.Values {
+			m.read[value] = first + i
+		}
+	}
+	return m
 }
 
 func (m contentModel) model() porcupine.Model {
@@ -108,7 +129,13 @@ func (m contentModel) step(s contentState, r *Record) []contentState {
 // change returns the state after a change. If the change has failed, it may never take effect. The
 // checker then places it after all other operations.
 func (m contentModel) change(s contentState, r *Record) []contentState {
-	next := m.apply(s.now(), r.Op)
+	next, ok := m.apply(s.now(), r)
+	if !ok {
+		if r.Errno != 0 {
+			return []contentState{s}
+		}
+		return nil
+	}
 	after := contentState{next}
 	if r.Mount == m.fenced && (!r.Op.Sync || r.Errno != 0) {
 		after = append(slices.Clone(s), next)
@@ -116,21 +143,34 @@ func (m contentModel) change(s contentState, r *Record) []contentState {
 	return []contentState{after}
 }
 
-// apply returns the content after a change.
-func (m contentModel) apply(c content, op Op) content {
-	switch op.Kind {
+// apply returns the content after a change. It returns false if the change cannot have happened to c.
+func (m contentModel) apply(c content, r *Record) (content, bool) {
+	first := m.layout.slotFrom(c.size)
+	switch r.Kind {
+	case Truncate:
+		return c.cut(r.Slot, m.layout), true
 	case Write:
-		return c.with(op.Slot, op.Value, m.stride)
-	case Append:
-		return c.with(int((c.size+m.stride-1)/m.stride), op.Value, m.stride)
-	default:
-		return c.cut(op.Slot, m.stride)
+		first = r.Slot
+	case Count: // the lock makes its read and its write one step
+		if c.size != r.Size || first > 0 && !slices.Equal(r.Values, []uint32{c.at(first - 1)}) {
+			return c, false
+		}
 	}
+	for i := range 1 + r.More {
+		value := r.Value + uint32(i)
+		if slot, ok := m.read[value]; !ok {
+			value = unread
+		} else if slot != first+i {
+			return c, false
+		}
+		c = c.with(first+i, value, m.layout)
+	}
+	return c, true
 }
 
 // matches reports whether r has returned what c contains.
 func (m contentModel) matches(c content, r *Record) bool {
-	at := int64(r.Slot) * m.stride
+	at := m.layout.offset(r.Slot)
 	switch r.Kind {
 	case Read:
 		if len(r.Values) == 0 {

@@ -30,12 +30,12 @@ type workerProcess struct {
 	idle    chan struct{} // closed when the last task has been finished
 }
 
-// NewCrew starts the workers on the two mounts. The main function of this program must call
+// NewCrew starts the workers on the mounts. The main function of this program must call
 // WorkerMain if WorkerEnv is set.
-func NewCrew(mounts [Mounts]string, promise Promise) (*Crew, error) {
+func NewCrew(mounts [Mounts]string) (*Crew, error) {
 	c := &Crew{}
 	for w := range Workers {
-		m, err := startWorker(workerConfig{Dir: mounts[w%Mounts], Worker: w, Promise: promise})
+		m, err := startWorker(workerConfig{Dir: mounts[w%Mounts], Worker: w})
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
@@ -96,93 +96,40 @@ func (m *workerProcess) do(t task) (*report, error) {
 		}
 		return r, nil
 	case <-time.After(taskTimeout):
-		return nil, fmt.Errorf("no answer to %q within %s", t.Do, taskTimeout)
+		return nil, fmt.Errorf("no answer within %s", taskTimeout)
 	}
 }
 
-// Make creates the directory of a round, through the first mount.
-func (c *Crew) Make(round string) error {
-	if _, err := c.workers[0].do(task{Do: "make", Round: round}); err != nil {
-		return fmt.Errorf("create the round %s: %w", round, err)
-	}
-	return nil
-}
-
-// Enter makes all workers open the files and directories of the round.
-func (c *Crew) Enter(round string) error {
-	_, err := c.all(func(int) task { return task{Do: "enter", Round: round} })
-	return err
-}
-
-// Leave makes all workers close them.
-func (c *Crew) Leave() error {
-	_, err := c.all(func(int) task { return task{Do: "leave"} })
-	return err
-}
-
-// Start makes each worker execute its operations, after those that it got before. Wait returns the
-// records.
-func (c *Crew) Start(ops [Workers][]Op) *Shift {
-	return c.start(func(w int) task { return task{Do: "run", Ops: ops[w]} })
-}
-
-// Look makes each worker read and list everything, one worker after the other.
-func (c *Crew) Look() ([]Record, error) {
-	var all []Record
-	for w := range Workers {
-		r, err := c.workers[w].do(task{Do: "run", Ops: everything()})
-		if err != nil {
-			return all, fmt.Errorf("worker %d: %w", w, err)
-		}
-		all = append(all, r.Records...)
-	}
-	return all, nil
-}
-
-// everything returns operations that read the whole content of a round.
-func everything() []Op {
-	var ops []Op
-	for f := range files {
-		ops = append(ops, Op{Kind: Size, File: f}, Op{Kind: ReadAll, File: f})
-	}
-	for d := range dirs {
-		ops = append(ops, Op{Kind: List, Name: Name{Dir: d}})
-		for n := range namesPerDir {
-			ops = append(ops, Op{Kind: Stat, Name: Name{d, n}})
-		}
-	}
-	return ops
-}
-
-func (c *Crew) all(taskFor func(worker int) task) ([]Record, error) {
-	return c.start(taskFor).Wait()
-}
-
-// Shift is one task for each worker.
-type Shift struct {
+// shift is one task for each of some workers.
+type shift struct {
 	reports [Workers]*report
 	errs    [Workers]error
 	over    sync.WaitGroup
 }
 
-func (c *Crew) start(taskFor func(worker int) task) *Shift {
-	s := &Shift{}
+// start gives the chosen workers a task each. A worker begins it after those that it got before.
+func (c *Crew) start(chosen func(worker int) bool, taskFor func(worker int) task) *shift {
+	s := &shift{}
 	for w, m := range c.workers {
-		before, idle := m.idle, make(chan struct{})
+		if !chosen(w) {
+			continue
+		}
+		earlier, idle := m.idle, make(chan struct{})
 		m.idle = idle
 		s.over.Go(func() {
 			defer close(idle)
-			<-before
-			if s.reports[w], s.errs[w] = m.do(taskFor(w)); s.errs[w] != nil {
-				s.errs[w] = fmt.Errorf("worker %d: %w", w, s.errs[w])
+			<-earlier
+			t := taskFor(w)
+			if s.reports[w], s.errs[w] = m.do(t); s.errs[w] != nil {
+				s.errs[w] = fmt.Errorf("worker %d: %s: %w", w, t.Do, s.errs[w])
 			}
 		})
 	}
 	return s
 }
 
-// Wait waits until all workers have finished, and returns their records.
-func (s *Shift) Wait() ([]Record, error) {
+// wait waits until all workers have finished, and returns their records.
+func (s *shift) wait() ([]Record, error) {
 	s.over.Wait()
 	var all []Record
 	for _, r := range s.reports {

@@ -79,14 +79,16 @@ const (
 	bad  = false
 )
 
-// histories lists histories that the models must accept (good) or reject (bad). If fenced is set,
-// the session of mount 1 ends between 50 and 60.
-var histories = []struct {
+// example is a history that the models must accept (good) or reject (bad). If fenced is set, the
+// session of mount 1 ends between 50 and 60.
+type example struct {
 	name   string
 	want   bool
 	fenced bool
 	of     []Record
-}{
+}
+
+var histories = []example{
 	{"operations one after the other", good, false, []Record{at("1-2", 0, write(0, 7)), at("3-4", 1, read(0, 7)),
 		at("5-6", 1, size(narrow, 8))}},
 	{"a concurrent read returns the old or the new value", good, false, []Record{at("1-9", 0, write(0, 7)),
@@ -259,13 +261,16 @@ func scanned(values ...uint32) Record {
 	return Record{Op: Op{Kind: ReadAll, File: narrow}, Values: values, Size: int64(8 * len(values))}
 }
 
-func TestModels_AcceptGoodAndRejectBadHistories(t *testing.T) {
-	for _, h := range histories {
+func TestModels_AcceptGoodAndRejectBadHistories(t *testing.T) { judgeAll(t, histories) }
+
+func judgeAll(t *testing.T, examples []example) {
+	t.Helper()
+	for _, h := range examples {
 		round := &Round{Records: h.of, Fault: Fault{Ends: -1}}
 		if h.fenced {
 			round.Fault = Fault{Ends: 1, From: 50, To: 60}
 		}
-		result := Check(Coherent, round)
+		result := Check(round)
 		if got := len(result.Violations) == 0; got != h.want || len(result.undecided) > 0 {
 			t.Errorf("%s: %v, want %v; %s", h.name, got, h.want, strings.Join(result.Violations, "\n"))
 		}
@@ -276,7 +281,7 @@ func TestSettle_ChecksUndecidedHistoriesAgain(t *testing.T) {
 	result := Result{}
 	for _, h := range histories[:3] { // good, good, bad
 		round := &Round{Records: h.of, Fault: Fault{Ends: -1}}
-		result.undecided = append(result.undecided, round.histories(Coherent)...)
+		result.undecided = append(result.undecided, round.histories()...)
 	}
 	result.CheckAgain()
 	if len(result.Violations) != 1 || len(result.Undecided()) != 0 {
@@ -286,7 +291,7 @@ func TestSettle_ChecksUndecidedHistoriesAgain(t *testing.T) {
 
 func TestTwoRenamesOfOneName_AreAViolation(t *testing.T) {
 	onto := func(second Name) Result {
-		return Check(Coherent, &Round{Fault: Fault{Ends: -1}, Records: []Record{
+		return Check(&Round{Fault: Fault{Ends: -1}, Records: []Record{
 			at("1-2", 0, created(a, 11)), at("3-9", 0, two(Rename, a, b)), at("4-8", 1, two(Rename, a, second))}})
 	}
 	if result := onto(b); len(result.Violations) != 1 {
@@ -297,71 +302,13 @@ func TestTwoRenamesOfOneName_AreAViolation(t *testing.T) {
 	}
 }
 
-func TestPublished_NamesAreNeverLost(t *testing.T) {
-	lost := &Round{Fault: Fault{Ends: 1, From: 50, To: 60},
-		Records: []Record{at("1-2", 1, created(a, 11)), at("61-62", 0, failed(on(Stat, a), syscall.ENOENT))}}
-	if result := Check(Published, lost); len(result.Violations) != 1 {
-		t.Errorf("violations for a lost name: %q, want one", result.Violations)
-	}
-	if result := Check(Coherent, lost); len(result.Violations) != 0 {
-		t.Errorf("violations for a lost name that was not synced: %q, want none", result.Violations)
-	}
-}
-
-func TestPlan_IsTheSameForTheSameSeed(t *testing.T) {
-	p := Plan{Seed: 5, Promise: Published}
-	one, again, other := fmt.Sprint(p.Round(1, 3, 40)), fmt.Sprint(p.Round(1, 3, 40)), fmt.Sprint(p.Round(2, 3, 40))
-	if one != again || one == other {
-		t.Error("a round does not depend on exactly its seed and number")
-	}
-}
-
-func TestPlan_PublishedSyncsWhatItChangesAndAppendsFromOneMount(t *testing.T) {
-	appenders := map[int]bool{}
-	for _, phase := range (Plan{Seed: 5}).Round(1, 4, 200) {
-		for w, ops := range phase {
-			for _, op := range ops {
-				if !op.onContent() {
-					continue
-				}
-				if op.changes() && !op.Sync || w >= Mounts {
-					t.Fatalf("worker %d: %+v", w, op)
-				}
-				if op.Kind == Append {
-					appenders[w%Mounts] = true
-				}
-			}
-		}
-	}
-	if len(appenders) != 1 {
-		t.Errorf("mounts %v append to files, want only one", appenders)
-	}
-}
-
-func TestPlan_HasEveryOperation(t *testing.T) {
-	did := map[Kind]bool{}
-	for _, phase := range (Plan{Seed: 5, Promise: Coherent}).Round(1, 4, 200) {
-		for _, ops := range phase {
-			for _, op := range ops {
-				did[op.Kind] = true
-			}
-		}
-	}
-	for _, k := range []Kind{Write, Append, Truncate, Read, ReadAll, ReadMap, Size, Sync, Reopen, Create, Open, Stat,
-		Unlink, Mkdir, Rmdir,
-		Rename, NoReplace, Exchange, Link, List, SyncDir} {
-		if !did[k] {
-			t.Errorf("the plan has no operation %s", k)
-		}
-	}
-}
-
 func TestContent_CutRemovesTheRest(t *testing.T) {
-	c := content{}.with(0, 1, 8).with(2, 3, 8).cut(2, 8)
+	l := layouts[narrow]
+	c := content{}.with(0, 1, l).with(2, 3, l).cut(2, l)
 	if c.size != 16 || c.values != string([]byte{1, 0, 0, 0}) {
 		t.Errorf("%+v", c)
 	}
-	if c := c.with(1, 256, 8).cut(2, 8); !slices.Equal([]uint32{c.at(0), c.at(1), c.at(2)}, []uint32{1, 256, 0}) {
+	if c := c.with(1, 256, l).cut(2, l); !slices.Equal([]uint32{c.at(0), c.at(1), c.at(2)}, []uint32{1, 256, 0}) {
 		t.Errorf("%+v", c)
 	}
 }

@@ -16,7 +16,7 @@ func (w *worker) doNames(r *Record) error {
 	case Open:
 		return w.open(r, unix.O_CREAT)
 	case Stat:
-		return w.stat(r)
+		return r.stat(dir, name)
 	case Unlink:
 		return unix.Unlinkat(dir, name, 0)
 	case Mkdir:
@@ -29,7 +29,7 @@ func (w *worker) doNames(r *Record) error {
 	case Link:
 		return w.link(r)
 	case List:
-		return w.list(r)
+		return r.list(dir, ".")
 	case SyncDir:
 		return unix.Fsync(dir)
 	}
@@ -48,17 +48,13 @@ func (w *worker) open(r *Record, flags int) error {
 	return errors.Join(err, unix.Close(fd))
 }
 
-func (w *worker) stat(r *Record) error {
+func (r *Record) stat(dir int, name string) error {
 	var st unix.Stat_t
-	if err := unix.Fstatat(w.dirs[r.Name.Dir], r.Name.base(), &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+	if err := unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return err
 	}
-	r.fromStat(&st)
+	r.Ino, r.Nlink, r.Size, r.IsDir = st.Ino, uint64(st.Nlink), st.Size, st.Mode&unix.S_IFMT == unix.S_IFDIR
 	return nil
-}
-
-func (r *Record) fromStat(st *unix.Stat_t) {
-	r.Ino, r.Nlink, r.IsDir = st.Ino, uint64(st.Nlink), st.Mode&unix.S_IFMT == unix.S_IFDIR
 }
 
 // link links an inode, not a name. It first finds out which inode the name means, and records that.
@@ -73,13 +69,13 @@ func (w *worker) link(r *Record) error {
 		return unix.Close(fd)
 	}
 	r.Ino = st.Ino
-	r.Call = Now() // from here on, the operation is about the inode and not the name
+	r.Call = now() // from here on, the operation is about the inode and not the name
 	err = unix.Linkat(fd, "", w.dirs[r.To.Dir], r.To.base(), unix.AT_EMPTY_PATH)
 	return errors.Join(err, unix.Close(fd))
 }
 
-func (w *worker) list(r *Record) error {
-	fd, err := unix.Openat(w.dirs[r.Name.Dir], ".", unix.O_RDONLY|unix.O_DIRECTORY, 0)
+func (r *Record) list(dir int, name string) error {
+	fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}

@@ -95,10 +95,10 @@ func (m namesModel) step(s namesState, r *Record) []any {
 // happens returns the possible states after r has taken effect.
 func (m namesModel) happens(s namesState, r *Record) []any {
 	var next []any
-	now := s[len(s)-1].names
-	for _, names := range outcomes(now, r) {
+	current := s[len(s)-1].names
+	for _, names := range outcomes(current, r) {
 		switch {
-		case names == now:
+		case names == current:
 			next = append(next, s)
 		case r.Mount == m.fenced && r.Op.changes():
 			next = append(next, append(slices.Clone(s), version{names, r.touches()}))

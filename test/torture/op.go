@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // Kind is a kind of operation, named for its system call.
@@ -20,6 +21,7 @@ const (
 	Size     Kind = "fstat"
 	Sync     Kind = "fsync"
 	Reopen   Kind = "reopen"
+	Count    Kind = "count" // extends the counter under a lock
 )
 
 // Operations on names.
@@ -38,10 +40,22 @@ const (
 	SyncDir   Kind = "fsyncdir"
 )
 
+// Operations on trees. Each consists of steps, which are operations on content and on names.
+const (
+	Build  Kind = "build"  // makes a new tree
+	Walk   Kind = "walk"   // ls -lR
+	Grep   Kind = "grep"   // grep -r
+	Remove Kind = "remove" // rm -r
+	Add    Kind = "add"    // creates one more file
+	Grow   Kind = "grow"   // appends to a file
+	Prune  Kind = "prune"  // removes a file
+)
+
 // Kinds that occur only in histories: parts of the operations above that take effect at separate
 // moments, and the effect of a fault.
 const (
 	listed    Kind = "listed" // one name in a listing
+	lookup    Kind = "lookup" // a file in a tree is opened
 	linked    Kind = "linked" // the link count in a stat
 	scanBegin Kind = "begin"  // a read of a whole file begins; see scan.go
 	scanEnd   Kind = "end"    // it returns
@@ -69,17 +83,24 @@ func (n Name) index() int { return n.Dir*namesPerDir + n.Name }
 type Op struct {
 	Kind  Kind
 	File  int    `json:",omitempty"` // the file, for operations on content
-	Slot  int    `json:",omitempty"` // position in the file, in strides
+	Slot  int    `json:",omitempty"` // position in the file
+	More  int    `json:",omitempty"` // further slots that a write fills
 	Value uint32 `json:",omitempty"` // what is written; unique within the round
 	Sync  bool   `json:",omitempty"` // the operation includes an fsync
 	Name  Name   `json:",omitzero"`  // for operations on names
 	To    Name   `json:",omitzero"`  // the target of a rename or link
+	Path  string `json:",omitempty"` // for operations on trees and their steps; relative to the round
+
+	Wait  time.Duration `json:",omitempty"` // before the operation
+	Guard Guard         `json:",omitzero"`  // for Count
+	Think time.Duration `json:",omitempty"` // for Count: between its read and its write
 }
 
 // changes reports whether the operation may change a file or a name.
 func (o Op) changes() bool {
 	switch o.Kind {
-	case Write, Append, Truncate, Create, Open, Unlink, Mkdir, Rmdir, Rename, NoReplace, Exchange, Link:
+	case Write, Append, Truncate, Create, Open, Unlink, Mkdir, Rmdir, Rename, NoReplace, Exchange, Link,
+		Count, Build, Remove, Add, Grow, Prune:
 		return true
 	}
 	return false
@@ -88,7 +109,16 @@ func (o Op) changes() bool {
 // onContent reports whether the operation is about the content of a file, and not about names.
 func (o Op) onContent() bool {
 	switch o.Kind {
-	case Write, Append, Truncate, Read, ReadAll, ReadMap, Size, Sync, Reopen, scanBegin, scanEnd:
+	case Write, Append, Truncate, Read, ReadAll, ReadMap, Size, Sync, Reopen, Count, scanBegin, scanEnd:
+		return true
+	}
+	return false
+}
+
+// onTree reports whether the operation consists of steps.
+func (o Op) onTree() bool {
+	switch o.Kind {
+	case Build, Walk, Grep, Remove, Add, Grow, Prune:
 		return true
 	}
 	return false
@@ -113,6 +143,7 @@ type Record struct {
 	Values []uint32 `json:",omitempty"`
 	Wrong  string   `json:",omitempty"` // describes an answer that no filesystem may give
 	Names  []Entry  `json:",omitempty"` // the entries of a listing
+	Steps  []Record `json:",omitempty"` // of an operation on a tree
 
 	begin *Record // for scanEnd: the scanBegin of the same read
 }
@@ -132,27 +163,34 @@ func (r *Record) outcomeKnown() bool {
 	case 0, syscall.ENOENT, syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ESTALE:
 		return true
 	}
-	return false
+	return r.Errno == syscall.ENOTEMPTY && r.Kind == Rmdir && r.Path != ""
 }
+
+func (r *Record) overlaps(o *Record) bool { return o.Call <= r.Return && r.Call <= o.Return }
 
 func (r *Record) String() string {
 	b := &strings.Builder{}
 	fmt.Fprintf(b, "m%d.w%d %s", r.Mount, r.Worker, r.Kind)
 	switch {
 	case r.Kind == fence:
+	case r.Path != "":
+		fmt.Fprintf(b, " %s", r.Path)
 	case r.onContent():
 		fmt.Fprintf(b, " f%d", r.File)
 		switch r.Kind {
 		case Write, Truncate, Read, ReadMap:
 			fmt.Fprintf(b, "[%d]", r.Slot)
 		}
-		if r.Value != 0 {
-			fmt.Fprintf(b, "=%d", r.Value)
-		}
 	case r.Kind == Rename || r.Kind == NoReplace || r.Kind == Exchange || r.Kind == Link:
 		fmt.Fprintf(b, " %s %s", r.Name, r.To)
 	case r.Kind != linked:
 		fmt.Fprintf(b, " %s", r.Name)
+	}
+	if r.Value != 0 {
+		fmt.Fprintf(b, "=%d", r.Value)
+	}
+	if r.More != 0 {
+		fmt.Fprintf(b, "…%d", r.Value+uint32(r.More))
 	}
 	if r.Op.Sync {
 		b.WriteString("+fsync")
@@ -178,10 +216,10 @@ func (r *Record) answer() string {
 	if r.Kind == listed {
 		fmt.Fprintf(b, " %v", r.There)
 	}
-	if r.Kind == Size || r.Kind == ReadAll {
+	if r.Kind == Size || r.Kind == ReadAll || r.Kind == Count {
 		fmt.Fprintf(b, " size %d", r.Size)
 	}
-	if r.Kind == Read || r.Kind == ReadAll || r.Kind == ReadMap || r.Kind == scanEnd {
+	if r.Kind == Read || r.Kind == ReadAll || r.Kind == ReadMap || r.Kind == scanEnd || r.Kind == Count {
 		fmt.Fprintf(b, " %v", r.Values)
 	}
 	return b.String()

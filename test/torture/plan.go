@@ -1,171 +1,171 @@
 package torture
 
-import "math/rand/v2"
-
-// Promise is what the filesystem must guarantee.
-type Promise int
-
-const (
-	// Published: other mounts see what was fsynced, and all changes of names immediately. So each
-	// change of content includes an fsync, only one process per mount uses file contents, and only
-	// one mount appends to files.
-	Published Promise = iota
-	// Coherent: two mounts behave like two processes on one machine. If the session of a mount
-	// ends, its latest changes may be lost, unless they were fsynced or another mount has seen
-	// them.
-	Coherent
+import (
+	"math/rand/v2"
+	"time"
 )
 
 // Worker w is on mount w % Mounts.
 const (
-	Mounts          = 2
+	Mounts          = 3
 	workersPerMount = 2
 	Workers         = Mounts * workersPerMount
 )
 
-// The files of a round. Each consists of slots of eight bytes. Slots are stride bytes apart, with
-// holes between them.
+// Focus says what most operations of a round are about. All mounts then change the same inodes all
+// the time.
+type Focus string
+
 const (
-	narrow = iota // slots are eight bytes apart: all in one page, and stored in the metadata
-	wide          // spread over several pages, and too large for the metadata
-	log           // only appended to
-	cutLog        // appended to and truncated
-	files
+	onAnything Focus = "anything"
+	onSlots    Focus = "small writes"
+	onLogs     Focus = "appends"
+	onLarge    Focus = "large writes"
+	onNames    Focus = "names"
+	onCounter  Focus = "counter"
+	onTrees    Focus = "trees"
+)
+
+// Focuses has each focus. The rounds take them in turn.
+var Focuses = []Focus{onAnything, onSlots, onLarge, onNames, onCounter, onLogs, onTrees}
+
+// phase is a part of a round; see DESIGN.md.
+type phase int
+
+const (
+	before phase = iota
+	alone
+	during
+	ending
+	after
+	look
+	phases
 )
 
 const (
-	slots     = 6    // in narrow and wide
-	slotsRead = 256  // the most slots that a read of a whole file may find
-	wideApart = 1504 // distance of the slots in wide, in bytes
-)
+	opsPerPhase = 15 // of each worker
 
-func stride(file int) int64 {
-	if file == wide {
-		return wideApart
-	}
-	return 8
-}
+	// In the phase alone, each worker of one mount does aloneOps operations. All but the last
+	// opsPerPhase of them are spread over aloneTime, in which the mount gets its leases back.
+	aloneOps  = 25
+	aloneTime = time.Second
 
-// Plan makes random operations.
-type Plan struct {
-	Seed    uint64
-	Promise Promise
-}
+	// headStart is how long a mount that has worked alone goes on before the others join it. So a
+	// fault finds it with leases and unsynced changes.
+	headStart = 50 * time.Millisecond
+	// thinking is how long a mount holds the lock between its read and its write when a fault begins.
+	thinking = 100 * time.Millisecond
 
-// Round returns the operations of a round, as a list for each phase and worker. They depend only on
-// the plan and the number of the round. At first the operations of phase 1 mostly change content.
-func (p Plan) Round(number, phases, opsPerPhase int) [][Workers][]Op {
-	chance := rand.New(rand.NewPCG(p.Seed, uint64(number)))
-	g := &generator{Rand: chance, promise: p.Promise, appender: chance.IntN(Mounts)}
-	all := make([][Workers][]Op, phases)
-	for phase := range all {
-		for w := range Workers {
-			for i := range opsPerPhase {
-				g.busy = phase == 1 && i < busyOps
-				all[phase][w] = append(all[phase][w], g.next(w))
-			}
-		}
-	}
-	return all
-}
-
-type generator struct {
-	*rand.Rand
-	promise  Promise
-	appender int // the mount that appends, if only one may
-	// busy is set when a fault begins. Then most operations change content, because only changes
-	// can be lost.
-	busy   bool
-	values uint32
-}
-
-func (g *generator) next(worker int) Op {
-	switch {
-	case g.promise == Published && worker >= Mounts:
-		return g.onNames()
-	case g.busy && g.IntN(8) > 0:
-		for range busyTries {
-			if op := g.onContent(worker % Mounts); op.changes() {
-				return op
-			}
-		}
-	case g.IntN(2) == 0:
-		return g.onNames()
-	}
-	return g.onContent(worker % Mounts)
-}
-
-const (
-	// busyOps is how many operations at the beginning of phase 1, when the fault happens, mostly
-	// change content, for each worker. With more of them, a worker would overwrite changes that
+	// busyOps is how many operations at the beginning of a fault mostly change something, for each
+	// worker: only changes can be lost. With more of them, a worker would overwrite changes that
 	// were lost before another one could read them.
 	busyOps   = 5
 	busyTries = 4 // attempts to find an operation that changes something
 )
 
-// pick returns a random choice, according to the weights.
-func pick[T any](g *generator, choices []weighted[T]) T {
-	sum := 0
-	for _, c := range choices {
-		sum += c.weight
+// Plan makes random operations.
+type Plan struct {
+	Seed uint64
+	// OldMount says that mount 0 is of a release. Its renames never replace a name, because with the
+	// mounts of 3192d74f two such renames of one file can both succeed.
+	OldMount bool
+}
+
+// Script has the operations of a round.
+type Script struct {
+	Number int
+	Focus  Focus
+	Victim int  // the mount that works alone, and that a fault of a mount hits
+	Locks  bool // some operations take a lock
+	ops    [phases][Workers][]Op
+}
+
+// Round returns the script of a round. It depends only on the plan and the number.
+func (p Plan) Round(number int) *Script {
+	chance := rand.New(rand.NewPCG(p.Seed, uint64(number)))
+	focus := Focuses[(p.Seed+uint64(number))%uint64(len(Focuses))]
+	s := &Script{Number: number, Focus: focus, Victim: chance.IntN(Mounts), Locks: chance.IntN(2) == 0 || focus == onCounter}
+	g := newGenerator(chance, s, p.OldMount)
+	g.fill(before)
+	worksAlone := g.oneIn(2)
+	if worksAlone {
+		g.fillAlone()
 	}
-	n := g.IntN(sum)
-	for _, c := range choices {
-		if n -= c.weight; n < 0 {
-			return c.of
+	g.fill(during)
+	g.fill(ending)
+	g.fill(after)
+	if s.Locks {
+		g.holdLock()
+	}
+	for w := range Workers {
+		if worksAlone && w%Mounts != s.Victim {
+			s.ops[during][w][0].Wait = headStart
+		}
+		s.ops[look][w] = g.everything(w)
+	}
+	return s
+}
+
+// fill makes the operations of a phase, in about the order in which they will run.
+func (g *generator) fill(ph phase) {
+	for i := range opsPerPhase {
+		for w := range Workers {
+			op := g.next(w)
+			if ph == during && i < busyOps && !g.oneIn(8) {
+				for try := 0; try < busyTries && !op.changes(); try++ {
+					op = g.next(w)
+				}
+			}
+			g.ops[ph][w] = append(g.ops[ph][w], op)
 		}
 	}
-	panic("pick: no choice has a weight")
 }
 
-type weighted[T any] struct {
-	of     T
-	weight int
+func (g *generator) fillAlone() {
+	const slow = aloneOps - opsPerPhase
+	for i := range aloneOps {
+		for w := g.Victim; w < Workers; w += Mounts {
+			op := g.next(w)
+			if i < slow {
+				op.Wait = aloneTime / slow
+			}
+			g.ops[alone][w] = append(g.ops[alone][w], op)
+		}
+	}
 }
 
-func (g *generator) onNames() Op {
-	op := Op{Name: g.name(), To: g.name(), Kind: pick(g, []weighted[Kind]{
-		{Create, 10}, {Open, 10}, {Stat, 22}, {Unlink, 12}, {Mkdir, 6}, {Rmdir, 6}, {Rename, 12}, {NoReplace, 5}, {Exchange, 5},
-		{Link, 6}, {List, 6}, {SyncDir, 2},
-	})}
-	for op.To == op.Name {
-		op.To = g.name()
+// holdLock lets one worker of the victim hold the lock when the fault begins, and one worker of
+// another mount wait for it.
+func (g *generator) holdLock() {
+	holder, waiter := g.count(), g.count()
+	holder.Think, holder.Sync, waiter.Wait = thinking, true, headStart
+	for w, op := range map[int]Op{Mounts + g.Victim: holder, Mounts + (g.Victim+1)%Mounts: waiter} {
+		g.ops[during][w] = append([]Op{op}, g.ops[during][w]...)
 	}
-	switch op.Kind {
-	case Rename, NoReplace, Exchange, Link:
-	default:
-		op.To = Name{}
-	}
-	return op
 }
 
-func (g *generator) name() Name { return Name{Dir: g.IntN(dirs), Name: g.IntN(namesPerDir)} }
-
-func (g *generator) onContent(mount int) Op {
-	op := Op{File: g.IntN(files)}
-	mayAppend := g.promise == Coherent || mount == g.appender
-	switch op.File {
-	case narrow, wide:
-		op.Slot = g.IntN(slots)
-		op.Kind = pick(g, []weighted[Kind]{{Write, 30}, {Truncate, 8}, {Read, 22}, {ReadAll, 8}, {ReadMap, 10},
-			{Size, 14}, {Sync, 4}, {Reopen, 4}})
-	case log:
-		op.Kind = pick(g, []weighted[Kind]{{Append, 50}, {Read, 15}, {ReadAll, 15}, {Size, 12}, {Sync, 4}, {Reopen, 4}})
-		op.Slot = g.IntN(4 * slots)
-	case cutLog:
-		op.Kind = pick(g, []weighted[Kind]{{Append, 45}, {Truncate, 10}, {Read, 15}, {Size, 22}, {Sync, 4}, {Reopen, 4}})
-		op.Slot = g.IntN(slots)
+// everything returns operations that read the whole content of a round. Of the workers of a mount,
+// only one reads what is large.
+func (g *generator) everything(worker int) []Op {
+	var ops []Op
+	for f := range files {
+		ops = append(ops, Op{Kind: Size, File: f})
+		if f != large || worker < Mounts {
+			ops = append(ops, Op{Kind: ReadAll, File: f})
+		}
 	}
-	if !mayAppend && op.File >= log && op.changes() {
-		op.Kind = Size
+	for d := range dirs {
+		ops = append(ops, Op{Kind: List, Name: Name{Dir: d}})
+		for n := range namesPerDir {
+			ops = append(ops, Op{Kind: Stat, Name: Name{d, n}})
+		}
 	}
-	if op.Kind == Size || op.Kind == Append || op.Kind == Sync || op.Kind == Reopen || op.Kind == ReadAll {
-		op.Slot = 0
+	for t := range g.trees {
+		if worker < Mounts {
+			ops = append(ops, treeOp(Walk, t))
+		} else if t%Mounts == worker%Mounts {
+			ops = append(ops, treeOp(Grep, t))
+		}
 	}
-	if op.Kind == Write || op.Kind == Append {
-		g.values++
-		op.Value = g.values
-	}
-	op.Sync = op.changes() && (g.promise == Published || g.IntN(5) == 0)
-	return op
+	return ops
 }

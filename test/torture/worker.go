@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,15 +18,14 @@ import (
 const WorkerEnv = "DFS_TORTURE_WORKER"
 
 type workerConfig struct {
-	Dir     string // directory of the mount
-	Worker  int
-	Promise Promise
+	Dir    string // directory of the mount
+	Worker int
 }
 
 // task is one task for a worker. The worker reads tasks as JSON, one per line, and answers each
 // with a report.
 type task struct {
-	Do    string // "make", "enter", "run", "leave"
+	Do    string // "make", "enter", "run", "reenter", "leave", "remove", "miss"
 	Round string // directory of the round
 	Ops   []Op
 }
@@ -42,7 +42,12 @@ func WorkerMain(env string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
-	w := &worker{workerConfig: cfg}
+	buffer, err := unix.Mmap(-1, 0, bufferSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	w := &worker{workerConfig: cfg, buffer: buffer}
 	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
 	for {
 		var t task
@@ -62,74 +67,92 @@ func WorkerMain(env string) int {
 	}
 }
 
+// bufferSize is more than the size that any file can reach.
+const bufferSize = 16 << 20
+
 type worker struct {
 	workerConfig
-	round string
-	dirs  [dirs]int // descriptors
-	files [files]*openFile
+	// buffer begins at a page, so that a request of the kernel holds requestMax bytes of it.
+	buffer  []byte
+	top     int       // descriptor of the directory of the round
+	dirs    [dirs]int // descriptors
+	files   [files]*openFile
+	crashed bool // the mount has died: the worker skips all operations until it enters again
 }
 
 func (w *worker) execute(t *task, r *report) error {
-	switch t.Do {
+	switch dir := w.Dir + "/" + t.Round; t.Do {
 	case "make":
-		return makeRound(w.Dir + "/" + t.Round)
+		return makeRound(dir)
 	case "enter":
-		return w.enter(w.Dir + "/" + t.Round)
+		return w.enter(dir)
 	case "run":
-		for _, op := range t.Ops {
-			r.Records = append(r.Records, w.carryOut(op))
+		for i := 0; i < len(t.Ops) && !w.crashed; i++ {
+			time.Sleep(t.Ops[i].Wait)
+			r.Records = append(r.Records, w.record(t.Ops[i], w.carryOut))
 		}
 		return nil
+	case "reenter":
+		_ = w.leave() // the descriptors are of a session that has ended
+		return w.enter(dir)
 	case "leave":
 		return w.leave()
+	case "remove":
+		return os.RemoveAll(dir)
+	case "miss":
+		if _, err := os.Lstat(dir); !errors.Is(err, syscall.ENOENT) {
+			return fmt.Errorf("lstat of the removed directory %s has returned %v", dir, err)
+		}
+		return nil
 	}
 	return fmt.Errorf("unknown task %q", t.Do)
 }
 
 // makeRound creates the files and directories of a round, and syncs them.
 func makeRound(dir string) error {
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return err
-	}
-	for d := range dirs {
-		if err := os.Mkdir(fmt.Sprintf("%s/d%d", dir, d), 0o755); err != nil {
+	for _, name := range []string{"", "/d0", "/d1", "/" + forest} {
+		if err := os.Mkdir(dir+name, 0o755); err != nil {
 			return err
 		}
 	}
+	names := []string{lockName}
 	for f := range files {
-		file, err := os.OpenFile(fmt.Sprintf("%s/f%d", dir, f), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+		names = append(names, fileName(f))
+	}
+	for _, name := range names {
+		if err := os.WriteFile(dir+"/"+name, nil, 0o644); err != nil {
+			return err
+		}
+	}
+	for _, name := range append(names, ".") {
+		f, err := os.Open(dir + "/" + name)
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(file.Sync(), file.Close()); err != nil {
+		if err := errors.Join(f.Sync(), f.Close()); err != nil {
 			return err
 		}
 	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return nil
 }
 
 // enter opens the files and directories of a round. Operations use names relative to the open
 // directories. So each operation depends only on one or two names, and not on a path, which no
 // filesystem resolves at one moment.
-func (w *worker) enter(dir string) error {
-	w.round = dir
+func (w *worker) enter(dir string) (err error) {
+	w.crashed = false
+	if w.top, err = unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0); err != nil {
+		return fmt.Errorf("open %s: %w", dir, err)
+	}
 	for d := range dirs {
-		fd, err := unix.Open(fmt.Sprintf("%s/d%d", dir, d), unix.O_RDONLY|unix.O_DIRECTORY, 0)
-		if err != nil {
+		if w.dirs[d], err = unix.Openat(w.top, fmt.Sprint("d", d), unix.O_RDONLY|unix.O_DIRECTORY, 0); err != nil {
 			return fmt.Errorf("open d%d: %w", d, err)
 		}
-		w.dirs[d] = fd
 	}
 	for f := range files {
-		file, err := openContent(fmt.Sprintf("%s/f%d", dir, f), f)
-		if err != nil {
+		if err := w.openContent(f); err != nil {
 			return fmt.Errorf("open f%d: %w", f, err)
 		}
-		w.files[f] = file
 	}
 	return nil
 }
@@ -146,38 +169,47 @@ func (w *worker) leave() error {
 		if err := f.sync(); err != nil {
 			errs = append(errs, fmt.Errorf("second fsync of f%d: %w", i, err))
 		}
-		_ = f.close() // ignored, too
-		w.files[i] = nil
+		_ = w.closeContent(i) // ignored, too
 	}
 	for _, fd := range w.dirs {
 		errs = append(errs, unix.Close(fd))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, unix.Close(w.top))...)
 }
 
-// carryOut executes op and records its times and its result.
-func (w *worker) carryOut(op Op) Record {
-	r := Record{Op: op, Worker: w.Worker, Mount: w.Worker % Mounts}
-	r.Call = Now()
-	var err error
-	if op.onContent() {
-		err = w.doContent(&r)
-	} else {
-		err = w.doNames(&r)
+func (w *worker) carryOut(r *Record) error {
+	switch {
+	case r.Kind == Count:
+		return w.count(r)
+	case r.onTree():
+		return w.doTree(r)
+	case r.onContent():
+		return w.doContent(r)
 	}
-	r.Return = Now()
+	return w.doNames(r)
+}
+
+// record executes op with do, and records its times and its result.
+func (w *worker) record(op Op, do func(*Record) error) Record {
+	r := Record{Op: op, Worker: w.Worker, Mount: w.Worker % Mounts}
+	r.Call = now()
+	err := do(&r)
+	r.Return = now()
 	if err != nil && !errors.As(err, &r.Errno) {
 		r.Wrong = err.Error()
 	}
-	if r.Errno == syscall.EINTR { // no signal is sent to a worker
+	switch r.Errno {
+	case syscall.EINTR: // no signal is sent to a worker
 		r.Wrong = "interrupted"
+	case syscall.ENOTCONN, syscall.ECONNABORTED:
+		w.crashed = true
 	}
 	return r
 }
 
-// Now returns the time of the machine's monotonic clock, in nanoseconds. It is the same for all
+// now returns the time of the machine's monotonic clock, in nanoseconds. It is the same for all
 // processes.
-func Now() int64 {
+func now() int64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
 		panic(err)

@@ -1,0 +1,115 @@
+package torture
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Injection is a fault that Play injects. Without Begin there is none.
+type Injection struct {
+	Name   string
+	Lasts  time.Duration
+	Effect Effect // on the mount Script.Victim
+	// Begin and End run on the goroutine that calls Play. After a crash, End mounts again on the same
+	// directory.
+	Begin, End func()
+}
+
+// Effect is what a fault does to a mount.
+type Effect int
+
+const (
+	Harmless    Effect = iota // no call may fail, and nothing may be lost
+	EndsSession               // the mount's calls may fail, and its unsynced changes may be lost
+	Crashes                   // the same, but calls may only fail until it is mounted again
+)
+
+// beforeEnd is how long before the end of a fault the workers get more operations.
+const beforeEnd = 100 * time.Millisecond
+
+// Play runs a round in a new directory, and removes the directory afterwards. It returns an error if
+// a worker hangs or dies, or if a call fails that is not an operation of the script.
+func (c *Crew) Play(s *Script, fault Injection) (*Round, error) {
+	p := &play{crew: c, script: s, dir: fmt.Sprint("r", s.Number),
+		round: &Round{Number: s.Number, Focus: s.Focus, Fault: Fault{Name: fault.Name, Ends: -1}}}
+	if fault.Effect != Harmless {
+		p.round.Fault.Ends, p.round.Fault.Crashed = s.Victim, fault.Effect == Crashes
+	}
+	first, last := s.Number%Workers, (s.Number+1)%Workers
+	p.tell("make", only(first))
+	p.tell("enter", everybody)
+	p.wait(p.start(before, everybody))
+	p.wait(p.start(alone, everybody))
+	if p.err == nil {
+		p.inject(fault)
+	}
+	if fault.Effect == EndsSession && s.Locks { // after the loss of a lock, open files fail for good
+		p.tell("reenter", p.isVictim)
+	}
+	for w := range Workers {
+		p.wait(p.start(look, only(w)))
+	}
+	p.tell("leave", everybody)
+	p.tell("remove", only(last))
+	p.tell("miss", everybody)
+	return p.round, p.err
+}
+
+// play is a round that is running. After the first error it gives the workers no more tasks.
+type play struct {
+	crew   *Crew
+	script *Script
+	dir    string
+	round  *Round
+	err    error
+}
+
+// inject runs the phases during and after a fault.
+func (p *play) inject(fault Injection) {
+	shifts := []*shift{p.start(during, everybody)}
+	if fault.Begin == nil {
+		p.wait(append(shifts, p.start(ending, everybody), p.start(after, everybody))...)
+		return
+	}
+	p.round.Fault.From = now()
+	fault.Begin()
+	time.Sleep(fault.Lasts)
+	shifts = append(shifts, p.start(ending, func(w int) bool { return fault.Effect != Crashes || !p.isVictim(w) }))
+	time.Sleep(beforeEnd)
+	p.round.Fault.To = now()
+	fault.End()
+	if fault.Effect == Crashes {
+		p.tell("reenter", p.isVictim)
+		p.round.Fault.To = now()
+	}
+	p.wait(append(shifts, p.start(after, everybody))...)
+}
+
+func everybody(int) bool { return true }
+
+func only(worker int) func(int) bool { return func(w int) bool { return w == worker } }
+
+func (p *play) isVictim(worker int) bool { return worker%Mounts == p.script.Victim }
+
+// tell gives some workers a task without operations, and waits for them.
+func (p *play) tell(do string, chosen func(worker int) bool) {
+	if p.err == nil {
+		p.wait(p.crew.start(chosen, func(int) task { return task{Do: do, Round: p.dir} }))
+	}
+}
+
+// start makes some workers execute their operations of a phase, after those that they got before.
+func (p *play) start(ph phase, chosen func(worker int) bool) *shift {
+	if p.err != nil {
+		return &shift{}
+	}
+	return p.crew.start(chosen, func(w int) task { return task{Do: "run", Ops: p.script.ops[ph][w]} })
+}
+
+func (p *play) wait(shifts ...*shift) {
+	for _, s := range shifts {
+		records, err := s.wait()
+		p.round.Records, p.err = append(p.round.Records, records...), errors.Join(p.err, err)
+	}
+}
