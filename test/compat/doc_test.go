@@ -10,9 +10,15 @@ import (
 	"testing"
 
 	"dfs/test/harness"
+	"dfs/test/torture"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	if env := os.Getenv(torture.WorkerEnv); env != "" {
+		os.Exit(torture.WorkerMain(env))
+	}
+	os.Exit(harness.Main(m))
+}
 
 // forEachRelease runs a parallel subtest for each release.
 func forEachRelease(t *testing.T, test func(*testing.T, *harness.Release)) {
