@@ -90,8 +90,8 @@ fuzz: ## every fuzz target for FUZZTIME each; their seeds are part of the tests
 	done
 
 TORTURE ?= 200000
-torture: ## two mounts, random operations and faults, for TORTURE operations; about half an hour
-	go test -count=1 -run TestTorture_TwoMounts -v -timeout 3h ./test/e2e -torture.ops $(TORTURE)
+torture: ## three mounts, random operations, locks and faults, for TORTURE operations; about half an hour
+	go test -count=1 -run 'TestTorture_.*AsOneMachine' -v -timeout 3h ./test/e2e -torture.ops $(TORTURE)
 
 CYCLES ?= 200
 SEED   ?= 0

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -111,4 +112,16 @@ func (d DFS) mountCommand(c *Cluster, dir string) []string {
 	return []string{d.program("dfsmount"), "--foreground", d.security(c, "mount"), d.seeds(c), dir}
 }
 
-func (DFS) configure(context.Context, *Cluster) error { return nil }
+// configure gives the new filesystem, which belongs to root, to the user who runs the benchmark.
+func (DFS) configure(ctx context.Context, c *Cluster) error {
+	if os.Geteuid() == 0 {
+		return nil
+	}
+	if err := c.remount(ctx, 0, "-o", "no_default_permissions"); err != nil {
+		return err
+	}
+	if err := os.Chown(c.Mounts()[0], os.Geteuid(), os.Getegid()); err != nil {
+		return err
+	}
+	return c.remount(ctx, 0)
+}

@@ -25,12 +25,13 @@ func (c *Cluster) mountProcess(i int) *process {
 	return c.mounts[i]
 }
 
-func (c *Cluster) mount(ctx context.Context, i int) error {
+// mount starts a mount, with more options if there are any, and waits until it answers.
+func (c *Cluster) mount(ctx context.Context, i int, options ...string) error {
 	dir := c.Mounts()[i]
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	p, err := startProcess(dir+".log", c.net.onMount(i, c.system.mountCommand(c, dir)...))
+	p, err := startProcess(dir+".log", c.net.onMount(i, append(c.system.mountCommand(c, dir), options...)...))
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,9 @@ func (c *Cluster) mount(ctx context.Context, i int) error {
 
 // Refresh replaces a mount by a new process, so that neither it nor the kernel has anything cached.
 // No file may be open in it. Different mounts may be refreshed concurrently.
-func (c *Cluster) Refresh(ctx context.Context, i int) error {
+func (c *Cluster) Refresh(ctx context.Context, i int) error { return c.remount(ctx, i) }
+
+func (c *Cluster) remount(ctx context.Context, i int, options ...string) error {
 	dir, p := c.Mounts()[i], c.mountProcess(i)
 	// Other programs, such as df, keep a mount busy for a moment.
 	if err := p.await(ctx, func() error { return unmount(dir, 0) }); err != nil {
@@ -60,7 +63,7 @@ func (c *Cluster) Refresh(ctx context.Context, i int) error {
 	if err := p.wait(ctx); err != nil {
 		return err
 	}
-	return c.mount(ctx, i)
+	return c.mount(ctx, i, options...)
 }
 
 // KillMounts makes all system calls on the mounts fail, also those that hang.
