@@ -228,20 +228,22 @@ func TestChangesInAnyOrder_GetTheirLeasesInBulk(t *testing.T) {
 }
 
 // A training job opens the files of a data set in random order, and lists no directory.
-func TestLookupsOfAnotherMountsFiles_EndInAListing(t *testing.T) {
-	guessing(t, func(t *testing.T, start func(Config) *guesser) {
-		a, b := start(Config{}), start(Config{})
-		files := a.makeFiles(fs.RootIno, 160)
-		calls := b.asked(func() {
-			for n := range slices.Backward(files) {
-				_, err := b.Lookup(t.Context(), fs.RootIno, fmt.Sprint("f", n))
-				b.check(err)
+func TestLookupsOfAnotherMountsFiles_EndInListings(t *testing.T) {
+	for files, want := range map[int]int{160: 160/entriesPerLookup + 1, 1300: 200} {
+		guessing(t, func(t *testing.T, start func(Config) *guesser) {
+			a, b := start(Config{}), start(Config{})
+			a.makeFiles(fs.RootIno, files)
+			calls := b.asked(func() {
+				for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(files) {
+					_, err := b.Lookup(t.Context(), fs.RootIno, fmt.Sprint("f", n))
+					b.check(err)
+				}
+			}, reads...)
+			if calls > want {
+				t.Errorf("%d calls for %d files, want at most %d", calls, files, want)
 			}
-		}, reads...)
-		if want := len(files)/entriesPerLookup + 1; calls != want {
-			t.Errorf("%d calls for %d files, want %d", calls, len(files), want)
-		}
-	})
+		})
+	}
 }
 
 func TestOneChange_GuessesNothing(t *testing.T) {

@@ -137,7 +137,7 @@ const skippedMax = 4
 // most fs.GuessMax entries in all, so that it fits into a message.
 func planWalk(s reading, dir fs.Ino, entries []fs.Dirent, walk fs.Walk) (ahead []fs.DirListing) {
 	left := min(walk.Entries, fs.GuessMax-len(entries))
-	if snapshot, _ := dir.Snapshot(); snapshot != 0 || left <= 0 { // mounts keep no records of snapshots
+	if left <= 0 {
 		return nil
 	}
 	stack := slices.Clone(walk.Dirs)
@@ -152,7 +152,8 @@ func planWalk(s reading, dir fs.Ino, entries []fs.Dirent, walk fs.Walk) (ahead [
 	push(entries)
 	for seen, skipped := (inoSet{dir: true}), 0; len(stack) > 0 && left > 0 && skipped < skippedMax; {
 		next := stack[len(stack)-1]
-		if stack = stack[:len(stack)-1]; !seen.add(next) {
+		stack = stack[:len(stack)-1]
+		if snapshot, _ := next.Snapshot(); snapshot != 0 || !seen.add(next) { // mounts keep no records of snapshots
 			continue
 		}
 		list, err := s.Names(next, 0, left)

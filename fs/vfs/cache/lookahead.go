@@ -18,6 +18,9 @@ const (
 
 	// smallDir is the number of entries below which a directory is listed as a whole.
 	smallDir = 1024
+	// pagedDirMax is up to how many entries a larger directory is listed in parts of that size. The
+	// leases on more entries would push too many others out of the cache.
+	pagedDirMax = 16 * smallDir
 
 	// lookupsInOrder is after how many lookups in the order of a directory the mount asks for the
 	// next lookAheadMax entries. It works for directories of any size.
@@ -34,6 +37,8 @@ type lookups struct {
 	inOrder int       // how many of the last ones followed the order of the directory
 	last    fs.Cookie // of the last entry that the leader has returned
 	listing bool      // a look-ahead is in progress
+	paged   fs.Cookie // up to which the directory was listed in parts
+	atEnd   bool      // … and nothing follows
 }
 
 // count counts a lookup of a name that the mount did not know.
@@ -74,6 +79,8 @@ func (k *lookups) due(entries, misses int, want fs.LeaseMode) (LookAhead, bool) 
 		return LookAhead{Limit: smallDir, Call: fs.LeaseCall{Want: want, Speculative: true}}, true
 	case k.inOrder >= lookupsInOrder:
 		return LookAhead{After: k.last, Limit: lookAheadMax, Call: fs.LeaseCall{Want: fs.LeaseShared}}, true
+	case !small && entries <= pagedDirMax && !k.atEnd && k.found >= smallDir/entriesPerLookup:
+		return LookAhead{After: k.paged, Limit: smallDir, Call: fs.LeaseCall{Want: want, Speculative: true}}, true
 	case small && k.missing >= misses:
 		return LookAhead{Limit: smallDir, Call: fs.LeaseCall{Want: fs.LeaseNone}}, true
 	}
@@ -125,9 +132,13 @@ func (re Reply) LearnLookAhead(ahead LookAhead, entries []fs.Dirent) {
 			re.c.records.LearnEntry(ahead.dir, &entries[n])
 		}
 	}
-	if k := &re.c.entries[ahead.dir].lookups; len(entries) < ahead.Limit {
-		k.inOrder = 0 // nothing follows
+	k, atEnd := &re.c.entries[ahead.dir].lookups, len(entries) < ahead.Limit
+	if atEnd {
+		k.inOrder = 0
 	} else {
 		k.last = entries[len(entries)-1].Cookie
+	}
+	if ahead.Call.Speculative {
+		k.paged, k.atEnd = k.last, atEnd
 	}
 }
