@@ -129,7 +129,7 @@ type LeaseCall struct {
 	// inodes are the guess.
 	Name string
 	// Upgrade is for a Getattr that wants an exclusive lease. It lists inodes on which the session
-	// holds shared leases and would like exclusive ones. These come without records.
+	// holds shared leases and would like exclusive ones. Their records come without extents.
 	Upgrade []Ino
 	// Walk is for a Readdir that wants leases, and is not Speculative.
 	Walk Walk

@@ -348,9 +348,8 @@ func (w *world) execute(c *rpc) {
 	switch {
 	case w.ended[c.mount.id]:
 		c.err = true
-	case c.kind == "read" || c.kind == "own" || c.kind == "page":
+	case c.kind == "read" || c.kind == "own" || c.kind == "page" || c.kind == "upgrade":
 		c.value, c.version = w.value, w.version
-	case c.kind == "upgrade": // the reply has no content
 	case !w.done[c.id]:
 		w.done[c.id] = true
 		w.version++
@@ -370,17 +369,11 @@ func (w *world) reply(c *rpc) {
 	m := c.mount
 	w.rpcs = slices.DeleteFunc(w.rpcs, func(o *rpc) bool { return o == c })
 	kept := false
-	if c.kind == "read" || c.kind == "own" || c.kind == "page" {
+	if c.kind == "read" || c.kind == "own" || c.kind == "page" || c.kind == "upgrade" {
 		if w.rules.keepOvertaken {
 			clear(m.holder.lastRevoked)
 		}
 		kept = m.holder.Granted(c.mark, uint64(c.term), c.asked.grantOr())
-	}
-	if c.kind == "upgrade" {
-		had := m.holder.Held(1).Mode > None
-		if m.holder.Granted(c.mark, uint64(c.term), c.asked.grantOr()) && !had {
-			m.cached = -1 // a lease without content: the mount will ask for that
-		}
 	}
 	if c.kind == "create" && !c.err {
 		w.secret = false // from now on the mount may release its lease on the directory

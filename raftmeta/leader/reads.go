@@ -73,6 +73,11 @@ func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading,
 				if result, err = fn(s, snap); err == nil {
 					records, err = recordsOf(s, leases, true)
 				}
+				for _, one := range upgraded { // a quota scan changes records without revoking leases
+					if more, err := s.InodeRecords(one.Ino); err == nil { // else it has left the session's subtree
+						leases, records = append(leases, one), append(records, more...)
+					}
+				}
 				for _, other := range r.leaseCall.Also {
 					if more, err := s.ExtentRecords(other, true); err == nil { // else the mount will ask for them
 						records = append(records, more...)
@@ -81,7 +86,7 @@ func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading,
 				return result, err
 			})
 			if err == nil && there {
-				r.granted(r.call, append(leases, upgraded...), records)
+				r.granted(r.call, leases, records)
 			}
 			if err != nil || there { // else it has just been created
 				return result, err
