@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ func (b *benchmark) run(ctx context.Context) error {
 		}
 		table := &report.Setting{Name: s.name, Title: s.title, Machine: describeMachine(), Options: b.options}
 		if s.writerMiB > 0 {
-			table.Options.WriterMiB = max(s.writerMiB/b.options.Shrink, 1)
+			table.Options.WriterMiB = max(cmp.Or(b.options.WriterMiB, s.writerMiB)/b.options.Shrink, 1)
 		}
 		for _, sys := range systems {
 			table.Systems = append(table.Systems, sys.name)

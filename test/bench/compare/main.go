@@ -68,6 +68,7 @@ func parseFlags() *config {
 	flag.DurationVar(&c.options.Duration, "time", 3*time.Second, "duration of each workload that runs for a fixed time")
 	flag.IntVar(&c.options.Files, "files", 2000, "files for the workloads of the setting \"one\"")
 	flag.IntVar(&c.options.LargeMiB, "size", 512, "size of the large file in the setting \"one\", `MiB`")
+	flag.IntVar(&c.options.WriterMiB, "link-size", 0, "what each mount writes in the settings \"links\" and \"scale\", `MiB` (default 64 and 16)")
 	flag.IntVar(&c.options.Shrink, "shrink", 1, "divide the tree, the dataset and the files on limited links by this `number`, for a trial")
 	flag.StringVar(&c.programs, "programs", "bin", "`directory` with the programs of dfs")
 	flag.StringVar(&c.dir, "dir", "bin", "`directory` for the data of all clusters, on the disk that is to be used")
