@@ -42,6 +42,7 @@ type Dialer struct {
 	faults    fs.Faults
 	log       *slog.Logger
 	cluster   atomic.Pointer[string] // see SetCluster; nil before
+	received  atomic.Uint64          // bytes
 
 	mu       sync.Mutex
 	closed   bool
@@ -59,6 +60,9 @@ func NewDialer(cfg DialerConfig) *Dialer {
 		breaks: make(map[string]uint64),
 	}
 }
+
+// Received returns how many bytes have arrived on all connections of d.
+func (d *Dialer) Received() uint64 { return d.received.Load() }
 
 // dial connects to addr (host:port) for one protocol. The error is fs.ErrUnavailable if nothing
 // responds, fs.ErrNotSupported or errNotDFS if the other side is unsuitable, and fs.ErrPermission if
@@ -230,6 +234,12 @@ type dialled struct {
 	// it.
 	retired atomic.Bool
 	client  atomic.Pointer[grpc.ClientConn] // the gRPC client that uses the connection; nil for other protocols
+}
+
+func (c *dialled) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.owner.received.Add(uint64(n))
+	return n, err
 }
 
 func (c *dialled) Close() error {

@@ -158,6 +158,7 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 	c.set, err = replica.NewSet(replica.Config{
 		Nodes: b.Nodes, Open: c.open, Replicas: status.Replicas, MinReplicas: b.MinReplicas,
 		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: deps.Faults, Logger: deps.Logger,
+		Received: c.dialer.Received,
 		Bad: func(node fs.NodeID, id fs.BlobID, err error) {
 			deps.Logger.Warn("damaged or missing replica; reading from another node", "node", node, "blob", id, "err", err)
 		},

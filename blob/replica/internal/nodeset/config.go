@@ -30,6 +30,9 @@ type Config struct {
 	// StageTimeout ends a Stage when no node has made progress for so long; default 10 s.
 	StageTimeout time.Duration
 	GetTimeout   time.Duration // time limit of a Get; default 10 s
+	// Received returns how many bytes this process has received from all nodes; it may be nil. With it,
+	// large Gets are not hedged while they wait for this machine's own link. It must not block.
+	Received func() uint64
 	// Bad is called when a replica is missing or damaged; it may be nil. It must not block.
 	Bad func(node fs.NodeID, id fs.BlobID, err error)
 

@@ -34,11 +34,17 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 	if len(info.Replicas) == 1 {
 		delay *= 4 // if the blob is in a stripe, another node has to read several others
 	}
+	delay = max(clamp(delay, getHedgeDelayMin, getHedgeDelayMax), p.HedgeDelayMin)
+	s.getting.Add(int64(n))
+	defer s.getting.Add(-int64(n))
 	call := hedgedCall[*blob.Range]{
 		want: 1, min: 1,
-		hedgeDelay: max(clamp(delay, getHedgeDelayMin, getHedgeDelayMax), p.HedgeDelayMin),
+		hedgeDelay: delay,
 		queue:      listed, fallback: unlisted,
 		try: func(ctx context.Context, node fs.NodeInfo) (*blob.Range, error) {
+			if n > smallMax && p.Received != nil {
+				s.excuseBusyLink(ctx, delay)
+			}
 			return p.Read(ctx, node, info, off, n)
 		},
 		fatal: func(err error) bool { return errors.Is(err, fs.ErrInvalid) || errors.Is(err, fs.ErrAccess) },

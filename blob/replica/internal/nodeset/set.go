@@ -11,13 +11,17 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"dfs/blob"
 	"dfs/fs"
 )
 
 // Set is the blob.Store that spans all nodes.
-type Set struct{ pool *Pool }
+type Set struct {
+	pool    *Pool
+	getting atomic.Int64 // bytes that the running Gets have asked for
+}
 
 var _ blob.Store = (*Set)(nil)
 
@@ -29,7 +33,7 @@ func NewSet(cfg Config) (*Set, error) {
 	p := &Pool{Config: cfg, health: health{bad: map[fs.NodeID]*badNode{}}, stores: map[fs.NodeID]opened{},
 		stages: latencies{kind: StageRequest}, gets: latencies{kind: GetRequest}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	return &Set{p}, nil
+	return &Set{pool: p}, nil
 }
 
 // PoolOf returns the Pool of s. It is no method, because the methods of Set are public API.
