@@ -28,7 +28,7 @@ func TestOldAndNewMounts_AreAsOneMachine(t *testing.T) {
 	crew, err := torture.NewCrew(mounts)
 	must(t, err)
 	t.Cleanup(func() { must(t, crew.Close()) })
-	plan, rounds := torture.Plan{Seed: rand.Uint64(), OldMount: true}, 0
+	plan, rounds := torture.Plan{Seed: rand.Uint64(), AloneFor: 200 * time.Millisecond, OldMount: true}, 0
 	play := func(stage string) {
 		began := time.Now()
 		var result torture.Result

@@ -20,6 +20,7 @@ var (
 		"repeat the operations and faults of a run that has printed this seed (default: random)")
 	tortureFault = flag.String("torture.fault", "",
 		"inject only faults whose names contain this, and skip rounds without a fault")
+	tortureFocus   = flag.String("torture.focus", "", fmt.Sprintf("the focus of all rounds, one of %q", torture.Focuses))
 	tortureRelease = flag.Bool("torture.release", false, "one of the three mounts is of the last release")
 )
 
@@ -51,7 +52,11 @@ func newTorment(t *testing.T) *torment {
 		seed = rand.Uint64()
 	}
 	t.Logf("-torture.seed %d", seed)
-	return &torment{t: t, plan: torture.Plan{Seed: seed, OldMount: *tortureRelease}, faults: map[string]int{}}
+	plan := torture.Plan{Seed: seed, Focus: torture.Focus(*tortureFocus), AloneFor: time.Second, OldMount: *tortureRelease}
+	if plan.Focus != "" && !slices.Contains(torture.Focuses, plan.Focus) {
+		t.Fatalf("-torture.focus %q: want one of %q", plan.Focus, torture.Focuses)
+	}
+	return &torment{t: t, plan: plan, faults: map[string]int{}}
 }
 
 func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }

@@ -1,6 +1,7 @@
 package torture
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 )
@@ -46,9 +47,8 @@ const (
 	opsPerPhase = 15 // of each worker
 
 	// In the phase alone, each worker of one mount does aloneOps operations. All but the last
-	// opsPerPhase of them are spread over aloneTime, in which the mount gets its leases back.
-	aloneOps  = 25
-	aloneTime = time.Second
+	// opsPerPhase of them are spread over Plan.AloneFor, in which the mount gets its leases back.
+	aloneOps = 25
 
 	// headStart is how long a mount that has worked alone goes on before the others join it. So a
 	// fault finds it with leases and unsynced changes.
@@ -65,7 +65,10 @@ const (
 
 // Plan makes random operations.
 type Plan struct {
-	Seed uint64
+	Seed  uint64
+	Focus Focus // of all rounds; empty: each in turn
+	// AloneFor is how long a mount works alone, in the rounds in which one does.
+	AloneFor time.Duration
 	// OldMount says that mount 0 is of a release. Its renames never replace a name, because with the
 	// mounts of 3192d74f two such renames of one file can both succeed.
 	OldMount bool
@@ -83,13 +86,13 @@ type Script struct {
 // Round returns the script of a round. It depends only on the plan and the number.
 func (p Plan) Round(number int) *Script {
 	chance := rand.New(rand.NewPCG(p.Seed, uint64(number)))
-	focus := Focuses[(p.Seed+uint64(number))%uint64(len(Focuses))]
+	focus := cmp.Or(p.Focus, Focuses[(p.Seed+uint64(number))%uint64(len(Focuses))])
 	s := &Script{Number: number, Focus: focus, Victim: chance.IntN(Mounts), Locks: chance.IntN(2) == 0 || focus == onCounter}
 	g := newGenerator(chance, s, p.OldMount)
 	g.fill(before)
 	worksAlone := g.oneIn(2)
 	if worksAlone {
-		g.fillAlone()
+		g.fillAlone(p.AloneFor)
 	}
 	g.fill(during)
 	g.fill(ending)
@@ -121,13 +124,13 @@ func (g *generator) fill(ph phase) {
 	}
 }
 
-func (g *generator) fillAlone() {
+func (g *generator) fillAlone(lasts time.Duration) {
 	const slow = aloneOps - opsPerPhase
 	for i := range aloneOps {
 		for w := g.Victim; w < Workers; w += Mounts {
 			op := g.next(w)
 			if i < slow {
-				op.Wait = aloneTime / slow
+				op.Wait = lasts / slow
 			}
 			g.ops[alone][w] = append(g.ops[alone][w], op)
 		}
