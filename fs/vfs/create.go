@@ -99,6 +99,9 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	}
 	ino := op.Ino                     // op belongs to the journal now
 	f.client.Pins.HoldUnreported(ino) // nobody else has opened the new number
+	n := f.writer.Use(ino)
+	defer n.Release()
+	n.MarkPrivate()
 	results, here, err := f.writer.Apply(ctx, &op)
 	if err != nil {
 		f.client.Pins.Release(ino)
@@ -110,7 +113,10 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	} else if a, err = f.createPinned(ctx, op); err != nil {
 		return fs.Attr{}, nil, err
 	}
-	n := f.writer.Use(ino)
+	if !here && !f.cache.IsAlone(ino) { // the leader has not granted the lease
+		n.MarkKnown()
+	}
+	n.Retain() // for the handle
 	a = n.Observe(a)
 	f.cache.Opened(a) // a create is an open, too
 	return a, f.newHandle(n, flags, lockLosses), nil

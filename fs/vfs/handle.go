@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -36,7 +37,8 @@ func isWritable(flags uint32) bool { return flags&syscall.O_ACCMODE != syscall.O
 
 // OpenIfUsed is a flag for Open, besides those of open(2). If the file was removed and is not open,
 // on any mount, Open returns ErrNotExist. Without it, Open succeeds until the cluster has deleted
-// the file: a program that has found the name a moment ago may have the file.
+// the file: a program that has found the name a moment ago may have the file, unless
+// unflushed data of it was dropped.
 const OpenIfUsed = 1 << 31
 
 // OpenNoReadAhead is another flag for Open. The reader knows what it needs, so nothing is read
@@ -63,7 +65,7 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
 	h, truncate := f.newHandle(n, flags, lockLosses), flags&syscall.O_TRUNC != 0
-	if err = openable(a); err == nil && changes {
+	if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil && changes {
 		err = f.cache.MayWrite(ino, h.appends() && !truncate)
 	}
 	if err == nil && truncate {

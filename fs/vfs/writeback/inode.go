@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
+	"dfs/fs/vfs/session"
 )
 
 // Inode is the mount's state of a file that is in use, apart from its cached records: unflushed
@@ -25,6 +26,8 @@ type Inode struct {
 	handles int
 	writers int // handles that may write
 	errs    errseq
+	// privateIn is the session that has created the file, as long as no other mount can know the file.
+	privateIn *session.Session
 
 	tracked        bool // something is unflushed, so the inode has one more user, a pin and a place in the dirty set
 	gone           bool // the leader has deleted the inode
@@ -235,14 +238,4 @@ func (w *Writer) NameRemoved(a fs.Attr) {
 	if !open {
 		w.cache.ReleaseIfCommitted(a.Ino)
 	}
-}
-
-// dropIfOrphan drops the dirty data of a file without links and handles, which no program can reach
-// any more. It reports whether the file is one; mu is held.
-func (n *Inode) dropIfOrphan() bool {
-	orphan := n.handles == 0 && n.attr.Nlink == 0
-	if orphan && n.isDirty() {
-		n.dropDirty()
-	}
-	return orphan
 }

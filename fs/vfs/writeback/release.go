@@ -11,6 +11,9 @@ import (
 // because all leases end with the session.
 func (w *Writer) releaseSoon(inos []fs.Ino) {
 	w.tasks.Go(func() {
+		for _, ino := range inos {
+			w.ifInUse(ino, (*Inode).MarkKnown)
+		}
 		left := w.releaseClean(inos)
 		w.offloadForRelease(left)
 		if len(left) > 0 && w.CommitJournal(w.life, left...) == nil { // one transaction for all

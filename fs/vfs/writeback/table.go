@@ -10,9 +10,10 @@ import (
 
 // inodeTable has the inodes that are in use, by handles, running calls or unflushed data.
 type inodeTable struct {
-	w      *Writer // only for new Inodes
-	dirty  dirtySet
-	losses losses
+	w       *Writer // only for new Inodes
+	dirty   dirtySet
+	losses  losses
+	dropped droppedFiles
 
 	usersMu sync.Mutex
 	inUse   map[fs.Ino]*Inode

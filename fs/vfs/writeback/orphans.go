@@ -1,0 +1,73 @@
+package writeback
+
+import (
+	"fmt"
+	"sync"
+
+	"dfs/fs"
+)
+
+// The dirty data of a temporary file is dropped when the file has neither names nor handles. No
+// program may read the file afterwards, because it would miss these writes. So the data is flushed
+// if another mount could have the file open, and after a drop this mount refuses to open the file.
+
+// MarkPrivate is called before a file is created. No other mount can know the file until this one
+// begins to release its lease, or until the session ends.
+func (n *Inode) MarkPrivate() {
+	s := n.w.client.Session()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.privateIn = s
+}
+
+// MarkKnown notes that other mounts may know the file.
+func (n *Inode) MarkKnown() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.privateIn = nil
+}
+
+// dropIfOrphan reports whether a file has no links and no handles. It drops the dirty data of such
+// a file, if no other mount knows the file; mu is held.
+func (n *Inode) dropIfOrphan() bool {
+	orphan := n.handles == 0 && n.attr.Nlink == 0
+	if orphan && n.isDirty() && n.privateIn != nil && !n.privateIn.Ended() && n.w.cache.IsAlone(n.ino) {
+		n.w.dropped.add(n.ino)
+		n.dropDirty()
+	}
+	return orphan
+}
+
+// CheckWhole is called after Open. It returns ErrNotExist if the file was removed and its data was
+// dropped, while a program that had found the name was opening it.
+func (n *Inode) CheckWhole() error {
+	if n.w.dropped.has(n.ino) {
+		return fmt.Errorf("the file was removed: %w", fs.ErrNotExist)
+	}
+	return nil
+}
+
+// droppedMin is how many files droppedFiles remembers at least. The leader deletes a removed file
+// within seconds, and then refuses to open it.
+const droppedMin = 1 << 16
+
+// droppedFiles has the last files whose dirty data dropIfOrphan has dropped.
+type droppedFiles struct {
+	mu           sync.Mutex
+	newer, older map[fs.Ino]bool
+}
+
+func (d *droppedFiles) add(ino fs.Ino) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.newer == nil || len(d.newer) == droppedMin {
+		d.newer, d.older = map[fs.Ino]bool{}, d.newer
+	}
+	d.newer[ino] = true
+}
+
+func (d *droppedFiles) has(ino fs.Ino) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.newer[ino] || d.older[ino]
+}
