@@ -76,7 +76,7 @@ func (s *torment) staff() {
 	})
 }
 
-func TestTorture_TwoMountsAreAsOneMachine(t *testing.T) {
+func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s := newTorment(t)
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
