@@ -33,11 +33,19 @@ func (f *handler) fillOpened(out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags
 	}
 }
 
+// vfsFlags returns the flags for vfs, from those of open(2).
+func (f *handler) vfsFlags(flags uint32) uint32 {
+	if f.cache.BypassesCache(flags) {
+		return flags&openFlags | vfs.OpenUncached
+	}
+	return flags & openFlags
+}
+
 func canRead(flags uint32) bool { return flags&unix.O_ACCMODE != unix.O_WRONLY }
 
 func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return f.Do(OpOpen, cancel, &in.InHeader, func(r *protocol.Request) error {
-		flags := in.Flags & openFlags
+		flags := f.vfsFlags(in.Flags)
 		if in.Mode&fuse.OPEN_KILL_SUIDGID != 0 && flags&unix.O_TRUNC != 0 {
 			if _, err := f.FS.Setattr(r, r.Ino(), fs.Setattr{Set: fs.SetSize, KillPriv: true}); err != nil {
 				return protocol.StaleInode(err)
@@ -73,7 +81,7 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 // OPEN, for which it checks permissions. For CREATE it does not.
 func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	return f.Do(OpCreate, cancel, &in.InHeader, func(r *protocol.Request) error {
-		flags := in.Flags&openFlags | unix.O_EXCL
+		flags := f.vfsFlags(in.Flags) | unix.O_EXCL
 		a, h, err := f.FS.Create(r, r.Caller(in.Umask), r.Ino(), name, in.Mode&fs.ModeMask, flags)
 		if errors.Is(err, fs.ErrExist) && in.Flags&unix.O_EXCL == 0 {
 			return fmt.Errorf("%q has been created meanwhile: %w", name, fs.ErrStale)

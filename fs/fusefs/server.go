@@ -131,6 +131,7 @@ func (s *Server) Done() <-chan struct{} { return s.done }
 func (s *Server) Stats() Stats {
 	st := s.handler.Stats.Load()
 	st.Files, st.Dirs = s.handler.files.Count(), s.handler.dirs.Count()
+	st.Direct = s.handler.FS.DirectChanges()
 	return st
 }
 

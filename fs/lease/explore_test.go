@@ -60,6 +60,14 @@ func (w *world) audit() string {
 	if bad := w.auditPages(); bad != "" {
 		return bad
 	}
+	for _, m := range w.mounts { // another thread may read while a direct write waits for its reply
+		for _, other := range w.mounts {
+			if c := m.call; c != nil && c.kind == "write" && other != m && other.known >= c.version && c.version > m.known &&
+				m.holder.Readable(1, w.clock(m)) > 0 {
+				return "a mount caches the content from before its own change, which another one has seen"
+			}
+		}
+	}
 	for s := range w.ended {
 		if !w.table.unfinished() && w.table.Count(s) > 0 {
 			return "a session that has ended holds a lease for ever"
@@ -135,6 +143,27 @@ var scenarios = map[string]func(r rules) *world{
 		w.secret = true
 		return w
 	},
+	"direct writes": func(r rules) *world {
+		return newWorld(r, 0, 0, []string{"read", "direct", "read"}, []string{"direct", "read"})
+	},
+	"a direct write during a hand-over": func(r rules) *world {
+		return newWorld(r, 0, 0, []string{"write", "direct", "read"}, []string{"read", "read"})
+	},
+	"a direct write, a turn and a mapping": func(r rules) *world {
+		w := newWorld(r, 0, 0, []string{"direct"}, []string{"write", "write", "map"})
+		w.turns = 1
+		return w
+	},
+	"a direct write, a turn, and the leader dies": func(r rules) *world {
+		w := newWorld(r, 1, 0, []string{"direct"}, []string{"write"})
+		w.turns = 1
+		return w
+	},
+	"a direct write, a turn, and a session ends": func(r rules) *world {
+		w := newWorld(r, 0, 1, []string{"direct"}, []string{"write"})
+		w.turns = 1
+		return w
+	},
 	"leases go back unasked": func(r rules) *world {
 		w := newWorld(r, 0, 0, []string{"read", "read", "read"}, []string{"write"})
 		w.spare = 1
@@ -162,6 +191,9 @@ var longer = map[string]func(r rules) *world{
 	},
 	"the leader dies, and an exclusive lease is guessed": func(r rules) *world {
 		return newWorld(r, 1, 0, []string{"read", "guess", "write"}, []string{"read"})
+	},
+	"a direct write during a hand-over, and the leader dies": func(r rules) *world {
+		return newWorld(r, 1, 0, []string{"write", "direct"}, []string{"read"})
 	},
 	"the leader dies and a session ends": func(r rules) *world {
 		return newWorld(r, 1, 1, []string{"read", "write"}, []string{"write"})
@@ -202,6 +234,9 @@ func TestMissingRule_IsFound(t *testing.T) {
 		"a page is taken that no lease covers":            {"a mapping and a writer", rules{fillAnyway: true}},
 		"a new file comes without its lease": {"a file is created in a journal, and the leader dies",
 			rules{grantLate: true}},
+		"a direct change leaves a shared lease":   {"a direct write during a hand-over", rules{keepShared: true}},
+		"a direct change overtakes a release":     {"a direct write during a hand-over", rules{overtake: true}},
+		"a late read sees a direct change":        {"a direct write during a hand-over", rules{readLate: true}},
 		"dropping does not wait for locked pages": {"a mapping and a writer", rules{dropOnce: true}},
 	} {
 		t.Run(name, func(t *testing.T) {

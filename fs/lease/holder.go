@@ -36,6 +36,8 @@ type Holder struct {
 	inFlight    int               // calls without a reply
 	lastRevoked map[fs.Ino]uint64 // highest Seq revoked or released; empty if inFlight is 0
 	attachment  Mark              // the present attachment; older calls get no leases
+
+	direct int // direct changes without a reply
 }
 
 // lease is the mount's lease on one inode; its mode is never None.
@@ -45,6 +47,7 @@ type lease struct {
 	calls       [Exclusive + 1]int // calls that work under the lease, by the mode that they need
 	releasing   bool               // the mount will keep no more than the mode keep
 	revoked     bool               // … because the leader has revoked the lease
+	deferred    bool               // … but calls may still use all of it; see Defer
 	flushed     bool               // all changes under the lease are flushed
 	keep        Mode
 	revocations int // how often it was revoked, repetitions not counted
@@ -140,7 +143,7 @@ type Use struct {
 // The call may finish its work even if the lease is revoked in the meantime.
 func (h *Holder) Begin(ino fs.Ino, m Mode, now time.Duration) (Use, bool) {
 	l := h.leases[ino]
-	if l == nil || l.mode < m || now >= h.Until() || l.releasing && m > l.keep && (l.flushed || m == Exclusive) {
+	if l == nil || l.mode < m || now >= h.Until() || l.isLeaving() && m > l.keep && (l.flushed || m == Exclusive) {
 		return Use{}, false
 	}
 	l.calls[m]++
@@ -187,6 +190,22 @@ func (h *Holder) Recalled(r Recall) (Ack, bool) {
 	return Ack{}, false
 }
 
+// Defer postpones the release of a revoked lease, or ends that. Meanwhile calls use the lease as if
+// it had not been revoked, but the time for the release runs. The caller must not have begun it.
+func (h *Holder) Defer(ino fs.Ino, deferred bool) {
+	if l := h.leases[ino]; l != nil && l.releasing && !l.flushed {
+		l.deferred = deferred
+	}
+}
+
+// Deferred reports whether the release of a lease is postponed.
+func (h *Holder) Deferred(ino fs.Ino) bool {
+	l := h.leases[ino]
+	return l != nil && l.deferred
+}
+
+func (l *lease) isLeaving() bool { return l.releasing && !l.deferred }
+
 // Extended says that the leader gives the session another time-out, from now on, to acknowledge its
 // revocations.
 func (h *Holder) Extended() {
@@ -207,20 +226,20 @@ func (l *lease) startRelease(keep Mode) {
 // the final flush can begin.
 func (h *Holder) Closable(ino fs.Ino) bool {
 	l := h.leases[ino]
-	return l != nil && l.releasing && !l.flushed && (l.keep == Exclusive || l.calls[Exclusive] == 0)
+	return l != nil && l.isLeaving() && !l.flushed && (l.keep == Exclusive || l.calls[Exclusive] == 0)
 }
 
 // Close says that all changes under a releasing lease are flushed. New calls must ask the leader
 // from now on.
 func (h *Holder) Close(ino fs.Ino) {
-	if l := h.leases[ino]; l != nil && l.releasing {
+	if l := h.leases[ino]; l != nil && l.isLeaving() {
 		l.flushed = true
 	}
 }
 
 // Leaving returns true if a lease is releasing, and the mode that the mount may keep.
 func (h *Holder) Leaving(ino fs.Ino) (Mode, bool) {
-	if l := h.leases[ino]; l != nil && l.releasing {
+	if l := h.leases[ino]; l != nil && l.isLeaving() {
 		return l.keep, true
 	}
 	return None, false
@@ -243,10 +262,15 @@ func (h *Holder) Idle(ino fs.Ino) bool {
 
 // GiveBack releases a lease. The caller must have dropped its caches, as far as the kept mode
 // demands, and must send the returned message to the leader. It returns false if the lease is not
-// flushed.
+// flushed. It also does if a direct change forbids to keep a shared lease; the release then begins
+// anew.
 func (h *Holder) GiveBack(ino fs.Ino) (Ack, bool) {
 	l := h.leases[ino]
 	if l == nil || !l.flushed {
+		return Ack{}, false
+	}
+	if h.direct > 0 && l.keep == Shared {
+		l.startRelease(None)
 		return Ack{}, false
 	}
 	if h.inFlight > 0 { // an earlier grant may still be on its way
@@ -259,11 +283,22 @@ func (h *Holder) GiveBack(ino fs.Ino) (Ack, bool) {
 	return Ack{Ino: ino, Seq: l.seq, Mode: l.mode}, true
 }
 
+// BeginDirect is called before a change is sent that the caches do not contain. The leader admits it
+// under an exclusive lease of this mount. If that then became a shared one, other mounts could see the
+// change while this one still caches the old content. So until EndDirect, leases are released only
+// completely. The caller must also wait until the leader has received all earlier releases that keep
+// a shared lease.
+func (h *Holder) BeginDirect() { h.direct++ }
+
+// EndDirect is called when the caches contain the change, or what it may have changed is dropped.
+func (h *Holder) EndDirect() { h.direct-- }
+
 // Unwanted begins the release of a lease that the leader has not revoked, down to the mode keep.
 // The caller goes on as after Recalled.
 func (h *Holder) Unwanted(ino fs.Ino, keep Mode) {
 	if l := h.leases[ino]; l != nil {
 		l.startRelease(keep)
+		l.deferred = false
 	}
 }
 

@@ -81,6 +81,9 @@ func (t *Table) serveChange(i *inode, r *Request) bool {
 	if !r.isChange() || r.Kind == Change && (t.mayConflict(i, r, Exclusive) || i.cachedFor(r)) {
 		return false
 	}
+	if own := i.holding(r.Session); own != nil {
+		own.changed = true
+	}
 	i.changes = append(i.changes, r)
 	t.decide(r, admitted)
 	if r.Kind == Stray {

@@ -55,6 +55,7 @@ type holding struct {
 	mode    Mode
 	revoked bool // the session was told to release the lease, except for the mode keep
 	keep    Mode
+	changed bool // a Change of the session was admitted under this lease, or an earlier grant of it
 }
 
 // NewTable begins a leader term. live lists the sessions that were alive before; only they know
@@ -254,6 +255,14 @@ func (t *Table) Recalled(s fs.SessionID, ino fs.Ino, seq uint64) bool {
 	return h != nil && h.revoked && h.seq == seq
 }
 
+// Overtaken is called after a read that the table has decided. It reports whether another session has
+// got the exclusive lease since, and has begun a change. The read may then have seen the change before
+// that session's own mount, and must be asked for again.
+func (t *Table) Overtaken(s fs.SessionID, ino fs.Ino) bool {
+	i := t.inodes[ino]
+	return i != nil && i.heldByOthers(s, Exclusive) && i.holders[0].changed
+}
+
 // Holds returns the mode of a session's lease on an inode.
 func (t *Table) Holds(s fs.SessionID, ino fs.Ino) Mode {
 	if h := t.holding(s, ino); h != nil {
@@ -367,6 +376,7 @@ func (i *inode) find(s fs.SessionID) (at int, found bool) {
 // addHolder adds a lease, or replaces the one that its session has.
 func (t *Table) addHolder(i *inode, ino fs.Ino, h holding) {
 	if at, ok := i.find(h.session); ok {
+		h.changed = i.holders[at].changed && i.holders[at].mode == Exclusive
 		i.holders[at] = h
 	} else {
 		i.holders = slices.Insert(i.holders, at, h)

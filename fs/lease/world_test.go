@@ -33,6 +33,7 @@ type world struct {
 	crash   int    // how many leaders may still die
 	lapse   int    // how many sessions may still time out
 	spare   int    // how many leases may still be released without a revocation
+	turns   int    // how many releases may still be deferred
 	secret  bool   // the first mount has created the file, or will, and the others cannot reach it yet
 	broken  string // the first violation; empty if there is none
 }
@@ -48,6 +49,9 @@ type rules struct {
 	fillAnyway    bool // a page is accepted without a lease
 	dropOnce      bool // dropping pages does not wait for READs
 	toldEarly     bool // the grace period ends before the last list of leases is complete
+	keepShared    bool // a mount keeps a shared lease during a direct change
+	overtake      bool // a direct change may overtake the release that keeps a shared lease
+	readLate      bool // a read counts although another session has changed the file since it was decided
 	grantLate     bool // a transaction that creates the file is proposed even if its mount gets no lease
 }
 
@@ -178,6 +182,9 @@ func (w *world) mountChoices(m *mount, add func(func(), string, ...any)) {
 			add(func() { w.spare--; m.holder.Unwanted(1, Shared) }, "%d follows an optional revocation", m.id)
 		}
 	}
+	if m.holder.Deferred(1) {
+		add(func() { m.holder.Defer(1, false) }, "%d's turn is over", m.id)
+	}
 	if m.holder.Closable(1) && (!m.dirty || w.rules.ackUnflushed) {
 		add(func() { m.holder.Close(1) }, "%d closes", m.id)
 	}
@@ -192,6 +199,7 @@ func (w *world) mountChoices(m *mount, add func(func(), string, ...any)) {
 		w.fillChoices(m, add)
 	case m.use != nil:
 		add(func() { w.finish(m) }, "%d finishes", m.id)
+	case m.next < len(m.script) && m.script[m.next] == "direct" && (m.dirty || w.isLowering(m)): // it waits
 	case m.call == nil && m.next < len(m.script) && (!w.secret || m == w.mounts[0]):
 		add(func() { w.begin(m) }, "%d begins %s", m.id, m.script[m.next])
 	}
@@ -235,6 +243,10 @@ func (w *world) begin(m *mount) {
 	}
 	if m.script[m.next] == "map" {
 		w.beginMap(m)
+		return
+	}
+	if m.script[m.next] == "direct" {
+		w.sendDirect(m)
 		return
 	}
 	want, kind := Shared, "read"
@@ -281,6 +293,18 @@ func (w *world) send(m *mount, kind string, v int) *rpc {
 	c := &rpc{mount: m, kind: kind, id: fmt.Sprintf("%d.%d %s", m.id, m.txs, kind), value: v, mark: m.holder.Leave()}
 	w.rpcs = append(w.rpcs, c)
 	return c
+}
+
+// isLowering reports whether the leader has yet to learn that a mount keeps only a shared lease.
+func (w *world) isLowering(m *mount) bool {
+	return !w.rules.overtake && slices.ContainsFunc(w.up[m.id], func(msg message) bool { return msg.ack.Mode == Shared })
+}
+
+func (w *world) sendDirect(m *mount) {
+	if !w.rules.keepShared {
+		m.holder.BeginDirect()
+	}
+	m.call = w.send(m, "write", int(m.id)*100+m.next)
 }
 
 func (w *world) startFlush(m *mount) {
@@ -350,6 +374,9 @@ func (w *world) execute(c *rpc) {
 		c.err = true
 	case c.kind == "read" || c.kind == "own" || c.kind == "page" || c.kind == "upgrade":
 		c.value, c.version = w.value, w.version
+		if !w.rules.readLate && w.table.Overtaken(c.mount.id, 1) {
+			c.back, c.term = false, 0
+		}
 	case !w.done[c.id]:
 		w.done[c.id] = true
 		w.version++
@@ -413,9 +440,12 @@ func (w *world) reply(c *rpc) {
 			u.Done()
 			return
 		}
-		m.call = w.send(m, "write", int(m.id)*100+m.next)
+		m.script = slices.Clone(m.script)
+		m.script[m.next] = "direct"
 	case "write":
-		m.call = nil
+		if m.call = nil; !w.rules.keepShared {
+			m.holder.EndDirect()
+		}
 		m.cached, m.dirty, m.page = c.value, false, nil
 		w.returned(m, -1)
 	case "flush", "create":
@@ -437,17 +467,23 @@ func (r *Request) grantOr() Grant {
 func (w *world) recalled(m *mount) {
 	r := w.down[m.id][0]
 	w.down[m.id] = w.down[m.id][1:]
+	_, leaving := m.holder.Leaving(1)
 	if a, now := m.holder.Recalled(r); now {
 		w.up[m.id] = append(w.up[m.id], message{ack: a})
+	} else if w.turns > 0 && !leaving && m.holder.Held(1).Mode == Exclusive {
+		w.turns--
+		m.holder.Defer(1, true)
 	}
 }
 
 func (w *world) giveBack(m *mount) {
 	a, ok := m.holder.GiveBack(1)
-	if !ok {
-		w.broken = "nothing to give back"
+	if m.pass = false; !ok {
+		if m.holder.direct == 0 {
+			w.broken = "nothing to give back"
+		}
+		return
 	}
-	m.pass = false
 	if a.Mode == None {
 		m.leases++
 	}
@@ -530,12 +566,12 @@ func (w *world) stuck() string {
 // String contains all state that influences later steps. Equal strings mean equal worlds.
 func (w *world) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d %d %v %v %d %d %d %d %d %v|", w.value, w.version, w.ended, w.done, w.ghost, w.term, w.crash,
-		w.lapse, w.spare, w.secret)
+	fmt.Fprintf(&b, "%d %d %v %v %d %d %d %d %d %d %v|", w.value, w.version, w.ended, w.done, w.ghost, w.term, w.crash,
+		w.lapse, w.spare, w.turns, w.secret)
 	for _, m := range w.mounts {
 		fmt.Fprintf(&b, "%d %d %d %d %v %d %v %v %v %v %d|", m.now, m.term, m.cached, m.known, m.dirty, m.next, m.gone,
 			m.use != nil, m.call != nil, m.seen, m.txs)
-		fmt.Fprintf(&b, "%d %v %v", m.leases, m.pass, m.again)
+		fmt.Fprintf(&b, "%d %v %v %v", m.leases, m.pass, m.again, m.script)
 		if m.page != nil {
 			fmt.Fprint(&b, "p", *m.page)
 		}

@@ -45,6 +45,10 @@ const OpenIfUsed = 1 << 31
 // ahead.
 const OpenNoReadAhead = 1 << 30
 
+// OpenUncached is a flag for Open and Create. The front end caches nothing that it writes through
+// the handle. So a write needs no lease, and goes to the cluster at once if the file is contended.
+const OpenUncached = 1 << 29
+
 // Open opens a regular file. Of the flags of open(2), the access mode, O_APPEND, O_TRUNC and
 // O_NOATIME count. keepCache reports that nobody has changed the file since the last Open on
 // this mount, so pages that the kernel cached then are still right. It is false if the first read
@@ -66,7 +70,7 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	}
 	h, truncate := f.newHandle(n, flags, lockLosses), flags&syscall.O_TRUNC != 0
 	if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil && changes {
-		err = f.cache.MayWrite(ino, h.appends() && !truncate)
+		err = f.mayWrite(ctx, ino, h.appends() && !truncate)
 	}
 	if err == nil && truncate {
 		a, err = f.Setattr(ctx, ino, fs.Setattr{Set: fs.SetSize})
@@ -78,6 +82,18 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	f.atimes.Show(&a)
 	keepCache = f.cache.Opened(a) // always called: it notes the open
 	return a, h, keepCache && (h.writable() || !h.setsAtime() || !f.isAtimeDue(&a)), nil
+}
+
+// mayWrite returns ErrPermission if the flags of a file forbid writing to it.
+func (f *FS) mayWrite(ctx context.Context, ino fs.Ino, appends bool) error {
+	if f.cache.Holds(ino, fs.LeaseShared) {
+		return f.cache.MayWrite(ino, appends)
+	}
+	flags, err := f.Flags(ctx, ino)
+	if err == nil && (flags&fs.Immutable != 0 || flags&fs.AppendOnly != 0 && !appends) {
+		err = fmt.Errorf("the file is immutable or append-only: %w", fs.ErrPermission)
+	}
+	return err
 }
 
 func openable(a fs.Attr) error {

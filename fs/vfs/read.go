@@ -26,8 +26,10 @@ func (h *Handle) Read(ctx context.Context, p []byte, off uint64) (int, error) {
 	if err := h.usable(); err != nil {
 		return 0, err
 	}
-	if _, err := h.n.Refresh(ctx); err != nil {
-		return 0, fmt.Errorf("read inode %d: %w", h.Ino(), err)
+	if !h.f.cache.Contention().IsDirect(h.Ino()) || h.n.IsUnflushed() { // otherwise the attributes come with the layout
+		if _, err := h.n.Refresh(ctx); err != nil {
+			return 0, fmt.Errorf("read inode %d: %w", h.Ino(), err)
+		}
 	}
 	return h.read(ctx, p, off, nil)
 }

@@ -33,6 +33,9 @@ func (h *Handle) write(ctx context.Context, p []byte, off uint64, appends, killP
 	if killPriv {
 		removes |= writeback.SetID
 	}
+	if h.flags&OpenUncached != 0 && !appends { // only the holder of the lease knows where the file ends
+		return h.n.WriteUncached(ctx, p, off, removes)
+	}
 	return h.n.Write(ctx, p, off, appends, removes)
 }
 
@@ -124,3 +127,7 @@ func (h *Handle) Lost() error {
 	}
 	return nil
 }
+
+// DirectChanges returns how many changes the mount has left to the leader because their inodes were
+// contended.
+func (f *FS) DirectChanges() uint64 { return f.cache.Contention().DirectChanges.Load() }

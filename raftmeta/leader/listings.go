@@ -31,6 +31,9 @@ func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit
 				}
 				return list, err
 			})
+			if there && r.overtaken(dir) {
+				continue
+			}
 			if err == nil && there {
 				r.granted(r.call, leases, records)
 				if len(ahead) > 0 {

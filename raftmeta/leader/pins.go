@@ -63,9 +63,10 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 	if err := l.cfg.Faults.At("pin.registered"); err != nil {
 		return attr, err
 	}
-	leases, err = l.awaitLeases(ctx, ino)
-	if err == nil {
-		err = l.read(ctx, look)
+	for again := true; again && err == nil; again = t.leases.Overtaken(s.ID, ino) {
+		if leases, err = l.awaitLeases(ctx, ino); err == nil {
+			err = l.read(ctx, look)
+		}
 	}
 	if err == nil {
 		l.granted(ctx, leases, records)

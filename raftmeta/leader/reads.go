@@ -44,6 +44,10 @@ func (r leasedRead) exists(ino fs.Ino) bool {
 	}) == nil
 }
 
+func (r leasedRead) overtaken(inos ...fs.Ino) bool {
+	return r.sessions.leases.Overtaken(r.leaseCall.Session, inos...)
+}
+
 // readLeased does the linearizable read that serves the call.
 func readLeased[T any](r leasedRead, fn func(reading, *readView) (T, error)) (result T, err error) {
 	err = r.read(r.call, func(s *readView) error {
@@ -85,6 +89,9 @@ func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading,
 				}
 				return result, err
 			})
+			if there && r.overtaken(ino) {
+				continue
+			}
 			if err == nil && there {
 				r.granted(r.call, leases, records)
 			}
@@ -141,7 +148,7 @@ func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, 
 			if err != nil {
 				return fs.Attr{}, err
 			}
-			if a.Ino == child {
+			if a.Ino == child && !r.overtaken(dir, child) {
 				r.granted(r.call, leases, records)
 				return a, nil
 			}

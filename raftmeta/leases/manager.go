@@ -196,6 +196,14 @@ func (m *Manager) Counts(s fs.SessionID) (leases, recalls int, oldest time.Durat
 	return m.table.Count(s), recalls, oldest
 }
 
+// Overtaken is called after a read of some inodes, and reports whether it must be repeated; see
+// lease.Table.Overtaken.
+func (m *Manager) Overtaken(s fs.SessionID, inos ...fs.Ino) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(inos, func(ino fs.Ino) bool { return m.table.Overtaken(s, ino) })
+}
+
 // do calls fn with the lock held, and then sends the recalls that result from it.
 func (m *Manager) do(fn func() error) error {
 	m.mu.Lock()

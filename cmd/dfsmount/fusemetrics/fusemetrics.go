@@ -35,10 +35,13 @@ var (
 	aborted   = desc("dfs_fuse_interrupts_total", "Requests that a fatal signal interrupted.")
 	uncovered = desc("dfs_fuse_uncovered_pages_total",
 		"How often cached pages were dropped because they had been read without a lease.")
+	direct = desc("dfs_fuse_direct_changes_total",
+		"Changes that the leader has decided one by one, because other mounts were using the same file or directory.")
 )
 
 func (collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{seconds, failed, inFlight, read, written, files, dirs, panics, aborted, uncovered} {
+	for _, d := range []*prometheus.Desc{seconds, failed, inFlight, read, written, files, dirs, panics, aborted,
+		uncovered, direct} {
 		ch <- d
 	}
 }
@@ -61,7 +64,7 @@ func (stats collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(inFlight, prometheus.GaugeValue, float64(o.InFlight), name)
 	}
 	for d, v := range map[*prometheus.Desc]uint64{
-		read: s.Read, written: s.Written, panics: s.Panics, aborted: s.Interrupts, uncovered: s.Uncovered,
+		read: s.Read, written: s.Written, panics: s.Panics, aborted: s.Interrupts, uncovered: s.Uncovered, direct: s.Direct,
 	} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
 	}

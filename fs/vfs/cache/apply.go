@@ -113,6 +113,7 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 	}
 	for _, ino := range inos {
 		c.noteChanging(ino)
+		c.contention.Changed(ino)
 		if c.markChanged(ino); c.pending[ino] != b {
 			c.pending[ino] = b
 			b.Inos = append(b.Inos, ino)

@@ -99,7 +99,7 @@ func (c *Cache) LoseAll() {
 	c.arrivals.Init()
 	c.records = state.NewPartial()
 	clear(c.sentAt)
-	c.released = nil
+	c.released, c.lowered, c.loweredAt = nil, false, 0
 	c.drops++
 	drop := c.drops
 	c.changed.Announce()

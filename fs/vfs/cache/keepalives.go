@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"context"
 	"maps"
 	"time"
 
@@ -16,6 +17,11 @@ type keepalives struct {
 	due      chan struct{}            // has a token when releases are waiting to be sent
 	released []fs.LeaseRelease        // for the next keepalive
 	sentAt   map[uint64]time.Duration // of each keepalive without a reply
+
+	// A release that keeps a shared lease waits for the next keepalive, or was last sent with the
+	// keepalive loweredAt, which has no reply yet.
+	lowered   bool
+	loweredAt uint64
 }
 
 // KeepaliveDue returns a channel that has a token when a keepalive should be sent at once, to tell
@@ -31,6 +37,8 @@ func (k *keepalives) BeginKeepalive(seq uint64) []fs.LeaseRelease {
 	list := k.released[:n:n]
 	if k.released = k.released[n:]; len(k.released) > 0 {
 		broadcast.Notify(k.due)
+	} else if k.lowered {
+		k.lowered, k.loweredAt = false, seq
 	}
 	return list
 }
@@ -43,6 +51,10 @@ func (k *keepalives) Renew(seq uint64, timeout time.Duration) {
 	if sent, ok := k.sentAt[seq]; ok {
 		k.holder.Renew(sent, timeout)
 	}
+	if k.loweredAt != 0 && seq >= k.loweredAt {
+		k.loweredAt = 0
+		k.changed.Announce()
+	}
 	maps.DeleteFunc(k.sentAt, func(other uint64, _ time.Duration) bool { return other <= seq })
 }
 
@@ -52,6 +64,8 @@ func (k *keepalives) Reclaim() []fs.Lease {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	clear(k.sentAt)
+	k.lowered, k.loweredAt = k.lowered || k.loweredAt != 0, 0 // the new stream numbers its keepalives anew
+
 	k.released = nil // they are not in the list, and their numbers would mean something else to another leader
 	return k.holder.Reclaim()
 }
@@ -59,7 +73,33 @@ func (k *keepalives) Reclaim() []fs.Lease {
 // queueRelease has the next keepalive tell the leader that a lease is released. That keepalive is
 // sent at once, unless lazy is true.
 func (k *keepalives) queueRelease(r fs.LeaseRelease, lazy bool) {
+	k.lowered = k.lowered || r.Mode == fs.LeaseShared
 	if k.released = append(k.released, r); !lazy || len(k.released) >= releasedMax {
 		broadcast.Notify(k.due)
 	}
+}
+
+// BeginDirect is called before a transaction is sent whose changes the records do not contain; see
+// lease.Holder.BeginDirect. Unless ctx ends first, the caller must call end after the reply.
+func (k *keepalives) BeginDirect(ctx context.Context) (end func(), err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.holder.BeginDirect()
+	for k.lowered || k.loweredAt != 0 {
+		changed := k.changed.Next()
+		k.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		if k.mu.Lock(); ctx.Err() != nil {
+			k.holder.EndDirect()
+			return nil, fs.Unavailable(ctx.Err())
+		}
+	}
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.holder.EndDirect()
+	}, nil
 }

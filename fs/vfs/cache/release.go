@@ -90,6 +90,7 @@ func (rl *releaser) revoke(binding, optional []fs.Revocation) {
 			rl.keepalives.queueRelease(ack, false)
 			continue
 		}
+		rl.noteRevoked(r)
 		if running := rl.releasing[r.Ino]; running != nil {
 			running.lazy = false
 		}

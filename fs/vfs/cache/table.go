@@ -10,6 +10,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/broadcast"
 	"dfs/fs/lease"
+	"dfs/fs/vfs/cache/internal/contention"
 	"dfs/fs/vfs/journal"
 	"dfs/raftmeta/state"
 )
@@ -17,7 +18,8 @@ import (
 // table has the leases and the records that they cover. The other parts of a Cache build on it, and
 // share its lock.
 type table struct {
-	cfg Config
+	cfg        Config
+	contention contention.Tracker
 
 	// mu is held for short times only. Unexported methods of all parts expect it to be held, unless
 	// they say otherwise.

@@ -25,7 +25,7 @@ func (c *Client) FetchAttr(ctx context.Context, ino fs.Ino) (attr fs.Attr, valid
 	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // the leader may not know the inode yet
 		return fs.Attr{}, 0, err
 	}
-	_, err = c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared}, func(a cache.Reply, replied fs.Attr) {
+	_, err = c.attrRequest(ino, fs.LeaseCall{Want: c.readLease(ino)}, func(a cache.Reply, replied fs.Attr) {
 		attr, valid = a.AttrFor(replied)
 	}).do(ctx, c)
 	return attr, valid, err
@@ -79,7 +79,7 @@ func (c *Client) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]byte,
 	if !errors.Is(err, state.ErrUnknown) {
 		return value, err
 	}
-	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]byte, error) {
+	return readLeased(ctx, c, c.readLease(ino), func(ctx context.Context, m fs.Meta) ([]byte, error) {
 		return m.Getxattr(ctx, ino, name)
 	}, ino)
 }
@@ -90,7 +90,7 @@ func (c *Client) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
 	if !errors.Is(err, state.ErrUnknown) {
 		return names, err
 	}
-	return readLeased(ctx, c, fs.LeaseShared, func(ctx context.Context, m fs.Meta) ([]string, error) {
+	return readLeased(ctx, c, c.readLease(ino), func(ctx context.Context, m fs.Meta) ([]string, error) {
 		return m.Listxattr(ctx, ino)
 	}, ino)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
@@ -72,7 +73,7 @@ func (c *Client) commitOnce(ctx context.Context, tx *Tx) (result *fs.TxResult, s
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
 	defer cancel()
-	commit := c.cache.BeginCommit(tx.Tx, tx.Applied)
+	commit, began := c.cache.BeginCommit(tx.Tx, tx.Applied), time.Now()
 	result, _, err = request[*fs.TxResult]{
 		leases: tx.Leases,
 		send:   func(ctx context.Context) (*fs.TxResult, error) { return c.meta.Commit(ctx, tx.Tx) },
@@ -84,6 +85,7 @@ func (c *Client) commitOnce(ctx context.Context, tx *Tx) (result *fs.TxResult, s
 		},
 	}.once(ctx, c, tx.Session)
 	if err == nil {
+		c.cache.Contention().Committed(time.Since(began))
 		err = c.cfg.Faults.At(tx.Failpoint + ".after")
 	}
 	return result, true, err

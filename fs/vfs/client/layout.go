@@ -50,7 +50,7 @@ func (c *Client) FetchLayout(ctx context.Context, ino fs.Ino, from uint64) (*fs.
 		}
 	}
 	layout, err := request[*fs.Layout]{
-		leases: fs.LeaseCall{Want: fs.LeaseShared, Also: c.cache.SmallNeighbours(ino, c.cfg.InlineMax)},
+		leases: fs.LeaseCall{Want: c.readLease(ino), Also: c.cache.SmallNeighbours(ino, c.cfg.InlineMax)},
 		send: func(ctx context.Context) (*fs.Layout, error) {
 			return c.meta.Layout(ctx, ino, from, fs.SizeMax-min(from, fs.SizeMax))
 		},

@@ -62,7 +62,7 @@ func (c *Client) pin(ctx context.Context, ino fs.Ino, first bool) (fs.Attr, erro
 		}
 		attr, err := Bounded(ctx, c, func(ctx context.Context) (attr fs.Attr, err error) {
 			_, _, err = request[fs.Attr]{
-				leases: fs.LeaseCall{Want: fs.LeaseShared, FirstOpen: first},
+				leases: fs.LeaseCall{Want: c.readLease(ino), FirstOpen: first},
 				send:   func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) },
 				learn:  func(a cache.Reply, replied fs.Attr, _ error) { attr = a.Attr(replied) },
 			}.once(ctx, c, s)

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
+	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
 
@@ -32,6 +34,9 @@ func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	if c.Root() != fs.RootIno && !s.Allocated(ops) {
 		return nil, fmt.Errorf("the inode number is of a session that is over: %w", fs.ErrFenced)
 	}
+	if slices.ContainsFunc(journal.InosOf(ops...), c.cache.Contention().IsDirect) {
+		c.cache.Contention().DirectChanges.Add(1)
+	}
 	switch o := c.CommitOrAbort(ctx, s, s.Tx(s.Begin(), ops, nil)); {
 	case o.Err != nil:
 		return nil, o.Err
@@ -45,6 +50,14 @@ func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 // CommitOrAbort is Commit that aborts the transaction if ctx ends first. It calls Session.End when
 // the outcome is known, which may be after it has returned.
 func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.Tx) Outcome {
+	if slices.ContainsFunc(tx.Ops, func(op fs.Op) bool { return len(op.Effects().Changes) > 0 }) {
+		end, err := c.cache.BeginDirect(ctx)
+		if err != nil {
+			s.End(tx.ID)
+			return Outcome{Err: fmt.Errorf("commit %s: %w", tx.ID, err)}
+		}
+		defer end()
+	}
 	o := c.Commit(ctx, &Tx{Tx: tx, Session: s, Leases: c.leasesFor(tx.Ops), Failpoint: "op.decide"})
 	if o.isUnknown() {
 		o = c.abort(s, tx, o)

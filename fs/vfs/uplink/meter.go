@@ -126,6 +126,13 @@ func (m *Meter) measure(now time.Time, least time.Duration) {
 	m.setDirtyMax(min(max(int64(speed*flushGoal.Seconds()), dirtyMin), m.dirtyMax))
 }
 
+// BytesIn returns how many bytes of files are flushed in some time; 0 if the speed is unknown.
+func (m *Meter) BytesIn(d time.Duration) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return int64(m.speed * d.Seconds())
+}
+
 // Progress returns a number that grows whenever a flush makes progress.
 func (m *Meter) Progress() uint64 {
 	m.mu.Lock()

@@ -114,7 +114,7 @@ func (c *committer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64)
 		for _, run := range p.runs {
 			bytes += run.Bytes()
 		}
-		staysInline := c.isSmall(p.size) || bytes <= int64(min(inlinePiece, c.cfg.InlineMax))
+		staysInline := c.staysInline(p.size, bytes)
 		if p.inline = (staysInline || all || p.small) && bytes <= left; p.inline {
 			p.toOffload, left = !staysInline, left-bytes
 		} else {
@@ -122,6 +122,11 @@ func (c *committer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64)
 		}
 	}
 	return blobBytes
+}
+
+// staysInline reports whether the metadata keeps some written bytes of a file of some size for good.
+func (s *shared) staysInline(size uint64, bytes int64) bool {
+	return s.isSmall(size) || bytes <= int64(min(inlinePiece, s.cfg.InlineMax))
 }
 
 type blobBuilder struct {

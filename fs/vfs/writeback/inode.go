@@ -13,10 +13,11 @@ import (
 // Inode is the mount's state of a file that is in use, apart from its cached records: unflushed
 // changes, open handles and late errors. Its methods may be called from any goroutine.
 type Inode struct {
-	w     *Writer
-	ino   fs.Ino
-	op    chan struct{} // the operation lock
-	users int           // guarded by inodeTable.usersMu
+	w       *Writer
+	ino     fs.Ino
+	op      chan struct{} // the operation lock
+	users   int           // guarded by inodeTable.usersMu
+	unpaced int           // bytes written since keepPace has last counted; guarded by the operation lock
 
 	unreserved atomic.Bool // pages of a mapping are unflushed for which no space was reserved
 	stalePages atomic.Bool // pages of a mapping were flushed, and other mounts may still cache the old ones

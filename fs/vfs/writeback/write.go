@@ -31,16 +31,34 @@ type write struct {
 // nothing can be flushed; ErrFenced if the session ends meanwhile.
 func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, removes Privileges) (done int, err error) {
 	wr := write{n: n, removes: removes, origin: session.OriginOf(n.w.client.Begin(ctx))}
-	err = n.w.waitWithProgress(ctx, func(ctx context.Context) (err error) {
-		for {
-			done, err = wr.writeExclusive(ctx, p, off, appends)
-			switch {
-			case done > 0:
-				return nil // as write(2) does: if the error lasts, the next call returns it
-			case !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil:
-				return err
-			}
+	for {
+		if done, err = wr.writeLeased(ctx, p, off, appends); !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil {
+			return done, err
 		}
+	}
+}
+
+// WriteUncached is Write for a caller that caches nothing of p. If the file is contended, p is
+// written without a lease, and is durable at once. After an error the file may then have it or not.
+func (n *Inode) WriteUncached(ctx context.Context, p []byte, off uint64, removes Privileges) (done int, err error) {
+	wr := write{n: n, removes: removes, origin: session.OriginOf(n.w.client.Begin(ctx))}
+	for {
+		if done, err = wr.writeIfContended(ctx, p, off); done > 0 || err != nil {
+			return done, err
+		}
+		if done, err = wr.writeLeased(ctx, p, off, false); !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil {
+			return done, err
+		}
+	}
+}
+
+// writeLeased is writeExclusive within the time limit of waitWithProgress.
+func (wr *write) writeLeased(ctx context.Context, p []byte, off uint64, appends bool) (done int, err error) {
+	err = wr.n.w.waitWithProgress(ctx, func(ctx context.Context) (err error) {
+		if done, err = wr.writeExclusive(ctx, p, off, appends); done > 0 {
+			return nil // as write(2) does: if the error lasts, the next call returns it
+		}
+		return err
 	})
 	return done, err
 }
@@ -70,6 +88,10 @@ func (wr *write) writeExclusive(ctx context.Context, p []byte, off uint64, appen
 	} else if !n.IsUnflushed() { // otherwise the mount has kept the lease since the last write
 		n.observeCached()
 	}
+	if err := wr.keepPace(ctx, len(p)); err != nil {
+		return 0, fmt.Errorf("write inode %d: %w", n.ino, err)
+	}
+	n.w.cache.Contention().Changed(n.ino)
 	wr.session = s
 	return wr.writeLocked(ctx, p, off)
 }

@@ -84,6 +84,7 @@ type Stats struct {
 	Survived   uint64   // requests that went on after a signal
 	Panics     uint64
 	Uncovered  uint64 // how often pages were dropped because no lease covered them
+	Direct     uint64 // changes without a lease, because other mounts were changing the same inode
 	Read       uint64 // bytes of file data
 	Written    uint64
 	Files      int // open file handles

@@ -1,0 +1,107 @@
+package writeback
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"dfs/blob"
+	"dfs/fs"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/session"
+)
+
+// writeIfContended writes p without a lease if other mounts change the file all the time. No reader
+// sees the data before it is durable, here or elsewhere. If it returns 0 and no error, nothing has
+// changed, and the write needs the lease. That includes refusals, which the lease's records explain.
+func (wr *write) writeIfContended(ctx context.Context, p []byte, off uint64) (int, error) {
+	n, w := wr.n, wr.n.w
+	// The leader waits until the kernel has written back its mapped pages, which needs the operation lock.
+	if !w.cache.Contention().BeginWrite(n.ino, len(p)) || w.cache.IsAlone(n.ino) || w.cfg.Mappings.Has(n.ino) ||
+		len(p) == 0 || len(p) > w.cfg.BlobSize || off > fs.SizeMax-uint64(len(p)) {
+		return 0, nil
+	}
+	if err := w.waitWithProgress(ctx, n.Lock); err != nil {
+		return 0, err
+	}
+	defer n.Unlock()
+	if _, err := n.Drain(ctx); err != nil { // fsync reports lost data
+		return 0, err
+	}
+	if err := w.CommitJournal(ctx, n.ino); err != nil {
+		return 0, err
+	}
+	if w.client.Nodes.Limited() && !w.space.reserveNow(ctx, n.addition(len(p))) {
+		return 0, nil
+	}
+	op := &fs.Write{Ino: n.ino, Time: fs.TimeOf(w.cfg.Now()), KillPriv: wr.removes&SetID != 0}
+	var done bool
+	var err error
+	if !w.tasks.Run(func() { done, err = n.writeDirect(ctx, op, bytes.Clone(p), off) }) {
+		return 0, fs.ErrClosed
+	}
+	if err != nil {
+		return 0, fmt.Errorf("write inode %d at %d: %w", n.ino, off, fs.UnavailableIfUnknown(err))
+	}
+	if !done {
+		return 0, nil
+	}
+	return len(p), nil
+}
+
+// writeDirect commits data in a transaction of its own. The operation lock is held, and nothing is
+// unflushed.
+func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (done bool, err error) {
+	w := n.w
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(w.life, cancel)()
+	s := w.client.Session()
+	if err := session.OriginOf(ctx).MayChange(); s == nil || err != nil {
+		return false, err
+	}
+	w.budget.Give(-int64(len(data))) // so the mount keeps the reservation for it
+	defer w.budget.Give(int64(len(data)))
+
+	id, extent := s.Begin(), fs.Extent{Off: off, Len: uint64(len(data))}
+	var blobs []fs.BlobInfo
+	if w.staysInline(max(n.Attr().Size, extent.End()), int64(len(data))) {
+		extent.Data = data
+	} else {
+		b := blob.New(s.NextBlob(), data)
+		nodes, err := w.Stage(ctx, s, id, b, 1)
+		if err != nil { // a flush tries again for as long as it takes
+			s.End(id)
+			return false, ctx.Err()
+		}
+		extent.Blob, blobs = b.ID, []fs.BlobInfo{b.Info(nodes)}
+	}
+	op.Extents = []fs.Extent{extent}
+	return n.commitDirect(ctx, s, s.Tx(id, []fs.Op{op}, blobs))
+}
+
+func (n *Inode) commitDirect(ctx context.Context, s *session.Session, tx *fs.Tx) (done bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, n.w.cfg.OpTimeout)
+	defer cancel()
+	o := n.w.client.CommitOrAbort(ctx, s, tx)
+	if wasRefused(o) {
+		return false, nil
+	}
+	if o.Err != nil {
+		return false, cmp.Or(session.OriginOf(ctx).MayChange(), o.Err)
+	}
+	a := o.Result.Results[0].Attr
+	n.Observe(a)
+	n.w.cache.Contention().WroteDirect(n.ino, a.Version)
+	return true, nil
+}
+
+// wasRefused reports whether a transaction has certainly changed nothing, although the leader works.
+func wasRefused(o client.Outcome) bool {
+	if o.Err == nil {
+		return o.Result.Err != fs.CodeOK
+	}
+	return errors.Is(o.Err, fs.ErrAborted) || !o.InDoubt && errors.Is(o.Err, fs.ErrStillFlushing)
+}
