@@ -70,6 +70,8 @@ var methodLimits = map[string]struct {
 	"/dfs.blob.v1.Blobs/Commit": {smallRequests, listMax},
 	"/dfs.blob.v1.Blobs/Drop":   {smallRequests, listMax},
 	"/dfs.blob.v1.Blobs/Delete": {smallRequests, listMax},
+
+	chainStage: {blobRequests, pieceMax},
 }
 
 func limitOf(method string) (class, int) {
@@ -215,7 +217,7 @@ func (in *admission) begin(ctx context.Context, method string) (uncount func(), 
 func isLongStream(method string) bool {
 	switch method {
 	case "/dfs.meta.v1.Meta/Attach", "/dfs.meta.v1.Cluster/Watch",
-		"/dfs.meta.v1.Cluster/CheckMetadata", "/dfs.meta.v1.Cluster/DumpMetadata":
+		"/dfs.meta.v1.Cluster/CheckMetadata", "/dfs.meta.v1.Cluster/DumpMetadata", chainFetch:
 		return true
 	}
 	return false

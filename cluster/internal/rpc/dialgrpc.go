@@ -81,7 +81,7 @@ func (d *Dialer) DialGRPC(addr string) (*grpc.ClientConn, error) {
 	c.ClientConn, err = d.newClientConn(addr, grpc.WithIdleTimeout(0), // reconnecting costs more than an idle connection
 		grpc.WithChainUnaryInterceptor(sendOriginUnary, d.sendClusterUnary, sendSession, c.tracker.unary,
 			c.direct.Intercept, c.separateLarge),
-		grpc.WithChainStreamInterceptor(d.sendStreamHeaders, c.tracker.stream))
+		grpc.WithChainStreamInterceptor(d.sendStreamHeaders, c.tracker.stream, c.separateLargeStream))
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

@@ -170,6 +170,9 @@ func (s *Server) unaryMethod(service string, m grpc.MethodDesc, impl any) grpc.S
 // longStream limits the messages of a streaming method.
 func (s *Server) longStream(service string, st grpc.StreamDesc) grpc.StreamDesc {
 	handle, name := st.Handler, "/"+service+"/"+st.StreamName
+	if name == chainStage {
+		return s.blobStream(name, st)
+	}
 	st.Handler = func(impl any, ss grpc.ServerStream) error {
 		if err := s.checkCluster(ss.Context(), name); err != nil {
 			return err
