@@ -48,6 +48,32 @@ func ForWrite(p Policy, d *Draw, nodes []Candidate, have []fs.NodeID, n int) ([]
 	return picked, nil
 }
 
+// OrderForWrite returns all nodes that can take a write: first n for the replicas, then their substitutes.
+// Only the first n count as picked, so round-robin continues behind them. The very first is a node for
+// which prefer is true, if one is alive and has at least preferFreeMin of the largest free space.
+func OrderForWrite(p Policy, d *Draw, nodes []Candidate, n int, prefer func(fs.NodeInfo) bool) (order []Candidate) {
+	var have []fs.NodeID
+	add := func(d *Draw, among []Candidate, count int) {
+		picked, _ := ForWrite(p, d, among, have, count) // an error only says that there is none
+		for _, c := range picked {
+			order, have = append(order, c), append(have, c.ID)
+		}
+	}
+	freeMax, _ := bestValues(nodes)
+	preferred := slices.DeleteFunc(slices.Clone(nodes), func(c Candidate) bool {
+		return !prefer(c.NodeInfo) || c.State != fs.NodeAlive || diskFactor(&c, freeMax) < preferFreeMin
+	})
+	if len(preferred) > 0 && len(preferred) < len(nodes) {
+		add(new(*d), preferred, 1)
+	}
+	add(d, nodes, n-len(order))
+	add(new(*d), nodes, len(nodes))
+	return order
+}
+
+// preferFreeMin keeps a busy writer from filling up the node on its own machine.
+const preferFreeMin = 0.25
+
 func noWritableNode(nodes, full int) error {
 	if full > 0 {
 		return fmt.Errorf("%d of %d nodes are full or read-only, and no other can take a write: %w", full, nodes, fs.ErrNoSpace)

@@ -49,6 +49,14 @@ func (p *Picker) Write(nodes []fs.NodeInfo, have []fs.NodeID, n int) ([]fs.NodeI
 	return infos(picked), err
 }
 
+// WriteOrder returns all nodes that can take a write; see [OrderForWrite].
+func (p *Picker) WriteOrder(nodes []fs.NodeInfo, n int, prefer func(fs.NodeInfo) bool) []fs.NodeInfo {
+	cs := p.tracker.Candidates(nodes, time.Now())
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return infos(OrderForWrite(p.policy, p.draw, cs, n, prefer))
+}
+
 // Read returns the nodes in the order in which to ask them for a replica; see [ForRead].
 func (p *Picker) Read(nodes []fs.NodeInfo) []fs.NodeInfo {
 	cs := p.tracker.Candidates(nodes, time.Now())

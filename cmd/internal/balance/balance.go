@@ -3,6 +3,7 @@
 package balance
 
 import (
+	"slices"
 	"sync"
 
 	"dfs/blob/replica"
@@ -15,7 +16,9 @@ import (
 // may be called from any goroutine.
 type Balancer struct {
 	write, read *placement.Picker
-	zone        string // of this machine; empty if it has none
+	zone        string                 // of this machine; empty if it has none
+	replicas    int                    // how many nodes of a WriteOrder are expected to get the blob
+	isLocal     func(fs.NodeInfo) bool // reports the nodes that come first
 
 	mu          sync.Mutex
 	nodes       []fs.NodeInfo
@@ -32,7 +35,14 @@ func New(write, read, zone string, seed uint64) (*Balancer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Balancer{write: placement.NewPicker(w, seed), read: placement.NewPicker(r, seed+1), zone: zone}, nil
+	return &Balancer{write: placement.NewPicker(w, seed), read: placement.NewPicker(r, seed+1), zone: zone,
+		replicas: 1, isLocal: func(fs.NodeInfo) bool { return false }}, nil
+}
+
+// ForMount makes the Balancer choose for a mount, which writes all replicas of a blob at once, and uses a
+// node on its own machine first. It must be called before the other methods.
+func (b *Balancer) ForMount(replicas int, isLocal func(fs.NodeInfo) bool) {
+	b.replicas, b.isLocal = replicas, isLocal
 }
 
 // Update replaces the list of nodes and the number of replicas that a new blob must have.
@@ -59,31 +69,32 @@ func (b *Balancer) MinReplicas() int {
 }
 
 // WriteOrder sorts nodes by how suitable they are for new replicas. If the policy accepts none of
-// them it returns nil; the replica set then tries the nodes in its own order, and its error says
+// them it returns none; the replica set then tries the nodes in its own order, and its error says
 // why they fail.
 func (b *Balancer) WriteOrder(nodes []fs.NodeInfo) []fs.NodeInfo {
-	picked, err := b.write.Write(nodes, nil, len(nodes))
-	if err != nil {
-		return nil
-	}
-	return picked
+	return b.write.WriteOrder(nodes, b.replicas, b.isLocal)
 }
 
-// ReadOrder sorts the nodes that have a replica. Living nodes in this machine's zone come first.
+// ReadOrder sorts the nodes that have a replica. Living nodes on this machine come first, and then those
+// in its zone.
 func (b *Balancer) ReadOrder(nodes []fs.NodeInfo) []fs.NodeInfo {
 	ordered := b.read.Read(nodes)
-	if b.zone == "" {
-		return ordered
+	slices.SortStableFunc(ordered, func(x, y fs.NodeInfo) int { return b.distance(x) - b.distance(y) })
+	return ordered
+}
+
+// distance ranks a node for reads; the lowest comes first.
+func (b *Balancer) distance(n fs.NodeInfo) (rank int) {
+	if n.State != fs.NodeAlive && n.State != fs.NodeUnknown {
+		return 3
 	}
-	near, far := make([]fs.NodeInfo, 0, len(ordered)), []fs.NodeInfo(nil)
-	for _, n := range ordered {
-		if n.Zone == b.zone && (n.State == fs.NodeAlive || n.State == fs.NodeUnknown) {
-			near = append(near, n)
-		} else {
-			far = append(far, n)
-		}
+	if !b.isLocal(n) {
+		rank += 2
 	}
-	return append(near, far...)
+	if b.zone == "" || n.Zone != b.zone {
+		rank++
+	}
+	return rank
 }
 
 // Begin implements replica.Observer. Both policies count the request as load on the node. Only the
