@@ -24,6 +24,12 @@ import (
 // size that it may have. So the test takes the whole 256 MiB with requests that never arrive, and
 // needs little memory itself.
 func TestStage_WaitsWhileRequestsTakeAllMemory(t *testing.T) {
+	for _, method := range []string{blobpb.Blobs_Stage_FullMethodName, blobpb.Chain_Stage_FullMethodName} {
+		t.Run(method, func(t *testing.T) { checkMemoryLimit(t, method) })
+	}
+}
+
+func checkMemoryLimit(t *testing.T, method string) {
 	const requestMax = fs.BlobMax + 64<<10
 	const limit = 256 << 20 / requestMax // requests that may arrive at once
 
@@ -38,7 +44,9 @@ func TestStage_WaitsWhileRequestsTakeAllMemory(t *testing.T) {
 		return conn
 	}
 	g := cluster.NewServer(cluster.ServerConfig{Codec: blobrpc.Codec()})
-	blobrpc.NewServer(memstore.New(memstore.Config{Node: node}), blobrpc.ServerConfig{Node: node}).Register(g)
+	srv := blobrpc.NewServer(memstore.New(memstore.Config{Node: node}), blobrpc.ServerConfig{Node: node})
+	srv.Register(g)
+	srv.RegisterChain(g, blobrpc.ChainConfig{})
 	served := make(chan error, 1)
 	go func() { served <- g.Serve(l) }()
 	defer func() {
@@ -54,8 +62,7 @@ func TestStage_WaitsWhileRequestsTakeAllMemory(t *testing.T) {
 			if i%10 == 0 { // a client may have about 15 requests under way
 				conn = dial()
 			}
-			if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true},
-				blobpb.Blobs_Stage_FullMethodName); err != nil {
+			if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, method); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -23,8 +23,10 @@ import (
 
 const node = fs.NodeID("n1")
 
+type service interface{ Register(grpc.ServiceRegistrar) }
+
 // serve starts srv on an in-memory listener and returns a connection to it.
-func serve(t testing.TB, srv *blobrpc.Server, opts ...grpc.ServerOption) *grpc.ClientConn {
+func serve(t testing.TB, srv service, opts ...grpc.ServerOption) *grpc.ClientConn {
 	t.Helper()
 	l := bufconn.Listen(1 << 20)
 	opts = append([]grpc.ServerOption{

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -20,6 +22,9 @@ type Client struct {
 	rpc  blobpb.BlobsClient
 	node fs.NodeID
 	opts []grpc.CallOption
+
+	chainRefused atomic.Pointer[time.Time] // when the node last refused to be part of a chain
+	roundTrip    atomic.Int64              // nanoseconds; 0: unknown. See noteRoundTrip.
 }
 
 var _ blob.Store = (*Client)(nil)
@@ -73,12 +78,18 @@ func (c *Client) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.Node
 		}
 		return nil, c.callError("stage blob "+b.ID.String(), err)
 	}
-	// Only the node that was asked may vote.
-	if len(reply.Voters) != 1 || fs.NodeID(reply.Voters[0]) != c.node {
-		return nil, fmt.Errorf("node %s: stage blob %s: the reply has the votes of %q instead of this node's: %w",
-			c.node, b.ID, reply.Voters, fs.ErrInternal)
+	if err := c.checkVote(reply.Voters); err != nil {
+		return nil, fmt.Errorf("node %s: stage blob %s: %w", c.node, b.ID, err)
 	}
 	return []fs.NodeID{c.node}, nil
+}
+
+// checkVote returns an error unless voters is just the node that was asked.
+func (c *Client) checkVote(voters []string) error {
+	if len(voters) != 1 || fs.NodeID(voters[0]) != c.node {
+		return fmt.Errorf("the reply has the votes of %q instead of this node's: %w", voters, fs.ErrInternal)
+	}
+	return nil
 }
 
 // Commit implements blob.Store.

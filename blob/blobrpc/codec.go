@@ -13,7 +13,7 @@ import (
 )
 
 // Codec returns a gRPC codec for protobuf messages that sends and receives the data field of
-// StageRequest and GetReply without a copy. It leaves all else to the standard codec. The encoding
+// the messages with file data without a copy. It leaves all else to the standard codec. The encoding
 // is standard protobuf, so the other side may use the standard codec.
 //
 // [Client] uses this codec by itself. For a server, pass it to grpc.ForceServerCodecV2.
@@ -21,16 +21,23 @@ func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2("proto")} }
 
 type codec struct{ encoding.CodecV2 }
 
-// Numbers of the data fields in blob.proto. Marshal puts each at the end of its message.
+// Numbers of the data fields in the .proto files. Marshal puts each at the end of its message.
 const (
 	stageDataField = protowire.Number(4)
 	getDataField   = protowire.Number(3)
+	chainDataField = protowire.Number(6)
+	pieceDataField = protowire.Number(1)
 )
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case *stageMessage:
 		return appendData(m.req, stageDataField, m.buffers())
+	case *uploadMessage:
+		return appendData(&blobpb.ChainRequest{}, chainDataField, m.buffers())
+	case *blobpb.Piece:
+		data := m.Data // as in a GetReply
+		return appendData(&blobpb.Piece{}, pieceDataField, mem.BufferSlice{mem.NewBuffer(&data, &buffers.Shared)})
 	case *blobpb.GetReply:
 		data := m.Data // belongs to the server, which uses it for nothing else
 		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums, HeadSum: m.HeadSum, TailSum: m.TailSum}, getDataField,
@@ -48,8 +55,20 @@ func (c codec) Unmarshal(message mem.BufferSlice, v any) error {
 		return c.unmarshal(message, m, stageDataField, &m.Data)
 	case *blobpb.GetReply:
 		return c.unmarshal(message, m, getDataField, &m.Data)
+	case *blobpb.ChainRequest:
+		return c.unmarshalPiece(message, m, chainDataField, &m.Data)
+	case *blobpb.Piece:
+		return c.unmarshalPiece(message, m, pieceDataField, &m.Data)
 	}
 	return c.CodecV2.Unmarshal(message, v)
+}
+
+// unmarshalPiece is unmarshal for a message of a stream, which arrives in several buffers. It joins them
+// in one from buffers.Shared.
+func (c codec) unmarshalPiece(message mem.BufferSlice, m proto.Message, field protowire.Number, to *[]byte) error {
+	joined := message.MaterializeToBuffer(&buffers.Shared)
+	defer joined.Free()
+	return c.unmarshal(mem.BufferSlice{joined}, m, field, to)
 }
 
 func (c codec) unmarshal(message mem.BufferSlice, m proto.Message, field protowire.Number, to *[]byte) error {

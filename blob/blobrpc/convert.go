@@ -39,6 +39,14 @@ func idsFromPB(ids []*blobpb.BlobID) ([]fs.BlobID, error) {
 	return out, nil
 }
 
+func votersToPB(voters []fs.NodeID) []string {
+	out := make([]string, len(voters))
+	for i, v := range voters {
+		out[i] = string(v)
+	}
+	return out
+}
+
 // TxToPB converts a transaction.
 func TxToPB(tx blob.Tx) *blobpb.Tx {
 	return &blobpb.Tx{Session: uint64(tx.ID.Session), Seq: tx.ID.Seq, Epoch: uint64(tx.Epoch)}

@@ -6,6 +6,9 @@
 // calls for other nodes. After an address has been given to another node, that node must not
 // execute deletions meant for the old one, nor vote in its name.
 //
+// A second service, blobpb.Chain, lets nodes forward a blob while it arrives: see
+// [Server.RegisterChain] and blob.Forwarder.
+//
 // Caveat: a Server does not limit the memory that blobs take while they are staged. The gRPC server
 // under it has to: cluster.Server receives at most 256 MiB of them at once, and the others wait in
 // the clients.

@@ -30,7 +30,8 @@ const (
 	nodeHeader = "dfs-node"
 )
 
-// limitedConn is a connection with a limited number of concurrent calls. Further calls wait.
+// limitedConn is a connection with a limited number of concurrent calls. Further calls wait. It
+// does not limit streams: a writer has few, and a node has one for each blob that it has admitted.
 type limitedConn struct {
 	grpc.ClientConnInterface
 	slots chan struct{} // its capacity is the limit; each call holds one element

@@ -14,7 +14,6 @@ import (
 	"dfs/blob/blobpb"
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
-	"dfs/fs/buffers"
 )
 
 // ServerConfig configures a Server.
@@ -84,30 +83,30 @@ func (s *Server) Stage(ctx context.Context, req *blobpb.StageRequest) (*blobpb.S
 }
 
 func (s *Server) stage(ctx context.Context, req *blobpb.StageRequest) (*blobpb.StageReply, error) {
-	if req.Tx == nil {
-		return nil, fmt.Errorf("stage: no transaction given: %w", fs.ErrInvalid)
-	}
-	tx := TxFromPB(req.Tx)
-	if s.cfg.MayStage != nil {
-		if err := s.cfg.MayStage(ctx, tx, IDFromPB(req.Id)); err != nil {
-			return nil, err
-		}
+	if err := s.mayStage(ctx, req.Tx, IDFromPB(req.Id)); err != nil {
+		return nil, err
 	}
 	if len(req.Data) > fs.BlobMax {
 		return nil, fmt.Errorf("stage: %d bytes, at most %d are allowed: %w", len(req.Data), fs.BlobMax, fs.ErrTooLarge)
 	}
 	b := &blob.Blob{ID: IDFromPB(req.Id), Data: req.Data, Sums: req.Sums}
-	voters, err := s.store.Stage(ctx, tx, b)
+	voters, err := s.store.Stage(ctx, TxFromPB(req.Tx), b)
 	if err != nil {
 		return nil, err // the garbage collector frees the data, because a disk that hangs may still read it
 	}
-	data := req.Data
-	buffers.Shared.Put(&data)
-	reply := &blobpb.StageReply{Voters: make([]string, len(voters))}
-	for i, v := range voters {
-		reply.Voters[i] = string(v)
+	release(req.Data)
+	return &blobpb.StageReply{Voters: votersToPB(voters)}, nil
+}
+
+// mayStage returns an error if the caller must not stage a blob under tx.
+func (s *Server) mayStage(ctx context.Context, tx *blobpb.Tx, id fs.BlobID) error {
+	switch {
+	case tx == nil:
+		return fmt.Errorf("stage: no transaction given: %w", fs.ErrInvalid)
+	case s.cfg.MayStage == nil:
+		return nil
 	}
-	return reply, nil
+	return s.cfg.MayStage(ctx, TxFromPB(tx), id)
 }
 
 // Commit implements blobpb.BlobsServer.

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// With slowLink, a flush of slowBytes takes several times slowSession: 8 MiB are sent three
-	// times at 10 Mbit/s.
+	// With slowLink, a flush of slowBytes takes several times slowSession: 24 MiB are sent
+	// at 10 Mbit/s.
 	slowLink    = "10mbit"
-	slowBytes   = 8 << 20
+	slowBytes   = 24 << 20
 	slowSession = 5 * time.Second
 )
 

@@ -62,7 +62,7 @@ var (
 			"Stage": forClients, "Get": forClients, "Usage": forClients, "List": forOperators,
 			"Commit": forNodes, "Drop": forNodes, "Delete": forNodes, "Compress": forNodes,
 		},
-		"dfs.blob.v1.Chain": {"Stage": forClients, "Fetch": forNodes},
+		"dfs.blob.v1.Chain": {"Announce": forClients, "Stage": forClients, "Fetch": forNodes},
 		"dfs.blob.v1.Catalog": {
 			"Judge": forNodes, "Expected": forNodes, "Blob": forNodes, "Committed": forNodes,
 			"MayStage": forNodes, "MayGet": forNodes, "Overview": forNodes,

@@ -154,9 +154,11 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 	if err != nil {
 		return err
 	}
+	isLocal := balance.ThisMachine()
+	b.ForMount(status.Replicas, isLocal)
 	b.Update(storageNodes(status), status.MinReplicas)
 	c.set, err = replica.NewSet(replica.Config{
-		Nodes: b.Nodes, Open: c.open, Replicas: status.Replicas, MinReplicas: b.MinReplicas,
+		Nodes: b.Nodes, Open: c.open, Replicas: status.Replicas, MinReplicas: b.MinReplicas, IsLocal: isLocal,
 		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: deps.Faults, Logger: deps.Logger,
 		Received: c.dialer.Received,
 		Bad: func(node fs.NodeID, id fs.BlobID, err error) {

@@ -34,7 +34,8 @@ const (
 // keeperHost runs the node's replica.Keeper, and passes the requests of other parts to it.
 type keeperHost struct {
 	n       *Node
-	running atomic.Pointer[replica.Keeper] // nil before the node is a member
+	running atomic.Pointer[replica.Keeper]   // nil before the node is a member
+	members atomic.Pointer[balance.Balancer] // has the list of nodes; nil before the node is a member
 }
 
 // run runs the keeper, which commits, repairs and deletes blobs, until ctx ends. It first
@@ -56,6 +57,7 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 	if err == nil {
 		b.Update(nodes, minReplicas) // otherwise feed does it
 	}
+	kh.members.Store(b)
 	set, err := replica.NewSet(replica.Config{
 		Nodes: b.Nodes, Open: n.openPeer, Replicas: config.Replicas, MinReplicas: b.MinReplicas,
 		WriteOrder: b.WriteOrder, ReadOrder: b.ReadOrder, Observer: b, Faults: n.deps.Faults, Logger: n.log,
@@ -204,11 +206,27 @@ func (kh *keeperHost) storageNodes(ctx context.Context) (nodes []fs.NodeInfo, mi
 	return nodes, o.MinReplicas, nil
 }
 
+// member returns the client of a member of the cluster, at the address that the metadata has.
+func (kh *keeperHost) member(id fs.NodeID) (*blobrpc.Client, error) {
+	if b := kh.members.Load(); b != nil {
+		for _, peer := range b.Nodes() {
+			if peer.ID == id {
+				return kh.n.dialPeer(peer)
+			}
+		}
+	}
+	return nil, fmt.Errorf("this node knows no member %.64q: %w", id, fs.ErrUnavailable)
+}
+
 // openPeer returns the blob store of a node. It reaches its own store without the network.
 func (n *Node) openPeer(peer fs.NodeInfo) (blob.Store, error) {
 	if peer.ID == n.dir.ID {
 		return n.store, nil
 	}
+	return n.dialPeer(peer)
+}
+
+func (n *Node) dialPeer(peer fs.NodeInfo) (*blobrpc.Client, error) {
 	conn, err := n.transport.DialGRPC(peer.Addr)
 	if err != nil {
 		return nil, err

@@ -136,6 +136,8 @@ func (n *Node) serve(context.Context) error {
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,
 		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute})
 	blobs.Register(n.grpc)
+	blobs.RegisterChain(n.grpc, blobrpc.ChainConfig{Member: n.keeper.member, Staged: n.metrics.RPC.Written,
+		Faults: n.deps.Faults})
 	n.blobsNow.Store(blobs)
 	catalog.NewServer(keeperMeta{n.meta, n}, catalog.WaitMax).Register(n.grpc)
 	service := cluster.ServiceConfig{Node: n.dir.ID, Version: n.deps.Version, Cluster: n.knownCluster,

@@ -367,7 +367,8 @@ func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
 func TestStorageNode_StagesOnlyForTheOwnerOfTheSession(t *testing.T) {
 	w := newBoundWorld(t)
 	ctx := t.Context()
-	meta, bobs := w.rpc(w.issue("bob", fs.Scope{}))
+	bob := w.issue("bob", fs.Scope{Subtree: "/in"})
+	meta, bobs := w.rpc(bob)
 	_, eves := w.rpc(w.issue("eve", fs.Scope{}))
 	ro, carols := w.rpc(w.issue("carol", fs.Scope{ReadOnly: true}))
 	s, err := meta.OpenSession(ctx, fs.Mount{})
@@ -381,6 +382,10 @@ func TestStorageNode_StagesOnlyForTheOwnerOfTheSession(t *testing.T) {
 	stage := func(c *blobrpc.Client, s fs.Session, id fs.BlobID) error {
 		_, err := c.Stage(ctx, blob.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch}, blob.New(id, []byte("x")))
 		return err
+	}
+	inChain := func(c *blobrpc.Client, s fs.Session, id fs.BlobID, source fs.NodeID) error {
+		tx := blob.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch}
+		return c.StageFrom(ctx, tx, blob.New(id, []byte("x")), source, func(int) {})
 	}
 	later := s
 	later.Epoch = 1 << 40
@@ -399,6 +404,21 @@ func TestStorageNode_StagesOnlyForTheOwnerOfTheSession(t *testing.T) {
 		if err := stage(c.client, c.s, c.id); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
+		if errors.Is(c.want, fs.ErrUnavailable) {
+			continue // it takes seconds
+		}
+		client := c.client
+		if c.want == nil {
+			_, client = w.rpc(bob) // a client that has been refused makes no chains for a while
+		}
+		if err := inChain(client, c.s, c.id, ""); (err == nil) != (c.want == nil) {
+			t.Errorf("%s, in a chain: %v, want %v", name, err, c.want)
+		}
+	}
+	_, bobs = w.rpc(bob)
+	err = inChain(bobs, s, fs.BlobID{Session: s.ID, Counter: 1}, fs.NodeID(w.node.Addr()))
+	if !errors.Is(err, blob.ErrSource) || !strings.Contains(err.Error(), "no member") {
+		t.Errorf("from a source that is not the name of a member: %v", err)
 	}
 	if err := meta.CloseSession(ctx, s); err != nil {
 		t.Fatal(err)

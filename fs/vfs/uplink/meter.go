@@ -24,6 +24,10 @@ const (
 	measuredMin = 256 << 10
 	// measureMax is how long a blob may be under way until its speed counts.
 	measureMax = 2 * time.Second
+	// The first measurement is shorter, so that a fast link does not idle behind the first blob. It needs
+	// enough bytes of each copy that the connections' buffers do not count much.
+	firstMeasure      = 100 * time.Millisecond
+	firstMeasureBytes = 2 << 20
 	// drainMax is how long the last bytes may be in the queues of a slow link. If a node takes
 	// longer to reply, its disk is slow. That must not count: with less data in each flush, a slow
 	// disk needs more time for each byte, so the bound would fall without end.
@@ -42,7 +46,7 @@ type Meter struct {
 	dirtyMax    int64 // as configured
 
 	mu       sync.Mutex
-	sent     uint64        // bytes that left for storage nodes, all copies counted
+	sent     uint64        // bytes that left for storage nodes or were forwarded, all copies counted
 	progress uint64        // grows whenever a flush makes progress
 	moved    time.Time     // when progress last grew
 	large    int           // blobs being staged that are measured
@@ -104,7 +108,11 @@ func (m *Meter) add(sent, progress uint64) {
 		m.progress += progress
 		m.moved = now
 	}
-	if m.sent += sent; m.large > 0 {
+	switch m.sent += sent; {
+	case m.large == 0:
+	case m.speed == 0 && m.sent-m.began >= uint64(m.copies)*firstMeasureBytes:
+		m.measure(now, firstMeasure)
+	default:
 		m.measure(now, measureMax)
 	}
 }

@@ -84,3 +84,19 @@ func TestBlobThatIsSentAgainAndAgain_IsNoProgressUntilItIsStored(t *testing.T) {
 		t.Error("a blob that is stored at last is no progress")
 	}
 }
+
+// Otherwise the link would be idle between the first blob and the second.
+func TestFastLink_IsKnownBeforeTheFirstBlobHasArrived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var bound int64
+		ctx, done := New(64<<20, func(n int64) { bound = n }).Stage(t.Context(), fs.BlobMax, 3, 1)
+		defer done(nil)
+		for range 3 {
+			time.Sleep(100 * time.Millisecond)
+			blob.ProgressOf(ctx)(3 << 20)
+		}
+		if bound != 25<<20 {
+			t.Errorf("%d bytes may be dirty at 10 MiB/s", bound)
+		}
+	})
+}

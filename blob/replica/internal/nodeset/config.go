@@ -24,6 +24,10 @@ type Config struct {
 	// not block.
 	MinReplicas func() int
 
+	// IsLocal reports whether a node runs on this machine. Such a node gets a blob from this process,
+	// and the others forward it to each other. Nil: no node does. It must not block.
+	IsLocal func(fs.NodeInfo) bool
+
 	WriteOrder, ReadOrder Order    // nil: random
 	Observer              Observer // may be nil
 
@@ -53,6 +57,9 @@ func (c *Config) Validate() error {
 	}
 	if c.ReadOrder == nil {
 		c.ReadOrder = shuffled
+	}
+	if c.IsLocal == nil {
+		c.IsLocal = func(fs.NodeInfo) bool { return false }
 	}
 	if c.Observer == nil {
 		c.Observer = noObserver{}

@@ -26,11 +26,18 @@ type hedgedCall[T any] struct {
 	fallback     []fs.NodeInfo // nodes to ask only if min cannot be reached without them
 	try          func(context.Context, fs.NodeInfo) (T, error)
 	fatal        func(error) bool // reports an error that every other node would return, too
+	// isLocal reports a node on this machine, whose speed says nothing about the others; it may be nil.
+	isLocal func(fs.NodeInfo) bool
+	// excuse is called once when a request becomes overdue; it may be nil. It returns true if another node
+	// is at fault, and the request has started again without that node. Then its time starts again, too.
+	excuse func(fs.NodeID) bool
 
 	// All times below are measured from start.
 	start        time.Time
 	lastProgress atomic.Int64  // nanoseconds; of any request
 	slowest      time.Duration // duration of the slowest success
+	remoteWon    bool          // a node on another machine has succeeded
+	asked        []fs.NodeID   // in the order of the requests
 	running      map[fs.NodeID]*request
 	successes    []success[T]
 	failures     []failure
@@ -43,7 +50,9 @@ type success[T any] struct {
 }
 
 type request struct {
-	start time.Duration
+	start  time.Duration
+	local  bool // see isLocal
+	blamed bool // excuse has returned false
 	// lastProgress is when bytes were last sent to the node (blob.WithProgress), in nanoseconds.
 	lastProgress atomic.Int64
 }
@@ -73,6 +82,7 @@ func (c *hedgedCall[T]) run(ctx context.Context) error {
 	defer wake.Stop()
 	for {
 		now := time.Since(c.start)
+		c.restartExcused(now)
 		c.sendMissing(ctx, c.onTime(now, c.hedgeDelay))
 		if c.decided(now) {
 			return nil
@@ -97,10 +107,24 @@ func (c *hedgedCall[T]) run(ctx context.Context) error {
 // deadline, because the link may be slow. Afterwards a request may take twice as long as the
 // slowest success, so that one slow node does not delay all writes.
 func (c *hedgedCall[T]) deadline(r *request, delay time.Duration) time.Duration {
-	if len(c.successes) > 0 {
+	if c.remoteWon || r.local && len(c.successes) > 0 {
 		return r.start + max(delay, 2*c.slowest)
 	}
 	return max(r.start, time.Duration(r.lastProgress.Load())) + delay
+}
+
+// restartExcused calls excuse for the requests that have become overdue, the earliest first.
+func (c *hedgedCall[T]) restartExcused(now time.Duration) {
+	if c.excuse == nil {
+		return
+	}
+	for _, node := range c.asked {
+		if r := c.running[node]; r != nil && !r.blamed && now >= c.deadline(r, c.hedgeDelay) {
+			if r.blamed = !c.excuse(node); !r.blamed {
+				r.start = now
+			}
+		}
+	}
 }
 
 // onTime returns the number of requests that are not overdue after delay.
@@ -143,8 +167,8 @@ func (c *hedgedCall[T]) sendMissing(ctx context.Context, onTime int) {
 }
 
 func (c *hedgedCall[T]) send(ctx context.Context, n fs.NodeInfo) {
-	r := &request{start: time.Since(c.start)}
-	c.running[n.ID] = r
+	r := &request{start: time.Since(c.start), local: c.isLocal != nil && c.isLocal(n)}
+	c.running[n.ID], c.asked = r, append(c.asked, n.ID)
 	ctx = blob.WithProgress(ctx, func(int) {
 		now := int64(time.Since(c.start))
 		r.lastProgress.Store(now)
@@ -171,10 +195,11 @@ func (c *hedgedCall[T]) decided(now time.Duration) bool {
 func (c *hedgedCall[T]) handle(r reply[T]) error {
 	now := time.Since(c.start)
 	c.lastProgress.Store(int64(now))
-	start := c.running[r.node].start
+	req := c.running[r.node]
 	delete(c.running, r.node)
 	if r.err == nil {
-		c.slowest = max(c.slowest, now-start)
+		c.slowest = max(c.slowest, now-req.start)
+		c.remoteWon = c.remoteWon || !req.local
 		c.successes = append(c.successes, success[T]{r.node, r.value})
 		return nil
 	}

@@ -64,4 +64,14 @@ func (l *latency) p95(unknown time.Duration) time.Duration {
 	return s[(len(s)*95+99)/100-1]
 }
 
+// longest returns the longest recent duration, or unknown if there is none.
+func (l *latency) longest(unknown time.Duration) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.samples) == 0 {
+		return unknown
+	}
+	return slices.Max(l.samples)
+}
+
 func clamp(d, low, high time.Duration) time.Duration { return min(max(d, low), high) }

@@ -16,9 +16,12 @@ type Pool struct {
 	Config
 	HedgeDelayMin time.Duration // lower limit of the hedge delay, for tests on busy machines
 
-	health health
-	stages latencies // durations of successful Stage requests to one node
-	gets   latencies // durations of successful Get requests to one node
+	uploading chan struct{} // has an element during a turn
+	spreader  spreader
+	health    health
+	stages    latencies // durations of successful Stage requests to one node
+	uploads   latency   // of blobs to the first node of a chain, scaled to the size fs.BlobMax
+	gets      latencies // durations of successful Get requests to one node
 
 	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc

@@ -31,7 +31,7 @@ func NewSet(cfg Config) (*Set, error) {
 		return nil, err
 	}
 	p := &Pool{Config: cfg, health: health{bad: map[fs.NodeID]*badNode{}}, stores: map[fs.NodeID]opened{},
-		stages: latencies{kind: StageRequest}, gets: latencies{kind: GetRequest}}
+		stages: latencies{kind: StageRequest}, gets: latencies{kind: GetRequest}, uploading: make(chan struct{}, 1)}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return &Set{pool: p}, nil
 }

@@ -36,7 +36,17 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 		stallTimeout: p.StageTimeout,
 		queue:        queue, fallback: reserve,
 		try:   func(ctx context.Context, n fs.NodeInfo) (fs.NodeID, error) { return p.vote(ctx, n, tx, b) },
-		fatal: isRequestError,
+		fatal: isRequestError, isLocal: p.IsLocal,
+	}
+	if p.isWorthAChain(b, queue) {
+		turn, err := p.awaitTurn(ctx, len(b.Data))
+		if err != nil {
+			return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)
+		}
+		defer turn.end()
+		call.queue = p.spread(ctx, tx, b.ID, queue)
+		c := &chain{pool: p, tx: tx, blob: b, turn: turn, hedgeDelay: call.hedgeDelay, hops: p.hopsTo(call.queue, reserve)}
+		call.try, call.excuse = c.vote, c.excuse
 	}
 	err := call.run(ctx)
 	p.recordFailures(call.failures)

@@ -74,6 +74,12 @@ func (m *RPC) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, ha
 	return rep, nil
 }
 
+// Written counts the file data of a call that has brought it in pieces.
+func (m *RPC) Written(bytes int) {
+	m.bytes.WithLabelValues("in").Add(float64(bytes))
+	m.written.Add(uint64(bytes))
+}
+
 // servesFiles reports whether a service serves file operations. "dfs top" shows only these, and
 // neither its own requests nor those between nodes.
 func servesFiles(service string) bool { return service == "meta" || service == "blobs" }
@@ -110,7 +116,7 @@ func (m *RPC) Activity() fs.Activity {
 
 // services maps gRPC services to the values of the label "service". All others are "other".
 var services = map[string]string{"dfs.meta.v1.Meta": "meta", "dfs.meta.v1.Cluster": "admin", "dfs.blob.v1.Blobs": "blobs",
-	"dfs.cluster.v1.Cluster": "peer", "grpc.health.v1.Health": "health"}
+	"dfs.blob.v1.Chain": "blobs", "dfs.cluster.v1.Cluster": "peer", "grpc.health.v1.Health": "health"}
 
 // split splits a method such as "/dfs.meta.v1.Meta/OpenSession" into the labels "meta" and
 // "open_session".

@@ -1,0 +1,47 @@
+package nodeset
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// turnSilenceMax is how long an upload that makes no progress keeps the next one waiting.
+const turnSilenceMax = 200 * time.Millisecond
+
+// turn is the right to upload a blob to a chain. Uploads take turns, because one of them fills the link.
+// Several at once would all end late and together, and would occupy more nodes meanwhile. A turn passes on a
+// little before its upload ends, so that the link does not idle while the next chain is set up.
+type turn struct {
+	pass    func() // ends the turn; it may be repeated
+	left    atomic.Int64
+	silence *time.Timer
+}
+
+// awaitTurn waits for the turn of a blob of so many bytes. The caller must call end.
+func (p *Pool) awaitTurn(ctx context.Context, bytes int) (*turn, error) {
+	select {
+	case p.uploading <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	t := &turn{pass: sync.OnceFunc(func() { <-p.uploading })}
+	t.left.Store(int64(bytes - min(bytes/2, 512<<10)))
+	t.silence = time.AfterFunc(turnSilenceMax, t.pass)
+	return t, nil
+}
+
+// sent counts bytes of the upload.
+func (t *turn) sent(bytes int) {
+	if t.left.Add(-int64(bytes)) <= 0 {
+		t.end()
+	} else {
+		t.silence.Reset(turnSilenceMax)
+	}
+}
+
+func (t *turn) end() {
+	t.silence.Stop()
+	t.pass()
+}
