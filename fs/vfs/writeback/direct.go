@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"dfs/blob"
 	"dfs/fs"
@@ -37,30 +38,33 @@ func (wr *write) writeIfContended(ctx context.Context, p []byte, off uint64) (in
 		return 0, nil
 	}
 	op := &fs.Write{Ino: n.ino, Time: fs.TimeOf(w.cfg.Now()), KillPriv: wr.removes&SetID != 0}
-	var done bool
+	var after fs.Attr
 	var err error
-	if !w.tasks.Run(func() { done, err = n.writeDirect(ctx, op, bytes.Clone(p), off) }) {
+	began := time.Now()
+	if !w.tasks.Run(func() { after, err = n.writeDirect(ctx, op, bytes.Clone(p), off) }) {
 		return 0, fs.ErrClosed
 	}
 	if err != nil {
 		return 0, fmt.Errorf("write inode %d at %d: %w", n.ino, off, fs.UnavailableIfUnknown(err))
 	}
-	if !done {
+	if after.Ino == 0 {
 		return 0, nil
 	}
+	n.Observe(after)
+	w.cache.Contention().WroteDirect(n.ino, after.Version, time.Since(began))
 	return len(p), nil
 }
 
-// writeDirect commits data in a transaction of its own. The operation lock is held, and nothing is
-// unflushed.
-func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (done bool, err error) {
+// writeDirect commits data in a transaction of its own, and returns the file's new attributes; none
+// if the write needs the lease. The operation lock is held, and nothing is unflushed.
+func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (fs.Attr, error) {
 	w := n.w
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(w.life, cancel)()
 	s := w.client.Session()
 	if err := session.OriginOf(ctx).MayChange(); s == nil || err != nil {
-		return false, err
+		return fs.Attr{}, err
 	}
 	w.budget.Give(-int64(len(data))) // so the mount keeps the reservation for it
 	defer w.budget.Give(int64(len(data)))
@@ -74,7 +78,7 @@ func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off 
 		nodes, err := w.Stage(ctx, s, id, b, 1)
 		if err != nil { // a flush tries again for as long as it takes
 			s.End(id)
-			return false, ctx.Err()
+			return fs.Attr{}, ctx.Err()
 		}
 		extent.Blob, blobs = b.ID, []fs.BlobInfo{b.Info(nodes)}
 	}
@@ -82,20 +86,17 @@ func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off 
 	return n.commitDirect(ctx, s, s.Tx(id, []fs.Op{op}, blobs))
 }
 
-func (n *Inode) commitDirect(ctx context.Context, s *session.Session, tx *fs.Tx) (done bool, err error) {
+func (n *Inode) commitDirect(ctx context.Context, s *session.Session, tx *fs.Tx) (fs.Attr, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.w.cfg.OpTimeout)
 	defer cancel()
 	o := n.w.client.CommitOrAbort(ctx, s, tx)
 	if wasRefused(o) {
-		return false, nil
+		return fs.Attr{}, nil
 	}
 	if o.Err != nil {
-		return false, cmp.Or(session.OriginOf(ctx).MayChange(), o.Err)
+		return fs.Attr{}, cmp.Or(session.OriginOf(ctx).MayChange(), o.Err)
 	}
-	a := o.Result.Results[0].Attr
-	n.Observe(a)
-	n.w.cache.Contention().WroteDirect(n.ino, a.Version)
-	return true, nil
+	return o.Result.Results[0].Attr, nil
 }
 
 // wasRefused reports whether a transaction has certainly changed nothing, although the leader works.

@@ -62,6 +62,7 @@ type inode struct {
 	directUntil time.Time
 	directFor   time.Duration // how long the mount has last avoided the lease
 	version     uint64        // after the last direct write
+	writeCost   time.Duration // how long a direct write takes; 0: unknown
 }
 
 type turn struct {
@@ -125,7 +126,7 @@ func (t *Tracker) EndTurn(ino fs.Ino) {
 	if last.began.IsZero() {
 		return
 	}
-	saved := time.Duration(max(last.changes-1, 0)) * t.changeCost() // the flush is a commit, too
+	saved := time.Duration(max(last.changes-1, 0)) * max(t.changeCost(), i.writeCost) // the flush is a commit, too
 	if last.waited <= saved {
 		i.poorTurns, i.directFor = 0, 0
 	} else if i.poorTurns++; i.poorTurns >= poorTurnsMax {
@@ -166,15 +167,16 @@ func (t *Tracker) BeginWrite(ino fs.Ino, bytes int) (direct bool) {
 	return i.isDirect()
 }
 
-// WroteDirect records the Version of a file after a direct write. A gap shows other writers.
-func (t *Tracker) WroteDirect(ino fs.Ino, version uint64) {
+// WroteDirect records how long a direct write took, and the file's Version after it. A gap between
+// Versions shows other writers.
+func (t *Tracker) WroteDirect(ino fs.Ino, version uint64, took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := t.add(ino)
 	if version > i.version+1 {
 		i.otherWriter = time.Now()
 	}
-	i.version = version
+	i.version, i.writeCost = version, i.writeCost+(took-i.writeCost)/8
 	t.DirectChanges.Add(1)
 }
 

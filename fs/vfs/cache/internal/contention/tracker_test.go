@@ -79,6 +79,20 @@ func TestLease_IsTriedAgainLessAndLessOften(t *testing.T) {
 	})
 }
 
+func TestTurns_ArePreferredToDirectWritesThatWereSlow(t *testing.T) {
+	inBubble(t, func(t *testing.T, tr *Tracker) {
+		for version := range uint64(50) {
+			tr.WroteDirect(ino, version, 4*cost)
+		}
+		for range poorTurnsMax {
+			tr.takeTurn(100*cost, 50)
+		}
+		if tr.IsDirect(ino) {
+			t.Error("the mount goes back to direct writes")
+		}
+	})
+}
+
 func TestTurn_EndsWhenItIsOverOrIdle(t *testing.T) {
 	for busy, want := range map[bool]time.Duration{true: turnChanges * cost, false: cost} {
 		inBubble(t, func(t *testing.T, tr *Tracker) {
@@ -109,7 +123,7 @@ func TestLargeWrites_AreDirectWhileOthersWrite(t *testing.T) {
 				if tr.BeginWrite(ino, largeWrite) {
 					version += step
 					tr.OtherWriter(ino) // the revocation of the mount's own shared lease
-					tr.WroteDirect(ino, version)
+					tr.WroteDirect(ino, version, cost)
 				}
 				time.Sleep(directMax / 4)
 			}
