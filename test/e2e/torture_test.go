@@ -25,8 +25,9 @@ var (
 )
 
 const (
-	tortureSession   = 3 * time.Second // session timeout of the cluster
-	tortureRoundsMax = 12              // a planted bug must be found within so many rounds
+	tortureSession   = 3 * time.Second         // session timeout of the cluster
+	tortureAlone     = 1200 * time.Millisecond // longer than a mount avoids the lease on a contended inode
+	tortureRoundsMax = 12                      // a planted bug must be found within so many rounds
 )
 
 // torment is a cluster with three mounts, each on its own host, and the workers on them.
@@ -52,11 +53,23 @@ func newTorment(t *testing.T) *torment {
 		seed = rand.Uint64()
 	}
 	t.Logf("-torture.seed %d", seed)
-	plan := torture.Plan{Seed: seed, Focus: torture.Focus(*tortureFocus), AloneFor: time.Second, OldMount: *tortureRelease}
+	plan := torture.Plan{Seed: seed, Focus: torture.Focus(*tortureFocus), AloneFor: tortureAlone, OldMount: *tortureRelease}
 	if plan.Focus != "" && !slices.Contains(torture.Focuses, plan.Focus) {
 		t.Fatalf("-torture.focus %q: want one of %q", plan.Focus, torture.Focuses)
 	}
 	return &torment{t: t, plan: plan, faults: map[string]int{}}
+}
+
+// mountMetrics are the flags that make a mount serve metrics on its own host.
+var mountMetrics = []string{"--metrics", "127.0.0.1:7490"}
+
+// directChanges returns how many changes each mount has made without a lease, since it was started.
+// That depends on timing, so it is only logged.
+func (s *torment) directChanges() (counts [torture.Mounts]float64) {
+	for m := range counts {
+		counts[m] = s.fabric.Metric(mountHost(m), mountMetrics[1], "dfs_fuse_direct_changes_total")
+	}
+	return counts
 }
 
 func mountHost(mount int) string { return fmt.Sprintf("mount%d", mount) }
@@ -81,9 +94,9 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
 		if m == 0 && s.plan.OldMount {
-			s.mounts[m] = harness.Releases[len(harness.Releases)-1].MountAt(s.cluster, mountHost(m))
+			s.mounts[m] = harness.Releases[len(harness.Releases)-1].MountAt(s.cluster, mountHost(m), mountMetrics...)
 		} else {
-			s.mounts[m] = s.cluster.MountAt(mountHost(m))
+			s.mounts[m] = s.cluster.MountAt(mountHost(m), mountMetrics...)
 		}
 	}
 	s.staff()
@@ -135,14 +148,15 @@ func (s *torment) round(f fault) {
 	}
 	began := time.Now()
 	round, err := s.crew.Play(script, injection)
-	if *tortureOps > 0 {
-		s.t.Logf("round %d (%s; fault: %s) took %s", s.rounds, script.Focus, f.name, time.Since(began).Round(time.Millisecond))
-	}
 	s.check(round)
 	if err != nil {
 		s.collect()
 		s.report()
 		s.t.Fatalf("round %d (%s; fault: %s): %v", s.rounds, script.Focus, f.name, err)
+	}
+	if *tortureOps > 0 {
+		s.t.Logf("round %d (%s; fault: %s) took %s; changes without a lease so far: %v", s.rounds, script.Focus, f.name,
+			time.Since(began).Round(time.Millisecond), s.directChanges())
 	}
 	if f.aim != nil {
 		s.cluster.WaitFormed(len(s.cluster.Nodes))

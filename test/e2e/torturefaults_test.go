@@ -63,7 +63,7 @@ func (s *torment) cutMount(mount int) (begin, end func()) { return s.cut(mountHo
 // crashMount kills a mount. A new one takes its place while the session of the old one still lives.
 func (s *torment) crashMount(mount int) (begin, end func()) {
 	m := s.mounts[mount]
-	return m.Crash, func() { m.Start(nil) }
+	return m.Crash, func() { m.Start(nil, mountMetrics...) }
 }
 
 func (s *torment) stopLeader(int) (begin, end func()) { return stopProcess(s.cluster.Leader().Process) }

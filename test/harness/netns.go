@@ -210,6 +210,20 @@ func (f *Fabric) Traffic(n *Node) (bytes uint64) {
 	return bytes
 }
 
+// Metric returns a metric without labels from a server on a host; 0 if the server lacks it.
+func (f *Fabric) Metric(host, addr, name string) (value float64) {
+	f.t.Helper()
+	NeedProgram(f.t, "curl")
+	for line := range strings.Lines(Run(f.t, f.within(host, []string{"curl", "-fsS", "--noproxy", "*", addr + "/metrics"})...)) {
+		if text, ok := strings.CutPrefix(line, name+" "); ok {
+			if _, err := fmt.Sscan(text, &value); err != nil {
+				f.t.Fatalf("%s: %v", line, err)
+			}
+		}
+	}
+	return value
+}
+
 // StatusFrom returns the output of "dfs status", run in the namespace of the node itself. So it
 // also works for a disconnected node.
 func (f *Fabric) StatusFrom(n *Node) string {

@@ -16,6 +16,7 @@ import (
 type openFile struct {
 	fd       int
 	append   int    // descriptor with O_APPEND
+	readOnly int    // only this descriptor reads through the page cache
 	mapping  []byte // shared, for reading; only of narrow and wide
 	failures int    // operations in a row that have failed
 }
@@ -33,6 +34,9 @@ func (w *worker) openContent(file int) (err error) {
 	}
 	if f.append, err = unix.Openat(w.top, fileName(file), unix.O_RDWR|unix.O_APPEND, 0); err != nil {
 		return errors.Join(err, unix.Close(f.fd))
+	}
+	if f.readOnly, err = unix.Openat(w.top, fileName(file), unix.O_RDONLY, 0); err != nil {
+		return errors.Join(err, unix.Close(f.fd), unix.Close(f.append))
 	}
 	if file == narrow || file == wide {
 		if f.mapping, err = unix.Mmap(f.fd, 0, slots*wideApart, unix.PROT_READ, unix.MAP_SHARED); err != nil {
@@ -60,7 +64,7 @@ func (f *openFile) close() (err error) {
 	if f.mapping != nil {
 		err = unix.Munmap(f.mapping)
 	}
-	return errors.Join(err, unix.Close(f.fd), unix.Close(f.append))
+	return errors.Join(err, unix.Close(f.fd), unix.Close(f.append), unix.Close(f.readOnly))
 }
 
 func (w *worker) doContent(r *Record) error {
@@ -93,6 +97,9 @@ func (w *worker) onFile(f *openFile, r *Record) error {
 		}
 		return unix.Fsync(f.fd)
 	case Read:
+		if r.Cached {
+			return w.read(f.readOnly, r, r.Slot)
+		}
 		return w.read(f.fd, r, r.Slot)
 	case ReadAll:
 		return w.readAll(f.fd, r)

@@ -12,9 +12,9 @@ type generator struct {
 	*Script
 	oldMount bool
 	guard    Guard
-	disjoint bool // each mount writes only its own slots, and nobody truncates them
-	mapped   bool // some reads go through mappings
-	favorite int  // 0 or 1: the file or directory of the focus, if there are two
+	disjoint bool         // each mount writes only its own slots, and nobody truncates them
+	paged    [Mounts]bool // some reads of the mount use the page cache. It then writes only under a lease
+	favorite int          // 0 or 1: the file or directory of the focus, if there are two
 
 	values       uint32 // the last one that was used
 	largeAppends int
@@ -27,7 +27,10 @@ const largeAppendsMax = 6
 func newGenerator(chance *rand.Rand, s *Script, oldMount bool) *generator {
 	g := &generator{Rand: chance, Script: s, oldMount: oldMount}
 	g.guard = Guard{Call: LockCall(g.IntN(int(lockCalls))), Apart: g.oneIn(2)}
-	g.disjoint, g.mapped, g.favorite = g.oneIn(4), !g.oneIn(3), g.IntN(2)
+	g.disjoint, g.favorite = g.oneIn(3), g.IntN(2)
+	for m := range g.paged {
+		g.paged[m] = g.oneIn(2)
+	}
 	return g
 }
 
@@ -137,8 +140,13 @@ func (g *generator) onContent(file, mount int) Op {
 func (g *generator) shape(op *Op, mount int) {
 	period := len(layouts[large].starts)
 	switch {
-	case op.Kind == ReadMap && !g.mapped:
+	case op.Kind == ReadMap && !g.paged[mount]:
 		op.Kind = Read
+	case op.Kind == Read && g.paged[mount] && (op.File == log || g.disjoint && op.File != cutLog):
+		// A cached read may return zeros after a truncation (docs/guarantees.md), and it reads each
+		// page at another moment.
+		l := layouts[op.File]
+		op.Cached = g.oneIn(2) && l.offset(op.Slot)/pageSize == (l.end(op.Slot)-1)/pageSize
 	case g.disjoint && op.changes() && op.File != log && op.File != cutLog:
 		op.Kind, op.Slot = Write, op.Slot-op.Slot%Mounts+(mount+op.Slot/period)%Mounts
 	case op.File != large:

@@ -27,6 +27,7 @@ const (
 
 	// requestMax is the size of the requests into which the kernel cuts a read or a write.
 	requestMax = 1 << 20
+	pageSize   = 4096 // at least
 )
 
 // layout divides a file into slots. Every write, truncation and read begins and ends at the border

@@ -81,15 +81,16 @@ func (n Name) index() int { return n.Dir*namesPerDir + n.Name }
 
 // Op is one operation.
 type Op struct {
-	Kind  Kind
-	File  int    `json:",omitempty"` // the file, for operations on content
-	Slot  int    `json:",omitempty"` // position in the file
-	More  int    `json:",omitempty"` // further slots that a write fills
-	Value uint32 `json:",omitempty"` // what is written; unique within the round
-	Sync  bool   `json:",omitempty"` // the operation includes an fsync
-	Name  Name   `json:",omitzero"`  // for operations on names
-	To    Name   `json:",omitzero"`  // the target of a rename or link
-	Path  string `json:",omitempty"` // for operations on trees and their steps; relative to the round
+	Kind   Kind
+	File   int    `json:",omitempty"` // the file, for operations on content
+	Slot   int    `json:",omitempty"` // position in the file
+	More   int    `json:",omitempty"` // further slots that a write fills
+	Value  uint32 `json:",omitempty"` // what is written; unique within the round
+	Sync   bool   `json:",omitempty"` // the operation includes an fsync
+	Cached bool   `json:",omitempty"` // a Read goes through the page cache
+	Name   Name   `json:",omitzero"`  // for operations on names
+	To     Name   `json:",omitzero"`  // the target of a rename or link
+	Path   string `json:",omitempty"` // for operations on trees and their steps; relative to the round
 
 	Wait  time.Duration `json:",omitempty"` // before the operation
 	Guard Guard         `json:",omitzero"`  // for Count
@@ -191,6 +192,9 @@ func (r *Record) String() string {
 	}
 	if r.More != 0 {
 		fmt.Fprintf(b, "…%d", r.Value+uint32(r.More))
+	}
+	if r.Cached {
+		b.WriteString(" cached")
 	}
 	if r.Op.Sync {
 		b.WriteString("+fsync")
