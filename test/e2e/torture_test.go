@@ -155,8 +155,8 @@ func (s *torment) round(f fault) {
 		s.t.Fatalf("round %d (%s; fault: %s): %v", s.rounds, script.Focus, f.name, err)
 	}
 	if *tortureOps > 0 {
-		s.t.Logf("round %d (%s; fault: %s) took %s; changes without a lease so far: %v", s.rounds, script.Focus, f.name,
-			time.Since(began).Round(time.Millisecond), s.directChanges())
+		s.t.Logf("round %d (%s; fault: %s) took %s; slowest: %s; changes without a lease so far: %v", s.rounds,
+			script.Focus, f.name, time.Since(began).Round(time.Millisecond), round.Slowest(), s.directChanges())
 	}
 	if f.aim != nil {
 		s.cluster.WaitFormed(len(s.cluster.Nodes))

@@ -20,6 +20,12 @@ type Round struct {
 	Fault   Fault
 }
 
+// Slowest describes the operation that took longest.
+func (round *Round) Slowest() string {
+	r := slices.MaxFunc(round.Records, func(a, b Record) int { return cmp.Compare(a.Return-a.Call, b.Return-b.Call) })
+	return fmt.Sprintf("%s, %s", r.Kind, time.Duration(r.Return-r.Call).Round(time.Millisecond))
+}
+
 // Fault is the fault that was injected in a round.
 type Fault struct {
 	Name string

@@ -10,11 +10,12 @@ import (
 type generator struct {
 	*rand.Rand
 	*Script
-	oldMount bool
-	guard    Guard
-	disjoint bool         // each mount writes only its own slots, and nobody truncates them
-	paged    [Mounts]bool // some reads of the mount use the page cache. It then writes only under a lease
-	favorite int          // 0 or 1: the file or directory of the focus, if there are two
+	oldMount  bool
+	guard     Guard
+	disjoint  bool         // each mount writes only its own slots, and nobody truncates them
+	paged     [Mounts]bool // some reads of the mount use the page cache. It then writes only under a lease
+	leisurely bool         // the workers pause between operations
+	favorite  int          // 0 or 1: the file or directory of the focus, if there are two
 
 	values       uint32 // the last one that was used
 	largeAppends int
@@ -27,7 +28,7 @@ const largeAppendsMax = 6
 func newGenerator(chance *rand.Rand, s *Script, oldMount bool) *generator {
 	g := &generator{Rand: chance, Script: s, oldMount: oldMount}
 	g.guard = Guard{Call: LockCall(g.IntN(int(lockCalls))), Apart: g.oneIn(2)}
-	g.disjoint, g.favorite = g.oneIn(3), g.IntN(2)
+	g.disjoint, g.leisurely, g.favorite = g.oneIn(3), g.oneIn(2), g.IntN(2)
 	for m := range g.paged {
 		g.paged[m] = g.oneIn(2)
 	}

@@ -50,6 +50,10 @@ const (
 	// opsPerPhase of them are spread over Plan.AloneFor, in which the mount gets its leases back.
 	aloneOps = 25
 
+	// pauseMax is the longest pause before an operation in a leisurely round. Busy mounts take turns
+	// with a lease. These pauses make turns useless, so that the mounts do without the lease.
+	pauseMax = 20 * time.Millisecond
+
 	// headStart is how long a mount that has worked alone goes on before the others join it. So a
 	// fault finds it with leases and unsynced changes.
 	headStart = 50 * time.Millisecond
@@ -118,6 +122,9 @@ func (g *generator) fill(ph phase) {
 				for try := 0; try < busyTries && !op.changes(); try++ {
 					op = g.next(w)
 				}
+			}
+			if g.leisurely {
+				op.Wait = time.Duration(g.Int64N(int64(pauseMax)))
 			}
 			g.ops[ph][w] = append(g.ops[ph][w], op)
 		}
