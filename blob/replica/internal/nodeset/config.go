@@ -35,7 +35,7 @@ type Config struct {
 	StageTimeout time.Duration
 	GetTimeout   time.Duration // time limit of a Get; default 10 s
 	// Received returns how many bytes this process has received from all nodes; it may be nil. With it,
-	// large Gets are not hedged while they wait for this machine's own link. It must not block.
+	// Gets are not hedged while they wait for this machine's own link. It must not block.
 	Received func() uint64
 	// Bad is called when a replica is missing or damaged; it may be nil. It must not block.
 	Bad func(node fs.NodeID, id fs.BlobID, err error)

@@ -10,18 +10,20 @@ import (
 const (
 	// linkChecks is how often the link is looked at during one hedge delay.
 	linkChecks = 4
-	// overtakenMax bounds the bytes that arrive before a reply, as a multiple of those that all Gets
-	// wait for. TCP does not share a link evenly.
-	overtakenMax = 3
+	// TCP shares a link about evenly, so only so many bytes arrive before a reply: a multiple of those
+	// that all Gets wait for, and a multiple of its own.
+	overtakenAllMax = 3
+	overtakenOwnMax = 64
 )
 
-// excuseBusyLink reports progress (blob.ProgressOf) for a large Get while its reply probably waits
-// for this machine's own link. A hedged request would only put the same bytes on that link again.
+// excuseBusyLink reports progress (blob.ProgressOf) for a Get of n bytes while its reply probably
+// waits for this machine's own link. A hedged request would only put the same bytes on that link
+// again. The reports end with ctx. The caller stops the timer, so that a fast Get wakes nobody.
 //
-// That is assumed while bytes arrive fast enough for all Gets in flight to end within a third of
-// GetTimeout. It is not assumed for longer, or when so many bytes have arrived that the reply should
-// have been among them. The reports end with ctx.
-func (s *Set) excuseBusyLink(ctx context.Context, hedgeDelay time.Duration) {
+// The link counts as busy while bytes arrive fast enough for all Gets in flight to end within a third
+// of GetTimeout. That is no excuse for longer, or once so many bytes have arrived that the reply should
+// have been among them.
+func (s *Set) excuseBusyLink(ctx context.Context, n uint32, hedgeDelay time.Duration) *time.Timer {
 	received, longest := s.pool.Received, s.pool.GetTimeout/3
 	start, first := time.Now(), received()
 	checked, last, awaited := start, first, uint64(0)
@@ -29,14 +31,15 @@ func (s *Set) excuseBusyLink(ctx context.Context, hedgeDelay time.Duration) {
 	check = func() {
 		now, total := time.Now(), received()
 		awaited = max(awaited, uint64(s.getting.Load()))
-		if ctx.Err() != nil || now.Sub(start) > longest || total-first > overtakenMax*awaited {
+		if ctx.Err() != nil || now.Sub(start) > longest || total-first > overtakenOwnMax*uint64(n) {
 			return
 		}
-		if float64(total-last) >= float64(awaited)*float64(now.Sub(checked))/float64(longest) {
+		busy := float64(total-last) >= float64(awaited)*float64(now.Sub(checked))/float64(longest)
+		if busy && total-first <= overtakenAllMax*awaited {
 			blob.ProgressOf(ctx)(0)
 		}
 		checked, last = now, total
 		time.AfterFunc(hedgeDelay/linkChecks, check)
 	}
-	time.AfterFunc(hedgeDelay/linkChecks, check)
+	return time.AfterFunc(hedgeDelay/linkChecks, check)
 }

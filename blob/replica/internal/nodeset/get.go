@@ -42,8 +42,8 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 		hedgeDelay: delay,
 		queue:      listed, fallback: unlisted,
 		try: func(ctx context.Context, node fs.NodeInfo) (*blob.Range, error) {
-			if n > smallMax && p.Received != nil {
-				s.excuseBusyLink(ctx, delay)
+			if p.Received != nil {
+				defer s.excuseBusyLink(ctx, n, delay).Stop()
 			}
 			return p.Read(ctx, node, info, off, n)
 		},
