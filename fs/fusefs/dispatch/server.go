@@ -11,6 +11,7 @@ package dispatch
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -37,12 +38,16 @@ type Server struct {
 	buffers  buffers.Pool
 	running  sync.WaitGroup
 	ended    chan struct{} // closed when the kernel has ended the connection
+
+	spares    atomic.Int32 // goroutines in waitAsSpare
+	wakeSpare chan struct{}
 }
 
 // New replies to the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
 // caller must call Serve, and keep fd open until that returns. options must have MaxWrite and Logger.
 func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
-	s := &Server{fd: fd, options: options, queue: queue{fd: fd, open: map[uint64]openRequest{}}, ended: make(chan struct{})}
+	s := &Server{fd: fd, options: options, queue: queue{fd: fd, open: map[uint64]openRequest{}}, ended: make(chan struct{}),
+		wakeSpare: make(chan struct{})}
 	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
 	if err := s.serveInit(); err != nil {
 		return nil, fmt.Errorf("answer the kernel's INIT: %w", err)
@@ -83,13 +88,38 @@ const interruptPeriod = 10 * time.Millisecond
 // for it. Any goroutine may call it, also repeatedly, and after the request was served.
 func (s *Server) MayWait(unique uint64) { s.turn.release(unique) }
 
-// standBy waits for the turn, starts the next standby, and works until it has lost the turn.
+// standBy waits for the turn, starts the next standby, and works until it has lost the turn. Then it
+// may become a standby again.
 func (s *Server) standBy() {
-	if !s.turn.await() {
-		return
+	for s.turn.await() {
+		select {
+		case s.wakeSpare <- struct{}{}:
+		default:
+			s.running.Go(s.standBy)
+		}
+		s.work()
+		if !s.waitAsSpare() {
+			return
+		}
 	}
-	s.running.Go(s.standBy)
-	s.work()
+}
+
+// sparesMax is how many former workers wait to be used again. Each request that waits for the cluster
+// needs another goroutine, and a new one would first have to grow its stack several times.
+const sparesMax = 16
+
+// waitAsSpare reports whether the caller is to be the next standby.
+func (s *Server) waitAsSpare() bool {
+	defer s.spares.Add(-1)
+	if s.spares.Add(1) > sparesMax {
+		return false
+	}
+	select {
+	case <-s.wakeSpare:
+		return true
+	case <-s.ended:
+		return false
+	}
 }
 
 func (s *Server) send(reply ...[]byte) {

@@ -237,7 +237,7 @@ func TestForget_GetsNoReply(t *testing.T) {
 
 func TestRead_SendsAllPartsOnce(t *testing.T) {
 	r := newRig(t)
-	for _, size := range []int{100, largeBytes, largeBytes - 1} {
+	for _, size := range []int{100, largeBytes, directMin, directMin - 1} {
 		got := r.expect(r.send(opRead, bytesOf(&fuse.ReadIn{Size: uint32(size)})), fuse.OK)
 		if want := append(bytes.Repeat([]byte("a"), size-1), 'b'); !bytes.Equal(got, want) {
 			t.Errorf("a read of %d bytes returns %d others", size, len(got))

@@ -131,6 +131,9 @@ type directReads struct {
 	server *Server
 }
 
+// directMin is the size of the smallest reply that directReads sends, bytes.
+const directMin = 32 << 10
+
 // replied is the status of a request that directReads has served. No errno has this value.
 const replied fuse.Status = 1 << 20
 
@@ -139,7 +142,7 @@ func (d directReads) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 	vector, ok := result.(interface {
 		Slices() ([][]byte, fuse.Status)
 	})
-	if !ok || !status.Ok() || result.Size() < largeBytes {
+	if !ok || !status.Ok() || result.Size() < directMin {
 		return result, status
 	}
 	defer result.Done()
