@@ -260,3 +260,23 @@ func TestWatchedFile_HasLittleUnflushedData(t *testing.T) {
 		}
 	})
 }
+
+func TestFileOpenedForUpdate_IsPacedUntilOthersCouldHaveCome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		m.createKnown("f")
+		m.slowDown(time.Millisecond, 10*time.Millisecond)
+		h, data := m.open("f", rw), pattern(1, 64<<10)
+		for _, paced := range []bool{true, false} {
+			began := time.Now()
+			for k := range 48 {
+				h.mustWrite(t, data, uint64(k*len(data)))
+			}
+			if waited := time.Since(began); waited > 0 != paced {
+				t.Errorf("paced is %v, and the writes took %v", paced, waited)
+			}
+			h.mustFlush(t)
+			time.Sleep(time.Second)
+		}
+	})
+}

@@ -79,6 +79,9 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 		h.Release()
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
+	if h.writable() && !truncate {
+		f.cache.Contention().OpenedForUpdate(ino)
+	}
 	f.atimes.Show(&a)
 	keepCache = f.cache.Opened(a) // always called: it notes the open
 	return a, h, keepCache && (h.writable() || !h.setsAtime() || !f.isAtimeDue(&a)), nil

@@ -19,6 +19,8 @@ import (
 const (
 	// memory is how long an inode counts as contended after a revocation.
 	memory = 5 * time.Second
+	// arrival is how long after a program's open those of other mounts may follow, as in a parallel job.
+	arrival = 250 * time.Millisecond
 	// generationMax bounds the records: there are at most twice as many.
 	generationMax = 4096
 
@@ -56,6 +58,7 @@ type Tracker struct {
 
 type inode struct {
 	turn        turn      // the present one; zero if there is none
+	opened      time.Time // when a program has last opened the file to update it
 	revoked     time.Time // when an exclusive lease was last revoked
 	otherWriter time.Time // when another mount was last seen to change the inode
 	poorTurns   int       // in a row
@@ -92,6 +95,13 @@ func (t *Tracker) Granted(ino fs.Ino, needed time.Time, waited time.Duration) {
 		i.poorTurns, i.directFor = 0, 0
 	}
 	i.turn = turn{began: now, used: now, waited: waited}
+}
+
+// OpenedForUpdate records that a program has opened an existing file for writing, and kept its content.
+func (t *Tracker) OpenedForUpdate(ino fs.Ino) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.add(ino).opened = time.Now()
 }
 
 // Changed records that a call has changed an inode under its lease.
@@ -181,12 +191,13 @@ func (t *Tracker) WroteDirect(ino fs.Ino, version uint64, took time.Duration) {
 }
 
 // MayBeWanted reports whether another mount is likely to need an inode soon, so that little should
-// be unflushed: it was wanted lately, or the turn is too young to tell.
+// be unflushed: it was wanted lately, or it is too early to tell.
 func (t *Tracker) MayBeWanted(ino fs.Ino) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := t.find(ino)
-	return i != nil && (time.Since(i.revoked) < memory || time.Since(i.turn.began) < t.turnLength())
+	return i != nil && (time.Since(i.revoked) < memory || time.Since(i.opened) < arrival ||
+		time.Since(i.turn.began) < t.turnLength())
 }
 
 func (i *inode) isDirect() bool { return time.Now().Before(i.directUntil) }
