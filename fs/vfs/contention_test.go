@@ -280,3 +280,25 @@ func TestFileOpenedForUpdate_IsPacedUntilOthersCouldHaveCome(t *testing.T) {
 		}
 	})
 }
+
+func TestCopiesInOppositeDirections_DoNotWaitForEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
+		a.createKnown("f").mustWrite(t, pattern(1, large), 0)
+		b.createKnown("g").mustWrite(t, pattern(2, large), 0)
+		pairs := [][2]*Handle{{a.open("g", rw), a.open("f", rw)}, {b.open("f", rw), b.open("g", rw)}}
+		a.slowDown(10*time.Millisecond, 0)
+		b.slowDown(10*time.Millisecond, 0)
+		var copies sync.WaitGroup
+		for _, p := range pairs {
+			copies.Go(func() {
+				if n, err := p[0].CopyTo(ctxT(t), p[1], fs.Clone{DstOff: large, Len: large}); n != large || err != nil {
+					t.Errorf("%d bytes: %v", n, err)
+				}
+			})
+		}
+		copies.Wait()
+		pairs[0][1].mustBe(t, append(pattern(1, large), pattern(2, large)...))
+	})
+}

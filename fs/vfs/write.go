@@ -61,7 +61,7 @@ func (h *Handle) canWrite() error {
 // lockForChange acquires the handle's file for a change that the leader may decide, and takes the
 // operation locks of this file and of source, which may be the same. The caller must call done.
 func (h *Handle) lockForChange(ctx context.Context, source *writeback.Inode) (done func(), err error) {
-	release, _, err := h.f.client.Acquire(ctx, h.Ino())
+	release, err := h.acquireWith(ctx, source.Ino())
 	if err != nil {
 		return nil, fs.StaleIfGone(err)
 	}
@@ -71,6 +71,23 @@ func (h *Handle) lockForChange(ctx context.Context, source *writeback.Inode) (do
 		return nil, err
 	}
 	return func() { unlock(); release() }, nil
+}
+
+// acquireWith acquires the handle's file at a moment when the mount has a lease on source, too. So of
+// mounts that copy each other's files, not all can wait for the source while they keep their target.
+func (h *Handle) acquireWith(ctx context.Context, source fs.Ino) (done func(), err error) {
+	c := h.f.client
+	if source != h.Ino() {
+		if _, err := c.Getattr(ctx, source); err != nil { // usually brings a shared lease
+			return nil, err
+		}
+	}
+	if done, _, err = c.Acquire(ctx, h.Ino()); err != nil || source == h.Ino() || h.f.cache.Holds(source, fs.LeaseShared) {
+		return done, err
+	}
+	done()
+	done, _, err = c.Acquire(ctx, h.Ino(), source)
+	return done, err
 }
 
 // Flush is close(2) of one descriptor. Other mounts see what was written before. It is durable a
