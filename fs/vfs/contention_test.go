@@ -251,8 +251,9 @@ func TestWatchedFile_HasLittleUnflushedData(t *testing.T) {
 		b.attr(h.Ino())
 		for k := range 128 {
 			h.mustWrite(t, data, uint64(k*len(data)))
-			if unflushed := a.writer.MemoryInUse(); unflushed > 3<<20 {
-				t.Fatalf("%d bytes are unflushed after %d writes", unflushed, k)
+			committed, err := a.client.CommittedAttr(ctxT(t), h.Ino())
+			if unflushed := uint64((k+1)*len(data)) - committed.Size; err != nil || unflushed > 2<<20 {
+				t.Fatalf("%d bytes are unflushed after %d writes: %v", unflushed, k, err)
 			}
 		}
 		if size := b.attr(h.Ino()).Size; size != 8<<20 {
