@@ -247,7 +247,13 @@ func TestWatchedFile_HasLittleUnflushedData(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		a, b := w.leased(t, Config{}), w.leased(t, Config{})
 		h, data := a.createKnown("f"), pattern(1, 64<<10)
-		a.slowDown(time.Millisecond, 100*time.Millisecond)
+		link := make(chan struct{}, 1) // takes one blob at a time
+		a.sw.hook("stage", func() error {
+			link <- struct{}{}
+			time.Sleep(100 * time.Millisecond)
+			<-link
+			return nil
+		})
 		b.attr(h.Ino())
 		for k := range 128 {
 			h.mustWrite(t, data, uint64(k*len(data)))
