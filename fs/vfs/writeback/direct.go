@@ -19,7 +19,7 @@ import (
 // changed, and the write needs the lease. That includes refusals, which the lease's records explain.
 func (wr *write) writeIfContended(ctx context.Context, p []byte, off uint64) (int, error) {
 	n, w := wr.n, wr.n.w
-	// The leader waits until the kernel has written back its mapped pages, which needs the operation lock.
+	// Stores to a mapped file would interrupt the write; see lockForStores.
 	if !w.cache.Contention().BeginWrite(n.ino, len(p)) || w.cache.IsAlone(n.ino) || w.cfg.Mappings.Has(n.ino) ||
 		len(p) == 0 || len(p) > w.cfg.BlobSize || off > fs.SizeMax-uint64(len(p)) {
 		return 0, nil
@@ -59,7 +59,7 @@ func (wr *write) writeIfContended(ctx context.Context, p []byte, off uint64) (in
 // if the write needs the lease. The operation lock is held, and nothing is unflushed.
 func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (fs.Attr, error) {
 	w := n.w
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := n.interruptible(ctx)
 	defer cancel()
 	defer context.AfterFunc(w.life, cancel)()
 	s := w.client.Session()
@@ -78,6 +78,9 @@ func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off 
 		nodes, err := w.Stage(ctx, s, id, b, 1)
 		if err != nil { // a flush tries again for as long as it takes
 			s.End(id)
+			if isInterrupted(ctx) {
+				return fs.Attr{}, nil
+			}
 			return fs.Attr{}, ctx.Err()
 		}
 		extent.Blob, blobs = b.ID, []fs.BlobInfo{b.Info(nodes)}
@@ -90,13 +93,45 @@ func (n *Inode) commitDirect(ctx context.Context, s *session.Session, tx *fs.Tx)
 	ctx, cancel := context.WithTimeout(ctx, n.w.cfg.OpTimeout)
 	defer cancel()
 	o := n.w.client.CommitOrAbort(ctx, s, tx)
-	if wasRefused(o) {
+	if wasRefused(o) || o.Err != nil && !o.InDoubt && isInterrupted(ctx) {
 		return fs.Attr{}, nil
 	}
 	if o.Err != nil {
 		return fs.Attr{}, cmp.Or(session.OriginOf(ctx).MayChange(), o.Err)
 	}
 	return o.Result.Results[0].Attr, nil
+}
+
+// errStoresWait is the cause with which lockForStores interrupts a direct write.
+var errStoresWait = errors.New("the kernel is writing back a mapping")
+
+func isInterrupted(ctx context.Context) bool { return errors.Is(context.Cause(ctx), errStoresWait) }
+
+// lockForStores is Lock for pages that the kernel writes back. A direct write holds the lock while
+// the leader waits for releases, and this mount's release may wait for these pages. So the direct
+// write is aborted, and takes the lease after all.
+func (n *Inode) lockForStores(ctx context.Context) error {
+	n.mu.Lock()
+	if n.storesWaiting++; n.interruptDirect != nil {
+		n.interruptDirect(errStoresWait)
+	}
+	n.mu.Unlock()
+	err := n.Lock(ctx)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.storesWaiting--
+	return err
+}
+
+// interruptible returns the context for a direct write; the operation lock is held.
+func (n *Inode) interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.interruptDirect = cancel; n.storesWaiting > 0 {
+		cancel(errStoresWait)
+	}
+	return ctx, func() { cancel(nil) }
 }
 
 // wasRefused reports whether a transaction has certainly changed nothing, although the leader works.

@@ -30,6 +30,9 @@ type Inode struct {
 	// privateIn is the session that has created the file, as long as no other mount can know the file.
 	privateIn *session.Session
 
+	storesWaiting   int                     // calls of WriteStores that need the operation lock
+	interruptDirect context.CancelCauseFunc // of the last direct write, or nil
+
 	tracked        bool // something is unflushed, so the inode has one more user, a pin and a place in the dirty set
 	gone           bool // the leader has deleted the inode
 	writingThrough bool // the writer is about to flush the dirty data, and returns its errors itself
