@@ -31,6 +31,7 @@ type chain struct {
 	blob       *blob.Blob
 	turn       *turn
 	hedgeDelay time.Duration
+	sharers    int    // as in hedgedCall
 	hops       []*hop // the nodes on other machines, in the order in which they are asked
 
 	mu      sync.Mutex // guards the hops
@@ -175,7 +176,7 @@ func (c *chain) send(ctx context.Context, to blob.Forwarder, h, source *hop) err
 	share, start := float64(len(c.blob.Data))/fs.BlobMax, time.Now()
 	usual := time.Duration(share * float64(c.pool.uploads.longest(uploadUnknown)))
 	ctx = blob.WithProgress(ctx, func(bytes int) {
-		if c.turn.sent(bytes); time.Since(start) > max(c.hedgeDelay, 2*usual) {
+		if c.turn.sent(bytes); time.Since(start) > max(c.hedgeDelay, 2*usual)*time.Duration(1+c.sharers) {
 			c.bypassIfSlow(h)
 		}
 	})

@@ -229,6 +229,18 @@ func TestWriters_WithTheSameOrderTakeDifferentNodes(t *testing.T) {
 	})
 }
 
+func TestChain_WaitsLongerForANodeThatOthersWriteTo(t *testing.T) {
+	simulateNetwork(t, 3, func(w *network) {
+		w.writer(1).stage(w.t.Context())
+		w.mu.Lock()
+		w.machines["c"].rate = blobBytes / 3
+		w.mu.Unlock()
+		if voters, took := w.writer(2).stage(w.t.Context()); voters != "abc" {
+			t.Errorf("votes of %q after %v", voters, took)
+		}
+	})
+}
+
 func TestWriter_LeavesABusyNodeOnlyForOneInTheSameZone(t *testing.T) {
 	simulateNetwork(t, 6, func(w *network) {
 		for i, zone := range "123113" {

@@ -26,6 +26,7 @@ type hedgedCall[T any] struct {
 	fallback     []fs.NodeInfo // nodes to ask only if min cannot be reached without them
 	try          func(context.Context, fs.NodeInfo) (T, error)
 	fatal        func(error) bool // reports an error that every other node would return, too
+	sharers      int              // how many transfers of others share the link of a node
 	// isLocal reports a node on this machine, whose speed says nothing about the others; it may be nil.
 	isLocal func(fs.NodeInfo) bool
 	// excuse is called once when a request becomes overdue; it may be nil. It returns true if another node
@@ -105,12 +106,15 @@ func (c *hedgedCall[T]) run(ctx context.Context) error {
 
 // deadline returns when a request becomes overdue. Until a node has succeeded, progress extends the
 // deadline, because the link may be slow. Afterwards a request may take twice as long as the
-// slowest success, so that one slow node does not delay all writes.
+// slowest success, so that one slow node does not delay all writes. While it makes progress, it
+// gets that time once more for each sharer.
 func (c *hedgedCall[T]) deadline(r *request, delay time.Duration) time.Duration {
+	silent := max(r.start, time.Duration(r.lastProgress.Load())) + delay
 	if c.remoteWon || r.local && len(c.successes) > 0 {
-		return r.start + max(delay, 2*c.slowest)
+		allowed := max(delay, 2*c.slowest)
+		return clamp(silent, r.start+allowed, r.start+allowed*time.Duration(1+c.sharers))
 	}
-	return max(r.start, time.Duration(r.lastProgress.Load())) + delay
+	return silent
 }
 
 // restartExcused calls excuse for the requests that have become overdue, the earliest first.

@@ -38,10 +38,11 @@ type option struct {
 	ours      bool // it got our last blob
 }
 
-// spread returns queue with busy nodes among the first Replicas exchanged for less busy ones.
-func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.NodeInfo) []fs.NodeInfo {
-	if len(queue) <= p.Replicas {
-		return queue
+// spread returns queue with busy nodes among the first Replicas exchanged for less busy ones. others is the most
+// blobs of other sessions that one of those is receiving.
+func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.NodeInfo) (_ []fs.NodeInfo, others int) {
+	if len(queue) < p.Replicas {
+		return queue, 0
 	}
 	s := &p.spreader
 	options := make([]option, min(len(queue), max(spreadNodesMax, p.Replicas)))
@@ -69,9 +70,11 @@ func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.
 	s.remember(options, p.Replicas)
 	queue = slices.Clone(queue)
 	for i, o := range options {
-		queue[i] = o.node
+		if queue[i] = o.node; i < p.Replicas && o.others != silent {
+			others = max(others, o.others)
+		}
 	}
-	return queue
+	return queue, others
 }
 
 // remember records that the first n options were chosen. Beside other writers, it also puts them in the order

@@ -44,8 +44,9 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 			return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)
 		}
 		defer turn.end()
-		call.queue = p.spread(ctx, tx, b.ID, queue)
-		c := &chain{pool: p, tx: tx, blob: b, turn: turn, hedgeDelay: call.hedgeDelay, hops: p.hopsTo(call.queue, reserve)}
+		call.queue, call.sharers = p.spread(ctx, tx, b.ID, queue)
+		c := &chain{pool: p, tx: tx, blob: b, turn: turn, hedgeDelay: call.hedgeDelay, sharers: call.sharers,
+			hops: p.hopsTo(call.queue, reserve)}
 		call.try, call.excuse = c.vote, c.excuse
 	}
 	err := call.run(ctx)

@@ -10,9 +10,9 @@ import (
 // turnSilenceMax is how long an upload that makes no progress keeps the next one waiting.
 const turnSilenceMax = 200 * time.Millisecond
 
-// turn is the right to upload a blob to a chain. Uploads take turns, because one of them fills the link.
-// Several at once would all end late and together, and would occupy more nodes meanwhile. A turn passes on a
-// little before its upload ends, so that the link does not idle while the next chain is set up.
+// turn is the right to begin an upload to a chain. It passes on when two thirds of the blob are sent, so two
+// uploads overlap. One alone would leave the link idle while it waits for flow control, and while the next
+// chain is set up. More would all end late and together, and would occupy more nodes meanwhile.
 type turn struct {
 	pass    func() // ends the turn; it may be repeated
 	left    atomic.Int64
@@ -27,7 +27,7 @@ func (p *Pool) awaitTurn(ctx context.Context, bytes int) (*turn, error) {
 		return nil, ctx.Err()
 	}
 	t := &turn{pass: sync.OnceFunc(func() { <-p.uploading })}
-	t.left.Store(int64(bytes - min(bytes/2, 512<<10)))
+	t.left.Store(int64(bytes * 2 / 3))
 	t.silence = time.AfterFunc(turnSilenceMax, t.pass)
 	return t, nil
 }
