@@ -389,3 +389,10 @@ func TestParse_KnowsThePoliciesAndNamesThem(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestRead_PrefersAnIdleNodeToAFasterOneWithAQueue(t *testing.T) {
+	w := Weights(Read, []Candidate{node("a", latency(time.Second), busy(4)), node("b", latency(3*time.Second))})
+	if w[0] >= w[1] {
+		t.Errorf("weights %v", w)
+	}
+}

@@ -37,6 +37,11 @@ func weigh(use Use, c *Candidate, freeMax, fastest float64) float64 {
 	if c.Latency > 0 && fastest > 0 {
 		w *= max(fastest/float64(c.Latency), latencyMin)
 	}
+	if use == Read {
+		// A read waits behind our earlier ones. Without this, a node that was slow once would stay idle
+		// while long queues form at the others.
+		w /= float64(1 + max(c.InFlight, 0))
+	}
 	if use == Write {
 		w *= diskFactor(c, freeMax)
 		if c.Fresh {
