@@ -77,13 +77,15 @@ func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.
 	return queue, others
 }
 
-// remember records that the first n options were chosen. Beside other writers, it also puts them in the order
-// of the last blob: a full link loses less if all bytes come over one connection.
+// remember records that the first n options were chosen. If other writers leave us nodes of our own, it also
+// puts these in the order of the last blob: a full link loses less if all bytes come over one connection. On shared
+// nodes the order has to vary, or the same ones would forward for everybody.
 func (s *spreader) remember(options []option, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.crowded = slices.ContainsFunc(options, func(o option) bool { return o.others > 0 && o.others != silent })
-	if s.crowded {
+	isShared := func(o option) bool { return o.others > 0 && o.others != silent }
+	s.crowded = slices.ContainsFunc(options, isShared)
+	if s.crowded && !slices.ContainsFunc(options[:n], isShared) {
 		slices.SortStableFunc(options[:n], func(a, b option) int {
 			return slices.Index(s.last, a.node.ID) - slices.Index(s.last, b.node.ID)
 		})
