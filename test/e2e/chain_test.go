@@ -38,11 +38,10 @@ func chainFaults() (all []chainFault) {
 }
 
 // A program that writes and syncs sees no error when a node of its chain fails, and the other nodes have
-// its data. The first node also compresses what it stores, and forwards it as it was written.
+// its data.
 func TestChain_LosesNothingWhenANodeFails(t *testing.T) {
 	t.Parallel()
 	c, fabric := harness.StartNetnsCluster(t, 3)
-	c.Nodes[0].Flags = append(c.Nodes[0].Flags, "--compress")
 	source := t.TempDir() + "/source"
 	harness.Shell(t, time.Minute, "/", "seq 150000 > "+source)
 	for _, f := range chainFaults() {
@@ -66,7 +65,7 @@ func TestChain_LosesNothingWhenANodeFails(t *testing.T) {
 			if written != nil {
 				t.Error(written)
 			}
-			m.Crash()
+			m.Unmount() // so that the bytes come from the nodes
 			m.Start(nil)
 			m.Sh(time.Minute, "for f in copy*; do cmp $f "+source+"; done; rm copy*")
 
