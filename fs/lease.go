@@ -104,6 +104,9 @@ type LeaseCall struct {
 	// creates, or fails with ErrUnavailable without having proposed it. Only leaders that say so in
 	// their events support this (Event.Journal).
 	Journal bool
+	// Direct is for a Commit of changes that the mount's caches do not contain yet. The leader lets no
+	// other session see them while the mount has an exclusive lease; see lease.Table.Overtaken.
+	Direct bool
 	// Also is for a Layout. It lists other files on which the session holds leases, at most AlsoMax.
 	// If they are small, Records says where their bytes are stored, too.
 	Also []Ino

@@ -81,7 +81,7 @@ func (t *Table) serveChange(i *inode, r *Request) bool {
 	if !r.isChange() || r.Kind == Change && (t.mayConflict(i, r, Exclusive) || i.cachedFor(r)) {
 		return false
 	}
-	if own := i.holding(r.Session); own != nil {
+	if own := i.holding(r.Session); own != nil && r.Direct {
 		own.changed = true
 	}
 	i.changes = append(i.changes, r)

@@ -13,7 +13,7 @@ const (
 	Stray              // a Change of pages from a shared memory mapping; it never waits
 )
 
-// Request is a session's request for one inode. The caller fills in the first five fields and
+// Request is a session's request for one inode. The caller fills in the first six fields and
 // passes the request to [Table.Ask]. The table owns it until Decided returns true.
 type Request struct {
 	Session fs.SessionID
@@ -21,6 +21,7 @@ type Request struct {
 	Kind    Kind
 	Mode    Mode // for Hold: the wanted lease
 	Page    bool // for Hold with Mode Shared: wait for the lease, instead of going on without one
+	Direct  bool // for Change: the caches of the session's mount do not contain it
 
 	// Grant is the reply to a Hold. If its Mode is None, the session may read or change the inode
 	// once, at the leader, but must not cache it.

@@ -345,7 +345,7 @@ func (w *world) arrive(c *rpc) {
 		}
 		c.asked.Kind, c.asked.Mode = Hold, Exclusive
 	default:
-		c.asked.Kind = Change
+		c.asked.Kind, c.asked.Direct = Change, c.kind == "write"
 		if w.rules.changeOpenly {
 			c.asked.Kind = Stray
 		}

@@ -309,3 +309,47 @@ func TestCopiesInOppositeDirections_DoNotWaitForEachOther(t *testing.T) {
 		pairs[0][1].mustBe(t, append(pattern(1, large), pattern(2, large)...))
 	})
 }
+
+func TestReads_OfADirectoryThatAnotherMountKeepsChangingDoNotStarve(t *testing.T) {
+	for _, writeThrough := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			a, b := w.leased(t, Config{WriteThrough: writeThrough}), w.leased(t, Config{})
+			log := a.createKnown("log")
+			a.slowDown(2*time.Millisecond, 2*time.Millisecond)
+			end := time.Now().Add(time.Second)
+			var writers sync.WaitGroup
+			writers.Go(func() {
+				for i := 0; time.Now().Before(end); i++ {
+					a.create(fmt.Sprint(i)).mustFlush(t)
+				}
+			})
+			writers.Go(func() {
+				for ; time.Now().Before(end); time.Sleep(time.Millisecond) {
+					log.mustWrite(t, []byte("x"), 0)
+				}
+			})
+			for ; time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+				began := time.Now()
+				_, listed := b.client.Readdir(ctxT(t), fs.RootIno, 0, listMin)
+				_, found := b.Lookup(ctxT(t), fs.RootIno, "log")
+				if took := time.Since(began); listed != nil || found != nil || took > 200*time.Millisecond {
+					t.Errorf("write-through %v: %v and %v after %v", writeThrough, listed, found, took)
+				}
+			}
+			writers.Wait()
+		})
+	}
+}
+
+// Without the lease, the call would keep the operation lock while the leader waits for mapped pages.
+func TestTruncation_OfAContendedFileTakesTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, h, _ := contendedFile(t, newWorld(t, memleader.Config{}))
+		h.mustWrite(t, pattern(1, large), 0)
+		setattr(t, a, h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 1})
+		if !a.cache.IsAlone(h.Ino()) || a.DirectChanges() == 0 {
+			t.Errorf("alone %v after %d direct changes", a.cache.IsAlone(h.Ino()), a.DirectChanges())
+		}
+	})
+}

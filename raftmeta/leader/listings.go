@@ -21,6 +21,11 @@ func (l *Leader) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit
 					return list, err
 				}
 			}
+			if there && r.overtaken(dir) { // while it waited for the entries; to start again would risk the same
+				if _, err := r.awaitLeasesAs(r.call, fs.LeaseCall{Session: r.leaseCall.Session}, dir); err != nil {
+					return list, err
+				}
+			}
 			var records []fs.Record
 			list, err = readLeased(r, func(s reading, _ *readView) (fs.Listing, error) {
 				list, err := s.Readdir(dir, after, limit)

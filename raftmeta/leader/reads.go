@@ -145,10 +145,13 @@ func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, 
 				records = append(records, named...)
 				return a, err
 			})
+			if r.overtaken(dir, child) {
+				continue
+			}
 			if err != nil {
 				return fs.Attr{}, err
 			}
-			if a.Ino == child && !r.overtaken(dir, child) {
+			if a.Ino == child {
 				r.granted(r.call, leases, records)
 				return a, nil
 			}

@@ -966,6 +966,7 @@ type Wish struct {
 	Upgrade       []uint64               `protobuf:"varint,13,rep,packed,name=upgrade,proto3" json:"upgrade,omitempty"`
 	WalkEntries   uint32                 `protobuf:"varint,14,opt,name=walk_entries,json=walkEntries,proto3" json:"walk_entries,omitempty"`
 	WalkDirs      []uint64               `protobuf:"varint,15,rep,packed,name=walk_dirs,json=walkDirs,proto3" json:"walk_dirs,omitempty"`
+	Direct        bool                   `protobuf:"varint,16,opt,name=direct,proto3" json:"direct,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1103,6 +1104,13 @@ func (x *Wish) GetWalkDirs() []uint64 {
 		return x.WalkDirs
 	}
 	return nil
+}
+
+func (x *Wish) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
 }
 
 // Leases is a list of leases, as arrays of equal length. Depending on the message it grants, lists,
@@ -8259,7 +8267,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04wish\x18\x02 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"R\n" +
 	"\vCommitReply\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12+\n" +
-	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xff\x02\n" +
+	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\x97\x03\n" +
 	"\x04Wish\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -8277,7 +8285,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04name\x18\f \x01(\fR\x04name\x12\x18\n" +
 	"\aupgrade\x18\r \x03(\x04R\aupgrade\x12!\n" +
 	"\fwalk_entries\x18\x0e \x01(\rR\vwalkEntries\x12\x1b\n" +
-	"\twalk_dirs\x18\x0f \x03(\x04R\bwalkDirs\"\xbb\x01\n" +
+	"\twalk_dirs\x18\x0f \x03(\x04R\bwalkDirs\x12\x16\n" +
+	"\x06direct\x18\x10 \x01(\bR\x06direct\"\xbb\x01\n" +
 	"\x06Leases\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x12\n" +
 	"\x04inos\x18\x02 \x03(\x04R\x04inos\x12\x14\n" +

@@ -25,7 +25,7 @@ func toWish(ctx context.Context) *metapb.Wish {
 	}
 	return &metapb.Wish{Session: uint64(c.Session), Epoch: uint64(c.Epoch), Want: uint32(c.Want), Stray: c.Stray,
 		Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
-		Speculative: c.Speculative, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) }),
+		Speculative: c.Speculative, Direct: c.Direct, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) }),
 		Name: []byte(c.Name), Upgrade: each(c.Upgrade, toIno), WalkEntries: count(c.Walk.Entries),
 		WalkDirs: each(c.Walk.Dirs, toIno)}
 }
@@ -66,7 +66,7 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 	c := &fs.LeaseCall{Session: fs.SessionID(wish.GetSession()), Epoch: fs.Epoch(wish.GetEpoch()),
 		Want: fs.LeaseMode(wish.GetWant()), Stray: wish.GetStray(), Page: wish.GetPage(), Journal: wish.GetJournal(),
 		Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
-		Speculative: wish.GetSpeculative(), Changed: each(wish.GetChanged(), fromIno),
+		Speculative: wish.GetSpeculative(), Direct: wish.GetDirect(), Changed: each(wish.GetChanged(), fromIno),
 		Name: string(wish.GetName()), Upgrade: each(wish.GetUpgrade(), fromIno),
 		Walk: fs.Walk{Entries: int(wish.GetWalkEntries()), Dirs: each(wish.GetWalkDirs(), fromIno)}}
 	return fs.WithLeases(ctx, c), c, nil

@@ -16,19 +16,22 @@ import (
 const acquireTries = 16
 
 // Acquire gets exclusive leases on inodes that the caller is about to change, and keeps them until
-// the caller calls done, after the records contain the change. If held is false, the leases are
-// contended, or the leader grants none that can be used. Then the caller may still send the change
-// to the leader, which waits for other mounts, but must not keep the change in memory.
+// the caller calls done, after the records contain the change. If held is false, the leader grants
+// no leases that can be used. Then the caller may still send the change to the leader, which waits
+// for other mounts, but must not keep the change in memory.
 //
 // The caller must hold neither an operation lock nor other leases in this way: two mounts that
 // acquire two inodes in different orders would wait for each other.
 func (c *Client) Acquire(ctx context.Context, inos ...fs.Ino) (done func(), held bool, err error) {
-	return c.acquire(ctx, journal.Distinct(inos), nil, c.cache.Contention().IsDirect)
+	return c.acquire(ctx, journal.Distinct(inos), nil, func(fs.Ino) bool { return false })
 }
 
 // AcquireFor is Acquire for the inodes that operations change by number. It keeps the leases on
 // those that they change by name only if the mount holds them already. Otherwise the leader revokes
 // them, also those of this mount, before it decides.
+//
+// It does not ask for contended leases. So the caller must take no operation lock, which the release of
+// a shared lease of this mount may need.
 func (c *Client) AcquireFor(ctx context.Context, ops []fs.Op) (done func(), held bool, err error) {
 	return c.acquire(ctx, journal.InosOf(ops...), c.cache.ChangedBy(ops...), c.cache.Contention().IsDirect)
 }
@@ -38,7 +41,7 @@ func (c *Client) AcquireFor(ctx context.Context, ops []fs.Op) (done func(), held
 // away before it can be used.
 func (c *Client) AwaitExclusive(ctx context.Context, ino fs.Ino) (done func(), err error) {
 	for wait := Backoff(); ; {
-		done, held, err := c.acquire(ctx, []fs.Ino{ino}, nil, func(fs.Ino) bool { return false })
+		done, held, err := c.Acquire(ctx, ino)
 		if held || err != nil {
 			return done, err
 		}

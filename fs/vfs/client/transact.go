@@ -50,7 +50,8 @@ func (c *Client) Transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 // CommitOrAbort is Commit that aborts the transaction if ctx ends first. It calls Session.End when
 // the outcome is known, which may be after it has returned.
 func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.Tx) Outcome {
-	if slices.ContainsFunc(tx.Ops, func(op fs.Op) bool { return len(op.Effects().Changes) > 0 }) {
+	leases := c.leasesFor(tx.Ops)
+	if leases.Direct {
 		end, err := c.cache.BeginDirect(ctx)
 		if err != nil {
 			s.End(tx.ID)
@@ -58,7 +59,7 @@ func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.T
 		}
 		defer end()
 	}
-	o := c.Commit(ctx, &Tx{Tx: tx, Session: s, Leases: c.leasesFor(tx.Ops), Failpoint: "op.decide"})
+	o := c.Commit(ctx, &Tx{Tx: tx, Session: s, Leases: leases, Failpoint: "op.decide"})
 	if o.isUnknown() {
 		o = c.abort(s, tx, o)
 	}
@@ -83,6 +84,9 @@ func (o Outcome) isUnknown() bool { return o.Result == nil && o.InDoubt && fs.Ma
 // it sets the size after the capabilities. Before truncate(2) the kernel removes them itself.
 func (c *Client) leasesFor(ops []fs.Op) (leases fs.LeaseCall) {
 	for _, op := range ops {
+		if e := op.Effects(); len(e.Changes)+len(e.Names) > 0 {
+			leases.Direct = true
+		}
 		if _, creates := op.(*fs.Create); creates {
 			leases.Want = fs.LeaseExclusive
 		}

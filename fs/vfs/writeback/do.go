@@ -154,6 +154,9 @@ func takesSpace(op fs.Op) bool {
 func (w *Writer) resolveObstacle(ctx context.Context, o *cache.Obstacle) bool {
 	switch {
 	case o.Lease != 0:
+		if w.cache.Contention().IsDirect(o.Lease) {
+			return false
+		}
 		done, held, err := w.client.Acquire(ctx, o.Lease)
 		if err == nil {
 			done()
