@@ -32,7 +32,7 @@ func TestOldAndNewMounts_AreAsOneMachine(t *testing.T) {
 	play := func(stage string) {
 		began := time.Now()
 		var result torture.Result
-		for range torture.Focuses {
+		for _, plan.Focus = range torture.Focuses[1:] {
 			rounds++
 			round, err := crew.Play(plan.Round(rounds), torture.Injection{Name: stage})
 			result.Add(torture.Check(round))

@@ -27,7 +27,7 @@ const (
 	onTrees    Focus = "trees"
 )
 
-// Focuses has each focus. The rounds take them in turn.
+// Focuses has each focus. The rounds take them in turn. The first is a mixture of the others.
 var Focuses = []Focus{onAnything, onSlots, onLarge, onNames, onCounter, onLogs, onTrees}
 
 // phase is a part of a round; see DESIGN.md.
