@@ -145,7 +145,8 @@ func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, 
 				records = append(records, named...)
 				return a, err
 			})
-			if r.overtaken(dir, child) {
+			// If the name still means the same, the reply shows no later change of the directory.
+			if r.overtaken(child) || err != nil && r.overtaken(dir) {
 				continue
 			}
 			if err != nil {
@@ -177,10 +178,14 @@ func (r leasedRead) lookup(dir fs.Ino, name string) (child fs.Ino, leases []fs.L
 	default:
 		return 0, nil, nil
 	}
-	if leases, err = r.awaitLeasesAs(r.call, w, dir); err != nil {
-		return 0, nil, err
+	found := false
+	for again := true; again; again = r.overtaken(dir) {
+		if leases, err = r.awaitLeasesAs(r.call, w, dir); err != nil {
+			return 0, nil, err
+		}
+		found = find()
 	}
-	if !find() {
+	if !found {
 		return 0, nil, nil
 	}
 	more, err := r.awaitLeasesAs(r.call, r.leaseCall, child)

@@ -23,15 +23,16 @@ type versions struct{ dir string }
 func newVersions(t *testing.T) versions {
 	t.Helper()
 	v := versions{t.TempDir()}
-	harness.Shell(t, time.Minute, v.dir, "head -c 3M /dev/urandom > old; head -c 3M /dev/urandom > new")
+	harness.Shell(t, time.Minute, v.dir, "head -c 1000K /dev/urandom > old; head -c 1000K /dev/urandom > new")
 	return v
 }
 
 func (v versions) path(name string) string { return filepath.Join(v.dir, name) }
 
-// put overwrites file with a version and fsyncs it, which makes one flush.
+// put overwrites file with a version and fsyncs it. A version fits in one request of the kernel, so
+// that makes one flush.
 func (v versions) put(name, file string) harness.Result {
-	argv := []string{"dd", "if=" + v.path(name), "of=" + file, "bs=3M", "conv=notrunc,fsync", "status=none"}
+	argv := []string{"dd", "if=" + v.path(name), "of=" + file, "bs=1000K", "conv=notrunc,fsync", "status=none"}
 	return harness.Command{Argv: argv, Timeout: 2 * time.Minute}.Exec()
 }
 
