@@ -21,7 +21,7 @@ func (f *handler) Lookup(cancel <-chan struct{}, in *fuse.InHeader, name string,
 		}
 		a, valid, err := findName(r, name)
 		if errors.Is(err, fs.ErrNotExist) {
-			f.moves.NotFound(r)
+			f.moves.NotFound(r, name)
 			if keep := f.EntryTimeout(valid); keep > 0 {
 				out.SetEntryTimeout(keep)
 				return nil // node id 0 means "no such name"

@@ -76,12 +76,15 @@ func (t *Tracker) StandIn(r *protocol.Request, a *fs.Attr, out *fuse.EntryOut) {
 	out.NodeId = protocol.StandIn(t.standIns.Add(1), a.Ino)
 }
 
-// NotFound is called when a LOOKUP finds no inode. A rename(2) looks up no name after that.
-func (t *Tracker) NotFound(r *protocol.Request) { t.names.finishRetry(r.In.Pid) }
+// NotFound is called when a LOOKUP finds no inode. A rename(2) looks up no other name after that. But
+// if the kernel has only checked a cached name, it asks for the same one again.
+func (t *Tracker) NotFound(r *protocol.Request, name string) {
+	t.names.updateRetry(r.In.Pid, func(last *retry) { last.missing = lookupOf{r.In.NodeId, strings.Clone(name)} })
+}
 
 // AfterRename is called before each reply to a RENAME. done is empty if the request has failed.
 func (t *Tracker) AfterRename(r *protocol.Request, done *fs.Result) {
-	if !t.names.finishRetry(r.In.Pid) {
+	if !t.names.updateRetry(r.In.Pid, func(last *retry) { last.unfinished = false }) {
 		return
 	}
 	for _, ino := range []fs.Ino{done.Attr.Ino, done.Replaced.Ino} {
@@ -95,6 +98,10 @@ func (t *Tracker) AfterRename(r *protocol.Request, done *fs.Result) {
 // ignores the ESTALE of CheckRenamed and repeats that LOOKUP at once, which needs ESTALE, too. If it
 // resolves the path again, it first sends a GETATTR to check the permission to search the directory.
 func (t *Tracker) CheckRepeated(r *protocol.Request, name string) error {
+	t.names.updateRetry(r.In.Pid, func(last *retry) {
+		last.unfinished = last.missing == lookupOf{} || last.missing == lookupOf{r.In.NodeId, name}
+		last.missing = lookupOf{}
+	})
 	if t.names.takeRefused(r.In.Pid) == (lookupOf{r.In.NodeId, name}) && t.conn.ACL {
 		return fmt.Errorf("another mount has renamed an inode to %q: %w", name, fs.ErrStale)
 	}
@@ -116,8 +123,9 @@ type toldNames struct {
 
 // retry is the last ESTALE of a thread, after which the kernel resolves the paths once more.
 type retry struct {
-	clock      uint64 // the thread holds no name from before
-	unfinished bool   // the thread may still be in the same system call
+	clock      uint64   // the thread holds no name from before
+	unfinished bool     // the thread may still be in the same system call
+	missing    lookupOf // the thread's last LOOKUP, if that has found nothing
 }
 
 // lookupOf is a name in the directory with a node id.
@@ -176,16 +184,17 @@ func (n *toldNames) refuse(thread uint32, l lookupOf) {
 	n.refused[thread] = lookupOf{l.dir, strings.Clone(l.name)}
 }
 
-// finishRetry records that a thread has looked up all names of its system call. It reports whether
-// that may have been a retry.
-func (n *toldNames) finishRetry(thread uint32) bool {
+// updateRetry calls update and returns true if a thread may be in a retry.
+func (n *toldNames) updateRetry(thread uint32, update func(*retry)) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	last, _ := n.retries.Get(thread)
-	if last.unfinished {
-		n.retries.Put(thread, retry{clock: last.clock})
+	if !last.unfinished {
+		return false
 	}
-	return last.unfinished
+	update(&last)
+	n.retries.Put(thread, last)
+	return true
 }
 
 // takeRefused is called for each LOOKUP and GETATTR. It returns the LOOKUP that has got ESTALE if that

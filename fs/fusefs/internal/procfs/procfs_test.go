@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,6 +21,19 @@ func writeProc(t *testing.T, proc, name, text string) {
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestThreadThatWaitsForAProcessor_IsRecognizedOnceItSleeps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		proc := t.TempDir()
+		writeProc(t, proc, "1/syscall", "running\n")
+		time.AfterFunc(200*time.Millisecond, func() {
+			writeProc(t, proc, "1/syscall", fmt.Sprintf("%d 0x1 0x7ffc00000000 0x401000\n", unix.SYS_RENAMEAT2))
+		})
+		if !Renames(proc, 1) {
+			t.Error("the thread is not known to rename")
+		}
+	})
 }
 
 func TestSystemCall_OfAThreadIsReadFromProc(t *testing.T) {

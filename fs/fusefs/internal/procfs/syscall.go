@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// runningReads is how often a file about a thread is read while the thread still runs.
-	runningReads = 100
+	// pauseMax is the longest pause before a file about a running thread is read again. All pauses
+	// together take about a second. A thread runs after its request only until it gets a processor.
+	pauseMax = 100 * time.Millisecond
 	// pathWalk is the kernel function that resolves the directories of a path.
 	pathWalk = "link_path_walk"
 )
@@ -28,12 +29,12 @@ const (
 // readWaiting returns a file of /proc about a thread that waits for a reply, or is about to. It
 // returns nothing if this process may not read the file.
 func readWaiting(proc string, thread uint32, name string) []byte {
-	for range runningReads {
+	for pause := 10 * time.Microsecond; pause <= pauseMax; pause += pause / 8 {
 		text, err := os.ReadFile(fmt.Sprintf("%s/%d/%s", proc, thread, name))
 		if err != nil || len(text) > 0 && string(text) != "running\n" {
 			return text
 		}
-		time.Sleep(10 * time.Microsecond)
+		time.Sleep(pause)
 	}
 	return nil
 }
