@@ -41,6 +41,8 @@ type Mount struct {
 	Debug          bool
 	Inotify        bool
 	BlockDevice    bool
+	Hard           bool
+	RescueDir      string // or NoRescue
 
 	Trace Trace
 	Log   Log
@@ -84,6 +86,10 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 		"give up mounting if no cluster answers within this time")
 	flags.DurationVar(&m.OpTimeout, "op-timeout", 30*time.Second,
 		"a system call fails (\"No route to host\") if the cluster does not answer within this time")
+	flags.BoolVar(&m.Hard, "hard", false,
+		"wait for the cluster for as long as it takes, instead of failing after --op-timeout; waiting programs can be killed")
+	flags.StringVar(&m.RescueDir, "rescue-dir", "", "directory on a local disk for unsynced files that the mount can no "+
+		"longer flush, or \"none\" (default: /var/lib/dfs-rescue for root, ~/.local/state/dfs/rescue for others)")
 	flags.BoolVar(&m.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback")
 	m.TLS.register(flags)
 	flags.StringVar(&m.JoinToken, "join-token", "", "token from \"dfs join-token --role mount\", or @FILE with the "+
@@ -96,6 +102,9 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	m.Trace.register(flags)
 	m.Log.register(flags)
 }
+
+// NoRescue is the value of --rescue-dir with which a mount saves no files.
+const NoRescue = "none"
 
 // inlineMaxMax bounds --inline-max: metadata is stored on all voters, and sent in snapshots.
 const inlineMaxMax = 64 << 10
@@ -115,6 +124,8 @@ func (m *Mount) Validate() error {
 		return usagef("--cache-size %s: want at least 64MiB", &m.CacheSize)
 	case m.CacheDir != "" && !filepath.IsAbs(m.CacheDir):
 		return usagef("--cache-dir %s: want an absolute path", m.CacheDir)
+	case m.RescueDir != "" && m.RescueDir != NoRescue && !filepath.IsAbs(m.RescueDir):
+		return usagef("--rescue-dir %s: want an absolute path, or %q", m.RescueDir, NoRescue)
 	case m.FlushAge <= 0 || m.FlushAge > time.Minute:
 		return usagef("--flush-age %s: want up to 1m", m.FlushAge)
 	case m.ConnectTimeout <= 0:
