@@ -1,6 +1,9 @@
 package fs
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Sessions registers mounts, and records which inodes each of them has open.
 //
@@ -8,7 +11,8 @@ import "context"
 //	                  ▲              │
 //	                  └── new leader ┘
 //
-// A session that does not send keepalives for its time-out is ended by the leader ("fenced").
+// A session that does not send keepalives for its time-out is ended by the leader ("fenced"). A
+// courteous one is only "away" until somebody needs what it holds; see Mount.Courteous.
 type Sessions interface {
 	// OpenSession registers a mount. ErrAccess: the mount's certificate does not allow this
 	// subtree. ErrNotExist, ErrNotDir: the subtree is not a directory.
@@ -50,7 +54,15 @@ type Mount struct {
 	// for. In replies they also contain the restrictions of the mount's certificate.
 	Subtree  string
 	ReadOnly bool
+	// Courteous asks the leader to keep the session while it is silent, until somebody needs what it
+	// holds, or for AwayMax. In return the mount treats its shared leases on directories as void
+	// whenever its lease time has lapsed. The session's record does not store this field: the leader
+	// learns it from Keepalive.Courteous.
+	Courteous bool
 }
+
+// AwayMax is how long one leader keeps a courteous session that is silent.
+const AwayMax = 24 * time.Hour
 
 // Session is the registration of a mount with the cluster.
 type Session struct {
@@ -127,6 +139,12 @@ type Keepalive struct {
 	// ChecksLocks says that the mount replies to Event.LockChecks. Only the first keepalive of a
 	// stream has it.
 	ChecksLocks bool
+	// Version, PID and Courteous are these fields of Mount, for the process that continues the session
+	// now. After an upgrade in place another process has opened it. Only the first keepalive of a
+	// stream has them, and mounts of older versions send none.
+	Version   string
+	PID       int
+	Courteous bool
 }
 
 // Event is an event that the leader sends to a mount. Fields without news are zero.

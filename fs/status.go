@@ -113,6 +113,9 @@ type SessionStatus struct {
 	// is flushing data so that it can release the lease, and makes progress.
 	RecallMillis int64 `json:"RecallMillis"`
 	Flushing     bool
+	// Away says that a courteous session has been silent for longer than its time-out. That is no
+	// fault: the leader ends it as soon as somebody needs what it holds.
+	Away bool
 }
 
 // BlobsStatus counts the blobs in the metadata.

@@ -133,6 +133,14 @@ func (h *Holder) Granted(m Mark, term uint64, g Grant) bool {
 // Reclaim.
 func (h *Holder) Create(ino fs.Ino) { h.leases[ino] = &lease{mode: Exclusive} }
 
+// Adopt records a lease that the previous process of this session has held. Its Seq is 0, as after
+// Reclaim, and like all leases it may be used only after Renew. It must be called before Reclaim.
+func (h *Holder) Adopt(ino fs.Ino, mode Mode) {
+	if mode > None {
+		h.leases[ino] = &lease{mode: mode}
+	}
+}
+
 // Use is the right of one call to work under a lease.
 type Use struct {
 	lease *lease

@@ -137,3 +137,19 @@ func TestGrant_SentBeforeAVoluntaryReleaseIsIgnored(t *testing.T) {
 	table.Ack(1, ack)
 	agree("after a call that was faster than the answer to nobody's recall")
 }
+
+func TestAdoptedLease_IsReclaimedAndUsableAfterRenew(t *testing.T) {
+	h := NewHolder()
+	h.Adopt(7, Exclusive)
+	h.Adopt(8, None)
+	if list := h.Reclaim(); len(list) != 1 || list[0] != (Grant{Ino: 7, Mode: Exclusive}) {
+		t.Fatalf("reclaimed %v", list)
+	}
+	if h.Readable(7, 1) > 0 {
+		t.Error("the lease is usable although no keepalive was acknowledged")
+	}
+	h.Renew(1, 10)
+	if _, ok := h.Begin(7, Exclusive, 2); !ok {
+		t.Error("the lease is not usable")
+	}
+}

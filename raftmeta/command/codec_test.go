@@ -77,6 +77,7 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.PutNode.Node.Directory": true,
 		"*command.PutNode.Node.Level":     true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true,
 		"*command.PutNode.Node.Draining":               true,
+		"*command.OpenSession.Mount.Courteous":         true,
 		"*command.PutAccount.Account.CertificatesFrom": true}
 	for n := range v.NumField() {
 		name, f := path+"."+v.Type().Field(n).Name, v.Field(n)

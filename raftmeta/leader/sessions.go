@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -58,6 +59,13 @@ type session struct {
 
 	checksLocks bool         // its mount replies to lock checks
 	checks      []*lockCheck // those that calls wait for
+}
+
+// introduce takes over what the first keepalive of a stream says about the mount's process.
+// sessionTable.mu is held.
+func (e *session) introduce(first *fs.Keepalive) {
+	e.mount.Version, e.mount.PID = cmp.Or(first.Version, e.mount.Version), cmp.Or(first.PID, e.mount.PID)
+	e.mount.Courteous = first.Courteous
 }
 
 func newSessionTable(l *Leader) *sessionTable {
@@ -210,7 +218,8 @@ func (t *sessionTable) withSession(ctx context.Context, s fs.Session, fn func(*s
 }
 
 // find returns a live session, even if it is being expired. The caller may read only the fields
-// that never change: Session, owner and mount. ErrFenced: the session has ended.
+// that never change: Session, owner, and the host, path and scope of mount. ErrFenced: the session
+// has ended.
 func (t *sessionTable) find(ctx context.Context, s fs.Session) (*session, error) {
 	for loaded := false; ; loaded = true {
 		t.mu.Lock()

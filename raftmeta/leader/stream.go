@@ -96,6 +96,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 				return err
 			}
 			s.confirmed, first, e.checksLocks = true, true, b.ChecksLocks
+			e.introduce(b)
 			s.t.completePins(e)
 		}
 		return nil

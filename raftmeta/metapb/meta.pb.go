@@ -2403,6 +2403,7 @@ type Mount struct {
 	Opened        int64                  `protobuf:"fixed64,5,opt,name=opened,proto3" json:"opened,omitempty"`
 	Subtree       []byte                 `protobuf:"bytes,6,opt,name=subtree,proto3" json:"subtree,omitempty"` // empty: the root of the tree
 	ReadOnly      bool                   `protobuf:"varint,7,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	Courteous     bool                   `protobuf:"varint,8,opt,name=courteous,proto3" json:"courteous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2482,6 +2483,13 @@ func (x *Mount) GetSubtree() []byte {
 func (x *Mount) GetReadOnly() bool {
 	if x != nil {
 		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *Mount) GetCourteous() bool {
+	if x != nil {
+		return x.Courteous
 	}
 	return false
 }
@@ -3114,16 +3122,20 @@ func (x *Hello) GetFlushed() uint64 {
 
 // Beat is a keepalive.
 type Beat struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	Unpins        []uint64               `protobuf:"varint,2,rep,packed,name=unpins,proto3" json:"unpins,omitempty"`
-	Pins          []uint64               `protobuf:"varint,3,rep,packed,name=pins,proto3" json:"pins,omitempty"`
-	Activity      *Activity              `protobuf:"bytes,4,opt,name=activity,proto3" json:"activity,omitempty"`
-	Acks          *Leases                `protobuf:"bytes,5,opt,name=acks,proto3" json:"acks,omitempty"` // leases that the mount releases, with the modes that it keeps
-	Locks         *LockClaim             `protobuf:"bytes,6,opt,name=locks,proto3" json:"locks,omitempty"`
-	Flushed       uint64                 `protobuf:"varint,7,opt,name=flushed,proto3" json:"flushed,omitempty"`
-	Late          bool                   `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
-	ChecksLocks   bool                   `protobuf:"varint,9,opt,name=checks_locks,json=checksLocks,proto3" json:"checks_locks,omitempty"` // the mount answers Notice.lock_checks
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Seq         uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	Unpins      []uint64               `protobuf:"varint,2,rep,packed,name=unpins,proto3" json:"unpins,omitempty"`
+	Pins        []uint64               `protobuf:"varint,3,rep,packed,name=pins,proto3" json:"pins,omitempty"`
+	Activity    *Activity              `protobuf:"bytes,4,opt,name=activity,proto3" json:"activity,omitempty"`
+	Acks        *Leases                `protobuf:"bytes,5,opt,name=acks,proto3" json:"acks,omitempty"` // leases that the mount releases, with the modes that it keeps
+	Locks       *LockClaim             `protobuf:"bytes,6,opt,name=locks,proto3" json:"locks,omitempty"`
+	Flushed     uint64                 `protobuf:"varint,7,opt,name=flushed,proto3" json:"flushed,omitempty"`
+	Late        bool                   `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
+	ChecksLocks bool                   `protobuf:"varint,9,opt,name=checks_locks,json=checksLocks,proto3" json:"checks_locks,omitempty"` // the mount answers Notice.lock_checks
+	// These fields of Mount describe the process that continues the session. Only the first Beat has them.
+	Version       []byte `protobuf:"bytes,10,opt,name=version,proto3" json:"version,omitempty"`
+	Pid           int64  `protobuf:"varint,11,opt,name=pid,proto3" json:"pid,omitempty"`
+	Courteous     bool   `protobuf:"varint,12,opt,name=courteous,proto3" json:"courteous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3217,6 +3229,27 @@ func (x *Beat) GetLate() bool {
 func (x *Beat) GetChecksLocks() bool {
 	if x != nil {
 		return x.ChecksLocks
+	}
+	return false
+}
+
+func (x *Beat) GetVersion() []byte {
+	if x != nil {
+		return x.Version
+	}
+	return nil
+}
+
+func (x *Beat) GetPid() int64 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
+}
+
+func (x *Beat) GetCourteous() bool {
+	if x != nil {
+		return x.Courteous
 	}
 	return false
 }
@@ -5588,6 +5621,7 @@ type SessionStatus struct {
 	Recalls       uint64                 `protobuf:"varint,7,opt,name=recalls,proto3" json:"recalls,omitempty"`
 	RecallMillis  int64                  `protobuf:"zigzag64,8,opt,name=recall_millis,json=recallMillis,proto3" json:"recall_millis,omitempty"`
 	Flushing      bool                   `protobuf:"varint,9,opt,name=flushing,proto3" json:"flushing,omitempty"`
+	Away          bool                   `protobuf:"varint,10,opt,name=away,proto3" json:"away,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5681,6 +5715,13 @@ func (x *SessionStatus) GetRecallMillis() int64 {
 func (x *SessionStatus) GetFlushing() bool {
 	if x != nil {
 		return x.Flushing
+	}
+	return false
+}
+
+func (x *SessionStatus) GetAway() bool {
+	if x != nil {
+		return x.Away
 	}
 	return false
 }
@@ -8385,7 +8426,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x02 \x01(\x04R\tfreeBytes\x12\x16\n" +
 	"\x06inodes\x18\x03 \x01(\x04R\x06inodes\x12!\n" +
-	"\finodes_limit\x18\x04 \x01(\x04R\vinodesLimit\"\xaa\x01\n" +
+	"\finodes_limit\x18\x04 \x01(\x04R\vinodesLimit\"\xc8\x01\n" +
 	"\x05Mount\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\fR\x04host\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\x03R\x03pid\x12\x12\n" +
@@ -8393,7 +8434,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\fR\aversion\x12\x16\n" +
 	"\x06opened\x18\x05 \x01(\x10R\x06opened\x12\x18\n" +
 	"\asubtree\x18\x06 \x01(\fR\asubtree\x12\x1b\n" +
-	"\tread_only\x18\a \x01(\bR\breadOnly\"\xf8\x01\n" +
+	"\tread_only\x18\a \x01(\bR\breadOnly\x12\x1c\n" +
+	"\tcourteous\x18\b \x01(\bR\tcourteous\"\xf8\x01\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
@@ -8445,7 +8487,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x14.dfs.meta.v1.SessionR\asession\x12\x12\n" +
 	"\x04pins\x18\x02 \x03(\x04R\x04pins\x12+\n" +
 	"\x06leases\x18\x03 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\x12\x18\n" +
-	"\aflushed\x18\x04 \x01(\x04R\aflushed\"\x9f\x02\n" +
+	"\aflushed\x18\x04 \x01(\x04R\aflushed\"\xe9\x02\n" +
 	"\x04Beat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06unpins\x18\x02 \x03(\x04R\x06unpins\x12\x12\n" +
@@ -8455,7 +8497,11 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05locks\x18\x06 \x01(\v2\x16.dfs.meta.v1.LockClaimR\x05locks\x12\x18\n" +
 	"\aflushed\x18\a \x01(\x04R\aflushed\x12\x12\n" +
 	"\x04late\x18\b \x01(\bR\x04late\x12!\n" +
-	"\fchecks_locks\x18\t \x01(\bR\vchecksLocks\"\xe1\x03\n" +
+	"\fchecks_locks\x18\t \x01(\bR\vchecksLocks\x12\x18\n" +
+	"\aversion\x18\n" +
+	" \x01(\fR\aversion\x12\x10\n" +
+	"\x03pid\x18\v \x01(\x03R\x03pid\x12\x1c\n" +
+	"\tcourteous\x18\f \x01(\bR\tcourteous\"\xe1\x03\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -8677,7 +8723,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12\x18\n" +
 	"\astoring\x18\x06 \x01(\bR\astoring\x12\x1b\n" +
 	"\tvote_lost\x18\a \x01(\bR\bvoteLost\x12!\n" +
-	"\fstorage_only\x18\b \x01(\bR\vstorageOnly\"\xc4\x02\n" +
+	"\fstorage_only\x18\b \x01(\bR\vstorageOnly\"\xd8\x02\n" +
 	"\rSessionStatus\x12.\n" +
 	"\asession\x18\x01 \x01(\v2\x14.dfs.meta.v1.SessionR\asession\x12(\n" +
 	"\x05mount\x18\x02 \x01(\v2\x12.dfs.meta.v1.MountR\x05mount\x12\x12\n" +
@@ -8688,7 +8734,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x06leases\x18\x06 \x01(\x04R\x06leases\x12\x18\n" +
 	"\arecalls\x18\a \x01(\x04R\arecalls\x12#\n" +
 	"\rrecall_millis\x18\b \x01(\x12R\frecallMillis\x12\x1a\n" +
-	"\bflushing\x18\t \x01(\bR\bflushing\"\xbe\x01\n" +
+	"\bflushing\x18\t \x01(\bR\bflushing\x12\x12\n" +
+	"\x04away\x18\n" +
+	" \x01(\bR\x04away\"\xbe\x01\n" +
 	"\vBlobsStatus\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1d\n" +

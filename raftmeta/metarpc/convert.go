@@ -131,12 +131,12 @@ func fromLayout(l *metapb.LayoutReply) *fs.Layout {
 
 func toMount(m fs.Mount) *metapb.Mount {
 	return &metapb.Mount{Host: []byte(m.Host), Pid: int64(m.PID), Path: []byte(m.Path), Version: []byte(m.Version),
-		Opened: int64(m.Opened), Subtree: []byte(m.Subtree), ReadOnly: m.ReadOnly}
+		Opened: int64(m.Opened), Subtree: []byte(m.Subtree), ReadOnly: m.ReadOnly, Courteous: m.Courteous}
 }
 
 func fromMount(m *metapb.Mount) fs.Mount {
 	return fs.Mount{Host: string(m.GetHost()), PID: int(m.GetPid()), Path: string(m.GetPath()), Version: string(m.GetVersion()),
-		Opened: fs.Time(m.GetOpened()), Subtree: string(m.GetSubtree()), ReadOnly: m.GetReadOnly()}
+		Opened: fs.Time(m.GetOpened()), Subtree: string(m.GetSubtree()), ReadOnly: m.GetReadOnly(), Courteous: m.GetCourteous()}
 }
 
 func toSession(s fs.Session) *metapb.Session {
@@ -162,13 +162,15 @@ func fromInoRange(r *metapb.InoRange) fs.InoRange {
 func toBeat(b fs.Keepalive) *metapb.Beat {
 	return &metapb.Beat{Seq: b.Seq, Pins: each(b.Pins, toIno), Unpins: each(b.Unpins, toIno),
 		Acks: toAcks(b.Releases), Activity: toActivity(b.Activity), Locks: toLockClaim(b.Locks),
-		Flushed: b.Flushed, Late: b.Late, ChecksLocks: b.ChecksLocks}
+		Flushed: b.Flushed, Late: b.Late, ChecksLocks: b.ChecksLocks,
+		Version: []byte(b.Version), Pid: int64(b.PID), Courteous: b.Courteous}
 }
 
 func fromBeat(b *metapb.Beat) fs.Keepalive {
 	return fs.Keepalive{Seq: b.GetSeq(), Pins: each(b.GetPins(), fromIno), Unpins: each(b.GetUnpins(), fromIno),
 		Releases: fromAcks(b.GetAcks()), Activity: fromActivity(b.GetActivity()), Locks: fromLockClaim(b.GetLocks()),
-		Flushed: b.GetFlushed(), Late: b.GetLate(), ChecksLocks: b.GetChecksLocks()}
+		Flushed: b.GetFlushed(), Late: b.GetLate(), ChecksLocks: b.GetChecksLocks(),
+		Version: string(b.GetVersion()), PID: int(b.GetPid()), Courteous: b.GetCourteous()}
 }
 
 func toNotice(n fs.Event) *metapb.Notice {

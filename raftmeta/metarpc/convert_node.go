@@ -146,13 +146,13 @@ func fromRemoval(r *metapb.RemovalReply) *fs.Removal {
 func toSessionStatus(s fs.SessionStatus) *metapb.SessionStatus {
 	return &metapb.SessionStatus{Session: toSession(s.Session), Mount: toMount(s.Mount), Pins: uint64(s.Pins),
 		Leases: uint64(s.Leases), Recalls: uint64(s.Recalls), IdleMillis: s.IdleMillis, Activity: toActivity(s.Activity),
-		RecallMillis: s.RecallMillis, Flushing: s.Flushing}
+		RecallMillis: s.RecallMillis, Flushing: s.Flushing, Away: s.Away}
 }
 
 func fromSessionStatus(s *metapb.SessionStatus) fs.SessionStatus {
 	return fs.SessionStatus{Session: fromSession(s.GetSession()), Mount: fromMount(s.GetMount()), Pins: int(s.GetPins()),
 		Leases: int(s.GetLeases()), Recalls: int(s.GetRecalls()), IdleMillis: s.GetIdleMillis(),
-		Activity: fromActivity(s.GetActivity()), RecallMillis: s.GetRecallMillis(), Flushing: s.GetFlushing()}
+		Activity: fromActivity(s.GetActivity()), RecallMillis: s.GetRecallMillis(), Flushing: s.GetFlushing(), Away: s.GetAway()}
 }
 
 func toTxStatus(t fs.TxStatus) *metapb.TxStatus {

@@ -114,6 +114,9 @@ func checkPins(pins []uint64) error {
 }
 
 func checkBeat(b *metapb.Beat) error {
+	if err := checkMount(&metapb.Mount{Version: b.GetVersion(), Pid: b.GetPid()}); err != nil {
+		return err
+	}
 	if err := checkPins(b.GetPins()); err != nil {
 		return err
 	}

@@ -129,6 +129,7 @@ func (c keeper) sendKeepalive(st *stream) error {
 	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)
 	if k.Pins = c.Pins.TakeUnreported(); k.Seq == 1 {
 		k.Pins, k.Locks, k.ChecksLocks = c.Pins.Unlisted(), c.cfg.Locks.Reclaim(st.session), c.hooks.CheckLocks != nil
+		k.Version, k.PID, k.Courteous = c.cfg.Mount.Version, c.cfg.Mount.PID, c.cfg.Mount.Courteous
 	}
 	return st.Send(k)
 }
