@@ -1,0 +1,88 @@
+package supervisor
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// The functions in this file send no request to a mount, because it may hang.
+
+// ErrNotMounted means that a directory is not the mount point of a dfs filesystem.
+var ErrNotMounted = errors.New("no dfs filesystem is mounted there")
+
+// Mount is a mounted dfs filesystem.
+type Mount struct {
+	Dir    string
+	Device uint64 // st_dev
+	Owner  uint32 // the user who has mounted it
+}
+
+// Mounts returns the dfs filesystems in this mount namespace. It leaves out further bind mounts of
+// a filesystem.
+func Mounts() ([]Mount, error) {
+	mountinfo, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return nil, fmt.Errorf("list the mounts: %w", err)
+	}
+	return parseMounts(string(mountinfo)), nil
+}
+
+// parseMounts reads the format of proc_pid_mountinfo(5).
+func parseMounts(mountinfo string) (list []Mount) {
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+	for line := range strings.Lines(mountinfo) {
+		head, tail, _ := strings.Cut(line, " - ")
+		fields := strings.Split(head, " ")
+		ids := strings.LastIndex(tail, "user_id=")
+		if len(fields) < 5 || ids < 0 || !strings.HasPrefix(tail, "fuse.dfs ") && !strings.HasPrefix(tail, "fuseblk.dfs ") {
+			continue
+		}
+		var major, minor, owner uint32
+		if _, err := fmt.Sscanf(fields[2]+" "+tail[ids:], "%d:%d user_id=%d", &major, &minor, &owner); err != nil {
+			continue
+		}
+		m := Mount{Dir: unescape(fields[4]), Device: unix.Mkdev(major, minor), Owner: owner}
+		if !slices.ContainsFunc(list, func(other Mount) bool { return other.Device == m.Device }) {
+			list = append(list, m)
+		}
+	}
+	return list
+}
+
+// MountAt returns the dfs filesystem that is mounted on dir, or ErrNotMounted.
+func MountAt(dir string) (Mount, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return Mount{}, err
+	}
+	device, isRoot, err := deviceOf(unix.AT_FDCWD, dir)
+	if err != nil {
+		return Mount{}, err
+	}
+	all, err := Mounts()
+	if err != nil {
+		return Mount{}, err
+	}
+	i := slices.IndexFunc(all, func(m Mount) bool { return m.Device == device })
+	if i < 0 || !isRoot {
+		return Mount{}, ErrNotMounted
+	}
+	all[i].Dir = dir
+	return all[i], nil
+}
+
+// deviceOf returns the st_dev of a file, and whether the file is the root of a mount. It asks for
+// no attributes, so the kernel also answers for a dead mount, and for that of another user.
+func deviceOf(dirFD int, path string) (device uint64, isRoot bool, err error) {
+	var st unix.Statx_t
+	if err := unix.Statx(dirFD, path, unix.AT_STATX_DONT_SYNC|unix.AT_EMPTY_PATH, 0, &st); err != nil {
+		return 0, false, err
+	}
+	return unix.Mkdev(st.Dev_major, st.Dev_minor), st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0, nil
+}

@@ -1,0 +1,138 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Worker is a worker's connection to its supervisor.
+type Worker struct {
+	Settings Settings
+	// Inherited are the descriptors that the predecessor gave to Serving. They are close-on-exec,
+	// and the caller owns them. The first worker has none.
+	Inherited []*os.File
+	Previous  Settings // those of the predecessor
+	Upgrade   bool     // the predecessor still serves, until Prepared returns
+	Crashes   int      // of earlier workers
+	LastCrash time.Time
+
+	conn  conn
+	start event
+	leave chan time.Duration
+}
+
+// Attach connects a process that was started with WorkerFlag to its supervisor. It calls stop when
+// the mount is to be unmounted. The connection lasts until the process exits.
+func Attach(stop func()) (*Worker, error) {
+	c, err := newConn(socketFD)
+	if err != nil {
+		return nil, fmt.Errorf("%s is only for processes that dfsmount starts: %w", WorkerFlag, err)
+	}
+	descriptors{programFD}.close()
+	setName(os.Args[0])
+	hello, err := c.expect(kindHello)
+	if err = errors.Join(err, pinNamespace()); err != nil {
+		return nil, err
+	}
+	w := &Worker{Settings: hello.Settings, Previous: hello.Previous, Upgrade: hello.Upgrade, Crashes: hello.Crashes,
+		LastCrash: hello.LastCrash, conn: c, start: make(event), leave: make(chan time.Duration, 1)}
+	for _, fd := range hello.fds {
+		w.Inherited = append(w.Inherited, os.NewFile(uintptr(fd), "inherited"))
+	}
+	go w.read(stop)
+	return w, nil
+}
+
+// setName sets the name that ps(1) shows. The kernel has taken the number of programFD for it.
+func setName(name string) {
+	threads, _ := filepath.Glob("/proc/self/task/*/comm") // the pattern is valid
+	for _, comm := range threads {
+		_ = os.WriteFile(comm, []byte(name), 0) // the mount also works under the wrong name
+	}
+}
+
+func (w *Worker) read(stop func()) {
+	for {
+		m, err := w.conn.receive()
+		if err != nil {
+			return // the supervisor has died, so the kernel kills this process
+		}
+		m.fds.close()
+		switch m.Kind {
+		case kindStart:
+			w.start.set()
+		case kindStop:
+			stop()
+		case kindLeave:
+			select {
+			case w.leave <- m.Timeout:
+			default: // the answer to the waiting request serves for both
+			}
+		}
+	}
+}
+
+// Prepared reports that a successor is ready, and waits until its predecessor has left or died.
+func (w *Worker) Prepared(ctx context.Context) error {
+	if err := w.conn.send(message{Kind: kindPrepared}); err != nil {
+		return err
+	}
+	select {
+	case <-w.start:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Serving reports that the mount on dir answers. The supervisor keeps copies of files for the next
+// worker.
+func (w *Worker) Serving(version, dir string, files []*os.File) error {
+	device, _, err := deviceOf(unix.AT_FDCWD, dir)
+	if err != nil && w.Inherited == nil { // only the first worker's device counts
+		return fmt.Errorf("find the device number of %s: %w", dir, err)
+	}
+	m := message{Kind: kindServing, Version: version, Device: device}
+	defer func() { m.fds.close() }()
+	for _, f := range files {
+		fd, err := duplicate(f)
+		if err != nil {
+			return fmt.Errorf("give %s to the supervisor: %w", f.Name(), err)
+		}
+		m.fds = append(m.fds, fd)
+	}
+	return w.conn.send(m)
+}
+
+// duplicate copies a descriptor. It avoids File.Fd, which may make the file blocking.
+func duplicate(f *os.File) (fd int, err error) {
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return -1, err
+	}
+	controlErr := raw.Control(func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) })
+	return fd, errors.Join(controlErr, err)
+}
+
+// Leave delivers requests to stop serving within a time. The worker answers each with Left or Refuse.
+func (w *Worker) Leave() <-chan time.Duration { return w.leave }
+
+// The following messages fail only if the supervisor has died, which kills this process.
+
+// Refuse reports that the worker goes on serving.
+func (w *Worker) Refuse(why error) { _ = w.conn.send(withError(message{Kind: kindRefused}, why)) }
+
+// Left reports that the worker has freed everything that its successor needs. It must exit then.
+func (w *Worker) Left() { _ = w.conn.send(message{Kind: kindLeft}) }
+
+// Ending reports that the mount ends. From then on the supervisor starts no other worker.
+func (w *Worker) Ending() { _ = w.conn.send(message{Kind: kindEnding}) }
+
+// Exit reports the result of the worker, which must exit then. The supervisor shows the error.
+func (w *Worker) Exit(err error) { _ = w.conn.send(withError(message{Kind: kindResult}, err)) }
