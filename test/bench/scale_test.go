@@ -167,7 +167,7 @@ func (s *scale) measureSize() {
 // memory returns a field of the status of a process, in MiB. Files that are mapped into memory are in
 // RssFile, and the kernel can take that memory back at any time.
 func (s *scale) memory(p *harness.Process, field string) float64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.WorkerPID()))
 	if err != nil {
 		s.b.Fatal(err)
 	}

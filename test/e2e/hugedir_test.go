@@ -42,7 +42,7 @@ func TestHugeDirectory_IsListedWholeWhileItShrinks(t *testing.T) {
 		(cd huge; seq -f '%07.0f' 0 37 `+strconv.Itoa(n-1)+` | xargs rm); wait
 		grep -v '^\.' rest | sort > listed; test -z "$(uniq -d listed)"
 		ls huge > stay; test -z "$(comm -13 listed stay)"; test $(wc -l < stay) = `+strconv.Itoa(n-(n+36)/37))
-	peak := peakMemory(t, m.PID())
+	peak := peakMemory(t, m.WorkerPID())
 	t.Logf("dfsmount used up to %d MiB of memory", peak>>20)
 	if peak > mountHeapMax {
 		t.Errorf("more than %d MiB", mountHeapMax>>20)

@@ -14,10 +14,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mount is a dfsmount process.
+// Mount is a dfsmount process: a supervisor with its worker, unless it is of a release or has the
+// option --supervise=false. Kill and Crash end both, and SIGSTOP and SIGCONT go to the worker.
 type Mount struct {
 	*Process
-	Dir     string
+	Dir string
+	// RescueDir is the mount's --rescue-dir, unless the test gives another one.
+	RescueDir string
+
 	cluster *Cluster
 	host    string // network namespace in which it runs; empty: that of the clients
 	program string // another program than dfsmount
@@ -55,6 +59,7 @@ func (c *Cluster) start(m *Mount, env, flags []string) *Mount {
 	NeedFUSE(c.t)
 	c.mounts++
 	m.Dir, m.cluster = c.MountPoint(fmt.Sprintf("mnt%d", c.mounts)), c
+	m.RescueDir = m.Dir + "-rescue"
 	m.Start(env, flags...)
 	return m
 }
@@ -78,6 +83,7 @@ func (m *Mount) Start(env []string, flags ...string) {
 	program := m.program
 	if program == "" {
 		program = Program(m.cluster.t, "dfsmount")
+		env = append([]string{"DFS_RESCUE_DIR=" + m.RescueDir}, env...) // flags and -o override it
 	}
 	argv := append([]string{program, "--foreground", m.cluster.Addrs(), m.Dir}, flags...)
 	if m.cluster.net != nil {
@@ -85,6 +91,12 @@ func (m *Mount) Start(env []string, flags ...string) {
 	}
 	name := filepath.Base(m.Dir)
 	m.Process = start(m.cluster.t, name, filepath.Join(m.cluster.Dir, name+".log"), env, argv...)
+	m.supervises = true
+	m.awaitAnswer()
+}
+
+func (m *Mount) awaitAnswer() {
+	m.cluster.t.Helper()
 	Eventually(m.cluster.t, 30*time.Second, func() error {
 		if !m.Alive() {
 			m.cluster.t.Fatalf("dfsmount has exited:\n%s", m.Tail(10))
@@ -121,9 +133,11 @@ func (m *Mount) Unmount() {
 // fail from then on. Start mounts again.
 func (m *Mount) Crash() {
 	m.cluster.t.Helper()
+	workers := workersOf(m.PID())
 	m.Signal(syscall.SIGKILL)
 	detach(m.cluster.t, m.Dir) // before Wait: a thread may wait in the kernel for one of its own replies
 	m.Wait(30 * time.Second)
+	Eventually(m.cluster.t, 30*time.Second, func() error { return allEnded(workers) })
 }
 
 // detach removes all mounts on dir, even if their process is dead or hangs.
@@ -154,7 +168,7 @@ func isMounted(dir string) bool {
 }
 
 // KillDetached sends a signal to a dfsmount that runs in the background, and waits until the
-// process has ended. pidFile is its --pid-file.
+// process and its worker have ended. pidFile is its --pid-file.
 func KillDetached(t testing.TB, pidFile string, s syscall.Signal) {
 	t.Helper()
 	data, err := os.ReadFile(pidFile)
@@ -165,17 +179,11 @@ func KillDetached(t testing.TB, pidFile string, s syscall.Signal) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	all := append(workersOf(pid), pid)
 	if err := syscall.Kill(pid, s); err != nil {
 		t.Fatalf("send a signal to dfsmount (process %d): %v", pid, err)
 	}
-	Eventually(t, 30*time.Second, func() error {
-		// The process may remain as a zombie until its parent waits for it.
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil || strings.Contains(string(stat), ") Z ") {
-			return nil
-		}
-		return fmt.Errorf("dfsmount (process %d) is still running", pid)
-	})
+	Eventually(t, 30*time.Second, func() error { return allEnded(all) })
 }
 
 // withoutMounts returns a command line that runs argv in a mount namespace without dfs mounts. It is

@@ -25,6 +25,8 @@ type Process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the process has ended
 	err  error         // result of Wait; valid when done is closed
+
+	supervises bool // it may have workers
 }
 
 // spawner runs functions on one OS thread that lives as long as this process. Child processes are
@@ -77,10 +79,10 @@ func cleanEnv() []string {
 // PID returns the process id.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// CPU returns the processor time that the process has used so far.
+// CPU returns the processor time that the process, or its worker, has used so far.
 func (p *Process) CPU() time.Duration {
 	p.t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID()))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.WorkerPID()))
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -113,20 +115,28 @@ func (p *Process) Kill() {
 	if !p.Alive() {
 		return
 	}
+	workers := p.workers()
 	_ = p.cmd.Process.Kill() // fails if the process has just ended
 	<-p.done
+	for allEnded(workers) != nil { // the kernel kills them with their supervisor
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // Signal sends a signal to the process. After SIGSTOP it waits until the process has stopped: on a
-// busy machine, some threads would go on for a while.
+// busy machine, some threads would go on for a while. SIGSTOP and SIGCONT go to its worker, if it has one.
 func (p *Process) Signal(s syscall.Signal) {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil {
+	pid, send := p.PID(), func() error { return p.cmd.Process.Signal(s) }
+	if workers := p.workers(); len(workers) > 0 && (s == syscall.SIGSTOP || s == syscall.SIGCONT) {
+		pid, send = workers[len(workers)-1], func() error { return syscall.Kill(pid, s) }
+	}
+	if err := send(); err != nil {
 		p.t.Fatalf("%s: %v: %v", p.name, s, err)
 	}
 	if s == syscall.SIGSTOP {
 		Eventually(p.t, 20*time.Second, func() error {
-			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 			if err == nil && !bytes.Contains(status, []byte("\nState:\tT")) {
 				err = fmt.Errorf("%s has not stopped", p.name)
 			}
