@@ -164,6 +164,7 @@ var scenarios = map[string]func(r rules) *world{
 		w.turns = 1
 		return w
 	},
+	"a mount is away": func(r rules) *world { return courteous(r, 0, []string{"read", "read"}, []string{"write"}) },
 	"leases go back unasked": func(r rules) *world {
 		w := newWorld(r, 0, 0, []string{"read", "read", "read"}, []string{"write"})
 		w.spare = 1
@@ -195,6 +196,15 @@ var longer = map[string]func(r rules) *world{
 	"a direct write during a hand-over, and the leader dies": func(r rules) *world {
 		return newWorld(r, 1, 0, []string{"write", "direct"}, []string{"read"})
 	},
+	"a mount is away, and the leader dies": func(r rules) *world {
+		return courteous(r, 1, []string{"read"}, []string{"write"})
+	},
+	"a mount is away, each reads and writes": func(r rules) *world {
+		return courteous(r, 0, []string{"read", "write", "read"}, []string{"direct", "read"})
+	},
+	"a mount is away, the leader dies, and it reads again": func(r rules) *world {
+		return courteous(r, 1, []string{"read", "read"}, []string{"write"})
+	},
 	"the leader dies and a session ends": func(r rules) *world {
 		return newWorld(r, 1, 1, []string{"read", "write"}, []string{"write"})
 	},
@@ -220,6 +230,8 @@ func TestEveryOrderOfEvents_IsCoherent(t *testing.T) {
 
 // Proves that the model can fail: without any one of these rules, the explorer finds a violation.
 func TestMissingRule_IsFound(t *testing.T) {
+	all := maps.Clone(scenarios)
+	maps.Copy(all, longer)
 	for name, test := range map[string]struct {
 		scenario string
 		rules    rules
@@ -234,13 +246,16 @@ func TestMissingRule_IsFound(t *testing.T) {
 		"a page is taken that no lease covers":            {"a mapping and a writer", rules{fillAnyway: true}},
 		"a new file comes without its lease": {"a file is created in a journal, and the leader dies",
 			rules{grantLate: true}},
+		"a lease that was taken is used again":    {"a mount is away", rules{keepLapsed: true}},
+		"a lease that was taken arrives late":     {"a mount is away", rules{acceptLapsed: true}},
+		"a lease that was taken is reclaimed":     {"a mount is away, and the leader dies", rules{reclaimLapsed: true}},
 		"a direct change leaves a shared lease":   {"a direct write during a hand-over", rules{keepShared: true}},
 		"a direct change overtakes a release":     {"a direct write during a hand-over", rules{overtake: true}},
 		"a late read sees a direct change":        {"a direct write during a hand-over", rules{readLate: true}},
 		"dropping does not wait for locked pages": {"a mapping and a writer", rules{dropOnce: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			states, bad := explore(t, 5_000_000, func() *world { return scenarios[test.scenario](test.rules) })
+			states, bad := explore(t, 5_000_000, func() *world { return all[test.scenario](test.rules) })
 			if bad == nil {
 				t.Fatalf("nothing was found in %d states", states)
 			}

@@ -49,6 +49,7 @@ type lease struct {
 	revoked     bool               // … because the leader has revoked the lease
 	deferred    bool               // … but calls may still use all of it; see Defer
 	flushed     bool               // all changes under the lease are flushed
+	void        bool               // the leader may have taken the lease; see Lapse
 	keep        Mode
 	revocations int // how often it was revoked, repetitions not counted
 }
@@ -64,7 +65,7 @@ type revocation struct {
 	until time.Duration
 }
 
-// Mark identifies the attachment to a leader under which a call was sent.
+// Mark identifies the attachment to a leader under which a call was sent. A Lapse changes it, too.
 type Mark uint64
 
 // NewHolder returns a Holder without leases.
@@ -75,6 +76,26 @@ func NewHolder() *Holder {
 // Renew says that the leader has acknowledged the keepalive that was sent at the time sent. timeout
 // is the session's.
 func (h *Holder) Renew(sent, timeout time.Duration) { h.validUntil = max(h.validUntil, sent+timeout) }
+
+// Lapse must be called in a courteous session before each Renew and Reclaim, and again between
+// Reclaim and the first keepalive. If the lease time is over, the leader may have taken shared leases
+// without a revocation, on the inodes for which mayBeTaken is true. These leases become void: they are
+// neither used nor reclaimed, and grants that are on their way are ignored. Lapse returns the leases
+// that have become void, and the caller releases them as after Unwanted.
+func (h *Holder) Lapse(now time.Duration, mayBeTaken func(fs.Ino) bool) (void []fs.Ino) {
+	if now < h.validUntil {
+		return nil
+	}
+	h.attachment++
+	for ino, l := range h.leases {
+		if l.mode == Shared && !l.void && mayBeTaken(ino) {
+			l.void = true
+			h.Unwanted(ino, None)
+			void = append(void, ino)
+		}
+	}
+	return void
+}
 
 // Until returns the time before which leases may be used.
 func (h *Holder) Until() time.Duration {
@@ -151,7 +172,7 @@ type Use struct {
 // The call may finish its work even if the lease is revoked in the meantime.
 func (h *Holder) Begin(ino fs.Ino, m Mode, now time.Duration) (Use, bool) {
 	l := h.leases[ino]
-	if l == nil || l.mode < m || now >= h.Until() || l.isLeaving() && m > l.keep && (l.flushed || m == Exclusive) {
+	if l == nil || l.void || l.mode < m || now >= h.Until() || l.isLeaving() && m > l.keep && (l.flushed || m == Exclusive) {
 		return Use{}, false
 	}
 	l.calls[m]++
@@ -162,7 +183,7 @@ func (h *Holder) Begin(ino fs.Ino, m Mode, now time.Duration) (Use, bool) {
 // the leader. Until a lease is closed, the mount must serve calls itself: the leader may not know
 // all changes.
 func (h *Holder) Readable(ino fs.Ino, now time.Duration) time.Duration {
-	if l := h.leases[ino]; l == nil || l.flushed && l.keep == None {
+	if l := h.leases[ino]; l == nil || l.void || l.flushed && l.keep == None {
 		return 0
 	}
 	return max(h.Until()-now, 0)
@@ -310,9 +331,10 @@ func (h *Holder) Unwanted(ino fs.Ino, keep Mode) {
 	}
 }
 
-// Held returns the lease on an inode, even if it may not be used at present.
+// Held returns the lease on an inode, even if it may not be used at present. A void one does not
+// count.
 func (h *Holder) Held(ino fs.Ino) Grant {
-	if l := h.leases[ino]; l != nil {
+	if l := h.leases[ino]; l != nil && !l.void {
 		return Grant{Ino: ino, Mode: l.mode, Seq: l.seq}
 	}
 	return Grant{Ino: ino}
@@ -328,8 +350,9 @@ func (h *Holder) Reclaim() []Grant {
 	clear(h.lastRevoked) // each leader numbers its grants from 1
 	list := make([]Grant, 0, len(h.leases))
 	for ino, l := range h.leases {
-		l.seq, l.revoked = 0, false
-		list = append(list, Grant{Ino: ino, Mode: l.mode})
+		if l.seq, l.revoked = 0, false; !l.void {
+			list = append(list, Grant{Ino: ino, Mode: l.mode})
+		}
 	}
 	return list
 }

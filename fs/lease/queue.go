@@ -158,11 +158,15 @@ func (t *Table) revokeFor(i *inode, r *Request) {
 		keep = Shared
 	}
 	for k := range i.holders {
-		h := &i.holders[k]
-		if h.session == r.Session && (r.Kind != Change || h.mode != Shared) || h.mode <= keep || h.revoked && h.keep <= keep {
-			continue
+		if h := &i.holders[k]; h.session != r.Session || r.Kind == Change && h.mode == Shared {
+			t.revoke(h, r.Ino, keep)
 		}
+	}
+}
+
+func (t *Table) revoke(h *holding, ino fs.Ino, keep Mode) {
+	if h.mode > keep && (!h.revoked || h.keep > keep) {
 		h.revoked, h.keep = true, keep
-		t.recalls = append(t.recalls, Recall{Session: h.session, Ino: r.Ino, Seq: h.seq, To: keep})
+		t.recalls = append(t.recalls, Recall{Session: h.session, Ino: ino, Seq: h.seq, To: keep})
 	}
 }

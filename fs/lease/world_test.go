@@ -35,6 +35,7 @@ type world struct {
 	spare   int    // how many leases may still be released without a revocation
 	turns   int    // how many releases may still be deferred
 	secret  bool   // the first mount has created the file, or will, and the others cannot reach it yet
+	takes   bool   // the sessions are courteous: when their time is over, the leader takes shared leases
 	broken  string // the first violation; empty if there is none
 }
 
@@ -52,6 +53,9 @@ type rules struct {
 	keepShared    bool // a mount keeps a shared lease during a direct change
 	overtake      bool // a direct change may overtake the release that keeps a shared lease
 	readLate      bool // a read counts although another session has changed the file since it was decided
+	keepLapsed    bool // a courteous mount uses a shared lease again when a keepalive is acknowledged
+	reclaimLapsed bool // a courteous mount reclaims a shared lease after its time was over
+	acceptLapsed  bool // a courteous mount accepts grants that were on their way while its time was over
 	grantLate     bool // a transaction that creates the file is proposed even if its mount gets no lease
 }
 
@@ -206,7 +210,9 @@ func (w *world) mountChoices(m *mount, add func(func(), string, ...any)) {
 	if w.lapse > 0 && m.now == 0 {
 		add(func() { m.now = 10; w.lapse-- }, "%d's time is over", m.id)
 	}
-	if m.now > 0 && !w.ended[m.id] {
+	if m.now > 0 && w.takes {
+		w.absenceChoices(m, add)
+	} else if m.now > 0 && !w.ended[m.id] {
 		add(func() { w.expire(m) }, "leader ends %d", m.id)
 		add(func() { m.now = 0 }, "%d is answered after all", m.id)
 	}
@@ -497,6 +503,9 @@ func (w *world) attach(m *mount) {
 		return
 	}
 	w.up[m.id] = nil
+	if w.takes && !w.rules.reclaimLapsed {
+		w.voidLapsed(m)
+	}
 	for _, g := range m.holder.Reclaim() { // the leader processes the list in steps
 		w.up[m.id] = append(w.up[m.id], message{hello: g})
 	}

@@ -64,6 +64,20 @@ func (rl *releaser) Release(inos []fs.Ino, lazy bool) {
 	}
 }
 
+// ReleaseLapsed must be called in a courteous session before its leases are renewed or reclaimed; see
+// lease.Holder.Lapse. It begins to release the leases that the leader may have taken, and reports
+// whether there are any. The leader takes no leases on files: the kernel may have pages of these.
+func (rl *releaser) ReleaseLapsed() bool {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	void := rl.holder.Lapse(rl.cfg.Boottime(), func(ino fs.Ino) bool {
+		a, known := rl.records.Attr(ino)
+		return !known || a.IsDir()
+	})
+	rl.beginRelease(void)
+	return len(void) > 0
+}
+
 // ReleaseIfCommitted begins to release a lease, unless the journal has operations on the inode.
 func (rl *releaser) ReleaseIfCommitted(ino fs.Ino) {
 	rl.mu.Lock()

@@ -63,14 +63,23 @@ func (c keeper) attach(ctx context.Context, s *session.Session) (fs.Stream, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(s.Timeout()/2, attachMax))
 	defer cancel()
+	c.releaseLapsed()
 	held := fs.Held{Pins: c.Pins.List(), Leases: c.cache.Reclaim(), Flushed: c.hooks.Flushed()}
 	st, err := c.meta.Attach(ctx, s.Session, held)
 	if err != nil {
 		return nil, fmt.Errorf("attach session %d: %w", s.ID, err)
 	}
+	if c.releaseLapsed() { // a new leader must not be told of leases that the last one has taken
+		_ = st.Close() // the stream is abandoned, so an error does not matter
+		return nil, fmt.Errorf("attach session %d: its leases have expired meanwhile: %w", s.ID, fs.ErrTimeout)
+	}
 	c.Pins.Reattached()
 	return st, nil
 }
+
+// releaseLapsed releases the leases that the leader may have taken from a courteous session while that
+// was silent, and reports whether there are any.
+func (c keeper) releaseLapsed() bool { return c.cfg.Mount.Courteous && c.cache.ReleaseLapsed() }
 
 // receive passes on the leader's events until the stream breaks.
 func (st *stream) receive(ctx context.Context) error {
@@ -143,6 +152,7 @@ func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
 	if event.Ack != 0 {
 		c.Pins.Acknowledged(event.Ack)
 		c.cfg.Locks.Acknowledged(event.Ack)
+		c.releaseLapsed()
 		c.cache.Renew(event.Ack, s.Timeout())
 		c.noteContact()
 	}
