@@ -13,15 +13,23 @@ import (
 // sends events to all streams, until the term ends.
 func (t *sessionTable) run() {
 	t.l.loops.Go(t.sendEvents)
+	t.l.loops.Go(t.serveNeeds)
 	retry.Every(t.l.ctx, t.period, func() {
 		if err := t.sync(true); err != nil {
 			t.l.logger.Warn("cannot read the sessions", "err", err)
 			return
 		}
-		for _, e := range t.markSilent() {
-			t.l.loops.Go(func() { t.expire(e) })
+		t.endSilent()
+		for _, id := range t.awayIDs() {
+			t.l.reservations.Keepalive(id, true, time.Now()) // the mount may have unflushed changes under them
 		}
 	})
+}
+
+func (t *sessionTable) endSilent() {
+	for _, e := range t.markSilent() {
+		t.l.loops.Go(func() { t.expire(e) })
+	}
 }
 
 // expiryPeriod is how often the leader looks for silent sessions: a tenth of the shortest session
@@ -59,32 +67,58 @@ func revokeTimeout(s *fs.Session) time.Duration {
 }
 
 // markSilent returns the sessions that have sent no keepalive, or have not released a revoked
-// lease, for too long. From now on they get no replies. The time in which this leader itself did
-// not run does not count, because it heard nobody then.
+// lease, for too long. Courteous ones are among them only if somebody needs what they hold. From now on
+// they get no replies. The time in which this leader itself did not run does not count, because it
+// heard nobody then.
 func (t *sessionTable) markSilent() []*session {
+	list, late := t.markTimedOut()
+	if len(late) > 0 {
+		list = append(list, t.markNeeded(late)...)
+	}
+	return list
+}
+
+// markTimedOut marks the sessions that end whether or not somebody waits for them. late has the
+// courteous sessions that are silent, or have not released a revoked lease in time.
+func (t *sessionTable) markTimedOut() (list []*session, late map[fs.SessionID]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	overdue := t.leases.Overdue()
-	var list []*session
+	late = map[fs.SessionID]bool{}
 	t.clock.Tick()
 	now := t.clock.Now()
 	for _, e := range t.sessions {
-		if !e.expiring && (now-e.heard > t.expiry(e) || slices.Contains(overdue, e.ID)) {
-			e.expiring = true
-			if e.stream != nil {
-				e.stream.end(fmt.Errorf("session %d is being expired: %w", e.ID, fs.ErrUnavailable))
+		silence, isOverdue := now-e.heard, slices.Contains(overdue, e.ID)
+		switch {
+		case e.expiring:
+		case e.mount.Courteous && silence <= max(fs.AwayMax, t.expiry(e)):
+			if t.noteSilence(e, silence); e.presence != present || isOverdue {
+				late[e.ID] = true
 			}
-			list = append(list, e)
+		case silence > t.expiry(e):
+			list = append(list, e.markExpiring(fmt.Sprintf("it has been silent for %v", silence.Round(time.Millisecond))))
+		case isOverdue:
+			list = append(list, e.markExpiring("it has not released a revoked lease"))
 		}
 	}
-	return list
+	return list, late
+}
+
+// markExpiring stops all replies to a session, and returns it. The caller must then run expire.
+// sessionTable.mu is held.
+func (e *session) markExpiring(reason string) *session {
+	e.expiring, e.reason = true, reason
+	if e.stream != nil {
+		e.stream.end(fmt.Errorf("session %d is being expired: %w", e.ID, fs.ErrUnavailable))
+	}
+	return e
 }
 
 // expire proposes the end of a session until it is applied. There is no way back: once an
 // EndSession has been proposed, it may be committed at any time, so the leader must not reply to the
 // session again.
 func (t *sessionTable) expire(e *session) {
-	t.l.logger.Warn("session expired", "session", e.ID, "host", e.mount.Host, "path", e.mount.Path)
+	t.l.logger.Warn("session expired", "session", e.ID, "host", e.mount.Host, "path", e.mount.Path, "reason", e.reason)
 	for t.l.ctx.Err() == nil {
 		err := t.end(t.l.ctx, e.Session, true)
 		if err == nil {

@@ -32,7 +32,7 @@ func (t *sessionTable) checkLocks(s *session, c *fs.LockCall, checked []*session
 		return nil
 	}
 	holder := t.sessions[t.locks.Blocker(s.ID, &c.Lock)]
-	if holder == nil || holder == s || !holder.checksLocks || slices.Contains(checked, holder) {
+	if holder == nil || holder == s || !holder.checksLocks && holder.presence != away || slices.Contains(checked, holder) {
 		return nil
 	}
 	// The term is a part of the number, so that a reply for an earlier leader counts for nothing.

@@ -45,13 +45,21 @@ const returnMax = time.Second
 func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.LockAnswer, err error) {
 	returnEnd, checksEnd := time.After(returnMax), time.Now().Add(checkMax)
 	var checked []*session
+	wait := &lockWait{lockNeed: lockNeed{s.ID, c.Lock.Ino}}
+	defer t.endLockWait(wait)
 	for {
 		var returned <-chan struct{}
 		var check *lockCheck
 		err = t.withSession(ctx, s, func(e *session) (err error) {
-			if check = t.checkLocks(e, c, checked); check == nil {
-				returned = t.recallDelegation(e.ID, c.Lock.Ino)
-				a, err = t.lock(e, c)
+			if check = t.checkLocks(e, c, checked); check != nil {
+				t.beginLockWait(wait, []fs.SessionID{check.holder.ID})
+				return nil
+			}
+			returned = t.recallDelegation(e.ID, c.Lock.Ino)
+			a, err = t.lock(e, c)
+			asks := c.Action == fs.LockTry || c.Action == fs.LockTest || c.Action == fs.LockWait
+			if asks && (a.State == fs.LockLater || a.State == fs.LockQueued) {
+				t.beginLockWait(wait, t.locks.Obstacles(e.ID, &c.Lock))
 			}
 			return err
 		})
@@ -72,6 +80,30 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 		case <-ctx.Done():
 			return a, nil
 		}
+	}
+}
+
+// lockWait is a call that waits for another session to check its locks, or to return a delegation.
+type lockWait struct {
+	lockNeed
+	holder fs.SessionID // 0: the call has not waited yet
+}
+
+// beginLockWait is called when a call cannot be decided because of other sessions. Those that are away
+// end now. If the call waits, it does so for the first one, which ends if it goes away meanwhile. mu is
+// held.
+func (t *sessionTable) beginLockWait(w *lockWait, holders []fs.SessionID) {
+	if len(holders) > 0 {
+		t.endIfAway(holders, w.by, w.String())
+		w.holder, t.lockWaits[w] = holders[0], struct{}{}
+	}
+}
+
+func (t *sessionTable) endLockWait(w *lockWait) {
+	if w.holder != 0 {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.lockWaits, w)
 	}
 }
 
@@ -129,7 +161,7 @@ func (t *sessionTable) reclaim(e *session, c fs.LockReclaim) error {
 	if !t.locks.Reclaim(e.ID, fs.TimeOf(time.Now()), c) {
 		t.l.logger.Error("a session claims locks that another one holds; it is ended", "session", e.ID,
 			"host", e.mount.Host, "path", e.mount.Path)
-		e.expiring = true
+		e.expiring, e.reason = true, "it claims locks that another session holds"
 		t.l.loops.Go(func() { t.expire(e) })
 		return fmt.Errorf("session %d claims locks that another one holds: %w", e.ID, fs.ErrUnavailable)
 	}
@@ -152,14 +184,15 @@ func (l *Leader) Locks(ctx context.Context, ino fs.Ino, limit int) (*fs.LockList
 }
 
 // awaitDelegations has the sessions return their delegations of ino, or all if ino is 0, and waits
-// for that.
+// for that. It leaves out sessions that are away.
 func (t *sessionTable) awaitDelegations(ctx context.Context, ino fs.Ino) {
 	ctx, cancel := context.WithTimeout(ctx, returnMax)
 	defer cancel()
 	var returned []<-chan struct{}
 	t.mu.Lock()
 	for _, delegated := range t.locks.Delegated() {
-		if ino == 0 || ino == delegated {
+		holder := t.sessions[t.locks.Delegation(delegated).Session]
+		if (ino == 0 || ino == delegated) && (holder == nil || holder.presence != away) {
 			returned = append(returned, t.recallDelegation(0, delegated))
 		}
 	}

@@ -120,6 +120,13 @@ func (t *sessionTable) arePinsKnown() bool {
 	return true
 }
 
+// mayPin reports whether the session has pinned an inode, or may still tell that it has.
+// sessionTable.mu is held.
+func (e *session) mayPin(ino fs.Ino) bool {
+	_, pinned := e.pins[ino]
+	return pinned || !e.pinsKnown
+}
+
 // pin registers a pin. mu is held. If the inode's locks are delegated to another session, the
 // leader recalls that.
 func (t *sessionTable) pin(e *session, ino fs.Ino) {

@@ -20,12 +20,18 @@ type reaper struct{ l *Leader }
 // run frees the orphans that no session has pinned. Each is left alone for Config.Reap after the
 // leader has first seen it.
 func (r reaper) run() {
-	for r.l.ctx.Err() == nil {
+	for inherited := -1; r.l.ctx.Err() == nil; {
 		orphans, err := r.orphans()
 		if err != nil {
 			r.l.logger.Warn("cannot list the orphans", "err", err)
+		} else if inherited < 0 {
+			inherited = min(len(orphans), reapRound-1)
 		}
 		_ = retry.Sleep(r.l.ctx, r.l.cfg.Reap)
+		// Orphans of earlier terms may wait for a session that is away, but new ones must not pile up.
+		if err == nil && len(orphans) > inherited {
+			r.l.sessions.needPins()
+		}
 		for len(orphans) > 0 && r.l.ctx.Err() == nil {
 			piece := orphans[:min(reapInos, len(orphans))]
 			orphans = orphans[len(piece):]
@@ -83,6 +89,19 @@ func (r reaper) stillOrphans(inos []fs.Ino) (left []fs.Ino, err error) {
 		return inos, err
 	}
 	return left, nil
+}
+
+// needPins ends the sessions that are away and have not told this leader their pins.
+func (t *sessionTable) needPins() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var unknown []fs.SessionID
+	for id, e := range t.sessions {
+		if !e.pinsKnown {
+			unknown = append(unknown, id)
+		}
+	}
+	t.endIfAway(unknown, 0, "to know its open files, to delete removed ones")
 }
 
 // beginReap marks the inodes that may be reaped now, so that they cannot be pinned any more. It

@@ -68,7 +68,58 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 		return list, err
 	}, want, back)
 	r.Tree, r.Counting = tree, counting
+	if err == nil && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
+		err = rs.takeFromAway(s.ID, list, want, r.Wait)
+	}
 	return r, err
+}
+
+// takeFromAway is called when a session has not got the space that it wants. It ends the sessions that
+// are away and keep space in these accounts: by reservations if the caller waits for those, or by pins on
+// orphans if an account is exhausted.
+func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account, want fs.Usage, waits bool) error {
+	t := rs.l.sessions
+	absent := t.awayIDs()
+	if len(absent) == 0 {
+		return nil
+	}
+	var holders []fs.SessionID
+	if waits {
+		holders = rs.l.reservations.Holders(accounts, want)
+	}
+	orphans, err := rs.orphansCharged(slices.DeleteFunc(slices.Clone(accounts), func(a reservations.Account) bool {
+		return a.Left.Bytes >= want.Bytes && a.Left.Inodes >= want.Inodes
+	}))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.endIfAway(holders, by, "the space that it has reserved")
+	t.endIfAway(slices.DeleteFunc(absent, func(id fs.SessionID) bool {
+		e := t.sessions[id]
+		return e == nil || !slices.ContainsFunc(orphans, e.mayPin)
+	}), by, "the space of removed files that it has open")
+	return err
+}
+
+// orphansCharged lists the orphans that are charged to one of some accounts.
+func (rs reserver) orphansCharged(accounts []reservations.Account) (list []fs.Ino, err error) {
+	if len(accounts) == 0 {
+		return nil, nil
+	}
+	has := func(id fs.QuotaID) bool {
+		return slices.ContainsFunc(accounts, func(a reservations.Account) bool { return a.ID == id })
+	}
+	err = rs.l.local(func(s *readView) error {
+		orphans, err := s.Orphans(0, reapRound)
+		for i := 0; i < len(orphans) && err == nil; i++ {
+			var payers []state.Payer
+			_, payers, err = s.PayersFor(orphans[i], nil)
+			if has(clusterSpace) || slices.ContainsFunc(payers, func(p state.Payer) bool { return has(p.ID) }) {
+				list = append(list, orphans[i])
+			}
+		}
+		return err
+	})
+	return list, err
 }
 
 // accountOf returns what a quota leaves.
@@ -121,8 +172,17 @@ func (rs reserver) limits(event *fs.Event) {
 }
 
 // shortage is the free space below which the sessions could fill the cluster before they hear that
-// they have to reserve.
-func (t *sessionTable) shortage() uint64 { return uint64(len(t.ids())) * spaceShort }
+// they have to reserve. Those that are away accept no data.
+func (t *sessionTable) shortage() (bytes uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.sessions {
+		if e.presence != away {
+			bytes += spaceShort
+		}
+	}
+	return bytes
+}
 
 func (t *sessionTable) ids() []fs.SessionID {
 	t.mu.Lock()

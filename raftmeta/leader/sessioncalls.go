@@ -94,10 +94,13 @@ func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Str
 			return err
 		}
 		st.extend(e, held.Flushed)
+		if e.mount.Courteous {
+			t.leases.Forgive(s.ID)
+		}
 		if err := t.leases.Attach(s.ID, revokeTimeout(&e.Session), st.recall); err != nil {
 			return err
 		}
-		e.heard = t.clock.Now()
+		t.hear(e, t.clock.Now())
 		if e.stream != nil {
 			e.stream.end(fmt.Errorf("session %d has attached anew: %w", s.ID, fs.ErrUnavailable))
 		}

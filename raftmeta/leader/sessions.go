@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -29,6 +30,7 @@ type sessionTable struct {
 	pins      map[fs.Ino]int      // number of sessions that pin an inode; never 0
 	reaping   map[fs.Ino]struct{} // inodes that a Reap is proposed for; they cannot be pinned any more
 	locks     *lock.Table
+	lockWaits map[*lockWait]struct{}
 	lastCheck uint64 // number of the newest lockCheck
 	closed    bool   // the term has ended
 	// removedAt is the index of a state that contains no session which was removed from the table.
@@ -47,9 +49,11 @@ type session struct {
 	fs.Session
 	owner      fs.Owner
 	mount      fs.Mount
-	heard      time.Duration     // when its last keepalive arrived, by sessionTable.clock
-	pinsKnown  bool              // it has told this leader all its pins, or was opened in this term
-	expiring   bool              // its end is being proposed; from then on it gets no replies
+	heard      time.Duration // when its last keepalive arrived, by sessionTable.clock
+	pinsKnown  bool          // it has told this leader all its pins, or was opened in this term
+	expiring   bool          // its end is being proposed; from then on it gets no replies
+	reason     string        // why, for the log
+	presence   presence
 	generation uint64            // number of streams that it has had in this term
 	pins       map[fs.Ino]uint64 // by inode: the generation in which the pin was last registered
 	stream     *stream           // the newest one; nil if there is none
@@ -70,7 +74,7 @@ func (e *session) introduce(first *fs.Keepalive) {
 
 func newSessionTable(l *Leader) *sessionTable {
 	return &sessionTable{l: l, sessions: map[fs.SessionID]*session{}, pins: map[fs.Ino]int{}, reaping: map[fs.Ino]struct{}{},
-		locks: lock.NewTable()}
+		locks: lock.NewTable(), lockWaits: map[*lockWait]struct{}{}}
 }
 
 // takeOver fills the table with the live sessions. None of them has told this leader its pins,
@@ -154,6 +158,9 @@ func (t *sessionTable) add(s *state.SessionRecord, pinsKnown bool) {
 	}
 	if !pinsKnown {
 		t.locks.Owe(s.ID)
+		// The record does not say whether the session is courteous. To assume it is safe: the leader
+		// takes no lease from a session before its first keepalive. Only mounts have a path.
+		t.sessions[s.ID].mount.Courteous = path.IsAbs(s.Mount.Path)
 	}
 }
 
@@ -283,7 +290,7 @@ func (l *Leader) Sessions() []fs.SessionStatus {
 		held, recalls, oldest := t.leases.Counts(e.ID)
 		list = append(list, fs.SessionStatus{Session: e.Session, Mount: e.mount, Pins: len(e.pins), Leases: held,
 			Recalls: recalls, IdleMillis: (now - e.heard).Milliseconds(), Activity: e.activity,
-			RecallMillis: oldest.Milliseconds(), Flushing: recalls > 0 &&
+			Away: e.presence == away, RecallMillis: oldest.Milliseconds(), Flushing: recalls > 0 &&
 				now-e.flushing < min(oldest, revokeTimeout(&e.Session))})
 	}
 	return list

@@ -13,11 +13,15 @@ import (
 
 var _ fs.Snapshots = (*Leader)(nil)
 
-// FlushMounts returns when all mounts have committed what programs have written before the call.
+// FlushMounts returns when all mounts have committed what programs have written before the call,
+// except for mounts that are away.
 func (l *Leader) FlushMounts(ctx context.Context) error {
 	called := time.Now()
 	if err := l.sessions.leases.Settle(ctx); err != nil {
 		return err
+	}
+	if absent := l.sessions.awayIDs(); len(absent) > 0 {
+		l.logger.Info("a snapshot or backup lacks the unsynced changes of sessions that are away", "sessions", absent)
 	}
 	return l.log.ProveLeader(ctx, called) // a newer leader may have granted other leases
 }

@@ -80,9 +80,10 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 	if err != nil {
 		return err
 	}
-	first := false
+	first, prunes := false, false
 	err = s.withSession(ctx, func(e *session) error {
-		e.heard, e.activity = heard, b.Activity
+		s.t.hear(e, heard)
+		e.activity = b.Activity
 		limit := pinsMax
 		if !s.confirmed {
 			limit = pinsToldMax
@@ -96,6 +97,7 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 				return err
 			}
 			s.confirmed, first, e.checksLocks = true, true, b.ChecksLocks
+			prunes = b.Courteous && e.pinsKnown && e.generation > 1
 			e.introduce(b)
 			s.t.completePins(e)
 		}
@@ -107,6 +109,9 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 	if first {
 		if err := s.t.leases.Told(s.session.ID, s.held); err != nil {
 			return err
+		}
+		if prunes { // a lease that the mount has released must not end its session when it is away
+			s.t.leases.Prune(s.session.ID, s.held)
 		}
 		s.held = nil
 	}

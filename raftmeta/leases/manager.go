@@ -24,12 +24,14 @@ type Manager struct {
 	term  uint64
 	clock *Clock
 	done  chan struct{} // closed by Close
+	need  chan struct{} // see Needed
 
 	mu       sync.Mutex
 	closed   error // why, once done is closed
 	table    *lease.Table
 	sessions map[fs.SessionID]*session // the live ones; empty once done is closed
-	waiters  map[*lease.Request]chan struct{}
+	waiters  map[*lease.Request]waiter
+	silent   map[fs.SessionID]bool // see SetSilent; no false values
 	names    map[fs.Name]*nameLock
 	fresh    fresh
 }
@@ -45,7 +47,8 @@ type session struct {
 // them (Attach, Told) or have ended (Drop).
 func New(term uint64, clock *Clock, live []fs.SessionID) *Manager {
 	m := &Manager{term: term, clock: clock, done: make(chan struct{}), table: lease.NewTable(live), fresh: newFresh(),
-		sessions: map[fs.SessionID]*session{}, waiters: map[*lease.Request]chan struct{}{}, names: map[fs.Name]*nameLock{}}
+		sessions: map[fs.SessionID]*session{}, waiters: map[*lease.Request]waiter{}, names: map[fs.Name]*nameLock{},
+		need: make(chan struct{}, 1), silent: map[fs.SessionID]bool{}}
 	for _, s := range live {
 		m.Open(s)
 	}
@@ -108,10 +111,30 @@ func (m *Manager) Told(s fs.SessionID, held []fs.Lease) error {
 	return err
 }
 
-// Ack processes the leases that a session releases.
+// Prune revokes the leases that a session has not listed when it attached again in the same term. The
+// mount has released them, and the releases were lost with its stream. They cannot just be removed,
+// because the list lacks the grants that were on their way.
+func (m *Manager) Prune(s fs.SessionID, held []fs.Lease) {
+	listed := make(map[fs.Ino]fs.LeaseMode, len(held))
+	for _, l := range held {
+		listed[l.Ino] = l.Mode
+	}
+	var inos []fs.Ino
+	_ = m.do(func() error { inos = m.table.Leases(s); return nil })
+	_ = inSteps(m, s, inos, func(ino fs.Ino) error { // an error: it has ended, and holds nothing any more
+		m.table.Revoke(s, ino, listed[ino])
+		return nil
+	})
+}
+
+// Ack processes the leases that a session releases. After a mount has attached again in the same term,
+// it releases its earlier leases with the Seq 0. The table must ignore that, because there may be a
+// later grant. So the lease is revoked, and the mount acknowledges that with the right Seq.
 func (m *Manager) Ack(s fs.SessionID, acks []fs.LeaseRelease) {
 	_ = inSteps(m, s, acks, func(a fs.LeaseRelease) error { // an error: it has ended, and holds nothing any more
-		m.table.Ack(s, a)
+		if m.table.Ack(s, a); a.Seq == 0 {
+			m.table.Revoke(s, a.Ino, a.Mode)
+		}
 		m.acknowledged(s, m.sessions[s], a.Ino)
 		return nil
 	})
@@ -125,6 +148,7 @@ func (m *Manager) Drop(s fs.SessionID) {
 		if one := m.sessions[s]; one != nil {
 			asked = slices.Collect(maps.Keys(one.asked))
 			delete(m.sessions, s)
+			delete(m.silent, s)
 			m.table.Drop(s)
 		}
 		return nil
@@ -234,12 +258,17 @@ func (m *Manager) take() map[*session]*sending {
 			if r.Grant.Mode > fs.LeaseNone {
 				m.fresh.add(r.Grant.Seq, now)
 			}
-			if wake := m.waiters[r]; wake != nil {
-				close(wake)
-				delete(m.waiters, r)
-			}
+			m.wake(r)
 		}
 		m.recall(send, recalls, now)
+	}
+}
+
+// wake ends the wait for a request, if there is one. mu is held.
+func (m *Manager) wake(r *lease.Request) {
+	if w, ok := m.waiters[r]; ok {
+		close(w.wake)
+		delete(m.waiters, r)
 	}
 }
 

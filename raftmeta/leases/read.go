@@ -35,7 +35,7 @@ func (m *Manager) Read(ctx context.Context, s fs.SessionID, want fs.LeaseMode, i
 }
 
 func (m *Manager) read(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos []fs.Ino, g guess) ([]fs.Lease, error) {
-	list, err := m.askAndGuess(s, inos, g, func(ino fs.Ino) *lease.Request { return m.reading(s, want, ino) })
+	list, err := m.askAndGuess(s, inos, g, required, func(ino fs.Ino) *lease.Request { return m.reading(s, want, ino) })
 	if err == nil {
 		err = m.wait(ctx, list)
 	}
@@ -91,7 +91,7 @@ func (m *Manager) page(ctx context.Context, s fs.SessionID, inos []fs.Ino) ([]fs
 // List is Read for the inodes in a directory listing. It grants exclusive leases where no other
 // session wants anything, so that a mount that changes all of them asks only once, and shared ones
 // elsewhere. For inodes that others hold exclusively it waits for listWait in all. The rest comes
-// without leases, and its attributes may be old.
+// without leases, and its attributes may be old. It does not wait for silent sessions at all.
 func (m *Manager) List(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos []fs.Ino) ([]fs.Lease, error) {
 	return m.ListBefore(ctx, s, want, inos, nil)
 }
@@ -99,7 +99,7 @@ func (m *Manager) List(ctx context.Context, s fs.SessionID, want fs.LeaseMode, i
 // ListBefore is List for a session that will probably read the inodes in next afterwards. These get
 // optional revocations, and the caller gets their leases from Available.
 func (m *Manager) ListBefore(ctx context.Context, s fs.SessionID, want fs.LeaseMode, inos, next []fs.Ino) ([]fs.Lease, error) {
-	list, err := m.askAndGuess(s, inos, guess{fs.LeaseShared, next}, func(ino fs.Ino) *lease.Request {
+	list, err := m.askAndGuess(s, inos, guess{fs.LeaseShared, next}, optional, func(ino fs.Ino) *lease.Request {
 		mode := min(want, fs.LeaseShared)
 		if mode == fs.LeaseShared && m.table.Available(s, ino) == fs.LeaseExclusive {
 			mode = fs.LeaseExclusive
@@ -174,20 +174,23 @@ func grants(list []pending) (leases []fs.Lease) {
 
 // ask makes a request for each inode for which make returns one.
 func (m *Manager) ask(s fs.SessionID, inos []fs.Ino, make func(fs.Ino) *lease.Request) ([]pending, error) {
-	return m.askAndGuess(s, inos, guess{}, make)
+	return m.askAndGuess(s, inos, guess{}, required, make)
 }
 
 // askAndGuess is ask that adds optional revocations to the revocations that the requests cause.
-func (m *Manager) askAndGuess(s fs.SessionID, inos []fs.Ino, g guess,
+func (m *Manager) askAndGuess(s fs.SessionID, inos []fs.Ino, g guess, u urgency,
 	make func(fs.Ino) *lease.Request) (list []pending, err error) {
 	err = m.do(func() error {
 		if s != 0 && m.sessions[s] == nil {
 			return fenced(s)
 		}
 		for _, ino := range inos {
+			if u != required && m.isHeldBySilent(ino, s) {
+				continue
+			}
 			if r := make(ino); r != nil {
 				m.table.Ask(r)
-				list = append(list, m.watch(r))
+				list = append(list, m.watch(r, u))
 			}
 		}
 		if len(g.inos) > 0 {
@@ -199,11 +202,12 @@ func (m *Manager) askAndGuess(s fs.SessionID, inos []fs.Ino, g guess,
 }
 
 // watch registers the channel on which take reports that a request is decided. mu is held.
-func (m *Manager) watch(r *lease.Request) pending {
+func (m *Manager) watch(r *lease.Request, u urgency) pending {
 	p := pending{Request: r}
 	if !r.Decided() {
 		p.wake = make(chan struct{})
-		m.waiters[r] = p.wake
+		m.waiters[r] = waiter{p.wake, u}
+		m.announceNeed(r, u)
 	}
 	return p
 }

@@ -8,13 +8,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/fs"
+	"dfs/fs/lease"
 )
 
 // settleSize is how many leases Settle recalls at once.
 const settleSize = 4096
 
 // Settle makes all sessions commit what they have changed before the call, by recalling their exclusive
-// leases. The error is that of ctx or Close.
+// leases. The error is that of ctx or Close. It leaves out sessions that are silent (SetSilent): to end
+// them would not commit their changes either.
 //
 // A session tells of new inodes only when it commits them. That happens when the leases on their
 // directories are recalled. Then it has leases on the new inodes, too, and what it has changed there may
@@ -48,10 +50,22 @@ func (m *Manager) settleSession(ctx context.Context, s fs.SessionID) error {
 			recalled[ino] = true
 		}
 		for part := range slices.Chunk(held, settleSize) {
-			if _, err := m.Read(ctx, 0, fs.LeaseNone, part...); err != nil {
+			if err := m.settleInodes(ctx, part); err != nil {
 				return err
 			}
 		}
 	}
 	return nil // the rest was changed after the call
+}
+
+func (m *Manager) settleInodes(ctx context.Context, inos []fs.Ino) error {
+	look := func(ino fs.Ino) *lease.Request { return &lease.Request{Ino: ino, Kind: lease.Look} }
+	list, err := m.askAndGuess(0, inos, guess{}, unlessSilent, look)
+	if err == nil {
+		err = m.wait(ctx, list)
+	}
+	if err != nil {
+		m.abandon(list)
+	}
+	return err
 }

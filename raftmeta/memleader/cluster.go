@@ -26,6 +26,8 @@ type Config struct {
 	MinReplicas   int   // 1
 	InlineMax     int   // fs.InlineMax, bytes
 	TimeoutMillis int64 // of sessions, as mounts are told; 10,000
+	// Expires lets the leader end silent sessions by that time-out. Otherwise only Cluster.Expire does.
+	Expires bool
 	// ReapDelay is how long an orphan is left alone at least; the leader frees it within twice that
 	// time. 0 frees it as soon as no session pins it.
 	ReapDelay time.Duration
@@ -59,8 +61,12 @@ func New(cfg Config) (*Cluster, error) {
 	cfg.Space = cmp.Or(cfg.Space, fs.Statfs{TotalBytes: 1 << 40, FreeBytes: 1 << 39})
 	c := &Cluster{cfg: cfg, kv: state.NewMemory(), end: func() {}}
 	c.nodes.Store(&fs.Event{Nodes: cfg.Nodes})
+	timeout := never.Milliseconds()
+	if cfg.Expires {
+		timeout = cfg.TimeoutMillis
+	}
 	for _, cmd := range []command.Command{&command.Init{Cluster: "local", Time: 1, Replicas: cfg.Replicas,
-		MinReplicas: cfg.MinReplicas, InlineMax: cfg.InlineMax, SessionTimeout: never.Milliseconds(),
+		MinReplicas: cfg.MinReplicas, InlineMax: cfg.InlineMax, SessionTimeout: timeout,
 		Founders: cfg.Nodes}, &command.EnableQuotas{}, &command.RaiseLevel{Level: state.NewestLevel},
 		&command.ScheduleSnapshots{}} {
 		if reply, err := c.apply(cmd); err != nil || reply.Err != fs.CodeOK {
@@ -108,7 +114,7 @@ func (c *Cluster) Failover() error {
 	c.end()
 	ctx, cancel := context.WithCancel(context.Background())
 	l, err := leader.New(ctx, term, memLog{c, term}, leader.Config{Operation: time.Minute, Retry: 10 * time.Millisecond,
-		Expiry: never, NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: never,
+		NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: never,
 		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		cancel()

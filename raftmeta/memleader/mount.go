@@ -120,8 +120,8 @@ func (m *Mount) Abort(ctx context.Context, epoch fs.Epoch, tx fs.TxID) (*fs.TxRe
 	return command.DecodeResult(command.EncodeResult(r))
 }
 
-// OpenSession implements fs.Meta. The leader gives the session a timeout that never ends; the mount
-// is told Config.TimeoutMillis.
+// OpenSession implements fs.Meta. The mount is told Config.TimeoutMillis, even if the leader gives the
+// session a timeout that never ends.
 func (m *Mount) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, error) {
 	s, err := call(ctx, m, "opensession", func(l *leader.Leader) (fs.Session, error) { return l.OpenSession(ctx, who) })
 	s.TimeoutMillis = m.c.cfg.TimeoutMillis

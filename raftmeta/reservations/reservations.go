@@ -4,6 +4,7 @@
 package reservations
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -15,7 +16,7 @@ import (
 const (
 	grantLife = 2 * fs.ReservationUse
 	// silentLife is how long a reservation stays when its session is silent. Before that, the leader
-	// ends the session.
+	// ends the session, or calls Keepalive in its place.
 	silentLife = 5 * time.Minute
 	// silentWait is how long a mount waits for the reservations of a silent session.
 	silentWait = 30 * time.Second
@@ -178,6 +179,25 @@ func (t *Table) grant(id fs.SessionID, accounts []Account, want fs.Usage, back f
 		t.add(a.ID, grant{id, hold, now.Add(grantLife)})
 	}
 	return r
+}
+
+// Holders returns the sessions that have, or may have, reservations in some accounts of the kind that
+// want asks for: bytes, inodes or both.
+func (t *Table) Holders(accounts []Account, want fs.Usage) (list []fs.SessionID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range accounts {
+		bytes, inodes := want.Bytes > 0 && a.Left.Bytes != Unlimited, want.Inodes > 0 && a.Left.Inodes != Unlimited
+		if inodes {
+			list = slices.AppendSeq(list, maps.Keys(t.inherited))
+		}
+		for _, g := range t.grants[a.ID] {
+			if bytes && g.Bytes > 0 || inodes && g.Inodes > 0 {
+				list = append(list, g.session)
+			}
+		}
+	}
+	return list
 }
 
 // least returns the smaller number of bytes and of inodes.

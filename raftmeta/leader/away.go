@@ -1,0 +1,181 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/leases"
+)
+
+// A courteous session does not end by silence alone. It is "away" until somebody needs what it holds.
+// See DESIGN.md, "Sessions that are away".
+
+// presence says for how long a courteous session has been silent. Other sessions are always present.
+type presence uint8
+
+const (
+	present presence = iota
+	lapsed           // its mount has stopped using its leases
+	away             // another session would have ended by now; it must attach again
+)
+
+// noteSilence updates the presence of a courteous session. mu is held.
+func (t *sessionTable) noteSilence(e *session, silence time.Duration) {
+	if e.presence == present && silence > min(t.expiry(e), revokeTimeout(&e.Session)) {
+		e.presence = lapsed
+		t.leases.SetSilent(e.ID, true)
+	}
+	if e.presence == lapsed && silence > t.expiry(e) {
+		e.presence = away
+		t.l.logger.Info("session is away; it ends when somebody needs what it holds", "session", e.ID, "host", e.mount.Host,
+			"path", e.mount.Path)
+		if e.stream != nil {
+			e.stream.end(fmt.Errorf("session %d was away: %w", e.ID, fs.ErrUnavailable))
+			e.stream = nil
+		}
+	}
+	if e.presence == away {
+		t.locks.Withdraw(e.ID) // a lock that it were granted would make it needed
+	}
+}
+
+// hear records that a keepalive or an Attach of a session has arrived at some time. mu is held.
+func (t *sessionTable) hear(e *session, at time.Duration) {
+	if e.presence == away {
+		t.l.logger.Info("session is back", "session", e.ID, "host", e.mount.Host, "path", e.mount.Path,
+			"silent", (at - e.heard).Round(time.Millisecond))
+	}
+	if e.presence != present {
+		t.leases.SetSilent(e.ID, false)
+	}
+	e.heard, e.presence = at, present
+}
+
+// serveNeeds looks at the silent sessions as soon as a call waits for a lease of one, until the term
+// ends.
+func (t *sessionTable) serveNeeds() {
+	for {
+		select {
+		case <-t.leases.Needed():
+			t.endSilent()
+		case <-t.l.ctx.Done():
+			return
+		}
+	}
+}
+
+// markNeeded marks those of some courteous sessions that somebody waits for, and returns them. It
+// takes shared leases on directories instead, if that is all that is needed.
+func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) {
+	needs := t.leases.Needs(late)
+	dirs := t.sharedDirs(needs)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	overdue, locks := t.leases.Overdue(), t.neededLocks()
+	for id := range late {
+		e := t.sessions[id]
+		if e == nil || e.expiring {
+			continue
+		}
+		left := needs[id]
+		if e.presence != present {
+			left = t.takeDirs(e, left, dirs)
+		}
+		lock, locked := locks[id]
+		switch {
+		case len(left) > 0 && (e.presence == away || slices.Contains(overdue, id)):
+			list = append(list, e.markExpiring(t.neededBy(left[0].By, fmt.Sprintf("a lease on inode %d", left[0].Ino))))
+		case locked && e.presence == away:
+			list = append(list, e.markExpiring(t.neededBy(lock.by, lock.String())))
+		}
+	}
+	return list
+}
+
+// sharedDirs returns the directories among the inodes whose shared leases are needed.
+func (t *sessionTable) sharedDirs(needs map[fs.SessionID][]leases.Need) inoSet {
+	dirs := inoSet{}
+	for _, list := range needs {
+		for _, n := range list {
+			if n.Held != fs.LeaseShared {
+				continue
+			}
+			_ = t.l.local(func(s *readView) error { // after an error it counts as a file
+				a, err := s.Getattr(n.Ino)
+				dirs[n.Ino] = err == nil && a.IsDir()
+				return nil
+			})
+		}
+	}
+	return dirs
+}
+
+// takeDirs takes the needed shared leases on directories from a session whose mount has stopped using
+// its leases, and returns the other needs. mu is held, so that no keepalive is acknowledged in between.
+func (t *sessionTable) takeDirs(e *session, needs []leases.Need, dirs inoSet) (left []leases.Need) {
+	var taken []fs.Ino
+	for _, n := range needs {
+		if n.Held == fs.LeaseShared && dirs[n.Ino] {
+			taken = append(taken, n.Ino)
+		} else {
+			left = append(left, n)
+		}
+	}
+	t.leases.TakeShared(e.ID, taken)
+	return left
+}
+
+// lockNeed is a request for a lock that waits for another session.
+type lockNeed struct {
+	by  fs.SessionID
+	ino fs.Ino
+}
+
+func (n lockNeed) String() string { return fmt.Sprintf("a lock on inode %d", n.ino) }
+
+// neededLocks returns, for each session that lock requests wait for, one of these. mu is held.
+func (t *sessionTable) neededLocks() map[fs.SessionID]lockNeed {
+	needs := map[fs.SessionID]lockNeed{}
+	for s, l := range t.locks.Waiting() {
+		for _, holder := range t.locks.Obstacles(s, l) {
+			needs[holder] = lockNeed{s, l.Ino}
+		}
+	}
+	for w := range t.lockWaits {
+		needs[w.holder] = w.lockNeed
+	}
+	return needs
+}
+
+// endIfAway ends those of some sessions that are away, because session by needs something that they
+// hold. mu is held.
+func (t *sessionTable) endIfAway(holders []fs.SessionID, by fs.SessionID, what string) {
+	for _, id := range holders {
+		if e := t.sessions[id]; e != nil && e.presence == away && !e.expiring && id != by && !t.closed {
+			e.markExpiring(t.neededBy(by, what))
+			t.l.loops.Go(func() { t.expire(e) })
+		}
+	}
+}
+
+// neededBy says for the log who needs something. mu is held.
+func (t *sessionTable) neededBy(by fs.SessionID, what string) string {
+	if e := t.sessions[by]; e != nil {
+		return fmt.Sprintf("session %d (%s on %s) needs %s", by, e.mount.Path, e.mount.Host, what)
+	}
+	return "the leader needs " + what
+}
+
+// awayIDs lists the sessions that are away.
+func (t *sessionTable) awayIDs() (list []fs.SessionID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, e := range t.sessions {
+		if e.presence == away {
+			list = append(list, id)
+		}
+	}
+	return list
+}
