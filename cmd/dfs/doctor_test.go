@@ -115,6 +115,13 @@ func TestDoctor_FindsEachProblemAndNothingElse(t *testing.T) {
 			"v1 on a, c, m:/mnt/x; v2 on b"},
 		"a mount of v2": {func(x *examination) { x.Status.Sessions[0].Mount.Version = "v2" },
 			[]string{"versions"}, "v2 on m:/mnt/x"},
+		"a courteous mount that is silent": {func(x *examination) {
+			x.Status.Sessions[0].IdleMillis, x.Status.Sessions[0].Mount.Courteous = 8000, true
+		}, nil, ""},
+		"a mount that is away": {func(x *examination) {
+			m := &x.Status.Sessions[0]
+			m.Away, m.IdleMillis, m.Recalls, m.RecallMillis, m.Mount.Version = true, 3600_000, 1, 3600_000, "v0"
+		}, nil, ""},
 		"a silent mount": {func(x *examination) { x.Status.Sessions[0].IdleMillis = 8000 }, []string{"mount-silent"},
 			"/mnt/x on m, session 7, for 8s"},
 		"a mount that flushes over a slow link": {func(x *examination) {

@@ -88,8 +88,8 @@ nodes (prepared). Then one entry of the replicated log decides about all of the 
 or aborted).
 
 A transaction is prepared only for a moment. If one stays prepared, the mount that started it hangs
-or has died. When the mount's session expires, the transaction is aborted and the staged data is
-deleted.`
+or has died. When the mount's session ends, the transaction is aborted and the staged data is
+deleted. That may take a day if nobody needs what the mount holds.`
 
 const lbLong = `Prints the share of blobs that each node would get under a policy, to check the effect of a policy
 in advance. The file contains a JSON array of nodes. Disk sizes are in bytes; cpu and memory are the

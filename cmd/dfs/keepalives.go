@@ -35,7 +35,7 @@ func (k *keepaliveCounter) add(s *fs.Status, now time.Time) (missing int) {
 			k.last[m.ID] = at
 			k.count[m.ID]++
 		}
-		if k.count[m.ID] < 2 {
+		if k.count[m.ID] < 2 && !m.Away { // one that is away learns it when it is back
 			missing++
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,8 @@ Without a leader these columns are question marks, and the list shows the mounts
 node knows from the log.
 
 In the column LEASES, "asked back" counts leases that the leader has revoked and the mount has not
-released yet.`,
+released yet. A mount that is "away" has been silent for longer than its session timeout. It keeps its
+session until somebody needs what it holds, or for 24 hours.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
 			s, err := leaderStatus(ctx, c)
@@ -60,6 +62,9 @@ func writeSession(t io.Writer, m *fs.SessionStatus, more ...string) {
 	openFiles, contact := "?", "?"
 	if m.IdleMillis >= 0 {
 		openFiles, contact = fmt.Sprint(m.Pins), fmt.Sprintf("%.1fs ago", float64(m.IdleMillis)/1000)
+	}
+	if m.Away {
+		contact = fmt.Sprint("away for ", (time.Duration(m.IdleMillis) * time.Millisecond).Round(time.Second))
 	}
 	cells := append([]string{m.Mount.Path, fmt.Sprintf("%s, pid %d", m.Mount.Host, m.Mount.PID), fmt.Sprint(m.ID),
 		m.Mount.Opened.Std().Format("2006-01-02 15:04:05"), openFiles, contact}, more...)

@@ -114,6 +114,10 @@ func (l *localPath) root(ctx context.Context, node fs.Admin) (string, error) {
 	if len(sessions) == 0 {
 		return "", errors.New("the cluster at --addr has no session for that, so it may belong to another cluster")
 	}
+	isAway := func(x fs.SessionStatus) bool { return x.Away }
+	if present := slices.DeleteFunc(slices.Clone(sessions), isAway); len(present) > 0 {
+		sessions = present // the others are those of earlier mounts that were killed
+	}
 	own := sessions[0]
 	if slices.ContainsFunc(sessions, func(x fs.SessionStatus) bool { return x.Root != own.Root }) {
 		return "", errors.New("the cluster knows several mounts of different directories there")

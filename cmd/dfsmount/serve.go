@@ -42,7 +42,7 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	defer stopTraces()
-	client, err := mount.Open(ctx, m.Mount, mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly,
+	client, err := mount.Open(ctx, m.Mount, mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly, Courteous: true,
 		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, Faults: faults, Logger: log, Tracer: tracer})
 	if err != nil {
 		return err

@@ -285,6 +285,7 @@ func (c *Cluster) Node(name string) *Node {
 
 // WaitSettled waits until there is no more work to do for blobs: none has too few replicas, none is
 // garbage, and none is staged.
+// It ends the sessions that are away.
 func (c *Cluster) WaitSettled(timeout time.Duration) *fs.Status {
 	c.t.Helper()
 	var s *fs.Status
@@ -292,6 +293,7 @@ func (c *Cluster) WaitSettled(timeout time.Duration) *fs.Status {
 		if s, err = c.Status(); err != nil {
 			return err
 		}
+		c.endAway(s.Sessions) // a mount that was killed keeps its staged blobs and its removed files
 		if b := s.Blobs; b.UnderReplicated > 0 || b.Garbage > 0 {
 			return fmt.Errorf("%d blobs have too few replicas, %d are garbage", b.UnderReplicated, b.Garbage)
 		}

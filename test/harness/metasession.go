@@ -28,19 +28,7 @@ type MetaSession struct {
 // ends with the test.
 func OpenMetaSession(t testing.TB, addrs string) *MetaSession {
 	t.Helper()
-	peers, err := cluster.ParseAddrs(addrs, cluster.PortRPC)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dialer := cluster.NewDialer(cluster.DialerConfig{})
-	t.Cleanup(func() { _ = dialer.Close() }) // all calls have ended
-	meta, err := metarpc.NewClient(metarpc.Config{Peers: peers, Dial: func(addr string) (grpc.ClientConnInterface, error) {
-		return dialer.DialGRPC(addr)
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = meta.Close() }) // all calls have ended
+	meta := dialMeta(t, addrs)
 	s, err := meta.OpenSession(t.Context(), fs.Mount{Host: "test", PID: os.Getpid(), Path: "transactions"})
 	if err != nil {
 		t.Fatal(err)
@@ -104,5 +92,37 @@ func (m *MetaSession) Do(ops ...fs.Op) {
 	tx := &fs.Tx{ID: fs.TxID{Session: m.Session.ID, Seq: m.seq}, Epoch: m.Epoch, Done: m.seq, Ops: ops}
 	if r, err := m.Commit(m.t.Context(), tx); err != nil || r.Err != fs.CodeOK {
 		m.t.Fatal(r, err)
+	}
+}
+
+// dialMeta returns a client of the nodes with these RPC addresses. It ends with the test.
+func dialMeta(t testing.TB, addrs string) *metarpc.Client {
+	t.Helper()
+	peers, err := cluster.ParseAddrs(addrs, cluster.PortRPC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dialer := cluster.NewDialer(cluster.DialerConfig{})
+	t.Cleanup(func() { _ = dialer.Close() }) // all calls have ended
+	meta, err := metarpc.NewClient(metarpc.Config{Peers: peers, Dial: func(addr string) (grpc.ClientConnInterface, error) {
+		return dialer.DialGRPC(addr)
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = meta.Close() }) // all calls have ended
+	return meta
+}
+
+// endAway ends the sessions that are away, as the leader does after a day. It works only without TLS.
+func (c *Cluster) endAway(sessions []fs.SessionStatus) {
+	for i := range sessions {
+		if !sessions[i].Away {
+			continue
+		}
+		meta := dialMeta(c.t, c.Addrs())
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		_ = meta.CloseSession(ctx, sessions[i].Session) // the caller sees it in the next status
+		cancel()
 	}
 }

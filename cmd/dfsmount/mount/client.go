@@ -40,6 +40,9 @@ type Config = config.Mount
 type Deps struct {
 	Version  string
 	ReadOnly bool // has the same effect as Config.ReadOnly
+	// Courteous is that field of fs.Mount. It is for mounts that programs use, which keep unsynced
+	// changes and locks.
+	Courteous bool
 	// NoAtime, NoDirAtime and WriteThrough are passed on to vfs.Config.
 	NoAtime, NoDirAtime, WriteThrough bool
 	Faults                            fs.Faults
@@ -184,7 +187,7 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 	c.FS, err = vfs.New(ctx, vfs.Config{
 		Cluster: status.Cluster,
 		Mount: fs.Mount{Host: host, PID: os.Getpid(), Path: cfg.Dir, Version: deps.Version, Opened: fs.TimeOf(time.Now()),
-			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly},
+			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly, Courteous: deps.Courteous},
 		DirtyMax: int64(cfg.DirtyMax), InlineMax: int(cfg.InlineMax), CacheSize: int(cfg.CacheMemory),
 		MetadataMax: int64(cfg.CacheMetadata), FlushAge: cfg.FlushAge, OpTimeout: cfg.OpTimeout,
 		ReadOnly: cfg.ReadOnly || deps.ReadOnly, NoAtime: deps.NoAtime, NoDirAtime: deps.NoDirAtime,

@@ -108,7 +108,8 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.IntVar(&n.MinReplicas, "min-replicas", 0, "copies that must be on disk before fsync returns, "+
 		"at most one for each node; only used when the cluster is formed (default: a majority of --replicas)")
 	flags.DurationVar(&n.SessionTimeout, "session-timeout", 10*time.Second,
-		"fence a mount that the cluster has not heard from for this time; only used when the cluster is formed")
+		"fence a mount that has been silent for this time, as soon as somebody needs what it holds; "+
+			"only used when the cluster is formed")
 	flags.DurationVar(&n.ReplaceAfter, "replace-after", 10*time.Minute,
 		"copy the data of a node to others when it has not worked for this time")
 	flags.DurationVar(&n.GarbageGrace, "garbage-grace", 30*time.Second,

@@ -73,6 +73,9 @@ func Alarms(s *fs.Status) []Finding {
 	}
 	for i := range s.Sessions {
 		m := &s.Sessions[i]
+		if m.Mount.Courteous && m.Recalls == 0 || m.Away { // nobody waits for it, and its silence costs it nothing
+			continue
+		}
 		slowMountAlarm(m, add)
 		silentAfter := max(silentMountAfter, time.Duration(m.TimeoutMillis)*time.Millisecond/2)
 		if idle := time.Duration(m.IdleMillis) * time.Millisecond; idle > silentAfter {
@@ -257,7 +260,7 @@ func versions(s *fs.Status) []string {
 		}
 	}
 	for i := range s.Sessions {
-		if m := &s.Sessions[i].Mount; m.Version != "" {
+		if m := &s.Sessions[i].Mount; m.Version != "" && !s.Sessions[i].Away {
 			users[m.Version] = append(users[m.Version], m.Host+":"+m.Path)
 		}
 	}

@@ -41,7 +41,7 @@ export function busiestMounts(s) {
   return list.map((m) => ({ ...m, share: all ? work(m.rate) / all : 0 })).sort((a, b) => b.share - a.share || a.ID - b.ID)
 }
 
-export const mountName = (m) => m.Mount.Path.replace(/^rest of /, 'Files over HTTP, node ')
+export const mountName = (m) => m.Mount.Path.replace(/^rest of /, 'Files over HTTP, node ') + (m.Away ? ' (away)' : '')
 
 export const isBusy = (n) => n.State === 'alive' && n.Load.CPU >= 0.9
 

@@ -74,6 +74,8 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_raft_voters", float64(voters), "Nodes that vote in Raft.")
 	gauge("dfs_raft_voters_alive", float64(alive), "Voters that are alive according to gossip.")
 	gauge("dfs_sessions", float64(len(s.Status.Sessions)), "Mounts with a live session.")
+	gauge("dfs_sessions_away", float64(countAway(s.Status.Sessions)),
+		"Of these, mounts that are silent and keep their session until somebody needs what they hold. Only the leader knows.")
 	gauge("dfs_inodes", float64(s.Status.Inodes), "Inodes in the metadata.")
 	gauge("dfs_replicas_wanted", float64(s.Status.Replicas), "Copies that every blob should have.")
 	gauge("dfs_min_replicas", float64(s.Status.MinReplicas), "Copies that a blob must currently have before fsync returns.")
@@ -178,4 +180,13 @@ func flag(b bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+func countAway(sessions []fs.SessionStatus) (n int) {
+	for i := range sessions {
+		if sessions[i].Away {
+			n++
+		}
+	}
+	return n
 }

@@ -1,0 +1,201 @@
+package e2e
+
+import (
+	"bytes"
+	"flag"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs"
+	"dfs/test/harness"
+)
+
+var absence = flag.Duration("absence", 2*shortSession, "for how long the tests of absences keep a mount away")
+
+// laptop is a mount with work in the directory "home" that nobody else knows of: unsynced files, a
+// lock, and a removed file that is open. It has cached the directory "shared".
+type laptop struct {
+	side
+	cluster *harness.Cluster
+}
+
+// thesis is too large to be stored in the metadata.
+var thesis = bytes.Repeat([]byte("thesis "), 50_000)
+
+// startWork does the work of a laptop on a mount. other makes the files that both know.
+func startWork(t *testing.T, c *harness.Cluster, m *harness.Mount, other side) laptop {
+	t.Helper()
+	l := laptop{side{m, newAgent(t)}, c}
+	other.Sh(patience, "mkdir shared home && touch lock && sync . && sync lock")
+	l.opened("lock", unix.O_RDWR)
+	l.do(request{Do: "flock", Handle: "lock", Flags: unix.LOCK_EX})
+	l.opened("home/removed", unix.O_RDWR|unix.O_CREAT)
+	l.do(request{Do: "pwrite", Handle: "home/removed", Data: thesis})
+	l.do(request{Do: "fsync", Handle: "home/removed"})
+	l.does(request{Do: "unlink", Path: "home/removed"})
+	l.Sh(patience, "sync home")
+	// After this the laptop has at most shared leases outside of home.
+	l.does(request{Do: "list", Path: "shared"})
+	other.Sh(patience, "stat . shared lock; test ! -e shared/new")
+	l.Sh(patience, "test ! -e shared/new; test ! -e new")
+	l.does(request{Do: "write", Path: "home/closed", Data: thesis})
+	l.opened("home/open", unix.O_RDWR|unix.O_CREAT)
+	l.do(request{Do: "pwrite", Handle: "home/open", Data: []byte("unsynced")})
+	return l
+}
+
+// awaitAway waits until the leader has not heard of the laptop for some time, and shows it as away.
+func (l laptop) awaitAway(silence time.Duration) {
+	l.agent.t.Helper()
+	harness.Eventually(l.agent.t, silence+patience, func() error {
+		s, err := l.cluster.Status(l.cluster.Leader())
+		if err == nil && !slices.ContainsFunc(s.Sessions, func(m fs.SessionStatus) bool {
+			return m.Mount.Path == l.Dir && m.Away && m.IdleMillis >= silence.Milliseconds()
+		}) {
+			err = errorf("the mount is not away for %v: %+v", silence, s.Sessions)
+		}
+		return err
+	})
+}
+
+// hasLostNothing checks, after the laptop is back, that all its work is there.
+func (l laptop) hasLostNothing(t *testing.T, other side) {
+	t.Helper()
+	l.do(request{Do: "fsync", Handle: "home/open"})
+	if got := l.do(request{Do: "pread", Handle: "home/removed", Len: len(thesis)}); got != string(thesis) {
+		t.Errorf("the removed file has %d bytes", len(got))
+	}
+	for name, want := range map[string]string{"home/closed": string(thesis), "home/open": "unsynced"} {
+		if got := other.does(request{Do: "read", Path: name}); got != want {
+			t.Errorf("%s has %d bytes, want %d", name, len(got), len(want))
+		}
+	}
+	other.opened("lock", unix.O_RDWR)
+	try := request{Do: "flock", Handle: "lock", Flags: unix.LOCK_EX | unix.LOCK_NB}
+	if got := other.begin(try).end(); got.Errno != unix.EAGAIN {
+		t.Errorf("the laptop's lock is requested: %q, want EAGAIN", got.Err)
+	}
+	l.do(request{Do: "close", Handle: "lock"})
+	other.do(try)
+	if l.Logged("fenced") {
+		t.Error("the laptop has lost its session")
+	}
+}
+
+// awaitContact waits until the laptop's calls reach the cluster again.
+func (l laptop) awaitContact() {
+	l.agent.t.Helper()
+	harness.Eventually(l.agent.t, patience, func() error {
+		return harness.Command{Argv: []string{"stat", "home"}, Dir: l.Dir, Timeout: patience}.Exec().Failure()
+	})
+}
+
+func TestStoppedMount_LosesNothingIfNobodyNeedsIt(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1, "--session-timeout", shortSession.String(), "--garbage-grace", "1s", "--sweep-interval", "1s")
+	other := newSide(t, c)
+	l := startWork(t, c, c.Mount(longFlush), other)
+	l.Signal(syscall.SIGSTOP)
+	other.Sh(patience, "echo > new; echo > shared/new; ls > /dev/null")
+	l.awaitAway(*absence)
+	for _, args := range [][]string{{"lock", "ls"}, {"lock", "ls", "/lock"}, {"snapshot", "create", "s"}} {
+		if err := c.Dfs(c.Addrs(), args...).Failure(); err != nil {
+			t.Error(err)
+		}
+	}
+	if out := c.Dfs(c.Addrs(), "status").Out; !strings.Contains(out, "away for") || strings.Contains(out, "MOUNT SILENT") {
+		t.Errorf("dfs status:\n%s", out)
+	}
+	l.Signal(syscall.SIGCONT)
+
+	l.Sh(patience, "test -e new; test -e shared/new; test $(ls shared) = new")
+	l.hasLostNothing(t, other)
+	if node := c.Nodes[0]; !node.Logged("session is away") || !node.Logged("session is back") {
+		t.Error("the leader's log does not tell of the absence")
+	}
+}
+
+// The mount goes on running, so its flushes fail again and again.
+func TestMountCutOff_LosesNothingIfNobodyNeedsIt(t *testing.T) {
+	t.Parallel()
+	c, fabric := harness.StartNetnsCluster(t, 1, "--session-timeout", shortSession.String(), "--sweep-interval", "1s")
+	other := newSide(t, c)
+	l := startWork(t, c, c.MountAt("laptop", longFlush, "--op-timeout", shortSession.String()), other)
+	fabric.CutHost("laptop")
+	if got := l.begin(request{Do: "fsync", Handle: "home/open"}).end(); got.Err == "" {
+		t.Error("fsync succeeds without a network")
+	}
+	other.Sh(patience, "echo > shared/new")
+	if got := l.begin(in(l.Mount, request{Do: "stat", Path: "shared/new"})).end(); got.Errno != unix.EHOSTUNREACH {
+		t.Errorf("stat on the mount that is cut off: %q, want EHOSTUNREACH", got.Err)
+	}
+	l.awaitAway(*absence)
+	fabric.HealHost("laptop")
+
+	l.awaitContact()
+	l.Sh(patience, "test -e shared/new")
+	l.hasLostNothing(t, other)
+}
+
+func TestStoppedMount_SurvivesARestartOfTheCluster(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1, "--session-timeout", shortSession.String(), "--garbage-grace", "1s")
+	other := newSide(t, c)
+	l := startWork(t, c, c.Mount(longFlush), other)
+	other.Unmount()
+	l.Signal(syscall.SIGSTOP)
+	c.Nodes[0].Kill()
+	c.Nodes[0].Restart()
+	c.WaitFormed(1)
+	l.awaitAway(*absence)
+	l.Signal(syscall.SIGCONT)
+
+	l.awaitContact()
+	l.Sh(patience, "sync home/closed") // another mount may come only when this one has told the leader what it holds
+	l.hasLostNothing(t, newSide(t, c))
+}
+
+func TestMountThatIsAway_DoesNotHoldUpOthers(t *testing.T) {
+	t.Parallel()
+	// The time-out is long, so that a wait for it differs from a slow machine.
+	const timeout = 6 * time.Second
+	c := harness.StartCluster(t, 1, "--session-timeout", timeout.String())
+	other := newSide(t, c)
+	writer, locker := newSide(t, c, longFlush), newSide(t, c)
+	other.Sh(patience, "echo -n synced > file; touch lock; sync . file")
+	locker.opened("lock", unix.O_RDONLY)
+	locker.do(request{Do: "flock", Handle: "lock", Flags: unix.LOCK_EX})
+	other.opened("lock", unix.O_RDONLY)
+	writer.opened("file", unix.O_RDWR)
+	writer.do(request{Do: "pwrite", Handle: "file", Data: []byte("unsynced")})
+	writer.Signal(syscall.SIGSTOP)
+	locker.Signal(syscall.SIGSTOP)
+	laptop{writer, c}.awaitAway(*absence)
+	laptop{locker, c}.awaitAway(*absence)
+
+	began := time.Now()
+	if got := other.does(request{Do: "read", Path: "file"}); got != "synced" {
+		t.Errorf("the other mount reads %q", got)
+	}
+	other.do(request{Do: "flock", Handle: "lock", Flags: unix.LOCK_EX | unix.LOCK_NB})
+	took := time.Since(began)
+	if t.Logf("the read and the lock took %v", took); took > timeout {
+		t.Errorf("the other mount has waited for %v", took)
+	}
+	writer.Signal(syscall.SIGCONT)
+	locker.Signal(syscall.SIGCONT)
+	if got := writer.begin(request{Do: "fsync", Handle: "file"}).end(); got.Errno != unix.EIO {
+		t.Errorf("fsync of the lost data: %q, want EIO", got.Err)
+	}
+	if got := locker.begin(request{Do: "pread", Handle: "lock", Len: 1}).end(); got.Errno != unix.EIO {
+		t.Errorf("a read under the lost lock: %q, want EIO", got.Err)
+	}
+	if node := c.Nodes[0]; !node.Logged("needs a lease on inode") || !node.Logged("needs a lock on inode") {
+		t.Error("the leader's log does not say who needed what")
+	}
+}
