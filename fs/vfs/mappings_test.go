@@ -274,6 +274,36 @@ func TestMapping_IsFlushedBeforeAnotherMountReads(t *testing.T) {
 	})
 }
 
+// A mount keeps a revoked lease until its turn is over. A page that the kernel reads in that time has
+// no twin, so it must not stay under the shared lease that the reader would leave to the mount.
+func TestMapping_ReadDuringATurnIsDroppedAtItsEnd(t *testing.T) {
+	mappers(t, 1, func(t *testing.T, w *world, mounts []*mount, all []*mapper) {
+		a, ino := mounts[0], all[0].h.Ino()
+		if err := a.Sync(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		b := w.leased(t, Config{})
+		a.cache.Contention().Committed(10 * time.Millisecond)
+		a.cache.Contention().Granted(ino, time.Now(), 0)
+		looked := make(chan error)
+		go func() {
+			_, err := b.Getattr(ctxT(t), ino)
+			looked <- err
+		}()
+		time.Sleep(time.Millisecond)
+		if !a.cache.IsAlone(ino) {
+			t.Fatal("the turn is over")
+		}
+		all[0].add(0)
+		if err := <-looked; err != nil {
+			t.Fatal(err)
+		}
+		if got := b.mapped(t, b.open("f", rw)).load(0); got != 1 {
+			t.Errorf("the other mount reads %d", got)
+		}
+	})
+}
+
 // If only one mount has a file open, locks on it cost nothing: its pages stay in the kernel, and
 // nothing is flushed.
 func TestMapping_OfOneMountIsNotWrittenBackForLocks(t *testing.T) {

@@ -41,6 +41,9 @@ func (rl *releaser) continueTurn(ino fs.Ino) {
 		defer rl.mu.Unlock()
 		if rl.holder.Deferred(ino) {
 			rl.continueTurn(ino)
+			if rl.cfg.Mappings.Has(ino) { // as in revoke: the kernel has read pages during the turn
+				rl.holder.Unwanted(ino, fs.LeaseNone)
+			}
 			rl.beginRelease([]fs.Ino{ino})
 		}
 	})
