@@ -19,7 +19,9 @@ type hcLogger struct {
 }
 
 // New returns a logger for a library; its lines begin with name.
-func New(to *slog.Logger, name string) hclog.Logger { return &hcLogger{to, name} }
+func New(to *slog.Logger, name string) hclog.Logger {
+	return &hcLogger{to.With("component", name), name}
+}
 
 func (l *hcLogger) log(level slog.Level, msg string, args []any) {
 	if !l.to.Enabled(context.Background(), level) {

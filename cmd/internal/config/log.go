@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
+
+	"dfs/cmd/internal/repeatlog"
 )
 
 type Log struct {
@@ -33,13 +35,13 @@ func (l *Log) Validate() error {
 	return nil
 }
 
-// New returns a logger that writes to w. l must be valid.
+// New returns a logger that writes to w, without repetitions (package repeatlog). l must be valid.
 func (l *Log) New(w io.Writer) *slog.Logger {
 	options := &slog.HandlerOptions{Level: levels[l.Level]}
 	if l.Format == "json" || l.Format == "auto" && !isTerminal(w) {
-		return slog.New(slog.NewJSONHandler(w, options))
+		return slog.New(repeatlog.New(slog.NewJSONHandler(w, options)))
 	}
-	return slog.New(slog.NewTextHandler(w, options))
+	return slog.New(repeatlog.New(slog.NewTextHandler(w, options)))
 }
 
 func isTerminal(w io.Writer) bool {

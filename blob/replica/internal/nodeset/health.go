@@ -36,23 +36,27 @@ func (h *health) good(id fs.NodeID) bool {
 	return h.bad[id] == nil
 }
 
-// failed marks a node as failed. It does nothing if the node is marked already.
-func (h *health) failed(id fs.NodeID) {
+// failed marks a node as failed. It returns false if the node is marked already.
+func (h *health) failed(id fs.NodeID) (news bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.bad[id] == nil {
+	if news = h.bad[id] == nil; news {
 		h.bad[id] = &badNode{coolDown: CoolDownMin, probeAt: time.Now().Add(CoolDownMin)}
 	}
+	return news
 }
 
-func (h *health) succeeded(id fs.NodeID) {
+// succeeded marks a node as good. It returns false if the node had not failed.
+func (h *health) succeeded(id fs.NodeID) (news bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	news = h.bad[id] != nil
 	delete(h.bad, id)
+	return news
 }
 
-// startProbe reports whether the caller should probe the node now. The caller must then call probed
-// with the result.
+// startProbe reports whether the caller should probe the node now. The caller must then call succeeded
+// or probeFailed.
 func (h *health) startProbe(id fs.NodeID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -64,15 +68,10 @@ func (h *health) startProbe(id fs.NodeID) bool {
 	return true
 }
 
-func (h *health) probed(id fs.NodeID, err error) {
+func (h *health) probeFailed(id fs.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	a := h.bad[id]
-	switch {
-	case a == nil:
-	case err == nil:
-		delete(h.bad, id)
-	default:
+	if a := h.bad[id]; a != nil {
 		a.probing = false
 		a.coolDown = min(2*a.coolDown, coolDownMax)
 		a.probeAt = time.Now().Add(a.coolDown)

@@ -136,8 +136,18 @@ func (p *Pool) probe(n fs.NodeInfo) {
 		if err == nil {
 			_, err = store.Usage(ctx)
 		}
-		p.health.probed(n.ID, err)
+		if err != nil {
+			p.health.probeFailed(n.ID)
+			return
+		}
+		p.recordSuccess(n.ID)
 	})
+}
+
+func (p *Pool) recordSuccess(id fs.NodeID) {
+	if p.health.succeeded(id) {
+		p.Logger.Info("a node works again", "node", id)
+	}
 }
 
 // RecordFailure marks a node as failed if err is its fault.
@@ -148,8 +158,7 @@ func (p *Pool) RecordFailure(id fs.NodeID, err error) {
 // recordFailures marks the nodes that were overdue or at fault as failed.
 func (p *Pool) recordFailures(failures []failure) {
 	for _, f := range failures {
-		if f.overdue || isNodeFault(f.err) {
-			p.health.failed(f.node)
+		if (f.overdue || isNodeFault(f.err)) && p.health.failed(f.node) {
 			p.Logger.Warn("a node does not work; trying others first for now", "node", f.node, "err", f.err)
 		}
 	}
@@ -167,7 +176,7 @@ func observeCall[T any](p *Pool, id fs.NodeID, l timing, call func() (T, error))
 	}
 	if err == nil {
 		l.observe(time.Since(start))
-		p.health.succeeded(id)
+		p.recordSuccess(id)
 	}
 	return value, err
 }
