@@ -3,6 +3,7 @@ package leader
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -236,10 +237,40 @@ func (p *plan) due(now time.Time) (due []fs.SnapshotOrigin) {
 // surplus returns the snapshots that are older than those which the schedule keeps.
 func (p *plan) surplus() (old []fs.ExpiredSnapshot) {
 	for _, s := range p.series() {
-		for _, one := range s.list[:max(0, len(s.list)-s.keep)] {
+		for _, one := range s.surplus() {
 			old = append(old, fs.ExpiredSnapshot{Name: one.Name,
 				Reason: fmt.Sprintf("the schedule keeps the last %d %s snapshots", s.keep, s.origin)})
 		}
 	}
 	return old
+}
+
+// lateMax is how late a snapshot may be to count as one of those that the schedule keeps.
+const lateMax = 24 * time.Hour
+
+// surplus returns the snapshots to remove, the oldest first. A snapshot that was made after the clock has
+// jumped, or after the cluster was off for long, is an extra one: it displaces none that was made on
+// time. There are at most keep+1 extra ones, which is enough for a jump and its correction.
+func (s *series) surplus() (old []fs.Snapshot) {
+	onTime, extra := 0, 0
+	for i, one := range slices.Backward(s.list) {
+		switch {
+		case onTime < s.keep && s.isOnTime(i):
+			onTime++
+		case onTime < s.keep && extra <= s.keep:
+			extra++
+		default:
+			old = append(old, one)
+		}
+	}
+	slices.Reverse(old)
+	return old
+}
+
+func (s *series) isOnTime(i int) bool {
+	if i == 0 {
+		return true
+	}
+	late := s.list[i].Time.Std().Sub(s.list[i-1].Time.Std().Add(s.every))
+	return late >= 0 && late <= lateMax
 }

@@ -189,6 +189,35 @@ func TestSchedule_GoesOnAfterTheClockWasWrong(t *testing.T) {
 	s.want("hourly-2036-03-01_10.30", "hourly-2026-03-01_10.31")
 }
 
+func TestSchedule_LosesNoSnapshotToAJumpOfTheClock(t *testing.T) {
+	for name, years := range map[string][]int{
+		"switched off for long": {1}, "forward and back": {5, 0}, "backward and back": {-5, 0},
+		"leaders with different clocks": slices.Repeat([]int{5, 0}, 10),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScheduled(t, state.NewestLevel, fs.SnapshotSchedule{Hourly: 2, Daily: 1})
+			s.pass(24 * time.Hour)
+			before, err := s.readPlan()
+			s.check(err)
+			right := s.now
+			for _, ahead := range years {
+				right = right.Add(time.Minute)
+				s.now = right.AddDate(ahead, 0, 0)
+				s.check(s.step(s.now))
+			}
+			after, err := s.readPlan()
+			s.check(err)
+			if n := len(after.list); n <= 3 || n > 3+3+2 || !slices.Equal(after.list[:3], before.list) {
+				t.Fatalf("the snapshots were %v, and are %v", before.list, after.list)
+			}
+			s.pass(49 * time.Hour)
+			if status := s.status(); status.Automatic != 3 {
+				t.Errorf("%d snapshots are left after two days, want 3", status.Automatic)
+			}
+		})
+	}
+}
+
 func TestSchedule_RemovesNothingEarlyWithoutEvidenceOfAShortage(t *testing.T) {
 	closed, metaFull := roomy, fs.NodeID("a")
 	closed.ReadOnly = true

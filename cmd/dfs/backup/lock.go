@@ -95,7 +95,12 @@ func findOtherLock(ctx context.Context, o objects, own string) error {
 		return fmt.Errorf("%s does not list the lock %s, which was just written", o, own)
 	}
 	for _, l := range locks {
-		if age := now.Sub(l.modified); age < lockDeadAfter {
+		age := now.Sub(l.modified)
+		if age < -lockDeadAfter { // its owner may be alive, if the clock has only just been set back
+			return fmt.Errorf("%s has a lock from the future, so a clock was wrong; if no other dfs backup, dfs backup verify "+
+				"or dfs restore runs, delete %s there: %w", o, l.name, fs.ErrBusy)
+		}
+		if age < lockDeadAfter {
 			return fmt.Errorf("%s is used by another dfs backup, dfs backup verify or dfs restore; if that has died, "+
 				"try again in %v: %w", o, (lockDeadAfter - age).Round(time.Second), fs.ErrBusy)
 		}

@@ -180,3 +180,12 @@ func TestLock_IsGoneWheneverItsOwnerStops(t *testing.T) {
 		}
 	})
 }
+
+func TestLockFromTheFuture_StaysAndIsNamed(t *testing.T) {
+	own, other := locksDir+"/own", locksDir+"/other"
+	m := &memory{files: map[string]time.Time{own: time.Now(), other: time.Now().AddDate(3, 0, 0)}}
+	err := findOtherLock(t.Context(), m, own)
+	if !errors.Is(err, fs.ErrBusy) || !strings.Contains(err.Error(), "delete "+other) || len(m.files) != 2 {
+		t.Errorf("%v, %v", err, m.files)
+	}
+}

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"log/slog"
+	"path"
 	"time"
 
 	"dfs/fs/retry"
@@ -20,11 +21,11 @@ const (
 func (r *Repository) Schedule(ctx context.Context, period time.Duration, create func(context.Context) error, log *slog.Logger) {
 	pause := retry.Backoff{Min: scheduleRetryMin, Max: scheduleRetryMax}
 	newest := Backup{}
-	var seen time.Time // when this process has first seen the newest backup
+	var seen time.Time // the latest time at which the newest backup can have been made
 	for ctx.Err() == nil {
 		all, err := r.Backups(ctx)
 		if n := len(all); n > 0 && all[n-1] != newest {
-			newest, seen = all[n-1], time.Now()
+			newest, seen = all[n-1], r.storedAt(ctx, all[n-1])
 		}
 		// If the clock was wrong, the backup may seem to be from the future.
 		due := min(time.Until(newest.Time().Add(period)), time.Until(seen.Add(period)))
@@ -42,4 +43,20 @@ func (r *Repository) Schedule(ctx context.Context, period time.Duration, create 
 		log.Error("The backup has failed or is incomplete", "err", err)
 		_ = pause.Sleep(ctx) // the loop checks ctx
 	}
+}
+
+// storedAt returns when a backup was stored, if its name is from the future and the storage tells a time
+// that is not. Otherwise it returns the present time. After a backup with a wrong clock all later ones have
+// such names, and each restart would put off the next backup by a whole period.
+func (r *Repository) storedAt(ctx context.Context, b Backup) time.Time {
+	now := time.Now()
+	if !b.Time().After(now) {
+		return now
+	}
+	for o, err := range r.list(ctx, dumpsDir) {
+		if err == nil && o.name == path.Join(dumpsDir, b.Name) && o.modified.Before(now) {
+			return o.modified
+		}
+	}
+	return now
 }

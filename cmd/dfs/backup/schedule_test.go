@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"path"
 	"slices"
 	"testing"
@@ -64,6 +65,19 @@ func TestSchedule_WorksAfterTheClockWasWrong(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, want := schedule(t, d, 60*time.Hour, succeed), []int{24, 48}; !slices.Equal(got, want) {
+			t.Errorf("backups after %v hours, want %v", got, want)
+		}
+	})
+}
+
+func TestSchedule_IsNotPutOffByARestartAfterTheClockWasWrong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, name, stored := openDir(t), dumpsDir+"/2999-01-01T00-00-00.000Z", time.Now().Add(-20*time.Hour)
+		err := errors.Join(putText(t.Context(), d, name, "from the future"), os.Chtimes(path.Join(d.path, name), stored, stored))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := schedule(t, d, 12*time.Hour, succeed), []int{4}; !slices.Equal(got, want) {
 			t.Errorf("backups after %v hours, want %v", got, want)
 		}
 	})

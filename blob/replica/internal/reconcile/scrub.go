@@ -83,7 +83,8 @@ func (sc *Scrubber) Run(ctx context.Context) {
 	hurry := false
 	for {
 		pause := scrubPause
-		if !s.Done || time.Since(s.Began) >= sc.ScrubEvery {
+		// The clock may have been ahead when the last one began.
+		if !s.Done || time.Since(s.Began).Abs() >= sc.ScrubEvery {
 			if s.Done {
 				s, hurry = Scrub{Began: time.Now()}, false
 			}

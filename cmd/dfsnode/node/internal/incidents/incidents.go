@@ -98,7 +98,7 @@ func (l *List) Greeted(other, own cluster.Hello) {
 // Expire removes the incidents that are over. member returns what gossip knows about a node.
 func (l *List) Expire(member func(fs.NodeID) cluster.Member) {
 	err := l.change(func(in fs.Incident) bool {
-		age := time.Since(in.Time.Std())
+		age := time.Since(in.Time.Std()).Abs() // the clock may have been ahead
 		if in.Kind == fs.IncidentDropped {
 			return age > droppedEnds && member(in.Node).State == fs.NodeAlive
 		}
