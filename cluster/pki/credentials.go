@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -15,12 +16,14 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/retry"
 )
 
 const (
 	// pause between two checks; every handshake checks the files as well
 	filePollInterval   = time.Minute
+	checkPauseMin      = time.Second    // between two checks while the certificate is not valid
 	expiryWarnInterval = 12 * time.Hour // pause between two warnings about the same certificate
 	// warn when 1/expiryWarnShare of the certificate's life is left
 	expiryWarnShare = 6
@@ -29,17 +32,20 @@ const (
 // Credentials hold a machine's certificate, its key and the authority that it trusts. They are read
 // again when the files change. All methods may be called from any goroutine.
 type Credentials struct {
-	files  Files
+	dir    string // where to look for a certificate with another file name; empty: nowhere
 	role   Role
 	log    *slog.Logger
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	done   sync.WaitGroup
+	stale  chan struct{} // has a token after a node's certificate was used at a time at which it is not valid
 
 	mu         sync.Mutex
+	files      Files
 	loaded     *keyMaterial
 	unsaved    bool   // loaded was renewed but could not be written to the files
 	stamps     stamps // of the files when they were last read, even if that failed
+	untimely   bool   // the files were not valid at that time, but may be when the clock is right
 	warnedAt   time.Time
 	warnedLeaf *x509.Certificate // the certificate that warnedAt is about
 }
@@ -54,13 +60,32 @@ type keyMaterial struct {
 
 // Open reads the files of a machine and checks that its certificate has the given role. The error
 // is fs.ErrPermission if others would reject the certificate: it has another role, belongs to
-// another authority, has expired or is not valid yet. log may be nil. The caller has to close the
-// Credentials.
+// another authority, has expired or is not valid yet. In the last two cases, a node that has the
+// issuer's key beside its CA file signs a new certificate instead. log may be nil. The caller has to
+// close the Credentials.
 func Open(files Files, role Role, log *slog.Logger) (*Credentials, error) {
+	return openIn("", files, role, log)
+}
+
+// OpenDir is Open for the files that FilesIn finds. If the certificate's file is removed later, the
+// Credentials look for another one in the directory.
+func OpenDir(dir string, role Role, log *slog.Logger) (*Credentials, error) {
+	files, err := FilesIn(dir, role)
+	if err != nil {
+		return nil, err
+	}
+	return openIn(dir, files, role, log)
+}
+
+func openIn(dir string, files Files, role Role, log *slog.Logger) (*Credentials, error) {
 	log = cmp.Or(log, slog.New(slog.DiscardHandler))
-	c := &Credentials{files: files, role: role, log: log, stamps: stampsOf(files)}
+	c := &Credentials{files: files, dir: dir, role: role, log: log, stamps: stampsOf(files), stale: make(chan struct{}, 1)}
 	var err error
-	if c.loaded, err = c.read(); err != nil {
+	c.loaded, err = c.read()
+	if v, ok := errors.AsType[*validityError](err); ok {
+		err = c.reissueOwn(v.leaf, err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -77,10 +102,25 @@ func (c *Credentials) Close() error {
 }
 
 func (c *Credentials) watchFiles(ctx context.Context) {
-	retry.Every(ctx, filePollInterval, func() {
-		c.current()
+	tick := time.NewTicker(filePollInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.stale:
+			_ = retry.Sleep(ctx, checkPauseMin) // the loop checks ctx
+		case <-tick.C:
+		}
+		c.keepOwnValid()
 		c.warnBeforeExpiry()
-	})
+	}
+}
+
+func (c *Credentials) currentFiles() Files {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.files
 }
 
 // current returns the content of the files. If the files have changed and cannot be used, it
@@ -89,16 +129,31 @@ func (c *Credentials) current() *keyMaterial {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := stampsOf(c.files)
-	if now == c.stamps {
+	if c.dir != "" && now.lackCert() {
+		if found, err := FilesIn(c.dir, c.role); err == nil {
+			c.files, now = found, stampsOf(found)
+		}
+	}
+	old := c.loaded.pair.Leaf
+	valid := validAt(old, time.Now())
+	if !valid && c.role == RoleNode {
+		broadcast.Notify(c.stale)
+	}
+	changed := now != c.stamps
+	if !changed && (valid || !c.untimely) {
 		return c.loaded
 	}
 	c.stamps = now
 	fresh, err := c.read()
+	_, c.untimely = errors.AsType[*validityError](err)
 	if err != nil {
-		c.log.Warn("the TLS files have changed and cannot be used; the previous certificate stays in use", "err", err)
+		if changed {
+			c.log.Warn("the TLS files have changed and cannot be used; the previous certificate stays in use", "err", err)
+		}
 		return c.loaded
 	}
-	if c.unsaved && !fresh.pair.Leaf.NotAfter.After(c.loaded.pair.Leaf.NotAfter) {
+	if leaf := fresh.pair.Leaf; c.unsaved && valid && bytes.Equal(leaf.RawSubject, old.RawSubject) &&
+		old.NotAfter.After(leaf.NotAfter) {
 		// the files do not contain the renewed certificate yet
 		fresh.pair, fresh.root = c.loaded.pair, c.loaded.root
 	} else {
@@ -118,21 +173,21 @@ func (c *Credentials) read() (*keyMaterial, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	return c.material(certPEM, keyPEM)
+	return c.material(c.files, certPEM, keyPEM)
 }
 
 // material combines a certificate, its key and the authorities in the CA file, and checks them.
-func (c *Credentials) material(certPEM, keyPEM []byte) (*keyMaterial, error) {
-	roots, err := readCerts(c.files.CA)
+func (c *Credentials) material(files Files, certPEM, keyPEM []byte) (*keyMaterial, error) {
+	roots, err := readCerts(files.CA)
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
 	m := &keyMaterial{pool: pool(roots), renewSpread: rand.Float64()}
 	if m.pair, err = tls.X509KeyPair(certPEM, keyPEM); err != nil {
-		return nil, fmt.Errorf("TLS: %s and %s: %w: %w", c.files.Cert, c.files.Key, err, fs.ErrInvalid)
+		return nil, fmt.Errorf("TLS: %s and %s: %w: %w", files.Cert, files.Key, err, fs.ErrInvalid)
 	}
 	if err := m.check(c.role); err != nil {
-		return nil, fmt.Errorf("TLS: %s: %w", c.files.Cert, err)
+		return nil, fmt.Errorf("TLS: %s: %w", files.Cert, cmp.Or(m.checkDates(roots, time.Now()), err))
 	}
 	return m, nil
 }
@@ -200,6 +255,8 @@ type stamp struct {
 }
 
 type stamps [4]stamp
+
+func (s *stamps) lackCert() bool { return s[1] == stamp{} }
 
 func stampsOf(f Files) (s stamps) {
 	for i, path := range []string{f.CA, f.Cert, f.Key, f.nextKey()} {

@@ -13,5 +13,8 @@
 // A node's certificate also contains the name [ServerName]. Diallers check this name and not the
 // host's, so a node may move to another host.
 //
-// Caveat: a certificate cannot be revoked, and its holder can renew it.
+// Only the holder of an issuer's key can replace a certificate that has expired: the operator with
+// [Reissue], and a node for itself.
+//
+// Caveat: this package knows nothing of revocations, which are in the cluster's state.
 package pki

@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/sha256"
@@ -104,7 +103,7 @@ func (g *Grant) check(token Token, private []byte) error {
 
 func (g *Grant) save(dir, name string, role Role) error {
 	ca := filepath.Join(dir, CACertFile)
-	if old, err := readFile(ca); err == nil && !bytes.Equal(old, g.Root) {
+	if old, err := readFile(ca); err == nil && !sameAuthority(old, g.Root) {
 		return fmt.Errorf("%s belongs to another certificate authority and was not replaced: %w", ca, fs.ErrExist)
 	}
 	files := []newFile{{CACertFile, g.Root, publicMode}}

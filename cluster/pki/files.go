@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"dfs/fs"
 )
@@ -99,14 +100,35 @@ func FilesIn(dir string, want Role) (Files, error) {
 	}
 	switch len(fit) {
 	case 1:
-		return Files{CA: filepath.Join(dir, CACertFile), Cert: fit[0],
-			Key: strings.TrimSuffix(fit[0], certSuffix) + keySuffix}, nil
+		return filesOf(fit[0]), nil
 	case 0:
 		return Files{}, fmt.Errorf("there is no certificate for the role %q in %s; make one with \"dfs ca issue "+
 			"--role %s\": %w", want, dir, want, fs.ErrNotExist)
 	}
 	return Files{}, fmt.Errorf("there are several certificates for the role %q in %s (%s); "+
 		"choose one with --tls-cert and --tls-key: %w", want, dir, strings.Join(fit, ", "), fs.ErrInvalid)
+}
+
+// filesOf returns the files that belong to a certificate in a directory made by Issue or Enrol.
+func filesOf(cert string) Files {
+	return Files{CA: filepath.Join(filepath.Dir(cert), CACertFile), Cert: cert,
+		Key: strings.TrimSuffix(cert, certSuffix) + keySuffix}
+}
+
+// keepingOwner calls replace, and gives the files at paths the owners that they had before. So root
+// can replace the files of a service that runs as another user.
+func keepingOwner(replace func() error, paths ...string) error {
+	owners := map[string]*syscall.Stat_t{}
+	for _, path := range paths {
+		if s := new(syscall.Stat_t); os.Geteuid() == 0 && syscall.Stat(path, s) == nil && s.Uid != 0 {
+			owners[path] = s
+		}
+	}
+	err := replace()
+	for path, s := range owners {
+		err = errors.Join(err, os.Chown(path, int(s.Uid), int(s.Gid)))
+	}
+	return err
 }
 
 // GossipKeyText reads a gossip key's file without decoding it.

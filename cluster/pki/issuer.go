@@ -85,8 +85,8 @@ func (i *Issuer) Issue(r Request, public *ecdsa.PublicKey) (chain []byte, err er
 	}
 	from, end := r.validity(time.Now())
 	if end.After(i.cert.NotAfter) {
-		return nil, fmt.Errorf("the certificate authority expires on %s, before the certificate would: %w",
-			i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
+		return nil, fmt.Errorf("the certificate authority expires on %s, before the certificate would; "+
+			"\"dfs ca renew\" extends it: %w", i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
 	}
 	template := r.template(i.cert.Issuer.CommonName)
 	template.NotBefore, template.NotAfter = from, end
@@ -98,6 +98,11 @@ func (i *Issuer) Issue(r Request, public *ecdsa.PublicKey) (chain []byte, err er
 // earlier. The error is fs.ErrPermission if this issuer has not signed old, and fs.ErrInvalid if
 // the new certificate would not last longer than old.
 func (i *Issuer) Renew(old *x509.Certificate, public *ecdsa.PublicKey) (chain []byte, err error) {
+	return i.reissue(old, public, old.NotAfter)
+}
+
+// reissue is Renew for a new certificate that must last longer than until.
+func (i *Issuer) reissue(old *x509.Certificate, public *ecdsa.PublicKey, until time.Time) (chain []byte, err error) {
 	if err := old.CheckSignatureFrom(i.cert); err != nil {
 		return nil, fmt.Errorf("%q has its certificate from another issuer: %w: %w",
 			old.Subject.CommonName, err, fs.ErrPermission)
@@ -108,9 +113,12 @@ func (i *Issuer) Renew(old *x509.Certificate, public *ecdsa.PublicKey) (chain []
 	if end.After(i.cert.NotAfter) {
 		end = i.cert.NotAfter
 	}
-	if !end.After(old.NotAfter) {
-		return nil, fmt.Errorf("the certificate authority expires on %s, and no certificate can last longer: %w",
-			i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
+	if !end.After(until) && end.Equal(i.cert.NotAfter) {
+		return nil, fmt.Errorf("the certificate authority expires on %s, and no certificate can last longer; "+
+			"\"dfs ca renew\" extends it: %w", i.cert.NotAfter.Format(time.DateOnly), fs.ErrInvalid)
+	}
+	if !end.After(until) {
+		return nil, fmt.Errorf("by the issuer's clock, a new certificate would end no later than the old one: %w", fs.ErrInvalid)
 	}
 	return i.sign(&x509.Certificate{
 		RawSubject: old.RawSubject, NotBefore: from, NotAfter: end, BasicConstraintsValid: true,

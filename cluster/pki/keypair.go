@@ -84,10 +84,12 @@ func (f Files) replaceSteps(certPEM, keyPEM []byte) []func() error {
 }
 
 func (f Files) replace(certPEM, keyPEM []byte) error {
-	for _, step := range f.replaceSteps(certPEM, keyPEM) {
-		if err := step(); err != nil {
-			return err
+	return keepingOwner(func() error {
+		for _, step := range f.replaceSteps(certPEM, keyPEM) {
+			if err := step(); err != nil {
+				return err
+			}
 		}
-	}
-	return nil
+		return nil
+	}, f.Cert, f.Key)
 }

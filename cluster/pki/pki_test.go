@@ -163,7 +163,7 @@ func TestInvalidRequest_IsRefused(t *testing.T) {
 
 func TestOpen_RefusesCertificatesThatPeersWouldRefuse(t *testing.T) {
 	ca, other := authorityIn(t), authorityIn(t)
-	good := issue(t, ca, Request{Role: RoleNode, Name: "x"})
+	good := issue(t, ca, Request{Role: RoleNode, Name: "x", NoIssuer: true})
 	for name, c := range map[string]struct{ dir, reason string }{
 		"wrong role":    {issue(t, ca, Request{Role: RoleMount, Name: "x"}), `for the role "mount"`},
 		"expired":       {issue(t, ca, Request{Role: RoleNode, Name: "x", From: time.Now().Add(-3 * day), Days: 1}), "expired"},

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"time"
 
@@ -64,15 +65,19 @@ func (c *Credentials) retryDelay(err error, pause time.Duration) time.Duration {
 	if err == nil {
 		return 0
 	}
-	leaf := c.Leaf()
+	leaf, level := c.Leaf(), slog.LevelError
+	if pause > 0 && time.Now().After(leaf.NotAfter) {
+		level = slog.LevelDebug // no node renews it any more, and refused connections say so
+	}
 	most := min(retryMax, life(leaf)/backoffShare)
 	pause = max(min(2*pause, most), most/32, retryMin)
 	pause -= time.Duration(rand.Float64() * float64(pause) / 4)
+	path := c.currentFiles().Cert
 	if errors.Is(err, fs.ErrBusy) {
-		c.log.Debug("another process is renewing the TLS certificate", "cert", c.files.Cert)
+		c.log.Debug("another process is renewing the TLS certificate", "cert", path)
 		return pause
 	}
-	c.log.Error("the TLS certificate cannot be renewed; trying again", "cert", c.files.Cert, "ends", leaf.NotAfter,
+	c.log.Log(c.ctx, level, "the TLS certificate cannot be renewed; trying again", "cert", path, "ends", leaf.NotAfter,
 		"left", time.Until(leaf.NotAfter).Round(time.Second), "retry_in", pause.Round(time.Millisecond), "err", err)
 	return pause
 }
@@ -92,35 +97,49 @@ func (c *Credentials) Due() bool { return !time.Now().Before(c.current().due()) 
 // renewing it. If the files cannot be written, Renew logs a warning and keeps the new certificate
 // in memory.
 func (c *Credentials) Renew(ctx context.Context, sign Sign) error {
-	lock, lockErr := c.files.lock()
+	return c.withLock(func(install installer) error {
+		own := c.current() // another process may just have renewed it
+		if time.Now().Before(own.due()) {
+			return nil
+		}
+		key, private, err := newKeyPEM()
+		if err != nil {
+			return err
+		}
+		chain, fresh, err := c.request(ctx, sign, own, key, private)
+		if err == nil {
+			install(fresh, chain, private)
+		}
+		return err
+	})
+}
+
+// installer puts a new certificate into use, and writes it to the files if that is possible.
+type installer func(fresh *keyMaterial, chain, private []byte)
+
+// withLock calls fn while no other process can renew the certificate. The error is fs.ErrBusy if
+// another process is renewing it.
+func (c *Credentials) withLock(fn func(installer) error) error {
+	files := c.currentFiles()
+	lock, lockErr := files.lock()
 	switch {
 	case errors.Is(lockErr, fs.ErrBusy):
 		return lockErr
 	case lockErr == nil:
 		defer lock.Close() // nothing was written to it
 	}
-	own := c.current() // another process may just have renewed it
-	if time.Now().Before(own.due()) {
-		return nil
-	}
-	key, private, err := newKeyPEM()
-	if err != nil {
-		return err
-	}
-	chain, fresh, err := c.request(ctx, sign, own, key, private)
-	if err != nil {
-		return err
-	}
-	c.setLoaded(fresh)
-	if lockErr == nil {
-		lockErr = c.files.replace(chain, private)
-	}
-	if err := lockErr; err != nil {
-		c.log.Warn("the TLS certificate has been renewed but cannot be written; the program uses it from memory until it ends",
-			"cert", c.files.Cert, "err", err)
-	}
-	c.log.Info("TLS certificate renewed", "cert", c.files.Cert, "ends", fresh.pair.Leaf.NotAfter)
-	return nil
+	return fn(func(fresh *keyMaterial, chain, private []byte) {
+		c.setLoaded(fresh)
+		err := lockErr
+		if err == nil {
+			err = files.replace(chain, private)
+		}
+		if err != nil {
+			c.log.Warn("the TLS certificate has been renewed but cannot be written; the program uses it from memory "+
+				"until it ends", "cert", files.Cert, "err", err)
+		}
+		c.log.Info("TLS certificate renewed", "cert", files.Cert, "ends", fresh.pair.Leaf.NotAfter)
+	})
 }
 
 // request obtains a certificate for a new key and checks it.
@@ -133,7 +152,7 @@ func (c *Credentials) request(ctx context.Context, sign Sign, own *keyMaterial, 
 	if chain, err = sign(ctx, own.pair.Leaf, csr); err != nil {
 		return nil, nil, err
 	}
-	if fresh, err = c.material(chain, private); err != nil {
+	if fresh, err = c.material(c.currentFiles(), chain, private); err != nil {
 		return nil, nil, fmt.Errorf("the new certificate: %w", err)
 	}
 	if !fresh.pair.Leaf.NotAfter.After(own.pair.Leaf.NotAfter) {

@@ -11,8 +11,8 @@ import (
 )
 
 const caLong = `Makes the certificates for a cluster with TLS. With them all traffic is encrypted, and the cluster
-only answers machines that have a certificate of this authority. The commands init and issue work on
-any machine and need no connection to the cluster.
+only answers machines that have a certificate of this authority. The commands init, issue and renew
+work on any machine and need no connection to the cluster.
 
 ROLES
 Each certificate has a role, which limits what its machine may do: node, mount or admin. A
@@ -25,9 +25,9 @@ a second certificate, with the role mount and another name, in the same director
 reports such as "dfs status" work with the node's certificate.
 
 RENEWAL
-Certificates expire. dfsnode, dfsmount and dfs renew theirs in time. To replace an expired
-certificate, issue a new one with the same name into another directory (--out) and copy it over the
-old one. Programs read it again without a restart.
+Certificates expire. dfsnode, dfsmount and dfs renew theirs in time. A node that has the issuer's
+key also replaces its expired certificate when it starts. For all others, run "dfs ca renew", and copy
+the files over the old ones. Programs read them again without a restart.
 
 REVOCATION
 "dfs ca revoke NAME" tells the cluster to refuse the certificates with a name from now on. So give
@@ -44,7 +44,7 @@ func (a *admin) caCommand() *cobra.Command {
 		Use:   "ca",
 		Short: "Make and revoke the certificates for TLS",
 		Long:  caLong,
-	}, caInitCommand(), caIssueCommand(), a.caRevokeCommand(), a.caRevokedCommand())
+	}, caInitCommand(), caIssueCommand(), caRenewCommand(), a.caRevokeCommand(), a.caRevokedCommand())
 }
 
 // caDir declares the flag --dir.

@@ -52,6 +52,9 @@ func (t *TLS) Open(role pki.Role, log *slog.Logger) (*pki.Credentials, error) {
 	if !t.Wanted() {
 		return nil, nil
 	}
+	if t.Cert == "" && t.CA == "" {
+		return pki.OpenDir(t.Dir, role, log)
+	}
 	files := pki.Files{CA: t.CA, Cert: t.Cert, Key: t.Key}
 	if files.Cert == "" {
 		found, err := pki.FilesIn(t.Dir, role)

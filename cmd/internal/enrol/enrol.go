@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -35,24 +36,40 @@ type Config struct {
 }
 
 // Ensure gets the certificate and its key unless cfg.Dir already has them. In that case it ignores
-// the token, which may have expired long ago. It tries until ctx ends or the cluster refuses the
-// token (fs.ErrPermission).
+// the token, which may have expired long ago, unless a mount's certificate has expired, too. It tries
+// until ctx ends or the cluster refuses the token (fs.ErrPermission).
 func Ensure(ctx context.Context, cfg Config) error {
-	if _, err := pki.FilesIn(cfg.Dir, cfg.Role); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	token, err := config.ReadToken(cfg.Token)
-	if err != nil {
-		return err
-	}
-	if token.Role != cfg.Role {
-		return fmt.Errorf("%w: the join token is for a %s, not for a %s", config.ErrUsage, token.Role, cfg.Role)
-	}
 	if cfg.Name == "" {
 		cfg.Name = hostName()
 	}
-	return pki.Enrol(ctx, cfg.Dir, cfg.Name, token, func(ctx context.Context, csr []byte) (*pki.Grant, error) {
-		return cfg.ask(ctx, token, cluster.EnrolRequest{CSR: csr, Name: cfg.Name, Hosts: cfg.Hosts})
+	files, err := pki.FilesIn(cfg.Dir, cfg.Role)
+	if errors.Is(err, fs.ErrNotExist) {
+		return cfg.enrol(ctx)
+	}
+	// A node replaces its certificate itself. One with another name does not come from a token.
+	if err != nil || cfg.Role == pki.RoleNode || filepath.Base(files.Cert) != cfg.Name+".crt" {
+		return err
+	}
+	invalid := files.CheckDates()
+	if invalid == nil {
+		return nil
+	}
+	if err := cfg.enrol(ctx); err != nil {
+		return fmt.Errorf("%w; the join token has not replaced it: %w", invalid, err)
+	}
+	return nil
+}
+
+func (c *Config) enrol(ctx context.Context) error {
+	token, err := config.ReadToken(c.Token)
+	if err != nil {
+		return err
+	}
+	if token.Role != c.Role {
+		return fmt.Errorf("%w: the join token is for a %s, not for a %s", config.ErrUsage, token.Role, c.Role)
+	}
+	return pki.Enrol(ctx, c.Dir, c.Name, token, func(ctx context.Context, csr []byte) (*pki.Grant, error) {
+		return c.ask(ctx, token, cluster.EnrolRequest{CSR: csr, Name: c.Name, Hosts: c.Hosts})
 	})
 }
 

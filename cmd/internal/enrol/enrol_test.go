@@ -93,6 +93,29 @@ func TestEnsure_AsksUntilItHasACertificateAndThenNeverAgain(t *testing.T) {
 	}
 }
 
+func TestEnsure_ReplacesAnExpiredCertificateOnlyWithAGoodToken(t *testing.T) {
+	w := newWorld(t, func(i *pki.Issuer, r *cluster.EnrolRequest, n int) (*pki.Grant, error) {
+		if n == 1 {
+			return nil, fs.ErrNotExist
+		}
+		return grant(i, r, n)
+	})
+	if err := pki.Issue(w.ca, w.cfg.Dir, pki.Request{Role: pki.RoleMount, Name: "m", From: time.Now().AddDate(-1, 0, 0)}); err != nil {
+		t.Fatal(err)
+	}
+	if err := Ensure(t.Context(), w.cfg); !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("with an old token: %v", err)
+	}
+	if err := Ensure(t.Context(), w.cfg); err != nil {
+		t.Fatal(err)
+	}
+	c, err := pki.OpenDir(w.cfg.Dir, pki.RoleMount, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = c.Close() // never fails
+}
+
 func TestEnsure_GivesUpWhenRefused(t *testing.T) {
 	w := newWorld(t, func(*pki.Issuer, *cluster.EnrolRequest, int) (*pki.Grant, error) { return nil, fs.ErrQuota })
 	if err := Ensure(t.Context(), w.cfg); !errors.Is(err, fs.ErrPermission) || w.asked.Load() != 1 {
