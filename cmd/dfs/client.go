@@ -45,7 +45,7 @@ func (a *admin) connect(ctx context.Context, fn func(context.Context, *metarpc.C
 	err := a.withRole(role, func(client *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
 		return a.timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, client) })
 	})
-	if role == pki.RoleNode && errors.Is(err, fs.ErrPermission) {
+	if role == pki.RoleNode && fs.CodeOf(err) == fs.CodePermission {
 		err = fmt.Errorf("%w; a node's certificate only allows reports: %s", err, a.howToIssue(pki.RoleAdmin))
 	}
 	return err
@@ -127,6 +127,8 @@ func (a *admin) withRole(role pki.Role, fn clientFunc) (err error) {
 		Dial:       func(addr string) (grpc.ClientConnInterface, error) { return dialer.DialGRPC(addr) },
 		OpTimeout:  a.Timeout,
 		SetCluster: dialer.SetCluster,
+
+		CertificateProblem: dialer.CertificateProblem,
 	})
 	if err != nil {
 		return err
@@ -140,7 +142,7 @@ func (a *admin) withRole(role pki.Role, fn clientFunc) (err error) {
 			log.Warn("cannot renew this machine's certificate", "ends", credentials.Leaf().NotAfter, "err", err)
 		}
 	})
-	if errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrForeignNode) {
+	if errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrForeignNode) && !errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w (use --addr to ask other nodes)", err)
 	}
 	return err

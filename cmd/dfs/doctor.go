@@ -22,9 +22,9 @@ In the cluster it checks the quorum, redundancy, nodes that are dead or behind, 
 and damaged replicas, different versions and clocks, mounts that do not answer or have lost unsynced
 changes, and traffic without TLS.
 
-On this machine it checks /dev/fuse, the limit for open files, dead mounts, and the filesystem of a
-node's data directory. Notes at the end say what the mounts here lack, because of the kernel or without
-root. They are not problems.`
+On this machine it checks /dev/fuse, the limit for open files, dead mounts, mounts whose certificate
+is revoked or has expired, and the filesystem of a node's data directory. Notes at the end say what the
+mounts here lack, because of the kernel or without root. They are not problems.`
 
 // errFindings is returned after the findings have been printed, so that the exit code is 1.
 var errFindings = errors.New("there are problems")

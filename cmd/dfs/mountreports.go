@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -17,6 +19,8 @@ type mountReport struct {
 	limits []string // what the kernel lacks, or the mount without root
 	lost   string   // which unsynced changes are lost, if any
 	pid    string
+	// certificate is the problem with certificates that keeps the mount from the cluster, if any.
+	certificate string
 }
 
 // readMountReports returns the reports of the mounts that respond, by their directories.
@@ -47,6 +51,8 @@ func parseMountReport(text string) (r mountReport) {
 			r.lost = lost
 		} else if pid, ok := strings.CutPrefix(line, "process: "); ok {
 			r.pid = pid
+		} else if problem, ok := strings.CutPrefix(line, "certificate: "+diagnosis.CertificateProblem); ok {
+			r.certificate = problem
 		}
 	}
 	return r
@@ -72,6 +78,20 @@ func lossFindings(x *examination) (list []diagnosis.Finding) {
 			Remedy: fmt.Sprintf("write these files again; %s on that machine names them. This finding ends after a day, "+
 				"or when the filesystem is mounted again", filepath.Join(s.Mount.Path, fs.StatusDir, "status")),
 		})
+	}
+	return list
+}
+
+// certificateFindings returns a finding for each mount of this machine that has a problem with certificates.
+func certificateFindings(x *examination) (list []diagnosis.Finding) {
+	for _, dir := range slices.Sorted(maps.Keys(x.Reports)) {
+		if problem := x.Reports[dir].certificate; problem != "" {
+			list = append(list, diagnosis.Finding{
+				Name:   "mount-certificate",
+				Cause:  fmt.Sprintf("the mount at %s cannot use its cluster: %s", dir, problem),
+				Remedy: "do as this says; the mount then goes on by itself",
+			})
+		}
 	}
 	return list
 }

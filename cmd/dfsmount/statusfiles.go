@@ -50,13 +50,16 @@ func (m *mounter) describeStatus(client *mount.Client, start time.Time) string {
 	if silent {
 		cluster = "DOES NOT ANSWER: system calls fail after op-timeout; run dfs doctor to find out why"
 	}
+	if client.FS.Refused() {
+		cluster = "REFUSES THE CERTIFICATE: system calls fail with EACCES"
+	}
 	space := "enough"
 	if client.FS.Limited() {
 		space = "reserved in the cluster before each write: there are quotas, or little space is left"
 	}
-	return fmt.Sprintf("cluster: %s\nlast answer: %s ago\nspace for writes: %s\ndisk cache: %s\n"+
+	return fmt.Sprintf("cluster: %s\nlast answer: %s ago\nspace for writes: %s\ndisk cache: %s\ncertificate: %s\n"+
 		"mounted from: %s\nprocess: %d\nup: %s\n", cluster, since.Round(time.Millisecond), space,
-		m.describeCache(client), client.Source, os.Getpid(), time.Since(start).Round(time.Second))
+		m.describeCache(client), client.Certificate(), client.Source, os.Getpid(), time.Since(start).Round(time.Second))
 }
 
 func (m *mounter) describeCache(client *mount.Client) string {

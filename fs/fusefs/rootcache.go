@@ -54,7 +54,7 @@ func (o *rootCache) ask(r *protocol.Request, question func(context.Context) erro
 	if question(ctx) == nil {
 		return false
 	}
-	return o.last.Load() != nil && r.Err() == nil && o.gone() && r.Origin.MayRead() == nil
+	return o.last.Load() != nil && (r.Err() == nil && o.gone() || r.Refused()) && r.Origin.MayRead() == nil
 }
 
 // checkCluster calls giveUp if the cluster is unreachable. Otherwise it checks again later, until

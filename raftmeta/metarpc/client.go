@@ -28,7 +28,9 @@ type Config struct {
 	// SetCluster is called with the cluster's id before the first call to a leader, and before a
 	// watch begins; see cluster.Dialer.SetCluster. It may be nil.
 	SetCluster func(id string) error
-	Logger     *slog.Logger // nil: no logging
+	// CertificateProblem is that method of the cluster.Dialer behind Dial. It may be nil.
+	CertificateProblem func() error
+	Logger             *slog.Logger // nil: no logging
 }
 
 // recheckDelay is how long a call waits for a reply before the client checks whether another node
@@ -86,6 +88,7 @@ func NewClient(cfg Config) (*Client, error) {
 	c.operatorCalls = operatorCalls{c}
 	c.base, c.cancel = context.WithCancel(context.Background())
 	c.finder = newFinder(c.base, c.peers, c.probe, cfg.AttemptTimeout, cfg.Logger)
+	c.finder.certificates.ask = cfg.CertificateProblem
 	return c, nil
 }
 

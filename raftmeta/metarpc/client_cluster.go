@@ -153,6 +153,11 @@ func ask[Req, Rep any](ctx context.Context, a *admin, what string, req Req, chec
 		}
 		return again, err
 	})
+	if _, none := errors.AsType[*noReplyError](err); none {
+		if problem := a.client.finder.certificates.askNow(); problem != nil {
+			err = &certificateError{problem}
+		}
+	}
 	return rep, err
 }
 

@@ -40,7 +40,8 @@ type finder struct {
 	causes map[string]error // the last error of each peer
 	closed bool
 
-	replaced sync.Once // logs that another cluster has all addresses
+	replaced     sync.Once // logs that another cluster has all addresses
+	certificates certificateWatch
 }
 
 // search is one search for the leader. found or err is set before done is closed.
@@ -58,7 +59,7 @@ func newFinder(base context.Context, p *peers, probe func(context.Context, strin
 }
 
 // find returns the leader and waits for it if necessary. The error is that of ctx, ErrClosed,
-// or ErrForeignNode if nodes of another cluster reply at all addresses.
+// ErrForeignNode if nodes of another cluster reply at all addresses, or that of Client.Refused.
 func (f *finder) find(ctx context.Context) (leaderRef, error) {
 	f.mu.Lock()
 	if f.closed {
@@ -173,7 +174,7 @@ func (f *finder) runSearch(ctx context.Context, s *search) {
 			f.found(s, addr)
 			return
 		}
-		if ctx.Err() == nil && f.failIfReplaced(s) {
+		if ctx.Err() == nil && (f.failIfReplaced(s) || f.failIfRefused(s)) {
 			return
 		}
 		if wait.Sleep(ctx) != nil {
@@ -198,6 +199,7 @@ func (f *finder) found(s *search, addr string) {
 		f.last = addr
 		f.moved.Announce()
 	}
+	f.noteAccepted()
 	f.mu.Unlock()
 	if news {
 		level := slog.LevelInfo
@@ -218,14 +220,20 @@ func (f *finder) failIfReplaced(s *search) bool {
 	if slices.ContainsFunc(addrs, func(addr string) bool { return !errors.Is(f.causes[addr], fs.ErrForeignNode) }) {
 		return false
 	}
-	s.err = fmt.Errorf("another cluster has replaced this one at its addresses; to use the new one, mount it again, "+
+	err := fmt.Errorf("another cluster has replaced this one at its addresses; to use the new one, mount it again, "+
 		"or restart this program: %w", f.causes[addrs[0]])
-	f.replaced.Do(func() { f.log.Error("the cluster is gone", "err", s.err) })
+	f.replaced.Do(func() { f.log.Error("the cluster is gone", "err", err) })
+	f.failLocked(s, err)
+	return true
+}
+
+// failLocked ends a search with an error.
+func (f *finder) failLocked(s *search, err error) {
+	s.err = err
 	if f.search == s {
 		f.search = nil
 	}
 	close(s.done)
-	return true
 }
 
 // dropLeader forgets the leader if it is still v. hint is the address of the new leader, if known.

@@ -35,8 +35,9 @@ func newTLSWorld(t *testing.T) *tlsWorld {
 	bin := filepath.Join(w.root, "bin")
 	w.must(os.Mkdir(bin, 0o755))
 	for name, script := range map[string]string{
-		"ssh": `exec $2 $3 ROOT/$1$4`,               // ssh MACHINE mkdir -p PATH
-		"scp": `exec cp $1 $2 ROOT/${3%%:*}${3#*:}`, // scp -rp DIRECTORY MACHINE:PATH; it makes no parents
+		"ssh": `exec $2 $3 ROOT/$1$4`, // ssh MACHINE mkdir -p PATH
+		// scp OPTIONS SOURCES MACHINE:PATH; it makes no parents
+		"scp": `for to; do from="$from $last"; last=$to; done; exec cp $from ROOT/${to%%:*}${to#*:}`,
 	} {
 		script = "#!/bin/sh\n" + strings.ReplaceAll(script, "ROOT", w.root) + "\n"
 		w.must(os.WriteFile(filepath.Join(bin, name), []byte(script), 0o755))
@@ -205,6 +206,7 @@ func TestTLS_FromTheAuthorityToAMountAsInTheManual(t *testing.T) {
 	t.Run("gossip", func(t *testing.T) { w.wrongGossipKey(t) })
 	mount.Stop(30 * time.Second)
 	w.atAuthority(p.next("Restrict a mount"))
+	w.atAuthority(p.next("Replace expired certificates"))
 	w.must(want(w.run("ops", exports+p.next("Revoke a certificate")), "\nlaptop "))
 	p.wantAllUsed()
 }

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -8,12 +9,16 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 )
 
 // clockEnv tells a program of jumpingPrograms when its clock jumps, and how far: "AFTER,BY" in
 // nanoseconds after its start.
 const clockEnv = "DFS_TEST_CLOCK"
+
+// clockFileEnv names a file of 8 bytes, which says by how many seconds the program's clock is ahead.
+const clockFileEnv = "DFS_TEST_CLOCK_FILE"
 
 // now is the line in time.Now of the standard library behind which the jump is added.
 const now = "	sec, nsec, mono := runtimeNow()\n"
@@ -37,7 +42,24 @@ var clockAfter, clockBy = func() (after, by int64) {
 	return after, by * sign / 1e9
 }()
 
+var clockFile = func() *int64 {
+	path, ok := syscall.Getenv("` + clockFileEnv + `")
+	if !ok {
+		return nil
+	}
+	fd, _ := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	defer syscall.Close(fd)
+	b, err := syscall.Mmap(fd, 0, 8, syscall.PROT_READ, syscall.MAP_SHARED)
+	if err != nil {
+		panic(err)
+	}
+	return (*int64)(unsafe.Pointer(&b[0]))
+}()
+
 func clockJump(mono int64) int64 {
+	if clockFile != nil {
+		return *clockFile
+	}
 	if mono-startNano < clockAfter {
 		return 0
 	}
@@ -45,8 +67,8 @@ func clockJump(mono int64) int64 {
 }
 `
 
-// jumpingPrograms builds dfsnode with a changed standard library, so that its clock can jump. That
-// takes a minute or two. Nothing else on the machine is affected.
+// jumpingPrograms builds dfsnode and dfsmount with a changed standard library, so that their clocks
+// can jump. That takes a minute or two. Nothing else on the machine is affected.
 var jumpingPrograms = sync.OnceValues(func() (string, error) {
 	work, err := workDir()
 	if err != nil {
@@ -62,7 +84,7 @@ var jumpingPrograms = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	text := strings.Replace(string(source), now, jump, 1)
-	text = strings.Replace(text, "import (\n", "import (\n\t\"syscall\"\n", 1) + jumpCode
+	text = strings.Replace(text, "import (\n", "import (\n\t\"syscall\"\n\t\"unsafe\"\n", 1) + jumpCode
 	changed, overlay, bin := filepath.Join(work, "time.go"), filepath.Join(work, "overlay.json"),
 		filepath.Join(work, "bin", "jumping")
 	files, err := json.Marshal(map[string]map[string]string{"Replace": {original: changed}})
@@ -74,11 +96,12 @@ var jumpingPrograms = sync.OnceValues(func() (string, error) {
 			return "", err
 		}
 	}
-	cmd := exec.Command("go", "build", "-trimpath", "-overlay", overlay, "-ldflags", "-s -w", "-o", bin+"/", "./cmd/dfsnode")
+	cmd := exec.Command("go", "build", "-trimpath", "-overlay", overlay, "-ldflags", "-s -w", "-o", bin+"/",
+		"./cmd/dfsnode", "./cmd/dfsmount")
 	cmd.Dir = moduleRoot()
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build dfsnode with a clock that jumps: %w\n%s", err, out)
+		return "", fmt.Errorf("build the programs with a clock that jumps: %w\n%s", err, out)
 	}
 	return bin, nil
 })
@@ -93,4 +116,52 @@ func (n *Node) RestartWithJump(after, by time.Duration) {
 	n.program = filepath.Join(bin, "dfsnode")
 	n.Restart(fmt.Sprintf("%s=%d,%d", clockEnv, after, by))
 	n.program = ""
+}
+
+// Clock is the wall clock of the processes that were started with it. A test can set it at any time.
+type Clock struct {
+	t    testing.TB
+	bin  string
+	file *os.File
+}
+
+// NewClock returns a clock that shows the right time.
+func NewClock(t testing.TB) *Clock {
+	t.Helper()
+	bin, err := jumpingPrograms()
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := os.Create(filepath.Join(t.TempDir(), "clock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = file.Close() }) // the content is not needed any more
+	c := &Clock{t, bin, file}
+	c.Set(0)
+	return c
+}
+
+// Set puts the clock ahead of the right time, or behind it, by whole seconds.
+func (c *Clock) Set(ahead time.Duration) {
+	c.t.Helper()
+	if _, err := c.file.WriteAt(binary.NativeEndian.AppendUint64(nil, uint64(ahead/time.Second)), 0); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *Clock) env() string { return clockFileEnv + "=" + c.file.Name() }
+
+// Restart starts a node whose process has ended, with this clock.
+func (c *Clock) Restart(n *Node) {
+	c.t.Helper()
+	n.program = filepath.Join(c.bin, "dfsnode")
+	n.Restart(c.env())
+	n.program = ""
+}
+
+// Mount is Cluster.Mount with this clock.
+func (c *Clock) Mount(cluster *Cluster, flags ...string) *Mount {
+	c.t.Helper()
+	return cluster.MountBy(filepath.Join(c.bin, "dfsmount"), []string{c.env()}, flags...)
 }

@@ -43,6 +43,7 @@ type Dialer struct {
 	log       *slog.Logger
 	cluster   atomic.Pointer[string] // see SetCluster; nil before
 	received  atomic.Uint64          // bytes
+	verdicts  verdicts
 
 	mu       sync.Mutex
 	closed   bool
@@ -70,14 +71,23 @@ func (d *Dialer) Received() uint64 { return d.received.Load() }
 func (d *Dialer) dial(ctx context.Context, proto Protocol, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	defer cancel()
-	conn, err := d.connect(ctx, proto, addr)
+	var own *x509.Certificate
+	if d.tls != nil {
+		// If the certificate is renewed during the handshake, own is the older one. The connection
+		// then retires too early, which does no harm.
+		own = d.tls.Leaf()
+	}
+	conn, err := d.connect(ctx, proto, addr, own)
+	if own != nil && !errors.Is(ctx.Err(), context.Canceled) {
+		d.verdicts.note(addr, own, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to node at %s: %w", addr, unavailable(err))
 	}
 	return conn, nil
 }
 
-func (d *Dialer) connect(ctx context.Context, proto Protocol, addr string) (net.Conn, error) {
+func (d *Dialer) connect(ctx context.Context, proto Protocol, addr string, own *x509.Certificate) (net.Conn, error) {
 	d.mu.Lock()
 	breaks := d.breaks[addr]
 	d.mu.Unlock()
@@ -89,12 +99,6 @@ func (d *Dialer) connect(ctx context.Context, proto Protocol, addr string) (net.
 		return nil, err
 	}
 	tcp := conn.(*net.TCPConn) // always so for the network "tcp"
-	var own *x509.Certificate
-	if d.tls != nil {
-		// If the certificate is renewed during the handshake, own is the older one. The connection
-		// then retires too early, which does no harm.
-		own = d.tls.Leaf()
-	}
 	shaken, err := d.handshake(ctx, tcp, proto)
 	if err != nil {
 		endpoint.Drop(tcp)

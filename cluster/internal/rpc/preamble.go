@@ -72,6 +72,9 @@ var (
 		"or another program listens there: %w", fs.ErrPermission)
 )
 
+// errOwnRevoked is what the dialler reports after the listener has refused it with errRevoked.
+var errOwnRevoked = fmt.Errorf("the node does not accept this machine's certificate: %w", errRevoked)
+
 // errNotThisUser is what the dialler reports after the listener has refused it with errOtherUser.
 var errNotThisUser = fmt.Errorf("without TLS the node serves only root and the user who runs it: run this command as "+
 	"one of them (sudo), give the cluster certificates (dfs ca init), or, if every user of its machine may do "+
@@ -122,7 +125,7 @@ func clientPreamble(c io.ReadWriter, proto Protocol) error {
 	case p.code == statusRole:
 		return fmt.Errorf("the node does not allow %s with this certificate: %w", proto, fs.ErrPermission)
 	case p.code == statusRevoked:
-		return fmt.Errorf("the node does not accept this machine's certificate: %w", errRevoked)
+		return errOwnRevoked
 	case p.code == statusTLS:
 		return errDemandsTLS
 	case p.code == statusPlain:

@@ -75,12 +75,16 @@ func clientTLSHandshake(ctx context.Context, conn *tls.Conn) error {
 	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok && [4]byte(header.RecordHeader[:4]) == magic {
 		return ErrOffersPlain
 	}
+	if verdictOf(err).kind == verdictNodeDates {
+		return fmt.Errorf("the node's certificate is not accepted (are the clocks of both machines right?): %w: %w",
+			err, fs.ErrPermission)
+	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fmt.Errorf("the node's certificate is not accepted (was it issued by the authority in our "+
 			"ca.crt?): %w: %w", err, fs.ErrPermission)
 	}
 	if err != nil {
-		return explainTLSAlert(fmt.Errorf("TLS: %w", err))
+		return fmt.Errorf("TLS: %w", err)
 	}
 	return nil
 }
@@ -91,7 +95,7 @@ func clientTLSHandshake(ctx context.Context, conn *tls.Conn) error {
 func explainTLSAlert(err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 		return fmt.Errorf("the node does not accept this machine's certificate (%w); its log says why: %w",
-			op.Err, fs.ErrPermission)
+			&alertError{op.Err}, fs.ErrPermission)
 	}
 	return err
 }
@@ -114,6 +118,9 @@ func (m *mux) startTLS(raw net.Conn) (net.Conn, *pki.Peer, error) {
 	}
 	conn := tls.Server(&prefixedConn{Conn: raw, prefix: first}, m.tls)
 	if err := conn.Handshake(); err != nil {
+		if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+			err = fmt.Errorf("the certificate %.64q: %w", bad.UnverifiedCertificates[0].Subject.CommonName, err)
+		}
 		return nil, nil, &repliedError{fmt.Errorf("TLS: %w", err)}
 	}
 	if pki.Enrolling(conn.ConnectionState()) {

@@ -2,11 +2,13 @@ package mount
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"time"
 
 	"dfs/cluster/pki"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/enrol"
 	"dfs/fs"
 )
@@ -23,6 +25,18 @@ func getCertificate(ctx context.Context, cfg Config, addrs []string, log *slog.L
 	defer cancel()
 	return enrol.Ensure(ctx, enrol.Config{Token: cfg.JoinToken, Dir: cfg.TLS.Dir, Role: pki.RoleMount, Nodes: addrs,
 		Log: log})
+}
+
+// Certificate describes the mount's certificate in one line, without asking the cluster.
+func (c *Client) Certificate() string {
+	if problem := c.meta.CertificateProblem(); problem != nil {
+		return diagnosis.CertificateProblem + problem.Error()
+	}
+	if c.tls == nil {
+		return "none"
+	}
+	leaf := c.tls.Leaf()
+	return fmt.Sprintf("%s, from %s to %s", leaf.Subject.CommonName, pki.Date(leaf.NotBefore), pki.Date(leaf.NotAfter))
 }
 
 // nodes returns the addresses of all live nodes in random order. If no node replies, it returns

@@ -99,7 +99,8 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) {
 			err = errors.Join(err, c.Close(context.WithoutCancel(ctx)))
 		}
 	}()
-	c.meta, err = metarpc.NewClient(metarpc.Config{Peers: addrs, Dial: c.dial, OpTimeout: cfg.OpTimeout, Logger: deps.Logger})
+	c.meta, err = metarpc.NewClient(metarpc.Config{Peers: addrs, Dial: c.dial, OpTimeout: cfg.OpTimeout,
+		CertificateProblem: c.dialer.CertificateProblem, Logger: deps.Logger})
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,9 @@ type Examination struct {
 	Insecure    bool         // whether plaintext beyond loopback is allowed (--insecure)
 }
 
+// CertificateProblem begins the value of "certificate" in a mount's status file, if there is a problem.
+const CertificateProblem = "PROBLEM: "
+
 type Finding struct {
 	Name   string // identifies the kind of problem for programs
 	Cause  string // one line
@@ -40,6 +43,9 @@ func (x *Examination) Findings() []Finding {
 	list := []Finding{} // not nil: it must be [] in JSON
 	add := func(name, cause, remedy string) { list = append(list, Finding{name, cause, remedy}) }
 	switch {
+	case errors.Is(x.Unreachable, fs.ErrPermission):
+		add("refused", fmt.Sprintf("this command cannot use the cluster: %v", x.Unreachable),
+			"do as this says, or use another certificate with --tls-dir")
 	case x.Unreachable != nil:
 		add("unreachable", fmt.Sprintf("no node answers: %v", x.Unreachable), "start dfsnode, or name running nodes with --addr")
 	case x.Status.Cluster == "":

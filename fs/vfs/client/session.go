@@ -35,7 +35,8 @@ func (c keeper) keepSession(ctx context.Context) {
 			continue
 		}
 		replied, err := c.serveStream(ctx, s)
-		if errors.Is(err, fs.ErrFenced) {
+		// After the certificate was replaced by one with another name, the session is not ours any more.
+		if errors.Is(err, fs.ErrFenced) || fs.CodeOf(err) == fs.CodePermission {
 			c.Fenced(s)
 			continue
 		}

@@ -36,7 +36,8 @@ type Request struct {
 	unique    uint64          // the kernel's number of the request
 	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT
 	Start     time.Time
-	signalled bool // checkAbandoned has counted the interrupt
+	signalled bool        // checkAbandoned has counted the interrupt
+	refused   atomic.Bool // see Refused
 	waiting   lazycontext.Context
 }
 
@@ -85,7 +86,7 @@ func (r *Request) checkAbandoned() {
 	if r.waiting.Err() != nil {
 		return
 	}
-	if r.abandoned() {
+	if r.abandoned() || r.Refused() {
 		r.waiting.End()
 		return
 	}
@@ -114,7 +115,7 @@ func (c *Conn) status(r *Request, err error) fuse.Status {
 	if err == nil {
 		return fuse.OK
 	}
-	errno := errnoOf(err)
+	errno := r.errno(err)
 	if errno == syscall.EINTR {
 		c.Stats.interrupts.Add(1)
 	}
