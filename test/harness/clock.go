@@ -14,11 +14,11 @@ import (
 )
 
 // clockEnv tells a program of jumpingPrograms when its clock jumps, and how far: "AFTER,BY" in
-// nanoseconds after its start.
-const clockEnv = "DFS_TEST_CLOCK"
+// nanoseconds after its start. The programs refuse unknown variables that begin with DFS_.
+const clockEnv = "TEST_CLOCK"
 
 // clockFileEnv names a file of 8 bytes, which says by how many seconds the program's clock is ahead.
-const clockFileEnv = "DFS_TEST_CLOCK_FILE"
+const clockFileEnv = "TEST_CLOCK_FILE"
 
 // now is the line in time.Now of the standard library behind which the jump is added.
 const now = "	sec, nsec, mono := runtimeNow()\n"
