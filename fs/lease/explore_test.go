@@ -199,6 +199,9 @@ var longer = map[string]func(r rules) *world{
 	"a mount is away, and the leader dies": func(r rules) *world {
 		return courteous(r, 1, []string{"read"}, []string{"write"})
 	},
+	"a mount is away, and wants an exclusive lease": func(r rules) *world {
+		return courteous(r, 0, []string{"read", "acquire", "read"}, []string{"direct"})
+	},
 	"a mount is away, each reads and writes": func(r rules) *world {
 		return courteous(r, 0, []string{"read", "write", "read"}, []string{"direct", "read"})
 	},
@@ -246,9 +249,11 @@ func TestMissingRule_IsFound(t *testing.T) {
 		"a page is taken that no lease covers":            {"a mapping and a writer", rules{fillAnyway: true}},
 		"a new file comes without its lease": {"a file is created in a journal, and the leader dies",
 			rules{grantLate: true}},
-		"a lease that was taken is used again":    {"a mount is away", rules{keepLapsed: true}},
-		"a lease that was taken arrives late":     {"a mount is away", rules{acceptLapsed: true}},
-		"a lease that was taken is reclaimed":     {"a mount is away, and the leader dies", rules{reclaimLapsed: true}},
+		"a lease that was taken is used again": {"a mount is away", rules{keepLapsed: true}},
+		"a lease that was taken arrives late":  {"a mount is away", rules{acceptLapsed: true}},
+		"a lease that was taken is reclaimed":  {"a mount is away, and the leader dies", rules{reclaimLapsed: true}},
+		"a lease that was taken becomes exclusive": {"a mount is away, and wants an exclusive lease",
+			rules{upgradeLapsed: true}},
 		"a direct change leaves a shared lease":   {"a direct write during a hand-over", rules{keepShared: true}},
 		"a direct change overtakes a release":     {"a direct write during a hand-over", rules{overtake: true}},
 		"a late read sees a direct change":        {"a direct write during a hand-over", rules{readLate: true}},

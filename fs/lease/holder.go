@@ -97,6 +97,13 @@ func (h *Holder) Lapse(now time.Duration, mayBeTaken func(fs.Ino) bool) (void []
 	return void
 }
 
+// MayUpgrade must be asked before Granted. It returns false if the grant would make a shared lease
+// exclusive while the lease time is over. The mount then ignores the grant: the leader may have taken the
+// shared lease in between, and Lapse would keep what the mount has cached under it.
+func (h *Holder) MayUpgrade(g Grant, now time.Duration) bool {
+	return now < h.validUntil || g.Mode != Exclusive || h.Held(g.Ino).Mode != Shared
+}
+
 // Until returns the time before which leases may be used.
 func (h *Holder) Until() time.Duration {
 	for len(h.revocations) > 0 {

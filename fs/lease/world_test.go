@@ -56,6 +56,7 @@ type rules struct {
 	keepLapsed    bool // a courteous mount uses a shared lease again when a keepalive is acknowledged
 	reclaimLapsed bool // a courteous mount reclaims a shared lease after its time was over
 	acceptLapsed  bool // a courteous mount accepts grants that were on their way while its time was over
+	upgradeLapsed bool // a shared lease becomes exclusive while the mount's time is over
 	grantLate     bool // a transaction that creates the file is proposed even if its mount gets no lease
 }
 
@@ -78,6 +79,10 @@ type rpc struct {
 	grant   Grant // for create
 	back    bool  // the reply is on its way back
 	err     bool
+}
+
+func (c *rpc) wantsLease() bool {
+	return slices.Contains([]string{"read", "page", "own", "upgrade", "acquire"}, c.kind)
 }
 
 type mount struct {
@@ -247,6 +252,11 @@ func (w *world) begin(m *mount) {
 		w.returned(m, -1)
 		return
 	}
+	if m.script[m.next] == "acquire" { // a call gets the exclusive lease, and then changes nothing
+		w.send(m, "acquire", 0)
+		w.returned(m, -1)
+		return
+	}
 	if m.script[m.next] == "map" {
 		w.beginMap(m)
 		return
@@ -342,7 +352,7 @@ func (w *world) arrive(c *rpc) {
 		c.asked.Kind, c.asked.Mode = Hold, Shared
 	case "page":
 		c.asked.Kind, c.asked.Mode, c.asked.Page = Hold, Shared, true
-	case "own":
+	case "own", "acquire":
 		c.asked.Kind, c.asked.Mode = Hold, Exclusive
 	case "upgrade":
 		if w.table.Holds(c.mount.id, 1) != Shared || w.table.Available(c.mount.id, 1) != Exclusive {
@@ -378,7 +388,7 @@ func (w *world) execute(c *rpc) {
 	switch {
 	case w.ended[c.mount.id]:
 		c.err = true
-	case c.kind == "read" || c.kind == "own" || c.kind == "page" || c.kind == "upgrade":
+	case c.wantsLease():
 		c.value, c.version = w.value, w.version
 		if !w.rules.readLate && w.table.Overtaken(c.mount.id, 1) {
 			c.back, c.term = false, 0
@@ -402,11 +412,13 @@ func (w *world) reply(c *rpc) {
 	m := c.mount
 	w.rpcs = slices.DeleteFunc(w.rpcs, func(o *rpc) bool { return o == c })
 	kept := false
-	if c.kind == "read" || c.kind == "own" || c.kind == "page" || c.kind == "upgrade" {
+	if c.wantsLease() {
 		if w.rules.keepOvertaken {
 			clear(m.holder.lastRevoked)
 		}
-		kept = m.holder.Granted(c.mark, uint64(c.term), c.asked.grantOr())
+		g := c.asked.grantOr()
+		had := w.takes && m.holder.Held(1).Mode > None // the names of a directory stay, whatever the reply has
+		kept = (w.rules.upgradeLapsed || m.holder.MayUpgrade(g, w.clock(m))) && m.holder.Granted(c.mark, uint64(c.term), g) && !had
 	}
 	if c.kind == "create" && !c.err {
 		w.secret = false // from now on the mount may release its lease on the directory

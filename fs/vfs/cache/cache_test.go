@@ -68,3 +68,20 @@ func TestTryClose_LooksForDataOnlyAfterTheLastChange(t *testing.T) {
 		t.Error("the lease was closed")
 	}
 }
+
+// The machine has slept, the leader has taken the shared lease, and another mount has changed the directory.
+// A call gets the exclusive lease before the next keepalive is acknowledged.
+func TestLapsedSharedLease_DoesNotBecomeExclusive(t *testing.T) {
+	c := newCache()
+	c.grant(5, fs.LeaseShared)
+	c.cfg.Boottime = func() time.Duration { return 2 * time.Hour }
+	upgrade := &fs.LeaseCall{Term: 1, Got: []fs.Lease{{Ino: 5, Mode: fs.LeaseExclusive, Seq: 2}}}
+	_ = c.EndCall(c.BeginCall(), upgrade, func(Reply) {})
+	if !c.ReleaseLapsed() || !c.IsReleasing(5) {
+		t.Error("the lease is not released")
+	}
+	c.BeginKeepalive(2)
+	if c.Renew(2, time.Hour); c.Holds(5, fs.LeaseShared) {
+		t.Error("the lease is used again")
+	}
+}

@@ -41,8 +41,9 @@ func (c *Cache) EndCall(call Call, got *fs.LeaseCall, learn func(Reply)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	re := Reply{c, make(map[fs.Ino]bool, len(got.Got)), got.Listings, call.sent}
+	now := c.cfg.Boottime()
 	for _, grant := range got.Got {
-		if c.holder.Granted(call.mark, got.Term, grant) {
+		if c.holder.MayUpgrade(grant, now) && c.holder.Granted(call.mark, got.Term, grant) {
 			re.granted[grant.Ino] = true
 			c.addEntry(grant.Ino)
 		}
