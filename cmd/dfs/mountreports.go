@@ -18,6 +18,7 @@ import (
 type mountReport struct {
 	limits []string // what the kernel lacks, or the mount without root
 	lost   string   // which unsynced changes are lost, if any
+	rescue string   // where the last rescue has saved files, if any
 	pid    string
 	// certificate is the problem with certificates that keeps the mount from the cluster, if any.
 	certificate string
@@ -49,6 +50,8 @@ func parseMountReport(text string) (r mountReport) {
 			r.limits = append(r.limits, limit)
 		} else if lost, ok := strings.CutPrefix(line, fusefs.LostPrefix); ok {
 			r.lost = lost
+		} else if rescue, ok := strings.CutPrefix(line, fusefs.RescuePrefix); ok {
+			r.rescue = rescue
 		} else if pid, ok := strings.CutPrefix(line, "process: "); ok {
 			r.pid = pid
 		} else if problem, ok := strings.CutPrefix(line, "certificate: "+diagnosis.CertificateProblem); ok {
@@ -69,14 +72,17 @@ func lossFindings(x *examination) (list []diagnosis.Finding) {
 			continue
 		}
 		what := fmt.Sprintf("unsynced changes of %d files and directories", s.Activity.LostFiles)
+		saved := "says where copies are saved, if any"
 		if r := x.Reports[s.Mount.Path]; r.lost != "" && r.pid == fmt.Sprint(s.Mount.PID) {
-			what = r.lost
+			if what = r.lost; r.rescue != "" {
+				saved = "says that " + r.rescue
+			}
 		}
 		list = append(list, diagnosis.Finding{
 			Name:  "mount-lost-changes",
 			Cause: fmt.Sprintf("the mount at %s on %s has lost %s", s.Mount.Path, s.Mount.Host, what),
-			Remedy: fmt.Sprintf("write these files again; %s on that machine names them. This finding ends after a day, "+
-				"or when the filesystem is mounted again", filepath.Join(s.Mount.Path, fs.StatusDir, "status")),
+			Remedy: fmt.Sprintf("write these files again; %s on that machine names them, and %s. This finding ends after "+
+				"a day, or when the filesystem is mounted again", filepath.Join(s.Mount.Path, fs.StatusDir, "status"), saved),
 		})
 	}
 	return list

@@ -42,8 +42,13 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 		return err
 	}
 	defer stopTraces()
+	rescueDirs, err := m.rescueDirs()
+	if err != nil {
+		return err
+	}
 	client, err := mount.Open(ctx, m.Mount, mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly, Courteous: true,
-		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, Faults: faults, Logger: log, Tracer: tracer})
+		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, Faults: faults, Logger: log, Tracer: tracer,
+		RescueDirs: rescueDirs})
 	if err != nil {
 		return err
 	}
@@ -51,8 +56,9 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushMax)
 		defer cancel()
+		closed := withRescues(errors.Join(client.Close(ctx), lossError(server)), client.FS)
 		// Remove the pid file last, because scripts wait until it has disappeared.
-		err = errors.Join(err, client.Close(ctx), lossError(server), pidfile.Remove(m.PIDFile))
+		err = errors.Join(err, closed, pidfile.Remove(m.PIDFile))
 	}()
 	server, err = fusefs.Mount(fusefs.Config{
 		Dir: m.Dir, FS: client.FS, ReadOnly: client.FS.ReadOnly(), AllowOther: m.fuse.allowOther,

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -20,7 +21,7 @@ func (m *mounter) statusFiles(client *mount.Client) map[string]func() string {
 	return map[string]func() string{
 		"version": func() string { return version.String() + "\n" },
 		"config":  m.describeConfig,
-		"status":  func() string { return m.describeStatus(client, start) },
+		"status":  func() string { return m.describeStatus(client, start) + describeRescues(client.FS) },
 		"nodes":   func() string { return describeNodes(client) },
 	}
 }
@@ -37,6 +38,7 @@ func (m *mounter) describeConfig() string {
 		{"dirty-max", m.DirtyMax.String()}, {"inline-max", m.InlineMax.String()},
 		{"cache-memory", m.CacheMemory.String()}, {"cache-metadata", m.CacheMetadata.String()},
 		{"flush-age", m.FlushAge}, {"connect-timeout", m.ConnectTimeout}, {"op-timeout", m.OpTimeout},
+		{"hard", m.Hard}, {"rescue-dir", m.RescueDir},
 		{"insecure", m.Insecure}, {"metrics", m.Metrics}, {"log-level", m.Log.Level}, {"log-format", m.Log.Format},
 	} {
 		fmt.Fprintf(out, "%s: %v\n", o.name, o.value)
@@ -47,7 +49,9 @@ func (m *mounter) describeConfig() string {
 func (m *mounter) describeStatus(client *mount.Client, start time.Time) string {
 	since, silent := client.FS.SinceContact()
 	cluster := "answers"
-	if silent {
+	if m.Hard {
+		cluster = cmp.Or(describeOutage(client.FS), cluster)
+	} else if silent {
 		cluster = "DOES NOT ANSWER: system calls fail after op-timeout; run dfs doctor to find out why"
 	}
 	if client.FS.Refused() {

@@ -39,6 +39,25 @@ func TestRootACL_IsNoneOnceTheClusterIsGone(t *testing.T) {
 	}
 }
 
+// A call that the kernel permits during an outage may succeed later, so the ACL must not vanish.
+func TestRootACL_IsTheLastKnownOneOnceTheClusterIsGone(t *testing.T) {
+	r := newRig(t, nil)
+	r.root.gone = func() bool { return true }
+	const anyID = "\xff\xff\xff\xff"
+	const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00" + anyID + "\x02\x00\x00\x00\xe8\x03\x00\x00" + // nothing for user 1000
+		"\x04\x00\x05\x00" + anyID + "\x10\x00\x05\x00" + anyID + "\x20\x00\x05\x00" + anyID
+	r.ok("setxattr", r.SetXAttr(nil, &fuse.SetXAttrIn{InHeader: header(1)}, fs.XattrACLAccess, []byte(acl)))
+	r.ok("getattr", r.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(1)}, &fuse.AttrOut{}))
+	_, st := r.getACL(1)
+	r.ok("getxattr", st)
+	if err := r.FS.Close(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	if got, st := r.getACL(1); st != fuse.OK || got != acl {
+		t.Errorf("%q, %v", got, st)
+	}
+}
+
 func TestUmask_ComesAlongWithWhatIsMade(t *testing.T) {
 	r := newRig(t, nil)
 	var out fuse.EntryOut

@@ -2,6 +2,7 @@ package fusefs
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -16,11 +17,12 @@ const rootPoll = 100 * time.Millisecond
 
 // rootCache keeps the attributes of the root directory, so that the status files can be read while the
 // cluster is unreachable. On the way to them, the kernel asks for the attributes of the root each
-// time, and for its ACL if the caller is not its owner. If the ACL is not cached, the reply is
-// that there is none. That is safe: only the status files can be reached then.
+// time, and for its ACL if the caller is not its owner. A call that passes the kernel's check then
+// waits for the cluster, and may succeed. So the last known ACL counts, too.
 type rootCache struct {
 	last atomic.Pointer[fs.Attr]
-	gone func() bool // reports whether the cluster is unreachable
+	acl  atomic.Pointer[[]byte] // the last known access ACL; nil: none
+	gone func() bool            // reports whether the cluster is unreachable
 }
 
 // getattr returns the attributes of an inode. If the cluster is unreachable, those of the root come
@@ -71,14 +73,22 @@ func (o *rootCache) checkCluster(ctx context.Context, giveUp func()) {
 }
 
 // getACL returns an ACL. The kernel checks permissions by it, and asks for it again whenever it is
-// told the inode's attributes. If the cluster is gone, the root has none.
+// told the inode's attributes. If the cluster is gone, the root has its last known one.
 func (o *rootCache) getACL(r *protocol.Request, name string) (value []byte, err error) {
 	ask := func(ctx context.Context) error {
 		value, err = r.FS().Getxattr(ctx, r.Ino(), name)
 		return err
 	}
-	if o.ask(r, ask) {
+	gaveUp, kept := o.ask(r, ask), r.In.NodeId == fuse.FUSE_ROOT_ID && name == fs.XattrACLAccess
+	switch last := o.acl.Load(); {
+	case gaveUp && kept && last != nil:
+		return *last, nil
+	case gaveUp:
 		return nil, fs.ErrNoXattr
+	case kept && err == nil:
+		o.acl.Store(&value)
+	case kept && errors.Is(err, fs.ErrNoXattr):
+		o.acl.Store(nil)
 	}
 	return value, err
 }

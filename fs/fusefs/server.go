@@ -90,6 +90,7 @@ func (s *Server) start(fd int) error {
 	}
 	s.cfg.FS.SetKernel(s.handler.cache)
 	s.cfg.FS.OnLoss(s.handler.noteLoss)
+	s.cfg.FS.SetPaths(s.handler.pathOf)
 	go s.serve()
 	return nil
 }

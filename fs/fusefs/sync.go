@@ -26,6 +26,9 @@ const (
 // LostPrefix begins the line of the status file that tells of losses.
 const LostPrefix = "LOST: "
 
+// RescuePrefix begins the lines of the status file that say where unsynced files are saved.
+const RescuePrefix = "RESCUE: "
+
 // Losses describes the changes that a mount has lost before they were synced, for example because
 // its session ended. A program that has closed its file cannot be told.
 type Losses struct {
@@ -63,6 +66,12 @@ func (f *handler) noteLoss(ino fs.Ino, err error) {
 	if f.losses.add(ino, path, dir, err) {
 		f.Logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
 	}
+}
+
+// pathOf is the function for vfs.FS.SetPaths.
+func (f *handler) pathOf(ino fs.Ino) string {
+	path, _ := f.moves.PathOf(ino)
+	return path
 }
 
 // add reports whether the loss is a new one.
@@ -153,9 +162,9 @@ func (s *Server) syncAll(r *protocol.Request) error {
 }
 
 // destroy is called before the reply to DESTROY, for which umount(2) waits if the type is fuseblk.
-// It has no way to fail.
+// It has no way to fail, and the kernel does not say who waits, so a signal cannot end it.
 func (s *Server) destroy(in *fuse.InHeader) {
 	if !s.leaving.Load() { // Unmount has tried already, within its caller's time limit
-		s.handler.Do(OpFsync, nil, in, func(r *protocol.Request) error { return s.cfg.FS.Commit(r) })
+		s.handler.Do(OpFsync, nil, in, func(r *protocol.Request) error { return s.cfg.FS.CommitOrGiveUp(r) })
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"dfs/fs/spans"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -31,6 +32,12 @@ type Config struct {
 	CacheSize int           // bytes of blobs to keep in memory for readers; 64 MiB
 	OpTimeout time.Duration // how long a call waits for a cluster that makes no progress; 30 s
 	ReadOnly  bool          // every change is refused with fs.ErrReadOnly
+	// Hard makes calls wait for the cluster until their context ends. OpTimeout then bounds only
+	// the waits that nobody could cancel.
+	Hard bool
+	// RescueDirs are local directories, by absolute paths. The first one that works gets the
+	// unsynced files that the mount can no longer flush. Without any, such files are only reported.
+	RescueDirs []string
 	// WriteThrough has the leader commit each change of names and attributes before the call
 	// returns. It is for front ends whose users expect that a decided request is durable.
 	WriteThrough bool
@@ -49,7 +56,8 @@ type Config struct {
 	Faults   fs.Faults
 	Logger   *slog.Logger // the default logs nothing
 
-	cacheTuning cache.Tuning // for tests
+	cacheTuning cache.Tuning  // for tests
+	softTimeout time.Duration // OpTimeout as it was given, also if Hard has replaced it
 }
 
 func (c *Config) setDefaults() {
@@ -60,6 +68,9 @@ func (c *Config) setDefaults() {
 	c.ReadAhead = cmp.Or(c.ReadAhead, 8<<20)
 	c.CacheSize = cmp.Or(c.CacheSize, 64<<20)
 	c.OpTimeout = cmp.Or(c.OpTimeout, 30*time.Second)
+	if c.softTimeout = c.OpTimeout; c.Hard {
+		c.OpTimeout = client.Forever
+	}
 	c.MetadataMax = cmp.Or(c.MetadataMax, 256<<20)
 	c.LeasesMax = cmp.Or(c.LeasesMax, 64<<10)
 	if c.Now == nil {
@@ -80,7 +91,7 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("a negative size: %w", fs.ErrInvalid)
 	case c.LeasesMax < 0 || c.LeasesMax > fs.LeasesMax/2:
 		return fmt.Errorf("%d leases are not 1 … %d: %w", c.LeasesMax, fs.LeasesMax/2, fs.ErrInvalid)
-	case c.FlushAge < 0 || c.OpTimeout < 0:
+	case c.FlushAge < 0 || c.OpTimeout < 0 || c.softTimeout < 0:
 		return fmt.Errorf("a negative duration: %w", fs.ErrInvalid)
 	case c.InlineMax > writeback.InlineBytesMax:
 		return fmt.Errorf("inline bound %d is above %d: %w", c.InlineMax, writeback.InlineBytesMax, fs.ErrInvalid)

@@ -102,13 +102,15 @@ func (s *FileReader) Read(ctx context.Context, p []byte, off uint64) (int, error
 	p = p[:min(uint64(len(p)), s.until-off)]
 	ctx, cancel := context.WithTimeout(ctx, s.f.cfg.OpTimeout)
 	defer cancel()
-	for try := 1; ; try++ {
+	tries := readAttempts{e: s.f.engine}
+	defer tries.end()
+	for {
 		err := s.read(ctx, p, off)
 		if err == nil {
 			s.readAhead(off, uint64(len(p)))
 			return len(p), nil
 		}
-		if !vanished(err) || try == readTries || ctx.Err() != nil {
+		if again, err := tries.next(ctx, err); !again {
 			switch {
 			case errors.Is(err, context.DeadlineExceeded):
 				err = fs.Unavailable(err)

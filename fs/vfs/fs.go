@@ -50,6 +50,8 @@ type engine struct {
 	mappings  *mapped.Files
 	atimes    *atime.Reads
 	queue     optionalQueue
+	outage    outageWatch
+	rescuer   *rescuer
 }
 
 // New opens a session and starts the loops that keep it alive. ctx bounds only the opening.
@@ -72,17 +74,18 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 	}
 	f.reader = blobreader.New(blobreader.Config{Store: blobs, Tasks: f.tasks, Session: f.client.Session,
 		CacheBytes: int64(cfg.CacheSize), Timeout: cfg.OpTimeout, Faults: cfg.Faults})
+	f.rescuer = newRescuer(e)
 	f.writer = writeback.New(writeback.Config{Client: f.client, Cache: f.cache, Store: blobs, BlobCache: f.reader.Cache(),
 		Mappings: f.mappings, Tasks: f.tasks, DirtyMax: cfg.DirtyMax, FlushAge: cfg.FlushAge, BlobSize: cfg.BlobSize,
 		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, Now: cfg.Now,
-		Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger})
+		Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger, Rescue: f.rescuer.hook()})
 	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
 		Mappings: f.mappings, Tasks: f.tasks, Queue: &f.queue, OpTimeout: cfg.OpTimeout, Logger: cfg.Logger})
 
 	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain})
-	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop)
+	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage)
 	return f, nil
 }
 
@@ -109,11 +112,12 @@ func (f *FS) Close(ctx context.Context) error {
 func (f *FS) close(ctx context.Context) error {
 	err := f.writer.FlushForClose(ctx)
 	f.sendLastAtimes(ctx)
-	f.tasks.Stop()
+	f.writer.Stop()
 	if lost := f.writer.UnflushedBytes(); lost > 0 {
 		err = errors.Join(err, fmt.Errorf("close: about %d bytes could not be flushed and are lost: %w", lost, fs.ErrUnavailable))
 	}
 	f.tasks.Cancel()
+	f.rescuer.close()
 	f.cache.LoseAll()
 	f.client.Close(ctx)
 	return err

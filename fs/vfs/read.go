@@ -8,7 +8,9 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lazycontext"
+	"dfs/fs/retry"
 	"dfs/fs/vfs/blobreader"
+	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -54,13 +56,46 @@ func (h *Handle) read(ctx context.Context, p []byte, off uint64, l *blobreader.L
 
 // readData is read without the access time and the read-ahead.
 func (h *Handle) readData(ctx context.Context, p []byte, off uint64, l *blobreader.Lender) (int, error) {
-	for try := 1; ; try++ {
+	tries := readAttempts{e: h.f.engine}
+	defer tries.end()
+	for {
 		l.Reset()
 		k, err := h.readOnce(ctx, p, off, l)
-		if !vanished(err) || try == readTries || ctx.Err() != nil {
+		if again, err := tries.next(ctx, err); !again {
 			return k, fs.StaleIfGone(err)
 		}
 		h.f.cache.ForgetLayout(h.Ino())
+	}
+}
+
+// readAttempts decides whether a read is repeated with new extents. The caller must call end.
+type readAttempts struct {
+	e       *engine
+	failed  int
+	waiting bool // the read is counted in outageWatch.reads
+	wait    retry.Backoff
+}
+
+// next takes the result of an attempt. It reports whether to make another one, and otherwise returns
+// the error of the read. On a hard mount, attempts that reach no storage node do not count.
+func (a *readAttempts) next(ctx context.Context, err error) (again bool, _ error) {
+	if !a.e.cfg.Hard || !client.IsOutage(err) {
+		a.failed++
+		return vanished(err) && a.failed < readTries && ctx.Err() == nil, err
+	}
+	if !a.waiting {
+		a.waiting, a.wait = true, client.Backoff()
+		a.e.outage.reads.Add(1)
+	}
+	if a.wait.Sleep(ctx) != nil {
+		return false, fmt.Errorf("%v: %w", err, ctx.Err())
+	}
+	return true, nil
+}
+
+func (a *readAttempts) end() {
+	if a.waiting {
+		a.e.outage.reads.Add(-1)
 	}
 }
 

@@ -48,6 +48,8 @@ type Deps struct {
 	Faults                            fs.Faults
 	Tracer                            spans.Tracer // nil: no traces
 	Logger                            *slog.Logger
+	// RescueDirs is passed on to vfs.Config. Gateways have none: they report each loss to their client.
+	RescueDirs []string
 	// Dialer makes the connections. The client does not close it. If it is nil, the client makes
 	// its own.
 	Dialer *cluster.Dialer
@@ -191,6 +193,7 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly, Courteous: deps.Courteous},
 		DirtyMax: int64(cfg.DirtyMax), InlineMax: int(cfg.InlineMax), CacheSize: int(cfg.CacheMemory),
 		MetadataMax: int64(cfg.CacheMetadata), FlushAge: cfg.FlushAge, OpTimeout: cfg.OpTimeout,
+		Hard: cfg.Hard, RescueDirs: deps.RescueDirs,
 		ReadOnly: cfg.ReadOnly || deps.ReadOnly, NoAtime: deps.NoAtime, NoDirAtime: deps.NoDirAtime,
 		WriteThrough: deps.WriteThrough, Activity: c.activity, Tracer: deps.Tracer, Faults: deps.Faults, Logger: deps.Logger,
 	}, c.meta, blobs)

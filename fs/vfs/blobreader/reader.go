@@ -92,6 +92,23 @@ func (r *Reader) Fill(ctx context.Context, p []byte, off uint64, pieces []Piece,
 	return nil
 }
 
+// Fetch returns the bytes of a piece. It uses neither the cache nor Config.Tasks, so it also works
+// while the mount is being closed.
+func (r *Reader) Fetch(ctx context.Context, e *Piece) ([]byte, error) {
+	if e.Inline() {
+		return e.Data, nil
+	}
+	if !e.isInBlob() {
+		return nil, fmt.Errorf("extent at %d reaches beyond blob %s: %w", e.Off, e.Blob, fs.ErrCorrupt)
+	}
+	w := e.want(r.cfg.Session())
+	data, err := r.fetchRange(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	return data[e.BlobOff-uint64(w.From):][:e.Len], nil
+}
+
 // FirstMissing returns the first piece that cannot be read without a new fetch, or nil.
 func (r *Reader) FirstMissing(pieces []Piece) *Piece {
 	for i := range pieces {

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"dfs/fs"
@@ -15,6 +16,15 @@ import (
 // WaitsMax bounds how long a call waits for flushes that make progress, in multiples of OpTimeout.
 const WaitsMax = 10
 
+// Forever is the OpTimeout of a hard mount. WaitsMax times as much still fits in a Duration.
+const Forever = 20 * 365 * 24 * time.Hour
+
+// IsOutage reports whether err only says that the cluster has not replied.
+func IsOutage(err error) bool {
+	code := fs.CodeOf(err)
+	return code == fs.CodeUnavailable || code == fs.CodeTimeout || code == fs.CodeNotLeader
+}
+
 // Backoff returns how long the mount waits between attempts of a call to the cluster.
 func Backoff() retry.Backoff {
 	return retry.Backoff{Min: 10 * time.Millisecond, Max: 500 * time.Millisecond}
@@ -22,18 +32,29 @@ func Backoff() retry.Backoff {
 
 // Bounded makes a call to the cluster that takes at most OpTimeout. If the leader says that the
 // call waits for a mount that is still flushing, it is repeated, for at most WaitsMax times
-// OpTimeout. After that the error is ErrUnavailable.
+// OpTimeout. After that the error is ErrUnavailable. If OpTimeout is Forever, the call is also
+// repeated whenever the metadata client gives up.
 func Bounded[T any](ctx context.Context, c *Client, call func(context.Context) (T, error)) (T, error) {
 	if c.cfg.Tasks.Stopped() {
 		var none T
 		return none, fs.ErrClosed
 	}
+	wait := Backoff()
 	for end := time.Now().Add(WaitsMax * c.cfg.OpTimeout); ; {
 		step, cancel := lazycontext.WithTimeout(ctx, min(c.cfg.OpTimeout, time.Until(end)))
 		v, err := call(step)
 		cancel()
 		if errors.Is(err, fs.ErrStillFlushing) && ctx.Err() == nil && time.Now().Before(end) {
 			continue
+		}
+		if c.cfg.OpTimeout == Forever && IsOutage(err) {
+			if c.cfg.Tasks.Stopped() {
+				return v, fs.ErrClosed
+			}
+			if wait.Sleep(ctx) == nil {
+				continue
+			}
+			err = fmt.Errorf("%v: %w", err, ctx.Err())
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			err = fs.Unavailable(err)

@@ -192,9 +192,7 @@ func (c *Client) NewIno(ctx context.Context) (fs.Ino, error) {
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
-	defer cancel()
-	return inSession(ctx, c, func(s *session.Session) (fs.Ino, error) {
+	return retryInSession(ctx, c, func(ctx context.Context, s *session.Session) (fs.Ino, error) {
 		for {
 			if ino, ok := s.TakeIno(); ok {
 				return ino, nil

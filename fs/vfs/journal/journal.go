@@ -77,6 +77,9 @@ func (b *Batch) Naming(inos ...fs.Ino) (ops []fs.Op) {
 	return ops
 }
 
+// Named returns the inodes to which a link or a rename in the batch gives a name. Either may be 0.
+func (b *Batch) Named(op fs.Op) [2]fs.Ino { return b.named[op] }
+
 // Drop removes operations that cannot be committed. If one of them creates an inode, Drop also
 // removes the later operations that change this inode by number. It returns all removed operations,
 // and the inodes that these have changed or created.

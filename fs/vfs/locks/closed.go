@@ -34,7 +34,7 @@ func (m *Manager) AnswerChecks(inos []fs.Ino, number uint64) {
 	}
 	for _, ino := range inos {
 		m.tasks.Go(func() {
-			ctx, cancel := context.WithTimeout(m.life, m.cfg.OpTimeout)
+			ctx, cancel := context.WithTimeout(m.life, m.localTimeout())
 			defer cancel()
 			err := m.awaitClosed(ctx, ino)
 			if err == nil {

@@ -26,7 +26,7 @@ func (m *Manager) Lock(ctx context.Context, h *Handle, l *fs.Lock, wait bool) (f
 		return fs.LockFull, nil
 	}
 	if l.Type == fs.LockRead && !m.hasSharedAll(h.Inode, o, l) { // it may replace a write lock
-		if err := m.shareWritten(h.Inode, o, l); err != nil {
+		if err := m.shareWritten(m.waitContext(ctx), h.Inode, o, l); err != nil {
 			return 0, err
 		}
 	}
@@ -43,7 +43,7 @@ func (m *Manager) Lock(ctx context.Context, h *Handle, l *fs.Lock, wait bool) (f
 	}
 	m.table.Requested(o, l, state == fs.LockGranted)
 	if err == nil && state == fs.LockGranted {
-		if err := m.dropUncovered(l.Ino); err != nil {
+		if err := m.dropUncovered(ctx, l.Ino); err != nil {
 			m.background(l, func(o *locktable.Owner) { m.releaseUnwanted(o, h.Inode, l, heldSome) })
 			return 0, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs/client"
@@ -19,9 +20,9 @@ import (
 // SQLite there would write over committed rows if it saw an older index. After an error o must keep
 // a write lock, and the call may be repeated. Lost data is no error here: fsync and close report
 // it.
-func (m *Manager) shareWritten(n *writeback.Inode, o *locktable.Owner, l *fs.Lock) (err error) {
+func (m *Manager) shareWritten(ctx context.Context, n *writeback.Inode, o *locktable.Owner, l *fs.Lock) (err error) {
 	isWriteLock, openElsewhere := m.table.HoldsWrite(o, l.Start, l.End)
-	ctx, cancel := context.WithTimeout(m.life, m.cfg.OpTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.cfg.OpTimeout)
 	defer cancel()
 	if isWriteLock && m.othersNeedStores(n.Ino(), openElsewhere) {
 		err = m.cfg.Writer.FlushMappings(ctx, n.Ino())
@@ -70,13 +71,13 @@ func (m *Manager) shareStores(ctx context.Context, ino fs.Ino) error {
 // dropUncovered has the kernel drop pages that it got without a lease. A program that has just been
 // granted a lock must see what was stored before. A page that is on its way to the kernel may be
 // such a page, too. A signal does not end the call, because the program has the lock already.
-func (m *Manager) dropUncovered(ino fs.Ino) error {
-	reads, cancel := context.WithTimeout(m.life, client.WaitsMax*m.cfg.OpTimeout) // no read takes longer than this
+func (m *Manager) dropUncovered(ctx context.Context, ino fs.Ino) error {
+	reads, cancel := context.WithTimeout(m.waitContext(ctx), client.WaitsMax*m.cfg.OpTimeout) // no read takes longer
 	defer cancel()
 	if err := m.cfg.Mappings.AwaitReads(reads, ino); err != nil {
 		return fmt.Errorf("a page of inode %d is still being read: %w", ino, err)
 	}
-	ctx, cancel := context.WithTimeout(m.life, m.cfg.OpTimeout)
+	ctx, cancel = context.WithTimeout(m.life, m.localTimeout())
 	defer cancel()
 	for m.cfg.Mappings.MayBeStale(ino) && !m.cfg.Cache.DropPages(ino) {
 		if ctx.Err() != nil {
@@ -85,6 +86,18 @@ func (m *Manager) dropUncovered(ino fs.Ino) error {
 	}
 	return nil
 }
+
+// waitContext returns the context for a wait that a signal should not end. On a hard mount that is
+// the caller's context all the same, because otherwise the program could not be killed.
+func (m *Manager) waitContext(ctx context.Context) context.Context {
+	if m.cfg.OpTimeout == client.Forever {
+		return ctx
+	}
+	return m.life
+}
+
+// localTimeout bounds waits for the kernel and for this mount. These must end on a hard mount, too.
+func (m *Manager) localTimeout() time.Duration { return min(m.cfg.OpTimeout, time.Minute) }
 
 // SetLateWriteBack says that the kernel may send stores to a mapping after it has reported the
 // pages as dropped. Then an unlock cannot pass them on to another mount.

@@ -64,7 +64,7 @@ func (m *Manager) unlock(n *writeback.Inode, o *locktable.Owner, l *fs.Lock) (st
 			if !m.table.Holds(o, l.Start, l.End) {
 				return nil
 			}
-			if err := m.shareWritten(n, o, l); err != nil {
+			if err := m.shareWritten(m.life, n, o, l); err != nil {
 				m.cfg.Logger.Warn("a lock cannot be released yet", "ino", n.Ino(), "err", err)
 				return err
 			}

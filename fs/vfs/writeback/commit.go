@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"dfs/fs"
 	"dfs/fs/vfs/client"
@@ -17,6 +18,8 @@ type committer struct {
 	*shared
 	inodes *inodeTable
 	stages chan struct{} // a token for each blob that is being stored
+
+	retrying atomic.Int32 // how many unfinished jobs have failed and were tried again
 }
 
 // commitAll sends attempts until every part and operation of a job is committed or refused. An
@@ -66,7 +69,9 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 // reads use all of its segments; the leader has the same bytes.
 func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
 	if a.applied > 0 {
+		c.journal.mu.Lock()
 		j.batch.Ops = nil
+		c.journal.mu.Unlock()
 		c.releaseUnnamed(j)
 	}
 	if a.blob != nil && len(a.parts) > 1 { // small files that were written together are often read together
@@ -138,6 +143,9 @@ func (c *committer) finish(j *job, err error) {
 	if j.batch != nil {
 		c.removeFromJournal(j)
 	}
+	if j.retryErr != nil {
+		c.retrying.Add(-1)
+	}
 	j.parts, j.after, j.needs = nil, nil, nil // do not keep a chain of finished jobs in memory
 	close(j.done)
 }
@@ -186,16 +194,22 @@ func (c *committer) noteRetry(j *job, cause error) {
 	level := slog.LevelDebug
 	if j.retryErr == nil { // one warning for each job is enough
 		level = slog.LevelWarn
+		c.retrying.Add(1)
 	}
 	j.retryErr = cause
 	j.mu.Unlock()
 	c.log.Log(c.life, level, "a flush fails and is tried again", "bytes", j.bytes, "err", cause)
 }
 
+// IsRetrying reports whether a flush has failed, and is being tried again.
+func (c *committer) IsRetrying() bool { return c.retrying.Load() > 0 }
+
 // dropOps drops operations of a sealed job, because the leader has refused them or their data is
 // lost. The leader refuses an operation only if a limit such as a quota has changed meanwhile.
 func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
+	c.journal.mu.Lock()
 	dropped, inos := j.batch.Drop(ops...)
+	c.journal.mu.Unlock()
 	for _, op := range dropped {
 		c.log.Error("an operation that was answered before is lost", "op", fmt.Sprintf("%T", op), "err", err)
 	}

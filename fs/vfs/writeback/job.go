@@ -30,7 +30,7 @@ const abortsMax = 8
 // Until a data job is started or a journal job is sealed, journal.mu guards needs, packMu guards
 // the other fields, and changing the batch takes both journal.mu and the lock of the cache.
 // Afterwards the goroutine that runs the job owns it. Other goroutines still read started, sealed
-// and openedAt, and Names and Creates of the batch.
+// and openedAt, and Names and Creates of the batch. They read its operations under journal.mu.
 type job struct {
 	session *session.Session  // nil if the job was packed while there was none
 	parts   []*part           // the parts that are neither committed nor refused

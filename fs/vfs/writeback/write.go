@@ -182,9 +182,9 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 }
 
 // addDirty adds p to the dirty data, unless the session has ended. It never waits. It checks the
-// session before and after. If the session ends before the second check, EndSession may have passed
-// this inode already, so addDirty drops the dirty data, all of which belongs to that session. If it
-// ends later, EndSession finds the new data.
+// session before and after. If the session ends between the checks, EndSession misses the inode
+// unless that was in the dirty set before. So addDirty then drops p. In all other cases EndSession
+// finds p, together with the earlier data.
 func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err error) {
 	n := wr.n
 	n.mu.Lock()
@@ -193,7 +193,7 @@ func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err erro
 	if fenced() {
 		return 0, false, fs.ErrFenced
 	}
-	now := n.w.cfg.Now()
+	now, wasTracked := n.w.cfg.Now(), n.tracked
 	if !n.isDirty() {
 		n.dirtiedAt = now
 	}
@@ -202,9 +202,9 @@ func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err erro
 	n.noteModified(fs.TimeOf(now))
 	n.removePrivileges(wr.removes)
 	n.updateTracked()
-	if fenced() {
+	if !wasTracked && fenced() {
 		n.reportLoss(fs.ErrFenced)
-		n.dropDirty() // frees the memory of all of it
+		n.dropDirty()
 		return cost, false, fs.ErrFenced
 	}
 	return cost, full, nil

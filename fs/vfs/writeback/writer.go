@@ -50,6 +50,9 @@ type Config struct {
 	Tracer       spans.Tracer
 	Faults       fs.Faults
 	Logger       *slog.Logger
+	// Rescue gets the unsynced files just before the mount drops them, and the reason. It must not
+	// block or call the Writer. It may be nil.
+	Rescue func(files []Unsynced, cause error)
 }
 
 // Writer has the unflushed changes of one mount. Its methods may be called from any goroutine.
@@ -107,14 +110,24 @@ func (w *Writer) FlushForClose(ctx context.Context) error {
 	return err
 }
 
+// Stop stops Config.Tasks, so that no further change is accepted and no flush begins. Config.Rescue
+// gets the files that are still unsynced.
+func (w *Writer) Stop() {
+	w.packMu.Lock() // a job that is started from now on fails at once, and drops its data
+	defer w.packMu.Unlock()
+	w.tasks.Stop()
+	w.rescue(errClosing)
+}
+
 // EndSession implements client.Hooks.EndSession: all unflushed data, the journal, the leases and
-// the reservations are lost.
+// the reservations are lost. Config.Rescue gets a copy of the files.
 func (w *Writer) EndSession(end func() bool) {
 	w.packMu.Lock() // data that is packed after end would belong to the next session
 	defer w.packMu.Unlock()
 	if !end() {
 		return
 	}
+	w.rescue(fs.ErrFenced)
 	for _, n := range w.dirty.all() {
 		n.loseDirty(fs.ErrFenced)
 	}

@@ -91,6 +91,14 @@ func TestPendingKill_ParsesTheSignalMask(t *testing.T) {
 	}
 }
 
+func TestExitingFlag_IsFoundBehindAnyName(t *testing.T) {
+	for stat, want := range map[string]bool{"7 (a) b) D 1 7 7 0 -1 4195340 0": true, "7 (a) S 4 4 4 4 4 4194304 4": false, "": false} {
+		if hasExitingFlag([]byte(stat)) != want {
+			t.Errorf("%q: want %v", stat, want)
+		}
+	}
+}
+
 func TestDying_DistinguishesLivingAndEndedThreads(t *testing.T) {
 	if Dying(uint32(os.Getpid())) || Dying(0) {
 		t.Error("this process, or one unknown, is taken for dying")

@@ -86,7 +86,7 @@ func (r *Request) checkAbandoned() {
 	if r.waiting.Err() != nil {
 		return
 	}
-	if r.abandoned() || r.Refused() {
+	if r.abandoned() || r.abandonedInOutage() || r.Refused() {
 		r.waiting.End()
 		return
 	}
@@ -108,6 +108,17 @@ func (r *Request) abandoned() bool {
 		r.conn.Stats.survived.Add(1)
 	}
 	return false
+}
+
+// abandonedInOutage covers two requests that abandoned misses, while a hard mount waits for the
+// cluster. A process that closes its files at exit has no pending SIGKILL any more, and ignores the
+// result; the flush goes on without it. SYNCFS comes without a channel for INTERRUPT.
+func (r *Request) abandonedInOutage() bool {
+	if r.op != OpFlush && (r.op != OpFsync || r.interrupt != nil) {
+		return false
+	}
+	_, waits := r.conn.FS.Outage()
+	return waits && (procfs.Exiting(r.Pid) || procfs.KillPending(r.Pid))
 }
 
 // status returns the errno for the reply. It logs the error if the errno hides the cause.

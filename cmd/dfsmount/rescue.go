@@ -1,0 +1,68 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"dfs/cmd/internal/config"
+	"dfs/fs/fusefs"
+	"dfs/fs/vfs"
+)
+
+// rescueDirs returns the places for unsynced files that the mount can no longer flush, the best
+// first. The default has a second place, because a home directory may be missing, or in the mount.
+func (m *mounter) rescueDirs() ([]string, error) {
+	switch {
+	case m.RescueDir == config.NoRescue:
+		return nil, nil
+	case m.RescueDir != "":
+		if err := vfs.CheckRescueDir(m.RescueDir, m.Dir); err != nil {
+			return nil, fmt.Errorf("%w: --rescue-dir %s: %v", config.ErrUsage, m.RescueDir, err)
+		}
+		return []string{m.RescueDir}, nil
+	}
+	second := fmt.Sprintf("/var/tmp/dfs-rescue-%d", os.Geteuid())
+	if os.Geteuid() == 0 {
+		return []string{"/var/lib/dfs-rescue", second}, nil
+	}
+	if state := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(state) {
+		return []string{filepath.Join(state, "dfs", "rescue"), second}, nil
+	}
+	if home, err := os.UserHomeDir(); err == nil && filepath.IsAbs(home) {
+		return []string{filepath.Join(home, ".local", "state", "dfs", "rescue"), second}, nil
+	}
+	return []string{second}, nil
+}
+
+// describeRescues returns a line of the status file for each of the last rescues.
+func describeRescues(f *vfs.FS) string {
+	var text strings.Builder
+	for _, r := range f.Rescues() {
+		text.WriteString(fusefs.RescuePrefix + r.String() + "\n")
+	}
+	return text.String()
+}
+
+// withRescues adds to the error at exit where unsynced files are saved. f is closed.
+func withRescues(err error, f *vfs.FS) error {
+	if err == nil || f == nil {
+		return err
+	}
+	for _, r := range f.Rescues() {
+		err = fmt.Errorf("%w\n%s", err, r)
+	}
+	return err
+}
+
+// describeOutage says what a hard mount waits for; "" if nothing.
+func describeOutage(f *vfs.FS) string {
+	o, is := f.Outage()
+	if !is {
+		return ""
+	}
+	return fmt.Sprintf("DOES NOT ANSWER, still trying: %s; system calls have waited for up to %s, because of -o hard; "+
+		"run dfs doctor to find out why", o.Cause, time.Since(o.Since).Round(time.Second))
+}

@@ -1,0 +1,176 @@
+package rescuedir
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// symlinksMax is the kernel's limit for one path.
+const symlinksMax = 40
+
+// createRoot makes the directory of the job, in the first of Dirs that works.
+func (j *Job) createRoot() (*os.Root, error) {
+	var errs []error
+	for _, dir := range j.Dirs {
+		root, err := j.createRootIn(dir)
+		if err == nil {
+			return root, nil
+		}
+		errs = append(errs, fmt.Errorf("rescue directory %s: %w", dir, err))
+	}
+	return nil, errors.Join(errs...)
+}
+
+func (j *Job) createRootIn(dir string) (*os.Root, error) {
+	dir, err := ResolveLocal(dir, j.Mount)
+	if err == nil {
+		err = createDirs(dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	parent, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer parent.Close()
+	if err := checkTrusted(parent); err != nil {
+		return nil, err
+	}
+	name := j.Time.UTC().Format("2006-01-02T15-04-05Z-") + strings.ToLower(rand.Text()[:8])
+	if err := parent.Mkdir(name, 0o700); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(parent.Chmod(name, sharedMode()), syncPath(parent, ".")); err != nil {
+		return nil, err
+	}
+	return parent.OpenRoot(name)
+}
+
+// sharedMode is the mode of the directories above those of users. They show only times and user
+// ids. Without root, all files stay with the user of the process.
+func sharedMode() os.FileMode {
+	if os.Geteuid() == 0 {
+		return 0o755
+	}
+	return 0o700
+}
+
+// createDirs is os.MkdirAll that ignores the umask, and makes the new directories durable.
+func createDirs(dir string) error {
+	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if err := createDirs(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	parent, err := os.OpenRoot(filepath.Dir(dir))
+	if err != nil {
+		return err
+	}
+	defer parent.Close()
+	name := filepath.Base(dir)
+	if err := parent.Mkdir(name, 0o700); errors.Is(err, os.ErrExist) { // another mount was faster
+		return nil
+	} else if err != nil {
+		return err
+	}
+	made, err := parent.OpenFile(name, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer made.Close()
+	if isEntry(parent, name, made) {
+		err = made.Chmod(sharedMode())
+	}
+	return errors.Join(err, syncPath(parent, "."))
+}
+
+// isEntry reports whether a file that was opened by a name is that entry itself, and not the
+// target of a symlink.
+func isEntry(parent *os.Root, name string, file *os.File) bool {
+	entry, err := parent.Lstat(name)
+	if err != nil {
+		return false
+	}
+	opened, err := file.Stat()
+	return err == nil && os.SameFile(entry, opened)
+}
+
+// checkTrusted returns an error if another user could replace what this process makes in dir.
+func checkTrusted(dir *os.Root) error {
+	info, err := dir.Stat(".")
+	if err != nil {
+		return err
+	}
+	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || stat.Uid != 0 && int(stat.Uid) != os.Geteuid() {
+		return errors.New("it belongs to another user")
+	}
+	if info.Mode()&0o022 != 0 && info.Mode()&os.ModeSticky == 0 && os.Geteuid() == 0 {
+		return errors.New("other users may change it: chmod go-w")
+	}
+	return nil
+}
+
+// ResolveLocal returns an absolute path without its symlinks. The path need not exist. It returns
+// an error if the path leads through mountPoint or through any dfs mount, and does not touch such a
+// mount: that would wait for the cluster.
+func ResolveLocal(dir, mountPoint string) (string, error) {
+	mounts := dfsMountPoints()
+	if mountPoint != "" {
+		mounts = append(mounts, filepath.Clean(mountPoint))
+	}
+	at, rest := "/", strings.Split(dir, "/")
+	for links := 0; len(rest) > 0; {
+		at, rest = filepath.Join(at, rest[0]), rest[1:]
+		if slices.Contains(mounts, at) {
+			return "", fmt.Errorf("it is in the dfs mount at %s, and not on a local disk", at)
+		}
+		target, err := os.Readlink(at)
+		if err != nil { // it is no symlink, or making the directory will fail
+			continue
+		}
+		if links++; links > symlinksMax {
+			return "", syscall.ELOOP
+		}
+		if at = filepath.Dir(at); filepath.IsAbs(target) {
+			at = "/"
+		}
+		rest = append(strings.Split(target, "/"), rest...)
+	}
+	return at, nil
+}
+
+// dfsMountPoints returns the mount points of all dfs mounts; none if /proc is missing.
+func dfsMountPoints() (dirs []string) {
+	table, _ := os.ReadFile("/proc/self/mounts")
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	for line := range strings.Lines(string(table)) {
+		if f := strings.Split(line, " "); len(f) > 2 && (f[2] == "fuse.dfs" || f[2] == "fuseblk.dfs") {
+			dirs = append(dirs, unescape.Replace(f[1]))
+		}
+	}
+	return dirs
+}
+
+// freeBytes returns the free space of the disk with root; 0 if that is not known.
+func freeBytes(root *os.Root) uint64 {
+	dir, err := root.Open(".")
+	if err != nil {
+		return 0
+	}
+	defer dir.Close()
+	var stat unix.Statfs_t
+	if unix.Fstatfs(int(dir.Fd()), &stat) != nil {
+		return 0
+	}
+	return stat.Bavail * uint64(stat.Bsize)
+}

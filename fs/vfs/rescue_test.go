@@ -1,0 +1,310 @@
+package vfs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/memleader"
+)
+
+// rescuing is a mount with a rescue directory. Inode N has the path /N.
+type rescuing struct {
+	*mount
+	t *testing.T
+	w *world
+}
+
+func withRescue(t *testing.T, cfg Config, test func(*testing.T, *rescuing)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		if cfg.RescueDirs == nil {
+			cfg.RescueDirs = []string{t.TempDir()}
+		}
+		cfg.Boottime = fakeUptime
+		m := w.start(t, cfg)
+		t.Cleanup(m.abandon)
+		m.awaitLeases()
+		m.SetPaths(func(ino fs.Ino) string { return fmt.Sprintf("/%d", ino) })
+		test(t, &rescuing{m, t, w})
+	})
+}
+
+// fence ends the session, calls meanwhile before the mount learns of that, and waits for the rescue.
+func (m *rescuing) fence(meanwhile ...func()) Rescue {
+	m.t.Helper()
+	before := len(m.Rescues())
+	m.sw.set("*", fs.ErrUnavailable)
+	time.Sleep(2 * time.Second) // a keepalive breaks the stream
+	s := expire(m.t, m.w, m.mount)
+	for _, do := range meanwhile {
+		do()
+	}
+	m.client.Fenced(s)
+	m.sw.set("*", nil)
+	time.Sleep(rescueFetchMax + time.Second)
+	all := m.Rescues()
+	if len(all) != before+1 || !all[before].Done {
+		m.t.Fatalf("the rescues are %+v", all)
+	}
+	return all[before]
+}
+
+func readSaved(t *testing.T, r Rescue, name string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(r.Dir, "0", name))
+	if err != nil {
+		notes, _ := os.ReadFile(filepath.Join(r.Dir, "0", "README.txt"))
+		t.Fatalf("%v; %+v\n%s", err, r, notes)
+	}
+	return data
+}
+
+func wantSaved(t *testing.T, r Rescue, tree string, h *Handle, want []byte) {
+	t.Helper()
+	if got := readSaved(t, r, fmt.Sprintf("%s/%d", tree, h.Ino())); !bytes.Equal(got, want) {
+		t.Errorf("inode %d is saved with other content: %s", h.Ino(), diff(got, want))
+	}
+}
+
+func wantCounts(t *testing.T, r Rescue, complete, incomplete int) {
+	t.Helper()
+	if r.Complete != complete || r.Incomplete != incomplete || r.Failed != 0 {
+		t.Errorf("%+v, want %d complete and %d incomplete", r, complete, incomplete)
+	}
+}
+
+func wantNote(t *testing.T, r Rescue, text string) {
+	t.Helper()
+	if notes := string(readSaved(t, r, "README.txt")); !strings.Contains(notes, text) {
+		t.Errorf("the notes lack %q:\n%s", text, notes)
+	}
+}
+
+func noError[T any](t *testing.T) func(T, error) {
+	return func(_ T, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// stored returns a file with durable content in a blob.
+func (m *rescuing) stored(name string, content []byte) *Handle {
+	h := m.create(name)
+	h.mustWrite(m.t, content, 0)
+	h.mustFlush(m.t)
+	return h
+}
+
+func TestFencedSession_SavesEachKindOfUnsyncedFile(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		big, must := pattern(1, 300<<10), noError[fs.Attr](t)
+		synced, moved, changed, flying := m.stored("synced", big), m.stored("moved", big), m.stored("changed", big), m.stored("flying", nil)
+		m.sw.set("stage", fs.ErrUnavailable)
+		flying.mustWrite(t, big, 0)
+		m.writer.StartFlush()
+		flying.mustWrite(t, []byte("later"), 7)
+		changed.mustWrite(t, []byte("later"), 7)
+		small, empty, renamed, removed := m.create("small"), m.create("empty"), m.create("tmp"), m.create("removed")
+		small.mustWrite(t, []byte("small"), 0)
+		removed.mustWrite(t, big, 0)
+		renamed.mustWrite(t, big, 0)
+		must(m.Symlink(ctxT(t), Caller{}, fs.RootIno, "link", "some/where"))
+		for from, to := range map[string]string{"tmp": "renamed", "moved": "elsewhere"} {
+			noError[fs.Result](t)(m.RenameOp(ctxT(t), Guards{}, fs.Rename{Parent: fs.RootIno, Name: from, NewParent: fs.RootIno, NewName: to}))
+		}
+		if err := m.Unlink(ctxT(t), fs.RootIno, "removed"); err != nil {
+			t.Fatal(err)
+		}
+
+		r := m.fence()
+		wantCounts(t, r, 5, 0)
+		later := bytes.Clone(big)
+		copy(later[7:], "later")
+		for h, want := range map[*Handle][]byte{flying: later, changed: later, small: []byte("small"), empty: {}, renamed: big} {
+			wantSaved(t, r, "files", h, want)
+		}
+		wantNote(t, r, `was a new symlink to "some/where"`)
+		wantNote(t, r, fmt.Sprintf(`"/%d" was renamed; the cluster may still have it as "moved"`, moved.Ino()))
+		synced.mustBe(t, big)
+		changed.mustBe(t, big) // nothing of the session is committed any more
+		mustBeErr(t, changed.Fsync(ctxT(t), false), fs.ErrFenced)
+	})
+}
+
+// The saved file is compared with a plain slice, after random writes, truncations and flushes.
+func TestRescuedFile_IsWhatTheProgramWouldHaveRead(t *testing.T) {
+	for seed := range uint64(60) {
+		withRescue(t, Config{BlobSize: 16 << 10}, func(t *testing.T, m *rescuing) {
+			random, h := rand.New(rand.NewPCG(seed, 0)), m.create("f")
+			var model []byte
+			resize := func(size int) {
+				model = append(model[:min(size, len(model))], make([]byte, max(0, size-len(model)))...)
+			}
+			write := func(step int) {
+				off, p := random.IntN(150<<10), pattern(step, 1+random.IntN(1<<random.IntN(18)))
+				h.mustWrite(t, p, uint64(off))
+				resize(max(len(model), off+len(p)))
+				copy(model[off:], p)
+			}
+			for step := range 12 {
+				switch random.IntN(6) {
+				case 0:
+					h.mustFlush(t)
+				case 1:
+					resize(random.IntN(200 << 10))
+					noError[fs.Attr](t)(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: uint64(len(model))}))
+				default:
+					write(step)
+				}
+			}
+			synctest.Wait()
+			m.sw.set("commit", fs.ErrUnavailable)
+			write(12)
+			m.writer.StartFlush()
+			write(13)
+			if seed%2 == 0 {
+				m.cache.ForgetLayout(h.Ino()) // the rescue must ask the leader
+			}
+			wantSaved(t, m.fence(func() { m.sw.set("commit", nil) }), "files", h, model)
+			if t.Failed() {
+				t.Fatalf("seed %d", seed)
+			}
+		})
+	}
+}
+
+func TestRescuedFile_HasNoContentThatWasCutOff(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		old := pattern(1, 200<<10)
+		h := m.stored("f", old)
+		for _, size := range []uint64{1000, 100 << 10} {
+			noError[fs.Attr](t)(m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: size}))
+		}
+		h.mustWrite(t, []byte("new"), 5000)
+		want := h.content(t)
+		if m.cache.Pending(h.Ino()) == nil {
+			t.Fatal("the truncations are not in the journal")
+		}
+		m.cache.ForgetLayout(h.Ino())
+		wantSaved(t, m.fence(), "files", h, want)
+	})
+}
+
+func TestRescuedFile_NeverHasAnotherMountsBytes(t *testing.T) {
+	for _, knowsExtents := range []bool{true, false} {
+		withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+			want := pattern(1, 200<<10)
+			h := m.stored("f", want)
+			h.mustWrite(t, []byte("mine"), 1000)
+			if !knowsExtents {
+				m.cache.ForgetLayout(h.Ino())
+			}
+			r := m.fence(func() {
+				theirs := m.w.mount(t, Config{}).open("f", rw)
+				theirs.mustWrite(t, pattern(2, 100<<10), 0)
+				theirs.mustFlush(t)
+			})
+			if knowsExtents {
+				copy(want[1000:], "mine")
+				wantSaved(t, r, "files", h, want)
+				return
+			}
+			clear(want)
+			copy(want[1000:], "mine")
+			wantCounts(t, r, 0, 1)
+			wantSaved(t, r, "incomplete", h, want)
+			wantNote(t, r, "has changed in the cluster since\"\n    offset 1000 length 4\n")
+		})
+	}
+}
+
+func TestClose_WithoutAClusterSavesWhatItCannotFlush(t *testing.T) {
+	withRescue(t, Config{Hard: true}, func(t *testing.T, m *rescuing) {
+		old := m.stored("old", pattern(1, 200<<10))
+		old.mustWrite(t, []byte("appended"), 200<<10)
+		fresh := m.create("new")
+		fresh.mustWrite(t, pattern(2, 200<<10), 0)
+		m.sw.set("*", fs.ErrUnavailable)
+		ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
+		defer cancel()
+		began := time.Now()
+		mustBeErr(t, m.Close(ctx), fs.ErrUnavailable)
+		if took := time.Since(began); took > time.Minute {
+			t.Errorf("Close took %v", took)
+		}
+		r := m.Rescues()[0]
+		wantCounts(t, r, 1, 1)
+		wantSaved(t, r, "files", fresh, pattern(2, 200<<10))
+		wantSaved(t, r, "incomplete", old, append(make([]byte, 200<<10), "appended"...))
+		wantNote(t, r, "offset 204800 length 8\n")
+	})
+}
+
+func TestNextSession_DoesNotWaitForTheRescue(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		m.stored("f", pattern(1, 200<<10)).mustWrite(t, []byte("new"), 0)
+		g := m.block("get")
+		m.client.Fenced(expire(t, m.w, m.mount))
+		<-g.reached
+		m.stored("next", []byte("x"))
+		if r := m.Rescues()[0]; r.Done {
+			t.Errorf("%+v", r)
+		}
+		// The data in memory is on the disk before the cluster is asked.
+		if found, _ := filepath.Glob(m.cfg.RescueDirs[0] + "/*/0/incomplete/*"); len(found) != 1 {
+			t.Errorf("the incomplete files are %q", found)
+		}
+		close(g.open)
+	})
+}
+
+func TestRescues_InARowKeepEachVersion(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		h := m.stored("f", []byte("0"))
+		var all []Rescue
+		for _, text := range []string{"1", "2"} {
+			h.mustWrite(t, []byte(text), 0)
+			all = append(all, m.fence())
+		}
+		wantSaved(t, all[0], "files", h, []byte("1"))
+		wantSaved(t, all[1], "files", h, []byte("2"))
+	})
+}
+
+func TestMountWithoutUnsyncedFiles_SavesNothing(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		m.stored("f", pattern(1, 20<<10)) // it waits to be offloaded, but is durable
+		m.client.Fenced(expire(t, m.w, m.mount))
+		m.create("g").mustWrite(t, []byte("flushed by Close"), 0)
+		err := m.Close(ctxT(t))
+		if left, _ := os.ReadDir(m.cfg.RescueDirs[0]); err != nil || len(left)+len(m.Rescues()) > 0 {
+			t.Errorf("%v, %v, %+v", err, left, m.Rescues())
+		}
+	})
+}
+
+func TestRescueThatFails_LeavesTheLossReported(t *testing.T) {
+	withRescue(t, Config{RescueDirs: []string{"/dev/null/rescue"}}, func(t *testing.T, m *rescuing) {
+		h := m.stored("f", []byte("old"))
+		h.mustWrite(t, []byte("new"), 0)
+		if r := m.fence(); r != (Rescue{Done: true, Failed: 1}) {
+			t.Errorf("%+v", r)
+		}
+		if err := m.Sync(ctxT(t)); !errors.Is(err, fs.ErrFenced) {
+			t.Errorf("sync: %v", err)
+		}
+	})
+}

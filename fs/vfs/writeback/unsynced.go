@@ -1,0 +1,142 @@
+package writeback
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/vfs/dirty"
+)
+
+// Unsynced is a copy of an inode whose changes the mount is about to drop.
+type Unsynced struct {
+	Attr fs.Attr // as programs have seen them; Version is that of the committed content
+
+	// The content of a regular file is Data. Where that has nothing, it is the committed content
+	// below the offset Committed, and zeros from there on.
+	Data      dirty.Segments
+	Committed uint64
+	Layouts   []*fs.Layout // all extents of the committed content, or none if they are not known
+
+	// OnlyName says that there is no content to save. The inode is a new symlink to Target, or it
+	// has got a name by a link, or by a rename from OldName.
+	OnlyName        bool
+	Target, OldName string
+}
+
+// journalChange is what the uncommitted operations do to one inode.
+type journalChange struct {
+	created, named  bool
+	target, oldName string
+	truncated       bool
+	sizeMin         uint64 // the least size to which the file was truncated
+}
+
+// rescue calls Config.Rescue, if there is anything to save; packMu is held.
+func (w *Writer) rescue(cause error) {
+	if w.cfg.Rescue == nil {
+		return
+	}
+	if files := w.copyUnsynced(); len(files) > 0 {
+		w.cfg.Rescue(files, cause)
+	}
+}
+
+// copyUnsynced returns the inodes that have a name, and unflushed data or new names.
+//
+// Jobs may still finish meanwhile. So it reads the journal again after the inodes: if the Create of
+// a file is uncommitted then, none of the file's data had left the memory when it was copied.
+func (w *Writer) copyUnsynced() []Unsynced {
+	inos := slices.Collect(maps.Keys(w.journal.changes()))
+	for _, n := range w.dirty.all() {
+		inos = append(inos, n.ino)
+	}
+	slices.Sort(inos)
+	var copies []Unsynced
+	for _, ino := range slices.Compact(inos) {
+		n := w.Use(ino)
+		copies = append(copies, n.copyUnsynced())
+		n.Release()
+	}
+	changes := w.journal.changes()
+	files := copies[:0]
+	for _, u := range copies {
+		c := changes[u.Attr.Ino]
+		if c.truncated {
+			u.Committed = min(u.Committed, c.sizeMin)
+		}
+		u.OnlyName = len(u.Data) == 0 && !(c.created && u.Attr.Type == fs.TypeRegular)
+		u.Target, u.OldName = c.target, c.oldName
+		if u.Attr.Nlink > 0 && (!u.OnlyName || c.named || c.target != "") {
+			files = append(files, u)
+		}
+	}
+	return files
+}
+
+// copyUnsynced returns the inode without what the journal says. Data is empty if all of it is
+// durable.
+func (n *Inode) copyUnsynced() Unsynced {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	c := n.changes
+	a, layouts, ok := n.w.cache.LastKnown(n.ino)
+	if ok && a.Version >= c.attr.Version {
+		c.attr = a
+	} else {
+		layouts = nil
+	}
+	u := Unsynced{Attr: c.mergedAttr(), Committed: c.attr.Size, Layouts: layouts}
+	atRisk := len(c.dirty) > 0 && !c.offloading ||
+		slices.ContainsFunc(c.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.skipReport })
+	if !atRisk || n.gone {
+		return u
+	}
+	add := func(segs dirty.Segments) {
+		for _, s := range segs {
+			u.Data.Write(s.Off, s.Data, n.w.cfg.BlobSize)
+		}
+	}
+	for _, p := range c.inFlight {
+		add(p.segs)
+	}
+	add(c.dirty)
+	return u
+}
+
+// changes returns the inodes that uncommitted operations create, name or truncate.
+func (q *journalJobs) changes() map[fs.Ino]journalChange {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	all := map[fs.Ino]journalChange{}
+	name := func(ino fs.Ino, oldName string) {
+		if c := all[ino]; ino != 0 {
+			if c.named = true; !c.created {
+				c.oldName = cmp.Or(c.oldName, oldName)
+			}
+			all[ino] = c
+		}
+	}
+	for _, j := range q.jobs {
+		for _, op := range j.batch.Ops {
+			// partial: the other operations leave nothing to save
+			switch op := op.(type) {
+			case *fs.Create:
+				all[op.Ino] = journalChange{created: true, target: op.Target, truncated: true}
+			case *fs.Link:
+				name(op.Ino, "")
+			case *fs.Rename:
+				named := j.batch.Named(op)
+				name(named[0], op.Name)
+				name(named[1], op.NewName)
+			case *fs.Setattr:
+				if c := all[op.Ino]; op.Set&fs.SetSize != 0 && (!c.truncated || op.Size < c.sizeMin) {
+					c.truncated, c.sizeMin = true, op.Size
+					all[op.Ino] = c
+				}
+			}
+		}
+	}
+	return all
+}

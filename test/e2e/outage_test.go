@@ -1,0 +1,174 @@
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"testing"
+	"time"
+
+	"dfs/test/harness"
+
+	"golang.org/x/sys/unix"
+)
+
+// statusOf returns the status file of a mount.
+func statusOf(m *harness.Mount) (string, error) {
+	r := harness.Command{Argv: []string{"cat", m.Path(".dfs/status")}, Timeout: 10 * time.Second}.Exec()
+	return r.Out, r.Failure()
+}
+
+func awaitStatus(t *testing.T, m *harness.Mount, parts ...string) (status string) {
+	t.Helper()
+	harness.Eventually(t, patience, func() (err error) {
+		if status, err = statusOf(m); err != nil {
+			return err
+		}
+		return want(status, parts...)
+	})
+	return status
+}
+
+// startOnCue starts a shell in dir. It runs before at once, and after when cue is called. ended gets
+// its result.
+func startOnCue(t *testing.T, dir, before, after string) (p *os.Process, cue func(), ended <-chan error) {
+	t.Helper()
+	cmd := exec.Command("bash", "-euc", before+"\necho; read -r\n"+after)
+	var said bytes.Buffer
+	cmd.Dir, cmd.Stderr = dir, &said
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill() }) // it has ended, unless the test has failed
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Fatalf("%s: %v: %s", before, cmd.Wait(), &said)
+	}
+	result := make(chan error, 1)
+	go func() {
+		err := cmd.Wait()
+		if err != nil {
+			err = fmt.Errorf("%w: %s", err, &said)
+		}
+		result <- err
+	}()
+	return cmd.Process, func() { _, _ = in.Write([]byte("\n")) }, result // if the shell has ended, ended says why
+}
+
+// Each blob has one replica, so reads must also wait for the node that comes back after the election.
+func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
+	t.Parallel()
+	harness.NeedProgram(t, "bash", "flock")
+	c := harness.StartCluster(t, 3, "--replicas", "1")
+	hard, other := c.Mount("-o", "hard,op-timeout=1s,flush-age=1m"), c.Mount("--write-policy", "round-robin")
+	local := t.TempDir()
+	harness.Shell(t, patience, local, "head -c 300000 /dev/urandom >data")
+	other.Sh(patience, "mkdir in out killed; for i in 1 2 3 4 5 6; do dd if="+local+"/data of=in/$i conv=fsync; done; touch out/lock")
+
+	type job struct {
+		cue   func()
+		ended <-chan error
+	}
+	jobs := map[string]job{}
+	for name, script := range map[string][2]string{
+		"read":  {":", "for i in 1 2 3 4 5 6; do cmp in/$i " + local + "/data; done"},
+		"fsync": {":", "dd if=" + local + "/data of=out/synced conv=fsync"},
+		"close": {"exec 3>out/closed; cat " + local + "/data >&3", "exec 3>&-; mv out/closed out/moved; sync out/moved"},
+		"lock":  {":", "flock out/lock dd if=" + local + "/data of=out/locked"},
+		"list":  {":", "test $(ls in | wc -l) = 6"},
+	} {
+		_, cue, ended := startOnCue(t, hard.Dir, script[0], script[1])
+		jobs[name] = job{cue, ended}
+	}
+	// After the signal, this program still has to close a file with unflushed data.
+	victim, cueVictim, victimEnded := startOnCue(t, hard.Dir, "exec 3>killed/f; echo x >&3", "exec sync killed/f")
+
+	for _, n := range c.Nodes {
+		n.Kill()
+	}
+	awaitStatus(t, hard, "DOES NOT ANSWER, still trying: no leader")
+	cueVictim()
+	for _, j := range jobs {
+		j.cue()
+	}
+	harness.Eventually(t, patience, func() error { // then the leases have expired, and many op-timeouts have passed
+		status, err := statusOf(hard)
+		if err == nil && !regexp.MustCompile(`for up to (1[1-9]s|[2-5]\ds|\d+m)`).MatchString(status) {
+			err = errors.New(status)
+		}
+		return err
+	})
+	if err := victim.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-victimEnded:
+	case <-time.After(patience):
+		stack, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stack", victim.Pid))
+		t.Fatalf("a program that waits for the cluster cannot be killed:\n%s", stack)
+	}
+
+	c.Nodes[0].Restart()
+	c.Nodes[1].Restart()
+	awaitStatus(t, hard, "still trying: the storage nodes")
+	c.Nodes[2].Restart()
+	for name, j := range jobs {
+		mustEnd(t, name, j.ended, patience)
+	}
+	awaitStatus(t, hard, "cluster: answers")
+	hard.Unmount()
+	if !hard.Logged("not responding, still trying") || !hard.Logged("cluster OK") {
+		t.Errorf("the log lacks the outage:\n%s", hard.Tail(20))
+	}
+	other.Sh(patience, "for f in synced moved locked; do cmp out/$f "+local+"/data; done; test $(cat killed/f) = x")
+}
+
+func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1, "--session-timeout", shortSession.String())
+	a, b := c.Mount(longFlush), c.Mount()
+	aa, ba := newAgent(t), newAgent(t)
+	old := make([]byte, 300<<10)
+	_, _ = rand.Read(old) // it never fails
+	ba.do(in(b, request{Do: "mkdir", Path: "work"}))
+	ba.do(in(b, request{Do: "write", Path: "work/log", Data: old}))
+	for _, r := range []request{
+		{Do: "open", Path: "work/log", To: "log", Flags: unix.O_WRONLY},
+		{Do: "pwrite", Handle: "log", Off: int64(len(old)), Data: []byte("one more line")},
+		{Do: "close", Handle: "log"},
+		{Do: "mkdir", Path: "work/new"},
+		{Do: "write", Path: "work/new/tmp", Data: []byte("chapter 1")},
+		{Do: "rename", Path: "work/new/tmp", To: "work/new/thesis"},
+	} {
+		aa.do(in(a, r))
+	}
+
+	a.Signal(syscall.SIGSTOP)
+	if got := ba.do(in(b, request{Do: "read", Path: "work/log"})); got != string(old) {
+		t.Fatalf("the other mount reads %d bytes", len(got))
+	}
+	a.Signal(syscall.SIGCONT)
+
+	status := awaitStatus(t, a, "RESCUE: 2 unsynced files are saved in "+a.RescueDir)
+	dir := regexp.MustCompile(`saved in (\S+);`).FindStringSubmatch(status)[1]
+	for name, content := range map[string]string{"work/log": string(old) + "one more line", "work/new/thesis": "chapter 1"} {
+		if got, err := os.ReadFile(filepath.Join(dir, fmt.Sprint(os.Geteuid()), "files", name)); string(got) != content {
+			t.Errorf("%s is saved with %d bytes: %v", name, len(got), err)
+		}
+	}
+	harness.Eventually(t, patience, func() error {
+		return dfs(c, c.Addrs(), 1, []string{"says where copies are saved"}, "doctor")
+	})
+	harness.Run(t, "umount", a.Dir)
+	if code := a.Wait(patience); code != 1 || !a.Logged(`"dir":"`+dir) || want(a.Tail(3), "are saved in "+dir) != nil {
+		t.Errorf("exit code %d:\n%s", code, a.Tail(20))
+	}
+}
