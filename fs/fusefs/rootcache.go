@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -56,7 +57,17 @@ func (o *rootCache) ask(r *protocol.Request, question func(context.Context) erro
 	if question(ctx) == nil {
 		return false
 	}
-	return o.last.Load() != nil && (r.Err() == nil && o.gone() || r.Refused()) && r.Origin.MayRead() == nil
+	if o.last.Load() == nil || !(r.Err() == nil && o.gone() || r.Refused()) || r.Origin.MayRead() != nil {
+		return false
+	}
+	// A call that changes a name in the root would go on to wait with the kernel's lock on the root.
+	// On a hard mount that would block the way to the status files for the whole outage. So such a
+	// call waits here, where it holds no lock.
+	if r.FS().IsHard() && !r.Refused() && procfs.ChangesNames("/proc", r.Pid) {
+		_ = question(r) // question has stored its error
+		return false
+	}
+	return true
 }
 
 // checkCluster calls giveUp if the cluster is unreachable. Otherwise it checks again later, until

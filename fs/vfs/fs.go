@@ -85,7 +85,7 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain})
-	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage)
+	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
 	return f, nil
 }
 

@@ -29,6 +29,9 @@ type outageWatch struct {
 	current atomic.Pointer[Outage]
 }
 
+// IsHard returns Config.Hard.
+func (f *FS) IsHard() bool { return f.cfg.Hard }
+
 // Outage returns the present outage of a hard mount, and false if there is none.
 func (f *FS) Outage() (Outage, bool) {
 	if o := f.outage.current.Load(); o != nil {

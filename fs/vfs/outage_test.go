@@ -189,6 +189,32 @@ func TestHardMount_CallsEndWithTheirContext(t *testing.T) {
 	})
 }
 
+// The leader ends the session of a mount that neither releases a lease nor reports progress.
+func TestHardMount_AsksForTimeWhileItCannotFlushForAnotherMount(t *testing.T) {
+	for _, hard := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			m, other := w.leased(t, Config{Boottime: fakeUptime, Hard: hard}), w.mount(t, Config{Boottime: fakeUptime})
+			h := m.createKnown("f")
+			m.sw.set("stage", fs.ErrUnavailable)
+			h.mustWrite(t, pattern(1, 200<<10), 0)
+			results := startCalls(t.Context(), map[string]func(context.Context) error{
+				"stat": func(ctx context.Context) error { return errorOf(other.Getattr(ctx, h.Ino())) }})
+			time.Sleep(time.Second)
+			before := m.writer.Progress()
+			time.Sleep(2 * time.Second)
+			if grows := m.writer.Progress() > before; grows != hard {
+				t.Errorf("hard %v: the progress grows: %v", hard, grows)
+			}
+			m.sw.set("stage", nil)
+			time.Sleep(time.Second)
+			if err, ended := results()["stat"]; err != nil || !ended {
+				t.Errorf("ended %v, %v", ended, err)
+			}
+		})
+	}
+}
+
 func TestHardMount_StillReturnsRealErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/internal/rescuedir"
@@ -112,6 +113,25 @@ func (r *rescuer) hook() func([]writeback.Unsynced, error) {
 	return r.start
 }
 
+var errRefused = errors.New("the cluster refuses the certificate of this machine")
+
+// watchRefusal saves the unsynced files once when the cluster refuses the mount's certificate, until
+// ctx ends. If that is revoked, the mount never learns that its session has ended. It waits until
+// the leases have expired, because programs can write until then.
+func (r *rescuer) watchRefusal(ctx context.Context) {
+	if len(r.cfg.RescueDirs) == 0 {
+		return
+	}
+	saved := false
+	retry.Every(ctx, time.Second, func() {
+		refused := r.client.Refused() && !r.cache.Valid()
+		if refused && !saved {
+			r.writer.Rescue(errRefused)
+		}
+		saved = refused || saved && !r.cache.Valid()
+	})
+}
+
 // start finds the paths of the files before programs can change them, and saves the files in the
 // background.
 func (r *rescuer) start(unsynced []writeback.Unsynced, cause error) {
@@ -179,6 +199,9 @@ func (r *rescuer) fetch(ctx context.Context, u *writeback.Unsynced, missing []fs
 			return nil
 		}
 	}
+	if r.client.Refused() {
+		return errRefused
+	}
 	for from := missing[0].From; ; {
 		l, err := client.Read(ctx, r.client, func(ctx context.Context, m fs.Meta) (*fs.Layout, error) {
 			return m.Layout(ctx, u.Attr.Ino, from, u.Committed-from)
@@ -218,6 +241,9 @@ func (r *rescuer) fetchBy(ctx context.Context, layouts []*fs.Layout, ranges []fs
 }
 
 func (r *rescuer) fetchPiece(ctx context.Context, piece *blobreader.Piece) ([]byte, error) {
+	if !piece.Inline() && r.client.Refused() {
+		return nil, errRefused
+	}
 	if !piece.Inline() && !r.tasks.Stopped() { // storage nodes may ask for a session
 		if _, err := r.client.AwaitSession(ctx); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,9 +21,18 @@ import (
 // rescuing is a mount with a rescue directory. Inode N has the path /N.
 type rescuing struct {
 	*mount
-	t *testing.T
-	w *world
+	t       *testing.T
+	w       *world
+	refused *atomic.Bool
 }
+
+// refusable is a connection whose certificate the cluster may refuse.
+type refusable struct {
+	fs.Meta
+	refused *atomic.Bool
+}
+
+func (r refusable) Refused() bool { return r.refused.Load() }
 
 func withRescue(t *testing.T, cfg Config, test func(*testing.T, *rescuing)) {
 	t.Helper()
@@ -32,11 +42,13 @@ func withRescue(t *testing.T, cfg Config, test func(*testing.T, *rescuing)) {
 			cfg.RescueDirs = []string{t.TempDir()}
 		}
 		cfg.Boottime = fakeUptime
+		refused := &atomic.Bool{}
+		w.wrap = func(m fs.Meta) fs.Meta { return refusable{m, refused} }
 		m := w.start(t, cfg)
 		t.Cleanup(m.abandon)
 		m.awaitLeases()
 		m.SetPaths(func(ino fs.Ino) string { return fmt.Sprintf("/%d", ino) })
-		test(t, &rescuing{m, t, w})
+		test(t, &rescuing{m, t, w, refused})
 	})
 }
 
@@ -250,6 +262,29 @@ func TestClose_WithoutAClusterSavesWhatItCannotFlush(t *testing.T) {
 		wantSaved(t, r, "files", fresh, pattern(2, 200<<10))
 		wantSaved(t, r, "incomplete", old, append(make([]byte, 200<<10), "appended"...))
 		wantNote(t, r, "offset 204800 length 8\n")
+	})
+}
+
+func TestRefusedCertificate_SavesACopyOnceAndKeepsTheData(t *testing.T) {
+	withRescue(t, Config{Hard: true}, func(t *testing.T, m *rescuing) {
+		small, large := m.stored("small", []byte("old")), m.stored("large", pattern(1, 200<<10))
+		large.mustWrite(t, []byte("new"), 0)
+		m.sw.set("*", fs.ErrUnavailable)
+		m.refused.Store(true)
+		time.Sleep(2 * time.Second)
+		small.mustWrite(t, []byte(" and new"), 3) // the lease is still valid
+		time.Sleep(30 * time.Second)
+		all := m.Rescues()
+		if len(all) != 1 {
+			t.Fatalf("the rescues are %+v", all)
+		}
+		wantCounts(t, all[0], 1, 1)
+		wantSaved(t, all[0], "files", small, []byte("old and new"))
+
+		m.refused.Store(false) // it had only expired, and was replaced
+		m.sw.set("*", nil)
+		small.mustFlush(t)
+		m.w.mount(t, Config{}).open("small", rw).mustBe(t, []byte("old and new"))
 	})
 }
 

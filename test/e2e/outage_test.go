@@ -36,6 +36,20 @@ func awaitStatus(t *testing.T, m *harness.Mount, parts ...string) (status string
 	return status
 }
 
+// awaitOutage waits until the status file says that a hard mount has waited for at least some time.
+func awaitOutage(t *testing.T, m *harness.Mount, least time.Duration) (lasted time.Duration) {
+	t.Helper()
+	harness.Eventually(t, patience, func() (err error) {
+		status := awaitStatus(t, m, "for up to ")
+		lasted, err = time.ParseDuration(regexp.MustCompile(`for up to (\w+)`).FindStringSubmatch(status)[1])
+		if err == nil && lasted < least {
+			err = errors.New(status)
+		}
+		return err
+	})
+	return lasted
+}
+
 // startOnCue starts a shell in dir. It runs before at once, and after when cue is called. ended gets
 // its result.
 func startOnCue(t *testing.T, dir, before, after string) (p *os.Process, cue func(), ended <-chan error) {
@@ -99,13 +113,12 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 	for _, j := range jobs {
 		j.cue()
 	}
-	harness.Eventually(t, patience, func() error { // then the leases have expired, and many op-timeouts have passed
-		status, err := statusOf(hard)
-		if err == nil && !regexp.MustCompile(`for up to (1[1-9]s|[2-5]\ds|\d+m)`).MatchString(status) {
-			err = errors.New(status)
-		}
-		return err
-	})
+	lasted := awaitOutage(t, hard, 11*time.Second) // then the leases have expired, and many op-timeouts have passed
+	// If this call took the kernel's lock on the root, nobody could look up .dfs.
+	_, cueMkdir, mkdirEnded := startOnCue(t, local, ":", "exec mkdir "+hard.Path("top"))
+	cueMkdir()
+	jobs["mkdir"] = job{nil, mkdirEnded}
+	awaitOutage(t, hard, lasted+2*time.Second)
 	if err := victim.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

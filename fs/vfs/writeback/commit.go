@@ -19,7 +19,8 @@ type committer struct {
 	inodes *inodeTable
 	stages chan struct{} // a token for each blob that is being stored
 
-	retrying atomic.Int32 // how many unfinished jobs have failed and were tried again
+	retrying atomic.Int32  // how many unfinished jobs have failed and were tried again
+	patience atomic.Uint64 // what Writer.Progress adds for these
 }
 
 // commitAll sends attempts until every part and operation of a job is committed or refused. An

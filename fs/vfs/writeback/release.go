@@ -71,10 +71,14 @@ func (w *Writer) isClean(ino fs.Ino) bool { return !w.offloads.has(ino) && !w.Is
 
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
 // mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses
-// the same link and goes first.
+// the same link and goes first. On a hard mount it also grows while flushes are tried again, so that
+// the leader does not end the session while storage nodes restart.
 func (w *Writer) Progress() uint64 {
 	if !w.cache.AnyReleasing() {
 		return 0
 	}
-	return w.uplink.Progress()
+	if w.cfg.OpTimeout == client.Forever && w.IsRetrying() {
+		w.patience.Add(1)
+	}
+	return w.uplink.Progress() + w.patience.Load()
 }

@@ -33,6 +33,13 @@ type journalChange struct {
 	sizeMin         uint64 // the least size to which the file was truncated
 }
 
+// Rescue gives Config.Rescue a copy of the unsynced files. The mount keeps them, too.
+func (w *Writer) Rescue(cause error) {
+	w.packMu.Lock()
+	defer w.packMu.Unlock()
+	w.rescue(cause)
+}
+
 // rescue calls Config.Rescue, if there is anything to save; packMu is held.
 func (w *Writer) rescue(cause error) {
 	if w.cfg.Rescue == nil {

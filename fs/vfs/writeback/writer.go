@@ -50,8 +50,8 @@ type Config struct {
 	Tracer       spans.Tracer
 	Faults       fs.Faults
 	Logger       *slog.Logger
-	// Rescue gets the unsynced files just before the mount drops them, and the reason. It must not
-	// block or call the Writer. It may be nil.
+	// Rescue gets a copy of the unsynced files before the mount drops them, and the reason. It must
+	// not block or call the Writer. It may be nil.
 	Rescue func(files []Unsynced, cause error)
 }
 

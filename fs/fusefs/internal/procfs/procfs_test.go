@@ -60,6 +60,21 @@ func TestSystemCall_OfAThreadIsReadFromProc(t *testing.T) {
 	}
 }
 
+func TestChangesNames_TellsACreatingOpenFromOthers(t *testing.T) {
+	proc := t.TempDir()
+	for thread, c := range []struct {
+		number, flags int
+		want          bool
+	}{{unix.SYS_OPENAT, unix.O_CREAT | unix.O_WRONLY, true}, {unix.SYS_OPENAT, unix.O_CLOEXEC, false},
+		{unix.SYS_UNLINKAT, 0, true}, {unix.SYS_RENAMEAT2, 0, true}, {unix.SYS_STATX, unix.O_CREAT, false}} {
+		writeProc(t, proc, fmt.Sprint(thread, "/syscall"),
+			fmt.Sprintf("%d 0x1 0x2 %#x 0x4 0x5 0x6 0x7ffc00000000 0x401000\n", c.number, c.flags))
+		if ChangesNames(proc, uint32(thread)) != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}
+
 func TestStacks_AreNotUsedIfTheKernelLacksTheFunction(t *testing.T) {
 	proc := t.TempDir()
 	writeProc(t, proc, "kallsyms", "0000 t link_path_walk.part.0\n")

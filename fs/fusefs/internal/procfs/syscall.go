@@ -44,6 +44,8 @@ type SystemCall struct {
 	Number int
 	Known  bool // Number is valid
 	kernel bool // a thread of the kernel, such as the NFS server or a worker of io_uring
+
+	thirdArg uint64
 }
 
 func SystemCallOf(proc string, thread uint32) SystemCall {
@@ -56,8 +58,12 @@ func SystemCallOf(proc string, thread uint32) SystemCall {
 	if err1 != nil || err2 != nil {
 		return SystemCall{}
 	}
+	var thirdArg uint64
+	if len(fields) > 5 {
+		thirdArg, _ = strconv.ParseUint(fields[3], 0, 64) // 0 after an error
+	}
 	// A low stack pointer belongs to a 32-bit program, whose calls have other numbers.
-	return SystemCall{Number: number, Known: stack >= 1<<32, kernel: stack == 0}
+	return SystemCall{Number: number, Known: stack >= 1<<32, kernel: stack == 0, thirdArg: thirdArg}
 }
 
 // OpensByHandle reports whether a thread opens a file by its file handle, itself or for an NFS
@@ -77,6 +83,19 @@ func MayRename(proc string, thread uint32) bool {
 func Renames(proc string, thread uint32) bool {
 	call := SystemCallOf(proc, thread)
 	return call.Known && slices.Contains(renameCalls, call.Number)
+}
+
+// ChangesNames returns true if a thread is certainly in a system call that creates, removes or renames
+// a name. Such a call locks the directory.
+func ChangesNames(proc string, thread uint32) bool {
+	call := SystemCallOf(proc, thread)
+	switch {
+	case !call.Known:
+		return false
+	case call.Number == unix.SYS_OPENAT:
+		return call.thirdArg&unix.O_CREAT != 0
+	}
+	return slices.Contains(renameCalls, call.Number) || slices.Contains(nameCalls, call.Number)
 }
 
 // HoldsRenameLocks reports whether a thread is in rename(2) and has locked the two directories. Then
