@@ -152,6 +152,10 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wire.Uint(c, &m.Session)
 		wire.Uint(c, &m.Epoch)
 		c.Bool(&m.Expired)
+	case *MarkAbsence:
+		wire.Uint(c, &m.Session)
+		wire.Uint(c, &m.Epoch)
+		wire.Uint(c, &m.Mark)
 	case *AllocInos:
 		wire.Uint(c, &m.Session)
 		wire.Uint(c, &m.Epoch)

@@ -51,6 +51,20 @@ type EndSession struct {
 	Expired bool // the session timed out; false: the mount closed it
 }
 
+// MarkAbsence records that a session is away, or that it is back. It changes nothing if there is no
+// such session, or if that has a later mark. It needs feature level 9.
+type MarkAbsence struct {
+	Session fs.SessionID
+	Epoch   fs.Epoch
+	Mark    AbsenceMark
+}
+
+// AbsenceMark counts how often a session has gone away or has come back.
+type AbsenceMark uint64
+
+// Away reports whether the session has gone away last.
+func (m AbsenceMark) Away() bool { return m%2 == 1 }
+
 // AllocInos allocates inode numbers to a session.
 type AllocInos struct {
 	Session fs.SessionID
@@ -285,6 +299,7 @@ var commandTypes = []reflect.Type{
 	35: reflect.TypeFor[MakeSnapshot](),
 	36: reflect.TypeFor[ExpireSnapshot](),
 	37: reflect.TypeFor[RemoveAccountAt](),
+	38: reflect.TypeFor[MarkAbsence](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -324,3 +339,4 @@ func (*SetBlobPolicies) isCommand()    {}
 func (*MakeSnapshot) isCommand()       {}
 func (*ExpireSnapshot) isCommand()     {}
 func (*RemoveAccountAt) isCommand()    {}
+func (*MarkAbsence) isCommand()        {}

@@ -83,6 +83,7 @@ func commands() []Command {
 		&MakeSnapshot{Name: "n", Time: 1, Origin: fs.OriginDaily, By: "b"},
 		&ExpireSnapshot{fs.ExpiredSnapshot{Name: "n", Time: 1, Reason: "r", Early: true}},
 		&RemoveAccountAt{Name: "n", Now: 1},
+		&MarkAbsence{Session: 1, Epoch: 2, Mark: 3},
 	}
 }
 

@@ -1,11 +1,14 @@
 package leader
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/leases"
 )
 
@@ -35,10 +38,57 @@ func (t *sessionTable) noteSilence(e *session, silence time.Duration) {
 			e.stream.end(fmt.Errorf("session %d was away: %w", e.ID, fs.ErrUnavailable))
 			e.stream = nil
 		}
+		e.mark++
+		mark := e.mark
+		t.l.loops.Go(func() { t.recordAway(e, mark) })
 	}
 	if e.presence == away {
 		t.locks.Withdraw(e.ID) // a lock that it were granted would make it needed
 	}
+}
+
+// recordAway proposes that a session is away until that is applied, or no longer true. The next leader
+// then need not wait for the session's time-out.
+func (t *sessionTable) recordAway(e *session, mark command.AbsenceMark) {
+	for due := true; due && t.l.ctx.Err() == nil; {
+		err := t.propose(t.l.ctx, e, mark)
+		if err == nil {
+			return
+		}
+		t.l.logger.Debug("cannot record yet that the session is away", "session", e.ID, "err", err)
+		_ = retry.Sleep(t.l.ctx, t.l.cfg.Retry)
+		t.mu.Lock()
+		due = e.mark == mark && !e.expiring && t.sessions[e.ID] == e
+		t.mu.Unlock()
+	}
+}
+
+// recordBack is the first step of Attach. If the session was away, it returns when the state says that
+// it is back. Otherwise the next leader would end the session while its mount uses its leases.
+func (t *sessionTable) recordBack(ctx context.Context, e *session) error {
+	var mark, marked command.AbsenceMark
+	err := t.withSession(ctx, e.Session, func(e *session) error {
+		if e.presence == away {
+			t.hear(e, t.clock.Now())
+			e.mark++
+		}
+		mark, marked = e.mark, e.marked
+		return nil
+	})
+	if err != nil || mark == marked {
+		return err
+	}
+	return t.propose(ctx, e, mark)
+}
+
+func (t *sessionTable) propose(ctx context.Context, e *session, mark command.AbsenceMark) error {
+	if _, err := t.l.change(ctx, &command.MarkAbsence{Session: e.ID, Epoch: e.Epoch, Mark: mark}); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e.marked = max(e.marked, mark)
+	return nil
 }
 
 // hear records that a keepalive or an Attach of a session has arrived at some time. mu is held.

@@ -91,7 +91,7 @@ func (t *sessionTable) markTimedOut() (list []*session, late map[fs.SessionID]bo
 		silence, isOverdue := now-e.heard, slices.Contains(overdue, e.ID)
 		switch {
 		case e.expiring:
-		case e.mount.Courteous && silence <= max(fs.AwayMax, t.expiry(e)):
+		case e.mount.Courteous && t.keepsAway && silence <= max(fs.AwayMax, t.expiry(e)):
 			if t.noteSilence(e, silence); e.presence != present || isOverdue {
 				late[e.ID] = true
 			}

@@ -84,11 +84,17 @@ func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Str
 	if err == nil {
 		pins, err = l.pinnable(ctx, e.Session, pins)
 	}
+	if err == nil {
+		err = t.recordBack(ctx, e)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("attach: %w", err)
 	}
 	st := newStream(t, e.Session, held.Leases)
 	err = t.withSession(ctx, s, func(e *session) error {
+		if e.mark.Away() || e.mark != e.marked {
+			return fmt.Errorf("session %d was away again meanwhile: %w", e.ID, fs.ErrUnavailable)
+		}
 		e.generation++
 		if err := t.registerPins(e, pins, pinsToldMax); err != nil {
 			return err

@@ -32,6 +32,7 @@ type sessionTable struct {
 	locks     *lock.Table
 	lockWaits map[*lockWait]struct{}
 	lastCheck uint64 // number of the newest lockCheck
+	keepsAway bool   // the feature level allows sessions that are away
 	closed    bool   // the term has ended
 	// removedAt is the index of a state that contains no session which was removed from the table.
 	// Sessions are only added from this state or a later one: a session must not come back.
@@ -49,17 +50,20 @@ type session struct {
 	fs.Session
 	owner      fs.Owner
 	mount      fs.Mount
-	heard      time.Duration // when its last keepalive arrived, by sessionTable.clock
-	pinsKnown  bool          // it has told this leader all its pins, or was opened in this term
-	expiring   bool          // its end is being proposed; from then on it gets no replies
-	reason     string        // why, for the log
-	presence   presence
+	heard      time.Duration     // when its last keepalive arrived, by sessionTable.clock
+	pinsKnown  bool              // it has told this leader all its pins, or was opened in this term
+	expiring   bool              // its end is being proposed; from then on it gets no replies
+	reason     string            // why, for the log
 	generation uint64            // number of streams that it has had in this term
 	pins       map[fs.Ino]uint64 // by inode: the generation in which the pin was last registered
 	stream     *stream           // the newest one; nil if there is none
 	activity   fs.Activity       // from the last keepalive
 	flushed    uint64            // from the last keepalive: fs.Keepalive.Flushed
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
+
+	presence presence
+	mark     command.AbsenceMark // the latest one that was proposed
+	marked   command.AbsenceMark // the latest one that is known to be applied
 
 	checksLocks bool         // its mount replies to lock checks
 	checks      []*lockCheck // those that calls wait for
@@ -88,6 +92,12 @@ func (t *sessionTable) takeOver() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leases = leases.New(t.l.term, t.clock, slices.Sorted(maps.Keys(t.sessions)))
+	for _, e := range t.sessions {
+		if e.mark.Away() {
+			e.presence, e.mount.Courteous = away, true
+			t.leases.SetSilent(e.ID, true)
+		}
+	}
 	return nil
 }
 
@@ -101,11 +111,16 @@ func (t *sessionTable) sync(pinsKnown bool) error {
 		if err != nil {
 			return fmt.Errorf("list the sessions: %w", err)
 		}
+		level, err := s.Level()
+		if err != nil {
+			return fmt.Errorf("read the feature level: %w", err)
+		}
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if s.index < t.removedAt {
 			return nil // the next call does it
 		}
+		t.keepsAway = level >= state.LevelAbsences
 		live := make(map[fs.SessionID]bool, len(list))
 		for i := range list {
 			live[list[i].ID] = true
@@ -152,7 +167,7 @@ func (t *sessionTable) add(s *state.SessionRecord, pinsKnown bool) {
 		return
 	}
 	t.sessions[s.ID] = &session{Session: s.Session, owner: s.Owner, mount: s.Mount, heard: t.clock.Now(), pinsKnown: pinsKnown,
-		pins: map[fs.Ino]uint64{}}
+		pins: map[fs.Ino]uint64{}, mark: s.Absence, marked: s.Absence}
 	if t.leases != nil {
 		t.leases.Open(s.ID)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/lease"
 )
 
@@ -103,7 +104,9 @@ func (m *Manager) Told(s fs.SessionID, held []fs.Lease) error {
 			if m.sessions[s] == nil {
 				return fenced(s)
 			}
-			m.table.Told(s)
+			if m.table.Told(s); len(m.silent) > 0 { // from now on its requests may need others
+				broadcast.Notify(m.need)
+			}
 			return nil
 		})
 	}

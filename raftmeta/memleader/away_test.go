@@ -350,6 +350,39 @@ func TestSessionThatIsNotCourteous_EndsBySilenceAlone(t *testing.T) {
 	})
 }
 
+func TestNewLeader_WaitsOnlyForSessionsThatAreNotAway(t *testing.T) {
+	for _, back := range []bool{false, true} {
+		inScene(t, func(t *testing.T, s *scene) {
+			s.laptop.sleep()
+			if time.Sleep(absence); back {
+				s.laptop.wake()
+				s.laptop.sleep()
+			}
+			s.restart()
+			began := time.Now()
+			s.chmod(s.dir)
+			if took := time.Since(began); back && took < timeout || !back && took > 0 {
+				t.Errorf("the laptop was back: %v; the call took %v", back, took)
+			}
+			s.want(s.laptop, "ended")
+		})
+	}
+}
+
+func TestSessionThatIsAway_ComesBackToANewLeader(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		for range 2 {
+			s.laptop.sleep()
+			time.Sleep(absence)
+			s.restart()
+			s.want(s.laptop, "away")
+			s.laptop.wake()
+			s.chmod(s.dir)
+			s.want(s.laptop, "present")
+		}
+	})
+}
+
 func TestSessionThatIsAway_EndsAfterADay(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
 		s.laptop.sleep()

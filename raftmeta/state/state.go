@@ -107,6 +107,7 @@ const (
 	LevelSnapshotOrigins = record.LevelSnapshotOrigins
 	LevelFlushMounts     = record.LevelFlushMounts
 	LevelAccountRemovals = record.LevelAccountRemovals
+	LevelAbsences        = record.LevelAbsences
 	NewestLevel          = record.NewestLevel
 )
 

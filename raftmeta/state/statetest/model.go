@@ -79,6 +79,7 @@ type session struct {
 	mount   fs.Mount
 	inos    []fs.InoRange // of a bound session
 	done    uint64
+	absence command.AbsenceMark
 	results map[uint64]*fs.TxResult
 }
 
@@ -142,6 +143,10 @@ func (m *Model) apply(cmd command.Command) state.Reply {
 	case *command.EndSession:
 		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch {
 			delete(m.sessions, c.Session)
+		}
+	case *command.MarkAbsence:
+		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch {
+			s.absence = max(s.absence, c.Mark)
 		}
 	case *command.AllocInos:
 		s := m.sessions[c.Session]

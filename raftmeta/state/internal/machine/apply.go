@@ -65,6 +65,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		reply.Session, err = c.sessions.openSession(m)
 	case *command.EndSession:
 		err = c.sessions.endSession(m)
+	case *command.MarkAbsence:
+		err = c.sessions.markAbsence(m)
 	case *command.AllocInos:
 		reply.Inos, err = c.sessions.allocInos(m)
 	case *command.Reap:

@@ -53,6 +53,16 @@ func (c *sessionTable) endSession(m *command.EndSession) error {
 	return c.KV.Delete(record.SessionKey(s.ID))
 }
 
+// markAbsence ignores an earlier mark, because its proposal may have been overtaken.
+func (c *sessionTable) markAbsence(m *command.MarkAbsence) error {
+	s, err := record.ReadSession(c.KV, m.Session)
+	if err != nil || s == nil || s.Epoch != m.Epoch || s.Absence >= m.Mark {
+		return err
+	}
+	s.Absence = m.Mark
+	return c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+}
+
 func (c *sessionTable) allocInos(m *command.AllocInos) (fs.InoRange, error) {
 	s, err := c.session(m.Session, m.Epoch)
 	if err == nil {

@@ -46,6 +46,8 @@ var golden = map[string]struct {
 		Path: "/p", Version: "v", Opened: 5, Subtree: "/s", ReadOnly: true},
 		Owner: fs.Owner{Name: "n", Role: "r", Scope: fs.Scope{Subtree: "/t", ReadOnly: true}},
 		Inos:  []fs.InoRange{{From: 7, N: 8}}}, "01010203016808022f7001760a022f7301016e0172022f740106010710"},
+	"session that is away": {&SessionRecord{Session: fs.Session{ID: 1, Epoch: 2, Root: 6}, Done: 3, Absence: 5},
+		"02010203" + "00000000000000" + "00000000" + "060005"},
 	"answer": {&StoredResult{[]byte{9}}, "010109"},
 	"node":   {&Node{Addr: "a", Zone: "z", Storing: true, Removed: true}, "010161017a0101"},
 	"blob": {&BlobRecord{BlobInfo: fs.BlobInfo{ID: fs.BlobID{Session: 1, Counter: 2}, Length: 3, Sum: 4,

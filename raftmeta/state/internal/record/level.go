@@ -47,8 +47,11 @@ const (
 	// LevelAccountRemovals adds command.RemoveAccountAt; see fs.Account.CertificatesFrom.
 	LevelAccountRemovals = 8
 
+	// LevelAbsences adds command.MarkAbsence.
+	LevelAbsences = 9
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelSnapshotOrigins
+	NewestLevel = LevelAbsences
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
@@ -89,6 +92,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelSnapshotOrigins
 	case *command.RemoveAccountAt:
 		needs = LevelAccountRemovals
+	case *command.MarkAbsence:
+		needs = LevelAbsences
 	}
 	if needs == 0 {
 		return nil

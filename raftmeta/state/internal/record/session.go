@@ -22,6 +22,8 @@ type SessionRecord struct {
 	// For a session that is bound to a subtree: the last ranges allocated to it, at most
 	// OwnInosMax.
 	Inos []fs.InoRange
+	// While Absence says that the session is away, no leader acknowledges its keepalives.
+	Absence command.AbsenceMark
 }
 
 func (r *SessionRecord) wire(c *wire.Coder) {
@@ -32,7 +34,14 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	command.WireOwner(c, &r.Owner)
 	wire.Uint(c, &r.Root)
 	wire.Slice(c, &r.Inos, command.WireInoRange)
+	if c.Decoding() && c.Left() > 0 || r.Absence > 0 { // only records of version 2 have it
+		if wire.Uint(c, &r.Absence); r.Absence == 0 {
+			c.Fail(wire.ErrMalformed)
+		}
+	}
 }
+
+func (r *SessionRecord) version() byte { return version2If(r.Absence > 0) }
 
 // Bound reports whether a session is restricted to a subtree.
 func (r *SessionRecord) Bound() bool { return r.Root != fs.RootIno }
