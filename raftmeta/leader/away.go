@@ -129,10 +129,7 @@ func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) 
 		if e == nil || e.expiring {
 			continue
 		}
-		left := needs[id]
-		if e.presence != present {
-			left = t.takeDirs(e, left, dirs)
-		}
+		left := t.takeDirs(e, needs[id], dirs)
 		lock, locked := locks[id]
 		switch {
 		case len(left) > 0 && (e.presence == away || slices.Contains(overdue, id)):
@@ -165,6 +162,11 @@ func (t *sessionTable) sharedDirs(needs map[fs.SessionID][]leases.Need) inoSet {
 // takeDirs takes the needed shared leases on directories from a session whose mount has stopped using
 // its leases, and returns the other needs. mu is held, so that no keepalive is acknowledged in between.
 func (t *sessionTable) takeDirs(e *session, needs []leases.Need, dirs inoSet) (left []leases.Need) {
+	// The last keepalive may have arrived just after the revocation. Then that is overdue a moment before
+	// the lease can be taken.
+	if limit := revokeTimeout(&e.Session); e.presence == present && t.clock.Now()-e.heard < limit-limit/6 {
+		return needs
+	}
 	var taken []fs.Ino
 	for _, n := range needs {
 		if n.Held == fs.LeaseShared && dirs[n.Ino] {
@@ -173,7 +175,9 @@ func (t *sessionTable) takeDirs(e *session, needs []leases.Need, dirs inoSet) (l
 			left = append(left, n)
 		}
 	}
-	t.leases.TakeShared(e.ID, taken)
+	if e.presence != present {
+		t.leases.TakeShared(e.ID, taken)
+	}
 	return left
 }
 

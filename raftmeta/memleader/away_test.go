@@ -327,11 +327,23 @@ func TestSilentSession_SurvivesWhatDoesNotNeedIt(t *testing.T) {
 func TestSharedLeaseOnADirectory_IsNotTakenWhileTheMountMayUseIt(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
 		s.laptop.lease(s.dir, fs.LeaseShared)
-		s.laptop.sleep()
+		time.AfterFunc(1500*time.Millisecond, s.laptop.sleep) // its last keepalive follows the revocation
 		began := time.Now()
-		if s.chmod(s.dir); time.Since(began) < timeout {
+		if s.chmod(s.dir); time.Since(began) < time.Second+timeout || time.Since(began) > expiry {
 			t.Errorf("the lease was taken after %v", time.Since(began))
 		}
+		s.want(s.laptop, "present")
+	})
+}
+
+func TestCourteousSession_EndsIfItDoesNotReleaseALeaseThatIsNeeded(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.laptop.lease(s.dir, fs.LeaseShared)
+		began := time.Now()
+		if s.chmod(s.dir); time.Since(began) < timeout || time.Since(began) > expiry {
+			t.Errorf("the call took %v", time.Since(began))
+		}
+		s.want(s.laptop, "ended")
 	})
 }
 

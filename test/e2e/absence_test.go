@@ -125,7 +125,7 @@ func TestMountCutOff_LosesNothingIfNobodyNeedsIt(t *testing.T) {
 	t.Parallel()
 	c, fabric := harness.StartNetnsCluster(t, 1, "--session-timeout", shortSession.String(), "--sweep-interval", "1s")
 	other := newSide(t, c)
-	l := startWork(t, c, c.MountAt("laptop", longFlush, "--op-timeout", shortSession.String()), other)
+	l := startWork(t, c, c.MountAt("laptop", longFlush, "--op-timeout", "6s"), other)
 	fabric.CutHost("laptop")
 	if got := l.begin(request{Do: "fsync", Handle: "home/open"}).end(); got.Err == "" {
 		t.Error("fsync succeeds without a network")
