@@ -21,6 +21,10 @@ type Config struct {
 	Dir string  // the mount point, an existing directory
 	FS  *vfs.FS // the file system to mount; the caller closes it after the mount has ended
 
+	// Predecessor is an earlier process of the mount. Mount then serves its connection, and mounts nothing.
+	// FS must be made by vfs.Continue from its State. Nil: a new mount.
+	Predecessor *Predecessor
+
 	ReadOnly   bool // mount read-only
 	AllowOther bool // other users may access the mount; without root, /etc/fuse.conf must allow it
 	// NoPermissionChecks gives every user all permissions (no default_permissions).

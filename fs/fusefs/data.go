@@ -53,7 +53,9 @@ func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (
 		var n int
 		if in.WriteFlags&fuse.WRITE_CACHE != 0 {
 			f.cache.WroteBack(file.ino)
-			n, err = h.WritePages(r, data, in.Offset)
+			if n, err = h.WritePages(r, data, in.Offset); errors.Is(err, fs.ErrFenced) {
+				f.noteLoss(file.ino, err)
+			}
 		} else {
 			n, err = f.cache.Write(r, h, file.flags, in, data)
 		}

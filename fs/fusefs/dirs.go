@@ -18,6 +18,7 @@ func (f *handler) OpenDir(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.Ope
 		}
 		d.NoAtime = in.Flags&unix.O_NOATIME != 0
 		out.Fh = f.dirs.Add(d)
+		d.Keep(out.Fh, in.Unique)
 		return nil
 	})
 }

@@ -21,8 +21,9 @@ import (
 const openFlags = unix.O_ACCMODE | unix.O_APPEND | unix.O_TRUNC | unix.O_NOATIME
 
 // fillOpened registers the handle, and fills in the reply for the kernel.
-func (f *handler) fillOpened(out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
+func (f *handler) fillOpened(r *protocol.Request, out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
 	out.Fh = f.files.Add(&file{h: h, ino: a.Ino, flags: flags & openFlags})
+	h.Keep(out.Fh, r.In.Unique)
 	f.cache.NoteSize(a) // O_TRUNC
 	f.cache.Opened(a, canRead(flags))
 	if keepCache {
@@ -68,7 +69,7 @@ func (f *handler) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOu
 			f.cache.DropAtNextOpen(r.Ino()) // the pages of an open file are right
 			keep = true
 		}
-		f.fillOpened(out, &a, h, in.Flags, keep)
+		f.fillOpened(r, out, &a, h, in.Flags, keep)
 		if !keep && canRead(in.Flags) { // the file may have grown since the kernel asked for its size
 			f.cache.KeepSizeCurrent(&a, r.MayWait)
 		}
@@ -90,7 +91,7 @@ func (f *handler) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string,
 			return err
 		}
 		f.fillCreated(r, name, &out.EntryOut, &a)
-		f.fillOpened(&out.OpenOut, &a, h, in.Flags, true)
+		f.fillOpened(r, &out.OpenOut, &a, h, in.Flags, true)
 		f.cache.Emptied(a.Ino)
 		return nil
 	})
@@ -104,7 +105,7 @@ func (f *handler) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.C
 			return err
 		}
 		f.FillEntry(&out.EntryOut, &a, vfs.Validity{})
-		f.fillOpened(&out.OpenOut, &a, h, in.Flags, true)
+		f.fillOpened(r, &out.OpenOut, &a, h, in.Flags, true)
 		f.cache.Emptied(a.Ino)
 		return nil
 	})

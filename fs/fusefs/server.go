@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/fusefs/internal/randomreads"
 	"dfs/fs/fusefs/internal/virtual"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/retry"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -32,7 +34,11 @@ type Server struct {
 	fuse    *dispatch.Server
 	replay  *inotify.Replayer // nil: no inotify replay
 	leaving atomic.Bool       // Unmount has been called
-	done    chan struct{}     // closed when the mount has ended and all calls are served
+	claimed atomic.Bool       // the connection has ended, or Leave has stopped serving it
+	served  chan struct{}     // closed when no request is served any more
+	done    chan struct{}     // closed when the mount has ended and all calls are served, or after Leave
+
+	descriptors []*os.File
 }
 
 // Mount mounts cfg.FS at cfg.Dir and serves it until it is unmounted. When Mount returns, programs
@@ -43,34 +49,56 @@ func Mount(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mount: %w", err)
 	}
-	point, fd, err := mountpoint.Mount(cfg.Dir, cfg.mountOptions())
+	s := &Server{cfg: cfg, served: make(chan struct{}), done: make(chan struct{})}
+	if cfg.Predecessor != nil {
+		err = s.takeOver(cfg.Predecessor)
+	} else {
+		err = s.mount()
+	}
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, point: point, done: make(chan struct{})}
-	if err = s.start(fd); err == nil && s.replay != nil {
-		err = s.replay.Start(point.Dir)
-	}
-	if err != nil {
-		return nil, errors.Join(err, point.Detach())
+	go s.serve()
+	if s.replay != nil {
+		s.replay.Start(s.point.Dir, s.point.Dev())
 	}
 	return s, nil
 }
 
-// start replies to the kernel's first request (INIT) and begins to serve. The Server owns fd afterwards.
-func (s *Server) start(fd int) error {
+// mount makes a new connection, and replies to the kernel's first request (INIT).
+func (s *Server) mount() (err error) {
+	var fd int
+	if s.point, fd, err = mountpoint.Mount(s.cfg.Dir, s.cfg.mountOptions()); err != nil {
+		return err
+	}
+	err = s.assemble(fd, nil, func(raw fuse.RawFileSystem) (*dispatch.Server, error) {
+		return dispatch.NewIn(&s.cfg.FS.Ledger().Requests, fd, raw, s.options())
+	})
+	if err != nil {
+		return errors.Join(err, s.point.Detach())
+	}
+	s.recordMount()
+	return nil
+}
+
+// assemble makes the layers that serve a connection. The Server owns fd afterwards. past has the places
+// of inodes in snapshots, from earlier processes.
+func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFileSystem) (*dispatch.Server, error)) error {
 	conn := protocol.NewConn(s.cfg.FS, fd, s.cfg.Logger)
 	s.handler = newHandler(&s.cfg, conn, conn.Device)
 	raw := virtual.Wrap(conn, s.handler, &virtual.Config{
-		StatusFiles: s.statusFiles(), Sync: s.syncAll, Copy: s.handler.copyRange,
+		StatusFiles: s.statusFiles(), Sync: s.syncAll, Copy: s.handler.copyRange, Places: past,
 		Losses: func(withPaths bool) string { return s.Losses().describe(withPaths) },
 	})
 	if s.cfg.Inotify != nil {
 		s.replay, raw = inotify.New(conn, raw, s.cfg.Inotify.Watcher, s.cfg.Helper)
 	}
 	var err error
-	if s.fuse, err = dispatch.New(fd, raw, s.options()); err != nil {
-		return errors.Join(fmt.Errorf("start serving %s: %w", s.point.Dir, err), s.handler.Device.Close())
+	if s.descriptors, err = duplicate(fd, s.cfg.FS.Ledger().Descriptor()); err == nil {
+		s.fuse, err = connect(raw)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("start serving %s: %w", s.point.Dir, err), s.closeDevice())
 	}
 	conn.MayWait = s.fuse.MayWait
 	s.cfg.FS.SetQueue(s.fuse)
@@ -91,21 +119,31 @@ func (s *Server) start(fd int) error {
 	s.cfg.FS.SetKernel(s.handler.cache)
 	s.cfg.FS.OnLoss(s.handler.noteLoss)
 	s.cfg.FS.SetPaths(s.handler.pathOf)
-	go s.serve()
+	s.cfg.FS.Ledger().SetNamer(s.handler.moves.Name)
 	return nil
 }
 
-// serve runs until the kernel closes the connection, because the mount has ended.
+func (s *Server) closeDevice() error {
+	for _, f := range s.descriptors {
+		_ = f.Close() // a duplicate
+	}
+	return s.handler.Device.Close()
+}
+
+// serve runs until the kernel closes the connection, because the mount has ended, or until Leave.
 func (s *Server) serve() {
-	defer close(s.done)
 	s.fuse.Serve()
+	if close(s.served); s.claimed.Swap(true) {
+		return
+	}
+	defer close(s.done)
 	if s.replay != nil {
 		s.replay.Close()
 	}
 	for _, h := range s.helpers {
 		h.Close()
 	}
-	if err := s.handler.Device.Close(); err != nil {
+	if err := s.closeDevice(); err != nil {
 		s.cfg.Logger.Warn("close the FUSE device", "err", err)
 	}
 	s.handler.close()

@@ -64,6 +64,7 @@ func (f *handler) noteLoss(ino fs.Ino, err error) {
 	}
 	path, dir := f.moves.PathOf(ino)
 	if f.losses.add(ino, path, dir, err) {
+		f.recordLosses()
 		f.Logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/writeback"
@@ -28,6 +29,7 @@ type DirHandle struct {
 	n        *writeback.Inode
 	errs     writeback.ErrorCursor
 	released atomic.Bool
+	record   *ledger.Handle // nil until Keep
 	// NoAtime is O_NOATIME: listings do not change the access time. Set it before the first Read.
 	NoAtime bool
 
@@ -69,6 +71,7 @@ func (d *DirHandle) Read(ctx context.Context, after fs.Cookie, emit func(fs.Dire
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	defer d.recordEnd()
 	if !d.read && !d.NoAtime {
 		d.read = true
 		d.f.noteRead(d.n.Attr())
@@ -192,6 +195,7 @@ func (d *DirHandle) Release() {
 	if a, _, ok := d.f.cache.Attr(d.Ino()); ok && a.Nlink == 0 {
 		d.f.cache.ReleaseIfCommitted(a.Ino)
 	}
+	d.f.unkeep(d.record)
 	d.f.unhold(d.n)
 }
 

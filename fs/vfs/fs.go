@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/atime"
 	"dfs/fs/vfs/blobreader"
 	"dfs/fs/vfs/cache"
@@ -52,20 +54,39 @@ type engine struct {
 	queue     optionalQueue
 	outage    outageWatch
 	rescuer   *rescuer
+	ledger    *ledger.Ledger
+	kept      keptHandles
+	// detached says that the session is another process's: Resume has not been called yet, or Leave has.
+	detached atomic.Bool
 }
 
 // New opens a session and starts the loops that keep it alive. ctx bounds only the opening.
 func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error) {
+	return open(ctx, cfg, meta, blobs, ledger.Private())
+}
+
+func open(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *ledger.Ledger) (*FS, error) {
+	f, err := assemble(ctx, cfg, meta, blobs, l, func(cfg client.Config) (*client.Client, error) { return client.Open(ctx, cfg) })
+	if err == nil {
+		f.start()
+	}
+	return f, err
+}
+
+// assemble returns a mount whose loops do not run yet.
+func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *ledger.Ledger,
+	newClient func(client.Config) (*client.Client, error)) (*FS, error) {
 	cfg.setDefaults()
 	err := cfg.Validate()
 	if err != nil {
 		return nil, fmt.Errorf("vfs: %w", err)
 	}
-	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(), lockTable: locktable.New()}
+	e := &engine{cfg: cfg, tasks: tasks.New(ctx), mappings: mapped.NewFiles(), atimes: atime.New(),
+		lockTable: locktable.NewIn(l), ledger: l}
 	f := &FS{engine: e, namespace: namespace{e}, attributes: attributes{e}, atimeUpdater: atimeUpdater{e, make(chan struct{}, 1)}}
 	f.cache = cache.New(cache.Config{LeasesMax: cfg.LeasesMax, BytesMax: cfg.MetadataMax, Mappings: f.mappings,
-		Logger: cfg.Logger, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
-	f.client, err = client.Open(ctx, client.Config{Meta: meta, Cache: f.cache, Locks: f.lockTable, Tasks: f.tasks,
+		Logger: cfg.Logger, Ledger: l, Boottime: cfg.Boottime, Tuning: cfg.cacheTuning})
+	f.client, err = newClient(client.Config{Meta: meta, Cache: f.cache, Locks: f.lockTable, Tasks: f.tasks, Ledger: l,
 		Mount: cfg.Mount, Cluster: cfg.Cluster, ReadOnly: cfg.ReadOnly, InlineMax: uint64(max(cfg.InlineMax, 0)),
 		OpTimeout: cfg.OpTimeout, Now: cfg.Now, Activity: cfg.Activity, Faults: cfg.Faults, Logger: cfg.Logger})
 	if err != nil {
@@ -78,15 +99,17 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 	f.writer = writeback.New(writeback.Config{Client: f.client, Cache: f.cache, Store: blobs, BlobCache: f.reader.Cache(),
 		Mappings: f.mappings, Tasks: f.tasks, DirtyMax: cfg.DirtyMax, FlushAge: cfg.FlushAge, BlobSize: cfg.BlobSize,
 		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, Now: cfg.Now,
-		Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger, Rescue: f.rescuer.hook()})
+		Ledger: l, Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger, Rescue: f.rescuer.hook()})
 	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
 		Mappings: f.mappings, Tasks: f.tasks, Queue: &f.queue, OpTimeout: cfg.OpTimeout, Logger: cfg.Logger})
+	return f, nil
+}
 
+func (f *FS) start() {
 	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain})
 	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
-	return f, nil
 }
 
 // endSession implements client.Hooks.EndSession. Cached blobs go, too: if the cluster was reset to
@@ -103,13 +126,18 @@ func (f *FS) endSession(end func() bool) {
 
 // Close flushes everything, ends the session and waits for all goroutines. If ctx ends first, or if
 // something cannot be flushed, that data is lost and the error says so. Later calls of other
-// methods return fs.ErrClosed.
+// methods return fs.ErrClosed. If the session belongs to another process, Close leaves it alone.
 func (f *FS) Close(ctx context.Context) error {
 	f.closed.Do(func() { f.closeErr = f.close(ctx) })
 	return f.closeErr
 }
 
 func (f *FS) close(ctx context.Context) error {
+	defer f.ledger.Close()
+	if f.detached.Load() {
+		f.tasks.Abandon()
+		return nil
+	}
 	err := f.writer.FlushForClose(ctx)
 	f.sendLastAtimes(ctx)
 	f.writer.Stop()

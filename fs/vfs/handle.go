@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/blobcache"
 	"dfs/fs/vfs/locks"
 	"dfs/fs/vfs/session"
@@ -26,6 +27,8 @@ type Handle struct {
 	released atomic.Bool
 	// lockLosses is the mount's count of lost locks when the open began.
 	lockLosses uint64
+	record     *ledger.Handle // nil until Keep
+	failed     bool           // the handle has lost data or locks under an earlier process
 }
 
 // Ino returns the inode that the handle is open on.
@@ -129,7 +132,9 @@ func (h *Handle) Release() {
 		return
 	}
 	h.n.Close(h.writable())
+	h.locks.Record(nil)
 	h.f.locks.Close(&h.locks)
+	h.f.unkeep(h.record)
 	h.f.unhold(h.n)
 }
 

@@ -55,6 +55,10 @@ type Deps struct {
 	Dialer *cluster.Dialer
 	// OpenStore opens the blob store of a node. If it is nil, the client uses the network.
 	OpenStore func(fs.NodeInfo) (blob.Store, error)
+	// Continues is the latest session of an earlier process of the mount, and Nodes are the nodes that it
+	// knew. Connect then does not wait for the cluster. Nil: a new mount.
+	Continues *fs.Session
+	Nodes     []fs.NodeInfo
 }
 
 // Client is a connection to a cluster with an open session.
@@ -66,6 +70,9 @@ type Client struct {
 	tls          *pki.Credentials                   // nil without TLS, or if Deps.Dialer is set
 	stopRenewing func() error                       // nil in the same cases
 	source       atomic.Pointer[func() fs.Activity] // see CountBy
+	cfg          Config
+	deps         Deps
+	status       *fs.Status // of the cluster, at Connect
 	dialer       *cluster.Dialer
 	ownDialer    bool
 	open         func(fs.NodeInfo) (blob.Store, error)
@@ -74,14 +81,27 @@ type Client struct {
 	cache        *diskcache.Cache // nil without Config.CacheDir
 }
 
-// Open finds the cluster and opens a session, within cfg.ConnectTimeout. cfg must be valid.
-func Open(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) {
+// Open finds the cluster and opens a session, each within cfg.ConnectTimeout. cfg must be valid.
+func Open(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
+	c, err := Connect(ctx, cfg, deps)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.openFS(ctx, vfs.New); err != nil {
+		return nil, errors.Join(err, c.Close(context.WithoutCancel(ctx)))
+	}
+	return c, nil
+}
+
+// Connect is the first half of Open: it finds the cluster. The caller must call Start or Close.
+func Connect(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) {
 	hosts := cmp.Or(cfg.Hosts, "127.0.0.1")
 	addrs, err := cluster.ParseAddrs(hosts, cluster.PortRPC)
 	if err != nil {
 		return nil, fmt.Errorf("nodes to mount from: %w", err)
 	}
-	c := &Client{Source: hosts, dialer: deps.Dialer, open: deps.OpenStore}
+	c := &Client{Source: hosts, cfg: cfg, deps: deps, dialer: deps.Dialer, open: deps.OpenStore}
+	addrs = withKnownNodes(addrs, deps.Nodes)
 	if c.dialer == nil {
 		if err := getCertificate(ctx, cfg, addrs, deps.Logger); err != nil {
 			return nil, err
@@ -111,17 +131,18 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Client, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()
-	status, err := findCluster(ctx, addrs, c.meta.Status)
-	if err != nil {
+	if deps.Continues != nil {
+		c.status = lastStatus(deps.Continues, deps.Nodes)
+	} else if c.status, err = findCluster(ctx, addrs, c.meta.Status); err != nil {
 		return nil, err
 	}
-	c.Cluster = status.Cluster
+	c.Cluster = c.status.Cluster
 	if c.ownDialer {
 		if err := c.dialer.SetCluster(c.Cluster); err != nil {
 			return nil, err
 		}
 	}
-	return c, c.openFS(ctx, cfg, deps, status)
+	return c, nil
 }
 
 func (c *Client) dial(addr string) (grpc.ClientConnInterface, error) { return c.dialer.DialGRPC(addr) }
@@ -155,7 +176,10 @@ func findCluster(ctx context.Context, addrs []string, ask func(context.Context) 
 	}
 }
 
-func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.Status) error {
+func (c *Client) openFS(ctx context.Context, newFS func(context.Context, vfs.Config, fs.Meta, vfs.Blobs) (*vfs.FS, error)) error {
+	cfg, deps, status := c.cfg, c.deps, c.status
+	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
+	defer cancel()
 	b, err := balance.New(cfg.WritePolicy, cfg.ReadPolicy, cfg.Zone, rand.Uint64())
 	if err != nil {
 		return err
@@ -178,16 +202,20 @@ func (c *Client) openFS(ctx context.Context, cfg Config, deps Deps, status *fs.S
 	if cfg.CacheDir != "" {
 		c.cache, err = diskcache.Open(diskcache.Config{Dir: cfg.CacheDir, Cluster: status.Cluster,
 			Max: int64(cfg.CacheSize), Logger: deps.Logger}, c.set)
-		if err != nil {
+		switch {
+		case err == nil:
+			blobs = c.cache
+		case deps.Continues == nil:
 			return err
+		default: // a process that is dying may still have the lock, until this one replies to the kernel
+			deps.Logger.Warn("the mount goes on without its disk cache until the next upgrade", "err", err)
 		}
-		blobs = c.cache
 	}
 	host, err := os.Hostname()
 	if err != nil {
 		host = "unknown"
 	}
-	c.FS, err = vfs.New(ctx, vfs.Config{
+	c.FS, err = newFS(ctx, vfs.Config{
 		Cluster: status.Cluster,
 		Mount: fs.Mount{Host: host, PID: os.Getpid(), Path: cfg.Dir, Version: deps.Version, Opened: fs.TimeOf(time.Now()),
 			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly, Courteous: deps.Courteous},
@@ -243,8 +271,13 @@ func (c *Client) AccountSecrets(ctx context.Context) ([]fs.Account, error) {
 func (c *Client) Watcher() fs.Watcher { return c.meta }
 
 // DiskCache returns how many reads were served by the disk cache and by storage nodes, and how
-// many bytes the cache takes. There must be a cache (Config.CacheDir).
-func (c *Client) DiskCache() (hits, misses uint64, bytes int64) { return c.cache.Stats() }
+// many bytes the cache takes. All are 0 without a cache.
+func (c *Client) DiskCache() (hits, misses uint64, bytes int64) {
+	if c.cache == nil {
+		return 0, 0, 0
+	}
+	return c.cache.Stats()
+}
 
 // CountBy sets the function that returns the mount's activity, which each keepalive reports to the
 // cluster. fn must not block.

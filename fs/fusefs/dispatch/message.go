@@ -4,21 +4,40 @@ import (
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"dfs/fs/internal/ledger"
 )
 
 // Opcodes, from linux/fuse.h.
 const (
+	opLookup      = 1
+	opForget      = 2
+	opGetattr     = 3
+	opReadlink    = 5
+	opOpen        = 14
 	opRead        = 15
 	opWrite       = 16
+	opStatfs      = 17
 	opRelease     = 18
 	opGetxattr    = 22
 	opListxattr   = 23
+	opFlush       = 25
+	opOpendir     = 27
 	opReaddir     = 28
+	opReleasedir  = 29
+	opGetlk       = 31
+	opSetlk       = 32
+	opSetlkw      = 33
+	opAccess      = 34
 	opInterrupt   = 36
 	opDestroy     = 38
 	opIoctl       = 39
+	opPoll        = 40
+	opBatchForget = 42
 	opReaddirplus = 44
+	opLseek       = 46
 	opSyncfs      = 50
+	opStatx       = 52
 )
 
 const (
@@ -36,6 +55,19 @@ const largeBytes = 256 << 10
 type request []byte
 
 func (r request) header() *fuse.InHeader { return (*fuse.InHeader)(unsafe.Pointer(&r[0])) }
+
+// message is a request that has been read, until its reply is sent.
+type message struct {
+	buf    *[]byte         // from Server.buffers
+	record *ledger.Request // nil for some that expect no reply
+}
+
+func (m message) header() *fuse.InHeader { return request(*m.buf).header() }
+
+// isWriteBack reports whether a request is the WRITE of a mapping's pages.
+func isWriteBack(h *fuse.InHeader) bool {
+	return h.Opcode == opWrite && (*fuse.WriteIn)(unsafe.Pointer(h)).WriteFlags&fuse.WRITE_CACHE != 0
+}
 
 // replyBytes returns the size of a buffer that takes any reply to the request.
 func (r request) replyBytes() int {

@@ -3,8 +3,11 @@ package dispatch
 import (
 	"runtime"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/internal/ledger"
 )
 
 const (
@@ -31,24 +34,24 @@ type poller struct {
 
 // read reads one request from a non-blocking device. It returns EAGAIN if none has come for
 // sleepMillis.
-func (p *poller) read(q *queue, buf []byte) (int, error) {
-	n, err := q.read(buf)
+func (p *poller) read(q *queue, buf []byte) (int, *ledger.Request, error) {
+	n, record, err := q.read(buf)
 	if err != unix.EAGAIN {
-		return n, err
+		return n, record, err
 	}
 	began := time.Now()
 	if p.shouldPoll(began) && runtime.NumCPU() > 1 {
 		for err == unix.EAGAIN && time.Since(began) < pollMax {
 			_, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) // the program may need this processor
-			n, err = q.read(buf)
+			n, record, err = q.read(buf)
 		}
 		p.notePoll(began, time.Since(began))
 	}
 	for err == unix.EAGAIN && awaitReadable(q.fd) {
-		n, err = q.read(buf)
+		n, record, err = q.read(buf)
 	}
 	p.noteWait(time.Since(began))
-	return n, err
+	return n, record, err
 }
 
 func (p *poller) shouldPoll(now time.Time) bool {
@@ -69,15 +72,20 @@ func (p *poller) noteWait(took time.Duration) {
 	}
 }
 
-// readNow reads a request. It returns ENODEV if the connection has ended.
-func readNow(fd int, buf []byte) (int, error) {
+// readNow reads a request into two buffers. It returns ENODEV if the connection has ended.
+func readNow(fd int, head, rest []byte) (int, error) {
+	parts := [2]unix.Iovec{{Base: &head[0]}, {Base: &rest[0]}}
+	parts[0].SetLen(len(head))
+	parts[1].SetLen(len(rest))
 	for {
-		switch n, err := unix.Read(fd, buf); {
-		case err == unix.EINTR, err == unix.ENOENT: // ENOENT: the kernel has withdrawn the request
-		case err == nil && n == 0:
+		switch n, _, errno := unix.Syscall(unix.SYS_READV, uintptr(fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts))); {
+		case errno == unix.EINTR, errno == unix.ENOENT: // ENOENT: the kernel has withdrawn the request
+		case errno != 0:
+			return 0, errno
+		case n == 0:
 			return 0, unix.ENODEV
 		default:
-			return n, err
+			return int(n), nil
 		}
 	}
 }

@@ -4,20 +4,23 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 )
 
 // queue reads the kernel's queue of requests, and knows what has been read from it.
 type queue struct {
-	fd int
+	fd      int
+	records *ledger.Table[ledger.Request]
 
-	reading sync.Mutex // held from a read until its request is recorded; taken before mu
-	newest  uint64     // the highest number of a request so far
-	closed  bool       // fd must not be used any more
+	reading sync.Mutex      // held from a read until its request is recorded; taken before mu
+	newest  uint64          // the highest number of a request so far
+	closed  bool            // fd must not be read any more
+	next    *ledger.Request // for the next request; may be nil
 
 	mu   sync.Mutex
 	open map[uint64]openRequest // those without a reply yet, by their numbers
@@ -30,26 +33,40 @@ type openRequest struct {
 	replied chan struct{} // closed after the reply; nil: nobody waits
 }
 
-// read is readNow that records the request.
-func (q *queue) read(buf []byte) (int, error) {
+// read reads a request into buf, and returns its length and its record. The error is EAGAIN if there is
+// none, and ENODEV if the connection has ended or the queue is closed.
+func (q *queue) read(buf []byte) (int, *ledger.Request, error) {
 	q.reading.Lock()
 	defer q.reading.Unlock()
 	return q.readLocked(buf)
 }
 
-func (q *queue) readLocked(buf []byte) (int, error) {
-	n, err := readNow(q.fd, buf)
-	if err != nil {
-		return n, err
+func (q *queue) readLocked(buf []byte) (int, *ledger.Request, error) {
+	if q.closed {
+		return 0, nil, unix.ENODEV
 	}
-	h := request(buf).header()
+	if q.next == nil {
+		q.next = q.records.Reserve()
+	}
+	record := q.next
+	n, err := readNow(q.fd, record.Bytes[:], buf[len(record.Bytes):])
+	if err != nil {
+		return 0, nil, err
+	}
+	q.next = nil
+	copy(buf[:n], record.Bytes[:])
+	q.track(request(buf).header())
+	return n, record, nil
+}
+
+// track notes a request that has been read; reading is held.
+func (q *queue) track(h *fuse.InHeader) {
 	q.newest = max(q.newest, h.Unique)
-	if isTracked(h.Opcode) && (h.Opcode != opWrite || (*fuse.WriteIn)(unsafe.Pointer(h)).WriteFlags&fuse.WRITE_CACHE != 0) {
+	if isTracked(h.Opcode) && (h.Opcode != opWrite || isWriteBack(h)) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.open[h.Unique] = openRequest{node: h.NodeId, opcode: h.Opcode}
 	}
-	return n, nil
 }
 
 func isTracked(opcode uint32) bool {
@@ -108,19 +125,27 @@ func (s *Server) Drain() uint64 {
 	q.reading.Lock()
 	defer q.reading.Unlock()
 	// Nothing is served before the queue is empty. Otherwise programs could refill it for ever.
-	var waiting []*[]byte
-	for !q.closed {
-		in, err := s.read(q.readLocked)
-		if err != nil { // the worker handles other errors than an empty queue
-			break
-		}
-		waiting = append(waiting, in)
-	}
-	for _, in := range waiting {
-		s.turn.bypass(request(*in).header().Unique)
-		s.running.Go(func() { s.respond(in, func(uint64) {}) })
+	for _, m := range s.readAll() {
+		s.serveAside(m)
 	}
 	return q.newest
+}
+
+// readAll reads the device until it is empty; reading is held.
+func (s *Server) readAll() (waiting []message) {
+	for {
+		m, err := s.read(s.queue.readLocked)
+		if err != nil { // the worker handles other errors than an empty queue
+			return waiting
+		}
+		waiting = append(waiting, m)
+	}
+}
+
+// serveAside serves a request in a goroutine of its own, without the turn.
+func (s *Server) serveAside(m message) {
+	s.turn.bypass(m.header().Unique)
+	s.running.Go(func() { s.respond(m, func(uint64) {}) })
 }
 
 // AwaitReleases waits for the replies to the RELEASEs of all files of an inode that programs have

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/buffers"
+	"dfs/fs/internal/ledger"
 )
 
 // Server serves one FUSE connection.
@@ -27,17 +28,22 @@ type Server struct {
 	// Destroy is called before the reply to DESTROY, for which umount(2) of a fuseblk mount waits. It
 	// may be set before Serve, and may be nil.
 	Destroy func(in *fuse.InHeader)
+	// Barred reports whether the requests of a thread fail with EPERM. It may be set before Serve, and may
+	// be nil.
+	Barred func(thread uint32) bool
 
 	offered  uint64
+	agreed   request // see Agreed
 	fd       int
 	options  *fuse.MountOptions
 	protocol *fuse.ProtocolServer
 	queue    queue
+	gate     gate
 	turn     *turn
 	poller   poller // only the worker that has the turn uses it
 	buffers  buffers.Pool
 	running  sync.WaitGroup
-	ended    chan struct{} // closed when the kernel has ended the connection
+	ended    chan struct{} // closed when the kernel has ended the connection, or after Stop
 
 	spares    atomic.Int32 // goroutines in waitAsSpare
 	wakeSpare chan struct{}
@@ -46,27 +52,40 @@ type Server struct {
 // New replies to the kernel's first request (INIT) on the device fd, which it makes non-blocking. The
 // caller must call Serve, and keep fd open until that returns. options must have MaxWrite and Logger.
 func New(fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
-	s := &Server{fd: fd, options: options, queue: queue{fd: fd, open: map[uint64]openRequest{}}, ended: make(chan struct{}),
-		wakeSpare: make(chan struct{})}
-	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
+	return NewIn(new(ledger.Table[ledger.Request]), fd, fs, options)
+}
+
+// NewIn is New for a server that keeps the requests without a reply in a ledger.
+func NewIn(records *ledger.Table[ledger.Request], fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) (*Server, error) {
+	s := newServer(records, fd, fs, options)
 	if err := s.serveInit(); err != nil {
 		return nil, fmt.Errorf("answer the kernel's INIT: %w", err)
 	}
-	if err := unix.SetNonblock(fd, true); err != nil {
-		return nil, fmt.Errorf("make the FUSE device non-blocking: %w", err)
+	return s, s.watch()
+}
+
+func newServer(records *ledger.Table[ledger.Request], fd int, fs fuse.RawFileSystem, options *fuse.MountOptions) *Server {
+	s := &Server{fd: fd, options: options, queue: queue{fd: fd, records: records, open: map[uint64]openRequest{}},
+		gate: gate{waitingLocks: map[uint64]bool{}}, ended: make(chan struct{}), wakeSpare: make(chan struct{})}
+	s.protocol = fuse.NewProtocolServer(directReads{fs, s}, options)
+	return s
+}
+
+func (s *Server) watch() (err error) {
+	if err := unix.SetNonblock(s.fd, true); err != nil {
+		return fmt.Errorf("make the FUSE device non-blocking: %w", err)
 	}
-	var err error
-	if s.turn, err = newTurn(fd); err != nil {
-		return nil, fmt.Errorf("watch the FUSE device: %w", err)
+	if s.turn, err = newTurn(s.fd); err != nil {
+		return fmt.Errorf("watch the FUSE device: %w", err)
 	}
-	return s, nil
+	return nil
 }
 
 // Offered returns the flags of the kernel's INIT request: what this kernel supports.
 func (s *Server) Offered() uint64 { return s.offered }
 
-// Serve serves requests until the filesystem is unmounted or the connection aborted. It returns when
-// no request is in flight.
+// Serve serves requests until the filesystem is unmounted or the connection aborted, or until Stop.
+// It returns when no request is in flight.
 func (s *Server) Serve() {
 	defer s.turn.close()
 	s.running.Go(s.standBy)

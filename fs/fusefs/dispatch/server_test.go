@@ -17,10 +17,8 @@ import (
 )
 
 const (
-	opForget = 2
-	opInit   = 26
-	opAccess = 34
-	waitMax  = 20 * time.Second
+	opInit  = 26
+	waitMax = 20 * time.Second
 )
 
 // What the test's filesystem does for an ACCESS with this mask.

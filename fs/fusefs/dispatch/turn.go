@@ -28,6 +28,7 @@ const (
 type turn struct {
 	device int
 	epoll  int // the standby waits here; it watches the device only while the turn is free
+	alarm  int // an eventfd that epoll watches, too; see wake
 
 	mu      sync.Mutex
 	state   uint64
@@ -42,10 +43,30 @@ func newTurn(device int) (*turn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &turn{device: device, epoll: epoll, state: free, checksLeft: idleChecks, slow: map[uint64]struct{}{}}, nil
+	t := &turn{device: device, epoll: epoll, state: free, checksLeft: idleChecks, slow: map[uint64]struct{}{}}
+	if t.alarm, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err == nil {
+		err = unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, t.alarm, &unix.EpollEvent{Events: unix.EPOLLIN})
+	}
+	if err != nil {
+		t.close()
+		return nil, err
+	}
+	return t, nil
 }
 
-func (t *turn) close() { _ = unix.Close(t.epoll) } // an epoll set has no data to lose
+func (t *turn) close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, _ = unix.Close(t.epoll), unix.Close(t.alarm) // they have no data to lose
+	t.alarm = -1
+}
+
+// wake makes the standby take the turn as soon as it is free, even without a request.
+func (t *turn) wake() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, _ = unix.Write(t.alarm, bytesOf(new(uint64(1)))) // it fails only after close
+}
 
 // await takes the turn as soon as it is free and a request has arrived. Meanwhile it takes the turn
 // away from slow requests. Only the standby calls it. It returns false after end.

@@ -6,6 +6,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/internal/ledger"
 )
 
 const (
@@ -19,12 +21,11 @@ const (
 // serveInit waits for the first request, and replies to it.
 func (s *Server) serveInit() error {
 	in := make([]byte, s.readBytes())
-	n, err := readNow(s.fd, in)
+	n, err := readNow(s.fd, in[:1], in[1:])
 	if err != nil {
 		return err
 	}
-	s.offered = (*fuse.InitIn)(unsafe.Pointer(&in[0])).Flags64() // in is zero behind an older kernel's request
-	reply := s.handle(in[:n], make([]byte, request(in).replyBytes()))
+	reply := s.initialize(in[:n])
 	s.send(reply)
 	if status := statusOf(reply); !status.Ok() {
 		return unix.Errno(status)
@@ -32,17 +33,30 @@ func (s *Server) serveInit() error {
 	return nil
 }
 
+// initialize passes INIT to go-fuse, and returns the reply.
+func (s *Server) initialize(sent request) []byte {
+	in, out := make(request, max(len(sent), int(unsafe.Sizeof(fuse.InitIn{})))), make([]byte, sent.replyBytes())
+	copy(in, sent) // an older kernel's request is shorter, and so is the reply to it
+	asked := (*fuse.InitIn)(unsafe.Pointer(&in[0]))
+	s.offered = asked.Flags64()
+	reply := s.handle(sent, out)
+	accepted := (*fuse.InitOut)(unsafe.Pointer(&out[unsafe.Sizeof(fuse.OutHeader{})]))
+	asked.Flags, asked.Flags2 = asked.Flags&accepted.Flags, asked.Flags2&accepted.Flags2
+	s.agreed = in[:len(sent)]
+	return reply
+}
+
 // readBytes returns the size of a buffer that takes any request.
 func (s *Server) readBytes() int { return max(s.options.MaxWrite, xattrMax) + headersMax }
 
 // work serves requests as long as this goroutine has the turn.
 func (s *Server) work() {
-	poll := func(buf []byte) (int, error) { return s.poller.read(&s.queue, buf) }
+	poll := func(buf []byte) (int, *ledger.Request, error) { return s.poller.read(&s.queue, buf) }
 	for {
-		in, err := s.read(poll)
+		m, err := s.read(poll)
 		switch err {
 		case nil:
-			if !s.serve(in) {
+			if !s.serve(m) {
 				return
 			}
 		case unix.EAGAIN:
@@ -60,25 +74,29 @@ func (s *Server) work() {
 }
 
 // read returns the request that next reads, in one of s.buffers.
-func (s *Server) read(next func([]byte) (int, error)) (*[]byte, error) {
+func (s *Server) read(next func([]byte) (int, *ledger.Request, error)) (message, error) {
 	large := s.buffers.Get(s.readBytes())
-	n, err := next(*large)
+	n, record, err := next(*large)
 	if err == nil && n > copiedMax {
 		*large = (*large)[:n]
-		return large, nil
+		return message{large, record}, nil
 	}
 	defer s.buffers.Put(large)
 	if err != nil {
-		return nil, err
+		return message{}, err
 	}
-	small := s.buffers.Get(n)
-	copy(*small, *large)
-	return small, nil
+	return s.newMessage((*large)[:n], record), nil
+}
+
+func (s *Server) newMessage(r request, record *ledger.Request) message {
+	buf := s.buffers.Get(len(r))
+	copy(*buf, r)
+	return message{buf, record}
 }
 
 // serve handles a request and frees its buffer. It reports whether this worker still has the turn.
-func (s *Server) serve(in *[]byte) bool {
-	r := request(*in)
+func (s *Server) serve(m message) bool {
+	r := request(*m.buf)
 	unique := r.header().Unique
 	s.turn.begin(unique)
 	if len(r)+r.replyBytes() >= largeBytes {
@@ -86,28 +104,41 @@ func (s *Server) serve(in *[]byte) bool {
 	}
 	// The worker takes the turn back before the reply, so that the program's next request wakes no
 	// standby.
-	return s.respond(in, s.turn.retake)
+	return s.respond(m, s.turn.retake)
 }
 
-// respond serves a request and frees its buffer. It calls handled with the request's number before
-// it sends the reply, and reports whether this goroutine has the turn afterwards.
-func (s *Server) respond(in *[]byte, handled func(unique uint64)) bool {
-	r := request(*in)
-	opcode, unique, out := r.header().Opcode, r.header().Unique, s.buffers.Get(r.replyBytes())
-	defer s.buffers.Put(in)
-	defer s.buffers.Put(out)
-	reply := s.handle(r, *out)
-	handled(unique)
-	if reply != nil {
-		s.send(reply)
+// respond serves a request and frees its buffer, unless the request has to wait for the end of a pause.
+// It calls handled with the request's number before it sends the reply, and reports whether this
+// goroutine has the turn afterwards.
+func (s *Server) respond(m message, handled func(unique uint64)) bool {
+	r := request(*m.buf)
+	opcode, unique := r.header().Opcode, r.header().Unique
+	for s.gate.enter(m) {
+		out := s.buffers.Get(r.replyBytes())
+		reply := s.handle(r, *out)
+		withdrawn := opcode == opSetlkw && s.gate.isWithdrawn(unique) && statusOf(reply) == fuse.EINTR
+		if handled(unique); reply != nil && !withdrawn {
+			s.send(reply)
+		}
+		s.buffers.Put(out)
+		s.gate.leave(m)
+		if !withdrawn {
+			s.queue.replied(opcode, unique)
+			s.queue.records.Remove(m.record)
+			s.buffers.Put(m.buf)
+			break
+		}
+		s.isAwaited(unique) // a signal may have come, too
 	}
-	s.queue.replied(opcode, unique)
 	return s.turn.finish(unique)
 }
 
 // handle passes a request to the filesystem. It returns the reply, which may lie in out, or nil if
 // there is none to send.
 func (s *Server) handle(r request, out []byte) []byte {
+	if h := r.header(); s.Barred != nil && s.Barred(h.Pid) {
+		return replyHeader(h.Unique, fuse.EPERM, 0)
+	}
 	if h := r.header(); h.Opcode == opSyncfs && s.Syncfs != nil {
 		return replyHeader(h.Unique, s.Syncfs(h), 0)
 	}

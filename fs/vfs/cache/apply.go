@@ -108,6 +108,7 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 		if create, ok := op.(*fs.Create); ok {
 			c.holder.Create(create.Ino)
 			c.addEntry(create.Ino)
+			c.recordChange(create.Ino, true)
 			inos = append(inos, create.Ino)
 		}
 	}
@@ -116,8 +117,16 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 		c.contention.Changed(ino)
 		if c.markChanged(ino); c.pending[ino] != b {
 			c.pending[ino] = b
+			c.recordChange(ino, false)
 			b.Inos = append(b.Inos, ino)
 		}
+	}
+}
+
+// recordChange adds an inode that the journal changes to the ledger.
+func (c *Cache) recordChange(ino fs.Ino, created bool) {
+	if c.changes[ino] == nil {
+		c.changes[ino] = c.cfg.Ledger.AddChange(ino, true, created)
 	}
 }
 
@@ -129,6 +138,8 @@ func (c *Cache) EndBatch(b *journal.Batch) {
 	for _, ino := range b.Inos {
 		if c.pending[ino] == b {
 			delete(c.pending, ino)
+			c.cfg.Ledger.Changes.Remove(c.changes[ino])
+			delete(c.changes, ino)
 			c.markChanged(ino) // replies to calls from before the commit may be older
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/lease"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/mapped"
@@ -21,6 +22,7 @@ type Config struct {
 	BytesMax  int64 // how many bytes of records to keep, about
 	Mappings  *mapped.Files
 	Logger    *slog.Logger
+	Ledger    *ledger.Ledger // has the leases, and the inodes that the journal changes; nil: a private one
 	// Boottime is a clock that goes on while the machine sleeps. nil means CLOCK_BOOTTIME.
 	Boottime func() time.Duration
 	Tuning
@@ -46,14 +48,18 @@ type Cache struct {
 	*reader
 	*releaser
 
-	evictAt int64            // the size of records at which some are evicted
-	batches []*journal.Batch // the uncommitted batches of the journal
+	evictAt int64                     // the size of records at which some are evicted
+	batches []*journal.Batch          // the uncommitted batches of the journal
+	changes map[fs.Ino]*ledger.Change // for each inode in pending
 }
 
 // New returns a cache without leases. SetHooks must be called before it gets any.
 func New(cfg Config) *Cache {
 	if cfg.Boottime == nil {
 		cfg.Boottime = bootTime.now
+	}
+	if cfg.Ledger == nil {
+		cfg.Ledger = ledger.Private()
 	}
 	cfg.LargeDir = cmp.Or(cfg.LargeDir, 1024)
 	cfg.LookupsMissing = cmp.Or(cfg.LookupsMissing, lookupsMissing)
@@ -62,6 +68,7 @@ func New(cfg Config) *Cache {
 	kernel := &kernelCache{table: t}
 	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
 	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel}, evictAt: cfg.BytesMax,
+		changes: map[fs.Ino]*ledger.Change{},
 		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{},
 			yields: yields{byIno: map[fs.Ino]yield{}}}}
 }
@@ -93,6 +100,7 @@ func (c *Cache) LoseAll() {
 			cached = append(cached, c.kernelInode(e))
 		}
 	}
+	lost := slices.Collect(maps.Values(c.entries))
 	c.holder.Lose()
 	clear(c.entries)
 	c.lru.Init()
@@ -105,6 +113,9 @@ func (c *Cache) LoseAll() {
 	c.changed.Announce()
 	c.mu.Unlock()
 	c.dropWithPages(cached, drop)
+	for _, e := range lost {
+		c.cfg.Ledger.Leases.Remove(e.record)
+	}
 }
 
 // evict releases the least recently used leases if there are too many, or if their records take too

@@ -243,6 +243,9 @@ func (rl *releaser) releaseDropped(inos []fs.Ino, last bool) (left []fs.Ino, cac
 			rl.cfg.Logger.Warn("a program reads a mapped file faster than the kernel drops it; releasing its lease nevertheless",
 				"ino", ino)
 		}
+		if r.entry != nil {
+			rl.cfg.Ledger.Leases.Remove(r.entry.record)
+		}
 		delete(rl.releasing, ino)
 		rl.hooks.Released(ino)
 		if ack, ok := rl.holder.GiveBack(ino); ok {

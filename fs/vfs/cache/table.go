@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/lease"
 	"dfs/fs/vfs/cache/internal/contention"
 	"dfs/fs/vfs/journal"
@@ -42,6 +43,7 @@ type table struct {
 type entry struct {
 	ino      fs.Ino
 	elem     *list.Element
+	record   *ledger.Lease // it stays until the kernel has dropped what it has cached
 	since    Stamp         // when the lease came
 	cleared  Stamp         // replies to earlier calls may be outdated
 	changed  Stamp         // when this mount last changed the inode
@@ -81,6 +83,8 @@ func (t *table) addEntry(ino fs.Ino) {
 		t.now++
 		e := &entry{ino: ino, since: t.now, cleared: t.calls.changed[ino], located: t.cfg.Boottime()}
 		e.elem, e.arrival = t.lru.PushBack(e), t.arrivals.PushBack(e)
+		e.record = t.cfg.Ledger.Leases.Reserve()
+		t.cfg.Ledger.Leases.Publish(e.record, uint64(ino))
 		t.entries[ino] = e
 	}
 }

@@ -10,20 +10,22 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/locktable"
 	"dfs/fs/vfs/session"
 	"dfs/fs/vfs/tasks"
 )
 
-// Config is what a client needs. Only Cluster, ReadOnly, InlineMax and Faults may be zero.
+// Config is what a client needs. Only Ledger, Cluster, ReadOnly, InlineMax and Faults may be zero.
 type Config struct {
 	Meta      fs.Meta
 	Cache     *cache.Cache
 	Locks     *locktable.Table // the locks that keepalives report
 	Tasks     *tasks.Group
-	Mount     fs.Mount // describes the mount to operators
-	Cluster   string   // see vfs.Config
+	Ledger    *ledger.Ledger // has the sessions
+	Mount     fs.Mount       // describes the mount to operators
+	Cluster   string         // see vfs.Config
 	ReadOnly  bool
 	InlineMax uint64        // files up to this size, in bytes, have their data in the metadata
 	OpTimeout time.Duration // how long a call waits for a cluster that makes no progress
@@ -72,6 +74,8 @@ type Client struct {
 	turnover    sync.Mutex                 // held while a session ends or begins
 	latest      atomic.Pointer[fs.Session] // the session that was opened last, even if it has ended
 	lastContact atomic.Pointer[time.Time]
+	keeping     sync.WaitGroup // the keeper
+	abandoned   []fs.Session   // of processes that have died; only the keeper uses them
 
 	inoTurn    chan struct{} // held while asking for a range of inode numbers
 	layouts    turns         // one caller at a time asks for the layout of a file
@@ -81,9 +85,7 @@ type Client struct {
 // Open opens a session with the cluster. Call Start right afterwards: the session expires unless it
 // is renewed, and the renewals begin with Start.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
-	c := &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache,
-		log: cfg.Logger, inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
-		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}}
+	c := newClient(cfg)
 	s, err := c.openSession(ctx)
 	if err != nil {
 		return nil, err
@@ -93,13 +95,26 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	return c, nil
 }
 
+func newClient(cfg Config) *Client {
+	if cfg.Ledger == nil {
+		cfg.Ledger = ledger.Private()
+	}
+	return &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache,
+		log: cfg.Logger, inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
+		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}, Nodes: Nodes{note: &cfg.Ledger.Nodes}}
+}
+
 // Start starts the client's loops. They end when Config.Tasks is cancelled.
 func (c *Client) Start(hooks Hooks) {
 	if hooks.Drain == nil {
 		hooks.Drain = func() uint64 { return 0 }
 	}
 	c.hooks = hooks
-	c.cfg.Tasks.Loop(keeper{c}.keepSession, resolver{c}.resolveLoop)
+	c.keeping.Add(1)
+	c.cfg.Tasks.Loop(func(ctx context.Context) {
+		defer c.keeping.Done()
+		keeper{c}.keepSession(ctx)
+	}, resolver{c}.resolveLoop)
 }
 
 // Close ends the session, after Config.Tasks was cancelled. It tries that even if ctx is over,

@@ -6,11 +6,13 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 )
 
 // Nodes is what the leader has last said about the storage nodes and their space.
 type Nodes struct {
 	journal atomic.Bool
+	note    *ledger.Note[[]fs.NodeInfo] // the next process may have to find the cluster by them; may be nil
 
 	mu       sync.Mutex
 	last     fs.Event // the last one with a list of nodes
@@ -23,6 +25,10 @@ func (n *Nodes) update(event *fs.Event) {
 		return
 	}
 	n.mu.Lock()
+	same := func(a, b fs.NodeInfo) bool { return a.ID == b.ID && a.Addr == b.Addr && a.State == b.State }
+	if n.note != nil && !slices.EqualFunc(n.last.Nodes, event.Nodes, same) {
+		n.note.Set(&event.Nodes)
+	}
 	n.last = *event
 	onChange := n.onChange
 	n.mu.Unlock()

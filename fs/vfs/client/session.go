@@ -83,7 +83,7 @@ func (c keeper) openNextSession(ctx context.Context) error {
 			return err
 		}
 		if err == nil {
-			err = c.repinAll(ctx, s)
+			err = c.prepareSession(ctx, s)
 		}
 		if err == nil {
 			c.turnover.Lock() // wait until everything of the last session has been forgotten
@@ -111,6 +111,7 @@ func (c *Client) openSession(ctx context.Context) (*session.Session, error) {
 		return nil, err
 	}
 	c.latest.Store(&s)
+	c.recordSessions()
 	return session.New(s), nil
 }
 
@@ -130,6 +131,18 @@ func (c *Client) checkSuccessor(s *fs.Session) error {
 			s.ID, last.ID, fs.ErrWrongCluster)
 	}
 	return nil
+}
+
+// prepareSession pins what is open under a new session. If that fails, the next session ends this one.
+func (c keeper) prepareSession(ctx context.Context, s *session.Session) error {
+	err := c.endAbandoned(ctx, s)
+	if err == nil {
+		err = c.repinAll(ctx, s)
+	}
+	if err != nil {
+		c.abandoned = append(c.abandoned, s.Session)
+	}
+	return err
 }
 
 // repinAll pins everything that is open under a new session.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/locktable"
@@ -55,6 +56,7 @@ func New(cfg Config) *Manager {
 type Handle struct {
 	Inode *writeback.Inode
 	lost  atomic.Bool
+	state atomic.Pointer[ledger.HandleState] // nil: the handle is in no ledger
 }
 
 // errLost is returned by all calls on a handle whose user relies on a lock that is gone.
@@ -72,7 +74,23 @@ func (h *Handle) Lost() error {
 func (h *Handle) Ino() fs.Ino { return h.Inode.Ino() }
 
 // LoseLock implements locktable.Handle.
-func (h *Handle) LoseLock() { h.lost.Store(true) }
+func (h *Handle) LoseLock() {
+	h.lost.Store(true)
+	if s := h.state.Load(); s != nil {
+		s.Failed.Store(true)
+	}
+}
+
+// Record makes the handle keep its state in a ledger. After a call with nil and Manager.Close, it does
+// not touch the record any more.
+func (h *Handle) Record(s *ledger.HandleState) { h.state.Store(s) }
+
+// CountOwners is called by the lock table when owners get or lose their locks through the handle.
+func (h *Handle) CountOwners(change int) {
+	if s := h.state.Load(); s != nil {
+		s.Locks.Add(int32(change))
+	}
+}
 
 // background runs a task for the owner of a lock. It returns false if the mount is being closed.
 // Then its locks end with its session.

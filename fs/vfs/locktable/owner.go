@@ -16,6 +16,16 @@ type Handle interface {
 	LoseLock()
 }
 
+// ownerCounter is a Handle that counts the owners which hold locks through it. The table's mutex is
+// held during the call.
+type ownerCounter interface{ CountOwners(change int) }
+
+func countOwners(h Handle, change int) {
+	if c, ok := h.(ownerCounter); ok {
+		c.CountOwners(change)
+	}
+}
+
 // key identifies an owner on one inode.
 type key struct {
 	ino   fs.Ino
@@ -84,4 +94,12 @@ func (o *Owner) End() { <-o.turn }
 // lock converts one of the owner's ranges to an fs.Lock. Table.mu is held.
 func (o *Owner) lock(r lock.Range) fs.Lock {
 	return fs.Lock{Ino: o.key.ino, Kind: o.key.kind, Owner: o.key.owner, PID: o.pid, Type: r.Type, Start: r.Start, End: r.End}
+}
+
+// addHandle adds a handle to an owner that holds locks. Table.mu is held.
+func (o *Owner) addHandle(h Handle) {
+	if _, has := o.handles[h]; !has {
+		o.handles[h] = struct{}{}
+		countOwners(h, 1)
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/vfs/session"
 )
@@ -19,7 +20,7 @@ type Table struct {
 	// Calls has a token for each in-flight call to the leader, at most fs.LockOpenMax.
 	Calls chan struct{}
 
-	losses atomic.Uint64
+	losses *atomic.Uint64
 
 	mu          sync.Mutex
 	owners      map[fs.Ino]map[key]*Owner // no empty maps
@@ -42,8 +43,11 @@ type Call struct {
 }
 
 // New returns an empty table.
-func New() *Table {
-	return &Table{Calls: make(chan struct{}, fs.LockOpenMax), owners: map[fs.Ino]map[key]*Owner{},
+func New() *Table { return NewIn(ledger.Private()) }
+
+// NewIn returns an empty table whose count of Losses is in a ledger.
+func NewIn(l *ledger.Ledger) *Table {
+	return &Table{Calls: make(chan struct{}, fs.LockOpenMax), losses: &l.LockLosses, owners: map[fs.Ino]map[key]*Owner{},
 		delegations: map[fs.Ino]*delegation{}, inFlight: map[uint64]*Call{},
 		tickets: map[uint64]chan struct{}{}, closing: map[fs.Ino]int{}}
 }
@@ -97,6 +101,11 @@ func (t *Table) removeUnused(o *Owner) {
 // setHeld is called with mu held.
 func (t *Table) setHeld(o *Owner, held lock.Ranges) {
 	t.ranges += len(held) - len(o.held)
+	if change := min(len(held), 1) - min(len(o.held), 1); change != 0 {
+		for h := range o.handles {
+			countOwners(h, change)
+		}
+	}
 	o.held = held
 }
 
@@ -104,7 +113,8 @@ func (t *Table) setHeld(o *Owner, held lock.Ranges) {
 // may call it.
 func (t *Table) Grant(o *Owner, h Handle, l *fs.Lock) {
 	t.setHeld(o, o.held.Set(l.Start, l.End, l.Type))
-	o.handles[h], o.fdClosed = struct{}{}, false
+	o.addHandle(h)
+	o.fdClosed = false
 }
 
 // lose drops the locks of an owner, and fails its handles. The leader no longer has these locks. mu
@@ -413,6 +423,7 @@ func (t *Table) Close(h Handle) (owners []*Owner) {
 			continue
 		}
 		delete(o.handles, h)
+		countOwners(h, -min(len(o.held), 1))
 		if len(o.handles) == 0 && len(o.held) > 0 {
 			o.users++
 			owners = append(owners, o)

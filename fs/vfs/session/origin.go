@@ -103,3 +103,9 @@ func (s *Origins) End(hadLocks bool, last uint64) {
 	}
 	s.now.Store(&origins{current: new(Origin), previous: o, last: last})
 }
+
+// LastEnd returns the arguments of the last call of End; last is 0 if there was none.
+func (s *Origins) LastEnd() (hadLocks bool, last uint64) {
+	now := s.now.Load()
+	return now.previous.MayRead() != nil, now.last
+}

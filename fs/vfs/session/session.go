@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
+	"dfs/fs/internal/ledger"
 )
 
 // Session is one session of this mount. It is replaced when it has ended, and never used again. Its
@@ -32,6 +33,21 @@ const rangesMax = 8
 // New returns a session that has just been opened.
 func New(s fs.Session) *Session {
 	return &Session{Session: s, fenced: make(chan struct{}), open: make(map[uint64]struct{})}
+}
+
+// Continue returns a session that another process has used before.
+func Continue(s fs.Session, used *ledger.Session) *Session {
+	next := New(s)
+	next.seq, next.blobs, next.inos, next.allocated = used.Tx, used.Blob, used.Inos, used.Allocated
+	return next
+}
+
+// Used returns the numbers that the session has used, for Continue.
+func (s *Session) Used() *ledger.Session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &ledger.Session{Tx: s.seq + ledger.NumbersSkipped, Blob: s.blobs + ledger.NumbersSkipped, Inos: s.inos,
+		Allocated: slices.Clone(s.allocated)}
 }
 
 // Begin returns the id of a new transaction. The caller must call End when the outcome is known, or

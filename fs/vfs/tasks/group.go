@@ -78,9 +78,14 @@ func (g *Group) Stopped() bool {
 
 // Cancel stops the group, ends its context, and waits until all tasks have returned.
 func (g *Group) Cancel() {
+	g.Abandon()
+	g.running.Wait()
+}
+
+// Abandon is Cancel that does not wait.
+func (g *Group) Abandon() {
 	g.Stop()
 	g.cancel()
-	g.running.Wait()
 }
 
 func (g *Group) add() bool {

@@ -225,7 +225,7 @@ func (c *committer) reportLostOps(inos []fs.Ino, err error) {
 		c.inodes.ifInUse(ino, func(n *Inode) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
-			n.errs.set(err)
+			n.setError(err)
 		})
 	}
 	c.cache.Invalidate(inos)

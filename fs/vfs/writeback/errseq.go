@@ -16,10 +16,12 @@ type errseq struct {
 	unreported atomic.Bool // no handle has reported last yet; may be read without a lock
 }
 
-func (e *errseq) set(err error) {
-	e.count++
-	e.last = err
-	e.unreported.Store(true)
+// setError records a late error for the inode's handles; mu is held.
+func (n *Inode) setError(err error) {
+	n.errs.count++
+	n.errs.last = err
+	n.errs.unreported.Store(true)
+	n.updateRecord()
 }
 
 // ErrorCursor records which late errors of an inode a handle has reported.
@@ -46,12 +48,13 @@ func (n *Inode) LateError(c *ErrorCursor) error {
 	}
 	c.reported = n.errs.count
 	n.errs.unreported.Store(false)
+	n.updateRecord()
 	return n.errs.last
 }
 
 // reportLoss records a late error for the inode's handles and for Sync; mu is held.
 func (n *Inode) reportLoss(err error) {
-	n.errs.set(err)
+	n.setError(err)
 	n.w.losses.set(err, n.ino)
 }
 
@@ -66,15 +69,17 @@ func (t *inodeTable) OnLoss(fn func(fs.Ino, error)) {
 // losses to other callers keeps its own record through notify, so that it does not consume this
 // one.
 type losses struct {
-	mu     sync.Mutex
-	err    error
-	notify func(fs.Ino, error) // may be nil
+	mu       sync.Mutex
+	err      error
+	notify   func(fs.Ino, error) // may be nil
+	recorded *atomic.Uint64      // the code of err, in the ledger
 }
 
 func (l *losses) set(err error, inos ...fs.Ino) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.err = err
+	l.recorded.Store(uint64(fs.CodeOf(err)))
 	if l.notify != nil {
 		for _, ino := range inos {
 			l.notify(ino, err)
@@ -87,5 +92,6 @@ func (l *losses) report() (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	err, l.err = l.err, nil
+	l.recorded.Store(0)
 	return err
 }

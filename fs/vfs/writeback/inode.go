@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/session"
 )
 
@@ -27,6 +28,7 @@ type Inode struct {
 	handles int
 	writers int // handles that may write
 	errs    errseq
+	record  *ledger.Change // nil: nothing is unsynced, and there was no late error
 	// privateIn is the session that has created the file, as long as no other mount can know the file.
 	privateIn *session.Session
 
@@ -143,6 +145,7 @@ func (n *Inode) IsUnflushed() bool {
 
 // updateTracked sets tracked while something is unflushed, and clears it otherwise; mu is held.
 func (n *Inode) updateTracked() {
+	n.updateRecord()
 	if n.tracked == n.unflushed() {
 		return
 	}

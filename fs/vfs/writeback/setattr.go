@@ -221,6 +221,7 @@ func (n *Inode) deferSetattr(s fs.Setattr, origin *session.Origin) (a fs.Attr, o
 	}
 	s.Time = max(s.Time, n.mtime) // the reply to a change may arrive after a later write
 	n.setPending(s)
+	n.updateRecord()
 	return n.mergedAttr(), true
 }
 

@@ -66,6 +66,7 @@ func (n *Inode) Release() {
 	defer t.usersMu.Unlock()
 	if n.users--; n.users == 0 && !n.errs.unreported.Load() {
 		delete(t.inUse, n.ino)
+		n.w.cfg.Ledger.Changes.Remove(n.record)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/retry"
 	"dfs/fs/spans"
 	"dfs/fs/vfs/blobcache"
@@ -39,6 +40,7 @@ type Config struct {
 	BlobCache *blobcache.Cache // gets the blobs of small files
 	Mappings  *mapped.Files
 	Tasks     *tasks.Group
+	Ledger    *ledger.Ledger // has the files with unflushed data or late errors; nil: a private one
 
 	DirtyMax     int64
 	FlushAge     time.Duration
@@ -87,11 +89,15 @@ type shared struct {
 
 // New returns a Writer, and sets the hooks of the cache. The caller must run FlushLoop.
 func New(cfg Config) *Writer {
+	if cfg.Ledger == nil {
+		cfg.Ledger = ledger.Private()
+	}
 	s := &shared{cfg: cfg, client: cfg.Client, cache: cfg.Cache, tasks: cfg.Tasks, life: cfg.Tasks.Context(),
 		log: cfg.Logger, offloads: offloads{files: map[fs.Ino]*offload{}}, budget: dirty.NewBudget(cfg.DirtyMax)}
 	s.uplink = uplink.New(cfg.DirtyMax, s.budget.SetMax)
 	w := &Writer{shared: s}
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
+	w.losses.recorded = &cfg.Ledger.SyncError
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax)}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}

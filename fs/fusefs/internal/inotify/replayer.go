@@ -23,6 +23,7 @@ import (
 	"dfs/fs/broadcast"
 	"dfs/fs/fusefs/internal/mounthelper"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/retry"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -48,6 +49,7 @@ type Replayer struct {
 	some    chan struct{}                   // signals that there are watches
 	hello   mounthelper.Hello
 	helper  *mounthelper.Process // nil: none is running
+	record  *ledger.Helper       // of helper
 
 	ctx    context.Context // ends with the mount
 	cancel context.CancelFunc
@@ -58,21 +60,17 @@ type Replayer struct {
 func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher,
 	command func() *exec.Cmd) (*Replayer, fuse.RawFileSystem) {
 	p := &Replayer{conn: conn, watcher: w, command: command, handler: newHandler(conn, inner), some: make(chan struct{}, 1)}
+	p.handler.fakes.Add(conn.FS.Ledger().Process.Load() % 1024 << 32) // the kernel may have those of earlier processes
 	p.watched.Store(&map[fs.Ino]bool{})
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p, p.handler
 }
 
 // Start starts the replay. The mount must be in service.
-func (p *Replayer) Start(dir string) error {
-	var st unix.Stat_t
-	if err := unix.Stat(dir, &st); err != nil {
-		return fmt.Errorf("stat %s: %w", dir, err)
-	}
-	p.hello = mounthelper.Hello{Mount: dir, Dev: st.Dev, Generation: p.conn.Generation}
-	p.loops.Go(func() { p.scanWatches(p.ctx, kernelDev(st.Dev)) })
+func (p *Replayer) Start(dir string, dev uint64) {
+	p.hello = mounthelper.Hello{Mount: dir, Dev: dev, Generation: p.conn.Generation}
+	p.loops.Go(func() { p.scanWatches(p.ctx, kernelDev(dev)) })
 	p.loops.Go(func() { p.run(p.ctx) })
-	return nil
 }
 
 // kernelDev converts a device number to the encoding that the kernel uses in /proc.
@@ -83,6 +81,9 @@ func (p *Replayer) Close() {
 	p.cancel()
 	p.loops.Wait()
 }
+
+// Abandon is Close that does not wait, because the helper may wait for a reply of the next process.
+func (p *Replayer) Abandon() { p.cancel() }
 
 // scanWatches updates e.watched periodically. A watch that has ended stays in it for one more scan:
 // to replay a change too many does no harm.
@@ -98,6 +99,8 @@ func (p *Replayer) scanWatches(ctx context.Context, dev uint64) {
 		p.watched.Store(&watched)
 		if len(watched) > 0 {
 			broadcast.Notify(p.some)
+		} else {
+			p.setReplayed(fs.Position{})
 		}
 		select {
 		case <-tick.C:
@@ -127,7 +130,7 @@ func (p *Replayer) run(ctx context.Context) {
 
 // follow replays changes until there are no inotify watches any more, or until an error.
 func (p *Replayer) follow(ctx context.Context) (err error) {
-	stream, err := p.watcher.Watch(ctx, fs.WatchRequest{Ino: p.conn.FS.Root()})
+	stream, err := p.watcher.Watch(ctx, fs.WatchRequest{Ino: p.conn.FS.Root(), After: p.replayed()})
 	if err != nil {
 		return err
 	}
@@ -144,7 +147,9 @@ func (p *Replayer) follow(ctx context.Context) (err error) {
 			if err := p.replay(ctx, &c.List[i]); err != nil {
 				return err
 			}
+			p.setReplayed(c.List[i].Position)
 		}
+		p.setReplayed(c.Upto)
 	}
 	return nil
 }
@@ -175,6 +180,7 @@ func (p *Replayer) call(ctx context.Context, x *mounthelper.Call) (refused strin
 		if p.helper, err = mounthelper.Start(ctx, p.command(), p.hello); err != nil {
 			return "", err
 		}
+		p.recordHelper()
 		p.handler.helper.Store(p.helper.Pid())
 	}
 	for range 2 {
@@ -195,7 +201,8 @@ func (p *Replayer) drop() {
 	if p.helper != nil {
 		p.handler.helper.Store(0)
 		p.helper.End()
-		p.helper = nil
+		p.conn.FS.Ledger().Helpers.Remove(p.record)
+		p.helper, p.record = nil, nil
 	}
 }
 

@@ -23,9 +23,10 @@ type fileState struct {
 	dropped uint64 // how many of these replies have certainly been invalidated
 	written uint64 // number of WRITEs of pages of shared mappings
 
-	version uint64  // the kernel has no older pages
-	mtime   fs.Time // in the last reply, like size
-	size    uint64
+	inherited bool    // version, mtime and size are not known
+	version   uint64  // the kernel has no older pages
+	mtime     fs.Time // in the last reply, like size
+	size      uint64
 	// sizeMin is the least size that the kernel can have once it has processed our replies. A reply to
 	// GETATTR or LOOKUP never raises it, because the kernel may ignore these. raiseSize does.
 	sizeMin uint64
@@ -63,6 +64,14 @@ func (p *pages) Opened(a *fs.Attr, reads bool) {
 		t.readers++
 	}
 	t.sizeMin = min(t.sizeMin, a.Size) // O_TRUNC
+}
+
+// Inherited counts a handle that an earlier process has opened. The kernel may have any pages and
+// attributes of the file.
+func (c *Cache) Inherited(ino fs.Ino, reads bool) {
+	c.Opened(&fs.Attr{Ino: ino}, reads)
+	c.withOpen(ino, func(t *fileState) { t.attrs, t.cached.filled, t.inherited = 1, true, true })
+	c.followSize(ino)
 }
 
 // Released counts a RELEASE.
@@ -167,6 +176,10 @@ func (c *Cache) dropOldPages(a *fs.Attr) {
 func (p *pages) needsDrop(a *fs.Attr) (drop bool) {
 	p.withOpen(a.Ino, func(t *fileState) {
 		t.sizeMin = min(t.sizeMin, a.Size)
+		if t.inherited {
+			drop, t.mtime, t.size = true, a.Mtime, a.Size
+			return
+		}
 		if a.Version <= t.version {
 			return
 		}
@@ -179,7 +192,7 @@ func (p *pages) needsDrop(a *fs.Attr) (drop bool) {
 
 // dropped records that the pages older than version are gone.
 func (p *pages) dropped(ino fs.Ino, version uint64) {
-	p.withOpen(ino, func(t *fileState) { t.version = max(t.version, version) })
+	p.withOpen(ino, func(t *fileState) { t.version, t.inherited = max(t.version, version), false })
 }
 
 // KeepCache returns whether the kernel may keep its cached pages at an OPEN. keep is what vfs says.

@@ -72,6 +72,21 @@ func Mount(dir string, o *Options) (p *Point, fd int, err error) {
 	return p, fd, nil
 }
 
+// Adopt returns the Point of a mount that another process has made. device is the result of its Device.
+func Adopt(dir, device string, block bool) *Point {
+	p := &Point{Dir: dir, Block: block, device: device, mounter: fusermount{}}
+	if block {
+		p.mounter = byUmount{}
+		_, _ = pinNamespace() // the first process has pinned it, too, so this works
+	} else if os.Geteuid() == 0 {
+		p.mounter = direct{}
+	}
+	return p
+}
+
+// Device returns the mount's major:minor.
+func (p *Point) Device() string { return p.device }
+
 // Mounted reports whether this mount is still the topmost one at the mount point.
 func (p *Point) Mounted() bool {
 	top, ok, err := Topmost(p.Dir)

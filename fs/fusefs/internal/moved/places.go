@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/internal/ledger"
 )
 
 // replyDelay is how long the kernel may take to process a reply. A reply that names an old parent
@@ -17,16 +18,15 @@ const replyDelay = time.Second
 // a request. After another mount has moved the directory, it is the wrong one. See DESIGN.md,
 // "Moved directories".
 type places struct {
-	mu   sync.Mutex
-	dirs map[uint64]*place // by node id; only directories in the kernel's cache
+	mu      sync.Mutex
+	records *ledger.Table[ledger.Place]
+	dirs    map[uint64]*place // by node id; only directories in the kernel's cache
 }
 
 type place struct {
-	parent  uint64    // node id; 0: never told
-	unsure  bool      // the kernel may have it elsewhere, and moved has not been called since
-	renames uint64    // number of calls of renamed
-	other   time.Time // the last time that a reply named another parent
-	lookups uint64    // references of the kernel; see forget
+	*ledger.Place           // Unsure lasts until moved is called
+	renames       uint64    // number of calls of renamed
+	other         time.Time // the last time that a reply named another parent
 	// standIns are the names under which threads have got a stand-in to rename, not the directory.
 	standIns []lookedUp
 }
@@ -42,7 +42,7 @@ const standInsMax = 64
 
 // elsewhere reports whether the kernel has, or may have, the directory in another one than parent.
 func (at *place) elsewhere(parent uint64) bool {
-	return at.parent != 0 && (at.parent != parent || at.unsure || time.Since(at.other) < replyDelay)
+	return at.Parent != 0 && (at.Parent != parent || at.Unsure || time.Since(at.other) < replyDelay)
 }
 
 // replied records a reply that says that a directory is in parent; 0 if the reply does not
@@ -55,20 +55,20 @@ func (p *places) replied(node, parent uint64, toMover bool) (elsewhere bool) {
 	at := p.dirs[node]
 	if at == nil {
 		if p.dirs == nil {
-			p.dirs = make(map[uint64]*place)
+			p.dirs, p.records = make(map[uint64]*place), new(ledger.Table[ledger.Place])
 		}
-		at = &place{}
+		at = &place{Place: ledger.AddPlace(p.records, node)}
 		p.dirs[node] = at
 	}
-	at.lookups++
+	at.Lookups++
 	if parent == 0 {
 		return false
 	}
-	if at.parent == 0 {
-		at.parent = parent
+	if at.Parent == 0 {
+		at.Parent = parent
 	}
-	if at.parent != parent {
-		at.unsure = true
+	if at.Parent != parent {
+		at.Unsure = true
 		if !toMover {
 			at.other = time.Now()
 		}
@@ -96,10 +96,10 @@ func (p *places) gaveStandIn(node uint64, to lookedUp) {
 // the thread may have got the stand-in for an earlier rename, which failed.
 func (p *places) renamed(node uint64, from lookedUp, to uint64) {
 	p.with(node, func(at *place) {
-		if at.parent == from.parent && !slices.Contains(at.standIns, from) {
-			at.parent = to
+		if at.Parent == from.parent && !slices.Contains(at.standIns, from) {
+			at.Parent = to
 		} else {
-			at.unsure = true
+			at.Unsure = true
 		}
 		at.renames++
 		at.standIns = slices.DeleteFunc(at.standIns, func(s lookedUp) bool { return s.thread == from.thread })
@@ -118,7 +118,7 @@ func (p *places) renamesOf(node uint64) (n uint64) {
 func (p *places) moved(node, parent, renames uint64) {
 	p.with(node, func(at *place) {
 		if at.renames == renames {
-			at.parent, at.unsure = parent, false
+			at.Parent, at.Unsure = parent, false
 		}
 	})
 }
@@ -126,7 +126,8 @@ func (p *places) moved(node, parent, renames uint64) {
 // forget handles a FORGET: the kernel has dropped references to a directory.
 func (p *places) forget(node, lookups uint64) {
 	p.with(node, func(at *place) {
-		if at.lookups -= min(lookups, at.lookups); at.lookups == 0 {
+		if at.Lookups -= min(lookups, at.Lookups); at.Lookups == 0 {
+			p.records.Remove(at.Place)
 			delete(p.dirs, node)
 		}
 	})

@@ -72,7 +72,7 @@ func TestPlaces_AreUnsureAfterARenameOfAStandIn(t *testing.T) {
 	p.moved(dir, old, p.renamesOf(dir))
 	p.gaveStandIn(dir, lookedUp{1, old})
 	p.renamed(dir, lookedUp{2, old}, other) // by another thread, which had the directory in its cache
-	if at := p.dirs[dir]; at.parent != other {
+	if at := p.dirs[dir]; at.Parent != other {
 		t.Fatalf("after the rename of the directory: %+v", at)
 	}
 	for range 2 * standInsMax { // by renames that fail

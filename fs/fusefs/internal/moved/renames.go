@@ -42,6 +42,9 @@ func (t *Tracker) CheckRenamed(r *protocol.Request, name string, a *fs.Attr) (st
 	if a.IsDir() && t.places.elsewhere(t.conn.NodeOf(a.Ino), dir) { // the kernel would have to move it
 		return t.mayGetStandIn(r, a), nil
 	}
+	if t.spanning.has(r) && t.mayGetStandIn(r, a) {
+		return true, nil
+	}
 	if old == nil || time.Since(old.replaced) > oldNameUse || t.isMover(r) {
 		return false, nil
 	}
@@ -84,7 +87,8 @@ func (t *Tracker) NotFound(r *protocol.Request, name string) {
 
 // AfterRename is called before each reply to a RENAME. done is empty if the request has failed.
 func (t *Tracker) AfterRename(r *protocol.Request, done *fs.Result) {
-	if !t.names.updateRetry(r.In.Pid, func(last *retry) { last.unfinished = false }) {
+	spanning := t.spanning.end(r)
+	if !t.names.updateRetry(r.In.Pid, func(last *retry) { last.unfinished = false }) && !spanning {
 		return
 	}
 	for _, ino := range []fs.Ino{done.Attr.Ino, done.Replaced.Ino} {
@@ -114,11 +118,12 @@ const pathDepthMax = 256
 // toldNames records the name under which the kernel has last got each inode. The zero value is
 // ready to use.
 type toldNames struct {
-	mu      sync.Mutex
-	clock   uint64 // counts the names that the kernel has got
-	inodes  protocol.RecentMap[fs.Ino, toldName]
-	retries protocol.RecentMap[uint32, retry] // by thread
-	refused map[uint32]lookupOf               // LOOKUPs that got ESTALE, while they are the last request of their thread
+	mu        sync.Mutex
+	clock     uint64 // counts the names that the kernel has got
+	inodes    protocol.RecentMap[fs.Ino, toldName]
+	inherited map[fs.Ino]toldName               // from earlier processes; they only serve to tell people a path
+	retries   protocol.RecentMap[uint32, retry] // by thread
+	refused   map[uint32]lookupOf               // LOOKUPs that got ESTALE, while they are the last request of their thread
 }
 
 // retry is the last ESTALE of a thread, after which the kernel resolves the paths once more.
@@ -214,13 +219,13 @@ func (n *toldNames) pathOf(ino, root fs.Ino) (path string, dir fs.Ino) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	dir = ino
-	if t, known := n.inodes.Get(ino); known && !t.isDir {
+	if t, known := n.nameOf(ino); known && !t.isDir {
 		dir = t.dir
 	} else if known || ino == root {
 		path = "/"
 	}
 	for depth := 0; ino != root; depth++ {
-		t, known := n.inodes.Get(ino)
+		t, known := n.nameOf(ino)
 		if !known || depth == pathDepthMax {
 			return fmt.Sprintf("(inode %d)%s", ino, path), dir
 		}

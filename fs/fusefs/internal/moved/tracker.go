@@ -27,10 +27,11 @@ type Tracker struct {
 	places   places
 	unmoved  failedMoves
 	standIns atomic.Uint64
+	spanning spanningRenames
 }
 
 func New(conn *protocol.Conn, cache *kernelcache.Cache) *Tracker {
-	return &Tracker{conn: conn, cache: cache}
+	return &Tracker{conn: conn, cache: cache, places: places{records: &conn.FS.Ledger().Places, dirs: map[uint64]*place{}}}
 }
 
 // Found is called before the reply to a LOOKUP that gives the kernel an inode itself, not a stand-in.
@@ -38,6 +39,7 @@ func (t *Tracker) Found(r *protocol.Request, name string, a *fs.Attr) {
 	if a.IsDir() && t.places.replied(t.conn.NodeOf(a.Ino), placeOf(r, name), t.isMover(r)) {
 		t.expectRetry(r, a.Ino)
 	}
+	t.recordName(a)
 }
 
 // Created records a name that a request has created in its directory.
@@ -46,6 +48,7 @@ func (t *Tracker) Created(r *protocol.Request, name string, a *fs.Attr) {
 		t.places.replied(t.conn.NodeOf(a.Ino), r.In.NodeId, false)
 	}
 	t.noteName(a, r.In.NodeId, name, true)
+	t.recordName(a)
 }
 
 // Renamed records that a RENAME has moved an inode between two directories, given by their node ids.
@@ -53,6 +56,7 @@ func (t *Tracker) Created(r *protocol.Request, name string, a *fs.Attr) {
 func (t *Tracker) Renamed(r *protocol.Request, a *fs.Attr, from, to uint64, newName string) {
 	t.places.renamed(t.conn.NodeOf(a.Ino), lookedUp{r.In.Pid, from}, to)
 	t.noteName(a, to, newName, true)
+	t.recordName(a)
 }
 
 func (t *Tracker) Forget(node, lookups uint64) { t.places.forget(node, lookups) }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -13,9 +14,13 @@ import (
 // Device is the descriptor of the FUSE connection. Package dispatch reads the requests from it. The
 // methods here send notifications, and check whether the connection is alive.
 type Device struct {
-	mu sync.RWMutex
-	fd int // -1 once closed
+	mu    sync.RWMutex
+	fd    int // -1 once closed
+	muted atomic.Bool
 }
+
+// Mute makes notifications fail from now on, because another process serves the connection.
+func (d *Device) Mute() { d.muted.Store(true) }
 
 // Close closes the descriptor. It must be called when the mount has ended, because the connection
 // exists as long as any descriptor is open.
@@ -35,7 +40,7 @@ func (d *Device) Close() error {
 func (d *Device) Dead() bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	if d.fd < 0 {
+	if d.fd < 0 || d.muted.Load() {
 		return true
 	}
 	fds := []unix.PollFd{{Fd: int32(d.fd)}}
@@ -107,7 +112,7 @@ func (d *Device) send(msg []byte, unreadable int) error {
 	parts[1].SetLen(unreadable)
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	if d.fd < 0 {
+	if d.fd < 0 || d.muted.Load() {
 		return unix.ENODEV
 	}
 	_, _, errno := unix.Syscall(unix.SYS_WRITEV, uintptr(d.fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts)))

@@ -8,20 +8,51 @@ import (
 // Handles maps the kernel's file handle numbers to open files or directories. The zero value is
 // ready to use. Numbers are never reused, so a late request cannot reach another file.
 type Handles[T any] struct {
-	mu   sync.RWMutex
-	last uint64
-	open map[uint64]T
+	mu    sync.RWMutex
+	first uint64 // handles up to this one are of earlier processes
+	last  uint64
+	open  map[uint64]T
 }
+
+// processShift is the position of the process's number in the number of a handle.
+const processShift = 40
+
+// SetProcess is called before Add, with the number of processes that have served the mount before. So no
+// new handle has the number of one of theirs.
+func (h *Handles[T]) SetProcess(n uint64) { h.first, h.last = n<<processShift, n<<processShift }
 
 func (h *Handles[T]) Add(v T) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.last++
+	h.put(h.last, v)
+	return h.last
+}
+
+// Put adds a handle that an earlier process has opened.
+func (h *Handles[T]) Put(fh uint64, v T) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.put(fh, v)
+}
+
+func (h *Handles[T]) put(fh uint64, v T) {
 	if h.open == nil {
 		h.open = make(map[uint64]T)
 	}
-	h.last++
-	h.open[h.last] = v
-	return h.last
+	h.open[fh] = v
+}
+
+// GetOrReopen is Get for handles that are in no ledger. It calls reopen for one of an earlier process.
+// The values must need no release, because concurrent calls may make several.
+func (h *Handles[T]) GetOrReopen(fh uint64, reopen func() (T, error)) (T, error) {
+	v, err := h.Get(fh)
+	if err != nil && fh <= h.first {
+		if v, err = reopen(); err == nil {
+			h.Put(fh, v)
+		}
+	}
+	return v, err
 }
 
 func (h *Handles[T]) Get(fh uint64) (T, error) {

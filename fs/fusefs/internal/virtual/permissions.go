@@ -6,6 +6,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs"
 )
 
@@ -15,37 +16,41 @@ import (
 
 // pastPlaces has the vfs.Place of each node in a snapshot that the kernel knows.
 type pastPlaces struct {
-	mu    sync.Mutex
-	nodes map[uint64]pastPlace
-}
+	records *ledger.Table[ledger.Place]
 
-type pastPlace struct {
-	vfs.Place
-	lookups uint64 // that the kernel has not forgotten
+	mu    sync.Mutex
+	nodes map[uint64]*ledger.Place
 }
 
 func (p *pastPlaces) of(node uint64) vfs.Place {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.nodes[node].Place
+	if n := p.nodes[node]; n != nil {
+		return vfs.Place{Dir: n.Name.Dir, Name: n.Name.String()}
+	}
+	return vfs.Place{}
 }
 
 // found counts a lookup of a node, which has found it at a place.
 func (p *pastPlaces) found(node uint64, at vfs.Place) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.nodes == nil {
-		p.nodes = map[uint64]pastPlace{}
+	n := p.nodes[node]
+	if n == nil {
+		n = ledger.AddPlace(p.records, node)
+		p.nodes[node] = n
 	}
-	p.nodes[node] = pastPlace{at, p.nodes[node].lookups + 1}
+	n.Lookups++
+	n.Name.Set(at.Dir, at.Name, false)
 }
 
 func (p *pastPlaces) forget(node, lookups uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if n := p.nodes[node]; n.lookups > lookups {
-		p.nodes[node] = pastPlace{n.Place, n.lookups - lookups}
+	if n := p.nodes[node]; n != nil && n.Lookups > lookups {
+		n.Lookups -= lookups
 	} else {
+		p.records.Remove(n)
 		delete(p.nodes, node)
 	}
 }

@@ -183,18 +183,28 @@ func (d *snapshotDirs) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.O
 		if err := d.mayToday(r, openWants(in.Flags)); err != nil {
 			return err
 		}
-		a, err := d.attr(r)
-		if err != nil {
-			return protocol.StaleInode(err)
-		}
-		s, err := d.conn.FS.OpenReaderOf(a)
+		file, err := d.open(r)
 		if err != nil {
 			return err
 		}
-		out.Fh = d.files.Add(&pastFile{FileReader: s})
+		out.Fh = d.files.Add(file)
 		out.OpenFlags = fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
 		return nil
 	})
+}
+
+func (d *snapshotDirs) open(r *protocol.Request) (*pastFile, error) {
+	a, err := d.attr(r)
+	if err != nil {
+		return nil, protocol.StaleInode(err)
+	}
+	s, err := d.conn.FS.OpenReaderOf(a)
+	return &pastFile{FileReader: s}, err
+}
+
+// file returns the open file of a request.
+func (d *snapshotDirs) file(r *protocol.Request, fh uint64) (*pastFile, error) {
+	return d.files.GetOrReopen(fh, func() (*pastFile, error) { return d.open(r) })
 }
 
 // openWants returns the permission that an OPEN for reading needs.
@@ -212,7 +222,7 @@ func (d *snapshotDirs) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte)
 	}
 	n := 0
 	status := d.conn.Do(protocol.OpRead, cancel, &in.InHeader, func(r *protocol.Request) error {
-		file, err := d.files.Get(in.Fh)
+		file, err := d.file(r, in.Fh)
 		if err != nil {
 			return err
 		}
@@ -354,7 +364,7 @@ func (d *snapshotDirs) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRa
 		return d.RawFileSystem.CopyFileRange(cancel, in)
 	}
 	status = d.conn.Do(protocol.OpCopyFileRange, cancel, &in.InHeader, func(r *protocol.Request) error {
-		src, err := d.files.Get(in.FhIn)
+		src, err := d.file(r, in.FhIn)
 		if err != nil {
 			return err
 		}

@@ -109,15 +109,19 @@ func (d *statusDir) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.Open
 		case a.IsDir():
 			return fuse.Status(syscall.EISDIR)
 		}
-		name := d.names[in.NodeId-protocol.StatusDirNode-1]
-		text := d.StatusFiles[name]()
-		if name == "status" {
-			text += d.Losses(in.Uid == 0 || int(in.Uid) == os.Geteuid())
-		}
-		out.Fh = d.open.Add(text)
+		out.Fh = d.open.Add(d.text(&in.InHeader))
 		out.OpenFlags = fuse.FOPEN_DIRECT_IO | fuse.FOPEN_NOFLUSH
 		return fuse.OK
 	})
+}
+
+func (d *statusDir) text(in *fuse.InHeader) string {
+	name := d.names[in.NodeId-protocol.StatusDirNode-1]
+	text := d.StatusFiles[name]()
+	if name == "status" {
+		text += d.Losses(in.Uid == 0 || int(in.Uid) == os.Geteuid())
+	}
+	return text
 }
 
 // Read returns the text that Open has generated.
@@ -127,7 +131,7 @@ func (d *statusDir) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (f
 	}
 	n := 0
 	st := d.do(protocol.OpRead, &in.InHeader, func(*fs.Attr) fuse.Status {
-		text, err := d.open.Get(in.Fh)
+		text, err := d.open.GetOrReopen(in.Fh, func() (string, error) { return d.text(&in.InHeader), nil })
 		if err != nil {
 			return fuse.EBADF
 		}

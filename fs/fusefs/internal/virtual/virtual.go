@@ -13,6 +13,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -22,6 +23,7 @@ import (
 type Config struct {
 	StatusFiles map[string]func() string      // returns the text of each file; nil: no status directory
 	Losses      func(withPaths bool) string   // returns the end of the file "status"
+	Places      []*ledger.Place               // of inodes in snapshots, from earlier processes
 	Sync        func(*protocol.Request) error // serves the fsync(2) of a status file
 	// Copy serves a COPY_FILE_RANGE from a file in a snapshot to a present file.
 	Copy func(*protocol.Request, *fuse.CopyFileRangeIn, Source) (written uint32, err error)
@@ -34,9 +36,18 @@ type Source interface {
 
 func Wrap(conn *protocol.Conn, inner fuse.RawFileSystem, cfg *Config) fuse.RawFileSystem {
 	inner = &readOnly{RawFileSystem: inner, reserved: cfg.StatusFiles != nil}
+	l := conn.FS.Ledger()
 	if cfg.StatusFiles != nil {
 		names := slices.Sorted(maps.Keys(cfg.StatusFiles))
-		inner = &statusDir{RawFileSystem: inner, Config: cfg, conn: conn, names: names, created: time.Now()}
+		status := &statusDir{RawFileSystem: inner, Config: cfg, conn: conn, names: names, created: time.Now()}
+		status.open.SetProcess(l.Process.Load())
+		inner = status
 	}
-	return &snapshotDirs{RawFileSystem: inner, Config: cfg, conn: conn}
+	past := &snapshotDirs{RawFileSystem: inner, Config: cfg, conn: conn,
+		places: pastPlaces{records: &l.Places, nodes: map[uint64]*ledger.Place{}}}
+	past.files.SetProcess(l.Process.Load())
+	for _, record := range cfg.Places {
+		past.places.nodes[record.Node] = record
+	}
+	return past
 }

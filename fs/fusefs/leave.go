@@ -1,0 +1,140 @@
+package fusefs
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs"
+	"dfs/fs/fusefs/dispatch"
+	"dfs/fs/internal/ledger"
+	"dfs/fs/retry"
+)
+
+// This file prepares for the next process of the mount; see fs/internal/ledger/DESIGN.md.
+
+const (
+	// pauseFirst is how long programs wait at most in the first attempt to leave. If calls in flight take
+	// longer, or depend on others, the mount goes on for pauseRest, and tries again with twice the time.
+	pauseFirst = 500 * time.Millisecond
+	pauseLast  = 4 * time.Second
+	pauseRest  = 100 * time.Millisecond
+	// pagesHeldMax is how long the kernel's requests for pages are held back. It is less than the time for
+	// which the release of a lease waits for a page.
+	pagesHeldMax = 500 * time.Millisecond
+)
+
+// Descriptors returns what another process needs to take the mount over, also after this one has died; see
+// Inherit. The Server closes them when it is done. There are none unless Config.FS is inheritable.
+func (s *Server) Descriptors() []*os.File { return s.descriptors }
+
+// duplicate returns no files for a private ledger.
+func duplicate(device, state int) (files []*os.File, err error) {
+	if state < 0 {
+		return nil, nil
+	}
+	for _, fd := range []int{device, state} {
+		// os.NewFile would add the device to Go's poller, which the kernel would then wake at each request.
+		f, err := os.Open("/")
+		if err != nil {
+			return files, err
+		}
+		files = append(files, f)
+		if err := unix.Dup3(fd, int(f.Fd()), unix.O_CLOEXEC); err != nil {
+			return files, os.NewSyscallError("dup3", err)
+		}
+	}
+	return files, nil
+}
+
+func (s *Server) recordMount() {
+	s.cfg.FS.Ledger().Mount.Set(&ledger.Mount{Dir: s.point.Dir, Device: s.point.Device(), Block: s.point.Block,
+		Init: s.fuse.Agreed(), Options: s.cfg.fixedOptions()})
+}
+
+// recordRoot keeps the permissions of the root, so that the next process can serve the status files even if
+// it never reaches the cluster.
+func (f *handler) recordRoot(a *fs.Attr) {
+	if last := f.recordedRoot.Load(); last == nil || last.Mode != a.Mode || last.UID != a.UID || last.GID != a.GID {
+		f.recordedRoot.Store(new(*a))
+		f.FS.Ledger().Root.Set(a)
+	}
+}
+
+func (f *handler) recordLosses() {
+	f.losses.mu.Lock()
+	defer f.losses.mu.Unlock()
+	f.FS.Ledger().Losses.Set(new(ledger.Losses(f.losses.all)))
+}
+
+// Leave commits all changes, stops serving, and leaves the mount to another process; see Inherit. Programs
+// wait meanwhile. After an error the mount goes on. Otherwise the caller closes Config.FS, and should exit.
+func (s *Server) Leave(ctx context.Context) error {
+	if s.descriptors == nil {
+		return fmt.Errorf("no other process can take over this mount: %w", fs.ErrNotSupported)
+	}
+	if _, gone := s.cfg.FS.SinceContact(); gone {
+		return fmt.Errorf("the cluster does not answer: %w", fs.ErrUnavailable)
+	}
+	for limit := pauseFirst; ; limit *= 2 {
+		_ = s.cfg.FS.Commit(ctx) // shortens the pause, which reports what is left
+		err := s.pause(ctx, limit)
+		if err == nil {
+			break
+		}
+		s.fuse.Resume()
+		if limit == pauseLast || retry.Sleep(ctx, pauseRest) != nil {
+			return fmt.Errorf("the mount is too busy to pause; try again later: %w", err)
+		}
+	}
+	if s.claimed.Swap(true) {
+		return fmt.Errorf("the mount has ended: %w", fs.ErrClosed)
+	}
+	s.handOver()
+	return nil
+}
+
+// pause returns when no request is being served, and everything is committed.
+func (s *Server) pause(ctx context.Context, limit time.Duration) error {
+	step := func(p dispatch.Pause, limit time.Duration) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		if err := s.fuse.Pause(ctx, p); err != nil {
+			return err
+		}
+		return s.cfg.FS.Settle(ctx)
+	}
+	if err := step(dispatch.PauseCalls, limit); err != nil {
+		return err
+	}
+	return step(dispatch.PauseAll, pagesHeldMax)
+}
+
+// handOver waits for nothing that may wait for the kernel, because requests are held back.
+func (s *Server) handOver() {
+	defer close(s.done)
+	s.fuse.Stop()
+	<-s.served
+	if s.replay != nil {
+		s.replay.Abandon()
+	}
+	h := s.cfg.FS.Leave()
+	h.Requests, h.LateDirs = s.fuse.Held(), s.handler.losses.unreportedDirs()
+	l := s.cfg.FS.Ledger()
+	l.Handover.Set(h)
+	l.Close()
+	s.handler.Device.Mute()
+}
+
+func (l *lossRecord) unreportedDirs() map[fs.Ino]fs.Code {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	dirs := map[fs.Ino]fs.Code{}
+	for dir, err := range l.dirs {
+		dirs[dir] = fs.CodeOf(err)
+	}
+	return dirs
+}

@@ -1,0 +1,226 @@
+// Package ledger keeps what the next process of a mount must know, in memory that outlives the
+// process: a memfd, of which the mount's supervisor has a descriptor. The serving process records
+// requests, open files, leases and unsynced changes as it goes, so the ledger is valid whenever that
+// process is killed. A process that leaves in order adds a [Handover]. DESIGN.md has the rules.
+//
+// Caveat: the types of this package are a format. A later release reads what this one writes.
+package ledger
+
+import (
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs"
+)
+
+// Format is the version of the layout. It changes when a record changes, or when a note gets a field
+// that its reader must not ignore.
+const Format = 1
+
+const magic = 0x72656764656c7364 // "dsledger"
+
+// Ledger is the ledger of one mount. Its methods may be called from any goroutine. Its locks are
+// leaves.
+type Ledger struct {
+	*Counters
+
+	Requests Table[Request]
+	Handles  Table[Handle]
+	Leases   Table[Lease]
+	Changes  Table[Change]
+	Places   Table[Place]
+	Helpers  Table[Helper]
+
+	Mount    Note[Mount]
+	Sessions Note[Sessions]
+	Nodes    Note[[]fs.NodeInfo]
+	Root     Note[fs.Attr]
+	Losses   Note[Losses]
+	Handover Note[Handover]
+
+	file  file
+	namer atomic.Pointer[Namer]
+}
+
+// header is the beginning of the file.
+type header struct {
+	magic, format uint64
+	tables        [16]atomic.Uint64 // offset of each table's newest chunk; 0: it has none
+	notes         [16]atomic.Uint64 // see Note.at
+	counters      Counters
+}
+
+// Private returns a ledger that ends with this process.
+func Private() *Ledger {
+	l := &Ledger{file: file{fd: -1}}
+	l.bind(new(header))
+	return l
+}
+
+// New returns an empty ledger that other processes can open.
+func New() (*Ledger, error) {
+	fd, err := unix.MemfdCreate("dfs-ledger", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("create shared memory: %w", err)
+	}
+	l := &Ledger{file: file{fd: fd}}
+	first, _, err := l.file.addChunk()
+	if err != nil {
+		l.Close()
+		return nil, err
+	}
+	h := (*header)(unsafe.Pointer(&first[0]))
+	h.magic, h.format = magic, Format
+	l.bind(h)
+	return l, nil
+}
+
+// Open opens the ledger of another process, which may still use it. The ledger owns fd, also after
+// an error. Until Load, the caller may only read notes.
+func Open(fd int) (*Ledger, error) {
+	l := &Ledger{file: file{fd: fd}}
+	first, err := l.file.mapChunk(0)
+	if err != nil {
+		l.Close()
+		return nil, err
+	}
+	switch h := (*header)(unsafe.Pointer(&first[0])); {
+	case h.magic != magic:
+		err = fmt.Errorf("the descriptor is not the state of a dfs mount: %w", fs.ErrInvalid)
+	case h.format != Format:
+		err = fmt.Errorf("the mount keeps its state in format %d, and this version reads format %d; "+
+			"unmount, and mount again: %w", h.format, Format, fs.ErrNotSupported)
+	default:
+		l.bind(h)
+		return l, nil
+	}
+	l.Close()
+	return nil, err
+}
+
+// bind connects the tables and notes with their places in the header. Their order is a part of the
+// format.
+func (l *Ledger) bind(h *header) {
+	l.Counters = &h.counters
+	for i, t := range l.tables() {
+		t.bind(&l.file, &h.tables[i])
+	}
+	for i, n := range []part{&l.Mount, &l.Sessions, &l.Nodes, &l.Root, &l.Losses, &l.Handover} {
+		n.bind(&l.file, &h.notes[i])
+	}
+}
+
+type part interface {
+	bind(*file, *atomic.Uint64)
+}
+
+type table interface {
+	part
+	load() error
+}
+
+func (l *Ledger) tables() []table {
+	return []table{&l.Requests, &l.Handles, &l.Leases, &l.Changes, &l.Places, &l.Helpers}
+}
+
+// Load reads the tables after the process before has left or died. From then on this process may
+// write.
+func (l *Ledger) Load() error {
+	for _, t := range l.tables() {
+		if err := t.load(); err != nil {
+			return err
+		}
+	}
+	l.Process.Add(1)
+	return nil
+}
+
+// Descriptor returns the descriptor for Open, or -1 if the ledger is private. Close closes it.
+func (l *Ledger) Descriptor() int {
+	l.file.mu.Lock()
+	defer l.file.mu.Unlock()
+	return l.file.fd
+}
+
+// Close makes the ledger private: no later write of this process reaches the next one. So the caller
+// need not wait for goroutines that still use records.
+func (l *Ledger) Close() {
+	f := &l.file
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.fd < 0 {
+		return
+	}
+	for offset, chunk := range f.chunks {
+		_, err := unix.MmapPtr(f.fd, offset, unsafe.Pointer(&chunk[0]), chunkBytes, unix.PROT_READ|unix.PROT_WRITE,
+			unix.MAP_PRIVATE|unix.MAP_FIXED)
+		must(os.NewSyscallError("mmap", err))
+	}
+	_ = unix.Close(f.fd) // memory cannot fail to be written
+	f.fd = -1
+}
+
+// chunkBytes is the unit in which the file grows. It is a multiple of every page size.
+const chunkBytes = 64 << 10
+
+// file is the memfd. It only grows, and its chunks stay mapped.
+type file struct {
+	mu     sync.Mutex
+	fd     int // -1: the ledger is private
+	chunks map[int64][]byte
+}
+
+// end returns the offset for the next chunk or note; mu is held.
+func (f *file) end() (int64, error) {
+	var st unix.Stat_t
+	err := unix.Fstat(f.fd, &st)
+	return (st.Size + chunkBytes - 1) / chunkBytes * chunkBytes, os.NewSyscallError("fstat", err)
+}
+
+// addChunk returns a chunk of zeros and its offset; mu is held, or nobody else has f.
+func (f *file) addChunk() (chunk []byte, offset int64, err error) {
+	if f.fd < 0 {
+		return make([]byte, chunkBytes), 0, nil
+	}
+	if offset, err = f.end(); err != nil {
+		return nil, 0, err
+	}
+	if err := unix.Ftruncate(f.fd, offset+chunkBytes); err != nil {
+		return nil, 0, fmt.Errorf("extend shared memory: %w", err)
+	}
+	chunk, err = f.mapChunk(offset)
+	return chunk, offset, err
+}
+
+func (f *file) mapChunk(offset int64) ([]byte, error) {
+	end, err := f.end()
+	if err != nil {
+		return nil, err
+	}
+	if offset+chunkBytes > end {
+		return nil, fmt.Errorf("the state of the mount ends before offset %d: %w", offset, fs.ErrInvalid)
+	}
+	chunk, err := unix.Mmap(f.fd, offset, chunkBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err != nil {
+		return nil, fmt.Errorf("map shared memory: %w", err)
+	}
+	if f.chunks == nil {
+		f.chunks = map[int64][]byte{}
+	}
+	f.chunks[offset] = chunk
+	return chunk, nil
+}
+
+// must ends the process if the machine has no memory for the ledger, as Go does for the heap. A panic
+// would only fail one request, and the process would go on with an incomplete ledger.
+func must(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "fatal error: keep the state of the mount:", err)
+		os.Exit(2)
+	}
+}

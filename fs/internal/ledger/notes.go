@@ -1,0 +1,93 @@
+package ledger
+
+import (
+	"time"
+
+	"dfs/fs"
+)
+
+// Mount describes the connection to the kernel. It never changes.
+type Mount struct {
+	Dir     string
+	Device  string // major:minor
+	Block   bool   // the type is fuseblk
+	Init    []byte // the kernel's first request, with only the flags that the reply has accepted
+	Options map[string]string
+}
+
+// Sessions are the sessions of the mount that the cluster may have.
+type Sessions struct {
+	Latest    fs.Session
+	Asked     fs.Scope     // what the mount has asked for
+	Abandoned []fs.Session // of processes that have died
+}
+
+// Losses is fusefs.Losses.
+type Losses struct {
+	Count uint64
+	Paths []string
+	Last  time.Time
+}
+
+// Handover is what a process adds when it leaves in order. It has committed all changes before. The
+// next process removes it before it changes anything.
+type Handover struct {
+	Session *Session // nil: it has just ended
+	// Requests up to the number EndedUpto began under a session that has ended, perhaps with locks.
+	EndedUpto      uint64
+	EndedWithLocks bool
+
+	Leases   []fs.Lease
+	Locks    Locks
+	Inodes   []Inode
+	Mappings []Mapping
+	Dropped  []fs.Ino           // removed files whose data was never flushed, the oldest first
+	Late     map[uint64]fs.Code // by Handle.ID: an error that the handle has not reported
+	LateDirs map[fs.Ino]fs.Code // the same for the next fsync of a directory
+	Requests [][]byte           // that were read, but not served, in order
+}
+
+// NumbersSkipped is added to each counter of calls in a Handover. A background task of the process that
+// leaves may still take a number, to send access times or to return a delegation.
+const NumbersSkipped = 1 << 20
+
+// Session has the numbers that a session has used.
+type Session struct {
+	Tx, Blob  uint64
+	Inos      fs.InoRange
+	Allocated []fs.InoRange
+}
+
+// Locks are the file locks of a session.
+type Locks struct {
+	Call, Ticket uint64 // the numbers that were used last
+	Owners       []LockOwner
+	Delegations  []Delegation
+}
+
+// LockOwner is the locks of one owner on one inode.
+type LockOwner struct {
+	Held             []fs.Lock
+	Handles          []uint64 // Handle.ID
+	Shared, FdClosed bool
+}
+
+// Delegation is the right to decide the locks of a file, which came with the reply to a call.
+type Delegation struct {
+	Ino      fs.Ino
+	Call     uint64
+	Recalled bool
+}
+
+// Inode is the state of an open file or directory.
+type Inode struct {
+	Attr                        fs.Attr
+	Gone, HadStores, StalePages bool
+}
+
+// Mapping says which pages the kernel has of a file that programs may have mapped; see package mapped.
+type Mapping struct {
+	Ino           fs.Ino
+	Stale, Fenced bool
+	Twins         map[uint64][]byte // by page
+}

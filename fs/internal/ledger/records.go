@@ -1,0 +1,123 @@
+package ledger
+
+import (
+	"sync/atomic"
+
+	"dfs/fs"
+)
+
+// Counters are the numbers that go on from one process of a mount to the next.
+type Counters struct {
+	Process    atomic.Uint64 // how many processes came before this one
+	LockLosses atomic.Uint64 // how often a session has ended with file locks
+	SyncError  atomic.Uint64 // the fs.Code that the next sync of the whole mount reports
+	// Replayed is the fs.Position up to which inotify replay has repeated the changes of other mounts:
+	// Index<<20 | N. It is 0 while no program watches.
+	Replayed atomic.Uint64
+}
+
+// Request is the beginning of a request of the kernel that has no reply yet. read(2) copies it here,
+// so there is no moment in which the request is neither in the kernel's queue nor in the ledger. It
+// holds all of each request that changes nothing.
+type Request struct {
+	_     [0]uint64
+	Bytes [512]byte
+}
+
+// Handle is a file or directory that the kernel has open.
+type Handle struct {
+	Ino        fs.Ino
+	ID         uint64 // the kernel's number for it
+	Request    uint64 // the number of the request that has opened it
+	LockLosses uint64 // Counters.LockLosses at that time
+	Until      fs.Cookie
+	Flags      uint32 // of vfs.FS.Open
+	IsDir      bool
+	State      HandleState
+	Name       Name
+}
+
+// HandleState says whether the user of a handle relies on file locks.
+type HandleState struct {
+	Locks  atomic.Int32 // owners that hold locks which were taken through the handle
+	Failed atomic.Bool  // such a lock, or written data, is lost: all calls fail
+}
+
+// Lease says that the kernel may have cached names or attributes of an inode.
+type Lease struct{ Ino fs.Ino }
+
+// Change is an inode with changes that are not committed yet, or that are lost.
+type Change struct {
+	Ino fs.Ino
+	// Error is the fs.Code of the inode's last loss, and Unreported says that no program has got it.
+	Error      atomic.Uint32
+	Unreported atomic.Bool
+	Unsynced   atomic.Bool
+	Created    bool // the leader may not know the inode
+	Name       Name
+}
+
+// Place says where the kernel has a directory, or where the path of an inode in a snapshot leads today.
+type Place struct {
+	Node    uint64
+	Lookups uint64 // the kernel's references
+	Parent  uint64 // node id; 0: never told
+	Unsure  bool   // the kernel may have the directory elsewhere
+	Name    Name
+}
+
+// AddPlace adds a Place of which nothing is known yet.
+func AddPlace(t *Table[Place], node uint64) *Place {
+	p := t.Reserve()
+	p.Lookups, p.Parent, p.Unsure = 0, 0, false
+	p.Name.Set(0, "", false)
+	t.Publish(p, node)
+	return p
+}
+
+// Helper is a process whose system calls on the mount must change nothing.
+type Helper struct {
+	PID   uint64
+	Start uint64 // in clock ticks since boot; it tells the process from later ones with the same id
+}
+
+// Name is a name in a directory.
+type Name struct {
+	Dir   fs.Ino // 0: not known
+	IsDir bool
+	len   uint8
+	bytes [fs.NameMax]byte
+}
+
+// Set replaces the name.
+func (n *Name) Set(dir fs.Ino, name string, isDir bool) {
+	n.Dir, n.IsDir, n.len = dir, isDir, uint8(copy(n.bytes[:], name))
+}
+
+func (n *Name) String() string { return string(n.bytes[:n.len]) }
+
+// Namer sets name to the name by which programs have reached an inode. It must not block.
+type Namer func(ino fs.Ino, name *Name)
+
+// SetNamer sets the source of the names in records. Without one, they have none.
+func (l *Ledger) SetNamer(n Namer) { l.namer.Store(&n) }
+
+// Name sets name to the name of an inode, if that is known.
+func (l *Ledger) Name(ino fs.Ino, name *Name) {
+	name.Set(0, "", false)
+	if n := l.namer.Load(); n != nil {
+		(*n)(ino, name)
+	}
+}
+
+// AddChange records that an inode has changes. The caller removes the record from Changes.
+func (l *Ledger) AddChange(ino fs.Ino, unsynced, created bool) *Change {
+	c := l.Changes.Reserve()
+	c.Error.Store(0)
+	c.Unreported.Store(false)
+	c.Unsynced.Store(unsynced)
+	c.Created = created
+	l.Name(ino, &c.Name)
+	l.Changes.Publish(c, uint64(ino))
+	return c
+}

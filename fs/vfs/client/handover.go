@@ -1,0 +1,64 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+	"dfs/fs/vfs/session"
+)
+
+// Continue is Open for a mount whose earlier process has left or died. It makes no call. With used, the
+// latest session goes on. If used is nil, the client opens a new one after Start, and ends the latest.
+func Continue(cfg Config, before *ledger.Sessions, used *ledger.Session) *Client {
+	c := newClient(cfg)
+	c.latest.Store(&before.Latest)
+	if used != nil {
+		c.sessions = session.NewCurrent(session.Continue(before.Latest, used))
+	} else {
+		c.sessions, c.abandoned = session.NewCurrent(nil), append(before.Abandoned, before.Latest)
+	}
+	c.noteContact()
+	return c
+}
+
+// recordSessions writes the sessions into the ledger, before the latest one holds anything.
+func (c *Client) recordSessions() {
+	c.cfg.Ledger.Sessions.Set(&ledger.Sessions{Latest: *c.latest.Load(), Abandoned: c.abandoned,
+		Asked: fs.Scope{Subtree: c.cfg.Mount.Subtree, ReadOnly: c.cfg.Mount.ReadOnly}})
+}
+
+// endAbandoned ends the sessions that no process uses, so that nobody waits for their leases and locks.
+// The new session first pins the open files, because some may have no name. It does that by Attach: Pin
+// would wait for these leases.
+func (c keeper) endAbandoned(ctx context.Context, next *session.Session) error {
+	if len(c.abandoned) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
+	defer cancel()
+	stream, err := c.meta.Attach(ctx, next.Session, fs.Held{Pins: c.Pins.All()})
+	if err != nil {
+		return fmt.Errorf("pin the open files: %w", err)
+	}
+	_ = stream.Close() // the pins stay
+	for _, s := range c.abandoned {
+		if err := c.meta.CloseSession(ctx, s); err != nil {
+			return fmt.Errorf("end session %d of an earlier process: %w", s.ID, err)
+		}
+	}
+	c.abandoned = nil
+	c.recordSessions()
+	return nil
+}
+
+// Detach stops all keepalives, and calls save while no session ends. The session is nil if there is
+// none. The client must not be used afterwards.
+func (c *Client) Detach(save func(*session.Session)) {
+	c.cfg.Tasks.Abandon() // tasks that drop pages may wait for a reply of the next process
+	c.keeping.Wait()
+	c.turnover.Lock()
+	defer c.turnover.Unlock()
+	save(c.Session())
+}

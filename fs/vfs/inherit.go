@@ -1,0 +1,177 @@
+package vfs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/locks"
+	"dfs/fs/vfs/locktable"
+)
+
+// This file takes a mount over from a process that has left or died; see fs/internal/ledger/DESIGN.md.
+
+// Predecessor is what an earlier process of the mount has left in its ledger.
+type Predecessor struct {
+	Ledger   *ledger.Ledger
+	Handover *ledger.Handover // nil: the process has died
+	Handles  []*ledger.Handle
+	Changes  []*ledger.Change
+
+	sessions *ledger.Sessions
+}
+
+// LoadPredecessor reads the ledger of a process that has left or died.
+func LoadPredecessor(l *ledger.Ledger) (p *Predecessor, err error) {
+	if err := l.Load(); err != nil {
+		return nil, err
+	}
+	p = &Predecessor{Ledger: l, Handles: l.Handles.Inherited(), Changes: l.Changes.Inherited()}
+	if p.Handover, err = l.Handover.Get(); err != nil {
+		return nil, err
+	}
+	if p.sessions, err = l.Sessions.Get(); err == nil && p.sessions == nil {
+		err = fmt.Errorf("the state of the mount has no session: %w", fs.ErrInvalid)
+	}
+	return p, err
+}
+
+// Continue is New for a mount that has a predecessor. It changes nothing, and needs no cluster. The front
+// end sets its cache and then calls Resume, before any other method.
+func Continue(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, p *Predecessor) (*FS, error) {
+	var used *ledger.Session
+	if p.Handover != nil {
+		used = p.Handover.Session
+	}
+	f, err := assemble(ctx, cfg, meta, blobs, p.Ledger, func(cfg client.Config) (*client.Client, error) {
+		return client.Continue(cfg, p.sessions, used), nil
+	})
+	if err == nil {
+		f.detached.Store(true)
+	}
+	return f, err
+}
+
+// Resume takes over from p, and returns its handles, in the order of p.Handles. newest is the number of the
+// newest request that programs have made so far. The front end serves requests afterwards.
+func (f *FS) Resume(p *Predecessor, newest uint64) []Kept {
+	f.ledger.Handover.Set(nil) // if this process dies from now on, the next one must not rely on it
+	f.detached.Store(false)
+	h := p.Handover
+	if h == nil {
+		h = f.assessCrash(p, newest)
+	}
+	f.writer.InheritErrors(p.Changes)
+	f.writer.InheritDropped(h.Dropped)
+	kept := f.reopen(p.Handles, h)
+	if h.EndedUpto > 0 {
+		f.client.Origins.End(h.EndedWithLocks, h.EndedUpto)
+	}
+	for i := range h.Mappings {
+		f.mappings.Restore(f.client.Session(), &h.Mappings[i])
+	}
+	f.cache.Adopt(h.Leases)
+	f.dropUnleasedPages(h)
+	f.start()
+	return kept
+}
+
+// assessCrash fails the handles whose writes or locks a dead process has lost. It returns a Handover
+// without a session.
+func (f *FS) assessCrash(p *Predecessor, newest uint64) *ledger.Handover {
+	h := &ledger.Handover{}
+	changed := map[fs.Ino]bool{}
+	for _, c := range p.Changes {
+		changed[c.Ino] = true
+	}
+	if slices.ContainsFunc(p.Handles, func(r *ledger.Handle) bool { return r.State.Locks.Load() > 0 }) {
+		f.ledger.LockLosses.Add(1)
+		h.EndedWithLocks, h.EndedUpto = true, newest
+	}
+	seen := map[fs.Ino]bool{}
+	for _, r := range p.Handles {
+		writable := !r.IsDir && isWritable(r.Flags)
+		if r.State.Locks.Load() > 0 || writable && changed[r.Ino] {
+			r.State.Failed.Store(true)
+		}
+		if writable { // other mounts may change the pages that programs have stored to
+			h.Mappings = append(h.Mappings, ledger.Mapping{Ino: r.Ino, Fenced: true})
+		}
+		if !seen[r.Ino] {
+			seen[r.Ino] = true
+			unknown := fs.Attr{Ino: r.Ino, Type: fs.TypeRegular, Nlink: 1} // any reply replaces them
+			if r.IsDir {
+				unknown.Type = fs.TypeDir
+			}
+			h.Inodes = append(h.Inodes, ledger.Inode{Attr: unknown})
+		}
+	}
+	return h
+}
+
+// reopen makes handles for the records of an earlier process, with their locks.
+func (f *FS) reopen(records []*ledger.Handle, h *ledger.Handover) []Kept {
+	kept, lockHandles := make([]Kept, len(records)), map[uint64]locktable.Handle{}
+	for i, r := range records {
+		f.client.Pins.HoldAgain(r.Ino) // the session has the pin, or gets it when it attaches
+		n := f.writer.Use(r.Ino)
+		if r.IsDir {
+			kept[i].Dir = &DirHandle{f: f, n: n, limit: listMin, record: r, until: r.Until, NoAtime: r.Flags == dirNoAtime}
+		} else {
+			n.Open(isWritable(r.Flags))
+			file := &Handle{f: f, n: n, flags: r.Flags, locks: locks.Handle{Inode: n}, lockLosses: r.LockLosses, record: r,
+				failed: r.State.Failed.Load()}
+			r.State.Locks.Store(0) // the table counts them anew
+			file.locks.Record(&r.State)
+			kept[i].File, lockHandles[r.ID] = file, &file.locks
+		}
+		f.kept.add(r, kept[i])
+	}
+	for _, pending := range []bool{true, false} {
+		for i, r := range records {
+			if code := h.Late[r.ID]; (code != fs.CodeOK) == pending {
+				n, cursor := kept[i].inode()
+				*cursor = n.InheritCursor(code)
+			}
+		}
+	}
+	for i := range h.Inodes {
+		n := f.writer.Use(h.Inodes[i].Attr.Ino)
+		n.Restore(&h.Inodes[i])
+		n.Release()
+	}
+	f.lockTable.Restore(f.client.Session(), &h.Locks, lockHandles)
+	return kept
+}
+
+// dropsAtOnceMax is for how many files dropUnleasedPages waits at the same time.
+const dropsAtOnceMax = 64
+
+// dropUnleasedPages has the kernel drop the pages of open files that no lease covers. That runs in the
+// background, because it waits for READs, and these may wait for a session.
+func (f *FS) dropUnleasedPages(h *ledger.Handover) {
+	leased := map[fs.Ino]bool{}
+	for _, l := range h.Leases {
+		leased[l.Ino] = true
+	}
+	f.tasks.Go(func() {
+		var dropping errgroup.Group
+		dropping.SetLimit(dropsAtOnceMax)
+		for _, n := range h.Inodes {
+			if leased[n.Attr.Ino] || n.Attr.IsDir() {
+				continue
+			}
+			dropping.Go(func() error {
+				for !f.cache.DropPages(n.Attr.Ino) && !f.tasks.Stopped() { // each attempt waits for a second
+				}
+				return nil
+			})
+		}
+		_ = dropping.Wait() // none fails
+	})
+}
