@@ -6,14 +6,27 @@ NODES names some or all of the cluster's nodes (comma-separated, default port 74
 learns the others from them. Without NODES, dfsmount looks for a cluster on this machine.
 
 dfsmount returns when the filesystem can be used; the mount continues in the background. With
---foreground it stays in the foreground. If a mount's process has died, mount again on the same
-directory to replace it.
+--foreground it stays in the foreground.
+
+CRASHES
+A mount has two processes. The supervisor is the one in --pid-file. Its child, the worker, serves the
+mount. If the worker dies, the supervisor starts another one: programs keep their directories and
+open files, and get EIO where unsynced changes or locks were lost. After ten failures in a row the
+supervisor gives up. Then, or if it is killed, mount again on the same directory.
+
+UPGRADES AND NEW OPTIONS
+With --replace, this program takes over a mount that is in use; programs only notice a pause. Options
+that are given override those of the mount, and all others stay, also NODES. The kernel's options
+(see MOUNT OPTIONS), --subtree, --read-only, --block-device, --log-file and --pid-file cannot change.
+If the take-over fails, the old version goes on. The mount stays with its supervisor, so --foreground
+is refused. On a directory without a live mount, --replace has no effect: dfsmount mounts. To upgrade
+all mounts, use 'dfs mount upgrade --all'.
 
 UNMOUNTING
 'umount DIR' and SIGTERM commit all pending changes first. With the packages, umount fails if that is
 not possible. Without them it waits only for a mount of the type fuseblk.dfs, which root gets unless
 there is no loop device or --block-device=false is given. Other mounts have the type fuse.dfs. Before
-'fusermount3 -u', run 'dfs sync DIR'. If the mount's process hangs, use 'umount -f DIR'. A process
+'fusermount3 -u', run 'dfs sync DIR'. If the mount's process hangs, use 'umount -f DIR'. A worker
 that is killed loses changes that were not synced.
 
 THE KERNEL
@@ -31,8 +44,9 @@ Options for -o are comma-separated, as in fstab:
     noexec                    do not allow programs to run
     noatime, nodiratime       do not record read times (default: relatime; strictatime is refused)
 
-Every long flag is a mount option, too: -o tls-dir=/etc/dfs/tls,read-policy=p2c. dfsmount ignores
-options for mount(8) and systemd, such as noauto, nofail, _netdev and x-….
+Every long flag is a mount option, too: -o tls-dir=/etc/dfs/tls,read-policy=p2c. The opposite of hard
+is soft, the default. dfsmount ignores options for mount(8) and systemd, such as noauto, nofail,
+_netdev and x-….
 
 The packages install dfsmount as /sbin/mount.dfs, too. It then works in /etc/fstab; see
 mount.dfs(8):
@@ -83,6 +97,9 @@ const examples = `  # the cluster on this machine
   # one directory of the filesystem
   dfsmount --tls-dir /etc/dfs/tls --subtree /projects/x a,b,c /mnt/x
 
+  # a larger cache for a mount that is in use
+  dfsmount --replace --cache-memory 1GiB /mnt/x
+
   # read-only, in the foreground
   dfsmount -f -o ro 127.0.0.1:7410 /mnt/y`
 
@@ -102,6 +119,7 @@ MOUNT OPTIONS
     nosuid, nodev, noexec
     relatime                   record the first read after each change, and one a day (default)
     noatime, nodiratime        record no reads, or none of directories; strictatime is refused
+    soft, hard                 without a cluster, calls fail after op_timeout (default), or wait
     insecure                   allow unencrypted, unauthenticated traffic beyond loopback
     tls_dir=DIR                use TLS with the certificate in DIR, made by "dfs ca issue"
     log_level=…, log_file=…    and every other long flag of dfsmount(8), with _ or -
@@ -116,7 +134,9 @@ makes a mount unit from each line (mnt-x.mount for /mnt/x); with x-systemd.autom
 the first use instead of at boot.
 
 REMOUNTING
-The options of a mount cannot be changed with mount -o remount: unmount it and mount it again.
+mount -o remount is refused. 'mount -o replace DIRECTORY' applies the options in fstab to a mount that
+is in use, and upgrades it. Options that fstab no longer names stay. To change the kernel's options,
+such as ro, unmount and mount again. See dfsmount(8).
 
 EXIT CODES
 As for mount(8): 0 mounted, 1 wrong usage, 2 no process could be started, 8 interrupted, 32 not

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/supervisor"
 	"dfs/cmd/internal/version"
 )
 
@@ -28,6 +29,9 @@ func main() {
 		return
 	}
 	cli.RaiseProcs()
+	if len(os.Args) > 1 && os.Args[1] == supervisor.WorkerFlag {
+		os.Exit(runWorker(os.Environ()))
+	}
 	if isMountHelper(os.Args[0]) {
 		h := &mountHelper{}
 		os.Exit(h.exitCode(cli.Main(h.command(os.Environ()), os.Args[1:], os.Stdout, os.Stderr)))
@@ -43,6 +47,9 @@ type mounter struct {
 	fake   bool // check everything, but do not mount
 	args   []string
 	env    []string
+
+	given  supervisor.Settings // the options that the user has set
+	worker *supervisor.Worker  // nil unless this process is the worker of a supervisor
 }
 
 func command(args, env []string) *cobra.Command { return newCommand(&mounter{args: args, env: env}) }
@@ -86,17 +93,30 @@ func (m *mounter) run(cmd *cobra.Command, args []string) error {
 	if err := m.configure(cmd, args); err != nil {
 		return err
 	}
+	if m.Replace && !m.fake && m.ready.fd == 0 {
+		if err := m.replace(cmd.Context()); !errors.Is(err, errNothingToReplace) {
+			return err
+		}
+	}
+	if err := m.validate(); err != nil {
+		return err
+	}
 	if m.fake {
 		return checkMountPoint(m.Dir)
 	}
 	if !m.Foreground && m.ready.fd == 0 {
 		return m.background(cmd.Context())
 	}
-	err := m.serve(cmd.Context(), m.Log.New(cmd.ErrOrStderr()))
+	serve := m.serveAlone
+	if m.Supervise {
+		serve = m.supervise
+	}
+	err := serve(cmd.Context(), m.Log.New(cmd.ErrOrStderr()))
 	m.ready.report(err)
 	return err
 }
 
+// configure reads the options from the command line, the environment and the file of --config.
 func (m *mounter) configure(cmd *cobra.Command, args []string) (err error) {
 	if m.Dir, err = filepath.Abs(args[len(args)-1]); err != nil {
 		return fmt.Errorf("mount point: %w", err)
@@ -107,9 +127,15 @@ func (m *mounter) configure(cmd *cobra.Command, args []string) (err error) {
 	if m.fuse, err = parseOptions(m.Options, cmd.Flags(), m.sloppy); err != nil {
 		return err
 	}
+	options := m.Options
 	if err := config.Load(cmd.Flags(), m.env); err != nil {
 		return err
 	}
+	m.given, err = m.settings(cmd.Flags(), options)
+	return err
+}
+
+func (m *mounter) validate() error {
 	if _, err := cluster.ParseAddrs(m.Hosts, cluster.PortRPC); err != nil {
 		return fmt.Errorf("%w: %v", config.ErrUsage, err)
 	}
@@ -118,6 +144,10 @@ func (m *mounter) configure(cmd *cobra.Command, args []string) (err error) {
 	}
 	return m.Validate()
 }
+
+// connectSlack is added to the time for reaching the cluster. Other steps may take long, such as
+// replacing a dead mount.
+const connectSlack = 20 * time.Second
 
 // background starts the process that serves the mount. It returns when the mount replies or has
 // failed.
@@ -135,10 +165,7 @@ func (m *mounter) background(ctx context.Context) error {
 			return fmt.Errorf("log file: %w (choose another with --log-file)", err)
 		}
 	}
-	// slack is added to the time for reaching the cluster. Other steps may take long, such as
-	// replacing a dead mount.
-	const slack = 20 * time.Second
-	if err := startBackground(ctx, m.args, logFile, m.ConnectTimeout+slack); err != nil {
+	if err := startBackground(ctx, m.args, logFile, m.ConnectTimeout+connectSlack); err != nil {
 		return err
 	}
 	if _, err := os.Stat(m.Dir); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"time"
 
 	"dfs/cmd/dfsmount/fusemetrics"
 	"dfs/cmd/internal/config"
@@ -13,6 +14,7 @@ import (
 	"dfs/cmd/internal/metrics"
 	"dfs/cmd/internal/version"
 	"dfs/fs/fusefs"
+	"dfs/fs/retry"
 )
 
 // serveMetrics serves metrics on the address of --metrics until stop is called. It does nothing
@@ -40,4 +42,49 @@ func (m *mounter) serveMetrics(ctx context.Context, stats func() fusefs.Stats,
 	}
 	log.Info("serving metrics", "addr", s.Addr())
 	return s.Close, nil
+}
+
+// keepTryingMetrics is serveMetrics for a successor, which must go on even if the port is in use. A
+// predecessor that is stuck in the kernel keeps the port until the successor has served for a moment.
+func (m *mounter) keepTryingMetrics(ctx context.Context, stats func() fusefs.Stats, log *slog.Logger) (stop func() error) {
+	stop, err := m.serveMetrics(ctx, stats, log)
+	if err == nil {
+		return stop
+	}
+	log.Warn("cannot serve metrics yet; trying again in the background", "err", err)
+	ctx, cancel := context.WithCancel(ctx)
+	started := make(chan func() error, 1)
+	go func() {
+		defer close(started)
+		for wait := (retry.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}); wait.Sleep(ctx) == nil; {
+			if stop, err := m.serveMetrics(ctx, stats, log); err == nil {
+				started <- stop
+				return
+			}
+		}
+	}()
+	return func() error {
+		cancel()
+		if stop, ok := <-started; ok {
+			return stop()
+		}
+		return nil
+	}
+}
+
+// checkMetrics returns an error if --metrics is not usable. The predecessor still listens on previous.
+func (m *mounter) checkMetrics(ctx context.Context, previous string) error {
+	if m.Metrics == previous {
+		return nil
+	}
+	trial := *m
+	_, oldPort, _ := net.SplitHostPort(previous) // it may be empty
+	if host, port, err := net.SplitHostPort(m.Metrics); err == nil && port == oldPort {
+		trial.Metrics = net.JoinHostPort(host, "0")
+	}
+	stop, err := trial.serveMetrics(ctx, func() fusefs.Stats { return fusefs.Stats{} }, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	return stop()
 }

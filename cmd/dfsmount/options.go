@@ -34,6 +34,7 @@ var ignored = []string{"defaults", "rw", "auto", "noauto", "nofail", "_netdev", 
 // sloppy, unknown options are ignored.
 func parseOptions(list []string, flags *pflag.FlagSet, sloppy bool) (fuseOptions, error) {
 	o := fuseOptions{defaultPermissions: true}
+	hardByFlag := flags.Changed("hard")
 	for _, item := range list {
 		name, value, hasValue := strings.Cut(strings.TrimSpace(item), "=")
 		if name == "" || slices.Contains(ignored, name) || strings.HasPrefix(strings.ToLower(name), "x-") ||
@@ -52,8 +53,14 @@ func parseOptions(list []string, flags *pflag.FlagSet, sloppy bool) (fuseOptions
 				"relatime is the default, and noatime records none", config.ErrUsage, item)
 		}
 		if name == "remount" {
-			return o, fmt.Errorf("%w: mount option %q: the options of a mount cannot be changed: "+
-				"umount it and mount again (or add a second mount with other options, such as ro)", config.ErrUsage, item)
+			return o, fmt.Errorf("%w: mount option %q: use -o replace to change the options of dfs; to change those of the "+
+				"kernel, such as ro, umount and mount again (or add a second mount)", config.ErrUsage, item)
+		}
+		if (name == "hard" || name == "soft") && !hasValue { // the last one counts
+			if !hardByFlag {
+				_ = flags.Set("hard", strconv.FormatBool(name == "hard")) // the value is valid
+			}
+			continue
 		}
 		if sloppy && !isOption(flags, strings.ReplaceAll(name, "_", "-")) {
 			continue

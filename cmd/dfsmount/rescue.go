@@ -18,6 +18,8 @@ func (m *mounter) rescueDirs() ([]string, error) {
 	switch {
 	case m.RescueDir == config.NoRescue:
 		return nil, nil
+	case m.RescueDir != "" && m.isSuccessor() && !m.worker.Upgrade:
+		return []string{m.RescueDir}, nil // a restart after a crash must not fail
 	case m.RescueDir != "":
 		if err := vfs.CheckRescueDir(m.RescueDir, m.Dir); err != nil {
 			return nil, fmt.Errorf("%w: --rescue-dir %s: %v", config.ErrUsage, m.RescueDir, err)

@@ -10,7 +10,6 @@ import (
 
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
-	"dfs/cmd/internal/pidfile"
 	"dfs/cmd/internal/tracing"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
@@ -26,14 +25,11 @@ const (
 // lossReported is how long the mount tells the cluster, and so dfs doctor, of lost changes.
 const lossReported = 24 * time.Hour
 
-// serve mounts the filesystem and serves it until umount or a signal. It then flushes pending
-// changes.
-func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
+// serve mounts the filesystem, or takes the mount over. It serves it until umount or a signal, and
+// then flushes pending changes; or until a successor takes over.
+func (m *mounter) serve(ctx context.Context, log *slog.Logger) error {
 	faults, err := config.Failpoints(m.env)
 	if err != nil {
-		return err
-	}
-	if err := checkMountPoint(m.Dir); err != nil {
 		return err
 	}
 	m.Trace.FromEnv(m.env)
@@ -46,27 +42,13 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 	if err != nil {
 		return err
 	}
-	client, err := mount.Open(ctx, m.Mount, mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly, Courteous: true,
-		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, Faults: faults, Logger: log, Tracer: tracer,
-		RescueDirs: rescueDirs})
-	if err != nil {
-		return err
+	deps := mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly, Courteous: true, RescueDirs: rescueDirs,
+		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, Faults: faults, Logger: log, Tracer: tracer}
+	begin := m.mount
+	if m.isSuccessor() {
+		begin = m.takeOver
 	}
-	var server *fusefs.Server
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushMax)
-		defer cancel()
-		closed := withRescues(errors.Join(client.Close(ctx), lossError(server)), client.FS)
-		// Remove the pid file last, because scripts wait until it has disappeared.
-		err = errors.Join(err, closed, pidfile.Remove(m.PIDFile))
-	}()
-	server, err = fusefs.Mount(fusefs.Config{
-		Dir: m.Dir, FS: client.FS, ReadOnly: client.FS.ReadOnly(), AllowOther: m.fuse.allowOther,
-		NoPermissionChecks: !m.fuse.defaultPermissions, Suid: m.fuse.suid, Dev: m.fuse.dev, NoExec: m.fuse.noExec,
-		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, BlockDevice: m.BlockDevice,
-		Helper: callHelperCommand(), Inotify: m.inotifyReplay(client), StatusFiles: m.statusFiles(client),
-		FsName: client.Source, Tracer: tracer, Debug: m.Debug, Logger: log,
-	})
+	client, server, err := begin(ctx, deps)
 	if err != nil {
 		return err
 	}
@@ -78,29 +60,105 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) (err error) {
 		}
 		return activity
 	})
-	stopMetrics, err := m.serveMetrics(ctx, server.Stats, log)
+	left, err := m.serveUntilEnd(ctx, client, server, log)
+	closed := closeClient(ctx, client)
+	if !left {
+		return errors.Join(err, withRescues(errors.Join(closed, lossError(server)), client.FS))
+	}
+	if err = errors.Join(err, closed, faults.At("takeover.left")); err != nil {
+		log.Warn("while handing the mount over", "err", err) // the successor does not depend on it
+	}
+	m.worker.Left()
+	return nil
+}
+
+// mount makes a new mount.
+func (m *mounter) mount(ctx context.Context, deps mount.Deps) (*mount.Client, *fusefs.Server, error) {
+	if err := checkMountPoint(m.Dir); err != nil {
+		return nil, nil, err
+	}
+	client, err := mount.Connect(ctx, m.Mount, deps)
 	if err != nil {
-		return errors.Join(err, unmount(ctx, server))
+		return nil, nil, err
 	}
-	defer func() { err = errors.Join(err, stopMetrics()) }()
-	if err := pidfile.Write(m.PIDFile); err != nil {
-		return errors.Join(err, unmount(ctx, server))
+	if err := client.Start(ctx, nil); err != nil {
+		return nil, nil, errors.Join(err, closeClient(ctx, client))
 	}
-	log.Info("mounted", "dir", m.Dir, "nodes", client.Source, "version", version.String())
-	m.ready.report(nil)
-	select {
-	case <-server.Done():
-		log.Info("unmounted")
-		return nil
-	case <-ctx.Done():
-		log.Info("unmounting after a signal; waiting for files in use", "timeout", busyMax)
-		return unmount(ctx, server)
+	server, err := fusefs.Mount(m.serverConfig(client, deps))
+	if err != nil {
+		return nil, nil, errors.Join(err, closeClient(ctx, client))
+	}
+	return client, server, nil
+}
+
+// kernelConfig returns the part of the configuration that needs no client.
+func (m *mounter) kernelConfig(deps mount.Deps) fusefs.Config {
+	return fusefs.Config{
+		Dir: m.Dir, ReadOnly: m.ReadOnly || m.fuse.readOnly, AllowOther: m.fuse.allowOther,
+		NoPermissionChecks: !m.fuse.defaultPermissions, Suid: m.fuse.suid, Dev: m.fuse.dev, NoExec: m.fuse.noExec,
+		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, BlockDevice: m.BlockDevice, Helper: callHelperCommand(),
+		OldKernel: deps.Faults.At(oldKernelStep) != nil, Tracer: deps.Tracer, Debug: m.Debug, Logger: deps.Logger,
 	}
 }
 
-// lossError returns an error if the mount has ever lost changes. server is nil if mounting has failed.
+func (m *mounter) serverConfig(client *mount.Client, deps mount.Deps) fusefs.Config {
+	cfg := m.kernelConfig(deps)
+	cfg.FS, cfg.ReadOnly, cfg.FsName = client.FS, client.FS.ReadOnly(), client.Source
+	cfg.Inotify, cfg.StatusFiles = m.inotifyReplay(client), m.statusFiles(client)
+	return cfg
+}
+
+// serveUntilEnd announces the mount, and returns when it has ended or this process has left it.
+func (m *mounter) serveUntilEnd(ctx context.Context, client *mount.Client, server *fusefs.Server,
+	log *slog.Logger) (left bool, err error) {
+	var stopMetrics func() error
+	event := "mounted"
+	if m.isSuccessor() {
+		stopMetrics, event = m.keepTryingMetrics(ctx, server.Stats, log), "took over the mount"
+	} else if stopMetrics, err = m.serveMetrics(ctx, server.Stats, log); err != nil {
+		return false, errors.Join(err, unmount(ctx, server))
+	}
+	defer func() { err = errors.Join(err, stopMetrics()) }()
+	log.Info(event, "dir", m.Dir, "nodes", client.Source, "version", version.String())
+	var leave <-chan time.Duration
+	ending := func() {}
+	if m.worker == nil {
+		err = m.announce()
+	} else {
+		leave, ending = m.worker.Leave(), m.worker.Ending
+		err = m.worker.Serving(version.String(), m.Dir, server.Descriptors())
+	}
+	if err != nil {
+		ending()
+		return false, errors.Join(err, unmount(ctx, server))
+	}
+	for {
+		select {
+		case timeout := <-leave:
+			if m.leave(ctx, server, timeout, log) {
+				return true, nil
+			}
+		case <-server.Done():
+			ending()
+			log.Info("unmounted")
+			return false, nil
+		case <-ctx.Done():
+			ending()
+			log.Info("unmounting after a signal; waiting for files in use", "timeout", busyMax)
+			return false, unmount(ctx, server)
+		}
+	}
+}
+
+func closeClient(ctx context.Context, client *mount.Client) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushMax)
+	defer cancel()
+	return client.Close(ctx)
+}
+
+// lossError returns an error if the mount has ever lost changes.
 func lossError(server *fusefs.Server) error {
-	if server == nil || server.Losses().Count == 0 {
+	if server.Losses().Count == 0 {
 		return nil
 	}
 	return fmt.Errorf("changes that were not synced are lost: %s", server.Losses())

@@ -21,8 +21,10 @@ func (m *mounter) statusFiles(client *mount.Client) map[string]func() string {
 	return map[string]func() string{
 		"version": func() string { return version.String() + "\n" },
 		"config":  m.describeConfig,
-		"status":  func() string { return m.describeStatus(client, start) + describeRescues(client.FS) },
-		"nodes":   func() string { return describeNodes(client) },
+		"status": func() string {
+			return m.describeStatus(client, start) + m.describeCrashes() + describeRescues(client.FS)
+		},
+		"nodes": func() string { return describeNodes(client) },
 	}
 }
 

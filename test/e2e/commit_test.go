@@ -74,7 +74,7 @@ func TestCoordinatorKilledAtEachArrow_AllOrNothing(t *testing.T) {
 			if err := v.put("old", witness.Path(file)).Failure(); err != nil {
 				t.Fatal(err)
 			}
-			m := c.MountWith([]string{"DFS_FAILPOINTS=" + arrow.step + "=kill"}, longFlush)
+			m := c.MountWith([]string{"DFS_FAILPOINTS=" + arrow.step + "=kill"}, longFlush, "--supervise=false")
 			if r := v.put("new", m.Path(file)); r.Code == 0 {
 				t.Errorf("fsync succeeded although the mount was killed")
 			}

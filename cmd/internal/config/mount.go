@@ -18,6 +18,8 @@ type Mount struct {
 
 	Options        []string // -o, as in fstab
 	Foreground     bool
+	Supervise      bool
+	Replace        bool
 	LogFile        string
 	PIDFile        string
 	Metrics        string
@@ -52,6 +54,10 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&m.File, "config", "", "YAML file of options, one \"option: value\" a line")
 	flags.StringSliceVarP(&m.Options, "options", "o", nil, "mount options as in fstab: ro, allow_other, …")
 	flags.BoolVarP(&m.Foreground, "foreground", "f", false, "stay in the foreground and log to standard error")
+	flags.BoolVar(&m.Supervise, "supervise", true,
+		"serve the mount by a child process, which is started again after a crash and can be upgraded in place")
+	flags.BoolVar(&m.Replace, "replace", false, "if the directory is mounted already, let this program take over "+
+		"without unmounting; options that are not given stay as they are")
 	flags.StringVar(&m.LogFile, "log-file", "",
 		"log file of a mount in the background (default: in /var/log/dfs for root, in ~/.local/state/dfs for others)")
 	flags.StringVar(&m.PIDFile, "pid-file", "", "file for the process id; removed at exit")
