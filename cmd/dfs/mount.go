@@ -17,9 +17,9 @@ import (
 func (a *admin) mountCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "mount",
-		Short: "List the mounts",
-		Long:  "Lists the mounts of the cluster. To mount the filesystem use dfsmount.",
-	}, a.mountLsCommand())
+		Short: "List and upgrade the mounts",
+		Long:  "Lists the mounts of the cluster, and upgrades those of this machine. To mount the filesystem use dfsmount.",
+	}, a.mountLsCommand(), a.mountUpgradeCommand())
 }
 
 func (a *admin) mountLsCommand() *cobra.Command {

@@ -13,6 +13,8 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/repeatlog"
+	"dfs/cmd/internal/supervisor"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
 	"dfs/fs/csi"
@@ -32,7 +34,8 @@ Kubernetes cluster, and needs two certificates in --tls-dir, with the roles moun
 
 With --node, it mounts the volumes on this machine, as root, with the program dfsmount. The mounts
 outlive the container of the command if they are in a cgroup of their own (--cgroup), and if the
-container uses the process ids and the network of the machine.
+container uses the process ids and the network of the machine. When the command starts, it upgrades
+the mounts that are there to its own version, while the pods keep running.
 
 EXISTING DIRECTORIES
 A PersistentVolume with the volumeHandle /PATH mounts that directory of the cluster.`
@@ -60,7 +63,7 @@ func (a *admin) serveCSICommand() *cobra.Command {
 				return usageError("--directory: %v", err)
 			}
 			o.directory = directory
-			log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			log := slog.New(repeatlog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 			if o.node != "" {
 				return a.serveCSINode(cmd.Context(), o, log)
 			}
@@ -107,8 +110,12 @@ func (a *admin) serveCSINode(ctx context.Context, o *csiOptions, log *slog.Logge
 	for _, option := range o.options {
 		command = append(command, "-o", option)
 	}
+	upgrade := func(ctx context.Context, dir string) error {
+		_, err := upgradeMountAt(ctx, dir, supervisor.Request{Program: program})
+		return err
+	}
 	return a.serveCSI(ctx, o, csi.Config{Logger: log, Node: &csi.NodeConfig{
-		ID: o.node, Directory: o.directory, Mount: command, LogDir: o.logDir, Cgroup: o.cgroup}})
+		ID: o.node, Directory: o.directory, Mount: command, LogDir: o.logDir, Cgroup: o.cgroup, Upgrade: upgrade}})
 }
 
 func (a *admin) serveCSIController(cmd *cobra.Command, o *csiOptions, log *slog.Logger) error {

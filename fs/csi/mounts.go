@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -94,7 +95,7 @@ func openCgroup(dir string) (*os.File, error) {
 // signal.
 const copiedAfter = 5 * time.Second
 
-// awaitEnd waits until the process that served a mount on dir has flushed all changes and ended.
+// awaitEnd waits until the processes of a mount on dir have flushed all changes and ended.
 // The kernel does not tell the process that it was unmounted while a container still has a copy of
 // the mount, as containers have that see all files of the machine.
 func (n *node) awaitEnd(ctx context.Context, dir string) error {
@@ -120,6 +121,17 @@ func (n *node) awaitEnd(ctx context.Context, dir string) error {
 
 // mountProcesses returns the processes of a program that have dir among their arguments.
 func mountProcesses(program, dir string) (pids []int) {
+	for pid, args := range processesOf(program) {
+		if slices.Contains(args, dir) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// processesOf returns the arguments of the processes of a program, by process id.
+func processesOf(program string) map[int][]string {
+	all := map[int][]string{}
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -128,11 +140,39 @@ func mountProcesses(program, dir string) (pids []int) {
 		}
 		args := strings.Split(string(text), "\x00")
 		pid, err := strconv.Atoi(strings.Split(file, "/")[2])
-		if err == nil && filepath.Base(args[0]) == program && slices.Contains(args, dir) {
-			pids = append(pids, pid)
+		if err == nil && filepath.Base(args[0]) == program {
+			all[pid] = args
 		}
 	}
-	return pids
+	return all
+}
+
+// staged returns the directories on which earlier processes of this driver have mounted volumes. It
+// recognizes the arguments that node.mount has given to dfsmount.
+func (n *node) staged() (dirs []string) {
+	for _, args := range processesOf(filepath.Base(n.Mount[0])) {
+		i := slices.Index(args, "--subtree")
+		if i > 0 && i+3 < len(args) && args[i+2] == "--log-file" && strings.HasPrefix(args[i+3], filepath.Join(n.LogDir, logPrefix)) {
+			dirs = append(dirs, args[i-1])
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+// upgrade upgrades mounts, one after the other. It does not compare versions, because two builds
+// may have the same number.
+func (n *node) upgrade(ctx context.Context, dirs []string, log *slog.Logger) {
+	for _, dir := range dirs {
+		switch err := n.Upgrade(ctx, dir); {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			log.Warn("a mount keeps its version", "dir", dir, "err", err)
+		default:
+			log.Info("upgraded a mount", "dir", dir)
+		}
+	}
 }
 
 // bind makes the mount on from visible on to, too. It replaces a mount that is dead, or of a

@@ -24,6 +24,9 @@ type NodeConfig struct {
 	// Cgroup is the directory of a cgroup (version 2) for the mounts. It is created if it is
 	// missing. Empty: they are in that of this process.
 	Cgroup string
+	// Upgrade hands the mount on a directory over to the program in Mount. The service calls it at
+	// its start for each volume that is staged. nil: the mounts keep their version.
+	Upgrade func(ctx context.Context, dir string) error
 }
 
 // node implements the node service. The kernel knows what is mounted, so a new process continues
@@ -97,8 +100,8 @@ func (n *node) NodeUnstageVolume(ctx context.Context, r *csi.NodeUnstageVolumeRe
 	return &csi.NodeUnstageVolumeResponse{}, n.awaitEnd(ctx, r.GetStagingTargetPath())
 }
 
-// NodePublishVolume makes a staged volume visible in the directory of a pod. If the process of the
-// mount has died, it first mounts the volume again.
+// NodePublishVolume makes a staged volume visible in the directory of a pod. If the mount is dead,
+// because its supervisor has ended, it first mounts the volume again.
 func (n *node) NodePublishVolume(ctx context.Context, r *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
 	if err := required(r.GetVolumeId(), "target_path", r.GetTargetPath()); err != nil {
 		return nil, err
@@ -207,7 +210,7 @@ func healthOf(path string) (*csi.VolumeHealth_VolumeHealthEntry, error) {
 		return nil, fmt.Errorf("nothing is mounted on %s: %w", path, fs.ErrNotExist)
 	case m.Dead:
 		broken.Reason = "MountDied"
-		broken.Message = fmt.Sprintf("the process that served the mount on %s has ended; "+
+		broken.Message = fmt.Sprintf("the mount on %s has ended: its supervisor was killed, or has given up; "+
 			"restart the containers that use the volume", path)
 	default:
 		return nil, nil
@@ -215,7 +218,9 @@ func healthOf(path string) (*csi.VolumeHealth_VolumeHealthEntry, error) {
 	return broken, nil
 }
 
+const logPrefix = "csi-"
+
 func (n *node) logFile(volume string) string {
 	name := strings.Trim(strings.ReplaceAll(volume, "/", "-"), "-")
-	return filepath.Join(n.LogDir, "csi-"+name[:min(len(name), 200)]+".log")
+	return filepath.Join(n.LogDir, logPrefix+name[:min(len(name), 200)]+".log")
 }

@@ -53,7 +53,16 @@ func Serve(ctx context.Context, ln net.Listener, cfg Config) error {
 			}
 			_ = group.Close() // nothing was written to it
 		}
-		csi.RegisterNodeServer(server, &node{NodeConfig: *cfg.Node})
+		n := &node{NodeConfig: *cfg.Node}
+		csi.RegisterNodeServer(server, n)
+		if n.Upgrade != nil {
+			ctx, cancel := context.WithCancel(ctx)
+			var upgrading sync.WaitGroup
+			defer upgrading.Wait()
+			defer cancel()
+			staged := n.staged()
+			upgrading.Go(func() { n.upgrade(ctx, staged, cfg.Logger) })
+		}
 	}
 	defer context.AfterFunc(ctx, server.Stop)()
 	err := server.Serve(ln)

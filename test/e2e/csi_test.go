@@ -93,7 +93,8 @@ func (k *kubernetes) machine(t *testing.T, flags ...string) *machine {
 		t.Helper()
 		starts++
 		m.Process = k.cluster.StartDfs(fmt.Sprint(name, "-", starts), k.cluster.Addrs(),
-			append([]string{"serve", "csi", "--socket", m.socket, "--node", name, "--log-dir", k.cluster.Dir}, flags...)...)
+			append([]string{"serve", "csi", "--socket", m.socket, "--node", name, "--log-dir", m.dir + "-logs",
+				"-o", "rescue-dir=" + m.dir + "-rescue"}, flags...)...)
 		m.WaitPrinted(time.Minute, "serving")
 		m.NodeClient = csi.NewNodeClient(dialSocket(t, m.socket))
 	}

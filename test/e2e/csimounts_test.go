@@ -74,6 +74,35 @@ func TestCSI_DeadMountIsReportedAndReplaced(t *testing.T) {
 	m.checkUnmounted(t)
 }
 
+func TestCSI_MountHealsAndIsUpgradedUnderItsPod(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1)
+	k := startCSI(t, c)
+	m := k.machine(t)
+	v := k.create(t, "v", nil)
+	dir := m.publish(t, v, "pod", false)
+	harness.Shell(t, time.Minute, dir, "echo saved >f; sync f")
+	pod := newAgent(t)
+	pod.do(request{Do: "open", Path: filepath.Join(dir, "f"), To: "f"})
+	harness.Shell(t, time.Minute, dir, processFunc+"kill -9 $(process .)")
+	crashed := harness.Shell(t, time.Minute, dir, processFunc+"process .")
+	if got := m.health(t, v, dir); got != "" {
+		t.Errorf("the health of a mount that has healed is %s", got)
+	}
+	m.Stop(time.Minute)
+	m.start()
+	m.WaitPrinted(time.Minute, "upgraded a mount")
+	if harness.Shell(t, time.Minute, dir, processFunc+"process .") == crashed {
+		t.Error("the old process still serves")
+	}
+	if got := pod.do(request{Do: "pread", Handle: "f", Len: 6}); got != "saved\n" {
+		t.Errorf("the pod reads %q", got)
+	}
+	pod.do(request{Do: "close", Handle: "f"})
+	m.unpublish(t, v, "pod")
+	m.checkUnmounted(t)
+}
+
 // Containers that see all files of the machine, such as monitoring agents, keep copies of mounts.
 func TestCSI_VolumeCanLeaveWhileAContainerHasACopyOfTheMount(t *testing.T) {
 	t.Parallel()

@@ -49,7 +49,18 @@ findmnt -n -o SOURCE,FSTYPE /mnt/x | grep -q '^127.0.0.1 *fuse\(blk\)\?.dfs$'
 mount | grep '^127.0.0.1 on /mnt/x type fuse\(blk\)\?.dfs (rw,nosuid,nodev,'
 seq 1000000 >/mnt/x/f; seq 1000000 | cmp - /mnt/x/f
 code=0; mount -o remount,ro /mnt/x 2>/tmp/said || code=$?
-test $code = 1; grep -q 'umount it and mount again' /tmp/said
+test $code = 1; grep -q 'umount and mount again' /tmp/said
+
+# An upgrade of the package upgrades the mounts. One that cannot be upgraded does not fail it.
+mkdir /mnt/y; mount -t dfs 127.0.0.1 /mnt/y -o supervise=false
+exec 7</mnt/x/f
+before=$(grep ^process: /mnt/x/.dfs/status)
+dpkg -i /tmp/dfs.deb >/tmp/said 2>&1
+grep '^/mnt/x: upgraded' /tmp/said; grep '/mnt/y: no supervisor' /tmp/said
+test "$(grep ^process: /mnt/x/.dfs/status)" != "$before"
+test "$(sha256sum <&7)" = "$(seq 1000000 | sha256sum)"
+exec 7<&-
+umount /mnt/y
 mounted=$(sed -n 's/^process: //p' /mnt/x/.dfs/status)
 echo last >/mnt/x/last
 umount -c /mnt/x; kill -9 "$mounted" || true # as systemd unmounts
@@ -59,6 +70,7 @@ test ! -e /mnt/x/f
 echo '127.0.0.1 /mnt/x dfs _netdev,nofail,noauto,user,x-systemd.automount,ro 0 0' >/etc/fstab
 mount /mnt/x
 grep -qx last /mnt/x/last
+mount -o replace,zone=z1 /mnt/x; grep -qx 'zone: z1' /mnt/x/.dfs/config
 test "$(sha256sum </mnt/x/f)" = "$(seq 1000000 | sha256sum)"
 code=0; touch /mnt/x/g 2>/tmp/said || code=$?
 test $code != 0; grep -q 'Read-only file system' /tmp/said

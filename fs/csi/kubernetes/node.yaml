@@ -1,5 +1,5 @@
 # Mounts the volumes on each machine. The mounts outlive this pod: their processes are in a cgroup of
-# their own, and use the process ids and the network of the machine.
+# their own, and use the process ids and the network of the machine. The next pod upgrades them.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -40,6 +40,7 @@ spec:
             - {name: kubelet, mountPath: /var/lib/kubelet, mountPropagation: Bidirectional}
             - {name: cgroup, mountPath: /cgroup}
             - {name: logs, mountPath: /var/log/dfs}
+            - {name: rescue, mountPath: /var/lib/dfs-rescue}
             - {name: tls, mountPath: /etc/dfs/tls, readOnly: true}
         - name: registrar
           image: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.16.0
@@ -58,6 +59,8 @@ spec:
           hostPath: {path: /sys/fs/cgroup, type: Directory}
         - name: logs
           hostPath: {path: /var/log/dfs, type: DirectoryOrCreate}
+        - name: rescue
+          hostPath: {path: /var/lib/dfs-rescue, type: DirectoryOrCreate}
         - name: tls
           secret:
             secretName: dfs-csi-node
