@@ -293,6 +293,9 @@ func (t *sessionTable) sendEvents() {
 	tick := max(period/5, 10*time.Millisecond)
 	for retry.Sleep(t.l.ctx, tick) == nil {
 		event := t.event()
+		if lacksStorage(&event) {
+			t.leases.NoteOutage()
+		}
 		same := sameEvent(last, event)
 		if same && time.Since(told) < period-tick/2 {
 			continue
@@ -317,6 +320,17 @@ func (t *sessionTable) event() fs.Event {
 	event := t.l.log.Nodes()
 	reserver{t.l}.limits(&event)
 	return event
+}
+
+// lacksStorage reports whether fewer nodes work than a commit needs.
+func lacksStorage(event *fs.Event) bool {
+	working := 0
+	for i := range event.Nodes {
+		if event.Nodes[i].State.Works() {
+			working++
+		}
+	}
+	return working > 0 && working < event.MinReplicas // 0: gossip does not even know this node yet
 }
 
 func sameEvent(a, b fs.Event) bool {

@@ -401,6 +401,24 @@ func TestRecall_IsExtendedWhileTheMountMakesProgressButNotForEver(t *testing.T) 
 	})
 }
 
+func TestRecall_IsExtendedForAsLongAsStorageNodesAreMissing(t *testing.T) {
+	at(t, nil, func(t *testing.T, o *office) {
+		l := o.hold(2, fs.LeaseExclusive, 5)
+		o.read(t.Context(), 1, fs.LeaseShared, 5)
+		o.recalls(2)
+		for range 2 * extensionsMax {
+			time.Sleep(limit - time.Second)
+			if o.NoteOutage(); !o.Extend(2) {
+				t.Fatal("not extended")
+			}
+		}
+		if time.Sleep((extensionsMax + 1) * limit); o.Extend(2) {
+			t.Error("extended long after the outage")
+		}
+		o.giveBack(2, l, fs.LeaseShared)
+	})
+}
+
 func TestReadThatTimesOut_LearnsWhetherTheHolderIsStillFlushing(t *testing.T) {
 	at(t, nil, func(t *testing.T, o *office) {
 		l := o.hold(2, fs.LeaseExclusive, 5)

@@ -122,7 +122,7 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 	defer m.mu.Unlock()
 	one := m.sessions[s]
 	if one == nil || len(one.asked) == 0 ||
-		m.oldest(s, one, func(a asked) time.Duration { return a.first }) > extensionsMax*one.limit {
+		m.oldest(s, one, func(a asked) time.Duration { return max(a.first, m.outage) }) > extensionsMax*one.limit {
 		return false
 	}
 	now := m.clock.Now()
@@ -132,6 +132,14 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 		one.asked[ino] = a
 	}
 	return len(one.asked) > 0
+}
+
+// NoteOutage says that too few storage nodes work now for any mount to flush. The time until now does
+// not count for extensionsMax: a mount that waits for the nodes is not to blame.
+func (m *Manager) NoteOutage() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.outage = m.clock.Now()
 }
 
 // extended reports whether the recall of an inode has been extended and is still unacknowledged.
