@@ -42,9 +42,6 @@ func (f *handler) getattrPlaced(r *protocol.Request) (fs.Attr, time.Duration, er
 	if err != nil {
 		return a, 0, protocol.StaleInode(err)
 	}
-	if r.In.NodeId == fuse.FUSE_ROOT_ID {
-		f.recordRoot(&a)
-	}
 	if err := f.moves.Follow(r, &a); err != nil {
 		return a, 0, err
 	}

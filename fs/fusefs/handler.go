@@ -1,8 +1,6 @@
 package fusefs
 
 import (
-	"sync/atomic"
-
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/kernelcache"
 	"dfs/fs/fusefs/internal/moved"
@@ -29,8 +27,6 @@ type handler struct {
 	root     rootCache
 	losses   lossRecord
 	restorer restorer
-
-	recordedRoot atomic.Pointer[fs.Attr]
 }
 
 func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *handler {

@@ -135,7 +135,11 @@ func (s *Server) takeOver(p *Predecessor) error {
 	if err != nil {
 		return err
 	}
-	s.handler.root.last.Store(root)
+	if root != nil {
+		if s.handler.root.last.Store(&root.Attr); len(root.ACL) > 0 {
+			s.handler.root.acl.Store(&root.ACL)
+		}
+	}
 	s.handler.inheritRecords(p.state, places, losses)
 	s.fuse.Barred = inotify.EarlierHelpers(&p.ledger.Helpers)
 	s.resume(p.state)

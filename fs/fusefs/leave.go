@@ -1,6 +1,8 @@
 package fusefs
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -55,12 +57,19 @@ func (s *Server) recordMount() {
 		Init: s.fuse.Agreed(), Options: s.cfg.fixedOptions()})
 }
 
-// recordRoot keeps the permissions of the root, so that the next process can serve the status files even if
-// it never reaches the cluster.
-func (f *handler) recordRoot(a *fs.Attr) {
-	if last := f.recordedRoot.Load(); last == nil || last.Mode != a.Mode || last.UID != a.UID || last.GID != a.GID {
-		f.recordedRoot.Store(new(*a))
-		f.FS.Ledger().Root.Set(a)
+// record keeps the permissions of the root, so that the next process can serve the status files even if it
+// never reaches the cluster.
+func (o *rootCache) record(l *ledger.Ledger) {
+	a := o.last.Load()
+	if a == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now, was := ledger.Root{Attr: *a, ACL: *cmp.Or(o.acl.Load(), new([]byte))}, &o.recorded.Attr
+	if was.Ino == 0 || was.Mode != a.Mode || was.UID != a.UID || was.GID != a.GID || !bytes.Equal(o.recorded.ACL, now.ACL) {
+		o.recorded = now
+		l.Root.Set(&now)
 	}
 }
 

@@ -3,12 +3,14 @@ package fusefs
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/internal/ledger"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -24,6 +26,9 @@ type rootCache struct {
 	last atomic.Pointer[fs.Attr]
 	acl  atomic.Pointer[[]byte] // the last known access ACL; nil: none
 	gone func() bool            // reports whether the cluster is unreachable
+
+	mu       sync.Mutex
+	recorded ledger.Root
 }
 
 // getattr returns the attributes of an inode. If the cluster is unreachable, those of the root come
@@ -38,6 +43,7 @@ func (o *rootCache) getattr(r *protocol.Request) (a fs.Attr, valid time.Duration
 		return *o.last.Load(), 0, nil
 	case err == nil && r.In.NodeId == fuse.FUSE_ROOT_ID:
 		o.last.Store(&a)
+		o.record(r.FS().Ledger())
 	}
 	return a, valid, err
 }
@@ -98,8 +104,10 @@ func (o *rootCache) getACL(r *protocol.Request, name string) (value []byte, err 
 		return nil, fs.ErrNoXattr
 	case kept && err == nil:
 		o.acl.Store(&value)
+		o.record(r.FS().Ledger())
 	case kept && errors.Is(err, fs.ErrNoXattr):
 		o.acl.Store(nil)
+		o.record(r.FS().Ledger())
 	}
 	return value, err
 }

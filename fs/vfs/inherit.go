@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,6 +25,7 @@ type Predecessor struct {
 	Changes  []*ledger.Change
 
 	sessions *ledger.Sessions
+	rescues  *[]ledger.Rescue
 }
 
 // LoadPredecessor reads the ledger of a process that has left or died.
@@ -33,6 +35,9 @@ func LoadPredecessor(l *ledger.Ledger) (p *Predecessor, err error) {
 	}
 	p = &Predecessor{Ledger: l, Handles: l.Handles.Inherited(), Changes: l.Changes.Inherited()}
 	if p.Handover, err = l.Handover.Get(); err != nil {
+		return nil, err
+	}
+	if p.rescues, err = l.Rescues.Get(); err != nil {
 		return nil, err
 	}
 	if p.sessions, err = l.Sessions.Get(); err == nil && p.sessions == nil {
@@ -51,10 +56,14 @@ func Continue(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, p *Pre
 	f, err := assemble(ctx, cfg, meta, blobs, p.Ledger, func(cfg client.Config) (*client.Client, error) {
 		return client.Continue(cfg, p.sessions, used), nil
 	})
-	if err == nil {
-		f.detached.Store(true)
+	if err != nil {
+		return nil, err
 	}
-	return f, err
+	f.detached.Store(true)
+	for _, rescue := range *cmp.Or(p.rescues, new([]ledger.Rescue)) {
+		f.rescuer.last = append(f.rescuer.last, new(Rescue(rescue)))
+	}
+	return f, nil
 }
 
 // Resume takes over from p, and returns its handles, in the order of p.Handles. newest is the number of the

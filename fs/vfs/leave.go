@@ -33,14 +33,15 @@ func (f *FS) Ledger() *ledger.Ledger { return f.ledger }
 // settlePoll is how often Settle checks whether work in the background has ended.
 const settlePoll = time.Millisecond
 
-// Settle commits all changes, and waits until the outcome of each call is known. It stays so only if the
-// front end makes no calls. Losses are no error here: the next process reports them.
+// Settle commits all changes, and waits until the outcome of each call is known and each rescue is done.
+// It stays so only if the front end makes no calls.
+// Losses are no error here: the next process reports them.
 func (f *FS) Settle(ctx context.Context) error {
 	for {
 		err := f.writer.FlushForClose(ctx)
 		f.sendLastAtimes(ctx)
 		s := f.client.Session()
-		if s != nil && s.Undecided() == 0 && f.writer.IsIdle() && f.lockTable.IsSettled() {
+		if s != nil && s.Undecided() == 0 && f.writer.IsIdle() && f.lockTable.IsSettled() && len(f.rescuer.slots) == 0 {
 			return nil
 		}
 		if retry.Sleep(ctx, settlePoll) != nil {
@@ -85,4 +86,15 @@ func (f *FS) saveHandles(h *ledger.Handover) map[locktable.Handle]uint64 {
 		f.ledger.Name(record.Ino, &record.Name) // it may have been renamed
 	}
 	return ids
+}
+
+// record writes the finished rescues into the ledger; mu is held.
+func (r *rescuer) record() {
+	var done []ledger.Rescue
+	for _, rescue := range r.last {
+		if rescue.Done {
+			done = append(done, ledger.Rescue(*rescue))
+		}
+	}
+	r.ledger.Rescues.Set(&done)
 }

@@ -187,6 +187,7 @@ func (r *rescuer) save(job *rescuedir.Job, record *Rescue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*record = result
+	r.record()
 }
 
 // fetch gets ranges of a file's committed content, as it was when the mount changed the file. Blobs

@@ -39,9 +39,10 @@ type Ledger struct {
 	Mount    Note[Mount]
 	Sessions Note[Sessions]
 	Nodes    Note[[]fs.NodeInfo]
-	Root     Note[fs.Attr]
+	Root     Note[Root]
 	Losses   Note[Losses]
 	Handover Note[Handover]
+	Rescues  Note[[]Rescue]
 
 	file  file
 	namer atomic.Pointer[Namer]
@@ -110,7 +111,7 @@ func (l *Ledger) bind(h *header) {
 	for i, t := range l.tables() {
 		t.bind(&l.file, &h.tables[i])
 	}
-	for i, n := range []part{&l.Mount, &l.Sessions, &l.Nodes, &l.Root, &l.Losses, &l.Handover} {
+	for i, n := range []part{&l.Mount, &l.Sessions, &l.Nodes, &l.Root, &l.Losses, &l.Handover, &l.Rescues} {
 		n.bind(&l.file, &h.notes[i])
 	}
 }

@@ -22,6 +22,19 @@ type Sessions struct {
 	Abandoned []fs.Session // of processes that have died
 }
 
+// Root has the permissions of the root directory, through which programs reach the status files.
+type Root struct {
+	Attr fs.Attr
+	ACL  []byte
+}
+
+// Rescue is a vfs.Rescue that is done.
+type Rescue struct {
+	Dir                          string
+	Done                         bool
+	Complete, Incomplete, Failed int
+}
+
 // Losses is fusefs.Losses.
 type Losses struct {
 	Count uint64

@@ -1,0 +1,227 @@
+package vfs
+
+import (
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+	"dfs/raftmeta/memleader"
+)
+
+// lineage is a mount that one process after the other serves.
+type lineage struct {
+	*mount
+	w       *world
+	ledger  int                // the supervisor's descriptor
+	handles map[uint64]*Handle // by the number that keep has returned
+	lastID  uint64
+
+	mu      sync.Mutex
+	lost    []fs.Ino
+	dropped map[fs.Ino]bool // attributes
+}
+
+func inherited(t *testing.T, fn func(t *testing.T, a *lineage, b *mount)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a := &lineage{w: w, handles: map[uint64]*Handle{}}
+		a.begin(t, func(cfg Config, meta fs.Meta, blobs Blobs) (*FS, error) {
+			return NewInheritable(ctxT(t), cfg, meta, blobs)
+		})
+		a.ledger = a.dup(a.Ledger().Descriptor())
+		t.Cleanup(func() {
+			a.abandon()
+			_ = syscall.Close(a.ledger)
+		})
+		a.awaitLeases()
+		fn(t, a, w.leased(t, Config{}))
+	})
+}
+
+func (l *lineage) dup(fd int) int {
+	fd, err := syscall.Dup(fd)
+	mustBeErr(l.t, err, nil)
+	return fd
+}
+
+func (l *lineage) begin(t testing.TB, newFS func(Config, fs.Meta, Blobs) (*FS, error)) {
+	sw := newSwitchboard()
+	f, err := newFS(Config{FlushAge: time.Hour, Faults: sw.at}, l.w.meta.Mount(sw.at), faultyBlobs{l.w.store, sw.at})
+	mustBeErr(t, err, nil)
+	l.mount, l.lost, l.dropped = &mount{FS: f, t: t, sw: sw}, nil, map[fs.Ino]bool{}
+	f.SetKernel(l)
+	f.OnLoss(func(ino fs.Ino, _ error) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.lost = append(l.lost, ino)
+	})
+}
+
+func (l *lineage) DropNames() {}
+
+func (l *lineage) DropAttr(ino fs.Ino) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dropped[ino] = true
+}
+
+func (l *lineage) DropPages(ino fs.Ino) bool {
+	l.DropAttr(ino)
+	return true
+}
+
+func (l *lineage) hasDropped(ino fs.Ino) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.dropped[ino]
+}
+
+func (l *lineage) keep(h *Handle) uint64 {
+	l.lastID++
+	h.Keep(l.lastID, 0)
+	l.handles[l.lastID] = h
+	return l.lastID
+}
+
+func (l *lineage) upgrade() {
+	mustBeErr(l.t, l.Settle(ctxT(l.t)), nil)
+	l.Ledger().Handover.Set(l.Leave())
+	mustBeErr(l.t, l.Close(ctxT(l.t)), nil)
+	l.takeOver(nil)
+}
+
+// crash replaces the process. before may change the next one's switchboard before that makes a call.
+func (l *lineage) crash(before func()) {
+	l.Ledger().Close()
+	l.abandon()
+	l.takeOver(before)
+}
+
+func (l *lineage) takeOver(before func()) {
+	state, err := ledger.Open(l.dup(l.ledger))
+	mustBeErr(l.t, err, nil)
+	p, err := LoadPredecessor(state)
+	mustBeErr(l.t, err, nil)
+	l.begin(l.t, func(cfg Config, meta fs.Meta, blobs Blobs) (*FS, error) {
+		return Continue(ctxT(l.t), cfg, meta, blobs, p)
+	})
+	if before != nil {
+		before()
+	}
+	clear(l.handles)
+	for i, h := range l.Resume(p, 1) {
+		l.handles[p.Handles[i].ID] = h.File
+	}
+}
+
+func TestUpgrade_KeepsFilesLocksAndTheSession(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		f, removed := a.keep(a.create("f")), a.keep(a.create("removed"))
+		a.handles[removed].mustWrite(t, pattern(1, 100_000), 0)
+		mustBeErr(t, a.Unlink(ctxT(t), fs.RootIno, "removed"), nil)
+		mustLock(t, a.handles[f], rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		session, want := a.Session(), []byte(nil)
+		for i := range 3 {
+			a.handles[f].mustWrite(t, pattern(i, 70_000), uint64(len(want)))
+			want = append(want, pattern(i, 70_000)...)
+			mustLock(t, a.handles[f], rangeLock(2, fs.LockWrite, uint64(10+2*i), uint64(10+2*i)), fs.LockGranted) // decided here
+			a.upgrade()
+			mustLock(t, a.handles[f], rangeLock(3, fs.LockRead, 5, 5), fs.LockBusy)
+		}
+		time.Sleep(time.Minute) // the leader would delete a file without a pin
+		a.handles[removed].mustBe(t, pattern(1, 100_000))
+		other := b.open("f", rw)
+		other.mustBe(t, want)
+		for _, at := range []uint64{0, 10, 12, 14} {
+			mustLock(t, other, rangeLock(1, fs.LockRead, at, at), fs.LockBusy)
+		}
+		a.handles[f].Release()
+		mustLock(t, other, rangeLock(1, fs.LockWrite, 0, 99), fs.LockGranted)
+		if a.Session() != session || a.lost != nil {
+			t.Errorf("session %d after %d, lost %v", a.Session(), session, a.lost)
+		}
+	})
+}
+
+func TestUpgrade_DropsWhatTheKernelHasWhenALeaseIsRevoked(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		h := a.create("f")
+		h.Release()
+		a.upgrade()
+		a.awaitLeases()
+		if a.hasDropped(h.Ino()) {
+			t.Error("the kernel's cache has not survived")
+		}
+		if b.open("f", rw).mustWrite(t, []byte("x"), 0); !a.hasDropped(h.Ino()) {
+			t.Error("the kernel has stale attributes")
+		}
+	})
+}
+
+func TestCrash_FailsOnlyTheHandlesThatHaveLostSomething(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		synced, dirty, closed, removed := a.create("synced"), a.create("dirty"), a.create("closed"), a.create("removed")
+		for _, h := range []*Handle{synced, dirty, closed, removed} {
+			h.mustWrite(t, []byte("old"), 0)
+		}
+		ids := []uint64{a.keep(synced), a.keep(dirty), a.keep(removed), a.keep(a.open("dirty", syscall.O_RDONLY))}
+		mustLock(t, synced, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		mustBeErr(t, synced.CloseLocks(ctxT(t), 1), nil)
+		mustBeErr(t, a.Unlink(ctxT(t), fs.RootIno, "removed"), nil)
+		mustBeErr(t, a.Sync(ctxT(t)), nil)
+		dirty.mustWrite(t, []byte("new"), 0)
+		closed.mustWrite(t, []byte("new"), 0)
+		closed.Release()
+
+		a.crash(nil)
+		if slices.Sort(a.lost); !slices.Equal(a.lost, []fs.Ino{dirty.Ino(), closed.Ino()}) || !a.hasDropped(closed.Ino()) {
+			t.Errorf("lost %v", a.lost)
+		}
+		began := time.Now()
+		if b.open("dirty", rw).mustBe(t, []byte("old")); time.Since(began) > time.Second {
+			t.Errorf("another mount has waited for %v", time.Since(began))
+		}
+		a.crash(func() { a.sw.set("*", fs.ErrUnavailable) })
+		a.crash(nil)
+		if a.lost != nil {
+			t.Errorf("reported again: %v", a.lost)
+		}
+		time.Sleep(time.Minute)
+		a.handles[ids[0]].mustWrite(t, []byte("new"), 0)
+		a.handles[ids[0]].mustFlush(t)
+		_, err := a.handles[ids[1]].Write(ctxT(t), []byte("x"), 0)
+		mustBeErr(t, err, fs.ErrFenced)
+		a.handles[ids[2]].mustBe(t, []byte("old"))
+		a.handles[ids[3]].mustBe(t, []byte("old"))
+		again := a.open("closed", rw)
+		mustBeErr(t, again.Fsync(ctxT(t), false), fs.ErrFenced)
+		mustBeErr(t, again.Fsync(ctxT(t), false), nil)
+		mustBeErr(t, a.Sync(ctxT(t)), fs.ErrFenced)
+		mustBeErr(t, a.Sync(ctxT(t)), nil)
+	})
+}
+
+func TestCrash_WithALockFailsItsHandleAndAllWriters(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		writer := a.keep(a.create("f"))
+		locker, reader := a.keep(a.open("f", syscall.O_RDONLY)), a.keep(a.open("f", syscall.O_RDONLY))
+		mustLock(t, a.handles[locker], rangeLock(1, fs.LockRead, 0, 9), fs.LockGranted)
+		mustLock(t, a.handles[reader], rangeLock(2, fs.LockRead, 0, 9), fs.LockGranted)
+		mustBeErr(t, a.handles[reader].CloseLocks(ctxT(t), 2), nil)
+		a.upgrade()
+		a.crash(nil)
+		if a.OriginOf(1).MayRead() == nil || a.OriginOf(2).MayChange() != nil {
+			t.Error("only requests from before the crash must fail")
+		}
+		a.upgrade()
+		mustBeErr(t, a.handles[locker].LockLost(), fs.ErrFenced)
+		mustBeErr(t, a.handles[writer].LockLost(), fs.ErrFenced)
+		a.handles[reader].mustBe(t, nil)
+		mustLock(t, b.open("f", rw), rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+	})
+}
