@@ -230,7 +230,7 @@ func TestClocksThatJumpByYears_CostNoSnapshotAndNeedNoOperator(t *testing.T) {
 			clocks[i].Restart(c.Nodes[i])
 		}
 	}
-	// awaitLine waits until the nodes have logged a text more often than before do.
+	// awaitLine waits until the nodes have logged a text more often than before the call of do.
 	awaitLine := func(text string, do func()) {
 		t.Helper()
 		count := func() (n int) {
@@ -264,9 +264,9 @@ func TestClocksThatJumpByYears_CostNoSnapshotAndNeedNoOperator(t *testing.T) {
 	t.Log("all nodes jump forward while they run, and back")
 	awaitLine("TLS certificate renewed", func() { setNodes(3*year, 0, 1, 2) })
 	snapshots(4)
-	m.Sh(time.Minute, write)
 	setNodes(0, 0, 1, 2)
 	c.awaitHealthy()
+	c.await(m, write)
 	c.must(want(snapshots(6), before...))
 
 	t.Log("the leader starts in the future")
@@ -274,7 +274,7 @@ func TestClocksThatJumpByYears_CostNoSnapshotAndNeedNoOperator(t *testing.T) {
 		return strings.Contains(c.dfs("status", "--json").Out, `"Leader": "`+n.Name+`"`)
 	})
 	awaitLine("signs a new one", func() { setNodes(3*year, leader); restart(leader) })
-	m.Sh(time.Minute, write)
+	c.await(m, write)
 	setNodes(0, leader)
 	c.awaitHealthy()
 
