@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/dfs/backup"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/repeatlog"
 	"dfs/cmd/internal/version"
 )
 
@@ -169,7 +170,7 @@ func (a *admin) withMount(ctx context.Context, name string, deps mount.Deps, std
 	cfg := mount.Config{}
 	cfg.Register(pflag.NewFlagSet("", pflag.ContinueOnError)) // sets the defaults
 	cfg.Hosts, cfg.Dir, cfg.Insecure, cfg.TLS, cfg.ConnectTimeout = a.Addr, name, a.Insecure, a.TLS, a.Timeout
-	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	log := slog.New(repeatlog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	deps.Version, deps.Logger = version.String(), log
 	c, err := mount.Open(ctx, cfg, deps)
 	if err != nil {

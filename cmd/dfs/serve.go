@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/httpport"
+	"dfs/cmd/internal/repeatlog"
 	"dfs/fs/access"
 	"dfs/fs/s3server"
 	"dfs/fs/vfs"
@@ -182,7 +183,7 @@ type serving struct {
 
 // serve opens a session with the cluster, and runs a server until it returns.
 func (a *admin) serve(cmd *cobra.Command, o *serveOptions, name string, run func(context.Context, *serving) error) error {
-	s := &serving{log: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))}
+	s := &serving{log: slog.New(repeatlog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))}
 	var err error
 	if s.public, err = o.public(s.log); err != nil {
 		return err

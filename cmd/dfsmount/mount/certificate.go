@@ -36,7 +36,11 @@ func (c *Client) Certificate() string {
 		return "none"
 	}
 	leaf := c.tls.Leaf()
-	return fmt.Sprintf("%s, from %s to %s", leaf.Subject.CommonName, pki.Date(leaf.NotBefore), pki.Date(leaf.NotAfter))
+	text := fmt.Sprintf("%s, from %s to %s", leaf.Subject.CommonName, pki.Date(leaf.NotBefore), pki.Date(leaf.NotAfter))
+	if time.Now().After(leaf.NotAfter) { // no node has refused it yet
+		text += "; it HAS EXPIRED, if this machine's clock is right"
+	}
+	return text
 }
 
 // nodes returns the addresses of all live nodes in random order. If no node replies, it returns
