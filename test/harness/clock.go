@@ -163,5 +163,5 @@ func (c *Clock) Restart(n *Node) {
 // Mount is Cluster.Mount with this clock.
 func (c *Clock) Mount(cluster *Cluster, flags ...string) *Mount {
 	c.t.Helper()
-	return cluster.MountBy(filepath.Join(c.bin, "dfsmount"), []string{c.env()}, flags...)
+	return cluster.MountBy(filepath.Join(c.bin, "dfsmount"), []string{c.env(), "DFS_RESCUE_DIR=" + c.t.TempDir()}, flags...)
 }
