@@ -147,7 +147,10 @@ func TestKilledMount_EndsIfItIsTheLastProcessOfItsContainer(t *testing.T) {
 	c := harness.StartCluster(t, 1)
 	harness.Shell(t, time.Minute, c.Dir, fmt.Sprintf(`
 		unshare --mount %s --pid-file pid --log-file mount.log %s %s
-		pid=$(cat pid); grep -q "/container .* fuseblk.dfs " /proc/$pid/mountinfo; kill -9 $pid
-		while [ "$(ls /proc/$pid/task 2>/dev/null | wc -l)" -gt 1 ] || grep -qs '^State:.*[DRS] ' /proc/$pid/status; do sleep 0.05; done`,
+		pid=$(cat pid); grep -q "/container .* fuseblk.dfs " /proc/$pid/mountinfo
+		worker=$(sed -n 's/^process: //p' "/proc/$pid/root$PWD/container/.dfs/status"); kill -9 $pid
+		for pid in $pid $worker; do
+			while [ "$(ls /proc/$pid/task 2>/dev/null | wc -l)" -gt 1 ] || grep -qs '^State:.*[DRS] ' /proc/$pid/status; do sleep 0.05; done
+		done`,
 		harness.Program(t, "dfsmount"), c.Addrs(), c.MountPoint("container")))
 }
