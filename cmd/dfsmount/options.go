@@ -54,7 +54,7 @@ func parseOptions(list []string, flags *pflag.FlagSet, sloppy bool) (fuseOptions
 		}
 		if name == "remount" {
 			return o, fmt.Errorf("%w: mount option %q: use -o replace to change the options of dfs; to change those of the "+
-				"kernel, such as ro, umount and mount again (or add a second mount)", config.ErrUsage, item)
+				"kernel, such as ro, umount it and mount again (or add a second mount)", config.ErrUsage, item)
 		}
 		if (name == "hard" || name == "soft") && !hasValue { // the last one counts
 			if !hardByFlag {

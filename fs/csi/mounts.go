@@ -150,9 +150,10 @@ func processesOf(program string) map[int][]string {
 // staged returns the directories on which earlier processes of this driver have mounted volumes. It
 // recognizes the arguments that node.mount has given to dfsmount.
 func (n *node) staged() (dirs []string) {
+	logs := filepath.Join(n.LogDir, logPrefix)
 	for _, args := range processesOf(filepath.Base(n.Mount[0])) {
 		i := slices.Index(args, "--subtree")
-		if i > 0 && i+3 < len(args) && args[i+2] == "--log-file" && strings.HasPrefix(args[i+3], filepath.Join(n.LogDir, logPrefix)) {
+		if i > 0 && i+3 < len(args) && args[i+2] == "--log-file" && strings.HasPrefix(args[i+3], logs) {
 			dirs = append(dirs, args[i-1])
 		}
 	}

@@ -49,7 +49,7 @@ findmnt -n -o SOURCE,FSTYPE /mnt/x | grep -q '^127.0.0.1 *fuse\(blk\)\?.dfs$'
 mount | grep '^127.0.0.1 on /mnt/x type fuse\(blk\)\?.dfs (rw,nosuid,nodev,'
 seq 1000000 >/mnt/x/f; seq 1000000 | cmp - /mnt/x/f
 code=0; mount -o remount,ro /mnt/x 2>/tmp/said || code=$?
-test $code = 1; grep -q 'umount and mount again' /tmp/said
+test $code = 1; grep -q 'umount it and mount again' /tmp/said
 
 # An upgrade of the package upgrades the mounts. One that cannot be upgraded does not fail it.
 mkdir /mnt/y; mount -t dfs 127.0.0.1 /mnt/y -o supervise=false
