@@ -136,6 +136,7 @@ func (f *FS) close(ctx context.Context) error {
 	defer f.ledger.Close()
 	if f.detached.Load() {
 		f.tasks.Abandon()
+		f.rescuer.close()
 		return nil
 	}
 	err := f.writer.FlushForClose(ctx)

@@ -47,6 +47,9 @@ func (f *FS) watchOutage(ctx context.Context) {
 	}
 	var began, last time.Time // of the failures; began is zero while all is well
 	retry.Every(ctx, outagePoll, func() {
+		if f.client.Refused() { // calls fail at once, and the log says why
+			return
+		}
 		cause, lasted := f.outageCause()
 		if cause == "" {
 			if time.Since(last) >= outageQuiet {

@@ -26,6 +26,13 @@ const (
 	// the cluster. rescueCloseMax does so once the mount is being closed.
 	rescueFetchMax = 2 * time.Minute
 	rescueCloseMax = 10 * time.Second
+	// refusalPoll is how often the rescuer checks whether the cluster refuses the mount's certificate.
+	refusalPoll = time.Second
+)
+
+var (
+	errRefused   = errors.New("the cluster refuses the certificate of this machine")
+	errFetchTime = errors.New("the cluster has not sent the rest in time")
 )
 
 // Rescue is one occasion on which the mount has saved unsynced files on a local disk. It has no names
@@ -88,7 +95,7 @@ func (f *FS) SetPaths(pathOf func(fs.Ino) string) {
 type rescuer struct {
 	*engine
 	fetching     context.Context
-	stopFetching context.CancelFunc
+	stopFetching context.CancelCauseFunc
 	running      sync.WaitGroup
 	slots        chan struct{} // a token for each running rescue
 
@@ -101,7 +108,7 @@ type rescuer struct {
 func newRescuer(e *engine) *rescuer {
 	r := &rescuer{engine: e, slots: make(chan struct{}, rescuesRunningMax),
 		pathOf: func(ino fs.Ino) string { return fmt.Sprintf("(inode %d)", ino) }}
-	r.fetching, r.stopFetching = context.WithCancel(context.Background())
+	r.fetching, r.stopFetching = context.WithCancelCause(context.Background())
 	return r
 }
 
@@ -113,17 +120,15 @@ func (r *rescuer) hook() func([]writeback.Unsynced, error) {
 	return r.start
 }
 
-var errRefused = errors.New("the cluster refuses the certificate of this machine")
-
 // watchRefusal saves the unsynced files once when the cluster refuses the mount's certificate, until
-// ctx ends. If that is revoked, the mount never learns that its session has ended. It waits until
+// ctx ends. If that is revoked, the mount may never learn that its session has ended. It waits until
 // the leases have expired, because programs can write until then.
 func (r *rescuer) watchRefusal(ctx context.Context) {
 	if len(r.cfg.RescueDirs) == 0 {
 		return
 	}
 	saved := false
-	retry.Every(ctx, time.Second, func() {
+	retry.Every(ctx, refusalPoll, func() {
 		refused := r.client.Refused() && !r.cache.Valid()
 		if refused && !saved {
 			r.writer.Rescue(errRefused)
@@ -172,8 +177,16 @@ func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 }
 
 func (r *rescuer) save(job *rescuedir.Job, record *Rescue) {
-	ctx, cancel := context.WithTimeout(r.fetching, rescueFetchMax)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(r.fetching)
+	defer cancel(nil)
+	defer time.AfterFunc(rescueFetchMax, func() { cancel(errFetchTime) }).Stop()
+	r.running.Go(func() {
+		retry.Every(ctx, refusalPoll, func() {
+			if r.client.Refused() { // there will be no next session to wait for
+				cancel(errRefused)
+			}
+		})
+	})
 	saved, err := job.Save(ctx)
 	result := Rescue{Dir: saved.Dir, Done: true, Complete: saved.Complete, Incomplete: saved.Incomplete,
 		Failed: len(job.Files) - saved.Complete - saved.Incomplete}
@@ -199,9 +212,6 @@ func (r *rescuer) fetch(ctx context.Context, u *writeback.Unsynced, missing []fs
 		if known = r.fetchBy(ctx, u.Layouts, missing, write); known == nil {
 			return nil
 		}
-	}
-	if r.client.Refused() {
-		return errRefused
 	}
 	for from := missing[0].From; ; {
 		l, err := client.Read(ctx, r.client, func(ctx context.Context, m fs.Meta) (*fs.Layout, error) {
@@ -242,9 +252,6 @@ func (r *rescuer) fetchBy(ctx context.Context, layouts []*fs.Layout, ranges []fs
 }
 
 func (r *rescuer) fetchPiece(ctx context.Context, piece *blobreader.Piece) ([]byte, error) {
-	if !piece.Inline() && r.client.Refused() {
-		return nil, errRefused
-	}
 	if !piece.Inline() && !r.tasks.Stopped() { // storage nodes may ask for a session
 		if _, err := r.client.AwaitSession(ctx); err != nil {
 			return nil, err
@@ -265,8 +272,8 @@ func (r *rescuer) close() {
 	r.mu.Lock()
 	r.closed = true
 	r.mu.Unlock()
-	limit := time.AfterFunc(rescueCloseMax, r.stopFetching)
+	limit := time.AfterFunc(rescueCloseMax, func() { r.stopFetching(errFetchTime) })
 	r.running.Wait()
 	limit.Stop()
-	r.stopFetching()
+	r.stopFetching(nil)
 }

@@ -288,6 +288,19 @@ func TestRefusedCertificate_SavesACopyOnceAndKeepsTheData(t *testing.T) {
 	})
 }
 
+func TestRevokedMount_DoesNotWaitForAnotherSessionToSaveItsFiles(t *testing.T) {
+	withRescue(t, Config{Hard: true}, func(t *testing.T, m *rescuing) {
+		m.stored("f", pattern(1, 200<<10)).mustWrite(t, []byte("new"), 0)
+		m.sw.set("opensession", fs.ErrPermission)
+		m.client.Fenced(expire(t, m.w, m.mount))
+		time.Sleep(time.Second / 2)
+		m.refused.Store(true)
+		time.Sleep(2 * time.Second)
+		wantCounts(t, m.Rescues()[0], 0, 1)
+		wantNote(t, m.Rescues()[0], "refuses the certificate")
+	})
+}
+
 func TestNextSession_DoesNotWaitForTheRescue(t *testing.T) {
 	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
 		m.stored("f", pattern(1, 200<<10)).mustWrite(t, []byte("new"), 0)

@@ -153,6 +153,8 @@ func complete(ctx context.Context, root *os.Root, partial []*entry) {
 		left -= bytes
 		if e.whyIncomplete = e.fetch(ctx); e.whyIncomplete == nil {
 			e.missing = nil
+		} else if ctx.Err() != nil {
+			e.whyIncomplete = context.Cause(ctx)
 		}
 	}
 }
