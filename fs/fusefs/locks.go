@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs/locks"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -45,7 +46,7 @@ func (f *handler) SetLk(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 // signal handler was installed with SA_RESTART.
 func (f *handler) SetLkw(cancel <-chan struct{}, in *fuse.LkIn) fuse.Status {
 	return f.Do(OpSetlkw, cancel, &in.InHeader, func(r *protocol.Request) error {
-		ctx, end := context.WithCancel(r)
+		ctx, end := locks.Interruptible(r)
 		defer end()
 		go func() {
 			select {

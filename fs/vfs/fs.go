@@ -68,7 +68,7 @@ func New(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs) (*FS, error
 func open(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *ledger.Ledger) (*FS, error) {
 	f, err := assemble(ctx, cfg, meta, blobs, l, func(cfg client.Config) (*client.Client, error) { return client.Open(ctx, cfg) })
 	if err == nil {
-		f.start()
+		f.start(nil)
 	}
 	return f, err
 }
@@ -105,10 +105,10 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	return f, nil
 }
 
-func (f *FS) start() {
+func (f *FS) start(awaitDrops func()) {
 	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
-		Drain: f.queue.Drain})
+		Drain: f.queue.Drain, AwaitDrops: awaitDrops})
 	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -78,15 +79,18 @@ func (f *FS) Resume(p *Predecessor, newest uint64) []Kept {
 	f.writer.InheritErrors(p.Changes)
 	f.writer.InheritDropped(h.Dropped)
 	kept := f.reopen(p.Handles, h)
+	for _, c := range p.Changes {
+		f.ledger.Changes.Remove(c)
+	}
+	f.client.Nodes.Restore(h)
 	if h.EndedUpto > 0 {
 		f.client.Origins.End(h.EndedWithLocks, h.EndedUpto)
 	}
 	for i := range h.Mappings {
 		f.mappings.Restore(f.client.Session(), &h.Mappings[i])
 	}
-	f.cache.Adopt(h.Leases)
-	f.dropUnleasedPages(h)
-	f.start()
+	f.cache.Adopt(h)
+	f.start(f.dropUnleasedPages(h))
 	return kept
 }
 
@@ -100,8 +104,9 @@ func (f *FS) assessCrash(p *Predecessor, newest uint64) *ledger.Handover {
 	}
 	if slices.ContainsFunc(p.Handles, func(r *ledger.Handle) bool { return r.State.Locks.Load() > 0 }) {
 		f.ledger.LockLosses.Add(1)
-		h.EndedWithLocks, h.EndedUpto = true, newest
+		f.ledger.LockedUpto.Store(newest)
 	}
+	h.EndedWithLocks, h.EndedUpto = true, f.ledger.LockedUpto.Load()
 	seen := map[fs.Ino]bool{}
 	for _, r := range p.Handles {
 		writable := !r.IsDir && isWritable(r.Flags)
@@ -135,7 +140,7 @@ func (f *FS) reopen(records []*ledger.Handle, h *ledger.Handover) []Kept {
 			n.Open(isWritable(r.Flags))
 			file := &Handle{f: f, n: n, flags: r.Flags, locks: locks.Handle{Inode: n}, lockLosses: r.LockLosses, record: r,
 				failed: r.State.Failed.Load()}
-			r.State.Locks.Store(0) // the table counts them anew
+			defer r.State.Locks.Add(-r.State.Locks.Load()) // after the table has counted them anew
 			file.locks.Record(&r.State)
 			kept[i].File, lockHandles[r.ID] = file, &file.locks
 		}
@@ -158,17 +163,24 @@ func (f *FS) reopen(records []*ledger.Handle, h *ledger.Handover) []Kept {
 	return kept
 }
 
-// dropsAtOnceMax is for how many files dropUnleasedPages waits at the same time.
-const dropsAtOnceMax = 64
+const (
+	// dropsAtOnceMax is for how many files dropUnleasedPages waits at the same time.
+	dropsAtOnceMax = 64
+	// dropsAwaited is how long the session of a dead process lasts for the sake of these drops.
+	dropsAwaited = 250 * time.Millisecond
+)
 
 // dropUnleasedPages has the kernel drop the pages of open files that no lease covers. That runs in the
-// background, because it waits for READs, and these may wait for a session.
-func (f *FS) dropUnleasedPages(h *ledger.Handover) {
+// background, because it waits for READs, and these may wait for a session. So await does not wait for
+// long.
+func (f *FS) dropUnleasedPages(h *ledger.Handover) (await func()) {
 	leased := map[fs.Ino]bool{}
 	for _, l := range h.Leases {
 		leased[l.Ino] = true
 	}
+	ctx, dropped := context.WithTimeout(f.tasks.Context(), dropsAwaited)
 	f.tasks.Go(func() {
+		defer dropped()
 		var dropping errgroup.Group
 		dropping.SetLimit(dropsAtOnceMax)
 		for _, n := range h.Inodes {
@@ -183,4 +195,5 @@ func (f *FS) dropUnleasedPages(h *ledger.Handover) {
 		}
 		_ = dropping.Wait() // none fails
 	})
+	return func() { <-ctx.Done() }
 }

@@ -51,7 +51,8 @@ func (l *lineage) dup(fd int) int {
 
 func (l *lineage) begin(t testing.TB, newFS func(Config, fs.Meta, Blobs) (*FS, error)) {
 	sw := newSwitchboard()
-	f, err := newFS(Config{FlushAge: time.Hour, Faults: sw.at}, l.w.meta.Mount(sw.at), faultyBlobs{l.w.store, sw.at})
+	f, err := newFS(Config{Mount: fs.Mount{Courteous: true}, FlushAge: time.Hour, Faults: sw.at}, l.w.meta.Mount(sw.at),
+		faultyBlobs{l.w.store, sw.at})
 	mustBeErr(t, err, nil)
 	l.mount, l.lost, l.dropped = &mount{FS: f, t: t, sw: sw}, nil, map[fs.Ino]bool{}
 	f.SetKernel(l)
@@ -152,8 +153,11 @@ func TestUpgrade_DropsWhatTheKernelHasWhenALeaseIsRevoked(t *testing.T) {
 	inherited(t, func(t *testing.T, a *lineage, b *mount) {
 		h := a.create("f")
 		h.Release()
+		mustBeErr(t, a.Sync(ctxT(t)), nil)
+		_, err := b.Getattr(ctxT(t), h.Ino()) // the lease is shared now
+		mustBeErr(t, err, nil)
 		a.upgrade()
-		a.awaitLeases()
+		time.Sleep(time.Second)
 		if a.hasDropped(h.Ino()) {
 			t.Error("the kernel's cache has not survived")
 		}

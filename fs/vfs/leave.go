@@ -63,7 +63,9 @@ func (f *FS) Leave() *ledger.Handover {
 		h.EndedWithLocks, h.EndedUpto = f.client.Origins.LastEnd()
 		h.Mappings, h.Dropped = f.mappings.Save(), f.writer.Dropped()
 		if s != nil {
-			h.Session, h.Leases, h.Locks = s.Used(), f.cache.Reclaim(), f.lockTable.Save(ids)
+			h.Session, h.Locks = s.Used(), f.lockTable.Save(ids)
+			f.cache.Save(h)
+			f.client.Nodes.Save(h)
 		}
 	})
 	return h

@@ -133,8 +133,8 @@ func TestOpen_RefusesOtherFormatsAndFiles(t *testing.T) {
 // that reads the old one.
 func TestFormat_HasTheseLayouts(t *testing.T) {
 	for typ, want := range map[reflect.Type]string{
-		reflect.TypeFor[header]():      "304: magic@0 format@8 tables@16 notes@144 counters@272",
-		reflect.TypeFor[Counters]():    "32: Process@0 LockLosses@8 SyncError@16 Replayed@24",
+		reflect.TypeFor[header]():      "312: magic@0 format@8 tables@16 notes@144 counters@272",
+		reflect.TypeFor[Counters]():    "40: Process@0 LockLosses@8 SyncError@16 Replayed@24 LockedUpto@32",
 		reflect.TypeFor[Request]():     "512: _@0 Bytes@0",
 		reflect.TypeFor[Handle]():      "328: Ino@0 ID@8 Request@16 LockLosses@24 Until@32 Flags@40 IsDir@44 State@48 Name@56",
 		reflect.TypeFor[HandleState](): "8: Locks@0 Failed@4",

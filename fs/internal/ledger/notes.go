@@ -50,7 +50,12 @@ type Handover struct {
 	EndedUpto      uint64
 	EndedWithLocks bool
 
-	Leases   []fs.Lease
+	Leases      []fs.Lease
+	LeasesUntil time.Duration // by CLOCK_BOOTTIME
+	Releasing   []fs.Ino      // leases whose release has begun
+	// These are the fields of the leader's last fs.Event.
+	Limits, ReservesInodes, Journal bool
+
 	Locks    Locks
 	Inodes   []Inode
 	Mappings []Mapping

@@ -14,6 +14,8 @@ type Counters struct {
 	// Replayed is the fs.Position up to which inotify replay has repeated the changes of other mounts:
 	// Index<<20 | N. It is 0 while no program watches.
 	Replayed atomic.Uint64
+	// LockedUpto is the number of the last request that programs made before a crash took their locks.
+	LockedUpto atomic.Uint64
 }
 
 // Request is the beginning of a request of the kernel that has no reply yet. read(2) copies it here,

@@ -116,6 +116,9 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 		c.noteChanging(ino)
 		c.contention.Changed(ino)
 		if c.markChanged(ino); c.pending[ino] != b {
+			if c.pending[ino] != nil { // the batch that creates the inode may be committed without this one
+				c.changes[ino].Created = false
+			}
 			c.pending[ino] = b
 			c.recordChange(ino, false)
 			b.Inos = append(b.Inos, ino)

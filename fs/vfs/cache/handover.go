@@ -1,12 +1,27 @@
 package cache
 
-import "dfs/fs"
+import (
+	"maps"
+	"slices"
 
-// Adopt takes over from an earlier process of the mount. leases are those that the session still has.
-// What the kernel has cached under them stays. Adopt has it drop all other attributes, and all names.
-func (c *Cache) Adopt(leases []fs.Lease) {
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+)
+
+// Save adds the leases to a Handover. No keepalive may be sent afterwards.
+func (c *Cache) Save(h *ledger.Handover) {
 	c.mu.Lock()
-	for _, l := range leases {
+	defer c.mu.Unlock()
+	h.LeasesUntil, h.Releasing = c.holder.Until(), slices.Collect(maps.Keys(c.releasing))
+	h.Leases = c.holder.Reclaim()
+}
+
+// Adopt takes over from an earlier process of the mount. What the kernel has cached under the leases
+// of h stays. Adopt has it drop all other attributes, and all names.
+func (c *Cache) Adopt(h *ledger.Handover) {
+	c.mu.Lock()
+	c.holder.Renew(h.LeasesUntil, 0)
+	for _, l := range h.Leases {
 		c.holder.Adopt(l.Ino, l.Mode)
 		c.addEntry(l.Ino)
 		c.entries[l.Ino].inKernel = true
@@ -18,6 +33,7 @@ func (c *Cache) Adopt(leases []fs.Lease) {
 			lost = append(lost, record.Ino)
 		}
 	}
+	c.release(h.Releasing)
 	c.mu.Unlock()
 	kernel := c.Kernel()
 	kernel.DropNames()

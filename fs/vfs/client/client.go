@@ -56,6 +56,8 @@ type Hooks struct {
 	CheckLocks func([]fs.Ino, uint64)
 	// Drain is that method of vfs.Queue. It may be nil.
 	Drain func() uint64
+	// AwaitDrops is called before the session of a dead process is ended. It may be nil.
+	AwaitDrops func()
 }
 
 // Client is the client of one mount. Its methods may be called from any goroutine.

@@ -43,8 +43,11 @@ func (c keeper) endAbandoned(ctx context.Context, next *session.Session) error {
 		return fmt.Errorf("pin the open files: %w", err)
 	}
 	_ = stream.Close() // the pins stay
+	if c.hooks.AwaitDrops != nil {
+		c.hooks.AwaitDrops()
+	}
 	for _, s := range c.abandoned {
-		if err := c.meta.CloseSession(ctx, s); err != nil {
+		if err := c.meta.CloseSession(ctx, s); err != nil && fs.CodeOf(err) != fs.CodePermission { // of an earlier certificate
 			return fmt.Errorf("end session %d of an earlier process: %w", s.ID, err)
 		}
 	}
@@ -61,4 +64,15 @@ func (c *Client) Detach(save func(*session.Session)) {
 	c.turnover.Lock()
 	defer c.turnover.Unlock()
 	save(c.Session())
+}
+
+// Save adds to a Handover what the mount must know before it accepts a change.
+func (n *Nodes) Save(h *ledger.Handover) {
+	h.Limits, h.ReservesInodes, h.Journal = n.Limited(), n.ReserveInodes(), n.AcceptJournal()
+}
+
+// Restore is the opposite of Save. It is called before the client starts.
+func (n *Nodes) Restore(h *ledger.Handover) {
+	n.last.Limits, n.last.ReservesInodes = h.Limits, h.ReservesInodes
+	n.journal.Store(h.Journal)
 }

@@ -39,9 +39,10 @@ func (m *Manager) Lock(ctx context.Context, h *Handle, l *fs.Lock, wait bool) (f
 	heldSome := m.table.Holds(o, l.Start, l.End)
 	state, err := m.request(ctx, o, h, l, call, again)
 	if err != nil && !errors.Is(err, errLost) {
-		return m.abandon(h, l, ticket, err)
+		state, err = m.abandon(h, l, ticket, err)
+	} else {
+		m.table.Requested(o, l, state == fs.LockGranted)
 	}
-	m.table.Requested(o, l, state == fs.LockGranted)
 	if err == nil && state == fs.LockGranted {
 		if err := m.dropUncovered(ctx, l.Ino); err != nil {
 			m.background(l, func(o *locktable.Owner) { m.releaseUnwanted(o, h.Inode, l, heldSome) })
@@ -116,7 +117,9 @@ const abandonMax = 2 * time.Second
 func (m *Manager) abandon(h *Handle, l *fs.Lock, ticket uint64, err error) (fs.LockState, error) {
 	var decided atomic.Bool // the first of the two goroutines that sets it handles the outcome
 	outcome := make(chan fs.LockState, 1)
+	m.table.Closing(l.Ino) // a repeated request must not get the lock before it is released here
 	started := m.background(l, func(o *locktable.Owner) {
+		defer m.table.Closed(l.Ino)
 		state, heldSome := m.cancel(o, h, l, ticket)
 		if !decided.Swap(true) {
 			outcome <- state
@@ -127,6 +130,7 @@ func (m *Manager) abandon(h *Handle, l *fs.Lock, ticket uint64, err error) (fs.L
 		}
 	})
 	if !started {
+		m.table.Closed(l.Ino)
 		return 0, fs.ErrClosed
 	}
 	timer := time.NewTimer(abandonMax)

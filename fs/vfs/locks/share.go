@@ -87,13 +87,24 @@ func (m *Manager) dropUncovered(ctx context.Context, ino fs.Ino) error {
 	return nil
 }
 
-// waitContext returns the context for a wait that a signal should not end. On a hard mount that is
-// the caller's context all the same, because otherwise the program could not be killed.
+// waitContext returns the context for a wait that a signal should not end. On a hard mount it ends when
+// the program is killed.
 func (m *Manager) waitContext(ctx context.Context) context.Context {
-	if m.cfg.OpTimeout == client.Forever {
-		return ctx
+	if m.cfg.OpTimeout != client.Forever {
+		return m.life
 	}
-	return m.life
+	if request, ok := ctx.Value(requestKey{}).(context.Context); ok {
+		return request
+	}
+	return ctx
+}
+
+type requestKey struct{}
+
+// Interruptible returns a context for a request that waits for a lock. interrupt ends the wait for the
+// lock, but not the work before and after it.
+func Interruptible(request context.Context) (_ context.Context, interrupt func()) {
+	return context.WithCancel(context.WithValue(request, requestKey{}, request))
 }
 
 // localTimeout bounds waits for the kernel and for this mount. These must end on a hard mount, too.

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,13 +40,18 @@ func earlierError(code fs.Code) error {
 	return fmt.Errorf("before this process took over the mount: %w", fs.FromCode(code))
 }
 
+// unreportedMax is for how many inodes a process inherits an error that no program has asked for. Some
+// never get one, because they were removed.
+const unreportedMax = 1 << 16
+
 // InheritErrors reports the changes that the process before has not committed as lost, and keeps its
-// late errors. Then it removes the records of that process.
+// late errors. The caller removes the records.
 func (w *Writer) InheritErrors(changes []*ledger.Change) {
+	slices.SortFunc(changes, func(a, b *ledger.Change) int { return cmp.Compare(b.Ino, a.Ino) }) // new files first
 	if code := fs.Code(w.cfg.Ledger.SyncError.Load()); code != fs.CodeOK {
 		w.losses.set(earlierError(code))
 	}
-	for _, c := range changes {
+	for i, c := range changes {
 		if c.Created { // its directory has a record, too, and so has its data
 			continue
 		}
@@ -53,14 +59,11 @@ func (w *Writer) InheritErrors(changes []*ledger.Change) {
 		n.mu.Lock()
 		if c.Unsynced.Load() {
 			n.reportLoss(ErrDied)
-		} else if c.Unreported.Load() {
+		} else if c.Unreported.Load() && i < unreportedMax {
 			n.setError(earlierError(fs.Code(c.Error.Load())))
 		}
 		n.mu.Unlock()
 		n.Release()
-	}
-	for _, c := range changes {
-		w.cfg.Ledger.Changes.Remove(c)
 	}
 }
 

@@ -125,3 +125,12 @@ func StacksTellRenames(proc string) bool {
 	}
 	return false
 }
+
+// OnlyReads returns true if a thread is certainly in a system call that changes no file.
+func OnlyReads(proc string, thread uint32) bool {
+	call := SystemCallOf(proc, thread)
+	if call.Number == unix.SYS_OPENAT {
+		return call.Known && call.thirdArg&(unix.O_ACCMODE|unix.O_CREAT|unix.O_TRUNC) == unix.O_RDONLY
+	}
+	return call.Known && slices.Contains(readCalls, call.Number)
+}

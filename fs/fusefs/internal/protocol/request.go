@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/procfs"
@@ -47,6 +48,9 @@ func (c *Conn) Do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r
 	r.waiting.Make = r
 	inherited := c.followUps.take(followUp{in.Pid, in.NodeId})
 	r.Origin = cmp.Or(inherited, c.FS.OriginOf(in.Unique))
+	if r.Origin.MayRead() != nil && onlyReads(op, in) {
+		r.Origin = nil // it begins anew
+	}
 	r.Context = vfs.WithOrigin(&r.waiting, r.Origin)
 	defer r.waiting.End()
 	var traced *spans.Span
@@ -183,6 +187,20 @@ func mayBegin(op Op, o *vfs.Origin) error {
 		return nil
 	}
 	return o.MayRead()
+}
+
+// onlyReads reports whether a request is certainly no step of a system call that changes something. Its
+// program may have nothing to do with the locks that are lost.
+func onlyReads(op Op, in *fuse.InHeader) bool {
+	switch op {
+	case OpRead, OpReaddir, OpLseek, OpStatfs:
+		return true
+	case OpGetattr:
+		if (*fuse.GetAttrIn)(unsafe.Pointer(in)).Flags()&fuse.FUSE_GETATTR_FH != 0 {
+			return true
+		}
+	}
+	return procfs.OnlyReads("/proc", in.Pid)
 }
 
 // followUpMax is how long the kernel takes at most to go on with a system call after a reply.
