@@ -91,17 +91,16 @@ func awaitListener(t *testing.T, addr string) {
 	})
 }
 
-// The invalidation of a page waits in the kernel for the READ of that page, even after SIGKILL.
-func TestWorkerThatCannotExit_IsReplaced(t *testing.T) {
-	t.Parallel()
+// mountThatCannotExit returns a mount whose worker is invalidating a page of the file f. That waits in
+// the kernel, even after SIGKILL, for the reply to the READ of the returned call.
+func mountThatCannotExit(t *testing.T, moreFailpoints string, flags ...string) (side, pending) {
+	t.Helper()
 	c := harness.StartCluster(t, 1)
 	b := newSide(t, c)
 	b.does(request{Do: "write", Path: "f", Data: bytes.Repeat([]byte("o"), 100_000)})
 	b.opened("f", syscall.O_RDWR)
 	b.do(request{Do: "fsync", Handle: "f"})
-	metrics := harness.FreeAddr(t)
-	a := side{c.MountWith([]string{"DFS_FAILPOINTS=get.before=sleep:1h@1"}, "--metrics", metrics, "--cache-dir", t.TempDir()),
-		newAgent(t)}
+	a := side{c.MountWith([]string{"DFS_FAILPOINTS=get.before=sleep:1h@1" + moreFailpoints}, flags...), newAgent(t)}
 	a.opened("f", syscall.O_RDONLY)
 	a.mapped("f", 100_000, 0)
 	stuck := a.begin(request{Do: "peek", Handle: "f", Len: 1})
@@ -109,6 +108,26 @@ func TestWorkerThatCannotExit_IsReplaced(t *testing.T) {
 		t.Fatal("the READ does not block")
 	}
 	b.do(request{Do: "pwrite", Handle: "f", Data: []byte("n")})
+	return a, stuck
+}
+
+func TestWorkerThatCannotExit_HoldsNoProgramAfterTheLastRestart(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("needs root, who can abort a connection without /sys/fs/fuse/connections")
+	}
+	a, _ := mountThatCannotExit(t, ",takeover.prepared=error")
+	if err := syscall.Kill(a.WorkerPID(), syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	if r := (harness.Command{Argv: []string{"stat", "-f", a.Dir}, Timeout: 2 * time.Minute}).Exec(); r.Code != 1 {
+		t.Errorf("a waiting program got %v", r.Failure())
+	}
+}
+
+func TestWorkerThatCannotExit_IsReplaced(t *testing.T) {
+	t.Parallel()
+	a, stuck := mountThatCannotExit(t, "", "--metrics", harness.FreeAddr(t), "--cache-dir", t.TempDir())
 	a.KillWorker()
 	stuck.ok()
 	if got := a.does(request{Do: "pread", Handle: "f", Len: 1}); got != "n" {
@@ -234,4 +253,31 @@ func TestSupervisor_WorksAsTheFirstProcessOfAContainer(t *testing.T) {
 			echo all is well
 		) &
 		exec dfsmount -f --pid-file pid $NODES m`)
+}
+
+func TestPackageScriptAndMountCommand_UpgradeMounts(t *testing.T) {
+	t.Parallel()
+	if types, err := os.ReadFile("/proc/filesystems"); err != nil || !bytes.Contains(types, []byte("overlay")) {
+		t.Skip("needs overlayfs")
+	}
+	postinst, err := os.ReadFile("../../.packaging/postinst")
+	if err != nil {
+		t.Fatal(err)
+	}
+	inContainer(t, harness.StartCluster(t, 1), "cat >postinst <<'END'\n"+string(postinst)+`END
+		mkdir x y sbin stubs; ln -s /usr/bin/dfsmount sbin/mount.dfs
+		mount -t tmpfs tmpfs /run; ln -s /bin/true stubs/getent # no systemd, and no new user
+		mount -t overlay -o lowerdir=/mnt/bin:/usr/bin overlay /usr/bin
+		mount -t overlay -o lowerdir=/mnt/sbin:/sbin/ overlay /sbin/
+		echo "$NODES /mnt/x dfs _netdev,log_file=/mnt/x.log 0 0" >fstab
+		dfsmount --supervise=false --log-file y.log $NODES y
+		mount --fstab fstab /mnt/x
+		for call in 'configure:=' '1:=' 'configure 0.0.1:!=' '2:!='; do # dpkg and rpm install, and upgrade
+			old=$(process x)
+			PATH=/mnt/stubs:$PATH sh postinst ${call%:*} 2>said
+			test $(process x) ${call#*:} $old
+		done
+		grep '/mnt/y: no supervisor' said
+		mount --fstab fstab -o replace,zone=z /mnt/x; grep -x 'zone: z' x/.dfs/config
+		echo all is well`)
 }

@@ -75,7 +75,7 @@ func Upgrade(ctx context.Context, m Mount, r Request) (Result, error) {
 // ask sends the request to the supervisor with a process id, and returns its reply.
 func ask(c conn, pid int32, program int, r Request) (message, error) {
 	timeout := cmp.Or(r.Timeout, DefaultTimeout)
-	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(DefaultTimeout)); err != nil {
 		return message{}, err
 	}
 	greeting, err := c.expect(kindGreeting)

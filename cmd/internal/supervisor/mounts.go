@@ -86,3 +86,27 @@ func deviceOf(dirFD int, path string) (device uint64, isRoot bool, err error) {
 	}
 	return unix.Mkdev(st.Dev_major, st.Dev_minor), st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0, nil
 }
+
+// abortConnection makes all calls on a FUSE filesystem fail.
+func abortConnection(device uint64) error {
+	dir := "/sys/fs/fuse/connections"
+	if private, err := mountFusectl(); err == nil { // containers often have nothing on dir
+		defer unix.Close(private)
+		dir = fmt.Sprint("/proc/self/fd/", private)
+	}
+	const minorBits = 20 // in the kernel's own dev_t
+	return os.WriteFile(fmt.Sprintf("%s/%d/abort", dir, unix.Major(device)<<minorBits|unix.Minor(device)), []byte("1"), 0)
+}
+
+// mountFusectl returns a mount of FUSE's control filesystem that no other process sees. It needs root.
+func mountFusectl() (int, error) {
+	fd, err := unix.Fsopen("fusectl", unix.FSOPEN_CLOEXEC)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(fd)
+	if err := unix.FsconfigCreate(fd); err != nil {
+		return -1, err
+	}
+	return unix.Fsmount(fd, unix.FSMOUNT_CLOEXEC, 0)
+}

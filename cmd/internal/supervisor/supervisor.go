@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -197,9 +196,7 @@ func (s *supervisor) abortIfStuck(device uint64) {
 	if len(s.reaper.running) == 0 {
 		return
 	}
-	const minorBits = 20 // in the kernel's own dev_t
-	abort := fmt.Sprintf("/sys/fs/fuse/connections/%d/abort", unix.Major(device)<<minorBits|unix.Minor(device))
-	if err := os.WriteFile(abort, []byte("1"), 0); err != nil {
+	if err := abortConnection(device); err != nil {
 		s.Logger.Error("cannot abort the FUSE connection; if programs hang, use umount -f", "dir", s.Dir, "err", err)
 	}
 }
