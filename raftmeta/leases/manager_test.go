@@ -401,19 +401,18 @@ func TestRecall_IsExtendedWhileTheMountMakesProgressButNotForEver(t *testing.T) 
 	})
 }
 
-func TestRecall_IsExtendedForAsLongAsStorageNodesAreMissing(t *testing.T) {
+func TestRecall_IsExtendedLongerWhileStorageNodesAreMissing(t *testing.T) {
 	at(t, nil, func(t *testing.T, o *office) {
 		l := o.hold(2, fs.LeaseExclusive, 5)
 		o.read(t.Context(), 1, fs.LeaseShared, 5)
 		o.recalls(2)
-		for range 2 * extensionsMax {
+		began := time.Now()
+		for o.Extend(2) && time.Since(began) < 2*outageMax {
 			time.Sleep(limit - time.Second)
-			if o.NoteOutage(); !o.Extend(2) {
-				t.Fatal("not extended")
-			}
+			o.NoteOutage()
 		}
-		if time.Sleep((extensionsMax + 1) * limit); o.Extend(2) {
-			t.Error("extended long after the outage")
+		if more := time.Since(began) - outageMax; more < extensionsMax*limit || more > (extensionsMax+1)*limit {
+			t.Errorf("extended for %v", time.Since(began))
 		}
 		o.giveBack(2, l, fs.LeaseShared)
 	})

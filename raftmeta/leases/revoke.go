@@ -121,8 +121,8 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	one := m.sessions[s]
-	if one == nil || len(one.asked) == 0 ||
-		m.oldest(s, one, func(a asked) time.Duration { return max(a.first, m.outage) }) > extensionsMax*one.limit {
+	counted := func(a asked) time.Duration { return min(max(a.first, m.outage), a.first+outageMax) }
+	if one == nil || len(one.asked) == 0 || m.oldest(s, one, counted) > extensionsMax*one.limit {
 		return false
 	}
 	now := m.clock.Now()
@@ -134,8 +134,11 @@ func (m *Manager) Extend(s fs.SessionID) bool {
 	return len(one.asked) > 0
 }
 
+// outageMax is enough for the machines of a cluster to restart. Other mounts cannot read the file meanwhile.
+const outageMax = 10 * time.Minute
+
 // NoteOutage says that too few storage nodes work now for any mount to flush. The time until now does
-// not count for extensionsMax: a mount that waits for the nodes is not to blame.
+// not count for extensionsMax, up to outageMax: a mount that waits for the nodes is not to blame.
 func (m *Manager) NoteOutage() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
