@@ -100,7 +100,22 @@ func (t *sessionTable) hear(e *session, at time.Duration) {
 	if e.presence != present {
 		t.leases.SetSilent(e.ID, false)
 	}
-	e.heard, e.presence = at, present
+	e.heard, e.presence, e.spared = at, present, 0
+}
+
+// noteCall is called for a call of a session that is away. Its mount is back, but attaches over another
+// connection, which may work only some seconds later. So the first call gives it one time-out for that.
+// mu is held.
+func (t *sessionTable) noteCall(e *session) {
+	if e.spared == 0 {
+		e.spared = t.clock.Now() + revokeTimeout(&e.Session)
+		t.leases.Forgive(e.ID)
+	}
+}
+
+// endsIfNeeded reports whether a session is away, and not about to come back. mu is held.
+func (t *sessionTable) endsIfNeeded(e *session) bool {
+	return e.presence == away && t.clock.Now() >= e.spared
 }
 
 // serveNeeds looks at the silent sessions as soon as a call waits for a lease of one, until the term
@@ -132,9 +147,9 @@ func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) 
 		left := t.takeDirs(e, needs[id], dirs)
 		lock, locked := locks[id]
 		switch {
-		case len(left) > 0 && (e.presence == away || slices.Contains(overdue, id)):
+		case len(left) > 0 && (t.endsIfNeeded(e) || slices.Contains(overdue, id)):
 			list = append(list, e.markExpiring(t.neededBy(left[0].By, fmt.Sprintf("a lease on inode %d", left[0].Ino))))
-		case locked && e.presence == away:
+		case locked && t.endsIfNeeded(e):
 			list = append(list, e.markExpiring(t.neededBy(lock.by, lock.String())))
 		}
 	}
@@ -207,7 +222,7 @@ func (t *sessionTable) neededLocks() map[fs.SessionID]lockNeed {
 // hold. mu is held.
 func (t *sessionTable) endIfAway(holders []fs.SessionID, by fs.SessionID, what string) {
 	for _, id := range holders {
-		if e := t.sessions[id]; e != nil && e.presence == away && !e.expiring && id != by && !t.closed {
+		if e := t.sessions[id]; e != nil && t.endsIfNeeded(e) && !e.expiring && id != by && !t.closed {
 			e.markExpiring(t.neededBy(by, what))
 			t.l.loops.Go(func() { t.expire(e) })
 		}

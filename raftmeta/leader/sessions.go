@@ -62,6 +62,7 @@ type session struct {
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
 
 	presence presence
+	spared   time.Duration       // while it is away, no need ends it before this time; 0: it has made no call. See noteCall
 	mark     command.AbsenceMark // the latest one that was proposed
 	marked   command.AbsenceMark // the latest one that is known to be applied
 
@@ -246,6 +247,9 @@ func (t *sessionTable) find(ctx context.Context, s fs.Session) (*session, error)
 	for loaded := false; ; loaded = true {
 		t.mu.Lock()
 		e, closed := t.sessions[s.ID], t.closed
+		if e != nil && e.presence == away && e.Epoch == s.Epoch {
+			t.noteCall(e)
+		}
 		t.mu.Unlock()
 		switch {
 		case closed:

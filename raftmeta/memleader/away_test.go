@@ -395,6 +395,28 @@ func TestSessionThatIsAway_ComesBackToANewLeader(t *testing.T) {
 	})
 }
 
+// The mount's calls reach the leader before its stream does.
+func TestSessionThatIsAway_GetsOneTimeOutToAttachAfterItsFirstCall(t *testing.T) {
+	for _, attaches := range []bool{false, true} {
+		inScene(t, func(t *testing.T, s *scene) {
+			s.laptop.mustLock(s.file, tryLock, fs.LockGranted)
+			s.laptop.sleep()
+			time.Sleep(absence)
+			s.laptop.pin(s.dir)
+			s.other.mustLock(s.file, waitLock, fs.LockQueued)
+			time.Sleep(timeout / 2)
+			s.laptop.pin(s.dir)
+			want := "ended"
+			if attaches {
+				s.laptop.wake()
+				want = "present"
+			}
+			time.Sleep(expiry - timeout/2)
+			s.want(s.laptop, want)
+		})
+	}
+}
+
 func TestSessionThatIsAway_EndsAfterADay(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
 		s.laptop.sleep()

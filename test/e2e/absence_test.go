@@ -87,10 +87,13 @@ func (l laptop) hasLostNothing(t *testing.T, other side) {
 	}
 }
 
-// awaitContact waits until the laptop's calls reach the cluster again.
+// awaitContact waits until the leader has heard of the laptop again, and its calls succeed.
 func (l laptop) awaitContact() {
 	l.agent.t.Helper()
 	harness.Eventually(l.agent.t, patience, func() error {
+		if !l.cluster.Leader().Logged("session is back") {
+			return errorf("the leader does not log that the session is back")
+		}
 		return harness.Command{Argv: []string{"stat", "home"}, Dir: l.Dir, Timeout: patience}.Exec().Failure()
 	})
 }
@@ -113,9 +116,10 @@ func TestStoppedMount_LosesNothingIfNobodyNeedsIt(t *testing.T) {
 	}
 	l.Signal(syscall.SIGCONT)
 
+	l.awaitContact()
 	l.Sh(patience, "test -e new; test -e shared/new; test $(ls shared) = new")
 	l.hasLostNothing(t, other)
-	if node := c.Nodes[0]; !node.Logged("session is away") || !node.Logged("session is back") {
+	if !c.Nodes[0].Logged("session is away") {
 		t.Error("the leader's log does not tell of the absence")
 	}
 }
