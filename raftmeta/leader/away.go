@@ -107,10 +107,25 @@ func (t *sessionTable) hear(e *session, at time.Duration) {
 // connection, which may work only some seconds later. So the first call gives it one time-out for that.
 // mu is held.
 func (t *sessionTable) noteCall(e *session) {
-	if e.spared == 0 {
-		e.spared = t.clock.Now() + revokeTimeout(&e.Session)
-		t.leases.Forgive(e.ID)
+	if e.spared != 0 {
+		return
 	}
+	t.spare(e)
+	if e.pinsKnown {
+		return
+	}
+	// Mounts that were cut off together return together. In the grace period, the first one would end
+	// the others with its first lookup.
+	for _, other := range t.sessions {
+		if other.presence == away && !other.pinsKnown && other.spared == 0 {
+			t.spare(other)
+		}
+	}
+}
+
+func (t *sessionTable) spare(e *session) {
+	e.spared = t.clock.Now() + revokeTimeout(&e.Session)
+	t.leases.Forgive(e.ID)
 }
 
 // endsIfNeeded reports whether a session is away, and not about to come back. mu is held.
@@ -237,12 +252,12 @@ func (t *sessionTable) neededBy(by fs.SessionID, what string) string {
 	return "the leader needs " + what
 }
 
-// awayIDs lists the sessions that are away.
-func (t *sessionTable) awayIDs() (list []fs.SessionID) {
+// absent lists the sessions that have lapsed or are away, from some presence on.
+func (t *sessionTable) absent(from presence) (list []fs.SessionID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, e := range t.sessions {
-		if e.presence == away {
+		if e.presence >= from {
 			list = append(list, id)
 		}
 	}

@@ -20,7 +20,7 @@ func (t *sessionTable) run() {
 			return
 		}
 		t.endSilent()
-		for _, id := range t.awayIDs() {
+		for _, id := range t.absent(away) {
 			t.l.reservations.Keepalive(id, true, time.Now()) // the mount may have unflushed changes under them
 		}
 	})

@@ -79,7 +79,7 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 // orphans if an account is exhausted.
 func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account, want fs.Usage, waits bool) error {
 	t := rs.l.sessions
-	absent := t.awayIDs()
+	absent := t.absent(away)
 	if len(absent) == 0 {
 		return nil
 	}

@@ -62,7 +62,7 @@ type session struct {
 	flushing   time.Duration     // when flushed last grew, by sessionTable.clock
 
 	presence presence
-	spared   time.Duration       // while it is away, no need ends it before this time; 0: it has made no call. See noteCall
+	spared   time.Duration       // while it is away, no need ends it before this time; 0: not set yet. See noteCall
 	mark     command.AbsenceMark // the latest one that was proposed
 	marked   command.AbsenceMark // the latest one that is known to be applied
 

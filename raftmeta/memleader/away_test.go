@@ -417,6 +417,30 @@ func TestSessionThatIsAway_GetsOneTimeOutToAttachAfterItsFirstCall(t *testing.T)
 	}
 }
 
+func TestSessionsThatAreAway_ComeBackTogetherToANewLeader(t *testing.T) {
+	for _, follows := range []bool{false, true} {
+		inScene(t, func(t *testing.T, s *scene) {
+			s.laptop.sleep()
+			s.other.sleep()
+			time.Sleep(absence)
+			if err := s.Failover(); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(absence)
+			s.other.wake()
+			want, began := "ended", time.Now()
+			if follows {
+				want = "present"
+				time.AfterFunc(timeout/2, func() { s.laptop.wake() })
+			}
+			if s.chmod(s.dir); time.Since(began) > expiry {
+				t.Errorf("the call took %v", time.Since(began))
+			}
+			s.want(s.laptop, want)
+		})
+	}
+}
+
 func TestSessionThatIsAway_EndsAfterADay(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
 		s.laptop.sleep()
