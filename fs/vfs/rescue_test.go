@@ -356,3 +356,21 @@ func TestRescueThatFails_LeavesTheLossReported(t *testing.T) {
 		}
 	})
 }
+
+func TestFlushUnderAnotherCertificate_SavesTheFile(t *testing.T) {
+	for _, call := range []string{"stage", "commit"} {
+		withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+			h, content := m.stored("f", nil), pattern(1, 200<<10)
+			m.sw.set(call, fs.ErrPermission)
+			h.mustWrite(t, content, 0)
+			mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
+			m.sw.set(call, nil)
+			time.Sleep(rescueFetchMax + time.Second)
+			all := m.Rescues()
+			if len(all) != 1 {
+				t.Fatalf("%s: the rescues are %+v", call, all)
+			}
+			wantSaved(t, all[0], "files", h, content)
+		})
+	}
+}

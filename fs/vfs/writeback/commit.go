@@ -42,6 +42,11 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 		case errors.Is(o.Err, fs.ErrFenced):
 			c.client.Fenced(j.session)
 			return o.Err
+		case fs.CodeOf(o.Err) == fs.CodePermission:
+			// The session belongs to a certificate that was replaced by one with another name. An
+			// operation's own EPERM is in o.Result.
+			c.client.Fenced(j.session)
+			return fmt.Errorf("%w: %v", fs.ErrFenced, o.Err)
 		case !staged && len(j.journalOps()) > 0 && ctx.Err() == nil:
 			c.failBlob(j, a, o.Err)
 		case o.Err != nil:
