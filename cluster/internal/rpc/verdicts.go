@@ -96,10 +96,18 @@ func (d *Dialer) CertificateProblem() error {
 	if d.tls == nil {
 		return nil
 	}
-	return d.verdicts.problem(d.tls.Leaf(), time.Now())
+	return d.verdicts.problem(d.tls.Leaf(), time.Now(), d.isConnected)
 }
 
-func (vs *verdicts) problem(own *x509.Certificate, now time.Time) error {
+func (d *Dialer) isConnected(addr string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.open[addr]) > 0
+}
+
+// problem counts an acceptance only while a connection to its address is open: the node may have
+// moved, and then the address is never dialled again. It calls isConnected under vs.mu.
+func (vs *verdicts) problem(own *x509.Certificate, now time.Time, isConnected func(addr string) bool) error {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	var worst verdict
@@ -107,7 +115,7 @@ func (vs *verdicts) problem(own *x509.Certificate, now time.Time) error {
 	for _, addr := range slices.Sorted(maps.Keys(vs.byAddr)) {
 		v := vs.byAddr[addr]
 		switch {
-		case !v.own.Equal(own):
+		case !v.own.Equal(own), v.kind == verdictAccepted && !isConnected(addr):
 			continue
 		case v.kind == verdictAccepted:
 			accepted++

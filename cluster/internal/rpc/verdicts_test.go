@@ -20,6 +20,7 @@ func TestCertificateProblem_TellsOursFromANodesAndFromAWrongClock(t *testing.T) 
 	valid, expired, early := cert(-1), cert(-100), cert(100)
 	down, revoked, dates := errors.New("connection refused"), errOwnRevoked, &alertError{alertExpired}
 	shows := func(c *x509.Certificate) error { return x509.CertificateInvalidError{Cert: c, Reason: x509.Expired} }
+	connected := func(addr string) bool { return !strings.HasPrefix(addr, "former") }
 	for name, c := range map[string]struct {
 		own     *x509.Certificate
 		nodes   []error
@@ -40,15 +41,18 @@ func TestCertificateProblem_TellsOursFromANodesAndFromAWrongClock(t *testing.T) 
 		"the cluster is down":           {expired, []error{down, down}, false, ""},
 	} {
 		var vs verdicts
+		for i := range 4 { // addresses that the nodes no longer have
+			vs.note(fmt.Sprint("former", i), c.own, nil)
+		}
 		for i, err := range c.nodes {
 			vs.note(fmt.Sprint(i), c.own, err)
 		}
-		err := vs.problem(c.own, now)
+		err := vs.problem(c.own, now, connected)
 		if errors.Is(err, fs.ErrPermission) != c.refused || (err == nil) != (c.says == "") ||
 			err != nil && !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := vs.problem(cert(0), now); err != nil {
+		if err := vs.problem(cert(0), now, connected); err != nil {
 			t.Errorf("%s, after the certificate was replaced: %v", name, err)
 		}
 	}
