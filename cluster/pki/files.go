@@ -116,7 +116,8 @@ func filesOf(cert string) Files {
 }
 
 // keepingOwner calls replace, and gives the files at paths the owners that they had before. So root
-// can replace the files of a service that runs as another user.
+// can replace the files of a service that runs as another user. That user may put a symlink in the
+// place of a file meanwhile, whose target must keep its owner.
 func keepingOwner(replace func() error, paths ...string) error {
 	owners := map[string]*syscall.Stat_t{}
 	for _, path := range paths {
@@ -126,7 +127,7 @@ func keepingOwner(replace func() error, paths ...string) error {
 	}
 	err := replace()
 	for path, s := range owners {
-		err = errors.Join(err, os.Chown(path, int(s.Uid), int(s.Gid)))
+		err = errors.Join(err, os.Lchown(path, int(s.Uid), int(s.Gid)))
 	}
 	return err
 }

@@ -2,10 +2,12 @@ package pki
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,10 +62,10 @@ func TestOpen_OnlyANodeWithTheIssuersKeyReplacesItsInvalidCertificate(t *testing
 func TestReissue_KeepsNameAndRestrictionsButNotTheKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := authorityIn(t)
-		dir := issue(t, ca, Request{Role: RoleMount, Name: "web", Days: 7, Scope: fs.Scope{Subtree: "/www", ReadOnly: true}})
+		dir := issue(t, ca, Request{Role: RoleMount, Name: "web", Days: 1, Scope: fs.Scope{Subtree: "/www", ReadOnly: true}})
 		running := open(t, dir, RoleMount, nil)
 		old, root := running.Leaf(), read(t, filepath.Join(ca, CACertFile))
-		time.Sleep(8 * day)
+		time.Sleep(day + time.Hour) // not longer: the files are read each minute
 		if _, err := Reissue(authorityIn(t), dir); !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("another authority: %v", err)
 		}
@@ -125,4 +127,59 @@ func TestOpenDir_FollowsACertificateWithAnotherNameAndAShorterLife(t *testing.T)
 	if name := c.Leaf().Subject.CommonName; name != "new" {
 		t.Errorf("the certificate is %q", name)
 	}
+}
+
+func TestReissue_LeavesTheTargetsOfSymlinksAlone(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	ca, target := authorityIn(t), filepath.Join(t.TempDir(), "target")
+	dir := issue(t, ca, Request{Role: RoleMount, Name: "m"})
+	cert := filepath.Join(dir, "m.crt")
+	if err := errors.Join(os.WriteFile(target, []byte("kept"), secretMode), os.Chown(cert, 1001, 1001),
+		os.Symlink(target, cert+".tmp")); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Reissue(ca, dir); !errors.Is(err, syscall.ELOOP) {
+		t.Errorf("with a symlink as the temporary file: %v", err)
+	}
+	if err := keepingOwner(func() error { return os.Rename(cert+".tmp", cert) }, cert); err != nil {
+		t.Fatal(err)
+	}
+	var stat syscall.Stat_t
+	if err := syscall.Stat(target, &stat); err != nil || stat.Uid != 0 || string(read(t, target)) != "kept" {
+		t.Errorf("the target belongs to %d, and contains %q: %v", stat.Uid, read(t, target), err)
+	}
+}
+
+func TestExtendedAuthority_NeedsNewJoinTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca := authorityIn(t)
+		time.Sleep(10*year - 100*day)
+		dir := issue(t, ca, Request{Role: RoleNode, Name: "a"})
+		time.Sleep(50 * day)
+		node := open(t, dir, RoleNode, nil)
+		newToken := func() Token {
+			token, err := node.NewToken(RoleMount)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return token
+		}
+		old := newToken()
+		if reissue(t, ca, dir).AuthorityEnds.IsZero() {
+			t.Fatal("the authority was not extended")
+		}
+		chain, err := readCerts(filepath.Join(dir, "a.crt"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		shown := tls.ConnectionState{PeerCertificates: append(chain, node.current().root)}
+		if err := verifyRootHash(newToken().Root, shown); err != nil {
+			t.Errorf("a new token: %v", err)
+		}
+		if err := verifyRootHash(old.Root, shown); err == nil || !strings.Contains(err.Error(), "extended") {
+			t.Errorf("an old token: %v", err)
+		}
+	})
 }

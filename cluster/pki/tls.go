@@ -114,7 +114,8 @@ func verifyRootHash(root fs.TokenHash, s tls.ConnectionState) error {
 		return fs.TokenHash(sha256.Sum256(c.Raw)) == root
 	})
 	if at < 1 {
-		return fmt.Errorf("this node belongs to another cluster than the join token: %w", fs.ErrPermission)
+		return fmt.Errorf("this node belongs to another cluster than the join token, or the authority was extended "+
+			"and only one of them has the new ca.crt: %w", fs.ErrPermission)
 	}
 	_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{
 		Roots: pool(s.PeerCertificates[at : at+1]), Intermediates: pool(s.PeerCertificates[1:]),

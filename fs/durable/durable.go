@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -24,10 +25,11 @@ func WriteFile(path string, data []byte, mode os.FileMode) error {
 }
 
 // WriteTemp is the first half of WriteFile: it writes the new content to a temporary file, and
-// returns that file's path for Rename.
+// returns that file's path for Rename. It refuses a symlink there, because root may write in the
+// directory of another user.
 func WriteTemp(path string, data []byte, mode os.FileMode) (temp string, err error) {
 	temp = path + ".tmp"
-	f, err := os.OpenFile(temp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
+	f, err := os.OpenFile(temp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY|syscall.O_NOFOLLOW, mode)
 	if err != nil {
 		return "", err
 	}
