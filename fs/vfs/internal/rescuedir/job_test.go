@@ -153,7 +153,9 @@ func TestDirectoryThatOthersControl_IsNotUsed(t *testing.T) {
 	theirs, open, good := t.TempDir(), t.TempDir(), t.TempDir()
 	must(t, errors.Join(os.Chown(theirs, 1001, 1001), os.Chmod(open, 0o777)))
 	job := newJob("", newFile(2, "/f", "x"))
-	job.Dirs = []string{theirs, open, good}
+	link := t.TempDir() + "/link"
+	must(t, errors.Join(os.Symlink(t.TempDir()+"/new", link), os.Lchown(link, 1001, 1001)))
+	job.Dirs = []string{theirs, open, link, good}
 	if saved, err := job.Save(t.Context()); err != nil || filepath.Dir(saved.Dir) != good {
 		t.Errorf("%+v, %v", saved, err)
 	}

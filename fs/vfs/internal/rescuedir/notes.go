@@ -20,6 +20,9 @@ Cause: %v.
 
 The cluster may lack these changes, and others may have changed the files since. Compare before you
 copy a file back. Nothing removes this directory; do that when you no longer need it.
+
+If a program wrote to a file through a shared mapping (mmap), the copy lacks the stores that the
+kernel had not yet written back, even if the file is listed as complete.
 `
 
 const aboutIncomplete = `

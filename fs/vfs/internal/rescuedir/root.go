@@ -111,7 +111,7 @@ func checkTrusted(dir *os.Root) error {
 	if err != nil {
 		return err
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || stat.Uid != 0 && int(stat.Uid) != os.Geteuid() {
+	if !isOursOrRoots(info) {
 		return errors.New("it belongs to another user")
 	}
 	if info.Mode()&0o022 != 0 && info.Mode()&os.ModeSticky == 0 && os.Geteuid() == 0 {
@@ -120,9 +120,14 @@ func checkTrusted(dir *os.Root) error {
 	return nil
 }
 
+func isOursOrRoots(info os.FileInfo) bool {
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && (stat.Uid == 0 || int(stat.Uid) == os.Geteuid())
+}
+
 // ResolveLocal returns an absolute path without its symlinks. The path need not exist. It returns
 // an error if the path leads through mountPoint or through any dfs mount, and does not touch such a
-// mount: that would wait for the cluster.
+// mount: that would wait for the cluster. It also refuses a symlink of another user than root.
 func ResolveLocal(dir, mountPoint string) (string, error) {
 	mounts := dfsMountPoints()
 	if mountPoint != "" {
@@ -137,6 +142,9 @@ func ResolveLocal(dir, mountPoint string) (string, error) {
 		target, err := os.Readlink(at)
 		if err != nil { // it is no symlink, or making the directory will fail
 			continue
+		}
+		if info, err := os.Lstat(at); err != nil || !isOursOrRoots(info) {
+			return "", fmt.Errorf("%s is a symlink of another user", at)
 		}
 		if links++; links > symlinksMax {
 			return "", syscall.ELOOP
