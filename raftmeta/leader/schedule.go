@@ -250,15 +250,20 @@ const lateMax = 24 * time.Hour
 
 // surplus returns the snapshots to remove, the oldest first. A snapshot that was made after the clock has
 // jumped, or after the cluster was off for long, is an extra one: it displaces none that was made on
-// time. There are at most keep+1 extra ones, which is enough for a jump and its correction.
+// time. There are at most keep+1 extra ones, which is enough for a jump and its correction. If more
+// come, and the clock was never set back for them, the cluster runs only now and then: all older
+// snapshots go.
 func (s *series) surplus() (old []fs.Snapshot) {
-	onTime, extra := 0, 0
+	onTime, extra, setBack := 0, 0, false
 	for i, one := range slices.Backward(s.list) {
 		switch {
 		case onTime < s.keep && s.isOnTime(i):
 			onTime++
 		case onTime < s.keep && extra <= s.keep:
 			extra++
+			setBack = setBack || one.Time < s.list[i-1].Time
+		case !setBack:
+			return slices.Clone(s.list[:i+1])
 		default:
 			old = append(old, one)
 		}

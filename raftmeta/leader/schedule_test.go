@@ -218,6 +218,16 @@ func TestSchedule_LosesNoSnapshotToAJumpOfTheClock(t *testing.T) {
 	}
 }
 
+func TestSchedule_RemovesOldSnapshotsOfAClusterThatRunsRarely(t *testing.T) {
+	s := newScheduled(t, state.NewestLevel, fs.SnapshotSchedule{Hourly: 2})
+	s.pass(2 * time.Hour)
+	for range 4 {
+		s.now = s.now.AddDate(0, 0, 3)
+		s.check(s.step(s.now))
+	}
+	s.want("hourly-2026-03-07_12.30", "hourly-2026-03-10_12.30", "hourly-2026-03-13_12.30")
+}
+
 func TestSchedule_RemovesNothingEarlyWithoutEvidenceOfAShortage(t *testing.T) {
 	closed, metaFull := roomy, fs.NodeID("a")
 	closed.ReadOnly = true
