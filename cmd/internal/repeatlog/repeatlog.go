@@ -1,6 +1,7 @@
 // Package repeatlog keeps a failure that lasts from filling the log. Loops that retry, ours and those
 // of libraries, log each attempt. The handler passes the first line on, and later a reminder with the
-// number of lines that it has left out.
+// number of lines that it has left out. When the failure is over, the rest of that number comes
+// before a later line of any kind.
 //
 // It leaves out only warnings with an error, and lines of libraries, which have the attribute
 // "component". Errors, such as a lost write, and events, such as a deletion or a node that is back,
@@ -13,7 +14,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"net"
 	"regexp"
 	"strings"
@@ -53,19 +53,22 @@ func (h *handler) WithGroup(name string) slog.Handler {
 }
 
 func (h *handler) Handle(ctx context.Context, r slog.Record) error {
-	key, ok := h.keyOf(&r)
-	if !ok {
-		return h.Handler.Handle(ctx, r)
+	key, mayRepeat := h.keyOf(&r)
+	var err error
+	for _, l := range h.failures.note(line{to: h.Handler, record: r.Clone()}, key, mayRepeat, time.Now()) {
+		if l.repeated > 0 {
+			l.record.AddAttrs(slog.Int("repeated", l.repeated))
+		}
+		err = errors.Join(err, l.to.Handle(ctx, l.record))
 	}
-	pass, repeated := h.failures.note(key, time.Now())
-	if !pass {
-		return nil
-	}
-	if repeated > 0 {
-		r = r.Clone()
-		r.AddAttrs(slog.Int("repeated", repeated))
-	}
-	return h.Handler.Handle(ctx, r)
+	return err
+}
+
+// line is a record, and the handler that writes it.
+type line struct {
+	to       slog.Handler
+	record   slog.Record
+	repeated int // how many were left out before it
 }
 
 // numbers matches the words of a text that contain a digit: ports, times, counts and ids.
@@ -110,7 +113,8 @@ func (h *handler) keyOf(r *slog.Record) (key string, ok bool) {
 // failure is a line that may be repeated.
 type failure struct {
 	last, remindAt time.Time
-	repeated       int // since the last line that has passed
+	leftOut        int  // since the last line that has passed
+	latest         line // of those
 }
 
 type failures struct {
@@ -119,26 +123,41 @@ type failures struct {
 	sweptAt time.Time
 }
 
-// note counts a line. It reports whether the line passes, and how many were left out before it.
-func (t *failures) note(key string, now time.Time) (pass bool, repeated int) {
+// note counts a line, and returns the lines to write: the last ones of failures that are over, and l
+// unless it is left out.
+func (t *failures) note(l line, key string, mayRepeat bool, now time.Time) (write []line) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	isOver := func(_ string, f *failure) bool { return now.Sub(f.last) > overAfter }
+	endIfOver := func(key string) {
+		if f := t.byKey[key]; f != nil && now.Sub(f.last) > overAfter {
+			delete(t.byKey, key)
+			if f.leftOut > 0 {
+				write = append(write, f.latest)
+			}
+		}
+	}
 	if now.Sub(t.sweptAt) > overAfter {
-		maps.DeleteFunc(t.byKey, isOver)
+		for key := range t.byKey {
+			endIfOver(key)
+		}
 		t.sweptAt = now
 	}
+	if !mayRepeat {
+		return append(write, l)
+	}
+	endIfOver(key)
 	f := t.byKey[key]
-	if f == nil || isOver(key, f) {
-		if f != nil || len(t.byKey) < failuresMax {
+	if f == nil {
+		if len(t.byKey) < failuresMax {
 			t.byKey[key] = &failure{last: now, remindAt: now.Add(firstReminder)}
 		}
-		return true, 0
+		return append(write, l)
 	}
-	if f.last = now; now.Before(f.remindAt) {
-		f.repeated++
-		return false, 0
+	f.last, l.repeated = now, f.leftOut
+	if now.Before(f.remindAt) {
+		f.leftOut, f.latest = f.leftOut+1, l
+		return write
 	}
-	repeated, f.repeated, f.remindAt = f.repeated, 0, now.Add(nextReminder)
-	return true, repeated
+	f.leftOut, f.remindAt = 0, now.Add(nextReminder)
+	return append(write, l)
 }

@@ -35,8 +35,23 @@ func TestFailureThatLasts_IsLoggedOnceAndThenRarely(t *testing.T) {
 			t.Errorf("%d lines after two hours:\n%s", n, out)
 		}
 		time.Sleep(overAfter)
-		if n := fail(time.Minute); n != 4 {
+		if n := fail(time.Minute); n != 5 { // the last line of the old failure, and the first of the new one
 			t.Errorf("%d lines after the next failure:\n%s", n, out)
+		}
+	})
+}
+
+func TestShortFailure_IsCountedBeforeALaterLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, out := newLog(slog.LevelInfo)
+		for range 9 {
+			log.With("node", "n1").Warn("no heartbeat", "err", fs.ErrUnavailable)
+		}
+		time.Sleep(overAfter + time.Second)
+		log.Info("something else")
+		lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+		if len(lines) != 3 || !strings.Contains(lines[1], "node=n1") || !strings.HasSuffix(lines[1], "repeated=7") {
+			t.Errorf("the log is:\n%s", out)
 		}
 	})
 }
