@@ -134,9 +134,10 @@ func TestTooManyHolders_Release(t *testing.T) {
 		w.wishes[nodeID(i)] = fs.MetadataAlways
 	}
 	w.add(1, 9)
-	if n := len(w.holding()); n != 9 {
-		t.Fatalf("%d members of an old version hold the metadata, not all 9", n)
-	}
+	w.eventually("all nine members of an old version hold the metadata", func() bool {
+		w.call() // a node repeats Join until the leader has accepted it
+		return len(w.holding()) == 9
+	})
 	clear(w.wishes)
 	w.eventually("two have given up the metadata", func() bool {
 		w.call()
