@@ -94,6 +94,22 @@ torture: ## three mounts, random operations, locks and faults, for TORTURE opera
 	go test -count=1 -run 'TestTorture_.*AsOneMachine' -v -timeout 3h ./test/e2e -torture.ops $(TORTURE)
 
 CYCLES ?= 200
+TAKEOVERS = $(SCRATCH) go test -count=1 -run TestTakeoversUnderLoad -v -timeout 3h ./test/e2e -takeover.nodes 3 -takeover.postgres
+
+upgrades: ## upgrade a mount CYCLES times under PostgreSQL, tar, tail -F, a mapping and locks; needs root and Debian's postgresql
+	$(TAKEOVERS) -takeover.upgrades $(CYCLES) -takeover.kills 0
+
+crashes: ## kill a mount's worker CYCLES times under the same load
+	$(TAKEOVERS) -takeover.upgrades 0 -takeover.kills $(CYCLES)
+
+ABSENCE ?= 10m
+absence: ## stop mounts with unsynced files for ABSENCE, and check that nothing is lost
+	$(SCRATCH) go test -count=1 -run 'NobodyNeedsIt|SurvivesARestartOfTheCluster|MountThatIsAway' -v -parallel 4 -timeout 0 \
+		./test/e2e -absence $(ABSENCE)
+
+jumps: ## let certificates expire and clocks jump by years; builds programs with another clock; about eight minutes
+	$(SCRATCH) go test -count=1 -run 'TestExpiredCertificate_|TestClocksThatJump' -v -timeout 30m ./test/e2e -jumps
+
 SEED   ?= 0
 GIB    ?= 2
 CHAOS  = $(SCRATCH) go test -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES) -seed=$(SEED) -fault='$(FAULT)' -gib=$(GIB)
@@ -110,7 +126,7 @@ bitrot: ## flip CYCLES single bits in each kind of file that a node stores, one 
 deadnode: ## kill one of five nodes for good while writers work, with GIB of data, and measure how long the others copy it
 	$(CHAOS) -run TestDeadNode
 
-kernels: ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, mapping, lock and SQLite tests there
+kernels: ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, mapping, lock, SQLite and takeover tests there
 	.ci/kernels
 
 planted: ## plant bugs that lose data, one after the other, and see that the tests fail; about five minutes

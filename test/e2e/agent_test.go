@@ -53,6 +53,7 @@ type agent struct {
 	mu    sync.Mutex
 	calls map[int]chan answer
 	last  int
+	stop  func() // kills the agent, and waits for its end
 }
 
 // newAgent starts an agent. It is killed at the end of the test, with all calls that hang.
@@ -78,12 +79,20 @@ func newAgent(t *testing.T) *agent {
 		defer close(done)
 		a.listen(json.NewDecoder(out))
 	}()
-	t.Cleanup(func() {
+	a.stop = sync.OnceFunc(func() {
 		_ = a.cmd.Process.Kill() // fails if it has ended already
 		<-done
 		_ = a.cmd.Wait() // it was killed
 	})
+	t.Cleanup(a.stop)
 	return a
+}
+
+// lend lets a subtest use the agent. Failures are those of the subtest.
+func (a *agent) lend(t *testing.T) {
+	outer := a.t
+	a.t = t
+	t.Cleanup(func() { a.t = outer })
 }
 
 func (a *agent) listen(lines *json.Decoder) {

@@ -6,13 +6,16 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,6 +26,7 @@ type world struct {
 	handles map[string]int
 	maps    map[string][]byte
 	load    *load
+	locker  atomic.Int32 // the thread of the last call of lockByte
 }
 
 func (w *world) fd(r *request) int {
@@ -71,6 +75,16 @@ func calls(name string) func(*world, *request) ([]byte, error) {
 		"ftruncate": func(w *world, r *request) ([]byte, error) { return nil, unix.Ftruncate(w.fd(r), r.Off) },
 		"flock":     func(w *world, r *request) ([]byte, error) { return nil, unix.Flock(w.fd(r), r.Flags) },
 		"repeat":    repeat,
+		"lock":      lockByte,
+		"interrupt": interruptLock,
+		"put":       put,
+		"take":      take,
+		"getdents":  getdents,
+		"link":      linkHandle,
+		"chmod":     func(_ *world, r *request) ([]byte, error) { return nil, unix.Chmod(r.Path, uint32(r.Flags)) },
+		"chdir":     func(_ *world, r *request) ([]byte, error) { return nil, unix.Chdir(r.Path) },
+		"private":   func(w *world, r *request) ([]byte, error) { return nil, w.mmap(r, unix.MAP_PRIVATE) },
+		"munmap":    func(w *world, r *request) ([]byte, error) { return nil, unix.Munmap(w.mapping(r)) },
 	}[name]
 }
 
@@ -97,6 +111,58 @@ func pwrite(w *world, r *request) ([]byte, error) {
 		err = io.ErrShortWrite
 	}
 	return nil, err
+}
+
+// put writes at the position of the descriptor.
+func put(w *world, r *request) ([]byte, error) {
+	n, err := unix.Write(w.fd(r), r.Data)
+	if err == nil && n < len(r.Data) {
+		err = io.ErrShortWrite
+	}
+	return nil, err
+}
+
+// take reads at the position of the descriptor.
+func take(w *world, r *request) ([]byte, error) {
+	buf := make([]byte, r.Len)
+	n, err := unix.Read(w.fd(r), buf)
+	return buf[:max(n, 0)], err
+}
+
+// getdents returns the next names of a directory that fit in Len bytes, separated by spaces.
+func getdents(w *world, r *request) ([]byte, error) {
+	buf := make([]byte, r.Len)
+	n, err := unix.Getdents(w.fd(r), buf)
+	_, _, names := unix.ParseDirent(buf[:max(n, 0)], -1, nil)
+	return []byte(strings.Join(names, " ")), err
+}
+
+// linkHandle gives an open file the name Path.
+func linkHandle(w *world, r *request) ([]byte, error) {
+	return nil, unix.Linkat(unix.AT_FDCWD, fmt.Sprint("/proc/self/fd/", w.fd(r)), unix.AT_FDCWD, r.Path, unix.AT_SYMLINK_FOLLOW)
+}
+
+// lockByte locks or unlocks the byte at Off. Flags is the command of fcntl(2), and Len the type.
+func lockByte(w *world, r *request) ([]byte, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	w.locker.Store(int32(unix.Gettid()))
+	return nil, unix.FcntlFlock(uintptr(w.fd(r)), r.Flags, &unix.Flock_t{Type: int16(r.Len), Start: r.Off, Len: 1})
+}
+
+// interruptLock sends a signal to the last call of lockByte, so that the call returns EINTR.
+func interruptLock(w *world, _ *request) ([]byte, error) {
+	var action struct{ handler, flags, restorer, mask uint64 }
+	const saRestart, maskBytes = 0x10000000, 8 // Go sets SA_RESTART for all signals
+	signal, at := uintptr(unix.SIGUSR1), unsafe.Pointer(&action)
+	if _, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, signal, 0, uintptr(at), maskBytes, 0, 0); errno != 0 {
+		return nil, errno
+	}
+	action.flags &^= saRestart
+	if _, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, signal, uintptr(at), 0, maskBytes, 0, 0); errno != 0 {
+		return nil, errno
+	}
+	return nil, unix.Tgkill(os.Getpid(), int(w.locker.Load()), unix.SIGUSR1)
 }
 
 // stat returns the size and the mode.
@@ -137,19 +203,21 @@ func list(_ *world, r *request) ([]byte, error) {
 }
 
 // mmap creates a shared mapping of an open file; it is writable if Flags is not 0.
-func mmap(w *world, r *request) ([]byte, error) {
+func mmap(w *world, r *request) ([]byte, error) { return nil, w.mmap(r, unix.MAP_SHARED) }
+
+func (w *world) mmap(r *request, sharing int) error {
 	prot := unix.PROT_READ
 	if r.Flags != 0 {
 		prot |= unix.PROT_WRITE
 	}
-	m, err := unix.Mmap(w.fd(r), 0, r.Len, prot, unix.MAP_SHARED)
+	m, err := unix.Mmap(w.fd(r), 0, r.Len, prot, sharing)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.maps[r.To] = m
-	return nil, nil
+	return nil
 }
 
 // errFault means that a mapped page is beyond the end of the file.

@@ -18,6 +18,10 @@ import (
 // sweep only look there, so that they never touch other people's processes and mounts.
 var workDir = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", "dfs-test-") })
 
+// programsEnv is an environment variable that names a directory with the three commands, for
+// machines without Go.
+const programsEnv = "HARNESS_PROGRAMS"
+
 // programs builds the three commands once. It builds them without the race detector, as users get
 // them, even if the tests run with it.
 var programs = sync.OnceValues(func() (string, error) {
@@ -26,6 +30,9 @@ var programs = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(dir, "bin")
+	if built := os.Getenv(programsEnv); built != "" {
+		return bin, os.CopyFS(bin, os.DirFS(built))
+	}
 	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", bin+"/", "./cmd/dfsnode",
 		"./cmd/dfsmount", "./cmd/dfs")
 	cmd.Dir = moduleRoot()

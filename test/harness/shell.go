@@ -29,6 +29,12 @@ func (f *Fabric) Shell(host, script string, env ...string) Result {
 	return Command{Argv: f.within(host, []string{"sh", "-ec", script}), Env: env, Timeout: time.Minute}.Exec()
 }
 
+// StartProgram starts any program in the background. Output returns what it prints.
+func (c *Cluster) StartProgram(name string, argv ...string) *Process {
+	c.t.Helper()
+	return start(c.t, name, filepath.Join(c.Dir, name+".log"), nil, argv...)
+}
+
 // StartShell starts a program on a host, given as a line of shell, with env added.
 func (f *Fabric) StartShell(host, line string, env ...string) *Process {
 	f.t.Helper()

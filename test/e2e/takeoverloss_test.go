@@ -1,0 +1,152 @@
+package e2e
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/fusefs"
+	"dfs/test/harness"
+)
+
+func TestWorkerCrash_NoLossIsSilent(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1, endlessSession)
+	for name, then := range map[string]func(*scene){
+		"one crash":        func(*scene) {},
+		"then an upgrade":  func(s *scene) { s.upgrade() },
+		"then a new crash": func(s *scene) { s.a.KillWorker() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t, c, nil)
+			check := loseWork(s)
+			s.a.KillWorker()
+			then(s)
+			check()
+		})
+	}
+}
+
+// loseWork makes changes on mount a and does not sync them. It returns the check for after a crash,
+// which unmounts.
+func loseWork(s *scene) (check func()) {
+	for _, name := range []string{"open", "closed", "clean", "removed", "moved", "mode"} {
+		s.a.write(name, "synced")
+	}
+	s.a.sync()
+	s.a.open("clean", "clean", unix.O_RDWR)
+	s.a.open("open", "writer", unix.O_RDWR)
+	s.a.open("open", "idle writer", unix.O_WRONLY)
+	s.a.open("open", "reader", unix.O_RDONLY)
+	s.a.must(request{Do: "mmap", Handle: "reader", To: "reader", Len: 6})
+	s.a.must(pwriteOf("writer", 0, "UNSYNCED"))
+	s.a.open("closed", "closed", unix.O_WRONLY)
+	s.a.must(pwriteOf("closed", 0, "UNSYNCED"))
+	s.a.must(closeOf("closed"))
+	s.a.write("created", "UNSYNCED")
+	s.a.must(request{Do: "unlink", Path: "removed"})
+	s.a.must(request{Do: "rename", Path: "moved", To: "target"})
+	s.a.must(request{Do: "chmod", Path: "mode", Flags: 0o700})
+	looks := []request{peekOf("reader", 0, 6), preadOf("reader"), {Do: "fstat", Handle: "reader"}, {Do: "list", Path: "."}}
+	for _, name := range []string{"open", "closed", "created", "removed", "moved", "target", "mode"} {
+		looks = append(looks, request{Do: "stat", Path: name}, request{Do: "read", Path: name})
+	}
+	for _, look := range looks { // the kernel caches the unsynced work
+		s.a.start(look).end()
+	}
+	return func() {
+		s.b.open("open", "reader", unix.O_RDONLY)
+		s.b.must(request{Do: "mmap", Handle: "reader", To: "reader", Len: 6})
+		for _, look := range looks {
+			ours, theirs := s.a.start(look).end(), s.b.start(look).end()
+			if string(ours.Data) != string(theirs.Data) || ours.Errno != theirs.Errno {
+				s.t.Errorf("%s %s%s: %q, error %q; on the other mount %q, error %q", look.Do, look.Path, look.Handle,
+					ours.Data, ours.Err, theirs.Data, theirs.Err)
+			}
+		}
+		s.b.has("open", "synced")
+		s.b.has("closed", "synced")
+
+		for _, r := range []request{pwriteOf("writer", 0, "bad"), preadOf("writer"), fsyncOf("writer"), fsyncOf("writer"),
+			pwriteOf("idle writer", 0, "bad"), closeOf("writer"), closeOf("idle writer")} {
+			s.a.fails(unix.EIO, r)
+		}
+		s.a.must(pwriteOf("clean", 0, "SYNCED"))
+		s.a.must(fsyncOf("clean"))
+		s.a.open("closed", "closed", unix.O_WRONLY)
+		s.a.fails(unix.EIO, fsyncOf("closed"))
+		s.a.must(fsyncOf("closed"))
+		s.a.write("open", "again")
+		s.b.has("open", "again")
+		s.reportsLoss("open", "closed")
+	}
+}
+
+// reportsLoss checks that mount a tells of the loss of files in all ways, and unmounts it.
+func (s *scene) reportsLoss(names ...string) {
+	s.t.Helper()
+	_, lost, _ := strings.Cut(s.a.status(), fusefs.LostPrefix)
+	for _, name := range names {
+		if err := want(lost, s.a.dir+name); err != nil {
+			s.t.Errorf(".dfs/status: %v", err)
+		}
+		if !s.a.Logged(s.a.dir + name) {
+			s.t.Errorf("the log does not name %s", name)
+		}
+	}
+	if s.a.trySync() == nil {
+		s.t.Error("dfs sync does not report the loss")
+	}
+	if err := s.a.trySync(); err != nil {
+		s.t.Errorf("the second dfs sync: %v", err)
+	}
+	s.a.stop() // it has files open
+	s.a.Signal(syscall.SIGTERM)
+	if code := s.a.Wait(patience); code != 1 {
+		s.t.Errorf("the exit code is %d, want 1", code)
+	}
+}
+
+// The session of a stopped mount ends because another mount needs its files. No program has learnt of
+// that when the mount is upgraded.
+func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, harness.StartCluster(t, 1, "--session-timeout", shortSession.String()), nil)
+	for _, name := range []string{"open", "closed"} {
+		s.a.open(name, name, unix.O_WRONLY|unix.O_CREAT)
+	}
+	s.a.sync()
+	s.a.must(pwriteOf("open", 0, "unsynced"))
+	s.a.must(pwriteOf("closed", 0, "unsynced"))
+	s.a.must(closeOf("closed"))
+	s.a.Signal(syscall.SIGSTOP)
+	s.b.has("open", "")
+	s.a.Signal(syscall.SIGCONT)
+	harness.Eventually(t, patience, func() error { return want(s.a.status(), s.a.dir+"open", s.a.dir+"closed") })
+
+	s.upgrade()
+	s.a.fails(unix.EIO, fsyncOf("open"))
+	s.a.open("closed", "closed", unix.O_WRONLY)
+	s.a.fails(unix.EIO, fsyncOf("closed"))
+	s.a.must(fsyncOf("closed"))
+	s.reportsLoss("open", "closed")
+}
+
+// Stores that the kernel has not written back are in no worker's memory. They must arrive, or fail.
+func TestWorkerCrash_LosesNoStoreToAMappingSilently(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
+	s.b.write("f", largeContent)
+	s.a.open("f", "f", unix.O_RDWR)
+	s.a.must(request{Do: "mmap", Handle: "f", To: "f", Len: len(largeContent), Flags: 1})
+	s.a.must(pokeOf("f", 0, "stored"))
+	s.a.KillWorker()
+	content := largeContent
+	if got := s.a.start(request{Do: "msync", Handle: "f"}).end(); got.Err == "" {
+		content = "stored" + largeContent[6:]
+	}
+	s.b.has("f", content)
+	s.a.has("f", content)
+}
