@@ -101,7 +101,9 @@ func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	}
 	s.staff()
 	began := time.Now()
-	faults := slices.DeleteFunc(tortureRounds(), func(f fault) bool { return !strings.Contains(f.name, *tortureFault) })
+	faults := slices.DeleteFunc(tortureRounds(), func(f fault) bool {
+		return !strings.Contains(f.name, *tortureFault) || f.supervised && s.plan.OldMount
+	})
 	for i := 0; *tortureOps == 0 && i < len(faults) || s.result.Total() < *tortureOps; i++ {
 		s.round(faults[i%len(faults)])
 		s.report()

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -16,6 +18,8 @@ type fault struct {
 	// aim chooses what the fault will hit, which takes too long to do while the workers run. It returns
 	// functions that begin and end the fault. nil: no fault.
 	aim func(s *torment, mount int) (begin, end func())
+	// supervised says that the fault is not for mounts of the releases.
+	supervised bool
 }
 
 // Durations of faults: within the session timeout, and long enough for the session to end.
@@ -41,6 +45,11 @@ func everyFault() []fault {
 		{name: "mount crashed", effect: torture.Crashes, aim: (*torment).crashMount},
 		{name: "follower's disk replaced", lasts: time.Second, aim: (*torment).replaceFollower},
 		{name: "leader's disk replaced", lasts: time.Second, aim: (*torment).replaceLeader},
+		{name: "mount upgraded", aim: (*torment).upgradeMount, supervised: true},
+		{name: "mount's worker killed", effect: torture.Restarts, aim: (*torment).killWorker, supervised: true},
+		{name: "mount away, not missed", lasts: tortureSession + briefly, effect: torture.Absents, aim: (*torment).stopMount,
+			supervised: true},
+		{name: "all mounts upgraded again and again", aim: (*torment).upgradeAll, supervised: true},
 	}
 }
 
@@ -64,6 +73,35 @@ func (s *torment) cutMount(mount int) (begin, end func()) { return s.cut(mountHo
 func (s *torment) crashMount(mount int) (begin, end func()) {
 	m := s.mounts[mount]
 	return m.Crash, func() { m.Start(nil, mountMetrics...) }
+}
+
+func (s *torment) killWorker(mount int) (begin, end func()) { return s.mounts[mount].KillWorker, nil }
+
+func (s *torment) upgradeMount(mount int) (begin, end func()) {
+	upgrade := func() {
+		if err := s.mounts[mount].Upgrade(); err != nil {
+			s.t.Error(err)
+		}
+	}
+	return upgrade, upgrade
+}
+
+// upgradeAll upgrades one mount after the other, from the start of the round until the fault ends.
+func (s *torment) upgradeAll(first int) (begin, end func()) {
+	var over atomic.Bool
+	var upgrading sync.WaitGroup
+	upgrading.Go(func() {
+		for m := first; !over.Load(); m++ {
+			upgrade, _ := s.upgradeMount(m % torture.Mounts)
+			upgrade()
+		}
+	})
+	end = func() {
+		over.Store(true)
+		upgrading.Wait()
+	}
+	s.t.Cleanup(end) // if the round fails before its fault
+	return func() {}, end
 }
 
 func (s *torment) stopLeader(int) (begin, end func()) { return stopProcess(s.cluster.Leader().Process) }

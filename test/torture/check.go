@@ -34,10 +34,31 @@ type Fault struct {
 	Ends     int
 	From, To int64 // times as in a Record
 	Crashed  bool  // that mount has died, and a new one has taken its place before To
+	// Reopened is set if only the worker process of that mount has died, and the next one served before
+	// To. At this time, its programs have opened their files again.
+	Reopened int64
 }
 
 // excuses reports whether r may fail without a definite answer.
-func (f Fault) excuses(r *Record) bool { return r.Mount == f.Ends && (!f.Crashed || r.Call < f.To) }
+func (f Fault) excuses(r *Record) bool {
+	switch {
+	case r.Mount != f.Ends:
+		return false
+	case f.Reopened == 0:
+		return !f.Crashed || r.Call < f.To
+	case r.Return < f.From || r.Errno != syscall.EIO && r.Path == "":
+		return false
+	case r.Kind == Open && r.Ino != 0, r.Kind == Append && r.Path != "": // close(2) reports earlier losses of the file
+		return true
+	case r.Path != "": // the step may use a descriptor of a file or directory that is lost
+		return r.Call < f.To || r.onContent() && r.Call < f.Reopened
+	case r.Kind == Stat, r.Kind == List, r.Kind == ReadMap, r.Kind == Read && r.Cached:
+		return false
+	case r.onContent(), r.Kind == SyncDir: // a descriptor for writing, or an error that is reported once
+		return r.Call < f.Reopened
+	}
+	return r.Call < f.To
+}
 
 // checkMax limits the time to check one history. checkAgainMax is the limit for the second attempt.
 const (

@@ -3,6 +3,7 @@ package torture
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 )
 
@@ -23,6 +24,8 @@ const (
 	Harmless    Effect = iota // no call may fail, and nothing may be lost
 	EndsSession               // the mount's calls may fail, and its unsynced changes may be lost
 	Crashes                   // the same, but calls may only fail until it is mounted again
+	Restarts                  // Begin kills its worker and waits for the next one; see Fault.Reopened
+	Absents                   // it is away while no other mount works, which must be harmless
 )
 
 // beforeEnd is how long before the end of a fault the workers get more operations.
@@ -33,7 +36,7 @@ const beforeEnd = 100 * time.Millisecond
 func (c *Crew) Play(s *Script, fault Injection) (*Round, error) {
 	p := &play{crew: c, script: s, dir: fmt.Sprint("r", s.Number),
 		round: &Round{Number: s.Number, Focus: s.Focus, Fault: Fault{Name: fault.Name, Ends: -1}}}
-	if fault.Effect != Harmless {
+	if fault.Effect != Harmless && fault.Effect != Absents {
 		p.round.Fault.Ends, p.round.Fault.Crashed = s.Victim, fault.Effect == Crashes
 	}
 	first, last := s.Number%Workers, (s.Number+1)%Workers
@@ -41,7 +44,13 @@ func (c *Crew) Play(s *Script, fault Injection) (*Round, error) {
 	p.tell("enter", everybody)
 	p.wait(p.start(before, everybody))
 	p.wait(p.start(alone, everybody))
-	if p.err == nil {
+	switch {
+	case p.err != nil:
+	case fault.Effect == Restarts:
+		p.restart(fault)
+	case fault.Effect == Absents:
+		p.absent(fault)
+	default:
 		p.inject(fault)
 	}
 	if fault.Effect == EndsSession && s.Locks { // after the loss of a lock, open files fail for good
@@ -84,6 +93,34 @@ func (p *play) inject(fault Injection) {
 		p.round.Fault.To = now()
 	}
 	p.wait(append(shifts, p.start(after, everybody))...)
+}
+
+// restart is inject for a crash of the victim's worker process. The victim uses its old descriptors
+// for one more phase.
+func (p *play) restart(fault Injection) {
+	first := p.start(during, everybody)
+	time.Sleep(rand.N(headStart))
+	p.round.Fault.From = now()
+	fault.Begin()
+	p.round.Fault.To = now()
+	second := p.start(ending, everybody)
+	p.tell("recover", p.isVictim)
+	p.round.Fault.Reopened = now()
+	p.wait(first, second, p.start(after, everybody))
+}
+
+// absent is inject for a mount that nobody misses. The others go on when it has worked again.
+func (p *play) absent(fault Injection) {
+	others := func(w int) bool { return !p.isVictim(w) }
+	p.tell("leave", others) // a mount asks for the sizes of its open files by itself
+	p.wait(p.start(during, p.isVictim))
+	fault.Begin()
+	waiting := p.start(ending, p.isVictim)
+	time.Sleep(fault.Lasts)
+	fault.End()
+	p.wait(waiting)
+	p.tell("enter", others)
+	p.wait(p.start(during, others), p.start(ending, others), p.start(after, everybody))
 }
 
 func everybody(int) bool { return true }

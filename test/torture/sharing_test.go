@@ -115,3 +115,27 @@ func TestCrash_ExcusesNoCallOfTheNewMount(t *testing.T) {
 		}
 	}
 }
+
+func TestRestart_ExcusesOnlyWhatACrashMayFail(t *testing.T) {
+	stat, mkdir := Record{Op: Op{Kind: Stat}}, Record{Op: Op{Kind: Mkdir}}
+	for _, c := range []struct {
+		name    string
+		call    Record
+		excused bool
+	}{
+		{"a write before the crash", at("41-42", 1, failed(write(0, 1), syscall.EIO)), false},
+		{"a write in flight", at("41-52", 1, failed(write(0, 1), syscall.EIO)), true},
+		{"a lost connection", at("41-52", 1, failed(write(0, 1), syscall.ENOTCONN)), false},
+		{"a write on another mount", at("41-52", 0, failed(write(0, 1), syscall.EIO)), false},
+		{"a write through an old descriptor", at("61-62", 1, failed(write(0, 1), syscall.EIO)), true},
+		{"a write through a new descriptor", at("71-72", 1, failed(write(0, 1), syscall.EIO)), false},
+		{"a stat in flight", at("41-52", 1, failed(stat, syscall.EIO)), false},
+		{"a mkdir in flight", at("41-52", 1, failed(mkdir, syscall.EIO)), true},
+		{"a later mkdir", at("61-62", 1, failed(mkdir, syscall.EIO)), false},
+	} {
+		result := Check(&Round{Fault: Fault{Ends: 1, From: 50, To: 60, Reopened: 70}, Records: []Record{c.call}})
+		if excused := len(result.Violations) == 0; excused != c.excused {
+			t.Errorf("%s: violations %q", c.name, result.Violations)
+		}
+	}
+}

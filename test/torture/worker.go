@@ -25,7 +25,7 @@ type workerConfig struct {
 // task is one task for a worker. The worker reads tasks as JSON, one per line, and answers each
 // with a report.
 type task struct {
-	Do    string // "make", "enter", "run", "reenter", "leave", "remove", "miss"
+	Do    string // "make", "enter", "run", "reenter", "recover", "leave", "remove", "miss"
 	Round string // directory of the round
 	Ops   []Op
 }
@@ -95,6 +95,8 @@ func (w *worker) execute(t *task, r *report) error {
 	case "reenter":
 		_ = w.leave() // the descriptors are of a session that has ended
 		return w.enter(dir)
+	case "recover":
+		return w.recover(dir)
 	case "leave":
 		return w.leave()
 	case "remove":
@@ -153,6 +155,22 @@ func (w *worker) enter(dir string) (err error) {
 		if err := w.openContent(f); err != nil {
 			return fmt.Errorf("open f%d: %w", f, err)
 		}
+	}
+	return nil
+}
+
+// recover opens everything again after a crash of the mount's worker process, and takes the errors that
+// are reported once.
+func (w *worker) recover(dir string) error {
+	_ = w.leave() // descriptors of files with lost changes fail until they are closed
+	if err := w.enter(dir); err != nil {
+		return err
+	}
+	for _, f := range w.files {
+		_ = f.sync() // may fail
+	}
+	for _, fd := range w.dirs {
+		_ = unix.Fsync(fd) // may fail
 	}
 	return nil
 }
