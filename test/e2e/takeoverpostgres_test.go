@@ -55,7 +55,6 @@ func newPostgres(p *proof, r *runner) activity {
 	}
 	check(g.run("initdb", "--no-sync", "--data-checksums", "--wal-segsize=1", "--no-locale", "--auth=trust").Failure())
 	p.a.sync()
-	p.t.Cleanup(func() { _ = g.stop() }) // a server that hangs is killed afterwards
 	check(g.start())
 	check(g.run("pgbench", "--initialize", "--quiet").Failure())
 	return g
@@ -76,6 +75,7 @@ func (g *postgres) start() error {
 	g.server = g.cluster.StartProgram("postgres", g.command("postgres", "-k", g.local, "--listen_addresses=",
 		"--shared_buffers=2MB", "--max_wal_size=8MB", "--min_wal_size=4MB", "--checkpoint_warning=0", "--log_checkpoints=off",
 		"--max_connections=10", "--restart_after_crash=off")...)
+	g.t.Cleanup(func() { _ = g.stop() }) // before the harness kills it, which would leave its shared memory
 	for deadline := time.Now().Add(3 * patience); g.run("pg_isready").Code != 0; time.Sleep(5 * stepPause) {
 		if !g.server.Alive() {
 			return fmt.Errorf("the server has not started:\n%s", g.server.Tail(6))
@@ -89,7 +89,7 @@ func (g *postgres) start() error {
 
 // stop ends the server without a checkpoint, so that the next one recovers from the log.
 func (g *postgres) stop() error {
-	if g.server == nil || !g.server.Alive() {
+	if !g.server.Alive() {
 		return nil
 	}
 	_ = syscall.Kill(g.server.PID(), syscall.SIGQUIT) // fails if it has just ended
