@@ -229,3 +229,15 @@ func TestCrash_WithALockFailsItsHandleAndAllWriters(t *testing.T) {
 		mustLock(t, b.open("f", rw), rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
 	})
 }
+
+func TestCrash_ThenCloseEndsTheSessionOfTheDeadProcess(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, b *mount) {
+		a.create("f")
+		a.crash(nil)
+		mustBeErr(t, a.Close(ctxT(t)), nil)
+		began := time.Now()
+		if b.create("g"); time.Since(began) > time.Second {
+			t.Errorf("another mount has waited for %v", time.Since(began))
+		}
+	})
+}

@@ -319,19 +319,8 @@ func (l *Local) Leader(except ...*LocalNode) *LocalNode {
 	return leader
 }
 
-// Client opens a session that ends after its timeout, as a gateway does.
+// Client opens a session, as a mount does.
 func (l *Local) Client(name string) *LocalClient {
-	l.t.Helper()
-	return l.client(name, false)
-}
-
-// CourteousClient opens a session that lasts while nobody needs what it holds, as a mount does.
-func (l *Local) CourteousClient(name string) *LocalClient {
-	l.t.Helper()
-	return l.client(name, true)
-}
-
-func (l *Local) client(name string, courteous bool) *LocalClient {
 	l.t.Helper()
 	c := &LocalClient{Name: name, Faults: newSteps(), local: l}
 	var addrs []string
@@ -342,7 +331,7 @@ func (l *Local) client(name string, courteous bool) *LocalClient {
 	client, err := mount.Open(context.Background(), mount.Config{
 		Hosts: strings.Join(addrs, ","), Dir: "/" + name, WritePolicy: "weighted", ReadPolicy: "p2c", DirtyMax: 32 << 20,
 		FlushAge: 50 * time.Second, ConnectTimeout: 30 * time.Second, OpTimeout: 30 * time.Second,
-	}, mount.Deps{Version: "test", Courteous: courteous, Faults: c.faults, Logger: log})
+	}, mount.Deps{Version: "test", Courteous: true, Faults: c.faults, Logger: log})
 	if err != nil {
 		l.t.Fatalf("%s: %v", name, err)
 	}

@@ -16,7 +16,7 @@ import (
 func TestNodesCrashingInTurn_CompactionLosesNothing(t *testing.T) {
 	t.Parallel()
 	l := harness.StartLocal(t, 3)
-	c := l.CourteousClient("client")
+	c := l.Client("client")
 	want := content(1, 8<<20)
 	mustPut(t, c, "f", want)
 	over, done := make(chan struct{}), make(chan error)

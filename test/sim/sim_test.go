@@ -233,7 +233,7 @@ func TestIsolatedLeader_AcknowledgedWritesSurvive(t *testing.T) {
 func TestNodesCrashingInTurn_WritersContinue(t *testing.T) {
 	t.Parallel()
 	l := harness.StartLocal(t, 3)
-	c := l.CourteousClient("client")
+	c := l.Client("client")
 	over := make(chan struct{})
 	acknowledged := make(chan int)
 	go func() {

@@ -119,17 +119,19 @@ func (c *Client) Start(hooks Hooks) {
 	}, resolver{c}.resolveLoop)
 }
 
-// Close ends the session, after Config.Tasks was cancelled. It tries that even if ctx is over,
+// Close ends the sessions, after Config.Tasks was cancelled. It tries that even if ctx is over,
 // because it frees pins and staged blobs at once. Otherwise the session expires.
 func (c *Client) Close(ctx context.Context) {
-	s := c.Session()
-	if s == nil {
-		return
+	open := c.abandoned
+	if s := c.Session(); s != nil {
+		open = append(open, s.Session)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(c.cfg.OpTimeout, 5*time.Second))
 	defer cancel()
-	if err := c.meta.CloseSession(ctx, s.Session); err != nil {
-		c.log.Warn("cannot close the session; it will expire", "session", s.ID, "err", err)
+	for _, s := range open {
+		if err := c.meta.CloseSession(ctx, s); err != nil {
+			c.log.Warn("cannot close the session; it will expire", "session", s.ID, "err", err)
+		}
 	}
 }
 
