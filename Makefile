@@ -48,10 +48,11 @@ NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json 
 # These tests of test/e2e build an earlier release or a foreign program, which takes minutes the first time.
 WITH_RELEASE := TestRollingUpgrade_|TestUpgradedCluster_|TestMountOfALostCluster_
 WITH_CSI_SANITY := TestCSI_PassesTheConformanceTests
+WITH_JUMPS := TestExpiredCertificate_FailsCalls|TestClocksThatJump
 
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
-test: build ## all tests, apart from those of compat and test-install
-	$(TEST) -p 4 -parallel 6 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)' \
+test: build ## all tests, apart from those of compat, test-install and jumps
+	$(TEST) -p 4 -parallel 6 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
 		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/sim \
 		$$(go list ./... | grep -vE 'test/(compat|install)$$')
 	$(NO_SKIPS)
@@ -108,7 +109,7 @@ absence: ## stop mounts with unsynced files for ABSENCE, and check that nothing 
 		./test/e2e -absence $(ABSENCE)
 
 jumps: ## let certificates expire and clocks jump by years; builds programs with another clock; about eight minutes
-	$(SCRATCH) go test -count=1 -run 'TestExpiredCertificate_|TestClocksThatJump' -v -timeout 30m ./test/e2e -jumps
+	$(SCRATCH) go test -count=1 -run '$(WITH_JUMPS)' -v -timeout 30m ./test/e2e -jumps
 
 SEED   ?= 0
 GIB    ?= 2

@@ -20,6 +20,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/retry"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/state"
 )
@@ -136,6 +137,7 @@ func (f *files) read(ctx context.Context, bucket, key string, use func(*tree, *f
 	if err != nil {
 		return err
 	}
+	wait := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
 	for try := 1; ; try++ {
 		x, err := t.Resolve(f.life, p, true)
 		if errors.Is(err, fs.ErrNotDir) || err == nil && (!access.IsShown(&x.Attr) || x.Attr.IsDir() != p.Dir) {
@@ -151,6 +153,8 @@ func (f *files) read(ctx context.Context, bucket, key string, use func(*tree, *f
 		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrNotExist) || try == tries {
 			return f.failed(err)
 		}
+		// If this server has made the change, it shows the old Version until it has the leader's reply.
+		_ = wait.Sleep(ctx)
 	}
 }
 

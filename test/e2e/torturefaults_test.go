@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -36,10 +37,12 @@ func everyFault() []fault {
 	return []fault{
 		{name: "mount stopped", lasts: briefly, aim: (*torment).stopMount},
 		{name: "leader killed", lasts: time.Second, aim: (*torment).killLeader},
-		{name: "mount stopped, session over", lasts: tooLong, effect: torture.EndsSession, aim: (*torment).stopMount},
+		{name: "mount stopped, session over", lasts: tooLong, effect: torture.EndsSession,
+			aim: missed((*torment).stopMount)},
 		{name: "mount cut off", lasts: briefly, aim: (*torment).cutMount},
 		{name: "leader stopped", lasts: 3 * time.Second, aim: (*torment).stopLeader},
-		{name: "mount cut off, session over", lasts: tooLong, effect: torture.EndsSession, aim: (*torment).cutMount},
+		{name: "mount cut off, session over", lasts: tooLong, effect: torture.EndsSession,
+			aim: missed((*torment).cutMount)},
 		{name: "leader cut off", lasts: 3 * time.Second, aim: (*torment).cutLeader},
 		{name: "follower killed", lasts: time.Second, aim: (*torment).killFollower},
 		{name: "mount crashed", effect: torture.Crashes, aim: (*torment).crashMount},
@@ -68,6 +71,20 @@ func (s *torment) stopMount(mount int) (begin, end func()) {
 }
 
 func (s *torment) cutMount(mount int) (begin, end func()) { return s.cut(mountHost(mount)) }
+
+// missed makes sure that a silent mount has lost its session when its fault ends. The session would last
+// if the round needs nothing of it, and could then end at any later time.
+func missed(silence func(*torment, int) (begin, end func())) func(*torment, int) (begin, end func()) {
+	return func(s *torment, mount int) (begin, end func()) {
+		file := fmt.Sprint("held", s.rounds)
+		s.mounts[mount].Sh(time.Minute, "echo first >"+file+" && sync "+file)
+		begin, comeBack := silence(s, mount)
+		return begin, func() {
+			defer comeBack()
+			s.mounts[(mount+1)%torture.Mounts].Sh(time.Minute, "echo second >>"+file+" && rm "+file)
+		}
+	}
+}
 
 // crashMount kills a mount. A new one takes its place while the session of the old one still lives.
 func (s *torment) crashMount(mount int) (begin, end func()) {
