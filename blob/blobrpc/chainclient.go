@@ -20,9 +20,10 @@ import (
 )
 
 const (
-	// A writer sends a blob in pieces. The next node of the chain is one piece behind, so they should be
-	// small. But the server's flow control admits only about one piece per round trip. So a blob has about
-	// piecesMax pieces, or fewer: a piece has a chunk for each roundTripPerChunk, so two uploads fill a gigabit link.
+	// A writer sends a blob in pieces. The next node of the chain is one piece behind, so they
+	// should be small. But the server's flow control admits only about one piece per round trip. So
+	// a blob has about piecesMax pieces, or fewer: a piece has a chunk for each roundTripPerChunk,
+	// so two uploads fill a gigabit link.
 	piecesMax         = 16
 	roundTripPerChunk = 500 * time.Microsecond
 	pieceChunksMax    = 15 // the server accepts messages of 1 MiB

@@ -38,7 +38,8 @@ var (
 	pathFlags = []string{"log-file", "pid-file", "tls-dir", "tls-ca", "tls-cert", "tls-key"}
 )
 
-// settings returns the flags that are set, the kernel options among options, and the nodes.
+// settings returns what the supervisor passes to each worker: the flags that are set, the -o options
+// that are meant for the kernel, and the addresses of the nodes.
 func (m *mounter) settings(flags *pflag.FlagSet, options []string) (s supervisor.Settings, err error) {
 	s = supervisor.Settings{}
 	if m.Hosts != "" {

@@ -256,8 +256,8 @@ func (t *Table) Recalled(s fs.SessionID, ino fs.Ino, seq uint64) bool {
 }
 
 // Overtaken is called after a read that the table has decided. It reports whether another session has
-// got the exclusive lease since, and has begun a direct change. The read may then have seen the change
-// before that session's own mount, and must be asked for again.
+// got the exclusive lease since, and has begun a direct change. The read may have seen that change while
+// the mount that made it still caches the old content. So the caller must repeat the read.
 func (t *Table) Overtaken(s fs.SessionID, ino fs.Ino) bool {
 	i := t.inodes[ino]
 	return i != nil && i.heldByOthers(s, Exclusive) && i.holders[0].changed

@@ -133,8 +133,8 @@ func (t *sessionTable) endsIfNeeded(e *session) bool {
 	return e.presence == away && t.clock.Now() >= e.spared
 }
 
-// serveNeeds looks at the silent sessions as soon as a call waits for a lease of one, until the term
-// ends.
+// serveNeeds runs until the term ends. Whenever a call begins to wait for the lease of a silent
+// session, it checks the silent sessions at once, and not at the next regular check.
 func (t *sessionTable) serveNeeds() {
 	for {
 		select {

@@ -19,7 +19,7 @@ import (
 // stepPause separates the steps of the light activities, so that they leave the processor to the others.
 const stepPause = 20 * time.Millisecond
 
-// A number in a file is a line of numberBytes bytes.
+// numberBytes is the length of each line in the test's files. Each line holds one number.
 const numberBytes = 12
 
 func numberLine(n int) string { return fmt.Sprintf("%0*d\n", numberBytes-1, n) }

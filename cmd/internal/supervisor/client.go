@@ -58,7 +58,7 @@ func Upgrade(ctx context.Context, m Mount, r Request) (Result, error) {
 	if device, _, err := deviceOf(program, ""); err == nil && device == m.Device {
 		return Result{}, fmt.Errorf("%s is stored in the mount that it would serve; copy it to a local disk", r.Program)
 	}
-	// Anybody can listen on a name that begins in the same way.
+	// Any user can create a socket with the same name prefix, so accept only one of the mount's owner.
 	c, pid, err := dial(m.Device, func(peer *unix.Ucred) bool { return peer.Uid == m.Owner })
 	if err != nil {
 		return Result{}, err

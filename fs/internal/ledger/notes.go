@@ -15,7 +15,7 @@ type Mount struct {
 	Options map[string]string
 }
 
-// Sessions are the sessions of the mount that the cluster may have.
+// Sessions lists the mount's sessions that may still be open in the cluster.
 type Sessions struct {
 	Latest    fs.Session
 	Asked     fs.Scope     // what the mount has asked for

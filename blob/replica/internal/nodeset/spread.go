@@ -38,8 +38,8 @@ type option struct {
 	ours      bool // it got our last blob
 }
 
-// spread returns queue with busy nodes among the first Replicas exchanged for less busy ones. others is the most
-// blobs of other sessions that one of those is receiving.
+// spread returns queue with busy nodes among the first Replicas exchanged for less busy ones.
+// others is the most blobs of other sessions that one of those is receiving.
 func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.NodeInfo) (_ []fs.NodeInfo, others int) {
 	if len(queue) < p.Replicas {
 		return queue, 0
@@ -77,9 +77,10 @@ func (p *Pool) spread(ctx context.Context, tx blob.Tx, id fs.BlobID, queue []fs.
 	return queue, others
 }
 
-// remember records that the first n options were chosen. If other writers leave us nodes of our own, it also
-// puts these in the order of the last blob: a full link loses less if all bytes come over one connection. On shared
-// nodes the order has to vary, or the same ones would forward for everybody.
+// remember records that the first n options were chosen. If other writers leave us nodes of our
+// own, it also puts these in the order of the last blob: a full link loses less if all bytes come
+// over one connection. On shared nodes the order has to vary, or the same ones would forward for
+// everybody.
 func (s *spreader) remember(options []option, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
