@@ -108,6 +108,7 @@ const (
 	LevelFlushMounts     = record.LevelFlushMounts
 	LevelAccountRemovals = record.LevelAccountRemovals
 	LevelAbsences        = record.LevelAbsences
+	LevelTrash           = record.LevelTrash
 	NewestLevel          = record.NewestLevel
 )
 

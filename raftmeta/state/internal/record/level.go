@@ -50,8 +50,11 @@ const (
 	// LevelAbsences adds command.MarkAbsence.
 	LevelAbsences = 9
 
+	// LevelTrash keeps deleted files for a while, and adds the removal of whole trees.
+	LevelTrash = 10
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelAbsences
+	NewestLevel = LevelTrash
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
