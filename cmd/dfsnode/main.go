@@ -82,41 +82,58 @@ func run(cmd *cobra.Command, options *config.Node, env []string) (err error) {
 	deps := node.Deps{Version: version.String(), Faults: faults, Logger: log, Tracer: tracer}
 	// Remove the pid file last, because scripts wait for it.
 	defer func() { err = errors.Join(err, pidfile.Remove(options.PIDFile)) }()
-	for {
-		err := runOnce(cmd.Context(), options, deps, manager)
-		restart, ok := errors.AsType[*node.Restart](err)
-		if !ok || cmd.Context().Err() != nil {
-			return err
+	return runUntilStopped(cmd.Context(), options, deps, manager)
+}
+
+// runUntilStopped runs the node, and opens it again whenever it asks for a restart. A signal ends it
+// without an error, also while it starts or restarts.
+func runUntilStopped(ctx context.Context, options *config.Node, deps node.Deps, manager *service.Manager) error {
+	for ctx.Err() == nil {
+		restart, err := runOnce(ctx, options, deps, manager)
+		if restart != nil {
+			if err != nil {
+				deps.Logger.Warn("the node has not closed cleanly before its restart", "err", err)
+			}
+			// A signal does not interrupt the change, because an operator may have asked for it.
+			if err = deps.Faults.At("restart.prepare"); err == nil {
+				err = restart.Prepare(context.WithoutCancel(ctx), *options, &deps)
+			}
 		}
-		if err := restart.Prepare(cmd.Context(), *options, &deps); err != nil {
+		if err != nil {
 			return err
 		}
 	}
+	deps.Logger.Info("stopped by a signal")
+	return nil
 }
 
-// runOnce opens the node, serves until ctx ends or the node fails, and closes it.
-func runOnce(ctx context.Context, options *config.Node, deps node.Deps, manager *service.Manager) (err error) {
+// runOnce opens the node, serves until ctx ends or the node fails or asks for a restart, and closes it.
+func runOnce(ctx context.Context, options *config.Node, deps node.Deps, manager *service.Manager) (_ *node.Restart, err error) {
 	started := manager.Starting()
 	n, err := node.Open(ctx, *options, deps)
 	started()
 	if err != nil {
-		return err
+		return nil, unlessStopped(ctx, err)
 	}
 	defer func() { err = errors.Join(err, n.Close()) }()
 	if err := pidfile.Write(options.PIDFile); err != nil {
-		return err
+		return nil, err
 	}
 	err = serve(ctx, n, manager)
-	if _, restart := errors.AsType[*node.Restart](err); restart {
+	if restart, ok := errors.AsType[*node.Restart](err); ok {
 		manager.Restarting()
-		return err
+		return restart, nil
 	}
 	manager.Stopping()
-	if !errors.Is(err, context.Canceled) {
-		return err
+	return nil, unlessStopped(ctx, err)
+}
+
+// unlessStopped returns nil if err only says that ctx has ended, and otherwise err.
+func unlessStopped(ctx context.Context, err error) error {
+	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
+		return nil
 	}
-	deps.Logger.Info("stopped by a signal")
-	return nil
+	return err
 }
 
 // serve runs the node until ctx ends or the node fails. Meanwhile it reports the node's state to

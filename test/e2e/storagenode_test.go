@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -100,15 +102,54 @@ func TestNode_GetsTheMetadataAndGivesItUp(t *testing.T) {
 	waitMetadata(t, c, c.Nodes[4], false)
 	m := c.Mount()
 	m.Sh(time.Minute, "head -c 20M /dev/urandom > f; sync f; sha256sum f > sum; sync sum")
-	for _, wants := range []bool{true, false, true} {
-		node.Stop(time.Minute)
-		node.Flags = []string{"--metadata", map[bool]string{true: "yes", false: "no"}[wants]}
-		node.Restart()
+	restart := func(wish string, env ...string) {
+		node.Flags = []string{"--metadata", wish}
+		node.Restart(env...)
+	}
+	works := func(metadata bool) {
 		c.WaitFormed(5)
-		waitMetadata(t, c, node, wants)
+		waitMetadata(t, c, node, metadata)
 		m.Sh(time.Minute, "echo more >> g && sync g")
 	}
+	node.Stop(time.Minute)
+	restart("yes")
+	works(true)
+
+	// The node closes its parts to delete the metadata. An operator stops it at just that moment.
+	node.Stop(time.Minute)
+	restart("no", stopAt("restart.prepare")...)
+	waitMetadata(t, c, node, false)
+	harness.Eventually(t, time.Minute, func() error {
+		if !isStopped(node.PID()) {
+			return errors.New("the node has not begun to delete its metadata")
+		}
+		return nil
+	})
+	node.Signal(syscall.SIGTERM)
+	node.Signal(syscall.SIGCONT)
+	if code := node.Wait(time.Minute); code != 0 {
+		t.Fatalf("SIGTERM during a restart gives the exit code %d:\n%s", code, node.Tail(5))
+	}
+	restart("no")
+	works(false)
+
+	node.Stop(time.Minute)
+	restart("yes")
+	works(true)
 	c.WaitSettled(time.Minute)
 	c.Mount().Sh(time.Minute, "sha256sum --quiet -c sum")
 	operate(t, c, 0, "fsck")
+}
+
+func TestNode_SignalWhileItStartsIsNoFailure(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1)
+	node, asked := c.Add(), filepath.Join(c.Dir, "asked")
+	node.Flags = []string{"--encryption-key-command", "touch " + asked + "; sleep 100"}
+	node.Start()
+	harness.Eventually(t, time.Minute, func() error {
+		_, err := os.Stat(asked)
+		return err
+	})
+	node.Stop(time.Minute)
 }
