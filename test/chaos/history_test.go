@@ -60,6 +60,7 @@ type snapshots struct {
 	automatic map[string]automatic
 	schedule  fs.SnapshotSchedule
 	least     fs.SnapshotSchedule // the lowest numbers that were set since the last listing
+	early     fs.SnapshotID       // the snapshots up to this one may be older than the tree
 	listed    int                 // the version of the tree at the last listing
 	compared  int
 }
@@ -148,6 +149,8 @@ func (x *operator) compareSnapshot(m *harness.Mount, name string) {
 		x.compareMoment(root, then)
 	} else if a, ok := x.snapshots.automatic[name]; !ok {
 		return // the schedule has removed it
+	} else if a.ID <= x.snapshots.early {
+		return
 	} else if err := x.tree.compare(root, a.span); err != nil {
 		if slices.Contains(x.listSnapshots(), name) {
 			x.must(err)

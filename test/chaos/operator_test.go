@@ -120,6 +120,9 @@ func newOperator(t *testing.T) *operator {
 	x.tree = newTree(t, x.chance, x.mounts)
 	x.backups.place = filepath.Join(c.Dir, "backups")
 	x.snapshots = snapshots{manual: map[string]*moment{}, least: fs.DefaultSnapshotSchedule}
+	for _, s := range show[[]fs.Snapshot](x, "snapshot", "ls") {
+		x.snapshots.early = max(x.snapshots.early, s.ID)
+	}
 	x.changeSchedule()()
 	return x
 }
