@@ -143,9 +143,33 @@ func TestPath_MeansWhatTheUserSeesThere(t *testing.T) {
 		"/all": "/", "/all/d/": "/d", "/allx": "/allx", "/d/f": "/d/f", "/all/tmp/f": "/all/tmp/f", "dfs:/all/both": "/all/both",
 		"/sub": "/scratch", "/sub/d": "/scratch/d", "/bound/f": "/scratch/in side/f", dir + "/link/f": "/scratch/d/f",
 		"/foreign/d": "", "/moved": "", "/all/both": "",
+		"/d/": "/d", "./d": "/d", "d//f/.": "/d/f", "dfs:d/": "/d", "dfs:./d": "/d", "dfs:///d": "/d", "dfs:": "/",
 	} {
 		if got, err := treePath(t.Context(), node, arg); got != want || (err != nil) != (want == "") {
 			t.Errorf("%s: %q, %v; want %q", arg, got, err, want)
+		}
+	}
+	mounts, err := readMounts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"/": "/all", "/scratch/d": "/all/scratch/d", "/tmp/f": ""} {
+		if got, err := findInMounts(t.Context(), node, mounts, name); got != want || err != nil {
+			t.Errorf("%s is mounted at %q, %v; want %q", name, got, err, want)
+		}
+	}
+	if got, err := findInMounts(t.Context(), node, mounts[2:], "/scratch/d"); got != "/sub/d" || err != nil {
+		t.Errorf("in the mount of a subtree: %q, %v", got, err)
+	}
+}
+
+func TestPath_ThatMayBeAMistakeChangesNothing(t *testing.T) {
+	for arg, ok := range map[string]bool{
+		"/": true, "/d/": true, "./d": true, "d": true, "dfs:/d/../e": true, "dfs:paths.go": true, "dfs:/": true,
+		"": false, "dfs:": false, ".": false, "./paths.go": false, "../nowhere": false, "/d/../..": false, "/d/..": false,
+	} {
+		if err := checkDir(arg); (err == nil) != ok {
+			t.Errorf("%q: %v", arg, err)
 		}
 	}
 }

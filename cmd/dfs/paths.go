@@ -11,26 +11,59 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/cluster/pki"
+	"dfs/cmd/internal/config"
 	"dfs/fs"
+	"dfs/raftmeta/metarpc"
 )
 
 // pathHelp is a paragraph in the help of all commands that call treePath.
 const pathHelp = `A path begins at the root of the filesystem, or leads into a mount on this machine. If it could mean
 both, the command refuses it. With the prefix "dfs:" it always begins at the root of the filesystem.`
 
-// treePath returns the path from the root of the filesystem for a path that a user has given. It
-// does not access the mounts, so it works while they hang.
+// clusterPath returns the clean path from the root of the filesystem for a path that a user has
+// typed. It is checkDir and treePath for a command that has no client yet, and it asks the cluster
+// only if the path leads into a mount.
+func (a *admin) clusterPath(ctx context.Context, arg string) (name string, err error) {
+	if err := checkDir(arg); err != nil {
+		return "", err
+	}
+	if local, err := locate(arg); err != nil || local == nil {
+		return config.CleanPath(arg), err
+	}
+	err = a.askAboutMounts(ctx, func(ctx context.Context, node fs.Admin) (err error) {
+		name, err = treePath(ctx, node, arg)
+		return err
+	})
+	return name, err
+}
+
+// askAboutMounts is like connect, but a mount's certificate is enough.
+func (a *admin) askAboutMounts(ctx context.Context, fn func(context.Context, fs.Admin) error) error {
+	role := a.reportRole()
+	if a.lacks(role) {
+		role = pki.RoleMount
+	}
+	return a.withRole(role, func(c *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
+		return a.timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, c) })
+	})
+}
+
+// treePath returns the clean path from the root of the filesystem for a path that a user has typed,
+// or "" for "". It does not access the mounts, so it works while they hang.
 func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 	local, err := locate(arg)
-	if err != nil || local == nil {
-		return strings.TrimPrefix(arg, remotePrefix), err
+	if err != nil || arg == "" {
+		return "", err
 	}
-	root, err := local.root(ctx, node)
+	if local == nil {
+		return config.CleanPath(arg), nil
+	}
+	within, err := local.fromRoot(ctx, node)
 	if err != nil {
 		return "", fmt.Errorf("%s is in the mount %s: %w; give the path from the root of the filesystem, as %s/PATH",
 			arg, local.mount.dir, err, remotePrefix)
 	}
-	within := path.Join("/", root, local.name)
 	if !path.IsAbs(arg) || path.Clean(arg) == within {
 		return within, nil
 	}
@@ -38,27 +71,111 @@ func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 	case err == nil:
 		return "", usageError("%s exists in the filesystem, and is also %s in the mount %s; write %s or %s",
 			arg, within, local.mount.dir, remotePrefix+path.Clean(arg), remotePrefix+within)
-	case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrNotDir):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrNotDir):
+	case fs.CodeOf(err) != fs.CodePermission: // a mount's certificate cannot ask
 		return "", err
 	}
 	return within, nil
 }
 
-// checkDir checks the name of a directory that a command is to change, before it asks the cluster.
-// A path from the root that is empty or ends with a slash may come from an unset variable in a
-// script, so it does not mean the directory above.
+// checkDir refuses paths that probably do not mean what treePath makes of them: an empty one, which
+// may come from an unset variable in a script, and a relative one that names something on this
+// machine outside the mounts. Commands call it before they change or remove anything.
 func checkDir(arg string) error {
 	if local, err := locate(arg); err != nil || local != nil {
 		return err
 	}
 	name := strings.TrimPrefix(arg, remotePrefix)
 	if name == "" {
-		return usageError("the name of the directory is empty; the root is /")
+		return usageError("the path is empty; the root is /")
 	}
-	if _, err := fs.ParseSubtree(name); err != nil {
+	if err := config.CheckPath(arg); err != nil {
 		return usageError("%v", err)
 	}
+	if name == arg && !path.IsAbs(arg) {
+		if _, err := os.Lstat(arg); err == nil {
+			return usageError("%s is on this machine, and not in a mount of dfs; for the path in the filesystem, write %s",
+				arg, remotePrefix+config.CleanPath(arg))
+		}
+	}
 	return nil
+}
+
+// literalPath is clusterPath for an option whose directory need not exist yet. An absolute path
+// means itself, unless it does not exist and names a directory below the root of the filesystem in
+// a mount. So a mount on this machine never turns a restriction into none.
+func (a *admin) literalPath(ctx context.Context, arg string) (string, error) {
+	if arg == "" {
+		return "", nil
+	}
+	if local, err := locate(arg); err != nil || local == nil || !path.IsAbs(arg) {
+		return a.clusterPath(ctx, arg)
+	}
+	name := config.CleanPath(arg)
+	_ = a.askAboutMounts(ctx, func(ctx context.Context, node fs.Admin) error { // without a reply, name stays
+		if _, err := node.Explain(ctx, arg); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		within, err := treePath(ctx, node, arg)
+		if err != nil || within == "/" {
+			return err
+		}
+		if _, err = node.Explain(ctx, within); err == nil {
+			name = within
+		}
+		return err
+	})
+	return name, nil
+}
+
+// mountedPath is the opposite of clusterPath, for commands that work through a mount. It returns a
+// path that leads into a mount as it is. For any other path, it returns the place where a mount on
+// this machine shows that path of the filesystem.
+func (a *admin) mountedPath(ctx context.Context, arg string) (name string, err error) {
+	if local, err := locate(arg); err != nil || local != nil {
+		return arg, err
+	}
+	if err := checkDir(arg); err != nil {
+		return "", err
+	}
+	mounts, err := readMounts()
+	if err != nil {
+		return "", err
+	}
+	wanted := config.CleanPath(arg)
+	if slices.ContainsFunc(mounts, func(m mountLine) bool { return m.dfs }) {
+		err = a.askAboutMounts(ctx, func(ctx context.Context, node fs.Admin) (err error) {
+			name, err = findInMounts(ctx, node, mounts, wanted)
+			return err
+		})
+	}
+	if err == nil && name == "" {
+		err = usageError("%s is not in a mount of dfs on this machine, and this command needs one; see dfsmount --help", arg)
+	}
+	return name, err
+}
+
+// findInMounts returns the place where a mount shows a clean path of the filesystem, or "". It
+// prefers mounts that can write.
+func findInMounts(ctx context.Context, node fs.Admin, mounts []mountLine, wanted string) (found string, err error) {
+	for _, m := range mounts {
+		if !m.dfs {
+			continue
+		}
+		top, err := (&localPath{mount: m, name: m.root, mounts: mounts}).fromRoot(ctx, node)
+		if errors.Is(err, fs.ErrUnavailable) {
+			return "", err
+		}
+		if err != nil || !isBelow(wanted, top) {
+			continue // such as a mount of another cluster
+		}
+		if name := path.Join(m.dir, strings.TrimPrefix(wanted, top)); mountOf(name, mounts) == m {
+			if found = name; !m.readOnly {
+				break
+			}
+		}
+	}
+	return found, nil
 }
 
 // localPath is a path that leads into a mount on this machine.
@@ -90,6 +207,12 @@ func locate(arg string) (*localPath, error) {
 		return nil, nil
 	}
 	return &localPath{mount: m, name: path.Join(m.root, strings.TrimPrefix(real, m.dir)), mounts: mounts}, nil
+}
+
+// fromRoot returns the path from the root of the filesystem.
+func (l *localPath) fromRoot(ctx context.Context, node fs.Admin) (string, error) {
+	root, err := l.root(ctx, node)
+	return path.Join("/", root, l.name), err
 }
 
 // root returns the directory of the filesystem that the mount has as its root. The session of the
@@ -164,6 +287,8 @@ type mountLine struct {
 	root   string // "/", unless this is a bind mount of a directory inside
 	dir    string
 	dfs    bool
+
+	readOnly bool
 }
 
 // mountOf returns the mount that a clean, absolute path leads into. A later mount covers earlier ones.
@@ -196,9 +321,10 @@ func readMounts() (list []mountLine, err error) {
 	lines.Buffer(nil, 1<<20) // overlay mounts have long lines
 	for lines.Scan() {
 		head, tail, _ := strings.Cut(lines.Text(), " - ")
-		if fields := strings.Fields(head); len(fields) >= 5 {
+		if fields := strings.Fields(head); len(fields) >= 6 {
 			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]),
-				strings.HasPrefix(tail, "fuse.dfs ") || strings.HasPrefix(tail, "fuseblk.dfs ")})
+				strings.HasPrefix(tail, "fuse.dfs ") || strings.HasPrefix(tail, "fuseblk.dfs "),
+				strings.HasPrefix(fields[5], "ro")})
 		}
 	}
 	return list, lines.Err()

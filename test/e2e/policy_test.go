@@ -95,12 +95,12 @@ func TestPolicy_AppliesToNewAndOldFiles(t *testing.T) {
 		}
 	}
 	write("old")
-	for _, name := range []string{"", ".", "one", "/one/"} {
+	for _, name := range []string{"", ".", "dfs:", "/one/../.."} {
 		if err := dfs(c, c.Addrs(), 2, []string{"dfs policy set --help"}, "policy", "set", name, "--replicas", "1"); err != nil {
 			t.Error(err)
 		}
 	}
-	policy("set", "/one", "--replicas", "1")
+	policy("set", "/one/", "--replicas", "1")
 	policy("set", m.Dir+"/five", "--replicas", "5")
 	policy("set", "/coded", "--code", "2+2")
 	policy("set", "/coded/not", "--code", "off", "--replicas", "2")
