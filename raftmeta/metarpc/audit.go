@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
@@ -78,14 +80,20 @@ type replies[Rep any] = grpc.ServerStreamingClient[Rep]
 // message. If the call fails, another node is asked, unless take has returned true for begun.
 func callLong[Rep any](ctx context.Context, c *Client, open func(context.Context, metapb.ClusterClient) (replies[Rep], error),
 	take func(*Rep) (begun bool, err error)) error {
+	openAt := func(ctx context.Context, conn grpc.ClientConnInterface) (replies[Rep], error) {
+		return open(ctx, metapb.NewClusterClient(conn))
+	}
 	return firstReply(c.peers.list(), func(addr string) (bool, error) {
-		again, err := callLongAt(ctx, c, addr, open, take)
+		again, err := callLongAt(ctx, c, addr, openAt, take)
 		return again && err != nil && ctx.Err() == nil, err
 	})
 }
 
+// errUnknownCall is the error of a long call at a node that does not have its gRPC service or method.
+var errUnknownCall = fmt.Errorf("the node does not know this call: %w", fs.ErrUnavailable)
+
 func callLongAt[Rep any](ctx context.Context, c *Client, addr string,
-	open func(context.Context, metapb.ClusterClient) (replies[Rep], error),
+	open func(context.Context, grpc.ClientConnInterface) (replies[Rep], error),
 	take func(*Rep) (begun bool, err error)) (again bool, err error) {
 	conn, err := c.cfg.Dial(addr)
 	if err != nil {
@@ -97,7 +105,7 @@ func callLongAt[Rep any](ctx context.Context, c *Client, addr string,
 	silence := time.AfterFunc(watchSilence, func() { cancel(noReply(watchSilence)) })
 	defer silence.Stop()
 	begun := false
-	stream, err := open(ctx, metapb.NewClusterClient(conn))
+	stream, err := open(ctx, conn)
 	for err == nil {
 		var r *Rep
 		if r, err = stream.Recv(); err != nil {
@@ -115,6 +123,9 @@ func callLongAt[Rep any](ctx context.Context, c *Client, addr string,
 	}
 	if cause := context.Cause(ctx); cause != nil {
 		return !begun, cause
+	}
+	if s := status.Convert(err); s.Code() == codes.Unimplemented && len(s.Details()) == 0 {
+		return true, errUnknownCall
 	}
 	again, err = retryable(err)
 	return again && !begun, err
@@ -176,8 +187,7 @@ func (send partWriter) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// serveLong serves a call that may take hours. Until it ends, the client gets at least one message
-// every second, so that it notices a node that hangs.
+// serveLong serves a check or dump of the metadata, which may take hours.
 func serveLong[Rep any](s *clusterServer, out grpc.ServerStreamingServer[Rep],
 	call func(ctx context.Context, send func(*Rep) error) error) error {
 	if s.to.Auditor == nil {
@@ -190,6 +200,12 @@ func serveLong[Rep any](s *clusterServer, out grpc.ServerStreamingServer[Rep],
 		return rpcerr.ToStatus(fmt.Errorf("this node already makes %d checks or dumps of the metadata: %w", auditsMax,
 			fs.ErrUnavailable))
 	}
+	return keepAlive(out, call)
+}
+
+// keepAlive runs a long call. Until it ends, the client gets at least one message every second, so
+// that it notices a node that hangs.
+func keepAlive[Rep any](out grpc.ServerStreamingServer[Rep], call func(ctx context.Context, send func(*Rep) error) error) error {
 	ctx, cancel := context.WithCancel(out.Context())
 	var sending sync.Mutex
 	send := func(r *Rep) error {

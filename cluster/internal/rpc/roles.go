@@ -56,6 +56,7 @@ var (
 			"AccountSecrets": forClients, // they serve HTTP
 			"DumpMetadata":   forClients, // it contains data of files
 		},
+		"dfs.meta.v1.DiskUsage": {"Count": forAll}, // it shows less than Readdir
 		"dfs.meta.v1.Mounts":    {"Flush": forNodes},
 		"grpc.health.v1.Health": {"Check": forAll, "List": forAll, "Watch": forAll},
 		"dfs.blob.v1.Blobs": {

@@ -133,6 +133,7 @@ func (n *Node) serve(context.Context) error {
 		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.tell((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 	})
+	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,
 		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute})
 	blobs.Register(n.grpc)

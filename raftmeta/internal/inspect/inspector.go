@@ -1,5 +1,5 @@
-// Package inspect serves the calls that only look: status, explain, audit, dump and watch. Apart from
-// Blobs, any node serves them from its own state and without a majority, so a reply may be old.
+// Package inspect serves the calls that only look: status, explain, audit, dump, du and watch. Apart
+// from Blobs, any node serves them from its own state and without a majority, so a reply may be old.
 package inspect
 
 import (
@@ -29,10 +29,13 @@ type Node struct {
 }
 
 // Inspector serves the calls that describe a node and its state.
-type Inspector struct{ n Node }
+type Inspector struct {
+	n      Node
+	counts countQueue
+}
 
 // New returns the Inspector of a node.
-func New(n Node) *Inspector { return &Inspector{n} }
+func New(n Node) *Inspector { return &Inspector{n, newCountQueue()} }
 
 // needMetadata returns an error if this node has no metadata. It names a node that has them.
 func (in *Inspector) needMetadata() error {

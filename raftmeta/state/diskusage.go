@@ -1,0 +1,189 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+	"dfs/raftmeta/state/internal/usage"
+)
+
+// DiskUsage counts a tree; see fs.UsageCounter. The request must be valid. subtree is that of the
+// caller's certificate, if it has one. step is called often, with the number of records that were read
+// so far. It may block, and its error ends the count.
+func (v View) DiskUsage(r *fs.DiskUsageRequest, subtree string, step func(records int) error) (*fs.DiskUsage, error) {
+	w := &usageWalk{now: v}
+	rest, err := w.begin(r, subtree)
+	if err != nil {
+		return nil, err
+	}
+	if r.User != nil {
+		w.user = &User{UID: r.User.UID, Groups: r.User.Groups}
+	}
+	if err := w.follow(rest); err != nil {
+		return nil, err
+	}
+	t := usage.Tree{Now: v.r, Snapshot: w.tree.snapshot, Top: w.at.Attr, Place: w.place, Step: step}
+	if w.user != nil {
+		t.Guard = w.guard
+	}
+	if w.at.IsDir() {
+		if err := w.need(PermRead | PermExecute); err != nil {
+			return nil, err
+		}
+	}
+	return usage.Count(t, r)
+}
+
+// usageWalk finds the top of the tree that DiskUsage counts, and checks the user's permissions.
+type usageWalk struct {
+	now   View
+	scope ScopedView // of the caller's certificate
+	user  *User      // nil: root
+	tree  View       // the present, or the snapshot that the path has entered
+	at    *record.Inode
+	place fs.Ino // see usage.Guard
+}
+
+// begin goes to the inode at which a request begins, and returns the path from there. As on a mount,
+// the permissions of the directories above the certificate's subtree do not matter.
+func (w *usageWalk) begin(r *fs.DiskUsageRequest, subtree string) (rest string, err error) {
+	root := fs.Attr{Ino: fs.RootIno}
+	for name := range strings.FieldsFuncSeq(subtree, isSlash) {
+		if root, err = w.now.Lookup(root.Ino, name); err != nil {
+			return "", fmt.Errorf("the certificate's subtree: %w", err)
+		}
+	}
+	w.scope = w.now.As(&SessionRecord{Session: fs.Session{Root: root.Ino}})
+	rest = path.Clean("/" + r.Path)
+	if r.Dir == 0 {
+		rest, ok := strings.CutPrefix(rest+"/", subtree+"/")
+		if !ok && r.Path != "" {
+			return "", fmt.Errorf("the certificate is restricted to %s: %w", subtree, fs.ErrAccess)
+		}
+		return rest, w.jump(root.Ino)
+	}
+	if s, _ := r.Dir.Snapshot(); s == fs.SnapshotList {
+		return "", errSnapshotList
+	}
+	return rest, w.jump(r.Dir)
+}
+
+// jump goes to an inode by its number, which may refer to a snapshot.
+func (w *usageWalk) jump(ino fs.Ino) (err error) {
+	if err := w.scope.CheckAccess(ino); err != nil {
+		return err
+	}
+	if w.tree, ino, err = w.now.at(ino); err != nil {
+		return err
+	}
+	if w.tree.snapshot != 0 {
+		w.place = ino
+	}
+	w.at, err = w.tree.inode(ino)
+	return err
+}
+
+func isSlash(r rune) bool { return r == '/' }
+
+var errSnapshotList = fmt.Errorf("name one snapshot, as in %s/NAME: %w", fs.SnapshotDir, fs.ErrInvalid)
+
+// follow goes down a clean path.
+func (w *usageWalk) follow(rest string) error {
+	names := strings.FieldsFunc(rest, isSlash)
+	for n := 0; n < len(names); n++ {
+		if !w.at.IsDir() {
+			return fs.ErrNotDir
+		}
+		if err := w.need(PermExecute); err != nil {
+			return err
+		}
+		ino, err := w.tree.Child(w.at.Ino, names[n])
+		switch {
+		case err != nil:
+		case ino != 0:
+			if w.place, err = w.placeBelow(w.place, names[n]); err == nil {
+				w.at, err = w.tree.inode(ino)
+			}
+		case names[n] != fs.SnapshotDir || w.tree.snapshot != 0:
+			err = fs.ErrNotExist
+		case n+1 == len(names):
+			err = errSnapshotList
+		default:
+			n++
+			var then View
+			if then, err = w.now.InSnapshot(names[n]); err == nil {
+				err = w.jump(w.at.Ino.In(then.snapshot))
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// placeBelow returns the inode that has a name in the present directory above, or 0.
+func (w *usageWalk) placeBelow(above fs.Ino, name string) (fs.Ino, error) {
+	if above == 0 {
+		return 0, nil
+	}
+	return w.now.Child(above, name)
+}
+
+// need returns ErrAccess unless the user has permissions for the directory that the walk has reached.
+func (w *usageWalk) need(want uint32) error {
+	if w.user == nil {
+		return nil
+	}
+	ok, err := w.permits(w.tree, w.at, w.place, want)
+	if err == nil && !ok {
+		err = fmt.Errorf("user %d: %w", w.user.UID, fs.ErrAccess)
+	}
+	return err
+}
+
+// guard is a usage.Guard.
+func (w *usageWalk) guard(s fs.SnapshotID, dir *record.Inode, above fs.Ino, name string) (ok bool, place fs.Ino, err error) {
+	tree := w.tree
+	if s != tree.snapshot {
+		tree, _, err = w.now.at(dir.Ino.In(s))
+	}
+	if err == nil {
+		place, err = w.placeBelow(above, name)
+	}
+	if err == nil {
+		ok, err = w.permits(tree, dir, place, PermRead|PermExecute)
+	}
+	return ok, place, err
+}
+
+// permits checks the permissions of a directory. In a snapshot it also checks those that the same
+// directory has today, and those of the directory at its place, as vfs.FS.MayToday does.
+func (w *usageWalk) permits(tree View, dir *record.Inode, place fs.Ino, want uint32) (bool, error) {
+	var acl []byte
+	var err error
+	if dir.XattrBytes > 0 && dir.UID != w.user.UID {
+		if acl, err = tree.Getxattr(dir.Ino, fs.XattrACLAccess); err != nil && !errors.Is(err, fs.ErrNoXattr) {
+			return false, err
+		}
+	}
+	ok, err := w.user.Permits(&dir.Attr, acl, want)
+	if !ok || err != nil || tree.snapshot == 0 {
+		return ok, err
+	}
+	for _, ino := range []fs.Ino{dir.Ino, cmp.Or(place, dir.Ino)} {
+		today, err := record.ReadInode(w.now.r, ino)
+		if err == nil && today != nil && today.IsDir() && today.Nlink > 0 {
+			ok, err = w.permits(w.now, today, 0, want)
+		}
+		if !ok || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
