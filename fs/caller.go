@@ -37,7 +37,7 @@ func CallerOf(ctx context.Context) Caller {
 // check what the session may see. For a session that may see the whole tree it returns ctx
 // unchanged.
 func WithSession(ctx context.Context, s *Session) context.Context {
-	if s.Root == RootIno || s.Root == 0 {
+	if !s.HidesFiles() {
 		return ctx
 	}
 	return context.WithValue(ctx, sessionKey{}, Caller{Session: s.ID, Epoch: s.Epoch})

@@ -2,6 +2,8 @@ package fs
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
 )
 
@@ -41,18 +43,51 @@ func (c LimitChange) Apply(l *Limits) {
 	}
 }
 
-// QuotaOf names the subject of a quota: a user, or a directory with everything below it (a tree).
+// QuotaOf names the subject of a quota: a user, a group, or a directory with everything below it (a
+// tree).
 type QuotaOf struct {
 	User bool
 	UID  uint32 // if User
 	Path string // otherwise: the directory, as in Mount.Subtree; empty for the root
+
+	Group bool   // never together with User
+	GID   uint32 // if Group
+}
+
+// IsTree reports whether the subject is a directory.
+func (of QuotaOf) IsTree() bool { return !of.User && !of.Group }
+
+// String returns "user 7", "group 7", or the path.
+func (of QuotaOf) String() string {
+	switch {
+	case of.User:
+		return fmt.Sprintf("user %d", of.UID)
+	case of.Group:
+		return fmt.Sprintf("group %d", of.GID)
+	}
+	return "/" + strings.TrimPrefix(of.Path, "/")
 }
 
 // QuotaID identifies a quota. Quotas are ordered: first those of trees by inode number, then those
-// of users by uid. The zero QuotaID comes before all of them.
+// of users by uid, then those of groups by gid. The zero QuotaID comes before all of them.
 type QuotaID struct {
 	User   bool
-	Number uint64 // the directory's inode number, or the uid
+	Number uint64 // the directory's inode number, the uid, or the gid
+	Group  bool   `json:",omitempty"`
+}
+
+// IsTree reports whether the quota is that of a directory.
+func (id QuotaID) IsTree() bool { return !id.User && !id.Group }
+
+// Of returns the subject of the quota. path is that of the directory, if it is a tree.
+func (id QuotaID) Of(path string) QuotaOf {
+	switch {
+	case id.User:
+		return QuotaOf{User: true, UID: uint32(id.Number)}
+	case id.Group:
+		return QuotaOf{Group: true, GID: uint32(id.Number)}
+	}
+	return QuotaOf{Path: path}
 }
 
 // The values of Quota.State. A new quota for a tree that is not empty starts with a quota scan,
@@ -84,7 +119,8 @@ type Quota struct {
 // policy is a tree, as one with a quota. Its methods run on the leader.
 type Quotas interface {
 	// SetQuota creates a quota or changes its limits. ErrNotExist, ErrNotDir: the path is not a
-	// directory. ErrBusy: an earlier quota of this tree is still being removed.
+	// directory. ErrBusy: an earlier quota of this tree is still being removed. ErrNotSupported: a
+	// node runs a version that has no quotas for groups.
 	SetQuota(ctx context.Context, of QuotaOf, change LimitChange) error
 	// RemoveQuota removes a quota. ErrNotExist: there is none.
 	RemoveQuota(ctx context.Context, of QuotaOf) error
@@ -94,7 +130,8 @@ type Quotas interface {
 	// RemovePolicy removes the policy of a directory. ErrNotExist: there is none.
 	RemovePolicy(ctx context.Context, path string) error
 	// Quotas lists at most limit quotas (1 … QuotasMax) that come after the given one. Trees that have
-	// only a policy, and the usage of users without a limit, are listed only if all is true.
+	// only a policy, and the usage of users and groups without a limit, are listed only if all is
+	// true. The cluster counts the usage of groups from the first quota of a group on.
 	Quotas(ctx context.Context, after QuotaID, limit int, all bool) ([]Quota, error)
 }
 
@@ -104,6 +141,8 @@ type Addition struct {
 	Ino Ino
 	// UID owns what is added; nil: the owner of Ino does.
 	UID *uint32
+	// GID is the group of what is added; nil: that of Ino.
+	GID *uint32
 	Usage
 }
 
@@ -117,7 +156,7 @@ type Reservation struct {
 	// Inodes is the same for new inodes. It is 0 if no inodes were asked for.
 	Inodes uint64
 	// Tree is the quota tree that pays; 0 if there is none. The reservation is good for all
-	// additions of the same UID and Tree.
+	// additions of the same UID, GID and Tree.
 	Tree Ino
 	// Counting says that a quota scan may change who pays. Then the reservation is good for this
 	// inode only, and the leader must decide what is created, linked or moved here.

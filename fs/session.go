@@ -81,9 +81,14 @@ type Session struct {
 	Root     Ino  // the session can read and change only what is below this directory
 	ReadOnly bool // the session can change nothing
 	// NeedsFileRef says that every read of a blob must name the file that the bytes belong to, because
-	// the session's certificate allows only a subtree; see blob.FileRef.
+	// the session's certificate does not allow all files; see blob.FileRef.
 	NeedsFileRef bool `json:"Claims"`
+	// Squash is that of the certificate. The cluster refuses what none of its users could do.
+	Squash Squash `json:",omitzero"`
 }
+
+// HidesFiles reports whether there may be files that the session cannot read.
+func (s *Session) HidesFiles() bool { return s.Root != RootIno && s.Root != 0 || s.Squash.On() }
 
 // InoRange is the inode numbers From … From+N-1.
 type InoRange struct {

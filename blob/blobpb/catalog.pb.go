@@ -755,6 +755,9 @@ type Caller struct {
 	Role          string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	Subtree       string                 `protobuf:"bytes,3,opt,name=subtree,proto3" json:"subtree,omitempty"`
 	ReadOnly      bool                   `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	SquashAll     bool                   `protobuf:"varint,5,opt,name=squash_all,json=squashAll,proto3" json:"squash_all,omitempty"` // these three are an fs.Squash
+	SquashUid     uint32                 `protobuf:"varint,6,opt,name=squash_uid,json=squashUid,proto3" json:"squash_uid,omitempty"`
+	SquashGid     uint32                 `protobuf:"varint,7,opt,name=squash_gid,json=squashGid,proto3" json:"squash_gid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -815,6 +818,27 @@ func (x *Caller) GetReadOnly() bool {
 		return x.ReadOnly
 	}
 	return false
+}
+
+func (x *Caller) GetSquashAll() bool {
+	if x != nil {
+		return x.SquashAll
+	}
+	return false
+}
+
+func (x *Caller) GetSquashUid() uint32 {
+	if x != nil {
+		return x.SquashUid
+	}
+	return 0
+}
+
+func (x *Caller) GetSquashGid() uint32 {
+	if x != nil {
+		return x.SquashGid
+	}
+	return 0
 }
 
 type MayStageRequest struct {
@@ -1437,12 +1461,18 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x05blobs\x18\x02 \x03(\v2\x15.dfs.blob.v1.BlobInfoR\x05blobs\x12\x12\n" +
 	"\x04sums\x18\x03 \x03(\fR\x04sums\"&\n" +
 	"\x0eCommittedReply\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"g\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\xc4\x01\n" +
 	"\x06Caller\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x18\n" +
 	"\asubtree\x18\x03 \x01(\tR\asubtree\x12\x1b\n" +
-	"\tread_only\x18\x04 \x01(\bR\breadOnly\"\x8a\x01\n" +
+	"\tread_only\x18\x04 \x01(\bR\breadOnly\x12\x1d\n" +
+	"\n" +
+	"squash_all\x18\x05 \x01(\bR\tsquashAll\x12\x1d\n" +
+	"\n" +
+	"squash_uid\x18\x06 \x01(\rR\tsquashUid\x12\x1d\n" +
+	"\n" +
+	"squash_gid\x18\a \x01(\rR\tsquashGid\"\x8a\x01\n" +
 	"\x0fMayStageRequest\x12)\n" +
 	"\x04seen\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x04seen\x12+\n" +
 	"\x06caller\x18\x02 \x01(\v2\x13.dfs.blob.v1.CallerR\x06caller\x12\x1f\n" +

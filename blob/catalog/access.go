@@ -42,7 +42,7 @@ func (l *Local) MayGet(ctx context.Context, r *Read) (*Grant, error) {
 	err := l.view(ctx, max(uint64(file.Epoch), file.Index), func(v state.View, _ Position) error {
 		s, err := sessionOf(v, file.Session, file.Epoch, r.Caller)
 		if err == nil {
-			err = v.As(s).CheckAccess(file.Ino)
+			err = v.As(s).CheckRead(file.Ino)
 		}
 		if err != nil {
 			return err

@@ -70,11 +70,14 @@ func blobFromPB(p *blobpb.BlobReply) *Blob {
 }
 
 func callerToPB(c fs.Owner) *blobpb.Caller {
-	return &blobpb.Caller{Name: c.Name, Role: c.Role, Subtree: c.Scope.Subtree, ReadOnly: c.Scope.ReadOnly}
+	s := c.Scope.Squash
+	return &blobpb.Caller{Name: c.Name, Role: c.Role, Subtree: c.Scope.Subtree, ReadOnly: c.Scope.ReadOnly,
+		SquashAll: s.All, SquashUid: s.UID, SquashGid: s.GID}
 }
 
 func callerFromPB(c *blobpb.Caller) fs.Owner {
-	return fs.Owner{Name: c.GetName(), Role: c.GetRole(), Scope: fs.Scope{Subtree: c.GetSubtree(), ReadOnly: c.GetReadOnly()}}
+	return fs.Owner{Name: c.GetName(), Role: c.GetRole(), Scope: fs.Scope{Subtree: c.GetSubtree(), ReadOnly: c.GetReadOnly(),
+		Squash: fs.Squash{All: c.GetSquashAll(), UID: c.GetSquashUid(), GID: c.GetSquashGid()}}}
 }
 
 // overviewToPB does not set the position and the version.

@@ -148,6 +148,7 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	case *OpenSession:
 		WireMount(c, &m.Mount)
 		WireOwner(c, &m.Owner)
+		WireSquash(c, &m.Owner.Scope.Squash)
 	case *EndSession:
 		wire.Uint(c, &m.Session)
 		wire.Uint(c, &m.Epoch)
@@ -207,6 +208,9 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.Uint64(&m.Change.Limits.Bytes)
 		c.Uint64(&m.Change.Limits.Inodes)
 		c.Bool(&m.Remove)
+		if m.Of.Group = m.Of.Group || c.Decoding() && c.Left() > 0; m.Of.Group { // from feature level 11 on
+			wire.Uint(c, &m.Of.GID)
+		}
 	case *QuotaScan:
 		wire.Int(c, &m.Inodes)
 	case *RaiseLevel:

@@ -76,8 +76,10 @@ func filled(t *testing.T, v reflect.Value, path string) {
 	leftOut := map[string]bool{"*command.PutNode.Node.State": true, "*command.PutNode.Node.Load": true,
 		"*command.PutNode.Node.Directory": true,
 		"*command.PutNode.Node.Level":     true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true,
-		"*command.PutNode.Node.Draining":               true,
-		"*command.OpenSession.Mount.Courteous":         true,
+		"*command.PutNode.Node.Draining":       true,
+		"*command.OpenSession.Mount.Courteous": true,
+		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these three.
+		"*command.OpenSession.Owner.Scope.Squash": true, "*command.SetQuota.Of.Group": true, "*command.SetQuota.Of.GID": true,
 		"*command.PutAccount.Account.CertificatesFrom": true}
 	for n := range v.NumField() {
 		name, f := path+"."+v.Type().Field(n).Name, v.Field(n)
@@ -87,6 +89,22 @@ func filled(t *testing.T, v reflect.Value, path string) {
 			t.Errorf("%s is zero", name)
 		case f.Kind() == reflect.Struct:
 			filled(t, f, name)
+		}
+	}
+}
+
+func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
+	for _, c := range []struct{ plain, extended Command }{
+		{&SetQuota{Remove: true}, &SetQuota{Remove: true, Of: fs.QuotaOf{Group: true}}},
+		{&SetQuota{}, &SetQuota{Of: fs.QuotaOf{Group: true, GID: 700}}},
+		{&OpenSession{}, &OpenSession{Owner: fs.Owner{Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 1, GID: 2}}}}},
+	} {
+		data := Encode(c.extended)
+		if got, err := Decode(data); err != nil || !reflect.DeepEqual(got, c.extended) {
+			t.Errorf("%+v becomes %+v, %v", c.extended, got, err)
+		}
+		if plain := Encode(c.plain); len(data) <= len(plain) || string(data[:len(plain)]) != string(plain) {
+			t.Errorf("%+v is %x, which does not extend %x", c.extended, data, plain)
 		}
 	}
 }

@@ -83,12 +83,25 @@ func WireMount(c *wire.Coder, m *fs.Mount) {
 	c.Bool(&m.ReadOnly)
 }
 
-// WireOwner codes an Owner.
+// WireOwner codes an Owner without its Squash.
 func WireOwner(c *wire.Coder, o *fs.Owner) {
 	c.String(&o.Name)
 	c.String(&o.Role)
 	c.String(&o.Scope.Subtree)
 	c.Bool(&o.Scope.ReadOnly)
+}
+
+// WireSquash codes a Squash at the end of a command or record. The zero value takes no bytes, so that
+// versions of dfs before feature level 11 can read the result.
+func WireSquash(c *wire.Coder, s *fs.Squash) {
+	if !s.On() && (!c.Decoding() || c.Left() == 0) {
+		return
+	}
+	c.Bool(&s.All)
+	wire.Uint(c, &s.UID)
+	if wire.Uint(c, &s.GID); !s.On() {
+		c.Fail(wire.ErrMalformed)
+	}
 }
 
 // WireInoRange codes an InoRange.

@@ -25,12 +25,12 @@ type reading interface {
 	NameRecord(dir fs.Ino, name string) ([]fs.Record, error)
 }
 
-// seenBy returns the state as a caller may see it. A certificate that is bound to a subtree can
+// seenBy returns the state as a caller may see it. A certificate that does not allow all files can
 // read only under a session.
 func (s *readView) seenBy(who fs.Caller) (reading, error) {
 	if who.Session == 0 {
-		if who.Owner.Scope.Subtree != "" {
-			return nil, fmt.Errorf("a certificate that is bound to a subtree reads under a session: %w", fs.ErrAccess)
+		if who.Owner.Scope.HidesFiles() {
+			return nil, fmt.Errorf("a certificate that is bound to a subtree or to users reads under a session: %w", fs.ErrAccess)
 		}
 		return s.Whole(), nil
 	}

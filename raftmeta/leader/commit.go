@@ -67,7 +67,7 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 	}
 	switch {
 	case err == nil:
-		result, err = m.decide(ctx, tx, encoded)
+		result, err = m.decide(ctx, tx, encoded, e.Squash)
 	case errors.Is(err, fs.ErrNoSpace):
 		m.l.logger.Debug("a transaction is refused", "tx", tx.ID.String(), "err", err)
 		result, err = m.refuseForSpace(ctx, tx)
@@ -141,12 +141,12 @@ func (t *sessionTable) unpinRefused(s fs.Session, inos []fs.Ino) {
 // changes. The transaction is applied in this term or not at all, because a later leader may grant
 // these leases again. It keeps them from being granted until its outcome is known, even if the
 // caller has given up.
-func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
+func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte, squash fs.Squash) (*fs.TxResult, error) {
 	work, err := m.begin(ctx, tx)
 	if err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	if encoded, err = m.withoutCapabilities(ctx, tx, encoded); err != nil {
+	if encoded, err = m.withoutCapabilities(tx, encoded, changedFiles(ctx, tx, squash)); err != nil {
 		work.End(false)
 		return nil, fmt.Errorf("commit: %w", err)
 	}
@@ -170,15 +170,28 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 	return result, nil
 }
 
+// changedFiles returns the files that lose their capabilities by a transaction: those that the caller
+// names, or all whose data it changes if the caller may not act as root.
+func changedFiles(ctx context.Context, tx *fs.Tx, squash fs.Squash) (list []fs.Ino) {
+	if c := fs.LeasesOf(ctx); c != nil && !squash.On() {
+		return c.Changed
+	}
+	for _, op := range tx.Ops {
+		if ino := fs.Changed(op); ino != 0 && squash.On() {
+			list = append(list, ino)
+		}
+	}
+	return list
+}
+
 // withoutCapabilities returns the encoded transaction. It adds the removal of the file capabilities
-// of those files that the caller says it changes.
-func (m committer) withoutCapabilities(ctx context.Context, tx *fs.Tx, encoded []byte) ([]byte, error) {
-	c := fs.LeasesOf(ctx)
-	if c == nil || len(c.Changed) == 0 {
+// of the changed files.
+func (m committer) withoutCapabilities(tx *fs.Tx, encoded []byte, changed []fs.Ino) ([]byte, error) {
+	if len(changed) == 0 {
 		return encoded, nil
 	}
 	err := m.l.local(func(s *readView) error {
-		more, err := leases.WithoutCapabilities(tx, c.Changed, s)
+		more, err := leases.WithoutCapabilities(tx, changed, s)
 		if err == nil && more != tx {
 			encoded = command.Encode(&command.Tx{Tx: *more})
 		}

@@ -30,7 +30,7 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 	}
 	look := func(snap *readView) error { return read(snap.Whole()) }
 	e, err := l.ownSession(ctx, s)
-	if err == nil && e.Root != fs.RootIno { // what it may not see it shall not pin either, not even for a moment
+	if err == nil && e.HidesFiles() { // what it may not see it shall not pin either, not even for a moment
 		look = func(snap *readView) error {
 			record, err := snap.session(s)
 			if err != nil {
@@ -180,7 +180,7 @@ func (t *sessionTable) completePins(e *session) {
 // pinnable returns those of pins that a session may pin. That matters because a pinned orphan takes
 // space on the disks.
 func (l *Leader) pinnable(ctx context.Context, s fs.Session, pins []fs.Ino) (list []fs.Ino, err error) {
-	if s.Root == fs.RootIno || len(pins) == 0 {
+	if !s.HidesFiles() || len(pins) == 0 {
 		return pins, nil
 	}
 	err = l.local(func(snap *readView) error {

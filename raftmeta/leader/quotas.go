@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"dfs/fs"
@@ -38,8 +37,8 @@ func (l *Leader) setQuota(ctx context.Context, of fs.QuotaOf, cmd *command.SetQu
 const removalWait = 5 * time.Second
 
 // changeTree proposes a command that sets or removes the quota or policy of a directory. cmd gets the
-// path in the form that the state machine needs. For the quota of a user, the path is empty. If the
-// directory's last quota or policy was removed a moment ago, the state machine refuses a new one until
+// path in the form that the state machine needs. For the quota of a user or group, the path is empty.
+// If the directory's last quota or policy was removed a moment ago, the state machine refuses a new one until
 // the quota scan has visited all files.
 func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path string) command.Command) error {
 	path, err := fs.ParseSubtree(path)
@@ -70,13 +69,10 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 }
 
 func aboutQuota(what string, of fs.QuotaOf, err error) error {
-	switch {
-	case err == nil:
+	if err == nil {
 		return nil
-	case of.User:
-		return fmt.Errorf("%s the quota of user %d: %w", what, of.UID, err)
 	}
-	return fmt.Errorf("%s the quota of /%s: %w", what, strings.TrimPrefix(of.Path, "/"), err)
+	return fmt.Errorf("%s the quota of %s: %w", what, of, err)
 }
 
 // Quotas implements fs.Quotas.

@@ -45,7 +45,7 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	if full := rs.l.logSpace.full.Load(); full != nil { // what is left is for data that was accepted before
 		return fs.Reservation{}, errNoLogSpace(*full)
 	}
-	tree, counting, err := rs.payers(ctx, s, e.Root, add)
+	tree, counting, err := rs.payers(ctx, e.Session, add)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
@@ -59,7 +59,7 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	}
 	r, err := rs.l.reservations.GrantFrom(s.ID, func() ([]reservations.Account, error) {
 		err := rs.l.local(func(snap *readView) error {
-			_, quotas, err := snap.PayersFor(add.Ino, add.UID)
+			_, quotas, err := snap.PayersOfAddition(add)
 			for i := range quotas {
 				list = append(list, accountOf(&quotas[i]))
 			}
@@ -192,10 +192,9 @@ func (t *sessionTable) ids() []fs.SessionID {
 
 // payers returns the quota tree that an addition belongs to. counting says that the quota scan may
 // change that. ErrAccess: the session may not see the inode.
-func (rs reserver) payers(ctx context.Context, s fs.Session, root fs.Ino,
-	add *fs.Addition) (tree fs.Ino, counting bool, err error) {
+func (rs reserver) payers(ctx context.Context, s fs.Session, add *fs.Addition) (tree fs.Ino, counting bool, err error) {
 	err = rs.l.read(ctx, func(snap *readView) error {
-		if root != fs.RootIno {
+		if s.HidesFiles() {
 			record, err := snap.session(s)
 			if err == nil {
 				err = snap.As(record).CheckAccess(add.Ino)
@@ -204,7 +203,7 @@ func (rs reserver) payers(ctx context.Context, s fs.Session, root fs.Ino,
 				return err
 			}
 		}
-		if tree, _, err = snap.PayersFor(add.Ino, add.UID); err == nil {
+		if tree, _, err = snap.PayersOfAddition(add); err == nil {
 			counting, err = snap.PayersMayChange(add.Ino)
 		}
 		return err

@@ -142,13 +142,24 @@ func fromMount(m *metapb.Mount) fs.Mount {
 func toSession(s fs.Session) *metapb.Session {
 	return &metapb.Session{Id: uint64(s.ID), Epoch: uint64(s.Epoch), Cluster: s.Cluster, TimeoutMillis: s.TimeoutMillis,
 		Replicas: uint32(s.Replicas), MinReplicas: uint32(s.MinReplicas), Root: uint64(s.Root), ReadOnly: s.ReadOnly,
-		Claims: s.NeedsFileRef}
+		Claims: s.NeedsFileRef, Squash: toSquash(s.Squash)}
+}
+
+func toSquash(s fs.Squash) *metapb.Squash {
+	if !s.On() {
+		return nil
+	}
+	return &metapb.Squash{All: s.All, Uid: s.UID, Gid: s.GID}
+}
+
+func fromSquash(s *metapb.Squash) fs.Squash {
+	return fs.Squash{All: s.GetAll(), UID: s.GetUid(), GID: s.GetGid()}
 }
 
 func fromSession(s *metapb.Session) fs.Session {
 	return fs.Session{ID: fs.SessionID(s.GetId()), Epoch: fs.Epoch(s.GetEpoch()), Cluster: s.GetCluster(),
 		TimeoutMillis: s.GetTimeoutMillis(), Replicas: int(s.GetReplicas()), MinReplicas: int(s.GetMinReplicas()),
-		Root: fs.Ino(s.GetRoot()), ReadOnly: s.GetReadOnly(), NeedsFileRef: s.GetClaims()}
+		Root: fs.Ino(s.GetRoot()), ReadOnly: s.GetReadOnly(), NeedsFileRef: s.GetClaims(), Squash: fromSquash(s.GetSquash())}
 }
 
 func toInoRange(r fs.InoRange) *metapb.InoRange {

@@ -2,6 +2,9 @@ package metarpc
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 
 	"dfs/fs"
@@ -16,12 +19,27 @@ var _ fs.Quotas = (*Client)(nil)
 func (o operatorCalls) SetQuota(ctx context.Context, of fs.QuotaOf, change fs.LimitChange) error {
 	req := &metapb.SetQuotaRequest{Of: toQuotaOf(of), SetBytes: change.SetBytes, SetInodes: change.SetInodes,
 		Limits: toLimits(change.Limits)}
-	return atLeader(ctx, o.client, "set quota", req, checkSetQuota, metapb.ClusterClient.SetQuota, nil)
+	if err := checkSetQuota(req); err != nil {
+		return fmt.Errorf("set quota: %w", err)
+	}
+	return explainOldLeader(of, atLeader(ctx, o.client, "set quota", req, checkSetQuota, metapb.ClusterClient.SetQuota, nil))
+}
+
+// groupPath is the path in a metapb.QuotaOf of a group.
+const groupPath = "(group)"
+
+// explainOldLeader replaces the error with which a leader of an older version refuses groupPath.
+func explainOldLeader(of fs.QuotaOf, err error) error {
+	if of.Group && errors.Is(err, fs.ErrInvalid) {
+		return fmt.Errorf("quotas for groups need the new version of dfs on all nodes: %w", fs.ErrNotSupported)
+	}
+	return err
 }
 
 // RemoveQuota implements fs.Quotas.
 func (o operatorCalls) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
-	return removed(atLeader(ctx, o.client, "remove quota", toQuotaOf(of), checkQuotaOf, metapb.ClusterClient.RemoveQuota, nil))
+	err := atLeader(ctx, o.client, "remove quota", toQuotaOf(of), checkQuotaOf, metapb.ClusterClient.RemoveQuota, nil)
+	return removed(explainOldLeader(of, err))
 }
 
 // SetPolicy implements fs.Quotas.
@@ -38,7 +56,7 @@ func (o operatorCalls) RemovePolicy(ctx context.Context, path string) error {
 
 // Quotas implements fs.Quotas.
 func (o operatorCalls) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bool) (list []fs.Quota, err error) {
-	req := &metapb.QuotasRequest{After: toQuotaID(after), Limit: count(limit), All: all}
+	req := &metapb.QuotasRequest{After: toQuotaID(after), Limit: count(limit), All: all, Groups: true}
 	err = atLeader(ctx, o.client, "list quotas", req, checkQuotas, metapb.ClusterClient.Quotas,
 		func(rep *metapb.QuotasReply) { list = each(rep.GetQuotas(), fromQuota) })
 	return list, err
@@ -46,8 +64,8 @@ func (o operatorCalls) Quotas(ctx context.Context, after fs.QuotaID, limit int, 
 
 // Reserve implements fs.Space.
 func (c *Client) Reserve(ctx context.Context, s fs.Session, add fs.Addition, back fs.Return) (fs.Reservation, error) {
-	req := &metapb.RoomRequest{Session: toSession(s), Ino: uint64(add.Ino), Uid: add.UID, Want: add.Bytes, WantInodes: add.Inodes,
-		ReturnAll: back.All, Held: back.Held.Bytes, HeldInodes: back.Held.Inodes}
+	req := &metapb.RoomRequest{Session: toSession(s), Ino: uint64(add.Ino), Uid: add.UID, Gid: add.GID, Want: add.Bytes,
+		WantInodes: add.Inodes, ReturnAll: back.All, Held: back.Held.Bytes, HeldInodes: back.Held.Inodes}
 	rep, err := unary(ctx, c, "room", req, checkRoom, metapb.MetaClient.Room)
 	return fromRoom(rep), err
 }
@@ -77,27 +95,39 @@ func (s *clusterServer) SetPolicy(ctx context.Context, r *metapb.SetPolicyReques
 
 func (s *clusterServer) Quotas(ctx context.Context, r *metapb.QuotasRequest) (*metapb.QuotasReply, error) {
 	return query(ctx, s, checkQuotas(r), s.to.Quotas != nil, "quotas", func() ([]fs.Quota, error) {
-		after := fs.QuotaID{User: r.GetAfter().GetUser(), Number: r.GetAfter().GetNumber()}
-		return s.to.Quotas.Quotas(ctx, after, int(r.GetLimit()), r.GetAll())
+		list, err := s.to.Quotas.Quotas(ctx, fromQuotaID(r.GetAfter()), int(r.GetLimit()), r.GetAll())
+		if !r.GetGroups() { // they come last, so the caller takes the short page for the end
+			list = slices.DeleteFunc(list, func(q fs.Quota) bool { return q.ID.Group })
+		}
+		return list, err
 	}, func(list []fs.Quota) *metapb.QuotasReply { return &metapb.QuotasReply{Quotas: each(list, toQuota)} })
 }
 
 // Room implements metapb.MetaServer.
 func (s *Server) Room(ctx context.Context, r *metapb.RoomRequest) (*metapb.RoomReply, error) {
 	return serve(ctx, s.limit, r, checkRoom, func(ctx context.Context) (fs.Reservation, error) {
-		add := fs.Addition{Ino: fs.Ino(r.GetIno()), UID: r.Uid, Usage: fs.Usage{Bytes: r.GetWant(), Inodes: r.GetWantInodes()}}
+		add := fs.Addition{Ino: fs.Ino(r.GetIno()), UID: r.Uid, GID: r.Gid,
+			Usage: fs.Usage{Bytes: r.GetWant(), Inodes: r.GetWantInodes()}}
 		back := fs.Return{All: r.GetReturnAll(), Held: fs.Usage{Bytes: r.GetHeld(), Inodes: r.GetHeldInodes()}}
 		return s.meta.Reserve(ctx, fromSession(r.GetSession()), add, back)
 	}, toRoom)
 }
 
 func toQuotaOf(of fs.QuotaOf) *metapb.QuotaOf {
+	if of.Group {
+		return &metapb.QuotaOf{User: true, Path: []byte(groupPath), Gid: &of.GID}
+	}
 	return &metapb.QuotaOf{User: of.User, Uid: of.UID, Path: []byte(of.Path)}
 }
 
 func fromQuotaOf(of *metapb.QuotaOf) fs.QuotaOf {
+	if isGroup(of) {
+		return fs.QuotaOf{Group: true, GID: of.GetGid()}
+	}
 	return fs.QuotaOf{User: of.GetUser(), UID: of.GetUid(), Path: string(of.GetPath())}
 }
+
+func isGroup(of *metapb.QuotaOf) bool { return of != nil && of.Gid != nil }
 
 func toLimits(l fs.Limits) *metapb.Limits { return &metapb.Limits{Bytes: l.Bytes, Inodes: l.Inodes} }
 
@@ -106,7 +136,11 @@ func fromLimits(l *metapb.Limits) fs.Limits {
 }
 
 func toQuotaID(id fs.QuotaID) *metapb.QuotaID {
-	return &metapb.QuotaID{User: id.User, Number: id.Number}
+	return &metapb.QuotaID{User: id.User, Number: id.Number, Group: id.Group}
+}
+
+func fromQuotaID(id *metapb.QuotaID) fs.QuotaID {
+	return fs.QuotaID{User: id.GetUser(), Number: id.GetNumber(), Group: id.GetGroup()}
 }
 
 func toQuota(q fs.Quota) *metapb.Quota {
@@ -115,7 +149,7 @@ func toQuota(q fs.Quota) *metapb.Quota {
 }
 
 func fromQuota(q *metapb.Quota) fs.Quota {
-	return fs.Quota{ID: fs.QuotaID{User: q.GetId().GetUser(), Number: q.GetId().GetNumber()}, Path: string(q.GetPath()),
+	return fs.Quota{ID: fromQuotaID(q.GetId()), Path: string(q.GetPath()),
 		Limits: fromLimits(q.GetLimits()), Used: fs.Usage{Bytes: q.GetUsedBytes(), Inodes: q.GetUsedInodes()},
 		State: q.GetState(), Policy: fromPolicy(q.GetPolicy()), PolicyPending: q.GetPolicyPending()}
 }
@@ -145,6 +179,9 @@ func fromRoom(r *metapb.RoomReply) fs.Reservation {
 func checkQuotaOf(of *metapb.QuotaOf) error {
 	p := string(of.GetPath())
 	switch {
+	case isGroup(of) && p == groupPath && of.GetUid() == 0:
+	case isGroup(of):
+		return invalid("a quota for gid %d, uid %d and path %.64q", of.GetGid(), of.GetUid(), p)
 	case len(p) > fs.PathMax:
 		return invalid("a path of %d bytes", len(p))
 	case strings.ContainsRune(p, 0) || of.GetUser() && p != "" || !of.GetUser() && of.GetUid() != 0:

@@ -30,6 +30,7 @@ func exactCalls() []exact {
 		limits  = fill[fs.LimitChange]()
 		tree    = fs.QuotaOf{Path: "/t\xff"}
 		user    = fs.QuotaOf{User: true, UID: 5}
+		group   = fs.QuotaOf{Group: true}
 		result  = fill[fs.TxResult]()
 		node    = fill[fs.NodeInfo]()
 		status  = fill[fs.Status]()
@@ -98,6 +99,9 @@ func exactCalls() []exact {
 		}},
 		{"set quota", []any{user, limits}, nil, func(ctx context.Context, c *Client) (any, error) {
 			return nil, c.SetQuota(ctx, user, limits)
+		}},
+		{"set quota", []any{group, limits}, nil, func(ctx context.Context, c *Client) (any, error) {
+			return nil, c.SetQuota(ctx, group, limits)
 		}},
 		{"remove quota", []any{tree}, nil, func(ctx context.Context, c *Client) (any, error) {
 			return nil, c.RemoveQuota(ctx, tree)

@@ -32,6 +32,19 @@ func (p *Partial) Apply(ops []fs.Op) ([]fs.Result, error) {
 	return results, err
 }
 
+// Permit returns the refusal that the cluster would give for operations because of a session's Squash.
+// It does not look at the directories above their inodes. ErrUnknown: a record is missing.
+func (p *Partial) Permit(s fs.Squash, ops []fs.Op) error {
+	if !s.On() {
+		return nil
+	}
+	if len(ops) != 1 { // an operation may depend on an earlier one
+		return ErrUnknown
+	}
+	defer p.rules.Reset()
+	return p.rules.Squashed(s).Permit(ops[0])
+}
+
 // Follow executes operations that the cluster has executed at a Raft index, with the blobs of their
 // transaction. If that is not possible it returns an error and changes nothing; the records of the
 // inodes that the operations change are then out of date.

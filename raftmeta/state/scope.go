@@ -5,15 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"dfs/fs"
+	"dfs/raftmeta/state/internal/posix"
 	"dfs/raftmeta/state/internal/record"
 )
 
-// What a session that is bound to a subtree may access; see DESIGN.md, "Bound sessions".
+// What a session that is bound to a subtree or to some users may access; see DESIGN.md, "Bound sessions".
 
 // As returns a View for one session. It returns ErrAccess for any inode outside the session's
-// subtree, even if the inode does not exist.
+// subtree, even if the inode does not exist. It also does for what the session's Squash may not read.
 func (v View) As(s *SessionRecord) ScopedView { return ScopedView{v, s} }
 
 // Whole returns a View for callers that may read everything.
@@ -27,21 +29,56 @@ type ScopedView struct {
 	s *SessionRecord
 }
 
-// CheckAccess returns ErrAccess for an inode that the session may not read.
-func (b ScopedView) CheckAccess(ino fs.Ino) error {
-	_, err := readInScope(b, ino, func(View, fs.Ino) (struct{}, error) { return struct{}{}, nil })
+// CheckAccess returns ErrAccess for an inode whose attributes the session may not read.
+func (b ScopedView) CheckAccess(ino fs.Ino) error { return b.check(ino, 0) }
+
+// CheckRead returns ErrAccess for a file whose data the session may not read.
+func (b ScopedView) CheckRead(ino fs.Ino) error { return b.check(ino, PermRead) }
+
+func (b ScopedView) check(ino fs.Ino, want uint32) error {
+	_, err := readPermitted(b, ino, want, func(View, fs.Ino) (struct{}, error) { return struct{}{}, nil })
 	return err
 }
 
-func (b ScopedView) checkAccess(v View, ino fs.Ino) error {
+func (b ScopedView) checkAccess(v View, ino fs.Ino, want uint32) error {
 	if !b.s.Bound() {
 		return nil
 	}
-	in, err := v.Within(ino, b.s.Root)
+	in, err := b.reaches(v, ino)
+	if err == nil && in && want != 0 && b.s.Squash.On() {
+		var i *record.Inode
+		if i, err = v.inode(ino); err == nil {
+			in, err = b.permits(v, i, want)
+		}
+	}
 	if err == nil && !in {
 		err = fmt.Errorf("inode %d: %w", ino, fs.ErrAccess)
 	}
 	return err
+}
+
+// reaches reports whether a path leads from the session's root to an inode, through directories that
+// the session may search.
+func (b ScopedView) reaches(v View, ino fs.Ino) (bool, error) {
+	t := v.ancestry()
+	if b.s.Squash.On() {
+		t.Enters = func(d *record.Inode) (bool, error) { return b.permits(v, d, PermExecute) }
+	}
+	return t.Within(ino, b.s.Root)
+}
+
+// permits reports whether the session's Squash has permissions for an inode of v. In a snapshot it
+// needs them today as well, if the inode still has a name. Otherwise chmod could not protect a file.
+func (b ScopedView) permits(v View, i *record.Inode, want uint32) (bool, error) {
+	ok, err := posix.SquashedIn(v.r, b.s.Squash).MayUse(&i.Attr, want)
+	if err != nil || !ok || v.snapshot == b.v.snapshot {
+		return ok, err
+	}
+	now, err := record.ReadInode(b.v.r, i.Ino)
+	if err != nil || now == nil || now.Nlink == 0 {
+		return true, err
+	}
+	return b.permits(b.v, now, want)
 }
 
 // Pinnable reports whether the session may prevent an inode from being reaped. That is allowed for
@@ -51,7 +88,7 @@ func (b ScopedView) Pinnable(ino fs.Ino) (bool, error) {
 	if !b.s.Bound() {
 		return true, nil
 	}
-	in, err := b.v.Within(ino, b.s.Root)
+	in, err := b.reaches(b.v, ino)
 	if err != nil || in || !b.s.Allocated(ino) {
 		return in, err
 	}
@@ -65,9 +102,14 @@ func (b ScopedView) Pinnable(ino fs.Ino) (bool, error) {
 // readInScope calls read if the session may read the inode. If the number refers to a snapshot, read gets
 // a View of that, and the inode's number there.
 func readInScope[T any](b ScopedView, ino fs.Ino, read func(v View, ino fs.Ino) (T, error)) (T, error) {
+	return readPermitted(b, ino, 0, read)
+}
+
+// readPermitted is readInScope for a read that needs permissions (PermRead, …) for the inode itself.
+func readPermitted[T any](b ScopedView, ino fs.Ino, want uint32, read func(v View, ino fs.Ino) (T, error)) (T, error) {
 	v, ino, err := b.v.at(ino)
 	if err == nil {
-		err = b.checkAccess(v, ino)
+		err = b.checkAccess(v, ino, want)
 	}
 	if err != nil {
 		var zero T
@@ -88,7 +130,7 @@ func (b ScopedView) Lookup(dir fs.Ino, name string) (fs.Attr, error) {
 		}
 		return fs.Attr{}, cmp.Or(err, fmt.Errorf("snapshot %q: %w", name, fs.ErrNotExist))
 	}
-	return readInScope(b, dir, func(v View, dir fs.Ino) (fs.Attr, error) { return v.Lookup(dir, name) })
+	return readPermitted(b, dir, PermExecute, func(v View, dir fs.Ino) (fs.Attr, error) { return v.Lookup(dir, name) })
 }
 
 // Getattr is View.Getattr, but hides the parent of the session's root.
@@ -103,7 +145,7 @@ func (b ScopedView) Getattr(ino fs.Ino) (fs.Attr, error) {
 }
 
 // InodeRecords is View.InodeRecords. For a session that is bound to a subtree it leaves out the
-// numbers of inodes outside.
+// numbers of inodes outside, and for a Squash the extended attributes that it may not read.
 func (b ScopedView) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 	list, err := readInScope(b, ino, View.InodeRecords)
 	if err != nil || len(list) == 0 || !b.s.Bound() {
@@ -118,7 +160,23 @@ func (b ScopedView) InodeRecords(ino fs.Ino) ([]fs.Record, error) {
 		i.Tree = b.s.Root // the mount needs to know only that there is a quota
 	}
 	list[0].Value = record.Encode(i)
-	return slices.DeleteFunc(list, func(r fs.Record) bool { return r.Key[0] == record.KeyParent }), nil
+	reads, err := posix.SquashedIn(b.v.r, b.s.Squash).MayUse(&i.Attr, PermRead)
+	return slices.DeleteFunc(list, func(r fs.Record) bool {
+		if r.Key[0] != record.KeyXattr {
+			return r.Key[0] == record.KeyParent
+		}
+		want, visible := b.xattrNeeds(string(r.Key[len(record.InodeKey(ino)):]))
+		return !visible || want != 0 && !reads
+	}), err
+}
+
+// xattrNeeds returns the permissions that the session needs to read an extended attribute, and whether
+// it may see the attribute at all; see xattr(7).
+func (b ScopedView) xattrNeeds(name string) (want uint32, visible bool) {
+	if strings.HasPrefix(name, "system.") || strings.HasPrefix(name, "security.") {
+		return 0, true
+	}
+	return PermRead, !b.s.Squash.On() || !strings.HasPrefix(name, "trusted.")
 }
 
 // ExtentRecords is View.ExtentRecords. A session that is bound to a subtree gets none: to read a blob
@@ -132,7 +190,7 @@ func (b ScopedView) ExtentRecords(ino fs.Ino, withData bool) ([]fs.Record, error
 
 // NameRecord is View.NameRecord.
 func (b ScopedView) NameRecord(dir fs.Ino, name string) ([]fs.Record, error) {
-	return readInScope(b, dir, func(v View, dir fs.Ino) ([]fs.Record, error) { return v.NameRecord(dir, name) })
+	return readPermitted(b, dir, PermExecute, func(v View, dir fs.Ino) ([]fs.Record, error) { return v.NameRecord(dir, name) })
 }
 
 // Readdir is View.Readdir.
@@ -142,7 +200,7 @@ func (b ScopedView) Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing,
 		list = slices.DeleteFunc(list, func(e fs.Dirent) bool { return e.Cookie <= after })
 		return fs.Listing{Entries: list[:min(len(list), limit)], End: fs.FirstCookie + fs.Cookie(fs.SnapshotList)}, err
 	}
-	return readInScope(b, dir, func(v View, dir fs.Ino) (fs.Listing, error) { return v.Readdir(dir, after, limit) })
+	return readPermitted(b, dir, PermList, func(v View, dir fs.Ino) (fs.Listing, error) { return v.Readdir(dir, after, limit) })
 }
 
 // Names is a cheaper Readdir. Of the entries' attributes it may set only Ino and Type, and it may
@@ -152,16 +210,18 @@ func (b ScopedView) Names(dir fs.Ino, after fs.Cookie, limit int) ([]fs.Dirent, 
 		list, err := b.Readdir(dir, after, limit)
 		return list.Entries, err
 	}
-	return readInScope(b, dir, func(v View, dir fs.Ino) ([]fs.Dirent, error) { return v.Names(dir, after, limit) })
+	return readPermitted(b, dir, PermList, func(v View, dir fs.Ino) ([]fs.Dirent, error) { return v.Names(dir, after, limit) })
 }
 
 // Readlink is View.Readlink.
 func (b ScopedView) Readlink(ino fs.Ino) (string, error) { return readInScope(b, ino, View.Readlink) }
 
-// Layout is View.Layout. For a session whose certificate restricts it to a subtree (Claims) it
+// Layout is View.Layout. For a session whose certificate does not allow all files it
 // hides the blobs' checksums, because a blob may also contain data of other files.
 func (b ScopedView) Layout(ino fs.Ino, off, length uint64) (*fs.Layout, error) {
-	l, err := readInScope(b, ino, func(v View, ino fs.Ino) (*fs.Layout, error) { return v.Layout(ino, off, length) })
+	l, err := readPermitted(b, ino, PermRead, func(v View, ino fs.Ino) (*fs.Layout, error) {
+		return v.Layout(ino, off, length)
+	})
 	if err == nil && b.s.NeedsFileRef {
 		for n := range l.Blobs {
 			l.Blobs[n].Sum = 0
@@ -172,12 +232,20 @@ func (b ScopedView) Layout(ino fs.Ino, off, length uint64) (*fs.Layout, error) {
 
 // Getxattr is View.Getxattr.
 func (b ScopedView) Getxattr(ino fs.Ino, name string) ([]byte, error) {
-	return readInScope(b, ino, func(v View, ino fs.Ino) ([]byte, error) { return v.Getxattr(ino, name) })
+	want, visible := b.xattrNeeds(name)
+	if !visible {
+		return nil, fs.ErrNoXattr
+	}
+	return readPermitted(b, ino, want, func(v View, ino fs.Ino) ([]byte, error) { return v.Getxattr(ino, name) })
 }
 
 // Listxattr is View.Listxattr.
 func (b ScopedView) Listxattr(ino fs.Ino) ([]string, error) {
-	return readInScope(b, ino, View.Listxattr)
+	names, err := readInScope(b, ino, View.Listxattr)
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, visible := b.xattrNeeds(name)
+		return !visible
+	}), err
 }
 
 // Statfs is View.Statfs.

@@ -109,6 +109,8 @@ const (
 	LevelAccountRemovals = record.LevelAccountRemovals
 	LevelAbsences        = record.LevelAbsences
 	LevelTrash           = record.LevelTrash
+	LevelGroupQuotas     = record.LevelGroupQuotas
+	LevelSquash          = record.LevelSquash
 	NewestLevel          = record.NewestLevel
 )
 

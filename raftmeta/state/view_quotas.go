@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
 	"dfs/fs"
@@ -14,15 +15,15 @@ func (v clusterView) Accounting() (bool, error) { return record.Has(v.r, []byte(
 func (v clusterView) QuotaScanning() (bool, error) {
 	var a record.Accounting
 	_, err := record.Get(v.r, []byte(record.KeyAccounting), &a)
-	return a.NextUncounted != 0 || a.Walking != 0 || a.Waiting > 0, err
+	return a.CountsOwners() || a.Walking != 0 || a.Waiting > 0, err
 }
 
 // PayersMayChange reports whether the quota scan is changing who pays for an inode, or for what is
 // created in a directory. That is also true for a directory whose own quota waits for the scan.
 func (v View) PayersMayChange(ino fs.Ino) (bool, error) {
 	var a record.Accounting
-	if _, err := record.Get(v.r, []byte(record.KeyAccounting), &a); err != nil || a.NextUncounted != 0 {
-		return a.NextUncounted != 0, err
+	if _, err := record.Get(v.r, []byte(record.KeyAccounting), &a); err != nil || a.CountsOwners() {
+		return a.CountsOwners(), err
 	}
 	if a.Waiting > 0 {
 		if own, err := record.ReadAccount(v.r, record.TreeKey(ino)); err != nil || own.Exists && own.Phase == record.TreeWaiting {
@@ -43,7 +44,7 @@ func (v clusterView) HasLimits() (bool, error) {
 }
 
 // Quotas returns at most limit quotas after past. It includes trees that have only a policy, and users
-// without limits, only if all is set.
+// and groups without limits, only if all is set.
 func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 	if limit < 1 || limit > fs.QuotasMax {
 		return nil, fmt.Errorf("list %d quotas: %w", limit, fs.ErrInvalid)
@@ -58,10 +59,9 @@ func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 	}
 	var list []fs.Quota
 	from := record.UserKey(0)
-	if past.User {
-		from = record.After(record.Key1(record.KeyUser, past.Number))
+	if first := record.After(record.AccountKey(past)); !past.IsTree() {
+		from = first
 	} else {
-		first := record.After(record.Key1(record.KeyTree, past.Number))
 		err := v.accounts(record.KeyTree, first, func(number uint64, a *record.Account) bool {
 			if !a.NoQuota || all {
 				list = append(list, fs.Quota{ID: fs.QuotaID{Number: number}, Limits: a.Limits, Used: a.Used, State: a.State(),
@@ -77,18 +77,18 @@ func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
 		}
 	}
 	err = v.accounts(record.KeyUser, from, func(number uint64, a *record.Account) bool {
-		list = appendUser(list, number, a, all, &now)
+		list = appendOwner(list, record.UserOrGroup(number), a, all, &now)
 		return len(list) < limit
 	})
 	return list, err
 }
 
-func appendUser(list []fs.Quota, uid uint64, a *record.Account, all bool, now *record.Accounting) []fs.Quota {
+func appendOwner(list []fs.Quota, id fs.QuotaID, a *record.Account, all bool, now *record.Accounting) []fs.Quota {
 	if a.Limits == (fs.Limits{}) && !all {
 		return list
 	}
-	q := fs.Quota{ID: fs.QuotaID{User: true, Number: uid}, Limits: a.Limits, Used: a.Used, State: fs.QuotaCounted}
-	if now.NextUncounted != 0 {
+	q := fs.Quota{ID: id, Limits: a.Limits, Used: a.Used, State: fs.QuotaCounted}
+	if now.NextUncounted != 0 || id.Group && now.NextUngrouped != 0 {
 		q.State = fs.QuotaCounting
 	}
 	return append(list, q)
@@ -134,8 +134,8 @@ type Payer struct {
 // Left returns how many bytes may still be added. It is meaningful only if Limits.Bytes is set.
 func (p *Payer) Left() uint64 { return p.Limits.Bytes - min(p.Used.Bytes, p.Limits.Bytes) }
 
-// Payers returns the accounts with limits that an inode is charged to: its user's, its tree's, and
-// those of the enclosing trees.
+// Payers returns the accounts with limits that an inode is charged to: its user's, its group's, its
+// tree's, and those of the enclosing trees.
 func (v View) Payers(ino fs.Ino) ([]Payer, error) {
 	_, list, err := v.PayersFor(ino, nil)
 	return list, err
@@ -144,15 +144,17 @@ func (v View) Payers(ino fs.Ino) ([]Payer, error) {
 // PayersFor is Payers for something that another user owns, in the same tree. It also returns that
 // tree, 0 if there is none. Without uid, it is for the inode itself.
 func (v View) PayersFor(ino fs.Ino, uid *uint32) (tree fs.Ino, list []Payer, err error) {
-	i, err := v.inode(ino)
+	return v.PayersOfAddition(&fs.Addition{Ino: ino, UID: uid})
+}
+
+// PayersOfAddition is PayersFor for something that may also have another group.
+func (v View) PayersOfAddition(of *fs.Addition) (tree fs.Ino, list []Payer, err error) {
+	i, err := v.inode(of.Ino)
 	if err != nil {
 		return 0, nil, err
 	}
-	if uid == nil {
-		uid = &i.UID
-	}
-	add := func(id fs.QuotaID, key []byte) (outer fs.Ino, err error) {
-		a, err := record.ReadAccount(v.r, key)
+	add := func(id fs.QuotaID) (outer fs.Ino, err error) {
+		a, err := record.ReadAccount(v.r, record.AccountKey(id))
 		if err != nil {
 			return 0, err
 		}
@@ -161,11 +163,14 @@ func (v View) PayersFor(ino fs.Ino, uid *uint32) (tree fs.Ino, list []Payer, err
 		}
 		return a.Outer, nil
 	}
-	if _, err := add(fs.QuotaID{User: true, Number: uint64(*uid)}, record.UserKey(*uid)); err != nil {
-		return 0, nil, err
+	uid, gid := *cmp.Or(of.UID, &i.UID), *cmp.Or(of.GID, &i.GID)
+	for _, id := range [...]fs.QuotaID{{User: true, Number: uint64(uid)}, {Group: true, Number: uint64(gid)}} {
+		if _, err := add(id); err != nil {
+			return 0, nil, err
+		}
 	}
 	for tree = i.Tree; tree != 0; {
-		if tree, err = add(fs.QuotaID{Number: uint64(tree)}, record.TreeKey(tree)); err != nil {
+		if tree, err = add(fs.QuotaID{Number: uint64(tree)}); err != nil {
 			return 0, nil, err
 		}
 	}
@@ -182,7 +187,7 @@ func (v View) Statfs(ino fs.Ino, whole fs.Statfs) (fs.Statfs, error) {
 	s := whole
 	for n := range list {
 		p := &list[n]
-		if p.ID.User {
+		if !p.ID.IsTree() {
 			continue
 		}
 		if p.Limits.Bytes > 0 && (p.Left() < s.FreeBytes || s.TotalBytes == whole.TotalBytes) {

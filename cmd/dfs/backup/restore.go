@@ -296,11 +296,11 @@ func (r *restoration) setQuotas(ctx context.Context) error {
 		for i := range page {
 			q := &page[i]
 			after = q.ID
-			if q.State == fs.QuotaLeaving || !q.ID.User && q.Path == "" {
+			if q.State == fs.QuotaLeaving || q.ID.IsTree() && q.Path == "" {
 				continue // it was removed, or its directory was
 			}
 			if r.part != nil {
-				if q.Path = r.part.restoredAs(q.Path); q.ID.User || q.Path == "" {
+				if q.Path = r.part.restoredAs(q.Path); !q.ID.IsTree() || q.Path == "" {
 					continue
 				}
 			}
@@ -309,15 +309,12 @@ func (r *restoration) setQuotas(ctx context.Context) error {
 					return fmt.Errorf("set the policy of %s: %w", q.Path, err)
 				}
 			}
-			if q.Limits == (fs.Limits{}) && (q.ID.User || !q.Policy.IsZero()) {
+			if q.Limits == (fs.Limits{}) && (!q.ID.IsTree() || !q.Policy.IsZero()) {
 				continue
 			}
-			of := fs.QuotaOf{Path: q.Path}
-			if q.ID.User {
-				of = fs.QuotaOf{User: true, UID: uint32(q.ID.Number)}
-			}
+			of := q.ID.Of(q.Path)
 			if err := r.Quotas.SetQuota(ctx, of, fs.LimitChange{SetBytes: true, SetInodes: true, Limits: q.Limits}); err != nil {
-				return fmt.Errorf("set the quota of %+v: %w", of, err)
+				return fmt.Errorf("set the quota of %s: %w", of, err)
 			}
 		}
 		if len(page) < fs.QuotasMax {

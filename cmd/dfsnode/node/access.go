@@ -39,7 +39,7 @@ func (cs *certificates) authorizeStage(ctx context.Context, tx blob.Tx, id fs.Bl
 }
 
 // authorizeGet checks that the caller may read a range of a blob. A certificate that is restricted
-// to a subtree may only read data that a file in the subtree maps; ref names that file. For
+// to a subtree or to users may only read data of a file that it may read; ref names that file. For
 // these callers it returns what the metadata knows about the blob. Others may read everything.
 func (cs *certificates) authorizeGet(ctx context.Context, ref *blob.FileRef, id fs.BlobID,
 	off, length uint32) (*fs.BlobInfo, error) {
@@ -49,10 +49,10 @@ func (cs *certificates) authorizeGet(ctx context.Context, ref *blob.FileRef, id 
 		return nil, nil
 	case !cs.knowsRevoked.Load():
 		return nil, errRevokedUnknown
-	case caller.Scope.Subtree == "":
+	case !caller.Scope.HidesFiles():
 		return nil, nil
 	case ref == nil:
-		return nil, fmt.Errorf("a certificate that is restricted to a subtree must name the file that it reads: %w", fs.ErrAccess)
+		return nil, fmt.Errorf("a certificate that does not allow all files must name the file that it reads: %w", fs.ErrAccess)
 	}
 	g, err := cs.n.catalog.MayGet(ctx, &catalog.Read{Caller: caller, File: *ref, Blob: id, Off: off, N: length})
 	if err != nil {

@@ -80,7 +80,7 @@ func (n *Node) statusWithout(ctx context.Context, own *fs.Status) (s *fs.Status,
 	if err != nil {
 		return nil, err
 	}
-	if fs.CallerOf(ctx).Owner.Scope.Subtree != "" {
+	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
 		s.Sessions = nil // the other node has replied to this one, which may see them
 	}
 	if s.Leader == s.Node {

@@ -46,8 +46,8 @@ func (a *Admin) Accounts(ctx context.Context) ([]fs.Account, error) {
 // certificate, so the holder of such a certificate must not learn its secret.
 func (a *Admin) AccountSecrets(ctx context.Context) ([]fs.Account, error) {
 	if fs.CallerOf(ctx).Owner.Scope != (fs.Scope{}) {
-		return nil, fmt.Errorf("list the secrets of accounts: the certificate is restricted to a subtree or to "+
-			"reading: %w", fs.ErrAccess)
+		return nil, fmt.Errorf("list the secrets of accounts: the certificate is restricted to a subtree, to "+
+			"users or to reading: %w", fs.ErrAccess)
 	}
 	return a.accounts(ctx)
 }

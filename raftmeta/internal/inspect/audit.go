@@ -94,12 +94,12 @@ func (r cancelableReader) Scan(from, to []byte, fn func(key, value []byte) bool)
 	return errors.Join(err, context.Cause(r.ctx))
 }
 
-// MayDump returns ErrAccess if the caller may see only a subtree, and so gets no dump.
+// MayDump returns ErrAccess if the caller may see only some files, and so gets no dump.
 func MayDump(ctx context.Context) error {
 	if fs.CallerOf(ctx).Owner.Scope.Subtree != "" {
 		return fmt.Errorf("dump the metadata: the certificate is restricted to a subtree: %w", fs.ErrAccess)
 	}
-	return nil
+	return fs.RefuseSquashed(ctx, "dump the metadata")
 }
 
 // DumpMetadata implements fs.Auditor, but it writes what this node has applied, which may be older

@@ -70,8 +70,8 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	if err != nil {
 		return nil, fmt.Errorf("status: %w", err)
 	}
-	if fs.CallerOf(ctx).Owner.Scope.Subtree != "" {
-		s.Sessions = nil // a caller that sees only a subtree must not see other mounts
+	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
+		s.Sessions = nil // a caller that sees only some files must not see other mounts
 	}
 	slices.SortFunc(s.Sessions, func(a, b fs.SessionStatus) int { return int(a.ID) - int(b.ID) })
 	if _, l, members := in.n.Leading(); l != nil && s.Level < state.NewestLevel {

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -18,7 +19,7 @@ func (in *Inspector) Watch(ctx context.Context, r fs.WatchRequest) (fs.ChangeStr
 	if len(r.Path) > fs.PathMax || strings.ContainsRune(r.Path, 0) {
 		return nil, fmt.Errorf("watch a path of %d bytes: %w", len(r.Path), fs.ErrInvalid)
 	}
-	if err := in.needMetadata(); err != nil {
+	if err := cmp.Or(fs.RefuseSquashed(ctx, "watch"), in.needMetadata()); err != nil { // changes have all paths
 		return nil, err
 	}
 	who := fs.CallerOf(ctx).Owner

@@ -26,6 +26,9 @@ func (g *Generator) quota() command.Command {
 	q := &command.SetQuota{Remove: g.choose(3) == 0}
 	if g.choose(4) == 0 {
 		q.Of = fs.QuotaOf{User: true, UID: uint32(g.choose(3))}
+		if g.level >= state.LevelGroupQuotas && g.step%2 == 0 {
+			q.Of = fs.QuotaOf{Group: true, GID: q.Of.UID}
+		}
 	} else {
 		q.Of.Path = g.subtree()
 	}

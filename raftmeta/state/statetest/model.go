@@ -89,7 +89,7 @@ func NewModel() *Model {
 		sessions: map[fs.SessionID]*session{},
 		nodes:    map[fs.NodeID]fs.NodeInfo{}, storing: map[fs.NodeID]bool{}, removed: map[fs.NodeID]bool{},
 		tokens: map[string]*token{}, accounts: map[string]fs.Account{}, revoked: map[string]fs.Time{},
-		quotas: quotas{users: map[uint32]fs.Limits{}, trees: map[fs.Ino]fs.Limits{}, removing: map[fs.Ino]bool{},
+		quotas: quotas{owners: map[fs.QuotaID]fs.Limits{}, trees: map[fs.Ino]fs.Limits{}, removing: map[fs.Ino]bool{},
 			policies: map[fs.Ino]fs.Policy{}, noQuota: map[fs.Ino]bool{}}}
 }
 

@@ -13,11 +13,19 @@ import (
 // quotas holds the limits. The usage is counted whenever it is needed.
 type quotas struct {
 	on       bool
-	users    map[uint32]fs.Limits
-	trees    map[fs.Ino]fs.Limits // by root directory
-	removing map[fs.Ino]bool      // removed trees that the next QuotaScan dissolves
+	groupsOn bool                     // a group has had a quota
+	owners   map[fs.QuotaID]fs.Limits // of users and groups
+	trees    map[fs.Ino]fs.Limits     // by root directory
+	removing map[fs.Ino]bool          // removed trees that the next QuotaScan dissolves
 	policies map[fs.Ino]fs.Policy
 	noQuota  map[fs.Ino]bool // trees that have only a policy
+}
+
+func (q *quotas) limits(id fs.QuotaID) fs.Limits {
+	if id.IsTree() {
+		return q.trees[fs.Ino(id.Number)]
+	}
+	return q.owners[id]
 }
 
 type usages map[fs.QuotaID]fs.Usage
@@ -34,6 +42,9 @@ func (m *Model) used() usages {
 			all[id] = fs.Usage{Bytes: u.Bytes + a.Used, Inodes: u.Inodes + 1}
 		}
 		add(fs.QuotaID{User: true, Number: uint64(a.UID)})
+		if m.quotas.groupsOn {
+			add(fs.QuotaID{Group: true, Number: uint64(a.GID)})
+		}
 		for tree := f.tree; tree != 0; tree = m.inodes[tree].outer {
 			add(fs.QuotaID{Number: uint64(tree)})
 		}
@@ -44,11 +55,7 @@ func (m *Model) used() usages {
 // withinLimits reports whether the current operation raised no usage above a limit.
 func (m *Model) withinLimits(before usages) bool {
 	for id, u := range m.used() {
-		limits := m.quotas.trees[fs.Ino(id.Number)]
-		if id.User {
-			limits = m.quotas.users[uint32(id.Number)]
-		}
-		if limits.Exceeds(before[id], u) {
+		if m.quotas.limits(id).Exceeds(before[id], u) {
 			return false
 		}
 	}
@@ -110,18 +117,19 @@ func (m *Model) joinTreeForRename(f, from, to *file) fs.Code {
 
 func (m *Model) setQuota(c *command.SetQuota) fs.Code {
 	q := &m.quotas
-	if !q.on {
+	if !q.on || c.Of.Group && m.level < state.LevelGroupQuotas {
 		return fs.CodeNotSupported
 	}
-	if c.Of.User {
-		l := q.users[c.Of.UID]
+	if !c.Of.IsTree() {
+		id := fs.QuotaID{User: c.Of.User, Group: c.Of.Group, Number: uint64(c.Of.UID + c.Of.GID)}
+		l := q.owners[id]
 		if c.Remove && l == (fs.Limits{}) {
 			return fs.CodeNotExist
 		}
 		if c.Change.Apply(&l); c.Remove {
 			l = fs.Limits{}
 		}
-		q.users[c.Of.UID] = l
+		q.owners[id], q.groupsOn = l, q.groupsOn || id.Group
 		return fs.CodeOK
 	}
 	ino, code := m.resolve(c.Of.Path)
@@ -256,21 +264,18 @@ func (m *Model) compareQuotas(v state.View) error {
 		return err
 	}
 	used := m.used()
-	for id := range m.quotas.users {
-		if _, ok := used[fs.QuotaID{User: true, Number: uint64(id)}]; !ok && m.quotas.users[id] != (fs.Limits{}) {
-			used[fs.QuotaID{User: true, Number: uint64(id)}] = fs.Usage{}
+	for id, limits := range m.quotas.owners {
+		if _, ok := used[id]; !ok && limits != (fs.Limits{}) {
+			used[id] = fs.Usage{}
 		}
 	}
 	if len(list) != len(used) {
 		return fmt.Errorf("quotas %+v, in the model %v", list, used)
 	}
 	for _, q := range list {
-		limits := m.quotas.trees[fs.Ino(q.ID.Number)]
-		if q.ID.User {
-			limits = m.quotas.users[uint32(q.ID.Number)]
-		}
+		limits := m.quotas.limits(q.ID)
 		if u, ok := used[q.ID]; !ok || q.Used != u || q.Limits != limits ||
-			!q.ID.User && q.Policy != m.quotas.policies[fs.Ino(q.ID.Number)] || q.State != fs.QuotaCounted {
+			q.ID.IsTree() && q.Policy != m.quotas.policies[fs.Ino(q.ID.Number)] || q.State != fs.QuotaCounted {
 			return fmt.Errorf("quota %+v, in the model %+v of %+v", q, u, limits)
 		}
 	}
@@ -282,14 +287,15 @@ func (m *Model) comparePayers(v state.View) error {
 	for _, ino := range slices.Sorted(maps.Keys(m.inodes)) {
 		f := m.inodes[ino]
 		var want []state.Payer
-		add := func(id fs.QuotaID, l fs.Limits) {
-			if l != (fs.Limits{}) {
+		add := func(id fs.QuotaID) {
+			if l := m.quotas.limits(id); l != (fs.Limits{}) {
 				want = append(want, state.Payer{ID: id, Limits: l, Used: used[id]})
 			}
 		}
-		add(fs.QuotaID{User: true, Number: uint64(f.attr.UID)}, m.quotas.users[f.attr.UID])
+		add(fs.QuotaID{User: true, Number: uint64(f.attr.UID)})
+		add(fs.QuotaID{Group: true, Number: uint64(f.attr.GID)})
 		for tree := f.tree; tree != 0; tree = m.inodes[tree].outer {
-			add(fs.QuotaID{Number: uint64(tree)}, m.quotas.trees[tree])
+			add(fs.QuotaID{Number: uint64(tree)})
 		}
 		if got, err := v.Payers(ino); err != nil || !slices.Equal(got, want) {
 			return fmt.Errorf("inode %d is paid for by %+v (%w), in the model by %+v", ino, got, err, want)

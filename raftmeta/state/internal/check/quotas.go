@@ -36,13 +36,16 @@ func (a *audit) checkCharge(p *inodePart, i *inodeCount) {
 		return
 	}
 	if !i.Counted {
-		if c := a.accounting.NextUncounted; c == 0 || i.Ino < c {
+		if c := a.accounting.NextUncounted; c == 0 || i.Ino < c || a.accounting.ChargesGroup(i.Ino) {
 			a.fault("inode %d is not charged: %+v", i.Ino, i.Inode)
 		}
 		return
 	}
 	current := i.CurrentCharge()
 	plus(a.used, record.UserKey(current.UID), current.Usage)
+	if a.accounting.ChargesGroup(i.Ino) {
+		plus(a.used, record.GroupKey(current.GID), current.Usage)
+	}
 	for _, tree := range a.enclosingTrees(current.Tree) {
 		plus(a.used, record.TreeKey(tree), current.Usage)
 	}
@@ -138,7 +141,7 @@ func (a *audit) checkUsage() {
 		}
 		if key[0] == record.KeyUser &&
 			(b.Outer != 0 || b.Phase != 0 || b.RemovePending || b.Used == fs.Usage{} && b.Limits == fs.Limits{}) {
-			a.fault("the account of user %q is invalid: %+v", key, b)
+			a.fault("the account of user or group %q is invalid: %+v", key, b)
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-// Quota accounting: what each user and each quota tree has used. See DESIGN.md, "Quotas".
+// Quota accounting: what each user, group and quota tree has used. See DESIGN.md, "Quotas".
 
 // quotaAccounts holds the accounting record and the accounts that a change has read.
 type quotaAccounts struct {
@@ -70,20 +70,34 @@ type chargeMode struct {
 	ignoreLimits bool
 }
 
-// addCharge charges the user and the trees that pay for an inode.
+// addCharge charges the user, the group and the trees that pay for an inode.
 func (c *quotaAccounts) addCharge(b record.Charge, how chargeMode) error {
 	if b.Usage == (fs.Usage{}) {
 		return nil
 	}
-	user, err := c.account(record.UserKey(b.UID))
-	if err == nil {
-		user.Exists = true
-		err = c.addUsage(user, b.Usage, how)
+	err := c.addOwnerUsage(record.UserKey(b.UID), b.Usage, how)
+	if err == nil && c.ChargesGroup(b.Ino) {
+		err = c.addOwnerUsage(record.GroupKey(b.GID), b.Usage, how)
 	}
 	if err != nil {
 		return err
 	}
 	return c.addTreeUsage(b.Tree, b.Usage, how)
+}
+
+// addOwnerUsage changes the account of a user or a group, and creates it if necessary.
+func (c *quotaAccounts) addOwnerUsage(key []byte, u fs.Usage, how chargeMode) error {
+	a, err := c.account(key)
+	if err != nil {
+		return err
+	}
+	a.Exists = true
+	return c.addUsage(a, u, how)
+}
+
+// chargeGroup adds an inode that is older than the accounts of groups to that of its group.
+func (c *quotaAccounts) chargeGroup(i *record.Inode) error {
+	return c.addOwnerUsage(record.GroupKey(i.Charged.GID), i.Charged.Usage, chargeMode{ignoreLimits: true})
 }
 
 func (c *quotaAccounts) addTreeUsage(root fs.Ino, u fs.Usage, how chargeMode) error {
@@ -167,7 +181,7 @@ func (c *quotaAccounts) checkLimits() error {
 	return err
 }
 
-// storeAccounts stores the changed accounts. A user without usage and limits gets no record.
+// storeAccounts stores the changed accounts. A user or group without usage and limits gets no record.
 func (c *quotaAccounts) storeAccounts() error {
 	for _, a := range c.order {
 		if !a.Dirty {

@@ -56,6 +56,10 @@ func (c *quotaTrees) quotaScanStep(left *int) (more bool, err error) {
 		l.NextUncounted, err = c.eachInode(l.NextUncounted, left, c.quotas.chargeExisting)
 		l.dirty = true
 		return true, err
+	case l.NextUngrouped != 0:
+		l.NextUngrouped, err = c.eachInode(l.NextUngrouped, left, c.quotas.chargeGroup)
+		l.dirty = true
+		return true, err
 	case l.Walking == 0:
 		return c.startNextWalk(left)
 	case l.Sweep != 0:
@@ -270,13 +274,16 @@ func (c *quotaTrees) sweepInodes(left *int) error {
 	return err
 }
 
-// setQuota sets or removes the limits of a user or a tree.
+// setQuota sets or removes the limits of a user, a group or a tree.
 func (c *quotaTrees) setQuota(m *command.SetQuota) error {
 	if !c.quotas.on {
 		return record.Refuse(fs.ErrNotSupported)
 	}
-	if m.Of.User {
-		return c.setUserQuota(m)
+	switch {
+	case m.Of.User:
+		return c.setOwnerQuota(record.UserKey(m.Of.UID), m)
+	case m.Of.Group:
+		return c.setGroupQuota(m)
 	}
 	return c.changeTree(m.Of.Path, m.Remove, func(a *record.Account) (keep bool, err error) {
 		if !m.Remove {
@@ -364,8 +371,21 @@ func (c *quotaTrees) removeTree(a *record.Account, d *record.Inode) error {
 	return nil
 }
 
-func (c *quotaTrees) setUserQuota(m *command.SetQuota) error {
-	a, err := c.quotas.account(record.UserKey(m.Of.UID))
+// setGroupQuota is setQuota for a group. The first one starts the accounts of all groups, so that other
+// clusters do not pay for them.
+func (c *quotaTrees) setGroupQuota(m *command.SetQuota) error {
+	if c.n.Level < record.LevelGroupQuotas {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	if l := c.quotas; !l.Groups {
+		l.Groups, l.NextUngrouped, l.dirty = true, fs.RootIno, true
+	}
+	return c.setOwnerQuota(record.GroupKey(m.Of.GID), m)
+}
+
+// setOwnerQuota sets or removes the limits in the account of a user or a group.
+func (c *quotaTrees) setOwnerQuota(key []byte, m *command.SetQuota) error {
+	a, err := c.quotas.account(key)
 	if err != nil {
 		return err
 	}

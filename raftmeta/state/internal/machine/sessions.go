@@ -2,6 +2,7 @@ package machine
 
 import (
 	"slices"
+	"strings"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -28,6 +29,9 @@ func (c *sessionTable) openSession(m *command.OpenSession) (fs.Session, error) {
 	if err := c.checkCertificate(&m.Owner); err != nil {
 		return fs.Session{}, err
 	}
+	if err := c.checkSquash(m); err != nil {
+		return fs.Session{}, err
+	}
 	root, err := c.ResolvePath(m.Mount.Subtree)
 	if err != nil {
 		return fs.Session{}, err
@@ -37,6 +41,23 @@ func (c *sessionTable) openSession(m *command.OpenSession) (fs.Session, error) {
 	c.n.NextSession++
 	record.FillDerived(s, &c.config, &c.n)
 	return s.Session, c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+}
+
+// checkSquash refuses a session whose root lies behind a directory that its Squash may not search. The
+// directories above the certificate's own subtree do not count: the operator has chosen that.
+func (c *sessionTable) checkSquash(m *command.OpenSession) error {
+	scope := &m.Owner.Scope
+	if !scope.Squash.On() {
+		return nil
+	}
+	if c.n.Level < record.LevelSquash {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	dir, err := c.ResolvePath(scope.Subtree)
+	if err != nil {
+		return err
+	}
+	return c.Squashed(scope.Squash).PermitPath(dir, strings.TrimPrefix(m.Mount.Subtree, scope.Subtree))
 }
 
 // endSession deletes the session and its stored results. Later commands of the session are refused

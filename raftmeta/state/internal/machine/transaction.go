@@ -72,6 +72,9 @@ func (c *change) applyOps(s *record.SessionRecord, tx *fs.Tx) ([]fs.Result, int,
 		}
 		touched, err := c.applyOp(s, op)
 		if err == nil {
+			err = c.KillForeignSetID(s.Squash, op)
+		}
+		if err == nil {
 			err = c.quotas.chargeTouched()
 		}
 		if err == nil {
@@ -102,6 +105,9 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 	if s.Bound() {
 		home = s.Root
 	}
+	if o, is := op.(*fs.Create); is && o.Near != 0 && s.Squash.On() { // its directory protects it from other users
+		home = o.Near
+	}
 	return c.Namespace.Apply(op, home)
 }
 
@@ -109,13 +115,16 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 // cached attributes and pages stay valid elsewhere.
 func (c *change) access(s *record.SessionRecord, o *fs.UpdateAtime) (posix.OpResult, error) {
 	if s.Bound() {
-		in, err := c.ancestry().Within(o.Ino, s.Root)
+		in, err := c.reaches(s, o.Ino)
 		if err != nil || !in {
 			return posix.OpResult{}, err
 		}
 	}
 	i, err := c.Inode(o.Ino)
 	if err != nil || i == nil {
+		return posix.OpResult{}, err
+	}
+	if reads, err := c.Squashed(s.Squash).MayUse(&i.Attr, posix.PermRead); err != nil || !reads {
 		return posix.OpResult{}, err
 	}
 	f, err := c.Flags(i)
@@ -154,15 +163,16 @@ func (c *change) cloneFromSnapshot(o *fs.Clone) (posix.OpResult, error) {
 }
 
 // checkScope refuses an operation of a bound session with ErrAccess if one of its inodes does not
-// exist or lies outside the session's subtree. It runs right before the operation, so that it sees
-// the effects of the earlier operations of the transaction.
+// exist or is out of the session's reach. It also refuses what the session's Squash does not permit.
+// It runs right before the operation, so that it sees the effects of the earlier operations of the
+// transaction.
 func (c *change) checkScope(s *record.SessionRecord, op fs.Op) error {
 	if !s.Bound() {
 		return nil
 	}
 	e := op.Effects()
 	for _, ino := range slices.Concat(e.Reads, e.Changes) { // inodes that it finds by name lie below these
-		in, err := c.ancestry().Within(ino, s.Root)
+		in, err := c.reaches(s, ino)
 		if err != nil {
 			return err
 		}
@@ -173,7 +183,17 @@ func (c *change) checkScope(s *record.SessionRecord, op fs.Op) error {
 	if !ownsIDs(s, op) {
 		return record.Refuse(fs.ErrAccess)
 	}
-	return nil
+	return c.Squashed(s.Squash).Permit(op)
+}
+
+// reaches reports whether a path leads from the session's root to an inode, through directories that
+// the session may search.
+func (c *env) reaches(s *record.SessionRecord, ino fs.Ino) (bool, error) {
+	t := c.ancestry()
+	if s.Squash.On() {
+		t.Enters = func(d *record.Inode) (bool, error) { return c.Squashed(s.Squash).MayUse(&d.Attr, posix.PermExecute) }
+	}
+	return t.Within(ino, s.Root)
 }
 
 // ownsIDs reports whether the session may use the new inode number and the blob ids in an

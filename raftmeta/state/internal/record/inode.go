@@ -57,7 +57,7 @@ func (i *Inode) CurrentCharge() Charge {
 	if i.Gone {
 		return Charge{}
 	}
-	return Charge{i.UID, i.Tree, fs.Usage{Bytes: i.Used, Inodes: 1}}
+	return Charge{Ino: i.Ino, UID: i.UID, GID: i.GID, Tree: i.Tree, Usage: fs.Usage{Bytes: i.Used, Inodes: 1}}
 }
 
 // inodeCopier is a Reader that keeps its inodes decoded.
@@ -113,7 +113,9 @@ func CheckRegular(i *Inode) error {
 
 // Charge says who pays for an inode, and how much. The zero charge costs nothing.
 type Charge struct {
+	Ino   fs.Ino
 	UID   uint32
+	GID   uint32 // pays only if Accounting.ChargesGroup says so
 	Tree  fs.Ino // the innermost tree; the trees that enclose it pay too; 0: none
 	Usage fs.Usage
 }

@@ -53,8 +53,13 @@ const (
 	// LevelTrash keeps deleted files for a while, and adds the removal of whole trees.
 	LevelTrash = 10
 
+	// LevelGroupQuotas adds command.SetQuota for groups.
+	LevelGroupQuotas = 11
+	// LevelSquash adds sessions whose certificates have an fs.Squash.
+	LevelSquash = 11
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelTrash
+	NewestLevel = LevelSquash
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
@@ -97,6 +102,14 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelAccountRemovals
 	case *command.MarkAbsence:
 		needs = LevelAbsences
+	case *command.SetQuota:
+		if m.Of.Group {
+			needs = LevelGroupQuotas
+		}
+	case *command.OpenSession:
+		if m.Owner.Scope.Squash.On() {
+			needs = LevelSquash
+		}
 	}
 	if needs == 0 {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// Account is the usage and the limits of a user or of a quota tree.
+// Account is the usage and the limits of a user, a group or a quota tree.
 type Account struct {
 	Used   fs.Usage
 	Limits fs.Limits
@@ -69,6 +69,31 @@ const (
 	TreeRemoving // the quota was removed: the scan is moving the inodes to the enclosing tree
 )
 
+// groupNumbers is added to a gid in the key of its account. Groups have the same kind of key as users,
+// and come after them.
+const groupNumbers = 1 << 32
+
+func GroupKey(gid uint32) []byte { return Key1(KeyUser, groupNumbers+uint64(gid)) }
+
+// AccountKey returns the key of the account of a quota.
+func AccountKey(id fs.QuotaID) []byte {
+	switch {
+	case id.Group:
+		return Key1(KeyUser, groupNumbers+id.Number)
+	case id.User:
+		return Key1(KeyUser, id.Number)
+	}
+	return Key1(KeyTree, id.Number)
+}
+
+// UserOrGroup returns the quota whose key has the kind KeyUser and a number.
+func UserOrGroup(number uint64) fs.QuotaID {
+	if number >= groupNumbers {
+		return fs.QuotaID{Group: true, Number: number - groupNumbers}
+	}
+	return fs.QuotaID{User: true, Number: number}
+}
+
 func ReadAccount(r Reader, key []byte) (*Account, error) {
 	a := &Account{Key: key}
 	var err error
@@ -87,7 +112,22 @@ type Accounting struct {
 	Sweep   fs.Ino
 	Waiting uint64 // trees that wait to be counted or dissolved
 	Limited uint64 // accounts that have a limit
+
+	// Groups says that groups have accounts, which they do from the first quota of a group on.
+	Groups bool
+	// the first inode that is not charged to its group yet, like all later ones; 0: all are charged
+	NextUngrouped fs.Ino
 }
+
+// ChargesGroup reports whether the account of an inode's group contains that inode, if it is counted.
+func (r *Accounting) ChargesGroup(ino fs.Ino) bool {
+	return r.Groups && (r.NextUngrouped == 0 || ino < r.NextUngrouped)
+}
+
+// CountsOwners reports whether the quota scan has yet to charge inodes to their users or groups.
+func (r *Accounting) CountsOwners() bool { return r.NextUncounted != 0 || r.NextUngrouped != 0 }
+
+func (r *Accounting) version() byte { return version2If(r.Groups) }
 
 func (r *Accounting) wire(c *wire.Coder) {
 	wire.Uint(c, &r.NextUncounted)
@@ -95,6 +135,9 @@ func (r *Accounting) wire(c *wire.Coder) {
 	wire.Uint(c, &r.Sweep)
 	c.Uint64(&r.Waiting)
 	c.Uint64(&r.Limited)
+	if r.Groups = r.Groups || c.Decoding() && c.Left() > 0; r.Groups { // only in records of version 2
+		wire.Uint(c, &r.NextUngrouped)
+	}
 }
 
 // WalkProgress holds the cookie of the last entry that the scan has processed in a directory.

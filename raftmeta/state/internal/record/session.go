@@ -9,7 +9,7 @@ import (
 )
 
 // OwnInosMax is how many allocated ranges of inode numbers the state remembers for a bound session
-// (one that is restricted to a subtree). The session can create inodes only in these newest ranges.
+// (see SessionRecord.Bound). The session can create inodes only in these newest ranges.
 const OwnInosMax = 8
 
 // SessionRecord is a live session.
@@ -19,7 +19,7 @@ type SessionRecord struct {
 	Mount fs.Mount
 	// The session will not ask again about transactions with a lower Seq. It starts at 1.
 	Done uint64
-	// For a session that is bound to a subtree: the last ranges allocated to it, at most
+	// For a bound session: the last ranges allocated to it, at most
 	// OwnInosMax.
 	Inos []fs.InoRange
 	// While Absence says that the session is away, no leader acknowledges its keepalives.
@@ -34,17 +34,27 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	command.WireOwner(c, &r.Owner)
 	wire.Uint(c, &r.Root)
 	wire.Slice(c, &r.Inos, command.WireInoRange)
-	if c.Decoding() && c.Left() > 0 || r.Absence > 0 { // only records of version 2 have it
-		if wire.Uint(c, &r.Absence); r.Absence == 0 {
+	if c.Decoding() && c.Left() > 0 || r.version() > 1 {
+		wire.Uint(c, &r.Absence)
+		if command.WireSquash(c, &r.Owner.Scope.Squash); r.version() == 1 {
 			c.Fail(wire.ErrMalformed)
 		}
 	}
+	if c.Decoding() {
+		r.Squash = r.Owner.Scope.Squash
+	}
 }
 
-func (r *SessionRecord) version() byte { return version2If(r.Absence > 0) }
+// version 2 adds the Absence, and version 3 the Squash.
+func (r *SessionRecord) version() byte {
+	if r.Owner.Scope.Squash.On() {
+		return 3
+	}
+	return version2If(r.Absence > 0)
+}
 
-// Bound reports whether a session is restricted to a subtree.
-func (r *SessionRecord) Bound() bool { return r.Root != fs.RootIno }
+// Bound reports whether a session is restricted to a subtree, or to some users.
+func (r *SessionRecord) Bound() bool { return r.Root != fs.RootIno || r.Squash.On() }
 
 // Allocated reports whether a bound session may create an inode with this number.
 func (r *SessionRecord) Allocated(ino fs.Ino) bool {
@@ -77,7 +87,7 @@ func (r *SessionRecord) CheckWritable() error {
 // configuration, the nodes and the session's other fields.
 func FillDerived(r *SessionRecord, config *Config, n *Counters) {
 	r.Cluster = config.Cluster
-	r.ReadOnly, r.NeedsFileRef = r.Mount.ReadOnly, r.Owner.Scope.Subtree != ""
+	r.ReadOnly, r.NeedsFileRef, r.Squash = r.Mount.ReadOnly, r.Owner.Scope.HidesFiles(), r.Owner.Scope.Squash
 	r.TimeoutMillis = config.SessionTimeout
 	r.Replicas, r.MinReplicas = config.Replicas, MinReplicas(config, n)
 }

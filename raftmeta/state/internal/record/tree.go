@@ -127,6 +127,8 @@ type Ancestry struct {
 	Inode func(fs.Ino) (*Inode, error) // returns nil if the inode does not exist
 	// How many more inodes and names may be looked at; nil: any number.
 	Left *int
+	// Enters reports whether a path may lead through a directory; nil: through all.
+	Enters func(dir *Inode) (bool, error)
 }
 
 // spend counts n inodes or names that were looked at.
@@ -187,13 +189,29 @@ func (t Ancestry) Within(ino, top fs.Ino) (bool, error) {
 			seen = make(map[fs.Ino]bool)
 		}
 		for _, dir := range parents {
-			if seen == nil || !seen[dir] {
-				todo = append(todo, dir)
+			if seen[dir] {
+				continue
 			}
 			if seen != nil {
 				seen[dir] = true
 			}
+			if open, err := t.enters(dir); err != nil {
+				return false, err
+			} else if open {
+				todo = append(todo, dir)
+			}
 		}
 	}
 	return false, nil
+}
+
+func (t Ancestry) enters(dir fs.Ino) (bool, error) {
+	if t.Enters == nil {
+		return true, nil
+	}
+	d, err := t.Inode(dir)
+	if err != nil || d == nil { // Within reports the missing directory
+		return true, err
+	}
+	return t.Enters(d)
 }
