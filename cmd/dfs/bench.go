@@ -41,7 +41,7 @@ type benchOptions struct {
 	asJSON bool
 }
 
-func benchCommand() *cobra.Command {
+func (a *admin) benchCommand() *cobra.Command {
 	o := &benchOptions{size: 512 << 20}
 	cmd := &cobra.Command{
 		Use:     "bench DIRECTORY",
@@ -49,8 +49,11 @@ func benchCommand() *cobra.Command {
 		Long:    benchLong,
 		Example: "  dfs bench /mnt/x\n  dfs bench /mnt/x --only tree,sync\n  dfs bench /tmp --json | jq .Rate",
 		Args:    cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Dir, o.FileBytes = args[0], int64(o.size)
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if o.Dir, err = a.localPath(cmd.Context(), args[0]); err != nil {
+				return err
+			}
+			o.FileBytes = int64(o.size)
 			if err := o.validate(); err != nil {
 				return err
 			}

@@ -19,11 +19,10 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/config"
 	"dfs/fs/rest"
-	"dfs/raftmeta/metarpc"
 )
 
 // remotePrefix marks arguments that are paths in the cluster.
-const remotePrefix = "dfs:"
+const remotePrefix = config.PathPrefix
 
 // fileClient is a client for files over HTTP on one node.
 type fileClient struct {
@@ -143,32 +142,6 @@ func (e *remoteError) Error() string {
 func hasCode(err error, code string) bool {
 	e, ok := errors.AsType[*remoteError](err)
 	return ok && e.Code == code
-}
-
-// remotePath converts an argument to a path from the root of the filesystem.
-func remotePath(arg string) string {
-	return "/" + strings.TrimPrefix(strings.TrimPrefix(arg, remotePrefix), "/")
-}
-
-// filePath is treePath for commands that use HTTP. Their users may be unable to ask the cluster
-// about mounts, and an account has a root of its own. So a path that exists means itself.
-func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name string, err error) {
-	name = remotePath(arg)
-	if local, err := locate(arg); err != nil || local == nil || c.token != "" {
-		return name, err
-	}
-	if _, err := c.command(ctx, http.MethodGet, href(name), "list&limit=1"); !hasCode(err, "not_found") {
-		return name, nil
-	}
-	err = a.connect(ctx, func(ctx context.Context, node *metarpc.Client) (err error) {
-		name, err = treePath(ctx, node, arg)
-		return err
-	})
-	if err != nil {
-		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w",
-			remotePrefix, remotePath(arg), err)
-	}
-	return name, err
 }
 
 // href returns the URL path for a path in the cluster.

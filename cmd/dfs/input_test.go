@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/mountpath"
 	"dfs/fs"
 )
 
@@ -154,11 +155,11 @@ func TestPath_MeansWhatTheUserSeesThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"/": "/all", "/scratch/d": "/all/scratch/d", "/tmp/f": ""} {
-		if got, err := findInMounts(t.Context(), node, mounts, name); got != want || err != nil {
+		if got, err := mountpath.Find(t.Context(), node, mounts, name); got != want || err != nil {
 			t.Errorf("%s is mounted at %q, %v; want %q", name, got, err, want)
 		}
 	}
-	if got, err := findInMounts(t.Context(), node, mounts[2:], "/scratch/d"); got != "/sub/d" || err != nil {
+	if got, err := mountpath.Find(t.Context(), node, mounts[2:], "/scratch/d"); got != "/sub/d" || err != nil {
 		t.Errorf("in the mount of a subtree: %q, %v", got, err)
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"dfs/cluster/placement"
 	"dfs/cmd/internal/cli"
+	"dfs/fs/textfile"
 )
 
 func (a *admin) lbCommand() *cobra.Command {
@@ -77,17 +79,17 @@ func (s *simulation) run(stdin io.Reader, stdout io.Writer) error {
 }
 
 func (s *simulation) read(stdin io.Reader) ([]placement.Candidate, error) {
+	name, read := s.file, func() ([]byte, error) { return os.ReadFile(s.file) }
 	if s.file == "-" {
-		return placement.ParseNodes(stdin)
+		name, read = "standard input", func() ([]byte, error) { return io.ReadAll(stdin) }
 	}
-	f, err := os.Open(s.file)
+	text, err := read()
 	if err != nil {
 		return nil, fmt.Errorf("nodes: %w", err)
 	}
-	defer f.Close() // errors do not matter after reading
-	nodes, err := placement.ParseNodes(f)
+	nodes, err := placement.ParseNodes(bytes.NewReader(textfile.Plain(text)))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", s.file, err)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return nodes, nil
 }

@@ -108,8 +108,8 @@ func filesystemName(magic int64) string {
 func localMounts() (list []string, err error) {
 	mounts, err := readMounts()
 	for _, m := range mounts {
-		if m.dfs {
-			list = append(list, m.dir)
+		if m.DFS {
+			list = append(list, m.Dir)
 		}
 	}
 	return list, err

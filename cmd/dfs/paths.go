@@ -1,18 +1,18 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/mountpath"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -59,10 +59,10 @@ func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 	if local == nil {
 		return config.CleanPath(arg), nil
 	}
-	within, err := local.fromRoot(ctx, node)
+	within, err := local.FromRoot(ctx, node)
 	if err != nil {
 		return "", fmt.Errorf("%s is in the mount %s: %w; give the path from the root of the filesystem, as %s/PATH",
-			arg, local.mount.dir, err, remotePrefix)
+			arg, local.Mount.Dir, err, remotePrefix)
 	}
 	if !path.IsAbs(arg) || path.Clean(arg) == within {
 		return within, nil
@@ -70,7 +70,7 @@ func treePath(ctx context.Context, node fs.Admin, arg string) (string, error) {
 	switch _, err := node.Explain(ctx, arg); {
 	case err == nil:
 		return "", usageError("%s exists in the filesystem, and is also %s in the mount %s; write %s or %s",
-			arg, within, local.mount.dir, remotePrefix+path.Clean(arg), remotePrefix+within)
+			arg, within, local.Mount.Dir, remotePrefix+path.Clean(arg), remotePrefix+within)
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrNotDir):
 	case fs.CodeOf(err) != fs.CodePermission: // a mount's certificate cannot ask
 		return "", err
@@ -143,9 +143,9 @@ func (a *admin) mountedPath(ctx context.Context, arg string) (name string, err e
 		return "", err
 	}
 	wanted := config.CleanPath(arg)
-	if slices.ContainsFunc(mounts, func(m mountLine) bool { return m.dfs }) {
+	if slices.ContainsFunc(mounts, func(m mountpath.Mount) bool { return m.DFS }) {
 		err = a.askAboutMounts(ctx, func(ctx context.Context, node fs.Admin) (err error) {
-			name, err = findInMounts(ctx, node, mounts, wanted)
+			name, err = mountpath.Find(ctx, node, mounts, wanted)
 			return err
 		})
 	}
@@ -155,177 +155,62 @@ func (a *admin) mountedPath(ctx context.Context, arg string) (name string, err e
 	return name, err
 }
 
-// findInMounts returns the place where a mount shows a clean path of the filesystem, or "". It
-// prefers mounts that can write.
-func findInMounts(ctx context.Context, node fs.Admin, mounts []mountLine, wanted string) (found string, err error) {
-	for _, m := range mounts {
-		if !m.dfs {
-			continue
-		}
-		top, err := (&localPath{mount: m, name: m.root, mounts: mounts}).fromRoot(ctx, node)
-		if errors.Is(err, fs.ErrUnavailable) {
-			return "", err
-		}
-		if err != nil || !isBelow(wanted, top) {
-			continue // such as a mount of another cluster
-		}
-		if name := path.Join(m.dir, strings.TrimPrefix(wanted, top)); mountOf(name, mounts) == m {
-			if found = name; !m.readOnly {
-				break
-			}
-		}
+// localPath is mountedPath for commands whose paths are on this machine, unless they have the prefix.
+func (a *admin) localPath(ctx context.Context, arg string) (string, error) {
+	if !strings.HasPrefix(arg, remotePrefix) {
+		return arg, nil
 	}
-	return found, nil
+	return a.mountedPath(ctx, arg)
 }
 
-// localPath is a path that leads into a mount on this machine.
-type localPath struct {
-	mount  mountLine
-	name   string      // from the root of what dfsmount has mounted
-	mounts []mountLine // all of this machine
-}
-
-// locate returns nil if a path does not lead into a mount of dfs.
-func locate(arg string) (*localPath, error) {
-	if arg == "" || strings.HasPrefix(arg, remotePrefix) {
-		return nil, nil
+// filePath is treePath for commands that use HTTP. Their users may be unable to ask the cluster
+// about mounts, and an account has a root of its own. So a path that exists means itself, unless it
+// is relative to the working directory by "." or "..".
+func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name string, err error) {
+	name = remotePath(arg)
+	first, _, _ := strings.Cut(arg, "/")
+	dotted := first == "." || first == ".."
+	if local, err := locate(arg); err != nil || local == nil || c.token != "" && !dotted {
+		return name, err
 	}
-	mounts, err := readMounts()
-	if err != nil {
-		return nil, err
+	if c.token != "" {
+		return "", usageError("%s is in a mount, and an account has a root of its own; write %s/PATH", arg, remotePrefix)
 	}
-	if !path.IsAbs(arg) {
-		dir, err := os.Readlink("/proc/self/cwd") // os.Getwd would access the mount
-		if err != nil {
-			return nil, fmt.Errorf("find the directory that %s begins in: %w", arg, err)
+	if !dotted {
+		if _, err := c.command(ctx, http.MethodGet, href(name), "list&limit=1"); !hasCode(err, "not_found") {
+			return name, nil
 		}
-		arg = dir + "/" + arg
 	}
-	real := followLinks(arg, mounts)
-	m := mountOf(real, mounts)
-	if !m.dfs {
-		return nil, nil
-	}
-	return &localPath{mount: m, name: path.Join(m.root, strings.TrimPrefix(real, m.dir)), mounts: mounts}, nil
-}
-
-// fromRoot returns the path from the root of the filesystem.
-func (l *localPath) fromRoot(ctx context.Context, node fs.Admin) (string, error) {
-	root, err := l.root(ctx, node)
-	return path.Join("/", root, l.name), err
-}
-
-// root returns the directory of the filesystem that the mount has as its root. The session of the
-// mount says that, whether --subtree or the certificate has chosen it.
-func (l *localPath) root(ctx context.Context, node fs.Admin) (string, error) {
-	host, err := os.Hostname()
-	if err != nil {
-		return "", err
-	}
-	s, err := node.Status(ctx)
-	if err != nil {
-		return "", err
-	}
-	sessions := slices.DeleteFunc(s.Sessions, func(x fs.SessionStatus) bool {
-		if x.Mount.Host != host || !path.IsAbs(x.Mount.Path) {
-			return true
-		}
-		dir := followLinks(x.Mount.Path, l.mounts)
-		m := mountOf(dir, l.mounts)
-		return m.dir != dir || m.device != l.mount.device
+	err = a.askAboutMounts(ctx, func(ctx context.Context, node fs.Admin) (err error) {
+		name, err = treePath(ctx, node, arg)
+		return err
 	})
-	if len(sessions) == 0 {
-		return "", errors.New("the cluster at --addr has no session for that, so it may belong to another cluster")
+	if err != nil && !dotted {
+		err = fmt.Errorf("%s%s does not exist, and the path leads into a mount on this machine: %w",
+			remotePrefix, remotePath(arg), err)
 	}
-	isAway := func(x fs.SessionStatus) bool { return x.Away }
-	if present := slices.DeleteFunc(slices.Clone(sessions), isAway); len(present) > 0 {
-		sessions = present // the others are those of earlier mounts that were killed
-	}
-	own := sessions[0]
-	if slices.ContainsFunc(sessions, func(x fs.SessionStatus) bool { return x.Root != own.Root }) {
-		return "", errors.New("the cluster knows several mounts of different directories there")
-	}
-	if own.Mount.Subtree == "" {
-		return "/", nil
-	}
-	e, err := node.Explain(ctx, own.Mount.Subtree)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && e.Attr.Ino != own.Root {
-		err = fmt.Errorf("its directory %s has been moved or removed since it was mounted", own.Mount.Subtree)
-	}
-	return own.Mount.Subtree, err
+	return name, err
 }
 
-// linksMax is how many symlinks Linux follows in one path; see path_resolution(7).
-const linksMax = 40
-
-// followLinks returns the clean form of an absolute path, without the symlinks that are outside the
-// mounts of dfs.
-func followLinks(name string, mounts []mountLine) string {
-	done, rest := "/", strings.Split(name, "/")
-	for links := 0; len(rest) > 0; {
-		next := filepath.Join(done, rest[0])
-		rest = rest[1:]
-		target := ""
-		if !mountOf(next, mounts).dfs && links < linksMax {
-			target, _ = os.Readlink(next) // empty for other files, and for missing ones
-		}
-		if target == "" {
-			done = next
-			continue
-		}
-		if links++; path.IsAbs(target) {
-			done = "/"
-		}
-		rest = append(strings.Split(target, "/"), rest...)
+// remotePath is config.CleanPath for commands that use HTTP. It keeps a slash at the end, which says
+// that a directory is meant. It does not clean a path that leads above the root, so that the node
+// refuses it.
+func remotePath(arg string) string {
+	name := strings.TrimLeft(strings.TrimPrefix(arg, remotePrefix), "/")
+	if first, _, _ := strings.Cut(path.Clean(name), "/"); first == ".." {
+		return "/" + name
 	}
-	return done
-}
-
-// mountLine is a line of mountinfo; see proc_pid_mountinfo(5).
-type mountLine struct {
-	device string // the same for a mount and its bind mounts
-	root   string // "/", unless this is a bind mount of a directory inside
-	dir    string
-	dfs    bool
-
-	readOnly bool
-}
-
-// mountOf returns the mount that a clean, absolute path leads into. A later mount covers earlier ones.
-func mountOf(name string, mounts []mountLine) (found mountLine) {
-	for _, m := range mounts {
-		if isBelow(name, m.dir) && len(m.dir) >= len(found.dir) {
-			found = m
-		}
+	if clean := config.CleanPath(arg); clean == "/" || !strings.HasSuffix(name, "/") && !strings.HasSuffix(name, "/.") {
+		return clean
 	}
-	return found
-}
-
-// isBelow reports whether a clean path is dir, or leads through it.
-func isBelow(name, dir string) bool {
-	return name == dir || strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/")
+	return config.CleanPath(arg) + "/"
 }
 
 // mountinfo lists the mounts of this machine. Tests replace it.
-var mountinfo = "/proc/self/mountinfo"
+var mountinfo = mountpath.Table
+
+// locate returns nil if a path does not lead into a mount of dfs.
+func locate(arg string) (*mountpath.Path, error) { return mountpath.Locate(mountinfo, arg) }
 
 // readMounts returns all mounts of this machine.
-func readMounts() (list []mountLine, err error) {
-	f, err := os.Open(mountinfo)
-	if err != nil {
-		return nil, fmt.Errorf("list the mounts: %w", err)
-	}
-	defer f.Close() // errors do not matter after reading
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<20) // overlay mounts have long lines
-	for lines.Scan() {
-		head, tail, _ := strings.Cut(lines.Text(), " - ")
-		if fields := strings.Fields(head); len(fields) >= 6 {
-			list = append(list, mountLine{fields[2], unescape(fields[3]), unescape(fields[4]),
-				strings.HasPrefix(tail, "fuse.dfs ") || strings.HasPrefix(tail, "fuseblk.dfs "),
-				strings.HasPrefix(fields[5], "ro")})
-		}
-	}
-	return list, lines.Err()
-}
+func readMounts() ([]mountpath.Mount, error) { return mountpath.Read(mountinfo) }

@@ -23,6 +23,7 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
+	"dfs/fs/textfile"
 	"dfs/raftmeta/metarpc"
 )
 
@@ -154,7 +155,7 @@ func namesIn(dir string, own *x509.Certificate) (names []string) {
 	files, _ := iofs.Glob(tree, "*/*.crt") // the pattern is valid
 	for _, file := range files {
 		text, _ := iofs.ReadFile(tree, file)
-		if block, _ := pem.Decode(text); block != nil {
+		if block, _ := pem.Decode(textfile.Plain(text)); block != nil {
 			if c, err := x509.ParseCertificate(block.Bytes); err == nil && bytes.Equal(c.AuthorityKeyId, own.AuthorityKeyId) {
 				names = append(names, c.Subject.CommonName)
 			}

@@ -16,7 +16,6 @@ import (
 	"dfs/cmd/internal/repeatlog"
 	"dfs/cmd/internal/supervisor"
 	"dfs/cmd/internal/version"
-	"dfs/fs"
 	"dfs/fs/csi"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -55,8 +54,8 @@ func (a *admin) serveCSICommand() *cobra.Command {
   dfs serve csi --addr a,b,c --tls-dir /etc/dfs/tls --node $(hostname)`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			directory, err := fs.ParseSubtree(o.directory)
-			if err == nil && directory == "" {
+			directory, err := a.literalPath(cmd.Context(), o.directory)
+			if err == nil && (directory == "" || directory == "/") {
 				err = errors.New("the volumes cannot be in the root directory")
 			}
 			if err != nil {

@@ -7,11 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/internal/mountpath"
 	"dfs/fs/fusefs"
 )
 
 const syncLong = `Commits everything that programs have written through a mount on this machine, and returns when it is
-durable. DIR is any path in the mount. Without DIR, it commits all mounts of this machine.
+durable. DIR is any path in the mount, or dfs:/PATH for a mount that shows this path. Without DIR, it
+commits all mounts of this machine.
 
 The command fails if the cluster does not answer, or if the mount has lost changes since the last
 sync. DIR/.dfs/status then names the files.
@@ -19,12 +21,17 @@ sync. DIR/.dfs/status then names the files.
 sync(1) and "sync -f" do the same only from Linux 6.18 on, and only for mounts of root. Otherwise
 the kernel does not pass them on to the mount; .dfs/status says so.`
 
-func syncCommand() *cobra.Command {
+func (a *admin) syncCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "sync [DIR...]",
 		Short: "Make all changes of a mount durable",
 		Long:  syncLong,
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			for i := range args {
+				if args[i], err = a.localPath(cmd.Context(), args[i]); err != nil {
+					return err
+				}
+			}
 			points, err := mountPointsOf(args)
 			if err != nil {
 				return err
@@ -43,8 +50,8 @@ func mountPointsOf(paths []string) (points []string, err error) {
 	if len(paths) == 0 {
 		mounts, err := readMounts()
 		for _, m := range mounts {
-			if m.dfs && m.root == "/" {
-				points = append(points, m.dir)
+			if m.DFS && m.Root == "/" {
+				points = append(points, m.Dir)
 			}
 		}
 		return points, err
@@ -57,11 +64,11 @@ func mountPointsOf(paths []string) (points []string, err error) {
 		if l == nil {
 			return nil, usageError("%s is not in a mount of dfs on this machine", path)
 		}
-		whole := slices.IndexFunc(l.mounts, func(m mountLine) bool { return m.device == l.mount.device && m.root == "/" })
+		whole := slices.IndexFunc(l.All, func(m mountpath.Mount) bool { return m.Device == l.Mount.Device && m.Root == "/" })
 		if whole < 0 {
 			return nil, fmt.Errorf("%s is a bind mount of a part of a mount: run dfs sync where the whole mount is visible", path)
 		}
-		points = append(points, l.mounts[whole].dir)
+		points = append(points, l.All[whole].Dir)
 	}
 	return points, nil
 }

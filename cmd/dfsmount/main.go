@@ -41,6 +41,7 @@ func main() {
 
 type mounter struct {
 	config.Mount
+	source string // the argument NODES as it was typed; it may end with :/SUBTREE
 	fuse   fuseOptions
 	ready  ready
 	sloppy bool // ignore unknown mount options
@@ -101,6 +102,11 @@ func (m *mounter) run(cmd *cobra.Command, args []string) error {
 	if err := m.validate(); err != nil {
 		return err
 	}
+	if m.ready.fd == 0 { // otherwise the parent has warned
+		for _, warning := range m.WithoutEffect(cmd.Flags()) {
+			cmd.PrintErrln("dfsmount: " + warning)
+		}
+	}
 	if m.fake {
 		return checkMountPoint(m.Dir)
 	}
@@ -122,13 +128,16 @@ func (m *mounter) configure(cmd *cobra.Command, args []string) (err error) {
 		return fmt.Errorf("mount point: %w", err)
 	}
 	if len(args) == 2 {
-		m.Hosts = args[0]
+		m.setSource(args[0])
 	}
 	if m.fuse, err = parseOptions(m.Options, cmd.Flags(), m.sloppy); err != nil {
 		return err
 	}
 	options := m.Options
 	if err := config.Load(cmd.Flags(), m.env); err != nil {
+		return err
+	}
+	if err := m.chooseSubtree(cmd.Context(), cmd.Flags()); err != nil {
 		return err
 	}
 	m.given, err = m.settings(cmd.Flags(), options)

@@ -34,6 +34,7 @@ var ignored = []string{"defaults", "rw", "auto", "noauto", "nofail", "_netdev", 
 // sloppy, unknown options are ignored.
 func parseOptions(list []string, flags *pflag.FlagSet, sloppy bool) (fuseOptions, error) {
 	o := fuseOptions{defaultPermissions: true}
+	config.AcceptTyped(flags)
 	hardByFlag := flags.Changed("hard")
 	for _, item := range list {
 		name, value, hasValue := strings.Cut(strings.TrimSpace(item), "=")
@@ -42,7 +43,7 @@ func parseOptions(list []string, flags *pflag.FlagSet, sloppy bool) (fuseOptions
 			continue
 		}
 		if o.set(name) {
-			if on, _ := strconv.ParseBool(value); hasValue && !on { // allow_other=0 must not allow anybody
+			if on, _ := config.ParseBool(value); hasValue && !on { // allow_other=0 must not allow anybody
 				return o, fmt.Errorf("%w: mount option %q takes no value: write %s, or leave it out",
 					config.ErrUsage, item, name)
 			}

@@ -140,3 +140,45 @@ func TestHardAndSoft_TheLastOneCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestSubtree_MayBeTypedInManyWays(t *testing.T) {
+	for line, hosts := range map[string]string{
+		"a:/www /x": "a", "a,b:7410:/www/ /x": "a,b:7410", "[::1]:/www /x": "[::1]", ":/www /x": "", "a:/www /x --subtree www": "a",
+		"a /x --subtree /www/": "a", "a /x --subtree ./www": "a", "a /x -o subtree=dfs:/www": "a",
+	} {
+		w := workerAfter(t, line)
+		if err := w.validate(); err != nil || w.Hosts != hosts || w.Subtree != "/www" || w.source != strings.Fields(line)[0] {
+			t.Errorf("%s: nodes %q, subtree %q, source %q, %v", line, w.Hosts, w.Subtree, w.source, err)
+		}
+	}
+	for _, line := range []string{"a:/www /x --subtree /other", "a:/www/.. /x", "a /x --subtree .", "a /x --subtree dfs:",
+		"a /x --subtree /www/../..", "http://a /x"} {
+		m, err := parse(t, nil, strings.Fields(line)...)
+		if err == nil {
+			err = m.validate()
+		}
+		if !errors.Is(err, config.ErrUsage) {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestMountOptions_AreReadAsTyped(t *testing.T) {
+	w := workerAfter(t, "a /x -o allow_other=yes,hard=on,block_device=off,op-timeout=1d")
+	if !w.fuse.allowOther || !w.Hard || w.BlockDevice || w.OpTimeout.Hours() != 24 {
+		t.Errorf("%+v %+v", w.Mount, w.fuse)
+	}
+}
+
+func TestMount_WarnsOfAnOptionWithoutEffect(t *testing.T) {
+	for options, want := range map[string]string{
+		"cache-size=1GiB": "without --cache-dir", "foreground,log-file=/l": "--log-file", "cache-dir=/c,cache-size=1GiB": "",
+	} {
+		cmd, errs := newCommand(&mounter{fake: true}), &strings.Builder{}
+		cmd.SetArgs([]string{"a", t.TempDir(), "-o", options})
+		cmd.SetErr(errs)
+		if err := cmd.Execute(); err != nil || !strings.Contains(errs.String(), want) || (errs.Len() == 0) != (want == "") {
+			t.Errorf("%s: %q, %v", options, errs, err)
+		}
+	}
+}

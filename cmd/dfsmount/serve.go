@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -103,7 +104,7 @@ func (m *mounter) kernelConfig(deps mount.Deps) fusefs.Config {
 
 func (m *mounter) serverConfig(client *mount.Client, deps mount.Deps) fusefs.Config {
 	cfg := m.kernelConfig(deps)
-	cfg.FS, cfg.ReadOnly, cfg.FsName = client.FS, client.FS.ReadOnly(), client.Source
+	cfg.FS, cfg.ReadOnly, cfg.FsName = client.FS, client.FS.ReadOnly(), cmp.Or(m.source, client.Source)
 	cfg.Inotify, cfg.StatusFiles = m.inotifyReplay(client), m.statusFiles(client)
 	return cfg
 }

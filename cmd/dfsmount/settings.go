@@ -42,8 +42,8 @@ var (
 // that are meant for the kernel, and the addresses of the nodes.
 func (m *mounter) settings(flags *pflag.FlagSet, options []string) (s supervisor.Settings, err error) {
 	s = supervisor.Settings{}
-	if m.Hosts != "" {
-		s[keyNodes] = m.Hosts
+	if m.source != "" {
+		s[keyNodes] = m.source
 	}
 	for _, item := range options {
 		name, _, _ := strings.Cut(strings.TrimSpace(item), "=")
@@ -79,7 +79,8 @@ func exactValue(f *pflag.Flag) (string, error) {
 func (m *mounter) applySettings(s supervisor.Settings) (err error) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	m.Register(flags)
-	m.Dir, m.Hosts = s[keyDir], s[keyNodes]
+	m.Dir = s[keyDir]
+	m.setSource(s[keyNodes])
 	var options []string
 	for _, key := range slices.Sorted(maps.Keys(s)) {
 		switch {

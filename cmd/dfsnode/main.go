@@ -44,6 +44,7 @@ func command(env []string) *cobra.Command {
 			if err := config.Load(cmd.Flags(), env); err != nil {
 				return err
 			}
+			options.NoteGiven(cmd.Flags())
 			if len(args) == 1 { // in addition to --join, which a configuration file may set
 				options.Join = strings.Trim(options.Join+","+args[0], ",")
 			}

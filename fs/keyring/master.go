@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/textfile"
 )
 
 // Master is a master key.
@@ -93,7 +94,7 @@ func (s Source) Read(ctx context.Context) ([]Master, error) {
 
 func parse(where string, text []byte) (keys []Master, err error) {
 	n := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) { // editors on Windows begin files with it
+	for line := range strings.Lines(string(textfile.Plain(text))) {
 		n++
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue

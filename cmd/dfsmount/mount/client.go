@@ -270,6 +270,9 @@ func (c *Client) AccountSecrets(ctx context.Context) ([]fs.Account, error) {
 // Watcher reports changes to files in the cluster.
 func (c *Client) Watcher() fs.Watcher { return c.meta }
 
+// Admin returns the reports of the cluster. It needs no session.
+func (c *Client) Admin() fs.Admin { return c.meta }
+
 // DiskCache returns how many reads were served by the disk cache and by storage nodes, and how
 // many bytes the cache takes. All are 0 without a cache.
 func (c *Client) DiskCache() (hits, misses uint64, bytes int64) {

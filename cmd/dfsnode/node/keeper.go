@@ -17,6 +17,7 @@ import (
 	"dfs/blob/stripe"
 	"dfs/cmd/dfsnode/node/internal/datadir"
 	"dfs/cmd/internal/balance"
+	"dfs/cmd/internal/config"
 	"dfs/fs"
 	"dfs/raftmeta"
 	"dfs/raftmeta/metarpc"
@@ -49,6 +50,7 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	kh.warnOfOptions(config)
 	b, err := balance.New(n.cfg.Placement, "p2c", n.cfg.Zone, rand.Uint64())
 	if err != nil {
 		return err
@@ -87,6 +89,14 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 	kh.running.Store(keeper)
 	kh.feed(ctx, keeper, b)
 	return ctx.Err()
+}
+
+// warnOfOptions logs the options that the node cannot follow in its cluster.
+func (kh *keeperHost) warnOfOptions(c *state.Config) {
+	for _, warning := range kh.n.cfg.WithoutEffect(config.Formed{Replicas: c.Replicas, MinReplicas: c.MinReplicas,
+		SessionTimeout: time.Duration(c.SessionTimeout) * time.Millisecond}) {
+		kh.n.log.Warn(warning)
+	}
 }
 
 // codeOf returns the function that says which erasure code a blob should have; nil: none has any.

@@ -40,8 +40,8 @@ func Main(cmd *cobra.Command, args []string, stdout, stderr io.Writer) int {
 		}
 		return ExitOK
 	}
-	readDecimals(cmd)
-	cmd.SetArgs(args)
+	acceptTyped(cmd)
+	cmd.SetArgs(joinBoolWords(cmd, args))
 	cmd.SetOut(stdout)
 	cmd.SetErr(stderr)
 	wrapped := fmt.Sprintf(".FlagUsagesWrapped %d ", helpWidth) // so that long flag descriptions wrap

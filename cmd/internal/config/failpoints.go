@@ -90,7 +90,7 @@ func parseAction(action string) (*failpoint, error) {
 	case "error":
 		p.act = func() error { return errInjected }
 	case "sleep":
-		d, err := time.ParseDuration(arg)
+		d, err := ParseDuration(arg)
 		if err != nil {
 			return nil, err
 		}

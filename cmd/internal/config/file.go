@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"dfs/fs/textfile"
 )
 
 type entry struct {
@@ -20,7 +21,7 @@ type entry struct {
 // readFile reads flat YAML mappings from option names to scalars or lists of scalars. It keeps the
 // order of the file. All documents in the file count.
 func readFile(path string) (entries []entry, err error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return nil, usagef("configuration file: %v", err)
 	}

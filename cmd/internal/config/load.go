@@ -23,6 +23,14 @@ func usagef(format string, args ...any) error {
 // os.Environ, then from the file that --config or DFS_CONFIG names. The caller must have parsed
 // flags. All errors are ErrUsage and name the option and where it was set.
 func Load(flags *pflag.FlagSet, env []string) error {
+	AcceptTyped(flags)
+	if err := setDefaults(flags, env); err != nil {
+		return err
+	}
+	return trimLists(flags)
+}
+
+func setDefaults(flags *pflag.FlagSet, env []string) error {
 	vars, err := environment(env, optionNames())
 	if err != nil {
 		return err
@@ -75,17 +83,11 @@ func takesList(f *pflag.Flag) bool {
 	return isSlice || strings.Contains(f.Usage, "comma-separated") || strings.Contains(f.Usage, "commas")
 }
 
-// boolWords are the words for true and false that strconv.ParseBool does not know.
-var boolWords = map[string]string{"yes": "true", "on": "true", "no": "false", "off": "false"}
-
 // setDefault sets a flag unless a source with precedence has set it already. source is for errors.
 func setDefault(flags *pflag.FlagSet, name, value, source string) error {
 	f := flags.Lookup(name)
 	if f == nil || f.Changed {
 		return nil
-	}
-	if word, ok := boolWords[strings.ToLower(value)]; ok && f.Value.Type() == "bool" {
-		value = word
 	}
 	if err := flags.Set(name, value); err != nil {
 		return usagef("%s: %q: %v", source, value, rootCause(err))
@@ -119,7 +121,7 @@ func environment(env, known []string) (map[string]string, error) {
 		if !slices.Contains(known, option) {
 			return nil, usagef("unknown environment variable %s%s", name, Suggest(name, envNames(known)))
 		}
-		vars[option] = value
+		vars[option] = strings.TrimSuffix(value, "\r") // a shell keeps it when it reads a file with CRLF
 	}
 	return vars, nil
 }

@@ -70,7 +70,7 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&m.Zone, "zone", "",
 		"failure domain of this machine, such as a rack; replicas in the same zone are read first")
 	flags.StringVar(&m.Subtree, "subtree", "", "mount only this directory, given as a path from the root of the "+
-		"filesystem (default: the directory that the certificate is restricted to, or the root)")
+		"filesystem or in another mount (default: the directory that the certificate is restricted to, or the root)")
 	flags.BoolVar(&m.ReadOnly, "read-only", false, "mount read-only; the cluster refuses changes by this mount, too")
 	m.DirtyMax = 64 << 20
 	flags.Var(&m.DirtyMax, "dirty-max", "most file data to hold in memory before it is flushed")
@@ -115,7 +115,8 @@ const NoRescue = "none"
 // inlineMaxMax bounds --inline-max: metadata is stored on all voters, and sent in snapshots.
 const inlineMaxMax = 64 << 10
 
-// Validate checks the values, without any access to the machine or the network.
+// Validate checks the values, without any access to the machine or the network. It also cleans
+// Subtree.
 func (m *Mount) Validate() error {
 	switch {
 	case m.Dir == "":
@@ -142,8 +143,11 @@ func (m *Mount) Validate() error {
 	if m.JoinToken != "" && (m.TLS.Dir == "" || m.TLS.CA != "" || m.TLS.Cert != "") {
 		return usagef("--join-token needs --tls-dir, the directory for the new certificate, and excludes --tls-ca and --tls-cert")
 	}
-	if _, err := fs.ParseSubtree(m.Subtree); err != nil {
+	if err := CheckPath(m.Subtree); err != nil {
 		return usagef("--subtree: %v", err)
+	}
+	if m.Subtree != "" {
+		m.Subtree = CleanPath(m.Subtree)
 	}
 	return cmp.Or(m.TLS.validate(m.Insecure), policy("--write-policy", m.WritePolicy),
 		policy("--read-policy", m.ReadPolicy), m.Trace.validate(), m.Log.Validate())

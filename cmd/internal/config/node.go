@@ -65,6 +65,8 @@ type Node struct {
 	REST  REST
 	Trace Trace
 	Log   Log
+
+	given []string // names of the options that the user has set
 }
 
 func (n *Node) Register(flags *pflag.FlagSet) {
@@ -143,6 +145,7 @@ func (n *Node) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.Encryption.File, "encryption-key", "",
 		"file with the key that encrypts all data on this node's disk (see ENCRYPTION above)")
 	flags.StringVar(&n.Encryption.Command, "encryption-key-command", "", "shell command that prints this key")
+	AcceptOnOff(flags, "http", "metrics", "code")
 	n.REST.register(flags)
 	n.Trace.register(flags)
 	n.Log.register(flags)
@@ -168,13 +171,17 @@ var wishes = map[wish]string{wish(fs.MetadataAuto): "auto", wish(fs.MetadataYes)
 func (w *wish) String() string { return wishes[*w] }
 
 func (w *wish) Set(s string) error {
-	for v, name := range wishes {
-		if s == name {
-			*w = v
-			return nil
-		}
+	switch on, err := ParseBool(s); {
+	case strings.EqualFold(s, "auto"):
+		*w = wish(fs.MetadataAuto)
+	case err != nil:
+		return fmt.Errorf("%q is not auto, yes or no", s)
+	case on:
+		*w = wish(fs.MetadataYes)
+	default:
+		*w = wish(fs.MetadataNo)
 	}
-	return fmt.Errorf("%q is not auto, yes or no", s)
+	return nil
 }
 
 func (*wish) Type() string { return "auto|yes|no" }
@@ -213,13 +220,18 @@ func (n *Node) Validate() error {
 		}
 		n.BootstrapExpect = 1
 	}
+	for i, d := range n.Stores {
+		if !slices.Contains(strings.Split(d, "/"), "..") { // after a symlink, Clean would name another directory
+			n.Stores[i] = filepath.Clean(d)
+		}
+	}
 	switch {
 	case n.Encryption.File != "" && n.Encryption.Command != "":
 		return usagef("give --encryption-key or --encryption-key-command, not both")
 	case n.Dir == "":
 		return usagef("--dir must not be empty")
 	case slices.ContainsFunc(n.Stores, func(d string) bool { return !filepath.IsAbs(d) || filepath.Clean(d) != d }):
-		return usagef("--store %s: want absolute paths, without a slash at the end", strings.Join(n.Stores, ","))
+		return usagef("--store %s: want absolute paths without \"..\"", strings.Join(n.Stores, ","))
 	case len(slices.Compact(slices.Sorted(slices.Values(n.Stores)))) < len(n.Stores):
 		return usagef("--store %s: a disk is given twice", strings.Join(n.Stores, ","))
 	case n.BootstrapExpect < 0 || n.BootstrapExpect > 9:

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cluster/pki"
+	"dfs/fs/textfile"
 )
 
 type TLS struct {
@@ -67,6 +69,19 @@ func (t *TLS) Open(role pki.Role, log *slog.Logger) (*pki.Credentials, error) {
 	return pki.Open(files, role, log)
 }
 
+// KeyPair is like tls.LoadX509KeyPair, for files that any editor has saved.
+func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := textfile.Read(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.Read(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
 // tokenFileMax is how many bytes of a file with a token are read.
 const tokenFileMax = 64 << 10
 
@@ -98,10 +113,10 @@ func ReadSecret(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if slices.Contains(data, 0) {
+	if data = textfile.Plain(data); slices.Contains(data, 0) {
 		return "", fmt.Errorf("%s is no plain text; save it as UTF-8", path)
 	}
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) {
+	for line := range strings.Lines(string(data)) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
 			return line, nil
 		}

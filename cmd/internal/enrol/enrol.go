@@ -46,12 +46,14 @@ func Ensure(ctx context.Context, cfg Config) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return cfg.enrol(ctx)
 	}
-	// A node replaces its certificate itself. One with another name does not come from a token.
-	if err != nil || cfg.Role == pki.RoleNode || filepath.Base(files.Cert) != cfg.Name+".crt" {
+	if err != nil {
 		return err
 	}
+	// A node replaces its certificate itself. One with another name does not come from a token.
 	invalid := files.CheckDates()
-	if invalid == nil {
+	if invalid == nil || cfg.Role == pki.RoleNode || filepath.Base(files.Cert) != cfg.Name+".crt" {
+		cfg.Log.Info("--join-token has no effect, because this machine has a certificate; "+
+			"to get another one, give an empty --tls-dir", "certificate", files.Cert)
 		return nil
 	}
 	if err := cfg.enrol(ctx); err != nil {
