@@ -3,9 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -14,10 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/manage"
 	"dfs/fs"
-	"dfs/fs/access"
 	"dfs/raftmeta/metarpc"
-	"dfs/raftmeta/state"
 )
 
 const accountLong = `Accounts let people and programs use the files over HTTP, from any machine. The same account works
@@ -39,15 +35,6 @@ one is refused if any account was removed in between.
 The cluster has to store the secrets as they are, because S3 needs them. Nodes can read them, and so
 can mounts with an unrestricted certificate, which "dfs serve" uses. Backups do not have them.`
 
-// secretBytes is the length of a new secret, before it is encoded.
-const secretBytes = 20
-
-func newSecret() fs.Secret {
-	b := make([]byte, secretBytes)
-	_, _ = rand.Read(b) // never fails
-	return fs.Secret(hex.EncodeToString(b))
-}
-
 func (a *admin) accountCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "account",
@@ -59,7 +46,7 @@ func (a *admin) accountCommand() *cobra.Command {
 }
 
 func (a *admin) accountAddCommand() *cobra.Command {
-	account, user, days := fs.Account{Root: true}, "", 0
+	var wanted manage.NewAccount
 	cmd := &cobra.Command{
 		Use:   "add NAME",
 		Short: "Add an account and print its secret, which cannot be shown again",
@@ -67,31 +54,18 @@ func (a *admin) accountAddCommand() *cobra.Command {
   dfs account add web --directory /www --read-only --days 30`,
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			account.Name, account.Secret = args[0], newSecret()
+			wanted.Name = args[0]
 			if cmd.Flags().Changed("directory") {
-				if err := checkDir(account.Directory); err != nil {
+				if err := checkDir(wanted.Directory); err != nil {
 					return fmt.Errorf("--directory: %w", err)
 				}
 			}
-			if cmd.Flags().Changed("user") && user == "" {
+			if cmd.Flags().Changed("user") && wanted.User == "" {
 				return usageError("--user is empty; for the rights of root, leave it out")
 			}
-			if user != "" {
-				u, err := access.NamedUser(user)
-				if err != nil {
-					return usageError("--user: %v", err)
-				}
-				account.Root, account.UID, account.GID, account.Groups = u.Root, u.UID, u.GID, u.Groups
-			}
-			if days < 0 {
-				return usageError("--days %d: want 1 or more", days)
-			}
-			if days > 0 {
-				account.Expires = fs.TimeOf(time.Now().AddDate(0, 0, days))
-			}
-			if !fs.ValidName(account.Name) {
-				return usageError("the name %q: want letters, digits, '.', '_' and '-', %d at most, "+
-					"and first a letter or a digit", account.Name, fs.AccountNameMax)
+			account, err := wanted.Account("--")
+			if err != nil {
+				return usageError("%v", err)
 			}
 			return a.connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
 				dir, err := treePath(ctx, c, account.Directory)
@@ -101,12 +75,7 @@ func (a *admin) accountAddCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				err = c.PutAccount(ctx, account)
-				if errors.Is(err, fs.ErrExist) {
-					return fmt.Errorf("there is an account %s already; \"dfs account reset\" gives it a new secret, "+
-						"and \"dfs account rm\" removes it", account.Name)
-				}
-				if err != nil {
+				if err := manage.AddAccount(ctx, c, account); err != nil {
 					return err
 				}
 				err = printf(cmd.OutOrStdout(), "%s\n", string(account.Secret))
@@ -118,12 +87,12 @@ func (a *admin) accountAddCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&user, "user", "",
+	flags.StringVar(&wanted.User, "user", "",
 		"name or number of a user of this machine, whose permissions and present groups the account gets (default: root)")
-	flags.StringVar(&account.Directory, "directory", "", "what the account sees as the root, "+
+	flags.StringVar(&wanted.Directory, "directory", "", "what the account sees as the root, "+
 		"given as a path from the root of the filesystem, or in a mount on this machine (default: all files)")
-	flags.BoolVar(&account.ReadOnly, "read-only", false, "restrict the account to reading")
-	flags.IntVar(&days, "days", 0, "number of days until the account expires (default: never)")
+	flags.BoolVar(&wanted.ReadOnly, "read-only", false, "restrict the account to reading")
+	flags.IntVar(&wanted.Days, "days", 0, "number of days until the account expires (default: never)")
 	return cmd
 }
 
@@ -152,21 +121,13 @@ func (a *admin) accountResetCommand() *cobra.Command {
 		Short: "Give an account a new secret and print it; the old one stops working",
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			secret := newSecret()
-			if err := c.ResetAccount(ctx, args[0], secret); err != nil {
-				return noAccount(args[0], err)
+			secret, err := manage.ResetAccount(ctx, c, args[0])
+			if err != nil {
+				return err
 			}
 			return printf(cmd.OutOrStdout(), "%s\n", string(secret))
 		}),
 	}
-}
-
-// noAccount explains fs.ErrNotExist, and returns other errors unchanged.
-func noAccount(name string, err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("there is no account %s; \"dfs account ls\" lists the accounts", name)
-	}
-	return err
 }
 
 func (a *admin) accountRmCommand() *cobra.Command {
@@ -175,16 +136,12 @@ func (a *admin) accountRmCommand() *cobra.Command {
 		Short: "Remove an account; it stops working within a second",
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			s, err := c.Status(ctx)
+			warning, err := manage.RemoveAccount(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			if err := c.RemoveAccount(ctx, args[0]); err != nil {
-				return noAccount(args[0], err)
-			}
-			if s.Level < state.LevelAccountRemovals {
-				fmt.Fprintf(cmd.ErrOrStderr(), "warning: at feature level %d, a certificate of this account would work "+
-					"for a new one with its name; end it with \"dfs ca revoke %s\"\n", s.Level, args[0])
+			if warning != "" {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
 			}
 			return printf(cmd.OutOrStdout(), "account %s is removed\n", args[0])
 		}),

@@ -26,14 +26,8 @@ func leaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 	return diagnosis.FromLeader(ctx, c, s), nil
 }
 
-// currentStatus returns the status of the first node that responds. If that node sees no quorum, because
-// it is new or cut off, it returns the status of the node that knows most.
 func currentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
-	s, err := c.Status(ctx)
-	if err != nil || s.Quorum {
-		return s, err
-	}
-	return diagnosis.BestStatus(s, diagnosis.AskMembers(ctx, c, s)), nil
+	return diagnosis.CurrentStatus(ctx, c)
 }
 
 // connect calls fn with a client for the cluster. Its context ends after --timeout.

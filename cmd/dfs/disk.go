@@ -12,6 +12,7 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/manage"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/metarpc"
@@ -44,7 +45,7 @@ func (a *admin) diskLsCommand() *cobra.Command {
 			return nil, err
 		}
 		if len(args) > 0 {
-			if _, err := addrOf(s, fs.NodeID(args[0])); err != nil {
+			if _, err := manage.AddrOf(s, fs.NodeID(args[0])); err != nil {
 				return nil, err
 			}
 		}
@@ -91,34 +92,13 @@ func diskState(d *fs.DiskStatus) string {
 	return string(d.State)
 }
 
-// addrOf returns the address of a member.
-func addrOf(s *fs.Status, id fs.NodeID) (string, error) {
-	i := slices.IndexFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == id && n.Member })
-	if i < 0 {
-		return "", fmt.Errorf("there is no node %q, see \"dfs node ls\"", id)
-	}
-	return s.Nodes[i].Addr, nil
-}
-
-// changeDisk asks a node to change how it uses a disk, and returns the node's address.
-func changeDisk(ctx context.Context, c *metarpc.Client, node, path string, change fs.DiskChange) (addr string, err error) {
-	s, err := currentStatus(ctx, c)
-	if err != nil {
-		return "", err
-	}
-	if addr, err = addrOf(s, fs.NodeID(node)); err != nil {
-		return "", err
-	}
-	return addr, c.ChangeDisk(ctx, addr, path, change)
-}
-
 func (a *admin) diskChangeCommand(use, short string, change fs.DiskChange) *cobra.Command {
 	return &cobra.Command{
 		Use:   use + " NODE DISK",
 		Short: short,
 		Args:  cli.Args(cobra.ExactArgs(2)),
 		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			_, err := changeDisk(ctx, c, args[0], args[1], change)
+			_, err := manage.ChangeDisk(ctx, c, args[0], args[1], change)
 			return err
 		}),
 	}
@@ -132,7 +112,7 @@ func (a *admin) diskDrainCommand() *cobra.Command {
 		Long:  diskDrainLong,
 		Args:  cli.Args(cobra.ExactArgs(2)),
 		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			addr, err := changeDisk(ctx, c, args[0], args[1], fs.DiskDrain)
+			addr, err := manage.ChangeDisk(ctx, c, args[0], args[1], fs.DiskDrain)
 			if err != nil || background {
 				return err
 			}
@@ -195,7 +175,7 @@ func (a *admin) diskOpenCommand() *cobra.Command {
 			if fresh {
 				change = fs.DiskNew
 			}
-			addr, err := changeDisk(ctx, c, args[0], args[1], change)
+			addr, err := manage.ChangeDisk(ctx, c, args[0], args[1], change)
 			if err != nil {
 				return err
 			}

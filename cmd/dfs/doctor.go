@@ -18,9 +18,9 @@ import (
 const doctorLong = `Checks the cluster and this machine. For each problem it prints the cause and what to do. It changes
 nothing. The exit code is 0 if there are no problems and 1 otherwise.
 
-In the cluster it checks the quorum, redundancy, nodes that are dead or behind, full disks, missing
-and damaged replicas, different versions and clocks, mounts that do not answer or have lost unsynced
-changes, and traffic without TLS.
+In the cluster it checks the quorum, redundancy, nodes that are dead or behind, full disks and
+quotas, missing and damaged replicas, different versions and clocks, mounts that do not answer or have
+lost unsynced changes, and traffic without TLS.
 
 On this machine it checks /dev/fuse, the limit for open files, dead mounts, mounts whose certificate
 is revoked or has expired, and the filesystem of a node's data directory. Notes at the end say what the
@@ -69,7 +69,7 @@ func (a *admin) examine(ctx context.Context, dir string) (*examination, error) {
 		x.Status = diagnosis.BestStatus(s, x.Nodes)
 		if x.Status.Quorum {
 			x.Down = diagnosis.AskDown(ctx, c, x.Status)
-			x.Policies, err = policies(c, ctx)
+			err = x.ReadQuotas(diagnosis.QuotasOf(ctx, c))
 		}
 		return err
 	})

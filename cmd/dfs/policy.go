@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -17,6 +16,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/manage"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -52,9 +52,7 @@ func (a *admin) policyCommand() *cobra.Command {
 
 // policies returns the directories that have a policy.
 func policies(c *metarpc.Client, ctx context.Context) ([]fs.Quota, error) {
-	return diagnosis.Policies(func(after fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
-		return c.Quotas(ctx, after, limit, all)
-	})
+	return manage.Policies(ctx, c)
 }
 
 // changePolicy gives a directory the policy that edit makes of its own, by calling apply. If data
@@ -66,9 +64,9 @@ func (a *admin) changePolicy(cmd *cobra.Command, arg string, edit func(own fs.Po
 		if dir, err = treePath(cmd.Context(), c, arg); err != nil {
 			return err
 		}
-		change, err := planPolicy(cmd.Context(), c, dir, edit)
+		change, err := manage.PlanPolicy(cmd.Context(), c, dir, edit)
 		if err == nil {
-			warning = change.warning(cmd.Context(), c)
+			warning = change.Warning(cmd.Context(), c)
 		}
 		return err
 	})
@@ -84,8 +82,6 @@ func (a *admin) changePolicy(cmd *cobra.Command, arg string, edit func(own fs.Po
 }
 
 var policyFlags = []string{"replicas", "code", "placement", "compress"}
-
-var aroundComma = regexp.MustCompile(`\s*,\s*`)
 
 func (a *admin) policySetCommand() *cobra.Command {
 	var p fs.Policy
@@ -110,12 +106,7 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 			if err != nil {
 				return err
 			}
-			if p.Placement != "" {
-				p.Placement, err = fs.ParsePlacement(aroundComma.ReplaceAllString(p.Placement, ","))
-			}
-			if err == nil {
-				err = p.Validate()
-			}
+			err = manage.CheckPolicy(&p)
 			for _, name := range policyFlags {
 				if f := cmd.Flags().Lookup(name); err == nil && f.Changed && f.Value.String() == f.DefValue {
 					err = fmt.Errorf("--%s %q is no setting; to inherit it, remove the policy and set the others",
@@ -168,15 +159,11 @@ func describePolicy(p fs.Policy) string {
 
 // writeUnmet prints what the nodes cannot do for the policy of a directory.
 func writeUnmet(ctx context.Context, w io.Writer, c *metarpc.Client, dir string) error {
-	trees, err := policies(c, ctx)
+	list, err := manage.Unmet(ctx, c, dir)
 	if err != nil {
 		return err
 	}
-	s, err := currentStatus(ctx, c)
-	if err != nil {
-		return err
-	}
-	for _, f := range diagnosis.UnmetPolicies(s, trees, dir) {
+	for _, f := range list {
 		if _, err := io.WriteString(w, f.String()); err != nil {
 			return err
 		}
@@ -201,12 +188,7 @@ that is compressed stays so, unless another policy says --compress off.`,
 			}
 			none := func(fs.Policy) fs.Policy { return fs.Policy{} }
 			return a.changePolicy(cmd, args[0], none, func(ctx context.Context, c *metarpc.Client, dir string) error {
-				err := c.RemovePolicy(ctx, dir)
-				if errors.Is(err, fs.ErrNotExist) {
-					err = fmt.Errorf("%s does not exist or has no policy of its own; see \"dfs policy ls\": %w",
-						dir, fs.ErrNotExist)
-				}
-				if err != nil {
+				if err := manage.RemovePolicy(ctx, c, dir); err != nil {
 					return err
 				}
 				return printf(cmd.OutOrStdout(), "the policy of %s is removed\n", dir)

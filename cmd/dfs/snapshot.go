@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/manage"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -43,7 +44,7 @@ func (a *admin) snapshotCreateCommand() *cobra.Command {
 		Short: "Make a snapshot; without a name it gets the present time as its name",
 		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name := time.Now().Format("2006-01-02_15.04.05")
+			name := manage.SnapshotName(time.Now())
 			if len(args) > 0 {
 				name = args[0]
 			}

@@ -26,19 +26,33 @@ func (a *admin) statusCommand() *cobra.Command {
 in the next lines, the worst first. Without a majority the first line says NO QUORUM, and the rest
 is the last state that the node knows.`,
 		Args: cli.NoArgs,
-	}, writeStatus, func(ctx context.Context, c *metarpc.Client, _ []string) (*fs.Status, error) {
+	}, writeStatus, func(ctx context.Context, c *metarpc.Client, _ []string) (*statusReport, error) {
 		s, err := c.Status(ctx)
-		if err == nil {
-			s.Relocation = diagnosis.FromLeader(ctx, c, s).Relocation
+		if err != nil {
+			return nil, err
 		}
-		return s, err
+		r := &statusReport{Status: *s}
+		r.Relocation = diagnosis.FromLeader(ctx, c, s).Relocation
+		if s.Quorum {
+			ctx, cancel := diagnosis.Half(ctx)
+			defer cancel()
+			// Only the leader lists quotas. If it fails now, the rest of the status matters all the more.
+			r.FullQuotas, _ = diagnosis.FullQuotas(diagnosis.QuotasOf(ctx, c))
+		}
+		return r, nil
 	})
 }
 
-// writeStatus prints s as text.
-func writeStatus(w io.Writer, s *fs.Status) error {
-	out := &strings.Builder{}
-	writeHead(out, s)
+// statusReport is what "dfs status" shows.
+type statusReport struct {
+	fs.Status
+	FullQuotas []fs.Quota // see diagnosis.FullQuotas; empty without a leader
+}
+
+// writeStatus prints r as text.
+func writeStatus(w io.Writer, r *statusReport) error {
+	out, s := &strings.Builder{}, &r.Status
+	writeHead(out, r)
 	fmt.Fprintln(out)
 	writeNodes(out, s)
 	writeSessions(out, s.Sessions)
@@ -49,7 +63,8 @@ func writeStatus(w io.Writer, s *fs.Status) error {
 	return printf(w, "%s", out)
 }
 
-func writeHead(out *strings.Builder, s *fs.Status) {
+func writeHead(out *strings.Builder, r *statusReport) {
+	s := &r.Status
 	if s.Cluster == "" {
 		fmt.Fprintf(out, "node %s belongs to no cluster yet; \"dfs doctor\" also asks the other nodes that it knows\n", s.Node)
 		return
@@ -60,7 +75,7 @@ func writeHead(out *strings.Builder, s *fs.Status) {
 	}
 	fmt.Fprintf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n",
 		s.Cluster, quorum, leaderName(s.Leader), s.Term, s.Node)
-	writeAlarms(out, diagnosis.Alarms(s))
+	writeAlarms(out, append(diagnosis.Alarms(s), diagnosis.QuotaAlarms(r.FullQuotas)...))
 }
 
 // alarmsShown limits the alarms so that the status fits on one screen. "dfs doctor" shows all of

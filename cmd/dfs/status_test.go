@@ -31,7 +31,7 @@ func exampleStatus() *fs.Status {
 func render(t *testing.T, s *fs.Status) string {
 	t.Helper()
 	out := &strings.Builder{}
-	if err := writeStatus(out, s); err != nil {
+	if err := writeStatus(out, &statusReport{Status: *s}); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()
@@ -269,7 +269,7 @@ func TestMountCall_IsDistinguishedFromSubcommands(t *testing.T) {
 func TestStatus_NamesTheNodesThatHoldTheFeatureLevel(t *testing.T) {
 	for want, nodes := range map[string][]fs.NodeID{"feature level 7\n": nil, "feature level 7, held by n1, n2\n": {"n1", "n2"}} {
 		out := &strings.Builder{}
-		if err := writeStatus(out, &fs.Status{Level: 7, LevelHeldBy: nodes}); err != nil ||
+		if err := writeStatus(out, &statusReport{Status: fs.Status{Level: 7, LevelHeldBy: nodes}}); err != nil ||
 			!strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q (%v):\n%s", want, err, out)
 		}

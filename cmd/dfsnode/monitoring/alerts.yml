@@ -96,6 +96,14 @@ groups:
           summary: "less than a tenth of the disk of {{ $labels.instance }} is left for file data"
           description: "Free space or add nodes."
 
+      - alert: DfsQuotaNearlyFull
+        expr: max(dfs_quotas_nearly_full) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "quotas that are more than 90 % full: {{ $value }}"
+          description: "dfs status names them. Remove files, or raise the limits with dfs quota set."
+
       - alert: DfsDiskFailed
         expr: dfs_store_works == 0
         for: 5m

@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"dfs/cmd/dfsnode/node/internal/nodemetrics"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta"
+	"dfs/raftmeta/state"
 )
 
 // details returns the facts about a node that only gossip knows.
@@ -68,6 +70,13 @@ func (n *Node) metricsState() *nodemetrics.State {
 	var err error
 	if s.Status, err = n.currentStatus(ctx); err == nil {
 		s.Raft, err = n.meta.Raft(ctx)
+	}
+	if err == nil && n.meta.IsLeader() {
+		err = n.meta.Local(func(v state.View, _ uint64) error {
+			full, err := diagnosis.FullQuotas(v.Quotas)
+			s.FullQuotas = len(full)
+			return err
+		})
 	}
 	if err != nil {
 		n.log.Debug("cannot read the state for metrics", "err", err)

@@ -21,6 +21,7 @@ type Examination struct {
 	Status      *fs.Status   // of the node that knows most about the cluster, see BestStatus
 	Nodes       []NodeAnswer // one for each member
 	Policies    []fs.Quota   // the directories that have a storage policy
+	FullQuotas  []fs.Quota   // see FullQuotas
 	Down        []fs.Removal // of the members that do not work; only "dfs doctor" asks for them
 	Insecure    bool         // whether plaintext beyond loopback is allowed (--insecure)
 }
@@ -60,6 +61,7 @@ func (x *Examination) Findings() []Finding {
 					fmt.Sprintf("start node %s with the data that it had; \"dfs fsck\" names the files", d.Node))
 			}
 		}
+		list = append(list, QuotaAlarms(x.FullQuotas)...)
 		for i := range x.Policies {
 			if dir := x.Policies[i].Path; dir != "" {
 				list = append(list, UnmetPolicies(x.Status, x.Policies, dir)...)

@@ -112,3 +112,13 @@ func FromLeader(ctx context.Context, c *metarpc.Client, s *fs.Status) *fs.Status
 	}
 	return s
 }
+
+// CurrentStatus returns the status of the first node that responds. If that node sees no quorum, because
+// it is new or cut off, it returns the status of the node that knows most.
+func CurrentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
+	s, err := c.Status(ctx)
+	if err != nil || s.Quorum {
+		return s, err
+	}
+	return BestStatus(s, AskMembers(ctx, c, s)), nil
+}

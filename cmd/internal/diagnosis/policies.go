@@ -9,9 +9,8 @@ import (
 	"dfs/fs"
 )
 
-// Policies returns the directories that have a storage policy, the outer ones first. read is like the
-// method of fs.Quotas.
-func Policies(read func(after fs.QuotaID, limit int, all bool) ([]fs.Quota, error)) (trees []fs.Quota, err error) {
+// Policies returns the directories that have a storage policy, the outer ones first.
+func Policies(read QuotaReader) (trees []fs.Quota, err error) {
 	for after, more := (fs.QuotaID{}), true; more; {
 		page, err := read(after, fs.QuotasMax, true)
 		if err != nil {

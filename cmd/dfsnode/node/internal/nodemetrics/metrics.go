@@ -48,6 +48,7 @@ type State struct {
 	IsLeader      bool
 	LeaderChanges uint64
 	AliveNodes    int // according to gossip
+	FullQuotas    int // at the leader: how many quotas are more than 90 % full
 }
 
 // An emitter gets the name, the value and the description of a metric.
@@ -77,6 +78,8 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_sessions_away", float64(countAway(s.Status.Sessions)),
 		"Of these, mounts that are silent and keep their session until somebody needs what they hold. Only the leader knows.")
 	gauge("dfs_inodes", float64(s.Status.Inodes), "Inodes in the metadata.")
+	gauge("dfs_quotas_nearly_full", float64(s.FullQuotas),
+		"At the leader: quotas of which more than 90 % of the bytes or inodes are used.")
 	gauge("dfs_replicas_wanted", float64(s.Status.Replicas), "Copies that every blob should have.")
 	gauge("dfs_min_replicas", float64(s.Status.MinReplicas), "Copies that a blob must currently have before fsync returns.")
 	gauge("dfs_min_replicas_wanted", float64(s.Status.MinReplicasWanted),

@@ -1,0 +1,115 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os/user"
+	"slices"
+	"strconv"
+
+	"github.com/dustin/go-humanize"
+
+	"dfs/fs"
+)
+
+const (
+	quotaShareMax = 0.9 // share of a limit above which a quota is nearly full
+	quotasNamed   = 5   // so many full quotas get a finding of their own
+)
+
+// QuotaReader returns a page of quotas, like the method of fs.Quotas.
+type QuotaReader func(after fs.QuotaID, limit int, all bool) ([]fs.Quota, error)
+
+// QuotasOf returns the QuotaReader that asks c.
+func QuotasOf(ctx context.Context, c fs.Quotas) QuotaReader {
+	return func(after fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
+		return c.Quotas(ctx, after, limit, all)
+	}
+}
+
+// All returns the quotas from all pages. See fs.Quotas for all.
+func (read QuotaReader) All(all bool) (list []fs.Quota, err error) {
+	for after := (fs.QuotaID{}); ; after = list[len(list)-1].ID {
+		page, err := read(after, fs.QuotasMax, all)
+		list = append(list, page...)
+		if err != nil || len(page) < fs.QuotasMax {
+			return list, err
+		}
+	}
+}
+
+// ReadQuotas sets x.Policies and x.FullQuotas.
+func (x *Examination) ReadQuotas(read QuotaReader) (err error) {
+	if x.Policies, err = Policies(read); err == nil {
+		x.FullQuotas, err = FullQuotas(read)
+	}
+	return err
+}
+
+// FullQuotas returns the quotas of which more than 90 % of the bytes or inodes are used, the fullest
+// first.
+func FullQuotas(read QuotaReader) ([]fs.Quota, error) {
+	list, err := read.All(false)
+	list = slices.DeleteFunc(list, func(q fs.Quota) bool { return Fullness(&q) <= quotaShareMax || q.State == fs.QuotaLeaving })
+	slices.SortStableFunc(list, func(a, b fs.Quota) int { return cmp.Compare(Fullness(&b), Fullness(&a)) })
+	return list, err
+}
+
+// Fullness returns the share that is used of the limit that is closer. It may be more than 1.
+func Fullness(q *fs.Quota) float64 {
+	return max(share(q.Used.Bytes, q.Limits.Bytes), share(q.Used.Inodes, q.Limits.Inodes))
+}
+
+func share(used, limit uint64) float64 {
+	if limit == 0 {
+		return 0
+	}
+	return float64(used) / float64(limit)
+}
+
+// QuotaAlarms returns the findings for the result of FullQuotas. Their names begin with "quota-".
+func QuotaAlarms(full []fs.Quota) (list []Finding) {
+	const remedy = "remove files, or raise the limit with \"dfs quota set\" or in the web console"
+	for i := range full[:min(len(full), quotasNamed)] {
+		q := &full[i]
+		name, cause := "quota-nearly-full", "QUOTA NEARLY FULL"
+		if Fullness(q) >= 1 {
+			name, cause = "quota-full", "QUOTA FULL"
+		}
+		used := humanize.IBytes(q.Used.Bytes) + " of " + humanize.IBytes(q.Limits.Bytes)
+		if share(q.Used.Bytes, q.Limits.Bytes) < Fullness(q) {
+			used = fmt.Sprintf("%d of %d inodes", q.Used.Inodes, q.Limits.Inodes)
+		}
+		list = append(list, Finding{name,
+			fmt.Sprintf("%s: %s uses %s (%d%%)", cause, Printable(QuotaOwner(q)), used, uint64(100*Fullness(q))), remedy})
+	}
+	if more := len(full) - quotasNamed; more > 0 {
+		list = append(list, Finding{"quota-nearly-full",
+			fmt.Sprintf("QUOTAS NEARLY FULL: %d more; \"dfs quota ls\" lists all", more), remedy})
+	}
+	return list
+}
+
+// QuotaOwner returns the directory or user of a quota, with the user's name if this machine knows it.
+func QuotaOwner(q *fs.Quota) string {
+	switch {
+	case !q.ID.User && q.Path == "":
+		return fmt.Sprintf("removed directory, inode %d", q.ID.Number)
+	case !q.ID.User:
+		return q.Path
+	}
+	uid := strconv.FormatUint(q.ID.Number, 10)
+	if u, err := user.LookupId(uid); err == nil {
+		return fmt.Sprintf("user %s (%s)", uid, u.Username)
+	}
+	return "user " + uid
+}
+
+// Printable quotes a name if it has characters that a terminal would not show as they are.
+func Printable(name string) string {
+	if quoted := strconv.Quote(name); quoted != `"`+name+`"` {
+		return quoted
+	}
+	return name
+}

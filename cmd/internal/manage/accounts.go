@@ -1,0 +1,103 @@
+package manage
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/access"
+	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
+)
+
+// NewAccount is what an operator says about an account to be added.
+type NewAccount struct {
+	Name      string
+	User      string // name or number of a user of this machine; empty: root
+	Directory string
+	ReadOnly  bool
+	Days      int // until it expires; 0: never
+}
+
+// daysMax keeps the expiry within the range of fs.Time.
+const daysMax = 36_500
+
+// Account checks all fields but Directory, and returns the account with a new secret. Errors put
+// prefix before the name of a field: "--" makes that the name of a flag.
+func (n *NewAccount) Account(prefix string) (fs.Account, error) {
+	a := fs.Account{Name: n.Name, Secret: newSecret(), Directory: n.Directory, ReadOnly: n.ReadOnly, Root: true}
+	if n.User != "" {
+		u, err := access.NamedUser(n.User)
+		if err != nil {
+			return fs.Account{}, Refuse(fs.ErrInvalid, "%suser: %v", prefix, err)
+		}
+		a.Root, a.UID, a.GID, a.Groups = u.Root, u.UID, u.GID, u.Groups
+	}
+	if n.Days < 0 || n.Days > daysMax {
+		return fs.Account{}, Refuse(fs.ErrInvalid, "%sdays %d: want 1 or more, and at most %d", prefix, n.Days, daysMax)
+	}
+	if n.Days > 0 {
+		a.Expires = fs.TimeOf(time.Now().AddDate(0, 0, n.Days))
+	}
+	if !fs.ValidName(a.Name) {
+		return fs.Account{}, Refuse(fs.ErrInvalid, "the name %q: want letters, digits, '.', '_' and '-', %d at most, "+
+			"and first a letter or a digit", a.Name, fs.AccountNameMax)
+	}
+	return a, nil
+}
+
+// secretBytes is the length of a new secret, before it is encoded.
+const secretBytes = 20
+
+func newSecret() fs.Secret {
+	b := make([]byte, secretBytes)
+	_, _ = rand.Read(b) // never fails
+	return fs.Secret(hex.EncodeToString(b))
+}
+
+// AddAccount adds an account whose name is free.
+func AddAccount(ctx context.Context, c fs.Accounts, a fs.Account) error {
+	err := c.PutAccount(ctx, a)
+	if errors.Is(err, fs.ErrExist) {
+		return Refuse(fs.ErrExist, "there is an account %s already; \"dfs account reset\" gives it a new secret, "+
+			"and \"dfs account rm\" removes it", a.Name)
+	}
+	return err
+}
+
+// ResetAccount gives an account a new secret, and returns that.
+func ResetAccount(ctx context.Context, c fs.Accounts, name string) (fs.Secret, error) {
+	secret := newSecret()
+	if err := c.ResetAccount(ctx, name, secret); err != nil {
+		return "", noAccount(name, err)
+	}
+	return secret, nil
+}
+
+// RemoveAccount removes an account. The warning, if there is one, says what is left to do.
+func RemoveAccount(ctx context.Context, c *metarpc.Client, name string) (warning string, err error) {
+	s, err := c.Status(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := c.RemoveAccount(ctx, name); err != nil {
+		return "", noAccount(name, err)
+	}
+	if s.Level < state.LevelAccountRemovals {
+		warning = fmt.Sprintf("at feature level %d, a certificate of this account would work "+
+			"for a new one with its name; end it with \"dfs ca revoke %s\"", s.Level, name)
+	}
+	return warning, nil
+}
+
+// noAccount explains fs.ErrNotExist, and returns other errors unchanged.
+func noAccount(name string, err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return Refuse(fs.ErrNotExist, "there is no account %s; \"dfs account ls\" lists the accounts", name)
+	}
+	return err
+}
