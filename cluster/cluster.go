@@ -76,6 +76,9 @@ const (
 // Listen opens a node's port; see [rpc.Listen].
 func Listen(ctx context.Context, cfg Config) (*Transport, error) { return rpc.Listen(ctx, cfg) }
 
+// ForOperator returns a context whose calls a node makes for an operator; see [rpc.ForOperator].
+func ForOperator(ctx context.Context, name string) context.Context { return rpc.ForOperator(ctx, name) }
+
 // RaftLayer returns the Raft side of a Transport; see [rpc.RaftLayer].
 func RaftLayer[A ~string](t *Transport) StreamLayer[A] { return rpc.RaftLayer[A](t) }
 

@@ -187,7 +187,7 @@ func (in *admission) tap(ctx context.Context, info *tap.Info) (context.Context, 
 // does not allow the call, only the log gets the details.
 func (in *admission) begin(ctx context.Context, method string) (uncount func(), err error) {
 	from := callerFrom(ctx)
-	if p := from.peer; !mayCall(p, method) {
+	if p := from.peer; !mayCall(p, method) && relayedFor(ctx, method) == "" {
 		in.warn(from, "call refused: the certificate's role does not allow it", "method", method, "role", p.Role, "name", p.Name)
 		return nil, rpcerr.ToStatus(fmt.Errorf("this certificate does not allow this call: %w", fs.ErrPermission))
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"dfs/cluster/clusterpb"
+	"dfs/cluster/pki"
 	"dfs/cluster/rpcerr"
 	"dfs/fs"
 	"dfs/fs/spans"
@@ -62,10 +63,13 @@ func parseSession(named []string) (fs.SessionID, fs.Epoch, error) {
 
 // receiveCaller is the server interceptor for unary calls. Server.longStream does the same for
 // streams.
-func receiveCaller(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+func receiveCaller(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	ctx, err := withCaller(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if name := relayedFor(ctx, info.FullMethod); name != "" {
+		ctx = fs.WithCaller(ctx, fs.Caller{Owner: fs.Owner{Name: name, Role: string(pki.RoleAdmin)}})
 	}
 	return handler(ctx, req)
 }

@@ -1,5 +1,5 @@
-// Package console is the web console of a node: pages for people who would rather look than read. They are
-// at "/" of the port that also serves files.
+// Package console is the web console of a node: pages that show the cluster and its files, and let
+// operators manage it. They are at "/" of the port that also serves files.
 //
 // The pages are embedded files (static/). The browser draws them: it gets the state of the cluster as JSON
 // from this package, and files from package rest. There is no build step, and the pages load nothing from
@@ -13,7 +13,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"embed"
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -24,6 +23,7 @@ import (
 
 	"dfs/cmd/internal/diagnosis"
 	dfs "dfs/fs"
+	"dfs/raftmeta/metarpc"
 )
 
 //go:embed static
@@ -38,7 +38,10 @@ type Config struct {
 	Leader func(context.Context) (*dfs.Status, error)
 	// Snapshots lists the snapshots with their sizes, oldest first.
 	Snapshots func(context.Context) ([]dfs.Snapshot, dfs.SnapshotSchedule, error)
-	// Protect returns a handler that refuses requests of callers who may not see the cluster.
+	// Cluster makes the calls of operators, with the context of their request.
+	Cluster *metarpc.Client
+	// Protect returns a handler that refuses requests of callers who may not see the cluster, and those
+	// that a browser sends for a page of another origin. It marks those of operators with WithOperator.
 	Protect func(http.Handler) http.Handler
 	// Account replies to every user with an Account. It refuses those who are not logged in.
 	Account http.Handler
@@ -52,16 +55,27 @@ type Account struct {
 	ReadOnly  bool
 	Files     bool // he may use files
 	Cluster   bool // he may see the state of the cluster
+	Operator  bool // he may manage the cluster
 }
 
 // Console serves the pages and their data.
 type Console struct {
-	cfg     Config
-	history history
+	cfg       Config
+	history   history
+	overview  *cache[overview]
+	snapshots *cache[snapshotList]
 }
 
 // New returns a Console. Record keeps its history up to date.
-func New(cfg Config) *Console { return &Console{cfg: cfg} }
+func New(cfg Config) *Console {
+	c := &Console{cfg: cfg}
+	c.overview = newCache(time.Second, c.examine)
+	c.snapshots = newCache(10*time.Second, func(ctx context.Context) (l snapshotList, err error) {
+		l.Snapshots, l.Schedule, err = cfg.Snapshots(ctx)
+		return l, err
+	})
+	return c
+}
 
 // policy is the Content-Security-Policy of all pages. They may use only what this server sends, and no
 // script can turn text, such as the name of a file, into HTML (trusted types).
@@ -83,9 +97,12 @@ func (c *Console) Register(mux *http.ServeMux) {
 		mux.Handle("GET /console/"+strings.TrimPrefix(name, "static/"), page(name))
 	}
 	mux.Handle("GET /console/account.json", c.cfg.Account)
-	mux.Handle("GET /console/overview.json", c.data(time.Second, c.overview))
-	mux.Handle("GET /console/history.json", c.data(time.Second, c.lastHour))
-	mux.Handle("GET /console/snapshots.json", c.data(10*time.Second, c.snapshots))
+	mux.Handle("GET /console/overview.json", c.cfg.Protect(data(c.overviewFor)))
+	mux.Handle("GET /console/history.json", c.cfg.Protect(data(c.lastHour)))
+	mux.Handle("GET /console/snapshots.json", c.cfg.Protect(data(c.snapshots.get)))
+	for pattern, h := range c.operatorRoutes() {
+		mux.Handle(pattern, c.cfg.Protect(c.forOperators(h)))
+	}
 }
 
 // types are the media types of the embedded files. Those of package mime depend on the machine.
@@ -111,89 +128,3 @@ func page(name string) http.Handler {
 		http.ServeContent(w, r, name, time.Time{}, strings.NewReader(string(body)))
 	})
 }
-
-// examineMax bounds how long the browser waits for data.
-const examineMax = 3 * time.Second
-
-// data returns a handler that sends what get returns, as JSON. However many browsers ask, get is called at
-// most once per period.
-func (c *Console) data(period time.Duration, get func(context.Context) (any, error)) http.Handler {
-	var at time.Time
-	var body []byte
-	var failed error
-	lock := make(chan struct{}, 1) // guards the variables above
-	current := func() ([]byte, error) {
-		lock <- struct{}{}
-		defer func() { <-lock }()
-		if !at.IsZero() && time.Since(at) < period {
-			return body, failed
-		}
-		// Other browsers wait for the same reply, so it does not depend on this request.
-		ctx, cancel := context.WithTimeout(context.Background(), examineMax)
-		defer cancel()
-		v, err := get(ctx)
-		if err == nil {
-			body, err = json.Marshal(v)
-		}
-		at, failed = time.Now(), err
-		return body, failed
-	}
-	return c.cfg.Protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		h := w.Header()
-		h.Set("Content-Type", "application/json")
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Cross-Origin-Resource-Policy", "same-origin")
-		h.Set("Cache-Control", "no-store")
-		b, err := current()
-		if err != nil {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			b, _ = json.Marshal(map[string]string{"code": "unavailable", "message": err.Error()}) // never fails
-		}
-		_, _ = w.Write(b) // fails only if the client has disconnected
-	}))
-}
-
-// overview is what the first page shows.
-type overview struct {
-	Node     dfs.NodeID  // that replies
-	Status   *dfs.Status // of the node that knows most about the cluster
-	Findings []diagnosis.Finding
-	Nodes    []nodeView
-}
-
-// nodeView is what only a node itself knows.
-type nodeView struct {
-	ID       dfs.NodeID
-	Error    string // why it did not reply; then the rest is zero
-	Activity dfs.Activity
-	Upkeep   dfs.Upkeep
-	Disks    []dfs.DiskStatus
-}
-
-func (c *Console) overview(ctx context.Context) (any, error) {
-	x, err := c.cfg.Examine(ctx)
-	if err != nil {
-		return nil, err
-	}
-	o := &overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings()}
-	for i := range x.Nodes {
-		n, v := &x.Nodes[i], nodeView{ID: x.Nodes[i].ID}
-		if n.Err != nil {
-			v.Error = n.Err.Error()
-		} else {
-			v.Activity, v.Upkeep, v.Disks = n.Status.Activity, n.Status.Upkeep, n.Status.Disks
-		}
-		o.Nodes = append(o.Nodes, v)
-	}
-	return o, nil
-}
-
-func (c *Console) snapshots(ctx context.Context) (any, error) {
-	list, schedule, err := c.cfg.Snapshots(ctx)
-	return struct {
-		Snapshots []dfs.Snapshot
-		Schedule  dfs.SnapshotSchedule
-	}{list, schedule}, err
-}
-
-func (c *Console) lastHour(context.Context) (any, error) { return c.history.last(), nil }

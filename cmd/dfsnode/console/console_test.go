@@ -48,8 +48,8 @@ func get(h http.Handler, url string) *httptest.ResponseRecorder {
 	return w
 }
 
-// url matches the addresses of other servers.
-var url = regexp.MustCompile(`(https?:)?//[a-z0-9-]+\.[a-z]`)
+// otherServer matches the addresses of other servers.
+var otherServer = regexp.MustCompile(`(https?:)?//[a-z0-9-]+\.[a-z]`)
 
 func TestPages_LoadNothingFromOtherMachines(t *testing.T) {
 	mux, pages := serve(Config{}), 0
@@ -75,7 +75,7 @@ func TestPages_LoadNothingFromOtherMachines(t *testing.T) {
 			}
 		}
 		text := strings.ReplaceAll(w.Body.String(), "http://www.w3.org/", "")         // names, which nobody loads
-		if found := url.FindString(text); found != "" && path.Dir(name) == "static" { // libraries have links in comments
+		if found := otherServer.FindString(text); found != "" && path.Dir(name) == "static" { // libraries have links in comments
 			t.Errorf("%s refers to %s", name, found)
 		}
 		return nil

@@ -79,6 +79,8 @@ func (h *history) add(now time.Time, s *fs.Status) {
 	h.samples = append(h.samples, next)
 }
 
+func (c *Console) lastHour(context.Context) ([]sample, error) { return c.history.last(), nil }
+
 // last returns the samples of the last hour, oldest first.
 func (h *history) last() []sample {
 	h.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"strconv"
 
+	"dfs/cluster"
 	"dfs/cluster/pki"
 	"dfs/cmd/dfsnode/console"
 	"dfs/cmd/internal/diagnosis"
@@ -18,7 +19,9 @@ import (
 	"dfs/raftmeta/state"
 )
 
-func (h *httpPorts) newConsole(files *rest.Server, client *metarpc.Client) *console.Console {
+// newConsole returns the web console. client asks for the status. patient makes the calls of operators,
+// which wait for a new leader.
+func (h *httpPorts) newConsole(files *rest.Server, client, patient *metarpc.Client) *console.Console {
 	return console.New(console.Config{
 		Node: h.n.dir.ID,
 		Examine: func(ctx context.Context) (*diagnosis.Examination, error) {
@@ -28,11 +31,11 @@ func (h *httpPorts) newConsole(files *rest.Server, client *metarpc.Client) *cons
 			}
 			x := &diagnosis.Examination{Nodes: diagnosis.AskMembers(ctx, client, s), Insecure: h.n.cfg.Insecure}
 			x.Status = diagnosis.BestStatus(s, x.Nodes)
-			err = h.n.meta.Local(func(v state.View, _ uint64) (err error) {
-				x.Policies, err = diagnosis.Policies(v.Quotas)
-				return err
-			})
-			return x, err
+			if h.n.applied() == 0 && x.Status.Quorum { // this node has no metadata
+				_ = x.ReadQuotas(diagnosis.QuotasOf(ctx, client)) // if the leader fails now, the rest matters more
+				return x, nil
+			}
+			return x, h.n.meta.Local(func(v state.View, _ uint64) error { return x.ReadQuotas(v.Quotas) })
 		},
 		Leader: func(ctx context.Context) (*fs.Status, error) {
 			s, err := h.n.currentStatus(ctx)
@@ -42,13 +45,15 @@ func (h *httpPorts) newConsole(files *rest.Server, client *metarpc.Client) *cons
 			return diagnosis.FromLeader(ctx, client, s), nil
 		},
 		Snapshots: h.snapshots,
-		Protect:   func(next http.Handler) http.Handler { return forCluster(files, next) },
+		Cluster:   patient,
+		Protect:   func(next http.Handler) http.Handler { return h.forCluster(files, next) },
 		Account: files.Protect(func(w http.ResponseWriter, r *http.Request, a *access.Account) error {
 			w.Header().Set("Content-Type", "application/json")
 			w.Header().Set("Cache-Control", "no-store")
+			_, operator := operatorOf(r, a)
 			// This fails only if the client has disconnected.
 			_ = json.NewEncoder(w).Encode(console.Account{Name: nameOf(r, a), Directory: a.Directory,
-				ReadOnly: a.ReadOnly, Files: !a.NoFiles, Cluster: seesCluster(a)})
+				ReadOnly: a.ReadOnly, Files: !a.NoFiles, Cluster: seesCluster(a), Operator: operator})
 			return nil
 		}),
 		Logger: h.n.log,
@@ -77,15 +82,41 @@ func (h *httpPorts) snapshots(ctx context.Context) (list []fs.Snapshot, schedule
 }
 
 // forCluster returns a handler that refuses requests of those who may not see the state of the cluster.
-func forCluster(files *rest.Server, next http.Handler) http.Handler {
+// It marks the requests of operators.
+func (h *httpPorts) forCluster(files *rest.Server, next http.Handler) http.Handler {
 	return files.Protect(func(w http.ResponseWriter, r *http.Request, a *access.Account) error {
 		if !seesCluster(a) {
 			return fmt.Errorf("the state of the cluster is not for accounts and certificates that are restricted to a "+
 				"directory: %w", fs.ErrAccess)
 		}
+		if name, ok := operatorOf(r, a); ok {
+			ctx := console.WithOperator(r.Context(), name)
+			if r.TLS != nil {
+				if !h.n.certs.knowsRevoked.Load() {
+					return errRevokedUnknown
+				}
+				ctx = cluster.ForOperator(ctx, name)
+			}
+			r = r.WithContext(ctx)
+		}
 		next.ServeHTTP(w, r)
 		return nil
 	})
+}
+
+// operatorOf returns the name of the sender of a request, if the sender could also manage the cluster
+// with the dfs command. With TLS that needs a certificate with the role admin, which a browser may show
+// in addition to the account that it needs for files. Without TLS it needs the rights of root without
+// a secret, because accounts and tokens are for files only.
+func operatorOf(r *http.Request, a *access.Account) (name string, ok bool) {
+	if !seesCluster(a) {
+		return "", false
+	}
+	if r.TLS != nil {
+		peer, err := pki.PeerOf(*r.TLS)
+		return peer.Name, err == nil && peer.Role == pki.RoleAdmin
+	}
+	return nameOf(r, a), a.User.Root && r.Header.Get("Authorization") == ""
 }
 
 // seesCluster reports whether an account may see the state of the cluster, which has all mounts.

@@ -22,7 +22,7 @@ func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	w.node.http.newConsole(files, client).Register(mux)
+	w.node.http.newConsole(files, client, client).Register(mux)
 	cases := []struct {
 		account fs.Account
 		want    console.Account

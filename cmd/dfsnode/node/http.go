@@ -46,7 +46,7 @@ func (h *httpPorts) open(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		h.console = h.newConsole(files, client)
+		h.console = h.newConsole(files, client, filesClient)
 		h.console.Register(status)
 	}
 	port := httpport.Config{Addr: n.addrs.http, Flag: "--http", Handler: files.Before(status)}
@@ -128,7 +128,7 @@ func (h *httpPorts) serveReady(w http.ResponseWriter, r *http.Request) {
 // statusHandler serves the node's status. Without TLS, the sender of the request must be allowed to see
 // the state of the cluster, as in the web console: a proxy may pass on requests of strangers.
 func (h *httpPorts) statusHandler(files *rest.Server) http.Handler {
-	withTLS, plain := forMachines(h.serveStatus), forCluster(files, http.HandlerFunc(h.serveStatus))
+	withTLS, plain := forMachines(h.serveStatus), h.forCluster(files, http.HandlerFunc(h.serveStatus))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil {
 			withTLS.ServeHTTP(w, r)

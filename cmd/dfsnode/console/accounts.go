@@ -1,0 +1,78 @@
+package console
+
+import (
+	"context"
+	"os/user"
+	"strconv"
+
+	"dfs/cmd/internal/manage"
+	"dfs/fs"
+)
+
+// accountView is an account, as "dfs account ls" shows it.
+type accountView struct {
+	Name      string
+	User      string // for people
+	Directory treePath
+	ReadOnly  bool
+	Expires   fs.Time // 0: never
+}
+
+func (c *Console) accounts(ctx context.Context) ([]accountView, error) {
+	accounts, err := c.cfg.Cluster.Accounts(ctx)
+	list := []accountView{}
+	for i := range accounts {
+		a := &accounts[i]
+		list = append(list, accountView{a.Name, userOf(a), treePath(a.Directory), a.ReadOnly, a.Expires})
+	}
+	return list, err
+}
+
+// userOf returns the user of an account, with the name if this machine knows it.
+func userOf(a *fs.Account) string {
+	if a.Root {
+		return "root"
+	}
+	uid := strconv.FormatUint(uint64(a.UID), 10)
+	if u, err := user.LookupId(uid); err == nil {
+		return u.Username + " (" + uid + ")"
+	}
+	return uid
+}
+
+// newAccount has the fields of manage.NewAccount.
+type newAccount struct {
+	Name, User string
+	Directory  treePath
+	ReadOnly   bool
+	Days       int
+}
+
+func (c *Console) addAccount(ctx context.Context, r *newAccount) (outcome, error) {
+	dir, err := fs.ParseSubtree(string(r.Directory))
+	if err != nil {
+		return outcome{}, err
+	}
+	wanted := manage.NewAccount{Name: r.Name, User: r.User, Directory: dir, ReadOnly: r.ReadOnly, Days: r.Days}
+	a, err := wanted.Account("")
+	if err != nil {
+		return outcome{}, err
+	}
+	return outcome{Secret: string(a.Secret)}, manage.AddAccount(ctx, c.cfg.Cluster, a)
+}
+
+// named is a request about the account or snapshot with this name.
+type named struct{ Name string }
+
+func (c *Console) resetAccount(ctx context.Context, r *named) (outcome, error) {
+	secret, err := manage.ResetAccount(ctx, c.cfg.Cluster, r.Name)
+	return outcome{Secret: string(secret)}, err
+}
+
+func (c *Console) removeAccount(ctx context.Context, r *named) (done outcome, err error) {
+	warning, err := manage.RemoveAccount(ctx, c.cfg.Cluster, r.Name)
+	if warning != "" {
+		done.Warnings = []string{warning}
+	}
+	return done, err
+}

@@ -1,0 +1,57 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+)
+
+// overview is what the first page shows.
+type overview struct {
+	Node     fs.NodeID  // that replies
+	Status   *fs.Status // of the node that knows most about the cluster
+	Findings []diagnosis.Finding
+	Nodes    []nodeView
+}
+
+// nodeView is what only a node itself knows.
+type nodeView struct {
+	ID       fs.NodeID
+	Error    string // why it did not reply; then the rest is zero
+	Activity fs.Activity
+	Upkeep   fs.Upkeep
+	Disks    []fs.DiskStatus
+}
+
+func (c *Console) examine(ctx context.Context) (overview, error) {
+	x, err := c.cfg.Examine(ctx)
+	if err != nil {
+		return overview{}, err
+	}
+	o := overview{Node: c.cfg.Node, Status: x.Status, Findings: x.Findings()}
+	for i := range x.Nodes {
+		n, v := &x.Nodes[i], nodeView{ID: x.Nodes[i].ID}
+		if n.Err != nil {
+			v.Error = n.Err.Error()
+		} else {
+			v.Activity, v.Upkeep, v.Disks = n.Status.Activity, n.Status.Upkeep, n.Status.Disks
+		}
+		o.Nodes = append(o.Nodes, v)
+	}
+	return o, nil
+}
+
+// overviewFor returns the overview for the sender of a request. Only operators may list quotas, so
+// only they learn of full ones.
+func (c *Console) overviewFor(ctx context.Context) (overview, error) {
+	o, err := c.overview.get(ctx)
+	if _, ok := operatorOf(ctx); !ok {
+		o.Findings = slices.DeleteFunc(slices.Clone(o.Findings), func(f diagnosis.Finding) bool {
+			return strings.HasPrefix(f.Name, "quota-")
+		})
+	}
+	return o, err
+}
