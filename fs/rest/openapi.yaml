@@ -27,12 +27,17 @@ paths:
         description: Returned with the answer and written to the node's log. If there is none, the node creates one.
         schema: {type: string, maxLength: 64}
     get:
-      summary: Read a file; list a directory with ?list; see which nodes store a file with ?replicas
+      summary: Read a file; list a directory with ?list; see which nodes store a file with ?replicas; count the space of a tree with ?usage
       parameters:
         - $ref: "#/components/parameters/list"
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/replicas"
+        - $ref: "#/components/parameters/usage"
+        - $ref: "#/components/parameters/depth"
+        - $ref: "#/components/parameters/order"
+        - $ref: "#/components/parameters/byUser"
+        - $ref: "#/components/parameters/retained"
         - $ref: "#/components/parameters/range"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
@@ -49,6 +54,7 @@ paths:
                 oneOf:
                   - {$ref: "#/components/schemas/Listing"}
                   - {$ref: "#/components/schemas/Replicas"}
+                  - {$ref: "#/components/schemas/Usage"}
         "206": {description: The requested range, content: {application/octet-stream: {schema: {type: string, format: binary}}}}
         "304": {description: If-None-Match contains the current ETag}
         "400": {$ref: "#/components/responses/Error"}
@@ -59,6 +65,7 @@ paths:
         "412": {$ref: "#/components/responses/Error"}
         "416": {$ref: "#/components/responses/Error"}
         "500": {$ref: "#/components/responses/Error"}
+        "501": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Error"}
     head:
       summary: Like GET, but without the body; Range is ignored
@@ -160,7 +167,11 @@ components:
     password: {type: http, scheme: basic, description: "The name and the secret of an account"}
   parameters:
     list: {name: list, in: query, allowEmptyValue: true, description: List a directory, schema: {type: string}}
-    limit: {name: limit, in: query, description: "Entries in one page, with list", schema: {type: integer, minimum: 1, maximum: 4096, default: 1000}}
+    limit:
+      name: limit
+      in: query
+      description: With list, the entries in one page (1 to 4096; default 1000). With usage, the entries of each directory (default 0, as many as fit)
+      schema: {type: integer, minimum: 0, maximum: 10000}
     cursor: {name: cursor, in: query, description: "The cursor from the previous page, with list", schema: {type: string}}
     mkdir: {name: mkdir, in: query, allowEmptyValue: true, description: Create a directory; its parent must exist, schema: {type: string}}
     rename:
@@ -170,6 +181,18 @@ components:
       schema: {type: string}
     overwrite: {name: Overwrite, in: header, description: "With rename, F makes the request fail with 412 if the new path exists", schema: {type: string, enum: [T, F]}}
     replicas: {name: replicas, in: query, allowEmptyValue: true, description: Return which nodes store the content of the file, schema: {type: string}}
+    usage:
+      name: usage
+      in: query
+      allowEmptyValue: true
+      description: >
+        Count the space of the file or tree, as far as the caller may read it. The time grows with the size of the tree. What mounts have
+        written in the last second may be missing. The reply has at most 10,000 entries; the smallest are left out.
+      schema: {type: string}
+    depth: {name: depth, in: query, description: "Levels of entries to list, with usage; totals include all levels", schema: {type: integer, minimum: 0, maximum: 64, default: 0}}
+    order: {name: order, in: query, description: "What entries are sorted by, with usage", schema: {type: string, enum: [size, apparent, files, snapshots, trash], default: size}}
+    byUser: {name: by_user, in: query, allowEmptyValue: true, description: "With usage, also sum up by owner", schema: {type: boolean}}
+    retained: {name: retained, in: query, allowEmptyValue: true, description: "With usage, also count what snapshots and the trash keep", schema: {type: boolean}}
     restore:
       name: restore
       in: query
@@ -200,7 +223,7 @@ components:
           description: For programs; does not change between versions
           enum: [already_exists, bad_digest, busy, corrupt, cross_device, cross_origin, forbidden, incomplete_body, internal, into_itself, invalid,
             invalid_path, is_a_directory, method_not_allowed, name_too_long, no_space, not_a_directory, not_a_file, not_empty, not_found,
-            precondition_failed, quota, range_not_satisfiable, read_only, reserved, symlink_loop, timeout, too_large, too_many_extents, too_many_links,
+            not_supported, precondition_failed, quota, range_not_satisfiable, read_only, reserved, symlink_loop, timeout, too_large, too_many_extents, too_many_links,
             unauthorized, unavailable, wrong_host]
         message: {type: string, description: For humans; may change}
         request_id: {type: string}
@@ -222,6 +245,37 @@ components:
           items: {type: object, required: [id, bytes], properties: {id: {type: string}, bytes: {type: integer, format: int64}}}
         inline: {type: integer, format: int64, description: Bytes that are stored with the metadata on all nodes}
         more: {type: integer, format: int64, description: The answer describes only the file up to this offset}
+    Usage:
+      type: object
+      required: [top]
+      properties:
+        top: {$ref: "#/components/schemas/UsageEntry"}
+        users:
+          type: array
+          description: With by_user; the largest first
+          items: {allOf: [{$ref: "#/components/schemas/TreeSize"}, {type: object, properties: {uid: {type: integer, format: int64}}}]}
+    UsageEntry:
+      allOf:
+        - $ref: "#/components/schemas/TreeSize"
+        - type: object
+          required: [name, is_dir]
+          properties:
+            name: {type: string, description: Empty for the top; invalid UTF-8 is replaced by U+FFFD}
+            is_dir: {type: boolean}
+            denied: {type: boolean, description: The caller may not read this directory}
+            entries: {type: array, description: The largest first, items: {$ref: "#/components/schemas/UsageEntry"}}
+            more: {type: integer, format: int64, description: Entries within the depth that are not listed}
+            rest: {$ref: "#/components/schemas/TreeSize"}
+    TreeSize:
+      type: object
+      properties:
+        bytes: {type: integer, format: int64, description: "Space in use, before replication; holes do not count"}
+        apparent_bytes: {type: integer, format: int64}
+        files: {type: integer, format: int64}
+        dirs: {type: integer, format: int64, description: A directory counts itself}
+        snapshot_bytes: {type: integer, format: int64, description: "With retained, deleted or overwritten data that snapshots keep"}
+        trash_bytes: {type: integer, format: int64, description: "With retained, deleted files in the trash"}
+        unreadable: {type: integer, format: int64, description: Directories whose content is left out}
     Entry:
       type: object
       required: [name, href, type, size, mode, mtime, etag]

@@ -34,17 +34,18 @@ type Config struct {
 	// FS returns the file system. It is called for each request, and opens a session if there is
 	// none. Its errors are reported as 503, unless they wrap another sentinel.
 	FS       func(ctx context.Context) (*vfs.FS, error)
-	Login    access.Login  // finds out who sends a request
-	Tokens   *Tokens       // further bearer tokens, which give the rights of root; may be nil
-	MaxBytes int64         // of one PUT; 0: no limit
-	Idle     time.Duration // disconnect a client that makes no progress for so long; 0: 1 minute
-	Observe  func(Done)    // called after each request; must not block. nil: not called
-	Logger   *slog.Logger  // nil: no log
+	Login    access.Login    // finds out who sends a request
+	Usage    fs.UsageCounter // counts the space of trees; nil: ?usage is not supported
+	Tokens   *Tokens         // further bearer tokens, which give the rights of root; may be nil
+	MaxBytes int64           // of one PUT; 0: no limit
+	Idle     time.Duration   // disconnect a client that makes no progress for so long; 0: 1 minute
+	Observe  func(Done)      // called after each request; must not block. nil: not called
+	Logger   *slog.Logger    // nil: no log
 }
 
 // Done describes a request that has finished, for metrics.
 type Done struct {
-	Operation     string // get, head, put, delete, list, mkdir, rename, replicas, restore; "none": refused earlier
+	Operation     string // the method in lower case, or the selector such as list; "none": refused earlier
 	Code          string // of the error; "aborted": the reply was cut off; empty: success or 304
 	Took          time.Duration
 	Read, Written uint64 // bytes of file content

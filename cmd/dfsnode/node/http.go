@@ -166,6 +166,7 @@ func (h *httpPorts) newREST(client *metarpc.Client) (*rest.Server, error) {
 	owner := cfg.Login.Owner
 	cfg.Login.Local = func(r *http.Request) (rest.User, error) { return access.LocalUser(r, owner) }
 	cfg.Login.Accounts = access.NewAccounts(client.AccountSecrets)
+	cfg.Usage = client
 	cfg.FS, cfg.Observe, cfg.Logger = h.n.files.get, h.n.metrics.REST.Observe, h.n.log
 	return rest.New(cfg), nil
 }

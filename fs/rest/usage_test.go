@@ -1,0 +1,59 @@
+package rest
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"testing"
+
+	"dfs/blob/memstore"
+	"dfs/fs"
+	"dfs/fs/access"
+	"dfs/fs/vfs"
+	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
+)
+
+// counter counts in the state of a world, as a node does.
+type counter struct{ *world }
+
+func (c *counter) DiskUsage(_ context.Context, r fs.DiskUsageRequest) (u *fs.DiskUsage, err error) {
+	c.meta.View(func(v state.View) { u, err = v.DiskUsage(&r, "", func(int) error { return nil }) })
+	return u, err
+}
+
+func TestUsage_CountsWhatTheUserMayRead(t *testing.T) {
+	user, count := User{Root: true}, &counter{}
+	cfg := Config{Usage: count, Login: access.Login{Local: func(*http.Request) (User, error) { return user, nil }}}
+	w := newWorldWith(t, memleader.Config{}, cfg, memstore.Config{Node: "n1"}, nil)
+	count.world = w
+	if _, err := w.front.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "private", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	w.put("/private/big", noise(8192)).is(t, 201, "")
+	w.put("/small", noise(4096)).is(t, 201, "")
+	w.snapshot("s")
+	usage := func(address string) (u fs.DiskUsage) {
+		t.Helper()
+		if err := json.Unmarshal(w.get(address).is(t, 200, "").body, &u); err != nil {
+			t.Fatal(err)
+		}
+		return u
+	}
+	if u := usage("/?usage&depth=2&limit=1&by_user"); u.Top.Files != 2 || u.Top.More != 1 || len(u.Users) != 1 ||
+		u.Top.Entries[0].Entries[0].Name != "big" {
+		t.Errorf("root sees %+v", u)
+	}
+	user = User{UID: alice, GID: staff, Groups: []uint32{staff}}
+	for _, dir := range []string{"", "/.snapshots/s"} {
+		if u := usage(dir + "/?usage&by_user=false"); u.Top.Files != 1 || u.Top.Unreadable != 1 || u.Users != nil {
+			t.Errorf("%s: a user sees %+v", dir, u)
+		}
+		w.get(dir+"/private?usage").is(t, 403, "forbidden")
+	}
+	w.get("/missing?usage").is(t, 404, "not_found")
+	for _, query := range []string{"depth=x", "depth=65", "limit=-1", "order=name", "retained=perhaps"} {
+		w.get("/?usage&"+query).is(t, 400, "invalid")
+	}
+	newWorld(t, Config{}).get("/?usage").is(t, 501, "not_supported")
+}
