@@ -74,7 +74,7 @@ func TestPages_LoadNothingFromOtherMachines(t *testing.T) {
 				t.Errorf("%s: the policy %q does not have %q", address, csp, want)
 			}
 		}
-		text := strings.ReplaceAll(w.Body.String(), "http://www.w3.org/", "")         // names, which nobody loads
+		text := strings.ReplaceAll(w.Body.String(), "http://www.w3.org/", "")                 // names, which nobody loads
 		if found := otherServer.FindString(text); found != "" && path.Dir(name) == "static" { // libraries have links in comments
 			t.Errorf("%s refers to %s", name, found)
 		}
