@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -266,16 +265,13 @@ func TestIfHeader_IsEvaluatedWhole(t *testing.T) {
 	w.ask("root", "MOVE", "/f", nil, "Destination: /g", "If: </f> ("+token+") </g> ("+other+")").is(t, 204)
 }
 
-// The library creates the file of a lock after any error of Stat.
+// The file may appear after LOCK has found it missing.
 func TestLock_NeverEmptiesAFile(t *testing.T) {
 	w := newWorld(t, nil)
 	w.build("root", "/f")
 	q := &request{tree: &access.Tree{FS: w.mount, User: access.User{Root: true}}, path: access.Path{Names: []string{"f"}},
 		response: &response{}, r: httptest.NewRequest("LOCK", "/f", nil)}
-	f, err := q.OpenFile(t.Context(), "/f", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666)
-	if err == nil {
-		err = f.Close()
-	}
+	err := q.createEmpty()
 	if got := w.content("/f"); err != nil || got != "/f" {
 		t.Errorf("the file has %q: %v", got, err)
 	}

@@ -143,14 +143,10 @@ func (q *request) holds(l *stateList) (_ bool, err error) {
 	return true, nil
 }
 
-// tokenHolds evaluates a term with a lock token. A lock cannot be examined while another request of
-// its holder uses it, and neither reading nor refreshing a lock must fail because of that. The
-// library checks the token of a refresh.
+// tokenHolds evaluates a term with a lock token.
 func (q *request) tokenHolds(name string, t term) bool {
-	if !t.not && (q.reads() || q.r.Method == "LOCK" && q.r.ContentLength == 0) {
-		return true
-	}
-	return q.locks.covers(name, t.token) != t.not
+	_, found := q.lockOn(name, t.token)
+	return found != t.not
 }
 
 func (l *stateList) checkETags(a *fs.Attr) error {

@@ -80,14 +80,8 @@ func (q *request) Stat(ctx context.Context, name string) (os.FileInfo, error) {
 	return &info{path.Base(name), &a}, nil
 }
 
-// OpenFile implements webdav.FileSystem. The library creates a file only for LOCK, after any error
-// of Stat. So that must never replace one.
-func (q *request) OpenFile(ctx context.Context, name string, flag int, _ os.FileMode) (webdav.File, error) {
-	if flag&os.O_CREATE != 0 {
-		if _, err := q.write(q.path, http.NoBody, access.Put{If: isFree}); err != nil && !errors.Is(err, fs.ErrExist) {
-			return nil, q.failed(name, err)
-		}
-	}
+// OpenFile implements webdav.FileSystem. The library does not get the requests that create files.
+func (q *request) OpenFile(ctx context.Context, name string, _ int, _ os.FileMode) (webdav.File, error) {
 	for range openTries {
 		a, err := q.find(ctx, name)
 		if err != nil {
@@ -106,13 +100,6 @@ func (q *request) OpenFile(ctx context.Context, name string, flag int, _ os.File
 
 // openTries bounds how often a name is looked up again because its file has disappeared.
 const openTries = 16
-
-func isFree(a *fs.Attr) error {
-	if a.Ino != 0 {
-		return fs.ErrExist
-	}
-	return nil
-}
 
 func (q *request) open(ctx context.Context, name string, a *fs.Attr) (f *download, err error) {
 	f = &download{ctx: ctx, request: q, name: name, attr: *a}

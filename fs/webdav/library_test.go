@@ -5,9 +5,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"strconv"
+	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/net/webdav"
 
@@ -31,12 +30,11 @@ func TestLibrary_ReportsAnyErrorAsNotFound(t *testing.T) {
 	}
 }
 
-func TestLibrary_HasLockTokensThatCanBeGuessed(t *testing.T) {
-	token, err := webdav.NewMemLS().Create(time.Now(), webdav.LockDetails{Root: "/f", Duration: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := strconv.ParseUint(token, 10, 64); err != nil {
-		t.Errorf("the token %q is no counter: check whether locks still has to sign tokens", token)
+func TestLibrary_HasNoSharedLocks(t *testing.T) {
+	w := httptest.NewRecorder()
+	h := webdav.Handler{FileSystem: webdav.NewMemFS(), LockSystem: webdav.NewMemLS()}
+	h.ServeHTTP(w, httptest.NewRequest("LOCK", "/f", strings.NewReader(sharedLock)))
+	if w.Code != http.StatusNotImplemented {
+		t.Errorf("status %d: check whether the locks of the library can replace lockTable", w.Code)
 	}
 }

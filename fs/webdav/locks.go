@@ -1,130 +1,175 @@
 package webdav
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/net/webdav"
 
+	"dfs/fs"
+	"dfs/fs/access"
 	"dfs/raftmeta/state"
 )
 
-// locks is the lock system as one account sees it: its paths begin at the directory of the account.
-// So accounts with overlapping directories respect each other's locks.
-//
-// The tokens of the library are consecutive numbers. Here each also has a signature, so that nobody
-// can guess the token of another, and use or release his lock.
-type locks struct {
-	webdav.LockSystem
-	directory string
-	key       []byte // of the server, for the signatures
-}
-
-func (l *locks) Confirm(now time.Time, name0, name1 string, conditions ...webdav.Condition) (release func(), err error) {
-	conditions = slices.Clone(conditions)
-	for i := range conditions {
-		conditions[i].Token = l.verified(conditions[i].Token)
-	}
-	return l.LockSystem.Confirm(now, l.absolute(name0), l.absolute(name1), conditions...)
-}
-
-func (l *locks) Create(now time.Time, details webdav.LockDetails) (token string, err error) {
-	details.Root = l.absolute(details.Root)
-	token, err = l.LockSystem.Create(now, details)
-	if err != nil {
-		return "", err
-	}
-	return l.signed(token), nil
-}
-
-func (l *locks) Refresh(now time.Time, token string, duration time.Duration) (webdav.LockDetails, error) {
-	details, err := l.LockSystem.Refresh(now, l.verified(token), duration)
-	if err == nil {
-		details.Root = path.Join("/", details.Root[len(l.directory):]) // the token is from Create
-	}
-	return details, err
-}
-
-func (l *locks) Unlock(now time.Time, token string) error {
-	return l.LockSystem.Unlock(now, l.verified(token))
-}
-
-// absolute returns a path from the root of the cluster. An empty name means that there is no file.
-func (l *locks) absolute(name string) string {
-	if name == "" {
-		return ""
-	}
-	return path.Join("/", l.directory, path.Clean("/"+name)) // ".." does not lead out of the directory
-}
-
-// signed returns a token of the library with a signature, which is valid for one directory.
-func (l *locks) signed(token string) string {
-	h := hmac.New(sha256.New, l.key)
-	h.Write([]byte(token + "\x00" + l.directory))
-	return token + "-" + hex.EncodeToString(h.Sum(nil)[:16])
-}
-
-// verified returns the token that signed has got, or an empty one, which no lock has.
-func (l *locks) verified(signed string) string {
-	token, _, _ := strings.Cut(signed, "-")
-	if !hmac.Equal([]byte(l.signed(token)), []byte(signed)) {
-		return ""
-	}
-	return token
-}
-
-// covers reports whether a token is that of a lock on a path, or on a directory above it.
-func (l *locks) covers(name, token string) bool {
-	release, err := l.Confirm(time.Now(), name, "", webdav.Condition{Token: token})
-	if err == nil {
-		release()
-	}
-	return err == nil
-}
-
-// hold keeps others from locking or changing two paths until release is called. An empty one is
-// ignored. webdav.ErrLocked: one has a lock whose token is not among those that the client has
-// shown.
-func (l *locks) hold(name0, name1 string, tokens []string) (release func(), err error) {
-	var shown []webdav.Condition
-	for _, token := range tokens {
-		shown = append(shown, webdav.Condition{Token: token})
-	}
-	if release, err = l.Confirm(time.Now(), name0, name1, shown...); err == nil {
-		return release, nil
-	}
-	if name0 == "" || name1 == "" { // the client has no lock on it, so the request takes one
-		token, err := l.Create(time.Now(), webdav.LockDetails{Root: name0 + name1, Duration: -1, ZeroDepth: true})
-		return func() { _ = l.Unlock(time.Now(), token) }, err // which fails only for an unknown token
-	}
-	first, err := l.hold(name0, "", tokens)
-	if err != nil {
-		return nil, err
-	}
-	second, err := l.hold("", name1, tokens)
-	if err != nil {
-		first()
-		return nil, err
-	}
-	return func() { first(); second() }, nil
-}
-
-// held is the lock system that the library gets for a request whose locks are held already.
-type held struct{ webdav.LockSystem }
-
-func (held) Create(time.Time, webdav.LockDetails) (string, error) { return "", nil }
-
-// mayLock returns an error if the user may not write to an existing file or directory. Otherwise users
-// who may only read could keep all others from writing.
-func (q *request) mayLock() error {
+// lock takes a lock, or refreshes one if the request has no body (RFC 4918, section 9.10).
+func (q *request) lock(tokens []string) error {
 	a, err := q.state(q.r.URL.Path)
-	if err != nil || a.Ino == 0 { // the library creates the file, which needs permission
+	if err == nil && a.Ino != 0 { // otherwise users who may only read could keep all others from writing
+		err = q.tree.May(q.r.Context(), &a, state.PermWrite)
+	}
+	if err != nil {
 		return err
 	}
-	return q.tree.May(q.r.Context(), &a, state.PermWrite)
+	body, err := q.readXML()
+	if err != nil {
+		return err
+	}
+	name, expires := q.by.absolute(q.r.URL.Path), time.Now().Add(q.lockTimeout())
+	if len(body) > 0 {
+		return q.newLock(lock{root: name, holder: q.by, expires: expires}, body, a.Ino == 0, tokens)
+	}
+	if q.r.Header.Get("If") == "" {
+		return fmt.Errorf("LOCK needs a body, or the header If with the token of the lock to refresh: %w", fs.ErrInvalid)
+	}
+	l, found := q.locks.refresh(name, q.by, tokens, expires)
+	if !found {
+		q.sendError(http.StatusPreconditionFailed, "<D:lock-token-matches-request-uri/>")
+		return nil
+	}
+	q.sendLock(http.StatusOK, &l)
+	return nil
 }
+
+// newLock grants the lock that body asks for. If the file is missing, it creates an empty one.
+func (q *request) newLock(l lock, body []byte, missing bool, tokens []string) (err error) {
+	if l.shared, l.owner, err = parseLockInfo(body); err != nil {
+		return err
+	}
+	if l.deep = q.isDeep(); !l.deep && q.r.Header.Get("Depth") != "0" {
+		return fmt.Errorf("the header Depth must be 0 or infinity: %w", fs.ErrInvalid)
+	}
+	creation, status := &write{by: q.by, tokens: tokens}, http.StatusOK
+	if missing {
+		if _, err := q.tree.CheckPutWith(q.r.Context(), q.path, access.Put{}); err != nil {
+			return noParent(err)
+		}
+		creation.paths, status = []string{path.Dir(l.root)}, http.StatusCreated
+	}
+	l, err = q.locks.add(l, creation)
+	if locked, ok := errors.AsType[*lockedError](err); ok && isBelow(locked.root, l.root) {
+		q.sendLockedMember(locked.root)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if missing {
+		if err := q.createEmpty(); err != nil {
+			q.locks.release(func(other *lock) bool { return other.token == l.token })
+			return err
+		}
+	}
+	q.response.Header().Set("Lock-Token", "<"+l.token+">")
+	q.sendLock(status, &l)
+	return nil
+}
+
+// createEmpty creates the file of a lock. A file that has appeared meanwhile stays as it is.
+func (q *request) createEmpty() error {
+	_, err := q.write(q.path, http.NoBody, access.Put{If: func(a *fs.Attr) error {
+		if a.Ino != 0 {
+			return fs.ErrExist
+		}
+		return nil
+	}})
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// lockTimeout returns the time that the client asks for, but lockMax at most.
+func (q *request) lockTimeout() time.Duration {
+	first, _, _ := strings.Cut(q.r.Header.Get("Timeout"), ",")
+	seconds, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimSpace(first), "Second-"), 10, 32)
+	if err != nil {
+		return lockMax
+	}
+	return min(time.Duration(max(seconds, 1))*time.Second, lockMax)
+}
+
+// unlock releases a lock that covers the path of the request (RFC 4918, section 9.11).
+func (q *request) unlock() error {
+	token := strings.Trim(q.r.Header.Get("Lock-Token"), "<>")
+	if token == "" {
+		return fmt.Errorf("UNLOCK needs the header Lock-Token: %w", fs.ErrInvalid)
+	}
+	l, found := q.lockOn(q.r.URL.Path, token)
+	switch {
+	case !found:
+		q.sendError(http.StatusConflict, "<D:lock-token-matches-request-uri/>")
+	case l.holder != q.by:
+		return &refusal{http.StatusForbidden, "the lock belongs to another user"}
+	default:
+		q.locks.release(func(l *lock) bool { return l.token == token })
+		q.response.WriteHeader(http.StatusNoContent)
+	}
+	return nil
+}
+
+// lockOn returns the lock with a token, if it covers the path of a URL.
+func (q *request) lockOn(name, token string) (_ lock, found bool) {
+	locks := q.locks.on(q.by.absolute(name))
+	if i := slices.IndexFunc(locks, func(l lock) bool { return l.token == token }); i >= 0 {
+		return locks[i], true
+	}
+	return lock{}, false
+}
+
+// plannedWrite returns what the request is about to change. To add or remove a name also changes
+// its directory (RFC 4918, section 7.4).
+func (q *request) plannedWrite(tokens []string) (*write, error) {
+	w, method := &write{by: q.by, tokens: tokens}, q.r.Method
+	add := func(name string, removes bool) error {
+		a, err := q.state(name)
+		name = q.by.absolute(name)
+		w.paths = append(w.paths, name)
+		if method != "PROPPATCH" && (removes || a.Ino == 0) {
+			w.paths = append(w.paths, path.Dir(name))
+		}
+		if method != "PROPPATCH" && a.IsDir() {
+			w.trees = append(w.trees, name)
+		}
+		return err
+	}
+	switch method {
+	case "COPY":
+		return w, add(q.destination, false)
+	case "MOVE":
+		return w, errors.Join(add(q.r.URL.Path, true), add(q.destination, false))
+	}
+	return w, add(q.r.URL.Path, method == http.MethodDelete)
+}
+
+// releaseRemoved ends the locks of what the request has removed or moved away. A lock on the
+// destination itself stays, and covers the new file (RFC 4918, sections 7.6 and 9.6).
+func (q *request) releaseRemoved() {
+	source, destination := q.by.absolute(q.r.URL.Path), q.by.absolute(q.destination)
+	removes, replaces := q.r.Method == http.MethodDelete || q.r.Method == "MOVE", q.destination != ""
+	if removes || replaces {
+		q.locks.release(func(l *lock) bool {
+			return removes && (l.root == source || isBelow(l.root, source)) || replaces && isBelow(l.root, destination)
+		})
+	}
+}
+
+// noLocks is the lock system of the library, which only asks it for a lock during PROPPATCH.
+type noLocks struct{ webdav.LockSystem }
+
+func (noLocks) Create(time.Time, webdav.LockDetails) (string, error) { return "", nil }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"golang.org/x/net/webdav"
 
@@ -35,9 +36,38 @@ func decode(text []byte) map[xml.Name]webdav.Property {
 func (f *download) DeadProps() (map[xml.Name]webdav.Property, error) {
 	text, err := f.request.tree.Xattr(f.ctx, &f.attr, propertiesXattr)
 	if errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		text, err = nil, nil
 	}
-	return decode(text), f.request.failed(f.name, err)
+	props := decode(text)
+	f.request.addLockProperties(f.name, props)
+	return props, f.request.failed(f.name, err)
+}
+
+// propertiesAsked is the body of a PROPFIND. If both fields are nil, it asks for all properties.
+type propertiesAsked struct {
+	Some  *struct{} `xml:"prop"`
+	Names *struct{} `xml:"propname"`
+}
+
+// addLockProperties adds lockdiscovery, which the library lacks, and supportedlock, for which it
+// does not know shared locks. The library prefers a dead property to its own value.
+//
+// It would list the name supportedlock twice, though. For all properties it calls DeadProps twice,
+// first for the names and then for the values, so only the second call gets that property.
+func (q *request) addLockProperties(name string, props map[xml.Name]webdav.Property) {
+	add := func(local, value string) {
+		name := xml.Name{Space: "DAV:", Local: local}
+		props[name] = webdav.Property{XMLName: name, InnerXML: []byte(value)}
+	}
+	active := &strings.Builder{}
+	for _, l := range q.locks.on(q.by.absolute(name)) {
+		active.WriteString(q.activeLock(&l))
+	}
+	add("lockdiscovery", active.String())
+	if q.asked.Some != nil || q.asked.Names == nil && q.lastProps == name {
+		add("supportedlock", supportedLocks)
+	}
+	q.lastProps = name
 }
 
 func (f *download) Patch(patches []webdav.Proppatch) (changed []webdav.Propstat, err error) {

@@ -1,15 +1,12 @@
 package webdav
 
 import (
+	"encoding/xml"
 	"errors"
-	"io"
 	"log/slog"
 	"net/http"
 	"os"
 	"path"
-	"strconv"
-	"strings"
-	"time"
 
 	"golang.org/x/net/webdav"
 
@@ -19,7 +16,8 @@ import (
 
 type request struct {
 	tree     *access.Tree
-	locks    *locks
+	locks    *lockTable
+	by       principal
 	response *response
 	r        *http.Request
 	log      *slog.Logger
@@ -32,6 +30,9 @@ type request struct {
 	// The directory of a PROPFIND.
 	entries []os.FileInfo
 	listed  map[string]*fs.Attr // the directory and its entries, by their clean paths
+
+	asked     propertiesAsked // by a PROPFIND
+	lastProps string          // the file of the last call of DeadProps
 }
 
 // serve checks the headers and the locks, and executes the request. If it returns an error, the
@@ -58,10 +59,14 @@ func (q *request) serve() error {
 	case "PROPFIND":
 		return q.propfind()
 	case "LOCK":
-		return q.lock()
+		return q.lock(tokens)
+	case "UNLOCK":
+		return q.unlock()
+	case http.MethodGet, http.MethodHead, http.MethodOptions:
+		q.library()
+		return nil
 	}
-	q.library(q.locks)
-	return nil
+	return &refusal{http.StatusNotImplemented, "this server does not offer the method " + q.r.Method}
 }
 
 // reads reports whether the request changes nothing.
@@ -86,53 +91,59 @@ func (q *request) checkHeaders() (err error) {
 		if q.destination, err = q.localPath(q.r.Header.Get("Destination")); err != nil {
 			return err
 		}
-		if path.Clean(q.destination) == path.Clean(q.r.URL.Path) { // before it is locked twice
+		if path.Clean(q.destination) == path.Clean(q.r.URL.Path) {
 			return access.ErrOverlap
 		}
 	}
 	return access.CheckChangeHeaders(q.r.Header)
 }
 
-// change runs a method that changes files while it holds their locks. The method returns the status
+// change runs a method that changes files, if their locks allow it. The method returns the status
 // for success, or 0 if it has responded.
 func (q *request) change(run func() (int, error), tokens []string) error {
-	source := q.r.URL.Path
-	if q.r.Method == "COPY" {
-		source = ""
-	}
-	release, err := q.locks.hold(source, q.destination, tokens)
+	w, err := q.plannedWrite(tokens)
 	if err != nil {
 		return err
 	}
-	defer release()
+	end, err := q.locks.begin(w)
+	if err != nil {
+		return err
+	}
+	defer end()
 	status, err := run()
 	if errors.Is(err, access.ErrLeftover) {
 		q.log.Warn("a WebDAV request has left files behind", "method", q.r.Method, "path", q.r.URL.Path, "err", err)
 		err = nil
 	}
 	if err == nil && status != 0 {
+		q.releaseRemoved()
 		q.response.WriteHeader(status)
 	}
 	return err
 }
 
 // library lets golang.org/x/net/webdav handle the request.
-func (q *request) library(locks webdav.LockSystem) {
-	(&webdav.Handler{FileSystem: q, LockSystem: locks}).ServeHTTP(q.response, q.r)
+func (q *request) library() {
+	(&webdav.Handler{FileSystem: q, LockSystem: noLocks{}}).ServeHTTP(q.response, q.r)
 }
 
 func (q *request) proppatch() (int, error) {
+	if _, err := q.readXML(); err != nil {
+		return 0, err
+	}
 	q.r.Header.Del("If")
-	q.library(held{q.locks})
+	q.library()
 	return 0, nil
 }
 
 func (q *request) propfind() error {
-	if q.isDeep() { // the whole tree could take hours
-		q.response.Header().Set("Content-Type", "application/xml; charset=utf-8")
-		q.response.WriteHeader(http.StatusForbidden)
-		_, _ = io.WriteString(q.response, `<?xml version="1.0" encoding="UTF-8"?>`+
-			`<D:error xmlns:D="DAV:"><D:propfind-finite-depth/></D:error>`) // the client may have disconnected
+	body, err := q.readXML()
+	if err != nil {
+		return err
+	}
+	_ = xml.Unmarshal(body, &q.asked) // an empty body asks for all properties, and the library refuses a wrong one
+	if q.isDeep() {                   // the whole tree could take hours
+		q.sendError(http.StatusForbidden, "<D:propfind-finite-depth/>")
 		return nil
 	}
 	if q.r.Header.Get("Depth") == "1" {
@@ -140,21 +151,6 @@ func (q *request) propfind() error {
 			return err
 		}
 	}
-	q.library(q.locks)
-	return nil
-}
-
-// lock takes or refreshes a lock, for lockMax at most.
-func (q *request) lock() error {
-	if err := q.mayLock(); err != nil {
-		return err
-	}
-	first, _, _ := strings.Cut(q.r.Header.Get("Timeout"), ",")
-	seconds, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimSpace(first), "Second-"), 10, 32)
-	if err != nil || seconds > uint64(lockMax/time.Second) {
-		seconds = uint64(lockMax / time.Second)
-	}
-	q.r.Header.Set("Timeout", "Second-"+strconv.FormatUint(seconds, 10))
-	q.library(q.locks)
+	q.library()
 	return nil
 }

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/net/webdav"
-
 	"dfs/fs"
 	"dfs/fs/access"
 )
@@ -45,7 +43,6 @@ var statuses = []struct {
 		context.Canceled,
 	}},
 	{http.StatusPreconditionFailed, []error{access.ErrPrecondition}},
-	{http.StatusLocked, []error{webdav.ErrLocked}},
 	{http.StatusMethodNotAllowed, []error{fs.ErrIsDir, fs.ErrExist}},
 	{http.StatusInsufficientStorage, []error{fs.ErrNoSpace, fs.ErrQuota, fs.ErrXattrTooBig}},
 	{http.StatusForbidden, []error{fs.ErrReadOnly, fs.ErrAccess, fs.ErrPermission, access.ErrReserved, access.ErrOverlap}},

@@ -1,5 +1,5 @@
 // Package webdav serves the files of a cluster with WebDAV (RFC 4918), for file managers, rclone and
-// the like. Downloads, properties and locks come from golang.org/x/net/webdav. This package gives
+// the like. Downloads and properties come from golang.org/x/net/webdav. This package gives
 // it the files, with the permissions of the user, and corrects its replies where they would mislead
 // clients. It makes changes itself, so that a request that fails changes nothing. Locks are kept in
 // memory: they are known to this server only, and end with it.
@@ -7,13 +7,10 @@ package webdav
 
 import (
 	"cmp"
-	"crypto/rand"
 	"errors"
 	"log/slog"
 	"net/http"
 	"time"
-
-	"golang.org/x/net/webdav"
 
 	"dfs/fs/access"
 	"dfs/fs/vfs"
@@ -36,15 +33,14 @@ type Config struct {
 // Server is an http.Handler for WebDAV. The http.Server must be a cluster.HTTPServer.
 type Server struct {
 	cfg   Config
-	locks webdav.LockSystem
-	key   []byte // random; signs the tokens of locks
+	locks *lockTable
 }
 
 // New returns a Server.
 func New(cfg Config) *Server {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	cfg.Idle = cmp.Or(cfg.Idle, idleTimeout)
-	return &Server{cfg: cfg, locks: webdav.NewMemLS(), key: []byte(rand.Text())}
+	return &Server{cfg: cfg, locks: newLockTable()}
 }
 
 // ServeHTTP implements http.Handler.
@@ -69,7 +65,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = q.serve()
 	}
-	if err != nil {
+	if locked, ok := errors.AsType[*lockedError](err); ok {
+		q.sendLocked(locked)
+	} else if err != nil {
 		a.fail(err)
 	}
 }
@@ -94,7 +92,7 @@ func (s *Server) admit(a *response, r *http.Request) (*request, error) {
 		s.cfg.Logger.Warn("a WebDAV request was refused", "method", r.Method, "err", err)
 		return nil, &refusal{http.StatusForbidden, err.Error()}
 	}
-	q := &request{tree: tree, locks: &locks{LockSystem: s.locks, directory: account.Directory, key: s.key}, response: a,
+	q := &request{tree: tree, locks: s.locks, by: principal{account.Name, account.Directory, account.User.UID}, response: a,
 		r: r, log: s.cfg.Logger}
 	q.path, err = parse(r.URL.Path)
 	return q, err

@@ -251,7 +251,7 @@ func TestLocks_HoldForAllAccountsAndEnd(t *testing.T) {
 }
 
 // An account must not disturb others with locks outside its directory, without the permission to write,
-// or with guessed tokens. The library numbers its locks.
+// or with their tokens.
 func TestLocks_CannotBeUsedAgainstOthers(t *testing.T) {
 	w := newWorld(t, nil)
 	const want = `<?xml version="1.0"?><lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>`
@@ -264,11 +264,8 @@ func TestLocks_CannotBeUsedAgainstOthers(t *testing.T) {
 	w.put("/f", "y").is(t, 201)
 
 	token := strings.Trim(w.ask("root", "LOCK", "/f", strings.NewReader(want)).is(t, 200).Header.Get("Lock-Token"), "<>")
-	number, _, _ := strings.Cut(token, "-")
-	for _, guess := range []string{number, token} {
-		w.ask("alice", "LOCK", "/f", nil, "If: (<"+guess+">)").is(t, 412)
-		w.ask("alice", "UNLOCK", "/f", nil, "Lock-Token: <"+guess+">").is(t, 409)
-	}
+	w.ask("alice", "LOCK", "/f", nil, "If: (<"+token+">)").is(t, 412)
+	w.ask("alice", "UNLOCK", "/f", nil, "Lock-Token: <"+token+">").is(t, 409)
 	w.put("/f", "z").is(t, 423)
 	w.ask("root", "LOCK", "/f", nil, "If: (<"+token+">)").is(t, 200)
 	w.put("/f", "z", "If: (<"+token+">)").is(t, 201)
