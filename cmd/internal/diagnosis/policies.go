@@ -19,7 +19,7 @@ func Policies(read QuotaReader) (trees []fs.Quota, err error) {
 		more = len(page) == fs.QuotasMax
 		for i := range page {
 			q := &page[i]
-			if after = q.ID; q.ID.User { // all directories come before the users
+			if after = q.ID; !q.ID.IsTree() { // all directories come before the users and groups
 				more = false
 			} else if !q.Policy.IsZero() {
 				trees = append(trees, *q)

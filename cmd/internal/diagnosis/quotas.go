@@ -91,19 +91,23 @@ func QuotaAlarms(full []fs.Quota) (list []Finding) {
 	return list
 }
 
-// QuotaOwner returns the directory or user of a quota, with the user's name if this machine knows it.
+// QuotaOwner returns the directory, user or group of a quota, with the name of a user or group if this
+// machine knows it.
 func QuotaOwner(q *fs.Quota) string {
+	of, id := q.ID.Of(q.Path).String(), strconv.FormatUint(q.ID.Number, 10)
 	switch {
-	case !q.ID.User && q.Path == "":
-		return fmt.Sprintf("removed directory, inode %d", q.ID.Number)
-	case !q.ID.User:
-		return q.Path
+	case q.ID.User:
+		if u, err := user.LookupId(id); err == nil {
+			return fmt.Sprintf("%s (%s)", of, u.Username)
+		}
+	case q.ID.Group:
+		if g, err := user.LookupGroupId(id); err == nil {
+			return fmt.Sprintf("%s (%s)", of, g.Name)
+		}
+	case q.Path == "":
+		return "removed directory, inode " + id
 	}
-	uid := strconv.FormatUint(q.ID.Number, 10)
-	if u, err := user.LookupId(uid); err == nil {
-		return fmt.Sprintf("user %s (%s)", uid, u.Username)
-	}
-	return "user " + uid
+	return of
 }
 
 // Printable quotes a name if it has characters that a terminal would not show as they are.

@@ -34,3 +34,12 @@ func TestQuotasAbove90Percent_AreAlarmsAndTheFullestComeFirst(t *testing.T) {
 		t.Errorf("%q", many)
 	}
 }
+
+func TestQuotaOwner_TellsGroupsFromUsersAndDirectories(t *testing.T) {
+	for id, want := range map[fs.QuotaID]string{{User: true}: "user 0 (root)", {Group: true, Number: 3999999}: "group 3999999",
+		{Number: 9}: "removed directory, inode 9"} {
+		if got := QuotaOwner(&fs.Quota{ID: id}); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
