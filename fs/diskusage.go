@@ -97,7 +97,7 @@ type TreeSize struct {
 	Unreadable uint64 `json:"unreadable"`
 }
 
-// Add adds o to s. Two huge sparse files are enough to overflow ApparentBytes, so it saturates.
+// Add adds o to s. A few huge sparse files are enough to overflow ApparentBytes, so it saturates.
 func (s *TreeSize) Add(o TreeSize) {
 	s.Bytes += o.Bytes
 	s.ApparentBytes += min(o.ApparentBytes, math.MaxUint64-s.ApparentBytes)

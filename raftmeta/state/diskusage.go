@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -12,17 +11,14 @@ import (
 	"dfs/raftmeta/state/internal/usage"
 )
 
-// DiskUsage counts a tree; see fs.UsageCounter. The request must be valid. subtree is that of the
-// caller's certificate, if it has one. step is called often, with the number of records that were read
-// so far. It may block, and its error ends the count.
-func (v View) DiskUsage(r *fs.DiskUsageRequest, subtree string, step func(records int) error) (*fs.DiskUsage, error) {
-	w := &usageWalk{now: v}
-	rest, err := w.begin(r, subtree)
+// DiskUsage counts a tree; see fs.UsageCounter. The request must be valid. scope is that of the
+// caller's certificate. step is called often, with the number of records that were read so far. It may
+// block, and its error ends the count.
+func (v View) DiskUsage(r *fs.DiskUsageRequest, scope fs.Scope, step func(records int) error) (*fs.DiskUsage, error) {
+	w := &usageWalk{now: v, user: actingUser(r.User, scope.Squash)}
+	rest, err := w.begin(r, scope)
 	if err != nil {
 		return nil, err
-	}
-	if r.User != nil {
-		w.user = &User{UID: r.User.UID, Groups: r.User.Groups}
 	}
 	if err := w.follow(rest); err != nil {
 		return nil, err
@@ -39,6 +35,23 @@ func (v View) DiskUsage(r *fs.DiskUsageRequest, subtree string, step func(record
 	return usage.Count(t, r)
 }
 
+// actingUser returns the user whose permissions apply to a caller that claims to be u. nil is root.
+func actingUser(u *fs.UsageUser, s fs.Squash) *User {
+	if u == nil && !s.On() {
+		return nil
+	}
+	if u == nil || s.All {
+		return &User{UID: s.UID, Groups: []uint32{s.GID}}
+	}
+	acting := &User{}
+	acting.UID, _ = s.Map(u.UID, 0)
+	for _, gid := range u.Groups {
+		_, gid = s.Map(0, gid)
+		acting.Groups = append(acting.Groups, gid)
+	}
+	return acting
+}
+
 // usageWalk finds the top of the tree that DiskUsage counts, and checks the user's permissions.
 type usageWalk struct {
 	now   View
@@ -51,14 +64,14 @@ type usageWalk struct {
 
 // begin goes to the inode at which a request begins, and returns the path from there. As on a mount,
 // the permissions of the directories above the certificate's subtree do not matter.
-func (w *usageWalk) begin(r *fs.DiskUsageRequest, subtree string) (rest string, err error) {
-	root := fs.Attr{Ino: fs.RootIno}
+func (w *usageWalk) begin(r *fs.DiskUsageRequest, scope fs.Scope) (rest string, err error) {
+	root, subtree := fs.Attr{Ino: fs.RootIno}, scope.Subtree
 	for name := range strings.FieldsFuncSeq(subtree, isSlash) {
 		if root, err = w.now.Lookup(root.Ino, name); err != nil {
 			return "", fmt.Errorf("the certificate's subtree: %w", err)
 		}
 	}
-	w.scope = w.now.As(&SessionRecord{Session: fs.Session{Root: root.Ino}})
+	w.scope = w.now.As(&SessionRecord{Session: fs.Session{Root: root.Ino, Squash: scope.Squash}})
 	rest = path.Clean("/" + r.Path)
 	if r.Dir == 0 {
 		rest, ok := strings.CutPrefix(rest+"/", subtree+"/")
@@ -165,14 +178,13 @@ func (w *usageWalk) guard(s fs.SnapshotID, dir *record.Inode, above fs.Ino, name
 // permits checks the permissions of a directory. In a snapshot it also checks those that the same
 // directory has today, and those of the directory at its place, as vfs.FS.MayToday does.
 func (w *usageWalk) permits(tree View, dir *record.Inode, place fs.Ino, want uint32) (bool, error) {
-	var acl []byte
-	var err error
+	var acl record.Xattr
 	if dir.XattrBytes > 0 && dir.UID != w.user.UID {
-		if acl, err = tree.Getxattr(dir.Ino, fs.XattrACLAccess); err != nil && !errors.Is(err, fs.ErrNoXattr) {
+		if _, err := record.Get(tree.r, record.XattrKey(dir.Ino, fs.XattrACLAccess), &acl); err != nil {
 			return false, err
 		}
 	}
-	ok, err := w.user.Permits(&dir.Attr, acl, want)
+	ok, err := w.user.Permits(&dir.Attr, acl.Value, want)
 	if !ok || err != nil || tree.snapshot == 0 {
 		return ok, err
 	}

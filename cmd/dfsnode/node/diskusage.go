@@ -16,8 +16,8 @@ func (a nodeAuditor) DiskUsage(ctx context.Context, r fs.DiskUsageRequest) (*fs.
 		}
 	}
 	if r.Flush {
-		if fs.CallerOf(ctx).Owner.Scope.Subtree != "" {
-			return nil, fmt.Errorf("a certificate that is restricted to a subtree cannot flush all mounts: %w", fs.ErrAccess)
+		if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
+			return nil, fmt.Errorf("a certificate that sees only some files cannot make all mounts flush: %w", fs.ErrAccess)
 		}
 		if err := a.flushMounts(ctx); err != nil {
 			return nil, fmt.Errorf("wait until the mounts have stored what programs have written: %w", err)

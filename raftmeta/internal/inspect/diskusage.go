@@ -74,7 +74,7 @@ func (in *Inspector) DiskUsage(ctx context.Context, r fs.DiskUsageRequest) (u *f
 		return err
 	}
 	err = machine.Read(in.n.State, func(s *storage.ReadView) error {
-		u, err = s.DiskUsage(&r, fs.CallerOf(ctx).Owner.Scope.Subtree, step)
+		u, err = s.DiskUsage(&r, fs.CallerOf(ctx).Owner.Scope, step)
 		return err
 	})
 	return u, err

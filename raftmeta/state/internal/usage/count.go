@@ -4,7 +4,8 @@
 // expensive as the whole filesystem. So Count goes down the tree one level at a time. It sorts the
 // inode numbers that it needs next, and reads their records in the order of the keys (see sweep).
 //
-// Caveat: it keeps a record in memory for each directory, and for each file with hard links.
+// Caveat: it keeps a record in memory for each directory and each file with hard links, and 16 bytes
+// for each other file of a batch.
 package usage
 
 import (
@@ -32,9 +33,20 @@ type Tree struct {
 // present directory with the same path, or 0. above is the place of the parent directory.
 type Guard func(s fs.SnapshotID, dir *record.Inode, above fs.Ino, name string) (ok bool, place fs.Ino, err error)
 
-// batchMax is how many entries Count collects before it reads their inodes. A larger batch takes more
-// memory, but needs fewer seeks if the files of many directories were created in turns.
-const batchMax = 1 << 20
+// limits affect only time and memory. Tests use smaller ones.
+type limits struct {
+	// batchMax is how many entries are collected before their inodes are read. A larger batch takes
+	// more memory, but needs fewer seeks if the files of many directories were created in turns.
+	batchMax int
+	// scanMax is how many records one scan reads at most, so that Step is called often.
+	scanMax int
+	// skipMax is how many unwanted records in a row take about as long as a new scan. skipPastMax is
+	// the same in a snapshot, where a new scan first reads the history ahead.
+	skipMax, skipPastMax int
+	// gapMax is the largest gap between two wanted numbers that one scan crosses. The store steps over
+	// deleted keys without showing them, so skipMax alone would not bound the work.
+	gapMax fs.Ino
+}
 
 // sector is the unit of st_blocks.
 const sector = 512
@@ -45,27 +57,33 @@ type dir struct {
 	parent     *dir
 	name       string
 	depth      int
+	index      uint32 // in counter.dirs
 	denied     bool
 	size       fs.TreeSize
 	list       *listing // nil if no entry is to be listed
 }
 
-// entry is a name in a directory. It is the directory itself if its inode is that of in.
+// entry is a name in a directory, or the directory itself if it has that inode. There are millions
+// of entries, so they are small and have no pointers.
 type entry struct {
 	ino  fs.Ino
-	in   *dir
-	name string // only if the reply may list it
+	in   uint32 // index in counter.dirs
+	name uint32 // index in counter.names; 0 unless the reply may list the file
 }
+
+// nameCost is about how many entries take as much memory as a name.
+const nameCost = 2
 
 type counter struct {
 	Tree
-	request  *fs.DiskUsageRequest
-	tree     source
-	records  int
-	batchMax int
+	limits
+	request *fs.DiskUsageRequest
+	tree    source
+	records int
 
-	dirs   []*dir  // each after its parent
-	batch  []entry // their inodes have not been read yet
+	dirs   []*dir   // each after its parent
+	batch  []entry  // their inodes have not been read yet
+	names  []string // of the batch; the first one is empty
 	linked map[fs.Ino]struct{}
 	users  map[uint32]*fs.TreeSize
 
@@ -74,14 +92,16 @@ type counter struct {
 }
 
 // Count counts a tree. It ignores the fields of r that say which tree, and for whom.
-func Count(t Tree, r *fs.DiskUsageRequest) (*fs.DiskUsage, error) { return count(t, r, batchMax) }
+func Count(t Tree, r *fs.DiskUsageRequest) (*fs.DiskUsage, error) {
+	return count(t, r, limits{batchMax: 8 << 20, scanMax: 8192, skipMax: 16, skipPastMax: 2048, gapMax: 4096})
+}
 
-func count(t Tree, r *fs.DiskUsageRequest, batchMax int) (*fs.DiskUsage, error) {
-	c := &counter{Tree: t, request: r, tree: source{t.Now, nil, skipMax}, batchMax: batchMax,
+func count(t Tree, r *fs.DiskUsageRequest, l limits) (*fs.DiskUsage, error) {
+	c := &counter{Tree: t, request: r, tree: source{t.Now, nil, l.skipMax}, limits: l,
 		linked: map[fs.Ino]struct{}{}, users: map[uint32]*fs.TreeSize{}, deleted: map[fs.Ino]struct{}{}}
 	var err error
 	if t.Snapshot != 0 {
-		c.tree.skipMax = skipMaxPast
+		c.tree.skipMax = l.skipPastMax
 		c.tree.Reader, err = record.OpenSnapshot(t.Now, t.Snapshot)
 	} else if r.Retained {
 		c.snapshots, err = record.Snapshots(t.Now, 0)
@@ -90,8 +110,8 @@ func count(t Tree, r *fs.DiskUsageRequest, batchMax int) (*fs.DiskUsage, error) 
 		return nil, err
 	}
 	top := &dir{ino: t.Top.Ino, place: t.Place}
-	c.dirs, c.batch = []*dir{top}, []entry{{ino: top.ino, in: top}}
-	for level := c.dirs; len(level) > 0 && t.Top.IsDir(); {
+	c.dirs, c.batch, c.names = []*dir{top}, []entry{{ino: top.ino}}, []string{""}
+	for level := []*dir{top}; len(level) > 0 && t.Top.IsDir(); {
 		if level, err = c.readLevel(level); err != nil {
 			return nil, err
 		}
@@ -109,7 +129,7 @@ func count(t Tree, r *fs.DiskUsageRequest, batchMax int) (*fs.DiskUsage, error) 
 // subdirectories that the user may read, in the same order.
 func (c *counter) readLevel(level []*dir) (next []*dir, err error) {
 	readFullBatch := func() error {
-		if len(c.batch) < c.batchMax {
+		if len(c.batch)+nameCost*len(c.names) < c.batchMax {
 			return nil
 		}
 		return c.readBatch()
@@ -119,13 +139,14 @@ func (c *counter) readLevel(level []*dir) (next []*dir, err error) {
 		if err := record.Decode(value, &d); err != nil {
 			return err
 		}
-		e := entry{ino: d.Ino, in: level[n]}
-		if e.in.depth < c.request.Depth || d.Type == fs.TypeDir && c.Guard != nil {
-			e.name = string(key[9:])
-		}
+		in, name := level[n], key[9:]
+		e := entry{ino: d.Ino, in: in.index}
 		if d.Type == fs.TypeDir {
-			e.in = &dir{ino: d.Ino, parent: e.in, name: e.name, depth: e.in.depth + 1}
-			next = append(next, e.in)
+			e.in = uint32(len(c.dirs))
+			sub := &dir{ino: d.Ino, parent: in, name: string(name), depth: in.depth + 1, index: e.in}
+			c.dirs, next = append(c.dirs, sub), append(next, sub)
+		} else if in.depth < c.request.Depth {
+			e.name, c.names = uint32(len(c.names)), append(c.names, string(name))
 		}
 		c.batch = append(c.batch, e)
 		return nil
@@ -133,7 +154,6 @@ func (c *counter) readLevel(level []*dir) (next []*dir, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.dirs = append(c.dirs, next...)
 	slices.SortFunc(next, byNumber)
 	return c.readable(next)
 }
@@ -156,7 +176,7 @@ func (c *counter) readable(dirs []*dir) ([]*dir, error) {
 
 // readBatch reads the inodes of the batch, and adds them to their directories.
 func (c *counter) readBatch() error {
-	batch := firstNames(c.batch)
+	batch := c.firstNames(c.batch)
 	kept, err := c.keptBytes(entryNumbers(batch))
 	if err != nil {
 		return err
@@ -171,18 +191,19 @@ func (c *counter) readBatch() error {
 		c.add(&batch[n], i, kept[i.Ino])
 		return nil
 	})
-	c.batch = c.batch[:0]
+	c.batch, c.names = c.batch[:0], c.names[:1]
 	return err
 }
 
 // firstNames sorts entries by number. Of several names of a file it keeps the one that readLevel finds
 // first, so the result does not depend on where a batch ends.
-func firstNames(list []entry) []entry {
+func (c *counter) firstNames(list []entry) []entry {
 	slices.SortFunc(list, func(a, b entry) int {
 		if a.ino != b.ino {
 			return cmp.Compare(a.ino, b.ino)
 		}
-		return cmp.Or(cmp.Compare(a.in.depth, b.in.depth), byNumber(a.in, b.in), cmp.Compare(a.name, b.name))
+		x, y := c.dirs[a.in], c.dirs[b.in]
+		return cmp.Or(cmp.Compare(x.depth, y.depth), byNumber(x, y), cmp.Compare(a.name, b.name))
 	})
 	return slices.CompactFunc(list, func(a, b entry) bool { return a.ino == b.ino })
 }
@@ -199,9 +220,10 @@ func (c *counter) add(e *entry, i *record.Inode, snapshotBytes uint64) {
 		c.users[i.UID].Add(size)
 	}
 	size.SnapshotBytes = snapshotBytes
-	e.in.size.Add(size)
-	if e.ino != e.in.ino {
-		c.list(e.in, item{name: e.name, size: size})
+	in := c.dirs[e.in]
+	in.size.Add(size)
+	if e.ino != in.ino {
+		c.list(in, item{name: c.names[e.name], size: size})
 	}
 }
 

@@ -8,18 +8,6 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-const (
-	// skipMax is how many unwanted records in a row take about as long as a new scan.
-	skipMax = 16
-	// skipMaxPast is the same in a snapshot, where a new scan first reads the history ahead.
-	skipMaxPast = 2048
-	// scanMax is how many records one scan reads at most, so that Step is called often.
-	scanMax = 8192
-	// gapMax is the largest gap between two wanted numbers that one scan crosses. The store steps over
-	// deleted keys without showing them, so skipMax alone would not bound the work.
-	gapMax = 4096
-)
-
 // source is where a sweep reads.
 type source struct {
 	record.Reader
@@ -29,7 +17,7 @@ type source struct {
 
 // history returns the values that were replaced while s was the newest snapshot.
 func (c *counter) history(s fs.SnapshotID) source {
-	return source{c.Now, record.HistoryKey(s, nil), skipMax}
+	return source{c.Now, record.HistoryKey(s, nil), c.skipMax}
 }
 
 func (s source) key(kind byte, ino fs.Ino) []byte {
@@ -56,7 +44,7 @@ func (l numbers) search(n int, ino fs.Ino) int {
 }
 
 // runEnd returns the index after the last number that can be reached from n without a large gap.
-func (l numbers) runEnd(n int) int {
+func (l numbers) runEnd(n int, gapMax fs.Ino) int {
 	for n++; n < l.len && l.at(n)-l.at(n-1) <= gapMax; {
 		n++
 	}
@@ -72,7 +60,7 @@ func (c *counter) sweep(s source, kind byte, wanted numbers, between func() erro
 	var from []byte // nil: the first key of wanted.at(n)
 	for n, end := 0, 0; n < wanted.len; {
 		if n >= end {
-			end = wanted.runEnd(n)
+			end = wanted.runEnd(n, c.gapMax)
 		}
 		if from == nil {
 			from = s.key(kind, wanted.at(n))
@@ -91,7 +79,7 @@ func (c *counter) sweep(s source, kind byte, wanted numbers, between func() erro
 				}
 				return skipped <= s.skipMax, nil
 			}
-			if skipped = 0; read > scanMax {
+			if skipped = 0; read > c.scanMax {
 				next, resume = n, slices.Clone(key)
 				return false, nil
 			}
