@@ -49,6 +49,10 @@ func diagnoseMachine(m *machine, add func(name, cause, remedy string)) {
 		add("mount-hangs", fmt.Sprintf("the mount at %s does not answer",
 			dir), "its cluster does not answer, or is very slow; see cat "+dir+"/.dfs/status")
 	}
+	if m.DataError != "" {
+		add("data-unreadable", "the data directory was not examined: "+m.DataError,
+			"run this command as the node's user or as root")
+	}
 	if m.DataDir == "" {
 		return
 	}

@@ -8,6 +8,7 @@ that show something answer without a majority, too, and say so.
 
 Every option can also be set in the environment (DFS_ADDR for --addr) or in a YAML file named with
 --config ("addr: 10.0.0.1"). Flags override the environment, and the environment overrides the file.
+Durations have a unit, from 500ms to 7d and 2w. Booleans are yes, no, on, off, true or false.
 
 To let the shell complete commands and flags, run: source <(dfs completion bash). This works with
 zsh, fish and powershell, too. "dfs completion SHELL --help" explains how to set it up permanently.`

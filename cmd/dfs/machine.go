@@ -18,6 +18,7 @@ type machine struct {
 	DataType  string   // type of the filesystem with DataDir, if filesystemName knows it
 	FreeBytes uint64   // free space on that filesystem for this user
 	Total     uint64   // size of that filesystem in bytes
+	DataError string   `json:",omitempty"` // why this user cannot look into the data directory
 	Mounts    []string // mount points of dfs
 	Dead      []string // mounts whose process has died
 	Hung      []string // mounts that do not respond within probeMountMax
@@ -36,7 +37,9 @@ func examineMachine(dir string) (*machine, error) {
 	}
 	m.OpenFiles = limit.Cur
 	var disk unix.Statfs_t
-	if _, err := os.Stat(filepath.Join(dir, "NODE")); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, "NODE")); errors.Is(err, os.ErrPermission) {
+		m.DataError = err.Error()
+	} else if err == nil {
 		if err := unix.Statfs(dir, &disk); err != nil {
 			return nil, fmt.Errorf("data directory %s: %w", dir, err)
 		}

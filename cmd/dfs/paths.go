@@ -165,11 +165,11 @@ func (a *admin) localPath(ctx context.Context, arg string) (string, error) {
 
 // filePath is treePath for commands that use HTTP. Their users may be unable to ask the cluster
 // about mounts, and an account has a root of its own. So a path that exists means itself, unless it
-// is relative to the working directory by "." or "..".
+// is relative and contains "." or "..".
 func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name string, err error) {
 	name = remotePath(arg)
-	first, _, _ := strings.Cut(arg, "/")
-	dotted := first == "." || first == ".."
+	names := strings.Split(arg, "/")
+	dotted := !path.IsAbs(arg) && (slices.Contains(names, ".") || slices.Contains(names, ".."))
 	if local, err := locate(arg); err != nil || local == nil || c.token != "" && !dotted {
 		return name, err
 	}

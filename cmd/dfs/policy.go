@@ -139,6 +139,7 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 	cmd.Flags().StringVar(&p.Compress, "compress", "",
 		"whether the nodes compress the data on their disks: on or off; otherwise dfsnode --compress decides for new data")
 	yesFlag(cmd)
+	config.AcceptOnOff(cmd.Flags(), "compress", "code")
 	config.NotFromEnvironment(cmd.Flags(), policyFlags...)
 	return cmd
 }

@@ -4,6 +4,7 @@ const long = `dfsmount mounts the filesystem of a dfs cluster on a directory.
 
 NODES names some or all of the cluster's nodes (comma-separated, default port 7400). The mount
 learns the others from them. Without NODES, dfsmount looks for a cluster on this machine.
+NODES:/PATH mounts only that directory, like --subtree.
 
 dfsmount returns when the filesystem can be used; the mount continues in the background. With
 --foreground it stays in the foreground.
@@ -52,6 +53,7 @@ The packages install dfsmount as /sbin/mount.dfs, too. It then works in /etc/fst
 mount.dfs(8):
 
     a,b,c  /mnt/x  dfs  _netdev,tls-dir=/etc/dfs/tls,allow_other  0 0
+  a,b,c:/www  /var/www  dfs  _netdev,nofail,tls_dir=/etc/dfs/tls,ro  0 0
 
 CERTIFICATES
 A machine without a certificate gets one with a token from "dfs join-token --role mount". Give the
@@ -109,6 +111,7 @@ dfsmount(8) under another name, with the arguments and exit codes that mount(8) 
 NODES names some or all of the cluster's nodes (comma-separated, default port 7400). The mount
 learns the others from them. mount.dfs returns when the filesystem can be used, or prints why
 mounting failed. The mount's process continues in the background and logs to /var/log/dfs.
+NODES:/PATH mounts only that directory.
 
 MOUNT OPTIONS
     ro, rw                     read-only, or read and write (default)
