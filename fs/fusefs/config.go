@@ -14,6 +14,8 @@ import (
 	"dfs/fs/fusefs/internal/mountpoint"
 	"dfs/fs/spans"
 	"dfs/fs/vfs"
+
+	"github.com/google/uuid"
 )
 
 // Config configures a mount. Zero values mean the defaults, which the comments name.
@@ -116,7 +118,14 @@ func (c *Config) mountOptions() *mountpoint.Options {
 		FsName: c.FsName, Subtype: c.Subtype, MaxWrite: c.MaxWrite, BlockDevice: c.BlockDevice, Logger: c.Logger,
 		ReadOnly: c.ReadOnly, AllowOther: c.AllowOther, NoPermissionChecks: c.NoPermissionChecks,
 		Suid: c.Suid, Dev: c.Dev, NoExec: c.NoExec, NoAtime: c.NoAtime, NoDirAtime: c.NoDirAtime,
+		UUID: deviceUUID(c.FS.Cluster(), c.FS.Root()),
 	}
+}
+
+// deviceUUID returns the UUID of a mount's block device. Mounts have the same one if their file
+// handles mean the same files. NFS clients keep it in their handles, so the formula must not change.
+func deviceUUID(cluster string, root fs.Ino) uuid.UUID {
+	return uuid.NewSHA1(uuid.NameSpaceURL, fmt.Appendf(nil, "dfs://%s/%d", cluster, uint64(root)))
 }
 
 // RunHelper is the main function of a helper process; see Config.Helper. It reads system calls from

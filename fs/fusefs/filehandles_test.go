@@ -75,3 +75,13 @@ func TestFileHandle_ParentsEndAtTheMountsRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestDeviceUUID_StaysAndDiffersBetweenClustersAndSubtrees(t *testing.T) {
+	id := deviceUUID("one", fs.RootIno)
+	if id.String() != "4f2346b9-6ff9-5ac2-8490-6e142f981a14" {
+		t.Errorf("the UUID has changed to %s, which makes the handles of NFS clients stale", id)
+	}
+	if id == deviceUUID("two", fs.RootIno) || id == deviceUUID("one", fs.RootIno+1) {
+		t.Error("different trees have the same UUID")
+	}
+}

@@ -13,8 +13,8 @@ import (
 )
 
 // The kernel makes umount(2) and sync(2) wait only for FUSE mounts of the type fuseblk. Such a mount
-// needs a block device, which it never reads or writes. So root mounts on an empty loop device. See
-// fs/fusefs/DESIGN.md, "Sync and losses".
+// needs a block device, which it never reads or writes. So root mounts on a loop device of one block.
+// See fs/fusefs/DESIGN.md, "Sync and losses".
 
 const (
 	// blockType is the filesystem type of a mount on a block device, without the subtype.
@@ -32,7 +32,7 @@ func mountOnBlockDevice(dir string, o *Options, data string) error {
 	if _, err := pinNamespace(); err != nil {
 		return fmt.Errorf("open the mount namespace: %w", err)
 	}
-	device, err := attachLoopDevice()
+	device, err := attachLoopDevice(superblock(o.UUID))
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ var pinNamespace = sync.OnceValues(func() (int, error) {
 })
 
 // attachLoopDevice returns an open loop device, which the kernel detaches when its last user is gone.
-func attachLoopDevice() (*os.File, error) {
+func attachLoopDevice(content []byte) (*os.File, error) {
 	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
@@ -78,8 +78,8 @@ func attachLoopDevice() (*os.File, error) {
 		return nil, fmt.Errorf("create the file for a loop device: %w", err)
 	}
 	defer unix.Close(backing)
-	if err := unix.Ftruncate(backing, blockBytes); err != nil {
-		return nil, fmt.Errorf("size the file for a loop device: %w", err)
+	if _, err := unix.Write(backing, content); err != nil {
+		return nil, fmt.Errorf("write the file for a loop device: %w", err)
 	}
 	config := unix.LoopConfig{Fd: uint32(backing), Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR}}
 	for try := 1; ; try++ {

@@ -16,6 +16,7 @@ import (
 
 	"dfs/fs"
 
+	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 )
 
@@ -33,6 +34,7 @@ type Options struct {
 	ReadOnly, AllowOther, NoPermissionChecks bool
 	Suid, Dev, NoExec, NoAtime, NoDirAtime   bool
 	BlockDevice                              bool
+	UUID                                     uuid.UUID // of the block device
 	Logger                                   *slog.Logger
 }
 
