@@ -51,10 +51,10 @@ WITH_CSI_SANITY := TestCSI_PassesTheConformanceTests
 WITH_JUMPS := TestExpiredCertificate_FailsCalls|TestClocksThatJump
 
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
-test: build ## all tests, apart from those of compat, test-install and jumps
+test: build ## all tests, apart from those of compat, test-install, gateways and jumps
 	$(TEST) -p 4 -parallel 6 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
 		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/sim \
-		$$(go list ./... | grep -vE 'test/(compat|install)$$')
+		$$(go list ./... | grep -vE 'test/(compat|install|gateways)$$')
 	$(NO_SKIPS)
 
 compat: build ## today's programs keep the data and the interfaces of each release; needs the git history
@@ -67,6 +67,14 @@ test-install: build ## install the package, the image and a clone, and run a clu
 	$(TEST) -parallel 4 ./test/install
 	$(NO_SKIPS)
 	$(TEST) -run '$(WITH_CSI_SANITY)' ./test/e2e
+	$(NO_SKIPS)
+
+gateways: ## Samba and NFS-Ganesha on two gateways, with real clients and smbtorture; needs root and the packages in .ci/run
+	$(TEST) -parallel 4 ./test/gateways
+	$(NO_SKIPS)
+
+gateways-short: ## the same without smbtorture, in half a minute
+	$(TEST) -parallel 4 -skip TestSmbtorture ./test/gateways
 	$(NO_SKIPS)
 
 # These packages start processes, or take more than a few seconds.
@@ -134,7 +142,7 @@ planted: ## plant bugs that lose data, one after the other, and see that the tes
 	$(SCRATCH) go run ./test/planted
 
 check: ## what CI runs
-	$(MAKE) STRICT=1 format tidy generated test vet staticcheck compat test-install race
+	$(MAKE) STRICT=1 format tidy generated test vet staticcheck compat test-install gateways-short race
 	.ci/kernels -short
 
 format:

@@ -1,0 +1,18 @@
+// Package gateways tests docs/samba-and-nfs.md: Debian's Samba and NFS-Ganesha export a mount on each of
+// two gateways, with the configuration files of that page, and real clients use them.
+//
+// Every host is a network namespace. Each daemon also has its own mount and PID namespaces, so it
+// finds its files at the usual paths, and changes nothing on this machine.
+//
+// Caveat: the NFS client is libnfs, which has no caches and does not recover its state. So the tests
+// show what the servers do, not what the client of a kernel makes of it.
+package gateways
+
+import (
+	"os"
+	"testing"
+
+	"dfs/test/harness"
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
