@@ -66,7 +66,11 @@ func (r *Request) validate() error {
 		return fmt.Errorf("only a node's certificate can contain hosts, not that of a %s: %w", r.Role, fs.ErrInvalid)
 	}
 	if r.Scope != (fs.Scope{}) && r.Role != RoleMount {
-		return fmt.Errorf("only a mount can be restricted to a subtree or to reading, not a %s: %w", r.Role, fs.ErrInvalid)
+		return fmt.Errorf("only a mount can be restricted to a subtree, to reading or to users, not a %s: %w",
+			r.Role, fs.ErrInvalid)
+	}
+	if err := r.Scope.Squash.Validate(); err != nil {
+		return err
 	}
 	subtree, err := fs.ParseSubtree(r.Scope.Subtree)
 	if err != nil {

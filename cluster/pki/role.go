@@ -95,6 +95,9 @@ func scopeQuery(s fs.Scope) string {
 	if s.ReadOnly {
 		params = append(params, readOnlyParam+"=1")
 	}
+	if s.Squash.On() {
+		params = append(params, s.Squash.String())
+	}
 	return strings.Join(params, "&")
 }
 
@@ -110,6 +113,13 @@ func parseScope(query string) (fs.Scope, error) {
 		return fs.Scope{}, err
 	}
 	s := fs.Scope{Subtree: subtree, ReadOnly: values.Has(readOnlyParam)}
+	for _, param := range [...]string{fs.RootSquash, fs.AllSquash} {
+		if values.Has(param) {
+			if s.Squash, err = fs.ParseSquash(param + "=" + values.Get(param)); err != nil {
+				return fs.Scope{}, err
+			}
+		}
+	}
 	if scopeQuery(s) != query {
 		return fs.Scope{}, fmt.Errorf("unknown parameters %q: %w", query, fs.ErrInvalid)
 	}

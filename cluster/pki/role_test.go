@@ -50,6 +50,8 @@ func TestScope_OnlyTheExactURIIsAccepted(t *testing.T) {
 		"dfs://ca/role/mount?subtree=%2Fprojects%2Fx":       {Subtree: "/projects/x"},
 		"dfs://ca/role/mount?subtree=%2Fprojects%2Fx&ro=1":  {Subtree: "/projects/x", ReadOnly: true},
 		"dfs://ca/role/mount?subtree=%2Fa+b%26ro%3D1%23%2B": {Subtree: "/a b&ro=1#+"},
+		"dfs://ca/role/mount?root-squash=65534:65534":       {Squash: fs.Squash{UID: fs.Nobody, GID: fs.Nobody}},
+		"dfs://ca/role/mount?ro=1&all-squash=7:0":           {ReadOnly: true, Squash: fs.Squash{All: true, UID: 7}},
 	} {
 		role, scope, err := roleAndScope(certificateWith(t, uri))
 		if role != RoleMount || scope != want || err != nil {
@@ -72,6 +74,9 @@ func TestScope_OnlyTheExactURIIsAccepted(t *testing.T) {
 		"dfs://ca/role/node?ro=1", "dfs://ca/role/admin?subtree=%2Fa",
 		"dfs://ca/role/mount?", "dfs://ca/role/mount#ro=1", "dfs://ca/role/mount?ro=1#x", "dfs://ro@ca/role/mount",
 		"dfs://ca/role/%6dount",
+		"dfs://ca/role/mount?root-squash", "dfs://ca/role/mount?root-squash=0:0", "dfs://ca/role/mount?all-squash=0:0",
+		"dfs://ca/role/mount?all-squash=7", "dfs://ca/role/mount?all-squash=07:1", "dfs://ca/role/mount?all-squash=4294967295:1",
+		"dfs://ca/role/mount?root-squash=7:7&all-squash=7:7", "dfs://ca/role/node?root-squash=7:7",
 	} {
 		if role, scope, err := roleAndScope(certificateWith(t, uri)); !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%s: %q, %+v, %v", uri, role, scope, err)
@@ -84,11 +89,12 @@ func TestIssue_RestrictsOnlyMounts(t *testing.T) {
 	if err := InitCA(dir); err != nil {
 		t.Fatal(err)
 	}
-	restricted := fs.Scope{Subtree: "/a/b", ReadOnly: true}
+	restricted := fs.Scope{Subtree: "/a/b", ReadOnly: true, Squash: fs.Squash{All: true, UID: 7, GID: 8}}
 	for name, r := range map[string]Request{
 		"node": {Role: RoleNode, Name: "n", Scope: restricted}, "admin": {Role: RoleAdmin, Name: "n",
 			Scope: fs.Scope{ReadOnly: true}},
 		"subtree": {Role: RoleMount, Name: "n", Scope: fs.Scope{Subtree: "a/../b"}},
+		"root":    {Role: RoleMount, Name: "n", Scope: fs.Scope{Squash: fs.Squash{All: true}}},
 	} {
 		if err := Issue(dir, dir+"/"+name, r); !errors.Is(err, fs.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)

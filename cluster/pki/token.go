@@ -18,6 +18,8 @@ type Token struct {
 	Role Role
 	Root fs.TokenHash // hash of the root certificate (DER)
 	ID   string       // hexadecimal
+	// Squash restricts the certificates that the token gives. Only a token for mounts can have one.
+	Squash fs.Squash
 
 	secret [secretBytes]byte
 }
@@ -27,7 +29,7 @@ const (
 	idBytes       = fs.TokenIDBytes / 2
 	secretBytes   = 20
 	checksumBytes = 4
-	rawBytes      = 1 + fs.TokenHashSize + idBytes + secretBytes + checksumBytes
+	rawBytes      = 1 + fs.TokenHashSize + idBytes + secretBytes + checksumBytes // without a Squash
 )
 
 // tokenRoles maps the byte in a token's text to the role that the token gives.
@@ -55,6 +57,26 @@ func (t Token) roleByte() byte {
 	return 0
 }
 
+// Grants returns the role, and the Squash if there is one: "mount?root-squash=65534:65534". The cluster
+// records this text with the token, and a machine must send the very same. So it cannot leave out the
+// Squash, and a node of an older version finds no role that it knows.
+func (t Token) Grants() string {
+	if t.Squash.On() {
+		return string(t.Role) + "?" + t.Squash.String()
+	}
+	return string(t.Role)
+}
+
+// ParseGrants is the inverse of Token.Grants. The error is fs.ErrPermission.
+func ParseGrants(text string) (Role, fs.Squash, error) {
+	role, restriction, _ := strings.Cut(text, "?")
+	squash, err := fs.ParseSquash(restriction)
+	if t := (Token{Role: Role(role), Squash: squash}); err != nil || t.roleByte() == 0 || t.Grants() != text {
+		return "", fs.Squash{}, fmt.Errorf("a join token cannot give the role %.64q: %w", text, fs.ErrPermission)
+	}
+	return Role(role), squash, nil
+}
+
 // String implements fmt.Stringer. It does not show the secret.
 func (t Token) String() string { return "join token " + t.ID }
 
@@ -66,6 +88,7 @@ func (t Token) Text() string {
 	raw := append([]byte{t.roleByte()}, t.Root[:]...)
 	id, _ := hex.DecodeString(t.ID) // ID is always hexadecimal
 	raw = append(append(raw, id...), t.secret[:]...)
+	raw = append(raw, t.Squash.String()...)
 	sum := sha256.Sum256(raw)
 	return tokenPrefix + strings.ToLower(tokenEncoding.EncodeToString(append(raw, sum[:checksumBytes]...)))
 }
@@ -85,12 +108,12 @@ func ParseToken(text string) (Token, error) {
 		return Token{}, fmt.Errorf("a join token begins with %q: %w", tokenPrefix, fs.ErrInvalid)
 	}
 	raw, err := tokenEncoding.DecodeString(strings.ToUpper(encoded))
-	if err != nil || len(raw) != rawBytes || len(encoded) != tokenEncoding.EncodedLen(rawBytes) {
+	if err != nil || len(raw) < rawBytes || len(encoded) != tokenEncoding.EncodedLen(len(raw)) {
 		return Token{}, fmt.Errorf("the join token is damaged or incomplete: %w", fs.ErrInvalid)
 	}
-	body, sum := raw[:rawBytes-checksumBytes], sha256.Sum256(raw[:rawBytes-checksumBytes])
-	if !bytes.Equal(raw[rawBytes-checksumBytes:], sum[:checksumBytes]) {
-		return Token{}, fmt.Errorf("the join token has a typing error: %w", fs.ErrInvalid)
+	body := raw[:len(raw)-checksumBytes]
+	if sum := sha256.Sum256(body); !bytes.Equal(raw[len(body):], sum[:checksumBytes]) {
+		return Token{}, fmt.Errorf("the join token has a typing error, or is incomplete: %w", fs.ErrInvalid)
 	}
 	t := Token{Role: tokenRoles[body[0]]}
 	if t.Role == "" {
@@ -98,6 +121,9 @@ func ParseToken(text string) (Token, error) {
 	}
 	rest := body[1+copy(t.Root[:], body[1:]):]
 	t.ID = hex.EncodeToString(rest[:idBytes])
-	copy(t.secret[:], rest[idBytes:])
+	rest = rest[idBytes+copy(t.secret[:], rest[idBytes:]):]
+	if t.Squash, err = fs.ParseSquash(string(rest)); err != nil {
+		return Token{}, fmt.Errorf("the join token has a restriction that this build does not know: %w", fs.ErrInvalid)
+	}
 	return t, nil
 }

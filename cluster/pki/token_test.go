@@ -34,6 +34,22 @@ func TestParseToken_ReadsTheTextOfAToken(t *testing.T) {
 	}
 }
 
+func TestToken_CarriesItsSquash(t *testing.T) {
+	want := Token{Role: RoleMount, ID: "0123456789abcdef", Squash: fs.Squash{All: true, UID: 1<<32 - 2, GID: 1<<32 - 2}}
+	if got, err := ParseToken(want.Text()); got != want || err != nil {
+		t.Errorf("%v with %s, %v", got, got.Squash, err)
+	}
+	role, squash, err := ParseGrants(want.Grants())
+	if role != RoleMount || squash != want.Squash || err != nil || len(want.Grants()) > fs.TokenWordMax {
+		t.Errorf("%q means %s with %s, %v", want.Grants(), role, squash, err)
+	}
+	for _, text := range []string{"admin", "mount?", "mount?ro=1", "mount?root-squash=0:1"} {
+		if _, _, err := ParseGrants(text); !errors.Is(err, fs.ErrPermission) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
 func TestToken_FormattingHidesTheSecret(t *testing.T) {
 	c := open(t, issue(t, authorityIn(t), Request{Role: RoleAdmin, Name: "x"}), RoleAdmin, nil)
 	token := newToken(t, c, RoleNode)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -16,9 +17,10 @@ work on any machine and need no connection to the cluster.
 
 ROLES
 Each certificate has a role, which limits what its machine may do: node, mount or admin. A
-certificate for a mount can be restricted to a directory and everything below it (--subtree), and to
-reading (--read-only). With the role account, the certificate is for a person or program that uses
-files over HTTP, and its name is that of the account ("dfs account add").
+certificate for a mount can be restricted to a directory and everything below it (--subtree), to
+reading (--read-only), to all users but root (--root-squash), or to one user (--user). With the role
+account, the certificate is for a person or program that uses files over HTTP, and its name is that of
+the account ("dfs account add").
 
 The role admin gives no access to files. An operator who also runs ls, cat, cp, backup or restore needs
 a second certificate, with the role mount and another name, in the same directory (--out). On a node,
@@ -44,7 +46,7 @@ func (a *admin) caCommand() *cobra.Command {
 		Use:   "ca",
 		Short: "Make and revoke the certificates for TLS",
 		Long:  caLong,
-	}, caInitCommand(), caIssueCommand(), caRenewCommand(), a.caRevokeCommand(), a.caRevokedCommand())
+	}, caInitCommand(), a.caIssueCommand(), caRenewCommand(), a.caRevokeCommand(), a.caRevokedCommand())
 }
 
 // caDir declares the flag --dir.
@@ -78,18 +80,20 @@ func describeRequest(r *pki.Request) string {
 	if r.Scope.ReadOnly {
 		text += ", only for reading"
 	}
-	return text
+	return text + describeSquash(r.Scope.Squash)
 }
 
-func caIssueCommand() *cobra.Command {
+func (a *admin) caIssueCommand() *cobra.Command {
 	dir, out, role := "", "", ""
-	request := pki.Request{}
+	request, users := pki.Request{}, squashFlags{}
 	cmd := &cobra.Command{
 		Use:   "issue --role node|mount|admin|account",
 		Short: "Make the certificate of a machine, in a directory for its --tls-dir",
 		Example: `  dfs ca issue --role node --name n1 --host n1.example.org,10.0.0.1
   dfs ca issue --role mount --name laptop --days 30
   dfs ca issue --role mount --name web --subtree /www --read-only
+  dfs ca issue --role mount --name lab1 --root-squash
+  dfs ca issue --role mount --name alices-laptop --user alice
   dfs ca issue --role account --name alice
   dfs ca issue --role admin --name operator
   dfs ca issue --role mount --name operator-files --out dfs-ca/operator`,
@@ -100,6 +104,12 @@ func caIssueCommand() *cobra.Command {
 			}
 			if request.Days < 1 {
 				return usageError("--days %d: want 1 or more", request.Days)
+			}
+			if request.Scope.Squash, err = users.squash(); err != nil {
+				return err
+			}
+			if request.Scope.Subtree, err = a.literalPath(cmd.Context(), request.Scope.Subtree); err != nil {
+				return fmt.Errorf("--subtree: %w", err)
 			}
 			if request.Name == "" {
 				request.Name = role
@@ -129,6 +139,7 @@ func caIssueCommand() *cobra.Command {
 	cmd.Flags().StringVar(&request.Scope.Subtree, "subtree", "",
 		"restrict a mount to this directory, given as a path from the root of the filesystem")
 	cmd.Flags().BoolVar(&request.Scope.ReadOnly, "read-only", false, "restrict a mount to reading")
+	users.declare(cmd)
 	cmd.Flags().IntVar(&request.Days, "days", pki.DefaultDays, "number of days until the certificate expires")
 	cmd.Flags().StringVar(&out, "out", "", "directory for the files (default: NAME in --dir)")
 	return cmd

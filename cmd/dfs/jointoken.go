@@ -21,20 +21,27 @@ it talks to the right cluster.
     dfsnode --join-token TOKEN a,b,c
     dfsmount --join-token TOKEN --tls-dir /etc/dfs/tls a,b,c /mnt/x
 
+With --root-squash or --user, the certificates have that restriction, as those of "dfs ca issue" do.
+
 Until it expires, everybody who has the token can use it: keep it secret. The cluster only stores a
 hash of it, so the token cannot be shown again.`
 
 func (a *admin) joinTokenCommand() *cobra.Command {
-	role, uses, ttl := "", 1, time.Hour
+	role, uses, ttl, users := "", 1, time.Hour, squashFlags{}
 	cmd := &cobra.Command{
 		Use:   "join-token",
 		Short: "Make tokens with which new machines can join, list and revoke them",
 		Long:  joinTokenLong,
-		Example: "  dfs join-token\n  dfs join-token --role mount --ttl 24h --uses 20\n  dfs join-token ls\n" +
-			"  dfs join-token revoke 3f0c8a51d2e94b76",
+		Example: "  dfs join-token\n  dfs join-token --role mount --ttl 24h --uses 20\n" +
+			"  dfs join-token --role mount --root-squash\n  dfs join-token ls\n  dfs join-token revoke 3f0c8a51d2e94b76",
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			squash, err := users.squash()
 			switch {
+			case err != nil:
+				return err
+			case squash.On() && role != string(pki.RoleMount):
+				return usageError("--root-squash and --user need --role mount")
 			case role != string(pki.RoleNode) && role != string(pki.RoleMount):
 				return usageError("--role %q: want node or mount", role)
 			case uses < 1 || uses > fs.TokenUsesMax:
@@ -42,12 +49,13 @@ func (a *admin) joinTokenCommand() *cobra.Command {
 			case ttl <= 0 || ttl > time.Duration(fs.TokenLifeMax):
 				return usageError("--ttl %s: want up to %s", ttl, time.Duration(fs.TokenLifeMax))
 			}
-			return a.makeToken(cmd.Context(), pki.Role(role), uses, ttl, cmd.OutOrStdout())
+			return a.makeToken(cmd.Context(), pki.Role(role), squash, uses, ttl, cmd.OutOrStdout())
 		},
 	}
 	cmd.Flags().StringVar(&role, "role", string(pki.RoleNode), "role of the new machine: node or mount")
 	cmd.Flags().IntVar(&uses, "uses", uses, "number of machines that can use the token")
 	cmd.Flags().DurationVar(&ttl, "ttl", ttl, "time until the token expires")
+	users.declare(cmd)
 	cmd.AddCommand(listCommand(a, "ls", "List the tokens that have not expired, without their secrets",
 		(*metarpc.Client).Tokens, writeTokens), a.joinTokenRevokeCommand())
 	return cmd
@@ -55,7 +63,7 @@ func (a *admin) joinTokenCommand() *cobra.Command {
 
 // makeToken makes a token, registers it with the cluster and prints it. The cluster only gets a
 // hash of the token's secret.
-func (a *admin) makeToken(ctx context.Context, role pki.Role, uses int, ttl time.Duration, w io.Writer) error {
+func (a *admin) makeToken(ctx context.Context, role pki.Role, squash fs.Squash, uses int, ttl time.Duration, w io.Writer) error {
 	return a.connectAs(ctx, func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
 		if self == nil {
 			return usageError("join tokens need a cluster with TLS: set --tls-dir")
@@ -64,7 +72,8 @@ func (a *admin) makeToken(ctx context.Context, role pki.Role, uses int, ttl time
 		if err != nil {
 			return err
 		}
-		record := fs.JoinToken{ID: t.ID, Role: string(role), Expires: fs.TimeOf(time.Now().Add(ttl)), Uses: uses}
+		t.Squash = squash
+		record := fs.JoinToken{ID: t.ID, Role: t.Grants(), Expires: fs.TimeOf(time.Now().Add(ttl)), Uses: uses}
 		if err := c.PutToken(ctx, record, pki.HashSecret(t.Secret())); err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os/user"
 	"strconv"
 	"strings"
 
@@ -13,14 +12,16 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
+	"dfs/fs/access"
 	"dfs/raftmeta/metarpc"
 )
 
 const quotaLong = `A quota limits the bytes and the number of files in a directory, including all subdirectories, or of
-a user in the whole filesystem. Calls that would exceed a limit fail with "Disk quota exceeded". df
-in the directory shows what is left. Quotas apply to everybody, including root. Bytes are counted as
-by du: holes in files are free.
+a user or a group in the whole filesystem. Calls that would exceed a limit fail with "Disk quota
+exceeded". df in the directory shows what is left. Quotas apply to everybody, including root. Bytes
+are counted as by du: holes in files are free.
 
 ` + pathHelp + `
 
@@ -30,37 +31,45 @@ it, and a file cannot have hard links both inside and outside.`
 func (a *admin) quotaCommand() *cobra.Command {
 	return parentCommand(&cobra.Command{
 		Use:   "quota",
-		Short: "Limit the space and the number of files of directories and users",
+		Short: "Limit the space and the number of files of directories, users and groups",
 		Long:  quotaLong,
 		Example: "  dfs quota set /projects/a --bytes 10GiB --inodes 100000\n" +
-			"  dfs quota set --user alice --bytes 50GiB\n  dfs quota rm /projects/a\n  dfs quota ls",
+			"  dfs quota set --user alice --bytes 50GiB\n  dfs quota set --group staff --bytes 1TiB\n" +
+			"  dfs quota rm /projects/a\n  dfs quota ls",
 	}, a.quotaSetCommand(), a.quotaRmCommand(), a.quotaLsCommand())
 }
 
-// quotaOf returns the directory or user that a command refers to: the path in args, which
-// resolveQuota has yet to resolve, or the user name.
-func quotaOf(args []string, name string) (fs.QuotaOf, error) {
+// quotaFlags are the options that name a user or a group instead of a directory.
+type quotaFlags struct{ user, group string }
+
+func (f *quotaFlags) declare(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.user, "user", "", "the quota of a user, by name or number, instead of a directory's")
+	cmd.Flags().StringVar(&f.group, "group", "", "the quota of a group, by name or number, instead of a directory's")
+}
+
+// subject returns the user or group that a command refers to, or else the path in args, which
+// resolveQuota has yet to resolve.
+func (f *quotaFlags) subject(args []string) (of fs.QuotaOf, err error) {
+	of.User, of.Group = f.user != "", f.group != ""
 	switch {
-	case len(args) == 1 && name == "":
-		return fs.QuotaOf{Path: args[0]}, checkDir(args[0])
-	case len(args) > 0 || name == "":
-		return fs.QuotaOf{}, usageError("give either a path or --user")
-	}
-	uid, err := strconv.ParseUint(name, 10, 32)
-	if err != nil {
-		u, unknown := user.Lookup(name)
-		if unknown != nil {
-			return fs.QuotaOf{}, usageError("--user: %v on this machine; use the user's number instead", unknown)
+	case of.User && of.Group || of.IsTree() != (len(args) == 1):
+		return of, usageError("give either a path, --user or --group")
+	case of.User:
+		if of.UID, err = access.UserID(f.user); err != nil {
+			return of, usageError("--user: %v", err)
 		}
-		if uid, err = strconv.ParseUint(u.Uid, 10, 32); err != nil {
-			return fs.QuotaOf{}, usageError("--user: the uid of %s is %q", name, u.Uid)
+	case of.Group:
+		if of.GID, err = access.GroupID(f.group); err != nil {
+			return of, usageError("--group: %v", err)
 		}
+	default:
+		of.Path, err = args[0], checkDir(args[0])
 	}
-	return fs.QuotaOf{User: true, UID: uint32(uid)}, nil
+	return of, err
 }
 
 func resolveQuota(ctx context.Context, c fs.Admin, of *fs.QuotaOf) (err error) {
-	if !of.User {
+	if of.IsTree() {
 		of.Path, err = treePath(ctx, c, of.Path)
 	}
 	return err
@@ -84,20 +93,13 @@ func describeLimits(c fs.LimitChange) string {
 	return strings.Join(parts, ", ")
 }
 
-func quotaName(of fs.QuotaOf) string {
-	if of.User {
-		return fmt.Sprintf("user %d", of.UID)
-	}
-	return of.Path
-}
-
 func (a *admin) quotaSetCommand() *cobra.Command {
-	name, bytes, inodes := "", config.Bytes(0), uint64(0)
+	owner, bytes, inodes := quotaFlags{}, config.Bytes(0), uint64(0)
 	cmd := &cobra.Command{
-		Use:   "set {PATH | --user USER}",
-		Short: "Set the limits of a directory or user",
-		Long: `Sets the limits of a directory or user. Limits that are not given stay as they are; 0 removes a
-limit.
+		Use:   "set {PATH | --user USER | --group GROUP}",
+		Short: "Set the limits of a directory, user or group",
+		Long: `Sets the limits of a directory, user or group. Limits that are not given stay as they are; 0
+removes a limit.
 
 The directory must exist. The cluster counts existing files in the background, and "dfs quota ls"
 shows when that is done. If more is used already than the limit allows, nothing is removed, but
@@ -106,7 +108,7 @@ nothing can be added.
 The command returns when all mounts know about the quota, usually after two seconds.`,
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			of, err := quotaOf(args, name)
+			of, err := owner.subject(args)
 			if err != nil {
 				return err
 			}
@@ -129,23 +131,23 @@ The command returns when all mounts know about the quota, usually after two seco
 				warning = ", but some mounts do not know about it yet: there, " +
 					"only fsync and close may report that a write exceeds the quota"
 			}
-			return printf(cmd.OutOrStdout(), "the quota of %s is set%s\n  %s\n", quotaName(of), warning, describeLimits(change))
+			return printf(cmd.OutOrStdout(), "the quota of %s is set%s\n  %s\n", of, warning, describeLimits(change))
 		},
 	}
-	cmd.Flags().StringVar(&name, "user", "", "the quota of a user, by name or number, instead of a directory's")
+	owner.declare(cmd)
 	cmd.Flags().Var(&bytes, "bytes", "most bytes to use; 0 for no limit")
 	cmd.Flags().Uint64Var(&inodes, "inodes", 0, "most files, directories and other inodes; 0 for no limit")
 	return cmd
 }
 
 func (a *admin) quotaRmCommand() *cobra.Command {
-	name := ""
+	owner := quotaFlags{}
 	cmd := &cobra.Command{
-		Use:   "rm {PATH | --user USER}",
+		Use:   "rm {PATH | --user USER | --group GROUP}",
 		Short: "Remove a quota, but no files",
 		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			of, err := quotaOf(args, name)
+			of, err := owner.subject(args)
 			if err != nil {
 				return err
 			}
@@ -156,11 +158,11 @@ func (a *admin) quotaRmCommand() *cobra.Command {
 				if err := c.RemoveQuota(ctx, of); err != nil {
 					return err
 				}
-				return printf(cmd.OutOrStdout(), "the quota of %s is removed\n", quotaName(of))
+				return printf(cmd.OutOrStdout(), "the quota of %s is removed\n", of)
 			})
 		},
 	}
-	cmd.Flags().StringVar(&name, "user", "", "the quota of a user, by name or number, instead of a directory's")
+	owner.declare(cmd)
 	return cmd
 }
 
@@ -171,49 +173,23 @@ func (a *admin) quotaLsCommand() *cobra.Command {
 		Short: "List quotas and their usage",
 		Args:  cli.NoArgs,
 	}, writeQuotas, func(ctx context.Context, c *metarpc.Client, _ []string) ([]fs.Quota, error) {
-		return allQuotas(ctx, c, all)
+		return diagnosis.QuotasOf(ctx, c).All(all)
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "also list users without a limit")
+	cmd.Flags().BoolVar(&all, "all", false, "also list users and groups without a limit")
 	return cmd
-}
-
-// allQuotas returns the quotas from all pages.
-func allQuotas(ctx context.Context, c fs.Quotas, all bool) (list []fs.Quota, err error) {
-	for after := (fs.QuotaID{}); ; after = list[len(list)-1].ID {
-		page, err := c.Quotas(ctx, after, fs.QuotasMax, all)
-		list = append(list, page...)
-		if err != nil || len(page) < fs.QuotasMax {
-			return list, err
-		}
-	}
 }
 
 func writeQuotas(w io.Writer, list []fs.Quota) error {
 	t := newTable(w, "QUOTA OF\tUSED\tLIMIT\t%\tINODES\tLIMIT\t%\tSTATE")
 	for _, q := range list {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
-			ownerOf(&q), humanize.IBytes(q.Used.Bytes), limit(q.Limits.Bytes, humanize.IBytes),
+			diagnosis.Printable(diagnosis.QuotaOwner(&q)), humanize.IBytes(q.Used.Bytes), limit(q.Limits.Bytes, humanize.IBytes),
 			percent(q.Used.Bytes, q.Limits.Bytes), q.Used.Inodes, limit(q.Limits.Inodes, func(n uint64) string {
 				return strconv.FormatUint(n, 10)
 			}),
 			percent(q.Used.Inodes, q.Limits.Inodes), q.State)
 	}
 	return t.Flush()
-}
-
-// ownerOf returns the directory or user of a quota, with the user's name if this machine knows it.
-func ownerOf(q *fs.Quota) string {
-	switch {
-	case !q.ID.User && q.Path == "":
-		return fmt.Sprintf("removed directory, inode %d", q.ID.Number)
-	case !q.ID.User:
-		return q.Path
-	}
-	uid := strconv.FormatUint(q.ID.Number, 10)
-	if u, err := user.LookupId(uid); err == nil {
-		return fmt.Sprintf("user %s (%s)", uid, u.Username)
-	}
-	return "user " + uid
 }
 
 func limit(n uint64, format func(uint64) string) string {

@@ -114,7 +114,11 @@ func (l *Login) byCertificate(r *http.Request) (*Account, error) {
 	if peer.Role == pki.RoleAccount {
 		return l.byAccountCertificate(r, &peer)
 	}
-	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: l.root(),
+	user := l.root()
+	if s := peer.Scope.Squash; s.On() { // a request names no user, so it is one of root
+		user = User{UID: s.UID, GID: s.GID, Groups: []uint32{s.GID}}
+	}
+	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: user,
 		NoFiles: peer.Role == pki.RoleAdmin}, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // GetAttr implements fuse.RawFileSystem. The kernel sends a file handle only if it is about to read
@@ -89,8 +90,19 @@ func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.
 }
 
 // Access implements fuse.RawFileSystem. The kernel sends it only if it does not check permissions
-// itself (Config.NoPermissionChecks). ENOSYS makes it allow everything, and stop asking.
-func (f *handler) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.ENOSYS }
+// itself (Config.NoPermissionChecks). Then only a Squash can forbid something. ENOSYS makes the kernel
+// allow everything, and stop asking.
+func (f *handler) Access(cancel <-chan struct{}, in *fuse.AccessIn) fuse.Status {
+	switch {
+	case !f.FS.Squash().On():
+		return fuse.ENOSYS
+	case protocol.IsVirtual(in.NodeId):
+		return fuse.OK
+	}
+	return f.Do(OpGetattr, cancel, &in.InHeader, func(r *protocol.Request) error {
+		return protocol.StaleInode(f.FS.Access(r, r.Ino(), in.Mask&(unix.R_OK|unix.W_OK|unix.X_OK)))
+	})
+}
 
 func (f *handler) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return f.Do(OpStatfs, cancel, in, func(r *protocol.Request) error {

@@ -18,9 +18,17 @@ const LimitPrefix = "limit: "
 // unusedCapabilities returns the flags of INIT that the mount refuses.
 func (s *Server) unusedCapabilities() uint64 {
 	if s.cfg.OldKernel {
-		return fuse.CAP_DIRECT_IO_ALLOW_MMAP | capSyncfs
+		return fuse.CAP_DIRECT_IO_ALLOW_MMAP | capSyncfs | fuse.CAP_ALLOW_IDMAP
 	}
 	return 0
+}
+
+// mapsIDs reports whether the mount allows id-mapped mounts of itself (FUSE_ALLOW_IDMAP, Linux 6.12). The
+// kernel demands that it checks permissions itself. It then names the user only in requests that create an
+// inode; see protocol.IDs. So a mount does without if nobody else may use it, or if it must recognize root
+// in every request.
+func (s *Server) mapsIDs() bool {
+	return s.cfg.AllowOther && !s.cfg.NoPermissionChecks && !s.cfg.FS.Squash().On()
 }
 
 // detectFeatures is called after INIT, and before any other request is served.
@@ -57,6 +65,8 @@ func (s *Server) limits() (list []string) {
 			"directory, files that are read at random are not read ahead, and inotify sees no other mount"},
 		{s.cfg.Helper != nil && !can.Stacks, "renaming a directory that another mount has just moved may fail with " +
 			"ESTALE, because this kernel's stacks cannot be read or lack link_path_walk"},
+		{s.cfg.FS.Squash().On(), "the certificate has " + s.cfg.FS.Squash().String() + ", so root has no privileges, " +
+			"inotify sees no other mount, and ids cannot be mapped"},
 		{!can.ReadAhead, "large files are read more slowly, because only root with a writable /sys can raise the read-ahead"},
 	} {
 		if l.applies {

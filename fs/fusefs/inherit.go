@@ -97,8 +97,9 @@ func (c *Config) fixedOptions() map[string]string {
 }
 
 // Accepts returns an error if cfg differs from the mount in an option that only a new mount can change.
-func (p *Predecessor) Accepts(cfg Config) error {
-	want := cfg.fixedOptions()
+func (p *Predecessor) Accepts(cfg Config) error { return p.accepts(cfg.fixedOptions()) }
+
+func (p *Predecessor) accepts(want map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(p.mount.Options)) {
 		if has := p.mount.Options[name]; want[name] != has {
 			return fmt.Errorf("the option %s of a mount cannot change from %s to %s; unmount, and mount again: %w",
@@ -123,7 +124,7 @@ func (s *Server) takeOver(p *Predecessor) error {
 	}
 	root, rootErr := p.ledger.Root.Get()
 	losses, lossesErr := p.ledger.Losses.Get()
-	if err := cmp.Or(p.Accepts(s.cfg), rootErr, lossesErr); err != nil {
+	if err := cmp.Or(p.accepts(s.asked), rootErr, lossesErr); err != nil {
 		return err
 	}
 	s.point = mountpoint.Adopt(p.mount.Dir, p.mount.Device, p.mount.Block)

@@ -54,7 +54,7 @@ func duplicate(device, state int) (files []*os.File, err error) {
 
 func (s *Server) recordMount() {
 	s.cfg.FS.Ledger().Mount.Set(&ledger.Mount{Dir: s.point.Dir, Device: s.point.Device(), Block: s.point.Block,
-		Init: s.fuse.Agreed(), Options: s.cfg.fixedOptions()})
+		Init: s.fuse.Agreed(), Options: s.asked})
 }
 
 // record keeps the permissions of the root, so that the next process can serve the status files even if it

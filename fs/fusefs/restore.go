@@ -130,6 +130,9 @@ type restoration struct {
 
 // prepare handles the setting of restoreXattr.
 func (s *restorer) prepare(r *protocol.Request, value string) error {
+	if s.fs.Squash().On() {
+		return fmt.Errorf("only root can restore the owners of files: %w", fs.ErrPermission)
+	}
 	number, name, _ := strings.Cut(value, "/")
 	ino, err := strconv.ParseUint(number, 10, 64)
 	if s, _ := fs.Ino(ino).Snapshot(); err != nil || s == 0 || s == fs.SnapshotList {

@@ -39,6 +39,7 @@ type Server struct {
 	done    chan struct{}     // closed when the mount has ended and all calls are served, or after Leave
 
 	descriptors []*os.File
+	asked       map[string]string // the fixedOptions of the caller's Config
 }
 
 // Mount mounts cfg.FS at cfg.Dir and serves it until it is unmounted. When Mount returns, programs
@@ -49,7 +50,12 @@ func Mount(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mount: %w", err)
 	}
-	s := &Server{cfg: cfg, served: make(chan struct{}), done: make(chan struct{})}
+	s := &Server{cfg: cfg, served: make(chan struct{}), done: make(chan struct{}), asked: cfg.fixedOptions()}
+	if squash := cfg.FS.Squash(); squash.On() {
+		s.cfg.Inotify = nil // the cluster reports no changes to such a certificate
+		// The kernel would check the local user, who may not even use the files that he has just created.
+		s.cfg.NoPermissionChecks = cfg.NoPermissionChecks || squash.All
+	}
 	if cfg.Predecessor != nil {
 		err = s.takeOver(cfg.Predecessor)
 	} else {
@@ -107,6 +113,9 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 		s.helpers = []*mounthelper.Helper{mounthelper.New(s.cfg.Helper, hello), mounthelper.New(s.cfg.Helper, hello)}
 		s.handler.moves.Mover = s.helpers[0]
 		s.handler.reader = randomreads.NewReader(conn, s.helpers[1]) // its own, so that moves do not wait for it
+		conn.IsHelper = func(pid uint32) bool {
+			return pid != 0 && (pid == s.helpers[0].Pid.Load() || pid == s.helpers[1].Pid.Load())
+		}
 	}
 	s.fuse.Syncfs, s.fuse.Destroy = s.handler.syncfs, s.destroy
 	s.handler.Can = s.detectFeatures()
@@ -248,6 +257,7 @@ func (s *Server) options() *fuse.MountOptions {
 		// the request.
 		DisableReadDirPlus:   true,
 		EnableAcl:            s.handler.ACL, // this also makes the kernel check permissions
+		IDMappedMount:        s.mapsIDs(),
 		ExtraCapabilities:    extraCapabilities,
 		DisabledCapabilities: s.unusedCapabilities(),
 		PanicHandler:         s.handler.Panicked,

@@ -63,7 +63,7 @@ func (f *handler) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest []by
 		if err != nil {
 			return protocol.StaleInode(err)
 		}
-		n, err = protocol.CopyXattr(dest, protocol.JoinXattrNames(names, in.Uid == 0))
+		n, err = protocol.CopyXattr(dest, protocol.JoinXattrNames(names, r.SeesTrusted(names)))
 		return err
 	})
 	return n, status

@@ -69,7 +69,11 @@ func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.
 		return fs.Attr{}, fmt.Errorf("inode %d is immutable or append-only: %w", ino, fs.ErrPermission)
 	}
 	s.Ino, s.Time = ino, at.now()
+	s.KillPriv = s.KillPriv || s.Set&fs.SetSize != 0 && at.client.Squash().On()
 	if err := at.keepSetID(ctx, &s); err != nil {
+		return fs.Attr{}, err
+	}
+	if err := at.writer.PermitSetattr(ctx, s); err != nil {
 		return fs.Attr{}, err
 	}
 	a, err := at.writer.Setattr(ctx, s, held)

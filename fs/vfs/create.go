@@ -10,7 +10,7 @@ import (
 	"dfs/fs/vfs/writeback"
 )
 
-// Caller says for whom something is created.
+// Caller says for whom something is created. The Squash of the mount's certificate may replace the ids.
 type Caller struct {
 	UID, GID uint32
 	Umask    uint32 // see fs.Create
@@ -82,7 +82,8 @@ func (e *engine) fillCreate(ctx context.Context, who Caller, op *fs.Create) erro
 	if err != nil {
 		return err
 	}
-	op.Ino, op.UID, op.GID, op.Umask, op.Time = ino, who.UID, who.GID, who.Umask, e.now()
+	op.Ino, op.Umask, op.Time = ino, who.Umask, e.now()
+	op.UID, op.GID = e.writer.SquashOf(ctx).Map(who.UID, who.GID)
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/writeback"
+	"dfs/raftmeta/state"
 )
 
 // How many entries to ask for at once: few at first, because many callers read only the start of a
@@ -53,6 +54,10 @@ func (f *FS) OpenDir(ctx context.Context, ino fs.Ino) (*DirHandle, error) {
 	if !a.IsDir() {
 		f.unhold(n)
 		return nil, fmt.Errorf("open inode %d as a directory: %w", ino, fs.ErrNotDir)
+	}
+	if err := f.writer.PermitOpen(ctx, ino, state.PermList); err != nil {
+		f.unhold(n)
+		return nil, fmt.Errorf("open directory %d: %w", ino, err)
 	}
 	return &DirHandle{f: f, n: n, limit: listMin, errs: n.NewCursor()}, nil
 }

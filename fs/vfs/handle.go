@@ -57,7 +57,7 @@ const OpenUncached = 1 << 29
 // this mount, so pages that the kernel cached then are still right. It is false if the first read
 // must change the atime, because the kernel may not tell of reads of cached pages. Errors:
 // ErrNotExist, ErrIsDir, ErrInvalid for other types, ErrReadOnly,
-// ErrPermission if flags of the file forbid it.
+// ErrPermission if flags of the file forbid it, ErrAccess if the Squash of the certificate does.
 func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *Handle, keepCache bool, err error) {
 	changes := isWritable(flags) || flags&syscall.O_TRUNC != 0
 	if changes && f.ReadOnly() {
@@ -72,7 +72,10 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
 	h, truncate := f.newHandle(n, flags, lockLosses), flags&syscall.O_TRUNC != 0
-	if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil && changes {
+	if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil {
+		err = f.writer.PermitOpen(ctx, ino, permissionsFor(flags))
+	}
+	if err == nil && changes {
 		err = f.mayWrite(ctx, ino, h.appends() && !truncate)
 	}
 	if err == nil && truncate {

@@ -28,7 +28,13 @@ func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.
 	if len(name) > fs.NameMax {
 		return fs.Attr{}, Validity{}, fmt.Errorf("a name of %d bytes: %w", len(name), fs.ErrNameTooLong)
 	}
+	if err := ns.writer.PermitSearch(ctx, dir); err != nil {
+		return fs.Attr{}, Validity{}, err
+	}
 	a, valid, err := ns.client.Lookup(ctx, dir, name)
+	if ns.hidesFromRoot(dir) {
+		valid.Entry = 0
+	}
 	if err != nil {
 		return fs.Attr{}, valid, err
 	}
@@ -38,7 +44,7 @@ func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.
 // NameValid returns how long a front end may assume that a name means an inode. It must be called
 // within the request that has looked up the name.
 func (ns namespace) NameValid(dir fs.Ino, name string, ino fs.Ino) time.Duration {
-	if a, valid, ok := ns.cache.Lookup(dir, name); ok && a.Ino == ino {
+	if a, valid, ok := ns.cache.Lookup(dir, name); ok && a.Ino == ino && !ns.hidesFromRoot(dir) {
 		return valid.Entry
 	}
 	return 0

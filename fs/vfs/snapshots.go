@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -38,10 +39,36 @@ func (f *FS) PlaceBelow(ctx context.Context, dir fs.Ino, at Place, name string) 
 // file of the same type at its Place, if there is one. The two differ after a rename, and after an
 // editor has replaced the file.
 func (f *FS) MayToday(ctx context.Context, u *state.User, then *fs.Attr, at Place, want uint32) error {
+	return f.eachToday(ctx, then, at, func(now *fs.Attr) error { return f.mayUse(ctx, u, now, want) })
+}
+
+// SameToday is MayToday for a user whose ids only the kernel knows. It returns fs.ErrAccess unless today's
+// permissions are those of the snapshot, which the kernel has checked.
+func (f *FS) SameToday(ctx context.Context, then *fs.Attr, at Place) error {
+	old, err := ReadPast(ctx, f, then.Ino, func(ctx context.Context, m fs.Reader) ([]byte, error) {
+		return m.Getxattr(ctx, then.Ino, fs.XattrACLAccess)
+	})
+	if err != nil && !errors.Is(err, fs.ErrNoXattr) {
+		return err
+	}
+	return f.eachToday(ctx, then, at, func(now *fs.Attr) error {
+		acl, err := f.Getxattr(ctx, now.Ino, fs.XattrACLAccess)
+		if err != nil && !errors.Is(err, fs.ErrNoXattr) {
+			return err
+		}
+		if now.Mode != then.Mode || now.UID != then.UID || now.GID != then.GID || !bytes.Equal(acl, old) {
+			return fmt.Errorf("the permissions of the present file have changed since the snapshot: %w", fs.ErrAccess)
+		}
+		return nil
+	})
+}
+
+// eachToday calls check for the present files that an inode in a snapshot has become; see MayToday.
+func (f *FS) eachToday(ctx context.Context, then *fs.Attr, at Place, check func(now *fs.Attr) error) error {
 	_, ino := then.Ino.Snapshot()
 	now, err := f.occupant(ctx, at)
 	if err == nil && now.Type == then.Type {
-		err = f.mayUse(ctx, u, &now, want)
+		err = check(&now)
 	}
 	if err != nil || now.Ino == ino {
 		return err
@@ -49,7 +76,7 @@ func (f *FS) MayToday(ctx context.Context, u *state.User, then *fs.Attr, at Plac
 	if now, err = f.occupant(ctx, Place{Dir: ino}); err != nil || now.Ino == 0 {
 		return err
 	}
-	return f.mayUse(ctx, u, &now, want)
+	return check(&now)
 }
 
 // occupant returns the file at a Place, with Ino 0 if there is none.

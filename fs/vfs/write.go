@@ -30,7 +30,7 @@ func (h *Handle) write(ctx context.Context, p []byte, off uint64, appends, killP
 		return 0, err
 	}
 	removes := writeback.Capabilities
-	if killPriv {
+	if killPriv || h.f.Squash().On() {
 		removes |= writeback.SetID
 	}
 	if h.flags&OpenUncached != 0 && !appends { // only the holder of the lease knows where the file ends
@@ -45,7 +45,10 @@ func (h *Handle) appends() bool { return h.flags&syscall.O_APPEND != 0 }
 // that is usable afterwards has lost no lock with an earlier session.
 func (h *Handle) beginWrite(ctx context.Context) (context.Context, error) {
 	ctx, err := h.f.client.BeginChange(ctx)
-	return ctx, cmp.Or(err, h.canWrite())
+	if err = cmp.Or(err, h.canWrite()); err != nil {
+		return ctx, err
+	}
+	return ctx, h.f.writer.PermitWrite(ctx, h.Ino())
 }
 
 func (h *Handle) canWrite() error {

@@ -46,6 +46,9 @@ func (at attributes) Removexattr(ctx context.Context, ino fs.Ino, name string) e
 }
 
 func (at attributes) changeXattr(ctx context.Context, ino fs.Ino, name string, op fs.Op) (err error) {
+	if err := at.writer.Permit(ctx, op); err != nil {
+		return err
+	}
 	var r fs.Result
 	switch name {
 	case fs.CapabilityXattr: // a later flush would remove the capabilities that the file has then

@@ -32,8 +32,8 @@ const (
 type EnrolRequest struct {
 	Token  string // the join token's id
 	Secret []byte
-	Role   pki.Role
-	CSR    []byte // DER
+	Role   pki.Role // as pki.Token.Grants returns it
+	CSR    []byte   // DER
 	Name   string
 	Hosts  []string
 }
@@ -137,7 +137,7 @@ func enrol(ctx context.Context, addr string, token pki.Token, r EnrolRequest) (*
 	if err := clientPreamble(conn, ProtocolEnrol); err != nil {
 		return nil, err
 	}
-	err = writeMessage(conn, &clusterpb.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: string(token.Role),
+	err = writeMessage(conn, &clusterpb.EnrolRequest{Token: token.ID, Secret: token.Secret(), Role: token.Grants(),
 		Csr: r.CSR, Name: r.Name, Hosts: r.Hosts})
 	if err != nil {
 		return nil, err

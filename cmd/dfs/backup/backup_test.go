@@ -121,7 +121,7 @@ func TestRestore_GivesTheSameTree(t *testing.T) {
 		quotas := func(w *world) (text []string) {
 			w.View(func(v state.View) {
 				for _, q := range must[[]fs.Quota](t)(v.Quotas(fs.QuotaID{}, fs.QuotasMax, false)) {
-					text = append(text, q.Path, q.State, fmt.Sprint(q.Policy),
+					text = append(text, q.ID.Of(q.Path).String(), q.State, fmt.Sprint(q.Policy),
 						fs.TxID{Session: fs.SessionID(q.Limits.Bytes), Seq: q.Used.Bytes}.String())
 				}
 			})

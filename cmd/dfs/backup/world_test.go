@@ -165,6 +165,7 @@ func (w *world) fill() {
 	w.check(w.SetQuota(ctx, fs.QuotaOf{Path: "/dir"}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 30}}))
 	w.check(w.SetPolicy(ctx, "/dir", fs.Policy{Replicas: 2, Placement: "a,b"}))
 	w.check(w.SetQuota(ctx, fs.QuotaOf{User: true, UID: 5}, fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: 1000}}))
+	w.check(w.SetQuota(ctx, fs.QuotaOf{Group: true, GID: 6}, fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 31}}))
 }
 
 // list describes all files: everything that a restored tree must have in common with the old one.

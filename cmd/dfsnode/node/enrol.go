@@ -31,18 +31,19 @@ func (cs *certificates) enrol(ctx context.Context, r *cluster.EnrolRequest) (*pk
 	if err != nil {
 		return nil, err
 	}
-	if r.Role != pki.RoleNode && r.Role != pki.RoleMount {
-		return nil, fmt.Errorf("a join token cannot give the role %q: %w", r.Role, fs.ErrPermission)
-	}
-	if err := cs.n.transport.CheckRevoked(&pki.Peer{Role: r.Role, Name: r.Name}); err != nil {
+	role, squash, err := pki.ParseGrants(string(r.Role))
+	if err != nil {
 		return nil, err
 	}
-	chain, err := issuer.Issue(pki.Request{Role: r.Role, Name: r.Name, Hosts: r.Hosts}, key)
+	if err := cs.n.transport.CheckRevoked(&pki.Peer{Role: role, Name: r.Name}); err != nil {
+		return nil, err
+	}
+	chain, err := issuer.Issue(pki.Request{Role: role, Name: r.Name, Hosts: r.Hosts, Scope: fs.Scope{Squash: squash}}, key)
 	if err != nil {
 		return nil, err
 	}
 	g := &pki.Grant{Chain: chain, Root: issuer.Root()}
-	if r.Role == pki.RoleNode {
+	if role == pki.RoleNode {
 		g.IssuerCert, g.IssuerKey = issuer.Files()
 		if g.GossipKey, err = pki.GossipKeyText(cs.n.cfg.GossipKey); err != nil {
 			return nil, fmt.Errorf("%w: %w", err, fs.ErrUnavailable)

@@ -35,6 +35,11 @@ func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *jou
 	if slices.ContainsFunc(ops, c.needsLeader) {
 		return nil, &Obstacle{}, nil
 	}
+	if err := c.records.Permit(c.squash, ops); errors.Is(err, state.ErrUnknown) || errors.Is(err, state.ErrBroken) {
+		return nil, &Obstacle{}, nil
+	} else if err != nil {
+		return nil, nil, err
+	}
 	if reserved != nil {
 		if ask, paid := reserved.Pay(ops, c.records.Attr); !paid {
 			return nil, &Obstacle{Space: ask}, nil
@@ -49,6 +54,13 @@ func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *jou
 	}
 	c.evict()
 	return results, nil, err
+}
+
+// SetSquash makes Apply refuse what the cluster would refuse to a session with s.
+func (c *Cache) SetSquash(s fs.Squash) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.squash = s
 }
 
 // needs returns the existing inodes that operations change, or what the mount lacks for that.

@@ -51,6 +51,7 @@ type Cache struct {
 	evictAt int64                     // the size of records at which some are evicted
 	batches []*journal.Batch          // the uncommitted batches of the journal
 	changes map[fs.Ino]*ledger.Change // for each inode in pending
+	squash  fs.Squash                 // of the mount's certificate
 }
 
 // New returns a cache without leases. SetHooks must be called before it gets any.

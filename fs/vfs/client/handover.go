@@ -14,6 +14,7 @@ import (
 func Continue(cfg Config, before *ledger.Sessions, used *ledger.Session) *Client {
 	c := newClient(cfg)
 	c.latest.Store(&before.Latest)
+	c.cache.SetSquash(before.Latest.Squash)
 	if used != nil {
 		c.sessions = session.NewCurrent(session.Continue(before.Latest, used))
 	} else {

@@ -79,7 +79,7 @@ func (c *Client) Fenced(s *session.Session) {
 func (c keeper) openNextSession(ctx context.Context) error {
 	for wait := Backoff(); ctx.Err() == nil; _ = wait.Sleep(ctx) {
 		s, err := c.openSession(ctx)
-		if errors.Is(err, fs.ErrWrongCluster) {
+		if errors.Is(err, fs.ErrWrongCluster) || errors.Is(err, errOtherSquash) {
 			return err
 		}
 		if err == nil {
@@ -111,6 +111,7 @@ func (c *Client) openSession(ctx context.Context) (*session.Session, error) {
 		return nil, err
 	}
 	c.latest.Store(&s)
+	c.cache.SetSquash(s.Squash)
 	c.recordSessions()
 	return session.New(s), nil
 }
@@ -130,8 +131,18 @@ func (c *Client) checkSuccessor(s *fs.Session) error {
 		return fmt.Errorf("the cluster was reset to an earlier state: it has opened session %d after session %d: %w",
 			s.ID, last.ID, fs.ErrWrongCluster)
 	}
+	if last != nil && s.Squash != last.Squash {
+		return errOtherSquash
+	}
 	return nil
 }
+
+// errOtherSquash ends a mount whose certificate was replaced by one for other users. The mount may have
+// told its kernel to check no permissions, and every local user would get those of the new certificate.
+var errOtherSquash = fmt.Errorf("the new certificate is for other users than the one before: %w", fs.ErrAccess)
+
+// Squash returns the users that the mount's certificate may act as. It never changes.
+func (c *Client) Squash() fs.Squash { return c.latest.Load().Squash }
 
 // prepareSession pins what is open under a new session. If that fails, the next session ends this one.
 func (c keeper) prepareSession(ctx context.Context, s *session.Session) error {

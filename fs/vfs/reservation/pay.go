@@ -41,22 +41,33 @@ func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time
 	// partial: the leader decides any other operation that moves usage
 	switch op := op.(type) {
 	case *fs.Create:
-		return &fs.Addition{Ino: max(op.Parent, op.Near), UID: &op.UID, Usage: fs.Usage{Inodes: 1}}, true
+		add = &fs.Addition{Ino: max(op.Parent, op.Near), UID: &op.UID, GID: &op.GID, Usage: fs.Usage{Inodes: 1}}
+		dir, known := attr(add.Ino)
+		if dir.Mode&fs.ModeSetgid != 0 {
+			add.GID = new(dir.GID)
+		}
+		return add, known
 	case *fs.Setattr:
-		if op.Set&fs.SetUID == 0 {
+		if op.Set&(fs.SetUID|fs.SetGID) == 0 {
 			return nil, true
 		}
 		a, known := attr(op.Ino)
-		if !known || a.UID == op.UID {
-			return nil, known
-		}
-		return &fs.Addition{Ino: op.Ino, UID: &op.UID, Usage: fs.Usage{Bytes: a.Used, Inodes: 1}}, true
+		return OfChown(a, op), known
 	case *fs.Link:
 		return t.additionOfMove(op.Ino, op.Parent, now)
 	case *fs.Rename:
 		return t.additionOfMove(op.Parent, op.NewParent, now)
 	}
 	return nil, !op.Effects().MovesUsage
+}
+
+// OfChown returns what s adds to the quotas of a file's new owner or group, and nil if both stay.
+func OfChown(a fs.Attr, s *fs.Setattr) *fs.Addition {
+	after := a
+	if s.Apply(&after); after.UID == a.UID && after.GID == a.GID {
+		return nil
+	}
+	return &fs.Addition{Ino: s.Ino, UID: new(after.UID), GID: new(after.GID), Usage: fs.Usage{Bytes: a.Used, Inodes: 1}}
 }
 
 // additionOfMove is additionOf for a link or a rename, which adds nothing within one quota tree. If

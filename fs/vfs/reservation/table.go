@@ -1,8 +1,8 @@
 // Package reservation keeps account of the bytes and inodes that the leader has reserved for a
 // mount.
 //
-// A reservation is good for all files of one owner in one quota tree, for a short time. The mount
-// takes from it before it accepts a write or an operation that adds something. Package writeback
+// A reservation is good for all files of one owner and group in one quota tree, for a short time.
+// The mount takes from it before it accepts a write or an operation that adds something. Package writeback
 // asks the leader for more; DESIGN.md explains space accounting.
 package reservation
 
@@ -27,11 +27,19 @@ type Table struct {
 	pruneAt int // the length of trees at which old entries are removed
 }
 
-// payer names the quotas that new data or a new file counts against: the quota of a user, the quota
-// of a directory tree, and the quotas of all trees that contain this tree.
+// payer names the quotas that new data or a new file counts against: those of a user and of a group,
+// the quota of a directory tree, and the quotas of all trees that contain this tree.
 type payer struct {
-	uid  uint32
-	tree fs.Ino // 0: none
+	uid, gid uint32
+	tree     fs.Ino // 0: none
+}
+
+func payerOf(add *fs.Addition, tree fs.Ino) payer {
+	who := payer{uid: *add.UID, tree: tree}
+	if add.GID != nil {
+		who.gid = *add.GID
+	}
+	return who
 }
 
 // share is what is left of one reservation.
@@ -65,7 +73,7 @@ func (t *Table) Take(add *fs.Addition) bool {
 func (t *Table) PutBack(add *fs.Addition) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if list := t.left[payer{*add.UID, t.trees[add.Ino].tree}]; len(list) > 0 {
+	if list := t.left[payerOf(add, t.trees[add.Ino].tree)]; len(list) > 0 {
 		s := &list[0] // the first to end, in case the addition was taken from a later one
 		s.Bytes, s.Inodes = s.Bytes+add.Bytes, s.Inodes+add.Inodes
 	}
@@ -79,7 +87,7 @@ func (t *Table) LearnAndTake(add *fs.Addition, reply *fs.Reservation, until time
 	now := time.Now()
 	t.learnTree(add.Ino, treeOf{reply.Tree, until, reply.Counting}, now)
 	if got := (fs.Usage{Bytes: reply.Bytes, Inodes: reply.Inodes}); got != (fs.Usage{}) {
-		who := payer{*add.UID, reply.Tree}
+		who := payerOf(add, reply.Tree)
 		t.left[who] = append(t.left[who], share{got, until})
 	}
 	return t.take(add, now)
@@ -94,7 +102,7 @@ func (t *Table) MayCover(add *fs.Addition) bool {
 		return false
 	}
 	for who := range t.left {
-		if who.uid == *add.UID && t.covering(who, add.Usage, now) != nil {
+		if who == payerOf(add, who.tree) && t.covering(who, add.Usage, now) != nil {
 			return true
 		}
 	}
@@ -113,7 +121,7 @@ func (t *Table) take(add *fs.Addition, now time.Time) bool {
 	if !known || add.Usage == (fs.Usage{}) {
 		return known
 	}
-	s := t.covering(payer{*add.UID, of.tree}, add.Usage, now)
+	s := t.covering(payerOf(add, of.tree), add.Usage, now)
 	if s == nil {
 		return false
 	}

@@ -97,6 +97,9 @@ func (w *Writer) Apply(ctx context.Context, ops ...fs.Op) (results []fs.Result, 
 }
 
 func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []fs.Result, done bool, err error) {
+	if err := w.permitRoot(ctx, ops); err != nil {
+		return nil, false, err
+	}
 	if !w.mayJournal(ops...) {
 		return nil, false, nil
 	}

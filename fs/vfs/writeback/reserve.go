@@ -135,7 +135,7 @@ func (rs *reserver) returnAndReserve(ctx context.Context, add *fs.Addition) (r f
 func (rs *reserver) requestReservation(ctx context.Context, add *fs.Addition) (r fs.Reservation, granted bool, err error) {
 	if rs.client.Nodes.ReserveInodes() && rs.table.MayCover(add) {
 		// Only the tree is unknown, so do not reserve more yet.
-		r, granted, err = rs.requestOnce(ctx, add, &fs.Addition{Ino: add.Ino, UID: add.UID}, fs.Return{})
+		r, granted, err = rs.requestOnce(ctx, add, &fs.Addition{Ino: add.Ino, UID: add.UID, GID: add.GID}, fs.Return{})
 		if granted || err != nil {
 			return r, granted, err
 		}
@@ -163,19 +163,18 @@ func (rs *reserver) requestOnce(ctx context.Context, add, ask *fs.Addition,
 
 // addition returns an upper bound of the usage that a write adds.
 func (n *Inode) addition(bytes int) *fs.Addition {
-	uid := n.Attr().UID
-	return &fs.Addition{Ino: n.ino, UID: &uid, Usage: fs.Usage{Bytes: uint64(bytes)}}
+	a := n.Attr()
+	return &fs.Addition{Ino: n.ino, UID: new(a.UID), GID: new(a.GID), Usage: fs.Usage{Bytes: uint64(bytes)}}
 }
 
-// reserveForChown reserves a file's usage for its new owner. It returns false if that fails, so
-// that the chown must be committed synchronously.
+// reserveForChown reserves a file's usage for its new owner and group. It returns false if that
+// fails, so that the chown must be committed synchronously.
 func (n *Inode) reserveForChown(ctx context.Context, s *fs.Setattr) bool {
-	if s.Set&fs.SetUID == 0 || !n.w.client.Nodes.Limited() {
+	if s.Set&owners == 0 || !n.w.client.Nodes.Limited() {
 		return true
 	}
-	a, uid := n.Attr(), s.UID
-	add := &fs.Addition{Ino: n.ino, UID: &uid, Usage: fs.Usage{Bytes: a.Used, Inodes: 1}}
-	return a.UID == uid || n.w.space.reserveNow(ctx, add)
+	add := reservation.OfChown(n.Attr(), s)
+	return add == nil || n.w.space.reserveNow(ctx, add)
 }
 
 // IsLate implements client.Hooks.Late. It reports whether a change has been unflushed for so long

@@ -61,6 +61,8 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 		// An inode with extended attributes may have an ACL, which chmod changes, too.
 		a, done = n.deferSetattr(s, session.OriginOf(ctx))
 		return a, done, nil
+	case s.Set&owners != 0 && w.client.Nodes.Limited():
+		return fs.Attr{}, false, nil // a quota may refuse it, and the data would be lost with it
 	}
 	return n.flushWithSetattr(ctx, s)
 }
@@ -202,6 +204,22 @@ func (n *Inode) changeACLInJournal(ctx context.Context, op fs.Op) (r fs.Result, 
 	n.keepIfNewest(r.Attr)
 	n.pending = rest
 	return r, true, nil
+}
+
+const owners = fs.SetUID | fs.SetGID
+
+// flushPendingChown is called before space is reserved for a write; the operation lock is held. A pending
+// change of the owner or group is committed after all dirty data. So the old ones would pay for the write.
+func (n *Inode) flushPendingChown(ctx context.Context) error {
+	n.mu.Lock()
+	p := n.pending
+	changes := p != nil && p.Set&owners != 0 && (p.UID != n.attr.UID || p.GID != n.attr.GID)
+	n.mu.Unlock()
+	if !changes {
+		return nil
+	}
+	_, err := n.Drain(ctx) // fsync reports lost data
+	return err
 }
 
 // onlyTimes reports whether s changes nothing but times, as utimes(2) does. tar and rsync do that

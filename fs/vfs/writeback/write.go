@@ -132,6 +132,9 @@ func (wr *write) writeLocked(ctx context.Context, p []byte, off uint64) (done in
 func (wr *write) writeStep(ctx context.Context, p []byte, off uint64) (int, error) {
 	n := wr.n
 	if wr.session != nil && n.w.client.Nodes.Limited() {
+		if err := n.flushPendingChown(ctx); err != nil {
+			return 0, err
+		}
 		refused := func(r *fs.Reservation) bool { return r.Full && off >= n.Attr().Size } // it makes the file longer
 		unlock, err := n.w.space.reserve(ctx, n.addition(len(p)), &wr.reserve, refused)
 		if err != nil {

@@ -68,6 +68,25 @@ func field(status []byte, key string) string {
 	return ""
 }
 
+// IDs returns the user and the group with which a thread accesses files. ok is false for a thread that is not
+// visible, and for a thread of the kernel: nfsd acts for its clients with ids that /proc does not show.
+func IDs(tid uint32) (uid, gid uint32, ok bool) {
+	status, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/status") // empty after an error
+	return idsIn(status)
+}
+
+// idsIn is IDs by the content of /proc/TID/status.
+func idsIn(status []byte) (uid, gid uint32, ok bool) {
+	filesystem := func(key string) (uint32, bool) { // it follows the real, the effective and the saved id
+		ids := field(status, key)
+		id, err := strconv.ParseUint(ids[strings.LastIndexByte(ids, '\t')+1:], 10, 32)
+		return uint32(id), err == nil
+	}
+	uid, hasUser := filesystem("Uid")
+	gid, hasGroup := filesystem("Gid")
+	return uid, gid, hasUser && hasGroup && field(status, "Kthread") != "1"
+}
+
 // Credentials returns the user of a thread, and whether the thread has a capability that lets it read
 // all files. A request names only one group; the others are in /proc. If the thread is not visible
 // there, it has no other groups.
@@ -75,7 +94,7 @@ func Credentials(tid, uid, gid uint32) (user *state.User, readsAll bool) {
 	user = &state.User{UID: uid, Groups: []uint32{gid}}
 	proc := "/proc/" + strconv.FormatUint(uint64(tid), 10)
 	status, err := os.ReadFile(proc + "/status")
-	if err != nil {
+	if err != nil || field(status, "Kthread") == "1" {
 		return user, false
 	}
 	for _, group := range strings.Fields(field(status, "Groups")) {

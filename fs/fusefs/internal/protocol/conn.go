@@ -22,11 +22,12 @@ import (
 // Conn is the state of a FUSE connection that all layers share. The settings in it do not change
 // while requests are served.
 type Conn struct {
-	FS      *vfs.FS
-	Device  *Device
-	Logger  *slog.Logger
-	Tracer  spans.Tracer        // nil: no traces
-	MayWait func(unique uint64) // see dispatch.Server.MayWait
+	FS       *vfs.FS
+	Device   *Device
+	Logger   *slog.Logger
+	Tracer   spans.Tracer          // nil: no traces
+	MayWait  func(unique uint64)   // see dispatch.Server.MayWait
+	IsHelper func(pid uint32) bool // reports whether a thread is a helper process of the mount
 
 	Can          Features
 	ACL          bool          // the kernel checks permissions and ACLs
@@ -46,6 +47,7 @@ func NewConn(engine *vfs.FS, fd int, logger *slog.Logger) *Conn {
 		Device:     &Device{fd: fd},
 		Logger:     logger,
 		MayWait:    func(uint64) {},
+		IsHelper:   func(uint32) bool { return false },
 		Can:        Features{Epoch: true, MapDirect: true, Syncfs: true, Stacks: true, ReadAhead: true},
 		Generation: generationOf(engine.Cluster()),
 		errors:     &errorLog{logger: logger, limit: rate.NewLimiter(rate.Every(time.Second), 10)},

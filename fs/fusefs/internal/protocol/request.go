@@ -53,6 +53,9 @@ func (c *Conn) Do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r
 	}
 	r.Context = vfs.WithOrigin(&r.waiting, r.Origin)
 	defer r.waiting.End()
+	if in.Uid == 0 && c.FS.Squash().On() && !c.IsHelper(in.Pid) { // helpers work for all users
+		r.Context = vfs.FromRoot(r.Context)
+	}
 	var traced *spans.Span
 	r.Context, traced = spans.Begin(r.Context, c.Tracer, op.String(), trace.SpanKindServer)
 	c.Stats.Begin(op)
@@ -140,7 +143,8 @@ func (c *Conn) status(r *Request, err error) fuse.Status {
 	return fuse.Status(errno)
 }
 
-// Caller returns the owner of a new file, and the umask, which the kernel has not applied.
+// Caller returns the owner of a new file, and the umask, which the kernel has not applied. It is
+// only for requests that create an inode.
 func (r *Request) Caller(umask uint32) vfs.Caller {
 	return vfs.Caller{UID: r.In.Uid, GID: r.In.Gid, Umask: umask & fs.ModePerm}
 }
@@ -167,10 +171,6 @@ func (l *errorLog) log(r *Request, errno syscall.Errno, err error) {
 		"request", fs.RequestID(r),
 		"errno", errno.Error(), "err", err, "skipped", l.skipped.Swap(0))
 }
-
-// Unprivileged reports whether the caller lacks CAP_FSETID, for requests in which the kernel does
-// not say so. It assumes that only root has it.
-func (r *Request) Unprivileged() bool { return r.In.Uid != 0 }
 
 // MayWait lets other threads serve requests while this one waits for the kernel.
 func (r *Request) MayWait() { r.conn.MayWait(r.unique) }

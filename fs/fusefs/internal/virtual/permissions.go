@@ -1,6 +1,7 @@
 package virtual
 
 import (
+	"errors"
 	"sync"
 
 	"dfs/fs"
@@ -74,10 +75,14 @@ func (d *snapshotDirs) placeOf(r *protocol.Request, name string, ino fs.Ino) (vf
 // mayToday returns fs.ErrAccess unless today's permissions allow the caller what it wants with the
 // inode of a request.
 func (d *snapshotDirs) mayToday(r *protocol.Request, want uint32) error {
-	if !d.conn.ACL || !r.Unprivileged() || !protocol.IsPast(r.In.NodeId) {
+	if !d.conn.ACL || !protocol.IsPast(r.In.NodeId) {
 		return nil
 	}
-	user, readsAll := procfs.Credentials(r.Pid, r.In.Uid, r.In.Gid)
+	uid, gid := protocol.IDs(r.In)
+	if uid == 0 {
+		return nil
+	}
+	user, readsAll := procfs.Credentials(r.Pid, uid, gid)
 	if readsAll {
 		return nil
 	}
@@ -85,5 +90,10 @@ func (d *snapshotDirs) mayToday(r *protocol.Request, want uint32) error {
 	if err != nil {
 		return protocol.StaleInode(err)
 	}
-	return d.conn.FS.MayToday(r, user, &then, d.places.of(r.In.NodeId), want)
+	at := d.places.of(r.In.NodeId)
+	err = d.conn.FS.MayToday(r, user, &then, at, want)
+	if errors.Is(err, fs.ErrAccess) && r.In.Uid == protocol.NoID { // the user may have other ids on this mount
+		err = d.conn.FS.SameToday(r, &then, at)
+	}
+	return err
 }

@@ -351,7 +351,7 @@ func (d *snapshotDirs) ListXAttr(cancel <-chan struct{}, in *fuse.InHeader, dest
 		if len(names) == 0 {
 			d.listed.noteBare(r.Ino())
 		}
-		n, err = protocol.CopyXattr(dest, protocol.JoinXattrNames(names, in.Uid == 0))
+		n, err = protocol.CopyXattr(dest, protocol.JoinXattrNames(names, r.SeesTrusted(names)))
 		return err
 	})
 	return n, status

@@ -119,7 +119,8 @@ func (d *statusDir) text(in *fuse.InHeader) string {
 	name := d.names[in.NodeId-protocol.StatusDirNode-1]
 	text := d.StatusFiles[name]()
 	if name == "status" {
-		text += d.Losses(in.Uid == 0 || int(in.Uid) == os.Geteuid())
+		uid, _ := protocol.IDs(in)
+		text += d.Losses(uid == 0 || int(uid) == os.Geteuid())
 	}
 	return text
 }

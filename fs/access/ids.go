@@ -1,0 +1,44 @@
+package access
+
+import (
+	"fmt"
+	"os/user"
+	"strconv"
+)
+
+// UserID returns the id of a user, given as a number or as a name that this machine knows.
+func UserID(name string) (uint32, error) {
+	return idOf("user", name, func() (string, error) {
+		u, err := user.Lookup(name)
+		if err != nil {
+			return "", err
+		}
+		return u.Uid, nil
+	})
+}
+
+// GroupID is UserID for a group.
+func GroupID(name string) (uint32, error) {
+	return idOf("group", name, func() (string, error) {
+		g, err := user.LookupGroup(name)
+		if err != nil {
+			return "", err
+		}
+		return g.Gid, nil
+	})
+}
+
+func idOf(kind, name string, lookUp func() (string, error)) (uint32, error) {
+	if id, err := strconv.ParseUint(name, 10, 32); err == nil {
+		return uint32(id), nil
+	}
+	text, err := lookUp()
+	if err != nil {
+		return 0, fmt.Errorf("%w on this machine; use the %s's number instead", err, kind)
+	}
+	id, err := strconv.ParseUint(text, 10, 32)
+	if err != nil {
+		return 0, fmt.Errorf("the %s %s has the id %q: %w", kind, name, text, err)
+	}
+	return uint32(id), nil
+}

@@ -1,0 +1,303 @@
+package state_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+var (
+	noRoot    = fs.Squash{UID: fs.Nobody, GID: fs.Nobody}
+	onlyAlice = fs.Squash{All: true, UID: alice, GID: staff}
+)
+
+const alice, bob, staff, guests = 1000, 1001, 50, 60
+
+// The inodes of shared.
+const (
+	private    fs.Ino = 2 + iota // root's directory, 0700
+	inPrivate                    // root's file in it, 0666
+	openInside                   // root's directory in it, 0777
+	secret                       // root's, 0600
+	public                       // root's, 0644
+	program                      // root's, 06777
+	tmp                          // root's, 01777
+	rootsTmp                     // root's file in it, 0666
+	home                         // alice's directory, 0755
+	alices                       // her file in it, 0400
+	rootsDir                     // root's directory in it, 0755
+	bobs                         // bob's file in /tmp, 0600
+	ofStaff                      // root's file of the group staff, 0660
+	ofWheel                      // alice's file of group 0, 02644
+	listed                       // root's file with an ACL for bob
+	project                      // root's directory of group 0, 02777
+	dropBox                      // root's directory, 0733
+)
+
+// shared returns a cluster with files of several users.
+func shared(t *testing.T) *cluster {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelSquash})
+	for _, f := range []struct {
+		parent, ino    fs.Ino
+		name           string
+		mode, uid, gid uint32
+	}{
+		{1, private, "private/", 0o700, 0, 0}, {private, inPrivate, "f", 0o666, 0, 0}, {private, openInside, "open/", 0o777, 0, 0},
+		{1, secret, "secret", 0o600, 0, 0}, {1, public, "public", 0o644, 0, 0}, {1, program, "program", 0o6777, 0, 0},
+		{1, tmp, "tmp/", 0o1777, 0, 0}, {tmp, rootsTmp, "roots", 0o666, 0, 0}, {tmp, bobs, "bobs", 0o600, bob, guests},
+		{1, home, "alice/", 0o755, alice, staff}, {home, alices, "f", 0o400, alice, staff}, {home, rootsDir, "d/", 0o755, 0, 0},
+		{1, ofStaff, "staff", 0o660, 0, staff}, {1, ofWheel, "wheel", 0o2644, alice, 0}, {1, listed, "listed", 0o600, 0, 0},
+		{1, project, "project/", 0o2777, 0, 0}, {1, dropBox, "drop/", 0o733, 0, 0},
+	} {
+		o := &fs.Create{Parent: f.parent, Name: f.name, Ino: f.ino, Type: fs.TypeRegular, Mode: f.mode, UID: f.uid, GID: f.gid}
+		if last := len(f.name) - 1; f.name[last] == '/' {
+			o.Name, o.Type = f.name[:last], fs.TypeDir
+		}
+		c.ok(o, &fs.Setattr{Ino: f.ino, Set: fs.SetMode, Mode: f.mode})
+	}
+	c.setACL(listed, fs.XattrACLAccess, "u::rw- u:1001:rw- g::rw- m::rw- o::---")
+	c.ok(put(secret, 0, 5), put(public, 0, 5))
+	for _, ino := range []fs.Ino{secret, public} {
+		c.ok(&fs.Setxattr{Ino: ino, Name: "user.a"}, &fs.Setxattr{Ino: ino, Name: "trusted.a"})
+	}
+	return c
+}
+
+func openSquashed(s fs.Squash, certified, asked string) *command.OpenSession {
+	return &command.OpenSession{Mount: fs.Mount{Subtree: asked},
+		Owner: fs.Owner{Name: "m", Role: "mount", Scope: fs.Scope{Subtree: certified, Squash: s}}}
+}
+
+// squashed opens a session, and returns it with an inode number that it may use.
+func (c *cluster) squashed(s fs.Squash) (fs.Session, fs.Ino) {
+	c.t.Helper()
+	session := c.do(openSquashed(s, "", "")).Session
+	return session, c.do(&command.AllocInos{Session: session.ID, Epoch: session.Epoch, N: 10}).Inos.From
+}
+
+func (c *cluster) seenBy(s fs.Session) state.ScopedView {
+	c.t.Helper()
+	record, ok, err := c.view().Session(s.ID)
+	if err != nil || !ok || record.Squash != s.Squash || !record.NeedsFileRef {
+		c.t.Fatalf("session %+v is stored as %+v, %v", s, record, err)
+	}
+	return c.view().As(&record)
+}
+
+func TestSquash_RefusesWhatNoneOfItsUsersCouldDo(t *testing.T) {
+	const ok, access, perm = fs.CodeOK, fs.CodeAccess, fs.CodePermission
+	create := func(dir fs.Ino, typ fs.FileType, mode, uid, gid uint32) fs.Op {
+		return &fs.Create{Parent: dir, Name: "new", Type: typ, Mode: mode, UID: uid, GID: gid, Rdev: 7}
+	}
+	chmod := func(ino fs.Ino, mode uint32) fs.Op { return &fs.Setattr{Ino: ino, Set: fs.SetMode, Mode: mode} }
+	chgrp := func(ino fs.Ino, gid uint32) fs.Op { return &fs.Setattr{Ino: ino, Set: fs.SetGID, GID: gid} }
+	xattr := func(ino fs.Ino, name string) fs.Op { return &fs.Setxattr{Ino: ino, Name: name} }
+	setACL := func(ino fs.Ino) fs.Op {
+		return &fs.Setxattr{Ino: ino, Name: fs.XattrACLAccess, Value: acl(t, "u::rwx g::rwx o::rwx")}
+	}
+	for name, c := range map[string]struct {
+		op                fs.Op
+		noRoot, onlyAlice fs.Code
+	}{
+		"create at home":         {create(home, fs.TypeRegular, 0o6755, alice, staff), ok, ok},
+		"create as bob":          {create(tmp, fs.TypeRegular, 0o644, bob, staff), ok, perm},
+		"create for guests":      {create(tmp, fs.TypeRegular, 0o644, alice, guests), ok, perm},
+		"create as root":         {create(tmp, fs.TypeRegular, 0o644, 0, staff), perm, perm},
+		"create for group 0":     {create(tmp, fs.TypeRegular, 0o644, alice, 0), perm, perm},
+		"create in root's":       {create(1, fs.TypeRegular, 0o644, alice, staff), access, access},
+		"create behind root's":   {create(openInside, fs.TypeRegular, 0o644, alice, staff), access, access},
+		"create in a drop box":   {create(dropBox, fs.TypeRegular, 0o644, alice, staff), ok, ok},
+		"create what exists":     {&fs.Create{Parent: 1, Name: "tmp", Type: fs.TypeDir, UID: alice, GID: staff}, fs.CodeExist, fs.CodeExist},
+		"tmpfile in root's":      {&fs.Create{Near: 1, Type: fs.TypeRegular, UID: alice, GID: staff}, access, access},
+		"inherit group 0":        {create(project, fs.TypeDir, 0o2755, alice, staff), ok, ok},
+		"inherit set-gid 0":      {create(project, fs.TypeRegular, 0o2755, alice, staff), perm, perm},
+		"character device":       {create(home, fs.TypeChar, 0o666, alice, staff), perm, perm},
+		"block device":           {create(home, fs.TypeBlock, 0o666, alice, staff), perm, perm},
+		"write own read-only":    {put(alices, 0, 1), ok, ok},
+		"write bob's":            {put(bobs, 0, 1), ok, access},
+		"write by group":         {put(ofStaff, 0, 1), ok, ok},
+		"write by ACL":           {put(listed, 0, 1), ok, access},
+		"write root's":           {put(public, 0, 1), access, access},
+		"write behind root's":    {put(inPrivate, 0, 1), access, access},
+		"truncate root's":        {size(public, 0), access, access},
+		"touch root's":           {&fs.Setattr{Ino: public, Set: fs.SetMtime}, access, access},
+		"punch root's":           {&fs.Allocate{Ino: public, Len: 1, Mode: fs.AllocatePunch}, access, access},
+		"clone public":           {&fs.Clone{Src: public, Dst: alices, Len: 5}, ok, ok},
+		"clone secret":           {&fs.Clone{Src: secret, Dst: alices, Len: 5}, access, access},
+		"clone into root's":      {&fs.Clone{Src: alices, Dst: public, Len: 5}, access, access},
+		"remap":                  {&fs.Remap{Ino: alices}, access, access},
+		"chmod own":              {chmod(alices, 0o6755), ok, ok},
+		"chmod bob's":            {chmod(bobs, 0o666), ok, perm},
+		"chmod root's":           {chmod(rootsTmp, 0o777), perm, perm},
+		"set-gid 0":              {chmod(ofWheel, 0o2755), perm, perm},
+		"set-gid 0 by ACL":       {setACL(ofWheel), perm, perm},
+		"chown to root":          {&fs.Setattr{Ino: alices, Set: fs.SetUID}, perm, perm},
+		"chown to bob":           {&fs.Setattr{Ino: alices, Set: fs.SetUID, UID: bob}, perm, perm},
+		"chown root's":           {&fs.Setattr{Ino: rootsTmp, Set: fs.SetUID, UID: alice}, perm, perm},
+		"chgrp to own":           {chgrp(ofWheel, staff), ok, ok},
+		"chgrp to guests":        {chgrp(alices, guests), ok, perm},
+		"chgrp to 0":             {chgrp(alices, 0), perm, perm},
+		"unlink own":             {&fs.Unlink{Parent: home, Name: "f"}, ok, ok},
+		"unlink in root's":       {&fs.Unlink{Parent: 1, Name: "wheel"}, access, access},
+		"unlink bob's in tmp":    {&fs.Unlink{Parent: tmp, Name: "bobs"}, ok, perm},
+		"unlink root's in tmp":   {&fs.Unlink{Parent: tmp, Name: "roots"}, perm, perm},
+		"rmdir in root's":        {&fs.Rmdir{Parent: 1, Name: "project"}, access, access},
+		"rename own":             {&fs.Rename{Parent: home, Name: "f", NewParent: tmp, NewName: "g"}, ok, ok},
+		"rename into root's":     {&fs.Rename{Parent: home, Name: "f", NewParent: 1, NewName: "g"}, access, access},
+		"rename over root's":     {&fs.Rename{Parent: home, Name: "f", NewParent: tmp, NewName: "roots"}, perm, perm},
+		"rename root's at home":  {&fs.Rename{Parent: home, Name: "d", NewParent: home, NewName: "e"}, ok, ok},
+		"move root's directory":  {&fs.Rename{Parent: home, Name: "d", NewParent: tmp, NewName: "e"}, access, access},
+		"link a writable file":   {&fs.Link{Ino: rootsTmp, Parent: home, Name: "l"}, ok, ok},
+		"link secret":            {&fs.Link{Ino: secret, Parent: home, Name: "l"}, perm, perm},
+		"link a set-id program":  {&fs.Link{Ino: program, Parent: home, Name: "l"}, perm, perm},
+		"link from behind":       {&fs.Link{Ino: inPrivate, Parent: home, Name: "l"}, access, access},
+		"user attribute":         {xattr(rootsTmp, "user.b"), ok, ok},
+		"user attribute, root's": {xattr(public, "user.b"), access, access},
+		"user attribute, sticky": {xattr(tmp, "user.b"), perm, perm},
+		"remove from root's":     {&fs.Removexattr{Ino: public, Name: "user.a"}, access, access},
+		"trusted attribute":      {xattr(alices, "trusted.b"), perm, perm},
+		"capabilities":           {xattr(alices, fs.CapabilityXattr), perm, perm},
+		"own ACL":                {setACL(alices), ok, ok},
+		"root's ACL":             {setACL(rootsTmp), perm, perm},
+		"flags": {&fs.Setxattr{Ino: alices, Name: fs.XattrInodeFlags, Value: fs.Immutable.Encode(), Flags: fs.XattrSetFlags},
+			perm, perm},
+	} {
+		for squash, want := range map[fs.Squash]fs.Code{noRoot: c.noRoot, onlyAlice: c.onlyAlice} {
+			cluster := shared(t)
+			s, ino := cluster.squashed(squash)
+			if o, is := c.op.(*fs.Create); is {
+				o.Ino = ino
+			}
+			cluster.as(s, func() {
+				if got := cluster.try(c.op).Err; got != want {
+					t.Errorf("%s, with %s: %v, want %v", name, squash, fs.FromCode(got), fs.FromCode(want))
+				}
+			})
+		}
+	}
+}
+
+func TestSquash_AWriteClearsForeignSetIDBitsWithoutBeingAsked(t *testing.T) {
+	c := shared(t)
+	s, _ := c.squashed(noRoot)
+	c.as(s, func() {
+		c.ok(&fs.Setattr{Ino: alices, Set: fs.SetMode, Mode: 0o6755}, put(alices, 0, 1))
+		if got := c.ok(put(program, 0, 1)).Attr.Mode; got != 0o777 {
+			t.Errorf("the result has the mode %o", got)
+		}
+	})
+	if own, roots := c.attr(alices).Mode, c.attr(program).Mode; own != 0o6755 || roots != 0o777 {
+		t.Errorf("the modes are %o and %o", own, roots)
+	}
+}
+
+func TestSquash_ReadsOnlyWhatOneOfItsUsersCould(t *testing.T) {
+	c := shared(t)
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	for _, squash := range []fs.Squash{noRoot, onlyAlice} {
+		s, _ := c.squashed(squash)
+		v := c.seenBy(s)
+		for name, r := range map[string]struct {
+			err     error
+			allowed bool
+		}{
+			"attributes of secret":   {errOf(v.Getattr(secret)), true},
+			"data of secret":         {errOf(v.Layout(secret, 0, 9)), false},
+			"blobs of secret":        {v.CheckRead(secret), false},
+			"secret in a snapshot":   {errOf(v.Layout(secret.In(1), 0, 9)), false},
+			"attribute of secret":    {errOf(v.Getxattr(secret, "user.a")), false},
+			"data of public":         {errOf(v.Layout(public, 0, 9)), true},
+			"public in a snapshot":   {errOf(v.Layout(public.In(1), 0, 9)), true},
+			"attribute of public":    {errOf(v.Getxattr(public, "user.a")), true},
+			"bob's":                  {v.CheckRead(bobs), !squash.All},
+			"by ACL":                 {v.CheckRead(listed), !squash.All},
+			"a guessed number":       {errOf(v.Getattr(inPrivate)), false},
+			"the same in a snapshot": {errOf(v.Getattr(inPrivate.In(1))), false},
+			"lookup in private":      {errOf(v.Lookup(private, "none")), false},
+			"name in private":        {errOf(v.NameRecord(private, "f")), false},
+			"listing of private":     {errOf(v.Readdir(private, 0, 9)), false},
+			"names in a drop box":    {errOf(v.Names(dropBox, 0, 9)), false},
+			"listing of home":        {errOf(v.Readdir(home, 0, 9)), true},
+		} {
+			if r.allowed && r.err != nil || !r.allowed && !errors.Is(r.err, fs.ErrAccess) {
+				t.Errorf("%s, with %s: %v", name, squash, r.err)
+			}
+		}
+		if names, err := v.Listxattr(public); err != nil || !slices.Equal(names, []string{"user.a"}) {
+			t.Errorf("the attributes are %q, %v", names, err)
+		}
+		if _, err := v.Getxattr(public, "trusted.a"); !errors.Is(err, fs.ErrNoXattr) {
+			t.Errorf("a trusted attribute: %v", err)
+		}
+		for ino, want := range map[fs.Ino]int{secret: 1, public: 2} { // the inode, and user.a
+			records, err := v.InodeRecords(ino)
+			extents, _ := v.ExtentRecords(ino, true)
+			if err != nil || len(records) != want || len(extents) > 0 {
+				t.Errorf("a lease on inode %d brings %q and %q, %v", ino, records, extents, err)
+			}
+		}
+	}
+}
+
+func TestSquash_NeedsTodaysPermissionsInSnapshots(t *testing.T) {
+	c := shared(t)
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	c.ok(&fs.Setattr{Ino: public, Set: fs.SetMode, Mode: 0o600}, &fs.Unlink{Parent: tmp, Name: "roots"})
+	s, _ := c.squashed(noRoot)
+	if err := c.seenBy(s).CheckRead(rootsTmp.In(1)); err != nil {
+		t.Errorf("a deleted file: %v", err)
+	}
+	c.ok(&fs.Setattr{Ino: tmp, Set: fs.SetMode, Mode: 0o700})
+	for _, ino := range []fs.Ino{public, rootsTmp} {
+		if err := c.seenBy(s).CheckRead(ino.In(1)); !errors.Is(err, fs.ErrAccess) {
+			t.Errorf("inode %d is protected today: %v", ino, err)
+		}
+	}
+}
+
+func TestSquash_AFileWithoutANameIsProtectedByItsDirectory(t *testing.T) {
+	c := shared(t)
+	c.ok(&fs.Setattr{Ino: home, Set: fs.SetMode, Mode: 0o700})
+	s, ino := c.squashed(onlyAlice)
+	c.as(s, func() {
+		c.ok(&fs.Create{Near: home, Ino: ino, Type: fs.TypeRegular, Mode: 0o644, UID: alice, GID: staff}, put(ino, 0, 1))
+	})
+	other, _ := c.squashed(fs.Squash{All: true, UID: bob, GID: staff})
+	if err := c.seenBy(other).CheckRead(ino); !errors.Is(err, fs.ErrAccess) {
+		t.Errorf("bob reads it: %v", err)
+	}
+	c.as(s, func() { c.ok(&fs.Link{Ino: ino, Parent: home, Name: "named"}) })
+}
+
+func TestSquash_CannotMountBehindAClosedDirectoryUnlessTheCertificateSaysSo(t *testing.T) {
+	c := shared(t)
+	for _, r := range []struct {
+		certified, asked string
+		want             fs.Code
+	}{
+		{"", "/alice/d", fs.CodeOK}, {"", "/none/d", fs.CodeNotExist}, {"", "/private/open", fs.CodeAccess},
+		{"", "/private/none", fs.CodeAccess}, {"/private", "/private/open", fs.CodeAccess},
+		{"/private/open", "/private/open", fs.CodeOK},
+	} {
+		if got := c.send(openSquashed(noRoot, r.certified, r.asked)).Err; got != r.want {
+			t.Errorf("%+v: %v", r, fs.FromCode(got))
+		}
+	}
+}
+
+func TestSquashAndGroupQuotas_NeedTheirFeatureLevel(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.EnableQuotas{})
+	c.do(&command.RaiseLevel{Level: state.LevelSquash - 1})
+	for _, cmd := range []command.Command{openSquashed(noRoot, "", ""), &command.SetQuota{Of: fs.QuotaOf{Group: true}}} {
+		err := state.CheckKnown(cmd, c.view().Level)
+		if code := c.send(cmd).Err; code != fs.CodeNotSupported || !errors.Is(err, fs.ErrNotSupported) {
+			t.Errorf("%T: %v and %v", cmd, err, fs.FromCode(code))
+		}
+	}
+}
