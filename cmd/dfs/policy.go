@@ -264,7 +264,8 @@ func writePolicies(w io.Writer, list []fs.Quota) error {
 			state = "being applied to older files"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			ownerOf(q), replicas, dash(q.Policy.Code), dash(q.Policy.Placement), dash(q.Policy.Compress), state)
+			diagnosis.Printable(diagnosis.QuotaOwner(q)), replicas, dash(q.Policy.Code),
+			dash(q.Policy.Placement), dash(q.Policy.Compress), state)
 	}
 	return t.Flush()
 }
