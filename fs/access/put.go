@@ -197,6 +197,39 @@ func (t *Tree) PublishWith(ctx context.Context, h *vfs.Handle, p Path, o Put) (P
 	})
 }
 
+// PublishFrom is PublishWith for a file of the user that has a name, in the directory dir. The file
+// loses that name, and its content moves, so a quota never counts it twice. If the path has a file
+// already, an empty one stays in dir. ErrConflict: from has another Version.
+func (t *Tree) PublishFrom(ctx context.Context, dir *fs.Attr, from fs.Dirent, p Path, o Put) (Published, error) {
+	if !t.owns(&from.Attr) {
+		return Published{}, fmt.Errorf("user %d does not own the file: %w", t.User.UID, fs.ErrPermission)
+	}
+	if err := t.MayAdd(ctx, dir); err != nil {
+		return Published{}, err
+	}
+	src := vfs.Entry{Parent: dir.Ino, Name: from.Name, Attr: from.Attr}
+	return publishing(ctx, func() (done Published, err error) {
+		now, err := t.FS.Getattr(ctx, src.Attr.Ino)
+		if errors.Is(err, fs.ErrNotExist) || err == nil && now.Version != src.Attr.Version {
+			err = errSourceChanged
+		}
+		if err != nil {
+			return done, err
+		}
+		d, err := t.destination(ctx, p, &o)
+		if err != nil {
+			return done, err
+		}
+		m := t.metadata(&d.Attr, &o)
+		if done.Made = !d.Exists(); done.Made {
+			done.Attr, done.Dirs, err = t.FS.RenameWith(ctx, src, t.newName(&d), m)
+		} else {
+			done.Attr, err = t.FS.ReplaceFrom(ctx, &d.Attr, src, asideName(), m)
+		}
+		return done, overtaken(err)
+	})
+}
+
 func (t *Tree) newName(d *destination) vfs.NewName {
 	return vfs.NewName{Parent: d.Dir.Ino, Dirs: d.dirs, DirMode: DirMode, Maker: t.Maker(), Name: d.Name}
 }

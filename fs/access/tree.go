@@ -41,6 +41,12 @@ type Tree struct {
 // Files returns the files, and what they were in snapshots.
 func (t *Tree) Files() Files { return Files{t.FS} }
 
+// Below returns the tree that the same user has below a directory of t. Paths in it stay there,
+// whatever happens to the names above it.
+func (t *Tree) Below(dir fs.Ino) *Tree {
+	return &Tree{FS: t.FS, User: t.User, Root: dir, ReadOnly: t.ReadOnly, valid: t.valid}
+}
+
 func (t *Tree) root() fs.Ino {
 	if t.Root != 0 {
 		return t.Root

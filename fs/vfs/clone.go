@@ -3,6 +3,7 @@ package vfs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"dfs/fs"
@@ -108,4 +109,87 @@ func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint
 	}
 	defer done()
 	return dst.cloneAt(ctx, s.ino, op)
+}
+
+// Entry is one Version of a file, with its name.
+type Entry struct {
+	Parent fs.Ino
+	Name   string
+	Attr   fs.Attr
+}
+
+func (e *Entry) guard() Guard { return Guard{Ino: e.Attr.Ino, Version: e.Attr.Version} }
+
+// Move describes a call of MoveRange.
+type Move struct {
+	Src, Dst            Guard
+	SrcOff, DstOff, Len uint64
+	// Record is a file that says where the data is. It may be Src. It gets the name NewName in its
+	// directory, and Metadata.
+	Record   Entry
+	NewName  string
+	Metadata Metadata
+}
+
+// MoveRange moves data to another file, leaves a hole, and records that, all in one transaction.
+// It returns the attributes of Dst. Unlike a copy, it needs little room in a quota: 1/512 of the
+// length. ErrConflict: one of the three files has another Version.
+func (f *FS) MoveRange(ctx context.Context, m Move) (fs.Attr, error) {
+	r := &m.Record
+	return f.commitMove(ctx, Guards{m.Src, m.Dst, r.guard()}, m.Dst.Ino, func(steps uint64, now fs.Time) []fs.Op {
+		ops := moveOps(fs.Clone{Src: m.Src.Ino, SrcOff: m.SrcOff, Dst: m.Dst.Ino, DstOff: m.DstOff, Len: m.Len, Time: now}, steps)
+		ops = append(ops, m.Metadata.ops(r.Attr.Ino, now)...)
+		return append(ops, &fs.Rename{Parent: r.Parent, Name: r.Name, NewParent: r.Parent, NewName: m.NewName, Time: now})
+	})
+}
+
+// moveOps returns the operations that clone a range and punch it out of its source, in so many
+// steps. Quotas are checked after each operation, so only one step is ever charged twice.
+func moveOps(all fs.Clone, steps uint64) (ops []fs.Op) {
+	step := (all.Len + steps - 1) / steps
+	for off := uint64(0); off < all.Len; off += step {
+		op := all
+		op.SrcOff, op.DstOff, op.Len, op.KillPriv = all.SrcOff+off, all.DstOff+off, min(step, all.Len-off), true
+		ops = append(ops, &op,
+			&fs.Allocate{Ino: op.Src, Off: op.SrcOff, Len: op.Len, Mode: fs.AllocatePunch, Time: op.Time, KillPriv: true})
+	}
+	return ops
+}
+
+// commitMove commits a transaction, with more and more steps while they are too large for a quota
+// or for one operation. It returns the attributes of dst afterwards.
+func (f *FS) commitMove(ctx context.Context, g Guards, dst fs.Ino,
+	ops func(steps uint64, now fs.Time) []fs.Op) (a fs.Attr, err error) {
+	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
+	defer cancel()
+	var needs writeback.Data // what this mount has written comes first, and then breaks a guard
+	for _, one := range g {
+		data, err := f.writer.PrepareName(ctx, one.Ino)
+		if err != nil {
+			return fs.Attr{}, err
+		}
+		needs = append(needs, data...)
+	}
+	var results []fs.Result
+	for _, steps := range replaceSteps {
+		results, err = f.writer.DoAfter(ctx, needs, g.before(ops(steps, f.now())...)...)
+		if !errors.Is(err, fs.ErrQuota) && !errors.Is(err, fs.ErrTooManyExtents) {
+			break
+		}
+	}
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	for i, r := range results {
+		if i >= len(g) {
+			f.writer.ObserveChange(r.Attr)
+		}
+		if r.Replaced.Ino != 0 {
+			f.writer.NameRemoved(r.Replaced)
+		}
+		if r.Attr.Ino == dst {
+			a = r.Attr
+		}
+	}
+	return a, nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/vfs/writeback"
@@ -218,6 +219,56 @@ func replaceOps(dst fs.Ino, old uint64, src fs.Ino, size, steps uint64, now fs.T
 		ops = append(ops, &fs.Clone{Src: src, SrcOff: off, Dst: dst, DstOff: off, Len: n, Time: now, KillPriv: true})
 	}
 	return ops
+}
+
+// RenameWith is LinkWith for a file that has a name, which it loses. ErrConflict: the file has
+// another Version.
+func (f *FS) RenameWith(ctx context.Context, from Entry, to NewName, m Metadata) (file fs.Attr, dirs []fs.Attr, err error) {
+	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
+	defer cancel()
+	ops, parent, err := f.createDirs(ctx, &to)
+	if err != nil {
+		return fs.Attr{}, nil, err
+	}
+	done, _, err := f.client.Acquire(ctx, from.Parent, to.Parent, from.Attr.Ino)
+	if err != nil {
+		return fs.Attr{}, nil, err
+	}
+	defer done()
+	n := f.writer.Use(from.Attr.Ino)
+	defer n.Release()
+	if err := n.Lock(ctx); err != nil {
+		return fs.Attr{}, nil, err
+	}
+	defer n.Unlock()
+	if _, err := n.Drain(ctx); err != nil { // what this mount has written breaks the guard
+		return fs.Attr{}, nil, err
+	}
+	now := f.now()
+	ops = append(append(ops, m.ops(from.Attr.Ino, now)...), &fs.Rename{Parent: from.Parent, Name: from.Name,
+		NewParent: parent, NewName: to.Name, Flags: fs.RenameNoReplace, Time: now})
+	results, err := f.writer.DoAcquired(ctx, Guards{from.guard()}.before(ops...)...)
+	if err != nil {
+		return fs.Attr{}, nil, err
+	}
+	return n.Observe(results[len(results)-1].Attr), to.created(results[1:]), nil
+}
+
+// ReplaceFrom is ReplaceWith for the content of a file that has a name. The content moves as in
+// MoveRange, and the emptied file gets the name aside, in its directory. dst is the Version of the
+// file whose content is replaced.
+func (f *FS) ReplaceFrom(ctx context.Context, dst *fs.Attr, from Entry, aside string, m Metadata) (fs.Attr, error) {
+	if dst.Ino == from.Attr.Ino {
+		return fs.Attr{}, fmt.Errorf("replace inode %d by itself: %w", dst.Ino, fs.ErrInvalid)
+	}
+	g := Guards{{Ino: dst.Ino, Version: dst.Version}, from.guard()}
+	return f.commitMove(ctx, g, dst.Ino, func(steps uint64, now fs.Time) []fs.Op {
+		return slices.Concat(
+			replaceOps(dst.Ino, dst.Size, 0, 0, steps, now), // only cuts
+			moveOps(fs.Clone{Src: from.Attr.Ino, Dst: dst.Ino, Len: from.Attr.Size, Time: now}, steps),
+			m.ops(dst.Ino, now),
+			[]fs.Op{&fs.Rename{Parent: from.Parent, Name: from.Name, NewParent: from.Parent, NewName: aside, Time: now}})
+	})
 }
 
 // RenameAside is RenameIf for a new name that is taken by a file of any type, or by a directory
