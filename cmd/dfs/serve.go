@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -57,15 +59,16 @@ const s3Long = `Serves the files with S3, for programs that store objects. Each 
 a bucket, and the files below it are the objects. Hidden directories (".name") are no buckets.
 
 The name of the account is the access key, and its secret is the secret key. The region is
-us-east-1. Clients must put the bucket into the path ("path style"), not into the host name.
+us-east-1. Clients put the bucket into the path (path style), or before the name in --domain
+(virtual-host style). For the second, DNS and the certificate must cover *.DOMAIN.
 
 A directory that was created only for an object is removed with its last object, because S3 has no
 directories. It stays if somebody has made it, or has given it a quota or other permissions. Parts of
 unfinished uploads are in the directory .s3-uploads of the bucket, for at most a week.
 
-There are no versions, tags, ACLs, policies, locks and server-side encryption of objects. A request
-that asks for one of them is refused; "dfs snapshot" keeps old versions. A listing fails if it
-includes a directory that the account may not read.`
+There are no versions, tags, ACLs, policies, locks, storage classes and server-side encryption of
+objects. A request that asks for one of them gets 501; "dfs snapshot" keeps old versions. A listing
+fails if it includes a directory that the account may not read.`
 
 // serveOptions are the options of all "dfs serve" commands.
 type serveOptions struct {
@@ -142,15 +145,19 @@ func (a *admin) serveWebDAVCommand() *cobra.Command {
 }
 
 func (a *admin) serveS3Command() *cobra.Command {
-	o := &serveOptions{}
+	o, domain := &serveOptions{}, ""
 	cmd := &cobra.Command{
 		Use:   "s3",
 		Short: "Serve the files with S3",
 		Long:  s3Long,
 		Example: `  dfs serve s3
-  dfs serve s3 --listen :443 --cert web.crt --key web.key`,
+  dfs serve s3 --listen :443 --cert web.crt --key web.key --domain s3.example.com`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			domain, err := parseDomain(domain)
+			if err != nil {
+				return err
+			}
 			return a.serve(cmd, o, "dfs serve s3", func(ctx context.Context, s *serving) error {
 				// The library opens the port itself. This checks the address first.
 				port, err := cluster.ListenHTTP(ctx, o.listen, a.Insecure || s.public != nil, nil, "--listen", s.log)
@@ -162,14 +169,27 @@ func (a *admin) serveS3Command() *cobra.Command {
 					return err
 				}
 				return s3server.Run(ctx, s3server.Config{
-					Addr: addr, Cert: o.cert, Key: o.key, FS: s.files, Accounts: s.accounts,
+					Addr: addr, Cert: o.cert, Key: o.key, Domain: domain, FS: s.files, Accounts: s.accounts,
 					Ready: func() { s.ready(addr) }, Logger: s.log,
 				})
 			})
 		},
 	}
 	o.register(cmd, 7471)
+	cmd.Flags().StringVar(&domain, "domain", "localhost", "name of this server in DNS; the host BUCKET.DOMAIN names a bucket")
 	return cmd
+}
+
+var domainName = regexp.MustCompile(`^([a-z0-9_-]+\.)*[a-z][a-z0-9_-]*$`)
+
+// parseDomain returns the value of --domain in lower case. It may be written as in a certificate or
+// a zone file.
+func parseDomain(text string) (string, error) {
+	name := strings.ToLower(strings.Trim(strings.TrimPrefix(text, "*."), "."))
+	if !domainName.MatchString(name) {
+		return "", usageError("--domain: %q is not a name in DNS; give one such as s3.example.com, without scheme and port", text)
+	}
+	return name, nil
 }
 
 // serving is what a server needs.
@@ -220,7 +240,7 @@ func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	defer c.mu.Unlock()
 	if now := time.Now(); now.Sub(c.at) > time.Minute {
 		c.at = now
-		pair, err := tls.LoadX509KeyPair(c.options.cert, c.options.key)
+		pair, err := config.KeyPair(c.options.cert, c.options.key)
 		switch {
 		case err == nil:
 			c.loaded = &pair

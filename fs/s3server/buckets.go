@@ -40,7 +40,12 @@ func isBucket(name string) bool {
 }
 
 func (f *files) ListBuckets(ctx context.Context, in s3response.ListBucketsInput) (s3response.ListAllMyBucketsResult, error) {
-	out := s3response.ListAllMyBucketsResult{Owner: s3response.CanonicalUser{ID: in.Owner}, Prefix: in.Prefix}
+	out := s3response.ListAllMyBucketsResult{Owner: s3response.CanonicalUser{ID: in.Owner, DisplayName: in.Owner},
+		Prefix: in.Prefix}
+	after, err := parseToken(in.ContinuationToken)
+	if err != nil {
+		return out, err
+	}
 	t, err := f.tree(ctx)
 	if err != nil {
 		return out, err
@@ -55,11 +60,11 @@ func (f *files) ListBuckets(ctx context.Context, in s3response.ListBucketsInput)
 	}
 	slices.SortFunc(all, func(a, b fs.Dirent) int { return cmp.Compare(a.Name, b.Name) })
 	for _, e := range all {
-		if !e.Attr.IsDir() || !isBucket(e.Name) || !strings.HasPrefix(e.Name, in.Prefix) || e.Name <= in.ContinuationToken {
+		if !e.Attr.IsDir() || !isBucket(e.Name) || !strings.HasPrefix(e.Name, in.Prefix) || e.Name <= after {
 			continue
 		}
 		if n := len(out.Buckets.Bucket); n > 0 && n == int(in.MaxBuckets) {
-			out.ContinuationToken = out.Buckets.Bucket[n-1].Name
+			out.ContinuationToken = escape(out.Buckets.Bucket[n-1].Name)
 			break
 		}
 		out.Buckets.Bucket = append(out.Buckets.Bucket,
@@ -73,6 +78,7 @@ func (f *files) HeadBucket(ctx context.Context, in *s3.HeadBucketInput) (*s3.Hea
 	return &s3.HeadBucketOutput{}, err
 }
 
+// CreateBucket implements backend.Backend. It succeeds if the bucket exists, so a client may repeat it.
 func (f *files) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, _ []byte) error {
 	t, err := f.tree(ctx)
 	if err != nil {
@@ -84,9 +90,14 @@ func (f *files) CreateBucket(ctx context.Context, in *s3.CreateBucketInput, _ []
 	if c := in.CreateBucketConfiguration; c != nil && len(c.Tags) > 0 {
 		return notImplemented("Tags", "buckets have none")
 	}
+	if err := f.checkStyle(ctx); err != nil {
+		return err
+	}
 	_, err = t.Mkdir(f.life, access.Path{Names: []string{*in.Bucket}}, nil)
 	if errors.Is(err, fs.ErrExist) {
-		return s3err.GetBucketErr(s3err.ErrBucketAlreadyOwnedByYou, *in.Bucket)
+		if _, _, err = f.bucket(ctx, *in.Bucket); err != nil { // such as a file
+			return s3err.GetBucketErr(s3err.ErrBucketAlreadyExists, *in.Bucket)
+		}
 	}
 	return f.failed(err)
 }
@@ -104,17 +115,13 @@ func (f *files) DeleteBucket(ctx context.Context, name string) error {
 	if slices.ContainsFunc(all, func(e fs.Dirent) bool { return e.Name != uploadsDir }) {
 		return s3err.GetBucketErr(s3err.ErrBucketNotEmpty, name)
 	}
-	// The bucket itself goes by rmdir, which fails if an object has appeared since.
-	p := access.Path{Names: []string{name}}
-	x, err := t.ResolveName(f.life, p)
-	if err == nil {
-		err = t.MayRemoveAll(f.life, &x)
-	}
-	if err == nil && x.Attr.IsDir() && len(all) > 0 { // the uploads do not belong to a symlink
-		err = t.RemoveAll(f.life, p.Join(uploadsDir), nil)
-	}
-	if err == nil {
-		err = t.Remove(f.life, p, nil)
+	// The bucket goes by rmdir, which fails if an object has appeared since. The first attempt also
+	// shows that the user may remove it.
+	err = t.Remove(f.life, pathTo(name), nil)
+	if errors.Is(err, fs.ErrNotEmpty) && len(all) > 0 {
+		if err = t.removeUploads(&dir); err == nil || errors.Is(err, fs.ErrNotExist) {
+			err = t.Remove(f.life, pathTo(name), nil)
+		}
 	}
 	if errors.Is(err, fs.ErrNotEmpty) {
 		return s3err.GetBucketErr(s3err.ErrBucketNotEmpty, name)
@@ -122,11 +129,14 @@ func (f *files) DeleteBucket(ctx context.Context, name string) error {
 	return f.failed(err)
 }
 
-// GetBucketAcl implements backend.Backend. The library calls it before each request to a bucket.
-// Each account owns the buckets that it sees.
+// GetBucketAcl implements backend.Backend. The library calls it before each request to a bucket,
+// after it has verified signature and checksum. Each account owns the buckets that it sees.
 func (f *files) GetBucketAcl(ctx context.Context, in *s3.GetBucketAclInput) ([]byte, error) {
 	if _, _, err := f.bucket(ctx, *in.Bucket); err != nil {
 		return nil, err
+	}
+	if c := extrasOf(ctx).deletion; c != nil {
+		convertTimes(c)
 	}
 	return json.Marshal(auth.ACL{Owner: accountOf(ctx).Access})
 }

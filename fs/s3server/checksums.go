@@ -2,6 +2,8 @@ package s3server
 
 import (
 	"io"
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,125 +12,189 @@ import (
 	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
+
+	"dfs/fs"
 )
 
-// algorithms are those of the checksums that a client can send in a header.
-var algorithms = [...]utils.HashType{
+// algorithms are those of the checksums that a client can send.
+var algorithms = []utils.HashType{
 	utils.HashTypeCRC32, utils.HashTypeCRC32C, utils.HashTypeCRC64NVME, utils.HashTypeSha1, utils.HashTypeSha256,
 	utils.HashTypeSha512, utils.HashTypeMd5, utils.HashTypeXXHASH64, utils.HashTypeXXHASH3, utils.HashTypeXXHASH128,
 }
 
-// checksums are the values from a request, in the order of algorithms.
-type checksums [len(algorithms)]*string
-
-// checksum is one checksum in base64. The zero value is none.
+// checksum is one checksum in base64. The zero value is none. That of an unfinished upload has no
+// Value yet.
 type checksum struct {
 	Algorithm utils.HashType
 	Value     string
+	// Composite: it is a checksum of the checksums of the parts, and ends in their number ("…-3").
+	Composite bool `json:",omitempty"`
+}
+
+func hashType(name types.ChecksumAlgorithm) utils.HashType {
+	return utils.HashType(strings.ToLower(string(name)))
 }
 
 func (c checksum) name() types.ChecksumAlgorithm {
 	return types.ChecksumAlgorithm(strings.ToUpper(string(c.Algorithm)))
 }
 
-// given returns the checksums that have a value.
-func (c checksums) given() (list []checksum) {
-	for i, sum := range c {
-		if value(sum) != "" {
-			list = append(list, checksum{algorithms[i], *sum})
+func (c checksum) kind() types.ChecksumType {
+	switch {
+	case c.Algorithm == "":
+		return ""
+	case c.Composite:
+		return types.ChecksumTypeComposite
+	}
+	return types.ChecksumTypeFullObject
+}
+
+// checksumField returns the field for an algorithm in a request or a reply. A dozen types of the
+// libraries have the same ten fields, such as "ChecksumCRC32 *string", and no methods for them.
+func checksumField[T any](message *T, algorithm utils.HashType) reflect.Value {
+	return reflect.ValueOf(message).Elem().FieldByName("Checksum" + strings.ToUpper(string(algorithm)))
+}
+
+// checksumsIn returns the checksums in a request.
+func checksumsIn[T any](request *T) (list []checksum) {
+	for _, algorithm := range algorithms {
+		if sum := value(checksumField(request, algorithm).Interface().(*string)); sum != "" {
+			list = append(list, checksum{Algorithm: algorithm, Value: sum})
 		}
 	}
 	return list
 }
 
-// verified returns a reader that fails at the end of a body if its checksum is wrong, and a
-// function that returns the checksum afterwards. The library itself checks one that comes after the
-// body.
-func (c checksums) verified(body io.Reader) (io.Reader, func() checksum, error) {
-	if r, ok := body.(middlewares.ChecksumReader); ok && r.Algorithm() != "" {
-		return body, func() checksum { return checksum{utils.HashType(r.Algorithm()), r.Checksum()} }, nil
+// setChecksum puts a checksum into a reply, and reports whether there is one.
+func setChecksum[T any](reply *T, c checksum) bool {
+	if c.Value == "" || !slices.Contains(algorithms, c.Algorithm) { // the owner of a file can store anything
+		return false
 	}
-	var last checksum
-	for _, last = range c.given() {
-		r, err := utils.NewHashReader(body, last.Value, last.Algorithm)
+	checksumField(reply, c.Algorithm).Set(reflect.ValueOf(&c.Value))
+	return true
+}
+
+// verified returns a reader that fails at the end of a body if one of the given checksums is wrong,
+// and a function that returns the checksum to store afterwards: one of the wanted algorithm, or
+// without that, the client's. The library itself checks one that comes after the body.
+func verified(body io.Reader, given []checksum, wanted utils.HashType) (io.Reader, func() checksum, error) {
+	algorithm, sum := utils.HashType(""), func() string { return "" }
+	if r, ok := body.(middlewares.ChecksumReader); ok && r.Algorithm() != "" {
+		algorithm, sum = hashType(types.ChecksumAlgorithm(r.Algorithm())), r.Checksum
+	}
+	if n := len(given); wanted != "" && wanted != algorithm && (n == 0 || given[n-1].Algorithm != wanted) {
+		given = append(given, checksum{Algorithm: wanted})
+	}
+	for _, c := range given {
+		r, err := utils.NewHashReader(body, c.Value, c.Algorithm)
 		if err != nil {
 			return nil, nil, err
 		}
-		body = r
+		body, algorithm, sum = r, c.Algorithm, r.Sum
 	}
-	return body, func() checksum { return last }, nil
+	return body, func() checksum { return checksum{Algorithm: algorithm, Value: sum()} }, nil
 }
 
-// verifyParts checks the checksums in a request that completes an upload: those of single parts,
-// and that of the whole object. parts are those that the request names, in its order.
-func (t *tree) verifyParts(in *s3.CompleteMultipartUploadInput, parts []part) error {
-	for i, p := range in.MultipartUpload.Parts {
-		for _, want := range (checksums{
-			p.ChecksumCRC32, p.ChecksumCRC32C, p.ChecksumCRC64NVME, p.ChecksumSHA1, p.ChecksumSHA256, p.ChecksumSHA512,
-			p.ChecksumMD5, p.ChecksumXXHASH64, p.ChecksumXXHASH3, p.ChecksumXXHASH128,
-		}).given() {
-			got, err := t.checksumOf(&parts[i], want.Algorithm)
-			if err != nil {
-				return err
-			}
-			if got != want.Value {
-				return s3err.GetInvalidPartErr(*in.UploadId, *p.PartNumber, *p.ETag)
-			}
-		}
-	}
-	for _, want := range (checksums{
-		in.ChecksumCRC32, in.ChecksumCRC32C, in.ChecksumCRC64NVME, in.ChecksumSHA1, in.ChecksumSHA256, in.ChecksumSHA512,
-		in.ChecksumMD5, in.ChecksumXXHASH64, in.ChecksumXXHASH3, in.ChecksumXXHASH128,
-	}).given() {
-		if err := t.verifyWhole(parts, want); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// verifyWhole checks the checksum of an object. S3 has two kinds: a CRC of the content, and a
-// checksum of the checksums of the parts, which may end in their number.
-func (t *tree) verifyWhole(parts []part, want checksum) error {
-	ofSums, noSums := utils.NewCompositeChecksumReader(want.Algorithm) // CRC-64 has only the first kind
-	ofContent := ""
-	for i := range parts {
-		sum, err := t.checksumOf(&parts[i], want.Algorithm)
-		if err == nil && noSums == nil {
-			err = ofSums.Process(sum)
-		}
-		if err == nil && utils.IsChecksumComposable(want.name()) {
-			if i > 0 {
-				sum, err = utils.AddCRCChecksum(want.name(), ofContent, sum, int64(parts[i].attr.Size))
-			}
-			ofContent = sum
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if want.Value == ofContent || noSums == nil && strings.TrimSuffix(want.Value, "-"+strconv.Itoa(len(parts))) == ofSums.Sum() {
-		return nil
-	}
-	return s3err.GetChecksumBadDigestErr(want.name())
-}
-
-// checksumOf returns a checksum of a part. It reads the part unless that was uploaded with such a
-// checksum.
-func (t *tree) checksumOf(p *part, algorithm utils.HashType) (string, error) {
-	m, err := t.metadataOf(&p.attr)
-	if err != nil || m.Checksum.Algorithm == algorithm {
-		return m.Checksum.Value, err
-	}
-	s, err := t.FS.OpenReader(t.life, p.attr.Ino)
+// checksumOf reads a range of a file, and returns its checksum. The caller checks the permission.
+func (t *tree) checksumOf(ino fs.Ino, from, length uint64, algorithm utils.HashType) (checksum, error) {
+	s, err := t.FS.OpenReader(t.life, ino)
 	if err != nil {
-		return "", err
+		return checksum{}, err
 	}
 	defer s.Release()
-	r, err := utils.NewHashReader(&content{life: t.life, log: t.log, file: s, to: s.Attr().Size}, "", algorithm)
+	s.Until(from + length)
+	body := &content{life: t.life, log: t.log, file: s, from: from, to: min(from+length, s.Attr().Size)}
+	r, err := utils.NewHashReader(body, "", algorithm)
 	if err != nil {
-		return "", err
+		return checksum{}, err
 	}
 	_, err = io.Copy(io.Discard, r)
-	return r.Sum(), err
+	return checksum{Algorithm: algorithm, Value: r.Sum()}, err
+}
+
+// verify checks the checksums in a request that completes an upload: those of single parts, and
+// that of the whole object. parts are those that the request names, in its order. It returns the
+// checksum of the object, which has one if the upload began or ends with one. The parts then have
+// checksums of the same algorithm.
+func (u *upload) verify(in *s3.CompleteMultipartUploadInput, parts []part) (sum checksum, err error) {
+	begun := u.object.Checksum
+	if in.ChecksumType != "" && begun.Algorithm != "" && in.ChecksumType != begun.kind() {
+		return sum, s3err.GetChecksumTypeMismatchOnMpErr(begun.kind())
+	}
+	for i, p := range in.MultipartUpload.Parts {
+		for _, want := range checksumsIn(&p) {
+			if err := u.ensureChecksum(&parts[i], want.Algorithm); err != nil {
+				return sum, err
+			}
+			if parts[i].checksum != want {
+				return sum, s3err.GetInvalidPartErr(u.id, *p.PartNumber, *p.ETag)
+			}
+		}
+	}
+	for _, want := range checksumsIn(in) {
+		ofContent, ofSums, err := u.combine(parts, want.Algorithm)
+		switch {
+		case err != nil:
+			return sum, err
+		case want.Value == ofContent.Value:
+			sum = ofContent
+		case want.Value == ofSums.Value || want.Value+"-"+strconv.Itoa(len(parts)) == ofSums.Value:
+			sum = ofSums
+		default:
+			return sum, s3err.GetChecksumBadDigestErr(want.name())
+		}
+	}
+	if begun.Algorithm == "" {
+		return sum, nil
+	}
+	ofContent, ofSums, err := u.combine(parts, begun.Algorithm)
+	if begun.Composite {
+		return ofSums, err
+	}
+	return ofContent, err
+}
+
+// combine returns the two kinds of checksum that an object of parts can have: a CRC of the content,
+// and a checksum of the checksums of the parts. Some algorithms have only one of them.
+func (u *upload) combine(parts []part, algorithm utils.HashType) (ofContent, ofSums checksum, err error) {
+	sums, noSums := utils.NewCompositeChecksumReader(algorithm)
+	for i := range parts {
+		p := &parts[i]
+		if err = u.ensureChecksum(p, algorithm); err == nil && noSums == nil {
+			err = sums.Process(p.checksum.Value)
+		}
+		switch {
+		case err != nil || !utils.IsChecksumComposable(p.checksum.name()):
+		case i == 0:
+			ofContent = p.checksum
+		default:
+			ofContent.Value, err = utils.AddCRCChecksum(ofContent.name(), ofContent.Value, p.checksum.Value, int64(p.Attr.Size))
+		}
+		if err != nil {
+			return checksum{}, checksum{}, err
+		}
+	}
+	if noSums == nil {
+		ofSums = checksum{Algorithm: algorithm, Value: sums.Sum() + "-" + strconv.Itoa(len(parts)), Composite: true}
+	}
+	return ofContent, ofSums, nil
+}
+
+// ensureChecksum gives p a checksum of an algorithm. It reads the part unless that has one.
+func (u *upload) ensureChecksum(p *part, algorithm utils.HashType) error {
+	if p.checksum.Algorithm == algorithm {
+		return nil
+	}
+	file, from, err := u.dataOf(p)
+	if err == nil {
+		p.checksum, err = u.checksumOf(file.Ino, from, p.Attr.Size, algorithm)
+	}
+	if err != nil {
+		return err
+	}
+	now, err := u.FS.Getattr(u.life, p.Attr.Ino)
+	if err == nil && now.Version != p.Attr.Version { // another request has moved the data
+		err = errReplaced
+	}
+	return err
 }

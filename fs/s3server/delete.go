@@ -1,11 +1,19 @@
 package s3server
 
 import (
+	"bytes"
 	"context"
+	"encoding/xml"
 	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/gofiber/fiber/v3"
 	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
@@ -61,8 +69,34 @@ func (t *tree) deleteCondition(in *s3.DeleteObjectInput) access.Condition {
 	}
 }
 
+var lastModifiedTime = regexp.MustCompile(`<LastModifiedTime>[^<]*`)
+
+// convertTimes changes the times in the body of a DeleteObjects from the format of HTTP, which SDKs
+// send, to the one that the library parses. It must run after the library has verified the body.
+func convertTimes(c fiber.Ctx) {
+	body := c.BodyRaw()
+	if !lastModifiedTime.Match(body) || bytes.Contains(body, []byte("<![CDATA[")) { // that could be part of a key
+		return
+	}
+	c.Request().SetBody(lastModifiedTime.ReplaceAllFunc(body, func(element []byte) []byte {
+		tag, text, _ := strings.Cut(string(element), ">")
+		if at, err := http.ParseTime(text); err == nil {
+			return []byte(tag + ">" + at.Format(time.RFC3339))
+		}
+		return element
+	}))
+}
+
 func (f *files) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (s3response.DeleteResult, error) {
 	out := s3response.DeleteResult{}
+	if len(in.Delete.Objects) > pageMax {
+		return out, s3err.APIError{Code: "MalformedXML", HTTPStatusCode: http.StatusBadRequest,
+			Description: fmt.Sprintf("One request can delete at most %d objects.", pageMax)}
+	}
+	var options struct{ Quiet bool } // the library does not parse it
+	if c := extrasOf(ctx).deletion; c != nil && xml.Unmarshal(c.BodyRaw(), &options) != nil {
+		return out, s3err.GetAPIError(s3err.ErrMalformedXML)
+	}
 	for _, x := range in.Delete.Objects {
 		_, err := f.DeleteObject(ctx, &s3.DeleteObjectInput{
 			Bucket: in.Bucket, Key: x.Key, VersionId: x.VersionId, IfMatch: backend.TrimEtag(x.ETag),
@@ -70,9 +104,9 @@ func (f *files) DeleteObjects(ctx context.Context, in *s3.DeleteObjectsInput) (s
 		})
 		if err != nil {
 			out.Error = append(out.Error, s3err.ObjectDeleteError(x.Key, x.VersionId, err))
-			continue
+		} else if !options.Quiet {
+			out.Deleted = append(out.Deleted, types.DeletedObject{Key: x.Key, VersionId: x.VersionId})
 		}
-		out.Deleted = append(out.Deleted, types.DeletedObject{Key: x.Key, VersionId: x.VersionId})
 	}
 	return out, nil
 }

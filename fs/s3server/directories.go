@@ -5,6 +5,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
+
+	"github.com/versity/versitygw/s3err"
 
 	"dfs/fs"
 	"dfs/fs/access"
@@ -16,8 +19,23 @@ import (
 // is implicit: this package has created it for an object, and has stored a fingerprint of it that
 // still matches.
 
-// emptyMD5 is the ETag of a directory.
-const emptyMD5 = "d41d8cd98f00b204e9800998ecf8427e"
+// markerContent is the content of an object whose key ends in a slash, a folder marker. It is
+// usually empty. Some clients write a few bytes, which are kept in the directory's metadata.
+type markerContent []byte
+
+// markerMax bounds a markerContent, bytes.
+const markerMax = 1024
+
+// receive reads the content from the body of a request.
+func (c *markerContent) receive(body io.Reader) (size uint64, err error) {
+	if *c, err = io.ReadAll(io.LimitReader(body, markerMax+1)); err != nil {
+		return 0, fmt.Errorf("%w: %w", access.ErrBody, err)
+	}
+	if len(*c) > markerMax {
+		return 0, s3err.GetAPIError(s3err.ErrDirectoryObjectContainsData)
+	}
+	return uint64(len(*c)), nil
+}
 
 // putDirectory makes a directory an object of its own, with metadata. It creates it if it is
 // missing.
@@ -31,7 +49,6 @@ func (t *tree) putDirectory(p access.Path, m metadata, pre access.Condition) (fs
 }
 
 func (t *tree) putDirectoryOnce(p access.Path, m metadata, pre access.Condition) (fs.Attr, error) {
-	m.ETag = emptyMD5
 	text := m.encode()
 	put := access.Put{If: pre, Base: 1, Xattrs: func(_, _ fs.Time) []vfs.Xattr {
 		return []vfs.Xattr{{Name: metadataXattr, Value: text}}
@@ -45,9 +62,9 @@ func (t *tree) putDirectoryOnce(p access.Path, m metadata, pre access.Condition)
 		return done.Attr, nil
 	}
 	err = t.UpdateXattr(t.life, done.Attr.Ino, metadataXattr, pre, func([]byte) ([]byte, error) { return text, nil })
-	if (errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrPermission)) && len(m.User) == 0 {
+	if (errors.Is(err, fs.ErrAccess) || errors.Is(err, fs.ErrPermission)) && len(m.User) == 0 && m.Size == 0 {
 		// As with "mkdir -p", it is enough that the directory is there and stays.
-		if old, failed := t.metadataOf(&done.Attr); failed == nil && old.Implicit == "" {
+		if old, failed := t.metadataOf(&done.Attr); failed == nil && old.Implicit == "" && old.Size == 0 {
 			err = nil
 		}
 	}

@@ -4,15 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	iofs "io/fs"
-	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	"github.com/versity/versitygw/backend"
 	"github.com/versity/versitygw/s3response"
 
 	"dfs/fs"
@@ -20,155 +16,196 @@ import (
 	"dfs/raftmeta/state"
 )
 
-func (f *files) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input) (s3response.ListObjectsV2Result, error) {
-	after := max(value(in.StartAfter), value(in.ContinuationToken))
-	found, err := f.walk(ctx, *in.Bucket, value(in.Prefix), value(in.Delimiter), after, in.MaxKeys)
-	count := int32(len(found.Objects) + len(found.CommonPrefixes))
-	return s3response.ListObjectsV2Result{
-		Name: in.Bucket, Prefix: in.Prefix, Delimiter: in.Delimiter, StartAfter: optional(value(in.StartAfter)),
-		ContinuationToken: in.ContinuationToken, NextContinuationToken: optional(found.NextMarker), MaxKeys: in.MaxKeys,
-		KeyCount: &count, IsTruncated: &found.Truncated, Contents: found.Objects, CommonPrefixes: found.CommonPrefixes,
-	}, err
+func (f *files) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input) (out s3response.ListObjectsV2Result, err error) {
+	after, err := parseToken(value(in.ContinuationToken))
+	if err != nil {
+		return out, err
+	}
+	p := newPage(in.Prefix, in.Delimiter, cmp.Or(after, value(in.StartAfter)), in.MaxKeys)
+	l, err := f.list(ctx, *in.Bucket, p, in.FetchOwner != nil && *in.FetchOwner)
+	if err != nil {
+		return out, err
+	}
+	out = s3response.ListObjectsV2Result{
+		Name: in.Bucket, Prefix: new(l.code.key(l.prefix)), Delimiter: optional(l.code.key(l.delimiter)), MaxKeys: in.MaxKeys,
+		StartAfter: optional(l.code.key(value(in.StartAfter))), NextContinuationToken: optional(escape(l.next())),
+		KeyCount: new(int32(l.count)), IsTruncated: &l.truncated, EncodingType: types.EncodingType(l.code),
+		Contents: l.objects, CommonPrefixes: l.commonPrefixes(),
+	}
+	if extrasOf(ctx).hasToken {
+		out.ContinuationToken = in.ContinuationToken
+	}
+	return out, nil
 }
 
-func (f *files) ListObjects(ctx context.Context, in *s3.ListObjectsInput) (s3response.ListObjectsResult, error) {
-	found, err := f.walk(ctx, *in.Bucket, value(in.Prefix), value(in.Delimiter), value(in.Marker), in.MaxKeys)
+func (f *files) ListObjects(ctx context.Context, in *s3.ListObjectsInput) (out s3response.ListObjectsResult, err error) {
+	l, err := f.list(ctx, *in.Bucket, newPage(in.Prefix, in.Delimiter, value(in.Marker), in.MaxKeys), true)
+	if err != nil {
+		return out, err
+	}
 	return s3response.ListObjectsResult{
-		Name: in.Bucket, Prefix: in.Prefix, Delimiter: in.Delimiter, Marker: optional(value(in.Marker)), MaxKeys: in.MaxKeys,
-		NextMarker: optional(found.NextMarker), IsTruncated: &found.Truncated,
-		Contents: found.Objects, CommonPrefixes: found.CommonPrefixes,
-	}, err
+		Name: in.Bucket, Prefix: new(l.code.lightly(l.prefix)), Delimiter: optional(l.code.key(l.delimiter)), MaxKeys: in.MaxKeys,
+		Marker: new(l.code.key(l.marker)), NextMarker: optional(l.code.key(l.next())),
+		IsTruncated: &l.truncated, EncodingType: types.EncodingType(l.code),
+		Contents: l.objects, CommonPrefixes: l.commonPrefixes(),
+	}, nil
 }
 
-// walk returns the objects whose keys begin with prefix and are behind marker.
-func (f *files) walk(ctx context.Context, bucket, prefix, delimiter, marker string, limit *int32) (backend.WalkResults, error) {
+// nullVersion is the id of the one version that an object has in a bucket without versioning.
+const nullVersion = "null"
+
+// ListObjectVersions implements backend.Backend. Tools use it to empty any bucket.
+func (f *files) ListObjectVersions(ctx context.Context,
+	in *s3.ListObjectVersionsInput) (out s3response.ListVersionsResult, err error) {
+	if err := checkVersion(value(in.VersionIdMarker)); err != nil {
+		return out, err
+	}
+	l, err := f.list(ctx, *in.Bucket, newPage(in.Prefix, in.Delimiter, value(in.KeyMarker), in.MaxKeys), true)
+	if err != nil {
+		return out, err
+	}
+	out = s3response.ListVersionsResult{
+		Name: in.Bucket, Prefix: new(l.code.key(l.prefix)), Delimiter: optional(l.code.key(l.delimiter)), MaxKeys: in.MaxKeys,
+		KeyMarker: new(l.code.key(l.marker)), VersionIdMarker: in.VersionIdMarker,
+		IsTruncated: &l.truncated, EncodingType: types.EncodingType(l.code), CommonPrefixes: l.commonPrefixes(),
+	}
+	if l.truncated {
+		out.NextKeyMarker, out.NextVersionIdMarker = new(l.code.key(l.last)), new(nullVersion)
+	}
+	for _, o := range l.objects {
+		out.Versions = append(out.Versions, s3response.ObjectVersion{
+			Key: o.Key, VersionId: new(nullVersion), IsLatest: new(true), ETag: o.ETag, Size: o.Size, Owner: o.Owner,
+			LastModified: o.LastModified, ChecksumAlgorithm: o.ChecksumAlgorithm, ChecksumType: o.ChecksumType,
+			StorageClass: types.ObjectVersionStorageClassStandard,
+		})
+	}
+	return out, nil
+}
+
+// listing is a page of the objects in a bucket.
+type listing struct {
+	page
+	t       *tree
+	code    encoding
+	owner   *types.Owner // nil: not shown
+	objects []s3response.Object
+}
+
+func (l *listing) commonPrefixes() (list []types.CommonPrefix) {
+	for _, common := range l.prefixes {
+		list = append(list, types.CommonPrefix{Prefix: new(l.code.key(common))})
+	}
+	return list
+}
+
+// list fills a page. It begins at the deepest directory that the prefix names.
+func (f *files) list(ctx context.Context, bucket string, p page, withOwner bool) (*listing, error) {
 	t, _, err := f.bucket(ctx, bucket)
 	if err != nil {
-		return backend.WalkResults{}, err
-	}
-	dir := &directory{t: t, bucket: bucket, prefix: prefix, delimiter: delimiter}
-	found, err := backend.Walk(f.life, dir, prefix, delimiter, marker, *limit, dir.object, nil)
-	return found, f.failed(cmp.Or(dir.err, err))
-}
-
-// directory shows a bucket as an io/fs.FS, which the library's Walk needs.
-type directory struct {
-	t                         *tree
-	bucket, prefix, delimiter string
-	err                       error // why a directory could not be listed; Walk ignores some errors
-}
-
-// entry is a file in a directory. It implements io/fs.DirEntry and FileInfo.
-type entry struct {
-	name string
-	attr fs.Attr
-}
-
-func (e *entry) Name() string                 { return e.name }
-func (e *entry) IsDir() bool                  { return e.attr.IsDir() }
-func (e *entry) Size() int64                  { return int64(e.attr.Size) }
-func (e *entry) ModTime() time.Time           { return e.attr.Mtime.Std() }
-func (e *entry) Sys() any                     { return &e.attr }
-func (e *entry) Info() (iofs.FileInfo, error) { return e, nil }
-func (e *entry) Type() iofs.FileMode          { return e.Mode().Type() }
-func (e *entry) Mode() iofs.FileMode {
-	if e.IsDir() {
-		return iofs.ModeDir
-	}
-	return 0
-}
-
-// resolve returns the directory with a name that Walk uses. Its only error that says that there is
-// none is io/fs.ErrNotExist.
-func (d *directory) resolve(name string) (p access.Path, a fs.Attr, err error) {
-	p = access.Path{Names: []string{d.bucket}}
-	if name != "." {
-		if p, err = pathOf(d.bucket, name+"/"); err != nil { // no key begins with it
-			return p, a, iofs.ErrNotExist
-		}
-	}
-	x, err := d.t.Resolve(d.t.life, p, true)
-	if err == nil && !x.Attr.IsDir() || access.LeadsNowhere(err) {
-		err = iofs.ErrNotExist
-	}
-	return p, x.Attr, err
-}
-
-// Open implements io/fs.FS. Walk does not need it.
-func (d *directory) Open(string) (iofs.File, error) { return nil, fs.ErrNotSupported }
-
-func (d *directory) Stat(name string) (iofs.FileInfo, error) {
-	_, a, err := d.resolve(name)
-	return &entry{path.Base(name), a}, err
-}
-
-// ReadDir implements io/fs.ReadDirFS. A directory that the account may not read fails the listing:
-// clients delete their copies of the keys that a listing lacks.
-func (d *directory) ReadDir(name string) ([]iofs.DirEntry, error) {
-	if !d.matters(name) {
-		return nil, nil
-	}
-	p, dir, err := d.resolve(name)
-	var all []fs.Dirent
-	if err == nil {
-		all, err = d.t.ListFiles(d.t.life, p, &dir)
-	}
-	if errors.Is(err, iofs.ErrNotExist) || errors.Is(err, fs.ErrNotExist) {
-		return nil, iofs.ErrNotExist
-	}
-	if err != nil {
-		d.err = err
 		return nil, err
 	}
-	slices.SortFunc(all, func(a, b fs.Dirent) int { return cmp.Compare(a.Name, b.Name) })
-	list := make([]iofs.DirEntry, 0, len(all))
-	for _, e := range all {
-		if name != "." || e.Name != uploadsDir {
-			list = append(list, &entry{e.Name, e.Attr})
+	l := &listing{page: p, t: t, code: extrasOf(ctx).encoding}
+	if owner := ownerOf(ctx); withOwner {
+		l.owner = &types.Owner{ID: &owner.ID, DisplayName: &owner.DisplayName}
+	}
+	if p.limit == 0 {
+		return l, nil
+	}
+	start, key := pathTo(bucket), p.prefix[:strings.LastIndex(p.prefix, "/")+1]
+	if key != "" {
+		if start, err = pathOf(bucket, key); err != nil { // no key begins with it
+			return l, nil
 		}
 	}
-	return list, nil
+	x, err := t.Resolve(f.life, start, true)
+	if err == nil && x.Attr.IsDir() {
+		err = l.visit(start, key, &x.Attr)
+	} else if access.LeadsNowhere(err) {
+		err = nil
+	}
+	return l, f.failed(err)
 }
 
-// matters reports whether the entries of a directory can be part of the listing. Walk also asks for
-// the directory of the marker.
-func (d *directory) matters(name string) bool {
-	rest, below := strings.CutPrefix(name+"/", d.prefix)
-	return name == "." || strings.HasPrefix(d.prefix, name+"/") ||
-		below && (d.delimiter == "" || !strings.Contains(rest, d.delimiter))
+// visit adds a file, or a directory and what is below it. The key of a directory ends in a slash,
+// and that of the bucket is empty.
+func (l *listing) visit(p access.Path, key string, a *fs.Attr) error {
+	if common := l.commonPrefix(key); common != "" {
+		l.addPrefix(common)
+		return nil
+	}
+	matches := strings.HasPrefix(key, l.prefix)
+	if matches && key > l.marker {
+		if err := l.addObject(key, a); err != nil {
+			return err
+		}
+	}
+	if !a.IsDir() || l.truncated || !matches && !strings.HasPrefix(l.prefix, key) ||
+		key < l.marker && !strings.HasPrefix(l.marker, key) {
+		return nil
+	}
+	return l.visitEntries(p, key, a)
 }
 
-// object returns what a listing says about a file. Of the directories, it shows those that are
-// empty or were put as objects.
-func (d *directory) object(key string, e iofs.DirEntry) (s3response.Object, error) {
-	info, err := e.Info()
-	if err != nil {
-		return s3response.Object{}, err
+// visitEntries visits the entries of a directory in the order of their keys. A directory that the
+// account may not read fails the listing: clients delete their copies of the keys that one lacks.
+func (l *listing) visitEntries(p access.Path, key string, dir *fs.Attr) error {
+	all, err := l.t.ListFiles(l.t.life, p, dir)
+	if errors.Is(err, fs.ErrNotExist) { // it may have been removed with its last object, and made again
+		x, failed := l.t.Resolve(l.t.life, p, true)
+		if err = failed; err == nil && x.Attr.IsDir() {
+			all, err = l.t.ListFiles(l.t.life, p, &x.Attr)
+		}
 	}
-	a := info.Sys().(*fs.Attr)
-	m, shown, err := d.describe(a)
-	if errors.Is(err, fs.ErrNotExist) && !a.IsDir() { // a rename may have replaced it, so the key may exist
-		m, shown, err = metadata{Size: a.Size, ETag: versionTag(a)}, true, nil
+	if err != nil && !access.LeadsNowhere(err) {
+		return err
 	}
-	if err == nil && !shown || errors.Is(err, fs.ErrNotExist) {
-		err = backend.ErrSkipObj
+	all = slices.DeleteFunc(all, func(e fs.Dirent) bool { return key == "" && e.Name == uploadsDir })
+	for i := range all {
+		if all[i].Attr.IsDir() {
+			all[i].Name += "/"
+		}
 	}
-	size, changed := int64(m.Size), a.Ctime.Std()
-	return s3response.Object{Key: &key, ETag: quoted(m.ETag), Size: &size, LastModified: &changed,
-		StorageClass: types.ObjectStorageClassStandard}, err
+	slices.SortFunc(all, func(a, b fs.Dirent) int { return cmp.Compare(a.Name, b.Name) })
+	for i := 0; i < len(all) && !l.truncated; i++ {
+		e := &all[i]
+		if err := l.visit(p.Join(strings.TrimSuffix(e.Name, "/")), key+e.Name, &e.Attr); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func (d *directory) describe(a *fs.Attr) (m metadata, shown bool, err error) {
-	if m, err = d.t.metadataOf(a); err != nil {
+// addObject adds a file. Of the directories, it adds those that are empty or were put as objects.
+func (l *listing) addObject(key string, a *fs.Attr) error {
+	m, shown, err := l.describe(a)
+	if errors.Is(err, fs.ErrNotExist) { // a rename may have replaced a file, so its key may exist
+		m, shown, err = metadata{Size: a.Size, ETag: versionTag(a)}, !a.IsDir(), nil
+	}
+	if err != nil || !shown || !l.add(key) {
+		return err
+	}
+	o := s3response.Object{
+		Key: new(l.code.key(key)), ETag: quoted(m.ETag), Size: new(int64(m.Size)), LastModified: new(a.Ctime.Std()),
+		StorageClass: types.ObjectStorageClassStandard, Owner: l.owner, ChecksumType: m.Checksum.kind(),
+	}
+	if m.Checksum.Algorithm != "" {
+		o.ChecksumAlgorithm = []types.ChecksumAlgorithm{m.Checksum.name()}
+	}
+	l.objects = append(l.objects, o)
+	return nil
+}
+
+func (l *listing) describe(a *fs.Attr) (m metadata, shown bool, err error) {
+	if m, err = l.t.metadataOf(a); err != nil {
 		return m, false, err
 	}
 	switch {
 	case a.IsDir() && !m.stored:
-		shown, err = d.t.IsEmpty(d.t.life, a.Ino)
+		shown, err = l.t.IsEmpty(l.t.life, a.Ino)
 		return m, shown, err
-	case !a.IsDir() && m.stored:
+	case m.stored && (!a.IsDir() || m.Size > 0):
 		// A hash of the content is only for those who may read it.
-		if err = d.t.May(d.t.life, a, state.PermRead); errors.Is(err, fs.ErrAccess) {
+		if err = l.t.May(l.t.life, a, state.PermRead); errors.Is(err, fs.ErrAccess) {
 			m.ETag, err = versionTag(a), nil
 		}
 	}

@@ -2,10 +2,12 @@ package s3server
 
 import (
 	"context"
+	"crypto/md5"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,8 +36,12 @@ type metadata struct {
 	headers
 	User map[string]string `json:",omitempty"` // x-amz-meta-…, in lower case
 
-	Checksum checksum `json:",omitzero"`  // only of a part
-	Implicit string   `json:",omitempty"` // only of a directory that is no object; see directories.go
+	Checksum checksum  `json:",omitzero"`
+	Parts    *partList `json:",omitempty"` // only of an object that was uploaded in parts
+	Moved    *place    `json:",omitempty"` // only of a part
+	// Only of a directory; see directories.go.
+	Content  markerContent `json:",omitempty"`
+	Implicit string        `json:",omitempty"` // it is no object
 	// Only of an unfinished upload.
 	Key                  string  `json:",omitempty"`
 	IfMatch, IfNoneMatch *string `json:",omitempty"`
@@ -58,7 +64,12 @@ type headers struct {
 }
 
 func headersOf(typ, encoding, disposition, language, cache, expires *string) headers {
-	return headers{value(typ), value(encoding), value(disposition), value(language), value(cache), value(expires)}
+	// aws-chunked says how the request was sent, and is no encoding of the object.
+	codings := slices.DeleteFunc(strings.Split(value(encoding), ","), func(name string) bool {
+		return strings.EqualFold(strings.TrimSpace(name), "aws-chunked")
+	})
+	kept := strings.TrimSpace(strings.Join(codings, ","))
+	return headers{value(typ), kept, value(disposition), value(language), value(cache), value(expires)}
 }
 
 func value(p *string) string {
@@ -90,14 +101,15 @@ func (t *tree) metadataOf(a *fs.Attr) (metadata, error) {
 	found := err == nil && json.Unmarshal(text, &m) == nil && m.ETag != ""
 	switch {
 	case a.IsDir():
-		m.Size, m.ETag, m.ContentType, m.stored = 0, emptyMD5, backend.DirContentType, found
+		m.Size, m.ETag, m.Parts = uint64(len(m.Content)), fmt.Sprintf("%x", md5.Sum(m.Content)), nil
+		m.ContentType, m.stored = backend.DirContentType, found
 	case !found || m.Size != a.Size || m.Mtime != a.Mtime:
 		m = metadata{
 			Size: a.Size, Ctime: m.Ctime, ETag: versionTag(a),
 			User: map[string]string{mtimeKey: fmt.Sprintf("%d.%09d", a.Mtime/1e9, a.Mtime%1e9)},
 		}
 	case m.Ctime != 0 && m.Ctime != a.Ctime:
-		m.ETag, m.Checksum = versionTag(a), checksum{}
+		m.ETag, m.Checksum, m.Parts = versionTag(a), checksum{}, nil
 	default:
 		m.stored = true
 	}

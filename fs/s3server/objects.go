@@ -1,6 +1,7 @@
 package s3server
 
 import (
+	"bytes"
 	"context"
 	"crypto/md5"
 	"encoding/hex"
@@ -16,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/versity/versitygw/backend"
+	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
 	"github.com/versity/versitygw/s3response"
 
@@ -44,22 +46,41 @@ func (t *tree) newObject(p access.Path, pre access.Condition) (*vfs.Handle, erro
 // tries bounds how often a request begins again because others change its object or directory.
 const tries = 32
 
-// receive writes a body to a new file, and returns its size and hashes. length is what the client
-// has announced, or nil: the library does not report that a connection has ended before that.
-func (f *files) receive(h *vfs.Handle, body io.Reader, length *int64, sums checksums) (m metadata, err error) {
-	body, verified, err := sums.verified(body)
+// repeating calls try again while it fails because somebody has changed or removed a file that it
+// uses.
+func repeating(ctx context.Context, try func() error) error {
+	wait := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+	for n := 1; ; n++ {
+		if err := try(); !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrNotExist) || n == tries {
+			return err
+		}
+		// If this server has made the change, it shows the old Version until it has the leader's reply.
+		_ = wait.Sleep(ctx)
+	}
+}
+
+// receive passes a body to store, and returns its size and hashes; see verified. length is what the
+// client has announced, or nil: the library does not report that a connection has ended before that.
+func receive(body io.Reader, length *int64, given []checksum, wanted utils.HashType,
+	store func(io.Reader) (uint64, error)) (m metadata, err error) {
+	body, stored, err := verified(body, given, wanted)
 	if err != nil {
 		return m, err
 	}
 	sum := md5.New() // what clients expect as the ETag; it protects nothing
-	if m.Size, err = access.Receive(f.life, h, io.TeeReader(body, sum)); err != nil {
+	if m.Size, err = store(io.TeeReader(body, sum)); err != nil {
 		return m, err
 	}
 	if length != nil && int64(m.Size) != *length {
 		return m, fmt.Errorf("%w: %d of %d bytes", access.ErrBody, m.Size, *length)
 	}
-	m.ETag, m.Checksum = hex.EncodeToString(sum.Sum(nil)), verified()
+	m.ETag, m.Checksum = hex.EncodeToString(sum.Sum(nil)), stored()
 	return m, nil
+}
+
+// into returns a store for receive that writes to a new file.
+func (f *files) into(h *vfs.Handle) func(io.Reader) (uint64, error) {
+	return func(body io.Reader) (uint64, error) { return access.Receive(f.life, h, body) }
 }
 
 // condition returns the precondition in If-Match and If-None-Match, or nil.
@@ -68,14 +89,22 @@ func (t *tree) condition(match, noneMatch *string) access.Condition {
 		return nil
 	}
 	return func(a *fs.Attr) error {
-		m, err := metadata{}, error(nil)
-		if a.Ino != 0 {
-			m, err = t.metadataOf(a)
+		if a.Ino == 0 {
+			if match != nil {
+				return s3err.GetAPIError(s3err.ErrNoSuchKey)
+			}
+			return nil
 		}
-		if err != nil {
+		m, err := t.metadataOf(a)
+		switch {
+		case err != nil:
 			return err
+		case match != nil && *m.expand(match) != m.ETag:
+			return s3err.GetPreconditionFailedErr(s3err.ConditionIfMatch)
+		case noneMatch != nil && *m.expand(noneMatch) == m.ETag:
+			return s3err.GetPreconditionFailedErr(s3err.ConditionIfNoneMatch)
 		}
-		return backend.EvaluateObjectPutPreconditions(m.ETag, m.expand(match), noneMatch, a.Ino != 0)
+		return nil
 	}
 }
 
@@ -101,62 +130,63 @@ func (f *files) PutObject(ctx context.Context, in s3response.PutObjectInput) (s3
 	if err != nil {
 		return none, err
 	}
-	m := metadata{User: userMetadata(ctx, in.Metadata), headers: headersOf(in.ContentType, in.ContentEncoding,
-		in.ContentDisposition, in.ContentLanguage, in.CacheControl, in.Expires)}
 	pre, length := t.condition(in.IfMatch, in.IfNoneMatch), in.ContentLength
-	if p.Dir {
-		if length != nil && *length > 0 {
-			return none, s3err.GetAPIError(s3err.ErrDirectoryObjectContainsData)
-		}
-		_, err := t.putDirectory(p, m, pre)
-		return s3response.PutObjectOutput{ETag: *quoted(emptyMD5)}, f.failed(err)
-	}
 	if isForm { // the length is an estimate, and the library notices if the end of a form is missing
 		length = nil
 	}
-	h, err := t.newObject(p, pre) // an error should come before the client has sent the body
+	var h *vfs.Handle
+	var marker markerContent
+	store := marker.receive
+	if !p.Dir {
+		if h, err = t.newObject(p, pre); err != nil { // an error should come before the client has sent the body
+			return none, f.failed(err)
+		}
+		defer h.Release()
+		store = f.into(h)
+	}
+	m, err := receive(in.Body, length, checksumsIn(&in), "", store)
 	if err != nil {
 		return none, f.failed(err)
 	}
-	defer h.Release()
-	got, err := f.receive(h, in.Body, length, checksums{
-		in.ChecksumCRC32, in.ChecksumCRC32C, in.ChecksumCRC64NVME, in.ChecksumSHA1, in.ChecksumSHA256, in.ChecksumSHA512,
-		in.ChecksumMD5, in.ChecksumXXHASH64, in.ChecksumXXHASH3, in.ChecksumXXHASH128,
-	})
+	m.User, m.Content = userMetadata(ctx, in.Metadata), marker
+	m.headers = headersOf(in.ContentType, in.ContentEncoding, in.ContentDisposition,
+		in.ContentLanguage, in.CacheControl, in.Expires)
+	if p.Dir {
+		_, err = t.putDirectory(p, m, pre)
+	} else {
+		_, err = t.publish(h, p, m, pre)
+	}
 	if err != nil {
 		return none, f.failed(err)
 	}
-	m.Size, m.ETag = got.Size, got.ETag
-	_, err = t.publish(h, p, m, pre)
-	return s3response.PutObjectOutput{ETag: *quoted(m.ETag), Size: in.ContentLength}, f.failed(err)
+	out := s3response.PutObjectOutput{ETag: *quoted(m.ETag), Size: new(int64(m.Size)), ChecksumType: m.Checksum.kind()}
+	setChecksum(&out, m.Checksum)
+	return out, nil
 }
 
-// read calls use with an object that the user may read, and again if that fails with ErrConflict.
-// Each directory is an object without content, whose key ends in a slash.
+// read calls use with an object that the user may read, and again if the object is replaced
+// meanwhile. Each directory is an object, whose key ends in a slash.
 func (f *files) read(ctx context.Context, bucket, key string, use func(*tree, *fs.Attr) error) error {
 	t, p, err := f.object(ctx, bucket, key)
 	if err != nil {
 		return err
 	}
-	wait := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
-	for try := 1; ; try++ {
+	return f.failed(repeating(ctx, func() error {
 		x, err := t.Resolve(f.life, p, true)
 		if errors.Is(err, fs.ErrNotDir) || err == nil && (!access.IsShown(&x.Attr) || x.Attr.IsDir() != p.Dir) {
 			err = fs.ErrNotExist
 		}
+		if errors.Is(err, fs.ErrNotExist) {
+			setHeader(ctx, "x-amz-delete-marker", "false") // no earlier version is hidden
+		}
 		if err != nil {
-			return f.failed(err)
+			return f.failed(err) // final; but a file that is gone after this may have been replaced by a rename
 		}
-		if err = t.May(f.life, &x.Attr, state.PermRead); err == nil {
-			err = use(t, &x.Attr)
+		if err := t.May(f.life, &x.Attr, state.PermRead); err != nil {
+			return err
 		}
-		// A file that is gone now may have been replaced by a rename.
-		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrNotExist) || try == tries {
-			return f.failed(err)
-		}
-		// If this server has made the change, it shows the old Version until it has the leader's reply.
-		_ = wait.Sleep(ctx)
-	}
+		return use(t, &x.Attr)
+	}))
 }
 
 // GetObject implements backend.Backend. The client gets one Version of the file.
@@ -192,31 +222,55 @@ func (f *files) GetObject(ctx context.Context, in *s3.GetObjectInput) (out *s3.G
 // describe returns the reply for an object without its content, and where the content begins.
 func (t *tree) describe(ctx context.Context, a *fs.Attr, in *s3.GetObjectInput) (*s3.GetObjectOutput, uint64, error) {
 	m, err := t.currentMetadata(a)
-	if err == nil {
-		err = m.check(a, backend.PreConditions{IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch,
-			IfModSince: in.IfModifiedSince, IfUnmodeSince: in.IfUnmodifiedSince})
+	if err != nil {
+		return nil, 0, err
+	}
+	changed := a.Ctime.Std()
+	err = m.check(a, backend.PreConditions{IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch,
+		IfModSince: in.IfModifiedSince, IfUnmodeSince: in.IfUnmodifiedSince})
+	if isNotModified(err) {
+		setHeader(ctx, "ETag", *quoted(m.ETag))
+		setHeader(ctx, "Last-Modified", changed.UTC().Format(http.TimeFormat))
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	size, changed, accept, wanted := int64(m.Size), a.Ctime.Std(), "bytes", value(in.Range)
+	wanted := value(in.Range)
 	if tag := extrasOf(ctx).ifRange; tag != "" && tag != *quoted(m.ETag) && tag != changed.UTC().Format(http.TimeFormat) {
 		wanted = "" // the client has a part of another content
 	}
-	if n := in.PartNumber; n != nil && *n > 1 { // every object has one part, however it was uploaded
-		return nil, 0, s3err.GetInvalidPartNumberRangeErr(1, *n)
-	}
-	from, length, partial, err := backend.ParseObjectRange(size, wanted)
+	from, length, partial, err := backend.ParseObjectRange(int64(m.Size), wanted)
 	if err != nil {
 		return nil, 0, err
 	}
-	out := &s3.GetObjectOutput{AcceptRanges: &accept, ContentLength: &length, LastModified: &changed,
+	out := &s3.GetObjectOutput{AcceptRanges: new("bytes"), ContentLength: &length, LastModified: &changed,
 		StorageClass: types.StorageClassStandard}
+	sum := m.Checksum // clients compare it with the bytes that they get
+	if in.PartNumber != nil {
+		var p objectPart
+		if p, out.PartsCount, err = m.part(*in.PartNumber); err != nil {
+			return nil, 0, err
+		}
+		from, length, partial, sum = int64(p.from), int64(p.size), p.size > 0, p.checksum
+	} else if uint64(length) != m.Size {
+		sum = checksum{}
+	}
 	if partial {
-		out.ContentRange = optional(fmt.Sprintf("bytes %d-%d/%d", from, from+length-1, size))
+		out.ContentRange = optional(fmt.Sprintf("bytes %d-%d/%d", from, from+length-1, m.Size))
+	}
+	if in.ChecksumMode == types.ChecksumModeEnabled && setChecksum(out, sum) {
+		out.ChecksumType = sum.kind()
+	}
+	if a.IsDir() {
+		out.Body = io.NopCloser(bytes.NewReader(m.Content[from : from+length]))
 	}
 	m.fill(out)
 	return out, uint64(from), nil
+}
+
+func isNotModified(err error) bool {
+	reply, ok := errors.AsType[s3err.S3Error](err)
+	return ok && reply.StatusCode() == http.StatusNotModified
 }
 
 func (f *files) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.HeadObjectOutput, error) {
@@ -224,19 +278,24 @@ func (f *files) HeadObject(ctx context.Context, in *s3.HeadObjectInput) (*s3.Hea
 	err := f.read(ctx, *in.Bucket, *in.Key, func(t *tree, a *fs.Attr) (err error) {
 		out, _, err = t.describe(ctx, a, &s3.GetObjectInput{
 			Range: in.Range, PartNumber: in.PartNumber, IfMatch: in.IfMatch, IfNoneMatch: in.IfNoneMatch,
-			IfModifiedSince: in.IfModifiedSince, IfUnmodifiedSince: in.IfUnmodifiedSince,
+			IfModifiedSince: in.IfModifiedSince, IfUnmodifiedSince: in.IfUnmodifiedSince, ChecksumMode: in.ChecksumMode,
 		})
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &s3.HeadObjectOutput{
+	head := &s3.HeadObjectOutput{
 		AcceptRanges: out.AcceptRanges, ContentLength: out.ContentLength, ContentRange: out.ContentRange,
 		LastModified: out.LastModified, ETag: out.ETag, Metadata: out.Metadata, StorageClass: out.StorageClass,
 		ContentType: out.ContentType, ContentEncoding: out.ContentEncoding, ContentDisposition: out.ContentDisposition,
 		ContentLanguage: out.ContentLanguage, CacheControl: out.CacheControl, ExpiresString: out.ExpiresString,
-	}, nil
+		PartsCount: out.PartsCount, ChecksumType: out.ChecksumType,
+	}
+	for _, sum := range checksumsIn(out) {
+		setChecksum(head, sum)
+	}
+	return head, nil
 }
 
 // content is the body of a reply. The library reads it after GetObject has returned.
@@ -261,16 +320,6 @@ func (c *content) Read(p []byte) (int, error) {
 func (c *content) Close() error {
 	c.file.Release()
 	return nil
-}
-
-func (f *files) GetObjectAttributes(ctx context.Context,
-	in *s3.GetObjectAttributesInput) (s3response.GetObjectAttributesResponse, error) {
-	out, err := f.HeadObject(ctx, &s3.HeadObjectInput{Bucket: in.Bucket, Key: in.Key})
-	if err != nil {
-		return s3response.GetObjectAttributesResponse{}, err
-	}
-	return s3response.GetObjectAttributesResponse{ETag: backend.TrimEtag(out.ETag), ObjectSize: out.ContentLength,
-		StorageClass: types.StorageClassStandard, LastModified: out.LastModified}, nil
 }
 
 func (*files) NormalizeObjectKey(_, key string) string {

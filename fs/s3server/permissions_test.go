@@ -121,7 +121,7 @@ func TestUnreadableFile_CannotBecomeAPart(t *testing.T) {
 
 func TestUserWhoMayNotWrite_CannotBeginAnUploadOrEndThoseOfOthers(t *testing.T) {
 	b := newBucket(t)
-	u := b.begin("f") // now everybody may write to the directory of the uploads
+	u := b.begin("f") // now the directory of the uploads exists
 	user := b.as("nobody")
 	_, err := user.CreateMultipartUpload(t.Context(), &s3.CreateMultipartUploadInput{Bucket: b.name, Key: aws.String("g")})
 	refused(t, "begin", err, "AccessDenied")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gofiber/fiber/v3"
+	"github.com/versity/versitygw/s3api/controllers"
 	"github.com/versity/versitygw/s3api/middlewares"
 	"github.com/versity/versitygw/s3api/utils"
 	"github.com/versity/versitygw/s3err"
@@ -24,28 +25,72 @@ type extras struct {
 	ifRange              string            // of a download
 	sourceOwner          string            // the expected owner of the bucket from which is copied
 	user                 map[string]string // x-amz-meta-… in the query of a presigned URL
+	encoding             encoding          // of a listing
+	hasToken             bool              // a listing has a continuation token, which may be empty
+	host                 host
+	deletion             fiber.Ctx // of a DeleteObjects, else nil
+
+	amendments []func(fiber.Ctx) // for the parts of a reply that the library does not take from its backend
 }
 
 type extrasKey struct{}
 
-func extrasOf(ctx context.Context) extras {
-	x, _ := ctx.Value(extrasKey{}).(extras)
-	return x
+func extrasOf(ctx context.Context) *extras {
+	if x, ok := ctx.Value(extrasKey{}).(*extras); ok {
+		return x
+	}
+	return &extras{}
+}
+
+// amend has the reply to a request changed after the library has written it.
+func amend(ctx context.Context, change func(fiber.Ctx)) {
+	x := extrasOf(ctx)
+	x.amendments = append(x.amendments, change)
+}
+
+func setHeader(ctx context.Context, name, value string) {
+	amend(ctx, func(c fiber.Ctx) { c.Set(name, value) })
+}
+
+// middleware returns the handler that runs around the library's.
+func middleware(domain string) fiber.Handler {
+	screened := controllers.WrapMiddleware(func(c fiber.Ctx) error { return screen(c, domain) }, nil, nil)
+	return func(c fiber.Ctx) error {
+		x := &extras{user: map[string]string{}}
+		c.Locals(extrasKey{}, x)
+		err := screened(c)
+		for _, change := range x.amendments {
+			change(c)
+		}
+		return err
+	}
 }
 
 // screen refuses a request that asks for something which would have no effect, and collects its
 // extras.
-func screen(c fiber.Ctx) error {
-	x := extras{ifRange: c.Get("If-Range"), sourceOwner: c.Get("X-Amz-Source-Expected-Bucket-Owner"), user: map[string]string{}}
+func screen(c fiber.Ctx, domain string) (err error) {
+	x, query := extrasOf(c.RequestCtx()), c.Request().URI().QueryArgs()
+	if x.host, err = hostOf(c, domain); err != nil {
+		return err
+	}
+	x.ifRange, x.sourceOwner = c.Get("If-Range"), c.Get("X-Amz-Source-Expected-Bucket-Owner")
 	x.ifMatch, x.ifNoneMatch = utils.ParsePreconditionMatchHeaders(c)
+	if query.Has("delete") && selects(c, "delete") {
+		x.deletion = c
+	}
+	x.encoding, x.hasToken = encoding(c.Query("encoding-type")), query.Has("continuation-token")
+	if x.encoding != "" && x.encoding != "url" {
+		return invalidArgument("encoding-type must be url")
+	}
 	reads, honoured := c.Method() == http.MethodGet || c.Method() == http.MethodHead, honouredConditions(c)
 	for key, text := range c.Request().Header.All() {
 		name, value := strings.ToLower(string(key)), string(text)
-		if err := cmp.Or(checkFeature(name, value), checkCondition(name, value, honoured, reads)); err != nil {
+		err := cmp.Or(checkFeature(name, value), checkCondition(name, value, honoured, reads), checkChecksum(name, value))
+		if err != nil {
 			return err
 		}
 	}
-	for key, text := range c.Request().URI().QueryArgs().All() {
+	for key, text := range query.All() {
 		name, value := strings.ToLower(string(key)), string(text)
 		if user, ok := strings.CutPrefix(name, "x-amz-meta-"); ok {
 			x.user[user] = value
@@ -55,7 +100,19 @@ func screen(c fiber.Ctx) error {
 			return err
 		}
 	}
-	c.Locals(extrasKey{}, x)
+	return nil
+}
+
+// checkChecksum refuses a checksum that no content can have, with the same code as any other wrong
+// one. name is in lower case.
+func checkChecksum(name, value string) error {
+	algorithm, ok := strings.CutPrefix(name, "x-amz-checksum-")
+	c := checksum{Algorithm: utils.HashType(algorithm)}
+	c.Value, _, _ = strings.Cut(value, "-")
+	if ok && slices.Contains(algorithms, c.Algorithm) && !utils.IsValidChecksum(c.Value, c.name()) {
+		return s3err.APIError{Code: "BadDigest", HTTPStatusCode: http.StatusBadRequest,
+			Description: name + " is not a checksum of this algorithm in base64."}
+	}
 	return nil
 }
 
@@ -74,6 +131,9 @@ var missingFeatures = []struct {
 		"the permissions of the files decide who has access"},
 	{"x-amz-grant-", nil, "the permissions of the files decide who has access"},
 	{"x-amz-tagging", []string{"copy", "replace"}, "objects have no tags"}, // the values are for x-amz-tagging-directive
+	{"x-amz-object-ownership", []string{"bucketownerenforced", "bucketownerpreferred"},
+		"the permissions of the files decide who has access"},
+	{"x-amz-storage-class", []string{"standard"}, `there is only STANDARD; "dfs policy" says how a directory is stored`},
 	{"x-amz-website-redirect-location", nil, "buckets are no websites"},
 	{"x-amz-write-offset-bytes", nil, "send the whole object"},
 	{"x-amz-rename-source", nil, "copy the object, and delete the original"},
@@ -111,6 +171,10 @@ func notImplemented(what, why string) error {
 
 func invalidArgument(text string) error {
 	return s3err.APIError{Code: "InvalidArgument", Description: text + ".", HTTPStatusCode: http.StatusBadRequest}
+}
+
+func invalidRequest(text string) error {
+	return s3err.APIError{Code: "InvalidRequest", Description: text + ".", HTTPStatusCode: http.StatusBadRequest}
 }
 
 // honouredConditions returns the headers with a condition or a range that a request's operation
@@ -160,7 +224,7 @@ func checkCondition(name, value string, honoured []string, reads bool) error {
 	case "if-match":
 		valid = strings.Trim(value, `"`) != ""
 	case "if-none-match":
-		valid = reads || strings.Trim(value, `"`) != "" && !strings.Contains(value, ",")
+		valid = reads || strings.Trim(value, `"`) != "" && !strings.Contains(value, ",") && !strings.HasPrefix(value, "W/")
 	case "if-match-size":
 		_, err := strconv.ParseInt(value, 10, 64)
 		valid = err == nil
@@ -192,8 +256,15 @@ func selects(c fiber.Ctx, key string) bool {
 	return false
 }
 
-// isObject reports whether the path of a request has a key after the bucket.
-func isObject(c fiber.Ctx) bool { return strings.Contains(strings.Trim(c.Path(), "/"), "/") }
+// isObject reports whether a request has a key after the bucket.
+func isObject(c fiber.Ctx) bool {
+	path := strings.Trim(c.Path(), "/")
+	return strings.Contains(path, "/") || path != "" && extrasOf(c.RequestCtx()).host.bucket != ""
+}
+
+// unknownReads are the operations that S3 selects by a query parameter and the library does not
+// know, in lower case. It would reply with the object, or with a listing.
+var unknownReads = []string{"torrent", "session", "abac", "metadataconfiguration", "metadatatable", "annotation"}
 
 // parameters are the other query parameters that a change may have, in lower case. The library
 // would take a request with an unknown one for an upload or a deletion of the object or bucket
@@ -216,6 +287,9 @@ func checkParameter(name, value string, reads bool) error {
 	switch {
 	case name == "versionid":
 		return checkVersion(value)
+	case slices.Contains(unknownReads, name):
+	case name == "x-amz-expires" && strings.HasPrefix(value, "-"): // the signer's deadline had passed
+		return s3err.GetAPIError(s3err.ErrExpiredPresignRequest)
 	case reads && name != "x-amz-expected-bucket-owner", slices.Contains(parameters, name), strings.HasPrefix(name, "response-"):
 		return nil
 	case name == "x-amz-checksum-crc32" && value == "AAAAAA==": // SDKs presign that of an empty body
@@ -230,7 +304,7 @@ func checkParameter(name, value string, reads bool) error {
 
 // checkVersion refuses all versions but the one that an object has in a bucket without versioning.
 func checkVersion(id string) error {
-	if id != "" && id != "null" {
+	if id != "" && id != nullVersion {
 		return invalidArgument("Invalid version id: objects have no versions")
 	}
 	return nil

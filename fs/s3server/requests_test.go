@@ -28,16 +28,26 @@ import (
 // "Name: value".
 func (b *bucket) signed(method, path, body string, headers ...string) *http.Request {
 	b.t.Helper()
-	r, err := http.NewRequestWithContext(b.t.Context(), method, "http://"+world.addr+"/"+*b.name+path, strings.NewReader(body))
+	return b.signedURL(method, "http://"+world.addr+"/"+*b.name+path, body, headers...)
+}
+
+func (b *bucket) signedURL(method, url, body string, headers ...string) *http.Request {
+	b.t.Helper()
+	r, err := http.NewRequestWithContext(b.t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	for _, h := range append(headers, "X-Amz-Content-Sha256: UNSIGNED-PAYLOAD") {
-		name, value, _ := strings.Cut(h, ": ")
-		r.Header.Set(name, value)
+	r.Header.Set("X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD")
+	for _, h := range headers {
+		if name, value, _ := strings.Cut(h, ": "); name == "Host" {
+			r.Host = value
+		} else {
+			r.Header.Set(name, value)
+		}
 	}
+	payload := r.Header.Get("X-Amz-Content-Sha256")
 	who := aws.Credentials{AccessKeyID: "root", SecretAccessKey: secretOf("root")}
-	if err := v4.NewSigner().SignHTTP(b.t.Context(), who, r, "UNSIGNED-PAYLOAD", "s3", "us-east-1", time.Now()); err != nil {
+	if err := v4.NewSigner().SignHTTP(b.t.Context(), who, r, payload, "s3", "us-east-1", time.Now()); err != nil {
 		b.t.Fatal(err)
 	}
 	return r
@@ -164,7 +174,7 @@ func TestConditions_AreHonouredOrRefused(t *testing.T) {
 		return out
 	}
 	for _, x := range []types.ObjectIdentifier{{ETag: aws.String(`"other"`)}, {Size: aws.Int64(1)},
-		{VersionId: aws.String("3")}} {
+		{VersionId: aws.String("3")}, {LastModifiedTime: aws.Time(time.Unix(1e9, 0))}} {
 		if out := remove(x); len(out.Errors) != 1 {
 			t.Fatalf("%+v: %+v", x, out)
 		}
@@ -175,7 +185,8 @@ func TestConditions_AreHonouredOrRefused(t *testing.T) {
 	b.expect(200, b.signed("GET", "/f", "", "If-Unmodified-Since: "+out.LastModified.Format(http.TimeFormat)))
 	b.expect(206, b.signed("GET", "/f", "", "Range: bytes=1-", "If-Range: "+tag))
 	b.expect(200, b.signed("GET", "/f", "", "Range: bytes=1-", `If-Range: "other"`))
-	if out := remove(types.ObjectIdentifier{ETag: &tag, VersionId: aws.String("null")}); len(out.Deleted) != 1 {
+	if out := remove(types.ObjectIdentifier{ETag: &tag, VersionId: aws.String("null"),
+		LastModifiedTime: out.LastModified}); len(out.Deleted) != 1 {
 		t.Errorf("%+v", out)
 	}
 

@@ -4,6 +4,7 @@
 package s3server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"log/slog"
@@ -12,7 +13,6 @@ import (
 	"github.com/versity/versitygw/auth"
 	"github.com/versity/versitygw/embedgw"
 	"github.com/versity/versitygw/s3api"
-	"github.com/versity/versitygw/s3api/controllers"
 	"github.com/versity/versitygw/s3err"
 
 	"dfs/fs/access"
@@ -24,6 +24,7 @@ import (
 type Config struct {
 	Addr      string // host:port
 	Cert, Key string // PEM files for TLS; empty: plaintext
+	Domain    string // in lower case; the host BUCKET.Domain names a bucket. Empty: localhost
 	FS        *vfs.FS
 	Accounts  *access.Accounts
 	Ready     func() // called when the server accepts connections
@@ -40,6 +41,7 @@ const (
 func Run(ctx context.Context, cfg Config) error {
 	life, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	domain := cmp.Or(cfg.Domain, "localhost")
 	reload := make(chan struct{})
 	if cfg.Cert != "" {
 		go func() {
@@ -55,10 +57,10 @@ func Run(ctx context.Context, cfg Config) error {
 		// The library needs a root account. Nobody knows the secret of this one, and it has no files.
 		RootUserAccess: rand.Text(), RootUserSecret: rand.Text() + rand.Text(),
 		IAMService: &iam{life, cfg.Accounts, cfg.Logger}, Ports: []string{cfg.Addr},
-		CertFile: cfg.Cert, KeyFile: cfg.Key, SigHup: reload,
+		CertFile: cfg.Cert, KeyFile: cfg.Key, SigHup: reload, VirtualDomain: domain,
 		MaxConnections: connectionsMax, MaxRequests: connectionsMax, MultipartMaxParts: partsMax, KeepAlive: true, Quiet: true,
 		DisableStrictBucketNames: true, S3Options: []s3api.Option{
-			s3api.WithOnListen(cfg.Ready), s3api.WithMiddleware("/", controllers.WrapMiddleware(screen, nil, nil)),
+			s3api.WithOnListen(cfg.Ready), s3api.WithMiddleware("/", middleware(domain)),
 		},
 	})
 }

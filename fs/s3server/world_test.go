@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -44,7 +45,11 @@ var accounts = []fs.Account{
 	{Name: "alice", Root: true, Directory: "/accounts"},
 	{Name: "guest", Root: true, ReadOnly: true},
 	{Name: "nobody", UID: 65534, GID: 65534},
+	{Name: "limited", UID: limitedUID, GID: limitedUID},
 }
+
+// limitedUID is a user who owns no data between tests, so that a test can give him a quota.
+const limitedUID = 4000
 
 func secretOf(account string) string { return account + "-has-a-secret" }
 
@@ -102,6 +107,7 @@ func serveWhile(run func() int) (code int, err error) {
 	select {
 	case <-ready:
 		code = run()
+		web.CloseIdleConnections() // the server would wait for one that has never carried a request
 	case err := <-ended:
 		stop()
 		return 0, err
@@ -110,10 +116,14 @@ func serveWhile(run func() int) (code int, err error) {
 	return code, <-ended
 }
 
+// web has the connections of all SDK clients.
+var web = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
+
 // client returns a client for an account, whose secret is as in secretOf.
 func client(account string) *s3.Client {
 	return s3.New(s3.Options{
 		BaseEndpoint: aws.String("http://" + world.addr), Region: "us-east-1", UsePathStyle: true, RetryMaxAttempts: 1,
+		HTTPClient: web,
 		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
 			return aws.Credentials{AccessKeyID: account, SecretAccessKey: secretOf(account)}, nil
 		}),
