@@ -21,6 +21,7 @@ type Account struct {
 	ReadOnly  bool
 	User      User
 	NoFiles   bool // may see the state of the cluster, but no files
+	Squashed  bool // a certificate with an fs.Squash, which may not see the other mounts
 
 	certificatesFrom fs.Time // of the fs.Account
 

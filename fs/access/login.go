@@ -119,7 +119,7 @@ func (l *Login) byCertificate(r *http.Request) (*Account, error) {
 		user = User{UID: s.UID, GID: s.GID, Groups: []uint32{s.GID}}
 	}
 	return &Account{Directory: peer.Scope.Subtree, ReadOnly: peer.Scope.ReadOnly, User: user,
-		NoFiles: peer.Role == pki.RoleAdmin}, nil
+		NoFiles: peer.Role == pki.RoleAdmin, Squashed: peer.Scope.Squash.On()}, nil
 }
 
 // byAccountCertificate returns the account that a certificate names, unless the certificate may be

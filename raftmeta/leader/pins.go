@@ -33,6 +33,9 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 	if err == nil && e.HidesFiles() { // what it may not see it shall not pin either, not even for a moment
 		look = func(snap *readView) error {
 			record, err := snap.session(s)
+			if err == nil && record.Squash.On() {
+				err = snap.As(record).CheckOpen(ino)
+			}
 			if err != nil {
 				return err
 			}

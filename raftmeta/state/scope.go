@@ -81,16 +81,32 @@ func (b ScopedView) permits(v View, i *record.Inode, want uint32) (bool, error) 
 	return b.permits(b.v, now, want)
 }
 
+// CheckOpen returns ErrAccess for an inode that the session may neither read nor write. It must not pin
+// such an inode, because a pin also lets it take file locks.
+func (b ScopedView) CheckOpen(ino fs.Ino) error {
+	err := b.check(ino, PermRead)
+	if errors.Is(err, fs.ErrAccess) && b.s.Squash.On() {
+		return b.check(ino, PermWrite)
+	}
+	return err
+}
+
 // Pinnable reports whether the session may prevent an inode from being reaped. That is allowed for
-// inodes that it may read, and for allocated numbers with which it has not created an inode yet.
+// inodes that it may open, and for allocated numbers with which it has not created an inode yet.
 // Any other number might become a file of another session.
 func (b ScopedView) Pinnable(ino fs.Ino) (bool, error) {
 	if !b.s.Bound() {
 		return true, nil
 	}
-	in, err := b.reaches(b.v, ino)
-	if err != nil || in || !b.s.Allocated(ino) {
-		return in, err
+	if s, _ := ino.Snapshot(); s != 0 {
+		return false, nil
+	}
+	err := b.CheckOpen(ino)
+	if !errors.Is(err, fs.ErrAccess) {
+		return err == nil, err
+	}
+	if !b.s.Allocated(ino) {
+		return false, nil
 	}
 	_, err = b.v.Getattr(ino)
 	if errors.Is(err, fs.ErrNotExist) {

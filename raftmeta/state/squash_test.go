@@ -210,6 +210,8 @@ func TestSquash_ReadsOnlyWhatOneOfItsUsersCould(t *testing.T) {
 			"data of secret":         {errOf(v.Layout(secret, 0, 9)), false},
 			"blobs of secret":        {v.CheckRead(secret), false},
 			"secret in a snapshot":   {errOf(v.Layout(secret.In(1), 0, 9)), false},
+			"pin of secret":          {v.CheckOpen(secret), false},
+			"pin of a drop box":      {v.CheckOpen(dropBox), true},
 			"attribute of secret":    {errOf(v.Getxattr(secret, "user.a")), false},
 			"data of public":         {errOf(v.Layout(public, 0, 9)), true},
 			"public in a snapshot":   {errOf(v.Layout(public.In(1), 0, 9)), true},

@@ -87,7 +87,7 @@ func (h *httpPorts) forCluster(files *rest.Server, next http.Handler) http.Handl
 	return files.Protect(func(w http.ResponseWriter, r *http.Request, a *access.Account) error {
 		if !seesCluster(a) {
 			return fmt.Errorf("the state of the cluster is not for accounts and certificates that are restricted to a "+
-				"directory: %w", fs.ErrAccess)
+				"directory or to users: %w", fs.ErrAccess)
 		}
 		if name, ok := operatorOf(r, a); ok {
 			ctx := console.WithOperator(r.Context(), name)
@@ -120,7 +120,7 @@ func operatorOf(r *http.Request, a *access.Account) (name string, ok bool) {
 }
 
 // seesCluster reports whether an account may see the state of the cluster, which has all mounts.
-func seesCluster(a *access.Account) bool { return a.Directory == "" }
+func seesCluster(a *access.Account) bool { return a.Directory == "" && !a.Squashed }
 
 // nameOf returns the name of an account, of a certificate or of a user of this machine.
 func nameOf(r *http.Request, a *access.Account) string {

@@ -142,7 +142,7 @@ func TestEnrol_WithoutIssuerOrClusterIsUnavailable(t *testing.T) {
 func TestRenew_ReturnsOnlyTheCallersOwnCertificate(t *testing.T) {
 	n, ca := tlsNode(t, true)
 	requests := []pki.Request{{Role: pki.RoleMount, Scope: fs.Scope{Subtree: "/a b/\u00fc", ReadOnly: true}},
-		{Role: pki.RoleMount, Scope: fs.Scope{ReadOnly: true}}}
+		{Role: pki.RoleMount, Scope: fs.Scope{ReadOnly: true, Squash: fs.Squash{UID: fs.Nobody, GID: fs.Nobody}}}}
 	for role := range allowed {
 		requests = append(requests, pki.Request{Role: role})
 	}
