@@ -208,8 +208,11 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.Uint64(&m.Change.Limits.Bytes)
 		c.Uint64(&m.Change.Limits.Inodes)
 		c.Bool(&m.Remove)
-		if m.Of.Group = m.Of.Group || c.Decoding() && c.Left() > 0; m.Of.Group { // from feature level 11 on
-			wire.Uint(c, &m.Of.GID)
+		if m.Of.Group || c.Decoding() && c.Left() > 0 { // from feature level 11 on
+			c.Bool(&m.Of.Group)
+			if wire.Uint(c, &m.Of.GID); !m.Of.Group {
+				c.Fail(wire.ErrMalformed)
+			}
 		}
 	case *QuotaScan:
 		wire.Int(c, &m.Inodes)
