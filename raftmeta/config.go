@@ -63,6 +63,9 @@ type Config struct {
 	// cluster does not rise above it. Open fails if the metadata has a higher level already. 0: no limit.
 	MaxLevel uint64
 
+	// Trash lets this node, as the leader, start to keep deleted files. All later leaders go on with that.
+	Trash bool
+
 	Observer Observer
 	Faults   fs.Faults
 	Logger   *slog.Logger

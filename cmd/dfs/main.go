@@ -49,10 +49,11 @@ func command(env []string) *cobra.Command {
 	a.Register(root.PersistentFlags())
 	addGroup(root, "Check the cluster:", a.statusCommand(), a.doctorCommand(), a.topCommand(), a.mountCommand(),
 		a.raftCommand(), a.txCommand(), a.debugCommand())
-	addGroup(root, "Work with files:", a.lsCommand(), a.duCommand(), a.catCommand(), a.cpCommand(), a.explainCommand(),
+	addGroup(root, "Work with files:", a.lsCommand(), a.duCommand(), a.catCommand(), a.cpCommand(), a.rmCommand(),
+		a.explainCommand(),
 		a.watchCommand(), a.lockCommand(), a.serveCommand(), a.syncCommand(), a.benchCommand())
-	addGroup(root, "Protect the data:", a.snapshotCommand(), undeleteCommand(), a.fsckCommand(), a.scrubCommand(),
-		a.backupCommand(), a.restoreCommand(), a.recoverCommand())
+	addGroup(root, "Protect the data:", a.snapshotCommand(), a.trashCommand(), a.undeleteCommand(), a.fsckCommand(),
+		a.scrubCommand(), a.backupCommand(), a.restoreCommand(), a.recoverCommand())
 	addGroup(root, "Manage nodes, quotas and policies:", a.nodeCommand(), a.quotaCommand(), a.policyCommand(), a.lbCommand())
 	addGroup(root, "Give access to people and machines:", a.accountCommand(), a.caCommand(), a.joinTokenCommand())
 	const other = "Other commands:"

@@ -23,33 +23,41 @@ import (
 
 const undeleteLong = `Bring back files or directories that were deleted from a mount.
 
-The command finds the newest snapshot that has the file, and copies the file to its old place, with
-everything below it if it is a directory. It does not replace a file that exists: give another place
-with --to. Directories above the file that were deleted, too, come back with their owners and
-permissions, but without their other files.
+The command finds the newest copy of the file, in the trash or in a snapshot, and copies it to its old
+place, with everything below it if it is a directory. It does not replace a file that exists: give
+another place with --to. Directories above the file that were deleted, too, come back with their
+owners and permissions, but without their other files. "dfs trash ls" lists what was deleted.
 
 The file or directory appears when it is complete. Until then, the copy is in a directory
 .undelete-NUMBER beside it. If the command fails or is interrupted, it removes that. After a crash,
 remove it yourself.`
 
-func undeleteCommand() *cobra.Command {
+func (a *admin) undeleteCommand() *cobra.Command {
 	to := ""
 	cmd := &cobra.Command{
 		Use:     "undelete PATH...",
-		Short:   "Bring deleted files back from the newest snapshot that has them",
+		Short:   "Bring deleted files back from the trash, or from a snapshot",
 		Long:    undeleteLong,
 		Example: "  dfs undelete /mnt/photos/2024\n  dfs undelete --to old.txt notes.txt",
 		Args:    cli.Args(cobra.MinimumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if to != "" && len(args) > 1 {
 				return fmt.Errorf("--to needs exactly one PATH")
 			}
-			for _, path := range args {
-				if err := undelete(cmd.Context(), path, to, cmd.OutOrStdout(), cmd.ErrOrStderr()); err != nil {
-					return err
+			ctx := cmd.Context()
+			if strings.HasPrefix(to, remotePrefix) {
+				to, err = a.mountedPath(ctx, to)
+			}
+			for n := 0; n < len(args) && err == nil; n++ {
+				path := args[n]
+				if strings.HasPrefix(path, remotePrefix) {
+					path, err = a.mountedPath(ctx, path)
+				}
+				if err == nil {
+					err = undelete(ctx, path, to, cmd.OutOrStdout(), cmd.ErrOrStderr())
 				}
 			}
-			return nil
+			return err
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "copy to this path instead of the old one")
@@ -67,14 +75,20 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 	if exists(to) {
 		return fmt.Errorf("%s exists. To look at an older content, copy it to another place with --to", to)
 	}
-	from, err := newestCopy(path)
+	from, err := newestCopy(ctx, path, errs)
 	if err != nil {
 		return err
 	}
-	if err := restoreWithParents(ctx, from, path, to, errs); err != nil {
+	if err := restoreWithParents(ctx, from.path, path, to, errs); err != nil {
 		return err
 	}
-	return printf(w, "%s is back from %s\n", to, from)
+	if from.inTrash { // the trash may have given way during the copy, too
+		if _, incomplete, err := findInTrash(ctx, from.path, errs); incomplete || err != nil {
+			return fmt.Errorf("%s is back, but may lack files that have left the trash; look for them in %s",
+				to, filepath.Join(filepath.Dir(path), fs.SnapshotDir))
+		}
+	}
+	return printf(w, "%s is back from %s\n", to, from.path)
 }
 
 // restoreWithParents is restore for a place whose directory may be missing. from is path in a snapshot.
@@ -111,6 +125,8 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 	if err == nil {
 		err = publish(copied, top)
 	}
+	// The trash needs no copy of it. If this fails, it gets one.
+	_ = unix.Setxattr(dir, fs.XattrTrash, []byte(fs.TrashOff), 0)
 	if err == nil {
 		return os.Remove(dir)
 	}
@@ -158,34 +174,61 @@ func publish(copied, to string) error {
 	return nil
 }
 
-// newestCopy returns the path of a file in the newest snapshot that has it. Each directory knows its own
-// snapshots only. If it was deleted, too, and perhaps made again, those above it know.
-func newestCopy(path string) (string, error) {
-	seen := 0
+// oldCopy is a file in a snapshot or in the trash.
+type oldCopy struct {
+	path    string // empty: there is none
+	inTrash bool
+}
+
+// newestCopy finds the newest copy of a file. Each directory knows its own snapshots and trash only. If
+// it was deleted, too, and perhaps made again, those above it know.
+func newestCopy(ctx context.Context, path string, errs io.Writer) (oldCopy, error) {
+	seen, mounted := 0, false
 	dir, within := filepath.Dir(path), filepath.Base(path)
 	for ; ; dir, within = filepath.Dir(dir), filepath.Join(filepath.Base(dir), within) {
-		list := filepath.Join(dir, fs.SnapshotDir)
-		names, err := snapshotNames(list)
-		switch {
-		case err == nil:
-		case !errors.Is(err, iofs.ErrNotExist):
-			return "", err
-		case exists(dir) && seen == 0:
-			return "", fmt.Errorf("%s is not on a mount of dfs with snapshots", dir)
-		case exists(dir): // it is above the mount
-			return "", fmt.Errorf("none of the %d snapshots has %s", seen, path)
-		}
-		for _, name := range slices.Backward(names) {
-			copied := filepath.Join(list, name, within)
-			if _, err := os.Lstat(copied); !errors.Is(err, iofs.ErrNotExist) && !errors.Is(err, unix.ENOTDIR) {
-				return copied, err // an older snapshot would have an older content
+		names, err := snapshotNames(filepath.Join(dir, fs.SnapshotDir))
+		if err == nil {
+			seen, mounted = max(seen, len(names)), true
+			if found, err := newestCopyIn(ctx, dir, within, names, errs); err != nil || found.path != "" {
+				return found, err
 			}
+		} else if !isMissing(err) {
+			return oldCopy{}, err
 		}
-		seen = max(seen, len(names))
-		if dir == filepath.Dir(dir) {
-			return "", fmt.Errorf("none of the %d snapshots has %s", seen, path)
+		switch top := err != nil && exists(dir) && !errors.Is(err, unix.ENOTDIR) || dir == filepath.Dir(dir); {
+		case top && !mounted:
+			return oldCopy{}, fmt.Errorf("%s is not on a mount of dfs with snapshots", dir)
+		case top:
+			return oldCopy{}, fmt.Errorf("none of the %d snapshots has %s, nor has the trash", seen, path)
 		}
 	}
+}
+
+// newestCopyIn looks for a path within a directory, in its trash and in the given snapshots of it.
+func newestCopyIn(ctx context.Context, dir, within string, snapshots []string, errs io.Writer) (oldCopy, error) {
+	var found oldCopy
+	var then unix.Stat_t
+	for _, name := range slices.Backward(snapshots) {
+		copied := filepath.Join(dir, fs.SnapshotDir, name, within)
+		if err := unix.Lstat(copied, &then); err == nil {
+			found.path = copied
+			break
+		} else if !isMissing(err) { // an older snapshot would have an older content
+			return oldCopy{}, &iofs.PathError{Op: "lstat", Path: copied, Err: err}
+		}
+	}
+	trashed := filepath.Join(trashOf(dir), within)
+	switch deleted, _, err := findInTrash(ctx, trashed, errs); {
+	case err != nil && !isMissing(err):
+		return oldCopy{}, &iofs.PathError{Op: "read", Path: trashed, Err: err}
+	case err == nil && (found.path == "" || deleted.Ctim.Nano() >= then.Ctim.Nano()):
+		return oldCopy{trashed, true}, nil
+	}
+	return found, nil
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, iofs.ErrNotExist) || errors.Is(err, unix.ENOTDIR)
 }
 
 // snapshotNames lists a directory of snapshots, the oldest one first.

@@ -50,6 +50,18 @@ func (t *Tree) Delete(ctx context.Context, p Path, pre Condition) error {
 	return t.removeAside(ctx, &aside.Dir, aside.Name)
 }
 
+// RemoveTree removes a file, or a directory with everything in it, in one transaction; see
+// fs.RemoveTree. After an error nothing has changed.
+func (t *Tree) RemoveTree(ctx context.Context, p Path, pre Condition) error {
+	by := fs.Remover{Root: t.User.Root, UID: t.User.UID, Groups: t.User.Groups}
+	return t.retry(ctx, p, pre, func(x Target, g vfs.Guards) error {
+		if !x.Attr.IsDir() {
+			return tryAgainOn(t.FS.UnlinkIf(ctx, g, x.Dir.Ino, x.Name), fs.ErrIsDir)
+		}
+		return tryAgainOn(t.FS.RemoveTree(ctx, g, x.Dir.Ino, x.Name, by), fs.ErrNotDir)
+	})
+}
+
 // removeAside removes what has got an asideName, even if the client disconnects. All errors are
 // ErrLeftover.
 func (t *Tree) removeAside(ctx context.Context, dir *fs.Attr, name string) (err error) {

@@ -27,6 +27,8 @@ type handler struct {
 	root     rootCache
 	losses   lossRecord
 	restorer restorer
+
+	announced announcements
 }
 
 func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *handler {

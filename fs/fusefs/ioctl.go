@@ -50,6 +50,9 @@ func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ 
 				return fmt.Errorf("flags %x: %w", arg, fs.ErrNotSupported)
 			}
 			return setFlags(r, flags)
+		case in.Cmd == removeTreeIoctl:
+			f.announced.add(r)
+			return nil
 		case in.Cmd == restoreIoctl && len(arg) >= 8 && len(reply) >= 8:
 			return f.restorer.ioctl(r, arg, reply)
 		}

@@ -121,7 +121,7 @@ func (f *handler) Unlink(cancel <-chan struct{}, in *fuse.InHeader, name string)
 }
 
 func (f *handler) Rmdir(cancel <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	return f.Do(OpRmdir, cancel, in, func(r *protocol.Request) error { return f.FS.Rmdir(r, r.Ino(), name) })
+	return f.Do(OpRmdir, cancel, in, func(r *protocol.Request) error { return f.rmdir(r, name) })
 }
 
 // Rename implements fuse.RawFileSystem, for RENAME and RENAME2.

@@ -13,6 +13,11 @@ func (c *call) remove() error {
 	return c.noContent(c.tree.Remove(c.ctx, c.path, c.pre.Condition()))
 }
 
+// removeTree removes a file, or a directory with everything in it.
+func (c *call) removeTree() error {
+	return c.noContent(c.tree.RemoveTree(c.ctx, c.path, c.pre.Condition()))
+}
+
 // noContent completes a successful reply without a body.
 func (c *call) noContent(err error) error {
 	if err == nil {

@@ -146,8 +146,10 @@ paths:
         "503": {$ref: "#/components/responses/Error"}
         "507": {$ref: "#/components/responses/Error"}
     delete:
-      summary: Remove a file, a symlink or an empty directory
+      summary: Remove a file, a symlink or an empty directory; with ?recursive any directory
       parameters:
+        - {name: recursive, in: query, allowEmptyValue: true, schema: {type: string},
+           description: "Remove a directory with everything in it, or else nothing"}
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
         - $ref: "#/components/parameters/ifUnmodifiedSince"
@@ -160,6 +162,7 @@ paths:
         "409": {$ref: "#/components/responses/Error"}
         "412": {$ref: "#/components/responses/Error"}
         "500": {$ref: "#/components/responses/Error"}
+        "501": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:

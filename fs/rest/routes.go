@@ -24,6 +24,7 @@ var routes = []route{
 	{"HEAD", "", nil, []int{200, 304, 409, 412}, (*call).get},
 	{"PUT", "", nil, []int{201, 204, 408, 409, 412, 413, 507}, (*call).put},
 	{"DELETE", "", nil, []int{204, 409, 412}, (*call).remove},
+	{"DELETE", "recursive", nil, []int{204, 409, 412, 501}, (*call).removeTree},
 	{"GET", "list", []string{"limit", "cursor"}, []int{200, 304, 409, 412}, (*call).list},
 	{"HEAD", "list", []string{"limit", "cursor"}, []int{200, 304, 409, 412}, (*call).list},
 	{"GET", "replicas", nil, []int{200, 304, 409, 412}, (*call).replicas},

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -91,10 +92,20 @@ func (ns namespace) RmdirIf(ctx context.Context, g Guards, parent fs.Ino, name s
 	return ns.remove(ctx, g, &fs.Rmdir{Parent: parent, Name: name, Time: ns.now()})
 }
 
+// RemoveTree removes a directory with everything in it, if a user may; see fs.RemoveTree.
+// ErrNotSupported: not all nodes run a version that can do that.
+func (ns namespace) RemoveTree(ctx context.Context, g Guards, parent fs.Ino, name string, by fs.Remover) error {
+	err := ns.remove(ctx, g, &fs.RemoveTree{Parent: parent, Name: name, By: by, Time: ns.now()})
+	if errors.Is(err, fs.ErrInvalid) { // an older leader cannot decode the operation
+		err = fs.ErrNotSupported
+	}
+	return err
+}
+
 func (ns namespace) remove(ctx context.Context, g Guards, op fs.Op) error {
 	r, err := writeback.Last(ns.writer.Do(ctx, g.before(op)...))
 	if err == nil {
-		ns.writer.NameRemoved(r.Attr)
+		ns.writer.NameRemovedFrom(r.Parent.Ino, r.Attr)
 	}
 	return err
 }
@@ -148,7 +159,7 @@ func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then .
 	r := results[len(results)-1-len(then)]
 	ns.writer.ObserveChange(r.Attr)
 	if r.Replaced.Ino != 0 {
-		ns.writer.NameRemoved(r.Replaced)
+		ns.writer.NameRemovedFrom(op.NewParent, r.Replaced)
 	}
 	return r, nil
 }

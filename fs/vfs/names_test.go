@@ -146,6 +146,7 @@ func TestRenameOverAnOpenFile_KeepsItReadable(t *testing.T) {
 func TestUnlinkedUnopenedDirtyFile_IsDropped(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.leased(t, Config{})
+	m.switchTrashOff()
 	_, h, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw)
 	if err != nil {
 		t.Fatal(err)

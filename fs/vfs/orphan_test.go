@@ -13,6 +13,7 @@ import (
 // The kernel has found the name before the unlink, and opens the file after it.
 func TestRemovedFile_DoesNotOpenWithoutItsLastWrites(t *testing.T) {
 	m := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour}).leased(t, Config{})
+	m.switchTrashOff()
 	h := m.create("f")
 	h.mustWrite(t, []byte("data"), 0)
 	h.Release()

@@ -13,6 +13,8 @@ func (s *Step) emitOp(op fs.Op, r *fs.Result, written map[fs.Ino]bool) {
 		s.emitRemoved(fs.ChangeUnlink, r, dirEntry{o.Parent, o.Name}, o.Time)
 	case *fs.Rmdir:
 		s.emitRemoved(fs.ChangeRmdir, r, dirEntry{o.Parent, o.Name}, o.Time)
+	case *fs.RemoveTree:
+		s.emitRemoved(fs.ChangeRmdir, r, dirEntry{o.Parent, o.Name}, o.Time)
 	case *fs.Rename:
 		s.emitRenamed(o, r)
 	case *fs.Setattr:

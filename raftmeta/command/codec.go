@@ -167,6 +167,10 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	case *Reap:
 		wire.Slice(c, &m.Inos, wire.Uint[fs.Ino])
 		wire.Int(c, &m.Extents)
+	case *TendTrash:
+		m.wire(c)
+	case *PruneTree:
+		m.wire(c)
 	case *DeleteBlobs:
 		wire.Slice(c, &m.Blobs, WireBlobID)
 	case *SetReplicas:

@@ -300,6 +300,8 @@ var commandTypes = []reflect.Type{
 	36: reflect.TypeFor[ExpireSnapshot](),
 	37: reflect.TypeFor[RemoveAccountAt](),
 	38: reflect.TypeFor[MarkAbsence](),
+	39: reflect.TypeFor[TendTrash](),
+	40: reflect.TypeFor[PruneTree](),
 }
 
 func (*Tx) isCommand()                 {}

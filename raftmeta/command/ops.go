@@ -28,6 +28,7 @@ var opTypes = []reflect.Type{
 	12: reflect.TypeFor[fs.Check](),
 	13: reflect.TypeFor[fs.UpdateAtime](),
 	14: reflect.TypeFor[fs.Remap](),
+	15: reflect.TypeFor[fs.RemoveTree](),
 }
 
 // OpTypes returns the struct types of all operations, for tests that must cover each of them.
@@ -73,6 +74,8 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 	case *fs.Rmdir:
 		wireName(c, &o.Parent, &o.Name)
 		wire.Int(c, &o.Time)
+	case *fs.RemoveTree:
+		wireRemoveTree(c, o)
 	case *fs.Rename:
 		wireName(c, &o.Parent, &o.Name)
 		wireName(c, &o.NewParent, &o.NewName)

@@ -29,6 +29,7 @@ func ops() []fs.Op {
 		&fs.UpdateAtime{Ino: 1, Seen: 2, Time: 3},
 		&fs.Remap{Ino: 1, Blob: fs.BlobID{Session: 2, Counter: 3}, BlobOff: 4, From: []fs.Extent{
 			{Off: 1, Len: 2, Blob: fs.BlobID{Session: 3, Counter: 4}, BlobOff: 5}, {Off: 6, Len: 2, Data: []byte("xy")}}},
+		&fs.RemoveTree{Parent: 1, Name: "a", By: fs.Remover{Root: true, UID: 2, Groups: []uint32{3}}, Time: 4},
 	}
 }
 
@@ -84,6 +85,8 @@ func commands() []Command {
 		&ExpireSnapshot{fs.ExpiredSnapshot{Name: "n", Time: 1, Reason: "r", Early: true}},
 		&RemoveAccountAt{Name: "n", Now: 1},
 		&MarkAbsence{Session: 1, Epoch: 2, Mark: 3},
+		&TendTrash{Clock: 1, Purge: []TrashedName{{Dir: 2, Cookie: 3}}, Early: true, Emptied: Emptying{Dir: 4, End: 5}},
+		&PruneTree{Top: 1, Names: []fs.Name{{Dir: 2, Name: "a"}}},
 	}
 }
 

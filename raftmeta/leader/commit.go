@@ -70,7 +70,7 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 		result, err = m.decide(ctx, tx, encoded, e.Squash)
 	case errors.Is(err, fs.ErrNoSpace):
 		m.l.logger.Debug("a transaction is refused", "tx", tx.ID.String(), "err", err)
-		result, err = m.refuseForSpace(ctx, tx)
+		result, err = m.refuse(ctx, tx, fs.CodeNoSpace)
 	default:
 		err = fmt.Errorf("commit: %w", err)
 	}
@@ -154,7 +154,11 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte, squash
 	// earlier attempt has carried it out: nobody else could reach the inodes since.
 	journal := fs.LeasesOf(ctx) != nil && fs.LeasesOf(ctx).Journal
 	created := func(a *Outcome) bool { return a.carriedOut() || journal && a.succeeded() }
-	a := m.l.log.Propose(ctx, encoded, func(a Outcome) { work.End(created(&a)) })
+	a, refusal := m.propose(ctx, tx, encoded, func(a Outcome) { work.End(created(&a)) })
+	if refusal != nil {
+		work.End(false)
+		return m.refuse(ctx, tx, fs.CodeOf(refusal))
+	}
 	if a.Err != nil {
 		return nil, fmt.Errorf("commit: %w", a.Err)
 	}
@@ -226,10 +230,10 @@ func (m committer) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, e
 	return work, err
 }
 
-// refuseForSpace refuses a transaction for which there is no space. It proposes an abort, because
+// refuse refuses a transaction for a reason that the state machine does not know. It proposes an abort, because
 // an earlier attempt may have been committed, or may yet be. If so, the reply is the outcome of
 // that attempt.
-func (m committer) refuseForSpace(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code) (*fs.TxResult, error) {
 	o := m.l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx.ID, Epoch: tx.Epoch}), nil)
 	if o.Err != nil {
 		return nil, fmt.Errorf("commit: %w", o.Err)
@@ -240,7 +244,7 @@ func (m committer) refuseForSpace(ctx context.Context, tx *fs.Tx) (*fs.TxResult,
 	}
 	m.l.granted(ctx, nil, nil)
 	if result.Err == fs.CodeAborted {
-		return &fs.TxResult{Err: fs.CodeNoSpace, Failed: len(tx.Ops), Index: result.Index}, nil
+		return &fs.TxResult{Err: reason, Failed: len(tx.Ops), Index: result.Index}, nil
 	}
 	return result, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/trash"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/state"
 )
@@ -21,6 +22,8 @@ type Config struct {
 	NodesInterval time.Duration // longest pause between two events with the state of the nodes
 	Reap          time.Duration // how long an orphan is left alone after the leader has first seen it
 	Steps         time.Duration // how often the leader looks for work that takes many commands
+
+	Trash bool // start to keep deleted files when the feature level allows it
 
 	Faults fs.Faults
 	Logger *slog.Logger
@@ -43,6 +46,8 @@ type Leader struct {
 	sessions     *sessionTable
 	reservations *reservations.Table
 	logSpace     logSpace
+	removals     trash.Gate
+	treeRemoved  chan struct{} // wakes pruneTrees
 	loops        sync.WaitGroup
 }
 
@@ -50,7 +55,7 @@ type Leader struct {
 // leaders have committed. The Leader serves calls at once, but Run must be called as well.
 func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error) {
 	l := &Leader{cfg: cfg, logger: cfg.Logger, log: log, term: term, ctx: ctx, reservations: reservations.NewTable()}
-	l.sessions = newSessionTable(l)
+	l.sessions, l.treeRemoved = newSessionTable(l), make(chan struct{}, 1)
 	if err := l.sessions.takeOver(); err != nil {
 		return nil, err
 	}
@@ -64,7 +69,8 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 // stopped.
 func (l *Leader) Run() {
 	policies := &policyScanner{l: l}
-	loops := []func(){l.sessions.run, reaper{l}.run, stepper{l}.run, policies.run, l.followSchedule, l.logSpace.watch}
+	loops := []func(){l.sessions.run, reaper{l}.run, stepper{l}.run, policies.run, l.followSchedule, l.logSpace.watch,
+		l.keepTrash, l.pruneTrees}
 	for _, loop := range loops {
 		l.loops.Go(loop)
 	}

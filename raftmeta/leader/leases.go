@@ -48,11 +48,25 @@ func (l *Leader) awaitLeasesAs(ctx context.Context, w fs.LeaseCall, inos ...fs.I
 	if err := l.cfg.Faults.At("lease.ask"); err != nil {
 		return nil, err
 	}
+	if len(inos) > 0 && inos[0].InTrash() {
+		return nil, l.settleTrash(ctx, inos)
+	}
 	leases, err := l.sessions.leases.ReadAs(ctx, w, inos...)
 	if err == nil {
 		err = l.cfg.Faults.At("lease.granted")
 	}
 	return leases, err
+}
+
+// settleTrash has all mounts, also the caller, commit what they have changed in inodes that are read
+// through the trash: the last deletions in a directory, and the data of a deleted file.
+func (l *Leader) settleTrash(ctx context.Context, inos []fs.Ino) error {
+	present := make([]fs.Ino, len(inos))
+	for i, ino := range inos {
+		_, present[i] = ino.Snapshot()
+	}
+	_, err := l.sessions.leases.Read(ctx, 0, fs.LeaseNone, present...)
+	return err
 }
 
 // settlePath has the mounts commit what they have changed on the way to a path, so that a command

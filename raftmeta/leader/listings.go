@@ -63,7 +63,7 @@ func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) (leases []fs
 	if leases, err = r.awaitLeasesAs(r.call, onDir, dir); err != nil {
 		return nil, nil, err
 	}
-	if c.Session != 0 && c.Want == fs.LeaseNone {
+	if c.Session != 0 && c.Want == fs.LeaseNone && !dir.InTrash() {
 		return leases, nil, nil // the mount wants to know the names only
 	}
 	var entries []fs.Dirent
@@ -75,6 +75,9 @@ func (r leasedRead) readdir(dir fs.Ino, after fs.Cookie, limit int) (leases []fs
 	})
 	if err != nil {
 		return leases, nil, nil // the read that follows tells
+	}
+	if dir.InTrash() {
+		return nil, nil, r.settleTrash(r.call, inoSet{}.addAll(entries))
 	}
 	var more []fs.Lease
 	if c.Speculative {

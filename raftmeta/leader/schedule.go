@@ -23,8 +23,10 @@ type scheduler struct {
 	// the last removal; 0: there is no shortage. Garbage up to there is space that is about to be
 	// freed.
 	shortSince uint64
-	paused     bool // no snapshots are made, because of a shortage
-	hurried    bool // for tests: since the cluster was formed, each hour has taken five seconds
+	// trashEnd is the cookie of the first deletion after the shortage began; 0: there is no shortage.
+	trashEnd fs.Cookie
+	paused   bool // no snapshots are made, because of a shortage
+	hurried  bool // for tests: since the cluster was formed, each hour has taken five seconds
 }
 
 func (l *Leader) followSchedule() {
@@ -80,7 +82,7 @@ func (s *scheduler) setPaused(short shortage) {
 		s.l.logger.Warn("no automatic snapshots are made until there is more space", "reason", short.reason)
 	case !paused && s.paused:
 		s.l.logger.Info("there is space for automatic snapshots again")
-		s.shortSince = 0
+		s.shortSince, s.trashEnd = 0, 0
 	}
 	s.paused = paused
 }
@@ -113,6 +115,10 @@ func (s *scheduler) expire(e fs.ExpiredSnapshot, level uint64) error {
 // removals is still being freed, or if no removal would free any.
 func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err error) {
 	err = s.l.local(func(v *readView) error {
+		if first, err := s.isTrashFirst(v, short); err != nil || first {
+			s.shortSince = 0
+			return err
+		}
 		if forgetting, err := v.ForgettingHistory(); err != nil || forgetting {
 			s.shortSince = 0
 			return err
@@ -130,6 +136,20 @@ func (s *scheduler) toFreeSpace(short shortage) (old []fs.ExpiredSnapshot, err e
 		return err
 	})
 	return old, err
+}
+
+// isTrashFirst reports whether the trash has yet to give way. Files that were deleted after the shortage
+// began do not count, because there may always be some.
+func (s *scheduler) isTrashFirst(v *readView, short shortage) (bool, error) {
+	t, err := v.Trash()
+	if t == nil || t.Bytes == 0 && !short.metadata {
+		return false, err
+	}
+	if s.trashEnd == 0 {
+		s.trashEnd = t.NextCookie
+	}
+	next, err := v.TrashedNames(state.TrashedName{}, 1)
+	return len(next) > 0 && next[0].Cookie < s.trashEnd, err
 }
 
 // shortage describes why the cluster is nearly full. It is zero if there is enough space.

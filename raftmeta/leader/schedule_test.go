@@ -294,3 +294,21 @@ func TestSchedule_RemovesEarlyWhenMetadataIsShort(t *testing.T) {
 	s.pass(time.Minute)
 	s.want()
 }
+
+func TestSchedule_LetsTheTrashGiveWayFirst(t *testing.T) {
+	s := newScheduled(t, state.NewestLevel, fs.SnapshotSchedule{Hourly: 4})
+	s.do(&command.TendTrash{})
+	s.write(2)
+	s.pass(time.Hour)
+	s.truncate(2)
+	blob := s.write(3)
+	s.commit(nil, &fs.Unlink{Parent: fs.RootIno, Name: "d"})
+	s.do(&command.Reap{Inos: []fs.Ino{3}})
+	s.nodes[1].Load = tight
+	s.pass(time.Hour)
+	s.want("hourly-2026-03-01_11.30")
+	s.do(&command.TendTrash{Purge: []command.TrashedName{{Dir: fs.RootIno, Cookie: fs.FirstCookie}}})
+	s.do(&command.DeleteBlobs{Blobs: []fs.BlobID{blob}})
+	s.pass(time.Minute)
+	s.want()
+}

@@ -31,6 +31,7 @@ type Config struct {
 	// ReapDelay is how long an orphan is left alone at least; the leader frees it within twice that
 	// time. 0 frees it as soon as no session pins it.
 	ReapDelay time.Duration
+	Trash     bool          // deleted files are kept
 	Nodes     []fs.NodeInfo // the founders, told to every mount in its first event
 	Space     fs.Statfs     // what Statfs returns; Inodes is counted
 }
@@ -73,6 +74,11 @@ func New(cfg Config) (*Cluster, error) {
 			return nil, fmt.Errorf("%T: %w", cmd, cmp.Or(err, fs.FromCode(reply.Err)))
 		}
 	}
+	if cfg.Trash {
+		if _, err := c.apply(&command.TendTrash{}); err != nil {
+			return nil, err
+		}
+	}
 	return c, c.Failover()
 }
 
@@ -113,8 +119,12 @@ func (c *Cluster) Failover() error {
 	c.mu.Unlock()
 	c.end()
 	ctx, cancel := context.WithCancel(context.Background())
+	steps := never
+	if c.cfg.Trash {
+		steps = time.Second
+	}
 	l, err := leader.New(ctx, term, memLog{c, term}, leader.Config{Operation: time.Minute, Retry: 10 * time.Millisecond,
-		NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: never,
+		NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: steps,
 		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		cancel()

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -120,6 +121,9 @@ func (d *diff) compare(dir fs.Ino, past string) (string, error) {
 		}
 	}
 	path, err := d.after.Path(dir)
+	if errors.Is(err, fs.ErrNotExist) { // a directory above it was removed with all its files
+		return "", nil
+	}
 	if err != nil {
 		return "", err
 	}

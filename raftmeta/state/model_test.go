@@ -121,7 +121,8 @@ func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
 	t.Log(codes)
 	wanted := []string{"MakeStripe", "DissolveStripe", "end of a stripe", "changed policies of blobs"}
 	for _, op := range command.OpTypes() {
-		if op != reflect.TypeFor[fs.Check]() { // it changes nothing
+		// Check changes nothing, and RemoveTree has TestTrash_AgreesWithItsModel.
+		if op != reflect.TypeFor[fs.Check]() && op != reflect.TypeFor[fs.RemoveTree]() {
 			wanted = append(wanted, op.Name())
 		}
 	}

@@ -162,6 +162,8 @@ func (mountLedger) AddOrphan(*record.Inode) error { return nil }
 
 func (mountLedger) DropOrphan(*record.Inode) error { return nil }
 
+func (mountLedger) KeepName(_, _ *record.Inode, _ string, _ fs.Time) error { return nil }
+
 // JoinTreeForLink leaves links between directories of quota trees to the cluster.
 func (mountLedger) JoinTreeForLink(i, dir *record.Inode) error {
 	beside := i.Nlink == 1 && i.ParentDir == dir.Ino // the new name is next to the only one

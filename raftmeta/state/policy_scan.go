@@ -34,7 +34,7 @@ type PolicyScan struct {
 
 	// The inode whose extents are being read.
 	ino    fs.Ino
-	policy fs.Policy
+	policy filePolicy
 
 	history         historyCursor
 	heldBySnapshots bool
@@ -121,9 +121,9 @@ func (s *PolicyScan) readExtents(v View, limit, replicas int) error {
 		ino, err := record.KeyNumber(key, 1)
 		if err == nil && fs.Ino(ino) != s.ino {
 			s.ino = fs.Ino(ino)
-			s.policy, err = record.PolicyOf(v.r, s.ino)
+			s.policy, err = v.policyOfExtents(s.ino)
 		}
-		w.add(filePolicy{Policy: s.policy, found: true}, replicas)
+		w.add(s.policy, replicas)
 		return n < limit, err
 	})
 	// The inode may go to another tree before the next step.

@@ -144,6 +144,9 @@ func (b ScopedView) Lookup(dir fs.Ino, name string) (fs.Attr, error) {
 				return e.Attr, nil
 			}
 		}
+		if err == nil && name == fs.TrashName {
+			return b.Getattr(dir.In(fs.Trash))
+		}
 		return fs.Attr{}, cmp.Or(err, fmt.Errorf("snapshot %q: %w", name, fs.ErrNotExist))
 	}
 	return readPermitted(b, dir, PermExecute, func(v View, dir fs.Ino) (fs.Attr, error) { return v.Lookup(dir, name) })

@@ -38,6 +38,9 @@ func (v View) Lookup(dir fs.Ino, name string) (fs.Attr, error) {
 	if err := record.CheckName(name); err != nil {
 		return fs.Attr{}, fmt.Errorf("look up %q: %w", name, err)
 	}
+	if v.snapshot == fs.Trash {
+		return v.lookupDeleted(dir, name)
+	}
 	if _, err := v.dir(dir); err != nil {
 		return fs.Attr{}, err
 	}
@@ -91,6 +94,9 @@ func (v View) Getattr(ino fs.Ino) (fs.Attr, error) {
 func (v View) Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
 	if limit < 1 || limit > fs.ReaddirMax {
 		return fs.Listing{}, fmt.Errorf("list %d entries: %w", limit, fs.ErrInvalid)
+	}
+	if v.snapshot == fs.Trash {
+		return v.listDeleted(dir, after, limit)
 	}
 	d, err := v.dir(dir)
 	if err != nil {
@@ -185,6 +191,9 @@ func (v View) Getxattr(ino fs.Ino, name string) ([]byte, error) {
 	i, err := v.inode(ino)
 	if err != nil {
 		return nil, err
+	}
+	if v.snapshot == fs.Trash && name == fs.XattrTrashState && i.IsDir() {
+		return v.trashState(ino)
 	}
 	var x record.Xattr
 	ok := false
@@ -289,14 +298,18 @@ func (v View) nameIn(dir, ino fs.Ino) (string, error) {
 		}
 		return name == "", err
 	})
-	if err == nil && name == "" {
-		err = record.Corrupt("inode %d has no name in directory %d", ino, dir)
+	if err != nil || name != "" {
+		return name, err
 	}
-	return name, err
+	if removed, err := v.named(ino); err != nil || removed.Nlink == 0 {
+		return "", cmp.Or(err, fmt.Errorf("directory %d has been removed: %w", ino, fs.ErrNotExist))
+	}
+	return "", record.Corrupt("inode %d has no name in directory %d", ino, dir)
 }
 
 func (v View) ancestry() record.Ancestry {
-	return record.Ancestry{R: v.r, Inode: func(ino fs.Ino) (*record.Inode, error) { return record.ReadInode(v.r, ino) }}
+	return record.Ancestry{R: v.r, Gaps: v.snapshot == fs.Trash,
+		Inode: func(ino fs.Ino) (*record.Inode, error) { return record.ReadInode(v.r, ino) }}
 }
 
 // Names lists at most limit entries of a directory, starting after a cookie. It fills in only Ino
@@ -336,7 +349,7 @@ func (v View) FilesUsing(blobs []fs.BlobID, limit int) ([]string, error) {
 	for _, ino := range found {
 		path, err := v.Path(ino)
 		if errors.Is(err, fs.ErrNotExist) {
-			path, err = fmt.Sprintf("inode %d, which is deleted but still open", ino), nil
+			path, err = fmt.Sprintf("inode %d, which is deleted but still open, or in the trash", ino), nil
 		}
 		if err != nil {
 			return nil, err
@@ -354,14 +367,20 @@ type MappedExtent struct {
 }
 
 // MappedExtents returns at most limit extents, in the order of inodes and offsets, of all files. It
-// begins behind the extent of the file ino that ends at past.
+// begins behind the extent of the file ino that ends at past. Files in the trash are left out,
+// because fs.Remap does not change them.
 func (v View) MappedExtents(ino fs.Ino, past uint64, limit int) ([]MappedExtent, error) {
 	var list []MappedExtent
 	blobs := map[fs.BlobID]*BlobRecord{}
+	last, kept := uint64(0), false
 	err := record.Each(v.r, record.KeyExtent, record.ExtentKey(ino, past), func(key, value []byte) (bool, error) {
 		of, err := record.KeyNumber(key, 1)
-		if err != nil {
-			return false, err
+		if err == nil && of != last {
+			last = of
+			kept, err = record.Has(v.r, record.KeptKey(fs.Ino(of)))
+		}
+		if err != nil || kept {
+			return true, err
 		}
 		e, err := record.DecodeExtent(key, value)
 		if err != nil {

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"dfs/fs"
@@ -117,7 +118,7 @@ func (v View) locate(list []fs.Quota) error {
 		if i.Nlink == 0 {
 			continue
 		}
-		if list[n].Path, err = v.Path(ino); err != nil {
+		if list[n].Path, err = v.Path(ino); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

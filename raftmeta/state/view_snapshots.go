@@ -294,7 +294,7 @@ func (v View) InSnapshot(name string) (View, error) {
 }
 
 // NamedFiles filters the records of a state down to what a restore reads: it leaves out the
-// snapshots and the data of orphans, and subtracts their extents from the live bytes of blobs. The
+// snapshots, the trash and the data of orphans, and subtracts their extents from the live bytes of blobs. The
 // result cannot be the state of a node. All records must go through Count in the order of their
 // keys, and then through Filter. The memory grows with the number of blobs that the dropped extents
 // map.
@@ -318,6 +318,10 @@ func (f *NamedFiles) Count(key, value []byte) error {
 		return record.Decode(value, &f.counters)
 	case key[0] == record.KeyOrphan:
 		ino, err := record.KeyNumber(key, 1)
+		f.orphans[ino] = true
+		return err
+	case len(key) > 1 && key[0] == record.KeyTrash && key[1] == record.TrashInode:
+		ino, err := record.KeyNumber(key, 2)
 		f.orphans[ino] = true
 		return err
 	case key[0] == record.KeyHistory && len(key) > 9 && key[9] == record.KeyExtent:
@@ -345,7 +349,7 @@ func (f *NamedFiles) isOfOrphan(key []byte) bool {
 
 // Filter returns the value to keep for a key, or nil.
 func (f *NamedFiles) Filter(key, value []byte) ([]byte, error) {
-	if key[0] == record.KeyHistory || key[0] == record.KeySnapshot || f.isOfOrphan(key) {
+	if key[0] == record.KeyHistory || key[0] == record.KeySnapshot || key[0] == record.KeyTrash || f.isOfOrphan(key) {
 		return nil, nil
 	}
 	if key[0] != record.KeyBlob {

@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -112,6 +113,27 @@ func (rd *reader) xattr(ino fs.Ino, name string) ([]byte, error) {
 		return nil, fs.ErrNoXattr
 	}
 	return state.NewView(rd.records).Getxattr(ino, name)
+}
+
+// IsTrashOff reports whether the records show that files which are deleted from a directory are not kept.
+func (rd *reader) IsTrashOff(dir fs.Ino) bool {
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	for range fs.TrashDepthMax {
+		a, _, ok := rd.attr(dir)
+		if !ok {
+			return false
+		}
+		value, err := rd.xattr(dir, fs.XattrTrash)
+		if keep, ok := fs.ParseTrashTime(value); ok {
+			return keep == 0
+		}
+		if err != nil && !errors.Is(err, fs.ErrNoXattr) || dir == fs.RootIno {
+			return false
+		}
+		dir = a.Parent
+	}
+	return false
 }
 
 // Flags returns the flags that chattr(1) has set, as far as this mount knows them. The state

@@ -21,6 +21,8 @@ type changes struct {
 	mtime      fs.Time        // of the last write, while something is unflushed
 	dirtiedAt  time.Time      // of the oldest dirty byte, or of pending
 	offloading bool           // the dirty data is durable in the metadata already; see offload.go
+	// forTrash says that the file has a name, or has lost it with dirty data that the trash needs.
+	forTrash bool
 }
 
 const times = fs.SetAtime | fs.SetMtime
@@ -46,7 +48,7 @@ func (c *changes) end() uint64 {
 // keepIfNewest stores a, unless attr has a higher Version.
 func (c *changes) keepIfNewest(a fs.Attr) {
 	if a.Version >= c.attr.Version {
-		c.attr = a
+		c.attr, c.forTrash = a, c.forTrash || a.Nlink > 0
 	}
 }
 

@@ -223,8 +223,13 @@ func (n *Inode) Usable() error {
 	return nil
 }
 
-// NameRemoved is called with the attributes of an inode after one of its links was removed.
-func (w *Writer) NameRemoved(a fs.Attr) {
+// NameRemoved is NameRemovedFrom for an unknown directory.
+//
+// Deprecated: Use NameRemovedFrom.
+func (w *Writer) NameRemoved(a fs.Attr) { w.NameRemovedFrom(0, a) }
+
+// NameRemovedFrom is called with the attributes of an inode after one of its links was removed.
+func (w *Writer) NameRemovedFrom(dir fs.Ino, a fs.Attr) {
 	if a.Nlink > 0 {
 		w.ObserveChange(a)
 		return
@@ -235,9 +240,11 @@ func (w *Writer) NameRemoved(a fs.Attr) {
 	open := a.IsDir() && w.client.Pins.IsHeld(a.Ino)
 	if !a.IsDir() {
 		w.ifInUse(a.Ino, func(n *Inode) {
+			needed := n.isNeededInTrash(dir)
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			n.keepIfNewest(a)
+			n.forTrash = needed
 			n.dropIfOrphan()
 			open = n.handles > 0
 		})

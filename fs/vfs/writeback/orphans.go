@@ -10,6 +10,7 @@ import (
 // The dirty data of a temporary file is dropped when the file has neither names nor handles. No
 // program may read the file afterwards, because it would miss these writes. So the data is flushed
 // if another mount could have the file open, and after a drop this mount refuses to open the file.
+// It is also flushed if the trash keeps the file.
 
 // MarkPrivate is called before a file is created. No other mount can know the file until this one
 // begins to release its lease, or until the session ends.
@@ -27,11 +28,20 @@ func (n *Inode) MarkKnown() {
 	n.privateIn = nil
 }
 
+// isNeededInTrash reports whether the trash may keep a file that has just lost its last name, in dir,
+// and would lack some of its data. What is written later needs no keeping.
+func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
+	n.mu.Lock()
+	hasData := n.dirty.Bytes() > 0
+	n.mu.Unlock()
+	return hasData && !n.w.cache.IsTrashOff(dir)
+}
+
 // dropIfOrphan reports whether a file has no links and no handles. It drops the dirty data of such
 // a file, if no other mount knows the file; mu is held.
 func (n *Inode) dropIfOrphan() bool {
 	orphan := n.handles == 0 && n.attr.Nlink == 0
-	if orphan && n.isDirty() && n.privateIn != nil && !n.privateIn.Ended() && n.w.cache.IsAlone(n.ino) {
+	if orphan && !n.forTrash && n.isDirty() && n.privateIn != nil && !n.privateIn.Ended() && n.w.cache.IsAlone(n.ino) {
 		n.w.dropped.add(n.ino)
 		n.dropDirty()
 	}

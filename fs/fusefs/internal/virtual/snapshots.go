@@ -18,7 +18,8 @@ import (
 
 // snapshotDirs adds the directory fs.SnapshotDir to each directory of a mount, and below it the snapshots
 // of that directory. These can only be read; see readOnly. They never change,
-// so they need no leases, and the kernel may cache their attributes and data.
+// so they need no leases, and the kernel may cache their attributes and data. The trash
+// (fs.Trash) is read in the same way, but it changes, so nothing of it is cached.
 type snapshotDirs struct {
 	fuse.RawFileSystem
 	conn *protocol.Conn
@@ -69,6 +70,9 @@ func (d *snapshotDirs) attr(r *protocol.Request) (fs.Attr, error) {
 func validity(a *fs.Attr) time.Duration {
 	if isList(a.Ino) {
 		return listValid
+	}
+	if a.Ino.InTrash() {
+		return 0
 	}
 	return pastValid
 }
@@ -188,7 +192,9 @@ func (d *snapshotDirs) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.O
 			return err
 		}
 		out.Fh = d.files.Add(file)
-		out.OpenFlags = fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
+		if out.OpenFlags = fuse.FOPEN_NOFLUSH; !r.Ino().InTrash() {
+			out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
+		}
 		return nil
 	})
 }
@@ -396,6 +402,9 @@ type entryName struct {
 const listedMax = 1 << 14
 
 func (l *listed) add(dir fs.Ino, entries []fs.Dirent) {
+	if dir.InTrash() {
+		return
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.names)+len(entries) > listedMax || l.names == nil {

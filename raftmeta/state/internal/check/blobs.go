@@ -237,7 +237,10 @@ func (a *audit) checkCovered(p *blobPart, key, value []byte) error {
 	ino, err := record.KeyNumber(key, 1)
 	if err == nil && a.ino != fs.Ino(ino) {
 		a.ino = fs.Ino(ino)
-		a.filePolicy, err = record.PolicyOf(a.r, a.ino)
+		if a.filePolicy, err = record.PolicyOf(a.r, a.ino); errors.Is(err, fs.ErrNotExist) {
+			a.ino = 0
+			return nil // it is in the trash, or checkInodes has reported it
+		}
 	}
 	if b := p.blobs[e.Blob]; err == nil && b.Policy.Join(a.filePolicy, a.config.Replicas) != b.Policy {
 		a.fault("inode %d wants the policy %+v, but its blob %v has %+v", ino, a.filePolicy, e.Blob, b.Policy)

@@ -25,7 +25,7 @@ func Run(r record.Reader, part int, progress func(share float64)) error {
 	a := &audit{r: r, part: part, progress: progress, accounts: map[string]*record.Account{}, used: map[string]fs.Usage{},
 		nodes: map[fs.NodeID]record.Node{}, sessions: map[fs.SessionID]*record.SessionRecord{}}
 	for _, step := range []func() error{a.checkSmallTables, a.checkInodes, a.checkBlobs, a.checkStripes, a.checkHistory,
-		a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
+		a.checkTrash, a.checkUnknownKeys, a.checkCounters, a.checkAccounts} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (a *audit) checkSmallTables() error {
 }
 
 // knownKinds are the kinds of all keys, in order.
-const knownKinds = "!abcdefghiklmnopqrstuvwx"
+const knownKinds = "!abcdefghijklmnopqrstuvwx"
 
 func (a *audit) checkUnknownKeys() error {
 	from := []byte(record.KeysFrom)

@@ -111,7 +111,10 @@ func (a *audit) countForInodes(p *inodePart) error {
 			}
 			i := p.inodes[fs.Ino(number)]
 			if i == nil {
-				a.fault("the record with key %x belongs to inode %d, which is missing", key, number)
+				mayBeKept := table.kind == record.KeyXattr || table.kind == record.KeyExtent
+				if !mayBeKept || !a.has(p, record.KeptKey(fs.Ino(number))) {
+					a.fault("the record with key %x belongs to inode %d, which is missing", key, number)
+				}
 				return nil
 			}
 			return table.read(i, fs.Ino(number), key, value)
@@ -199,7 +202,7 @@ func count(m *map[fs.Ino]uint64, dir fs.Ino, n uint64) {
 // orphan reads an orphan key. The part may contain the orphan, or the directory of its last name.
 func (a *audit) orphan(p *inodePart, key, value []byte) error {
 	number, err := record.KeyNumber(key, 1)
-	if err = errors.Join(err, record.Decode(value, &record.Empty{})); err != nil {
+	if err = errors.Join(err, record.Decode(value, &record.Orphan{})); err != nil {
 		return err
 	}
 	ino := fs.Ino(number)
@@ -338,7 +341,8 @@ func (a *audit) checkDir(p *inodePart, d *inodeCount) {
 	case d.Nlink == 0:
 		names, nlink, parent = 0, 0, 0
 	}
-	if d.names != names || int(d.Nlink) != nlink || d.Parent != parent || d.Nlink == 0 && d.dentries > 0 {
+	if d.names != names || int(d.Nlink) != nlink || d.Parent != parent ||
+		d.Nlink == 0 && d.dentries > 0 && !a.has(p, record.RemovalKey(d.Ino)) {
 		a.fault("directory %d has %d names, %d entries and parent %d, but says %+v", d.Ino, d.names, d.dentries, parent, d.Inode)
 	}
 	if int(d.Entries) != d.dentries || d.cookies != d.dentries {
@@ -349,13 +353,17 @@ func (a *audit) checkDir(p *inodePart, d *inodeCount) {
 	}
 }
 
-// reachesRoot reports whether the path from a directory upwards ends at the root. To notice a loop,
-// it compares each directory with the one that it had passed after a power of two of steps (Brent's
+// reachesRoot reports whether the path from a directory upwards ends at the root, or at a removed
+// directory that the leader is emptying. To notice a loop, it
+// compares each directory with the one that it had passed after a power of two of steps (Brent's
 // algorithm).
 func (a *audit) reachesRoot(p *inodePart, dir fs.Ino) bool {
 	passed := fs.Ino(0)
 	for steps := 1; dir != fs.RootIno; steps++ {
 		d := a.find(p, dir)
+		if d != nil && d.Nlink == 0 {
+			return a.has(p, record.RemovalKey(dir))
+		}
 		if d == nil || d.Parent == 0 || d.Parent == passed {
 			return false
 		}

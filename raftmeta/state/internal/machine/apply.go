@@ -71,6 +71,10 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		reply.Inos, err = c.sessions.allocInos(m)
 	case *command.Reap:
 		err = c.reap(m)
+	case *command.TendTrash:
+		err = c.trash.tendTrash(m)
+	case *command.PruneTree:
+		err = c.trash.pruneTree(m)
 	case *command.DeleteBlobs:
 		err = c.blobs.forget(m)
 	case *command.SetReplicas:

@@ -33,6 +33,7 @@ type change struct {
 	blobs       blobTable
 	trees       quotaTrees
 	history     history
+	trash       trash
 }
 
 func newChange(kv record.Reader, index uint64) (*change, error) {
@@ -42,8 +43,9 @@ func newChange(kv record.Reader, index uint64) (*change, error) {
 	c.nodes = nodeTable{e, make(map[fs.NodeID]bool)}
 	c.blobs = blobTable{env: e, nodes: &c.nodes, quotas: &c.quotas, byID: make(map[fs.BlobID]*blob)}
 	c.trees = quotaTrees{env: e, quotas: &c.quotas, blobs: &c.blobs}
-	c.history = history{e, &c.blobs}
-	c.Namespace = posix.NewNamespace(kv, &clusterLedger{e, &c.blobs, &c.trees, &c.quotas})
+	c.history = history{env: e, blobs: &c.blobs}
+	c.trash = trash{env: e, history: &c.history}
+	c.Namespace = posix.NewNamespace(kv, &clusterLedger{e, &c.blobs, &c.trees, &c.trash, &c.quotas})
 	var err error
 	if c.initialized, err = record.Get(kv, []byte(record.KeyConfig), &c.config); err != nil || !c.initialized {
 		return c, err
@@ -87,7 +89,7 @@ func (c *change) commit(kv record.KV, failed error) error {
 	}
 	c.bumpVersions()
 	for _, store := range [...]func() error{
-		c.Store, c.history.keepHistory, c.blobs.storeBlobs, c.quotas.storeAccounts, c.storePolicies,
+		c.Store, c.history.keepHistory, c.blobs.storeBlobs, c.quotas.storeAccounts, c.storePolicies, c.trash.storeTrash,
 	} {
 		if err := store(); err != nil {
 			return err
@@ -106,6 +108,7 @@ type clusterLedger struct {
 	*env
 	*blobTable
 	*quotaTrees
+	*trash
 	quotas *quotaAccounts
 }
 
@@ -127,7 +130,7 @@ func (c *clusterLedger) CountInode(i *record.Inode) {
 
 func (c *clusterLedger) AddOrphan(i *record.Inode) error {
 	c.n.Stats.Orphans++
-	return c.KV.Set(record.OrphanKey(i.Ino), record.Encode(&record.Empty{}))
+	return c.KV.Set(record.OrphanKey(i.Ino), record.Encode(&record.Orphan{}))
 }
 
 func (c *clusterLedger) DropOrphan(i *record.Inode) error {

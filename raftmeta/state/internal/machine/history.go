@@ -14,6 +14,31 @@ import (
 type history struct {
 	*env
 	blobs *blobTable
+	// For the inodes that leave the trash: the newest snapshot that may have them. 0: none.
+	holders   map[fs.Ino]fs.SnapshotID
+	snapshots []record.NumberedSnapshot // set together with holders
+}
+
+// onlyUpTo notes that the snapshots after era do not have an inode. Its extents and attributes are
+// older than these snapshots, but must not stay for them.
+func (c *history) onlyUpTo(ino fs.Ino, era fs.SnapshotID) error {
+	if c.n.Newest <= era {
+		return nil
+	}
+	if c.holders == nil {
+		list, err := record.Snapshots(c.KV, 0)
+		if err != nil {
+			return err
+		}
+		c.holders, c.snapshots = map[fs.Ino]fs.SnapshotID{}, list
+	}
+	c.holders[ino] = 0
+	for _, s := range c.snapshots {
+		if s.ID <= era && !s.Removed {
+			c.holders[ino] = s.ID
+		}
+	}
+	return nil
 }
 
 // keepHistory moves old values that a snapshot has to the history, before this command replaces them.
@@ -26,8 +51,13 @@ func (c *history) keepHistory() error {
 		if err != nil {
 			return fmt.Errorf("read key %x: %w", it.Key, err)
 		}
-		if era, _ := record.SplitEra(old); old != nil && era < c.n.Newest {
-			if err := c.keepValue(it.Key, old); err != nil {
+		ino, _ := record.KeyNumber(it.Key, 1) // all keys of the tree have it
+		holder, ok := c.holders[fs.Ino(ino)]
+		if !ok {
+			holder = c.n.Newest
+		}
+		if era, _ := record.SplitEra(old); old != nil && era < holder {
+			if err := c.keepValue(holder, it.Key, old); err != nil {
 				return err
 			}
 		}
@@ -41,8 +71,8 @@ func (c *history) keepHistory() error {
 	return nil
 }
 
-// keepValue adds the old value of a key to the history of the newest snapshot.
-func (c *history) keepValue(key, old []byte) error {
+// keepValue adds the old value of a key to the history of the newest snapshot that has it.
+func (c *history) keepValue(holder fs.SnapshotID, key, old []byte) error {
 	if key[0] == record.KeyExtent { // it goes on using its blob
 		e, err := record.DecodeExtent(key, old)
 		if err != nil {
@@ -55,7 +85,7 @@ func (c *history) keepValue(key, old []byte) error {
 			c.n.HistoryBytes += e.Len
 		}
 	}
-	return c.KV.Set(record.HistoryKey(c.n.Newest, key), bytes.Clone(old))
+	return c.KV.Set(record.HistoryKey(holder, key), bytes.Clone(old))
 }
 
 func (c *history) makeSnapshot(m *command.MakeSnapshot) error {
@@ -84,7 +114,8 @@ func (c *history) createSnapshot(r *record.Snapshot) error {
 	if slices.ContainsFunc(list, func(s record.NumberedSnapshot) bool { return s.Name == r.Name && !s.Removed }) {
 		return record.Refuse(fs.ErrExist)
 	}
-	if len(list) >= fs.SnapshotsMax || c.n.LastSnapshot >= fs.SnapshotIDMax {
+	if len(list) >= fs.SnapshotsMax || c.n.LastSnapshot >= fs.SnapshotIDMax ||
+		c.n.Level >= record.LevelTrash && c.n.LastSnapshot+1 == fs.Trash {
 		return record.Refuse(fs.ErrTooLarge)
 	}
 	c.n.LastSnapshot++

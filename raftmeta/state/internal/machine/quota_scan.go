@@ -193,7 +193,7 @@ func (c *quotaTrees) walkDir(dir fs.Ino, left *int) error {
 	if err != nil {
 		return err
 	}
-	if d == nil || d.Nlink == 0 { // the directory was removed, so it is empty
+	if d == nil {
 		*left--
 		return c.KV.Delete(record.WalkKey(dir))
 	}
@@ -246,6 +246,9 @@ func (c *quotaTrees) endWalk(left *int) error {
 		a.Exists, a.Dirty = false, true
 		l.Walking = 0
 	default:
+		if found, err := c.enqueueRemovals(a); err != nil || found {
+			return err
+		}
 		l.Sweep = fs.RootIno
 	}
 	return nil

@@ -9,39 +9,48 @@ import (
 )
 
 // reap deletes orphans, and at most m.Extents extents. An orphan stays for a later command if it
-// still has extents, or if it is the last parent directory of other orphans.
+// still has extents or entries, or if it is the last parent directory of other orphans. One whose
+// last name is in the trash moves there, with its extents and extended attributes.
 func (c *change) reap(m *command.Reap) error {
 	left := min(m.Extents, fs.ExtentsMax)
 	for _, ino := range m.Inos {
-		lost, err := record.Has(c.KV, record.OrphanKey(ino))
-		if err != nil {
-			return err
-		}
-		if !lost {
-			continue
-		}
-		i, err := c.MustInode(ino)
-		if err != nil {
-			return err
-		}
-		if i.OrphanCount > 0 { // access to those orphans is decided by where this directory lies
-			continue
-		}
-		if err := c.reapExtents(i, &left); err != nil {
-			return err
-		}
-		if i.Used > 0 {
-			continue
-		}
-		if err := c.deleteOrphan(i); err != nil {
+		if err := c.reapOne(ino, &left); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// reapExtents deletes extents of an orphan until the command's limit is reached.
-func (c *change) reapExtents(i *record.Inode, left *int) error {
+func (c *change) reapOne(ino fs.Ino, left *int) error {
+	var o record.Orphan
+	if lost, err := record.Get(c.KV, record.OrphanKey(ino), &o); !lost {
+		return err
+	}
+	i, err := c.MustInode(ino)
+	if err != nil || i.OrphanCount > 0 || i.Entries > 0 { // access to those is decided by where this directory lies
+		return err
+	}
+	kept, err := c.trash.keepInode(i, o)
+	if err != nil {
+		return err
+	}
+	if kept {
+		return c.deleteOrphan(i)
+	}
+	if i.Used > 0 && *left > 0 {
+		c.Touch(i)
+	}
+	if err := c.freeExtents(i, left); err != nil || i.Used > 0 {
+		return err
+	}
+	if err := c.deleteXattrs(i); err != nil {
+		return err
+	}
+	return c.deleteOrphan(i)
+}
+
+// freeExtents deletes extents of an inode until the command's limit is reached.
+func (c *env) freeExtents(i *record.Inode, left *int) error {
 	if i.Used == 0 || *left <= 0 {
 		return nil
 	}
@@ -59,18 +68,19 @@ func (c *change) reapExtents(i *record.Inode, left *int) error {
 			return err
 		}
 	}
-	c.Touch(i)
 	return nil
 }
 
-// deleteOrphan deletes an orphan that has no extents.
-func (c *change) deleteOrphan(i *record.Inode) error {
-	if i.XattrBytes > 0 { // a scan takes as long as the rest
-		prefix := record.Key1(record.KeyXattr, uint64(i.Ino))
-		if err := c.deleteRange(prefix, record.PrefixEnd(prefix)); err != nil {
-			return err
-		}
+func (c *env) deleteXattrs(i *record.Inode) error {
+	if i.XattrBytes == 0 { // a scan takes as long as all else that deletes an inode
+		return nil
 	}
+	prefix := record.Key1(record.KeyXattr, uint64(i.Ino))
+	return c.deleteRange(prefix, record.PrefixEnd(prefix))
+}
+
+// deleteOrphan deletes the inode record of an orphan, and refunds its charge.
+func (c *change) deleteOrphan(i *record.Inode) error {
 	i.Gone = true
 	c.n.Stats.Inodes--
 	if err := c.RemoveOrphan(i); err != nil {

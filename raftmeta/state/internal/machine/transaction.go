@@ -96,6 +96,14 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 		return c.access(s, o)
 	case *fs.Remap:
 		return c.remap(o)
+	case *fs.RemoveTree:
+		return c.trash.removeTree(o)
+	case *fs.Setxattr:
+		if o.Name == fs.XattrEmptyTrash { // a refusal of the operation drops this, too
+			if err := c.trash.startEmptying(o.Ino); err != nil {
+				return posix.OpResult{}, err
+			}
+		}
 	case *fs.Clone:
 		if s, _ := o.Src.Snapshot(); s != 0 {
 			return c.cloneFromSnapshot(o)
@@ -150,6 +158,12 @@ func (c *change) cloneFromSnapshot(o *fs.Clone) (posix.OpResult, error) {
 		return posix.OpResult{}, err
 	}
 	src, err := record.ReadInode(past, ino)
+	if s == fs.Trash && src != nil { // if it is no Kept inode, this transaction may have changed it
+		var present *record.Inode
+		if present, err = c.Inode(ino); present != nil {
+			src = present
+		}
+	}
 	if err != nil {
 		return posix.OpResult{}, err
 	}

@@ -109,9 +109,9 @@ func unlinkSubdir(dir, i *record.Inode) {
 	}
 }
 
-// dropName updates an inode whose entry in dir has just been removed, at time t. Without a
+// dropName updates an inode whose entry in p has just been removed, at time t. Without a
 // remaining name the inode becomes an orphan. A directory has only one name, so it always does.
-func (ns *Namespace) dropName(i, dir *record.Inode, t fs.Time) error {
+func (ns *Namespace) dropName(i *record.Inode, p *slot, t fs.Time) (err error) {
 	if i.IsDir() {
 		i.Nlink, i.Parent = 0, 0
 	} else {
@@ -119,10 +119,15 @@ func (ns *Namespace) dropName(i, dir *record.Inode, t fs.Time) error {
 	}
 	ns.touchCtime(i, t)
 	if i.Nlink > 0 {
-		return ns.removeParent(i, dir)
+		err = ns.removeParent(i, p.dir)
+	} else {
+		ns.attachOrphan(i, p.dir)
+		err = ns.ledger.AddOrphan(i)
 	}
-	ns.attachOrphan(i, dir)
-	return ns.ledger.AddOrphan(i)
+	if err != nil {
+		return err
+	}
+	return ns.ledger.KeepName(i, p.dir, p.name, t)
 }
 
 func (ns *Namespace) create(o *fs.Create, home fs.Ino) (OpResult, error) {
@@ -280,7 +285,7 @@ func (ns *Namespace) remove(p *slot, i *record.Inode, t fs.Time) (OpResult, erro
 	}
 	unlinkSubdir(p.dir, i)
 	ns.touchMtime(p.dir, t)
-	return OpResult{Inode: i, parent: p.dir}, ns.dropName(i, p.dir, t)
+	return OpResult{Inode: i, parent: p.dir}, ns.dropName(i, p, t)
 }
 
 // ResolvePath returns the directory at a path. It does not follow symlinks.

@@ -27,6 +27,8 @@ type Ledger interface {
 	CountInode(i *record.Inode)
 	AddOrphan(i *record.Inode) error
 	DropOrphan(i *record.Inode) error
+	// KeepName is called after an inode has lost a name in dir, and after AddOrphan if it was the last.
+	KeepName(i, dir *record.Inode, name string, t fs.Time) error
 	// JoinTreeForLink is called before an inode gets another name, in dir, and JoinTreeForRename
 	// before a name moves between directories.
 	JoinTreeForLink(i, dir *record.Inode) error

@@ -100,7 +100,7 @@ func (ns *Namespace) replace(o *fs.Rename, from, to *slot, moved, victim *record
 		return OpResult{}, err
 	}
 	result.replaced = victim
-	return result, ns.dropName(victim, to.dir, o.Time)
+	return result, ns.dropName(victim, to, o.Time)
 }
 
 // finishRename adds moved to its new directory, under the given cookie. The caller has removed the
@@ -173,6 +173,9 @@ func (ns *Namespace) checkNoLoop(moved, from, to *record.Inode) error {
 		}
 		if at.Ino == fs.RootIno {
 			return nil
+		}
+		if at.Nlink == 0 { // fs.RemoveTree has removed it, and has not checked the permissions for moved
+			return record.Refuse(fs.ErrNotExist)
 		}
 		up, err := ns.MustInode(at.Parent)
 		if err != nil {

@@ -25,6 +25,7 @@ const (
 	KeyParent          = 'p' // p<ino><dir>
 	KeyHistory         = 'h' // h<snapshot><key>
 	KeyInode           = 'i' // i<ino>
+	KeyTrash           = 'j' // see trash.go
 	KeyRevoked         = 'k' // k<name>
 	KeyLogin           = 'l' // l<account>
 	KeyNode            = 'm' // m<node>

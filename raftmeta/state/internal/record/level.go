@@ -102,6 +102,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelAccountRemovals
 	case *command.MarkAbsence:
 		needs = LevelAbsences
+	case *command.TendTrash, *command.PruneTree:
+		needs = LevelTrash
 	case *command.SetQuota:
 		if m.Of.Group {
 			needs = LevelGroupQuotas
@@ -128,6 +130,8 @@ func levelOf(op fs.Op) uint64 {
 	case *fs.Create, *fs.Link, *fs.Unlink, *fs.Rmdir, *fs.Rename, *fs.Setattr, *fs.Write, *fs.Allocate, *fs.Clone,
 		*fs.Setxattr, *fs.Removexattr, *fs.Check, *fs.UpdateAtime:
 		return 0
+	case *fs.RemoveTree:
+		return LevelTrash
 	case *fs.Remap: // the state machine checks LevelPlacement
 		return 0
 	default:

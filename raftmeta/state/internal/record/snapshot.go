@@ -207,6 +207,9 @@ func PastOf(now Reader, list []NumberedSnapshot) Reader {
 
 // OpenSnapshot reads the tree of a snapshot. ErrNotExist: there is no such snapshot.
 func OpenSnapshot(now Reader, s fs.SnapshotID) (Reader, error) {
+	if s == fs.Trash {
+		return openTrash(now)
+	}
 	list, err := Snapshots(now, s)
 	if err != nil {
 		return nil, err

@@ -129,6 +129,8 @@ type Ancestry struct {
 	Left *int
 	// Enters reports whether a path may lead through a directory; nil: through all.
 	Enters func(dir *Inode) (bool, error)
+	// Gaps says that ancestors may be missing, as they are in the trash.
+	Gaps bool
 }
 
 // spend counts n inodes or names that were looked at.
@@ -173,7 +175,7 @@ func (t Ancestry) Within(ino, top fs.Ino) (bool, error) {
 			return false, err
 		}
 		if i == nil {
-			if n == 0 {
+			if n == 0 || t.Gaps {
 				return false, nil
 			}
 			return false, Corrupt("directory %d, an ancestor of inode %d, is missing", todo[n], ino)

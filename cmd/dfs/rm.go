@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	iofs "io/fs"
+	"net/http"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
+	"dfs/fs/fusefs"
+)
+
+const rmLong = `Remove files, or with -r directories with everything in them.
+
+The name of a directory is gone at once, and the cluster removes the rest in the background. If you
+may not remove all of it, or the cluster runs an older version, the command goes through the tree and
+removes what rm(1) would. Run it again after an interruption.
+
+Removed files stay in the trash for a day, unless it is off there: "dfs undelete" brings them back.
+
+A path in a mount on this machine is removed through that mount, with your permissions. Any other path
+begins at the root of the filesystem, and is removed over HTTP. The prefix "dfs:" says so.`
+
+type rmOptions struct {
+	config.Files
+	recursive, force bool
+}
+
+func (a *admin) rmCommand() *cobra.Command {
+	o := &rmOptions{}
+	cmd := &cobra.Command{
+		Use:     "rm PATH...",
+		Short:   "Remove files, or whole trees at once",
+		Long:    rmLong,
+		Example: "  dfs rm -r /mnt/dfs/build\n  dfs rm -r dfs:/scratch/run-17",
+		Args:    cli.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) (failed error) {
+			for _, arg := range args {
+				failed = errors.Join(failed, a.rm(cmd, o, arg))
+				if cmd.Context().Err() != nil {
+					break
+				}
+			}
+			return failed
+		},
+	}
+	cmd.Flags().BoolVarP(&o.recursive, "recursive", "r", false, "remove directories with everything in them")
+	cmd.Flags().BoolVarP(&o.force, "force", "f", false, "do not complain about paths that do not exist")
+	o.Register(cmd.Flags())
+	return cmd
+}
+
+func (a *admin) rm(cmd *cobra.Command, o *rmOptions, arg string) error {
+	name := strings.TrimRight(strings.TrimPrefix(arg, remotePrefix), "/")
+	dir, base := path.Split(name)
+	if base == "" || base == "." || base == ".." {
+		return usageError("refusing to remove %q: give the name of a file or directory other than the root", arg)
+	}
+	if !strings.HasPrefix(arg, remotePrefix) {
+		local, err := locate(dir + ".")
+		if err != nil {
+			return err
+		}
+		if local != nil {
+			return o.rmLocal(cmd.Context(), name, cmd.ErrOrStderr())
+		}
+		if exists(name) { // the user may have mistaken this command for rm(1)
+			return usageError("%s is not inside a mount of dfs; for a path from the root of the filesystem, write %s%s",
+				arg, remotePrefix, remotePath(name))
+		}
+	}
+	c, err := a.client(cmd.Context(), cmd.Flags(), &o.Files)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // errors do not matter after the last response
+	return o.rmRemote(cmd.Context(), c, remotePath(name), cmd.ErrOrStderr())
+}
+
+func (o *rmOptions) rmLocal(ctx context.Context, name string, errs io.Writer) error {
+	info, err := os.Lstat(name)
+	switch {
+	case o.force && errors.Is(err, iofs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return os.Remove(name)
+	case !o.recursive:
+		return usageError("%s is a directory; remove it with -r", name)
+	}
+	return removeTree(ctx, name, errs)
+}
+
+// removeTree removes a directory in a mount with everything in it, as far as the caller may.
+func removeTree(ctx context.Context, dir string, errs io.Writer) error {
+	err := fusefs.RemoveTree(dir)
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, unix.EROFS) {
+		return fmt.Errorf("remove %s: %w", dir, err)
+	}
+	above, base := filepath.Split(strings.TrimRight(dir, "/"))
+	parent, err := openLocalDir(unix.AT_FDCWD, above+".", unix.O_PATH)
+	if err != nil {
+		return fmt.Errorf("remove %s: %w", dir, err)
+	}
+	defer parent.close()
+	return removeByWalk(ctx, parent, walkEntry{name: base, isDir: true}, dir, errs)
+}
+
+func (o *rmOptions) rmRemote(ctx context.Context, c *fileClient, name string, errs io.Writer) error {
+	_, err := c.command(ctx, http.MethodDelete, href(name), "")
+	switch {
+	case o.force && hasCode(err, "not_found"):
+		return nil
+	case !hasCode(err, "not_empty"):
+		return err
+	case !o.recursive:
+		return usageError("%s%s is a directory with files; remove it with -r", remotePrefix, name)
+	}
+	if _, err = c.command(ctx, http.MethodDelete, href(name), "recursive"); err == nil {
+		return nil
+	}
+	if _, refused := errors.AsType[*remoteError](err); !refused {
+		return err
+	}
+	top := walkEntry{name: path.Base(name), isDir: true, href: href(name)}
+	return removeByWalk(ctx, remoteDir{c: c}, top, remotePrefix+name, errs)
+}

@@ -1,0 +1,85 @@
+package fs
+
+import (
+	"fmt"
+	"time"
+)
+
+// The trash keeps deleted files for a while. It is read like a snapshot: dir.In(Trash) is a
+// directory with the names that were deleted from dir. See docs/trash.md.
+const (
+	// Trash is the number of the trash among the snapshots. Unlike them, it changes.
+	Trash = SnapshotIDMax
+	// TrashName is the name of the trash in SnapshotDir. It is not listed there.
+	TrashName = ".trash"
+
+	// XattrTrash is the extended attribute of a directory that says how long the files that are
+	// deleted below it are kept; see ParseTrashTime. The nearest directory with a valid one decides.
+	XattrTrash = "user.dfs.trash"
+	// XattrEmptyTrash makes the leader purge all that has been deleted below a directory so far,
+	// whenever it is set there.
+	XattrEmptyTrash = "trusted.dfs.empty-trash"
+	// XattrTrashState is an unlisted attribute of each directory in the trash: a TrashState as JSON.
+	XattrTrashState = "user.dfs.trash-state"
+
+	// TrashOff is the value of XattrTrash with which nothing is kept.
+	TrashOff = "off"
+	// TrashTimeDefault applies where no directory has XattrTrash.
+	TrashTimeDefault = 24 * time.Hour
+	// TrashTimeMin and TrashTimeMax bound the value of XattrTrash.
+	TrashTimeMin = time.Minute
+	TrashTimeMax = 90 * 24 * time.Hour
+	// TrashDepthMax is how many directories above a deleted file are asked for XattrTrash.
+	TrashDepthMax = 256
+)
+
+// InTrash reports whether an inode number refers to the trash.
+func (i Ino) InTrash() bool {
+	s, _ := i.Snapshot()
+	return s == Trash
+}
+
+// ParseTrashTime decodes a value of XattrTrash: TrashOff, which is 0, or a time as
+// time.ParseDuration takes it. The state machine depends on it, so what it accepts must not change.
+func ParseTrashTime(value []byte) (keep time.Duration, ok bool) {
+	if len(value) == 0 || string(value) == TrashOff {
+		return 0, len(value) > 0
+	}
+	keep, err := time.ParseDuration(string(value))
+	return keep, err == nil && keep >= TrashTimeMin && keep <= TrashTimeMax
+}
+
+// TrashState describes the trash of one directory.
+type TrashState struct {
+	KeepSeconds uint64 `json:"keep_seconds"` // how long files that are deleted now are kept; 0: not at all
+	// Incomplete says of a removed directory that some of its files may have left the trash.
+	Incomplete bool `json:"incomplete"`
+	Emptying   bool `json:"emptying"` // XattrEmptyTrash was set on it, and the leader has not finished
+}
+
+// Remover is the user whose permissions apply to a RemoveTree.
+type Remover struct {
+	Root   bool // has all permissions
+	UID    uint32
+	Groups []uint32 // including the primary one
+}
+
+// RemoveTree takes the name of a directory away, whatever it contains. The directory becomes an
+// orphan, and the leader removes its entries in the background. It must be the last operation of its
+// transaction, and only Checks may come before it. It needs feature level 10.
+//
+// The leader first checks that By could remove every name in the tree, and refuses with ErrAccess
+// or ErrPermission otherwise. ErrBusy: the tree kept changing during that check, or the check took
+// too long. After any refusal the caller can still remove the files one by one.
+type RemoveTree struct {
+	Parent Ino
+	Name   string
+	By     Remover
+	Time   Time
+}
+
+func (o *RemoveTree) Effects() Effects {
+	return Effects{Changes: []Ino{o.Parent}, Names: []Name{{o.Parent, o.Name}}}
+}
+func (o *RemoveTree) Describe() string { return fmt.Sprintf("remove tree %d/%s", o.Parent, o.Name) }
+func (*RemoveTree) isOp()              {}

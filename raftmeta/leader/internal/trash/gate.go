@@ -1,0 +1,152 @@
+package trash
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"dfs/fs"
+	"dfs/raftmeta/state"
+)
+
+// checkTries is how often a tree is checked if it changes meanwhile.
+const checkTries = 4
+
+// Gate makes the check of a tree and its removal one step, without stopping other transactions
+// during the check. It notes what these change, and checks again if that was in the tree.
+//
+// The zero value is ready. Its methods may be called from any goroutine.
+type Gate struct {
+	// proposing is held shared while a transaction is proposed, and exclusively at the beginning
+	// of a check and for the removal. It is taken before mu.
+	proposing sync.RWMutex
+
+	mu     sync.Mutex
+	checks map[*check]struct{}
+}
+
+type check struct {
+	root    bool
+	changed map[fs.Ino]struct{}
+}
+
+// Pass calls propose for a transaction that removes no tree.
+func (g *Gate) Pass(tx *fs.Tx, propose func()) {
+	g.proposing.RLock()
+	defer g.proposing.RUnlock()
+	g.note(tx)
+	propose()
+}
+
+func (g *Gate) note(tx *fs.Tx) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for c := range g.checks {
+		for _, op := range tx.Ops {
+			if !mayForbidRemoval(op, c.root) {
+				continue
+			}
+			for _, ino := range op.Effects().Changes {
+				c.changed[ino] = struct{}{}
+			}
+		}
+	}
+}
+
+// mayForbidRemoval reports whether an operation in a tree can keep a user from removing the tree.
+func mayForbidRemoval(op fs.Op, root bool) bool {
+	// partial: the default clause assumes the worst of any other operation
+	switch o := op.(type) {
+	case *fs.Unlink, *fs.Rmdir, *fs.Write, *fs.Allocate, *fs.Clone:
+		return false
+	case *fs.Create, *fs.Removexattr:
+		return !root
+	case *fs.Setattr:
+		return !root && o.Set&(fs.SetMode|fs.SetUID|fs.SetGID) != 0
+	case *fs.Setxattr:
+		return o.Flags == fs.XattrSetFlags || !root && fs.IsACL(o.Name)
+	default:
+		return true
+	}
+}
+
+// Removal is a transaction that removes a tree.
+type Removal struct {
+	Op    *fs.RemoveTree
+	Local Local
+	// Settle has the other mounts commit what they have changed in some directories.
+	Settle  func(context.Context, []fs.Ino) error
+	Propose func()
+}
+
+// Remove calls r.Propose if the user may remove the whole tree at that moment. Otherwise it returns
+// the refusal; see fs.RemoveTree. The check ends with ctx.
+func (g *Gate) Remove(ctx context.Context, r *Removal) error {
+	for range checkTries {
+		done, err := g.tryRemove(ctx, r)
+		if err != nil && ctx.Err() != nil {
+			return fmt.Errorf("the check of the tree takes too long: %w", fs.ErrBusy)
+		}
+		if done || err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("the tree keeps changing: %w", fs.ErrBusy)
+}
+
+func (g *Gate) tryRemove(ctx context.Context, r *Removal) (done bool, err error) {
+	c := g.begin(r.Op.By.Root)
+	defer g.end(c)
+	var top fs.Ino
+	var dirs []fs.Ino
+	err = r.Local(func(v state.View, _ uint64) (err error) {
+		top, dirs, err = v.MayRemoveTree(r.Op, ctx.Err)
+		return err
+	})
+	for part := range slices.Chunk(dirs, fs.TxOpsMax) {
+		if err == nil {
+			err = r.Settle(ctx, part)
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	g.proposing.Lock()
+	defer g.proposing.Unlock()
+	changed := false
+	err = r.Local(func(v state.View, _ uint64) (err error) {
+		for ino := range c.changed {
+			if changed, err = v.Within(ino, top); changed || err != nil {
+				break
+			}
+		}
+		return errors.Join(err, ctx.Err())
+	})
+	if changed || err != nil {
+		return false, err
+	}
+	r.Propose()
+	return true, nil
+}
+
+// begin waits for the transactions that are being proposed, so that the check sees them.
+func (g *Gate) begin(root bool) *check {
+	g.proposing.Lock()
+	defer g.proposing.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := &check{root: root, changed: map[fs.Ino]struct{}{}}
+	if g.checks == nil {
+		g.checks = map[*check]struct{}{}
+	}
+	g.checks[c] = struct{}{}
+	return c
+}
+
+func (g *Gate) end(c *check) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.checks, c)
+}

@@ -1,0 +1,273 @@
+// Package trash is the leader's work on deleted files. A Keeper purges the trash. A Gate checks that
+// a user may remove a whole tree, and a Pruner then takes the tree apart.
+//
+// All progress is in the replicated state, so the next leader continues. See ../../DESIGN.md, "The
+// trash" and "Removing trees".
+package trash
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+// Local calls fn with the state as the leader has applied it, and with its Raft index.
+type Local func(fn func(v state.View, index uint64) error) error
+
+const (
+	tick = state.TrashTick * time.Second
+	// batch is how many names one command purges or prunes.
+	batch = 1024
+	// NamesMax bounds the names in the trash, unless the cluster has more inodes than that.
+	NamesMax = 4 << 20
+	// reportLag is how long it may take until the nodes report space that was freed.
+	reportLag = 5 * time.Second
+)
+
+// Keeper purges names that have expired, that somebody wants gone, or whose space is needed. Only one
+// goroutine may use it.
+type Keeper struct {
+	Local  Local
+	Change func(context.Context, command.Command) error
+	// Members returns the nodes, and those that have less than MetadataLow for metadata.
+	Members  func() (nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID)
+	Logger   *slog.Logger
+	Start    bool   // start the trash if the cluster has none
+	NamesMax uint64 // see the constant
+
+	ticked time.Time // up to when the clock of the trash has counted; monotonic
+
+	nodes         []fs.NodeInfo
+	lowOnMetadata []fs.NodeID
+
+	emptying command.Emptying
+	scanned  state.TrashedName // the names up to this one are not covered by emptying, or purged
+
+	// The bytes that were purged for lack of space and that the nodes may not have freed yet, the index
+	// after which these became garbage, and when the leader last saw some of that garbage.
+	freeing      uint64
+	freeingIndex uint64
+	freeingSeen  time.Time
+
+	purged   map[string]int // names since the last report, by reason
+	reported time.Time
+}
+
+// round is the next command, and what it is for.
+type round struct {
+	command.TendTrash
+	reason string
+	bytes  uint64 // that it frees for a shortage
+}
+
+// Step proposes the next command, and reports whether there was any work.
+func (k *Keeper) Step(ctx context.Context) (did bool, err error) {
+	defer k.report()
+	k.nodes, k.lowOnMetadata = k.Members() // it may read the state itself
+	var r *round
+	if err = k.Local(func(v state.View, _ uint64) (err error) {
+		r, err = k.plan(v)
+		return err
+	}); err != nil || r == nil {
+		return false, err
+	}
+	if r.reason == "" { // it has only read
+		return true, nil
+	}
+	if err := k.Change(ctx, &r.TendTrash); err != nil {
+		return true, err
+	}
+	if r.Clock != 0 {
+		k.ticked = k.ticked.Add(tick)
+	}
+	return true, k.Local(func(v state.View, index uint64) error { return k.count(v, index, r) })
+}
+
+func (k *Keeper) plan(v state.View) (*round, error) {
+	t, err := v.Trash()
+	if err != nil {
+		return nil, err
+	}
+	// The clock makes up for no pause of the leader, such as a suspended machine.
+	if t == nil || t.Names == 0 || time.Since(k.ticked) > 2*tick {
+		k.ticked = time.Now()
+	}
+	if t == nil {
+		if level, err := v.Level(); err != nil || !k.Start || level < state.LevelTrash {
+			return nil, err
+		}
+		return &round{reason: "start"}, nil
+	}
+	if time.Since(k.ticked) >= tick {
+		return &round{TendTrash: command.TendTrash{Clock: t.Clock + state.TrashTick}, reason: "tick"}, nil
+	}
+	if t.Names > 0 {
+		if r, err := k.planPurge(v, t); r != nil || err != nil {
+			return r, err
+		}
+	}
+	return k.planEmptying(v)
+}
+
+// planPurge takes the names that expire first.
+func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
+	first, err := v.TrashedNames(state.TrashedName{}, 1)
+	if err != nil || len(first) == 0 {
+		return nil, err
+	}
+	stats, err := v.Stats()
+	if err != nil {
+		return nil, err
+	}
+	short, err := k.shortage(v)
+	if err != nil {
+		return nil, err
+	}
+	r := &round{TendTrash: command.TendTrash{Early: true}}
+	wanted := func(state.TrashedName) bool { return true }
+	switch most := max(k.NamesMax, stats.Inodes); {
+	case first[0].Due <= t.Clock:
+		r.Early, r.reason = false, "their time is over"
+		wanted = func(n state.TrashedName) bool { return n.Due <= t.Clock }
+	case t.Names > most:
+		r.reason = "the trash has too many files"
+		wanted = func(state.TrashedName) bool { return t.Names-uint64(len(r.Purge)) > most }
+	case short.Metadata:
+		r.reason = short.Reason
+	case short.Bytes > k.freeing && t.Bytes > 0:
+		r.reason = short.Reason
+		wanted = func(state.TrashedName) bool { return k.freeing+r.bytes < short.Bytes }
+	default:
+		return nil, nil
+	}
+	names, err := v.TrashedNames(state.TrashedName{}, batch)
+	for n := 0; err == nil && n < len(names) && wanted(names[n]); n++ {
+		r.Purge = append(r.Purge, names[n].TrashedName)
+		if r.Early {
+			var bytes uint64
+			bytes, err = v.KeptBytes(names[n].TrashedName)
+			r.bytes += bytes
+		}
+	}
+	return r, err
+}
+
+// shortage also forgets the bytes of earlier purges when the nodes have had the time to free them.
+func (k *Keeper) shortage(v state.View) (shortage, error) {
+	if k.freeing > 0 {
+		garbage, err := v.HasGarbageUpTo(k.freeingIndex)
+		switch {
+		case err != nil:
+			return shortage{}, err
+		case garbage:
+			k.freeingSeen = time.Now()
+		case time.Since(k.freeingSeen) > reportLag:
+			k.freeing = 0
+		}
+	}
+	config, _, err := v.Config()
+	return findShortage(k.nodes, k.lowOnMetadata, config.Replicas), err
+}
+
+// planEmptying reads the next names for a request to empty the trash.
+func (k *Keeper) planEmptying(v state.View) (*round, error) {
+	e, err := v.NextEmptying()
+	if err != nil || e == (command.Emptying{}) {
+		return nil, err
+	}
+	if e != k.emptying {
+		k.emptying, k.scanned = e, state.TrashedName{}
+	}
+	names, err := v.TrashedNames(k.scanned, batch)
+	if err != nil {
+		return nil, err
+	}
+	r := &round{reason: "the trash was emptied"}
+	if r.Purge, err = v.ToEmpty(e, names); err != nil {
+		return nil, err
+	}
+	switch {
+	case len(names) == 0:
+		r.Emptied = e
+	case len(r.Purge) == 0: // a large file may need several commands, so it goes on only now
+		k.scanned, r.reason = names[len(names)-1], ""
+	}
+	return r, nil
+}
+
+// count notes what a command has purged. It may have stopped at a large file.
+func (k *Keeper) count(v state.View, index uint64, r *round) error {
+	if len(r.Purge) == 0 {
+		return nil
+	}
+	if k.purged == nil {
+		k.purged = map[string]int{}
+	}
+	done := len(r.Purge)
+	for _, name := range r.Purge {
+		left, err := v.KeptBytes(name)
+		if err != nil {
+			return err
+		}
+		if left > 0 {
+			done, r.bytes = done-1, r.bytes-min(left, r.bytes)
+		}
+	}
+	k.purged[r.reason] += done
+	if r.bytes > 0 {
+		k.freeing, k.freeingIndex, k.freeingSeen = k.freeing+r.bytes, index, time.Now()
+	}
+	return nil
+}
+
+// report logs what was purged and why, at most once a tick.
+func (k *Keeper) report() {
+	if len(k.purged) == 0 || time.Since(k.reported) < tick {
+		return
+	}
+	for reason, names := range k.purged {
+		k.Logger.Info("purged deleted files from the trash", "files", names, "reason", reason)
+	}
+	k.purged, k.reported = nil, time.Now()
+}
+
+// shortage says that the trash must give way. It is zero if there is enough space.
+type shortage struct {
+	Reason   string
+	Metadata bool   // space for metadata is short
+	Bytes    uint64 // of file data that should go, not multiplied by replicas
+}
+
+// MetadataLow is the space for metadata below which the trash gives way, in bytes.
+const MetadataLow = 128 << 20
+
+// findShortage needs measured evidence: a node that is dead or drained is none.
+func findShortage(nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID, replicas int) (s shortage) {
+	others := 0
+	for _, n := range nodes {
+		alive, wanted := n.State == fs.NodeAlive, wantedFree(n.Load.DiskTotalBytes)
+		switch {
+		case alive && (n.Load.MetaFull || slices.Contains(lowOnMetadata, n.ID)):
+			return shortage{Reason: "node " + string(n.ID) + " has little space for metadata", Metadata: true}
+		case n.Draining:
+		case alive && n.Load.DiskFreeBytes < wanted:
+			s.Reason, s.Bytes = "the disks are filling up", s.Bytes+wanted-n.Load.DiskFreeBytes
+		default:
+			others++
+		}
+	}
+	if s.Bytes == 0 || others >= replicas {
+		return shortage{}
+	}
+	s.Bytes = max(s.Bytes/uint64(max(replicas, 1)), fs.BlobMax)
+	return s
+}
+
+// wantedFree is the space that the trash leaves free on a node: a tenth, which is twice what automatic
+// snapshots leave. Small nodes need more, because writers go on until the garbage is deleted.
+func wantedFree(total uint64) uint64 { return max(total/10, min(total/4, 8<<30)) }

@@ -1,0 +1,119 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/trash"
+)
+
+// keepTrash purges the trash until the term ends.
+func (l *Leader) keepTrash() {
+	k := trash.Keeper{Local: l.log.Local, Logger: l.logger, NamesMax: trash.NamesMax,
+		Start: l.cfg.Trash && l.cfg.Faults.At("trash.start") == nil}
+	k.Change = func(ctx context.Context, m command.Command) error {
+		_, err := l.change(ctx, m)
+		return err
+	}
+	k.Members = func() (nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID) {
+		for _, member := range l.log.LogSpace() {
+			if member.Bytes < trash.MetadataLow {
+				lowOnMetadata = append(lowOnMetadata, member.Node)
+			}
+		}
+		return l.log.Nodes().Nodes, lowOnMetadata
+	}
+	for l.ctx.Err() == nil {
+		did, err := k.Step(l.ctx)
+		if err != nil && l.ctx.Err() == nil {
+			l.logger.Warn("cannot purge the trash; trying again", "err", err)
+		}
+		if !did || err != nil {
+			_ = retry.Sleep(l.ctx, l.cfg.Steps)
+		}
+	}
+}
+
+// pruneTrees takes removed trees apart until the term ends.
+func (l *Leader) pruneTrees() {
+	p := trash.Pruner{Local: l.log.Local, Prune: l.prune}
+	for l.ctx.Err() == nil {
+		switch did, err := p.Step(l.ctx); {
+		case err != nil && l.ctx.Err() == nil:
+			l.logger.Warn("cannot go on with the removal of a tree; trying again", "err", err)
+			_ = retry.Sleep(l.ctx, l.cfg.Retry)
+		case !did:
+			select {
+			case <-l.treeRemoved:
+			case <-l.ctx.Done():
+			}
+		}
+	}
+}
+
+// wakePruner is called when a command may have begun the removal of a tree. It does not block.
+func (l *Leader) wakePruner() {
+	select {
+	case l.treeRemoved <- struct{}{}:
+	default:
+	}
+}
+
+// prune proposes m as if it were a transaction of a session that holds no lease.
+func (l *Leader) prune(ctx context.Context, m *command.PruneTree) error {
+	if err := l.cfg.Faults.At("prune.propose"); err != nil {
+		return err
+	}
+	ctx, cancel := l.withDeadline(ctx)
+	defer cancel()
+	tx := &fs.Tx{}
+	for _, n := range m.Names {
+		tx.Ops = append(tx.Ops, &fs.Unlink{Parent: n.Dir, Name: n.Name})
+	}
+	work, err := committer{l}.begin(ctx, tx)
+	if err != nil {
+		return err
+	}
+	o := l.log.Propose(ctx, command.Encode(m), func(Outcome) { work.End(false) })
+	return errors.Join(o.Err, fs.FromCode(o.Answer.Err))
+}
+
+// propose proposes a transaction whose leases have been released. If it removes a tree, that is
+// checked first. After a refusal nothing was proposed, and settled is not called.
+func (m committer) propose(ctx context.Context, tx *fs.Tx, encoded []byte, settled func(Outcome)) (o Outcome, refusal error) {
+	l := m.l
+	at := slices.IndexFunc(tx.Ops, func(op fs.Op) bool { _, is := op.(*fs.RemoveTree); return is })
+	if at < 0 {
+		l.removals.Pass(tx, func() { o = l.log.Propose(ctx, encoded, settled) })
+		return o, nil
+	}
+	changes := func(op fs.Op) bool { _, is := op.(*fs.Check); return !is }
+	if at != len(tx.Ops)-1 || slices.ContainsFunc(tx.Ops[:at], changes) {
+		return o, fmt.Errorf("the removal of a tree needs a transaction of its own: %w", fs.ErrInvalid)
+	}
+	r := &trash.Removal{Op: tx.Ops[at].(*fs.RemoveTree), Local: l.log.Local}
+	r.Settle = func(ctx context.Context, dirs []fs.Ino) error {
+		_, err := l.sessions.leases.Read(ctx, tx.ID.Session, fs.LeaseNone, dirs...)
+		return err
+	}
+	r.Propose = func() { o = l.log.Propose(ctx, encoded, func(o Outcome) { settled(o); l.wakePruner() }) }
+	refusal = l.local(func(v *readView) error { // a refusal must tell nothing about what the session may not see
+		s, err := v.session(fs.Session{ID: tx.ID.Session, Epoch: tx.Epoch})
+		if err != nil {
+			return err
+		}
+		return errors.Join(s.CheckWritable(), v.As(s).CheckAccess(r.Op.Parent))
+	})
+	if refusal != nil {
+		return o, refusal
+	}
+	checking, cancel := context.WithTimeout(ctx, l.cfg.Operation/2)
+	defer cancel()
+	refusal = l.removals.Remove(checking, r)
+	return o, refusal
+}

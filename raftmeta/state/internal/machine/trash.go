@@ -1,0 +1,187 @@
+package machine
+
+import (
+	"cmp"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// purgeExtents bounds the extents that one command.TendTrash frees.
+const purgeExtents = 4096
+
+// trash keeps deleted names and their inodes; see DESIGN.md, "The trash".
+type trash struct {
+	*env
+	history *history
+
+	state   *record.Trash // nil: nothing is kept
+	loaded  bool
+	removal fs.Cookie // Removal.From while names go as a part of an fs.RemoveTree; otherwise 0
+}
+
+// isOn loads the state of the trash. Commands that delete nothing never read it.
+func (c *trash) isOn() (on bool, err error) {
+	if !c.loaded && c.n.Level >= record.LevelTrash {
+		c.loaded = true
+		c.state, err = record.ReadTrash(c.KV)
+	}
+	return c.state != nil, err
+}
+
+func (c *trash) storeTrash() error {
+	if c.state == nil {
+		return nil
+	}
+	return c.KV.Set(record.TrashKey(record.TrashGlobal), record.Encode(c.state))
+}
+
+// KeepName implements posix.Ledger.
+func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
+	if on, err := c.isOn(); !on {
+		return err
+	}
+	decides := dir
+	if i.IsDir() { // it stays as long as its files, which can only be found through it
+		decides = i
+	}
+	keep, err := record.TrashTime(c.KV, decides.Ino, c.Inode)
+	if err != nil || keep == 0 {
+		return err
+	}
+	cookie := c.state.NextCookie
+	c.state.NextCookie++
+	c.state.Names++
+	// The clock is up to one tick behind.
+	d := &record.Deleted{Name: name, Ino: i.Ino, Time: t, Due: c.state.Clock + record.TrashTick + keep}
+	if i.IsDir() {
+		d.From = c.removal
+	}
+	err = c.KV.Set(record.DeletedKey(dir.Ino, cookie), record.Encode(d))
+	if err == nil {
+		err = c.KV.Set(record.NewestKey(dir.Ino, name), record.Encode(&record.TrashCookie{Cookie: cookie}))
+	}
+	if err == nil {
+		err = c.KV.Set(record.DueKey(d.Due, cookie), record.Encode(&record.TrashDir{Dir: dir.Ino}))
+	}
+	if err == nil && i.Nlink == 0 {
+		err = c.KV.Set(record.OrphanKey(i.Ino), record.Encode(&record.Orphan{Cookie: cookie}))
+	}
+	return err
+}
+
+// keepInode copies an orphan that is being reaped to the trash, if its last name is still there.
+func (c *trash) keepInode(i *record.Inode, o record.Orphan) (kept bool, err error) {
+	if o.Cookie == 0 {
+		return false, nil
+	}
+	if kept, err = record.Has(c.KV, record.DeletedKey(i.ParentDir, o.Cookie)); !kept {
+		return false, err
+	}
+	if on, err := c.isOn(); !on {
+		return false, cmp.Or(err, record.Corrupt("orphan %d has a name in the trash, but there is no trash", i.Ino))
+	}
+	c.state.Bytes += i.Used
+	return true, c.KV.Set(record.KeptKey(i.Ino), record.Encode(&record.Kept{Cookie: o.Cookie, Era: c.n.LastSnapshot, Inode: *i}))
+}
+
+// startEmptying handles the setting of fs.XattrEmptyTrash.
+func (c *trash) startEmptying(dir fs.Ino) error {
+	if on, err := c.isOn(); !on {
+		return err
+	}
+	return c.KV.Set(record.EmptyingKey(dir), record.Encode(&record.TrashCookie{Cookie: c.state.NextCookie}))
+}
+
+func (c *trash) tendTrash(m *command.TendTrash) error {
+	if c.n.Level < record.LevelTrash {
+		return record.Refuse(fs.ErrNotSupported)
+	}
+	if len(m.Purge) > fs.TxOpsMax {
+		return record.Refuse(fs.ErrTooLarge)
+	}
+	if on, err := c.isOn(); err != nil {
+		return err
+	} else if !on {
+		c.state = &record.Trash{NextCookie: fs.FirstCookie}
+	}
+	c.state.Clock = max(c.state.Clock, m.Clock)
+	left := purgeExtents
+	for n := 0; n < len(m.Purge) && left > 0; n++ {
+		if err := c.purge(m.Purge[n], m.Early, &left); err != nil {
+			return err
+		}
+	}
+	var asked record.TrashCookie
+	key := record.EmptyingKey(m.Emptied.Dir)
+	if ok, err := record.Get(c.KV, key, &asked); !ok || asked.Cookie != m.Emptied.End {
+		return err
+	}
+	return c.KV.Delete(key)
+}
+
+// purge deletes a name, and the inode that is kept for it. If left extents are too few for that, the
+// name stays for a later command, but cannot be read any more.
+func (c *trash) purge(at command.TrashedName, early bool, left *int) error {
+	d, err := record.ReadDeleted(c.KV, at.Dir, at.Cookie)
+	if d == nil {
+		return err
+	}
+	newest, err := record.IsNewest(c.KV, at.Dir, d.Name, at.Cookie)
+	if err == nil && newest {
+		if early {
+			c.state.LostUpTo = max(c.state.LostUpTo, d.Time)
+		}
+		if err = c.markIncomplete(at, d); err == nil {
+			err = c.KV.Delete(record.NewestKey(at.Dir, d.Name))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	k, err := record.ReadKept(c.KV, d.Ino)
+	if k != nil && k.Cookie == at.Cookie {
+		if err = c.purgeInode(k, left); k.Inode.Used > 0 {
+			return err
+		}
+	}
+	if err != nil {
+		return err
+	}
+	c.state.Names--
+	return cmp.Or(c.KV.Delete(record.DueKey(d.Due, at.Cookie)), c.KV.Delete(record.DeletedKey(at.Dir, at.Cookie)))
+}
+
+func (c *trash) purgeInode(k *record.Kept, left *int) error {
+	i, before := &k.Inode, k.Inode.Used
+	err := c.history.onlyUpTo(i.Ino, k.Era)
+	if err == nil {
+		err = c.freeExtents(i, left)
+	}
+	if err != nil {
+		return err
+	}
+	c.state.Bytes -= before - i.Used
+	if i.Used > 0 {
+		k.Purging = true
+		return c.KV.Set(record.KeptKey(i.Ino), record.Encode(k))
+	}
+	return cmp.Or(c.deleteXattrs(i), c.KV.Delete(record.KeptKey(i.Ino)))
+}
+
+// markIncomplete marks the removed directories that a purged name has gone with.
+func (c *trash) markIncomplete(at command.TrashedName, d *record.Deleted) error {
+	for range fs.TrashDepthMax {
+		above, dir, cookie, err := record.LastName(c.KV, at.Dir)
+		if above == nil || above.Incomplete || !above.Includes(at.Cookie, d) {
+			return err
+		}
+		above.Incomplete = true
+		if err := c.KV.Set(record.DeletedKey(dir, cookie), record.Encode(above)); err != nil {
+			return err
+		}
+		at, d = command.TrashedName{Dir: dir, Cookie: cookie}, above
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package posix
+
+import (
+	"dfs/fs"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// Detach removes the name of a directory that may have entries; see fs.RemoveTree. The caller must
+// see to it that Prune removes them.
+func (ns *Namespace) Detach(o *fs.RemoveTree) (OpResult, error) {
+	p, i, err := ns.lookupExisting(o.Parent, o.Name)
+	if err != nil {
+		return OpResult{}, err
+	}
+	if !i.IsDir() {
+		return OpResult{}, record.Refuse(fs.ErrNotDir)
+	}
+	return ns.remove(p, i, o.Time)
+}
+
+// Prune removes a name from a directory in a detached tree, unless it does not exist or belongs to a
+// directory with entries. Flags do not stop it: they were checked before Detach, and the tree counts
+// as removed since. The directory keeps its mtime, with which it comes back from the trash.
+func (ns *Namespace) Prune(dir *record.Inode, name string, t fs.Time) error {
+	p := &slot{dir: dir, name: name}
+	if ok, err := record.Get(ns.KV, record.NameKey(dir.Ino, name), &p.Dentry); err != nil || !ok {
+		return err
+	}
+	i, err := ns.MustInode(p.Ino)
+	if err != nil || i.Entries > 0 {
+		return err
+	}
+	if err := ns.removeEntry(p); err != nil {
+		return err
+	}
+	if dir.Nlink > 0 {
+		unlinkSubdir(dir, i)
+	}
+	ns.Touch(dir)
+	return ns.dropName(i, p, t)
+}

@@ -1,0 +1,301 @@
+package record
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"dfs/fs"
+	"dfs/fs/wire"
+)
+
+// The second byte of a key of the kind KeyTrash says what it is. See DESIGN.md, "The trash".
+const (
+	TrashDue      = 'd' // jd<due><cookie>: TrashDir
+	TrashEntry    = 'e' // je<dir><cookie>: Deleted
+	TrashInode    = 'i' // ji<ino>: Kept
+	TrashNewest   = 'n' // jn<dir><name>: TrashCookie, of the last deletion of that name
+	TrashEmptying = 'p' // jp<dir>: TrashCookie, before which all below the directory is to be purged
+	TrashRemoval  = 'r' // jr<dir>: Removal
+	TrashGlobal   = 's' // js: Trash
+)
+
+// TrashKey returns a key of the trash, or the beginning of such keys.
+func TrashKey(what byte, numbers ...uint64) []byte {
+	key := append(make([]byte, 0, 18), KeyTrash, what)
+	for _, n := range numbers {
+		key = binary.BigEndian.AppendUint64(key, n)
+	}
+	return key
+}
+
+func DueKey(due uint64, c fs.Cookie) []byte     { return TrashKey(TrashDue, due, uint64(c)) }
+func DeletedKey(dir fs.Ino, c fs.Cookie) []byte { return TrashKey(TrashEntry, uint64(dir), uint64(c)) }
+func KeptKey(ino fs.Ino) []byte                 { return TrashKey(TrashInode, uint64(ino)) }
+func NewestKey(dir fs.Ino, name string) []byte {
+	return append(TrashKey(TrashNewest, uint64(dir)), name...)
+}
+func EmptyingKey(dir fs.Ino) []byte { return TrashKey(TrashEmptying, uint64(dir)) }
+func RemovalKey(dir fs.Ino) []byte  { return TrashKey(TrashRemoval, uint64(dir)) }
+
+// TrashTick is the step in which the leader advances the clock of the trash, in seconds.
+const TrashTick = 60
+
+// Trash is the state of the whole trash. Without this record, nothing is kept.
+type Trash struct {
+	// Clock counts the seconds for which leaders have run while the trash was not empty. Unlike the
+	// time of day, it never jumps.
+	Clock      uint64
+	NextCookie fs.Cookie // of the next deletion
+	Names      uint64    // Deleted records
+	Bytes      uint64    // mapped by Kept inodes
+	LostUpTo   fs.Time   // the last time of deletion among the names that were purged early
+}
+
+func (r *Trash) wire(c *wire.Coder) {
+	c.Uint64(&r.Clock)
+	wire.Uint(c, &r.NextCookie)
+	c.Uint64(&r.Names)
+	c.Uint64(&r.Bytes)
+	wire.Int(c, &r.LostUpTo)
+}
+
+// Deleted is a name that was removed from a directory. Its inode may have other names, be an orphan,
+// be Kept, or be gone.
+type Deleted struct {
+	Name string
+	Ino  fs.Ino
+	Time fs.Time // by the clock of the mount
+	Due  uint64  // when it expires, by Trash.Clock
+	// Of a directory that went with an fs.RemoveTree: the first cookie of that removal. Otherwise 0.
+	From fs.Cookie
+	// Of a directory: a name that went with it, at any depth, has been purged.
+	Incomplete bool
+}
+
+func (r *Deleted) wire(c *wire.Coder) {
+	c.String(&r.Name)
+	wire.Uint(c, &r.Ino)
+	wire.Int(c, &r.Time)
+	c.Uint64(&r.Due)
+	wire.Uint(c, &r.From)
+	c.Bool(&r.Incomplete)
+}
+
+// rmdirWindow is how long before an rmdir(2) the deletions in the directory count as a part of its
+// removal: an hour. The calls of "rm -r" look like any others.
+const rmdirWindow fs.Time = 3600e9
+
+// Since returns the time of the first deletion that can be a part of the removal of the directory r.
+func (r *Deleted) Since() fs.Time {
+	if r.From != 0 {
+		return r.Time
+	}
+	return r.Time - rmdirWindow
+}
+
+// Includes reports whether a name in the directory r went with the directory.
+func (r *Deleted) Includes(cookie fs.Cookie, name *Deleted) bool {
+	if r.From != 0 {
+		return cookie >= r.From
+	}
+	return name.Time >= r.Since()
+}
+
+// Kept is the inode of a reaped orphan whose last name is in the trash. Its extents and extended
+// attributes stay under their usual keys. No quota account pays for it.
+type Kept struct {
+	Cookie  fs.Cookie     // of the last name, which was in Inode.ParentDir
+	Era     fs.SnapshotID // later snapshots do not have the inode
+	Purging bool          // some of its extents have been deleted
+	Inode   Inode
+}
+
+func (r *Kept) wire(c *wire.Coder) {
+	wire.Uint(c, &r.Cookie)
+	wire.Uint(c, &r.Era)
+	c.Bool(&r.Purging)
+	inode := []byte(nil) // with its own format version
+	if !c.Decoding() {
+		inode = Encode(&r.Inode)
+	}
+	if c.Blob(&inode); c.Decoding() && c.Err() == nil {
+		if err := Decode(inode, &r.Inode); err != nil {
+			c.Fail(err)
+		}
+	}
+}
+
+// Orphan is the value of an orphan key.
+type Orphan struct {
+	Cookie fs.Cookie // of its last name in the trash, which may have been purged since; 0: none
+}
+
+func (r *Orphan) wire(c *wire.Coder) {
+	if c.Decoding() && c.Left() > 0 || r.Cookie != 0 {
+		wire.Uint(c, &r.Cookie)
+	}
+}
+
+func (r *Orphan) version() byte { return version2If(r.Cookie != 0) }
+
+// Removal marks an orphaned directory that still has entries; see fs.RemoveTree.
+type Removal struct {
+	Time fs.Time
+	From fs.Cookie // Trash.NextCookie when it began
+}
+
+func (r *Removal) wire(c *wire.Coder) {
+	wire.Int(c, &r.Time)
+	wire.Uint(c, &r.From)
+}
+
+type TrashCookie struct{ Cookie fs.Cookie }
+
+func (r *TrashCookie) wire(c *wire.Coder) { wire.Uint(c, &r.Cookie) }
+
+type TrashDir struct{ Dir fs.Ino }
+
+func (r *TrashDir) wire(c *wire.Coder) { wire.Uint(c, &r.Dir) }
+
+// find returns the value of a key, or nil if there is none.
+func find[T any, P Pointer[T]](r Reader, key []byte) (P, error) {
+	value := P(new(T))
+	if ok, err := Get(r, key, value); err != nil || !ok {
+		return nil, err
+	}
+	return value, nil
+}
+
+// ReadTrash returns nil if there is no such record, like the two functions below.
+func ReadTrash(r Reader) (*Trash, error)           { return find[Trash](r, TrashKey(TrashGlobal)) }
+func ReadKept(r Reader, ino fs.Ino) (*Kept, error) { return find[Kept](r, KeptKey(ino)) }
+
+func ReadDeleted(r Reader, dir fs.Ino, c fs.Cookie) (*Deleted, error) {
+	return find[Deleted](r, DeletedKey(dir, c))
+}
+
+// IsNewest reports whether a cookie is that of the last deletion of a name.
+func IsNewest(r Reader, dir fs.Ino, name string, c fs.Cookie) (bool, error) {
+	var newest TrashCookie
+	_, err := Get(r, NewestKey(dir, name), &newest)
+	return newest.Cookie == c, err
+}
+
+// LastName returns the last name of an orphan or a Kept inode, with its directory and cookie. The
+// name is nil if it is not in the trash.
+func LastName(r Reader, ino fs.Ino) (name *Deleted, dir fs.Ino, c fs.Cookie, err error) {
+	k, err := ReadKept(r, ino)
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	if k != nil {
+		dir, c = k.Inode.ParentDir, k.Cookie
+	} else {
+		var o Orphan
+		if _, err := Get(r, OrphanKey(ino), &o); err != nil || o.Cookie == 0 {
+			return nil, 0, 0, err
+		}
+		i, err := FindInode(r, ino)
+		if err != nil {
+			return nil, 0, 0, err
+		}
+		dir, c = i.ParentDir, o.Cookie
+	}
+	name, err = ReadDeleted(r, dir, c)
+	return name, dir, c, err
+}
+
+// EachDeleted calls fn for the names in the trash of a directory whose cookies are above past, until
+// it returns false.
+func EachDeleted(r Reader, dir fs.Ino, past fs.Cookie, fn func(fs.Cookie, *Deleted) (bool, error)) error {
+	end := PrefixEnd(TrashKey(TrashEntry, uint64(dir)))
+	return Scan(r, After(DeletedKey(dir, past)), end, func(key, value []byte) (bool, error) {
+		var d Deleted
+		if err := Decode(value, &d); err != nil {
+			return false, err
+		}
+		cookie, err := KeyNumber(key, 10)
+		if err != nil {
+			return false, err
+		}
+		return fn(fs.Cookie(cookie), &d)
+	})
+}
+
+// TrashDirs returns the directories that have a key of the kind TrashRemoval or TrashEmptying, at most
+// limit of them.
+func TrashDirs(r Reader, what byte, limit int) (list []fs.Ino, err error) {
+	err = Scan(r, TrashKey(what), PrefixEnd(TrashKey(what)), func(key, _ []byte) (bool, error) {
+		dir, err := KeyNumber(key, 2)
+		list = append(list, fs.Ino(dir))
+		return len(list) < limit, err
+	})
+	return list, err
+}
+
+// Above returns the directory above a directory, or the one that it was removed from. It is 0 for
+// the root.
+func (i *Inode) Above() fs.Ino {
+	if i.Ino == fs.RootIno {
+		return 0
+	}
+	return max(i.Parent, i.ParentDir) // one of them is 0
+}
+
+// TrashTime returns for how many seconds the files are kept that are deleted from a directory. inode
+// returns nil for an inode that does not exist.
+func TrashTime(r Reader, dir fs.Ino, inode func(fs.Ino) (*Inode, error)) (uint64, error) {
+	for n := 0; dir != 0 && n < fs.TrashDepthMax; n++ {
+		d, err := inode(dir)
+		if err != nil {
+			return 0, err
+		}
+		if d == nil {
+			break
+		}
+		if d.XattrBytes > 0 {
+			var x Xattr
+			if _, err := Get(r, XattrKey(dir, fs.XattrTrash), &x); err != nil {
+				return 0, err
+			}
+			if keep, ok := fs.ParseTrashTime(x.Value); ok {
+				return uint64(keep.Seconds()), nil
+			}
+		}
+		dir = d.Above()
+	}
+	return uint64(fs.TrashTimeDefault.Seconds()), nil
+}
+
+// trashTree reads the inodes of the present and the Kept ones, all as if they had a name.
+type trashTree struct{ Reader }
+
+// CopyInode implements inodeCopier.
+func (t trashTree) CopyInode(ino fs.Ino) (*Inode, error) {
+	i, err := ReadInode(t.Reader, ino)
+	if err == nil && i == nil {
+		var k *Kept
+		if k, err = ReadKept(t.Reader, ino); k != nil && !k.Purging {
+			i = &k.Inode
+		}
+	}
+	if i == nil || i.Nameless {
+		return nil, err
+	}
+	if i.IsDir() { // Nlink 1 tells find(1) that the number of subdirectories is unknown
+		i.Nlink, i.Parent = 1, max(i.Parent, i.ParentDir)
+	}
+	i.Nlink = max(i.Nlink, 1)
+	return i, nil
+}
+
+// openTrash is OpenSnapshot for fs.Trash. Only inodes, extents and extended attributes can be read.
+func openTrash(now Reader) (Reader, error) {
+	t, err := ReadTrash(now)
+	if err == nil && t == nil {
+		err = errNoTrash
+	}
+	return trashTree{now}, err
+}
+
+var errNoTrash = fmt.Errorf("the cluster has no trash: %w", fs.ErrNotExist)

@@ -1,0 +1,214 @@
+package state
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/record"
+)
+
+// Reads of the trash; see DESIGN.md, "The trash".
+
+// Trash is the state of the whole trash.
+type Trash = record.Trash
+
+// TrashTick is the step in which the leader must advance Trash.Clock, in seconds.
+const TrashTick = record.TrashTick
+
+// Trash returns nil if the cluster keeps no deleted files.
+func (v clusterView) Trash() (*Trash, error) { return record.ReadTrash(v.r) }
+
+// trashDir is the trash of one directory, in a View of fs.Trash.
+type trashDir struct {
+	View
+	ino     fs.Ino
+	removal *record.Deleted // of the directory itself; nil: it exists
+}
+
+func (v View) openTrashDir(dir fs.Ino) (trashDir, error) {
+	if _, err := v.dir(dir); err != nil {
+		return trashDir{}, err
+	}
+	if busy, err := record.Has(v.r, record.RemovalKey(dir)); err != nil || busy {
+		return trashDir{}, cmp.Or(err, fmt.Errorf("directory %d is still being removed: %w", dir, fs.ErrBusy))
+	}
+	removal, _, _, err := record.LastName(v.r, dir)
+	return trashDir{v, dir, removal}, err
+}
+
+// olderName is the name in the trash of a file whose name has been deleted again since.
+func olderName(name string, c fs.Cookie) string {
+	suffix := fmt.Sprintf(".~%d~", c)
+	return name[:min(len(name), fs.NameMax-len(suffix))] + suffix
+}
+
+// lookupDeleted is Lookup in the trash.
+func (v View) lookupDeleted(dir fs.Ino, name string) (fs.Attr, error) {
+	if _, err := v.openTrashDir(dir); err != nil {
+		return fs.Attr{}, err
+	}
+	var at record.TrashCookie
+	newest, err := record.Get(v.r, record.NewestKey(dir, name), &at)
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	if !newest {
+		number := strings.TrimSuffix(name, "~")
+		n, _ := strconv.ParseUint(number[strings.LastIndexByte(number, '~')+1:], 10, 64) // no name has the cookie 0
+		at.Cookie = fs.Cookie(n)
+	}
+	d, err := record.ReadDeleted(v.r, dir, at.Cookie)
+	if d == nil || !newest && name != olderName(d.Name, at.Cookie) {
+		return fs.Attr{}, cmp.Or(err, fmt.Errorf("look up %q in the trash of %d: %w", name, dir, fs.ErrNotExist))
+	}
+	return v.Getattr(d.Ino)
+}
+
+// listDeleted is Readdir in the trash. A removed directory lists only the names that went with it, so
+// that a copy of it is the directory as it was.
+func (v View) listDeleted(dir fs.Ino, after fs.Cookie, limit int) (l fs.Listing, err error) {
+	t, err := v.openTrashDir(dir)
+	if err != nil {
+		return l, err
+	}
+	whole, err := v.Trash()
+	if err != nil {
+		return l, err
+	}
+	l.End = whole.NextCookie
+	err = record.EachDeleted(v.r, dir, after, func(c fs.Cookie, d *record.Deleted) (bool, error) {
+		name, err := t.listedName(c, d)
+		if name == "" {
+			return true, err
+		}
+		i, err := record.ReadInode(v.r, d.Ino)
+		if i != nil {
+			v.mark(&i.Attr)
+			l.Entries = append(l.Entries, fs.Dirent{Name: name, Cookie: c, Attr: i.Attr})
+		}
+		return len(l.Entries) < limit, err
+	})
+	return l, err
+}
+
+// listedName returns "" for a name that is not listed.
+func (t trashDir) listedName(c fs.Cookie, d *record.Deleted) (string, error) {
+	newest, err := record.IsNewest(t.r, t.ino, d.Name, c)
+	switch {
+	case err != nil || t.removal != nil && !(newest && t.removal.Includes(c, d)):
+		return "", err
+	case newest:
+		return d.Name, nil
+	}
+	return olderName(d.Name, c), nil
+}
+
+// trashState returns the value of fs.XattrTrashState.
+func (v View) trashState(dir fs.Ino) ([]byte, error) {
+	t, err := v.openTrashDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	whole, err := v.Trash()
+	if err != nil {
+		return nil, err
+	}
+	// Names that were purged before the directory was removed could not mark it.
+	s := fs.TrashState{Incomplete: t.removal != nil && (t.removal.Incomplete ||
+		whole.LostUpTo != 0 && whole.LostUpTo >= t.removal.Since())}
+	if s.KeepSeconds, err = record.TrashTime(v.r, dir, v.ancestry().Inode); err != nil {
+		return nil, err
+	}
+	if s.Emptying, err = record.Has(v.r, record.EmptyingKey(dir)); err != nil {
+		return nil, err
+	}
+	return json.Marshal(s)
+}
+
+// TrashedName is a name in the trash.
+type TrashedName struct {
+	command.TrashedName
+	Due uint64 // when it expires, by Trash.Clock
+}
+
+// TrashedNames lists at most limit names after past, which may be zero, in the order of their expiry.
+func (v clusterView) TrashedNames(past TrashedName, limit int) (list []TrashedName, err error) {
+	from, end := record.After(record.DueKey(past.Due, past.Cookie)), record.PrefixEnd(record.TrashKey(record.TrashDue))
+	err = record.Scan(v.r, from, end, func(key, value []byte) (bool, error) {
+		var in record.TrashDir
+		due, err1 := record.KeyNumber(key, 2)
+		cookie, err2 := record.KeyNumber(key, 10)
+		err := cmp.Or(err1, err2, record.Decode(value, &in))
+		list = append(list, TrashedName{command.TrashedName{Dir: in.Dir, Cookie: fs.Cookie(cookie)}, due})
+		return len(list) < limit, err
+	})
+	return list, err
+}
+
+// KeptBytes returns how many bytes of data a name keeps in the trash.
+func (v clusterView) KeptBytes(at command.TrashedName) (uint64, error) {
+	d, err := record.ReadDeleted(v.r, at.Dir, at.Cookie)
+	if d == nil {
+		return 0, err
+	}
+	k, err := record.ReadKept(v.r, d.Ino)
+	if k == nil || k.Cookie != at.Cookie {
+		return 0, err
+	}
+	return k.Inode.Used, nil
+}
+
+// NextEmptying returns a request to empty the trash. It is zero if there is none.
+func (v clusterView) NextEmptying() (command.Emptying, error) {
+	dirs, err := record.TrashDirs(v.r, record.TrashEmptying, 1)
+	if err != nil || len(dirs) == 0 {
+		return command.Emptying{}, err
+	}
+	var end record.TrashCookie
+	_, err = record.Get(v.r, record.EmptyingKey(dirs[0]), &end)
+	return command.Emptying{Dir: dirs[0], End: end.Cookie}, err
+}
+
+// ToEmpty returns those of some names that a request to empty the trash covers. These include the
+// names to which no path leads any more, because the request may have purged their directories.
+func (v View) ToEmpty(e command.Emptying, names []TrashedName) (list []command.TrashedName, err error) {
+	trash, _, err := v.at(fs.RootIno.In(fs.Trash))
+	if err != nil {
+		return nil, err
+	}
+	covered := map[fs.Ino]bool{}
+	for _, n := range names {
+		in, known := covered[n.Dir]
+		if !known {
+			below, err1 := trash.Within(n.Dir, e.Dir)
+			reachable, err2 := trash.Within(n.Dir, fs.RootIno)
+			if err := cmp.Or(err1, err2); err != nil {
+				return nil, err
+			}
+			in = below || !reachable
+			covered[n.Dir] = in
+		}
+		if in && n.Cookie < e.End {
+			list = append(list, n.TrashedName)
+		}
+	}
+	return list, nil
+}
+
+// policyOfExtents returns the policy of an inode that has extents. The blobs of a file in the trash
+// keep the policy that they have.
+func (v View) policyOfExtents(ino fs.Ino) (filePolicy, error) {
+	p, err := record.PolicyOf(v.r, ino)
+	if errors.Is(err, fs.ErrNotExist) {
+		if kept, failed := record.Has(v.r, record.KeptKey(ino)); kept || failed != nil {
+			return filePolicy{keep: true}, failed
+		}
+	}
+	return filePolicy{Policy: p, found: true}, err
+}
