@@ -17,15 +17,22 @@ import (
 	"github.com/versity/versitygw/auth"
 	"github.com/versity/versitygw/s3response"
 
+	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/raftmeta/memleader"
 )
 
 // secondServer returns the backend of another server, and the context of a request of root.
 func secondServer(t *testing.T, faults fs.Faults) (*files, context.Context) {
 	t.Helper()
+	return serverOf(t, world.meta, world.store, faults)
+}
+
+func serverOf(t *testing.T, meta *memleader.Cluster, store *memstore.Store, faults fs.Faults) (*files, context.Context) {
+	t.Helper()
 	engine, err := vfs.New(t.Context(), vfs.Config{OpTimeout: 10 * time.Second, WriteThrough: true},
-		world.meta.Mount(faults), world.store)
+		meta.Mount(faults), store)
 	if err != nil {
 		t.Fatal(err)
 	}

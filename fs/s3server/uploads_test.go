@@ -13,9 +13,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/versity/versitygw/s3response"
 
+	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
 )
 
 // fullPart has the smallest size of a part that is not the last.
@@ -351,4 +355,45 @@ func TestListOfParts_HasTheNewestOfEachInPages(t *testing.T) {
 	if strings.Join(got, " ") != "1:5 2:1 by root 3:2 by root" {
 		t.Errorf("%q", got)
 	}
+}
+
+func TestUploads_LeaveNothingInTheTrash(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	meta, err := memleader.New(memleader.Config{Trash: true})
+	check(err)
+	t.Cleanup(meta.Close)
+	f, ctx := serverOf(t, meta, memstore.New(memstore.Config{Node: "n1"}), nil)
+	kept := func(what string, want uint64) {
+		t.Helper()
+		meta.View(func(v state.View) {
+			if trash, err := v.Trash(); err != nil || trash.Names != want {
+				t.Errorf("after %s, the trash is %+v, want %d names: %v", what, trash, want, err)
+			}
+		})
+	}
+	name, key, one := new("b"), new("f"), new(int32(1))
+	check(f.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: name}, nil))
+	for _, end := range []string{"an abort", "a new object", "a replaced object"} {
+		u, err := f.CreateMultipartUpload(ctx, s3response.CreateMultipartUploadInput{Bucket: name, Key: key})
+		check(err)
+		p, err := f.UploadPart(ctx, &s3.UploadPartInput{Bucket: name, Key: key, UploadId: &u.UploadId, PartNumber: one,
+			Body: strings.NewReader(end)})
+		check(err)
+		if end == "an abort" {
+			err = f.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: name, Key: key, UploadId: &u.UploadId})
+		} else {
+			_, _, err = f.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: name, Key: key, UploadId: &u.UploadId,
+				MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: one, ETag: p.ETag}}}})
+		}
+		check(err)
+		kept(end, 0)
+	}
+	_, err = f.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: name, Key: key})
+	check(err)
+	kept("the deletion of the object", 1)
 }

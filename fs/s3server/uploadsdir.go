@@ -69,7 +69,7 @@ func (t *tree) uploadsOf(bucket *fs.Attr) (*uploads, error) {
 func uploadsXattrs(fs.Time) []vfs.Xattr {
 	return []vfs.Xattr{
 		{Name: fs.XattrACLAccess, Remove: true}, {Name: fs.XattrACLDefault, Remove: true},
-		{Name: "user.dfs.trash", Value: []byte("off")}, {Name: metadataXattr, Value: []byte(uploadsMark)},
+		{Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}, {Name: metadataXattr, Value: []byte(uploadsMark)},
 	}
 }
 
