@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"net/http"
 	"strings"
 	"testing"
 
 	"dfs/cluster/pki"
 	"dfs/cmd/internal/cli"
 	"dfs/fs"
+	"dfs/fs/rest"
 )
 
 func TestDuTable_ShowsTheLargestFirstAndQuotesNames(t *testing.T) {
@@ -37,6 +40,27 @@ func TestDuTable_ShowsTheLargestFirstAndQuotesNames(t *testing.T) {
 	var out strings.Builder
 	if err := (duTable{}).write(&out, r); err != nil || out.String() != want[1:] {
 		t.Errorf("%v, the table is\n%s", err, &out)
+	}
+}
+
+// askedUsage passes on the requests that it gets.
+type askedUsage chan fs.DiskUsageRequest
+
+func (a askedUsage) DiskUsage(_ context.Context, r fs.DiskUsageRequest) (*fs.DiskUsage, error) {
+	a <- r
+	return &fs.DiskUsage{Top: fs.UsageEntry{TreeSize: fs.TreeSize{Dirs: 1, Bytes: 512}}}, nil
+}
+
+func TestDu_PassesItsOptionsOverHTTP(t *testing.T) {
+	asked := make(askedUsage, 1)
+	c := &fileClient{http: http.DefaultClient, base: "http://" + startNode(t, rest.Config{Usage: asked}).addr}
+	r := fs.DiskUsageRequest{Path: "/", Depth: 2, Limit: 3, Order: fs.OrderTrash, ByUser: true, Retained: true}
+	if report, err := c.diskUsage(t.Context(), &r); err != nil || report.Top.Bytes != 512 {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	got := <-asked
+	if r.Dir, r.Path, r.User = fs.RootIno, "", got.User; got != r {
+		t.Errorf("the node was asked for %+v, want %+v", got, r)
 	}
 }
 

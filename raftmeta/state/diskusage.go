@@ -83,6 +83,9 @@ func (w *usageWalk) begin(r *fs.DiskUsageRequest, scope fs.Scope) (rest string, 
 	if s, _ := r.Dir.Snapshot(); s == fs.SnapshotList {
 		return "", errSnapshotList
 	}
+	if r.Dir.InTrash() {
+		return "", errInTrash
+	}
 	return rest, w.jump(r.Dir)
 }
 
@@ -103,7 +106,10 @@ func (w *usageWalk) jump(ino fs.Ino) (err error) {
 
 func isSlash(r rune) bool { return r == '/' }
 
-var errSnapshotList = fmt.Errorf("name one snapshot, as in %s/NAME: %w", fs.SnapshotDir, fs.ErrInvalid)
+var (
+	errSnapshotList = fmt.Errorf("name one snapshot, as in %s/NAME: %w", fs.SnapshotDir, fs.ErrInvalid)
+	errInTrash      = fmt.Errorf("the trash is counted with the directory that it belongs to; name that: %w", fs.ErrInvalid)
+)
 
 // follow goes down a clean path.
 func (w *usageWalk) follow(rest string) error {
@@ -126,6 +132,8 @@ func (w *usageWalk) follow(rest string) error {
 			err = fs.ErrNotExist
 		case n+1 == len(names):
 			err = errSnapshotList
+		case names[n+1] == fs.TrashName:
+			err = errInTrash
 		default:
 			n++
 			var then View

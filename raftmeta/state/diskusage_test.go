@@ -111,6 +111,8 @@ func TestDiskUsage_RefusesPaths(t *testing.T) {
 		{999, "", "", fs.ErrNotExist},
 		{0, "/.snapshots", "", fs.ErrInvalid},
 		{fs.RootIno.In(fs.SnapshotList), "", "", fs.ErrInvalid},
+		{0, "/a/.snapshots/.trash", "", fs.ErrInvalid},
+		{fs.RootIno.In(fs.Trash), "", "", fs.ErrInvalid},
 		{0, "/.snapshots/none", "", fs.ErrNotExist},
 		{0, "/new/.snapshots/s", "", fs.ErrNotExist},
 		{0, "/.snapshots/s/a/.snapshots/s", "", fs.ErrNotExist},
@@ -230,6 +232,36 @@ func TestDiskUsage_CountsWhatOnlySnapshotsKeep(t *testing.T) {
 		c.do(&command.ForgetHistory{Records: 1000})
 	}
 	c.wantUsage(r, "=0[a=0[h=0] b=0]")
+}
+
+func TestDiskUsage_CountsTheTrashWhereFilesWereDeleted(t *testing.T) {
+	c := usageTree(t)
+	c.do(&command.RaiseLevel{Level: state.NewestLevel})
+	c.do(&command.TendTrash{})
+	c.chmod(4, 0o700)
+	c.do(&command.CreateSnapshot{Name: "s"})
+	r := fs.DiskUsageRequest{Depth: 1, Retained: true, Order: fs.OrderTrash}
+	stranger := r
+	stranger.User = &fs.UsageUser{UID: 7}
+
+	c.ok(&fs.Link{Ino: 10, Parent: 3, Name: "link"}, &fs.Unlink{Parent: 2, Name: "f"})
+	c.wantUsage(r, "=0[a=0 b=0]") // the file has another name
+	c.ok(&fs.Unlink{Parent: 3, Name: "link"}, &fs.Unlink{Parent: 4, Name: "g"}, &fs.Rmdir{Parent: 2, Name: "sub"})
+	for range 2 { // as orphans, and after they were reaped
+		c.wantUsage(r, "=4096[a=3072 b=1024]")
+		c.wantUsage(stranger, "=1024[b=1024 a=0]")
+		c.do(&command.Reap{Inos: []fs.Ino{10, 11, 4}, Extents: 100})
+	}
+	if top := c.usage(r); top.Bytes != 512 || top.SnapshotBytes != 0 {
+		t.Errorf("files in the trash count elsewhere too: %+v", top.TreeSize)
+	}
+
+	for range 4 {
+		c.purgeOldest(true)
+	}
+	if top := c.usage(r); top.TrashBytes != 0 || top.SnapshotBytes != 4000 {
+		t.Errorf("after the trash was emptied: %+v", top.TreeSize)
+	}
 }
 
 func TestDiskUsage_WorkAndReplyAreBounded(t *testing.T) {

@@ -44,9 +44,7 @@ func (c *counter) keptBytes(files numbers) (map[fs.Ino]uint64, error) {
 	for n := range spans {
 		changed[n] = spans[n].ino
 	}
-	slices.Sort(changed)
-	changed = slices.Compact(changed)
-	if err := collect(c.tree, numbers{len(changed), func(n int) fs.Ino { return changed[n] }}, true); err != nil {
+	if err := collect(c.tree, sortedNumbers(changed), true); err != nil {
 		return nil, err
 	}
 	addOnlyOld(kept, spans)
@@ -82,7 +80,7 @@ func (u *union) add(s span) {
 	}
 }
 
-// oldName is a name in the history.
+// oldName is a name in the history or in the trash, or a directory in which to look for such names.
 type oldName struct {
 	ino      fs.Ino
 	isDir    bool
@@ -90,10 +88,9 @@ type oldName struct {
 	snapshot fs.SnapshotID // the newest one that has the name
 }
 
-// countDeleted adds what snapshots keep of deleted files to the directories that they were deleted
-// from. It goes down the deleted directories too, whose names are all in the history.
+// countDeleted adds what the trash and snapshots keep of deleted files.
 func (c *counter) countDeleted() error {
-	if len(c.snapshots) == 0 {
+	if !c.request.Retained || c.Snapshot != 0 {
 		return nil
 	}
 	var level []oldName
@@ -102,7 +99,16 @@ func (c *counter) countDeleted() error {
 			level = append(level, oldName{ino: d.ino, in: d})
 		}
 	}
-	slices.SortFunc(level, func(a, b oldName) int { return cmp.Compare(a.ino, b.ino) })
+	slices.SortFunc(level, byOldNumber)
+	if err := c.countTrash(level); err != nil {
+		return err
+	}
+	return c.countHistory(level)
+}
+
+// countHistory adds what snapshots keep of deleted files to the directories that they were deleted
+// from. It goes down the deleted directories too, whose names are all in the history.
+func (c *counter) countHistory(level []oldName) error {
 	for len(level) > 0 {
 		names, err := c.deletedFrom(level)
 		if err != nil {
@@ -179,6 +185,8 @@ func (c *counter) wasReadable(name oldName) (bool, error) {
 	ok, _, err := c.Guard(name.snapshot, i, 0, "")
 	return ok, err
 }
+
+func byOldNumber(a, b oldName) int { return cmp.Compare(a.ino, b.ino) }
 
 func oldNumbers(list []oldName) numbers {
 	return numbers{len(list), func(n int) fs.Ino { return list[n].ino }}

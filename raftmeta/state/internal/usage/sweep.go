@@ -30,6 +30,13 @@ type numbers struct {
 	at  func(n int) fs.Ino
 }
 
+// sortedNumbers sorts a list in place, and removes its duplicates.
+func sortedNumbers(list []fs.Ino) numbers {
+	slices.Sort(list)
+	list = slices.Compact(list)
+	return numbers{len(list), func(n int) fs.Ino { return list[n] }}
+}
+
 // search returns the first index from n on whose number is at least ino.
 func (l numbers) search(n int, ino fs.Ino) int {
 	for ; n < l.len; n++ {
