@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
@@ -15,6 +16,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/access"
+	"dfs/fs/textfile"
 )
 
 // Tokens is a list of bearer tokens that give the rights of root. It comes from a file of the node,
@@ -49,14 +51,13 @@ const (
 func ReadTokens(name string) (*Tokens, error) {
 	// The version is taken first, so that a change while reading is noticed.
 	t := &Tokens{name: name, checked: time.Now(), fileVersion: versionOf(name)}
-	f, err := os.Open(name)
+	text, err := textfile.Read(name)
 	if err != nil {
 		return nil, fmt.Errorf("tokens: %w", err)
 	}
-	defer f.Close() // opened for reading: nothing can be lost
-	lines := bufio.NewScanner(f)
+	lines := bufio.NewScanner(bytes.NewReader(text))
 	for n := 1; lines.Scan(); n++ {
-		token := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff")) // editors on Windows begin files with it
+		token := strings.TrimSpace(lines.Text())
 		if token == "" || strings.HasPrefix(token, "#") {
 			continue
 		}
