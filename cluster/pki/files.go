@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"syscall"
 
 	"dfs/fs"
+	"dfs/fs/textfile"
 )
 
 const fileMax = 1 << 20
@@ -57,6 +59,7 @@ func writeNew(dir string, files []newFile) (err error) {
 	return nil
 }
 
+// readFile reads a file with certificates or a key, which any editor may have saved.
 func readFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -70,7 +73,7 @@ func readFile(path string) ([]byte, error) {
 	if len(data) > fileMax {
 		return nil, fmt.Errorf("%s is longer than %d bytes: %w", path, fileMax, fs.ErrTooLarge)
 	}
-	return data, nil
+	return textfile.Plain(data), nil
 }
 
 // Files are the paths of a machine's certificate, its key and the authority's certificate.
@@ -81,22 +84,30 @@ type Files struct{ CA, Cert, Key string }
 func (f Files) nextKey() string { return f.Key + ".next" }
 
 // FilesIn finds a machine's files in a directory made by Issue or Enrol. The directory must contain
-// exactly one certificate with the wanted role.
+// exactly one certificate with the wanted role. fs.ErrNotExist means that it has none, and never that
+// this user may not look.
 func FilesIn(dir string, want Role) (Files, error) {
-	paths, err := filepath.Glob(filepath.Join(dir, "*"+certSuffix))
-	if err != nil {
-		return Files{}, err
+	entries, err := os.ReadDir(cmp.Or(dir, "."))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return Files{}, fmt.Errorf("look for the certificate: %w", err)
 	}
 	var fit []string
-	for _, path := range paths {
-		if filepath.Base(path) == CACertFile {
+	var denied error
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) != certSuffix || e.Name() == CACertFile {
 			continue
 		}
-		if cert, err := readCert(path); err == nil {
+		path := filepath.Join(dir, e.Name())
+		if cert, err := readCert(path); errors.Is(err, os.ErrPermission) {
+			denied = err
+		} else if err == nil {
 			if role, err := RoleOf(cert); err == nil && role == want {
 				fit = append(fit, path)
 			}
 		}
+	}
+	if len(fit) == 0 && denied != nil {
+		return Files{}, fmt.Errorf("look for the certificate: %w", denied)
 	}
 	switch len(fit) {
 	case 1:

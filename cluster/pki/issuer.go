@@ -34,14 +34,20 @@ type Issuer struct {
 func OpenIssuer(dir string) (*Issuer, error) {
 	i := &Issuer{}
 	roots, err := readCerts(filepath.Join(dir, CACertFile))
-	if err != nil {
+	if errors.Is(err, os.ErrNotExist) {
 		return nil, markNotExist(fmt.Errorf("no certificate authority in %s, make one with \"dfs ca init\": %w", dir, err))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the certificate authority: %w", err)
 	}
 	if i.certPEM, err = readFile(filepath.Join(dir, IssuerCertFile)); err == nil {
 		i.keyPEM, err = readFile(filepath.Join(dir, IssuerKeyFile))
 	}
-	if err != nil {
+	if errors.Is(err, os.ErrNotExist) {
 		return nil, markNotExist(fmt.Errorf("no issuer in %s: %w", dir, err))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the issuer: %w", err)
 	}
 	return i, i.open(roots, dir)
 }
