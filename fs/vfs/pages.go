@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -95,8 +96,9 @@ func (h *Handle) covers(ctx context.Context, lease cache.Lease, dropsBegun uint6
 // the bytes that programs have changed are written. It waits neither for other mounts nor for free
 // space. Fsync and Unlock wait for the first, and Fsync reports if there was no space.
 func (h *Handle) WritePages(ctx context.Context, p []byte, off uint64) (int, error) {
-	ctx, err := h.beginWrite(ctx)
-	if err != nil {
+	// Unlike beginWrite, this asks for no attributes: the release of a lease may be waiting for the pages.
+	ctx, err := h.f.client.BeginChange(ctx)
+	if err = cmp.Or(err, h.canWrite()); err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)

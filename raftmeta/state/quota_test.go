@@ -47,7 +47,9 @@ func TestQuotas_UsageEqualsARecountAfterEveryCommand(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, q := range list {
-				saw[q.State]++
+				if saw[q.State]++; q.ID.Group {
+					saw["group "+q.State]++
+				}
 			}
 		}
 		for left := 10_000; ; left-- {
@@ -63,7 +65,7 @@ func TestQuotas_UsageEqualsARecountAfterEveryCommand(t *testing.T) {
 	}
 	t.Log(saw)
 	for _, want := range []string{fs.QuotaCounted, fs.QuotaCounting, fs.QuotaWaiting, fs.QuotaLeaving,
-		fs.ErrQuota.Error(), fs.ErrCrossDevice.Error()} {
+		"group " + fs.QuotaCounting, fs.ErrQuota.Error(), fs.ErrCrossDevice.Error()} {
 		if saw[want] == 0 {
 			t.Errorf("%q has not occurred: the test does not cover it", want)
 		}

@@ -303,3 +303,35 @@ func TestSquashAndGroupQuotas_NeedTheirFeatureLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestSquash_GainsNothingByTheTrash(t *testing.T) {
+	c := shared(t)
+	c.do(&command.TendTrash{})
+	c.ok(&fs.Unlink{Parent: 1, Name: "secret"}, &fs.Unlink{Parent: 1, Name: "public"}, &fs.Unlink{Parent: private, Name: "f"},
+		&fs.Rmdir{Parent: private, Name: "open"}, &fs.Rmdir{Parent: 1, Name: "private"})
+	s, _ := c.squashed(noRoot)
+	for range 2 { // as orphans, and after they have moved to the trash
+		v := c.seenBy(s)
+		if err := v.CheckRead(public.In(fs.Trash)); err != nil {
+			t.Errorf("a file that everybody could read: %v", err)
+		}
+		for name, err := range map[string]error{
+			"secret": v.CheckRead(secret.In(fs.Trash)), "a guessed number": v.CheckRead(inPrivate.In(fs.Trash)),
+			"listing": errOf(v.Readdir(private.In(fs.Trash), 0, 9)), "lookup": errOf(v.Lookup(private.In(fs.Trash), "f")),
+		} {
+			if !errors.Is(err, fs.ErrAccess) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		c.as(s, func() {
+			for _, src := range []fs.Ino{secret, inPrivate} {
+				c.refused(fs.CodeAccess, &fs.Clone{Src: src.In(fs.Trash), Dst: alices, Len: 5})
+			}
+		})
+		c.do(&command.Reap{Inos: []fs.Ino{secret, public, inPrivate, openInside, private}, Extents: 100})
+	}
+	c.as(s, func() {
+		c.refused(fs.CodeAccess, &fs.RemoveTree{Parent: home, Name: "d", By: fs.Remover{Root: true}})
+		c.refused(fs.CodePermission, &fs.Setxattr{Ino: home, Name: fs.XattrEmptyTrash})
+	})
+}
