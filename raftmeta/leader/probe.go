@@ -90,7 +90,7 @@ func (p Probe) Expire(s fs.Session) error {
 // Reap frees all orphans that no session pins, without waiting for Config.Reap.
 func (p Probe) Reap() error {
 	for before := -1; ; {
-		orphans, err := reaper(p).orphans()
+		orphans, err := reaper(p).orphans(0)
 		if err != nil || len(orphans) == 0 || len(orphans) == before {
 			return err
 		}

@@ -20,8 +20,13 @@ type reaper struct{ l *Leader }
 // run frees the orphans that no session has pinned. Each is left alone for Config.Reap after the
 // leader has first seen it.
 func (r reaper) run() {
+	past := fs.Ino(0)
 	for inherited := -1; r.l.ctx.Err() == nil; {
-		orphans, err := r.orphans()
+		orphans, err := r.orphans(past)
+		// A whole round may consist of directories that wait for orphans with higher numbers.
+		if past = 0; len(orphans) == reapRound {
+			past = orphans[len(orphans)-1]
+		}
 		if err != nil {
 			r.l.logger.Warn("cannot list the orphans", "err", err)
 		} else if inherited < 0 {
@@ -40,9 +45,9 @@ func (r reaper) run() {
 	}
 }
 
-func (r reaper) orphans() (list []fs.Ino, err error) {
+func (r reaper) orphans(past fs.Ino) (list []fs.Ino, err error) {
 	err = r.l.local(func(s *readView) error {
-		list, err = s.Orphans(0, reapRound)
+		list, err = s.Orphans(past, reapRound)
 		return err
 	})
 	return list, err
