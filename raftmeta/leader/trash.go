@@ -107,6 +107,9 @@ func (m committer) propose(ctx context.Context, tx *fs.Tx, encoded []byte, settl
 		if err != nil {
 			return err
 		}
+		if s.Squash.On() { // the state machine would refuse it, too
+			return fs.ErrAccess
+		}
 		return errors.Join(s.CheckWritable(), v.As(s).CheckAccess(r.Op.Parent))
 	})
 	if refusal != nil {
