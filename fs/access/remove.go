@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,9 +20,17 @@ var ErrLeftover = errors.New("deleted files still take space, and can be removed
 // asideName returns a name for what has been deleted or replaced, until all of it is removed.
 func asideName() string { return ".dfs-deleted-" + rand.Text() }
 
-// Delete removes a file, or a directory with everything in it, or else changes nothing. It checks
-// that the user may remove everything, takes the name away in one transaction, and only then
-// removes the entries. See ErrLeftover.
+// removeOneByOne has the refusals of fs.RemoveTree after which Delete tries it itself. If that fails,
+// too, its error names the file.
+var removeOneByOne = []fs.Code{fs.CodeNotSupported, fs.CodeBusy, fs.CodeAccess, fs.CodePermission}
+
+func (t *Tree) remover() fs.Remover {
+	return fs.Remover{Root: t.User.Root, UID: t.User.UID, Groups: t.User.Groups}
+}
+
+// Delete removes a file, or a directory with everything in it, or else changes nothing. If the leader
+// does not do that, Delete checks that the user may remove everything, takes the name away in one
+// transaction, and only then removes the entries. See ErrLeftover.
 func (t *Tree) Delete(ctx context.Context, p Path, pre Condition) error {
 	var aside Target
 	err := t.retry(ctx, p, pre, func(x Target, g vfs.Guards) error {
@@ -31,11 +40,15 @@ func (t *Tree) Delete(ctx context.Context, p Path, pre Condition) error {
 		if err := t.FS.RmdirIf(ctx, g, x.Dir.Ino, x.Name); !errors.Is(err, fs.ErrNotEmpty) {
 			return tryAgainOn(err, fs.ErrNotDir)
 		}
+		err := t.FS.RemoveTree(ctx, g, x.Dir.Ino, x.Name, t.remover())
+		if !slices.Contains(removeOneByOne, fs.CodeOf(err)) {
+			return tryAgainOn(err, fs.ErrNotDir)
+		}
 		if err := t.MayRemoveAll(ctx, &x); err != nil {
 			return err
 		}
 		name := asideName()
-		err := t.FS.RenameIf(ctx, g, x.Dir.Ino, x.Name, x.Dir.Ino, name, fs.RenameNoReplace)
+		err = t.FS.RenameIf(ctx, g, x.Dir.Ino, x.Name, x.Dir.Ino, name, fs.RenameNoReplace)
 		if errors.Is(err, fs.ErrNoSpace) { // a full cluster accepts only removals
 			return t.removeTree(ctx, &x)
 		}
@@ -53,12 +66,11 @@ func (t *Tree) Delete(ctx context.Context, p Path, pre Condition) error {
 // RemoveTree removes a file, or a directory with everything in it, in one transaction; see
 // fs.RemoveTree. After an error nothing has changed.
 func (t *Tree) RemoveTree(ctx context.Context, p Path, pre Condition) error {
-	by := fs.Remover{Root: t.User.Root, UID: t.User.UID, Groups: t.User.Groups}
 	return t.retry(ctx, p, pre, func(x Target, g vfs.Guards) error {
 		if !x.Attr.IsDir() {
 			return tryAgainOn(t.FS.UnlinkIf(ctx, g, x.Dir.Ino, x.Name), fs.ErrIsDir)
 		}
-		return tryAgainOn(t.FS.RemoveTree(ctx, g, x.Dir.Ino, x.Name, by), fs.ErrNotDir)
+		return tryAgainOn(t.FS.RemoveTree(ctx, g, x.Dir.Ino, x.Name, t.remover()), fs.ErrNotDir)
 	})
 }
 

@@ -186,14 +186,14 @@ func TestFailureAtAnyStep_ChangesAllOrNothing(t *testing.T) {
 func TestDeleteOfAFolder_WorksInAFullCluster(t *testing.T) {
 	var left atomic.Int32
 	w := newWorld(t, func(step string) error {
-		if step == "commit" && left.Add(-1) == 0 {
-			return fs.ErrNoSpace
+		if step != "commit" {
+			return nil
 		}
-		return nil
+		return map[int32]error{1: fs.ErrNotSupported, 0: fs.ErrNoSpace}[left.Add(-1)]
 	})
 	before := w.tree()
 	w.build("root", "/d/", "/d/f")
-	left.Store(2) // the rename, which comes after an rmdir
+	left.Store(3) // the rename, which comes after an rmdir, and after a RemoveTree that an old cluster refuses
 	w.ask("root", "DELETE", "/d", nil).is(t, 204)
 	if after := w.tree(); left.Load() > 0 || !maps.Equal(before, after) {
 		t.Errorf("there are %q", after)
