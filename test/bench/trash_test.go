@@ -3,6 +3,7 @@ package bench
 import (
 	"flag"
 	"fmt"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -20,7 +21,8 @@ func BenchmarkTrash(b *testing.B) {
 	const rounds, wait = 3, 30 * time.Minute
 	for b.Loop() {
 		c := harness.StartClusterWith(b, []string{harness.WithTrash}, 1)
-		m, s := c.Mount(), harness.OpenMetaSession(b, c.Addrs())
+		harness.Run(b, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
+		m, s := c.Mount("-o", "allow_other"), harness.OpenMetaSession(b, c.Addrs())
 		fill := func(name, keep string, files int) {
 			top := s.NewIno()
 			s.Do(create(fs.RootIno, name, top, fs.TypeDir), &fs.Setxattr{Ino: top, Name: fs.XattrTrash, Value: []byte(keep)})
