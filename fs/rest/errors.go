@@ -64,6 +64,7 @@ var errorTable = []struct {
 	{fs.ErrFileTooBig, 413, "too_large"},
 	{fs.ErrTooManyExtents, 413, "too_many_extents"},
 	{fs.ErrCorrupt, 500, "corrupt"},
+	{fs.ErrNotSupported, 501, "not_supported"}, // a node runs an older version
 	{fs.ErrTimeout, 503, "unavailable"},
 	{fs.ErrNotLeader, 503, "unavailable"},
 	{fs.ErrUnavailable, 503, "unavailable"},

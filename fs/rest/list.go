@@ -39,6 +39,7 @@ type Entry struct {
 	Size  uint64    `json:"size"` // bytes
 	Mode  string    `json:"mode"` // permissions, octal
 	Mtime time.Time `json:"mtime"`
+	Ctime time.Time `json:"ctime"` // of the last change of the inode; in the trash, of the deletion
 	Etag  string    `json:"etag"`
 }
 
@@ -131,7 +132,7 @@ func (c *call) listing(l fs.Listing, at cursor, limit int) Listing {
 		page.Entries = append(page.Entries, Entry{
 			Name: strings.ToValidUTF8(e.Name, "\ufffd"), Href: escape(append(slices.Clip(c.path.Names), e.Name)),
 			Type: cmp.Or(typeNames[e.Attr.Type], "unknown"), Size: e.Attr.Size, Mode: fmt.Sprintf("%04o", e.Attr.Mode),
-			Mtime: e.Attr.Mtime.Std().UTC(), Etag: access.ETag(&e.Attr),
+			Mtime: e.Attr.Mtime.Std().UTC(), Ctime: e.Attr.Ctime.Std().UTC(), Etag: access.ETag(&e.Attr),
 		})
 		at.after = e.Cookie
 	}

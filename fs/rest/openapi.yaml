@@ -5,7 +5,8 @@ info:
   description: >
     The files and directories of a dfs cluster. Every node serves them, and changes are visible in all mounts at once. Paths are
     percent-encoded once. The components "." and "..", empty components and NUL are refused. Symlinks are followed inside the tree.
-    Each directory has a directory ".snapshots", which is not listed: it contains the directory as it was in each snapshot. An error is an Error object with a stable code, except for answers without a body (HEAD, 304). A request that was answered with
+    Each directory has a directory ".snapshots", which is not listed: it contains the directory as it was in each snapshot,
+    and in ".trash" what was deleted from it lately. An error is an Error object with a stable code, except for answers without a body (HEAD, 304). A request that was answered with
     503 may be repeated; its change may have been applied already. Users of the node's own machine have the same permissions as on a
     mount and need no account, unless the node has --require-account. 403 means that a permission is missing.
 servers:
@@ -289,4 +290,5 @@ components:
         size: {type: integer, format: int64, minimum: 0}
         mode: {type: string, description: Permissions, octal}
         mtime: {type: string, format: date-time}
+        ctime: {type: string, format: date-time, description: "The last change of the content or the attributes; in the trash, the deletion"}
         etag: {type: string}

@@ -18,7 +18,7 @@ import (
 type counter struct{ *world }
 
 func (c *counter) DiskUsage(_ context.Context, r fs.DiskUsageRequest) (u *fs.DiskUsage, err error) {
-	c.meta.View(func(v state.View) { u, err = v.DiskUsage(&r, "", func(int) error { return nil }) })
+	c.meta.View(func(v state.View) { u, err = v.DiskUsage(&r, fs.Scope{}, func(int) error { return nil }) })
 	return u, err
 }
 
