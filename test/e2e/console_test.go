@@ -88,11 +88,12 @@ const slowness = `(async () => {
 	if (!/^Node c takes 50 ms .* The processors of b are busy. Most of the work comes from \/mnt\/busy on host.$/.test(got)) throw new Error(got)
 })()`
 
-// A new user finds out with the console alone which node is down, and gets a deleted file back.
+// A new user finds out with the console alone which node is down, gets a deleted file back,
+// finds a large folder and gives it a quota.
 func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	t.Parallel()
 	do := browse(t)
-	c := harness.StartCluster(t, 3)
+	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 3)
 	m := c.Mount()
 	const nasty = `<img src=x onerror=alert(1)> & 100%.txt`
 	m.Sh(time.Minute, `mkdir docs; echo "how it was" > "docs/`+nasty+`"; sync "docs/`+nasty+`"`)
@@ -105,8 +106,8 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	do("see what makes it slow", chromedp.Evaluate[chromedp.Void](slowness, chromedp.EvalAwaitPromise))
 	do("find the deleted file", chromedp.Click(with("nav/a", "Files")), chromedp.Click(with("th/a", "docs")),
 		chromedp.Click(with("button", "Deleted files")), chromedp.Click(with("th/button", nasty)),
-		chromedp.WaitVisible(with("pre", "how it was")))
-	do("bring it back", chromedp.Click(with("dialog//button", "Bring back")), chromedp.WaitVisible(with("p", "is back")),
+		chromedp.WaitVisible(with("pre", "how it was")), chromedp.WaitVisible(with("dt", "Deleted"))) // so it is in the trash
+	do("bring it back", chromedp.Click(with("dialog//button", "Bring back")),
 		chromedp.WaitNotPresent(with("section", "Deleted from this folder")), chromedp.WaitVisible(with("th/button", nasty)))
 	if got := m.Sh(time.Minute, `cat "docs/`+nasty+`"`); got != "how it was\n" {
 		t.Errorf("the file has %q", got)
@@ -120,6 +121,12 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	do("see why a change fails", chromedp.Click(with("th/button", nasty+" (monday)")), chromedp.Click(with("button", "Rename")),
 		chromedp.SetValue("//input[@id='name']", nasty), chromedp.Click(with("form/button", "Rename")),
 		chromedp.WaitVisible(with("div", "There is a file with the name")))
+
+	do("find the folder with the data", chromedp.Click(with("nav/a", "Space")),
+		chromedp.Click(with("div[@class='treemap']/a", "docs")), chromedp.WaitVisible(with("th/a", nasty)),
+		chromedp.Click(with("a", "Show the files")), chromedp.WaitVisible(with("label", "Upload")))
+	do("give it a quota", chromedp.Click(with("button", "Quota")), chromedp.SendKeys("//input[@name='Bytes']", "10g\n"),
+		chromedp.WaitVisible(with("div[@class='quota']", "of 10 GB")), chromedp.WaitNotPresent("//dialog"))
 
 	c.Nodes[2].Kill() // the others notice it while the test goes on
 	upload := filepath.Join(t.TempDir(), "new.txt")
@@ -147,11 +154,12 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 	if r := c.Dfs(c.Addrs(), "snapshot", "create", "first"); r.Failure() != nil {
 		t.Fatal(r.Failure())
 	}
-	m.Sh(time.Minute, `rm docs/draft`)
+	m.Sh(time.Minute, `rm docs/draft`) // this cluster has no trash, so only the snapshot has it
 	secret := account(t, c, "add", "alice", "--directory", "/docs", "--read-only")
 	do("log in", chromedp.Navigate(c.Nodes[0].URL("/")), chromedp.SendKeys("//input[@name='token']", secret+"\n"),
 		chromedp.WaitVisible(with("span", "alice (only /docs, read-only)")), chromedp.WaitVisible(with("th/button", "report")),
-		chromedp.WaitNotPresent(with("nav/a", "Overview")), chromedp.WaitNotPresent(with("label", "Upload")))
+		chromedp.WaitNotPresent(with("nav/a", "Overview")), chromedp.WaitNotPresent(with("label", "Upload")),
+		chromedp.WaitNotPresent(with("button", "Quota")))
 	do("see deleted files, but no way to change anything", chromedp.Click(with("button", "Deleted files")),
 		chromedp.Click(with("th/button", "draft")),
 		chromedp.WaitVisible(with("dd", "first")), chromedp.WaitNotPresent(with("button", "Bring back")))

@@ -39,22 +39,24 @@ var errNoDirectory = manage.Refuse(fs.ErrInvalid, "the name of the folder is emp
 
 // quotaSubject says whose quota is meant. One field is set.
 type quotaSubject struct {
-	Directory treePath `json:",omitempty"`
-	User      string   `json:",omitempty"` // a number, or a name that this machine knows
+	Directory   treePath `json:",omitempty"`
+	User, Group string   `json:",omitempty"` // a number, or a name that this machine knows
 }
 
-func (s *quotaSubject) of() (fs.QuotaOf, error) {
+func (s *quotaSubject) of() (of fs.QuotaOf, err error) {
+	of = fs.QuotaOf{Path: string(s.Directory), User: s.User != "", Group: s.Group != ""}
 	switch {
-	case s.Directory != "" && s.User == "":
-		return fs.QuotaOf{Path: string(s.Directory)}, nil
-	case s.Directory == "" && s.User != "":
-		u, err := access.NamedUser(s.User)
-		if err != nil {
-			return fs.QuotaOf{}, manage.Refuse(fs.ErrInvalid, "%v on this node's machine; use the user's number instead", err)
-		}
-		return fs.QuotaOf{User: true, UID: u.UID}, nil
+	case of.User && of.Group || of.IsTree() == (of.Path == ""):
+		err = errors.New("name one folder, user or group")
+	case of.User:
+		of.UID, err = access.UserID(s.User)
+	case of.Group:
+		of.GID, err = access.GroupID(s.Group)
 	}
-	return fs.QuotaOf{}, manage.Refuse(fs.ErrInvalid, "name one folder, user or group")
+	if err != nil {
+		return of, manage.Refuse(fs.ErrInvalid, "%v", err)
+	}
+	return of, nil
 }
 
 // quotaView is a quota, as "dfs quota ls" shows it.
@@ -88,8 +90,10 @@ func (c *Console) quotas(ctx context.Context) (quotaList, error) {
 	}
 	for _, q := range slices.DeleteFunc(quotas, func(q fs.Quota) bool { return q.State == fs.QuotaLeaving }) {
 		of := quotaSubject{Directory: treePath(q.Path)}
-		if q.ID.User {
-			of.User = strconv.FormatUint(q.ID.Number, 10)
+		if id := strconv.FormatUint(q.ID.Number, 10); q.ID.User {
+			of.User = id
+		} else if q.ID.Group {
+			of.Group = id
 		}
 		list.Quotas = append(list.Quotas, quotaView{of, diagnosis.QuotaOwner(&q),
 			q.Limits, q.Used, diagnosis.Fullness(&q), q.State})

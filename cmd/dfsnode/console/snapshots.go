@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -18,7 +19,14 @@ type snapshotList struct {
 func (c *Console) createSnapshot(ctx context.Context, r *named) (outcome, error) {
 	now := time.Now()
 	name := cmp.Or(r.Name, manage.SnapshotName(now))
-	done, err := c.snapshotsChanged(ctx, c.cfg.Cluster.CreateSnapshot(ctx, name, fs.TimeOf(now)))
+	err := c.cfg.Cluster.CreateSnapshot(ctx, name, fs.TimeOf(now))
+	switch {
+	case errors.Is(err, fs.ErrExist):
+		err = manage.Refuse(fs.ErrExist, "there is a snapshot %s already; choose another name", name)
+	case errors.Is(err, fs.ErrInvalid):
+		err = fmt.Errorf("%w; choose a name that a folder could have", err)
+	}
+	done, err := c.snapshotsChanged(ctx, err)
 	done.Name = name
 	return done, err
 }

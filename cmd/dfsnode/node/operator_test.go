@@ -99,6 +99,8 @@ func TestConsole_LetsAnOperatorDoWhatTheCommandsDo(t *testing.T) {
 		{"quota/remove", `{"Directory": "/in"}`, 0, "{}"},
 		{"quota/set", `{"User": "4711", "Inodes": "5"}`, 0, "{}"},
 		{"quotas.json", "", 0, `"Quotas":[{"Of":{"User":"4711"}`},
+		{"quota/set", `{"Group": "4712", "Bytes": "1t"}`, 0, "{}"},
+		{"quotas.json", "", 0, `{"Of":{"Group":"4712"},"Name":"group 4712"`},
 
 		{"policy/set", `{"Directory": "/", "Policy": {"Replicas": 1}}`, 0, "will have 1 replica instead of 3"},
 		{"quotas.json", "", 0, `"Policies":[]`},
@@ -116,6 +118,7 @@ func TestConsole_LetsAnOperatorDoWhatTheCommandsDo(t *testing.T) {
 
 		{"snapshot/create", `{"Name": "monday"}`, 0, "monday"},
 		{"snapshots.json", "", 0, `"By":"ops"`},
+		{"snapshot/create", `{"Name": "monday"}`, 409, "choose another name"},
 		{"snapshot/remove", `{"Name": "monday"}`, 0, "{}"},
 		{"snapshot/schedule", `{"Hourly": 2}`, 400, "how many daily"},
 		{"snapshot/schedule", `{"Hourly": 2, "Daily": 3}`, 0, "{}"},

@@ -1,4 +1,5 @@
 // Requests to the node, with the token if one is needed.
+import { draw, html, notice } from './ui.js'
 
 const stored = 'dfs-token' // in sessionStorage: the browser forgets it with the tab
 
@@ -59,5 +60,37 @@ export async function exists(url) {
     if (error.status === 404) return false
     if (error.status === 409) throw new Error('There is a folder of this name.')
     throw error
+  }
+}
+
+// remote returns a copy of data on the node. read brings its value up to date; refresh does so unless a request is under
+// way. status shows why there is no value, or why it is old.
+export function remote(url) {
+  let asked = 0
+  let answered = 0
+  let failure = ''
+  const copy = {
+    value: null,
+    async read() {
+      const turn = ++asked
+      const [value, error] = await askJSON(url).then((v) => [v], (e) => [copy.value, e.message])
+      if (turn < answered) return // the reply to a later request knows more
+      answered = turn
+      copy.value = value
+      failure = error
+      draw()
+    },
+    refresh: () => asked === answered && copy.read(),
+    status: () => (failure ? notice('bad', `This list is ${copy.value ? 'out of date' : 'not available'}`, failure) : !copy.value && html`<p class="muted">Loading…</p>`),
+  }
+  return copy
+}
+
+// within calls visit for each entry of a directory. The directory may lose these entries meanwhile.
+export async function within(href, visit) {
+  for (let cursor = ''; ; ) {
+    const page = await askJSON(`${href}?list&cursor=${cursor}`)
+    for (const e of page.entries) await visit(e)
+    if (!(cursor = page.cursor)) return
   }
 }

@@ -1,18 +1,38 @@
 // The frame around all pages: navigation, the state of the cluster in the header, and the log-in.
 import { render } from './lib/preact.js'
+import { accountList, accounts } from './accounts.js'
 import { askJSON, forgetToken, hasToken, setToken } from './api.js'
-import { files, openFiles } from './files.js'
+import { closeForm, overlays } from './dialog.js'
+import { closeFiles, files, openFiles } from './files.js'
+import { nodes } from './nodes.js'
 import { observe, overview, problems } from './overview.js'
+import { policies } from './policies.js'
+import { limits, quotas, recount } from './quotas.js'
 import { openSnapshots, snapshots } from './snapshots.js'
-import { draw, html, icon, plural } from './ui.js'
+import { closeSpace, openSpace, space } from './space.js'
+import { draw, empty, html, icon, plural } from './ui.js'
 
 const interval = 2000 // between two requests for the state of the cluster, milliseconds
 
+// A page needs a right of the account. It may have functions that are called when the user opens and leaves it, and
+// with each refresh.
 const allPages = [
   { name: 'Overview', path: '#/', view: overview, needs: 'Cluster' },
-  { name: 'Files', path: '#/files/', view: files, open: openFiles, needs: 'Files' },
+  { name: 'Files', path: '#/files/', view: files, open: openFiles, close: closeFiles, refresh: recount, needs: 'Files' },
+  { name: 'Space', path: '#/space/', view: space, open: openSpace, close: closeSpace, refresh: recount, needs: 'Files' },
   { name: 'Snapshots', path: '#/snapshots', view: snapshots, open: openSnapshots, needs: 'Cluster' },
+  { name: 'Quotas', path: '#/quotas', view: quotas, open: limits.read, refresh: limits.refresh, needs: 'Operator' },
+  { name: 'Policies', path: '#/policies', view: policies, open: limits.read, refresh: limits.refresh, needs: 'Operator' },
+  { name: 'Accounts', path: '#/accounts', view: accounts, open: accountList.read, refresh: accountList.refresh, needs: 'Operator' },
+  { name: 'Nodes', path: '#/nodes', view: nodes, needs: 'Cluster' },
 ]
+
+// What a user reads who follows a link to a page that needs a right that the user lacks.
+const refusals = {
+  Cluster: 'This page is about the whole cluster, and you may see only one folder.',
+  Files: 'Your certificate is for managing the cluster. To see files, also log in with an account.',
+  Operator: 'This page is for operators. With TLS, import a certificate with the role admin into the browser. Without TLS, open the console without an account, as root or as the user who runs the node.',
+}
 
 // state is all that the frame knows. account is the answer to /console/account.json, and cluster the last
 // one to /console/overview.json.
@@ -20,7 +40,11 @@ const state = { account: null, cluster: null, failure: '', login: null }
 
 const pages = () => allPages.filter((p) => state.account?.[p.needs])
 
-const pageNow = () => pages().findLast((p) => (location.hash || '#/').startsWith(p.path)) ?? pages()[0]
+function pageNow() {
+  const page = allPages.findLast((p) => location.hash.startsWith(p.path))
+  if (!state.account || !page || page === allPages[0]) return pages()[0]
+  return pages().includes(page) ? page : { name: page.name, view: () => html`<section>${empty('lock', refusals[page.needs])}</section>` }
+}
 
 function show() {
   const page = pageNow()
@@ -41,16 +65,18 @@ function frame(page) {
     <main>
       ${state.failure && html`<div class="notice bad" role="alert">${icon('problem')}<div><b>${state.failure}</b><p>${state.cluster ? 'You see the last known state. ' : ''}Every node has this console, so open that of another one. This page tries again every two seconds.</p></div></div>`}
       ${page?.view(state.cluster, state.account)}
-    </main>`
+    </main>
+    ${overlays()}`
 }
 
 // account says who is logged in, and what he may do.
 function account() {
   if (!state.account) return null
-  const { Name, Directory, ReadOnly, Files } = state.account
-  const limits = [Directory && `only ${Directory}`, ReadOnly && 'read-only', !Files && 'no files'].filter(Boolean)
-  return html`<span class="account"><b>${Name}</b>${limits.length > 0 && ` (${limits.join(', ')})`}
-    ${hasToken() && html`<button class="link" onClick=${logout}>Log out</button>`}</span>`
+  const { Name, Directory, ReadOnly, Files, Operator } = state.account
+  const rights = [Operator && 'operator', Directory && `only ${Directory}`, ReadOnly && 'read-only', !Files && 'no files'].filter(Boolean)
+  return html`<span class="account"><b>${Name}</b>${rights.length > 0 && ` (${rights.join(', ')})`}
+    ${hasToken() && html`<button class="link" onClick=${logout}>Log out</button>`}
+    ${!Files && html`<button class="link" onClick=${() => dispatchEvent(new CustomEvent('login', { detail: '' }))}>Log in</button>`}</span>`
 }
 
 function logout() {
@@ -92,7 +118,8 @@ async function refresh() {
   try {
     const known = state.account
     state.account = await askJSON('/console/account.json') // it may have been removed
-    if (!known) open()
+    if (known) pageNow()?.refresh?.()
+    else open()
     if (state.account.Cluster) {
       state.cluster = await askJSON('/console/overview.json')
       observe(state.cluster)
@@ -110,8 +137,12 @@ async function poll() {
   setTimeout(poll, interval)
 }
 
+let opened = null // the page
+
 function open() {
-  pageNow()?.open?.()
+  opened?.close?.()
+  opened = pageNow()
+  opened?.open?.(state.account)
   draw()
 }
 
@@ -119,9 +150,10 @@ addEventListener('draw', show)
 addEventListener('login', (event) => {
   state.login ||= event.detail // the first answer of several says most
   state.account = null
-  draw()
+  closeForm()
 })
 addEventListener('hashchange', () => {
+  closeForm()
   open()
   scrollTo(0, 0)
 })

@@ -1,45 +1,50 @@
 // The file browser. It uses the interface for files that all programs have: /v1/openapi.yaml.
 import { Component, createRef } from './lib/preact.js'
-import { ask, askJSON, hasToken } from './api.js'
+import { ask, askJSON, exists, hasToken, within } from './api.js'
+import { findDeleted, restore, stillDeleted, trashOf } from './deleted.js'
+import { say } from './dialog.js'
+import { asParameter, crumbs, decoded, lastName, link, linked, parent, past, pathOf, root, trash } from './paths.js'
+import { folderPolicy } from './policies.js'
 import { describe } from './preview.js'
+import { folderQuota, limits, quotaLines } from './quotas.js'
 import { openSnapshots, snapshotList } from './snapshots.js'
+import { contents } from './space.js'
 import { forgetUploaded, upload, uploads } from './uploads.js'
-import { ago, bytes, count, draw, html, icon, moment, plural } from './ui.js'
+import { ago, bytes, count, draw, empty, html, icon, moment, notice, plural } from './ui.js'
 
-const root = '/v1/fs'
 const pageSize = 1000
 
-// Paths are percent-encoded everywhere, as in the links that the node sends. So names that are not valid
-// Unicode work, too. dir is the directory shown: empty, or with a slash at its beginning.
-// deleted is the search for what only snapshots have of it, or null if the user has not asked for that.
-const state = { dir: '', entries: null, deleted: null, cursor: '', writable: false, failure: '', chosen: null, making: false, message: '', readOnly: false }
+// dir is the directory shown; see paths.js. usage is its size, with the sizes of its folders by name, once the node
+// has counted them. deleted is the search for what was deleted from it, or null if the user has not asked for that.
+const fresh = { entries: null, usage: null, deleted: null, cursor: '', writable: false, failure: '', chosen: null, making: false, message: '' }
+const state = { ...fresh, dir: '', sorted: 'name', readOnly: false, operator: false, counting: null }
 
-const decoded = (path) => {
-  try {
-    return decodeURIComponent(path)
-  } catch {
-    return path
-  }
-}
-
-const lastName = (path) => path.slice(path.lastIndexOf('/') + 1)
-
-const pathOf = (entry) => entry.href.slice(root.length)
-
-const link = (path) => `#/files${path || '/'}`
-
-// past splits a path into the snapshot that it is in, and the path that it has in the present.
-const past = (dir) => {
-  const [, snapshot, present] = dir.match(/^\/\.snapshots\/([^/]+)(.*)$/) ?? []
-  return { snapshot, present: present ?? dir }
-}
-
-export function openFiles() {
-  const dir = location.hash.slice('#/files'.length).replace(/\/+$/, '')
-  Object.assign(state, { dir, entries: null, deleted: null, cursor: '', writable: false, failure: '', chosen: null, making: false, message: '' })
+export function openFiles(account) {
+  Object.assign(state, fresh, { dir: linked() })
   forgetUploaded()
   list()
   openSnapshots()
+  if (account.Operator) limits.read()
+}
+
+// closeFiles stops the count, which takes seconds in a large tree.
+export const closeFiles = () => state.counting?.abort()
+
+// The nodes count no space in the trash.
+const inTrash = () => past(state.dir).snapshot === trash
+
+// measure asks for the sizes of the folders. The list does not wait for them, and works without them.
+async function measure() {
+  closeFiles()
+  const { signal } = (state.counting = new AbortController())
+  try {
+    const { top } = await askJSON(`${root}${state.dir}?usage&depth=1`, { signal })
+    const exactlyNamed = (top.entries ?? []).filter((e) => !e.name.includes('\ufffd')) // other names may be ambiguous
+    state.usage = { ...top, folders: new Map(exactlyNamed.map((e) => [e.name, e])) }
+  } catch (error) {
+    if (!signal.aborted) state.usage = { folders: new Map(), failure: error.message }
+  }
+  draw()
 }
 
 // list reads the directory, or with a cursor its next page.
@@ -49,10 +54,10 @@ async function list(cursor = '') {
     const page = await askJSON(`${root}${dir}?list&limit=${pageSize}&cursor=${cursor}`)
     if (dir !== state.dir) return // the user has gone on
     const before = cursor ? state.entries : []
-    const entries = [...before, ...page.entries].sort(byKindAndName)
-    Object.assign(state, { entries, cursor: page.cursor ?? '', writable: page.writable, failure: '' })
+    if (!cursor && !inTrash()) measure()
+    Object.assign(state, { entries: [...before, ...page.entries], cursor: page.cursor ?? '', writable: page.writable, failure: '' })
   } catch (error) {
-    if (dir === state.dir) state.failure = error.message
+    if (dir === state.dir) state.failure = error.status === 404 ? 'There is no such folder.' : error.message
   }
   draw()
 }
@@ -61,44 +66,42 @@ const order = new Intl.Collator(undefined, { numeric: true })
 
 const byKindAndName = (a, b) => (b.type === 'directory') - (a.type === 'directory') || order.compare(a.name, b.name)
 
+const sizeOf = (e, usage) => (e.type === 'directory' ? usage?.folders.get(e.name)?.bytes : e.type === 'file' ? e.size : undefined)
+
+const sorters = {
+  name: () => byKindAndName,
+  size: (usage) => (a, b) => (sizeOf(b, usage) ?? 0) - (sizeOf(a, usage) ?? 0) || byKindAndName(a, b),
+  time: () => (a, b) => Date.parse(b.mtime) - Date.parse(a.mtime),
+}
+
 export function files(cluster, account) {
-  state.readOnly = account.ReadOnly
   const { snapshot } = past(state.dir)
+  Object.assign(state, { readOnly: account.ReadOnly, operator: account.Operator && !snapshot })
   const drop = (event) => {
     event.preventDefault()
     if (state.writable) upload(event.dataTransfer.files, `${root}${state.dir}`, list)
   }
   return html`
     <section class="files" onDragOver=${(event) => event.preventDefault()} onDrop=${drop}>
-      <div class="toolbar">${crumbs()} ${moments()} ${tools()}</div>
+      <div class="toolbar">${crumbs(state.dir, 'files')} ${moments()}</div>
+      ${tools()}
       ${snapshot && html`
         <div class="notice past">${icon('past')}
-          <div><b>You see the files as they were in the snapshot ${decoded(snapshot)}</b><p>${state.readOnly ? 'Nothing can be changed here.' : 'Nothing can be changed here, but you can bring files and folders back.'}</p></div>
+          <div><b>${inTrash() ? 'You see a folder that was deleted' : `You see the files as they were in the snapshot ${decoded(snapshot)}`}</b><p>${state.readOnly ? 'Nothing can be changed here.' : 'Nothing can be changed here, but you can bring files and folders back.'}</p></div>
         </div>`}
-      ${state.failure && html`<div class="notice bad" role="alert">${icon('problem')}<div><b>${state.failure}</b></div></div>`}
+      ${state.failure && notice('bad', state.failure)}
+      ${state.operator && quotaLines(state.dir)}
       <p role="status">${state.message}</p>
       ${uploads()} ${state.making && newFolder()} ${deleted()} ${table()}
     </section>
     ${state.chosen && html`<${Details} key=${state.chosen.href} entry=${state.chosen} />`}`
 }
 
-function crumbs() {
-  const { snapshot, present } = past(state.dir)
-  const top = snapshot ? `/.snapshots/${snapshot}` : ''
-  const names = present.split('/').slice(1)
-  return html`
-    <nav class="crumbs" aria-label="Folder">
-      <h1><a href=${link(top)} aria-current=${names.length ? null : 'location'}>All files</a>
-        ${names.map((name, i) => html`<span aria-hidden="true"> / </span><a href=${link(`${top}/${names.slice(0, i + 1).join('/')}`)}
-          aria-current=${i === names.length - 1 ? 'location' : null}>${decoded(name)}</a>`)}</h1>
-    </nav>`
-}
-
 // moments lets the user look at this folder as it was in a snapshot.
 function moments() {
   const { snapshot, present } = past(state.dir)
   const snapshots = snapshotList()
-  if (!snapshots.length && !snapshot) return null
+  if ((!snapshots.length && !snapshot) || inTrash()) return null
   const go = (event) => (location.hash = link(event.target.value ? `/.snapshots/${event.target.value}${present}` : present))
   return html`
     <label class="moments">${icon('past')}<span class="hidden">Show the files as they were</span>
@@ -110,62 +113,41 @@ function moments() {
 }
 
 function tools() {
-  const lookForDeleted = !past(state.dir).snapshot && state.entries && !state.cursor && snapshotList().length > 0 &&
-    html`<button aria-pressed=${state.deleted !== null} onClick=${state.deleted ? closeDeleted : findDeleted}>${icon('past')}Deleted files</button>`
-  if (!state.writable) return lookForDeleted && html`<div class="tools">${lookForDeleted}</div>`
+  if (!state.entries || inTrash()) return null
   const choose = (event) => {
     upload(event.target.files, `${root}${state.dir}`, list)
     event.target.value = ''
   }
   return html`
     <div class="tools">
-      <label class="button primary">${icon('upload')}Upload<input type="file" multiple class="hidden" onChange=${choose} /></label>
-      <button onClick=${() => { state.making = true; draw() }}>${icon('newFolder')}New folder</button>
-      ${lookForDeleted}
+      ${state.writable && html`
+        <label class="button primary">${icon('upload')}Upload<input type="file" multiple class="hidden" onChange=${choose} /></label>
+        <button onClick=${() => { state.making = true; draw() }}>${icon('newFolder')}New folder</button>`}
+      ${!past(state.dir).snapshot && html`<button aria-pressed=${state.deleted !== null} onClick=${() => showDeleted(!state.deleted)}>${icon('trash')}Deleted files</button>`}
+      <a class="button" href=${link(state.dir, 'space')}>${icon('space')}What uses the space</a>
+      ${state.operator && html`
+        <button onClick=${() => folderQuota(state.dir, state.usage?.dirs && state.usage)}>${icon('quota')}Quota</button>
+        <button onClick=${() => folderPolicy(state.dir)}>${icon('policy')}Policy</button>`}
     </div>`
 }
 
-// findDeleted collects what snapshots have of this directory and what is not in it now. Of each name it finds
-// the newest copy.
-async function findDeleted() {
-  const search = { found: new Map(), running: true }
-  const present = names(state.entries)
-  const { dir } = state
-  state.deleted = search
-  draw()
-  for (const s of snapshotList()) {
-    if (state.deleted !== search || search.found.size >= pageSize) break
-    try {
-      await within(`${root}/.snapshots/${encodeURIComponent(s.Name)}${dir}`, (e) => {
-        const name = lastName(e.href)
-        if (!present.has(name) && !search.found.has(name)) search.found.set(name, e)
-      })
-    } catch (error) {
-      // Otherwise this snapshot has no such directory for the user.
-      if (![403, 404, 409].includes(error.status)) state.failure = error.message
-    }
-    draw()
-  }
-  search.running = false
+// showDeleted ends the search for deleted files, and with show begins a new one.
+function showDeleted(show) {
+  state.deleted?.stop()
+  state.deleted = show ? findDeleted(state.dir, state.cursor ? null : state.entries) : null
   draw()
 }
-
-function closeDeleted() {
-  state.deleted = null
-  draw()
-}
-
-const names = (entries) => new Set(entries?.map((e) => lastName(e.href)))
 
 function deleted() {
   if (!state.deleted) return null
-  const { found, running } = state.deleted
-  const present = names(state.entries)
-  const list = [...found.values()].filter((e) => !present.has(lastName(e.href))).sort(byKindAndName)
+  const { running, failure, partial } = state.deleted
+  const list = stillDeleted(state.deleted, state.entries)
   return html`
     <section class="deleted" aria-label="Deleted files">
-      ${list.length > 0 && rows(list, 'Deleted from this folder')}
-      ${running ? html`<p class="muted">Looking into the snapshots…</p>` : !found.size && html`<p>No snapshot has other files of this folder. Open the folder in which the file was.</p>`}
+      ${failure && notice('bad', failure)}
+      ${list.length > 0 && rows(list, { title: 'Deleted from this folder' })}
+      ${running ? html`<p class="muted">Looking into the trash and the snapshots…</p>` : !list.length && !failure && html`<p>No deleted files were found for this folder. Open the folder in which the file was.</p>`}
+      ${partial && html`<p class="muted">This is only the trash. To search the snapshots, too, first show all entries of this large folder.</p>`}
     </section>`
 }
 
@@ -203,6 +185,7 @@ async function change(run) {
     failure = error.message
   }
   Object.assign(state, { chosen: null, message: '' })
+  if (state.operator) limits.read()
   await list()
   state.failure ||= failure
   draw()
@@ -213,42 +196,50 @@ const kinds = { directory: 'folder', file: 'file' }
 
 function table() {
   if (!state.entries) return state.failure ? null : html`<p class="muted">Loading…</p>`
-  if (!state.entries.length) return html`<p class="empty">${icon('folder')}This folder is empty.${state.writable && ' Drop files here to upload them.'}</p>`
+  if (!state.entries.length) return empty('folder', `This folder is empty.${state.writable ? ' Drop files here to upload them.' : ''}`)
+  const { usage } = state
+  const total = inTrash() ? '' : !usage ? '. Counting the sizes of the folders…' : usage.failure ? `. The sizes of the folders are unknown: ${usage.failure}` : `. In all, ${bytes(usage.bytes)}: ${contents(usage)}.`
   return html`
-    ${rows(state.entries, 'Name')}
+    ${rows(state.entries, { title: 'Name', sorted: state.sorted, usage })}
     ${state.cursor
       ? html`<p><button onClick=${() => list(state.cursor)}>Show more</button> <span class="muted">The folder has more than ${count(state.entries.length)} entries.</span></p>`
-      : html`<p class="muted">${plural(state.entries.length, 'entry').replace('entrys', 'entries')}</p>`}`
+      : html`<p class="muted">${plural(state.entries.length, 'entry').replace('entrys', 'entries')}${total}</p>`}`
 }
 
 // mayBringBack reports whether an entry is in a snapshot, and the user may perhaps put it back.
 const mayBringBack = (e) => past(pathOf(e)).snapshot && !state.readOnly && (state.writable || past(state.dir).snapshot)
 
-const rows = (entries, title) => html`<${Rows} entries=${entries} title=${title} writable=${state.writable} readOnly=${state.readOnly} minute=${Math.floor(Date.now() / 60_000)} />`
+const rows = (entries, options) => html`<${Rows} entries=${entries} ...${options} writable=${state.writable} readOnly=${state.readOnly} minute=${Math.floor(Date.now() / 60_000)} />`
 
 // Rows is a table of entries. It takes long to draw a thousand, so that happens only when they change, and
-// every minute because of their age.
+// every minute because of their age. With sorted, the user can choose the order. Without it, the entries are deleted ones.
 class Rows extends Component {
   shouldComponentUpdate(next) {
     return Object.keys(next).some((name) => next[name] !== this.props[name])
   }
 
-  render({ entries, title }) {
+  render({ entries, title, sorted, usage }) {
     const choose = (entry) => () => {
       state.chosen = entry
       draw()
     }
+    const column = (by, text, look = '') => html`
+      <th class=${look} aria-sort=${sorted === by ? (by === 'name' ? 'ascending' : 'descending') : null}>${sorted
+        ? html`<button class="link" onClick=${() => { state.sorted = by; draw() }}>${text}</button>` : text}</th>`
+    const size = (e) => (usage?.folders.get(e.name)?.denied ? 'no access' : sizeOf(e, usage) === undefined ? '' : bytes(sizeOf(e, usage)))
+    const when = (e) => (sorted ? html`<td class="wide-only" title=${moment(e.mtime)}>${ago(Date.parse(e.mtime))}</td>`
+      : html`<td class="wide-only">${past(pathOf(e)).snapshot === trash ? ago(Date.parse(e.ctime)) : `after ${decoded(past(pathOf(e)).snapshot)}`}</td>`)
     return html`
       <table class="list">
-        <thead><tr><th>${title}</th><th class="number">Size</th><th>Changed</th><th><span class="hidden">Details</span></th></tr></thead>
+        <thead><tr>${column('name', title)}${column('size', 'Size', 'number')}${column('time', sorted ? 'Changed' : 'When', 'wide-only')}<th><span class="hidden">Details</span></th></tr></thead>
         <tbody>
-          ${entries.map((e) => html`
+          ${(sorted ? entries.toSorted(sorters[sorted](usage)) : entries).map((e) => html`
             <tr key=${e.href}>
               <th scope="row">${e.type === 'directory'
                 ? html`<a href=${link(pathOf(e))}>${icon('folder')}${e.name}</a>`
                 : html`<button class="link" onClick=${choose(e)}>${icon(kinds[e.type] ?? 'other')}${e.name}</button>`}</th>
-              <td class="number">${e.type === 'file' && bytes(e.size)}</td>
-              <td title=${moment(e.mtime)}>${ago(Date.parse(e.mtime))}</td>
+              <td class="number">${size(e)}</td>
+              ${when(e)}
               <td>${mayBringBack(e)
                 ? html`<button aria-label=${`Bring back ${e.name}`} onClick=${() => bringBack(e)}>Bring back</button>`
                 : html`<button class="more" aria-label=${`Details of ${e.name}`} onClick=${choose(e)}>⋯</button>`}</td>
@@ -275,6 +266,7 @@ class Details extends Component {
 
   render({ entry: e }, { mode, about }) {
     const { snapshot } = past(pathOf(e))
+    const size = e.type === 'directory' && state.usage?.folders.get(e.name)
     const close = () => {
       state.chosen = null
       draw()
@@ -288,8 +280,9 @@ class Details extends Component {
           ${about?.text !== undefined && html`<pre class="preview" tabindex="0" aria-label="Beginning of the file">${about.text}</pre>`}
           <dl>
             ${e.type === 'file' && html`<div><dt>Size</dt><dd>${bytes(e.size)}${e.size >= 1000 && html` <span class="muted">(${count(e.size)} bytes)</span>`}</dd></div>`}
+            ${size && !size.denied && html`<div><dt>Size</dt><dd>${bytes(size.bytes)} <span class="muted">(${contents(size)})</span></dd></div>`}
             <div><dt>Changed</dt><dd>${moment(e.mtime)}</dd></div>
-            ${snapshot && html`<div><dt>Snapshot</dt><dd>${decoded(snapshot)}</dd></div>`}
+            ${snapshot === trash ? html`<div><dt>Deleted</dt><dd>${moment(e.ctime)}</dd></div>` : snapshot && html`<div><dt>Snapshot</dt><dd>${decoded(snapshot)}</dd></div>`}
             <div><dt>Permissions</dt><dd><code>${e.mode}</code></dd></div>
             ${about?.places && html`<div><dt>Stored on</dt><dd>${about.places}</dd></div>`}
           </dl>
@@ -301,6 +294,10 @@ class Details extends Component {
   actions(e) {
     const to = (mode) => () => this.setState({ mode })
     const inPast = Boolean(past(pathOf(e)).snapshot)
+    const setting = (open) => () => {
+      state.chosen = null
+      open(pathOf(e), state.usage?.folders.get(e.name))
+    }
     const look = mayBringBack(e) ? '' : 'primary'
     return html`
       <footer>
@@ -308,6 +305,8 @@ class Details extends Component {
         ${e.type === 'file' && (hasToken()
           ? html`<button class=${look} onClick=${() => save(e)}>${icon('download')}Download</button>`
           : html`<a class=${`button ${look}`} href=${e.href} download=${e.name}>${icon('download')}Download</a>`)}
+        ${state.operator && !inPast && e.type === 'directory' && html`
+          <button onClick=${setting(folderQuota)}>${icon('quota')}Quota</button><button onClick=${setting(folderPolicy)}>${icon('policy')}Policy</button>`}
         ${state.writable && !inPast && html`<button onClick=${to('rename')}>Rename</button><button class="danger" onClick=${to('delete')}>Delete</button>`}
       </footer>`
   }
@@ -337,27 +336,36 @@ class Details extends Component {
   deleteForm(e) {
     const what = e.type === 'directory' ? 'this folder and everything in it' : 'this file'
     return html`
-      <form class="row" onSubmit=${(event) => { event.preventDefault(); change(() => removeAll(e)) }}>
-        <p>Delete ${what}? You can bring it back only if a snapshot has it.</p>
+      <form class="row" onSubmit=${(event) => { event.preventDefault(); remove(e) }}>
+        <p>Delete ${what}? You can bring it back only while the trash or a snapshot has it.</p>
         <button class="danger">Delete</button><button type="button" ref=${focus} onClick=${() => this.setState({ mode: '' })}>Keep</button>
       </form>`
   }
 }
 
-// asParameter makes a percent-encoded path a value in a query.
-const asParameter = (path) => path.replaceAll('&', '%26').replaceAll('+', '%2B').replaceAll(';', '%3B')
-
-// within calls visit for each entry of a directory. The directory may lose these entries meanwhile.
-async function within(href, visit) {
-  for (let cursor = ''; ; ) {
-    const page = await askJSON(`${href}?list&limit=${pageSize}&cursor=${cursor}`)
-    for (const e of page.entries) await visit(e)
-    if (!(cursor = page.cursor)) return
-  }
+// remove deletes an entry, and offers to undo that if the trash has kept it.
+async function remove(e) {
+  const kept = { ...e, href: `${trashOf(state.dir)}/${lastName(e.href)}` }
+  if (!(await change(() => removeAll(e)))) return
+  if (state.deleted) showDeleted(true)
+  const undo = await exists(kept.href).catch(() => e.type === 'directory') // HEAD fails for a directory that exists
+  say(`${e.name} is deleted.`, 'good', undo && ['Undo', () => bringBack(kept)])
 }
 
+// removeAll removes a directory in one step if the cluster can do that, and otherwise entry by entry.
 async function removeAll(e) {
-  if (e.type === 'directory') await within(e.href, removeAll)
+  if (e.type === 'directory') {
+    try {
+      return await ask(`${e.href}?recursive`, { method: 'DELETE' })
+    } catch (error) {
+      if (error.code !== 'not_supported') throw error
+    }
+  }
+  await removeEach(e)
+}
+
+async function removeEach(e) {
+  if (e.type === 'directory') await within(e.href, removeEach)
   state.message = `Deleting ${e.name}…`
   draw()
   await ask(e.href, { method: 'DELETE' })
@@ -375,44 +383,14 @@ async function save(e) {
   })
 }
 
-// bringBack copies an entry of a snapshot to its old place, and shows it there. If that place is taken, the
-// copy gets another name.
+// bringBack restores an entry of a snapshot or of the trash, and shows it in its folder.
 async function bringBack(e) {
-  const { snapshot, present } = past(pathOf(e))
-  const dir = present.slice(0, present.lastIndexOf('/'))
-  let to = present
-  const done = await change(async () => {
-    await makeAll(snapshot, dir)
-    try {
-      await copyAll(e, to)
-    } catch (error) {
-      if (error.code !== 'already_exists') throw error
-      to = `${present}%20(${snapshot})`
-      await copyAll(e, to)
-    }
-    location.hash = link(dir)
-  })
-  if (!done) return
-  state.message = `${decoded(lastName(to))} is back.`
-  draw()
-}
-
-// makeAll makes a directory and those above it as they were in a snapshot, if they are missing.
-async function makeAll(snapshot, dir) {
-  const names = dir.split('/').slice(1)
-  for (let i = 1; i <= names.length; i++) {
-    const path = `/${names.slice(0, i).join('/')}`
-    try {
-      await ask(`${root}/.snapshots/${snapshot}${path}?restore=${asParameter(path)}`, { method: 'POST' })
-    } catch (error) {
-      if (error.code !== 'already_exists') throw error
-    }
+  let to
+  const progress = (name) => {
+    state.message = `Bringing back ${name}…`
+    draw()
   }
-}
-
-async function copyAll(e, to) {
-  state.message = `Bringing back ${e.name}…`
-  draw()
-  await ask(`${e.href}?restore=${asParameter(to)}`, { method: 'POST' })
-  if (e.type === 'directory') await within(e.href, (inner) => copyAll(inner, `${to}/${lastName(inner.href)}`))
+  if (!(await change(async () => (to = await restore(e, progress))))) return
+  if (parent(to) !== state.dir) location.hash = link(parent(to))
+  say(`${decoded(lastName(to))} is back.`)
 }

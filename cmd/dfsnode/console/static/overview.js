@@ -51,7 +51,7 @@ function findings(cluster) {
         </div>`}
       ${problems(cluster).map((f) => html`
         <div class="notice ${severe.has(f.Name) ? 'bad' : 'warn'}">${icon('problem')}
-          <div><b>${f.Cause}</b><p>What to do: ${f.Remedy}</p>
+          <div><b>${f.Cause}</b><p>What to do: ${f.Remedy}${f.Name.startsWith('quota-') && html`. <a href="#/quotas">Open the quotas</a>`}</p>
             ${f.effects?.length > 0 && html`<p>Until then:</p><ul>${f.effects.map((e) => html`<li>${e.Cause}</li>`)}</ul>`}</div>
         </div>`)}
       ${slow.length > 0 && html`
@@ -80,14 +80,14 @@ function summary(s) {
     </section>`
 }
 
-function role(s, n) {
+export function role(s, n) {
   if (!n.Member) return 'no member'
   if (n.ID === s.Leader) return 'leader'
   if (!n.Metadata) return 'storage'
   return n.Voter ? 'voter' : 'learner'
 }
 
-function nodeState(n) {
+export function nodeState(n) {
   const state = n.State === 'left' ? 'stopped' : n.State
   const more = n.Draining ? ', draining' : n.Load.MetaFull || n.Load.ReadOnly ? ', full' : ''
   return html`<span class="state ${state === 'alive' && !more ? 'good' : state === 'dead' ? 'bad' : 'warn'}">${state}${more}</span>`

@@ -1,7 +1,7 @@
 // Plots of the last hour: operations, latency and throughput of all mounts together.
 import { Component, createRef } from './lib/preact.js'
 import { askJSON } from './api.js'
-import { bytes, few, html, millis } from './ui.js'
+import { bytes, draw, few, html, millis } from './ui.js'
 
 const interval = 10_000 // between two samples, milliseconds
 let samples = []
@@ -11,6 +11,11 @@ const css = (name) => getComputedStyle(document.documentElement).getPropertyValu
 
 // Steps between the lines of a grid for bytes.
 const powers = Array.from({ length: 50 }, (_, i) => 2 ** i)
+
+// Steps between the labels of the time axis, in seconds. They are whole minutes, so that no label comes twice.
+const minutes = [1, 2, 5, 10, 15, 20, 30].map((n) => 60 * n)
+
+const clock = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' })
 
 const kinds = [
   { title: 'Operations', unit: (n) => `${few(n)}/s`, lines: [['Operations', '--accent', 'Ops']] },
@@ -37,13 +42,13 @@ class Plot extends Component {
     const size = () => ({ width: this.canvas.current.clientWidth, height: 150 })
     this.plot = new uPlot({
       ...size(),
-      padding: [8, 4, 0, 0],
+      padding: [8, 18, 0, 0], // the last label of the time axis may reach beyond the plot
       legend: { show: false },
       cursor: { y: false, points: { size: 6 }, drag: { x: false }, sync: { key: 'hour' } },
       hooks: { setCursor: [(u) => this.setState({ at: u.cursor.idx ?? null })] },
       scales: { x: { range: period }, y: { range: (u, min, max) => [0, Math.max(max * 1.1, 1)] } },
-      axes: [{ ...axis, size: 24, space: 60, values: (u, times) => times.map((t) => new Date(t * 1000).toLocaleTimeString([], { hour: 'numeric', minute: '2-digit' })) },
-        { ...axis, size: 62, space: 36, ...(kind.steps && { incrs: kind.steps }), values: (u, list) => list.map((n) => (n === 0 ? '0' : kind.unit(n))) }],
+      axes: [{ ...axis, size: 26, space: 56, incrs: minutes, values: (u, times) => times.map((t) => clock.format(t * 1000)) },
+        { ...axis, size: 72, space: 36, ...(kind.steps && { incrs: kind.steps }), values: (u, list) => list.map((n) => (n === 0 ? '0' : kind.unit(n))) }],
       series: [{}, ...kind.lines.map(([label, colour]) => ({ label, width: 1.5, stroke: () => css(colour), points: { show: false } }))],
     }, columns(kind), this.canvas.current)
     this.resized = new ResizeObserver(() => this.plot.setSize(size()))
@@ -72,7 +77,7 @@ class Plot extends Component {
     return html`
       <figure>
         <figcaption>
-          <h3>${kind.title}</h3>
+          <h3>${kind.title}${s && at != null && ` at ${clock.format(s.Time * 1000)}`}</h3>
           <p>${kind.lines.map(([label, colour, field]) => html`
             <span><i class=${`dot ${colour.slice(2)}`}></i>${kind.lines.length > 1 && `${label} `}<b>${s?.Known ? kind.unit(s[field]) : '–'}</b></span>`)}</p>
         </figcaption>
@@ -84,7 +89,7 @@ class Plot extends Component {
 export function plots() {
   if (Date.now() - asked > interval) {
     asked = Date.now()
-    askJSON('/console/history.json').then((list) => (samples = list), () => (asked = 0))
+    askJSON('/console/history.json').then((list) => { samples = list; draw() }, () => (asked = 0))
   }
   return html`
     <section>

@@ -19,6 +19,15 @@ const paths = {
   newFolder: 'M12 10.5v6m-3-3h6M3 6.5A1.5 1.5 0 0 1 4.5 5H9l2 2.5h8.5A1.5 1.5 0 0 1 21 9v9a1.5 1.5 0 0 1-1.5 1.5h-15A1.5 1.5 0 0 1 3 18z',
   past: 'M3.5 12a8.5 8.5 0 1 0 2.6-6.1M3.5 4v4.5H8M12 7.5V12l3 2',
   slow: 'M12 13.5 16 9M4.5 18.5a9 9 0 1 1 15 0',
+  plus: 'M12 5v14M5 12h14',
+  space: 'M4 4h16v16H4zm9 0v16m0-8h7',
+  quota: 'M12 3.5a8.5 8.5 0 1 0 8.5 8.5H12zm3.5.8v4.2h4.2a8.5 8.5 0 0 0-4.2-4.2z',
+  policy: 'm12 4 9 4.5-9 4.5-9-4.5zm-9 8.5 9 4.5 9-4.5M3 16.5l9 4.5 9-4.5',
+  user: 'M12 12a4 4 0 1 0 0-8 4 4 0 0 0 0 8zm-7.5 8.5a7.5 5.5 0 0 1 15 0',
+  group: 'M9 12a3.5 3.5 0 1 0 0-7 3.5 3.5 0 0 0 0 7zm-6.5 8a6.5 5 0 0 1 13 0m0-15a3.5 3.5 0 0 1 0 7m2.5 3.5c2 .8 3.5 2.4 3.5 4.5',
+  disk: 'M3.5 13.5 6 5h12l2.5 8.5V19h-17zm0 0h17M17 16.2h.1',
+  trash: 'M4.5 7h15M9.5 7V4h5v3M6.5 7l.8 13h9.4l.8-13',
+  lock: 'M6 11h12v9H6zm2.5 0V7.5a3.5 3.5 0 0 1 7 0V11',
   close: 'M6 6l12 12M18 6 6 18',
 }
 
@@ -65,3 +74,13 @@ export const bar = (share, label, kind = '') => html`
   <div class="bar ${kind}" role="meter" aria-label=${label} aria-valuemin="0" aria-valuemax="100" aria-valuenow=${Math.round(100 * share)}>
     <div style=${{ width: `${Math.min(100, 100 * share)}%` }}></div>
   </div>`
+
+// notice reports a problem. kind is bad or warn.
+export const notice = (kind, title, text = '') => html`
+  <div class="notice ${kind}" role="alert">${icon('problem')}<div><b>${title}</b>${text && html`<p>${text}</p>`}</div></div>`
+
+// empty stands in for a list without entries.
+export const empty = (picture, text) => html`<p class="empty">${icon(picture)}<span>${text}</span></p>`
+
+// head is the title of a page, with a sentence about it and its buttons.
+export const head = (title, text, tools) => html`<div class="head"><div><h1>${title}</h1><p>${text}</p></div>${tools && html`<div class="tools">${tools}</div>`}</div>`

@@ -1,0 +1,97 @@
+// Finds what was deleted from a folder, in the trash and in the snapshots, and brings it back.
+import { ask, within } from './api.js'
+import { asParameter, lastName, parent, past, pathOf, root, trash } from './paths.js'
+import { openSnapshots, snapshotList } from './snapshots.js'
+import { draw } from './ui.js'
+
+const foundMax = 1000 // after so many names, the search opens no further snapshot
+const shownMax = 1000
+
+export const trashOf = (dir) => `${root}${dir}/.snapshots/${trash}`
+
+const byName = (entries) => new Map(entries?.map((e) => [lastName(e.href), e]))
+
+const inTrash = (e) => past(pathOf(e)).snapshot === trash
+
+// findDeleted begins a search, and returns its state. entries are all that the directory has now, or null if it has too
+// many to know them: only the trash can then tell what is deleted. Of each name the search finds the newest copy.
+export function findDeleted(dir, entries) {
+  const search = { found: new Map(), running: true, failure: '', partial: !entries, stop: () => (search.running = false) }
+  const present = byName(entries)
+  const note = (e) => {
+    const name = lastName(e.href)
+    const known = search.found.get(name)
+    const newer = !known || (inTrash(known) && Date.parse(e.ctime) > Date.parse(known.ctime))
+    if (newer && (inTrash(e) || !present.has(name))) search.found.set(name, e)
+  }
+  const lookIn = async (place) => {
+    // With these errors, the place has no such directory for the user.
+    await within(place, note).catch((error) => [403, 404, 409].includes(error.status) || (search.failure = error.message))
+    draw()
+  }
+  const run = async () => {
+    await Promise.all([lookIn(trashOf(dir)), openSnapshots()])
+    for (const s of entries ? snapshotList() : []) {
+      if (search.running && search.found.size < foundMax) await lookIn(`${root}/.snapshots/${encodeURIComponent(s.Name)}${dir}`)
+    }
+    search.stop()
+    draw()
+  }
+  run()
+  return search
+}
+
+// otherName is the name of a copy whose own name is taken.
+const otherName = (path, snapshot) => `${path}%20(${snapshot === trash ? 'restored' : snapshot})`
+
+const restored = new Set() // the entries that this page has brought back
+const identity = (e) => `${e.href} ${e.ctime}`
+
+// stillDeleted returns what a search has found and is not back yet, the last deleted first. The trash keeps what was
+// brought back. A file that has only taken its name differs from it in size or time. A folder of the same name may lack
+// the files, so it does not count.
+export function stillDeleted(search, entries) {
+  const present = byName(entries)
+  const names = new Map(entries?.map((e) => [e.name, e]))
+  const same = (e, now) => (e.type === 'directory' ? now && restored.has(identity(e)) : now?.size === e.size && now.mtime === e.mtime)
+  const isBack = ([name, e]) => (inTrash(e) ? same(e, present.get(name)) || same(e, names.get(`${e.name} (restored)`)) : present.has(name))
+  return [...search.found].filter((found) => !isBack(found)).map(([, e]) => e)
+    .sort((a, b) => inTrash(b) - inTrash(a) || Date.parse(b.ctime) - Date.parse(a.ctime)).slice(0, shownMax)
+}
+
+// restore copies an entry of a snapshot or of the trash to its old place, or to another name if that is taken. It returns
+// the path of the copy. progress gets the name of each file.
+export async function restore(e, progress) {
+  const { base, snapshot, rest, present } = past(pathOf(e))
+  const copy = (href, to) => ask(`${href}?restore=${asParameter(to)}`, { method: 'POST' })
+  const unlessThere = (error) => {
+    if (error.code !== 'already_exists') throw error
+  }
+  const fill = async (from, to) => {
+    if (from.type !== 'directory') return
+    await within(from.href, async (inner) => {
+      progress(inner.name)
+      await copy(inner.href, `${to}/${lastName(inner.href)}`)
+      await fill(inner, `${to}/${lastName(inner.href)}`)
+    })
+  }
+  progress(e.name)
+  if (e.type === 'directory') {
+    await ask(`${e.href}?list&limit=1`).catch((error) => {
+      throw error.code === 'busy' ? new Error(`The cluster is still moving the files of ${e.name} to the trash. Try again in a moment.`) : error
+    })
+  }
+  let above = '' // the folders above it may be missing, too
+  for (const name of parent(rest).split('/').slice(1)) {
+    above += `/${name}`
+    await copy(`${root}${base}/.snapshots/${snapshot}${above}`, base + above).catch(unlessThere)
+  }
+  let to = present
+  await copy(e.href, to).catch((error) => {
+    unlessThere(error)
+    return copy(e.href, (to = otherName(present, snapshot)))
+  })
+  await fill(e, to)
+  restored.add(identity(e))
+  return to
+}
