@@ -93,6 +93,8 @@ type Dirent struct {
 	Name   string
 	Cookie Cookie
 	Attr   Attr
+	// NoXattrs promises that the inode has no extended attributes. Only listings of snapshots set it.
+	NoXattrs bool
 }
 
 // Listing is the reply of one Readdir call.

@@ -2,6 +2,7 @@ package fs
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 )
@@ -30,6 +31,8 @@ const (
 	OriginManual SnapshotOrigin = "manual" // a person or a program has asked for it
 	OriginHourly SnapshotOrigin = "hourly"
 	OriginDaily  SnapshotOrigin = "daily"
+	// OriginTemporary is that of a HoldSnapshot. Lists of snapshots leave these out.
+	OriginTemporary SnapshotOrigin = "temporary"
 )
 
 // Automatic reports whether the schedule has made the snapshot.
@@ -126,3 +129,23 @@ type Snapshots interface {
 	// SnapshotsMax/2 together.
 	ScheduleSnapshots(ctx context.Context, s SnapshotSchedule) error
 }
+
+// TemporarySnapshotsMax bounds how many of the snapshots at a time come from HoldSnapshot.
+const TemporarySnapshotsMax = 256
+
+// HoldSnapshot is the Op that makes a snapshot for a stage, and returns its number in Result.N. A
+// stage is a directory without a name: a Create with Near and Pin makes one. It can have entries,
+// and when no session has it pinned, the leader deletes it, with its content and this snapshot.
+//
+// The snapshot has everything that programs on any mount have written before the commit. It must be
+// the first operation of its transaction for that. ErrInvalid: Ino is no stage. ErrExist: it has a
+// snapshot. ErrBusy: there are TemporarySnapshotsMax. ErrTooLarge: there are SnapshotsMax, or half
+// of all numbers for snapshots have been used.
+type HoldSnapshot struct {
+	Ino  Ino
+	Time Time
+}
+
+func (o *HoldSnapshot) Effects() Effects { return Effects{Reads: []Ino{o.Ino}, Adds: AddsRecords} }
+func (o *HoldSnapshot) Describe() string { return fmt.Sprintf("hold a snapshot for %d", o.Ino) }
+func (*HoldSnapshot) isOp()              {}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"container/list"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -44,8 +45,10 @@ type Cache struct {
 
 	queue  chan save
 	writes sync.WaitGroup // the goroutine that writes the queue
+	saving sync.Mutex     // held while a range is written; before mu
 
 	hits, misses atomic.Uint64
+	bypassed     sync.Once // logs the first read that may not use the cache
 
 	mu     sync.Mutex
 	closed bool
@@ -104,7 +107,13 @@ func (c *Cache) Stats() (hits, misses uint64, bytes int64) {
 
 // Get is blob.Store.Get.
 func (c *Cache) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
-	if _, restricted := blob.FileRefOf(ctx); restricted || blob.CheckRange(info, off, n) != nil {
+	_, restricted := blob.FileRefOf(ctx)
+	if restricted {
+		c.bypassed.Do(func() {
+			c.log.Warn("--cache-dir has no effect, because the mount's certificate is restricted; use --cache-memory")
+		})
+	}
+	if restricted || blob.CheckRange(info, off, n) != nil {
 		return c.Blobs.Get(ctx, info, off, n)
 	}
 	if r := c.read(info, off, n); r != nil {
@@ -133,9 +142,8 @@ func (c *Cache) enqueue(info *fs.BlobInfo, r *blob.Range) {
 
 func (c *Cache) write() {
 	for s := range c.queue {
-		if err := c.store(&s); err != nil {
+		if err := c.save(&s); err != nil && !errors.Is(err, errDiskFull) {
 			c.warn("cannot write to the disk cache", err)
-			c.remove(s.info.ID)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package diskcache
 
 import (
 	"bytes"
+	"cmp"
 	"container/list"
 	"encoding/binary"
 	"errors"
@@ -164,7 +165,7 @@ func readAt(path string, p []byte, off int64) error {
 func (c *Cache) store(s *save) error {
 	if full, err := c.diskIsFull(); full || err != nil {
 		c.shrink()
-		return err
+		return cmp.Or(err, errDiskFull)
 	}
 	chunks := bits(s.Off, s.Off+uint32(len(s.Data)))
 	if c.use(&s.info, chunks) != nil {

@@ -240,7 +240,6 @@ func TestFileErrors_IncludeTheNodesMessage(t *testing.T) {
 		{[]string{"cat", "/none", "--token-file", tokens}, cli.ExitFailed, "dfs:/none: no such file or directory (not_found)"},
 		{[]string{"cat", "/../x", "--token-file", tokens}, cli.ExitFailed, "invalid_path"},
 		{[]string{"cp", "/a", "/b"}, cli.ExitUsage, "must start with"},
-		{[]string{"cp", "dfs:/a", "dfs:/b"}, cli.ExitUsage, "must start with"},
 		{[]string{"ls", "--http", "a:b:c"}, cli.ExitUsage, "--http"},
 		{[]string{"ls", "--token-file", "/none"}, cli.ExitUsage, "--token-file"},
 	} {

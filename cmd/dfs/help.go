@@ -36,11 +36,9 @@ const filesLong = `Reads and writes files through the HTTP port of one node, wit
 port 7480 of the first node of --addr that answers.
 
 PATH begins at the root of the filesystem. If there is no such file, it may also lead into a mount on
-this machine, unless it has the prefix "dfs:". In cp exactly one path must have that prefix, to tell
-which one is in the cluster.
+this machine, unless it has the prefix "dfs:".
 
-A copied file appears as a whole: if a copy is interrupted, the old file stays as it was. To use an
-account (see "dfs account"), name a file with its secret in --token-file.`
+To use an account (see "dfs account"), name a file with its secret in --token-file.`
 
 const nodeLong = `Nodes are the machines that store the metadata and the file data. If a node does not work for ten
 minutes, its data is copied to other nodes, if there are enough. The node stays a member of the

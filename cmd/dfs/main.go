@@ -49,7 +49,8 @@ func command(env []string) *cobra.Command {
 	a.Register(root.PersistentFlags())
 	addGroup(root, "Check the cluster:", a.statusCommand(), a.doctorCommand(), a.topCommand(), a.mountCommand(),
 		a.raftCommand(), a.txCommand(), a.debugCommand())
-	addGroup(root, "Work with files:", a.lsCommand(), a.duCommand(), a.catCommand(), a.cpCommand(), a.rmCommand(),
+	addGroup(root, "Work with files:", a.lsCommand(), a.duCommand(), a.catCommand(), a.cpCommand(),
+		a.cloneCommand(), a.mvCommand(), a.mkdirCommand(), a.warmCommand(), a.rmCommand(),
 		a.explainCommand(),
 		a.watchCommand(), a.lockCommand(), a.serveCommand(), a.syncCommand(), a.benchCommand())
 	addGroup(root, "Protect the data:", a.snapshotCommand(), a.trashCommand(), a.undeleteCommand(), a.fsckCommand(),

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -23,6 +24,8 @@ type progress struct {
 	done  int64
 	start time.Time
 	shown time.Time
+
+	adding sync.Mutex
 }
 
 func newProgress(w io.Writer, what string, total int64) *progress {
@@ -43,8 +46,15 @@ func (p *progress) reader(r io.Reader) io.Reader {
 
 // Write implements io.Writer. It counts b as transferred.
 func (p *progress) Write(b []byte) (int, error) {
-	p.update(uint64(p.done)+uint64(len(b)), uint64(max(0, p.total)))
+	p.add(int64(len(b)))
 	return len(b), nil
+}
+
+// add counts n as done. Several goroutines may call it at once.
+func (p *progress) add(n int64) {
+	p.adding.Lock()
+	defer p.adding.Unlock()
+	p.update(uint64(p.done+n), uint64(max(0, p.total)))
 }
 
 // update shows how much is done of all.
@@ -82,6 +92,8 @@ func progressBar(share float64) string {
 
 // end shows the final state and ends the line.
 func (p *progress) end() {
+	p.adding.Lock() // net/http may still read the body of a request that has failed
+	defer p.adding.Unlock()
 	if p.w != nil {
 		p.show(time.Now())
 		_, _ = fmt.Fprintln(p.w) // see show

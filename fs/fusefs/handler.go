@@ -27,6 +27,7 @@ type handler struct {
 	root     rootCache
 	losses   lossRecord
 	restorer restorer
+	cloner   cloner
 
 	announced announcements
 }
@@ -40,6 +41,7 @@ func newHandler(cfg *Config, conn *protocol.Conn, kernel kernelcache.Notifier) *
 		cache:         cache,
 		moves:         moved.New(conn, cache),
 		restorer:      restorer{fs: cfg.FS, cache: cache},
+		cloner:        cloner{cache: cache, unchecked: !conn.ACL, jobs: map[string]*cloneJob{}},
 		root: rootCache{gone: func() bool {
 			_, gone := cfg.FS.SinceContact()
 			return gone

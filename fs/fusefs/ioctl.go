@@ -53,6 +53,10 @@ func (f *handler) Ioctl(cancel <-chan struct{}, in *fuse.IoctlIn, arg []byte, _ 
 		case in.Cmd == removeTreeIoctl:
 			f.announced.add(r)
 			return nil
+		case in.Cmd == cloneIoctl:
+			return f.cloner.ioctl(r, arg, reply)
+		case in.Cmd == warmIoctl:
+			return warm(r, arg, reply)
 		case in.Cmd == restoreIoctl && len(arg) >= 8 && len(reply) >= 8:
 			return f.restorer.ioctl(r, arg, reply)
 		}

@@ -3,6 +3,7 @@ package fusefs
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
@@ -95,6 +96,9 @@ func (f *handler) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, o
 
 func (f *handler) Symlink(cancel <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	return f.doCreate(OpSymlink, cancel, in, name, out, func(r *protocol.Request) (fs.Attr, error) {
+		if token, ok := strings.CutPrefix(target, clonePrefix); ok {
+			return fs.Attr{}, f.cloner.setDestination(r, token, name)
+		}
 		return f.FS.Symlink(r, r.Caller(0), r.Ino(), name, target)
 	})
 }

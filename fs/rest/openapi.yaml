@@ -125,17 +125,20 @@ paths:
         "503": {$ref: "#/components/responses/Error"}
         "507": {$ref: "#/components/responses/Error"}
     post:
-      summary: Create a directory with ?mkdir; rename with ?rename; bring a file back from a snapshot with ?restore
+      summary: Create a directory with ?mkdir; rename with ?rename; bring a file back from a snapshot with ?restore; copy a tree with ?clone
       parameters:
         - $ref: "#/components/parameters/mkdir"
         - $ref: "#/components/parameters/rename"
         - $ref: "#/components/parameters/overwrite"
         - $ref: "#/components/parameters/restore"
+        - $ref: "#/components/parameters/clone"
+        - $ref: "#/components/parameters/progress"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
         - $ref: "#/components/parameters/ifUnmodifiedSince"
       responses:
-        "201": {description: "The directory was created, or the file was restored"}
+        "200": {description: "With progress: lines of JSON with done and total. The last one has complete, or the code and message of an error"}
+        "201": {description: "The directory was created, the file was restored, or the clone was made"}
         "204": {description: The file was renamed}
         "400": {$ref: "#/components/responses/Error"}
         "401": {$ref: "#/components/responses/Error"}
@@ -204,6 +207,14 @@ components:
         The path of the copy, from the root, where nothing may be yet. The URL is that of a file, a symlink or a directory in a snapshot;
         of a directory, only itself is copied. Mode, time of modification and ACLs stay, with the rights of root also the owner.
       schema: {type: string}
+    clone:
+      name: clone
+      in: query
+      description: >
+        The path of the copy, from the root, where nothing may be yet. The copy has one moment of a file or a whole directory, shares its
+        data, and appears when it is complete. If the client disconnects before, nothing is left.
+      schema: {type: string}
+    progress: {name: progress, in: query, allowEmptyValue: true, description: "With clone, report the number of copied names five times a second; with the value total, also count the source", schema: {type: string}}
     range: {name: Range, in: header, description: "One byte range, or a suffix; with If-Range only if the ETag is current", schema: {type: string}}
     ifMatch: {name: If-Match, in: header, description: "ETags, one of which must be current when the change is applied, or * if the file must exist", schema: {type: string}}
     ifNoneMatch: {name: If-None-Match, in: header, description: "ETags, none of which may be current, or * if the file must not exist", schema: {type: string}}

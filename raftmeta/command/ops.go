@@ -29,6 +29,7 @@ var opTypes = []reflect.Type{
 	13: reflect.TypeFor[fs.UpdateAtime](),
 	14: reflect.TypeFor[fs.Remap](),
 	15: reflect.TypeFor[fs.RemoveTree](),
+	16: reflect.TypeFor[fs.HoldSnapshot](),
 }
 
 // OpTypes returns the struct types of all operations, for tests that must cover each of them.
@@ -130,6 +131,9 @@ func wireOp(c *wire.Coder, p *fs.Op) {
 	case *fs.UpdateAtime:
 		wire.Uint(c, &o.Ino)
 		wire.Int(c, &o.Seen)
+		wire.Int(c, &o.Time)
+	case *fs.HoldSnapshot:
+		wire.Uint(c, &o.Ino)
 		wire.Int(c, &o.Time)
 	case *fs.Remap:
 		wire.Uint(c, &o.Ino)

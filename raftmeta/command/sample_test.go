@@ -30,6 +30,7 @@ func ops() []fs.Op {
 		&fs.Remap{Ino: 1, Blob: fs.BlobID{Session: 2, Counter: 3}, BlobOff: 4, From: []fs.Extent{
 			{Off: 1, Len: 2, Blob: fs.BlobID{Session: 3, Counter: 4}, BlobOff: 5}, {Off: 6, Len: 2, Data: []byte("xy")}}},
 		&fs.RemoveTree{Parent: 1, Name: "a", By: fs.Remover{Root: true, UID: 2, Groups: []uint32{3}}, Time: 4},
+		&fs.HoldSnapshot{Ino: 1, Time: 2},
 	}
 }
 

@@ -54,6 +54,11 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 	if err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
+	if holdsSnapshot(tx) && !e.ReadOnly {
+		if err := m.l.FlushMounts(ctx); err != nil {
+			return nil, fmt.Errorf("commit: flush the mounts for a snapshot: %w", err)
+		}
+	}
 	fresh, err := m.pinCreated(ctx, e.Session, createdPinned(tx))
 	if c := fs.LeasesOf(ctx); err == nil && c != nil { // these stay pinned, whatever the outcome is
 		_, err = m.pinCreated(ctx, e.Session, c.Open)
@@ -78,6 +83,13 @@ func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.T
 		m.l.sessions.unpinRefused(session, fresh)
 	}
 	return result, err
+}
+
+func holdsSnapshot(tx *fs.Tx) (holds bool) {
+	if len(tx.Ops) > 0 {
+		_, holds = tx.Ops[0].(*fs.HoldSnapshot)
+	}
+	return holds
 }
 
 // pinCreated pins inodes that a transaction is about to create, and returns those that were not

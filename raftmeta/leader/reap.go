@@ -65,6 +65,7 @@ func (r reaper) reapPiece(orphans []fs.Ino) {
 		}
 		_, err := r.l.change(r.l.ctx, &command.Reap{Inos: left, Extents: reapExtents})
 		if err == nil {
+			r.l.wakePruner() // a stage becomes a removed tree
 			left, err = r.stillOrphans(left)
 		}
 		if err != nil {

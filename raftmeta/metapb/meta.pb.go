@@ -1706,6 +1706,7 @@ type Dirent struct {
 	Name          []byte                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Cookie        uint64                 `protobuf:"varint,2,opt,name=cookie,proto3" json:"cookie,omitempty"`
 	Attr          *Attr                  `protobuf:"bytes,3,opt,name=attr,proto3" json:"attr,omitempty"`
+	NoXattrs      bool                   `protobuf:"varint,4,opt,name=no_xattrs,json=noXattrs,proto3" json:"no_xattrs,omitempty"` // the inode has no extended attributes; only in listings of snapshots
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1759,6 +1760,13 @@ func (x *Dirent) GetAttr() *Attr {
 		return x.Attr
 	}
 	return nil
+}
+
+func (x *Dirent) GetNoXattrs() bool {
+	if x != nil {
+		return x.NoXattrs
+	}
+	return false
 }
 
 type ReaddirReply struct {
@@ -8478,11 +8486,12 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03dir\x18\x01 \x01(\x04R\x03dir\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12%\n" +
-	"\x04wish\x18\x04 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"[\n" +
+	"\x04wish\x18\x04 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"x\n" +
 	"\x06Dirent\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
 	"\x06cookie\x18\x02 \x01(\x04R\x06cookie\x12%\n" +
-	"\x04attr\x18\x03 \x01(\v2\x11.dfs.meta.v1.AttrR\x04attr\"|\n" +
+	"\x04attr\x18\x03 \x01(\v2\x11.dfs.meta.v1.AttrR\x04attr\x12\x1b\n" +
+	"\tno_xattrs\x18\x04 \x01(\bR\bnoXattrs\"|\n" +
 	"\fReaddirReply\x12-\n" +
 	"\aentries\x18\x01 \x03(\v2\x13.dfs.meta.v1.DirentR\aentries\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\x12+\n" +

@@ -71,11 +71,12 @@ func fromAttr(a *metapb.Attr) fs.Attr {
 }
 
 func toDirent(d fs.Dirent) *metapb.Dirent {
-	return &metapb.Dirent{Name: []byte(d.Name), Cookie: uint64(d.Cookie), Attr: toAttr(d.Attr)}
+	return &metapb.Dirent{Name: []byte(d.Name), Cookie: uint64(d.Cookie), Attr: toAttr(d.Attr), NoXattrs: d.NoXattrs}
 }
 
 func fromDirent(d *metapb.Dirent) fs.Dirent {
-	return fs.Dirent{Name: string(d.GetName()), Cookie: fs.Cookie(d.GetCookie()), Attr: fromAttr(d.GetAttr())}
+	return fs.Dirent{Name: string(d.GetName()), Cookie: fs.Cookie(d.GetCookie()), Attr: fromAttr(d.GetAttr()),
+		NoXattrs: d.GetNoXattrs()}
 }
 
 func toListing(l fs.Listing) *metapb.ReaddirReply {

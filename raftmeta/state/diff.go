@@ -121,7 +121,7 @@ func (d *diff) compare(dir fs.Ino, past string) (string, error) {
 		}
 	}
 	path, err := d.after.Path(dir)
-	if errors.Is(err, fs.ErrNotExist) { // a directory above it was removed with all its files
+	if errors.Is(err, fs.ErrNotExist) { // a directory above it was removed with all its files, or is a stage
 		return "", nil
 	}
 	if err != nil {

@@ -121,8 +121,8 @@ func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
 	t.Log(codes)
 	wanted := []string{"MakeStripe", "DissolveStripe", "end of a stripe", "changed policies of blobs"}
 	for _, op := range command.OpTypes() {
-		// Check changes nothing, and RemoveTree has TestTrash_AgreesWithItsModel.
-		if op != reflect.TypeFor[fs.Check]() && op != reflect.TypeFor[fs.RemoveTree]() {
+		// Check changes nothing. RemoveTree has TestTrash_AgreesWithItsModel, and HoldSnapshot stage_test.go.
+		if op != reflect.TypeFor[fs.Check]() && op != reflect.TypeFor[fs.RemoveTree]() && op != reflect.TypeFor[fs.HoldSnapshot]() {
 			wanted = append(wanted, op.Name())
 		}
 	}

@@ -70,14 +70,19 @@ func (v View) Child(dir fs.Ino, name string) (fs.Ino, error) {
 
 // named is Getattr for an inode that another record refers to.
 func (v View) named(ino fs.Ino) (fs.Attr, error) {
-	i, err := record.ReadInode(v.r, ino)
+	i, err := v.namedInode(ino)
 	if err != nil {
 		return fs.Attr{}, err
 	}
-	if i == nil {
-		return fs.Attr{}, record.Corrupt("inode %d is missing, but another record refers to it", ino)
-	}
 	return i.Attr, nil
+}
+
+func (v View) namedInode(ino fs.Ino) (*record.Inode, error) {
+	i, err := record.ReadInode(v.r, ino)
+	if err == nil && i == nil {
+		err = record.Corrupt("inode %d is missing, but another record refers to it", ino)
+	}
+	return i, err
 }
 
 // Getattr returns an inode's attributes; see fs.Reader.
@@ -107,9 +112,11 @@ func (v View) Readdir(dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error
 		return fs.Listing{}, fmt.Errorf("list directory %d: %w", dir, err)
 	}
 	for n := range list {
-		if list[n].Attr, err = v.named(list[n].Attr.Ino); err != nil {
+		i, err := v.namedInode(list[n].Attr.Ino)
+		if err != nil {
 			return fs.Listing{}, fmt.Errorf("list directory %d: %w", dir, err)
 		}
+		list[n].Attr, list[n].NoXattrs = i.Attr, v.snapshot != 0 && i.XattrBytes == 0
 		v.mark(&list[n].Attr)
 	}
 	return fs.Listing{Entries: list, End: d.NextCookie}, nil
@@ -242,13 +249,13 @@ func (v View) ParentDirs(ino fs.Ino) ([]fs.Ino, error) {
 func (v View) Within(ino, top fs.Ino) (bool, error) { return v.ancestry().Within(ino, top) }
 
 // Ancestors returns the directories above an inode by one of its names, from its parent up to the
-// root. The root itself has none. An inode without a name is ErrNotExist.
+// root. The root itself has none. An inode without a name is ErrNotExist, unless it has entries.
 func (v View) Ancestors(ino fs.Ino) ([]fs.Ino, error) {
 	i, err := v.inode(ino)
 	if err != nil {
 		return nil, err
 	}
-	if i.Nlink == 0 {
+	if i.Nlink == 0 && i.Entries == 0 {
 		return nil, fmt.Errorf("inode %d has no name: %w", ino, fs.ErrNotExist)
 	}
 	var list []fs.Ino

@@ -44,7 +44,7 @@ func (b ScopedView) snapshotDir(dir fs.Ino) (fs.Attr, []fs.Dirent, error) {
 	}
 	var entries []fs.Dirent
 	for n, s := range list {
-		if s.Removed {
+		if s.Removed || s.Origin == fs.OriginTemporary {
 			continue
 		}
 		then := ScopedView{inPast(b.v.r, list[n:]), b.s}
@@ -71,7 +71,8 @@ func (v View) mark(a *fs.Attr) {
 	}
 }
 
-// Snapshots returns the snapshots, oldest first. With sizes, it reads the history of all of them.
+// Snapshots returns the snapshots, oldest first, apart from temporary ones. With sizes, it reads the
+// history of all of them.
 func (v clusterView) Snapshots(sizes bool) ([]fs.Snapshot, error) {
 	all, err := record.Snapshots(v.r, 0)
 	if err != nil {
@@ -81,6 +82,10 @@ func (v clusterView) Snapshots(sizes bool) ([]fs.Snapshot, error) {
 	older := fs.SnapshotID(0)
 	for _, s := range all {
 		if s.Removed {
+			continue
+		}
+		if s.Origin == fs.OriginTemporary {
+			older = s.ID
 			continue
 		}
 		one := fs.Snapshot{ID: s.ID, Name: s.Name, Time: s.Time, Origin: s.MadeBy(), By: s.By}

@@ -90,6 +90,8 @@ var sameLayer = []struct{ from, to, why string }{
 	{"fs/csi", "fs/access", "it finds and removes files by path"},
 	{"fs/csi", "fs/treecopy", "it clones volumes"},
 	{"fs/fusefs", "fs/treecopy", "it restores files from snapshots"},
+	{"fs/access", "fs/treecopy", "it clones trees for a user"},
+	{"fs/fusefs", "fs/access", "it clones trees with the permissions of a user"},
 	{"fs/csi", "fs/fusefs", "it asks whether a mount is alive"},
 	{"blob/blobtest", "blob", "it tests the interface"},
 }

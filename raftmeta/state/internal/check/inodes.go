@@ -342,7 +342,8 @@ func (a *audit) checkDir(p *inodePart, d *inodeCount) {
 		names, nlink, parent = 0, 0, 0
 	}
 	if d.names != names || int(d.Nlink) != nlink || d.Parent != parent ||
-		d.Nlink == 0 && d.dentries > 0 && !a.has(p, record.RemovalKey(d.Ino)) {
+		d.Nlink == 0 && d.dentries > 0 && !d.Nameless && !a.has(p, record.RemovalKey(d.Ino)) ||
+		d.Nameless && !a.has(p, record.StageKey(d.Ino)) {
 		a.fault("directory %d has %d names, %d entries and parent %d, but says %+v", d.Ino, d.names, d.dentries, parent, d.Inode)
 	}
 	if int(d.Entries) != d.dentries || d.cookies != d.dentries {
@@ -353,16 +354,15 @@ func (a *audit) checkDir(p *inodePart, d *inodeCount) {
 	}
 }
 
-// reachesRoot reports whether the path from a directory upwards ends at the root, or at a removed
-// directory that the leader is emptying. To notice a loop, it
-// compares each directory with the one that it had passed after a power of two of steps (Brent's
-// algorithm).
+// reachesRoot reports whether the path from a directory upwards ends at the root, at a stage, or at
+// a removed directory that the leader is emptying. To notice a loop, it compares each directory with
+// the one that it had passed after a power of two of steps (Brent's algorithm).
 func (a *audit) reachesRoot(p *inodePart, dir fs.Ino) bool {
 	passed := fs.Ino(0)
 	for steps := 1; dir != fs.RootIno; steps++ {
 		d := a.find(p, dir)
 		if d != nil && d.Nlink == 0 {
-			return a.has(p, record.RemovalKey(dir))
+			return d.Nameless || a.has(p, record.RemovalKey(dir))
 		}
 		if d == nil || d.Parent == 0 || d.Parent == passed {
 			return false

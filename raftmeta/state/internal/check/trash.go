@@ -80,6 +80,12 @@ func (a *audit) trashRecord(n *trashCount, key, value []byte) (*record.Kept, err
 		return nil, record.Decode(value, &record.TrashCookie{})
 	case record.TrashRemoval:
 		return nil, a.removal(ino, value)
+	case record.TrashStage:
+		d, err := record.ReadInode(a.r, ino)
+		if d == nil || !d.Nameless || !d.IsDir() {
+			a.fault("inode %d is listed as a stage, but is %+v", ino, d)
+		}
+		return nil, cmp.Or(err, record.Decode(value, &record.Empty{}))
 	}
 	a.fault("key %x has an unknown kind", key)
 	return nil, nil

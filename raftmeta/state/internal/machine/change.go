@@ -34,6 +34,9 @@ type change struct {
 	trees       quotaTrees
 	history     history
 	trash       trash
+
+	past   record.Reader // the snapshot that was opened last
+	pastID fs.SnapshotID
 }
 
 func newChange(kv record.Reader, index uint64) (*change, error) {

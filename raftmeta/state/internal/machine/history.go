@@ -107,6 +107,10 @@ func (c *history) createSnapshot(r *record.Snapshot) error {
 	if err := record.CheckName(r.Name); err != nil {
 		return err
 	}
+	return c.addSnapshot(r)
+}
+
+func (c *history) addSnapshot(r *record.Snapshot) error {
 	list, err := record.Snapshots(c.KV, 0)
 	if err != nil {
 		return err

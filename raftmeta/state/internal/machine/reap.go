@@ -5,6 +5,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state/internal/posix"
 	"dfs/raftmeta/state/internal/record"
 )
 
@@ -27,6 +28,9 @@ func (c *change) reapOne(ino fs.Ino, left *int) error {
 		return err
 	}
 	i, err := c.MustInode(ino)
+	if err == nil && posix.IsStage(i) {
+		err = c.endStage(i)
+	}
 	if err != nil || i.OrphanCount > 0 || i.Entries > 0 { // access to those is decided by where this directory lies
 		return err
 	}

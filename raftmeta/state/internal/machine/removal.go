@@ -85,15 +85,19 @@ func (c *trash) liesInside(dir fs.Ino, known map[fs.Ino]bool) (bool, error) {
 	}
 }
 
-// enqueueRemovals has the quota scan visit the removed trees that are still charged to a quota tree
-// which it dissolves. No name leads to them. The final pass over all inodes is not enough, because
-// programs can still create files in them.
+// enqueueRemovals has the quota scan visit the removed trees and the stages that are still charged
+// to a quota tree which it dissolves. No name leads to them. The final pass over all inodes is not
+// enough, because programs can still create files in them.
 func (c *quotaTrees) enqueueRemovals(dissolved *record.Account) (found bool, err error) {
 	tops, err := record.TrashDirs(c.KV, record.TrashRemoval, math.MaxInt)
 	if err != nil {
 		return false, err
 	}
-	for _, ino := range tops {
+	stages, err := record.TrashDirs(c.KV, record.TrashStage, math.MaxInt)
+	if err != nil {
+		return false, err
+	}
+	for _, ino := range append(tops, stages...) {
 		top, err := c.MustInode(ino)
 		if err != nil {
 			return false, err

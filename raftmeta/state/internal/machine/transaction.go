@@ -96,6 +96,12 @@ func (c *change) applyOp(s *record.SessionRecord, op fs.Op) (posix.OpResult, err
 		return c.access(s, o)
 	case *fs.Remap:
 		return c.remap(o)
+	case *fs.HoldSnapshot:
+		return c.holdSnapshot(o)
+	case *fs.Create:
+		if c.createsStage(o) {
+			return c.createStage(o)
+		}
 	case *fs.RemoveTree:
 		return c.trash.removeTree(o)
 	case *fs.Setxattr:
@@ -150,7 +156,7 @@ func (c *change) access(s *record.SessionRecord, o *fs.UpdateAtime) (posix.OpRes
 // its data.
 func (c *change) cloneFromSnapshot(o *fs.Clone) (posix.OpResult, error) {
 	s, ino := o.Src.Snapshot()
-	past, err := record.OpenSnapshot(c.KV, s)
+	past, err := c.openSnapshot(s)
 	if errors.Is(err, fs.ErrNotExist) {
 		return posix.OpResult{}, record.Refuse(fs.ErrNotExist)
 	}
@@ -186,7 +192,7 @@ func (c *change) checkScope(s *record.SessionRecord, op fs.Op) error {
 	}
 	e := op.Effects()
 	for _, ino := range slices.Concat(e.Reads, e.Changes) { // inodes that it finds by name lie below these
-		in, err := c.reaches(s, ino)
+		in, err := c.reachesThen(s, ino)
 		if err != nil {
 			return err
 		}

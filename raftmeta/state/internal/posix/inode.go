@@ -74,7 +74,7 @@ func (ns *inodeCache) dir(ino fs.Ino) (*record.Inode, error) {
 	if !i.IsDir() {
 		return nil, record.Refuse(fs.ErrNotDir)
 	}
-	if i.Nlink == 0 {
+	if i.Nlink == 0 && !IsStage(i) {
 		return nil, record.Refuse(fs.ErrNotExist)
 	}
 	return i, nil

@@ -98,13 +98,15 @@ func linkSubdir(dir, i *record.Inode) error {
 	if dir.Nlink >= fs.LinkMax {
 		return record.Refuse(fs.ErrTooManyLinks)
 	}
-	dir.Nlink++
+	if !IsStage(dir) {
+		dir.Nlink++
+	}
 	i.Parent = dir.Ino
 	return nil
 }
 
 func unlinkSubdir(dir, i *record.Inode) {
-	if i.IsDir() {
+	if i.IsDir() && !IsStage(dir) {
 		dir.Nlink--
 	}
 }

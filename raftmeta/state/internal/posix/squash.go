@@ -95,7 +95,7 @@ func (s Squashed) Permit(op fs.Op) error {
 	}
 	// partial: the other operations are for root
 	switch o := op.(type) {
-	case *fs.Check, *fs.UpdateAtime:
+	case *fs.Check, *fs.UpdateAtime, *fs.HoldSnapshot:
 		return nil
 	case *fs.Create:
 		return s.create(o)

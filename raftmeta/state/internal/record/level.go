@@ -130,7 +130,7 @@ func levelOf(op fs.Op) uint64 {
 	case *fs.Create, *fs.Link, *fs.Unlink, *fs.Rmdir, *fs.Rename, *fs.Setattr, *fs.Write, *fs.Allocate, *fs.Clone,
 		*fs.Setxattr, *fs.Removexattr, *fs.Check, *fs.UpdateAtime:
 		return 0
-	case *fs.RemoveTree:
+	case *fs.RemoveTree, *fs.HoldSnapshot:
 		return LevelTrash
 	case *fs.Remap: // the state machine checks LevelPlacement
 		return 0

@@ -17,6 +17,7 @@ const (
 	TrashEmptying = 'p' // jp<dir>: TrashCookie, before which all below the directory is to be purged
 	TrashRemoval  = 'r' // jr<dir>: Removal
 	TrashGlobal   = 's' // js: Trash
+	TrashStage    = 't' // jt<dir>: Empty, for a stage
 )
 
 // TrashKey returns a key of the trash, or the beginning of such keys.
@@ -35,6 +36,7 @@ func NewestKey(dir fs.Ino, name string) []byte {
 	return append(TrashKey(TrashNewest, uint64(dir)), name...)
 }
 func EmptyingKey(dir fs.Ino) []byte { return TrashKey(TrashEmptying, uint64(dir)) }
+func StageKey(dir fs.Ino) []byte    { return TrashKey(TrashStage, uint64(dir)) }
 func RemovalKey(dir fs.Ino) []byte  { return TrashKey(TrashRemoval, uint64(dir)) }
 
 // TrashTick is the step in which the leader advances the clock of the trash, in seconds.
