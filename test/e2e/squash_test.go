@@ -74,6 +74,13 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 		expect(t, trusted, "cmp public tmp/own/f; "+dfs+" cp"+files+"public dfs:/tmp/own/put >/dev/null; stat -c %u:%g tmp/own/put",
 			owner+"\n")
 		refused(t, trusted, "denied", dfs+" cat"+files+"/secret", dfs+" cp"+files+"public dfs:/new", dfs+" ls"+files+"/private")
+		// Commands for whole trees have the same permissions, in the mount and over HTTP.
+		expect(t, m, dfs+" clone ./tmp/own ./tmp/copy >&2; cmp public tmp/copy/f; stat -c %u:%g tmp/copy/f; "+
+			dfs+" rm -r ./tmp/copy >&2; test ! -e tmp/copy", owner+"\n")
+		refused(t, m, "denied", dfs+" clone ./bob ./tmp/copy", dfs+" rm -r ./bob")
+		refused(t, trusted, "denied", dfs+" clone"+files+"dfs:/bob dfs:/tmp/copy", dfs+" rm -r"+files+"dfs:/private",
+			dfs+" du"+files+"dfs:/private")
+		expect(t, trusted, "ls bob/f private/f; test ! -e tmp/copy", "bob/f\nprivate/f\n")
 		refused(t, trusted, "may act as root", dfs+" backup"+remote+t.TempDir())
 	}
 
