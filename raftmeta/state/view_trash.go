@@ -151,17 +151,21 @@ func (v clusterView) TrashedNames(past TrashedName, limit int) (list []TrashedNa
 	return list, err
 }
 
-// KeptBytes returns how many bytes of data a name keeps in the trash.
+// KeptBytes returns how many bytes of data a name keeps in the trash, or will when its orphan is reaped.
 func (v clusterView) KeptBytes(at command.TrashedName) (uint64, error) {
 	d, err := record.ReadDeleted(v.r, at.Dir, at.Cookie)
 	if d == nil {
 		return 0, err
 	}
 	k, err := record.ReadKept(v.r, d.Ino)
-	if k == nil || k.Cookie != at.Cookie {
-		return 0, err
+	if k != nil && k.Cookie == at.Cookie {
+		return k.Inode.Used, nil
 	}
-	return k.Inode.Used, nil
+	orphan, failed := record.ReadInode(v.r, d.Ino)
+	if orphan == nil || orphan.Nlink > 0 {
+		return 0, cmp.Or(err, failed)
+	}
+	return orphan.Used, err
 }
 
 // NextEmptying returns a request to empty the trash. It is zero if there is none.

@@ -79,3 +79,33 @@ func TestRm_WalksInAClusterOfAnOlderLevel(t *testing.T) {
 	m := c.Mount()
 	trashScript(t, c, m)(m, treeToDelete+"cp -a d e; dfs rm d 2>&- || dfs rm -r d dfs:/e; dfs rm -r . $PWD dfs:/ 2>&- || ls", "bin\noutside")
 }
+
+func TestTrash_GivesWayOldestFirstWhenTheDiskIsFull(t *testing.T) {
+	t.Parallel()
+	harness.NeedProgram(t, "python3")
+	c := harness.StartClusterOnDisks(t, 1, 1<<30, "--garbage-grace", "1s")
+	n := c.Nodes[0]
+	n.Kill()
+	n.Restart(harness.WithTrash)
+	c.WaitFormed(1)
+	m := c.Mount()
+	awaitTrash(t, m)
+	fillDisk(t, m, fillWithBlobs)
+	m.Sh(time.Minute, "rm $(ls -v full/*)")
+	harness.Eventually(t, time.Minute, func() error {
+		return harness.Command{Argv: []string{"dd", "if=/dev/urandom", "of=" + m.Path("new"), "bs=4M", "count=4", "conv=fsync"}}.Exec().Failure()
+	})
+	left := strings.Fields(m.Sh(time.Minute, "ls -v full/.snapshots/.trash"))
+	if len(left) == 0 || left[0] == "b0" {
+		t.Errorf("the trash has %q, want only the files that were deleted last", left)
+	}
+	t.Log(left)
+}
+
+// awaitTrash waits until the first leader has started the trash.
+func awaitTrash(t *testing.T, m *harness.Mount) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, func() error {
+		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()
+	})
+}

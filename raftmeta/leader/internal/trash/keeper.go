@@ -13,6 +13,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/space"
 	"dfs/raftmeta/state"
 )
 
@@ -26,7 +27,7 @@ const (
 	// NamesMax bounds the names in the trash, unless the cluster has more inodes than that.
 	NamesMax = 4 << 20
 	// reportLag is how long it may take until the nodes report space that was freed.
-	reportLag = 5 * time.Second
+	reportLag = 30 * time.Second
 )
 
 // Keeper purges names that have expired, that somebody wants gone, or whose space is needed. Only one
@@ -243,8 +244,9 @@ type shortage struct {
 	Bytes    uint64 // of file data that should go, not multiplied by replicas
 }
 
-// MetadataLow is the space for metadata below which the trash gives way, in bytes.
-const MetadataLow = 128 << 20
+// MetadataLow is the space for log entries below which the trash gives way, in bytes. A member refuses
+// new files only when it has a third of that.
+const MetadataLow = 3 * space.Accepted
 
 // findShortage needs measured evidence: a node that is dead or drained is none.
 func findShortage(nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID, replicas int) (s shortage) {
