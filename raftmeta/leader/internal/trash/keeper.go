@@ -69,7 +69,16 @@ type round struct {
 // Step proposes the next command, and reports whether there was any work.
 func (k *Keeper) Step(ctx context.Context) (did bool, err error) {
 	defer k.report()
-	k.nodes, k.lowOnMetadata = k.Members() // it may read the state itself
+	var t *state.Trash
+	if err = k.Local(func(v state.View, _ uint64) (err error) {
+		t, err = v.Trash()
+		return err
+	}); err != nil {
+		return false, err
+	}
+	if k.nodes, k.lowOnMetadata = nil, nil; t != nil && t.Names > 0 { // an idle cluster should cost nothing
+		k.nodes, k.lowOnMetadata = k.Members() // not within Local, because it may read the state itself
+	}
 	var r *round
 	if err = k.Local(func(v state.View, _ uint64) (err error) {
 		r, err = k.plan(v)
