@@ -49,11 +49,12 @@ func (a *admin) benchCommand() *cobra.Command {
 		Long:    benchLong,
 		Example: "  dfs bench /mnt/x\n  dfs bench /mnt/x --only tree,sync\n  dfs bench /tmp --json | jq .Rate",
 		Args:    cli.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if o.Dir, err = a.localPath(cmd.Context(), args[0]); err != nil {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			places, err := a.localPaths(cmd.Context(), args[0])
+			if err != nil {
 				return err
 			}
-			o.FileBytes = int64(o.size)
+			o.Dir, o.FileBytes = places[0], int64(o.size)
 			if err := o.validate(); err != nil {
 				return err
 			}

@@ -154,13 +154,11 @@ func TestPath_MeansWhatTheUserSeesThere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]string{"/": "/all", "/scratch/d": "/all/scratch/d", "/tmp/f": ""} {
-		if got, err := mountpath.Find(t.Context(), node, mounts, name); got != want || err != nil {
+	for name, want := range map[string]string{"/": "/all", "/scratch/d": "/all/scratch/d /sub/d", "/tmp/f": "",
+		"/scratch/in side": "/all/scratch/in side /sub/in side /bound"} {
+		if got, err := mountpath.Find(t.Context(), node, mounts, name); strings.Join(got, " ") != want || err != nil {
 			t.Errorf("%s is mounted at %q, %v; want %q", name, got, err, want)
 		}
-	}
-	if got, err := mountpath.Find(t.Context(), node, mounts[2:], "/scratch/d"); got != "/sub/d" || err != nil {
-		t.Errorf("in the mount of a subtree: %q, %v", got, err)
 	}
 }
 

@@ -131,36 +131,42 @@ func (a *admin) literalPath(ctx context.Context, arg string) (string, error) {
 // mountedPath is the opposite of clusterPath, for commands that work through a mount. It returns a
 // path that leads into a mount as it is. For any other path, it returns the place where a mount on
 // this machine shows that path of the filesystem.
-func (a *admin) mountedPath(ctx context.Context, arg string) (name string, err error) {
+func (a *admin) mountedPath(ctx context.Context, arg string) (string, error) {
 	if local, err := locate(arg); err != nil || local != nil {
 		return arg, err
 	}
-	if err := checkDir(arg); err != nil {
-		return "", err
-	}
-	mounts, err := readMounts()
+	places, err := a.placesOf(ctx, arg)
 	if err != nil {
 		return "", err
 	}
-	wanted := config.CleanPath(arg)
+	return places[0], nil
+}
+
+// placesOf returns the places where mounts on this machine show a path from the root of the
+// filesystem. There is at least one.
+func (a *admin) placesOf(ctx context.Context, arg string) (places []string, err error) {
+	if err := checkDir(arg); err != nil {
+		return nil, err
+	}
+	mounts, err := readMounts()
 	if slices.ContainsFunc(mounts, func(m mountpath.Mount) bool { return m.DFS }) {
 		err = a.askAboutMounts(ctx, func(ctx context.Context, node fs.Admin) (err error) {
-			name, err = mountpath.Find(ctx, node, mounts, wanted)
+			places, err = mountpath.Find(ctx, node, mounts, config.CleanPath(arg))
 			return err
 		})
 	}
-	if err == nil && name == "" {
+	if err == nil && len(places) == 0 {
 		err = usageError("%s is not in a mount of dfs on this machine, and this command needs one; see dfsmount --help", arg)
 	}
-	return name, err
+	return places, err
 }
 
-// localPath is mountedPath for commands whose paths are on this machine, unless they have the prefix.
-func (a *admin) localPath(ctx context.Context, arg string) (string, error) {
+// localPaths is placesOf for commands whose paths are on this machine, unless they have the prefix.
+func (a *admin) localPaths(ctx context.Context, arg string) ([]string, error) {
 	if !strings.HasPrefix(arg, remotePrefix) {
-		return arg, nil
+		return []string{arg}, nil
 	}
-	return a.mountedPath(ctx, arg)
+	return a.placesOf(ctx, arg)
 }
 
 // filePath is treePath for commands that use HTTP. Their users may be unable to ask the cluster

@@ -12,7 +12,7 @@ import (
 )
 
 const syncLong = `Commits everything that programs have written through a mount on this machine, and returns when it is
-durable. DIR is any path in the mount, or dfs:/PATH for a mount that shows this path. Without DIR, it
+durable. DIR is any path in the mount, or dfs:/PATH for all mounts that show this path. Without DIR, it
 commits all mounts of this machine.
 
 The command fails if the cluster does not answer, or if the mount has lost changes since the last
@@ -26,13 +26,16 @@ func (a *admin) syncCommand() *cobra.Command {
 		Use:   "sync [DIR...]",
 		Short: "Make all changes of a mount durable",
 		Long:  syncLong,
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			for i := range args {
-				if args[i], err = a.localPath(cmd.Context(), args[i]); err != nil {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var paths []string
+			for _, arg := range args {
+				places, err := a.localPaths(cmd.Context(), arg)
+				if err != nil {
 					return err
 				}
+				paths = append(paths, places...)
 			}
-			points, err := mountPointsOf(args)
+			points, err := mountPointsOf(paths)
 			if err != nil {
 				return err
 			}

@@ -49,11 +49,8 @@ func (a *admin) undeleteCommand() *cobra.Command {
 				to, err = a.mountedPath(ctx, to)
 			}
 			for n := 0; n < len(args) && err == nil; n++ {
-				path := args[n]
-				if strings.HasPrefix(path, remotePrefix) {
-					path, err = a.mountedPath(ctx, path)
-				}
-				if err == nil {
+				var path string
+				if path, err = a.deletedPath(ctx, args[n]); err == nil {
 					err = undelete(ctx, path, to, cmd.OutOrStdout(), cmd.ErrOrStderr())
 				}
 			}
@@ -64,6 +61,21 @@ func (a *admin) undeleteCommand() *cobra.Command {
 	return cmd
 }
 
+// deletedPath is mountedPath for undelete, which also works where NFS or an overlay shows the
+// snapshots. So a path without the prefix stays as it is if its directory exists on this machine, or
+// if no mount shows it.
+func (a *admin) deletedPath(ctx context.Context, arg string) (string, error) {
+	if strings.HasPrefix(arg, remotePrefix) {
+		return a.mountedPath(ctx, arg)
+	}
+	if _, err := os.Stat(filepath.Dir(filepath.Clean(arg))); errors.Is(err, iofs.ErrNotExist) {
+		if path, err := a.mountedPath(ctx, arg); err == nil {
+			return path, nil
+		}
+	}
+	return arg, nil
+}
+
 func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -72,8 +84,11 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 	if to, err = filepath.Abs(cmp.Or(to, path)); err != nil {
 		return err
 	}
-	if exists(to) {
+	switch _, err := os.Lstat(to); {
+	case err == nil:
 		return fmt.Errorf("%s exists. To look at an older content, copy it to another place with --to", to)
+	case errors.Is(err, iofs.ErrPermission): // so it is not known to be missing
+		return err
 	}
 	from, err := newestCopy(ctx, path, errs)
 	if err != nil {

@@ -97,27 +97,30 @@ func (l *Path) root(ctx context.Context, node fs.Admin) (string, error) {
 	return own.Mount.Subtree, err
 }
 
-// Find returns the place where a mount shows a clean path of the filesystem, or "". It
-// prefers mounts that can write.
-func Find(ctx context.Context, node fs.Admin, mounts []Mount, wanted string) (found string, err error) {
+// Find returns the places where mounts show a clean path of the filesystem, first those of mounts
+// that can write.
+func Find(ctx context.Context, node fs.Admin, mounts []Mount, wanted string) ([]string, error) {
+	var writable, readOnly []string
 	for _, m := range mounts {
 		if !m.DFS {
 			continue
 		}
 		top, err := (&Path{Mount: m, Name: m.Root, All: mounts}).FromRoot(ctx, node)
 		if errors.Is(err, fs.ErrUnavailable) {
-			return "", err
+			return nil, err
 		}
 		if err != nil || !IsBelow(wanted, top) {
 			continue // such as a mount of another cluster
 		}
-		if name := path.Join(m.Dir, strings.TrimPrefix(wanted, top)); MountOf(name, mounts) == m {
-			if found = name; !m.ReadOnly {
-				break
-			}
+		switch name := path.Join(m.Dir, strings.TrimPrefix(wanted, top)); {
+		case MountOf(name, mounts) != m: // another mount covers the place
+		case m.ReadOnly:
+			readOnly = append(readOnly, name)
+		default:
+			writable = append(writable, name)
 		}
 	}
-	return found, nil
+	return append(writable, readOnly...), nil
 }
 
 // linksMax is how many symlinks Linux follows in one path; see path_resolution(7).
