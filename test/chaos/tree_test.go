@@ -147,7 +147,7 @@ func (x *tree) rename(from, to string) {
 // remove removes a file, or a directory with everything in it.
 func (x *tree) remove(name string) {
 	x.t.Helper()
-	maps.DeleteFunc(x.files, func(other string, _ file) bool { return within(other, name) })
+	x.drop(name)
 	x.change(fmt.Sprintf("rm -r %s; sync %s", name, path.Dir(name)), nil, name)
 }
 
