@@ -66,7 +66,7 @@ A directory that was created only for an object is removed with its last object,
 directories. It stays if somebody has made it, or has given it a quota or other permissions. Parts of
 unfinished uploads are in the directory .s3-uploads of the bucket, for at most a week.
 
-There are no versions, tags, ACLs, policies, locks, storage classes and server-side encryption of
+There are no versions, tags, ACLs, policies, locks and server-side encryption of
 objects. A request that asks for one of them gets 501; "dfs snapshot" keeps old versions. A listing
 fails if it includes a directory that the account may not read.`
 

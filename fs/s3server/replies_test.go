@@ -106,8 +106,7 @@ func TestReplies_HaveTheCodesAndHeadersOfS3(t *testing.T) {
 	b.expect(412, b.signed("PUT", "/f", "new", "If-None-Match: "+tag))
 	b.expect(403, b.signed("GET", "/f?X-Amz-Expires=-1", ""))
 	b.expect(501, b.signed("GET", "/f?torrent", ""))
-	b.expect(501, b.signed("PUT", "/f", "new", "X-Amz-Storage-Class: GLACIER"))
-	b.expect(501, b.signed("PUT", "-acl", "", "X-Amz-Object-Ownership: ObjectWriter"))
+	b.expect(200, b.signed("PUT", "/h", "new", "X-Amz-Storage-Class: STANDARD_IA")) // backup programs send it
 	for path, header := range map[string][2]string{"/f": {"ETag", tag}, "/missing": {"X-Amz-Delete-Marker", "false"}} {
 		resp, err := http.DefaultTransport.RoundTrip(b.signed("HEAD", path, "", "If-None-Match: "+tag))
 		if err != nil || resp.Body.Close() != nil {

@@ -131,9 +131,6 @@ var missingFeatures = []struct {
 		"the permissions of the files decide who has access"},
 	{"x-amz-grant-", nil, "the permissions of the files decide who has access"},
 	{"x-amz-tagging", []string{"copy", "replace"}, "objects have no tags"}, // the values are for x-amz-tagging-directive
-	{"x-amz-object-ownership", []string{"bucketownerenforced", "bucketownerpreferred"},
-		"the permissions of the files decide who has access"},
-	{"x-amz-storage-class", []string{"standard"}, `there is only STANDARD; "dfs policy" says how a directory is stored`},
 	{"x-amz-website-redirect-location", nil, "buckets are no websites"},
 	{"x-amz-write-offset-bytes", nil, "send the whole object"},
 	{"x-amz-rename-source", nil, "copy the object, and delete the original"},
