@@ -92,8 +92,11 @@ func (c *copier) check(src, dst string) error {
 	if src == "" || dst == "" {
 		return usageError("a path is empty")
 	}
+	if isRemote(src) || isRemote(dst) {
+		return nil
+	}
 	for _, arg := range []string{src, dst} {
-		if local, err := locate(arg); err != nil || local != nil || isRemote(arg) {
+		if local, err := locate(arg); err != nil || local != nil {
 			return err
 		}
 	}
@@ -106,16 +109,18 @@ func (c *copier) run(ctx context.Context, src, dst string, slash bool) error {
 	if err != nil {
 		return err
 	}
-	into, err := c.to.isDir(ctx, dst)
-	if err != nil {
-		return err
+	into := false
+	if src != stdio {
+		if into, err = isTargetDir(ctx, c.to, dst); err != nil {
+			return err
+		}
 	}
 	switch {
 	case tree && !c.recursive:
 		return usageError("%s is a directory: use -r", c.from.show(src))
 	case tree && dst == stdio:
 		return usageError("a directory cannot be copied to standard output")
-	case src == stdio && (into || slash):
+	case src == stdio && slash:
 		return usageError("%s is a directory: give the file a name", c.to.show(dst))
 	case tree && !into:
 		return c.copyToNewDir(ctx, src, path.Clean(dst))

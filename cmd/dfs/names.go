@@ -141,7 +141,7 @@ func (a *admin) mvCommand() *cobra.Command {
 // move goes on after an error, so that a second run moves what an interrupted one has left. slash says
 // that the user has typed dst with a slash at its end.
 func move(ctx context.Context, s side, sources []string, dst string, slash bool) (failed error) {
-	into, err := s.isDir(ctx, dst)
+	into, err := isTargetDir(ctx, s, dst)
 	if err != nil {
 		return err
 	}

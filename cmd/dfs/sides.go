@@ -38,6 +38,16 @@ type side interface {
 	remove(ctx context.Context, name string) error
 }
 
+// isTargetDir is isDir for a directory that the user may be allowed to write to, but not to list. If the
+// node refuses for another reason, it also refuses the change.
+func isTargetDir(ctx context.Context, s side, name string) (bool, error) {
+	dir, err := s.isDir(ctx, name)
+	if hasCode(err, "forbidden") {
+		return true, nil
+	}
+	return dir, err
+}
+
 type dirEntry struct {
 	name string
 	kind entryKind
@@ -102,7 +112,7 @@ func (s remoteSide) write(ctx context.Context, name string, r io.Reader, size in
 func (s remoteSide) mkdir(ctx context.Context, name string) error {
 	_, err := s.command(ctx, http.MethodPut, href(name), "mkdir")
 	if hasCode(err, "already_exists") {
-		if dir, _ := s.isDir(ctx, name); dir {
+		if dir, _ := isTargetDir(ctx, s, name); dir {
 			return nil
 		}
 	}

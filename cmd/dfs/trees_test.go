@@ -126,3 +126,20 @@ func TestCp_CopiesFilesAtTheSameTime(t *testing.T) {
 		t.Errorf("%d %s", code, errs)
 	}
 }
+
+func TestCpAndMv_NeedNotListTheTarget(t *testing.T) {
+	n := startNode(t, rest.Config{})
+	n.mustDfs("mkdir", "/drop", "/d")
+	n.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		refused := r.URL.Query().Has("list") && strings.HasSuffix(r.URL.Path, "/drop")
+		if refused {
+			http.Error(w, `{"code":"forbidden"}`, http.StatusForbidden)
+		}
+		return refused
+	}
+	n.mustDfs("mkdir", "-p", "/drop")
+	n.mustDfs("cp", "/proc/self/status", "dfs:/drop")
+	n.mustDfs("mv", "/d", "/drop")
+	n.intercept = nil
+	n.lists("/drop", "status d/")
+}
