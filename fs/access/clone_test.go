@@ -409,3 +409,23 @@ func TestClone_SplitsAFileThatIsTooMuchForATransaction(t *testing.T) {
 		w.equal(w.describe("copy"), w.describe("src"))
 	})
 }
+
+func TestClone_WorksWithASquash(t *testing.T) {
+	withCloneWorld(t, func(w *cloneWorld) {
+		w.dir("home", 0o700, 100, 100)
+		w.dir("home/src", 0o755, 100, 100)
+		w.dir("home/src/sealed", 0o555, 100, 100)
+		w.file("home/src/sealed/f", 0o444, 100, 100, "content")
+		w.ok(w.writer.Sync(w.Context()))
+		owner := fs.Owner{Name: "m", Role: "mount", Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 100, GID: 100}}}
+		f, err := vfs.New(fs.WithCaller(w.Context(), fs.Caller{Owner: owner}), vfs.Config{}, w.meta.Mount(nil), w.store)
+		w.ok(err)
+		defer func() { w.ok(f.Close(w.Context())) }()
+		if !f.Squash().On() {
+			w.Fatal("the session is not squashed")
+		}
+		tree := &Tree{FS: f, User: User{UID: 100, GID: 100, Groups: []uint32{100}}}
+		w.ok(tree.Clone(w.Context(), pathOf("home/src"), pathOf("home/copy"), nil))
+		w.equal(w.describe("home/copy"), w.describe("home/src"))
+	})
+}

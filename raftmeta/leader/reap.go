@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/fs/retry"
@@ -36,6 +37,9 @@ func (r reaper) run() {
 		// Orphans of earlier terms may wait for a session that is away, but new ones must not pile up.
 		if err == nil && len(orphans) > inherited {
 			r.l.sessions.needPins()
+		}
+		if len(orphans) > 0 {
+			r.needStages()
 		}
 		for len(orphans) > 0 && r.l.ctx.Err() == nil {
 			piece := orphans[:min(reapInos, len(orphans))]
@@ -95,6 +99,26 @@ func (r reaper) stillOrphans(inos []fs.Ino) (left []fs.Ino, err error) {
 		return inos, err
 	}
 	return left, nil
+}
+
+// needStages ends the sessions that are away and pin a stage. The incomplete clone in it takes quota,
+// which the next attempt needs, and its snapshot keeps the deleted data of the whole cluster.
+func (r reaper) needStages() {
+	var stages []fs.Ino
+	if err := r.l.local(func(s *readView) (err error) {
+		stages, err = s.Stages(reapInos)
+		return err
+	}); err != nil {
+		r.l.logger.Warn("cannot list the incomplete clones", "err", err)
+	}
+	t := r.l.sessions
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, e := range t.sessions {
+		if e.presence == away && slices.ContainsFunc(stages, func(ino fs.Ino) bool { _, pinned := e.pins[ino]; return pinned }) {
+			t.endIfAway([]fs.SessionID{id}, 0, "to remove its incomplete clone")
+		}
+	}
 }
 
 // needPins ends the sessions that are away and have not told this leader their pins.

@@ -66,3 +66,20 @@ func TestStage_LeavesAQuotaThatIsRemoved(t *testing.T) {
 	}
 	c.ok(&fs.Rename{Parent: 50, Name: "d", NewParent: 1, NewName: "d"})
 }
+
+func TestCloneFromASnapshot_NeedsThePermissionsOfThenAndToday(t *testing.T) {
+	c := shared(t)
+	c.do(&command.CreateSnapshot{Name: "s", Time: 1})
+	s, _ := c.squashed(onlyAlice)
+	clone := func(src fs.Ino) fs.Op { return &fs.Clone{Src: src.In(1), Dst: alices, Len: 5} }
+	c.as(s, func() {
+		c.ok(clone(public))
+		c.refused(fs.CodeAccess, clone(secret))
+		c.refused(fs.CodeAccess, clone(inPrivate))
+	})
+	c.ok(&fs.Setattr{Ino: public, Set: fs.SetMode, Mode: 0o600}, &fs.Setattr{Ino: secret, Set: fs.SetMode, Mode: 0o644})
+	c.as(s, func() {
+		c.refused(fs.CodeAccess, clone(public))
+		c.refused(fs.CodeAccess, clone(secret))
+	})
+}
