@@ -185,7 +185,7 @@ func (f *FS) commitMove(ctx context.Context, g Guards, dst fs.Ino,
 			f.writer.ObserveChange(r.Attr)
 		}
 		if r.Replaced.Ino != 0 {
-			f.writer.NameRemoved(r.Replaced)
+			f.writer.NameRemovedFrom(r.Parent.Ino, r.Replaced)
 		}
 		if r.Attr.Ino == dst {
 			a = r.Attr

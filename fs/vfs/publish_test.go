@@ -225,3 +225,21 @@ func TestReplaceByMany_LeavesOneOfThem(t *testing.T) {
 	f.mustBe(t, won[0])
 	w.audit(t)
 }
+
+// The result of a rename has only the new directory. A guard with an old Version would always fail.
+func TestRename_ShowsTheNewVersionOfTheOldDirectory(t *testing.T) {
+	t.Parallel()
+	w, ctx := newWorld(t, memleader.Config{TimeoutMillis: 600_000}), ctxT(t)
+	m := w.leased(t, Config{WriteThrough: true})
+	dir := m.mkdir(fs.RootIno, "d")
+	if _, err := m.Symlink(ctx, Caller{}, dir, "f", "target"); err != nil {
+		t.Fatal(err)
+	}
+	m.names(t) // so that the cache can follow the rename
+	if err := m.Rename(ctx, dir, "f", fs.RootIno, "f", 0); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.RmdirIf(ctx, Guards{{Ino: dir, Version: m.attr(dir).Version}}, fs.RootIno, "d"); err != nil {
+		t.Error(err)
+	}
+}

@@ -150,15 +150,24 @@ func (c *Cache) follow(op fs.Op, r *fs.Result) {
 			c.records.Forget(ino)
 		}
 	}
+	// The result lacks the new Version of the old directory. If the journal has changes of that
+	// directory, their results will bring it.
+	if rename, ok := op.(*fs.Rename); ok && rename.Parent != rename.NewParent && c.pending[rename.Parent] == nil {
+		c.forgetRecords(rename.Parent)
+	}
 }
 
 // forgetChanged forgets the records that an operation may have changed.
 func (c *Cache) forgetChanged(op fs.Op) {
 	for _, ino := range c.changedBy(op) {
-		c.records.Forget(ino)
-		if c.markChanged(ino); c.entries[ino] != nil {
-			c.entries[ino].cleared = c.now
-		}
+		c.forgetRecords(ino)
+	}
+}
+
+func (c *Cache) forgetRecords(ino fs.Ino) {
+	c.records.Forget(ino)
+	if c.markChanged(ino); c.entries[ino] != nil {
+		c.entries[ino].cleared = c.now
 	}
 }
 
