@@ -36,6 +36,7 @@ func (t *Target) Exists() bool { return t.Attr.Ino != 0 }
 type walk struct {
 	*Tree
 	dirs    []fs.Attr // the directories from the root to the present one, for ".." in symlinks
+	names   []string  // names[n] leads from dirs[n] to dirs[n+1]; any further ones mean nothing
 	pending []string  // the names that are left
 	links   int       // symlinks so far
 	lookups int       // names so far
@@ -47,11 +48,27 @@ type walk struct {
 // of the tree, and ".." does not lead above it. ErrNotExist: a directory on the way is missing.
 // ErrAccess: the user may not search one.
 func (t *Tree) Resolve(ctx context.Context, p Path, followLast bool) (Target, error) {
-	root, err := t.Files().Getattr(ctx, t.root())
+	w := &walk{Tree: t, last: followLast}
+	return w.resolve(ctx, p)
+}
+
+// RealPath returns a path from the root of the tree that leads to the same file as p, but through
+// no symlink. The errors are those of Resolve.
+func (t *Tree) RealPath(ctx context.Context, p Path) (string, error) {
+	w := &walk{Tree: t, last: true}
+	x, err := w.resolve(ctx, p)
+	if err != nil {
+		return "", err
+	}
+	return strings.Join(append(w.names[:len(w.dirs)-1], x.Name), "/"), nil
+}
+
+func (w *walk) resolve(ctx context.Context, p Path) (Target, error) {
+	root, err := w.Files().Getattr(ctx, w.root())
 	if err != nil {
 		return Target{}, err
 	}
-	w := &walk{Tree: t, dirs: []fs.Attr{root}, pending: slices.Clone(p.Names), last: followLast}
+	w.dirs, w.pending = []fs.Attr{root}, slices.Clone(p.Names)
 	x, err := w.run(ctx)
 	if err == nil && p.Dir && x.Exists() && !x.Attr.IsDir() {
 		err = fs.ErrNotDir
@@ -127,6 +144,7 @@ func (w *walk) step(ctx context.Context, name string) (t Target, done bool, err 
 	case !t.Attr.IsDir():
 		return Target{}, false, fs.ErrNotDir
 	}
+	w.names = append(w.names[:len(w.dirs)-1], name)
 	w.dirs = append(w.dirs, t.Attr)
 	return Target{}, false, nil
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"dfs/fs"
 	"dfs/fs/access"
@@ -29,7 +28,10 @@ func (c *call) usage() error {
 	}
 	if r.Dir = t.Attr.Ino; access.IsPast(r.Dir) {
 		// Today's permissions of the directories on the path also count, so the node needs the path.
-		r.Dir, r.Path = c.tree.Root, strings.Join(c.path.Names, "/")
+		r.Dir = c.tree.Root
+		if r.Path, err = c.tree.RealPath(c.ctx, c.path); err != nil {
+			return err
+		}
 	}
 	if u := &c.tree.User; !u.Root {
 		r.User = &fs.UsageUser{UID: u.UID, Groups: u.Groups}

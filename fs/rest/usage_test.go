@@ -57,3 +57,31 @@ func TestUsage_CountsWhatTheUserMayRead(t *testing.T) {
 	}
 	newWorld(t, Config{}).get("/?usage").is(t, 501, "not_supported")
 }
+
+func TestUsage_OfASnapshotFollowsThePathAsOtherRequestsDo(t *testing.T) {
+	count := &counter{}
+	w := newWorld(t, Config{Usage: count})
+	count.world = w
+	w.ask("POST", Prefix+"/in?mkdir", nil).is(t, 201, "")
+	w.ask("POST", Prefix+"/in/d?mkdir", nil).is(t, 201, "")
+	w.put("/in/d/f", noise(4096)).is(t, 201, "")
+	w.put("/outside", noise(8192)).is(t, 201, "")
+	w.snapshot("s")
+	inside, err := vfs.New(t.Context(), vfs.Config{Mount: fs.Mount{Subtree: "/in"}, WriteThrough: true}, w.meta.Mount(nil), w.store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = inside.Close(context.Background()) })
+	for name, target := range map[string]string{"link": "d", "last": "d/../.snapshots/s"} {
+		if _, err := inside.Symlink(t.Context(), vfs.Caller{}, inside.Root(), name, target); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.front = inside
+	for _, path := range []string{"/.snapshots/s", "/link/.snapshots/s", "/last", "/last/d/f"} {
+		var u fs.DiskUsage
+		if err := json.Unmarshal(w.get(path+"?usage").is(t, 200, "").body, &u); err != nil || u.Top.Bytes != 4096 {
+			t.Errorf("%s: %+v, %v", path, u.Top, err)
+		}
+	}
+}
