@@ -81,6 +81,8 @@ func (f *files) completedBefore(ctx context.Context, in *s3.CompleteMultipartUpl
 // errPublished says that the assembly of an upload is gone, so it has become the object.
 var errPublished = errors.New("the upload was completed")
 
+var errOvertaken = fmt.Errorf("another request completes the upload: %w", fs.ErrConflict)
+
 // complete makes one object, with the ETag tag, of the parts. ErrConflict, ErrNotExist: another
 // request has changed the upload meanwhile.
 func (u *upload) complete(in *s3.CompleteMultipartUploadInput, tag string) (m metadata, err error) {
@@ -123,7 +125,12 @@ func (u *upload) complete(in *s3.CompleteMultipartUploadInput, tag string) (m me
 		return m, err
 	}
 	if assembly.Attr.Size != m.Size {
-		return m, invalidRequest("Somebody has changed the files of the upload. Abort it, and begin again")
+		// If this request has moved nothing, no guard has shown that its view of the assembly is old.
+		now, err := u.FS.Getattr(u.life, assembly.Attr.Ino)
+		if err == nil && now.Version != assembly.Attr.Version {
+			err = errOvertaken
+		}
+		return m, cmp.Or(err, invalidRequest("Somebody has changed the files of the upload. Abort it, and begin again"))
 	}
 	put := m.put()
 	put.If, put.Base = pre, 1
@@ -143,8 +150,8 @@ func (u *upload) assemblyName(in *s3.CompleteMultipartUploadInput) string {
 	return fmt.Sprintf("assembly-%d-%x", u.User.UID, h.Sum(nil)[:16])
 }
 
-// file returns a file of the upload, with Ino 0 if it is missing. The user must own it: he may have
-// moved any file into the directory.
+// file returns a file of the upload, with Ino 0 if it is missing. The user must own it, because the
+// user can move any file into the directory.
 func (u *upload) file(name string) (fs.Dirent, error) {
 	x, err := u.inside.Resolve(u.life, pathTo(name), false)
 	if err == nil && x.Exists() && (x.Attr.Type != fs.TypeRegular || !u.owns(&x.Attr)) {
@@ -162,7 +169,7 @@ func (u *upload) newAssembly(name string, p access.Path, pre access.Condition) (
 	defer h.Release()
 	a, _, err := u.inside.Publish(u.life, h, pathTo(name), func(old *fs.Attr) error {
 		if old.Ino != 0 {
-			return fmt.Errorf("another request completes the upload: %w", fs.ErrConflict)
+			return errOvertaken
 		}
 		return nil
 	})
@@ -209,7 +216,7 @@ func (u *upload) dataOf(p *part) (fs.Attr, uint64, error) {
 		return p.Attr, 0, nil
 	}
 	if !strings.HasPrefix(p.moved.Name, "assembly-") || strings.ContainsAny(p.moved.Name, "/\x00") {
-		return fs.Attr{}, 0, fs.ErrAccess // the user has written the attribute himself
+		return fs.Attr{}, 0, fs.ErrAccess // the server has not written this attribute
 	}
 	e, err := u.file(p.moved.Name)
 	if e.Attr.Ino == 0 || e.Attr.Ino != p.moved.Ino {

@@ -36,13 +36,17 @@ func hostOf(c fiber.Ctx, domain string) (host, error) {
 }
 
 // checkStyle refuses to create a bucket if the request looks like an upload in virtual-host style
-// under another domain. Only the server's domain can tell the two apart.
-func (f *files) checkStyle(ctx context.Context) error {
+// under another domain. Only the server's domain can tell the two apart. A bucket that exists may be
+// created again: some clients do that before each upload.
+func (f *files) checkStyle(ctx context.Context, bucket string) error {
 	guess := extrasOf(ctx).host.guess
 	if guess == "" {
 		return nil
 	}
 	if _, _, err := f.bucket(ctx, guess); err != nil {
+		return nil
+	}
+	if _, _, err := f.bucket(ctx, bucket); err == nil {
 		return nil
 	}
 	return invalidRequest("The name of the host begins with the bucket " + guess +

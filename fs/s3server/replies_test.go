@@ -50,6 +50,7 @@ func TestVirtualHost_NamesTheBucket(t *testing.T) {
 
 	b.expect(200, b.at("localhost:7471", "GET", "/"+*b.name+"/key", ""))
 	b.expect(200, b.at("s3.example.com", "PUT", "/"+*b.name+"-path", ""))
+	b.expect(200, b.at(*b.name+".example.com", "PUT", "/"+*b.name, "")) // rclone does that before it uploads
 	for _, other := range []string{".example.com", ".localhost.example.com"} {
 		b.expect(400, b.at(*b.name+other, "PUT", "/"+*b.name+"-key", ""))
 		b.expect(404, b.signed("HEAD", "-key", ""))
@@ -107,6 +108,7 @@ func TestReplies_HaveTheCodesAndHeadersOfS3(t *testing.T) {
 	b.expect(403, b.signed("GET", "/f?X-Amz-Expires=-1", ""))
 	b.expect(501, b.signed("GET", "/f?torrent", ""))
 	b.expect(200, b.signed("PUT", "/h", "new", "X-Amz-Storage-Class: STANDARD_IA")) // backup programs send it
+	b.expect(200, b.signed("PUT", "-acl", "", "X-Amz-Object-Ownership: ObjectWriter"))
 	for path, header := range map[string][2]string{"/f": {"ETag", tag}, "/missing": {"X-Amz-Delete-Marker", "false"}} {
 		resp, err := http.DefaultTransport.RoundTrip(b.signed("HEAD", path, "", "If-None-Match: "+tag))
 		if err != nil || resp.Body.Close() != nil {

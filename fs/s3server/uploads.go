@@ -60,7 +60,7 @@ func (all *uploads) open(id string) (*upload, error) {
 	case !x.Attr.IsDir(): // including Ino 0
 		return nil, fs.ErrNotExist
 	case !t.owns(&x.Attr):
-		// The owner of uploadsDir could put a directory of his own in the place of an upload, and so
+		// The owner of uploadsDir could put another directory in the place of an upload, and so
 		// read its next parts. Only the owner can open a real upload to others.
 		return nil, fs.ErrAccess
 	}

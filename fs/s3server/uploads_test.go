@@ -397,3 +397,46 @@ func TestUploads_LeaveNothingInTheTrash(t *testing.T) {
 	check(err)
 	kept("the deletion of the object", 1)
 }
+
+// A client repeats a slow request. The first one moves the last parts while the second lists them.
+func TestOvertakenCompletion_BeginsAgain(t *testing.T) {
+	b := newBucket(t)
+	b.put("small/", "")
+	of := fs.QuotaOf{Path: "/" + *b.name + "/small"}
+	limitBytes(t, of, 1<<20) // so that the first request publishes nothing
+	u := b.start("small/f")
+	u.add(b, fullPart)
+	var armed atomic.Bool
+	f, ctx := secondServer(t, func(step string) error {
+		if step == "readdir" && armed.Swap(false) {
+			_, err := b.CompleteMultipartUpload(t.Context(), u.CompleteMultipartUploadInput)
+			refused(t, "the first request", err, "QuotaExceeded")
+			removeQuota(t, of)
+		}
+		return nil
+	})
+	begun, err := f.upload(ctx, *b.name, *u.Key, *u.UploadId)
+	if err == nil {
+		_, err = begun.newAssembly(begun.assemblyName(u.CompleteMultipartUploadInput), pathTo(*b.name).Join("small").Join("f"), nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	armed.Store(true)
+	if _, _, err := f.CompleteMultipartUpload(ctx, u.CompleteMultipartUploadInput); err != nil || armed.Load() {
+		t.Fatalf("overtaken: %t; %v", !armed.Load(), err)
+	}
+	b.holds("small/f", fullPart)
+}
+
+func TestEmptyLastPart_CompletesAnUpload(t *testing.T) {
+	b := newBucket(t)
+	for _, parts := range [][]string{{""}, {fullPart, ""}, {""}} { // a new object, then over an existing one
+		u := b.start("f")
+		for _, p := range parts {
+			u.add(b, p)
+		}
+		u.complete(b)
+		b.holds("f", parts[0])
+	}
+}

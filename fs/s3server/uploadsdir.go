@@ -23,7 +23,7 @@ const (
 	oldUploadsMode = 0o777 | fs.ModeSticky // what earlier versions gave the directory
 
 	// uploadsMark is the metadataXattr of an uploadsDir. The server uses its authority only where it
-	// finds this: a user may be able to give that name to a directory that he cannot write to.
+	// finds this: a user may be able to rename a directory without the permission to write to it.
 	uploadsMark = `{"Uploads":true}`
 
 	// uploadLife is how long an upload is kept after its last part, unless it is completed.
@@ -128,8 +128,8 @@ func (u *uploads) removeOld(bucket string) error {
 }
 
 // remove ends an upload at once, and then removes its files. If that fails, the error is
-// access.ErrLeftover. It does not descend: a user may have moved a directory into his upload
-// whose entries he may not remove.
+// access.ErrLeftover. It does not descend: a user can move a directory into an upload without
+// the permission to remove its entries.
 func (u *uploads) remove(name string, dir *fs.Attr) error {
 	ctx, inside := u.t.life, u.keeper.Below(dir.Ino)
 	_, err := u.t.FS.Getxattr(ctx, dir.Ino, metadataXattr)
