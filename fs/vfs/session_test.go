@@ -57,8 +57,14 @@ func TestFencedSession_LosesItsDataAndSaysSoOnce(t *testing.T) {
 func TestFencedSession_FailsTheChangeThatFindsOutAndRepeatsARead(t *testing.T) {
 	w := newWorld(t, memleader.Config{})
 	m := w.mount(t, Config{WriteThrough: true})
-	m.sw.set("attach", fs.ErrUnavailable) // only the calls find out
 	warm(t, m)
+	// Without a stream, only the calls find out.
+	m.sw.set("attach", fs.ErrUnavailable)
+	attached := m.sw.count("attach")
+	if err := w.meta.Failover(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the stream has ended", func() bool { return m.sw.count("attach") > attached })
 	expire(t, w, m)
 	_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
 	mustBeErr(t, err, fs.ErrFenced)
