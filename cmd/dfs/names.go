@@ -23,20 +23,29 @@ const treesHelp = `If all paths lead into the same mount on this machine, the co
 user who runs it. Otherwise paths begin at the root of the filesystem, as they do with the prefix
 "dfs:", and the command uses the HTTP port of a node; see "dfs help ls".`
 
-// inOneMount reports whether all paths lead into the same mount.
+// inOneMount reports whether all paths lead into the same mount. Beside a path in a mount, it refuses
+// one that looks like a place on this machine: "dfs mv /mnt/x/f /tmp" must not move f to dfs:/tmp.
 func inOneMount(args []string) (bool, error) {
-	device := ""
+	devices, mounted, outside := map[string]bool{}, 0, ""
 	for _, arg := range args {
 		if err := checkDir(arg); err != nil {
 			return false, err
 		}
-		local, err := locate(arg)
-		if err != nil || local == nil || device != "" && local.Mount.Device != device {
+		switch local, err := locate(arg); {
+		case err != nil:
 			return false, err
+		case local != nil:
+			devices[local.Mount.Device] = true
+			mounted++
+		case !isRemote(arg):
+			outside = arg
 		}
-		device = local.Mount.Device
 	}
-	return true, nil
+	if mounted > 0 && outside != "" {
+		return false, usageError("%s is not in a mount of dfs; for the path in the filesystem, write %s",
+			outside, remotePrefix+config.CleanPath(outside))
+	}
+	return mounted == len(args) && len(devices) == 1, nil
 }
 
 // withSide calls do with the paths that a user has typed, and the side on which they are; see treesHelp.

@@ -32,6 +32,7 @@ func TestTreeCommands_WorkThroughAMount(t *testing.T) {
 		refused '"secret".*denied' $user ./dfs clone closed home/x
 		refused denied $user ./dfs clone src x
 		refused exists ./dfs clone src home
+		refused "not in a mount" ./dfs mv src /home
 		refused read-only unshare -m sh -c 'mount --bind home home; mount -o remount,bind,ro home; ./dfs clone src home/x'
 		refused denied $user ./dfs mkdir x
 		$user ./dfs mkdir -p home/a/b; $user ./dfs cp -r src/sub home/a/b; $user ./dfs mv home/a/b home/cp/own home/clone/
