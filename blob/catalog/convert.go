@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"slices"
+	"strings"
 
 	"dfs/blob/blobpb"
 	"dfs/blob/blobrpc"
@@ -69,14 +70,22 @@ func blobFromPB(p *blobpb.BlobReply) *Blob {
 	return b
 }
 
+// squashedSuffix follows the role of a caller with a Squash. A node of an older version ignores the fields
+// of the Squash, and would let the caller use the sessions of an unrestricted certificate with its name.
+const squashedSuffix = " with a squash"
+
 func callerToPB(c fs.Owner) *blobpb.Caller {
 	s := c.Scope.Squash
+	if s.On() {
+		c.Role += squashedSuffix
+	}
 	return &blobpb.Caller{Name: c.Name, Role: c.Role, Subtree: c.Scope.Subtree, ReadOnly: c.Scope.ReadOnly,
 		SquashAll: s.All, SquashUid: s.UID, SquashGid: s.GID}
 }
 
 func callerFromPB(c *blobpb.Caller) fs.Owner {
-	return fs.Owner{Name: c.GetName(), Role: c.GetRole(), Scope: fs.Scope{Subtree: c.GetSubtree(), ReadOnly: c.GetReadOnly(),
+	role := strings.TrimSuffix(c.GetRole(), squashedSuffix)
+	return fs.Owner{Name: c.GetName(), Role: role, Scope: fs.Scope{Subtree: c.GetSubtree(), ReadOnly: c.GetReadOnly(),
 		Squash: fs.Squash{All: c.GetSquashAll(), UID: c.GetSquashUid(), GID: c.GetSquashGid()}}}
 }
 

@@ -1,0 +1,24 @@
+package catalog
+
+import (
+	"testing"
+
+	"dfs/fs"
+)
+
+// A machine chooses its name when it uses a join token. So it may have the name of a trusted one.
+func TestSquashedCaller_OwnsNoTrustedSessionOnAnOlderNode(t *testing.T) {
+	trusted := fs.Owner{Name: "m", Role: "mount"}
+	squashed := trusted
+	squashed.Scope.Squash = fs.Squash{UID: fs.Nobody, GID: fs.Nobody}
+	for _, caller := range []fs.Owner{trusted, squashed} {
+		sent := callerToPB(caller)
+		if got := callerFromPB(sent); got != caller {
+			t.Errorf("%+v arrives as %+v", caller, got)
+		}
+		older := fs.Owner{Name: sent.Name, Role: sent.Role, Scope: fs.Scope{Subtree: sent.Subtree, ReadOnly: sent.ReadOnly}}
+		if (older == trusted) != (caller == trusted) {
+			t.Errorf("an older node takes %+v for %+v", caller, older)
+		}
+	}
+}
