@@ -32,8 +32,13 @@ func (r *Request) Unprivileged() bool {
 	return uid != 0 || r.conn.FS.Squash().On()
 }
 
-// SeesTrusted reports whether names has extended attributes that only root may list, and the caller is root.
+// SeesTrusted reports whether names has extended attributes that only root may list, and the caller may
+// be root. An unknown caller may: a backup by root must not silently lack them. The kernel still
+// refuses their values to other users.
 func (r *Request) SeesTrusted(names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, TrustedPrefix) }) &&
-		!r.Unprivileged()
+	if !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, TrustedPrefix) }) {
+		return false
+	}
+	uid, _ := IDs(r.In)
+	return (uid == 0 || uid == NoID) && !r.conn.FS.Squash().On()
 }
