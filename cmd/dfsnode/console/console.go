@@ -48,14 +48,14 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// Account says who uses the console, and what he may do.
+// Account says who uses the console, and what this user may do.
 type Account struct {
 	Name      string
-	Directory string // the only directory that he sees; empty: all
+	Directory string // the only directory that the user sees; empty: all
 	ReadOnly  bool
-	Files     bool // he may use files
-	Cluster   bool // he may see the state of the cluster
-	Operator  bool // he may manage the cluster
+	Files     bool // may use files
+	Cluster   bool // may see the state of the cluster
+	Operator  bool // may manage the cluster
 }
 
 // Console serves the pages and their data.

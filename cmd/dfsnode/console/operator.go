@@ -53,7 +53,7 @@ func (c *Console) forOperators(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, ok := operatorOf(r.Context()); !ok {
 			err := manage.Refuse(fs.ErrPermission, "this is for operators: with TLS it needs a certificate with the "+
-				"role admin; without TLS, root or the user who runs the node, and no account")
+				"role admin; without TLS, root or the user who runs the node, and neither an account nor a proxy")
 			c.cfg.Logger.Warn("the web console has refused a request", "request", r.Pattern, "peer", r.RemoteAddr, "err", err)
 			refuse(w, err)
 			return

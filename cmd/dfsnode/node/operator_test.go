@@ -184,14 +184,17 @@ func TestConsole_IsManagedOnlyWithAnOperatorsCertificate(t *testing.T) {
 	}
 }
 
-func TestConsoleWithoutTLS_IsManagedOnlyByRootWithoutASecret(t *testing.T) {
+func TestConsoleWithoutTLS_IsManagedOnlyByRootWithoutASecretOrAProxy(t *testing.T) {
 	for _, c := range []struct {
 		root   bool
-		secret string
+		header string
 		want   bool
-	}{{true, "", true}, {false, "", false}, {true, "Bearer of-an-account-or-a-token-file", false}} {
+	}{
+		{true, "Accept", true}, {false, "Accept", false}, {true, "Authorization", false},
+		{true, "Forwarded", false}, {true, "X-Forwarded-For", false}, {true, "X-Real-IP", false}, {true, "Via", false},
+	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
-		r.Header.Set("Authorization", c.secret)
+		r.Header.Set(c.header, "something")
 		if _, got := operatorOf(r, &access.Account{User: access.User{Root: c.root}}); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}

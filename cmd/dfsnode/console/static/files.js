@@ -358,7 +358,7 @@ async function removeAll(e) {
     try {
       return await ask(`${e.href}?recursive`, { method: 'DELETE' })
     } catch (error) {
-      if (error.code !== 'not_supported') throw error
+      if (error.code !== 'not_supported' && error.code !== 'busy') throw error // busy: its check took too long
     }
   }
   await removeEach(e)
