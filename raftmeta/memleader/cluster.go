@@ -31,6 +31,7 @@ type Config struct {
 	// ReapDelay is how long an orphan is left alone at least; the leader frees it within twice that
 	// time. 0 frees it as soon as no session pins it.
 	ReapDelay time.Duration
+	Level     uint64        // the feature level; state.NewestLevel
 	Trash     bool          // deleted files are kept
 	Nodes     []fs.NodeInfo // the founders, told to every mount in its first event
 	Space     fs.Statfs     // what Statfs returns; Inodes is counted
@@ -68,7 +69,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	for _, cmd := range []command.Command{&command.Init{Cluster: "local", Time: 1, Replicas: cfg.Replicas,
 		MinReplicas: cfg.MinReplicas, InlineMax: cfg.InlineMax, SessionTimeout: timeout,
-		Founders: cfg.Nodes}, &command.EnableQuotas{}, &command.RaiseLevel{Level: state.NewestLevel},
+		Founders: cfg.Nodes}, &command.EnableQuotas{}, &command.RaiseLevel{Level: cmp.Or(cfg.Level, state.NewestLevel)},
 		&command.ScheduleSnapshots{}} {
 		if reply, err := c.apply(cmd); err != nil || reply.Err != fs.CodeOK {
 			return nil, fmt.Errorf("%T: %w", cmd, cmp.Or(err, fs.FromCode(reply.Err)))
