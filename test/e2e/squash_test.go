@@ -61,6 +61,13 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 		refused(t, m, "Operation not permitted", "chmod 777 public", "chown 0 tmp/own/f", "chgrp 0 tmp/own/f", "rm -f tmp/roots",
 			"mknod tmp/own/null c 1 3", "setfattr -n trusted.a tmp/own/f", "chattr +i tmp/own/f", "ln secret tmp/own/s",
 			"echo x > tmp/own/dirty; chown 0 tmp/own/dirty")
+		// A file that may be written but not read, and one that is open while its directory is removed.
+		trusted.Sh(time.Minute, "echo first > log; chmod 622 log; cp public biglog; chmod 622 biglog")
+		expect(t, m, "for f in log biglog; do echo second >> $f; printf F | dd of=$f conv=notrunc status=none; done; "+
+			"truncate -s 50000 biglog", "")
+		expect(t, trusted, "cat log; cmp -i 1 -n 49999 public biglog; head -c 1 biglog", "First\nsecond\nF")
+		expect(t, m, "mkdir tmp/gone; exec 3> tmp/gone/f 4< tmp/gone/f; rm -r tmp/gone; cat public >&3; "+
+			dfs+" sync . >/dev/null; cmp public - <&4", "")
 		trusted.Sh(time.Minute, "chmod 6777 program")
 		expect(t, m, "echo new > program; stat -c %a program", "777\n")
 		if err := m.Upgrade(); err != nil {
