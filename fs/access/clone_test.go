@@ -205,7 +205,10 @@ func TestClone_KeepsEverythingAndSharesTheData(t *testing.T) {
 		big := w.file("src/sub/big", 0o6755, 9, 10, strings.Repeat("0123456789", 2000))
 		w.file("src/empty", 0o400, 0, 0, "")
 		sparse := w.file("src/sparse", 0o644, 0, 0, "start")
-		w.many("src/many", 1100) // more than a page, and than a batch
+		w.file("src/pieces", 0o644, 0, 0, strings.Repeat("a", 9000))
+		w.ok(w.writer.Sync(ctx))
+		w.file("src/pieces", 0o644, 0, 0, "b") // its last extent is not its only one
+		w.many("src/many", 1100)               // more than a page, and than a batch
 		_, err1 := w.writer.Link(ctx, big, src, "link")
 		_, err2 := w.writer.Link(ctx, sparse, fs.RootIno, "outside")
 		_, err3 := w.writer.Symlink(ctx, vfs.Caller{UID: 3}, src, "symlink", "../nowhere")

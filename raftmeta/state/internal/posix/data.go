@@ -1,6 +1,8 @@
 package posix
 
 import (
+	"cmp"
+
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
 )
@@ -138,10 +140,28 @@ func (ns *fileData) CloneFrom(r record.Reader, src *record.Inode, o *fs.Clone) (
 	return OpResult{Inode: dst, N: n}, nil
 }
 
+// extentsToClone is overlapping for the source of a clone. A scan of a snapshot costs a third of all
+// that the clone of a small file does, so it first looks for one extent that has all data of the file.
+func (ns *fileData) extentsToClone(r record.Reader, src *record.Inode, off, n uint64, b *budget) ([]fs.Extent, error) {
+	if r != record.Reader(ns.KV) && n == src.Size && src.Used == src.Size && n <= fs.BlobMax {
+		key := record.ExtentKey(src.Ino, n)
+		value, err := r.Get(key)
+		if err != nil {
+			return nil, err
+		}
+		if value != nil {
+			if e, err := record.DecodeExtent(key, value); err != nil || e.Off == 0 {
+				return []fs.Extent{e}, cmp.Or(err, b.spend(1))
+			}
+		}
+	}
+	return overlapping(r, src, off, off+n, b)
+}
+
 // cloneRange maps the extents of n bytes of src into dst. Holes are cloned too.
 func (ns *fileData) cloneRange(r record.Reader, src *record.Inode, srcOff uint64, dst *record.Inode, dstOff, n uint64) error {
 	b := ns.NewBudget()
-	shared, err := overlapping(r, src, srcOff, srcOff+n, b)
+	shared, err := ns.extentsToClone(r, src, srcOff, n, b)
 	if err != nil {
 		return err
 	}
