@@ -176,11 +176,11 @@ func TestLock_EndsUnlessItIsRefreshed(t *testing.T) {
 		if _, found := table.refresh("/f", principal{}, []string{l.token}, time.Now().Add(time.Hour)); err != nil || !found {
 			t.Fatal(found, err)
 		}
-		time.Sleep(time.Hour - 1)
+		time.Sleep(time.Hour - time.Nanosecond)
 		if _, err := table.begin(change); err == nil {
 			t.Error("the lock has ended early")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		if _, found := table.refresh("/f", principal{}, []string{l.token}, time.Now().Add(time.Hour)); found {
 			t.Error("the lock came back")
 		}
