@@ -144,6 +144,11 @@ func (h *Handle) Release() {
 // hold pins an inode and returns its attributes. unhold is its opposite. For ifUsed, see
 // OpenIfUsed.
 func (e *engine) hold(ctx context.Context, ino fs.Ino, ifUsed bool) (*writeback.Inode, fs.Attr, error) {
+	if ifUsed {
+		if err := e.writer.FlushIfDeleted(ctx, ino); err != nil {
+			return nil, fs.Attr{}, err
+		}
+	}
 	a, err := e.client.Hold(ctx, ino, ifUsed)
 	if err != nil {
 		return nil, fs.Attr{}, err

@@ -132,3 +132,37 @@ func TestRemoveTree_RevokesTheLeasesOfOtherMounts(t *testing.T) {
 	}
 	w.audit(t)
 }
+
+// A chmod waits in memory while the file has unflushed data, and stays there if that data goes.
+func TestTrash_HasTheLastModeOfAFile(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000})
+	m, ctx, trash := w.leased(t, Config{}), ctxT(t), fs.RootIno.In(fs.Trash)
+	h := m.create("f")
+	h.mustWrite(t, []byte("secret"), 0)
+	h.mustFlush(t)
+	h.mustWrite(t, []byte("more"), 6)
+	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 6})
+	h.Release()
+	if err := m.Unlink(ctx, fs.RootIno, "f"); err != nil {
+		t.Fatal(err)
+	}
+	a, err := ReadPast(ctx, m.FS, trash, func(ctx context.Context, r fs.Reader) (fs.Attr, error) { return r.Lookup(ctx, trash, "f") })
+	if err != nil || a.Mode != 0o600 || a.Size != 6 {
+		t.Errorf("the trash has the mode %o and %d bytes, want 600 and 6: %v", a.Mode, a.Size, err)
+	}
+}
+
+func TestTrash_ItsUnflushedDataDoesNotKeepAFileOpen(t *testing.T) {
+	t.Parallel()
+	m := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000, ReapDelay: time.Hour}).leased(t, Config{})
+	h := m.create("f")
+	h.mustWrite(t, []byte("data"), 0)
+	h.Release()
+	if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+		t.Fatal(err)
+	}
+	_, _, _, err := m.Open(ctxT(t), h.Ino(), syscall.O_RDWR|OpenIfUsed)
+	mustBeErr(t, err, fs.ErrNotExist)
+}

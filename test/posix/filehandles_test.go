@@ -1,6 +1,7 @@
 package posix
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -165,6 +166,10 @@ func TestFileHandle_OfARemovedFileThatNobodyHasOpenIsStale(t *testing.T) {
 		h := handleOf(t, d+f)
 		if i%2 == 0 {
 			wantHandle(t, "a file that another mount has made", other, h, "data", 0)
+		} else { // to other mounts, a file looks open while its data is being flushed to the trash
+			written, err := os.Open(d + f)
+			must(t, err)
+			must(t, errors.Join(written.Sync(), written.Close()))
 		}
 		eventually(t, "the file is closed", func() bool { return r.must(command{Do: "open"}).Held == 0 })
 		must(t, os.Remove(r.opts.Dirs[i/2%2]+f))

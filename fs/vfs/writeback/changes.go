@@ -21,7 +21,7 @@ type changes struct {
 	mtime      fs.Time        // of the last write, while something is unflushed
 	dirtiedAt  time.Time      // of the oldest dirty byte, or of pending
 	offloading bool           // the dirty data is durable in the metadata already; see offload.go
-	// forTrash says that the file has a name, or has lost it with dirty data that the trash needs.
+	// forTrash says that the file has a name, or has lost it with dirty changes that the trash needs.
 	forTrash bool
 }
 

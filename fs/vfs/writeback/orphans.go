@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"context"
 	"fmt"
 	"sync"
 
@@ -29,12 +30,12 @@ func (n *Inode) MarkKnown() {
 }
 
 // isNeededInTrash reports whether the trash may keep a file that has just lost its last name, in dir,
-// and would lack some of its data. What is written later needs no keeping.
+// and would lack some of its data or attributes. What is written later needs no keeping.
 func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
 	n.mu.Lock()
-	hasData := n.dirty.Bytes() > 0
+	dirty := n.isDirty()
 	n.mu.Unlock()
-	return hasData && !n.w.cache.IsTrashOff(dir)
+	return dirty && !n.w.cache.IsTrashOff(dir)
 }
 
 // dropIfOrphan reports whether a file has no links and no handles. It drops the dirty data of such
@@ -46,6 +47,20 @@ func (n *Inode) dropIfOrphan() bool {
 		n.dropDirty()
 	}
 	return orphan
+}
+
+// FlushIfDeleted flushes a file that has neither names nor handles. Until then its unflushed data pins
+// it, as if a program had it open.
+func (w *Writer) FlushIfDeleted(ctx context.Context, ino fs.Ino) (err error) {
+	w.ifInUse(ino, func(n *Inode) {
+		n.mu.Lock()
+		deleted := n.handles == 0 && n.attr.Nlink == 0 && n.unflushed()
+		n.mu.Unlock()
+		if deleted {
+			_, err = n.flush(ctx) // Sync reports lost data
+		}
+	})
+	return err
 }
 
 // CheckWhole is called after Open. It returns ErrNotExist if the file was removed and its data was
