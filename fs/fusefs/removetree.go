@@ -96,8 +96,11 @@ func (f *handler) rmdir(r *protocol.Request, name string) error {
 	if f.FS.Squash().On() || r.In.Uid == protocol.NoID && procfs.MayHaveMappedIDs(r.Pid) { // the user is not known here
 		return err
 	}
-	user, privileged := procfs.Credentials(r.Pid, uid, gid)
-	by := fs.Remover{Root: !f.ACL || privileged && uid == 0, UID: uid, Groups: user.Groups}
+	if procfs.MayHaveMountsBelow(r.Pid, name) { // the leader would remove what these hide or protect
+		return err
+	}
+	groups, root := procfs.Privileges(r.Pid, uid, gid)
+	by := fs.Remover{Root: !f.ACL || root, UID: uid, Groups: groups}
 	if failed := f.FS.RemoveTree(r, nil, r.Ino(), name, by); !errors.Is(failed, fs.ErrNotSupported) {
 		return failed
 	}

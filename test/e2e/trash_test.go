@@ -109,3 +109,19 @@ func awaitTrash(t *testing.T, m *harness.Mount) {
 		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()
 	})
 }
+
+func TestRm_RemovesNoMoreThanTheKernelWouldAllow(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can make bind mounts")
+	}
+	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	m := c.Mount()
+	run := trashScript(t, c, m)
+	run(m, `mkdir -p 'a b/ro'; touch 'a b/f' 'a b/ro/f'
+		unshare --mount sh -c 'mount --bind -o ro a*/ro a*/ro; dfs rm -r a*' 2>&- || echo refused; find . -path './a*'`,
+		"refused\n./a b\n./a b/ro\n./a b/ro/f")
+	run(m, `mkdir -p d/other; touch d/other/f; chown 7 d/other
+		setpriv --bounding-set=-all,+dac_read_search dfs rm -r d 2>&- || echo refused; find . -path './d*'`,
+		"refused\n./d\n./d/other\n./d/other/f")
+}
