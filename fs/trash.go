@@ -29,6 +29,9 @@ const (
 	// TrashTimeMin and TrashTimeMax bound the value of XattrTrash.
 	TrashTimeMin = time.Minute
 	TrashTimeMax = 90 * 24 * time.Hour
+	// TrashVersionsMax is how many deleted files of one name a directory keeps for their whole time. The
+	// state machine depends on it.
+	TrashVersionsMax = 100
 	// TrashDepthMax is how many directories above a deleted file are asked for XattrTrash.
 	TrashDepthMax = 256
 )

@@ -158,3 +158,12 @@ func TestRemovedTree_SurvivesTheEndOfItsQuotaAndTakesNoDirectories(t *testing.T)
 		t.Errorf("the quota scan has not ended: %v", err)
 	}
 }
+
+// The new file would get the extents of the old one, and lose them when that is purged.
+func TestTrash_ItsInodeNumbersCannotBeUsedAgain(t *testing.T) {
+	c := withTrash(t)
+	c.file(10, "f")
+	c.ok(&fs.Write{Ino: 10, Extents: []fs.Extent{{Len: 1, Data: []byte{1}}}}, &fs.Unlink{Parent: 1, Name: "f"})
+	c.reapAll(10)
+	c.refused(fs.CodeInvalid, &fs.Create{Parent: 1, Name: "g", Ino: 10, Type: fs.TypeRegular})
+}

@@ -53,18 +53,19 @@ func (v View) lookupDeleted(dir fs.Ino, name string) (fs.Attr, error) {
 	if _, err := v.openTrashDir(dir); err != nil {
 		return fs.Attr{}, err
 	}
-	var at record.TrashCookie
-	newest, err := record.Get(v.r, record.NewestKey(dir, name), &at)
+	var of record.Deletions
+	newest, err := record.Get(v.r, record.NewestKey(dir, name), &of)
 	if err != nil {
 		return fs.Attr{}, err
 	}
+	cookie := of.Newest
 	if !newest {
 		number := strings.TrimSuffix(name, "~")
 		n, _ := strconv.ParseUint(number[strings.LastIndexByte(number, '~')+1:], 10, 64) // no name has the cookie 0
-		at.Cookie = fs.Cookie(n)
+		cookie = fs.Cookie(n)
 	}
-	d, err := record.ReadDeleted(v.r, dir, at.Cookie)
-	if d == nil || !newest && name != olderName(d.Name, at.Cookie) {
+	d, err := record.ReadDeleted(v.r, dir, cookie)
+	if d == nil || !newest && name != olderName(d.Name, cookie) {
 		return fs.Attr{}, cmp.Or(err, fmt.Errorf("look up %q in the trash of %d: %w", name, dir, fs.ErrNotExist))
 	}
 	return v.Getattr(d.Ino)

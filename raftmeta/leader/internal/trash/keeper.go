@@ -181,7 +181,7 @@ func (k *Keeper) shortage(v state.View) (shortage, error) {
 		}
 	}
 	config, _, err := v.Config()
-	return findShortage(k.nodes, k.lowOnMetadata, config.Replicas), err
+	return findShortage(k.nodes, k.lowOnMetadata, &config), err
 }
 
 // planEmptying reads the next names for a request to empty the trash.
@@ -257,9 +257,11 @@ type shortage struct {
 // new files only when it has a third of that.
 const MetadataLow = 3 * space.Accepted
 
-// findShortage needs measured evidence: a node that is dead or drained is none.
-func findShortage(nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID, replicas int) (s shortage) {
-	others := 0
+// findShortage needs a node that reports little space. The trash stays if the other nodes can take all
+// replicas. Nodes that are down count among these, so that a restart purges nothing, unless writes
+// would fail without the full ones.
+func findShortage(nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID, config *state.Config) (s shortage) {
+	others, writable := 0, 0
 	for _, n := range nodes {
 		alive, wanted := n.State == fs.NodeAlive, wantedFree(n.Load.DiskTotalBytes)
 		switch {
@@ -268,14 +270,16 @@ func findShortage(nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID, replicas int) 
 		case n.Draining:
 		case alive && n.Load.DiskFreeBytes < wanted:
 			s.Reason, s.Bytes = "the disks are filling up", s.Bytes+wanted-n.Load.DiskFreeBytes
+		case alive && !n.Load.ReadOnly:
+			others, writable = others+1, writable+1
 		default:
 			others++
 		}
 	}
-	if s.Bytes == 0 || others >= replicas {
+	if s.Bytes == 0 || others >= config.Replicas && writable >= config.MinReplicas {
 		return shortage{}
 	}
-	s.Bytes = max(s.Bytes/uint64(max(replicas, 1)), fs.BlobMax)
+	s.Bytes = max(s.Bytes/uint64(max(config.Replicas, 1)), fs.BlobMax)
 	return s
 }
 

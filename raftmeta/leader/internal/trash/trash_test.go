@@ -189,6 +189,24 @@ func TestKeeper_BoundsTheNumberOfNames(t *testing.T) {
 	w.want(fs.RootIno, "c", "b")
 }
 
+// SQLite deletes its journal after each transaction.
+func TestKeeper_KeepsOnlyTheLastFilesOfOneName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.deleteFile(fs.RootIno, "thesis")
+		want := []string{"thesis"}
+		const surplus = 20
+		for n := range fs.TrashVersionsMax + surplus {
+			if w.deleteFile(fs.RootIno, "journal"); n >= surplus {
+				want = append(want, fmt.Sprintf("journal.~%d~", int(fs.FirstCookie)+1+n))
+			}
+		}
+		want[len(want)-1] = "journal"
+		w.run(2 * time.Minute)
+		w.want(fs.RootIno, want...)
+	})
+}
+
 func TestKeeper_EmptiesOnlyWhatWasDeletedBelowADirectoryBefore(t *testing.T) {
 	w := newWorld(t)
 	dir := w.make(fs.RootIno, "dir", fs.TypeDir, 0o755, 0)
@@ -282,6 +300,29 @@ func TestGate_RefusesWhatRmCouldNotRemove(t *testing.T) {
 					t.Errorf("%s, root %v, during the check %v: %v, proposed %v; want %v", name, root, during, err, proposed, want)
 				}
 			}
+		}
+	}
+}
+
+func TestShortage_BeginsWhenWritersDependOnTheFullNodes(t *testing.T) {
+	node := func(s fs.NodeState, free uint64, readOnly bool) fs.NodeInfo {
+		return fs.NodeInfo{State: s, Load: fs.Load{DiskTotalBytes: 100 * gib, DiskFreeBytes: free * gib, ReadOnly: readOnly}}
+	}
+	good, full := node(fs.NodeAlive, 50, false), node(fs.NodeAlive, 1, false)
+	dead, failing := node(fs.NodeDead, 50, false), node(fs.NodeAlive, 50, true)
+	for name, c := range map[string]struct {
+		nodes []fs.NodeInfo
+		short bool
+	}{
+		"one of three is full":               {[]fs.NodeInfo{good, good, full}, true},
+		"one of four is full":                {[]fs.NodeInfo{good, good, good, full}, false},
+		"another one restarts":               {[]fs.NodeInfo{good, good, dead, full}, false},
+		"too few are left for writes":        {[]fs.NodeInfo{good, dead, dead, full, full}, true},
+		"the disks of the others are broken": {[]fs.NodeInfo{good, failing, failing, full}, true},
+		"none is full":                       {[]fs.NodeInfo{good, dead, dead}, false},
+	} {
+		if got := findShortage(c.nodes, nil, &state.Config{Replicas: 3, MinReplicas: 2}); got.Bytes > 0 != c.short {
+			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }

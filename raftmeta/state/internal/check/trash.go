@@ -110,11 +110,11 @@ func (a *audit) deletedName(n *trashCount, key, value []byte) error {
 }
 
 func (a *audit) newestName(dir fs.Ino, name string, value []byte) error {
-	var newest record.TrashCookie
-	if err := record.Decode(value, &newest); err != nil {
+	var of record.Deletions
+	if err := record.Decode(value, &of); err != nil {
 		return err
 	}
-	d, err := record.ReadDeleted(a.r, dir, newest.Cookie)
+	d, err := record.ReadDeleted(a.r, dir, of.Newest)
 	if d == nil || d.Name != name {
 		a.fault("the last deletion of %q in directory %d is %+v", name, dir, d)
 	}

@@ -120,7 +120,11 @@ func (c *clusterLedger) CheckNewIno(ino fs.Ino) error {
 		return record.Refuse(fs.ErrInvalid)
 	}
 	i, err := c.Inode(ino)
-	if err == nil && i != nil {
+	taken := i != nil
+	if err == nil && !taken && c.n.Level >= record.LevelTrash { // the extents of a kept inode are still under its number
+		taken, err = record.Has(c.KV, record.KeptKey(ino))
+	}
+	if err == nil && taken {
 		return record.Refuse(fs.ErrInvalid)
 	}
 	return err

@@ -58,17 +58,49 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 	if i.IsDir() {
 		d.From = c.removal
 	}
-	err = c.KV.Set(record.DeletedKey(dir.Ino, cookie), record.Encode(d))
-	if err == nil {
-		err = c.KV.Set(record.NewestKey(dir.Ino, name), record.Encode(&record.TrashCookie{Cookie: cookie}))
-	}
-	if err == nil {
-		err = c.KV.Set(record.DueKey(d.Due, cookie), record.Encode(&record.TrashDir{Dir: dir.Ino}))
+	if err = c.storeName(dir.Ino, cookie, d); err == nil {
+		err = c.addDeletion(dir.Ino, name, cookie)
 	}
 	if err == nil && i.Nlink == 0 {
 		err = c.KV.Set(record.OrphanKey(i.Ino), record.Encode(&record.Orphan{Cookie: cookie}))
 	}
 	return err
+}
+
+func (c *trash) storeName(dir fs.Ino, cookie fs.Cookie, d *record.Deleted) error {
+	return cmp.Or(c.KV.Set(record.DeletedKey(dir, cookie), record.Encode(d)),
+		c.KV.Set(record.DueKey(d.Due, cookie), record.Encode(&record.TrashDir{Dir: dir})))
+}
+
+// addDeletion notes the newest deletion of a name. If the name has too many, the oldest one expires at
+// the next tick. Otherwise one database would fill the trash with its journals, whose data is in the
+// metadata.
+func (c *trash) addDeletion(dir fs.Ino, name string, cookie fs.Cookie) error {
+	key := record.NewestKey(dir, name)
+	var of record.Deletions
+	again, err := record.Get(c.KV, key, &of)
+	if err != nil {
+		return err
+	}
+	if again {
+		of.Older = append(of.Older, of.Newest)
+	}
+	if of.Newest = cookie; len(of.Older) >= fs.TrashVersionsMax {
+		err, of.Older = c.expireSoon(dir, of.Older[0]), of.Older[1:]
+	}
+	return cmp.Or(err, c.KV.Set(key, record.Encode(&of)))
+}
+
+func (c *trash) expireSoon(dir fs.Ino, cookie fs.Cookie) error {
+	d, err := record.ReadDeleted(c.KV, dir, cookie)
+	if d == nil {
+		return err
+	}
+	if err := c.KV.Delete(record.DueKey(d.Due, cookie)); err != nil {
+		return err
+	}
+	d.Due = min(d.Due, c.state.Clock+record.TrashTick)
+	return c.storeName(dir, cookie, d)
 }
 
 // keepInode copies an orphan that is being reaped to the trash, if its last name is still there.

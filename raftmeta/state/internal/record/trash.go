@@ -13,7 +13,7 @@ const (
 	TrashDue      = 'd' // jd<due><cookie>: TrashDir
 	TrashEntry    = 'e' // je<dir><cookie>: Deleted
 	TrashInode    = 'i' // ji<ino>: Kept
-	TrashNewest   = 'n' // jn<dir><name>: TrashCookie, of the last deletion of that name
+	TrashNewest   = 'n' // jn<dir><name>: Deletions
 	TrashEmptying = 'p' // jp<dir>: TrashCookie, before which all below the directory is to be purged
 	TrashRemoval  = 'r' // jr<dir>: Removal
 	TrashGlobal   = 's' // js: Trash
@@ -151,6 +151,22 @@ func (r *Removal) wire(c *wire.Coder) {
 	wire.Uint(c, &r.From)
 }
 
+// Deletions has the cookies of the last deletions of one name, at most fs.TrashVersionsMax.
+type Deletions struct {
+	Newest fs.Cookie
+	Older  []fs.Cookie // the oldest first; these names may have been purged
+}
+
+func (r *Deletions) wire(c *wire.Coder) {
+	wire.Uint(c, &r.Newest)
+	for n := 0; c.Err() == nil && (n < len(r.Older) || c.Decoding() && c.Left() > 0); n++ {
+		if n == len(r.Older) {
+			r.Older = append(r.Older, 0)
+		}
+		wire.Uint(c, &r.Older[n])
+	}
+}
+
 type TrashCookie struct{ Cookie fs.Cookie }
 
 func (r *TrashCookie) wire(c *wire.Coder) { wire.Uint(c, &r.Cookie) }
@@ -178,9 +194,9 @@ func ReadDeleted(r Reader, dir fs.Ino, c fs.Cookie) (*Deleted, error) {
 
 // IsNewest reports whether a cookie is that of the last deletion of a name.
 func IsNewest(r Reader, dir fs.Ino, name string, c fs.Cookie) (bool, error) {
-	var newest TrashCookie
-	_, err := Get(r, NewestKey(dir, name), &newest)
-	return newest.Cookie == c, err
+	var of Deletions
+	_, err := Get(r, NewestKey(dir, name), &of)
+	return of.Newest == c, err
 }
 
 // LastName returns the last name of an orphan or a Kept inode, with its directory and cookie. The
