@@ -63,7 +63,7 @@ type reply struct {
 
 // serve is the main function of the server process.
 func serve(opts options) error {
-	cluster, err := memleader.New(memleader.Config{ReapDelay: 2 * time.Second})
+	cluster, err := memleader.New(memleader.Config{ReapDelay: 2 * time.Second, Trash: true})
 	if err != nil {
 		return err
 	}
