@@ -54,7 +54,7 @@ func (t *Tree) CloneInode(ctx context.Context, from fs.Ino, to fs.Name, progress
 		return err
 	}
 	rules := &cloneRules{Tree: t, group: t.User.GID, old: IsPast(from)}
-	if dir.Mode&fs.ModeSetgid != 0 {
+	if dir.Mode&fs.ModeSetgid != 0 && t.FS.Squash().AllowsGroup(dir.GID) { // each copy names its group
 		rules.group = dir.GID
 	}
 	return t.FS.WithStage(ctx, t.Maker(), to.Dir, func(ctx context.Context, stage *vfs.Stage) error {

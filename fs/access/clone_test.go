@@ -419,6 +419,9 @@ func TestClone_WorksWithASquash(t *testing.T) {
 		w.dir("home/src", 0o755, 100, 100)
 		w.dir("home/src/sealed", 0o555, 100, 100)
 		w.file("home/src/sealed/f", 0o444, 100, 100, "content")
+		w.ok(w.writer.Setxattr(w.Context(), w.at("home/src/sealed/f").Attr.Ino, "user.a", []byte("1"), 0))
+		w.dir("home/shared", 0o2777, 0, 44)
+		w.file("home/public", 0o644, 0, 0, "content")
 		w.ok(w.writer.Sync(w.Context()))
 		owner := fs.Owner{Name: "m", Role: "mount", Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 100, GID: 100}}}
 		f, err := vfs.New(fs.WithCaller(w.Context(), fs.Caller{Owner: owner}), vfs.Config{}, w.meta.Mount(nil), w.store)
@@ -430,5 +433,13 @@ func TestClone_WorksWithASquash(t *testing.T) {
 		tree := &Tree{FS: f, User: User{UID: 100, GID: 100, Groups: []uint32{100}}}
 		w.ok(tree.Clone(w.Context(), pathOf("home/src"), pathOf("home/copy"), nil))
 		w.equal(w.describe("home/copy"), w.describe("home/src"))
+		for _, c := range [][2]string{
+			{"home/src/sealed", "home/sealed"},    // rename(2) would need to write to it
+			{"home/public", "home/shared/public"}, // the session may not name the group of that directory
+		} {
+			if err := tree.Clone(w.Context(), pathOf(c[0]), pathOf(c[1]), nil); err != nil {
+				w.Errorf("clone %s to %s: %v", c[0], c[1], err)
+			}
+		}
 	})
 }

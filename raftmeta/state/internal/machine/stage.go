@@ -27,7 +27,8 @@ func (c *change) createStage(o *fs.Create) (posix.OpResult, error) {
 // snapshotOfStage returns the name of a stage's snapshot. No other name contains a slash.
 func snapshotOfStage(ino fs.Ino) string { return fmt.Sprintf("clone/%d", ino) }
 
-// holdSnapshot implements fs.HoldSnapshot.
+// holdSnapshot implements fs.HoldSnapshot. It cannot use the number of a removed snapshot again: values
+// that were written meanwhile keep that number as their era, so the new snapshot would lack them.
 func (c *change) holdSnapshot(o *fs.HoldSnapshot) (posix.OpResult, error) {
 	i, err := c.Inode(o.Ino)
 	if err != nil {

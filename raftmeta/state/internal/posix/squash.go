@@ -210,7 +210,7 @@ func (s Squashed) removeName(dir fs.Ino, name string, moves bool) error {
 			if err := onlyRoot(d.Mode&fs.ModeSticky != 0 && !s.owns(d) && !s.owns(victim)); err != nil {
 				return err
 			}
-			if moves && victim.IsDir() {
+			if moves && victim.IsDir() && d.Nlink > 0 { // the directories in a stage were made there
 				return refuseUnless(s.MayOpen(victim, PermWrite))
 			}
 			return nil
