@@ -66,7 +66,10 @@ func (a *admin) cpCommand() *cobra.Command {
 				if isRemote(arg) {
 					return remote, remotePath(arg)
 				}
-				return localSide{cmd.InOrStdin(), cmd.OutOrStdout()}, arg
+				if arg == stdio {
+					return stdioSide{in: cmd.InOrStdin(), out: cmd.OutOrStdout()}, arg
+				}
+				return localSide{}, arg
 			}
 			var src, dst string
 			cp.from, src = pick(args[0])
@@ -109,8 +112,11 @@ func (c *copier) run(ctx context.Context, src, dst string, slash bool) error {
 	if err != nil {
 		return err
 	}
-	into := false
+	abs, into := src, false
 	if src != stdio {
+		if abs, err = filepath.Abs(src); err != nil { // for the name of "."
+			return err
+		}
 		if into, err = isTargetDir(ctx, c.to, dst); err != nil {
 			return err
 		}
@@ -123,13 +129,12 @@ func (c *copier) run(ctx context.Context, src, dst string, slash bool) error {
 	case src == stdio && slash:
 		return usageError("%s is a directory: give the file a name", c.to.show(dst))
 	case tree && !into:
-		return c.copyToNewDir(ctx, src, path.Clean(dst))
+		return c.copyToNewDir(ctx, src, abs, path.Clean(dst))
 	case into || slash:
-		abs, err := filepath.Abs(src) // for the name of "."
-		if err != nil {
-			return err
-		}
 		dst = path.Join(dst, path.Base(abs))
+	}
+	if to, _ := filepath.Abs(dst); to == abs && c.from == c.to {
+		return usageError("%s and %s are the same", c.from.show(src), c.to.show(dst))
 	}
 	if tree {
 		return c.copyTree(ctx, src, dst, false)

@@ -3,26 +3,42 @@ package main
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 )
 
+// hostname names this machine. Tests replace it.
+var hostname = os.Hostname
+
 // copyToNewDir copies a directory to a name that is free. It gives the copy that name last: if it
 // existed after an interruption, the same command would copy into it. The name until then depends
-// only on the command, so that the next attempt takes it over.
-func (c *copier) copyToNewDir(ctx context.Context, src, dst string) error {
-	abs, err := filepath.Abs(src)
-	if err != nil {
-		return err
+// only on the source and the target, so that the next attempt takes it over. abs is src from the root.
+func (c *copier) copyToNewDir(ctx context.Context, src, abs, dst string) error {
+	source := c.from.show(abs)
+	if _, local := c.from.(localSide); local { // another machine may be copying other files from that path
+		host, err := hostname()
+		if err != nil {
+			return err
+		}
+		source += "\x00" + host
 	}
-	sum := sha256.Sum256([]byte(c.from.show(abs) + "\x00" + path.Base(dst)))
+	sum := sha256.Sum256([]byte(source + "\x00" + path.Base(dst)))
 	staged := path.Join(path.Dir(dst), fmt.Sprintf("%s%x", tempPrefix, sum[:8]))
+	// Others can predict the name. If it were a symlink, the files at its target would be removed.
+	switch err := c.to.remove(ctx, staged); {
+	case errors.Is(err, os.ErrNotExist), hasCode(err, "not_found"):
+	case errors.Is(err, syscall.ENOTEMPTY), hasCode(err, "not_empty"): // an earlier attempt
+	case err != nil:
+		return fmt.Errorf("copy to %s: %w", c.to.show(dst), err)
+	}
 	if err := c.copyTree(ctx, src, staged, true); err != nil {
 		if begun, _ := c.to.isDir(context.WithoutCancel(ctx), staged); begun {
 			err = fmt.Errorf("%w; run the command again, or remove the incomplete copy %s", err, c.to.show(staged))

@@ -130,16 +130,13 @@ func (s remoteSide) remove(ctx context.Context, name string) error {
 }
 
 // localSide is this machine, with its mounts.
-type localSide struct {
-	stdin  io.Reader
-	stdout io.Writer
-}
+type localSide struct{}
 
 func (localSide) show(name string) string { return name }
 
 func (localSide) isDir(_ context.Context, name string) (bool, error) {
 	info, err := os.Stat(name)
-	if name == stdio || errors.Is(err, iofs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	if errors.Is(err, iofs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return false, nil
 	}
 	return err == nil && info.IsDir(), err
@@ -166,10 +163,7 @@ func (localSide) entries(_ context.Context, dir string) (list []dirEntry, err er
 	return list, nil
 }
 
-func (s localSide) open(_ context.Context, name string) (io.ReadCloser, int64, error) {
-	if name == stdio {
-		return io.NopCloser(s.stdin), -1, nil
-	}
+func (localSide) open(_ context.Context, name string) (io.ReadCloser, int64, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, 0, err
@@ -185,11 +179,7 @@ func (s localSide) open(_ context.Context, name string) (io.ReadCloser, int64, e
 }
 
 // write keeps the permissions of the old file. It writes to a device or a pipe directly.
-func (s localSide) write(_ context.Context, name string, r io.Reader, _ int64) error {
-	if name == stdio {
-		_, err := io.Copy(s.stdout, r)
-		return err
-	}
+func (localSide) write(_ context.Context, name string, r io.Reader, _ int64) error {
 	old, err := os.Stat(name)
 	if err != nil {
 		return replaceFile(name, r, nil)
@@ -265,3 +255,21 @@ func (localSide) rename(_ context.Context, from, to string) error {
 }
 
 func (localSide) remove(_ context.Context, name string) error { return os.Remove(name) }
+
+// stdioSide is the argument "-". A file with that name in a directory is on another side.
+type stdioSide struct {
+	localSide // for the methods that only directories need
+	in        io.Reader
+	out       io.Writer
+}
+
+func (stdioSide) isDir(context.Context, string) (bool, error) { return false, nil }
+
+func (s stdioSide) open(context.Context, string) (io.ReadCloser, int64, error) {
+	return io.NopCloser(s.in), -1, nil
+}
+
+func (s stdioSide) write(_ context.Context, _ string, r io.Reader, _ int64) error {
+	_, err := io.Copy(s.out, r)
+	return err
+}

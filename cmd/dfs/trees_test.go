@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -115,7 +116,7 @@ func TestCp_CopiesFilesAtTheSameTime(t *testing.T) {
 	var all sync.WaitGroup
 	all.Add(files)
 	n.intercept = func(_ http.ResponseWriter, r *http.Request) bool {
-		if r.URL.RawQuery == "" { // no file is answered before all have begun
+		if r.Method == http.MethodPut && r.URL.RawQuery == "" { // no file is answered before all have begun
 			all.Done()
 			all.Wait()
 		}
@@ -142,4 +143,83 @@ func TestCpAndMv_NeedNotListTheTarget(t *testing.T) {
 	n.mustDfs("mv", "/d", "/drop")
 	n.intercept = nil
 	n.lists("/drop", "status d/")
+}
+
+func TestCp_TakesOnlyATypedDashForAStream(t *testing.T) {
+	n := startNode(t, rest.Config{})
+	t.Chdir(t.TempDir())
+	writeFile(t, "-", "content")
+	n.mustDfs("cp", "-r", ".", "dfs:/up")
+	if got := n.mustDfs("cat", "/up/-"); got != "content" {
+		t.Errorf("the upload has %q", got)
+	}
+	t.Chdir(t.TempDir())
+	out := n.mustDfs("cp", "dfs:/up/-", ".")
+	if _, err := os.Stat("-"); err != nil || out != "" {
+		t.Errorf("the download: %v, and the output %q", err, out)
+	}
+}
+
+// Another user can predict the name of an incomplete copy.
+func TestCp_DoesNotTakeOverASymlink(t *testing.T) {
+	n, dir, other := startNode(t, rest.Config{}), t.TempDir(), t.TempDir()
+	n.mustDfs("mkdir", "/d")
+	n.mustDfs("cp", "/proc/self/status", "dfs:/d/f")
+	n.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		fails := strings.HasSuffix(r.URL.Path, "/f")
+		if fails {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		return fails
+	}
+	n.fails("run the command again", "cp", "-r", "dfs:/d", dir+"/copy")
+	n.intercept = nil
+	left, err := filepath.Glob(dir + "/" + tempPrefix + "*")
+	if err != nil || len(left) != 1 {
+		t.Fatalf("%q, %v", left, err)
+	}
+	writeFile(t, other+"/precious", "x")
+	if err := errors.Join(os.Remove(left[0]), os.Symlink(other, left[0])); err != nil {
+		t.Fatal(err)
+	}
+	n.mustDfs("cp", "-r", "dfs:/d", dir+"/copy")
+	if found, err := filepath.Glob(other + "/*"); err != nil || len(found) != 1 || found[0] != other+"/precious" {
+		t.Errorf("the target of the symlink has %q, %v", found, err)
+	}
+	if _, err := os.Stat(dir + "/copy/f"); err != nil {
+		t.Error(err)
+	}
+}
+
+// Two machines have different files at the same path.
+func TestCp_DoesNotTakeOverTheCopyOfAnotherMachine(t *testing.T) {
+	n, src := startNode(t, rest.Config{}), t.TempDir()
+	writeFile(t, src+"/a", "x")
+	defer func(old func() (string, error)) { hostname = old }(hostname)
+	var begun atomic.Bool
+	n.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+		if !r.URL.Query().Has("rename") {
+			return false
+		}
+		if begun.Swap(true) { // the second machine is not that far yet
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return true
+		}
+		hostname = func() (string, error) { return "another machine", nil }
+		if err := os.Rename(src+"/a", src+"/b"); err != nil {
+			t.Error(err)
+		}
+		n.fails("503", "cp", "-r", src, "dfs:/results")
+		return false
+	}
+	n.mustDfs("cp", "-r", src, "dfs:/results")
+	n.lists("/results", "a")
+}
+
+func TestCp_RefusesWhatCpRefuses(t *testing.T) {
+	n := startNode(t, rest.Config{})
+	n.mustDfs("mkdir", "/d")
+	n.mustDfs("cp", "/proc/self/status", "dfs:/d/f")
+	n.fails("the same", "cp", "dfs:/d/f", "dfs:/d")
+	n.fails("the same", "cp", "-r", "dfs:/d/", "dfs:/")
 }
