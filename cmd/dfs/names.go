@@ -20,8 +20,8 @@ import (
 
 // treesHelp is a paragraph in the help of the commands that use withSide.
 const treesHelp = `If all paths lead into the same mount on this machine, the command works through that mount, as the
-user who runs it. Otherwise paths begin at the root of the filesystem, as they do with the prefix
-"dfs:", and the command uses the HTTP port of a node; see "dfs help ls".`
+user who runs it. Otherwise it uses the HTTP port of a node; see "dfs help ls". A path outside the
+mounts begins at the root of the filesystem, as it does with the prefix "dfs:".`
 
 // inOneMount reports whether all paths lead into the same mount. Beside a path in a mount, it refuses
 // one that looks like a place on this machine: "dfs mv /mnt/x/f /tmp" must not move f to dfs:/tmp.
@@ -68,10 +68,7 @@ func (a *admin) withRemote(cmd *cobra.Command, f *config.Files, args []string, d
 	defer func() { _ = c.Close() }() // errors do not matter after the last response
 	names := slices.Clone(args)
 	for i, arg := range args {
-		if err := checkDir(arg); err != nil {
-			return err
-		}
-		if names[i], err = a.filePath(cmd.Context(), c, arg); err != nil {
+		if names[i], err = a.changedPath(cmd.Context(), c, arg); err != nil {
 			return err
 		}
 	}

@@ -180,7 +180,7 @@ func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name s
 		return name, err
 	}
 	if c.token != "" {
-		return "", usageError("%s is in a mount, and an account has a root of its own; write %s/PATH", arg, remotePrefix)
+		return "", errAccountInMount(arg)
 	}
 	if !dotted {
 		if _, err := c.command(ctx, http.MethodGet, href(name), "list&limit=1"); !hasCode(err, "not_found") {
@@ -196,6 +196,24 @@ func (a *admin) filePath(ctx context.Context, c *fileClient, arg string) (name s
 			remotePrefix, remotePath(arg), err)
 	}
 	return name, err
+}
+
+// changedPath is filePath for commands that change something. A path that leads into a mount means
+// what the user sees there, also if the root of the filesystem has a file of that name.
+func (a *admin) changedPath(ctx context.Context, c *fileClient, arg string) (string, error) {
+	switch local, err := locate(arg); {
+	case err != nil:
+		return "", err
+	case local == nil:
+		return remotePath(arg), checkDir(arg)
+	case c.token != "":
+		return "", errAccountInMount(arg)
+	}
+	return a.clusterPath(ctx, arg)
+}
+
+func errAccountInMount(arg string) error {
+	return usageError("%s is in a mount, and an account has a root of its own; write %s/PATH", arg, remotePrefix)
 }
 
 // remotePath is config.CleanPath for commands that use HTTP. It keeps a slash at the end, which says

@@ -41,6 +41,25 @@ func TestTreeCommands_WorkThroughAMount(t *testing.T) {
 	operate(t, c, 0, "fsck")
 }
 
+// Through the HTTP port, too, a path in a mount means what the user sees there.
+func TestMvAndClone_DoNotTakeTheFileOfThatNameInTheRoot(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 1)
+	m := c.Mount()
+	m.Sh(time.Minute, "mkdir sub; echo root > f; echo sub > sub/f; sync .")
+	operate(t, c, 0, "snapshot", "create", "s")
+	for _, args := range [][]string{{"clone", ".snapshots/s", "old"}, {"mv", "f", "dfs:/moved"}} {
+		err := harness.Command{Argv: append([]string{harness.Program(t, "dfs")}, args...), Dir: m.Path("sub"),
+			Env: []string{"DFS_ADDR=" + c.Addrs(), "DFS_HTTP=" + c.Nodes[0].URL("")}}.Exec().Failure()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := m.Sh(time.Minute, "echo $(cat sub/old/f moved f 2>&1)"); strings.TrimSpace(got) != "sub sub root" {
+		t.Errorf("the files have %q", got)
+	}
+}
+
 func TestWarm_FillsTheDiskCache(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1)
