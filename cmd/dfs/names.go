@@ -21,7 +21,7 @@ import (
 // treesHelp is a paragraph in the help of the commands that use withSide.
 const treesHelp = `If all paths lead into the same mount on this machine, the command works through that mount, as the
 user who runs it. Otherwise it uses the HTTP port of a node; see "dfs help ls". A path outside the
-mounts begins at the root of the filesystem, as it does with the prefix "dfs:".`
+mounts begins at the root of the filesystem. Beside a path in a mount, it needs the prefix "dfs:".`
 
 // inOneMount reports whether all paths lead into the same mount. Beside a path in a mount, it refuses
 // one that looks like a place on this machine: "dfs mv /mnt/x/f /tmp" must not move f to dfs:/tmp.
@@ -106,6 +106,9 @@ func mkdir(ctx context.Context, s side, name string, parents bool) error {
 		return os.Mkdir(name, 0o777)
 	case !parents:
 		_, err := remote.command(ctx, http.MethodPut, href(name), "mkdir")
+		if hasCode(err, "not_found") {
+			return fmt.Errorf("%s does not exist; with -p, mkdir makes it too", s.show(path.Dir(path.Clean(name))))
+		}
 		return err
 	}
 	err := s.mkdir(ctx, name)

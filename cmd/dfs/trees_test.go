@@ -36,7 +36,7 @@ func TestMkdirMvAndClone_WorkWithoutAMount(t *testing.T) {
 	n.mustDfs("mkdir", "/d", "dfs:e&f/")
 	n.mustDfs("cp", "/proc/self/status", "dfs:/a/file")
 	n.fails("already_exists", "mkdir", "/d")
-	n.fails("not_found", "mkdir", "/x/y")
+	n.fails("dfs:/x does not exist; with -p", "mkdir", "/x/y")
 	n.fails("already_exists", "mkdir", "-p", "/a/file")
 	n.fails("empty", "mkdir", "")
 
