@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/balance"
 	"dfs/cmd/internal/config"
 	"dfs/fs"
+	"dfs/fs/retry"
 	"dfs/raftmeta"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -254,7 +255,10 @@ func (m keeperMeta) View(fn func(v state.View, at catalog.Position) error) error
 	return m.Node.View(func(v state.View, index, term uint64) error { return fn(v, catalog.Position{Index: index, Term: term}) })
 }
 
-const committedTimeout = 10 * time.Second
+const (
+	committedTimeout = 10 * time.Second
+	appliedPoll      = 20 * time.Millisecond // between two questions to a leader that is behind its log
+)
 
 // Committed implements catalog.Source. The leader proves that it leads before it reads the index.
 func (m keeperMeta) Committed(ctx context.Context) (index uint64, err error) {
@@ -263,16 +267,17 @@ func (m keeperMeta) Committed(ctx context.Context) (index uint64, err error) {
 		return 0, err
 	}
 	if own.Leader == own.Node {
-		return committed(own)
+		return committed(ctx, own, m.Status)
 	}
 	i := slices.IndexFunc(own.Nodes, func(n fs.NodeStatus) bool { return n.ID == own.Leader })
 	if i < 0 {
 		return 0, fmt.Errorf("the leader is not known: %w", fs.ErrUnavailable)
 	}
 	err = m.n.peers.AtLeader(own.Cluster, committedTimeout, func(c *metarpc.Client) error {
-		s, err := c.Admin(own.Nodes[i].Addr).Status(ctx)
+		leader := c.Admin(own.Nodes[i].Addr)
+		s, err := leader.Status(ctx)
 		if err == nil {
-			index, err = committed(s)
+			index, err = committed(ctx, s, leader.Status)
 		}
 		return err
 	})
@@ -287,16 +292,30 @@ func (m keeperMeta) GiveUpReplicas(ctx context.Context, blobs []fs.BlobID) error
 
 // committed returns, from the reply of a leader, the last committed entry that has changed the
 // metadata. Entries after it, such as a change of Raft's members, leave the state of a node as it is.
-func committed(s *fs.Status) (uint64, error) {
-	switch {
-	case s.Leader != s.Node || !s.Quorum:
-		return 0, fmt.Errorf("node %s does not lead: %w", s.Node, fs.ErrUnavailable)
-	case s.Changed == 0: // an older version
-		return s.Commit, nil
-	case s.Applied < s.Commit:
-		return 0, fmt.Errorf("the leader %s has not applied the whole log yet: %w", s.Node, fs.ErrUnavailable)
+//
+// A leader that is being written to is often behind its log. Then committed asks it again, until it has
+// applied what was committed at the first reply.
+func committed(ctx context.Context, s *fs.Status, ask func(context.Context) (*fs.Status, error)) (uint64, error) {
+	commit, deadline := s.Commit, time.Now().Add(committedTimeout)
+	for {
+		switch {
+		case s.Leader != s.Node || !s.Quorum:
+			return 0, fmt.Errorf("node %s does not lead: %w", s.Node, fs.ErrUnavailable)
+		case s.Changed == 0: // an older version
+			return s.Commit, nil
+		case s.Applied >= commit:
+			return s.Changed, nil
+		case time.Now().After(deadline):
+			return 0, fmt.Errorf("the leader %s has not applied the whole log yet: %w", s.Node, fs.ErrUnavailable)
+		}
+		err := retry.Sleep(ctx, appliedPoll)
+		if err == nil {
+			s, err = ask(ctx)
+		}
+		if err != nil {
+			return 0, err
+		}
 	}
-	return s.Changed, nil
 }
 
 // runCompactor compacts the data of all files while this node leads, until ctx ends.
