@@ -198,12 +198,12 @@ type oldCopy struct {
 // newestCopy finds the newest copy of a file. Each directory knows its own snapshots and trash only. If
 // it was deleted, too, and perhaps made again, those above it know.
 func newestCopy(ctx context.Context, path string, errs io.Writer) (oldCopy, error) {
-	seen, mounted := 0, false
+	mounted := false
 	dir, within := filepath.Dir(path), filepath.Base(path)
 	for ; ; dir, within = filepath.Dir(dir), filepath.Join(filepath.Base(dir), within) {
 		names, err := snapshotNames(filepath.Join(dir, fs.SnapshotDir))
 		if err == nil {
-			seen, mounted = max(seen, len(names)), true
+			mounted = true
 			if found, err := newestCopyIn(ctx, dir, within, names, errs); err != nil || found.path != "" {
 				return found, err
 			}
@@ -214,7 +214,7 @@ func newestCopy(ctx context.Context, path string, errs io.Writer) (oldCopy, erro
 		case top && !mounted:
 			return oldCopy{}, fmt.Errorf("%s is not on a mount of dfs with snapshots", dir)
 		case top:
-			return oldCopy{}, fmt.Errorf("none of the %d snapshots has %s, nor has the trash", seen, path)
+			return oldCopy{}, fmt.Errorf("%s is neither in the trash nor in a snapshot; see \"dfs trash ls DIR\"", path)
 		}
 	}
 }

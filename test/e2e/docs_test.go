@@ -77,6 +77,7 @@ func TestManual_OneMachineWorksAsPrinted(t *testing.T) {
 	p := readPage(t, "one-machine.md")
 	w.must(want(run(p.next("Start")), "quorum ok"))
 	w.must(want(run(p.next("Use the mount")), "equal\n", "working tree clean", "committed"))
+	w.must(want(run(p.next("Everyday work")), "/docs/", "copy/", "back again\n", "the quota of /docs is set"))
 	w.must(want(run(p.next("Kill a node")), "seen by n2"))
 	w.must(want(run(p.next("Mount a second time")), "still works\nseen at once\n"))
 	w.must(want(run(p.next("Use files without a mount")), "# dfs", "one-machine.md"))
