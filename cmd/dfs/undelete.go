@@ -62,13 +62,17 @@ func (a *admin) undeleteCommand() *cobra.Command {
 }
 
 // deletedPath is mountedPath for undelete, which also works where NFS or an overlay shows the
-// snapshots. So a path without the prefix stays as it is if its directory exists on this machine, or
-// if no mount shows it.
+// snapshots. So a path without the prefix stays as it is if its directory has snapshots on this machine, if
+// it is relative and its directory exists, or if no mount shows it.
 func (a *admin) deletedPath(ctx context.Context, arg string) (string, error) {
 	if strings.HasPrefix(arg, remotePrefix) {
 		return a.mountedPath(ctx, arg)
 	}
-	if _, err := os.Stat(filepath.Dir(filepath.Clean(arg))); errors.Is(err, iofs.ErrNotExist) {
+	local := filepath.Dir(filepath.Clean(arg))
+	if filepath.IsAbs(arg) { // such directories as / and /home exist on every machine
+		local = filepath.Join(local, fs.SnapshotDir)
+	}
+	if _, err := os.Stat(local); errors.Is(err, iofs.ErrNotExist) {
 		if path, err := a.mountedPath(ctx, arg); err == nil {
 			return path, nil
 		}
@@ -212,7 +216,7 @@ func newestCopy(ctx context.Context, path string, errs io.Writer) (oldCopy, erro
 		}
 		switch top := err != nil && exists(dir) && !errors.Is(err, unix.ENOTDIR) || dir == filepath.Dir(dir); {
 		case top && !mounted:
-			return oldCopy{}, fmt.Errorf("%s is not on a mount of dfs with snapshots", dir)
+			return oldCopy{}, fmt.Errorf("%s is not on a mount of dfs with snapshots; name a path in one, or dfs:/PATH", dir)
 		case top:
 			return oldCopy{}, fmt.Errorf("%s is neither in the trash nor in a snapshot; see \"dfs trash ls DIR\"", path)
 		}

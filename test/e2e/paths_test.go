@@ -97,6 +97,12 @@ func TestEveryCommand_TakesPathsAsPeopleTypeThem(t *testing.T) {
 			}
 		}
 	}
+	// The directory of this path exists on the machine, too.
+	m.Sh(time.Minute, "echo content >top; rm top")
+	if err := run(work, "undelete", "/top").Failure(); err != nil {
+		t.Fatal(err)
+	}
+	m.Sh(time.Minute, "grep -q content top")
 }
 
 func TestEveryCommandWithAPath_IsInTheTable(t *testing.T) {
