@@ -77,7 +77,8 @@ func TestManual_OneMachineWorksAsPrinted(t *testing.T) {
 	p := readPage(t, "one-machine.md")
 	w.must(want(run(p.next("Start")), "quorum ok"))
 	w.must(want(run(p.next("Use the mount")), "equal\n", "working tree clean", "committed"))
-	w.must(want(run(p.next("Everyday work")), "/docs/", "copy/", "back again\n", "the quota of /docs is set"))
+	run("until ls mnt/.snapshots/.trash; do sleep 0.1; done") // the feature level rises in the background
+	w.must(want(run(p.next("Everyday work")), "FILES", "copy/", "back again\n", "the quota of /docs is set"))
 	w.must(want(run(p.next("Kill a node")), "seen by n2"))
 	w.must(want(run(p.next("Mount a second time")), "still works\nseen at once\n"))
 	w.must(want(run(p.next("Use files without a mount")), "# dfs", "one-machine.md"))
