@@ -32,7 +32,8 @@ a part of SIZE. What programs have written in the last second may be missing, un
 
 Root and operators with a certificate see everything. For other users, the command leaves out the
 directories that they may not read, says so, and exits with status 1. With --token-file it asks over
-HTTP, and sees what the account may see.
+HTTP, and sees what the account may see. A node on loopback without TLS answers only in that way to
+users other than root and its own.
 
 ` + pathHelp + `
 Symlinks are not followed. A directory in a snapshot is DIR/.snapshots/NAME.`
@@ -45,7 +46,7 @@ type duReport struct {
 
 func (a *admin) duCommand() *cobra.Command {
 	r, files, apparent := fs.DiskUsageRequest{Retained: true}, &config.Files{}, false
-	table := duTable{}
+	table, summarize := duTable{}, false
 	cmd := &cobra.Command{
 		Use:   "du [PATH]",
 		Short: "Show which directories and users use the space",
@@ -57,7 +58,7 @@ func (a *admin) duCommand() *cobra.Command {
 			if apparent && !cmd.Flags().Changed("sort") {
 				r.Order = fs.OrderApparent
 			}
-			if r.ByUser && !cmd.Flags().Changed("depth") {
+			if (r.ByUser || summarize) && !cmd.Flags().Changed("depth") {
 				r.Depth = 0
 			}
 			if err := r.Validate(); err != nil {
@@ -85,6 +86,9 @@ func (a *admin) duCommand() *cobra.Command {
 	flags.BoolVar(&apparent, "apparent-size", false, "show the lengths of files, with their holes")
 	flags.BoolVarP(&table.exact, "bytes", "b", false, "show sizes in bytes")
 	flags.BoolVar(&r.Flush, "sync", false, "first make all mounts store what programs have written; this delays their writes")
+	flags.BoolVarP(&summarize, "summarize", "s", false, "show only the total, as --depth 0 does")
+	flags.BoolP("human-readable", "h", false, "no effect: sizes have units, unless --bytes is given")
+	flags.Bool("help", false, "help for du") // without -h, because people type "du -sh"
 	files.Register(flags)
 	return withJSON(cmd)
 }

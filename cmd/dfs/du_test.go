@@ -77,6 +77,9 @@ func TestDu_WorksWithEachCertificateAndRefusesBadInput(t *testing.T) {
 			t.Errorf("with %s: %v, %s", dir, err, out)
 		}
 	}
+	if out := n.mustDfs("du", "-sh", "--addr", addr, "--tls-dir", dir); strings.Count(out, "\n") != 2 {
+		t.Errorf("du -sh prints more than a head and the total:\n%s", out)
+	}
 	for _, x := range []struct {
 		args string
 		code int
