@@ -396,7 +396,7 @@ func TestFilesUsing_NamesTheFilesThatNeedABlob(t *testing.T) {
 		want  []string
 	}{
 		{[]fs.BlobID{blob(1)}, 9, []string{"/d/f"}},
-		{[]fs.BlobID{blob(1), blob(2)}, 9, []string{"/d/f", "inode 5, which is deleted but still open"}},
+		{[]fs.BlobID{blob(1), blob(2)}, 9, []string{"/d/f", "inode 5, which is deleted but still open, or in the trash"}},
 		{[]fs.BlobID{blob(1), blob(2)}, 1, []string{"/d/f"}},
 		{[]fs.BlobID{blob(3)}, 9, nil}, // garbage
 	} {

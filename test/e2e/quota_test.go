@@ -169,7 +169,7 @@ func TestQuota_OfAUserFollowsTheOwner(t *testing.T) {
 	}
 	for _, err := range []error{
 		dfs(c, c.Addrs(), 1, []string{"no such file"}, "quota", "rm", "--user", "4321"),
-		dfs(c, c.Addrs(), 2, []string{"either a path or --user"}, "quota", "set", "--bytes", "1"),
+		dfs(c, c.Addrs(), 2, []string{"either a path, --user or --group"}, "quota", "set", "--bytes", "1"),
 		dfs(c, c.Addrs(), 2, []string{"want --bytes or --inodes"}, "quota", "set", "/d"),
 		dfs(c, c.Addrs(), 1, []string{"no such file"}, "quota", "set", "/none", "--bytes", "1M"),
 		dfs(c, c.Addrs(), 0, []string{"QUOTA OF", "STATE"}, "quota", "ls"),
