@@ -144,14 +144,17 @@ func TestLeaderKilledAtEachArrow_WorkGoesOn(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 3, "--session-timeout", "5s", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	m := c.Mount()
+	restartAll := func(env ...string) {
+		for _, n := range c.Nodes {
+			n.Kill()
+			n.Restart(env...)
+		}
+		c.WaitFormed(3)
+	}
 	for _, step := range []string{"propose.before", "propose.after", "apply.before", "apply.after"} {
 		t.Run(step, func(t *testing.T) {
 			c.In(t)
-			for _, n := range c.Nodes { // the step happens on the leader, or for apply on all nodes
-				n.Kill()
-				n.Restart("DFS_FAILPOINTS=" + step + "=kill@40")
-			}
-			c.WaitFormed(3)
+			restartAll("DFS_FAILPOINTS=" + step + "=kill@40") // the step happens on the leader, or for apply on all nodes
 			restarted := c.Supervise()
 			dir := strings.ReplaceAll(step, ".", "-")
 			m.Sh(4*time.Minute, fmt.Sprintf(`mkdir -p %[1]s; cd %[1]s
@@ -159,7 +162,7 @@ func TestLeaderKilledAtEachArrow_WorkGoesOn(t *testing.T) {
 			if n := restarted(); n == 0 {
 				t.Errorf("no node was killed: the step %s was not reached 40 times", step)
 			}
-			c.WaitFormed(3)
+			restartAll() // a node that has not reached the step 40 times would die later
 			got := m.Sh(time.Minute, fmt.Sprintf("cd %s; ls | wc -l; for i in $(seq 40); do test $(cat f$i) = $i; test f$i -ef g$i; done", dir))
 			if strings.TrimSpace(got) != "80" {
 				t.Errorf("there are %s names, want 80; each operation must happen exactly once", strings.TrimSpace(got))

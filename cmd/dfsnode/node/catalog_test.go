@@ -127,6 +127,9 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("it took %v to drop four copies one after the other", took)
 	}
+	if err := c.FS.Setxattr(t.Context(), fs.RootIno, fs.XattrTrash, []byte(fs.TrashOff), 0); err != nil {
+		t.Fatal(err)
+	}
 	if err := c.FS.Unlink(t.Context(), fs.RootIno, "file"); err != nil {
 		t.Fatal(err)
 	}
