@@ -6,6 +6,8 @@
 // reads beyond its input, and allocates at most in proportion to it (a slice starts with a capacity
 // of 1,024 items). After the first error all further fields are zero, and Err returns that error.
 //
+// An encoding Coder only reads the fields, so other goroutines may read them meanwhile.
+//
 // Caveat: the encoding contains no version. A format that may change has to store one.
 package wire
 
@@ -81,8 +83,9 @@ func (c *Coder) Uint64(v *uint64) {
 // Int64 encodes or decodes v as a zigzag varint.
 func (c *Coder) Int64(v *int64) {
 	u := uint64(*v<<1) ^ uint64(*v>>63)
-	c.Uint64(&u)
-	*v = int64(u>>1) ^ -int64(u&1)
+	if c.Uint64(&u); c.decoding {
+		*v = int64(u>>1) ^ -int64(u&1)
+	}
 }
 
 // Fixed32 encodes or decodes v in four bytes, little-endian.
@@ -107,7 +110,9 @@ func (c *Coder) Bool(v *bool) {
 	if u > 1 {
 		c.Fail(ErrMalformed)
 	}
-	*v = u == 1
+	if c.decoding {
+		*v = u == 1
+	}
 }
 
 // String encodes or decodes v with its length.
@@ -138,7 +143,9 @@ func (c *Coder) Blob(v *[]byte) {
 func Uint[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *Coder, v *T) {
 	u := uint64(*v)
 	c.Uint64(&u)
-	*v = T(u)
+	if c.decoding {
+		*v = T(u)
+	}
 	if uint64(*v) != u {
 		c.Fail(ErrMalformed)
 	}
@@ -149,7 +156,9 @@ func Uint[T ~uint8 | ~uint16 | ~uint32 | ~uint64](c *Coder, v *T) {
 func Int[T ~int | ~int32 | ~int64](c *Coder, v *T) {
 	i := int64(*v)
 	c.Int64(&i)
-	*v = T(i)
+	if c.decoding {
+		*v = T(i)
+	}
 	if int64(*v) != i {
 		c.Fail(ErrMalformed)
 	}

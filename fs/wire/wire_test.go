@@ -6,7 +6,9 @@ import (
 	"errors"
 	"math"
 	"reflect"
+	"syscall"
 	"testing"
+	"unsafe"
 
 	"pgregory.net/rapid"
 
@@ -184,4 +186,17 @@ func FuzzCoder(f *testing.F) {
 			t.Fatalf("%+v is encoded and decoded as %+v, %v", once, again, err)
 		}
 	})
+}
+
+// The value is in read-only memory, so a write to it would end the test with a fault.
+func TestEncoder_DoesNotWriteToTheFields(t *testing.T) {
+	page, err := syscall.Mmap(-1, 0, int(unsafe.Sizeof(everything{})), syscall.PROT_READ, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Munmap(page)
+	got, want := (*everything)(unsafe.Pointer(&page[0])).encode(), new(everything).encode()
+	if !bytes.Equal(got, want) {
+		t.Errorf("got %x, want %x", got, want)
+	}
 }
