@@ -114,14 +114,28 @@ func (c *chaos) exists(id fs.BlobID) bool {
 	return slices.ContainsFunc(c.ids, func(node fs.NodeID) bool { return c.nodes[node].intact(id) })
 }
 
+// intactReplicas returns the nodes that the metadata lists for a blob, and that have an intact copy.
+func (c *chaos) intactReplicas(id fs.BlobID) []fs.NodeID {
+	r, _, err := state.NewView(c.truth).BlobRecord(id)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return slices.DeleteFunc(r.Replicas, func(node fs.NodeID) bool { return !c.nodes[node].intact(id) })
+}
+
+func (c *chaos) hasIntactReplica(id fs.BlobID) bool { return len(c.intactReplicas(id)) > 0 }
+
 // left returns how many blobs of a stripe have an intact copy.
-func (c *chaos) left(id fs.BlobID) (n int) {
-	s, ok, err := state.NewView(c.truth).Stripe(id)
+func (c *chaos) left(id fs.BlobID) int { return c.count(id, c.exists) }
+
+// count returns for how many blobs of a stripe a condition holds.
+func (c *chaos) count(stripe fs.BlobID, holds func(fs.BlobID) bool) (n int) {
+	s, ok, err := state.NewView(c.truth).Stripe(stripe)
 	if err != nil || !ok {
 		return 0
 	}
 	for _, id := range s.Blobs {
-		if c.exists(id) {
+		if holds(id) {
 			n++
 		}
 	}
@@ -277,20 +291,16 @@ func (c *chaos) truncate() {
 	m.commit(&fs.Tx{ID: m.next(), Ops: []fs.Op{&fs.Setattr{Ino: m.ino, Set: fs.SetSize}}})
 }
 
-// spoil damages or deletes a copy of a blob, if another intact one exists, or can be computed.
+// spoil damages or deletes a copy of a blob, if another intact one exists, or can be computed. Copies that
+// the metadata does not list do not count, because their nodes may delete them at any time.
 func (c *chaos) spoil() {
 	table := c.table()
 	if len(table) == 0 {
 		return
 	}
 	r := table[c.pick("blob", len(table))]
-	var good []fs.NodeID
-	for _, id := range r.Replicas {
-		if c.nodes[id].intact(r.ID) {
-			good = append(good, id)
-		}
-	}
-	if len(good) == 0 || len(good) == 1 && c.left(r.Stripe) <= c.code.Data {
+	good := c.intactReplicas(r.ID)
+	if len(good) == 0 || len(good) == 1 && c.count(r.Stripe, c.hasIntactReplica) <= c.code.Data {
 		return
 	}
 	n := c.nodes[good[c.pick("replica", len(good))]]
