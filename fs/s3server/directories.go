@@ -26,7 +26,7 @@ type markerContent []byte
 // markerMax bounds a markerContent, bytes.
 const markerMax = 1024
 
-// receive reads the content from the body of a request.
+// receive reads the content of a folder marker from the body of a request.
 func (c *markerContent) receive(body io.Reader) (size uint64, err error) {
 	if *c, err = io.ReadAll(io.LimitReader(body, markerMax+1)); err != nil {
 		return 0, fmt.Errorf("%w: %w", access.ErrBody, err)

@@ -175,7 +175,8 @@ func (l *listing) visitEntries(p access.Path, key string, dir *fs.Attr) error {
 	return nil
 }
 
-// addObject adds a file. Of the directories, it adds those that are empty or were put as objects.
+// addObject adds a file to the listing. It adds a directory only if that is empty, or a client has
+// created it as a folder marker.
 func (l *listing) addObject(key string, a *fs.Attr) error {
 	m, shown, err := l.describe(a)
 	if errors.Is(err, fs.ErrNotExist) { // a rename may have replaced a file, so its key may exist

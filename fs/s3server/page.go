@@ -86,7 +86,8 @@ func (e encoding) key(key string) string {
 	return escape(key)
 }
 
-// escape encodes a key so that it decodes as a path and also as a query.
+// escape percent-encodes a key. A space becomes %20 and a plus %2B, so clients get the same key
+// whether they decode it as a URL path or as a query.
 func escape(key string) string {
 	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(key))
 }

@@ -156,8 +156,8 @@ func moveOps(all fs.Clone, steps uint64) (ops []fs.Op) {
 	return ops
 }
 
-// commitMove commits a transaction, with more and more steps while they are too large for a quota
-// or for one operation. It returns the attributes of dst afterwards.
+// commitMove commits the operations that ops returns. If they exceed a quota or the limit of extents,
+// it tries again with the data divided into more steps. It returns the attributes of dst afterwards.
 func (f *FS) commitMove(ctx context.Context, g Guards, dst fs.Ino,
 	ops func(steps uint64, now fs.Time) []fs.Op) (a fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)

@@ -26,7 +26,8 @@ func (p principal) absolute(name string) string {
 	return path.Join("/", p.directory, path.Clean("/"+name)) // ".." does not lead out of the directory
 }
 
-// visible is the opposite of absolute. A directory above the principal's own looks like its root.
+// visible returns the URL path under which the principal sees a path of the filesystem. It returns
+// "/" for a path that is not below the principal's directory.
 func (p principal) visible(name string) string {
 	if !isBelow(name, p.absolute("/")) {
 		return "/"

@@ -63,7 +63,7 @@ func (q *request) serve() error {
 	case "UNLOCK":
 		return q.unlock()
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
-		q.library()
+		q.delegate()
 		return nil
 	}
 	return &refusal{http.StatusNotImplemented, "this server does not offer the method " + q.r.Method}
@@ -122,8 +122,8 @@ func (q *request) change(run func() (int, error), tokens []string) error {
 	return err
 }
 
-// library lets golang.org/x/net/webdav handle the request.
-func (q *request) library() {
+// delegate lets golang.org/x/net/webdav handle the request.
+func (q *request) delegate() {
 	(&webdav.Handler{FileSystem: q, LockSystem: noLocks{}}).ServeHTTP(q.response, q.r)
 }
 
@@ -132,7 +132,7 @@ func (q *request) proppatch() (int, error) {
 		return 0, err
 	}
 	q.r.Header.Del("If")
-	q.library()
+	q.delegate()
 	return 0, nil
 }
 
@@ -151,6 +151,6 @@ func (q *request) propfind() error {
 			return err
 		}
 	}
-	q.library()
+	q.delegate()
 	return nil
 }

@@ -84,7 +84,8 @@ func TestIDMappedMount_WorksAcrossAnUpgrade(t *testing.T) {
 		t.Errorf("after the upgrade: %v", err)
 	}
 
-	// The kernel does not say who makes these requests. Root of the machine is still root, and that of the pod is not.
+	// The kernel does not say who makes these requests. The machine's root must keep its
+	// privileges, and the pod's root must not get them.
 	const keepsSetID = "chmod 4777 shared; fallocate -l 9000 shared; stat -c %a shared; getfattr -m - shared"
 	if got := m.Sh(time.Minute, "setfattr -n trusted.a shared; "+keepsSetID); got != "4777\n# file: shared\ntrusted.a\n\n" {
 		t.Errorf("root of the machine: %q", got)
