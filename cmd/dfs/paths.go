@@ -163,7 +163,7 @@ func (a *admin) placesOf(ctx context.Context, arg string) (places []string, err 
 
 // localPaths is placesOf for commands whose paths are on this machine, unless they have the prefix.
 func (a *admin) localPaths(ctx context.Context, arg string) ([]string, error) {
-	if !strings.HasPrefix(arg, remotePrefix) {
+	if !isRemote(arg) {
 		return []string{arg}, nil
 	}
 	return a.placesOf(ctx, arg)

@@ -66,7 +66,7 @@ func (a *admin) rm(cmd *cobra.Command, o *rmOptions, arg string) error {
 	if base == "" || base == "." || base == ".." {
 		return usageError("refusing to remove %q: give the name of a file or directory other than the root", arg)
 	}
-	if !strings.HasPrefix(arg, remotePrefix) {
+	if !isRemote(arg) {
 		local, err := locate(dir + ".")
 		if err != nil {
 			return err

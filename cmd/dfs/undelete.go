@@ -45,7 +45,7 @@ func (a *admin) undeleteCommand() *cobra.Command {
 				return fmt.Errorf("--to needs exactly one PATH")
 			}
 			ctx := cmd.Context()
-			if strings.HasPrefix(to, remotePrefix) {
+			if isRemote(to) {
 				to, err = a.mountedPath(ctx, to)
 			}
 			for n := 0; n < len(args) && err == nil; n++ {
@@ -65,7 +65,7 @@ func (a *admin) undeleteCommand() *cobra.Command {
 // snapshots. So a path without the prefix stays as it is if its directory has snapshots on this machine, if
 // it is relative and its directory exists, or if no mount shows it.
 func (a *admin) deletedPath(ctx context.Context, arg string) (string, error) {
-	if strings.HasPrefix(arg, remotePrefix) {
+	if isRemote(arg) {
 		return a.mountedPath(ctx, arg)
 	}
 	local := filepath.Dir(filepath.Clean(arg))
