@@ -50,8 +50,8 @@ const gossipPortAttempts = 10
 // openGossip listens on an ip:port for TCP and UDP until Shutdown. It makes no new connections
 // after ctx has ended.
 func openGossip(ctx context.Context, bind netip.AddrPort, exp endpoint.PlaintextPolicy, log *log.Logger) (*gossipNet, error) {
-	if err := checkGossipPorts(ctx, bind, exp); err != nil {
-		return nil, err
+	if err := exp.Check(bind.String()); err != nil {
+		return nil, endpoint.ListenError(err, bind.String(), "--gossip")
 	}
 	attempts := 1
 	if bind.Port() == 0 {
@@ -67,7 +67,7 @@ func openGossip(ctx context.Context, bind netip.AddrPort, exp endpoint.Plaintext
 			return newGossipNet(ctx, nt, exp, log), nil
 		}
 	}
-	return nil, fmt.Errorf("listen on %s for gossip, choose another address with --gossip: %w: %w", bind, err, fs.ErrInvalid)
+	return nil, endpoint.ListenError(cmp.Or(probeGossipPorts(ctx, bind), err), bind.String(), "--gossip")
 }
 
 func newGossipNet(ctx context.Context, nt *memberlist.NetTransport, exp endpoint.PlaintextPolicy, log *log.Logger) *gossipNet {
@@ -143,18 +143,19 @@ func (s *gossipStream) Close() error {
 	return s.Conn.Close()
 }
 
-// checkGossipPorts opens and closes the sockets that memberlist is about to open. It exists to
-// return precise errors; memberlist has no error values to test for.
-func checkGossipPorts(ctx context.Context, bind netip.AddrPort, exp endpoint.PlaintextPolicy) error {
-	tcp, err := endpoint.ListenTCP(ctx, bind.String(), exp.Insecure, "--gossip")
+// probeGossipPorts opens and closes the sockets that memberlist could not open, to get the errno that
+// memberlist's error hides. It must not run before memberlist's attempt: a child process that is
+// starting would keep the ports in use after they are closed.
+func probeGossipPorts(ctx context.Context, bind netip.AddrPort) error {
+	var lc net.ListenConfig
+	tcp, err := lc.Listen(ctx, "tcp", bind.String())
 	if err != nil {
 		return err
 	}
 	defer tcp.Close() // no connection was accepted
-	lc := net.ListenConfig{Control: exp.Control}
 	udp, err := lc.ListenPacket(ctx, "udp", bind.String())
 	if err != nil {
-		return endpoint.ListenError(err, bind.String(), "--gossip")
+		return err
 	}
 	return udp.Close()
 }

@@ -9,7 +9,9 @@ import (
 	"log"
 	"net"
 	"net/netip"
+	"os/exec"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -98,7 +100,38 @@ func TestGossip_ShutsDownWhileStreamsArrive(t *testing.T) {
 	}
 }
 
-// When this fails, checkGossipPorts can go: openGossip can then explain memberlist's own error.
+// A child process has copies of its parent's sockets until it executes its program. A node starts
+// the processes of its disks while it opens its ports.
+func TestOpenGossip_SucceedsWhileChildProcessesStart(t *testing.T) {
+	open := func(bind netip.AddrPort) *gossipNet {
+		g, err := openGossip(t.Context(), bind, endpoint.PlaintextPolicy{}, log.New(io.Discard, "", 0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return g
+	}
+	first := open(netip.MustParseAddrPort("127.0.0.1:0")) // keeps the port from other programs
+	defer first.Shutdown()
+	ctx, stop := context.WithCancel(t.Context())
+	var children sync.WaitGroup
+	defer children.Wait()
+	defer stop()
+	for range 4 {
+		children.Go(func() {
+			for ctx.Err() == nil {
+				_ = exec.Command("true").Run() // only its start matters
+			}
+		})
+	}
+	for i := range 1000 {
+		ip := netip.AddrFrom4([4]byte{127, 1, byte(i >> 8), byte(i)})
+		if err := open(netip.AddrPortFrom(ip, uint16(first.GetAutoBindPort()))).Shutdown(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// When this fails, probeGossipPorts can go: openGossip can then explain memberlist's own error.
 func TestMemberlist_HidesWhyItCannotListen(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
