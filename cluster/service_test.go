@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -121,15 +120,7 @@ func TestSayHello_IdentifiesTheNodeAndRefusesAnotherCluster(t *testing.T) {
 		!strings.Contains(err.Error(), "belongs to cluster one, not to two") {
 		t.Errorf("from a node of another cluster: %v", err)
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed := ln.Addr().String()
-	if err := ln.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := SayHello(ctx, d, closed, Hello{}); !errors.Is(err, fs.ErrUnavailable) {
+	if _, err := SayHello(ctx, d, clustertest.FreePort(t), Hello{}); !errors.Is(err, fs.ErrUnavailable) {
 		t.Errorf("to a closed port: %v", err)
 	}
 	p := &Proposal{Cluster: "x", Founders: []Founder{{ID: "a", Addr: tr.Addr()}}}

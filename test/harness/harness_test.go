@@ -119,6 +119,14 @@ func TestPorts_AreFreeAndDiffer(t *testing.T) {
 	}
 }
 
+func TestPorts_OfTwoTestBinariesDiffer(t *testing.T) {
+	own := freePorts(t, 1)[0]
+	other := portPool{last: own - 1}
+	if got := other.take(t, 1)[0]; got/portBlock == own/portBlock {
+		t.Errorf("another binary got port %d, and this one has %d", got, own)
+	}
+}
+
 func TestCut_DisconnectsTheNode(t *testing.T) {
 	f := NewFabric(t)
 	n := &Node{Name: "a"}

@@ -4,12 +4,14 @@ package clustertest
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -109,10 +111,13 @@ func LocalAddress(t *testing.T) string {
 	return ""
 }
 
-// FreePort returns an address on loopback where nobody listens.
+var freeHosts atomic.Uint32
+
+// FreePort returns an address on loopback where nobody listens. Each call uses another host, and
+// never 127.0.0.1, where the listeners and connections of other tests could take the port.
 func FreePort(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", fmt.Sprintf("127.0.3.%d:0", freeHosts.Add(1)%250+1))
 	if err != nil {
 		t.Fatal(err)
 	}
