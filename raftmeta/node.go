@@ -181,7 +181,7 @@ func (n *Node) closeDir() error {
 		errs = append(errs, n.store.Close())
 	}
 	if n.lock != nil {
-		errs = append(errs, n.lock.Close())
+		errs = append(errs, durable.Unlock(n.lock))
 	}
 	return errors.Join(errs...)
 }

@@ -164,15 +164,6 @@ func crashNode(t *testing.T, n *Node) string {
 	if err := os.Rename(copyDir(t, n.cfg.Dir), filepath.Join(dir, string(n.cfg.ID))); err != nil {
 		t.Fatal(err)
 	}
-	locks, err := filepath.Glob(filepath.Join(dir, "*", "state", "*", "LOCK"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, l := range locks {
-		if err := os.Remove(l); err != nil {
-			t.Fatal(err)
-		}
-	}
 	return dir
 }
 

@@ -42,8 +42,7 @@ type format struct {
 // errSum means that FORMAT does not match its checksum.
 var errSum = fmt.Errorf("%s is damaged: %w", FormatFile, fs.ErrCorrupt)
 
-// lockDir creates the directory if necessary and locks it for this process. Closing the file
-// unlocks it.
+// lockDir creates the directory if necessary and locks it for this process.
 func lockDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory %s: %w", dir, addSentinel(err))

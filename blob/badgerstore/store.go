@@ -18,6 +18,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/durable"
 	"dfs/fs/tables"
 )
 
@@ -71,7 +72,7 @@ func Open(ctx context.Context, cfg Config) (_ *Store, err error) {
 	}
 	defer func() {
 		if err != nil {
-			_ = lock.Close() // unlocks the directory; err is the error to report
+			_ = durable.Unlock(lock) // err is the error to report
 		}
 	}()
 	s, err := newStore(cfg, lock)
@@ -229,7 +230,7 @@ func (s *Store) Close() (err error) {
 	s.closeOnce.Do(func() {
 		s.cancel()
 		if s.leaked.Load() {
-			err = errors.Join(s.failure.get(), s.lock.Close())
+			err = errors.Join(s.failure.get(), durable.Unlock(s.lock))
 			return
 		}
 		<-s.reclaimer.done
@@ -237,7 +238,7 @@ func (s *Store) Close() (err error) {
 		s.closeMu.Lock()
 		defer s.closeMu.Unlock()
 		s.closed = true
-		err = errors.Join(s.db.Close(), s.lock.Close())
+		err = errors.Join(s.db.Close(), durable.Unlock(s.lock))
 	})
 	return err
 }

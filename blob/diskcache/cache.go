@@ -76,7 +76,7 @@ func Open(cfg Config, next Blobs) (*Cache, error) {
 	c := &Cache{Blobs: next, dir: dir, max: cfg.Max, log: cfg.Logger, lock: lock,
 		queue: make(chan save, queueMax), files: map[fs.BlobID]*file{}, lru: list.New()}
 	if err := c.scan(); err != nil {
-		_ = lock.Close() // nothing was written
+		_ = durable.Unlock(lock) // nothing was written
 		return nil, err
 	}
 	c.writes.Go(c.write)
@@ -94,7 +94,7 @@ func (c *Cache) Close() error {
 	}
 	close(c.queue)
 	c.writes.Wait()
-	return c.lock.Close()
+	return durable.Unlock(c.lock)
 }
 
 // Stats returns how many reads were served from the disk and by the storage nodes, and how many

@@ -27,7 +27,7 @@ func (c *Credentials) readKey(certPEM []byte) ([]byte, error) {
 	case errors.Is(err, fs.ErrBusy): // the process that holds the lock will move the key
 		return next, nil
 	case err == nil:
-		defer lock.Close() // nothing was written to it
+		defer durable.Unlock(lock) // nothing was written to it
 		err = c.files.completeRenewal()
 	}
 	if err != nil {

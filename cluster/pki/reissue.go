@@ -110,7 +110,7 @@ func Reissue(dir, out string) (done Reissued, err error) {
 	if err != nil {
 		return done, err
 	}
-	defer lock.Close() // nothing was written to it
+	defer durable.Unlock(lock) // nothing was written to it
 	if err := issuer.updateAuthorityIn(out); err != nil {
 		return done, err
 	}

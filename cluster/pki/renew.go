@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/durable"
 	"dfs/fs/retry"
 )
 
@@ -126,7 +127,7 @@ func (c *Credentials) withLock(fn func(installer) error) error {
 	case errors.Is(lockErr, fs.ErrBusy):
 		return lockErr
 	case lockErr == nil:
-		defer lock.Close() // nothing was written to it
+		defer durable.Unlock(lock) // nothing was written to it
 	}
 	return fn(func(fresh *keyMaterial, chain, private []byte) {
 		c.setLoaded(fresh)

@@ -69,8 +69,7 @@ func SyncFile(path string) error {
 }
 
 // Lock locks a file against other processes, and creates it if necessary. A directory can be locked,
-// too. Closing the returned file releases the lock. The error is fs.ErrBusy if another process has
-// the lock.
+// too. Unlock releases the lock. The error is fs.ErrBusy if another process has the lock.
 func Lock(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if errors.Is(err, unix.EISDIR) {
@@ -87,4 +86,11 @@ func Lock(path string) (*os.File, error) {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	return f, nil
+}
+
+// Unlock releases a lock and closes its file. After Close alone, a child process that is starting
+// would keep the lock until it executes its program.
+func Unlock(f *os.File) error {
+	_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // if it fails, Close releases the lock or reports why
+	return f.Close()
 }

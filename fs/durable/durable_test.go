@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"dfs/fs"
@@ -68,5 +69,28 @@ func TestLock_ExcludesOthersUntilItIsClosed(t *testing.T) {
 		if err := again.Close(); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestUnlock_ReleasesTheLockAlthoughAChildHasItsFile(t *testing.T) {
+	dir := t.TempDir()
+	f, err := Lock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	inherited, err := syscall.Dup(int(f.Fd())) // like the copy that fork makes
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Close(inherited)
+	if err := Unlock(f); err != nil {
+		t.Fatal(err)
+	}
+	again, err := Lock(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Unlock(again); err != nil {
+		t.Fatal(err)
 	}
 }

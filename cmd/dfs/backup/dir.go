@@ -39,7 +39,7 @@ func (d dir) lock(ctx context.Context, writes bool) (context.Context, func() err
 	if err != nil {
 		return nil, nil, err
 	}
-	return ctx, f.Close, nil
+	return ctx, func() error { return durable.Unlock(f) }, nil
 }
 
 func (d dir) put(_ context.Context, name string, content io.ReadSeeker) error {

@@ -34,6 +34,9 @@ func (s *StateDB) badgerOptions(d *database) badger.Options {
 	o.DetectConflicts = false
 	o.MetricsEnabled = false
 	o.SyncWrites = false
+	// See Open. Badger releases its own lock only by closing the file, so a child process that is
+	// starting could keep replace from opening the database again.
+	o.BypassLockGuard = true
 	if s.key != nil {
 		o.EncryptionKey = s.key
 		o.BlockCacheSize = s.memtableBytes / 4 // without it, each read of a key decrypts a block

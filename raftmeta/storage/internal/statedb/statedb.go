@@ -52,7 +52,7 @@ type StateDB struct {
 
 // Open opens the state in dir. If there is none, or only one that cannot be trusted, it
 // creates an empty one. fresh says that the state is empty. It verifies the tables for about as long as
-// verifyFor says; Scrub verifies the rest.
+// verifyFor says; Scrub verifies the rest. The caller keeps other processes out of dir.
 func Open(dir string, c *ondisk.Config, verifyFor time.Duration) (s *StateDB, fresh bool, err error) {
 	s = &StateDB{dir: dir, memtableBytes: c.MemtableBytes, disk: c.Disk, logger: c.Logger, faults: c.Faults, fail: c.Fail}
 	if c.Keys != nil {

@@ -60,17 +60,7 @@ func get(t *testing.T, s *StateDB, key string) string {
 // crash returns a copy of the directory as it would be if the process were killed now.
 func crash(t *testing.T, s *StateDB) string {
 	t.Helper()
-	dir := storagetest.CopyDir(t, s.dir)
-	locks, err := filepath.Glob(filepath.Join(dir, "*", "LOCK"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, l := range locks {
-		if err := os.Remove(l); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
+	return storagetest.CopyDir(t, s.dir)
 }
 
 // After a crash the logs of memtables must not be used, whatever is left of them.

@@ -70,7 +70,7 @@ func Open(path, name string) (*Dir, error) {
 	}
 	d := &Dir{Path: path, lock: lock}
 	if d.ID, err = readName(path, name); err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, durable.Unlock(lock))
 	}
 	return d, nil
 }
@@ -177,7 +177,7 @@ func chooseName() string {
 
 func (d *Dir) Sub(name string) string { return filepath.Join(d.Path, name) }
 
-func (d *Dir) Close() error { return d.lock.Close() }
+func (d *Dir) Close() error { return durable.Unlock(d.lock) }
 
 // keyCommandRetryTime is how long --encryption-key-command is repeated if it fails: after a power cut,
 // a key server may start later than the nodes. It is so long that systemd never reaches the limit of
