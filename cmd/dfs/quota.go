@@ -52,7 +52,7 @@ func (f *quotaFlags) declare(cmd *cobra.Command) {
 func (f *quotaFlags) subject(args []string) (of fs.QuotaOf, err error) {
 	of.User, of.Group = f.user != "", f.group != ""
 	switch {
-	case of.User && of.Group || of.IsTree() != (len(args) == 1):
+	case of.User && of.Group || len(args) > 1 || of.IsTree() != (len(args) == 1):
 		return of, usageError("give either a path, --user or --group")
 	case of.User:
 		if of.UID, err = access.UserID(f.user); err != nil {
@@ -96,18 +96,25 @@ func describeLimits(c fs.LimitChange) string {
 func (a *admin) quotaSetCommand() *cobra.Command {
 	owner, bytes, inodes := quotaFlags{}, config.Bytes(0), uint64(0)
 	cmd := &cobra.Command{
-		Use:   "set {PATH | --user USER | --group GROUP}",
+		Use:   "set {PATH | --user USER | --group GROUP} [SIZE]",
 		Short: "Set the limits of a directory, user or group",
 		Long: `Sets the limits of a directory, user or group. Limits that are not given stay as they are; 0
-removes a limit.
+removes a limit. SIZE means --bytes SIZE.
 
 The directory must exist. The cluster counts existing files in the background, and "dfs quota ls"
 shows when that is done. If more is used already than the limit allows, nothing is removed, but
 nothing can be added.
 
 The command returns when all mounts know about the quota, usually after two seconds.`,
-		Args: cli.Args(cobra.MaximumNArgs(1)),
+		Args: cli.Args(cobra.MaximumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			sized := len(args) == 2 || len(args) == 1 && owner != quotaFlags{}
+			if sized && !cmd.Flags().Changed("bytes") {
+				if err := cmd.Flags().Set("bytes", args[len(args)-1]); err != nil {
+					return usageError("%v", err)
+				}
+				args = args[:len(args)-1]
+			}
 			of, err := owner.subject(args)
 			if err != nil {
 				return err

@@ -68,7 +68,7 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 	}
 	// So is one for a directory in which this mount has just written without a limit.
 	a.Sh(time.Minute, "mkdir second; echo > second/f")
-	if err := dfs(c, c.Addrs(), 0, []string{"is set"}, "quota", "set", a.Dir+"/second", "--bytes", "1MiB"); err != nil {
+	if err := dfs(c, c.Addrs(), 0, []string{"is set"}, "quota", "set", a.Dir+"/second", "1MiB"); err != nil {
 		t.Fatal(err)
 	}
 	if n := number(t, a, "head -c 4M /dev/zero > second/g 2> /dev/null || stat -c %s second/g"); n != 1<<20-1 {
@@ -170,6 +170,8 @@ func TestQuota_OfAUserFollowsTheOwner(t *testing.T) {
 	for _, err := range []error{
 		dfs(c, c.Addrs(), 1, []string{"no such file"}, "quota", "rm", "--user", "4321"),
 		dfs(c, c.Addrs(), 2, []string{"either a path, --user or --group"}, "quota", "set", "--bytes", "1"),
+		dfs(c, c.Addrs(), 2, []string{"either a path, --user or --group"}, "quota", "set", "--user", "7", "/d", "1GiB"),
+		dfs(c, c.Addrs(), 0, []string{"is set", "3.0 GiB"}, "quota", "set", "--group", "7", "3GiB"),
 		dfs(c, c.Addrs(), 2, []string{"want --bytes or --inodes"}, "quota", "set", "/d"),
 		dfs(c, c.Addrs(), 1, []string{"no such file"}, "quota", "set", "/none", "--bytes", "1M"),
 		dfs(c, c.Addrs(), 0, []string{"QUOTA OF", "STATE"}, "quota", "ls"),
