@@ -57,7 +57,9 @@ type TrashState struct {
 	KeepSeconds uint64 `json:"keep_seconds"` // how long files that are deleted now are kept; 0: not at all
 	// Incomplete says of a removed directory that some of its files may have left the trash.
 	Incomplete bool `json:"incomplete"`
-	Emptying   bool `json:"emptying"` // XattrEmptyTrash was set on it, and the leader has not finished
+	// Exact says of a removed directory that it lists no file that was deleted before its removal.
+	Exact    bool `json:"exact,omitempty"`
+	Emptying bool `json:"emptying"` // XattrEmptyTrash was set on it, and the leader has not finished
 }
 
 // Remover is the user whose permissions apply to a RemoveTree.

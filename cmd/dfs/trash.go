@@ -208,22 +208,21 @@ func emptyTrash(cmd *cobra.Command, dir string, _ []string) error {
 	}
 }
 
-// findInTrash returns the attributes of a path in the trash, and whether a directory may lack files.
+// findInTrash returns the attributes of a path in the trash, and the state of a directory.
 // It waits while "dfs rm -r" is still removing the tree.
-func findInTrash(ctx context.Context, name string, errs io.Writer) (stat unix.Stat_t, incomplete bool, err error) {
+func findInTrash(ctx context.Context, name string, errs io.Writer) (stat unix.Stat_t, s fs.TrashState, err error) {
 	for waited := time.Duration(0); ; waited += trashPoll {
-		var s fs.TrashState
 		if err = unix.Lstat(name, &stat); err == nil && stat.Mode&unix.S_IFMT == unix.S_IFDIR {
 			s, err = readTrashState(name)
 		}
 		if !errors.Is(err, unix.EBUSY) {
-			return stat, s.Incomplete, err
+			return stat, s, err
 		}
 		if waited == time.Second {
 			_, _ = fmt.Fprintln(errs, "waiting until the cluster has moved all files to the trash") // only a hint
 		}
 		if err := retry.Sleep(ctx, trashPoll); err != nil {
-			return stat, false, err
+			return stat, s, err
 		}
 	}
 }

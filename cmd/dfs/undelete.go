@@ -28,6 +28,9 @@ place, with everything below it if it is a directory. It does not replace a file
 another place with --to. Directories above the file that were deleted, too, come back with their
 owners and permissions, but without their other files. "dfs trash ls" lists what was deleted.
 
+After "rm -r", a directory comes back with all files that were deleted from it in its last hour. A
+warning names those that went before the rest.
+
 The file or directory appears when it is complete. Until then, the copy is in a directory
 .undelete-NUMBER beside it. If the command fails or is interrupted, it removes that. After a crash,
 remove it yourself.`
@@ -102,7 +105,11 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 		return err
 	}
 	if from.inTrash { // the trash may have given way during the copy, too
-		if _, incomplete, err := findInTrash(ctx, from.path, errs); incomplete || err != nil {
+		stat, s, err := findInTrash(ctx, from.path, errs)
+		if err == nil && stat.Mode&unix.S_IFMT == unix.S_IFDIR && !s.Exact {
+			warnOfEarlierFiles(ctx, from.path, to, errs)
+		}
+		if s.Incomplete || err != nil {
 			return fmt.Errorf("%s is back, but may lack files that have left the trash; look for them in %s",
 				to, filepath.Join(filepath.Dir(path), fs.SnapshotDir))
 		}

@@ -123,6 +123,7 @@ func (v View) trashState(dir fs.Ino) ([]byte, error) {
 	// Names that were purged before the directory was removed could not mark it.
 	s := fs.TrashState{Incomplete: t.removal != nil && (t.removal.Incomplete ||
 		whole.LostUpTo != 0 && whole.LostUpTo >= t.removal.Since())}
+	s.Exact = t.removal != nil && t.removal.From != 0
 	if s.KeepSeconds, err = record.TrashTime(v.r, dir, v.ancestry().Inode); err != nil {
 		return nil, err
 	}

@@ -73,6 +73,23 @@ func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
 	operate(t, c, 0, "fsck")
 }
 
+func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
+	t.Parallel()
+	harness.NeedProgram(t, "sqlite3")
+	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	m := c.Mount()
+	run := trashScript(t, c, m)
+	harness.Eventually(t, time.Minute, func() error {
+		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()
+	})
+	// The sleep is the pause that tells the deletion of the lock from the removal of its directory.
+	const used = `mkdir -p d/sub; touch d/sub/lock; rm d/sub/lock; sleep 2.1; sqlite3 d/db 'create table t(x); insert into t values(1)'
+		`
+	run(m, used+`rm -r d; dfs undelete d 2>said >/dev/null; grep -c 'd/sub/lock", .* earlier' said; grep -c 'db-journal", SQLite' said
+		rm d/db-journal; sqlite3 d/db 'select x from t'; mv d restored`, "1\n1\n1")
+	run(m, used+"dfs rm -r d; dfs undelete d 2>said >/dev/null; grep warning said || find d -type f", "d/db")
+}
+
 func TestRm_WalksInAClusterOfAnOlderLevel(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1, "--max-feature-level", "9")
