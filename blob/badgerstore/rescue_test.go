@@ -5,7 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/blob"
 	"dfs/blob/blobtest"
@@ -101,8 +105,37 @@ func TestDamagedLengths_StopTheStore(t *testing.T) {
 			if err := s.Close(); s.leaked.Load() != errors.Is(err, fs.ErrCorrupt) {
 				t.Errorf("close: %v", err)
 			}
+			if s.leaked.Load() {
+				if _, err := Open(t.Context(), cfg); !errors.Is(err, fs.ErrBusy) {
+					t.Errorf("open while Badger still runs: %v", err)
+				}
+			}
 		})
 	}
+}
+
+// A child process has copies of the store's descriptors until it executes its program.
+func TestClose_ReleasesTheDirectoryWhileChildProcessesStart(t *testing.T) {
+	cfg := testConfig(t, t.TempDir())
+	s := openStore(t, cfg)
+	fds, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range fds {
+		if path, _ := os.Readlink("/proc/self/fd/" + e.Name()); strings.HasPrefix(path, cfg.Dir) {
+			fd, _ := strconv.Atoi(e.Name())
+			inherited, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer unix.Close(inherited)
+		}
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	openStore(t, cfg)
 }
 
 // oldest returns the first blob in the first value-log file.

@@ -156,6 +156,7 @@ func newStore(cfg Config, lock *os.File) (*Store, error) {
 //   - no conflict detection, because there is only one writer
 //   - every block is checked against its checksum when it is read
 //   - no compactors, and so no stalls that wait for them: the writer compacts (see compact)
+//   - no lock of its own: a child process that is starting could keep that one after Close
 func (s *Store) options() badger.Options {
 	return badger.DefaultOptions(s.space.dir).
 		WithLogger(&badgerLogger{log: s.cfg.Logger, fail: s.failure.set, leak: s.leak}).
@@ -165,7 +166,7 @@ func (s *Store) options() badger.Options {
 		WithNumCompactors(0).WithNumLevelZeroTables(4).WithNumLevelZeroTablesStall(math.MaxInt).
 		WithCompression(options.None).WithBlockCacheSize(0).WithIndexCacheSize(0).
 		WithChecksumVerificationMode(options.OnBlockRead).
-		WithDetectConflicts(false).WithMetricsEnabled(false)
+		WithDetectConflicts(false).WithMetricsEnabled(false).WithBypassLockGuard(true)
 }
 
 func (s *Store) start(ctx context.Context) error {
@@ -225,12 +226,12 @@ func (s *Store) Cluster() string {
 
 // Close ends the goroutines, waits for them and for readers, and closes the files. Waiting callers
 // get ErrClosed. After a failure that left one of Badger's locks held, Close cannot close Badger:
-// it only releases the directory, and returns the failure.
+// it returns the failure, and the directory stays locked until the process ends.
 func (s *Store) Close() (err error) {
 	s.closeOnce.Do(func() {
 		s.cancel()
 		if s.leaked.Load() {
-			err = errors.Join(s.failure.get(), durable.Unlock(s.lock))
+			err = s.failure.get()
 			return
 		}
 		<-s.reclaimer.done
