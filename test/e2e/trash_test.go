@@ -83,9 +83,9 @@ func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
 		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()
 	})
 	// The sleep is the pause that tells the deletion of the lock from the removal of its directory.
-	const used = `mkdir -p d/sub; touch d/sub/lock; rm d/sub/lock; sleep 2.1; sqlite3 d/db 'create table t(x); insert into t values(1)'
+	const used = `mkdir d; touch d/lock; rm d/lock; sleep 2.1; sqlite3 d/db 'create table t(x); insert into t values(1)'
 		`
-	run(m, used+`rm -r d; dfs undelete d 2>said >/dev/null; grep -c 'd/sub/lock", .* earlier' said; grep -c 'db-journal", SQLite' said
+	run(m, used+`rm -r d; dfs undelete d 2>said >/dev/null; grep -c 'd/lock", .* earlier' said; grep -c 'db-journal", SQLite' said
 		rm d/db-journal; sqlite3 d/db 'select x from t'; mv d restored`, "1\n1\n1")
 	run(m, used+"dfs rm -r d; dfs undelete d 2>said >/dev/null; grep warning said || find d -type f", "d/db")
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
@@ -149,11 +150,12 @@ func TestConsole_IsManagedOnlyWithAnOperatorsCertificate(t *testing.T) {
 	if a := ops("quota/set", `{"Directory": "/in", "Bytes": "101kB"}`); a.Code != http.StatusOK {
 		t.Fatal(a.Body)
 	}
-	for w.node.metricsState().FullQuotas != 1 { // the quota scan
-		if err := retry.Sleep(t.Context(), revokedFirst); err != nil {
-			t.Fatal(err)
+	eventually(t, "the quota scan", func() error {
+		if s := w.node.metricsState(); s == nil || s.FullQuotas != 1 {
+			return errors.New("no quota is full")
 		}
-	}
+		return nil
+	})
 	for who, c := range map[string]struct {
 		ask      browser
 		headers  []string

@@ -77,8 +77,9 @@ func tlsNode(t *testing.T, secure bool) (*Node, string) {
 	cfg := Config{
 		Name: "n1", Dir: filepath.Join(t.TempDir(), "data"), Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0",
 		HTTP: "off", Metrics: "off",
-		Voters: 3, Replicas: 3, Placement: "weighted", SessionTimeout: 2 * time.Second, GarbageGrace: time.Second,
+		Voters: 3, Replicas: 3, Placement: "weighted", GarbageGrace: time.Second,
 		ReplaceAfter: time.Minute, SweepInterval: time.Second,
+		SessionTimeout: time.Minute, // the tests open sessions that send no keepalives
 	}
 	cfg.Log.Level, cfg.Log.Format = "info", "text"
 	if err := errors.Join(pki.InitCA(ca), pki.Issue(ca, filepath.Join(ca, "n1"), pki.Request{Role: pki.RoleNode,
