@@ -29,7 +29,7 @@ another place with --to. Directories above the file that were deleted, too, come
 owners and permissions, but without their other files. "dfs trash ls" lists what was deleted.
 
 After "rm -r", a directory comes back with all files that were deleted from it in its last hour. A
-warning names those that went before the rest.
+warning names those that went before the last pause in the deletions.
 
 The file or directory appears when it is complete. Until then, the copy is in a directory
 .undelete-NUMBER beside it. If the command fails or is interrupted, it removes that. After a crash,

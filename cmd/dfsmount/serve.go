@@ -44,7 +44,8 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	deps := mount.Deps{Version: version.String(), ReadOnly: m.fuse.readOnly, Courteous: true, RescueDirs: rescueDirs,
-		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, Faults: faults, Logger: log, Tracer: tracer}
+		NoAtime: m.fuse.noAtime, NoDirAtime: m.fuse.noDirAtime, WriteThrough: m.Dirsync,
+		Faults: faults, Logger: log, Tracer: tracer}
 	begin := m.mount
 	if m.isSuccessor() {
 		begin = m.takeOver

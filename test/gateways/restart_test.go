@@ -121,6 +121,25 @@ func TestKilledWorker_LosesNoNFSWriteAndTheServersGoOn(t *testing.T) {
 	smb.wantContent("file", "new")
 }
 
+func TestKilledWorker_LosesNoChangeOfNamesByNFS(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "--flush-age", "1m")
+	s.a.startGanesha()
+	nfs := s.a.nfsClient()
+	nfs.do("mkdir", "d")
+	for _, name := range []string{"doc", "removed", "temporary"} {
+		nfs.put("d/"+name, name)
+	}
+	nfs.do("rename", "d/temporary", "d/doc")
+	nfs.do("remove", "d/removed")
+	nfs.do("mkdir", "d/sub")
+	nfs.do("open", "d/empty")
+	s.a.own.KillWorker()
+	if got, want := s.mount.Sh(patience, "cd shared/d; ls; cat doc"), "doc\nempty\nsub\ntemporary"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestKilledWorker_ClientsLearnThatTheirLocksAreLost(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -42,6 +42,7 @@ type Mount struct {
 	JoinToken      string // or @FILE
 	Debug          bool
 	Inotify        bool
+	Dirsync        bool
 	BlockDevice    bool
 	Hard           bool
 	RescueDir      string // or NoRescue
@@ -103,6 +104,8 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.BoolVar(&m.Debug, "debug-fuse", false, "log every FUSE request")
 	flags.BoolVar(&m.BlockDevice, "block-device", true,
 		"as root, mount on an empty loop device (type fuseblk.dfs), so that umount and sync wait for the commit")
+	flags.BoolVar(&m.Dirsync, "dirsync", false,
+		"commit each change of a directory before its call returns, as an NFS server needs; slower")
 	flags.BoolVar(&m.Inotify, "inotify", false,
 		"report changes by other mounts to programs that use inotify(7); needs root, and not for read-only mounts")
 	m.Trace.register(flags)
