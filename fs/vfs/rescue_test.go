@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -118,6 +120,35 @@ func (m *rescuing) stored(name string, content []byte) *Handle {
 	h.mustWrite(m.t, content, 0)
 	h.mustFlush(m.t)
 	return h
+}
+
+// onLog calls a function for each line of a log.
+type onLog func(line string)
+
+func (f onLog) Write(p []byte) (int, error) {
+	f(string(p))
+	return len(p), nil
+}
+
+// The next session finds that files which were never committed do not exist, and drops their data.
+func TestFencedSession_SavesNewFilesBeforeTheNextOneBegins(t *testing.T) {
+	var whileEnding atomic.Pointer[func()]
+	log := onLog(func(line string) {
+		if strings.Contains(line, "the session was fenced") {
+			(*whileEnding.Load())()
+		}
+	})
+	withRescue(t, Config{Logger: slog.New(slog.NewTextHandler(log, nil))}, func(t *testing.T, m *rescuing) {
+		h := m.create("new")
+		h.mustWrite(t, []byte("chapter 1"), 0)
+		whileEnding.Store(new(func() {
+			m.sw.set("*", nil)
+			for range 100_000 { // fake time would not pass while a goroutine waits for a mutex
+				runtime.Gosched()
+			}
+		}))
+		wantSaved(t, m.fence(), "files", h, []byte("chapter 1"))
+	})
 }
 
 func TestFencedSession_SavesEachKindOfUnsyncedFile(t *testing.T) {

@@ -174,7 +174,7 @@ func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
 	dir := regexp.MustCompile(`saved in (\S+);`).FindStringSubmatch(status)[1]
 	for name, content := range map[string]string{"work/log": string(old) + "one more line", "work/new/thesis": "chapter 1"} {
 		if got, err := os.ReadFile(filepath.Join(dir, fmt.Sprint(os.Geteuid()), "files", name)); string(got) != content {
-			t.Errorf("%s is saved with %d bytes: %v", name, len(got), err)
+			t.Errorf("%s is saved with %d bytes, %.20q: %v", name, len(got), got, err)
 		}
 	}
 	harness.Eventually(t, patience, func() error {

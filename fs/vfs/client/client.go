@@ -73,7 +73,7 @@ type Client struct {
 	log   *slog.Logger
 
 	sessions    *session.Current
-	turnover    sync.Mutex                 // held while a session ends or begins
+	turnover    sync.Mutex                 // held while a session ends
 	latest      atomic.Pointer[fs.Session] // the session that was opened last, even if it has ended
 	lastContact atomic.Pointer[time.Time]
 	keeping     sync.WaitGroup // the keeper

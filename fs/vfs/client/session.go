@@ -24,7 +24,11 @@ type keeper struct{ *Client }
 func (c keeper) keepSession(ctx context.Context) {
 	wait := Backoff()
 	for ctx.Err() == nil {
+		// Wait until everything of an ended session is saved and dropped. Otherwise the next one would
+		// find that the uncommitted files do not exist, and drop their data before the rescue.
+		c.turnover.Lock()
 		s := c.Session()
+		c.turnover.Unlock()
 		if s == nil {
 			if err := c.openNextSession(ctx); err != nil {
 				c.log.Error("this mount cannot go on; all calls fail until it is mounted again", "err", err)
@@ -86,9 +90,7 @@ func (c keeper) openNextSession(ctx context.Context) error {
 			err = c.prepareSession(ctx, s)
 		}
 		if err == nil {
-			c.turnover.Lock() // wait until everything of the last session has been forgotten
 			c.sessions.Set(s)
-			c.turnover.Unlock()
 			c.log.Info("a new session is open", "session", s.ID, "epoch", s.Epoch)
 			return nil
 		}
