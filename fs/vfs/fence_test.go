@@ -3,6 +3,7 @@ package vfs
 import (
 	"bytes"
 	"errors"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -74,10 +75,9 @@ func TestNextSession_BeginsWhenTheLastOnesLeasesAreForgotten(t *testing.T) {
 	opened := m.sw.count("opensession")
 	go m.client.Fenced(expire(t, w, m))
 	<-k.reached
-	eventually(t, "a new session is asked for", func() bool { return m.sw.count("opensession") > opened })
-	for range 100 {
-		if m.client.Session() != nil {
-			t.Fatal("there is a new session, and what the front believes is of the last")
+	for range 100_000 {
+		if runtime.Gosched(); m.client.Session() != nil || m.sw.count("opensession") > opened {
+			t.Fatal("a new session is opened while the kernel still has what it cached under the last one")
 		}
 	}
 	release()
