@@ -55,7 +55,7 @@ func ParseTrashTime(value []byte) (keep time.Duration, ok bool) {
 // TrashState describes the trash of one directory.
 type TrashState struct {
 	KeepSeconds uint64 `json:"keep_seconds"` // how long files that are deleted now are kept; 0: not at all
-	// Incomplete says of a removed directory that some of its files may have left the trash.
+	// Incomplete says of a removed directory that some of its files may not be in the trash.
 	Incomplete bool `json:"incomplete"`
 	// Exact says of a removed directory that it lists no file that was deleted before its removal.
 	Exact    bool `json:"exact,omitempty"`

@@ -146,8 +146,8 @@ func unmovable(plan *fs.Removal) error {
 		"and \"dfs node remove --force %[1]s\" removes the node", plan.Node, plan.Last)
 }
 
-var errNoPlace = errors.New("no other node can take them. Add a node or free space; " +
-	"the cluster then continues by itself. \"dfs node undrain\" takes the command back")
+var errNoPlace = errors.New("no other node can take them. Add a node or free space; files in the trash count, too. " +
+	"The cluster then continues by itself. \"dfs node undrain\" takes the command back")
 
 // relocationLine describes the progress of a relocation.
 func relocationLine(r *fs.Relocation) string {

@@ -103,6 +103,36 @@ func TestTrash_CostsNoQuotaAndKeepsItsPolicy(t *testing.T) {
 	}
 }
 
+func TestTrash_ARestoredFileLosesThePolicyOfARemovedDirectory(t *testing.T) {
+	c := withTrash(t)
+	shared := c.info(20)
+	c.make(fs.TypeRegular, 3, 10, "f")
+	c.store(10, 0, shared)
+	c.ok(&fs.Unlink{Parent: 3, Name: "f"}, &fs.Rmdir{Parent: 1, Name: "five"})
+	c.reapAll(10, 3)
+	c.file(11, "restored")
+	c.ok(&fs.Clone{Src: fs.Ino(10).In(fs.Trash), Dst: 11, Len: 20})
+	c.scanPolicies(0)
+	c.purgeOldest(false)
+	if _, lowered, err := c.view().PolicyScanDue(); err != nil || !lowered {
+		t.Fatalf("no policy scan is due: %v", err)
+	}
+	c.scanPolicies(1)
+	if b, _, err := c.view().BlobRecord(shared.ID); err != nil || !b.Policy.IsZero() {
+		t.Errorf("the blob is %+v: %v", b, err)
+	}
+}
+
+func TestTrash_ARemovedTreeIsIncompleteIfAPartIsNotKept(t *testing.T) {
+	c := withTrash(t)
+	c.dir(10, "top")
+	c.make(fs.TypeRegular, 10, 11, "kept")
+	c.make(fs.TypeDir, 10, 12, "scratch")
+	c.ok(&fs.Setxattr{Ino: 12, Name: fs.XattrTrash, Value: []byte(fs.TrashOff)}, &fs.RemoveTree{Parent: 1, Name: "top"})
+	c.do(&command.PruneTree{Top: 10, Names: []fs.Name{{Dir: 10, Name: "kept"}, {Dir: 10, Name: "scratch"}}})
+	c.wantTrash(10, true, "kept")
+}
+
 func TestTrash_AFileThatIsPartlyPurgedCannotBeRead(t *testing.T) {
 	c := withTrash(t)
 	c.file(10, "f")

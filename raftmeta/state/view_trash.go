@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
@@ -170,15 +171,29 @@ func (v clusterView) KeptBytes(at command.TrashedName) (uint64, error) {
 	return orphan.Used, err
 }
 
-// NextEmptying returns a request to empty the trash. It is zero if there is none.
+// NextEmptying returns a request to empty the trash. It is zero if there is none, or while a tree
+// that was removed before the request is still on its way to the trash.
 func (v clusterView) NextEmptying() (command.Emptying, error) {
 	dirs, err := record.TrashDirs(v.r, record.TrashEmptying, 1)
 	if err != nil || len(dirs) == 0 {
 		return command.Emptying{}, err
 	}
 	var end record.TrashCookie
-	_, err = record.Get(v.r, record.EmptyingKey(dirs[0]), &end)
-	return command.Emptying{Dir: dirs[0], End: end.Cookie}, err
+	if _, err = record.Get(v.r, record.EmptyingKey(dirs[0]), &end); err != nil {
+		return command.Emptying{}, err
+	}
+	waits := false
+	removals := record.TrashKey(record.TrashRemoval)
+	err = record.Scan(v.r, removals, record.PrefixEnd(removals), func(_, value []byte) (bool, error) {
+		var r record.Removal
+		err := record.Decode(value, &r)
+		waits = r.From < end.Cookie
+		return !waits, err
+	})
+	if err != nil || waits {
+		return command.Emptying{}, err
+	}
+	return command.Emptying{Dir: dirs[0], End: end.Cookie}, nil
 }
 
 // ToEmpty returns those of some names that a request to empty the trash covers. These include the
@@ -188,23 +203,37 @@ func (v View) ToEmpty(e command.Emptying, names []TrashedName) (list []command.T
 	if err != nil {
 		return nil, err
 	}
-	covered := map[fs.Ino]bool{}
+	ends := map[fs.Ino]fs.Cookie{}
 	for _, n := range names {
-		in, known := covered[n.Dir]
+		end, known := ends[n.Dir]
 		if !known {
-			below, err1 := trash.Within(n.Dir, e.Dir)
-			reachable, err2 := trash.Within(n.Dir, fs.RootIno)
-			if err := cmp.Or(err1, err2); err != nil {
+			if end, err = v.endOfEmptying(trash, e, n.Dir); err != nil {
 				return nil, err
 			}
-			in = below || !reachable
-			covered[n.Dir] = in
+			ends[n.Dir] = end
 		}
-		if in && n.Cookie < e.End {
+		if n.Cookie < end {
 			list = append(list, n.TrashedName)
 		}
 	}
 	return list, nil
+}
+
+// endOfEmptying returns the cookie before which a request covers the names of a directory. The names
+// in a tree that was removed before the request have reached the trash after it.
+func (v View) endOfEmptying(trash View, e command.Emptying, dir fs.Ino) (fs.Cookie, error) {
+	below, err1 := trash.Within(dir, e.Dir)
+	reachable, err2 := trash.Within(dir, fs.RootIno)
+	present, err3 := record.ReadInode(v.r, dir)
+	removal, _, _, err4 := record.LastName(v.r, dir)
+	switch err := cmp.Or(err1, err2, err3, err4); {
+	case err != nil || reachable && !below:
+		return 0, err
+	case removal == nil && (present == nil || present.Nlink == 0), // its own name has been purged
+		removal != nil && removal.From != 0 && removal.From < e.End:
+		return math.MaxUint64, nil
+	}
+	return e.End, nil
 }
 
 // policyOfExtents returns the policy of an inode that has extents. The blobs of a file in the trash

@@ -224,6 +224,28 @@ func TestKeeper_EmptiesOnlyWhatWasDeletedBelowADirectoryBefore(t *testing.T) {
 	}
 }
 
+func TestKeeper_EmptiesATreeThatIsStillBeingRemoved(t *testing.T) {
+	w := newWorld(t)
+	top := w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 0)
+	for dir, n := top, 0; n < 2*batch; n++ {
+		if w.make(dir, fmt.Sprint(n), fs.TypeRegular, 0o644, 0); n%500 == 250 {
+			dir = w.make(dir, "below", fs.TypeDir, 0o755, 0)
+		}
+	}
+	w.commit(&fs.RemoveTree{Parent: fs.RootIno, Name: "top"}, &fs.Setxattr{Ino: fs.RootIno, Name: fs.XattrEmptyTrash})
+	w.deleteFile(fs.RootIno, "later")
+	p := &Pruner{Local: w.Local, Prune: func(_ context.Context, m *command.PruneTree) error { w.do(m); return nil }}
+	for did := true; did; w.work() {
+		var err error
+		did, err = p.Step(t.Context())
+		w.check(err)
+	}
+	w.want(fs.RootIno, "later")
+	if left, err := state.NewView(w.kv).Trash(); err != nil || left.Names != 1 {
+		t.Errorf("the trash is %+v: %v", left, err)
+	}
+}
+
 func TestPruner_ContinuesInAnotherTermInBoundedSteps(t *testing.T) {
 	w := newWorld(t)
 	top := w.make(fs.RootIno, "top", fs.TypeDir, 0o755, 0)

@@ -51,6 +51,20 @@ func (c *blobTable) coverFile(b *blob, i *record.Inode) error {
 	return c.setBlobPolicy(b, b.Policy.Join(p, c.config.Replicas))
 }
 
+// noteUnmapped is called after files of a tree have left the trash. A policy scan lowers no blob
+// that such a file maps. So a scan is due if a blob lives on with another policy than the tree has.
+func (c *blobTable) noteUnmapped(tree fs.Ino) error {
+	var p fs.Policy
+	a, err := record.ReadAccount(c.KV, record.TreeKey(tree))
+	if err == nil && a.Exists {
+		p, err = c.quotas.treePolicy(tree)
+	}
+	if slices.ContainsFunc(c.order, func(b *blob) bool { return b.LiveBytes > 0 && !b.Policy.IsZero() && b.Policy != p }) {
+		c.policies.Lowered, c.policiesChanged = c.index, true
+	}
+	return err
+}
+
 // setBlobPolicy changes the policy of a blob, and how many replicas it wants.
 func (c *blobTable) setBlobPolicy(b *blob, p fs.Policy) error {
 	was := b.Policy

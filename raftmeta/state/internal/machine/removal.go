@@ -58,6 +58,11 @@ func (c *trash) pruneTree(m *command.PruneTree) error {
 			return err
 		}
 	}
+	if c.dropped {
+		if err := c.markLacking(m.Top); err != nil {
+			return err
+		}
+	}
 	top, err := c.MustInode(m.Top)
 	if err != nil || top.Entries > 0 {
 		return err

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"slices"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -19,6 +20,9 @@ type trash struct {
 	state   *record.Trash // nil: nothing is kept
 	loaded  bool
 	removal fs.Cookie // Removal.From while names go as a part of an fs.RemoveTree; otherwise 0
+	dropped bool      // a name was not kept, because of fs.XattrTrash
+
+	purgedTrees []fs.Ino // Inode.Tree of the files whose extents were purged
 }
 
 // isOn loads the state of the trash. Commands that delete nothing never read it.
@@ -48,6 +52,7 @@ func (c *trash) KeepName(i, dir *record.Inode, name string, t fs.Time) error {
 	}
 	keep, err := record.TrashTime(c.KV, decides.Ino, c.Inode)
 	if err != nil || keep == 0 {
+		c.dropped = true
 		return err
 	}
 	cookie := c.state.NextCookie
@@ -145,6 +150,11 @@ func (c *trash) tendTrash(m *command.TendTrash) error {
 			return err
 		}
 	}
+	for _, tree := range c.purgedTrees {
+		if err := c.history.blobs.noteUnmapped(tree); err != nil {
+			return err
+		}
+	}
 	var asked record.TrashCookie
 	key := record.EmptyingKey(m.Emptied.Dir)
 	if ok, err := record.Get(c.KV, key, &asked); !ok || asked.Cookie != m.Emptied.End {
@@ -194,12 +204,25 @@ func (c *trash) purgeInode(k *record.Kept, left *int) error {
 	if err != nil {
 		return err
 	}
+	if before > i.Used && !slices.Contains(c.purgedTrees, i.Tree) {
+		c.purgedTrees = append(c.purgedTrees, i.Tree)
+	}
 	c.state.Bytes -= before - i.Used
 	if i.Used > 0 {
 		k.Purging = true
 		return c.KV.Set(record.KeptKey(i.Ino), record.Encode(k))
 	}
 	return cmp.Or(c.deleteXattrs(i), c.KV.Delete(record.KeptKey(i.Ino)))
+}
+
+// markLacking marks a removed directory as one that lacks a name.
+func (c *trash) markLacking(ino fs.Ino) error {
+	d, dir, cookie, err := record.LastName(c.KV, ino)
+	if d == nil || d.Incomplete {
+		return err
+	}
+	d.Incomplete = true
+	return c.KV.Set(record.DeletedKey(dir, cookie), record.Encode(d))
 }
 
 // markIncomplete marks the removed directories that a purged name has gone with.

@@ -70,7 +70,7 @@ type Deleted struct {
 	Due  uint64  // when it expires, by Trash.Clock
 	// Of a directory that went with an fs.RemoveTree: the first cookie of that removal. Otherwise 0.
 	From fs.Cookie
-	// Of a directory: a name that went with it, at any depth, has been purged.
+	// Of a directory: a name that went with it, at any depth, has been purged or was not kept.
 	Incomplete bool
 }
 
