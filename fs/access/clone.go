@@ -55,7 +55,7 @@ func (t *Tree) CloneInode(ctx context.Context, from fs.Ino, to fs.Name, progress
 	}
 	rules := &cloneRules{Tree: t, group: t.User.GID, old: IsPast(from)}
 	if dir.Mode&fs.ModeSetgid != 0 && t.FS.Squash().AllowsGroup(dir.GID) { // each copy names its group
-		rules.group = dir.GID
+		rules.group, rules.setgid = dir.GID, dir.GID == t.User.GID || slices.Contains(t.User.Groups, dir.GID)
 	}
 	return t.FS.WithStage(ctx, t.Maker(), to.Dir, func(ctx context.Context, stage *vfs.Stage) error {
 		src, err := t.freeze(ctx, stage, from)
@@ -114,8 +114,9 @@ func (t *Tree) freeze(ctx context.Context, stage *vfs.Stage, ino fs.Ino) (fs.Att
 // cloneRules decides what a user may clone, and what the copies keep.
 type cloneRules struct {
 	*Tree
-	group uint32 // of copies that cannot keep theirs
-	old   bool   // the user has named a snapshot, so today's permissions apply, too
+	group  uint32 // of copies that cannot keep theirs
+	setgid bool   // directories with that group inherit the set-gid bit, which the user may set
+	old    bool   // the user has named a snapshot, so today's permissions apply, too
 }
 
 // admit implements treecopy.Cloner.Admit.
@@ -172,6 +173,9 @@ func (r *cloneRules) takeOver(e *treecopy.Entry) {
 	}
 	if a.UID = r.User.UID; !keepsGroup {
 		a.GID = r.group
+	}
+	if r.setgid && a.IsDir() && a.GID == r.group {
+		a.Mode |= fs.ModeSetgid
 	}
 	e.Xattrs = slices.DeleteFunc(e.Xattrs, func(x vfs.Xattr) bool {
 		return !fs.IsACL(x.Name) && !strings.HasPrefix(x.Name, "user.")

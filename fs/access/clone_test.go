@@ -347,6 +347,12 @@ func TestClone_HasTheUsersPermissions(t *testing.T) {
 			w.Errorf("the attributes: %q", f)
 		}
 
+		w.dir("team", 0o2770, 0, 200)
+		w.ok(w.clone(user, "src", "team/copy"))
+		if top := w.describe("team/copy")["."]; !strings.Contains(top, " 2755 100:200 ") {
+			w.Errorf("a copy in a set-gid directory is %q", top)
+		}
+
 		for _, name := range []string{"file", "acl", "unlisted", "unsearched", "device"} {
 			w.dir(name, 0o755, 0, 0)
 		}
