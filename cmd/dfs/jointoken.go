@@ -12,6 +12,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
 )
 
 const joinTokenLong = `Makes a token with which new machines can join a cluster with TLS, and prints it. A new machine
@@ -67,6 +68,16 @@ func (a *admin) makeToken(ctx context.Context, role pki.Role, squash fs.Squash, 
 	return a.connectAs(ctx, func(ctx context.Context, c *metarpc.Client, self *pki.Credentials) error {
 		if self == nil {
 			return usageError("join tokens need a cluster with TLS: set --tls-dir")
+		}
+		if squash.On() { // the machine would use up the token, and get a certificate that older nodes refuse
+			s, err := c.Status(ctx)
+			if err != nil {
+				return err
+			}
+			if s.Level < state.LevelSquash {
+				return fmt.Errorf("--root-squash and --user need feature level %d, and the cluster has %d: upgrade all nodes",
+					state.LevelSquash, s.Level)
+			}
 		}
 		t, err := self.NewToken(role)
 		if err != nil {

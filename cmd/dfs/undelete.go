@@ -31,7 +31,7 @@ owners and permissions, but without their other files. "dfs trash ls" lists what
 After "rm -r", a directory comes back with all files that were deleted from it in its last hour. A
 warning names those that went before the last pause in the deletions.
 
-The file or directory appears when it is complete. Until then, the copy is in a directory
+The file or directory appears when it is complete and durable. Until then, the copy is in a directory
 .undelete-NUMBER beside it. If the command fails or is interrupted, it removes that. After a crash,
 remove it yourself.`
 
@@ -110,7 +110,7 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 			warnOfEarlierFiles(ctx, from.path, to, errs)
 		}
 		if s.Incomplete || err != nil {
-			return fmt.Errorf("%s is back, but may lack files that have left the trash; look for them in %s",
+			return fmt.Errorf("%s is back, but may lack files that the trash does not have; look for them in %s",
 				to, filepath.Join(filepath.Dir(path), fs.SnapshotDir))
 		}
 	}
@@ -143,10 +143,16 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 	if err != nil {
 		return err
 	}
+	if err := syncMountOf(dir); err != nil { // an earlier loss must not be taken for one of the copy
+		_, _ = fmt.Fprintf(errs, "warning: %v\n", err) // the copy does not depend on the terminal
+	}
 	copied := filepath.Join(dir, filepath.Base(to))
 	err = copyPast(ctx, from, copied, errs)
 	for name, i := to, 0; err == nil && i < len(parents); name, i = parents[i].name, i+1 {
 		copied, err = parents[i].wrap(copied, filepath.Base(name))
+	}
+	if err == nil { // otherwise a crash could leave the name with empty files
+		err = syncMountOf(dir)
 	}
 	if err == nil {
 		err = publish(copied, top)
@@ -154,7 +160,7 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 	// The trash needs no copy of it. If this fails, it gets one.
 	_ = unix.Setxattr(dir, fs.XattrTrash, []byte(fs.TrashOff), 0)
 	if err == nil {
-		return os.Remove(dir)
+		return errors.Join(os.Remove(dir), syncMountOf(filepath.Dir(dir)))
 	}
 	if ctx.Err() != nil {
 		err = fmt.Errorf("%s was not restored: interrupted", to)
@@ -172,10 +178,34 @@ func copyPast(ctx context.Context, from, to string, errs io.Writer) error {
 	if !errors.Is(err, fusefs.ErrCannotRestore) {
 		return err
 	}
-	if out, err := exec.CommandContext(ctx, "cp", "-a", "-T", "--", from, to).CombinedOutput(); err != nil {
-		return fmt.Errorf("copy %s: %w: %s", from, cmp.Or(ctx.Err(), err), out)
+	args := []string{"-a", "-T"}
+	var made unix.Stat_t
+	if unix.Stat(filepath.Dir(to), &made) == nil && os.Geteuid() == 0 && made.Uid != 0 { // root is squashed
+		args = append(args, "--no-preserve=ownership")
+	}
+	if out, err := exec.CommandContext(ctx, "cp", append(args, "--", from, to)...).CombinedOutput(); err != nil {
+		lines := strings.SplitAfter(string(out), "\n") // one for each file
+		return fmt.Errorf("copy %s: %w: %s", from, cmp.Or(ctx.Err(), err), strings.Join(lines[:min(len(lines), namedMax)], ""))
 	}
 	return nil
+}
+
+// syncMountOf makes all changes of the filesystem of a directory durable. That may also be NFS, or a mount
+// that "dfs sync" cannot ask.
+func syncMountOf(dir string) error {
+	if points, err := mountPointsOf([]string{dir}); err == nil {
+		if err := fusefs.Sync(points[0]); err == nil || errors.Is(err, fusefs.ErrUncommitted) {
+			return err
+		}
+	}
+	f, err := os.Open(dir)
+	if errors.Is(err, iofs.ErrPermission) { // the user may add names, but not list them
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Syncfs(int(f.Fd())), f.Sync(), f.Close())
 }
 
 // publish renames a copy to its final name, which must not exist.

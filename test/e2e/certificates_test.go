@@ -28,11 +28,11 @@ type certified struct {
 }
 
 // startCertified starts n nodes.
-func startCertified(t *testing.T, n int) *certified {
+func startCertified(t *testing.T, n int, flags ...string) *certified {
 	t.Helper()
 	harness.NeedFUSE(t)
 	c := &certified{t: t, ca: filepath.Join(t.TempDir(), "dfs-ca"),
-		Cluster: harness.StartCluster(t, 0, "--bootstrap-expect="+fmt.Sprint(n))}
+		Cluster: harness.StartCluster(t, 0, append(flags, "--bootstrap-expect="+fmt.Sprint(n))...)}
 	c.must(pki.InitCA(c.ca))
 	c.issue("ops", pki.Request{Role: pki.RoleAdmin, Name: "ops"})
 	for range n {

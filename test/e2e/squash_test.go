@@ -100,6 +100,10 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 		expect(t, m, as("1001:0", "cmp public bob/f; echo x > bob/g; stat -c %u:%g bob/g"), "1001:65534\n")
 		refused(t, m, "Permission denied", "cat alice/f", as("1001:60", "cat alice/f"))
 		noRoot(t, m, dir, "65534:65534")
+		trusted.Sh(time.Minute, "cp public tmp/lost")
+		c.must(c.dfs("snapshot", "create", "s").Failure())
+		trusted.Sh(time.Minute, "rm tmp/lost")
+		expect(t, m, dfs+" undelete tmp/lost >&2; cmp public tmp/lost; stat -c %u tmp/lost", "65534\n")
 		m.Unmount()
 		trusted.Sh(time.Minute, "rm -r tmp/own")
 	})
@@ -120,4 +124,12 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 		expect(t, trusted, "cat tmp/roots", "roots\na\n")
 		m.Unmount()
 	})
+}
+
+func TestSquashedJoinToken_IsRefusedBelowItsFeatureLevel(t *testing.T) {
+	t.Parallel()
+	c := startCertified(t, 1, "--max-feature-level", "10")
+	if r := c.dfs("join-token", "--role", "mount", "--root-squash"); r.Code != 1 || !strings.Contains(r.Err, "level 11") {
+		t.Errorf("exit code %d: %s%s", r.Code, r.Out, r.Err)
+	}
 }

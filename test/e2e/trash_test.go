@@ -90,6 +90,19 @@ func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
 	run(m, used+"dfs rm -r d; dfs undelete d 2>said >/dev/null; grep warning said || find d -type f", "d/db")
 }
 
+func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
+	t.Parallel()
+	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	m, other := c.Mount("--flush-age", "1m"), c.Mount()
+	run := trashScript(t, c, m)
+	harness.Eventually(t, time.Minute, func() error {
+		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()
+	})
+	run(m, "mkdir d; seq 3 >d/small; seq 30000 >d/large; dfs rm -r d; dfs undelete d >/dev/null", "")
+	m.KillWorker()
+	run(other, "seq 3 | cmp - d/small; seq 30000 | cmp - d/large; ls -A", "bin\nd")
+}
+
 func TestRm_WalksInAClusterOfAnOlderLevel(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1, "--max-feature-level", "9")

@@ -77,7 +77,8 @@ func (l *Path) root(ctx context.Context, node fs.Admin) (string, error) {
 		return m.Dir != dir || m.Device != l.Mount.Device
 	})
 	if len(sessions) == 0 {
-		return "", errors.New("the cluster has no session for that, so it may belong to another cluster")
+		return "", errors.New("the cluster shows no session for that: it may belong to another cluster, " +
+			"or your certificate is restricted")
 	}
 	isAway := func(x fs.SessionStatus) bool { return x.Away }
 	if present := slices.DeleteFunc(slices.Clone(sessions), isAway); len(present) > 0 {
