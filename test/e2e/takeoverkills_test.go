@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -68,7 +69,7 @@ func TestWorkerCrash_RepeatsOnlyRequestsThatChangeNothing(t *testing.T) {
 
 // awaitsReplies returns nil if n threads of the agent wait for a mount.
 func (a *agent) awaitsReplies(n int) error {
-	if waiting := threadsIn(a.cmd.Process.Pid, "request_wait_answer", "fuse", "folio"); waiting < n {
+	if waiting := threadsIn(a.cmd.Process.Pid, "request_wait_answer", "fuse", "folio", "page"); waiting < n {
 		return fmt.Errorf("%d of %d calls wait for the mount", waiting, n)
 	}
 	return nil
@@ -80,6 +81,10 @@ func threadsIn(pid int, words ...string) (n int) {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/wchan", pid)) // the pattern is valid
 	for _, thread := range threads {
 		function, _ := os.ReadFile(thread) // the thread may have ended
+		if string(function) == "0" {       // it runs, or this is an old kernel, whose wchan never names a function
+			stack, _ := os.ReadFile(filepath.Join(filepath.Dir(thread), "stack"))
+			function, _, _ = bytes.Cut(stack, []byte("\n"))
+		}
 		for _, word := range words {
 			if strings.Contains(string(function), word) {
 				n++
@@ -108,7 +113,7 @@ func TestWorkerCrash_WhileItDropsAPageThatIsBeingRead(t *testing.T) {
 	s.a.status() // the worker reads requests in their order
 	s.b.must(pwriteOf("f", 0, "n"))
 	harness.Eventually(t, patience, func() error {
-		if threadsIn(worker, "folio") == 0 {
+		if threadsIn(worker, "folio", "page") == 0 {
 			return fmt.Errorf("the worker does not wait for the page")
 		}
 		return nil
