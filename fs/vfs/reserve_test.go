@@ -292,6 +292,25 @@ func TestWrite_ThatWaitsForSpaceReleasesTheFile(t *testing.T) {
 	})
 }
 
+// Only a keepalive ends a reservation, and a long session time-out makes those rare.
+func TestWrite_GetsTheSpaceOfAnIdleMountWhateverTheSessionTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}, TimeoutMillis: time.Hour.Milliseconds()})
+		w.setQuota(t, "/", 0, fs.Limits{Bytes: 1 << 20})
+		a, b := w.start(t, Config{}).knows(), w.start(t, Config{}).knows()
+		ha, hb := a.create("a"), b.create("b")
+		hb.mustWrite(t, make([]byte, 1000), 0) // with a reservation for half of the space
+		hb.mustFlush(t)
+		time.Sleep(10 * time.Second)
+		ha.mustWrite(t, make([]byte, 900_000), 0)
+		ha.Release()
+		hb.Release()
+		if err := errors.Join(a.Close(ctxT(t)), b.Close(ctxT(t))); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
 func TestWritePages_DoesNotWaitForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := limited(t, 1<<20)

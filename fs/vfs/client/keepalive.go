@@ -104,10 +104,18 @@ func (c keeper) keepAlive(ctx context.Context, st *stream) (replied bool, err er
 	defer silence.Stop()
 	tick := time.NewTicker(period)
 	defer tick.Stop()
+	var reservationsOver <-chan time.Time // other mounts wait for the keepalive that ends a reservation
+	if period > fs.ReservationUse {
+		reservationsOver = time.Tick(fs.ReservationUse)
+	}
 	for err = c.sendKeepalive(st); err == nil; {
 		select {
 		case <-tick.C:
 			err = c.sendKeepalive(st)
+		case <-reservationsOver:
+			if c.Nodes.Limited() {
+				err = c.sendKeepalive(st)
+			}
 		case <-c.Pins.Due:
 			err = c.sendKeepalive(st)
 		case <-c.cache.KeepaliveDue():
