@@ -316,6 +316,14 @@ func (f *handler) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.S
 	return fuse.OK
 }
 
+// Flush ignores the handle of the helper. Old kernels send it despite FOPEN_NOFLUSH.
+func (f *handler) Flush(cancel <-chan struct{}, in *fuse.FlushIn) fuse.Status {
+	if in.Fh == replayHandle {
+		return fuse.OK
+	}
+	return f.RawFileSystem.Flush(cancel, in)
+}
+
 // Release ignores the handle of the helper. The kernel does not say which thread sends a RELEASE.
 func (f *handler) Release(cancel <-chan struct{}, in *fuse.ReleaseIn) {
 	if in.Fh != replayHandle {

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"dfs/fs/fusefs/internal/protocol"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
 // A stand-in that counted as fake would get the attributes of a fake directory: root's, and private.
@@ -15,5 +17,12 @@ func TestStandInOfAMovedDirectory_IsNoFakeInode(t *testing.T) {
 	}
 	if !isFake(hiddenIno) || !isFake(hiddenIno+1<<40) {
 		t.Error("fake inodes are not recognized")
+	}
+}
+
+func TestFlushOfTheHelpersHandle_IsNotPassedOn(t *testing.T) {
+	f := &handler{} // it has nothing to pass a request to
+	if status := f.Flush(nil, &fuse.FlushIn{Fh: replayHandle}); status != fuse.OK {
+		t.Error(status)
 	}
 }
