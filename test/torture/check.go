@@ -171,9 +171,20 @@ type history struct {
 	of    string
 	model porcupine.Model
 	ops   []porcupine.Operation
+	// unseen reports whether a failed change has left no value that somebody has read. It may be nil.
+	unseen func(*Record) bool
 }
 
+// check first tries without the unseen changes, because each of them doubles the search. An order of
+// the other operations is one of all: a failed change may always come last. The reverse is not true,
+// because such a change may have altered the size.
 func (h *history) check(most time.Duration) porcupine.CheckResult {
+	if h.unseen != nil {
+		others := slices.DeleteFunc(slices.Clone(h.ops), func(op porcupine.Operation) bool { return h.unseen(op.Input.(*Record)) })
+		if len(others) < len(h.ops) && porcupine.CheckOperationsTimeout(h.model, others, most) == porcupine.Ok {
+			return porcupine.Ok
+		}
+	}
 	return porcupine.CheckOperationsTimeout(h.model, h.ops, most)
 }
 
@@ -206,7 +217,10 @@ func (round *Round) histories() []history {
 	fenced := round.Fault.Ends
 	all := append(splitTrees(steps, fenced), newHistory("names", namesModel{fenced}.model(), names))
 	for f, records := range content {
-		all = append(all, newHistory(fmt.Sprint("file ", f), newContentModel(f, fenced, records).model(), records))
+		m := newContentModel(f, fenced, records)
+		h := newHistory(fmt.Sprint("file ", f), m.model(), records)
+		h.unseen = m.unseen
+		all = append(all, h)
 	}
 	if fenced >= 0 {
 		ended := &Record{Op: Op{Kind: fence}, Mount: fenced, Call: round.Fault.From, Return: round.Fault.To}

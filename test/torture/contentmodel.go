@@ -74,6 +74,19 @@ func newContentModel(file, fenced int, records []*Record) contentModel {
 	return m
 }
 
+// unseen implements history.unseen.
+func (m contentModel) unseen(r *Record) bool {
+	if r.Errno == 0 || r.outcomeKnown() || !r.Op.changes() {
+		return false
+	}
+	for i := range 1 + r.More {
+		if _, ok := m.read[r.Value+uint32(i)]; ok && r.Kind != Truncate {
+			return false
+		}
+	}
+	return true
+}
+
 func (m contentModel) model() porcupine.Model {
 	seed := maphash.MakeSeed()
 	n := porcupine.NondeterministicModel{

@@ -289,6 +289,18 @@ func TestSettle_ChecksUndecidedHistoriesAgain(t *testing.T) {
 	}
 }
 
+// After a crash of a mount, its programs get errors until they have opened their files again.
+func TestManyFailedWrites_AreCheckedInTime(t *testing.T) {
+	round := &Round{Fault: Fault{Ends: 1, From: 0, To: 1}}
+	for i := range 40 {
+		round.Records = append(round.Records, at(fmt.Sprintf("%d-%d", 2*i+2, 2*i+3), 1, failed(write(0, uint32(i+1)), syscall.EIO)))
+	}
+	round.Records = append(round.Records, at("100-101", 0, size(narrow, 0)))
+	if got := Check(round); len(got.Violations)+len(got.Undecided()) > 0 {
+		t.Errorf("%q, undecided: %q", got.Violations, got.Undecided())
+	}
+}
+
 func TestTwoRenamesOfOneName_AreAViolation(t *testing.T) {
 	onto := func(second Name) Result {
 		return Check(&Round{Fault: Fault{Ends: -1}, Records: []Record{
