@@ -65,6 +65,22 @@ func browse(t *testing.T) func(what string, actions ...action) {
 	}
 }
 
+// click waits until a mouse could click the element with an XPath, and clicks it in the same step. With
+// chromedp.Click, the element may move between the two, when the page adds a preview above it.
+func click(xpath string) action {
+	return chromedp.Evaluate[chromedp.Void](fmt.Sprintf(`(async () => {
+		for (;;) {
+			const e = document.evaluate(%q, document, null, XPathResult.FIRST_ORDERED_NODE_TYPE).singleNodeValue
+			e?.scrollIntoView({ block: 'center' })
+			const box = e?.getClientRects()[0]
+			if (box && !e.disabled && e.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2))) {
+				return e.click()
+			}
+			await new Promise((next) => setTimeout(next, 20))
+		}
+	})()`, xpath), chromedp.EvalAwaitPromise)
+}
+
 // with selects an element by its kind and a part of its text.
 func with(kind, text string) string {
 	return fmt.Sprintf("//%s[contains(normalize-space(.), %q)]", kind, text)
@@ -104,28 +120,28 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 
 	do("open the console", chromedp.Navigate(c.Nodes[0].URL("/")), chromedp.WaitVisible(with("div", "Everything works")))
 	do("see what makes it slow", chromedp.Evaluate[chromedp.Void](slowness, chromedp.EvalAwaitPromise))
-	do("find the deleted file", chromedp.Click(with("nav/a", "Files")), chromedp.Click(with("th/a", "docs")),
-		chromedp.Click(with("button", "Deleted files")), chromedp.Click(with("th/button", nasty)),
+	do("find the deleted file", click(with("nav/a", "Files")), click(with("th/a", "docs")),
+		click(with("button", "Deleted files")), click(with("th/button", nasty)),
 		chromedp.WaitVisible(with("pre", "how it was")), chromedp.WaitVisible(with("dt", "Deleted"))) // so it is in the trash
-	do("bring it back", chromedp.Click(with("dialog//button", "Bring back")),
+	do("bring it back", click(with("dialog//button", "Bring back")),
 		chromedp.WaitNotPresent(with("section", "Deleted from this folder")), chromedp.WaitVisible(with("th/button", nasty)))
 	if got := m.Sh(time.Minute, `cat "docs/`+nasty+`"`); got != "how it was\n" {
 		t.Errorf("the file has %q", got)
 	}
 
-	do("bring back another copy from the snapshot itself", chromedp.Click(with("nav/a", "Snapshots")),
-		chromedp.Click(with("th/a", "monday")),
-		chromedp.Click(with("th/a", "docs")), chromedp.Click(with("td/button", "Bring back")),
+	do("bring back another copy from the snapshot itself", click(with("nav/a", "Snapshots")),
+		click(with("th/a", "monday")),
+		click(with("th/a", "docs")), click(with("td/button", "Bring back")),
 		chromedp.WaitVisible(with("label", "Upload")),
 		chromedp.WaitVisible(with("th/button", nasty+" (monday)")))
-	do("see why a change fails", chromedp.Click(with("th/button", nasty+" (monday)")), chromedp.Click(with("button", "Rename")),
-		chromedp.SetValue("//input[@id='name']", nasty), chromedp.Click(with("form/button", "Rename")),
+	do("see why a change fails", click(with("th/button", nasty+" (monday)")), click(with("button", "Rename")),
+		chromedp.SetValue("//input[@id='name']", nasty), click(with("form/button", "Rename")),
 		chromedp.WaitVisible(with("div", "There is a file with the name")))
 
-	do("find the folder with the data", chromedp.Click(with("nav/a", "Space")),
-		chromedp.Click(with("div[@class='treemap']/a", "docs")), chromedp.WaitVisible(with("th/a", nasty)),
-		chromedp.Click(with("a", "Show the files")), chromedp.WaitVisible(with("label", "Upload")))
-	do("give it a quota", chromedp.Click(with("button", "Quota")), chromedp.SendKeys("//input[@name='Bytes']", "10g\n"),
+	do("find the folder with the data", click(with("nav/a", "Space")),
+		click(with("div[@class='treemap']/a", "docs")), chromedp.WaitVisible(with("th/a", nasty)),
+		click(with("a", "Show the files")), chromedp.WaitVisible(with("label", "Upload")))
+	do("give it a quota", click(with("button", "Quota")), chromedp.SendKeys("//input[@name='Bytes']", "10g\n"),
 		chromedp.WaitVisible(with("div[@class='quota']", "of 10 GB")), chromedp.WaitNotPresent("//dialog"))
 
 	c.Nodes[2].Kill() // the others notice it while the test goes on
@@ -139,7 +155,7 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 		t.Errorf("the file has %q", got)
 	}
 
-	do("see which node is down", chromedp.Click(with("nav/a", "Overview")),
+	do("see which node is down", click(with("nav/a", "Overview")),
 		chromedp.WaitVisible(with("div", "NODE "+c.Nodes[2].Name+" is dead")),
 		chromedp.WaitVisible(with("p", "start dfsnode on its machine")))
 }
@@ -160,8 +176,8 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 		chromedp.WaitVisible(with("span", "alice (only /docs, read-only)")), chromedp.WaitVisible(with("th/button", "report")),
 		chromedp.WaitNotPresent(with("nav/a", "Overview")), chromedp.WaitNotPresent(with("label", "Upload")),
 		chromedp.WaitNotPresent(with("button", "Quota")))
-	do("see deleted files, but no way to change anything", chromedp.Click(with("button", "Deleted files")),
-		chromedp.Click(with("th/button", "draft")),
+	do("see deleted files, but no way to change anything", click(with("button", "Deleted files")),
+		click(with("th/button", "draft")),
 		chromedp.WaitVisible(with("dd", "first")), chromedp.WaitNotPresent(with("button", "Bring back")))
 	account(t, c, "rm", "alice")
 	do("be logged out", chromedp.WaitVisible(with("h1", "Log in")))
@@ -178,6 +194,6 @@ func TestConsole_PreviewHasNotItsOrigin(t *testing.T) {
 		await picture.decode()
 		if (picture.naturalWidth !== 99 || new URL(picture.src).origin !== 'null') throw new Error(picture.src)
 	})()`
-	do("look at the picture", chromedp.Navigate(c.Nodes[0].URL("/#/files/")), chromedp.Click(with("th/button", "picture.svg")),
+	do("look at the picture", chromedp.Navigate(c.Nodes[0].URL("/#/files/")), click(with("th/button", "picture.svg")),
 		chromedp.WaitVisible("//dialog//img"), chromedp.Evaluate[chromedp.Void](check, chromedp.EvalAwaitPromise))
 }
