@@ -37,7 +37,8 @@ const features = `
 $DFS policy set /data/packed --compress on; $DFS policy set /data/coded --code 2+1 --replicas 2; $DFS policy set /data/double --replicas 2
 cd data; seq 900000 >packed/text; head -c 16M /dev/urandom >coded/archive; head -c 1M /dev/urandom >double/f
 seq 300000 >deleted; cp --reflink=auto large clone; sync packed/text coded/archive double/f deleted clone
-$DFS snapshot create kept; rm deleted; $DFS snapshot schedule --hourly 3
+$DFS snapshot create kept; $DFS snapshot schedule --hourly 3
+rm deleted; sync . # the release's backup lacks changes that are not synced
 $DFS account add alice --directory /data/acl >"$WORK/secret"
 until $DFS status | grep -q erasure-coded; do sleep 0.2; done
 `
