@@ -44,9 +44,7 @@ func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
 	harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
 	a, b := c.Mount("-o", "allow_other"), c.Mount()
 	run := trashScript(t, c, a)
-	harness.Eventually(t, time.Minute, func() error {
-		return harness.Command{Argv: []string{"ls", a.Path(".snapshots/.trash")}}.Exec().Failure()
-	})
+	awaitTrash(t, a)
 
 	run(a, "echo one >f; rm f; dfs undelete f >/dev/null; cat f; echo two >g; mv g f; rm f", "one")
 	run(b, "dfs undelete f >/dev/null; cat f; cat .snapshots/.trash/f.~*; dfs trash ls | grep -c 'B  *f'", "two\none\none\n3")
@@ -79,9 +77,7 @@ func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
 	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
 	m := c.Mount()
 	run := trashScript(t, c, m)
-	harness.Eventually(t, time.Minute, func() error {
-		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()
-	})
+	awaitTrash(t, m)
 	// The sleep is the pause that tells the deletion of the lock from the removal of its directory.
 	const used = `mkdir d; touch d/lock; rm d/lock; sleep 2.1; sqlite3 d/db 'create table t(x); insert into t values(1)'
 		`
@@ -95,9 +91,7 @@ func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
 	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
 	m, other := c.Mount("--flush-age", "1m"), c.Mount()
 	run := trashScript(t, c, m)
-	harness.Eventually(t, time.Minute, func() error {
-		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()
-	})
+	awaitTrash(t, m)
 	run(m, "mkdir d; seq 3 >d/small; seq 30000 >d/large; dfs rm -r d; dfs undelete d >/dev/null", "")
 	m.KillWorker()
 	run(other, "seq 3 | cmp - d/small; seq 30000 | cmp - d/large; ls -A", "bin\nd")

@@ -76,7 +76,7 @@ func newContentModel(file, fenced int, records []*Record) contentModel {
 
 // unseen implements history.unseen.
 func (m contentModel) unseen(r *Record) bool {
-	if r.Errno == 0 || r.outcomeKnown() || !r.Op.changes() {
+	if r.outcomeKnown() || !r.Op.changes() {
 		return false
 	}
 	for i := range 1 + r.More {
