@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// The trash cannot tell the calls of "rm -r" from other deletions. So a directory comes back with all
-// files that were deleted from it in its last hour, and "dfs undelete" names those that it may no longer
-// have had.
+// To the cluster, the unlink calls of "rm -r" look like any other deletion. So an undeleted directory
+// gets all files that were deleted from it in the hour before its removal. This file finds those that
+// were probably deleted before "rm -r" began, so that "dfs undelete" can warn of them.
 
 const (
 	removalPause = 2 * time.Second // one "rm -r" rarely stops for longer between two files

@@ -39,8 +39,8 @@ func (f *FS) WithStage(ctx context.Context, who Caller, near fs.Ino, build func(
 	s := &Stage{f, op.Ino}
 	f.client.Pins.HoldUnreported(s.dir) // nobody else has opened the new number
 	defer f.client.Pins.Release(s.dir)
-	// This commit pins the stage at the leader, and must not be cancelled: if it arrived after the
-	// release above, the stage would stay until the session ends.
+	// This commit creates the stage directory and pins it at the leader. A cancelled commit could still
+	// arrive after the deferred Release, and its pin would then last until the session ends.
 	_, err := s.commit(context.WithoutCancel(ctx), op, &fs.Removexattr{Ino: s.dir, Name: fs.XattrACLDefault, Time: op.Time},
 		&fs.Setattr{Ino: s.dir, Set: fs.SetMode, Mode: 0o700, Time: op.Time},
 		&fs.Setxattr{Ino: s.dir, Name: fs.XattrTrash, Value: []byte(fs.TrashOff), Time: op.Time})

@@ -242,9 +242,9 @@ func (m committer) begin(ctx context.Context, tx *fs.Tx) (*leases.Transaction, e
 	return work, err
 }
 
-// refuse refuses a transaction for a reason that the state machine does not know. It proposes an
-// abort, because an earlier attempt may have been committed, or may yet be. If so, the reply is the
-// outcome of that attempt.
+// refuse rejects a transaction that has failed a check of the leader, outside the state machine. An
+// earlier attempt of the transaction may be committed already, or still be in flight. So refuse
+// proposes an abort, and returns the result of the earlier attempt if that was committed first.
 func (m committer) refuse(ctx context.Context, tx *fs.Tx, reason fs.Code) (*fs.TxResult, error) {
 	o := m.l.log.Propose(ctx, command.Encode(&command.Abort{Tx: tx.ID, Epoch: tx.Epoch}), nil)
 	if o.Err != nil {

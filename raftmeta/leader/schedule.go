@@ -23,8 +23,8 @@ type scheduler struct {
 	// the last removal; 0: there is no shortage. Garbage up to there is space that is about to be
 	// freed.
 	shortSince uint64
-	// trashEnd marks where the trash ended when space became short: it is the cookie that the next
-	// deleted name got. It is 0 while there is enough space.
+	// Deleted names are numbered with rising cookies. Those below trashEnd were in the trash when space
+	// became short. trashEnd is 0 while there is enough space.
 	trashEnd fs.Cookie
 	paused   bool // no snapshots are made, because of a shortage
 	hurried  bool // for tests: since the cluster was formed, each hour has taken five seconds

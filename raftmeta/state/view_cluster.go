@@ -123,8 +123,8 @@ func (v clusterView) Orphans(past fs.Ino, limit int) ([]fs.Ino, error) {
 	return list, err
 }
 
-// Reapable reports whether Reap would delete an inode: it is an orphan without entries, and not the
-// last parent directory of other orphans.
+// Reapable reports whether Reap would delete an inode. The inode must be an orphan. A directory must
+// also be empty, and no other orphan may still name it as its last parent.
 func (v clusterView) Reapable(ino fs.Ino) (bool, error) {
 	i, err := record.ReadInode(v.r, ino)
 	return i != nil && i.Nlink == 0 && i.OrphanCount == 0 && i.Entries == 0, err

@@ -171,8 +171,8 @@ func (v clusterView) KeptBytes(at command.TrashedName) (uint64, error) {
 	return orphan.Used, err
 }
 
-// NextEmptying returns a request to empty the trash. It is zero if there is none, or while a tree
-// that was removed before the request is still on its way to the trash.
+// NextEmptying returns a request to empty the trash, or the zero value if there is none. A request
+// is not returned until the leader has finished all tree removals that began before it.
 func (v clusterView) NextEmptying() (command.Emptying, error) {
 	dirs, err := record.TrashDirs(v.r, record.TrashEmptying, 1)
 	if err != nil || len(dirs) == 0 {
@@ -219,8 +219,9 @@ func (v View) ToEmpty(e command.Emptying, names []TrashedName) (list []command.T
 	return list, nil
 }
 
-// endOfEmptying returns the cookie before which a request covers the names of a directory. The names
-// in a tree that was removed before the request have reached the trash after it.
+// endOfEmptying returns a bound for one directory: the request e purges the deleted names there that
+// have lower cookies. If the directory is in a tree that was removed before the request, there is no
+// bound, because the background removal moves its names to the trash later.
 func (v View) endOfEmptying(trash View, e command.Emptying, dir fs.Ino) (fs.Cookie, error) {
 	below, err1 := trash.Within(dir, e.Dir)
 	reachable, err2 := trash.Within(dir, fs.RootIno)

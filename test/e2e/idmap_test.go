@@ -84,8 +84,8 @@ func TestIDMappedMount_WorksAcrossAnUpgrade(t *testing.T) {
 		t.Errorf("after the upgrade: %v", err)
 	}
 
-	// The kernel does not say who makes these requests. The machine's root must keep its
-	// privileges, and the pod's root must not get them.
+	// On an id-mapped mount, the kernel sends these requests without the caller's uid. dfsmount must
+	// still give root's privileges to the host's root, and to no user in the pod.
 	const keepsSetID = "chmod 4777 shared; fallocate -l 9000 shared; stat -c %a shared; getfattr -m - shared"
 	if got := m.Sh(time.Minute, "setfattr -n trusted.a shared; "+keepsSetID); got != "4777\n# file: shared\ntrusted.a\n\n" {
 		t.Errorf("root of the machine: %q", got)

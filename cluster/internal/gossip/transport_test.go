@@ -131,7 +131,7 @@ func TestOpenGossip_SucceedsWhileChildProcessesStart(t *testing.T) {
 	}
 }
 
-// When this fails, probeGossipPorts can go: openGossip can then explain memberlist's own error.
+// If this test fails, memberlist's errors now wrap the errno. Remove probeGossipPorts then.
 func TestMemberlist_HidesWhyItCannotListen(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -24,8 +24,8 @@ type keeper struct{ *Client }
 func (c keeper) keepSession(ctx context.Context) {
 	wait := Backoff()
 	for ctx.Err() == nil {
-		// Wait until everything of an ended session is saved and dropped. Otherwise the next one would
-		// find that the uncommitted files do not exist, and drop their data before the rescue.
+		// Wait while Fenced copies the unsynced files for the rescue. A new session pins all open files
+		// at the leader. It would get ErrNotExist for uncommitted files, and drop their data uncopied.
 		c.turnover.Lock()
 		s := c.Session()
 		c.turnover.Unlock()

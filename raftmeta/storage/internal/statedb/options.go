@@ -34,8 +34,8 @@ func (s *StateDB) badgerOptions(d *database) badger.Options {
 	o.DetectConflicts = false
 	o.MetricsEnabled = false
 	o.SyncWrites = false
-	// See Open. Badger releases its own lock only by closing the file, so a child process that is
-	// starting could keep replace from opening the database again.
+	// The caller of Open locks the directory. Badger's own lock would do harm: a child process inherits
+	// it between fork and exec, and StateDB.replace could then not reopen the database.
 	o.BypassLockGuard = true
 	if s.key != nil {
 		o.EncryptionKey = s.key
