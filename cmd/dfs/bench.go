@@ -32,7 +32,7 @@ The groups of workloads are:
     build   go build with its cache in the directory, if go is installed
 
 The files lie in a new directory inside DIRECTORY, which is removed at the end. Reads are cold only
-for root, who can empty the kernel's cache.`
+for root: then the command empties the kernel's cache, which slows all programs on the machine.`
 
 // benchOptions hold the options of "dfs bench".
 type benchOptions struct {
@@ -54,7 +54,7 @@ func (a *admin) benchCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			o.Dir, o.FileBytes = places[0], int64(o.size)
+			o.Dir, o.FileBytes, o.DropCaches = places[0], int64(o.size), dropCaches
 			if err := o.validate(); err != nil {
 				return err
 			}
@@ -92,6 +92,11 @@ func (o *benchOptions) validate() error {
 		return usageError("%s is not a directory", o.Dir)
 	}
 	return nil
+}
+
+// dropCaches empties the kernel's cache, for all filesystems of the machine.
+func dropCaches() {
+	_ = os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0) // only root may; see benchLong
 }
 
 func printResult(w io.Writer, r *dirbench.Result, asJSON bool) {

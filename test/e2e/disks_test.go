@@ -59,7 +59,7 @@ end=$(( $(date +%s) + SECONDS_TO_RUN )); i=0
 while [ $(date +%s) -lt $end ]; do
     i=$((i+1))
     head -c 700000 /dev/urandom >load$i; sync load$i; sha256sum load$i >>load.sums
-    echo 1 >/proc/sys/vm/drop_caches 2>/dev/null || true
+    dd if=load$((i/2+1)) iflag=nocache count=0 status=none # drops its pages from the kernel's cache
     sed -n "$((i/2+1))p" load.sums | sha256sum --quiet -c -
 done
 sync load.sums

@@ -43,7 +43,9 @@ func (b *bench) files() error {
 			{"unlink", func(path string) error { return os.Remove(path + "+") }},
 		} {
 			if w.name == coldStat {
-				dropCaches()
+				if err := b.cool(); err != nil {
+					return err
+				}
 			}
 			err := b.threads(w.name, threads, n, func(t, i int) error {
 				return w.op(filepath.Join(base, fmt.Sprint(t), fmt.Sprint(i)))
@@ -140,7 +142,9 @@ func (b *bench) large() error {
 		return err
 	}
 	defer r.Close()
-	dropCaches()
+	if err := b.cool(); err != nil {
+		return err
+	}
 	for _, name := range []string{"read in order, cold", "read in order, warm"} {
 		err := b.once(name, "MiB/s", mib, func() (err error) {
 			buffer := make([]byte, chunk)
@@ -155,7 +159,9 @@ func (b *bench) large() error {
 	}
 	at := func() int64 { return rand.Int64N(b.FileBytes/block) * block }
 	for _, threads := range []int{1, 16} {
-		dropCaches()
+		if err := b.cool(); err != nil {
+			return err
+		}
 		err := b.threads("read 4 KiB at random", threads, 0, func(int, int) error {
 			return data.read(r, make([]byte, block), at())
 		})

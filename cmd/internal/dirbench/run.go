@@ -21,6 +21,8 @@ type Options struct {
 	Files     int           // in the tree, and per thread in the workloads of the group "files"
 	FileBytes int64         // size of the large file
 	Duration  time.Duration // of each workload that is repeated for a fixed time
+	// DropCaches empties the kernel's cache before cold reads. If it is nil, they may be cached.
+	DropCaches func()
 }
 
 type Result struct {
@@ -94,14 +96,21 @@ func checkData(path string, got, want []byte) error {
 	return nil
 }
 
-// dropCaches empties the kernel's cache, so that the next reads come from the filesystem. Only root
-// can do that. If another user runs the program, the data of the "cold" reads may still be cached.
-func dropCaches() {
-	if os.Geteuid() != 0 {
-		return
+// cool prepares cold reads. It syncs only the measured filesystem, because sync(2) would wait for
+// every mount of the machine.
+func (b *bench) cool() error {
+	dir, err := os.Open(b.dir)
+	if err != nil {
+		return err
 	}
-	unix.Sync()
-	_ = os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0)
+	defer dir.Close()
+	if err := unix.Syncfs(int(dir.Fd())); err != nil {
+		return fmt.Errorf("sync %s: %w", b.dir, err)
+	}
+	if b.DropCaches != nil {
+		b.DropCaches()
+	}
+	return nil
 }
 
 // threads runs op in several goroutines: n times in each or, if n is 0, for Duration. op gets the

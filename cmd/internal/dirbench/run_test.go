@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -40,6 +41,17 @@ func TestRun_OnlyTheChosenGroup(t *testing.T) {
 	})
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+func TestRun_DropsCachesRightBeforeColdReads(t *testing.T) {
+	var steps []string
+	o := Options{Dir: t.TempDir(), Groups: []string{"tree"}, Files: 1, DropCaches: func() { steps = append(steps, "drop") }}
+	if err := Run(t.Context(), o, func(r Result) { steps = append(steps, r.Name) }); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(steps, "; "); !strings.Contains(got, "list; drop; read, cold; read, warm") {
+		t.Errorf("steps: %s", got)
 	}
 }
 

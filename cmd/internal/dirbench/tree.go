@@ -96,7 +96,9 @@ func (b *bench) tree() error {
 	if err := b.once("list", "files/s", n, list); err != nil {
 		return err
 	}
-	dropCaches()
+	if err := b.cool(); err != nil {
+		return err
+	}
 	for _, name := range []string{"read, cold", "read, warm"} {
 		if err := b.once(name, "files/s", n, func() error { return b.checkTree(root, readSize) }); err != nil {
 			return err
