@@ -18,6 +18,7 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/fs"
+	"dfs/fs/durable"
 	"dfs/fs/fusefs"
 )
 
@@ -143,7 +144,7 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 	if err != nil {
 		return err
 	}
-	if err := syncMountOf(dir); err != nil { // an earlier loss must not be taken for one of the copy
+	if err := syncMountOf(dir, durable.SyncTree); err != nil { // an earlier loss must not be taken for one of the copy
 		_, _ = fmt.Fprintf(errs, "warning: %v\n", err) // the copy does not depend on the terminal
 	}
 	copied := filepath.Join(dir, filepath.Base(to))
@@ -152,7 +153,7 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 		copied, err = parents[i].wrap(copied, filepath.Base(name))
 	}
 	if err == nil { // otherwise a crash could leave the name with empty files
-		err = syncMountOf(dir)
+		err = syncMountOf(dir, durable.SyncTree)
 	}
 	if err == nil {
 		err = publish(copied, top)
@@ -160,7 +161,7 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 	// The trash needs no copy of it. If this fails, it gets one.
 	_ = unix.Setxattr(dir, fs.XattrTrash, []byte(fs.TrashOff), 0)
 	if err == nil {
-		return errors.Join(os.Remove(dir), syncMountOf(filepath.Dir(dir)))
+		return errors.Join(os.Remove(dir), syncMountOf(filepath.Dir(dir), durable.SyncDir))
 	}
 	if ctx.Err() != nil {
 		err = fmt.Errorf("%s was not restored: interrupted", to)
@@ -190,22 +191,18 @@ func copyPast(ctx context.Context, from, to string, errs io.Writer) error {
 	return nil
 }
 
-// syncMountOf makes all changes of the filesystem of a directory durable. That may also be NFS, or a mount
-// that "dfs sync" cannot ask.
-func syncMountOf(dir string) error {
+// syncMountOf commits all changes of the mount that has dir. If "dfs sync" cannot ask that mount, as
+// with NFS or a bind mount of a part, it calls fallback for dir.
+func syncMountOf(dir string, fallback func(dir string) error) error {
 	if points, err := mountPointsOf([]string{dir}); err == nil {
 		if err := fusefs.Sync(points[0]); err == nil || errors.Is(err, fusefs.ErrUncommitted) {
 			return err
 		}
 	}
-	f, err := os.Open(dir)
-	if errors.Is(err, iofs.ErrPermission) { // the user may add names, but not list them
-		return nil
-	}
-	if err != nil {
+	if err := fallback(dir); !errors.Is(err, iofs.ErrPermission) { // the user may add names, but not list them
 		return err
 	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Sync(), f.Close())
+	return nil
 }
 
 // publish renames a copy to its final name, which must not exist.

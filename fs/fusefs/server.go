@@ -117,7 +117,10 @@ func (s *Server) assemble(fd int, past []*ledger.Place, connect func(fuse.RawFil
 			return pid != 0 && (pid == s.helpers[0].Pid.Load() || pid == s.helpers[1].Pid.Load())
 		}
 	}
-	s.fuse.Syncfs, s.fuse.Destroy = s.handler.syncfs, s.destroy
+	s.fuse.Destroy = s.destroy
+	if !s.cfg.OldKernel { // a new kernel sends SYNCFS to every mount of the type fuseblk
+		s.fuse.Syncfs = s.handler.syncfs
+	}
 	s.handler.Can = s.detectFeatures()
 	if s.handler.Can.LateWriteBack() {
 		s.cfg.FS.SetLateWriteBack()

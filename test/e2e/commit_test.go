@@ -54,6 +54,9 @@ func (v versions) which(t *testing.T, file string) string {
 // longFlush prevents the mount from flushing before the test calls fsync.
 const longFlush = "--flush-age=50s"
 
+// oldKernel is the variable that makes a mount use only what Linux 5.15 has.
+const oldKernel = "DFS_FAILPOINTS=kernel.old=error"
+
 func TestCoordinatorKilledAtEachArrow_AllOrNothing(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 3, "--session-timeout", "3s", "--garbage-grace", "1s", "--sweep-interval", "1s")

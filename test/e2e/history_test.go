@@ -10,6 +10,20 @@ import (
 	"dfs/test/harness"
 )
 
+func TestBackup_IsDurableOnAFUSEMountOfAnOldKernel(t *testing.T) {
+	t.Parallel()
+	c, target := harness.StartCluster(t, 1), harness.StartCluster(t, 1)
+	c.Mount().Sh(time.Minute, "seq 100000 >f; sync f")
+	m := target.MountWith([]string{oldKernel}, longFlush)
+	operate(t, c, 0, "backup", m.Path("backups"))
+	const names = "find backups | sort"
+	want := m.Sh(time.Minute, names)
+	m.KillWorker()
+	if got := target.Mount().Sh(time.Minute, names); got != want {
+		t.Errorf("after a crash of the mount, the backup has\n%s\nwant\n%s", got, want)
+	}
+}
+
 // The mount would keep the files for a minute, and another program writes all the time.
 func TestBackup_HasClosedFilesThatWereNotSynced(t *testing.T) {
 	t.Parallel()

@@ -45,7 +45,7 @@ var mountVariants = []struct {
 	env, flags []string
 }{
 	{name: "plain"},
-	{"old kernel and inotify", []string{"DFS_FAILPOINTS=kernel.old=error"}, []string{"--inotify"}},
+	{"old kernel and inotify", []string{oldKernel}, []string{"--inotify"}},
 }
 
 func TestMountUpgrade_ProgramsKeepWhatTheyHold(t *testing.T) {

@@ -97,6 +97,19 @@ func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
 	run(other, "seq 3 | cmp - d/small; seq 30000 | cmp - d/large; ls -A", "bin\nd")
 }
 
+// A container sees only a part of the mount, without .dfs/sync.
+func TestUndelete_IsDurableThroughABindMountOnAnOldKernel(t *testing.T) {
+	t.Parallel()
+	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	m, other := c.MountWith([]string{oldKernel}, longFlush), c.Mount()
+	run := trashScript(t, c, m)
+	awaitTrash(t, m)
+	run(m, `mkdir -p part/d/sub; seq 3 >part/d/small; seq 30000 >part/d/sub/large; dfs rm -r part/d
+		unshare --mount sh -ec 'mount --bind part "$PWD"; cd "$PWD"; "$0" undelete d' `+harness.Program(t, "dfs")+" >/dev/null", "")
+	m.KillWorker()
+	run(other, "cd part; seq 3 | cmp - d/small; seq 30000 | cmp - d/sub/large; ls -A", "d")
+}
+
 func TestRm_WalksInAClusterOfAnOlderLevel(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1, "--max-feature-level", "9")

@@ -136,13 +136,4 @@ func (d dir) remove(_ context.Context, name string) error {
 	return nil
 }
 
-func (d dir) sync() error {
-	f, err := os.Open(string(d))
-	if err != nil {
-		return err
-	}
-	if err = errors.Join(unix.Syncfs(int(f.Fd())), f.Close()); err != nil {
-		return fmt.Errorf("sync %s: %w", d, err)
-	}
-	return nil
-}
+func (d dir) sync() error { return durable.SyncDirs(string(d)) }
