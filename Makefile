@@ -41,8 +41,11 @@ demo-down: ## stop the demo and remove every trace of it
 # Tests flush data all the time, so they use a directory in memory if there is one with enough space.
 SCRATCH = $(shell findmnt -fnbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 6e9 && !/noexec/ { print "TMPDIR=/dev/shm" }')
 
+# Tests of different packages must not see each other's mounts.
+ISOLATE = -exec "'$(CURDIR)/.ci/isolate'"
+
 # TEST prints the result of each package when it has ended. With STRICT=1, a skipped test is a failure.
-TEST = $(SCRATCH) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json -- -count=1 -vet=off -ldflags '-s -w' -timeout 25m
+TEST = $(SCRATCH) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json -- $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
 NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json || { echo "tests were skipped"; exit 1; }
 
 # These tests of test/e2e build an earlier release or a foreign program, which takes minutes the first time.
@@ -87,7 +90,7 @@ quick: format vet ## fast tests for the edit loop, in less than a minute; result
 CONCURRENT := fs/vfs|fs/fusefs|fs/lock|raftmeta(/(internal|consensus|leader|leases|changes|metarpc)|$$)|blob/(replica|disks|diskcache)|cluster
 
 race: ## the packages with concurrency, under the race detector; needs a C compiler
-	$(SCRATCH) CGO_ENABLED=1 go test -race -count=1 -vet=off -p 4 -timeout 25m ./raftmeta ./fs/vfs \
+	$(SCRATCH) CGO_ENABLED=1 go test $(ISOLATE) -race -count=1 -vet=off -p 4 -timeout 25m ./raftmeta ./fs/vfs \
 		$$(go list ./... | grep -E '^dfs/($(CONCURRENT))')
 
 FUZZTIME ?= 60s

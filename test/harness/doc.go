@@ -6,7 +6,8 @@
 // process, mount or network namespace is left.
 //
 // Tests share the machine. So none may call sync(2), which commits the unsynced files of the other
-// tests' mounts, or empty the kernel's cache. Sync and drop single files instead.
+// tests' mounts, or empty the kernel's cache. Sync and drop single files instead. The Makefile
+// gives each package a mount namespace; see .ci/isolate.
 //
 // Caveat: a test must access a mount only through commands that it starts with [Run] or similar
 // functions. If the mount hangs, the command is killed after its timeout and the test fails. If the

@@ -33,10 +33,6 @@ func TestMain(m *testing.M) {
 	if env := os.Getenv(childEnv); env != "" {
 		os.Exit(childMain(env))
 	}
-	if err := isolate(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
 	// The umask must not change the modes in these tests.
 	syscall.Umask(0o022)
 	code := m.Run()
