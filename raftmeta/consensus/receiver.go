@@ -3,7 +3,6 @@ package consensus
 import (
 	"context"
 	"fmt"
-	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -99,12 +98,7 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 			return
 		}
 	case *raft.InstallSnapshotRequest:
-		if g.checkSnapshot == nil {
-			break
-		}
-		if err := g.checkSnapshot(m); err != nil {
-			_, _ = io.Copy(io.Discard, rpc.Reader) // as Raft does, because the next message follows
-			rpc.Respond(&raft.InstallSnapshotResponse{}, err)
+		if g.checkSnapshot != nil && g.interceptSnapshot(ctx, rpc, m) {
 			return
 		}
 	case *raft.RequestVoteRequest:
