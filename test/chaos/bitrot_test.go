@@ -205,7 +205,7 @@ func (b *bitrot) files(n *harness.Node, k fileKind) (list []string) {
 	return list
 }
 
-var advice = regexp.MustCompile(`must not serve from (\S+): .*delete that directory|remove the directory (\S+)|(\S+) cannot be used. .* delete this file and start`)
+var advice = regexp.MustCompile(`must not serve from (\S+): .*delete that directory|move the directory (\S+)|(\S+) cannot be used. .* delete this file and start`)
 
 // restored matches the advice to replace a small file by a command.
 var restored = regexp.MustCompile(`replace it: (printf .* >\S+NODE)`)
