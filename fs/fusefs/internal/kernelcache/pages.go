@@ -2,6 +2,7 @@ package kernelcache
 
 import (
 	"sync"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
@@ -70,7 +71,12 @@ func (p *pages) Opened(a *fs.Attr, reads bool) {
 // attributes of the file.
 func (c *Cache) Inherited(ino fs.Ino, reads bool) {
 	c.Opened(&fs.Attr{Ino: ino}, reads)
-	c.withOpen(ino, func(t *fileState) { t.attrs, t.cached.filled, t.inherited = 1, true, true })
+	c.withOpen(ino, func(t *fileState) {
+		t.attrs, t.cached.filled, t.inherited = 1, true, true
+		// Ask for the size only after followDelayMax. An earlier raise would meet the READs that have
+		// waited for the new session, and the kernel would ignore that they are short (DESIGN.md, gap 7).
+		t.follow.last = time.Now()
+	})
 	c.followSize(ino)
 }
 
