@@ -10,13 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncTree returns when a directory and everything below it are on disk. On a FUSE filesystem it
-// omits what the caller may not open.
+// SyncTree writes a directory and everything below it to disk, and waits for that. On a FUSE
+// filesystem, it skips files and directories that the caller has no permission to open.
 func SyncTree(top string) error {
 	return syncBelow(top, func(e iofs.DirEntry) bool { return e.IsDir() || e.Type().IsRegular() })
 }
 
-// SyncDirs is SyncTree for a tree whose files are synced already.
+// SyncDirs makes the names in a directory tree durable. The caller must have synced the content of
+// the files. On a FUSE filesystem, it skips directories that the caller may not open.
 func SyncDirs(top string) error { return syncBelow(top, iofs.DirEntry.IsDir) }
 
 // syncBelow syncs the filesystem of top. Most kernels do not pass syncfs(2) on to a FUSE server, so

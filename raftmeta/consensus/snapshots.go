@@ -30,7 +30,8 @@ func (g *receiver) interceptSnapshot(ctx context.Context, rpc raft.RPC, m *raft.
 // Raft paper). hashicorp/raft would delete them, although it may have acknowledged them, and panic
 // when they are committed.
 //
-// It asks Raft with an empty message, which Raft handles after all earlier ones.
+// To find out, it sends the local Raft an AppendEntries request without entries, which succeeds if
+// the log has the snapshot's last entry. Raft handles that request after all earlier messages.
 func (g *receiver) hasEntriesOf(ctx context.Context, m *raft.InstallSnapshotRequest) bool {
 	reply := make(chan raft.RPCResponse, 1)
 	g.forward(ctx, raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{

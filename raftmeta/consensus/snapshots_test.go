@@ -9,7 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// gaplessStore makes Raft delete the whole log after a snapshot, as it does with ours.
+// gaplessStore is a log store that allows no gaps, like the real one. Raft deletes all entries of
+// such a store when it installs a snapshot.
 type gaplessStore struct{ *raft.InmemStore }
 
 func (gaplessStore) IsMonotonic() bool { return true }

@@ -171,7 +171,7 @@ type history struct {
 	of    string
 	model porcupine.Model
 	ops   []porcupine.Operation
-	// unseen reports whether a failed change has left no value that somebody has read. It may be nil.
+	// unseen reports whether no read has returned the value of a failed write. The field may be nil.
 	unseen func(*Record) bool
 }
 
