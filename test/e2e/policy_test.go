@@ -200,11 +200,11 @@ func TestPolicy_CompressesNewAndOldFiles(t *testing.T) {
 	space("one file", 70, 200)
 	policy("set", "/logs", "--compress", "on")
 	write("new")
-	space("two compressed files", 5, 120)
+	space("two compressed files", 3, 120) // each has 83 MiB, and 1.6 MiB when it is compressed
 	policy("set", "/logs", "--compress", "off")
 	space("two files", 150, 400)
 	policy("set", "/logs", "--compress", "on")
-	space("two compressed files again", 5, 120)
+	space("two compressed files again", 3, 120)
 	if err := dfs(c, c.Addrs(), 0, []string{"compress    on", "/logs"}, "policy", "show", "/logs"); err != nil {
 		t.Error(err)
 	}
