@@ -45,7 +45,8 @@ SCRATCH = $(shell findmnt -fnbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 
 ISOLATE = -exec "'$(CURDIR)/.ci/isolate'"
 
 # TEST prints the result of each package when it has ended. With STRICT=1, a skipped test is a failure.
-TEST = $(SCRATCH) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json -- $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
+TEST = $(SCRATCH) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json \
+	--post-run-command '.ci/failures bin/$@.json' -- $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
 NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json || { echo "tests were skipped"; exit 1; }
 
 # These tests of test/e2e build an earlier release or a foreign program, which takes minutes the first time.
