@@ -180,6 +180,11 @@ func (s *Server) resume(p *vfs.Predecessor) {
 	requests := s.fuse.Inherit(held)
 	f.files.SetProcess(p.Ledger.Process.Load())
 	f.dirs.SetProcess(p.Ledger.Process.Load())
+	for _, record := range p.Handles { // before Resume, which drops pages
+		if !record.IsDir && !requests.Unanswered[record.Request] {
+			f.cache.Inherited(record.Ino, canRead(record.Flags))
+		}
+	}
 	for i, h := range s.cfg.FS.Resume(p, requests.Newest) {
 		switch record := p.Handles[i]; {
 		case requests.Unanswered[record.Request]: // the kernel has never got the handle
@@ -188,7 +193,6 @@ func (s *Server) resume(p *vfs.Predecessor) {
 			f.dirs.Put(record.ID, h.Dir)
 		default:
 			f.files.Put(record.ID, &file{h: h.File, ino: record.Ino, flags: record.Flags & openFlags})
-			f.cache.Inherited(record.Ino, canRead(record.Flags))
 		}
 	}
 	f.moves.InheritLookups(requests.LookingUp)

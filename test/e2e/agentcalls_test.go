@@ -53,6 +53,7 @@ func calls(name string) func(*world, *request) ([]byte, error) {
 		"pread":     pread,
 		"pwrite":    pwrite,
 		"fsync":     func(w *world, r *request) ([]byte, error) { return nil, unix.Fsync(w.fd(r)) },
+		"seekend":   seekEnd,
 		"stat":      stat,
 		"fstat":     fstat,
 		"read":      func(_ *world, r *request) ([]byte, error) { return os.ReadFile(r.Path) },
@@ -103,6 +104,12 @@ func pread(w *world, r *request) ([]byte, error) {
 	buf := make([]byte, r.Len)
 	n, err := unix.Pread(w.fd(r), buf, r.Off)
 	return buf[:max(n, 0)], err
+}
+
+// seekEnd returns the size by which the kernel goes, in decimal.
+func seekEnd(w *world, r *request) ([]byte, error) {
+	end, err := unix.Seek(w.fd(r), 0, io.SeekEnd)
+	return strconv.AppendInt(nil, end, 10), err
 }
 
 func pwrite(w *world, r *request) ([]byte, error) {

@@ -58,6 +58,20 @@ func TestMountUpgrade_ProgramsKeepWhatTheyHold(t *testing.T) {
 	})
 }
 
+// The kernel lowers its size of a file only if it accepts the reply to a GETATTR.
+func TestMountUpgrade_TheFirstCallSeesATruncation(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
+	s.a.write("f", "content")
+	s.a.sync()
+	s.a.open("f", "f", unix.O_RDONLY)
+	s.a.gets("content", preadOf("f"))
+	s.upgrade()
+	s.b.must(request{Do: "truncate", Path: "f", Off: 3})
+	s.a.gets("3", request{Do: "seekend", Handle: "f"})
+	s.a.gets("con", preadOf("f"))
+}
+
 func TestWorkerCrash_ProgramsKeepWhatWasSynced(t *testing.T) {
 	keepsHoldings(t, true, holdings, func(s *scene) {
 		s.a.sync()

@@ -77,6 +77,7 @@ const (
 // returned. See fs/vfs/locks/DESIGN.md, "Stores through mappings".
 func (c *Cache) DropPages(ino fs.Ino) bool {
 	c.invalidated(ino)
+	emptied := c.beginEmptying(ino)
 	dropped := inBackground(func() { c.Notify(ino, 0) })
 	timeout := time.NewTicker(dropPagesTimeout)
 	defer timeout.Stop()
@@ -88,6 +89,7 @@ func (c *Cache) DropPages(ino fs.Ino) bool {
 		}
 		select {
 		case <-dropped:
+			emptied()
 			return true
 		case <-lookForLockedPage:
 			// The WRITE that has locked the page may wait for the release that waits for this call.
@@ -145,10 +147,22 @@ func (c *Cache) Uncovered(ino fs.Ino) {
 		return
 	}
 	c.conn.Stats.Uncovered.Add(1)
+	over := make(chan struct{})
+	c.withOpen(ino, func(t *fileState) { t.cached.uncovered = over })
 	time.AfterFunc(uncoveredPages, func() {
+		defer close(over)
 		c.unleased.Delete(ino)
 		c.DropPages(ino)
 	})
+}
+
+// awaitUncovered is called before a reply to GETATTR that the kernel will ignore. Then only the next
+// READ can lower the kernel's size, and a drop during that READ would prevent it.
+func (p *pages) awaitUncovered(ino fs.Ino) {
+	var over <-chan struct{}
+	if p.withOpen(ino, func(t *fileState) { over = t.cached.uncovered }); over != nil {
+		<-over
+	}
 }
 
 // Notify invalidates the attributes of an inode in the kernel. With off 0 it also drops its pages,

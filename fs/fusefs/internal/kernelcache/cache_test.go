@@ -53,6 +53,12 @@ func (k *kernel) InodeNotify(node uint64, _, _ int64) fuse.Status {
 	return k.status
 }
 
+func (k *kernel) count(ino fs.Ino) int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.dropped[uint64(ino)]
+}
+
 func (k *kernel) RaiseSize(_, size uint64) fuse.Status {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -2,7 +2,6 @@ package kernelcache
 
 import (
 	"sync"
-	"time"
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
@@ -24,16 +23,17 @@ type fileState struct {
 	dropped uint64 // how many of these replies have certainly been invalidated
 	written uint64 // number of WRITEs of pages of shared mappings
 
-	inherited bool    // version, mtime and size are not known
-	version   uint64  // the kernel has no older pages
-	mtime     fs.Time // in the last reply, like size
-	size      uint64
+	version uint64  // the kernel has no older pages
+	mtime   fs.Time // in the last reply, like size
+	size    uint64
 	// sizeMin is the least size that the kernel can have once it has processed our replies. A reply to
 	// GETATTR or LOOKUP never raises it, because the kernel may ignore these. raiseSize does.
 	sizeMin uint64
 	kernel  kernelSize
 	cached  cachedPages
 	follow  sizeFollowing
+	// inherited is not nil while version, mtime and size are not known.
+	inherited *inheritance
 }
 
 // withOpen calls fn under the lock, if the file is open. It reports whether it has.
@@ -65,19 +65,6 @@ func (p *pages) Opened(a *fs.Attr, reads bool) {
 		t.readers++
 	}
 	t.sizeMin = min(t.sizeMin, a.Size) // O_TRUNC
-}
-
-// Inherited counts a handle that an earlier process has opened. The kernel may have any pages and
-// attributes of the file.
-func (c *Cache) Inherited(ino fs.Ino, reads bool) {
-	c.Opened(&fs.Attr{Ino: ino}, reads)
-	c.withOpen(ino, func(t *fileState) {
-		t.attrs, t.cached.filled, t.inherited = 1, true, true
-		// Ask for the size only after followDelayMax. An earlier raise would meet the READs that have
-		// waited for the new session, and the kernel would ignore that they are short (DESIGN.md, gap 7).
-		t.follow.last = time.Now()
-	})
-	c.followSize(ino)
 }
 
 // Released counts a RELEASE.
@@ -169,6 +156,7 @@ func (c *Cache) dropOldPages(a *fs.Attr) {
 	if !c.needsDrop(a) {
 		return
 	}
+	c.awaitUncovered(a.Ino)
 	switch st := c.kernel.InodeNotify(uint64(a.Ino), 0, 0); st {
 	case fuse.OK, fuse.ENOENT: // dropped, or the kernel has forgotten the inode
 		c.dropped(a.Ino, a.Version)
@@ -182,8 +170,11 @@ func (c *Cache) dropOldPages(a *fs.Attr) {
 func (p *pages) needsDrop(a *fs.Attr) (drop bool) {
 	p.withOpen(a.Ino, func(t *fileState) {
 		t.sizeMin = min(t.sizeMin, a.Size)
-		if t.inherited {
-			drop, t.mtime, t.size = true, a.Mtime, a.Size
+		if t.inherited != nil {
+			t.mtime, t.size = a.Mtime, a.Size
+			if drop = !t.inherited.hasNoPages(); !drop {
+				t.version, t.inherited = a.Version, nil
+			}
 			return
 		}
 		if a.Version <= t.version {
@@ -198,7 +189,7 @@ func (p *pages) needsDrop(a *fs.Attr) (drop bool) {
 
 // dropped records that the pages older than version are gone.
 func (p *pages) dropped(ino fs.Ino, version uint64) {
-	p.withOpen(ino, func(t *fileState) { t.version, t.inherited = max(t.version, version), false })
+	p.withOpen(ino, func(t *fileState) { t.version, t.inherited = max(t.version, version), nil })
 }
 
 // KeepCache returns whether the kernel may keep its cached pages at an OPEN. keep is what vfs says.

@@ -129,7 +129,7 @@ func (p *pages) recordSize(a *fs.Attr) (raising bool) {
 			return
 		}
 		if a.Size != s.size { // also by a WRITE of this mount, whose reply the kernel may not have yet
-			s.grown = a.Size > s.size
+			s.grown = a.Size > s.size && !t.inherited.hasNoPages()
 		}
 		s.shrunk = a.Size < t.sizeMin || s.shrunk && a.Size <= s.size
 		s.version, s.size = a.Version, a.Size

@@ -26,6 +26,8 @@ type cachedPages struct {
 
 	locked   fs.Range        // the page that a cached WRITE in flight may have locked
 	dropping <-chan struct{} // closed when the pages that cached WRITEs have replaced are dropped
+
+	uncovered <-chan struct{} // closed when the last drop that Uncovered has planned is over
 }
 
 // Write does the WRITE of a write(2). Afterwards the kernel has no older pages or
@@ -164,6 +166,7 @@ func (p *pages) Reading(ino fs.Ino, r fs.Range) {
 			r = fs.Range{From: min(r.From, c.read.From), To: max(r.To, c.read.To)}
 		}
 		c.filled, c.read = true, r
+		t.inherited.fill()
 	})
 }
 
@@ -172,6 +175,9 @@ func (p *pages) wrote(ino fs.Ino, cached bool) (before cachedPages) {
 	p.withOpen(ino, func(t *fileState) {
 		before = t.cached
 		t.cached.filled, t.cached.read = before.filled || cached, fs.Range{}
+		if cached {
+			t.inherited.fill()
+		}
 	})
 	return before
 }
