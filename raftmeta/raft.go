@@ -43,7 +43,8 @@ func (n *Node) startRaft(from storage.Recovery) error {
 	c.NoSnapshotRestoreOnStart = !from.Restore
 	n.fsm.Resume(from)
 	n.store.Log.SetRaftRunning(false)
-	r, err := raft.NewRaft(c, n.fsm, n.store.Log, n.store.Log, from.Snapshots, n.adapter)
+	log := consensus.LogStore{LogStore: n.store.Log, Snapshots: n.store.Snapshots}
+	r, err := raft.NewRaft(c, n.fsm, log, n.store.Log, from.Snapshots, n.adapter)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

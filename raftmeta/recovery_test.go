@@ -322,12 +322,66 @@ func TestDamagedSnapshotThatANodeNeeds_IsReplacedByTheLeader(t *testing.T) {
 	c.converge()
 }
 
+// killDuringRestore connects a node that needs a snapshot, and kills it at a step of the restore.
+func (c *testCluster) killDuringRestore(victim fs.NodeID, step string) {
+	c.t.Helper()
+	n, killed := c.node(victim), make(chan string, 1)
+	c.onStep(victim, step, func() error {
+		if len(killed) == 0 {
+			killed <- crashNode(c.t, n)
+		}
+		return errors.New("killed")
+	})
+	c.setCut(victim, false)
+	dir := <-killed
+	c.stop(victim)
+	c.onStep(victim, step, nil)
+	if err := os.RemoveAll(filepath.Join(c.dir, string(victim))); err != nil {
+		c.t.Fatal(err)
+	}
+	if err := os.CopyFS(filepath.Join(c.dir, string(victim)), os.DirFS(filepath.Join(dir, string(victim)))); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// A leader that is cut off logs more entries than the next leader's snapshot has.
+func TestOldLeader_WithEntriesPastTheSnapshotCatchesUp(t *testing.T) {
+	for name, connect := range map[string]func(*testCluster, fs.NodeID){
+		"running": func(c *testCluster, old fs.NodeID) { c.setCut(old, false) },
+		"killed": func(c *testCluster, old fs.NodeID) {
+			c.killDuringRestore(old, "restore.pair")
+			c.start(old)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
+			s, old := c.session(), c.leader()
+			c.converge()
+			c.setCut(old.cfg.ID, true)
+			for range 4 * consensus.EntriesMax {
+				old.raft.Load().Barrier(0) // it is never committed
+			}
+			for i := range 2 * consensus.EntriesMax { // more than one message that is under way may hold
+				c.retry(s.tx(s.create(fmt.Sprint("f", i))))
+			}
+			for _, id := range c.ids() { // either may lead later
+				if id != old.cfg.ID {
+					c.eventually("the follower has the files", func() bool { return digest(t, c.node(id)) == digest(t, c.leader()) })
+					snapshotNow(t, c.node(id))
+				}
+			}
+			connect(c, old.cfg.ID)
+			c.retry(s.tx(s.create("later")))
+			c.converge()
+		})
+	}
+}
+
 // A node is killed after it has received a snapshot, but before it uses it. It must do so at the
 // next start.
 func TestKilledInTheMiddleOfRestore_FinishesAtTheNextStart(t *testing.T) {
 	for _, step := range []string{"restore.pair", "restore.filled"} {
 		t.Run(step, func(t *testing.T) {
-			killed := make(chan string, 1)
 			c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
 			s := c.session()
 			victim := c.follower().cfg.ID
@@ -336,23 +390,7 @@ func TestKilledInTheMiddleOfRestore_FinishesAtTheNextStart(t *testing.T) {
 				c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
 			}
 			snapshotNow(t, c.leader())
-			n := c.node(victim)
-			c.onStep(victim, step, func() error {
-				if len(killed) == 0 {
-					killed <- crashNode(t, n)
-				}
-				return errors.New("killed")
-			})
-			c.setCut(victim, false)
-			dir := <-killed
-			c.stop(victim)
-			c.onStep(victim, step, nil)
-			if err := os.RemoveAll(filepath.Join(c.dir, string(victim))); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.CopyFS(filepath.Join(c.dir, string(victim)), os.DirFS(filepath.Join(dir, string(victim)))); err != nil {
-				t.Fatal(err)
-			}
+			c.killDuringRestore(victim, step)
 			for i := range 5 {
 				c.must(c.leader(), s.tx(s.create(fmt.Sprint("g", i))))
 			}
@@ -360,7 +398,7 @@ func TestKilledInTheMiddleOfRestore_FinishesAtTheNextStart(t *testing.T) {
 			c.stop(old)
 			c.start(old) // whoever leads now begins at the end of its log
 			c.leader()
-			n = c.start(victim)
+			n := c.start(victim)
 			if _, err := os.Stat(filepath.Join(n.cfg.Dir, "state", "CURRENT")); err != nil {
 				t.Error(err)
 			}

@@ -97,6 +97,7 @@ func New(ctx context.Context, cfg Config) *Adapter {
 		a.receiver.checkEntries, a.receiver.checkSnapshot = a.checkEntries, a.checkSnapshot
 	}
 	if cfg.Log != nil {
+		a.receiver.log = cfg.Log
 		a.receiver.synced = func() error { return cfg.Log.WaitSynced(math.MaxUint64) }
 	}
 	a.receiver.onHeartbeat = func(m *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {

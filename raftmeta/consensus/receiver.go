@@ -34,6 +34,7 @@ type receiver struct {
 	checkEntries  func(*raft.AppendEntriesRequest) error
 	checkSnapshot func(*raft.InstallSnapshotRequest) error
 	restored      *restored
+	log           raft.LogStore // may be nil
 
 	onPreVote   func(*raft.RequestPreVoteRequest)                             // gets each request for a pre-vote; may be nil
 	onHeartbeat func(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) // may add to the reply; may be nil
@@ -93,6 +94,7 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 			rpc.Respond(&raft.AppendEntriesResponse{}, err)
 			return
 		}
+		rpc.Command = g.withoutCompacted(m)
 		if g.restored.applies() && completes(m) {
 			g.catchUp(ctx, rpc)
 			return

@@ -2,10 +2,14 @@ package consensus
 
 import (
 	"context"
+	"fmt"
 	"io"
 
 	"github.com/hashicorp/raft"
 )
+
+// hashicorp/raft forgets that a follower's snapshot stands for log entries. This file makes up for
+// that. See DESIGN.md, "Snapshots at a follower".
 
 // interceptSnapshot replies to a snapshot that must not reach Raft. It returns false for all others.
 func (g *receiver) interceptSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) bool {
@@ -26,9 +30,8 @@ func (g *receiver) interceptSnapshot(ctx context.Context, rpc raft.RPC, m *raft.
 }
 
 // hasEntriesOf reports whether this node has all entries of a snapshot, for example because a late
-// message has brought them. It must then keep the entries that follow (rule 6 in figure 13 of the
-// Raft paper). hashicorp/raft would delete them, although it may have acknowledged them, and panic
-// when they are committed.
+// message has brought them. It must then keep its state and its log (rule 6 in figure 13 of the
+// Raft paper). hashicorp/raft would go back to the snapshot.
 //
 // To find out, it sends the local Raft an AppendEntries request without entries, which succeeds if
 // the log has the snapshot's last entry. Raft handles that request after all earlier messages.
@@ -47,4 +50,49 @@ func (g *receiver) hasEntriesOf(ctx context.Context, m *raft.InstallSnapshotRequ
 	default: // Raft is shutting down
 		return false
 	}
+}
+
+// withoutCompacted returns m, or a copy that does not refer to entries which have left the log. These
+// are committed, so they equal the leader's, but Raft would refuse m because it cannot compare them.
+func (g *receiver) withoutCompacted(m *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	r := g.raft()
+	if r == nil || g.log == nil {
+		return m
+	}
+	gone := r.AppliedIndex()
+	if first, err := g.log.FirstIndex(); err != nil {
+		return m
+	} else if first > 0 {
+		gone = min(gone, first-1)
+	}
+	if gone == 0 || m.PrevLogEntry > gone {
+		return m
+	}
+	rest, count := *m, uint64(len(m.Entries))
+	rest.PrevLogEntry, rest.PrevLogTerm, rest.Entries = 0, 0, m.Entries[min(gone-m.PrevLogEntry, count):]
+	// Raft would also commit entries after those of m, which may differ from the leader's.
+	rest.LeaderCommitIndex = min(m.LeaderCommitIndex, m.PrevLogEntry+count)
+	return &rest
+}
+
+// LogStore is the log as Raft must see it.
+type LogStore struct {
+	raft.LogStore // allows no gaps
+	Snapshots     raft.SnapshotStore
+}
+
+// IsMonotonic implements raft.MonotonicLogStore.
+func (LogStore) IsMonotonic() bool { return true }
+
+// DeleteRange keeps the entries after a snapshot that Raft has just installed. Raft still counts on
+// them, and would refuse all entries up to the old end of the log. The leader's entries replace them.
+func (l LogStore) DeleteRange(from, to uint64) error {
+	list, err := l.Snapshots.List()
+	if err != nil {
+		return fmt.Errorf("list the snapshots: %w", err)
+	}
+	if len(list) > 0 && from <= list[0].Index {
+		to = min(to, list[0].Index)
+	}
+	return l.LogStore.DeleteRange(from, to)
 }

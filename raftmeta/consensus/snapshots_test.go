@@ -9,12 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// gaplessStore is a log store that allows no gaps, like the real one. Raft deletes all entries of
-// such a store when it installs a snapshot.
-type gaplessStore struct{ *raft.InmemStore }
-
-func (gaplessStore) IsMonotonic() bool { return true }
-
 // receivedBy is a transport whose messages have passed a receiver.
 type receivedBy struct {
 	raft.Transport
@@ -23,45 +17,109 @@ type receivedBy struct {
 
 func (t receivedBy) Consumer() <-chan raft.RPC { return t.g.out }
 
-func TestSnapshot_OfEntriesThatTheNodeHas_KeepsTheLaterOnes(t *testing.T) {
-	g := newReceiver(nil, func() *Raft { return nil }, nil, time.Second)
-	g.checkSnapshot = func(*raft.InstallSnapshotRequest) error { return nil }
+// follower is a Raft behind a receiver. The test is its leader.
+type follower struct {
+	*Raft
+	t   *testing.T
+	g   *receiver
+	log *raft.InmemStore
+}
+
+func newFollower(t *testing.T) *follower {
+	f := &follower{t: t, log: raft.NewInmemStore()}
+	f.g = newReceiver(nil, func() *Raft { return f.Raft }, nil, time.Second)
+	f.g.log, f.g.checkSnapshot = f.log, func(*raft.InstallSnapshotRequest) error { return nil }
 	cfg := raft.DefaultConfig()
 	cfg.LocalID, cfg.LogOutput = "follower", io.Discard
-	store := gaplessStore{raft.NewInmemStore()}
 	_, transport := raft.NewInmemTransport("")
-	r, err := raft.NewRaft(cfg, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), receivedBy{transport, g})
+	snapshots := raft.NewInmemSnapshotStore()
+	r, err := raft.NewRaft(cfg, &raft.MockFSM{}, LogStore{f.log, snapshots}, f.log, snapshots, receivedBy{transport, f.g})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = r.Shutdown().Error() }()
+	f.Raft = NewRaft(r)
+	t.Cleanup(func() { _ = f.Shutdown().Error() })
+	return f
+}
 
-	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
+var leaderHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
+
+// mustAppend sends the entries after prev up to last. All entries, and the leader, have one term.
+func (f *follower) mustAppend(term, prev, last, commit uint64) {
+	f.t.Helper()
+	m := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: term, PrevLogEntry: prev, LeaderCommitIndex: commit}
+	if prev > 0 {
+		m.PrevLogTerm = term
+	}
+	for i := prev + 1; i <= last; i++ {
+		m.Entries = append(m.Entries, &raft.Log{Index: i, Term: term})
+	}
 	replies := make(chan raft.RPCResponse, 1)
-	entries := &raft.AppendEntriesRequest{RPCHeader: header, Term: 1}
-	for i := range uint64(3) {
-		entries.Entries = append(entries.Entries, &raft.Log{Index: i + 1, Term: 1})
+	f.g.receive(f.t.Context(), raft.RPC{Command: m, RespChan: replies})
+	if got := <-replies; got.Error != nil || !got.Response.(*raft.AppendEntriesResponse).Success {
+		f.t.Fatalf("the entries after %d up to %d: %+v, %v", prev, last, got.Response, got.Error)
 	}
-	g.receive(t.Context(), raft.RPC{Command: entries, RespChan: replies})
-	<-replies
+}
 
-	install := func(index uint64) (first, last uint64) {
-		const emptyList = "\x90" // the state of MockFSM, in MessagePack
-		data := strings.NewReader(emptyList)
-		g.receive(t.Context(), raft.RPC{Reader: data, RespChan: replies, Command: &raft.InstallSnapshotRequest{
-			RPCHeader: header, SnapshotVersion: 1, Term: 1, LastLogIndex: index, LastLogTerm: 1, Size: data.Size(),
-			Configuration: raft.EncodeConfiguration(raft.Configuration{})}})
-		if got := <-replies; got.Error != nil || !got.Response.(*raft.InstallSnapshotResponse).Success || data.Len() > 0 {
-			t.Fatalf("snapshot of %d entries: %+v, %v; %d bytes were not read", index, got.Response, got.Error, data.Len())
-		}
-		first, _ = store.FirstIndex()
-		last, _ = store.LastIndex()
-		return first, last
+func (f *follower) mustInstall(term, index uint64) {
+	f.t.Helper()
+	const emptyList = "\x90" // the state of MockFSM, in MessagePack
+	data, replies := strings.NewReader(emptyList), make(chan raft.RPCResponse, 1)
+	f.g.receive(f.t.Context(), raft.RPC{Reader: data, RespChan: replies, Command: &raft.InstallSnapshotRequest{
+		RPCHeader: leaderHeader, SnapshotVersion: 1, Term: term, LastLogIndex: index, LastLogTerm: term, Size: data.Size(),
+		Configuration: raft.EncodeConfiguration(raft.Configuration{})}})
+	if got := <-replies; got.Error != nil || !got.Response.(*raft.InstallSnapshotResponse).Success || data.Len() > 0 {
+		f.t.Fatalf("snapshot of %d entries: %+v, %v; %d bytes were not read", index, got.Response, got.Error, data.Len())
 	}
-	if first, last := install(2); first != 1 || last != 3 {
-		t.Errorf("the log has the entries %d to %d, want 1 to 3", first, last)
+}
+
+func (f *follower) has(first, last, applied uint64) {
+	f.t.Helper()
+	from, _ := f.log.FirstIndex()
+	to, _ := f.log.LastIndex()
+	if from != first || to != last || f.AppliedIndex() != applied {
+		f.t.Fatalf("the log has the entries %d to %d, and %d is applied; want %d to %d, and %d",
+			from, to, f.AppliedIndex(), first, last, applied)
 	}
-	if install(5); r.AppliedIndex() != 5 {
-		t.Errorf("a newer snapshot was not installed: entry %d is applied", r.AppliedIndex())
+}
+
+func TestSnapshot_OfEntriesThatTheNodeHas_KeepsTheLog(t *testing.T) {
+	f := newFollower(t)
+	f.mustAppend(1, 0, 3, 0)
+	f.mustInstall(1, 2)
+	f.has(1, 3, 0)
+	f.mustInstall(1, 5)
+	f.has(0, 0, 5)
+}
+
+// The leader repeats a message whose reply was lost.
+func TestSnapshot_StandsForItsEntriesInLaterMessages(t *testing.T) {
+	f := newFollower(t)
+	f.mustInstall(1, 5)
+	f.mustAppend(1, 5, 6, 5)
+	f.mustAppend(1, 5, 7, 6)
+	f.has(6, 7, 6)
+	f.mustAppend(1, 2, 4, 6)
+	f.mustAppend(1, 0, 8, 8)
+	f.has(6, 8, 8)
+	f.mustInstall(1, 3)
+	f.mustAppend(1, 3, 9, 9)
+	f.has(6, 9, 9)
+}
+
+// The follower has led in term 1, and has logged entries that nobody else got.
+func TestSnapshot_ReplacesUncommittedEntries(t *testing.T) {
+	for name, last := range map[string]uint64{"before its end": 4, "up to its end": 5, "past its end": 9} {
+		t.Run(name, func(t *testing.T) {
+			f := newFollower(t)
+			f.mustAppend(1, 0, last, 0)
+			f.mustInstall(2, 5)
+			f.mustAppend(2, 5, 5, 7)
+			if f.AppliedIndex() != 5 {
+				t.Fatalf("entry %d of the old term is applied", f.AppliedIndex())
+			}
+			f.mustAppend(2, 5, 7, 7)
+			f.has(6, 7, 7)
+		})
 	}
 }

@@ -23,9 +23,9 @@ type Recovery struct {
 // together have all entries that the state has applied, without a gap. ErrCorrupt: they do not, or
 // the newest snapshot is needed and damaged, or the node's votes are lost.
 //
-// Recover deletes a log that ends before the newest snapshot. The node was killed after it had
-// received that snapshot, and before Raft had deleted the log. raft-wal would refuse new entries
-// after the gap.
+// Recover deletes the log up to the newest snapshot if it ends before that, or has another entry
+// there. The node was killed after it had received that snapshot, and before Raft had deleted the log.
+// No leader's entries would fit to such a log.
 func (s *Store) Recover() (Recovery, error) {
 	hasState, err := raft.HasExistingState(s.Log, s.Log, s.Snapshots)
 	if err != nil {
@@ -69,13 +69,21 @@ func (s *Store) Recover() (Recovery, error) {
 		}
 	}
 	stale := 0 < last && last < snap
+	if 0 < first && first <= snap && snap <= last && applied <= snap {
+		var end raft.Log
+		if err := s.Log.GetLog(snap, &end); err != nil {
+			return Recovery{}, fmt.Errorf("read the last entry of the newest snapshot from the log: %w", err)
+		}
+		stale = end.Term != list[0].Term
+		r.Restore = r.Restore || stale && applied < snap // the log does not tell what the snapshot has changed
+	}
 	if r.Restore || stale {
 		if err := s.checkSnapshot(list[0].ID); err != nil {
 			return Recovery{}, err
 		}
 	}
 	if stale {
-		return r, s.Log.DeleteRange(first, last)
+		return r, s.Log.DeleteRange(first, min(last, snap))
 	}
 	return r, nil
 }
