@@ -322,7 +322,8 @@ func TestDamagedSnapshotThatANodeNeeds_IsReplacedByTheLeader(t *testing.T) {
 	c.converge()
 }
 
-// killDuringRestore connects a node that needs a snapshot, and kills it at a step of the restore.
+// killDuringRestore reconnects a node that is so far behind that the leader sends it a snapshot. It
+// simulates a crash when the node reaches the named failpoint while restoring that snapshot.
 func (c *testCluster) killDuringRestore(victim fs.NodeID, step string) {
 	c.t.Helper()
 	n, killed := c.node(victim), make(chan string, 1)
@@ -344,7 +345,8 @@ func (c *testCluster) killDuringRestore(victim fs.NodeID, step string) {
 	}
 }
 
-// A leader that is cut off logs more entries than the next leader's snapshot has.
+// A disconnected leader appends entries that are never committed. Its log then ends at a higher index
+// than the snapshot that the next leader sends it. It must still catch up.
 func TestOldLeader_WithEntriesPastTheSnapshotCatchesUp(t *testing.T) {
 	for name, connect := range map[string]func(*testCluster, fs.NodeID){
 		"running": func(c *testCluster, old fs.NodeID) { c.setCut(old, false) },

@@ -8,8 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft forgets that a follower's snapshot stands for log entries. This file makes up for
-// that. See DESIGN.md, "Snapshots at a follower".
+// hashicorp/raft checks a leader's messages only against the follower's log, and ignores the entries
+// that a snapshot has replaced. The code here keeps replication going in these cases. See DESIGN.md,
+// "Snapshots at a follower".
 
 // interceptSnapshot replies to a snapshot that must not reach Raft. It returns false for all others.
 func (g *receiver) interceptSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) bool {
@@ -33,8 +34,9 @@ func (g *receiver) interceptSnapshot(ctx context.Context, rpc raft.RPC, m *raft.
 // message has brought them. It must then keep its state and its log (rule 6 in figure 13 of the
 // Raft paper). hashicorp/raft would go back to the snapshot.
 //
-// To find out, it sends the local Raft an AppendEntries request without entries, which succeeds if
-// the log has the snapshot's last entry. Raft handles that request after all earlier messages.
+// hasEntriesOf sends an empty AppendEntries request to this node's Raft. The request succeeds if the
+// log contains the snapshot's last entry. Raft handles messages in order, so the result includes all
+// entries that arrived before the snapshot.
 func (g *receiver) hasEntriesOf(ctx context.Context, m *raft.InstallSnapshotRequest) bool {
 	reply := make(chan raft.RPCResponse, 1)
 	g.forward(ctx, raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
@@ -52,17 +54,20 @@ func (g *receiver) hasEntriesOf(ctx context.Context, m *raft.InstallSnapshotRequ
 	}
 }
 
-// withoutCompacted returns m, or a copy that does not refer to entries which have left the log. These
-// are committed, so they equal the leader's, but Raft would refuse m because it cannot compare them.
+// withoutCompacted removes from an AppendEntries request the entries that this node has already
+// deleted from its log after a snapshot. Raft would refuse the request, because it cannot compare them
+// with its own. They are committed, so they need no comparison. The request m itself is not changed.
 func (g *receiver) withoutCompacted(m *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	r := g.raft()
 	if r == nil || g.log == nil {
 		return m
 	}
 	gone := r.AppliedIndex()
-	if first, err := g.log.FirstIndex(); err != nil {
+	first, err := g.log.FirstIndex()
+	if err != nil {
 		return m
-	} else if first > 0 {
+	}
+	if first > 0 {
 		gone = min(gone, first-1)
 	}
 	if gone == 0 || m.PrevLogEntry > gone {
@@ -75,17 +80,18 @@ func (g *receiver) withoutCompacted(m *raft.AppendEntriesRequest) *raft.AppendEn
 	return &rest
 }
 
-// LogStore is the log as Raft must see it.
+// LogStore wraps the Raft log, so that installing a snapshot deletes only the entries that it replaces.
 type LogStore struct {
 	raft.LogStore // allows no gaps
 	Snapshots     raft.SnapshotStore
 }
 
-// IsMonotonic implements raft.MonotonicLogStore.
+// IsMonotonic implements raft.MonotonicLogStore. It tells Raft that the log must not have gaps.
 func (LogStore) IsMonotonic() bool { return true }
 
-// DeleteRange keeps the entries after a snapshot that Raft has just installed. Raft still counts on
-// them, and would refuse all entries up to the old end of the log. The leader's entries replace them.
+// DeleteRange deletes entries, but stops at the end of the newest snapshot if the range begins inside
+// it. After installing a snapshot, Raft deletes the whole log but still remembers its last index. It
+// would then refuse new entries up to that index, because it cannot find the old ones to compare.
 func (l LogStore) DeleteRange(from, to uint64) error {
 	list, err := l.Snapshots.List()
 	if err != nil {

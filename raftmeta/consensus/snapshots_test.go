@@ -17,7 +17,7 @@ type receivedBy struct {
 
 func (t receivedBy) Consumer() <-chan raft.RPC { return t.g.out }
 
-// follower is a Raft behind a receiver. The test is its leader.
+// follower is a single Raft node. The test plays the leader, and sends it messages through a receiver.
 type follower struct {
 	*Raft
 	t   *testing.T

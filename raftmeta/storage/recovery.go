@@ -23,9 +23,9 @@ type Recovery struct {
 // together have all entries that the state has applied, without a gap. ErrCorrupt: they do not, or
 // the newest snapshot is needed and damaged, or the node's votes are lost.
 //
-// Recover deletes the log up to the newest snapshot if it ends before that, or has another entry
-// there. The node was killed after it had received that snapshot, and before Raft had deleted the log.
-// No leader's entries would fit to such a log.
+// A node may be killed after it has received a snapshot, and before Raft has deleted the old log. That
+// log then ends before the snapshot, or has a different term at the snapshot's last index. In both
+// cases, Recover deletes the entries up to that index.
 func (s *Store) Recover() (Recovery, error) {
 	hasState, err := raft.HasExistingState(s.Log, s.Log, s.Snapshots)
 	if err != nil {

@@ -156,8 +156,9 @@ func (c *Cache) Uncovered(ino fs.Ino) {
 	})
 }
 
-// awaitUncovered is called before a reply to GETATTR that the kernel will ignore. Then only the next
-// READ can lower the kernel's size, and a drop during that READ would prevent it.
+// awaitUncovered waits for the invalidation that Uncovered has scheduled, if there is one. The caller
+// is about to send attributes that the kernel will ignore. The kernel can then learn of a truncation
+// only from a short reply to its next READ, and ignores that, too, if an invalidation overlaps it.
 func (p *pages) awaitUncovered(ino fs.Ino) {
 	var over <-chan struct{}
 	if p.withOpen(ino, func(t *fileState) { over = t.cached.uncovered }); over != nil {

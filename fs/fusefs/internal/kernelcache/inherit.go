@@ -6,10 +6,14 @@ import (
 	"dfs/fs"
 )
 
-// inheritance is the state of a file that an earlier process has opened, up to the first reply with
-// its attributes. The mount does not know how old the kernel's pages are, so it must drop them before
-// that reply. But then the kernel ignores the reply, and keeps a size that may be too large. So the
-// mount counts whether there can be any pages. The methods accept nil, for all other files.
+// inheritance tracks whether the kernel may have cached pages of a file that was open when this process
+// took over the mount. It exists until the mount first sends the file's attributes to the kernel.
+//
+// Such pages may be stale, so the mount invalidates them before it sends the attributes. But an
+// invalidation makes the kernel ignore the attributes, and keep a file size that may be too large.
+// So the mount skips the invalidation if the kernel has no pages.
+//
+// Files that this process has opened have a nil inheritance, on which the methods may be called.
 type inheritance struct {
 	fills   uint64 // one for the earlier process, and one for each READ and cached WRITE since
 	dropped uint64 // how many of the fills came before a drop that has ended
@@ -29,14 +33,15 @@ func (c *Cache) Inherited(ino fs.Ino, reads bool) {
 	c.Opened(&fs.Attr{Ino: ino}, reads)
 	c.withOpen(ino, func(t *fileState) {
 		t.attrs, t.cached.filled, t.inherited = 1, true, &inheritance{fills: 1}
-		// Ask for the size only after followDelayMax. An earlier raise would meet the READs that have
-		// waited for the new session, and the kernel would ignore that they are short (DESIGN.md, gap 7).
+		// Delay the first size update by followDelayMax. It invalidates the inode, and the kernel would
+		// then ignore the end of file reported by READs that waited for the takeover (DESIGN.md, gap 7).
 		t.follow.last = time.Now()
 	})
 	c.followSize(ino)
 }
 
-// beginEmptying is called before a drop of all pages of a file, and emptied after its success.
+// beginEmptying is called before all cached pages of a file are invalidated. The caller calls the
+// returned function if the invalidation has succeeded.
 func (p *pages) beginEmptying(ino fs.Ino) (emptied func()) {
 	emptied = func() {}
 	p.withOpen(ino, func(t *fileState) {
