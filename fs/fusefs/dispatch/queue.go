@@ -144,8 +144,12 @@ func (s *Server) readAll() (waiting []message) {
 
 // serveAside serves a request in a goroutine of its own, without the turn.
 func (s *Server) serveAside(m message) {
-	s.turn.bypass(m.header().Unique)
-	s.running.Go(func() { s.respond(m, func(uint64) {}) })
+	unique := m.header().Unique
+	s.turn.bypass(unique)
+	s.running.Go(func() {
+		s.respond(m, func(uint64) {})
+		s.turn.endBypass(unique)
+	})
 }
 
 // AwaitReleases waits for the replies to the RELEASEs of all files of an inode that programs have

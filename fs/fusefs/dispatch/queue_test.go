@@ -5,8 +5,10 @@ import (
 	"errors"
 	"log"
 	"os"
+	"runtime"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -93,4 +95,41 @@ func TestAwaitWriteBack_WaitsForWritesOfMappedPages(t *testing.T) {
 	files.reads <- struct{}{}
 	r.send(opWrite, bytesOf(&fuse.WriteIn{})) // of write(2)
 	r.must(r.server.AwaitWriteBack(t.Context()))
+}
+
+// After EAGAIN the kernel sends an INTERRUPT again, with the same number. So the worker can read it
+// while the first one is still being served aside.
+func TestRepeatedInterrupt_DoesNotTakeTheTurnFromTheWorker(t *testing.T) {
+	const first, second = 1, 2 // as thread ids
+	began, proceed := make(chan struct{}), make(chan struct{})
+	r := newRigWith(t, func(s *Server) {
+		s.Barred = func(thread uint32) bool {
+			switch thread {
+			case first:
+				began <- struct{}{}
+				<-proceed
+			case second:
+				proceed <- struct{}{}
+				for i := 0; i < 1000 && len(s.turn.slowRequests()) > 0; i++ {
+					runtime.Gosched()
+				}
+			}
+			return false
+		}
+	})
+	interrupt := func(thread uint32) request {
+		in := &fuse.InterruptIn{Unique: r.unique}
+		in.InHeader = fuse.InHeader{Length: uint32(unsafe.Sizeof(*in)), Opcode: opInterrupt, Unique: r.unique | 1}
+		in.Pid = thread
+		return bytesOf(in)
+	}
+	for range 100 {
+		r.server.serveAside(r.server.newMessage(interrupt(first), r.server.queue.records.Reserve()))
+		r.await(began)
+		_, err := r.kernel.Write(interrupt(second))
+		r.must(err)
+		r.expect(r.unique|1, fuse.EAGAIN)
+		r.expect(r.unique|1, fuse.EAGAIN)
+		r.expect(r.access(replyAtOnce), fuse.OK)
+	}
 }

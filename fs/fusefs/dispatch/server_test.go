@@ -40,7 +40,9 @@ type rig struct {
 	end     func()        // breaks the connection, and waits until Serve has returned
 }
 
-func newRig(t *testing.T) *rig {
+func newRig(t *testing.T) *rig { return newRigWith(t, func(*Server) {}) }
+
+func newRigWith(t *testing.T, configure func(*Server)) *rig {
 	r := &rig{RawFileSystem: fuse.NewDefaultRawFileSystem(), t: t, waiting: make(chan struct{}, 100)}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	r.must(err)
@@ -50,6 +52,7 @@ func newRig(t *testing.T) *rig {
 	r.server, err = New(pair[1], r, &fuse.MountOptions{MaxWrite: largeBytes, Logger: log.New(t.Output(), "", 0)})
 	r.must(err)
 	r.expect(r.unique, fuse.OK)
+	configure(r.server)
 	served := make(chan struct{})
 	go func() {
 		defer close(served)

@@ -138,14 +138,23 @@ func (t *turn) retake(unique uint64) {
 	}
 }
 
-// bypass records a request that is served without the turn. The caller calls finish later.
+// bypass records a request that is served without the turn. The caller calls endBypass later.
 func (t *turn) bypass(unique uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.slow[unique] = struct{}{}
 }
 
-// finish records that a request is served. It reports whether its worker has the turn.
+// endBypass never touches the turn, even if that has the same number: the kernel repeats an INTERRUPT
+// after EAGAIN, so the worker may be serving it, too.
+func (t *turn) endBypass(unique uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.slow, unique)
+}
+
+// finish records that a worker has served a request. It reports whether that worker has the turn, and
+// so must go on reading.
 func (t *turn) finish(unique uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

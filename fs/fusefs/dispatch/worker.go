@@ -104,13 +104,13 @@ func (s *Server) serve(m message) bool {
 	}
 	// The worker takes the turn back before the reply, so that the program's next request wakes no
 	// standby.
-	return s.respond(m, s.turn.retake)
+	s.respond(m, s.turn.retake)
+	return s.turn.finish(unique)
 }
 
 // respond serves a request and frees its buffer, unless the request has to wait for the end of a pause.
-// It calls handled with the request's number before it sends the reply, and reports whether this
-// goroutine has the turn afterwards.
-func (s *Server) respond(m message, handled func(unique uint64)) bool {
+// It calls handled with the request's number before it sends the reply.
+func (s *Server) respond(m message, handled func(unique uint64)) {
 	r := request(*m.buf)
 	opcode, unique := r.header().Opcode, r.header().Unique
 	for s.gate.enter(m) {
@@ -126,11 +126,10 @@ func (s *Server) respond(m message, handled func(unique uint64)) bool {
 			s.queue.replied(opcode, unique)
 			s.queue.records.Remove(m.record)
 			s.buffers.Put(m.buf)
-			break
+			return
 		}
 		s.isAwaited(unique) // a signal may have come, too
 	}
-	return s.turn.finish(unique)
 }
 
 // handle passes a request to the filesystem. It returns the reply, which may lie in out, or nil if
