@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"syscall"
 
 	"dfs/fs"
 	"dfs/fs/vfs"
@@ -26,7 +25,7 @@ func (t *Tree) Append(ctx context.Context, h *vfs.Handle, size uint64, src fs.In
 // file has another one by now, or is gone. Then h has size bytes again.
 func (t *Tree) AppendVersion(ctx context.Context, h *vfs.Handle, size uint64, src *fs.Attr, off, length uint64) error {
 	err := t.appendRange(ctx, h, size, src, off, length)
-	if !errors.Is(err, errSourceChanged) && !errors.Is(err, fs.ErrNotExist) {
+	if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if _, err := t.FS.Setattr(ctx, h.Ino(), fs.Setattr{Set: fs.SetSize, Size: size}); err != nil {
@@ -44,11 +43,15 @@ func (t *Tree) appendRange(ctx context.Context, h *vfs.Handle, size uint64, src 
 	if err := t.May(ctx, src, state.PermRead); err != nil {
 		return err
 	}
-	from, err := t.openSource(ctx, src.Ino)
+	from, err := t.FS.OpenReader(ctx, src.Ino)
 	if err != nil {
 		return err
 	}
 	defer from.Release()
+	if from.Attr().Version != src.Version {
+		return errSourceChanged
+	}
+	from.Until(off + length)
 	for done := uint64(0); done < length; {
 		n, err := from.CopyTo(ctx, h, fs.Clone{SrcOff: off + done, DstOff: size + done, Len: length - done})
 		if err != nil {
@@ -59,25 +62,7 @@ func (t *Tree) appendRange(ctx context.Context, h *vfs.Handle, size uint64, src 
 		}
 		done += n
 	}
-	now, err := t.Files().Getattr(ctx, src.Ino)
-	if err == nil && now.Version != src.Version {
-		return errSourceChanged
-	}
-	return err
-}
-
-// source is a file that is open to be copied.
-type source interface {
-	CopyTo(context.Context, *vfs.Handle, fs.Clone) (uint64, error)
-	Release()
-}
-
-func (t *Tree) openSource(ctx context.Context, ino fs.Ino) (source, error) {
-	if IsPast(ino) {
-		return t.FS.OpenReader(ctx, ino)
-	}
-	_, h, _, err := t.FS.Open(ctx, ino, syscall.O_RDONLY)
-	return h, err
+	return nil
 }
 
 // Copy copies a file, or a directory with what ListFiles shows of it. The copy takes the place of

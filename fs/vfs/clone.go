@@ -58,7 +58,7 @@ func (h *Handle) clone(ctx context.Context, dst *Handle, op fs.Clone) (uint64, e
 	if err := h.n.DrainAll(ctx); err != nil {
 		return 0, err
 	}
-	total, err := dst.cloneAt(ctx, h.Ino(), op)
+	total, err := dst.cloneAt(ctx, nil, h.Ino(), op)
 	if total > 0 {
 		h.noteRead()
 	}
@@ -66,13 +66,13 @@ func (h *Handle) clone(ctx context.Context, dst *Handle, op fs.Clone) (uint64, e
 }
 
 // cloneAt has the leader share the extents of an inode with dst, which is acquired and locked.
-func (h *Handle) cloneAt(ctx context.Context, src fs.Ino, op fs.Clone) (total uint64, err error) {
+func (h *Handle) cloneAt(ctx context.Context, g Guards, src fs.Ino, op fs.Clone) (total uint64, err error) {
 	if err := h.n.DrainAll(ctx); err != nil {
 		return 0, err
 	}
 	err = inSteps(op.Len, func(done, step uint64) (uint64, error) {
-		r, err := writeback.Last(h.f.writer.DoAcquired(ctx, &fs.Clone{Src: src, SrcOff: op.SrcOff + done, Dst: h.Ino(),
-			DstOff: op.DstOff + done, Len: step, Time: h.f.now(), KillPriv: op.KillPriv}))
+		r, err := writeback.Last(h.f.writer.DoAcquired(ctx, g.before(&fs.Clone{Src: src, SrcOff: op.SrcOff + done, Dst: h.Ino(),
+			DstOff: op.DstOff + done, Len: step, Time: h.f.now(), KillPriv: op.KillPriv})...))
 		if err != nil {
 			return 0, fs.StaleIfGone(err)
 		}
@@ -86,7 +86,7 @@ func (h *Handle) cloneAt(ctx context.Context, src fs.Ino, op fs.Clone) (total ui
 	return 0, err
 }
 
-// CopyTo is Handle.CopyTo for a file in a snapshot of the cluster.
+// CopyTo is Handle.CopyTo for the reader's Version. ErrConflict: the file has another one by now.
 func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
 	ctx, err := dst.beginWrite(ctx)
 	if err != nil {
@@ -108,7 +108,11 @@ func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint
 		return 0, err
 	}
 	defer done()
-	return dst.cloneAt(ctx, s.ino, op)
+	var g Guards
+	if s.pinned != nil {
+		g = Guards{{Ino: s.ino, Version: s.attr.Version}}
+	}
+	return dst.cloneAt(ctx, g, s.ino, op)
 }
 
 // Entry is one Version of a file, with its name.

@@ -48,3 +48,22 @@ func TestFileReader_ShowsOneVersion(t *testing.T) {
 	_, err = m.OpenReader(ctxT(t), d.Ino)
 	mustBeErr(t, err, fs.ErrIsDir)
 }
+
+func TestFileReader_CopiesOnlyItsVersion(t *testing.T) {
+	for _, size := range []int{100, 2 * cloneMin} {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{}), w.mount(t, Config{})
+		f := m.create("f")
+		f.mustWrite(t, pattern(1, size), 0)
+		s, err := m.OpenReader(ctxT(t), f.Ino())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Release()
+		if _, err := other.nameless(pattern(2, size)).Replace(ctxT(t), other.now("f")); err != nil {
+			t.Fatal(err)
+		}
+		_, err = s.CopyTo(ctxT(t), m.create("copy"), fs.Clone{Len: uint64(size)})
+		mustBeErr(t, err, fs.ErrConflict)
+	}
+}

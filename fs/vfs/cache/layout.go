@@ -54,6 +54,12 @@ func (re Reply) LearnLayout(ino fs.Ino, from uint64, layout *fs.Layout, at Stamp
 		return
 	}
 	c := re.c
+	if a, ok := c.records.Attr(ino); ok && a.Version != layout.Attr.Version {
+		// The leader has applied a change of this mount whose reply is still in flight, and has sent
+		// no new record, because it is revoking the lease. Old attributes do not fit new extents.
+		c.forgetRecords(ino)
+		return
+	}
 	e, now := c.entries[ino], c.cfg.Boottime()
 	if now-e.located >= LayoutAgeMax {
 		c.records.ForgetLayout(ino)
