@@ -1,6 +1,7 @@
 package webdav
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -102,5 +103,30 @@ func TestFileThatIsReplacedByRenames_NeverLooksMissing(t *testing.T) {
 		if status := w.ask("nobody", "GET", "/d/f", nil).StatusCode; status == 404 {
 			t.Fatal("GET does not find the file")
 		}
+	}
+}
+
+func TestGet_BeginsAgainIfTheFileChangesBeforeTheFirstByte(t *testing.T) {
+	var change atomic.Pointer[func() error]
+	w := newWorld(t, func(at string) error {
+		if at == "layout" {
+			if run := change.Swap(nil); run != nil {
+				return (*run)()
+			}
+		}
+		return nil
+	})
+	w.ask("root", "PUT", "/f", strings.NewReader("old content")).is(t, 201)
+	w.ask("root", "PUT", "/new", strings.NewReader("new")).is(t, 201)
+	change.Store(new(func() error {
+		return errors.Join(w.mount.Rename(t.Context(), fs.RootIno, "new", fs.RootIno, "f", 0), w.mount.Sync(t.Context()))
+	}))
+	if got := w.ask("root", "GET", "/f", nil).is(t, 200).text; got != "new" {
+		t.Errorf("GET has returned %q", got)
+	}
+
+	change.Store(new(func() error { return fs.ErrInternal }))
+	if got := w.ask("root", "GET", "/f", nil, "Range: bytes=1-").is(t, 500); got.Header.Get("Content-Range") != "" {
+		t.Errorf("the error has the headers %v", got.Header)
 	}
 }

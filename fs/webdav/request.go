@@ -3,6 +3,7 @@ package webdav
 import (
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -62,7 +63,9 @@ func (q *request) serve() error {
 		return q.lock(tokens)
 	case "UNLOCK":
 		return q.unlock()
-	case http.MethodGet, http.MethodHead, http.MethodOptions:
+	case http.MethodGet:
+		return q.get()
+	case http.MethodHead, http.MethodOptions:
 		q.delegate()
 		return nil
 	}
@@ -125,6 +128,17 @@ func (q *request) change(run func() (int, error), tokens []string) error {
 // delegate lets golang.org/x/net/webdav handle the request.
 func (q *request) delegate() {
 	(&webdav.Handler{FileSystem: q, LockSystem: noLocks{}}).ServeHTTP(q.response, q.r)
+}
+
+// get sends a file. It begins again if the file changes before the first byte is sent.
+func (q *request) get() error {
+	for range openTries {
+		err := q.response.withLateStatus(q.delegate)
+		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrStale) {
+			return err
+		}
+	}
+	return fmt.Errorf("the file keeps changing: %w", fs.ErrBusy)
 }
 
 func (q *request) proppatch() (int, error) {

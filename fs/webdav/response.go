@@ -1,9 +1,11 @@
 package webdav
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -23,6 +25,8 @@ type response struct {
 	err     error // the last error of the filesystem, other than that a file does not exist
 	status  int   // 0: not sent yet
 	replace bool  // the body belongs to another status, and is not sent
+	late    bool  // see withLateStatus
+	held    int   // the status that waits for the first bytes of the body
 }
 
 // refusal is an error with a status of its own.
@@ -88,7 +92,33 @@ func isFailure(status int) bool {
 		status == http.StatusInsufficientStorage
 }
 
+// withLateStatus calls send, and holds back its status of success until the first bytes of the body.
+// The library sets the status before it reads the file. If that read fails, withLateStatus returns the
+// error, and the reply has not begun.
+func (a *response) withLateStatus(send func()) error {
+	before := a.Header().Clone()
+	a.late = true
+	send()
+	held, err := a.held, a.err
+	a.late, a.held = false, 0
+	if held == 0 || a.status != 0 {
+		return nil
+	}
+	if err == nil { // there is no body
+		a.WriteHeader(held)
+		return nil
+	}
+	a.err = nil
+	clear(a.Header())
+	maps.Copy(a.Header(), before)
+	return err
+}
+
 func (a *response) WriteHeader(status int) {
+	if a.late && status < http.StatusMultipleChoices {
+		a.held = status
+		return
+	}
 	if right := statusOf(a.err); status >= http.StatusBadRequest && right != 0 {
 		a.replace = right != status
 		status = right
@@ -102,7 +132,8 @@ func (a *response) WriteHeader(status int) {
 
 func (a *response) Write(p []byte) (int, error) {
 	if a.status == 0 {
-		a.WriteHeader(http.StatusOK)
+		a.late = false
+		a.WriteHeader(cmp.Or(a.held, http.StatusOK))
 	}
 	if a.replace {
 		return len(p), nil
