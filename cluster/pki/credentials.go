@@ -11,9 +11,10 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
@@ -249,9 +250,12 @@ func (c *Credentials) warnBeforeExpiry() {
 		"cert", c.files.Cert, "ends", leaf.NotAfter, "left", left.Round(time.Minute))
 }
 
+// stamp tells whether a file has changed. Certificates often have the same size, and file times are
+// coarse, or are copied with the file. A renewal replaces the inode.
 type stamp struct {
-	mtime time.Time
+	ino   uint64
 	size  int64
+	ctime unix.Timespec
 }
 
 type stamps [4]stamp
@@ -260,8 +264,8 @@ func (s *stamps) lackCert() bool { return s[1] == stamp{} }
 
 func stampsOf(f Files) (s stamps) {
 	for i, path := range []string{f.CA, f.Cert, f.Key, f.nextKey()} {
-		if info, err := os.Stat(path); err == nil {
-			s[i] = stamp{info.ModTime(), info.Size()}
+		if st := new(unix.Stat_t); unix.Stat(path, st) == nil {
+			s[i] = stamp{st.Ino, st.Size, st.Ctim}
 		}
 	}
 	return s

@@ -257,6 +257,21 @@ func TestChangedFiles_AreReadAtTheNextHandshake(t *testing.T) {
 	}
 }
 
+func TestChangedFiles_AreNoticedIfTimeAndSizeAreTheSame(t *testing.T) {
+	dir := t.TempDir()
+	files, changed := Files{Cert: filepath.Join(dir, "x.crt")}, time.Now()
+	write := func(text string) stamps {
+		replace(t, dir, "x.crt", []byte(text))
+		if err := os.Chtimes(files.Cert, changed, changed); err != nil {
+			t.Fatal(err)
+		}
+		return stampsOf(files)
+	}
+	if write("old") == write("new") {
+		t.Error("the new file has the stamp of the old one")
+	}
+}
+
 // replace replaces a file atomically.
 func replace(t *testing.T, dir, name string, data []byte) {
 	t.Helper()
