@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -152,6 +153,9 @@ func (s *torment) round(f fault) {
 	began := time.Now()
 	round, err := s.crew.Play(script, injection)
 	s.check(round)
+	if errors.Is(err, torture.ErrHang) {
+		harness.DescribeHang(s.mounts[:]...)
+	}
 	if err != nil {
 		s.collect()
 		s.report()

@@ -28,6 +28,8 @@ type Result struct {
 	Code int    // exit code; -1: killed
 	Hung bool   // killed after its timeout
 	Took time.Duration
+
+	stacks string // where it hung in the kernel
 }
 
 // Exec runs c until it ends or its timeout is over.
@@ -46,11 +48,15 @@ func (c Command) Exec() Result {
 	// Kill the whole process group. Otherwise the children of a shell would keep the pipes, and
 	// files in the mount, open.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	var stacks string
+	cmd.Cancel = func() error {
+		stacks = kernelStacks(statGroup, cmd.Process.Pid)
+		return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+	}
 	cmd.WaitDelay = 5 * time.Second
 	began := time.Now()
 	err := cmd.Run()
-	r := Result{Out: out.String(), Err: errOut.String(), Took: time.Since(began), Hung: ctx.Err() != nil}
+	r := Result{Out: out.String(), Err: errOut.String(), Took: time.Since(began), Hung: ctx.Err() != nil, stacks: stacks}
 	if cmd.ProcessState != nil {
 		r.Code = cmd.ProcessState.ExitCode()
 	}
@@ -69,7 +75,7 @@ func (r Result) Failure() error {
 	if r.Hung {
 		how = "hung"
 	}
-	return fmt.Errorf("%s after %s\n%s%s", how, r.Took.Round(time.Millisecond), r.Out, r.Err)
+	return fmt.Errorf("%s after %s\n%s%s%s", how, r.Took.Round(time.Millisecond), r.Out, r.Err, r.stacks)
 }
 
 // Run runs argv and returns its standard output. If the command fails or takes longer than a

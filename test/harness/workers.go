@@ -20,19 +20,27 @@ func workersOf(supervisor int) (pids []int) {
 		if err != nil {
 			continue
 		}
-		const parent, startTime = 1, 19 // in the result of statOf
 		stat := statOf(pid)
-		if len(stat) <= startTime || stat[parent] != strconv.Itoa(supervisor) {
+		if len(stat) <= statStartTime || stat[statParent] != strconv.Itoa(supervisor) {
 			continue
 		}
 		if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); strings.Contains(string(args), "\x00--worker\x00") {
-			started[pid], _ = strconv.Atoi(stat[startTime]) // the kernel's format is always valid
+			started[pid], _ = strconv.Atoi(stat[statStartTime]) // the kernel's format is always valid
 			pids = append(pids, pid)
 		}
 	}
 	slices.SortFunc(pids, func(a, b int) int { return cmp.Compare(started[a], started[b]) })
 	return pids
 }
+
+// Indexes in the result of statOf.
+const (
+	statState     = 0
+	statParent    = 1
+	statGroup     = 2
+	statThreads   = 17
+	statStartTime = 19
+)
 
 // statOf returns the fields of /proc/PID/stat from the state on, or nil if there is no such process.
 func statOf(pid int) []string {
@@ -43,9 +51,8 @@ func statOf(pid int) []string {
 // allEnded returns nil if all threads of the processes have ended. A process may remain as a zombie
 // until its parent waits for it.
 func allEnded(pids []int) error {
-	const state, threads = 0, 17 // in the result of statOf
 	for _, pid := range pids {
-		if stat := statOf(pid); len(stat) > threads && (stat[state] != "Z" || stat[threads] != "1") {
+		if stat := statOf(pid); len(stat) > statThreads && (stat[statState] != "Z" || stat[statThreads] != "1") {
 			return fmt.Errorf("process %d is still running", pid)
 		}
 	}

@@ -16,6 +16,10 @@ import (
 // promised, no call hangs for that long.
 const taskTimeout = 2 * time.Minute
 
+// ErrHang says that a worker has not finished a task in time. The records of the task are missing, so
+// the rest of the round may look wrong.
+var ErrHang = fmt.Errorf("no answer within %s", taskTimeout)
+
 // Crew is a group of worker processes. Each runs this program with WorkerEnv set. Only one
 // goroutine may use a Crew.
 type Crew struct {
@@ -28,6 +32,7 @@ type workerProcess struct {
 	reports chan *report
 	ended   error         // result of the process; valid when reports is closed
 	idle    chan struct{} // closed when the last task has been finished
+	hangs   bool          // it gets no more tasks
 }
 
 // NewCrew starts the workers on the mounts. The main function of this program must call
@@ -83,6 +88,9 @@ func (m *workerProcess) listen(out io.Reader) {
 
 // do gives the worker a task and waits for the report.
 func (m *workerProcess) do(t task) (*report, error) {
+	if m.hangs {
+		return nil, ErrHang
+	}
 	if err := json.NewEncoder(m.in).Encode(t); err != nil {
 		return nil, err
 	}
@@ -96,7 +104,8 @@ func (m *workerProcess) do(t task) (*report, error) {
 		}
 		return r, nil
 	case <-time.After(taskTimeout):
-		return nil, fmt.Errorf("no answer within %s", taskTimeout)
+		m.hangs = true
+		return nil, ErrHang
 	}
 }
 
