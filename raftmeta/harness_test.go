@@ -77,6 +77,14 @@ func newClusterOf(t *testing.T, n int, init command.Init, tune func(*Config)) *t
 				return applied == 0 || !r.members.Replies(id)
 			})
 		})
+		c.eventually("the first quota scan is over, so that only the test changes the state", func() bool {
+			var scanning bool
+			err := c.leader().local(func(s *storage.ReadView) (err error) {
+				scanning, err = s.QuotaScanning()
+				return err
+			})
+			return err == nil && !scanning
+		})
 	}
 	return c
 }

@@ -184,11 +184,14 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 		t.Fatal(err)
 	}
 	m := &mount{FS: f, t: t, sw: sw}
-	for range 50 { // most tests need the leases and the journal, which come with the first keepalive
-		if m.cache.Valid() {
+	// Most tests need the leases and the journal, which come with the first keepalive. A wrapped
+	// connection may have no leases.
+	for began := time.Now(); !m.cache.Valid(); time.Sleep(2 * time.Millisecond) {
+		if waited := time.Since(began); w.wrap != nil && waited > 100*time.Millisecond {
 			break
+		} else if waited > time.Minute {
+			t.Fatal("the first keepalive gets no reply")
 		}
-		time.Sleep(2 * time.Millisecond)
 	}
 	return m
 }

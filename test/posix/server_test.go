@@ -115,6 +115,9 @@ func (s *server) mount(i int) error {
 	if err != nil {
 		return err
 	}
+	if err := awaitLeases(engine); err != nil {
+		return err
+	}
 	var files map[string]func() string
 	if opts.StatusFiles {
 		files = map[string]func() string{
@@ -134,6 +137,16 @@ func (s *server) mount(i int) error {
 	}
 	s.engines[i], s.mounts[i], s.gates[i] = engine, m, gate
 	return nil
+}
+
+// awaitLeases waits until a mount may use its cache, which is after the reply to its first keepalive.
+// The test's wait for the server is bounded.
+func awaitLeases(engine *vfs.FS) error {
+	for ; ; time.Sleep(time.Millisecond) {
+		if _, valid, err := engine.GetattrFor(context.Background(), fs.RootIno); err != nil || valid > 0 {
+			return err
+		}
+	}
 }
 
 // remount unmounts and mounts again, with a new session.
