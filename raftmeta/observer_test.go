@@ -18,9 +18,7 @@ func TestObserver_IsToldOfCommitsSyncsAndLeaders(t *testing.T) {
 	n1 := c.node("n1")
 	c.eventually("n1 leads", func() bool {
 		if leader := c.leader(); leader != n1 {
-			if err := leader.raft.Load().LeadershipTransferToServer("n1", "n1:1").Error(); err != nil {
-				t.Log(err)
-			}
+			leader.transferLeadership()
 		}
 		return n1.IsLeader()
 	})

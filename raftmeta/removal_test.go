@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
@@ -31,7 +32,7 @@ func (c *testCluster) isOut(id fs.NodeID) {
 		}
 	}
 	for _, s := range n.adapter.Servers() {
-		if fs.NodeID(s.ID) == id {
+		if consensus.NodeOf(s.ID) == id {
 			c.t.Errorf("%s is in the configuration", id)
 		}
 	}

@@ -3,10 +3,12 @@ package raftmeta
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/consensus"
 )
 
 // collect reads events until one has the given path.
@@ -105,8 +107,8 @@ func TestWatch_SnapshotInThePlaceOfEntriesIsAGap(t *testing.T) {
 	late := c.follower()
 	stream := late.watch(t, fs.WatchRequest{Path: "/"})
 	c.setCut(late.cfg.ID, true)
-	for _, name := range []string{"a", "b", "c", "d"} {
-		c.retry(s.tx(s.create(name)))
+	for i := range 2 * consensus.EntriesMax { // more than one message that is under way may hold
+		c.retry(s.tx(s.create(fmt.Sprint("f", i))))
 	}
 	if err := c.leader().raft.Load().Snapshot().Error(); err != nil {
 		t.Fatal(err)

@@ -139,10 +139,7 @@ func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 					}
 					return nil
 				})
-				expired := make(chan struct{})
-				m.sw.hook("pin", func() error { <-expired; return nil }) // or it could save the orphan from Expire's reaping
 				expire(t, w, m)
-				close(expired)
 				eventually(t, "there is another session", func() bool { r := m.client.Session(); return r != nil && r != old })
 				return w.meta.Reap()
 			})

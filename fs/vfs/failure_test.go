@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -59,48 +60,54 @@ func TestOutage_KeepsTheDataAndFlushesItLater(t *testing.T) {
 	for _, step := range []string{"stage", "stage.answer", "commit", "commit.answer", "flush.prepare.before",
 		"flush.decide.after"} {
 		t.Run(step, func(t *testing.T) {
-			w := newWorld(t, memleader.Config{})
-			m := w.mount(t, Config{OpTimeout: 100 * time.Millisecond})
-			h := m.create("f")
-			h.mustWrite(t, pattern(1, 100_000), 0)
-			m.sw.set(step, fs.ErrUnavailable)
-			mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrUnavailable)
-			h.mustBe(t, pattern(1, 100_000))
-			h.mustWrite(t, pattern(2, 50_000), 50_000)
-			m.sw.set(step, nil)
-			want := append(pattern(1, 50_000), pattern(2, 50_000)...)
-			eventually(t, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
-			h.mustBe(t, want)
-			w.mount(t, Config{}).open("f", rw).mustBe(t, want)
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memleader.Config{})
+				m := w.mount(t, Config{OpTimeout: 100 * time.Millisecond})
+				h := m.create("f")
+				h.mustWrite(t, pattern(1, 100_000), 0)
+				m.sw.set(step, fs.ErrUnavailable)
+				mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrUnavailable)
+				h.mustBe(t, pattern(1, 100_000))
+				h.mustWrite(t, pattern(2, 50_000), 50_000)
+				m.sw.set(step, nil)
+				want := append(pattern(1, 50_000), pattern(2, 50_000)...)
+				eventually(t, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
+				h.mustBe(t, want)
+				w.mount(t, Config{}).open("f", rw).mustBe(t, want)
+			})
 		})
 	}
 }
 
 func TestOutage_EndsAWaitingWriterInTime(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{OpTimeout: 100 * time.Millisecond, DirtyMax: 10_000})
-	h := m.create("f")
-	m.sw.set("commit", fs.ErrUnavailable)
-	var err error
-	for off := uint64(0); err == nil && off < 100_000; off += 1000 {
-		_, err = h.Write(ctxT(t), pattern(1, 1000), off)
-	}
-	mustBeErr(t, err, fs.ErrUnavailable)
-	m.sw.set("commit", nil)
-	eventually(t, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: 100 * time.Millisecond, DirtyMax: 10_000})
+		h := m.create("f")
+		m.sw.set("commit", fs.ErrUnavailable)
+		var err error
+		for off := uint64(0); err == nil && off < 100_000; off += 1000 {
+			_, err = h.Write(ctxT(t), pattern(1, 1000), off)
+		}
+		mustBeErr(t, err, fs.ErrUnavailable)
+		m.sw.set("commit", nil)
+		eventually(t, "fsync succeeds", func() bool { return h.Fsync(ctxT(t), false) == nil })
+	})
 }
 
 func TestClose_SaysWhatItCouldNotFlush(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.start(t, Config{OpTimeout: 50 * time.Millisecond})
-	h := m.create("f")
-	h.mustWrite(t, pattern(1, 1000), 0)
-	m.sw.set("commit", fs.ErrUnavailable)
-	mustBeErr(t, m.Close(ctxT(t)), fs.ErrUnavailable)
-	_, err := h.Write(ctxT(t), []byte("x"), 0)
-	mustBeErr(t, err, fs.ErrClosed)
-	_, err = m.Mkdir(ctxT(t), Caller{}, 1, "d", 0)
-	mustBeErr(t, err, fs.ErrClosed)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.start(t, Config{OpTimeout: 50 * time.Millisecond})
+		h := m.create("f")
+		h.mustWrite(t, pattern(1, 1000), 0)
+		m.sw.set("commit", fs.ErrUnavailable)
+		mustBeErr(t, m.Close(ctxT(t)), fs.ErrUnavailable)
+		_, err := h.Write(ctxT(t), []byte("x"), 0)
+		mustBeErr(t, err, fs.ErrClosed)
+		_, err = m.Mkdir(ctxT(t), Caller{}, 1, "d", 0)
+		mustBeErr(t, err, fs.ErrClosed)
+	})
 }
 
 // editor changes transactions on their way to the leader.
@@ -165,40 +172,44 @@ func TestLostAnswer_DoesNotRepeatTheOperation(t *testing.T) {
 }
 
 func TestTimedOutOperation_NeverHappensLater(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{OpTimeout: 50 * time.Millisecond, WriteThrough: true})
-	warm(t, m)
-	m.sw.set("commit", fs.ErrUnavailable)
-	_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
-	mustBeErr(t, err, fs.ErrUnavailable)
-	r := m.client.Session()
-	w.meta.View(func(v state.View) {
-		id := r.LastTx()
-		if o, err := v.Outcome(id, r.Epoch); err != nil || o != state.Aborted {
-			t.Fatalf("the caller was told that it did not happen, but it is %v, %v", o, err)
-		}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: 50 * time.Millisecond, WriteThrough: true})
+		warm(t, m)
+		m.sw.set("commit", fs.ErrUnavailable)
+		_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+		mustBeErr(t, err, fs.ErrUnavailable)
+		r := m.client.Session()
+		w.meta.View(func(v state.View) {
+			id := r.LastTx()
+			if o, err := v.Outcome(id, r.Epoch); err != nil || o != state.Aborted {
+				t.Fatalf("the caller was told that it did not happen, but it is %v, %v", o, err)
+			}
+		})
+		m.sw.set("commit", nil)
+		_, err = m.Lookup(ctxT(t), fs.RootIno, "d")
+		mustBeErr(t, err, fs.ErrNotExist)
 	})
-	m.sw.set("commit", nil)
-	_, err = m.Lookup(ctxT(t), fs.RootIno, "d")
-	mustBeErr(t, err, fs.ErrNotExist)
 }
 
 func TestUnresolvedOperation_IsNotDoneUntilItHasAnOutcome(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{OpTimeout: 50 * time.Millisecond, WriteThrough: true})
-	warm(t, m)
-	m.sw.set("commit.answer", fs.ErrUnavailable)
-	m.sw.set("abort", fs.ErrUnavailable)
-	_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
-	mustBeErr(t, err, fs.ErrUnavailable)
-	r := m.client.Session()
-	before := r.Undecided()
-	if before != 1 {
-		t.Fatalf("%d transactions are open", before)
-	}
-	m.sw.set("commit.answer", nil)
-	m.sw.set("abort", nil)
-	eventually(t, "the outcome is known", func() bool { return r.Undecided() == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: 50 * time.Millisecond, WriteThrough: true})
+		warm(t, m)
+		m.sw.set("commit.answer", fs.ErrUnavailable)
+		m.sw.set("abort", fs.ErrUnavailable)
+		_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+		mustBeErr(t, err, fs.ErrUnavailable)
+		r := m.client.Session()
+		before := r.Undecided()
+		if before != 1 {
+			t.Fatalf("%d transactions are open", before)
+		}
+		m.sw.set("commit.answer", nil)
+		m.sw.set("abort", nil)
+		eventually(t, "the outcome is known", func() bool { return r.Undecided() == 0 })
+	})
 }
 
 // warm has the mount get a range of inode numbers, so that later calls need not.

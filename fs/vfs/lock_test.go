@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -55,34 +56,38 @@ func TestLock_WithoutAnAnswerIsReleased(t *testing.T) {
 // The request never reaches the leader. The mount has forgotten the old lock by then, so nobody
 // else would release it.
 func TestFlock_WhoseConversionFailsIsReleasedAtTheLeader(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{OpTimeout: 200 * time.Millisecond})
-	h := m.create("f")
-	w.openElsewhere(t, "f")
-	l := fs.Lock{Kind: fs.LockFlock, Owner: 1, Type: fs.LockRead, End: fs.LockEnd}
-	mustLock(t, h, l, fs.LockGranted)
-	m.sw.set("lock", fs.ErrUnavailable)
-	l.Type = fs.LockWrite
-	_, err := h.Lock(ctxT(t), l, false)
-	mustBeErr(t, err, fs.ErrUnavailable)
-	m.sw.set("lock", nil)
-	eventually(t, "the leader has no lock", func() bool { return len(w.meta.Locks()) == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: 200 * time.Millisecond})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		l := fs.Lock{Kind: fs.LockFlock, Owner: 1, Type: fs.LockRead, End: fs.LockEnd}
+		mustLock(t, h, l, fs.LockGranted)
+		m.sw.set("lock", fs.ErrUnavailable)
+		l.Type = fs.LockWrite
+		_, err := h.Lock(ctxT(t), l, false)
+		mustBeErr(t, err, fs.ErrUnavailable)
+		m.sw.set("lock", nil)
+		eventually(t, "the leader has no lock", func() bool { return len(w.meta.Locks()) == 0 })
+	})
 }
 
 // Without a leader a program does not hang in unlock. The lock is released in the background.
 func TestUnlock_WithoutALeaderEnds(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{OpTimeout: 200 * time.Millisecond})
-	h := m.create("f")
-	w.openElsewhere(t, "f")
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	m.sw.set("lock", fs.ErrUnavailable)
-	_, err := h.Unlock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9))
-	mustBeErr(t, err, fs.ErrUnavailable)
-	_, err = h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 20, 29), false)
-	mustBeErr(t, err, fs.ErrUnavailable)
-	m.sw.set("lock", nil)
-	eventually(t, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: 200 * time.Millisecond})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		m.sw.set("lock", fs.ErrUnavailable)
+		_, err := h.Unlock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9))
+		mustBeErr(t, err, fs.ErrUnavailable)
+		_, err = h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 20, 29), false)
+		mustBeErr(t, err, fs.ErrUnavailable)
+		m.sw.set("lock", nil)
+		eventually(t, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
+	})
 }
 
 // A reply does not count if another leader took over while it was on its way.

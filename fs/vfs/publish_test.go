@@ -86,9 +86,9 @@ func TestLinkNew_OfAFileThatIsGoneSaysSo(t *testing.T) {
 	h := m.nameless([]byte("x"))
 	h.mustFlush(t)
 	var once sync.Once
-	m.sw.hook("commit", func() (err error) {
-		once.Do(func() { err = errors.Join(w.meta.ExpireAll(), w.meta.Reap()) })
-		return err
+	m.sw.hook("commit", func() error {
+		once.Do(func() { expire(t, w, m) })
+		return w.meta.Reap()
 	})
 	_, err := h.LinkNew(ctxT(t), fs.RootIno, "f")
 	mustBeErr(t, err, fs.ErrStale)

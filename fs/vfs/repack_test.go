@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/blob/compact"
@@ -318,39 +319,41 @@ func TestCompaction_LeavesTheOldOrTheNewExtents(t *testing.T) {
 	for _, step := range []string{"get", "flush.prepare.before", "stage", "stage.answer", "flush.prepare.after",
 		"op.decide.before", "commit", "commit.answer", "op.decide.after"} {
 		t.Run(step, func(t *testing.T) {
-			w := newWorld(t, memleader.Config{})
-			m := w.leased(t, Config{})
-			h, content := m.create("f"), pattern(1, 300_000)
-			h.mustWrite(t, content, 0)
-			h.mustFlush(t)
-			if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: 1000, Len: 280_000,
-				KeepSize: true}); err != nil {
-				t.Fatal(err)
-			}
-			clear(content[1000:281_000])
-			h.mustFlush(t)
-			node := w.start(t, Config{OpTimeout: 100 * time.Millisecond})
-			node.sw.hook(step, func() error {
-				node.sw.set("*", fs.ErrUnavailable) // nothing that it sends arrives any more
-				return fs.ErrUnavailable
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, memleader.Config{})
+				m := w.leased(t, Config{})
+				h, content := m.create("f"), pattern(1, 300_000)
+				h.mustWrite(t, content, 0)
+				h.mustFlush(t)
+				if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: 1000, Len: 280_000,
+					KeepSize: true}); err != nil {
+					t.Fatal(err)
+				}
+				clear(content[1000:281_000])
+				h.mustFlush(t)
+				node := w.start(t, Config{OpTimeout: 100 * time.Millisecond})
+				node.sw.hook(step, func() error {
+					node.sw.set("*", fs.ErrUnavailable) // nothing that it sends arrives any more
+					return fs.ErrUnavailable
+				})
+				if err := w.compact(t, node); err == nil {
+					t.Error("no error")
+				}
+				h.mustBe(t, content)
+				node.abandon()
+				if err := w.meta.Expire(fs.Session{ID: node.Session()}); err != nil && !errors.Is(err, fs.ErrFenced) {
+					t.Log(err)
+				}
+				next := w.leased(t, Config{})
+				if err := w.compact(t, next); err != nil {
+					t.Error(err)
+				}
+				if stored, live := w.storedBytes(t); stored != 20_000 || live != stored {
+					t.Errorf("%d bytes are stored, and %d mapped", stored, live)
+				}
+				next.open("f", rw).mustBe(t, content)
+				w.audit(t)
 			})
-			if err := w.compact(t, node); err == nil {
-				t.Error("no error")
-			}
-			h.mustBe(t, content)
-			node.abandon()
-			if err := w.meta.Expire(fs.Session{ID: node.Session()}); err != nil && !errors.Is(err, fs.ErrFenced) {
-				t.Log(err)
-			}
-			next := w.leased(t, Config{})
-			if err := w.compact(t, next); err != nil {
-				t.Error(err)
-			}
-			if stored, live := w.storedBytes(t); stored != 20_000 || live != stored {
-				t.Errorf("%d bytes are stored, and %d mapped", stored, live)
-			}
-			next.open("f", rw).mustBe(t, content)
-			w.audit(t)
 		})
 	}
 }

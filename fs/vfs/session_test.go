@@ -16,7 +16,9 @@ import (
 
 func expire(t *testing.T, w *world, m *mount) *session.Session {
 	t.Helper()
-	r := m.client.Session()
+	r, reaped := m.client.Session(), make(chan struct{})
+	defer close(reaped)
+	m.sw.hook("opensession", func() error { <-reaped; return nil }) // or its pins could save the orphans
 	if err := w.meta.Expire(r.Session); err != nil {
 		t.Fatal(err)
 	}

@@ -139,6 +139,12 @@ func (b *bitrot) readAll() {
 func (b *bitrot) flipInStopped(k fileKind) {
 	b.t.Helper()
 	n := b.nodes[b.chance.IntN(len(b.nodes))]
+	harness.Eventually(b.t, time.Minute, func() error { // a stopped node would never take its first snapshot
+		if k.name == "snapshots" && len(b.files(n, k)) == 0 {
+			return fmt.Errorf("%s has no snapshot", n.Name)
+		}
+		return nil
+	})
 	if b.chance.IntN(2) == 0 {
 		n.Kill()
 	} else {

@@ -29,13 +29,14 @@ func TestDeadNode_IsReplacedUnderLoad(t *testing.T) {
 	sum := r.mounts[0].Sh(time.Hour, fmt.Sprintf("head -c %d /dev/urandom >bulk; sync bulk .; sha256sum bulk", bytes))
 	var dead *harness.Node
 	var onDead int64
-	for onDead == 0 { // with little data, some nodes have none of it
+	// fsync promises only two copies, and with little data some nodes have none of it.
+	harness.Eventually(t, patience, func() (err error) {
 		dead = r.nodes[r.chance.IntN(len(r.nodes))]
-		var err error
-		if onDead, err = copiesOn(c, dead); err != nil {
-			t.Fatal(err)
+		if onDead, err = copiesOn(c, dead); err == nil && onDead == 0 {
+			err = fmt.Errorf("%s has none of the data", dead.Name)
 		}
-	}
+		return err
+	})
 	r.during(func() {
 		dead.Kill()
 		r.nodes = slices.DeleteFunc(slices.Clone(r.nodes), func(n *harness.Node) bool { return n == dead })

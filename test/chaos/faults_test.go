@@ -160,10 +160,11 @@ func (x *chaos) replaceNode() func() {
 func (x *chaos) flipBit() func() {
 	file := fmt.Sprintf("flipped%d", x.round)
 	var data []byte
-	for n := 0; len(data) < 50_000; n++ {
+	for n := 0; len(data) < 70<<10; n++ { // less would go into the metadata
 		data = record(file, n)
 	}
-	write := harness.Command{Dir: x.mounts[0].Dir, Stdin: string(data), Argv: []string{"sh", "-ec", "cat > $0; sync $0", file}}
+	write := harness.Command{Dir: x.mounts[0].Dir, Stdin: string(data),
+		Argv: []string{"dd", "of=" + file, "bs=1M", "iflag=fullblock", "conv=fsync"}} // one write, and so one blob
 	if err := write.Exec().Failure(); err != nil {
 		x.t.Fatal(err)
 	}

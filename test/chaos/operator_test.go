@@ -227,8 +227,11 @@ func (x *operator) examine() error {
 	doctor := func() []finding {
 		return decode[[]finding](x.t, x.cluster.Dfs(x.addrs(), "doctor", "--json"))
 	}
-	before := doctor()
-	r := x.command("fsck", "--json", "--timeout", "2s").Exec() // it waits that long for a node that is down
+	before, args := doctor(), []string{"fsck", "--json"}
+	if slices.ContainsFunc(before, func(f finding) bool { return slices.Contains(aboutCopies, f.Name) }) {
+		args = append(args, "--timeout", "2s") // it waits that long for a node that is down, but also for a busy one
+	}
+	r := x.command(args...).Exec()
 	if r.Out == "" {
 		return fmt.Errorf("fsck has no result: %w", r.Failure())
 	}

@@ -173,11 +173,7 @@ func TestFsck_RepairsANodeThatHasLostItsBlobs(t *testing.T) {
 	n.Restart()
 	c.WaitFormed(3)
 	operate(t, c, 0, "fsck", "--repair")
-	for _, other := range c.Nodes {
-		if other != n && other != c.Leader() {
-			other.Kill() // one of the two nodes that are left has had no blobs
-		}
-	}
+	c.After(n).Kill() // one of the two nodes that are left has had no blobs
 	if got := c.Mount().Sh(time.Minute, "sha256sum f*"); got != sums {
 		t.Errorf("after the repair the files are\n%s, but were\n%s", got, sums)
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	iofs "io/fs"
 	"os"
@@ -67,17 +68,20 @@ func storedBytes(t testing.TB, c *harness.Cluster) (size uint64) {
 	return size
 }
 
-// flipBit changes one bit of the bytes with which data begins, on the disk of a node.
+// flipBit changes one bit of the bytes with which data begins, on the disk of a node. It does
+// so in each copy, because some may be garbage.
 func flipBit(t testing.TB, n *harness.Node, data []byte) {
 	t.Helper()
 	found := false
 	err := filepath.WalkDir(filepath.Join(n.Data, "blobs"), func(path string, d iofs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || found {
+		if err != nil || d.IsDir() {
 			return err
 		}
 		content, err := os.ReadFile(path)
-		at := bytes.Index(content, data)
-		if err != nil || at < 0 {
+		if errors.Is(err, iofs.ErrNotExist) { // the store has just deleted it
+			return nil
+		}
+		if err != nil || !bytes.Contains(content, data) {
 			return err
 		}
 		found = true
@@ -85,10 +89,11 @@ func flipBit(t testing.TB, n *harness.Node, data []byte) {
 		if err != nil {
 			return err
 		}
-		if _, err := f.WriteAt([]byte{data[0] ^ 1}, int64(at)); err != nil {
-			return err
+		for at := bytes.Index(content, data); at >= 0 && err == nil; at = bytes.Index(content, data) {
+			content[at] ^= 1
+			_, err = f.WriteAt(content[at:at+1], int64(at))
 		}
-		return f.Close()
+		return errors.Join(err, f.Close())
 	})
 	if err != nil || !found {
 		t.Fatalf("node %s has these bytes on its disk: %v, %v", n.Name, found, err)
@@ -102,8 +107,12 @@ func TestErasureCoding_SavesSpaceAndSurvivesTwoNodes(t *testing.T) {
 		"1s", "--replace-after", "5m")
 	c.Add().Start()
 	c.WaitFormed(6)
-	m := c.Mount("--flush-age", "1m") // so that a busy machine does not divide the files into short blobs, which are not coded
-	m.Sh(2*time.Minute, fmt.Sprintf("for i in $(seq 0 %d); do head -c 16M /dev/urandom > f$i; sync f$i; done; sha256sum f* > sum; sync sum", codedFiles-1))
+	harness.Eventually(t, time.Minute, func() error { return votes(c, c.Nodes[0], 5) }) // two of them will fail
+	// Short blobs are not coded. So each piece is too small to be flushed early, even on a busy machine.
+	m := c.Mount("--flush-age", "1m")
+	m.Sh(2*time.Minute, fmt.Sprintf(`for i in $(seq 0 %d); do
+			for piece in $(seq 8); do head -c 2M /dev/urandom; sync f$i; done > f$i
+		done; sha256sum f* > sum; sync sum`, codedFiles-1))
 	var blobs []fs.BlobOrigin
 	harness.Eventually(t, 3*time.Minute, func() (err error) {
 		blobs, err = codedBlobs(c)

@@ -168,9 +168,7 @@ func TestUnmountedDisk_IsLeftAloneAndADrainedOneIsEmpty(t *testing.T) {
 
 	home := filepath.Join(n.Data, "blobs")
 	for _, path := range []string{a.Dir, home} {
-		if r := c.Dfs(c.Addrs(), "node", "disk", "drain", n.Name, path, "--timeout", "60s"); r.Failure() != nil {
-			t.Fatal(r.Out, r.Err)
-		}
+		operate(t, c, 0, "node", "disk", "drain", n.Name, path, "--timeout", "60s")
 	}
 	n.Kill()
 	if err := os.RemoveAll(home); err != nil {
@@ -210,8 +208,14 @@ for i in $(seq 60); do
     took=$(( ($(date +%s%N) - began) / 1000000 )); [ $took -lt $longest ] || longest=$took
 done
 echo the longest write took $longest ms; [ $longest -lt 10000 ]`
-	t.Log(m.Sh(2*time.Minute, writes))
-	expectDoctor(t, c, a.Dir+" of node "+n.Name+" does not answer")
+	wrote := make(chan harness.Result, 1)
+	go func() {
+		wrote <- harness.Command{Argv: []string{"sh", "-euc", writes}, Dir: m.Dir, Timeout: 2 * time.Minute}.Exec()
+	}()
+	expectDoctor(t, c, a.Dir+" of node "+n.Name+" does not answer") // only until the disk is given up
+	if err := (<-wrote).Failure(); err != nil {
+		t.Fatal(err)
+	}
 	harness.Eventually(t, 2*time.Minute, func() error {
 		return diskIs(c, n, a.Dir, "is used again after a failure", func(d fs.DiskStatus) bool {
 			return d.State == fs.DiskWorks && d.Failures == 1

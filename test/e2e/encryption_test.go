@@ -74,6 +74,7 @@ func TestErasedNodeThatStartsWithAKey_HasOnlyEncryptedData(t *testing.T) {
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	sums := m.Sh(time.Minute, "for i in 1 2 3; do seq -f 'secret %g' 30000 >f$i; done; sync f*; sha256sum f*")
+	c.WaitSettled(time.Minute) // fsync promises only two replicas
 	n := c.Follower()
 	before := diskOf(t, c, n)
 	if len(filesWith(t, filepath.Join(n.Data, "blobs"), "secret 7777")) == 0 {
@@ -90,11 +91,7 @@ func TestErasedNodeThatStartsWithAKey_HasOnlyEncryptedData(t *testing.T) {
 	if found := filesWith(t, n.Data, "secret 7777"); len(found) > 0 {
 		t.Errorf("with a key, the text of the files is readable in %v", found)
 	}
-	for _, other := range c.Nodes {
-		if other != n && other != c.Leader() {
-			other.Kill() // n is one of two nodes with the data now
-		}
-	}
+	c.After(n).Kill() // n is one of two nodes with the data now
 	if got := c.Mount("--read-policy", "round-robin").Sh(time.Minute, "sha256sum f*"); got != sums {
 		t.Errorf("the files were\n%snow they are\n%s", sums, got)
 	}

@@ -57,10 +57,7 @@ func TestClusterGrowsToTenNodesAndShrinksToFive_WhileFilesAreCopied(t *testing.T
 		}
 	}
 	for _, name := range leaving {
-		r := c.Dfs(c.Addrs(), "node", "replace", name, "--timeout", "2m")
-		if err := r.Failure(); err != nil {
-			t.Fatalf("remove %s: %v\n%s", name, err, r.Err)
-		}
+		operate(t, c, 0, "node", "replace", name, "--timeout", "2m")
 		c.Node(name).Wait(time.Minute) // it notices that it was removed
 	}
 	m.Sh(time.Minute, ": > stop")

@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -30,8 +32,9 @@ func watchPaths(t *testing.T, paths map[string]string) *inotify {
 	}
 	n := &inotify{t: t, fd: fd, names: map[int32]string{}}
 	t.Cleanup(n.close)
-	for name, path := range paths {
-		wd, err := unix.InotifyAddWatch(fd, path,
+	// A mount that has found the watch with the first name has found all.
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(paths))) {
+		wd, err := unix.InotifyAddWatch(fd, paths[name],
 			unix.IN_CREATE|unix.IN_DELETE|unix.IN_MOVE|unix.IN_MODIFY|unix.IN_ATTRIB|unix.IN_CLOSE_WRITE|unix.IN_DELETE_SELF)
 		if err != nil {
 			t.Fatal(err)

@@ -30,6 +30,7 @@ func TestMountKilled_WhileItUnpacks(t *testing.T) {
 		m := c.Mount()
 		dir := fmt.Sprint("run", n)
 		m.Sh(time.Minute, "mkdir -p "+dir+"/tree "+dir+"/moved "+dir+"/synced; sync "+dir)
+		harness.Shell(t, time.Minute, out, ": > synced") // the mount may be killed before the work begins
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		work := exec.CommandContext(ctx, "sh", "-c", `cd "$1/$2" || exit
 			(i=0; while printf '%05000d' 0 > moved/new && mv moved/new moved/$((i % 10)); do i=$((i + 1)); done) &

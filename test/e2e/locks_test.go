@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -147,20 +146,12 @@ func TestFileLocks_HoldAcrossMounts(t *testing.T) {
 	}
 
 	// The process that holds the lock dies. Its lock is released, and its data is visible.
-	holder := exec.Command("sh", "-c", "exec 9<> f && flock 9 && echo written >&9 && exec sleep 1000")
-	holder.Dir = ma.Dir
-	must("start", holder.Start())
-	harness.Eventually(t, 20*time.Second, func() error {
-		if err := unix.Flock(int(b.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
-			return errors.Join(errors.New("not locked yet"), unix.Flock(int(b.Fd()), unix.LOCK_UN))
-		}
-		return nil
-	})
+	holder, _, ended := startOnCue(t, ma.Dir, "exec 9<> f; flock 9; echo written >&9", ":")
 	waits = inBackground(func() error { return unix.Flock(int(b.Fd()), unix.LOCK_EX) })
 	waitForLine(t, c, 1)
-	must("kill", holder.Process.Kill())
+	must("kill", holder.Kill())
 	mustEnd(t, "the lock of a dead process", waits, 20*time.Second)
-	_ = holder.Wait() // it was killed
+	<-ended
 	buf := make([]byte, 8)
 	if _, err := b.ReadAt(buf, 0); err != nil || string(buf) != "written\n" {
 		t.Errorf("read %q, %v", buf, err)

@@ -29,8 +29,9 @@ func TestOperator_SeesWhatIsWrongWithoutAQuorumToo(t *testing.T) {
 	m.Sh(time.Minute, "mkdir d; head -c 100K /dev/urandom > d/f; sync d/f; ln -s f d/l; sync d; cat .dfs/version")
 	c.WaitSettled(time.Minute)
 
+	leader := c.Leader().RPC // a follower may be behind
 	var e fs.Explanation
-	if r := c.Dfs(c.Addrs(), "explain", m.Path("d/f"), "--json"); r.Failure() != nil || json.Unmarshal([]byte(r.Out), &e) != nil {
+	if r := c.Dfs(leader, "explain", m.Path("d/f"), "--json"); r.Failure() != nil || json.Unmarshal([]byte(r.Out), &e) != nil {
 		t.Fatal(r.Out, r.Err)
 	}
 	if e.Path != "/d/f" || e.Attr.Size != 100<<10 || len(e.Blobs) == 0 || e.Blobs[0].Index == 0 {
@@ -38,10 +39,10 @@ func TestOperator_SeesWhatIsWrongWithoutAQuorumToo(t *testing.T) {
 	}
 	b := e.Blobs[0]
 	for _, err := range []error{
-		dfs(c, c.Addrs(), 0, []string{"/d/f: file", b.ID.String(), b.Tx.String(), "zone r1"}, "explain", "/d/f"),
-		dfs(c, c.Addrs(), 0, []string{"symlink", `points to "f"`}, "explain", "/d/l"),
-		dfs(c, c.Addrs(), 1, []string{"no such file"}, "explain", "/d/none"),
-		dfs(c, c.Addrs(), 0, []string{fmt.Sprint("log index ", b.Index)}, "tx", "show", b.Tx.String()),
+		dfs(c, leader, 0, []string{"/d/f: file", b.ID.String(), b.Tx.String(), "zone r1"}, "explain", "/d/f"),
+		dfs(c, leader, 0, []string{"symlink", `points to "f"`}, "explain", "/d/l"),
+		dfs(c, leader, 1, []string{"no such file"}, "explain", "/d/none"),
+		dfs(c, leader, 0, []string{fmt.Sprint("log index ", b.Index)}, "tx", "show", b.Tx.String()),
 		dfs(c, c.Leader().RPC, 0, []string{"is leader in term", "n1", "n2", "n3", "voter"}, "raft", "status"),
 		dfs(c, c.Addrs(), 0, []string{m.Dir, "ago"}, "mount", "ls"),
 		dfs(c, c.Addrs(), 0, []string{"NODE", "n3", m.Dir}, "top", "--once", "--interval", "3s"),

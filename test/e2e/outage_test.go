@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/fs"
 	"dfs/test/harness"
 
 	"golang.org/x/sys/unix"
@@ -82,10 +84,15 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "bash", "flock")
 	c := harness.StartCluster(t, 3, "--replicas", "1")
-	hard, other := c.Mount("-o", "hard,op-timeout=1s,flush-age=1m"), c.Mount("--write-policy", "round-robin")
+	hard, other := c.Mount("-o", "hard,op-timeout=1s,flush-age=1m"), c.Mount()
 	local := t.TempDir()
 	harness.Shell(t, patience, local, "head -c 300000 /dev/urandom >data")
 	other.Sh(patience, "mkdir in out killed; for i in 1 2 3 4 5 6; do dd if="+local+"/data of=in/$i conv=fsync; done; touch out/lock")
+	var first fs.Explanation
+	if r := c.Dfs(c.Leader().RPC, "explain", "/in/1", "--json"); json.Unmarshal([]byte(r.Out), &first) != nil {
+		t.Fatal(r.Out, r.Err)
+	}
+	late := c.Node(string(first.Blobs[0].Replicas[0]))
 
 	type job struct {
 		cue   func()
@@ -129,10 +136,10 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 		t.Fatalf("a program that waits for the cluster cannot be killed:\n%s", stack)
 	}
 
-	c.Nodes[0].Restart()
-	c.Nodes[1].Restart()
+	c.After(late).Restart()
+	c.After(c.After(late)).Restart()
 	awaitStatus(t, hard, "still trying: the storage nodes")
-	c.Nodes[2].Restart()
+	late.Restart()
 	for name, j := range jobs {
 		mustEnd(t, name, j.ended, patience)
 	}

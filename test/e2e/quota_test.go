@@ -127,6 +127,9 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 		mkdir other; touch other/n6; mv other/n6 tree/ 2>&1 | grep 'Disk quota exceeded'; test -e other/n6
 		if ln tree/n1 other/n1; then exit 1; fi; mv tree/n1 other/; mv other/n6 tree/; mv tree/sub other/; test -e other/sub/old; rm -r other`)
 	// Deleted files free their space, also for the other mount.
+	if number(t, a, "stat -c %s tree/"+filepath.Base(a.Dir)) < 1<<20 { // the first writer may have got nearly all
+		a, b = b, a
+	}
 	b.Sh(time.Minute, "rm tree/"+filepath.Base(a.Dir))
 	// A deleted file counts until it has been reaped.
 	harness.Eventually(t, 20*time.Second, func() error {

@@ -13,7 +13,7 @@ import (
 // replicasOn returns how many of the blobs of a file have a replica on a node.
 func replicasOn(c *harness.Cluster, file string, node string) (n int, err error) {
 	var e fs.Explanation
-	r := c.Dfs(c.Addrs(), "explain", "/"+file, "--json")
+	r := c.Dfs(c.Leader().RPC, "explain", "/"+file, "--json") // a follower may be behind
 	if err := r.Failure(); err != nil {
 		return 0, err
 	}
@@ -51,11 +51,10 @@ func TestNodeDeadForLong_IsReplacedByTheOthers(t *testing.T) {
 	}
 	harness.Eventually(t, time.Minute, none(dead))
 	dead.Restart() // and deletes its copies
+	c.WaitFormed(4)
 	c.WaitSettled(time.Minute)
 
-	if r := c.Dfs(c.Addrs(), "node", "drain", drained.Name, "--timeout", "60s"); r.Failure() != nil {
-		t.Fatal(r.Out, r.Err)
-	}
+	operate(t, c, 0, "node", "drain", drained.Name, "--timeout", "60s")
 	if err := none(drained)(); err != nil {
 		t.Error(err)
 	}

@@ -140,11 +140,7 @@ func TestSecondNodeWithATakenName_IsTold(t *testing.T) {
 	if !second.Logged("is alive at") || !second.Logged("another --name") {
 		t.Errorf("the log does not say what to do:\n%s", second.Tail(5))
 	}
-	if s, err := c.Status(c.Leader()); err != nil {
-		t.Error(err)
-	} else if all, alive := s.Electorate(); all != 3 || alive != 3 {
-		t.Errorf("%d of %d voters are alive", alive, all)
-	}
+	harness.Eventually(t, time.Minute, func() error { return votes(c, second, 3) }) // a busy node may be a suspect
 }
 
 // The old disk was not broken: its node is started again after a new data directory has replaced
@@ -168,9 +164,7 @@ func TestReplacedDirectoryThatComesBack_IsTold(t *testing.T) {
 	if !old.Logged("is alive at") || !old.Logged("keep this directory") {
 		t.Errorf("the log of the old node does not say what to do:\n%s", old.Tail(5))
 	}
-	if err := votes(c, n, 3); err != nil {
-		t.Error(err)
-	}
+	harness.Eventually(t, time.Minute, func() error { return votes(c, n, 3) }) // a busy node may be a suspect
 }
 
 // In Raft's configuration, nodes of the previous version have ids without a directory. Replacing

@@ -22,6 +22,7 @@ func TestSpaceComesBack_AfterRemoval(t *testing.T) {
 		empty[n.Name] = diskUse(t, n.Data)
 	}
 	m.Sh(3*time.Minute, "for i in 1 2 3; do head -c 100M /dev/urandom > f$i; done; sync f1 f2 f3")
+	c.WaitSettled(2 * time.Minute) // fsync promises only two replicas
 	for _, n := range c.Nodes {
 		if used := diskUse(t, n.Data) - empty[n.Name]; used < written {
 			t.Errorf("%s uses only %d bytes, although %d bytes were written with three replicas", n.Name, used, written)

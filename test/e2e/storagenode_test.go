@@ -36,7 +36,7 @@ func waitMetadata(t *testing.T, c *harness.Cluster, node *harness.Node, want boo
 // it settles, heals and deletes its blobs.
 func TestStorageNode_DoesWhatOthersDo(t *testing.T) {
 	t.Parallel()
-	c := harness.StartCluster(t, 3, "--garbage-grace", "1s", "--sweep-interval", "1s")
+	c := harness.StartCluster(t, 3, "--replicas", "4", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	node := c.Add()
 	node.Flags = []string{"--metadata", "no"}
 	node.Start()

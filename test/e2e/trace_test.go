@@ -96,7 +96,7 @@ func TestTrace_OfAnFsyncLeadsFromTheMountToTheLeaderAndTheDisks(t *testing.T) {
 	srv := httptest.NewServer(c)
 	defer srv.Close()
 	cl := harness.StartCluster(t, 3, "--trace-endpoint", srv.URL)
-	m := cl.MountWith([]string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + srv.URL}, "--trace-sample", "1")
+	m := cl.MountWith([]string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + srv.URL}, "--trace-sample", "1", longFlush)
 	m.Sh(time.Minute, "dd if=/dev/zero of=secretname bs=1M count=1 conv=fsync status=none")
 	harness.Eventually(t, 30*time.Second, func() error {
 		return c.has("dfsmount:fsync > dfsmount:flush transaction > dfsmount:",

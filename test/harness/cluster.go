@@ -294,6 +294,10 @@ func (c *Cluster) Follower() *Node {
 	return nil
 }
 
+// After returns the node that follows n in Nodes, or the first one. In contrast to Follower, it does not
+// depend on elections.
+func (c *Cluster) After(n *Node) *Node { return c.Nodes[(slices.Index(c.Nodes, n)+1)%len(c.Nodes)] }
+
 // Node returns the node with a name, or nil.
 func (c *Cluster) Node(name string) *Node {
 	for _, n := range c.Nodes {

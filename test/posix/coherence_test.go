@@ -313,7 +313,7 @@ var sink byte // what was read is looked at by nobody
 
 // During a truncation, Linux 7.3 reports the size that it had before, and not the one in the answer.
 func TestStatDuringATruncation_SeesTheWriteOfAnotherMount(t *testing.T) {
-	r := start(t, 2, options{})
+	r := start(t, 2, options{FlushNever: true})
 	f, err := os.Create(r.opts.Dirs[0] + "/f")
 	must(t, err)
 	defer f.Close()

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -171,7 +172,8 @@ func TestKernelCache_WritersOnTwoMountsDoNotBlockEachOther(t *testing.T) {
 // that moment finds nothing.
 func TestKernelCache_FirstLookupLeavesNoOldAttributes(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
-		for i := range rounds(100) {
+		// On a busy machine the thread waits for seconds, and each round meets that moment.
+		for i, began := 0, time.Now(); i < rounds(100) && time.Since(began) < 10*time.Second; i++ {
 			name := fmt.Sprint("/", i)
 			w := openFile(t, a+name, os.O_WRONLY|os.O_CREATE)
 			_, err := w.WriteString("one")

@@ -211,13 +211,30 @@ func (s *server) do(c *command, r *reply) error {
 			r.Held += m.Stats().Files + int(m.Stats().Ops[fusefs.OpRelease].InFlight)
 		}
 	case "expire":
-		return s.cluster.ExpireAll()
+		return s.expire()
 	case "failover":
 		return s.cluster.Failover()
 	case "check":
 		return s.cluster.Check()
 	default:
 		return fmt.Errorf("unknown command %q", c.Do)
+	}
+	return nil
+}
+
+// expire ends all sessions, and waits until each mount has noticed that.
+func (s *server) expire() error {
+	var old []fs.SessionID
+	for _, e := range s.engines {
+		old = append(old, e.Session())
+	}
+	if err := s.cluster.ExpireAll(); err != nil {
+		return err
+	}
+	for i, e := range s.engines {
+		for e.Session() == old[i] { // the test's wait for the reply is bounded
+			time.Sleep(time.Millisecond)
+		}
 	}
 	return nil
 }

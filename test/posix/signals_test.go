@@ -80,7 +80,6 @@ func signalAllThreads(sig syscall.Signal) error {
 
 func TestHungCluster_FailsInBoundedTime(t *testing.T) {
 	r := start(t, 1, options{OpTimeoutMillis: 500})
-	must(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
 	r.must(command{Do: "fault", Step: "lookup"})
 	begin := time.Now()
 	var st unix.Stat_t
