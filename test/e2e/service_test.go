@@ -95,8 +95,11 @@ func TestNodeUnderAServiceManager_IsReadyBeatsAndStops(t *testing.T) {
 	n := m.node()
 	m.await("READY=1", 20*time.Second)
 	m.await("STATUS=in cluster ", 20*time.Second) // it comes once, perhaps with the first beat
-	for range 3 {
-		m.await("WATCHDOG=1", 20*time.Second)
+	m.await("WATCHDOG=1", 20*time.Second)
+	// The node should send about one message per second. If the machine is busy, messages may be
+	// late, but never early.
+	if count := m.beats(6 * time.Second); count < 3 || count > 7 {
+		t.Errorf("%d watchdog messages in 6 s, want about 6", count)
 	}
 	stopped := make(chan struct{})
 	go func() {

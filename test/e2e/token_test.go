@@ -49,7 +49,7 @@ func (w *tlsWorld) tokens(t *testing.T, make, use string) {
 	})
 	t.Run("second use", func(t *testing.T) { w.refused(t, "e", use, token, "the join token is used up") })
 	t.Run("expired", func(t *testing.T) {
-		late := w.token(strings.Replace(make, "join-token", "join-token --ttl 5s", 1))
+		late := w.token(strings.Replace(make, "join-token", "join-token --ttl 1s", 1))
 		harness.Eventually(t, 20*time.Second, func() error {
 			list := w.fabric.Shell("ops", w.here("ops", strings.Replace(make, "join-token", "join-token ls", 1)), w.env()...)
 			if err := list.Failure(); err != nil {
