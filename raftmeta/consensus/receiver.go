@@ -100,9 +100,10 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 			return
 		}
 	case *raft.InstallSnapshotRequest:
-		if g.checkSnapshot != nil && g.interceptSnapshot(ctx, rpc, m) {
-			return
+		if g.checkSnapshot == nil || !g.interceptSnapshot(ctx, rpc, m) {
+			g.forward(ctx, rpc, nil) // it waits, because withoutCompacted must see the log after the snapshot
 		}
+		return
 	case *raft.RequestVoteRequest:
 		if m.LeadershipTransfer && m.Term != g.released.Load()+1 {
 			ordinary := *m

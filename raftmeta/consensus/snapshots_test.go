@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"io"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -121,5 +122,32 @@ func TestSnapshot_ReplacesUncommittedEntries(t *testing.T) {
 			f.mustAppend(2, 5, 7, 7)
 			f.has(6, 7, 7)
 		})
+	}
+}
+
+// A message that was delayed on an old connection arrives while a snapshot is being installed.
+func TestLateEntries_DuringASnapshotAreNotStored(t *testing.T) {
+	f := newFollower(t)
+	f.mustInstall(1, 5)
+	data, send := io.Pipe()
+	messages, replies := make(chan raft.RPC, 2), make(chan raft.RPCResponse, 2)
+	messages <- raft.RPC{Reader: data, RespChan: replies, Command: &raft.InstallSnapshotRequest{
+		RPCHeader: leaderHeader, SnapshotVersion: 1, Term: 1, LastLogIndex: 20, LastLogTerm: 1, Size: 1,
+		Configuration: raft.EncodeConfiguration(raft.Configuration{})}}
+	messages <- raft.RPC{RespChan: replies, Command: &raft.AppendEntriesRequest{
+		RPCHeader: leaderHeader, Term: 1, PrevLogEntry: 5, PrevLogTerm: 1, Entries: []*raft.Log{{Index: 6, Term: 1}}}}
+	f.g.in = messages
+	go f.g.run(t.Context())
+	if _, err := send.Write([]byte("\x90")); err != nil {
+		t.Fatal(err)
+	}
+	for range 1000 { // a receiver that does not wait takes the next message now
+		runtime.Gosched()
+	}
+	send.Close()
+	<-replies
+	<-replies
+	if last, err := f.log.LastIndex(); err != nil || last != 0 {
+		t.Errorf("after a snapshot of 20 entries, the log ends at %d, %v", last, err)
 	}
 }
