@@ -3,7 +3,6 @@ package webdav
 import (
 	"encoding/xml"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -132,13 +131,12 @@ func (q *request) delegate() {
 
 // get sends a file. It begins again if the file changes before the first byte is sent.
 func (q *request) get() error {
-	for range openTries {
+	for try := 1; ; try++ {
 		err := q.response.withLateStatus(q.delegate)
-		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrStale) {
+		if !errors.Is(err, fs.ErrConflict) && !errors.Is(err, fs.ErrStale) || try == openTries {
 			return err
 		}
 	}
-	return fmt.Errorf("the file keeps changing: %w", fs.ErrBusy)
 }
 
 func (q *request) proppatch() (int, error) {
