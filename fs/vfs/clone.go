@@ -86,7 +86,8 @@ func (h *Handle) cloneAt(ctx context.Context, g Guards, src fs.Ino, op fs.Clone)
 	return 0, err
 }
 
-// CopyTo is Handle.CopyTo for the reader's Version. ErrConflict: the file has another one by now.
+// CopyTo is Handle.CopyTo for the reader's Version. It may return ErrConflict if the file
+// has another one by now.
 func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
 	ctx, err := dst.beginWrite(ctx)
 	if err != nil {

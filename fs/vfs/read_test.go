@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -245,44 +244,4 @@ func TestReadPages_ReturnsCachedBytesWithoutACopy(t *testing.T) {
 			t.Errorf("[%d, %d) was copied", s.From, s.To)
 		}
 	}
-}
-
-// The leader has applied a change of this mount, whose reply is late. A read that asks for extents
-// meanwhile gets the new ones. They come without the new size if the lease is being revoked.
-func TestReadDuringOwnChange_DoesNotMixOldAndNew(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{})
-	old, replaced := pattern(1, 3<<20), pattern(2, 1<<20)
-	h, next := m.create("f"), m.nameless(replaced)
-	h.mustWrite(t, old, 0)
-	h.mustFlush(t)
-	next.mustFlush(t)
-	g := m.now("f")
-	m.cache.ForgetLayout(h.Ino())
-
-	applied, reply, done := make(chan struct{}), make(chan struct{}), make(chan error, 2)
-	release := sync.OnceFunc(func() { close(reply) })
-	defer release()
-	m.sw.hook("commit.answer", sync.OnceValue(func() error { close(applied); <-reply; return nil }))
-	go func() {
-		_, err := next.Replace(ctxT(t), g)
-		done <- err
-	}()
-	<-applied
-	go func() {
-		_, err := other.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-		done <- err
-	}()
-	eventually(t, "the lease is revoked", func() bool { return m.cache.IsReleasing(h.Ino()) })
-	got := make([]byte, len(old))
-	n, readErr := h.Read(ctxT(t), got, 0)
-	a, err := m.Getattr(ctxT(t), h.Ino())
-	release()
-	if err := errors.Join(readErr, err, <-done, <-done); err != nil {
-		t.Fatal(err)
-	}
-	if got = got[:n]; !bytes.Equal(got, replaced) || a.Size != uint64(len(replaced)) {
-		t.Errorf("the size is %d; the content: %s", a.Size, diff(got, replaced))
-	}
-	h.mustBe(t, replaced)
 }

@@ -83,9 +83,7 @@ func ofInode[T any](ctx context.Context, l *Leader, ino fs.Ino, fn func(reading,
 					}
 				}
 				for _, other := range r.leaseCall.Also {
-					if more, err := s.ExtentRecords(other, true); err == nil { // else the mount will ask for them
-						records = append(records, more...)
-					}
+					records = append(records, neighbourRecords(s, other)...)
 				}
 				return result, err
 			})
@@ -274,4 +272,18 @@ func (l *Leader) space(s *readView) (fs.Statfs, error) {
 		f.FreeBytes /= replicas
 	}
 	return f, nil
+}
+
+// neighbourRecords returns the extents of a small file on which the caller has a lease, or nothing. The
+// inode comes with them, because the reply to the caller's last change of it may still be in flight.
+func neighbourRecords(s reading, ino fs.Ino) []fs.Record {
+	extents, err := s.ExtentRecords(ino, true)
+	if err != nil || len(extents) == 0 {
+		return nil // the mount will ask for them
+	}
+	inode, err := s.InodeRecords(ino)
+	if err != nil {
+		return nil
+	}
+	return append(inode, extents...)
 }

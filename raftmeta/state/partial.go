@@ -211,10 +211,12 @@ func (p *Partial) Delete(key []byte) error {
 }
 
 // Learn adds records that the cluster has sent, if wanted returns true for their inode. The records
-// of an inode replace those that are here; a name that is known already stays as it is.
+// of an inode replace those that are here, unless their Version is older. A name that is known already
+// stays as it is.
 func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) bool) error {
 	contents := &contents{map[fs.Ino]*fs.Layout{}, map[fs.BlobID]fs.BlobInfo{}}
 	defer contents.learn(p)
+	var older fs.Ino // the other records of an inode follow its own
 	for _, r := range records {
 		if r.Key[0] == record.KeyBlob {
 			if err := contents.addBlob(r.Value); err != nil {
@@ -226,7 +228,8 @@ func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) 
 		if err != nil || len(r.Value) == 0 {
 			return record.Corrupt("a record with the key %x and %d bytes cannot be kept", r.Key, len(r.Value))
 		}
-		if !wanted(fs.Ino(ino), r.Key[0] == record.KeyName) {
+		isName := r.Key[0] == record.KeyName
+		if !isName && fs.Ino(ino) == older || !wanted(fs.Ino(ino), isName) {
 			continue
 		}
 		switch r.Key[0] {
@@ -242,7 +245,12 @@ func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) 
 			if i.Ino != fs.Ino(ino) {
 				return record.Corrupt("the record of inode %d is for inode %d", ino, i.Ino)
 			}
-			if old := p.inodes[i.Ino]; old == nil || old.Version != i.Version {
+			old := p.inodes[i.Ino]
+			if old != nil && old.Version > i.Version {
+				older = i.Ino
+				continue
+			}
+			if old == nil || old.Version != i.Version {
 				p.ForgetLayout(i.Ino)
 			}
 			p.forgetKinds(r.Key[1:9], record.KeyXattr, record.KeyParent)

@@ -156,6 +156,9 @@ func (c *Cache) EndBatch(b *journal.Batch) {
 			c.cfg.Ledger.Changes.Remove(c.changes[ino])
 			delete(c.changes, ino)
 			c.markChanged(ino) // replies to calls from before the commit may be older
+			if e := c.entries[ino]; e != nil && e.behind {
+				c.forgetRecords(ino)
+			}
 		}
 	}
 }

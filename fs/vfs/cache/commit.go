@@ -1,11 +1,14 @@
 package cache
 
 import (
+	"cmp"
+
 	"dfs/fs"
 	"dfs/fs/vfs/journal"
 )
 
-// This file keeps the records up to date with the transactions that this mount has committed.
+// This file keeps the records up to date with the transactions that this mount has committed. Their
+// replies may arrive in any order; see DESIGN.md, "Late replies".
 
 // Commit is one attempt to commit a transaction.
 type Commit struct {
@@ -35,25 +38,24 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 	c.learnVersions(result.Results[:commit.applied])
 	for i := commit.applied; i < len(ops); i++ {
 		r := &result.Results[i]
-		// partial: the default clause follows any other operation by its effects
-		switch op := ops[i].(type) {
+		// partial: any other operation is followed by its effects
+		switch ops[i].(type) {
 		case *fs.UpdateAtime:
 			c.learnAtime(r.Attr)
 			continue
 		case *fs.Check, *fs.Remap: // the records may still name the old blobs; see LayoutAgeMax
 			continue
-		case *fs.Setattr:
-			if op.Set&fs.SetSize != 0 {
-				c.followData(op, commit, result.Index)
-			} else if op.Set&fs.SetMode != 0 {
-				c.follow(op, r) // changes the ACL, too; and learnAttr skips a directory with pending operations
-			}
-		default:
-			if fs.Changed(op) != 0 {
-				c.followData(op, commit, result.Index)
-			} else {
-				c.follow(op, r)
-			}
+		}
+		inOrder := c.checkOrder(&r.Attr)
+		c.checkOrder(&r.Parent)
+		c.checkOrder(&r.Replaced)
+		set, isSetattr := ops[i].(*fs.Setattr)
+		switch {
+		case isSetattr && set.Set&fs.SetSize != 0, !isSetattr && fs.Changed(ops[i]) != 0:
+			c.followData(ops[i], commit, result.Index, inOrder)
+		case !isSetattr || set.Set&fs.SetMode != 0:
+			// A mode changes the ACL, too; and learnAttr skips a directory with pending operations.
+			c.follow(ops[i], r)
 		}
 		c.learnAttr(r.Attr)
 		c.learnAttr(r.Parent)
@@ -61,19 +63,42 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 	}
 }
 
+// checkOrder reports whether the attributes in a result are the next Version of the cached ones. If not,
+// the records lack an earlier change, or have this one already, and it forgets them. While the journal
+// has operations on the inode, only the extents can be forgotten: the leader does not know the rest.
+func (c *Cache) checkOrder(a *fs.Attr) bool {
+	old, ok := c.records.Attr(a.Ino)
+	switch {
+	case !ok || a.Version == old.Version+1:
+		return true
+	case c.pending[a.Ino] == nil:
+		c.forgetRecords(a.Ino)
+	default:
+		c.records.ForgetLayout(a.Ino)
+	}
+	return false
+}
+
 // learnVersions takes in the results of operations from the journal. The records have them already,
 // except for the Versions, which the leader assigns.
 func (c *Cache) learnVersions(results []fs.Result) {
-	newest := map[fs.Ino]uint64{} // a directory is in the result of each operation on its names
+	type span struct{ first, last uint64 }
+	versions := map[fs.Ino]span{} // a directory is in the result of each operation on its names
 	for i := range results {
 		r := &results[i]
 		for _, a := range [...]*fs.Attr{&r.Attr, &r.Parent, &r.Replaced} {
-			newest[a.Ino] = max(newest[a.Ino], a.Version)
+			v := versions[a.Ino]
+			versions[a.Ino] = span{cmp.Or(v.first, a.Version), max(v.last, a.Version)}
 		}
 	}
-	for ino, version := range newest {
-		if a, ok := c.records.Attr(ino); ok && version > a.Version {
-			a.Version = version
+	for ino, v := range versions {
+		a, ok := c.records.Attr(ino)
+		switch e := c.entries[ino]; {
+		case !ok || v.last <= a.Version:
+		case a.Type == fs.TypeRegular && v.first > a.Version+1 && e != nil:
+			e.behind = true // the reply to a flush may be late
+		default:
+			a.Version = v.last
 			c.records.LearnAttr(&a)
 			c.markChanged(ino)
 		}
@@ -116,15 +141,14 @@ func (c *Cache) learnAtime(a fs.Attr) {
 // followData applies a decided change of a file's data to the records. It can do so only if the
 // mount has held the file exclusively since the transaction was sent. Pages of a mapping may be
 // flushed without that, and then others may have changed the file, too. Otherwise followData
-// forgets the layout.
-func (c *Cache) followData(op fs.Op, commit Commit, index uint64) {
+// forgets the layout. It also does after a Clone, whose source may have changed since.
+func (c *Cache) followData(op fs.Op, commit Commit, index uint64, inOrder bool) {
 	ino := fs.Changed(op)
 	e := commit.exclusive[ino]
-	if e == nil || c.entries[ino] != e || !c.isExclusive(ino) || c.records.Follow([]fs.Op{op}, commit.tx.Blobs, index) != nil {
+	_, isClone := op.(*fs.Clone)
+	follows := inOrder && !isClone && e != nil && c.entries[ino] == e && c.isExclusive(ino)
+	if !follows || c.records.Follow([]fs.Op{op}, commit.tx.Blobs, index) != nil {
 		c.records.ForgetLayout(ino)
-	} else if clone, ok := op.(*fs.Clone); ok && c.entries[clone.Src] != nil {
-		// The extents are copies of the source's, and may be as old.
-		e.located = min(e.located, c.entries[clone.Src].located)
 	}
 	c.markChanged(ino)
 }
@@ -167,7 +191,7 @@ func (c *Cache) forgetChanged(op fs.Op) {
 func (c *Cache) forgetRecords(ino fs.Ino) {
 	c.records.Forget(ino)
 	if c.markChanged(ino); c.entries[ino] != nil {
-		c.entries[ino].cleared = c.now
+		c.entries[ino].cleared, c.entries[ino].behind = c.now, false
 	}
 }
 

@@ -55,9 +55,7 @@ func (re Reply) LearnLayout(ino fs.Ino, from uint64, layout *fs.Layout, at Stamp
 	}
 	c := re.c
 	if a, ok := c.records.Attr(ino); ok && a.Version != layout.Attr.Version {
-		// The leader has applied a change of this mount whose reply is still in flight, and has sent
-		// no new record, because it is revoking the lease. Old attributes do not fit new extents.
-		c.forgetRecords(ino)
+		c.forgetRecords(ino) // see DESIGN.md, "Late replies"
 		return
 	}
 	e, now := c.entries[ino], c.cfg.Boottime()
