@@ -32,7 +32,7 @@ func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *jou
 	if obstacle != nil {
 		return nil, obstacle, nil
 	}
-	if slices.ContainsFunc(ops, c.needsLeader) {
+	if slices.ContainsFunc(ops, c.needsLeader) || slices.ContainsFunc(inos, c.awaitsDecision) {
 		return nil, &Obstacle{}, nil
 	}
 	if err := c.records.Permit(c.squash, ops); errors.Is(err, state.ErrUnknown) || errors.Is(err, state.ErrBroken) {

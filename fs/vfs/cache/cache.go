@@ -52,6 +52,8 @@ type Cache struct {
 	batches []*journal.Batch          // the uncommitted batches of the journal
 	changes map[fs.Ino]*ledger.Change // for each inode in pending
 	squash  fs.Squash                 // of the mount's certificate
+
+	deciding map[fs.Ino]int // see BeginDecision
 }
 
 // New returns a cache without leases. SetHooks must be called before it gets any.
@@ -69,7 +71,7 @@ func New(cfg Config) *Cache {
 	kernel := &kernelCache{table: t}
 	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
 	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel}, evictAt: cfg.BytesMax,
-		changes: map[fs.Ino]*ledger.Change{},
+		changes: map[fs.Ino]*ledger.Change{}, deciding: map[fs.Ino]int{},
 		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{},
 			yields: yields{byIno: map[fs.Ino]yield{}}}}
 }

@@ -37,8 +37,18 @@ func (rd *reader) attr(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
 	return a, rd.kernel.validity(e), true
 }
 
+// Cached is Attr for a caller that passes nothing on to the kernel.
+func (rd *reader) Cached(ino fs.Ino) (fs.Attr, bool) {
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	a, ok := rd.records.Attr(ino)
+	return a, ok && rd.usable(ino) != nil
+}
+
 // Latest returns the cached attributes instead of a, unless a has a higher Version. This mount may
 // have changed the inode since a was read, and the Version counts committed changes only.
+//
+// Deprecated: Use Cached. A higher Version may lack the operations in the journal.
 func (rd *reader) Latest(a fs.Attr) fs.Attr {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()

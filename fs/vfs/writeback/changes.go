@@ -48,9 +48,11 @@ func (c *changes) end() uint64 {
 // keepIfNewest stores a, unless attr has a higher Version.
 func (c *changes) keepIfNewest(a fs.Attr) {
 	if a.Version >= c.attr.Version {
-		c.attr, c.forTrash = a, c.forTrash || a.Nlink > 0
+		c.setAttr(a)
 	}
 }
+
+func (c *changes) setAttr(a fs.Attr) { c.attr, c.forTrash = a, c.forTrash || a.Nlink > 0 }
 
 // mergedAttr returns attr with all unflushed changes applied (DESIGN.md, invariants 4 and 5).
 func (c *changes) mergedAttr() fs.Attr {

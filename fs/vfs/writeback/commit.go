@@ -96,7 +96,7 @@ func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
 			p.committed = p.runs[len(p.runs)-1].End()
 			continue
 		}
-		p.end(func() { p.n.keepIfNewest(attrs[p.part]) })
+		p.end(func() { p.n.observe(attrs[p.part]) })
 		j.parts = j.parts[1:] // an attempt carries the first parts
 	}
 }

@@ -93,8 +93,18 @@ func (n *Inode) Attr() fs.Attr {
 func (n *Inode) Observe(a fs.Attr) fs.Attr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.keepIfNewest(n.w.cache.Latest(a))
+	n.observe(a)
 	return n.mergedAttr()
+}
+
+// observe prefers the cached attributes, even to a higher Version. Those of the leader lack the
+// operations in the journal. mu is held.
+func (n *Inode) observe(a fs.Attr) {
+	if cached, ok := n.w.cache.Cached(n.ino); ok {
+		n.setAttr(cached)
+	} else {
+		n.keepIfNewest(a)
+	}
 }
 
 // Refresh fetches and observes the current attributes. It returns ErrStale if the inode is deleted.
@@ -111,7 +121,7 @@ func (n *Inode) Refresh(ctx context.Context) (fs.Attr, error) {
 func (n *Inode) observeCached() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.keepIfNewest(n.w.cache.Latest(n.attr))
+	n.observe(n.attr)
 }
 
 // Missing describes the bytes of a read that Overlay could not supply.
