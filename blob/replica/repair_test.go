@@ -158,3 +158,23 @@ func TestRepair_KeepsACopyThatItsNodeIsAboutToDelete(t *testing.T) {
 		t.Errorf("the blob is on %v; c has it: %v; c was inspected in between: %v", got, w.nodes["c"].intact(p.id), inspected)
 	}
 }
+
+// The node then sees only a staged copy that the metadata does not list, and must keep it for the term.
+func TestReplicaThatIsRemovedBeforeItsNodeHasSettledIt_IsDropped(t *testing.T) {
+	w := newWorld(t, "a", "b", "c", "d")
+	defer w.close()
+	p := written(w, w.newWriter(), 1, "a", "b")[0]
+	w.nodes["a"].keeper.repairer.Round(t.Context())
+	added := slices.DeleteFunc(w.replicas(p.id), func(id fs.NodeID) bool { return id == "a" || id == "b" })
+	if len(added) != 1 {
+		t.Fatalf("the repair has added %v", added)
+	}
+	other := map[fs.NodeID]fs.NodeID{"c": "d", "d": "c"}[added[0]]
+	w.decide(&command.SetReplicas{Blob: p.id, Add: []fs.NodeID{other}, Remove: added})
+	for range 3 {
+		w.round()
+	}
+	if err := w.settled(); err != nil {
+		t.Error(err)
+	}
+}

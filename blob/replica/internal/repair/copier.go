@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"dfs/blob"
 	"dfs/blob/catalog"
@@ -20,7 +21,18 @@ type Copier struct {
 
 	mu        sync.Mutex
 	abandoned []Copy // kept across leader terms
+	added     []addedCopy
 }
+
+// addedCopy is a copy that has just become a replica. If the replica is removed again before its node
+// has settled it, the node cannot tell it from one whose command is still in flight.
+type addedCopy struct {
+	Copy
+	at time.Time
+}
+
+// settleMax is how long a node is expected to take at most until it has settled a new replica.
+const settleMax = time.Minute
 
 // Copy is a staged copy on a node.
 type Copy struct {
@@ -54,17 +66,41 @@ func (c *Copier) stageOn(ctx context.Context, term uint64, target fs.NodeInfo, l
 	})
 }
 
-// Abandon remembers copies that the metadata will never list: no command was proposed for them, or
-// it was refused.
+// Abandon remembers copies that the metadata will not list: no command was proposed for them, it was
+// refused, or they were removed again.
 func (c *Copier) Abandon(copies ...Copy) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.abandoned = append(c.abandoned, copies[:min(len(copies), abandonedMax-len(c.abandoned))]...)
 }
 
+// noteAdded remembers a copy that the metadata lists now, so that it is abandoned if that ends soon.
+func (c *Copier) noteAdded(added Copy) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.added = append(c.added[max(0, len(c.added)+1-abandonedMax):], addedCopy{added, time.Now()})
+}
+
+// abandonRemoved abandons the added copies that are no replicas any more.
+func (c *Copier) abandonRemoved() {
+	var removed []Copy
+	c.mu.Lock()
+	c.added = slices.DeleteFunc(c.added, func(a addedCopy) bool {
+		r, _, err := neededBlob(c.Meta, a.Staged.ID)
+		if err == nil && r != nil && !slices.Contains(r.Replicas, a.Node) {
+			removed = append(removed, a.Copy)
+			return true
+		}
+		return time.Since(a.at) > settleMax
+	})
+	c.mu.Unlock()
+	c.Abandon(removed...)
+}
+
 // DropAbandoned drops the abandoned copies, and returns how many are left. It makes one call per
 // node, and none to failed nodes. So a node that hangs delays only one round, by DeleteTimeout.
 func (c *Copier) DropAbandoned(ctx context.Context) (left int) {
+	c.abandonRemoved()
 	c.mu.Lock()
 	all := c.abandoned
 	c.abandoned = nil

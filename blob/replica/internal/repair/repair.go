@@ -267,6 +267,7 @@ func (r *Repairer) recordReplica(ctx context.Context, term uint64, c Copy, info 
 	if err != nil {
 		return err
 	}
+	r.noteAdded(c)
 	r.Counters.Repaired.Add(1)
 	r.copied(info.Length)
 	r.Log.Debug("copied a blob to another node", "blob", info.ID.String(), "on", c.Node, "instead of", remove)
