@@ -86,8 +86,8 @@ func (h *Handle) cloneAt(ctx context.Context, g Guards, src fs.Ino, op fs.Clone)
 	return 0, err
 }
 
-// CopyTo is Handle.CopyTo for the reader's Version. It may return ErrConflict if the file
-// has another one by now.
+// CopyTo is Handle.CopyTo for the reader's Version. If the file has another one by now, and
+// the leader has to be asked, the error is ErrConflict.
 func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint64, error) {
 	ctx, err := dst.beginWrite(ctx)
 	if err != nil {

@@ -219,3 +219,15 @@ func TestLateReply_ToAReadDoesNotBringBackOlderRecords(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLateReply_ToNewFlagsDoesNotLetAWriteThrough(t *testing.T) {
+	m := newWorld(t, memleader.Config{}).leased(t, Config{})
+	h := m.stored("f", []byte("x"))
+	deliver := m.holdReply(func() error { return m.SetFlags(ctxT(t), h.Ino(), fs.Immutable) })
+	if _, _, err := m.client.FetchAttr(ctxT(t), h.Ino()); err != nil {
+		t.Fatal(err)
+	}
+	deliver()
+	_, err := h.Write(ctxT(t), []byte("y"), 0)
+	mustBeErr(t, err, fs.ErrPermission)
+}

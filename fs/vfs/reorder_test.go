@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -41,7 +42,11 @@ func (r reordering) Layout(ctx context.Context, ino fs.Ino, off, length uint64) 
 	return sometimesLate(r.Meta.Layout(ctx, ino, off, length))
 }
 
-// aspect is a part of a file that only one goroutine changes. Each call changes it, and returns a check
+func (r reordering) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit int) (fs.Listing, error) {
+	return sometimesLate(r.Meta.Readdir(ctx, dir, after, limit))
+}
+
+// aspect is a part of a file or directory that only one goroutine changes. Each call changes it, and returns a check
 // that must hold from then on, for every mount.
 type aspect func(round int) (check func(*mount) error, err error)
 
@@ -65,6 +70,30 @@ func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {
 				changeAll(t, m, other, disturbances, m.contentAspect(), m.linksAspect(ino), m.modeAspect(ino),
 					m.xattrAspect(ino, "user.a"), m.xattrAspect(ino, "user.b"),
 					m.subdirAspect(), m.modeAspect(fs.RootIno), m.xattrAspect(fs.RootIno, "user.a"))
+				w.audit(t)
+			})
+		}
+	}
+}
+
+func TestReorderedReplies_LeaveEachNameRight(t *testing.T) {
+	for _, through := range []bool{false, true} {
+		for _, watched := range []bool{false, true} {
+			t.Run(fmt.Sprintf("write-through %v, watched %v", through, watched), func(t *testing.T) {
+				w := newWorld(t, memleader.Config{})
+				w.wrap = func(m fs.Meta) fs.Meta { return reordering{m} }
+				m, other := w.leased(t, Config{WriteThrough: through, FlushAge: time.Millisecond}), w.leased(t, Config{})
+				dirs := []fs.Ino{m.mustMake(fs.RootIno, "a", fs.TypeDir), m.mustMake(fs.RootIno, "b", fs.TypeDir)}
+				anyDir := func() fs.Ino { return dirs[rand.N(len(dirs))] }
+				disturbances := []func(){
+					func() { _, _, _ = m.client.FetchAttr(ctxT(t), anyDir()) },
+					func() { _, _ = m.List(ctxT(t), anyDir(), 0, 100) },
+				}
+				if watched {
+					disturbances = append(disturbances, func() { _, _ = other.List(ctxT(t), anyDir(), 0, 100) })
+				}
+				changeAll(t, m, other, disturbances, m.namesAspect(dirs, "f", fs.TypeRegular),
+					m.namesAspect(dirs, "g", fs.TypeRegular), m.namesAspect(dirs, "d", fs.TypeDir))
 				w.audit(t)
 			})
 		}
@@ -168,6 +197,41 @@ func (m *mount) subdirAspect() aspect {
 			_, missing := m.Lookup(ctxT(m.t), fs.RootIno, "d")
 			if err != nil || a.Nlink != want || (missing == nil) != (want == 3) {
 				return fmt.Errorf("the directory has %d links, want %d: %v, %v", a.Nlink, want, err, missing)
+			}
+			return nil
+		}, err
+	}
+}
+
+// namesAspect creates, moves and removes inodes of a type, with two names in each directory.
+func (m *mount) namesAspect(dirs []fs.Ino, prefix string, typ fs.FileType) aspect {
+	want := map[fs.Name]fs.Ino{}
+	pick := func() fs.Name { return fs.Name{Dir: dirs[rand.N(len(dirs))], Name: fmt.Sprint(prefix, rand.N(2))} }
+	return func(int) (_ func(*mount) error, err error) {
+		switch ctx, n, to := ctxT(m.t), pick(), pick(); {
+		case want[n] == 0:
+			var a fs.Attr
+			a, err = m.namespace.create(ctx, Caller{}, fs.Create{Parent: n.Dir, Name: n.Name, Type: typ})
+			want[n] = a.Ino
+		case n != to:
+			err = m.Rename(ctx, n.Dir, n.Name, to.Dir, to.Name, 0)
+			want[to], want[n] = want[n], 0
+		case typ == fs.TypeDir:
+			want[n], err = 0, m.Rmdir(ctx, n.Dir, n.Name)
+		default:
+			want[n], err = 0, m.Unlink(ctx, n.Dir, n.Name)
+		}
+		return func(m *mount) error {
+			for n, ino := range want {
+				a, err := m.Lookup(ctxT(m.t), n.Dir, n.Name)
+				if a.Ino != ino || ino != 0 && a.IsDir() && a.Parent != n.Dir {
+					return fmt.Errorf("%v is inode %d in %d, want %d: %v", n, a.Ino, a.Parent, ino, err)
+				}
+				list, err := m.List(ctxT(m.t), n.Dir, 0, 100)
+				i := slices.IndexFunc(list.Entries, func(e fs.Dirent) bool { return e.Name == n.Name })
+				if err != nil || (i >= 0) != (ino != 0) || i >= 0 && list.Entries[i].Attr.Ino != ino {
+					return fmt.Errorf("%v is not listed as inode %d: %v", n, ino, err)
+				}
 			}
 			return nil
 		}, err

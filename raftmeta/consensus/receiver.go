@@ -101,7 +101,8 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 		}
 	case *raft.InstallSnapshotRequest:
 		if g.checkSnapshot == nil || !g.interceptSnapshot(ctx, rpc, m) {
-			g.forward(ctx, rpc, nil) // it waits, because withoutCompacted must see the log after the snapshot
+			// Wait until Raft has installed the snapshot, because withoutCompacted must see the log after that.
+			g.forward(ctx, rpc, nil)
 		}
 		return
 	case *raft.RequestVoteRequest:

@@ -216,7 +216,7 @@ func (p *Partial) Delete(key []byte) error {
 func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) bool) error {
 	contents := &contents{map[fs.Ino]*fs.Layout{}, map[fs.BlobID]fs.BlobInfo{}}
 	defer contents.learn(p)
-	var older fs.Ino // the other records of an inode follow its own
+	var learned fs.Ino // the last inode that was stored; its other records come next
 	for _, r := range records {
 		if r.Key[0] == record.KeyBlob {
 			if err := contents.addBlob(r.Value); err != nil {
@@ -228,8 +228,9 @@ func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) 
 		if err != nil || len(r.Value) == 0 {
 			return record.Corrupt("a record with the key %x and %d bytes cannot be kept", r.Key, len(r.Value))
 		}
-		isName := r.Key[0] == record.KeyName
-		if !isName && fs.Ino(ino) == older || !wanted(fs.Ino(ino), isName) {
+		// An earlier version of the leader sends extents without their inode, whose Version may differ.
+		ofInode := r.Key[0] == record.KeyXattr || r.Key[0] == record.KeyParent || r.Key[0] == record.KeyExtent
+		if ofInode && fs.Ino(ino) != learned || !wanted(fs.Ino(ino), r.Key[0] == record.KeyName) {
 			continue
 		}
 		switch r.Key[0] {
@@ -247,7 +248,6 @@ func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) 
 			}
 			old := p.inodes[i.Ino]
 			if old != nil && old.Version > i.Version {
-				older = i.Ino
 				continue
 			}
 			if old == nil || old.Version != i.Version {
@@ -255,6 +255,7 @@ func (p *Partial) Learn(records []fs.Record, wanted func(ino fs.Ino, name bool) 
 			}
 			p.forgetKinds(r.Key[1:9], record.KeyXattr, record.KeyParent)
 			p.setInode(i)
+			learned = i.Ino
 			continue
 		case record.KeyXattr, record.KeyParent:
 		case record.KeyExtent:

@@ -53,7 +53,7 @@ type Cache struct {
 	changes map[fs.Ino]*ledger.Change // for each inode in pending
 	squash  fs.Squash                 // of the mount's certificate
 
-	deciding map[fs.Ino]int // see BeginDecision
+	deciding decisions
 }
 
 // New returns a cache without leases. SetHooks must be called before it gets any.
@@ -71,7 +71,7 @@ func New(cfg Config) *Cache {
 	kernel := &kernelCache{table: t}
 	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
 	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel}, evictAt: cfg.BytesMax,
-		changes: map[fs.Ino]*ledger.Change{}, deciding: map[fs.Ino]int{},
+		changes: map[fs.Ino]*ledger.Change{}, deciding: decisions{map[fs.Ino]int{}, map[fs.Ino]int{}},
 		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{},
 			yields: yields{byIno: map[fs.Ino]yield{}}}}
 }

@@ -38,7 +38,7 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 	c.learnVersions(result.Results[:commit.applied])
 	for i := commit.applied; i < len(ops); i++ {
 		r := &result.Results[i]
-		// partial: any other operation is followed by its effects
+		// partial: the code below handles all other operations
 		switch ops[i].(type) {
 		case *fs.UpdateAtime:
 			c.learnAtime(r.Attr)
@@ -53,7 +53,7 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 		switch {
 		case isSetattr && set.Set&fs.SetSize != 0, !isSetattr && fs.Changed(ops[i]) != 0:
 			c.followData(ops[i], commit, result.Index, inOrder)
-		case !isSetattr || set.Set&fs.SetMode != 0:
+		case !isSetattr || set.Set&fs.SetMode != 0 || r.Attr.IsDir():
 			// A mode changes the ACL, too; and learnAttr skips a directory with pending operations.
 			c.follow(ops[i], r)
 		}
@@ -156,11 +156,9 @@ func (c *Cache) followData(op fs.Op, commit Commit, index uint64, inOrder bool) 
 // follow applies a decided operation to the records. If that is not possible it forgets the records
 // that the operation has changed.
 func (c *Cache) follow(op fs.Op, r *fs.Result) {
-	for _, n := range journal.NamesOf(op) {
-		if dir, ok := c.records.Attr(n.Dir); ok && n.Dir == r.Parent.Ino && r.Parent.Version <= dir.Version {
-			c.forgetChanged(op) // the records contain this change of the directory already, or a later one
-			return
-		}
+	if !c.isStateBefore(op, r) {
+		c.forgetChanged(op)
+		return
 	}
 	if create, ok := op.(*fs.Create); ok { // so the name was free
 		c.records.LearnAbsent(create.Parent, create.Name)
@@ -178,6 +176,38 @@ func (c *Cache) follow(op fs.Op, r *fs.Result) {
 	// directory, their results will bring it.
 	if rename, ok := op.(*fs.Rename); ok && rename.Parent != rename.NewParent && c.pending[rename.Parent] == nil {
 		c.forgetRecords(rename.Parent)
+	}
+}
+
+// isStateBefore reports whether the records show what the leader had before an operation with a result.
+// They may contain the operation already, or later ones.
+func (c *Cache) isStateBefore(op fs.Op, r *fs.Result) bool {
+	effects := op.Effects()
+	if e := c.entries[effects.Creates]; e != nil && e.changed+e.cleared > 0 {
+		return false
+	}
+	meant := [...]fs.Ino{r.Attr.Ino, r.Replaced.Ino} // by the old name, and by the new name of a rename
+	for i, n := range effects.Names {
+		if dir, ok := c.records.Attr(n.Dir); ok && n.Dir == r.Parent.Ino && r.Parent.Version <= dir.Version {
+			return false
+		}
+		if ino, known := c.records.Name(n.Dir, n.Name); known && !effects.NewNames && ino != meant[i] {
+			return false
+		}
+	}
+	return true
+}
+
+// LearnRefusal takes in that the leader has refused an operation. The cause may be a transaction of this
+// mount whose reply is late, and the caller's next attempt must see it.
+func (re Reply) LearnRefusal(op fs.Op, why fs.Code) {
+	if why != fs.CodeExist && why != fs.CodeNotExist && why != fs.CodeConflict {
+		return
+	}
+	for _, ino := range append(journal.InosOf(op), op.Effects().Reads...) {
+		if re.c.pending[ino] == nil {
+			re.c.forgetRecords(ino)
+		}
 	}
 }
 

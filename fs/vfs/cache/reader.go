@@ -37,7 +37,7 @@ func (rd *reader) attr(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
 	return a, rd.kernel.validity(e), true
 }
 
-// Cached is Attr for a caller that passes nothing on to the kernel.
+// Cached is Attr without a time for which the kernel may cache the attributes.
 func (rd *reader) Cached(ino fs.Ino) (fs.Attr, bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()

@@ -94,6 +94,9 @@ type NameCall struct {
 	// NeedsJournal says that the journal must be committed before the call: the directory's record
 	// is missing, and with it the names that the journal has changed.
 	NeedsJournal bool
+	// Uncommitted is the inode of the name if its record is missing, and with it the changes of the
+	// journal. They must be committed before the call, too.
+	Uncommitted fs.Ino
 
 	dir   fs.Ino
 	name  string
@@ -107,7 +110,11 @@ func (c *Cache) BeginLookup(dir fs.Ino, name string) NameCall {
 	defer c.mu.Unlock()
 	_, _, ok := c.attr(dir)
 	ino, _ := c.records.Name(dir, name)
-	return NameCall{NeedsJournal: !ok, dir: dir, name: name, at: c.now, known: ok && ino != 0}
+	call := NameCall{NeedsJournal: !ok, dir: dir, name: name, at: c.now, known: ok && ino != 0}
+	if c.pending[ino] != nil && !c.records.Has(ino) {
+		call.Uncommitted = ino
+	}
+	return call
 }
 
 // LearnName takes in the reply to a lookup. ino is 0 if the name does not exist. It returns for

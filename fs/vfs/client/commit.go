@@ -78,9 +78,13 @@ func (c *Client) commitOnce(ctx context.Context, tx *Tx) (result *fs.TxResult, s
 		leases: tx.Leases,
 		send:   func(ctx context.Context) (*fs.TxResult, error) { return c.meta.Commit(ctx, tx.Tx) },
 		learn: func(a cache.Reply, result *fs.TxResult, err error) {
-			if err == nil && result.Err == fs.CodeOK {
+			switch {
+			case err != nil:
+			case result.Err == fs.CodeOK:
 				a.LearnCommit(commit, withRemovals(tx.Ops, result), result)
 				result.Results = result.Results[:len(tx.Ops)]
+			case result.Failed >= 0 && result.Failed < len(tx.Ops):
+				a.LearnRefusal(tx.Ops[result.Failed], result.Err)
 			}
 		},
 	}.once(ctx, c, tx.Session)

@@ -29,9 +29,13 @@ func (c *Client) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, 
 func (c *Client) FetchName(ctx context.Context, dir fs.Ino, name string) (attr fs.Attr, valid cache.Validity, err error) {
 	call := c.cache.BeginLookup(dir, name)
 	if call.NeedsJournal {
-		if err := c.hooks.CommitJournal(ctx, dir); err != nil {
-			return fs.Attr{}, valid, err
-		}
+		err = c.hooks.CommitJournal(ctx, dir)
+	}
+	if err == nil && call.Uncommitted != 0 {
+		err = c.hooks.CommitJournal(ctx, call.Uncommitted)
+	}
+	if err != nil {
+		return fs.Attr{}, valid, err
 	}
 	_, err = request[fs.Attr]{
 		leases: fs.LeaseCall{Want: fs.LeaseShared},

@@ -64,7 +64,7 @@ func (c *Client) CommitOrAbort(ctx context.Context, s *session.Session, tx *fs.T
 		o = c.abort(s, tx, o)
 	}
 	if o.isUnknown() {
-		c.unresolved.add(unresolvedTx{s, tx.ID})
+		c.unresolved.add(unresolvedTx{s, tx.ID, tx.Ops})
 		c.cache.InvalidateChanged(tx.Ops)
 		return Outcome{Err: fmt.Errorf("the outcome is unknown: %w", o.Err), InDoubt: true}
 	}
@@ -114,15 +114,26 @@ func (c *Client) abort(s *session.Session, tx *fs.Tx, unknown Outcome) Outcome {
 	case result.Err == fs.CodeOK:
 		withRemovals(tx.Ops, result)
 		result.Results = result.Results[:len(tx.Ops)]
-		c.cache.InvalidateChanged(tx.Ops) // no reply to a Commit has said what they changed, and under which leases
+		c.invalidateCommitted(tx.Ops, result)
 	}
 	return outcomeOf(result, true)
+}
+
+// invalidateCommitted is called when an Abort has found a transaction committed. No reply to a Commit has
+// said what it changed, and under which leases.
+func (c *Client) invalidateCommitted(ops []fs.Op, result *fs.TxResult) {
+	inos := c.cache.ChangedBy(ops...)
+	for i := range result.Results { // the mount may not know what the names meant
+		inos = append(inos, result.Results[i].Attr.Ino, result.Results[i].Replaced.Ino)
+	}
+	c.cache.Invalidate(journal.Distinct(inos))
 }
 
 // unresolvedTx is a transaction whose caller has given up before it learned the outcome.
 type unresolvedTx struct {
 	session *session.Session
 	id      fs.TxID
+	ops     []fs.Op
 }
 
 // unresolvedTxs are the transactions without a known outcome. A caller adds one only after its
@@ -180,6 +191,9 @@ func (c resolver) resolve(ctx context.Context, tx unresolvedTx) error {
 	if errors.Is(err, fs.ErrFenced) {
 		c.Fenced(tx.session)
 		return nil
+	}
+	if err == nil && result.Err == fs.CodeOK { // perhaps only after the mount had got its leases again
+		c.invalidateCommitted(tx.ops, result)
 	}
 	if err == nil {
 		c.log.Info("an in-doubt transaction has an outcome", "tx", tx.id, "outcome", result.Err)

@@ -13,7 +13,7 @@ import (
 // While a file has unflushed data, a change of its attributes is committed in the same transaction
 // as that data. Until then it waits in pending, which has the final value of each attribute.
 type changes struct {
-	attr       fs.Attr        // with the highest Version seen; Ino is 0 before the first reply
+	attr       fs.Attr        // as cached, or else the newest seen; Ino is 0 before the first reply
 	dirty      dirty.Segments // written, and not packed into a job yet
 	pending    *fs.Setattr    // attributes that were set after the dirty data was written
 	inFlight   []*part        // in the order of their jobs

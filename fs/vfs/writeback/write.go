@@ -76,6 +76,11 @@ func (wr *write) writeExclusive(ctx context.Context, p []byte, off uint64, appen
 		return 0, err
 	}
 	defer n.Unlock()
+	if _, cached := n.w.cache.Cached(n.ino); !cached { // the flags come with the record
+		if _, err := n.Refresh(ctx); err != nil {
+			return 0, fmt.Errorf("write inode %d: %w", n.ino, err)
+		}
+	}
 	if err := n.w.cache.MayWrite(n.ino, appends); err != nil {
 		return 0, fmt.Errorf("write inode %d: %w", n.ino, err)
 	}
