@@ -56,9 +56,10 @@ func awaitOutage(t *testing.T, m *harness.Mount, least time.Duration) (lasted ti
 // its result.
 func startOnCue(t *testing.T, dir, before, after string) (p *os.Process, cue func(), ended <-chan error) {
 	t.Helper()
-	cmd := exec.Command("bash", "-euc", before+"\necho; read -r\n"+after)
+	argv := harness.InDir(dir, "bash", "-euc", before+"\necho; read -r\n"+after)
+	cmd := exec.Command(argv[0], argv[1:]...)
 	var said bytes.Buffer
-	cmd.Dir, cmd.Stderr = dir, &said
+	cmd.Stderr = &said
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
@@ -191,4 +192,18 @@ func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
 	if code := a.Wait(patience); code != 1 || !a.Logged(`"dir":"`+dir) || want(a.Tail(3), "are saved in "+dir) != nil {
 		t.Errorf("exit code %d:\n%s", code, a.Tail(20))
 	}
+}
+
+// If Start waited for the mount, its child would keep the pipes of other tests' commands open meanwhile.
+func TestCommandInAStoppedMount_EndsAtItsTimeout(t *testing.T) {
+	t.Parallel()
+	m := harness.StartCluster(t, 1).Mount()
+	m.Signal(syscall.SIGSTOP)
+	defer m.Signal(syscall.SIGCONT)
+	mustEnd(t, "the command", inBackground(func() error {
+		if r := (harness.Command{Argv: []string{"true"}, Dir: m.Path("unknown"), Timeout: time.Second}).Exec(); !r.Hung {
+			return fmt.Errorf("it has not hung: %w", r.Failure())
+		}
+		return nil
+	}), patience)
 }

@@ -39,8 +39,8 @@ func (c Command) Exec() Result {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, c.Argv[0], c.Argv[1:]...)
-	cmd.Dir = c.Dir
+	argv := InDir(c.Dir, c.Argv...)
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = append(cleanEnv(), c.Env...)
 	cmd.Stdin = strings.NewReader(c.Stdin)
 	var out, errOut bytes.Buffer
@@ -64,6 +64,16 @@ func (c Command) Exec() Result {
 		r.Code, r.Err = -1, r.Err+err.Error()
 	}
 	return r
+}
+
+// InDir returns a command line that runs argv in dir, unless that is empty. With exec.Cmd.Dir, the child
+// would enter a mount between fork and exec. While that mount does not answer, the child would keep all
+// pipes and files of the test process open, and no timeout would apply.
+func InDir(dir string, argv ...string) []string {
+	if dir == "" {
+		return argv
+	}
+	return append([]string{"sh", "-c", `cd -P -- "$0" && exec "$@"`, dir}, argv...)
 }
 
 // Failure returns nil if the exit code was 0, and otherwise an error with the output.
