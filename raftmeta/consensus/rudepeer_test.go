@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"path/filepath"
 	"runtime"
@@ -74,6 +75,21 @@ func heap() int64 {
 
 // A node with a proper certificate that sends rubbish as Raft is cut off, and others are served meanwhile.
 func TestRudePeer_IsCutOffWithTheReason(t *testing.T) {
+	cases := maps.Clone(absurd)
+	cases["another name"] = struct{ sent, reason string }{"", "is meant for server b"}
+	mustCutOff(t, cases, func(*Transport) {})
+}
+
+func TestSilentPeer_IsCutOffInTheMiddleOfAMessage(t *testing.T) {
+	mustCutOff(t, map[string]struct{ sent, reason string }{
+		"half a message":  {"\x00\x81\xa4Term", "is incomplete"},
+		"half a snapshot": {"\x02\x81\xa4Size\xce\x00\x10\x00\x00half", "is incomplete"},
+	}, func(node *Transport) {
+		node.layer.messageTimeout, node.layer.snapshotSilence = 2*time.Second, 300*time.Millisecond
+	})
+}
+
+func mustCutOff(t *testing.T, cases map[string]struct{ sent, reason string }, configure func(*Transport)) {
 	ca := filepath.Join(t.TempDir(), "ca")
 	if err := pki.InitCA(ca); err != nil {
 		t.Fatal(err)
@@ -82,7 +98,7 @@ func TestRudePeer_IsCutOffWithTheReason(t *testing.T) {
 	a, bad, good := certified(t, ca, "a"), certified(t, ca, "bad"), certified(t, ca, "good")
 	at := raft.ServerAddress(a.Addr())
 	node := NewTransport(cluster.RaftLayer[raft.ServerAddress](a), slog.New(slog.NewTextHandler(log, nil)))
-	node.layer.messageTimeout, node.layer.snapshotSilence = 2*time.Second, 300*time.Millisecond
+	configure(node)
 	peer := NewTransport(cluster.RaftLayer[raft.ServerAddress](good), nil)
 	node.ServeAs("a")
 	defer func() {
@@ -97,14 +113,6 @@ func TestRudePeer_IsCutOffWithTheReason(t *testing.T) {
 		if err := peer.RequestVote("a", node.AddressOf("a", at), &raft.RequestVoteRequest{}, &resp); err != nil || !resp.Granted {
 			t.Errorf("meanwhile another peer: %+v, %v", resp, err)
 		}
-	}
-	cases := map[string]struct{ sent, reason string }{
-		"half a message":  {"\x00\x81\xa4Term", "is incomplete"},
-		"half a snapshot": {"\x02\x81\xa4Size\xce\x00\x10\x00\x00half", "is incomplete"},
-		"another name":    {"", "is meant for server b"},
-	}
-	for name, c := range absurd {
-		cases[name] = c
 	}
 	before := heap()
 	for name, c := range cases {
