@@ -186,13 +186,10 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 	m := &mount{FS: f, t: t, sw: sw}
 	// Most tests need the leases and the journal, which come with the first keepalive. A wrapped
 	// connection may have no leases.
-	for began := time.Now(); !m.cache.Valid(); time.Sleep(2 * time.Millisecond) {
-		if waited := time.Since(began); w.wrap != nil && waited > 100*time.Millisecond {
-			break
-		} else if waited > time.Minute {
-			t.Fatal("the first keepalive gets no reply")
-		}
-	}
+	began := time.Now()
+	eventually(t, "the first keepalive has got its reply", func() bool {
+		return m.cache.Valid() || w.wrap != nil && time.Since(began) > 100*time.Millisecond
+	})
 	return m
 }
 

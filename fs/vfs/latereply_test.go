@@ -123,7 +123,8 @@ func TestLateReply_DoesNotUndoALaterChange(t *testing.T) {
 	}
 }
 
-// Otherwise a guard with that Version would hold for a value that is out of date.
+// Once the cache has the Version of the second change, it must show the first change, too. Otherwise
+// a conditional write could pass its Version check although it is based on stale data.
 func TestLateReply_IsContainedInALaterVersion(t *testing.T) {
 	m := newWorld(t, memleader.Config{}).mount(t, Config{WriteThrough: true})
 	ino := m.stored("f", []byte("x")).Ino()

@@ -16,7 +16,8 @@ import (
 	"dfs/raftmeta/memleader"
 )
 
-// reordering delays some replies of the leader, so that others overtake them.
+// reordering is a connection to the leader that delays a third of the replies at random, so that
+// they arrive out of order. The sleeps in this file vary that order; none waits for an event.
 type reordering struct{ fs.Meta }
 
 func sometimesLate[T any](v T, err error) (T, error) {
@@ -46,8 +47,8 @@ func (r reordering) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, li
 	return sometimesLate(r.Meta.Readdir(ctx, dir, after, limit))
 }
 
-// aspect is a part of a file or directory that only one goroutine changes. Each call changes it, and returns a check
-// that must hold from then on, for every mount.
+// aspect changes one property of a file or directory, such as its mode. Only one goroutine changes
+// each property. The returned check must pass on every mount until the next change.
 type aspect func(round int) (check func(*mount) error, err error)
 
 func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {

@@ -101,7 +101,8 @@ func (g *receiver) receive(ctx context.Context, rpc raft.RPC) {
 		}
 	case *raft.InstallSnapshotRequest:
 		if g.checkSnapshot == nil || !g.interceptSnapshot(ctx, rpc, m) {
-			// Wait until Raft has installed the snapshot, because withoutCompacted must see the log after that.
+			// Wait until Raft has installed the snapshot. withoutCompacted must compare the next
+			// message with the new log.
 			g.forward(ctx, rpc, nil)
 		}
 		return

@@ -106,7 +106,7 @@ func pread(w *world, r *request) ([]byte, error) {
 	return buf[:max(n, 0)], err
 }
 
-// seekEnd calls lseek(2) with SEEK_END, and returns the offset as text: the kernel's cached file size.
+// seekEnd returns the file size that lseek(2) with SEEK_END reports, as decimal text.
 func seekEnd(w *world, r *request) ([]byte, error) {
 	end, err := unix.Seek(w.fd(r), 0, io.SeekEnd)
 	return strconv.AppendInt(nil, end, 10), err

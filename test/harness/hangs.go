@@ -14,8 +14,9 @@ import (
 
 // A hang is often too rare to be repeated, so a test that finds one reports who waits for what.
 
-// kernelStacks describes the threads that wait for a mount or for a lock in the kernel, in all
-// processes whose field of statOf has the value id. It needs root.
+// kernelStacks returns the kernel stacks of threads that are blocked in a FUSE request or in
+// uninterruptible sleep. With statParent it looks at the children of process id, and with statGroup
+// at the process group id. It needs root.
 func kernelStacks(field, id int) string {
 	var text strings.Builder
 	threads, _ := filepath.Glob("/proc/[0-9]*/task/[0-9]*") // the pattern is valid

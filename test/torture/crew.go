@@ -16,8 +16,8 @@ import (
 // promised, no call hangs for that long.
 const taskTimeout = 2 * time.Minute
 
-// ErrHang says that a worker has not finished a task in time. The records of the task are missing, so
-// the rest of the round may look wrong.
+// ErrHang says that a worker process has not finished its operations within taskTimeout. The history
+// then lacks these operations, so the consistency check may report violations that are none.
 var ErrHang = fmt.Errorf("no answer within %s", taskTimeout)
 
 // Crew is a group of worker processes. Each runs this program with WorkerEnv set. Only one

@@ -7,8 +7,9 @@ import (
 	"dfs/fs/vfs/journal"
 )
 
-// This file keeps the records up to date with the transactions that this mount has committed. Their
-// replies may arrive in any order; see DESIGN.md, "Late replies".
+// This file keeps the records up to date with the transactions that this mount has committed. The
+// leader's replies may arrive in another order than it applied the transactions; see DESIGN.md,
+// "Late replies".
 
 // Commit is one attempt to commit a transaction.
 type Commit struct {

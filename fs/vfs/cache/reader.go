@@ -41,6 +41,10 @@ func (rd *reader) attr(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
 func (rd *reader) Cached(ino fs.Ino) (fs.Attr, bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
+	return rd.cached(ino)
+}
+
+func (rd *reader) cached(ino fs.Ino) (fs.Attr, bool) {
 	a, ok := rd.records.Attr(ino)
 	return a, ok && rd.usable(ino) != nil
 }
@@ -60,7 +64,7 @@ func (rd *reader) Latest(a fs.Attr) fs.Attr {
 
 // cachedOr returns the cached attributes of an inode if there are any, and otherwise a.
 func (rd *reader) cachedOr(a fs.Attr) fs.Attr {
-	if cached, ok := rd.records.Attr(a.Ino); ok && rd.usable(a.Ino) != nil {
+	if cached, ok := rd.cached(a.Ino); ok {
 		return cached
 	}
 	return a
