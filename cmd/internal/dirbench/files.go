@@ -171,7 +171,7 @@ func (b *bench) large() error {
 	}
 	n := 0
 	began := time.Now()
-	for time.Since(began) < b.Duration {
+	for n == 0 || time.Since(began) < b.Duration {
 		if _, err := f.WriteAt(data.at(0, block), at()); err != nil {
 			return err
 		}

@@ -113,8 +113,8 @@ func (b *bench) cool() error {
 	return nil
 }
 
-// threads runs op in several goroutines: n times in each or, if n is 0, for Duration. op gets the
-// number of the goroutine and that of the repetition.
+// threads runs op in several goroutines: n times in each or, if n is 0, for Duration and at least
+// once. op gets the number of the goroutine and that of the repetition.
 func (b *bench) threads(name string, threads, n int, op func(thread, i int) error) error {
 	type times struct {
 		each []time.Duration
@@ -128,7 +128,7 @@ func (b *bench) threads(name string, threads, n int, op func(thread, i int) erro
 	for thread := range threads {
 		go func() {
 			var t times
-			for i := 0; t.err == nil && (i < n || n == 0 && time.Since(began) < b.Duration); i++ {
+			for i := 0; t.err == nil && (i < max(n, 1) || n == 0 && time.Since(began) < b.Duration); i++ {
 				start := time.Now()
 				t.err = op(thread, i)
 				t.each = append(t.each, time.Since(start))

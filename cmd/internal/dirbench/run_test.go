@@ -12,7 +12,8 @@ import (
 func TestRun_ReportsEveryWorkloadAndLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	groups, seen := map[string]int{}, map[string]bool{}
-	err := Run(t.Context(), Options{Dir: dir, Files: 20, FileBytes: 2 << 20, Duration: 10 * time.Millisecond}, func(r Result) {
+	// On a busy machine, the time can be over before a thread has started.
+	err := Run(t.Context(), Options{Dir: dir, Files: 20, FileBytes: 2 << 20, Duration: time.Nanosecond}, func(r Result) {
 		groups[r.Group]++
 		if r.Rate <= 0 || r.Unit == "" || seen[r.Name] {
 			t.Errorf("result %+v", r)
