@@ -78,12 +78,10 @@ func (f *handler) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.
 		if _, err := f.files.optional(in.GetFh()); err != nil {
 			return err
 		}
-		a, err := f.FS.Setattr(r, r.Ino(), setattrOf(in, time.Now()))
+		a, err := f.cache.Setattr(r, setattrOf(in, time.Now()))
 		if err != nil {
 			return protocol.StaleInode(err)
 		}
-		f.cache.NoteSize(&a)
-		f.cache.Changed(&a)
 		f.FillAttrOut(out, &a, 0)
 		return nil
 	})

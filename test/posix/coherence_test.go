@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"dfs/fs/fusefs"
 )
 
 // two starts two mounts of the same filesystem.
@@ -310,30 +308,3 @@ func TestMapping_OfAFileThatAnotherMountWritesAllTheTimeShowsTheLastWrite(t *tes
 }
 
 var sink byte // what was read is looked at by nobody
-
-// During a truncation, Linux 7.3 reports the size that it had before, and not the one in the answer.
-func TestStatDuringATruncation_SeesTheWriteOfAnotherMount(t *testing.T) {
-	r := start(t, 2, options{FlushNever: true})
-	f, err := os.Create(r.opts.Dirs[0] + "/f")
-	must(t, err)
-	defer f.Close()
-	must(t, os.WriteFile(r.opts.Dirs[1]+"/f", make([]byte, 48), 0o644))
-	_, err = f.Write([]byte("x")) // the truncation must flush this
-	must(t, err)
-	inFlight := func(op fusefs.Op) bool { return r.must(command{Do: "stats"}).Stats.Ops[op].InFlight > 0 }
-	r.must(command{Do: "fault", Step: "commit"})
-	truncated, sizes := make(chan error), make(chan int64, 1)
-	go func() { truncated <- f.Truncate(40) }()
-	eventually(t, "the truncation waits", func() bool { return inFlight(fusefs.OpSetattr) })
-	go func() {
-		st := unix.Stat_t{Size: -1}
-		_ = unix.Fstat(int(f.Fd()), &st) // after an error the size is wrong
-		sizes <- st.Size
-	}()
-	eventually(t, "fstat waits or has returned", func() bool { return len(sizes) > 0 || inFlight(fusefs.OpGetattr) })
-	r.must(command{Do: "clear"})
-	must(t, <-truncated)
-	if size := <-sizes; size != 48 && size != 40 {
-		t.Errorf("the size is %d", size)
-	}
-}

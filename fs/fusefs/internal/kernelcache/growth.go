@@ -113,6 +113,6 @@ func (c *Cache) askForSize(ctx context.Context, ino fs.Ino) {
 func (c *Cache) KeepSizeCurrent(a *fs.Attr, mayWait func()) {
 	c.raiseSize(a, mayWait)
 	if _, _, leased := c.conn.FS.Known(a.Ino); !leased {
-		c.followSize(a.Ino)
+		c.invalidated(a.Ino)
 	}
 }

@@ -82,17 +82,6 @@ func (p *pages) Released(ino fs.Ino, reads bool) {
 // IsOpen reports whether a program has a file open.
 func (p *pages) IsOpen(ino fs.Ino) bool { return p.withOpen(ino, func(*fileState) {}) }
 
-// Changed records the attributes in the reply to a SETATTR. The kernel accepts them without a look at
-// its pages, and must not be told to drop pages during a truncation. So the version is left for the
-// next call of needsDrop.
-func (p *pages) Changed(a *fs.Attr) {
-	p.withOpen(a.Ino, func(t *fileState) {
-		t.kernel.extended = t.kernel.extended || a.Size > t.sizeMin
-		t.mtime, t.size, t.sizeMin = a.Mtime, a.Size, a.Size
-		t.kernel.access = accessOf(a)
-	})
-}
-
 // Extended records that fallocate(2) or copy_file_range(2) on this mount has filled n bytes at off.
 // The kernel raises its size to their end.
 func (p *pages) Extended(ino fs.Ino, off, n uint64) {

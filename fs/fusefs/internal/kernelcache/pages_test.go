@@ -33,7 +33,7 @@ func TestPages_AreDroppedWhenOnlyTheVersionChanged(t *testing.T) {
 	step("it is told again", 3)
 	step("and then no more", 3)
 	a.Version, a.Mtime = a.Version+1, a.Mtime+1
-	c.Changed(&a)
+	c.changed(&a)
 	step("a change that the kernel made, and took the mtime of", 4)
 
 	c.Released(a.Ino, true)

@@ -26,10 +26,10 @@ type kernelSize struct {
 	// not have processed the reply yet.
 	extended bool
 
-	// current is true if the kernel already has the right size. The mount told it the size while
-	// holding a lease, and still holds that lease, so no other mount has changed the file since.
+	// current is true if the kernel's size lacks no change of another mount. The mount told it the size
+	// while holding a lease, and still holds that lease.
 	current       bool
-	invalidations uint64 // calls of DropAttr and DropPages
+	invalidations uint64 // calls of invalidated
 
 	raises    int    // how many are in progress
 	raisingTo uint64 // the largest size among them
@@ -46,21 +46,26 @@ func accessOf(a *fs.Attr) access { return access{a.Mode, a.UID, a.GID} }
 // truncation or fallocate(2), Linux 7.3 limits the result of stat(2) to the kernel's size. A raise
 // makes the kernel ignore the reply. So there is none if the kernel needs a new mode or owner.
 func (p *pages) mayRaiseForStat(a *fs.Attr) (may bool) {
-	p.withOpen(a.Ino, func(t *fileState) {
-		may = (a.Size > t.sizeMin || t.kernel.extended) && t.kernel.access == accessOf(a)
-	})
+	p.withOpen(a.Ino, func(t *fileState) { may = t.mayBeBehind(a) && t.kernel.access == accessOf(a) })
 	return may
 }
+
+// mayBeBehind reports whether the kernel may not have been told the size in a, or may not have
+// processed the reply to a resize by this mount.
+func (t *fileState) mayBeBehind(a *fs.Attr) bool { return a.Size > t.sizeMin || t.kernel.extended }
 
 // raiseSize is called after NoteSize. Afterwards the kernel's size is at least the one in a, unless
 // the file was truncated meanwhile. If the size was smaller, the kernel ignores the replies to the
 // GETATTRs in flight. raiseSize calls mayWait before a step that may take long.
 func (c *Cache) raiseSize(a *fs.Attr, mayWait func()) {
-	s, open := c.kernelSize(a.Ino)
-	if !open || s.current || s.shrunk {
+	var needed, grown bool
+	c.withOpen(a.Ino, func(t *fileState) {
+		needed, grown = !t.kernel.shrunk && (!t.kernel.current || t.mayBeBehind(a)), t.kernel.grown
+	})
+	if !needed {
 		return
 	}
-	if s.grown { // in place of the ignored reply; an old last page would end in zeros
+	if grown { // in place of the ignored reply; an old last page would end in zeros
 		mayWait()
 		c.Notify(a.Ino, 0)
 	}
