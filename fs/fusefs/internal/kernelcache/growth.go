@@ -108,11 +108,16 @@ func (c *Cache) askForSize(ctx context.Context, ino fs.Ino) {
 	}
 }
 
-// KeepSizeCurrent is raiseSize that also follows later growth. With a lease, the revocation
-// announces it. Without one, the mount must ask again.
+// KeepSizeCurrent is raiseSize that also follows later growth.
 func (c *Cache) KeepSizeCurrent(a *fs.Attr, mayWait func()) {
 	c.raiseSize(a, mayWait)
-	if _, _, leased := c.conn.FS.Known(a.Ino); !leased {
-		c.invalidated(a.Ino)
+	c.FollowGrowth(a.Ino)
+}
+
+// FollowGrowth makes sure that the kernel learns when another mount extends an open file. With a
+// lease, the revocation announces that. Without one, the mount must ask again.
+func (c *Cache) FollowGrowth(ino fs.Ino) {
+	if _, _, leased := c.conn.FS.Known(ino); !leased {
+		c.invalidated(ino)
 	}
 }

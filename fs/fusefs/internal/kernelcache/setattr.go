@@ -5,6 +5,10 @@ import (
 	"dfs/fs/fusefs/internal/protocol"
 )
 
+// lastPageWait is how long the kernel gets to lock the last page. It must be well below
+// dropPagesTimeout, because a concurrent DropPages may wait for the end of the truncation.
+const lastPageWait = dropPagesTimeout / 10
+
 // Setattr does a SETATTR. Once the kernel has processed the reply, it has no bytes beyond the new size.
 func (c *Cache) Setattr(r *protocol.Request, set fs.Setattr) (fs.Attr, error) {
 	before, _ := c.kernelSize(r.Ino())
@@ -15,12 +19,22 @@ func (c *Cache) Setattr(r *protocol.Request, set fs.Setattr) (fs.Attr, error) {
 	c.NoteSize(&a)
 	c.changed(&a)
 	if set.Set&fs.SetSize != 0 && a.Size%pageSize != 0 && c.mayHaveBytesBeyondSize(a.Ino, before) {
-		// The drop of a page that a program has stored to ends only after the reply. It keeps the page
-		// locked until then.
 		r.MayWait()
-		awaitDrop(inBackground(func() { c.dropRange(a.Ino, fs.Range{From: a.Size, To: a.Size + 1}) }), dropPagesTimeout)
+		c.dropLastPage(&a)
 	}
 	return a, nil
+}
+
+// dropLastPage drops the last page of a file during a truncation. If a program has stored to the page,
+// the drop ends only after the reply to the SETATTR. It keeps the page locked until then.
+func (c *Cache) dropLastPage(a *fs.Attr) {
+	running := make(chan struct{})
+	dropped := inBackground(func() {
+		close(running)
+		c.dropRange(a.Ino, fs.Range{From: a.Size, To: a.Size + 1})
+	})
+	<-running
+	awaitDrop(dropped, lastPageWait)
 }
 
 // changed records the attributes in the reply to a SETATTR. The kernel accepts them without a look at
