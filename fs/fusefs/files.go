@@ -27,7 +27,7 @@ func (f *handler) fillOpened(r *protocol.Request, out *fuse.OpenOut, a *fs.Attr,
 	f.cache.NoteSize(a) // O_TRUNC
 	f.cache.Opened(a, canRead(flags))
 	if keepCache {
-		f.cache.FollowGrowth(a.Ino) // a revocation before Opened has not found the file
+		f.cache.FollowGrowth(a.Ino) // the lease may have ended before Opened began to track the file
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
 	if f.cache.BypassesCache(flags) {

@@ -123,8 +123,9 @@ func TestLateReply_DoesNotUndoALaterChange(t *testing.T) {
 	}
 }
 
-// Once the cache has the Version of the second change, it must show the first change, too. Otherwise
-// a conditional write could pass its Version check although it is based on stale data.
+// A file is changed twice, and the reply to the first change is late. Once the mount reports the
+// Version after the second change, it must show both changes. Otherwise a program could read stale
+// data, and a write that is conditional on that Version would still succeed.
 func TestLateReply_IsContainedInALaterVersion(t *testing.T) {
 	m := newWorld(t, memleader.Config{}).mount(t, Config{WriteThrough: true})
 	ino := m.stored("f", []byte("x")).Ino()

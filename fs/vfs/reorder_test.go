@@ -47,8 +47,9 @@ func (r reordering) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, li
 	return sometimesLate(r.Meta.Readdir(ctx, dir, after, limit))
 }
 
-// aspect changes one property of a file or directory, such as its mode. Only one goroutine changes
-// each property. The returned check must pass on every mount until the next change.
+// aspect changes one property of a file or directory, such as its mode. It returns a function that
+// checks whether a mount shows the new value. Only one goroutine changes each property, so that check
+// must pass on every mount until the aspect is called again.
 type aspect func(round int) (check func(*mount) error, err error)
 
 func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {

@@ -12,8 +12,9 @@ import (
 	"dfs/fs/fusefs"
 )
 
-// A page fault fills the page without a request for the size. So the page can have more bytes than
-// the kernel's size, and the kernel does nothing for a truncation to that size.
+// A page fault reads what another mount has appended, but does not refresh the file size that the
+// kernel has cached. A truncation to that old size then looks like no change to the kernel, so the
+// mount must remove the appended bytes from the page cache.
 func TestKernelCache_MappingShowsNothingBeyondATruncation(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
 		own, other := openFile(t, a+"/f", os.O_RDWR|os.O_CREATE), openFile(t, b+"/f", os.O_WRONLY)
@@ -31,7 +32,8 @@ func TestKernelCache_MappingShowsNothingBeyondATruncation(t *testing.T) {
 	})
 }
 
-// The kernel cannot write back the last page before the truncation has returned.
+// The mount drops the last page during the truncation. Here that page is dirty, and the kernel suspends
+// write-back until the truncation returns. This must neither deadlock nor lose the changed byte.
 func TestKernelCache_StoresBeforeATruncationAreKept(t *testing.T) {
 	onBothKernels(t, func(t *testing.T, a, b string) {
 		own, other := openFile(t, a+"/f", os.O_RDWR|os.O_CREATE), openFile(t, b+"/f", os.O_WRONLY)
@@ -49,8 +51,8 @@ func TestKernelCache_StoresBeforeATruncationAreKept(t *testing.T) {
 	})
 }
 
-// The test forces a request, because the kernel rarely leaves it out when it must not
-// (kernelcache/DESIGN.md, gap 10).
+// AT_STATX_FORCE_SYNC makes the kernel ask the mount each time. Without it, a rare race inside the
+// kernel returns the old size, which the mount cannot prevent (kernelcache/DESIGN.md, gap 10).
 func TestStatDuringAnExtension_IsNotBehindARead(t *testing.T) {
 	a, _ := two(t)
 	must(t, os.WriteFile(a+"/f", []byte("x"), 0o644))
@@ -80,7 +82,8 @@ func TestStatDuringAnExtension_IsNotBehindARead(t *testing.T) {
 	}
 }
 
-// During a truncation, Linux 7.3 reports the size that it had before, and not the one in the answer.
+// While a truncation is in progress, stat(2) on Linux 7.3 returns the size that the kernel has cached,
+// and ignores the size in the mount's reply.
 func TestStatDuringATruncation_SeesTheWriteOfAnotherMount(t *testing.T) {
 	r := start(t, 2, options{FlushNever: true})
 	f, err := os.Create(r.opts.Dirs[0] + "/f")

@@ -7,9 +7,8 @@ import (
 	"dfs/fs/vfs/journal"
 )
 
-// This file keeps the records up to date with the transactions that this mount has committed. The
-// leader's replies may arrive in another order than it applied the transactions; see DESIGN.md,
-// "Late replies".
+// This file updates the cached metadata after this mount has committed a transaction. The leader may
+// apply transaction A before B, and the reply to B may still arrive first. See DESIGN.md, "Late replies".
 
 // Commit is one attempt to commit a transaction.
 type Commit struct {

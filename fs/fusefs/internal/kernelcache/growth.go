@@ -114,8 +114,9 @@ func (c *Cache) KeepSizeCurrent(a *fs.Attr, mayWait func()) {
 	c.FollowGrowth(a.Ino)
 }
 
-// FollowGrowth makes sure that the kernel learns when another mount extends an open file. With a
-// lease, the revocation announces that. Without one, the mount must ask again.
+// FollowGrowth makes sure that the kernel learns when another mount extends an open file. If this
+// mount holds a lease on the file, there is nothing to do: the lease is revoked before any change.
+// Otherwise FollowGrowth schedules a request for the size.
 func (c *Cache) FollowGrowth(ino fs.Ino) {
 	if _, _, leased := c.conn.FS.Known(ino); !leased {
 		c.invalidated(ino)

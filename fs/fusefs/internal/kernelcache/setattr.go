@@ -5,11 +5,13 @@ import (
 	"dfs/fs/fusefs/internal/protocol"
 )
 
-// lastPageWait is how long the kernel gets to lock the last page. It must be well below
-// dropPagesTimeout, because a concurrent DropPages may wait for the end of the truncation.
+// lastPageWait is how long a truncation waits for the kernel to drop the file's last page from its
+// cache. It must be much shorter than dropPagesTimeout: a concurrent DropPages can be blocked until
+// the truncation returns, and would otherwise time out.
 const lastPageWait = dropPagesTimeout / 10
 
-// Setattr does a SETATTR. Once the kernel has processed the reply, it has no bytes beyond the new size.
+// Setattr changes the attributes of an inode for a SETATTR request. After a truncation it also drops
+// the last cached page, if memory mappings could otherwise show bytes beyond the new end of the file.
 func (c *Cache) Setattr(r *protocol.Request, set fs.Setattr) (fs.Attr, error) {
 	before, _ := c.kernelSize(r.Ino())
 	a, err := c.conn.FS.Setattr(r, r.Ino(), set)
@@ -25,8 +27,9 @@ func (c *Cache) Setattr(r *protocol.Request, set fs.Setattr) (fs.Attr, error) {
 	return a, nil
 }
 
-// dropLastPage drops the last page of a file during a truncation. If a program has stored to the page,
-// the drop ends only after the reply to the SETATTR. It keeps the page locked until then.
+// dropLastPage drops the last page of a file from the kernel's cache during a truncation. If the page
+// is dirty, the kernel must write it back first, which it does only after the truncation. So the wait
+// is limited. The kernel keeps the page locked meanwhile, and no program can see its old bytes.
 func (c *Cache) dropLastPage(a *fs.Attr) {
 	running := make(chan struct{})
 	dropped := inBackground(func() {
@@ -47,9 +50,10 @@ func (p *pages) changed(a *fs.Attr) {
 	})
 }
 
-// mayHaveBytesBeyondSize reports whether the kernel's last page of a file may have bytes beyond the
-// kernel's size: a page fault reads what another mount has appended, and does not ask for the size.
-// A truncation to the kernel's size would leave these bytes. before is the state before the truncation.
+// mayHaveBytesBeyondSize reports whether the page cache may hold more bytes of a file than the file
+// size that the kernel has cached. That happens if another mount appends and a page fault reads the
+// new bytes, because a page fault does not refresh the size. The kernel would treat a truncation to
+// its cached size as no change, and keep these bytes. before is the state before the truncation.
 func (p *pages) mayHaveBytesBeyondSize(ino fs.Ino, before kernelSize) (may bool) {
 	p.withOpen(ino, func(t *fileState) {
 		confirmed := before.current && before.invalidations == t.kernel.invalidations

@@ -26,8 +26,8 @@ type kernelSize struct {
 	// not have processed the reply yet.
 	extended bool
 
-	// current is true if the kernel's size lacks no change of another mount. The mount told it the size
-	// while holding a lease, and still holds that lease.
+	// current is true if no other mount has changed the file since this mount gave the kernel its size.
+	// This mount has held a lease on the file all that time.
 	current       bool
 	invalidations uint64 // calls of invalidated
 
