@@ -143,6 +143,11 @@ func TestLateReply_ToAFlushDoesNotLetAnAppendOverwrite(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
 		m, content := w.leased(t, Config{}), pattern(1, 3<<20)
 		ino := m.stored("f", content[:1<<20]).Ino()
+		if moreInJournal { // the journal takes no operations on a file without a name
+			if _, err := m.Link(ctxT(t), ino, fs.RootIno, "g"); err != nil || m.Sync(ctxT(t)) != nil {
+				t.Fatal("cannot add a name:", err)
+			}
+		}
 		h := m.open("f", rw|syscall.O_APPEND)
 		m.cache.ForgetLayout(ino)
 		h.mustWrite(t, content[1<<20:2<<20], 0)

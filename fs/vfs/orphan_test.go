@@ -38,3 +38,71 @@ func TestRemovedFile_HasItsLastWritesForAnotherMount(t *testing.T) {
 	}
 	r.mustBe(t, []byte("onetwo"))
 }
+
+// Once a file without a name is closed, the leader may delete it. No change of it may wait in the
+// journal then.
+func TestUnnamedFile_LosesNoChangeWhenItIsClosed(t *testing.T) {
+	tmpfile := func(t *testing.T, m *mount) *Handle {
+		_, h, err := m.Tmpfile(ctxT(t), Caller{}, fs.RootIno, 0o600, rw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.Lookup(ctxT(t), fs.RootIno, "named"); !errors.Is(err, fs.ErrNotExist) { // now the mount knows that
+			t.Fatal(err)
+		}
+		return h
+	}
+	removed := func(t *testing.T, m *mount) *Handle {
+		h := m.create("f")
+		if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
+		}
+		return h
+	}
+	setattr := func(set fs.Setattr) func(*mount, *Handle) error {
+		return func(m *mount, h *Handle) error {
+			_, err := m.Setattr(ctxT(m.t), h.Ino(), set)
+			return err
+		}
+	}
+	for name, c := range map[string]struct {
+		open   func(*testing.T, *mount) *Handle
+		change func(*mount, *Handle) error
+		named  bool
+	}{
+		"link": {tmpfile, func(m *mount, h *Handle) error {
+			_, err := m.Link(ctxT(m.t), h.Ino(), fs.RootIno, "named")
+			return err
+		}, true},
+		"publish": {tmpfile, func(m *mount, h *Handle) error {
+			_, err := h.LinkNew(ctxT(m.t), fs.RootIno, "named")
+			return err
+		}, true},
+		"chmod":    {removed, setattr(fs.Setattr{Set: fs.SetMode, Mode: 0o400}), false},
+		"truncate": {removed, setattr(fs.Setattr{Set: fs.SetSize, Size: 1 << 20}), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{TimeoutMillis: 600_000})
+			m := w.leased(t, Config{})
+			h := c.open(t, m)
+			h.mustWrite(t, []byte("data"), 0)
+			if err := m.Sync(ctxT(t)); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.change(m, h); err != nil {
+				t.Fatal(err)
+			}
+			h.Release()
+			eventually(t, "the leader has dropped the pin", func() bool {
+				m.client.Pins.ReportNow()
+				return !m.client.Pins.Has(h.Ino())
+			})
+			if err := errors.Join(w.meta.Reap(), m.Sync(ctxT(t))); err != nil {
+				t.Error(err)
+			}
+			if c.named {
+				w.leased(t, Config{}).open("named", rw).mustBe(t, []byte("data"))
+			}
+		})
+	}
+}

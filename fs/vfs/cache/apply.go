@@ -32,7 +32,8 @@ func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *jou
 	if obstacle != nil {
 		return nil, obstacle, nil
 	}
-	if slices.ContainsFunc(ops, c.needsLeader) || slices.ContainsFunc(inos, c.awaitsDecision) {
+	if slices.ContainsFunc(ops, c.needsLeader) || slices.ContainsFunc(inos, c.awaitsDecision) ||
+		slices.ContainsFunc(inos, c.isUnnamed) { // no lease keeps the leader from deleting it, once it is closed
 		return nil, &Obstacle{}, nil
 	}
 	if err := c.records.Permit(c.squash, ops); errors.Is(err, state.ErrUnknown) || errors.Is(err, state.ErrBroken) {

@@ -177,6 +177,10 @@ func (rd *reader) MayWrite(ino fs.Ino, appends bool) error {
 func (rd *reader) IsUnnamed(ino fs.Ino) bool {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
+	return rd.isUnnamed(ino)
+}
+
+func (rd *reader) isUnnamed(ino fs.Ino) bool {
 	a, ok := rd.records.Attr(ino)
 	return ok && a.Nlink == 0
 }
