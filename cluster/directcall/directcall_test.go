@@ -250,6 +250,9 @@ func TestCall_ServerHasClosedTheConnection_UsesGRPC(t *testing.T) {
 	p := newPair(t, echo)
 	p.server.Close()
 	_ = p.ln.Close()
+	if err := p.client.idle[0].socket.waitForInput(); err != nil { // the server may only just have accepted it
+		t.Fatal(err)
+	}
 	if _, viaGRPC, err := p.call(t.Context(), "/echo", "x"); !viaGRPC || err != nil {
 		t.Errorf("call made directly on a closed connection: %v", err)
 	}
