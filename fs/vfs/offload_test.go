@@ -2,8 +2,10 @@ package vfs
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -177,4 +179,24 @@ func TestWrite_ToAFileThatHasGrownElsewhereLeavesNothingInTheMetadata(t *testing
 	if n := w.inlineBytes(t, h.Ino()); n != 0 {
 		t.Errorf("the metadata has %d bytes", n)
 	}
+}
+
+func TestSmallSync_FileThatIsOpenedAfterTheMoveIsPinned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{FlushAge: time.Second}), w.mount(t, Config{WriteThrough: true})
+		h, content := syncedBig(t, m)
+		h.Release()
+		eventually(t, "the file is unpinned", func() bool { return !m.client.Pins.Has(h.Ino()) })
+		for w.inlineBytes(t, h.Ino()) > 0 {
+			time.Sleep(time.Millisecond)
+		}
+		h = m.open("f", rw)
+		if err := errors.Join(other.Unlink(ctxT(t), fs.RootIno, "f"), w.meta.Reap()); err != nil {
+			t.Fatal(err)
+		}
+		h.mustWrite(t, []byte("more"), uint64(len(content)))
+		h.mustFlush(t)
+		h.mustBe(t, append(content, "more"...))
+	})
 }

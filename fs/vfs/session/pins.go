@@ -28,11 +28,14 @@ type Pins struct {
 	unused     []fs.Ino // candidates for unpinning; some may be in use again
 	unreported []fs.Ino // candidates for TakeUnreported; some may have been reported since
 	lists      uint64   // how many lists have been made for Attach
+	seq        uint64   // of the newest keepalive
+	reporting  uint64   // Seq of the newest keepalive that reports pins; 0 once it has been answered
 }
 
 type pin struct {
 	users      int
 	unreported bool          // the leader does not know of it
+	reporting  uint64        // Seq of the unanswered keepalive that reports it; 0: none does
 	listed     uint64        // the last list that contained it
 	unpinning  uint64        // Seq of the keepalive that unpins the inode; 0: none does
 	unpinned   chan struct{} // closed when that keepalive has been answered; nil: nobody waits for that
@@ -70,20 +73,15 @@ func (p *Pins) Hold(ctx context.Context, ino fs.Ino) error {
 func (p *Pins) HoldUnreported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	e := p.pins[ino]
-	if e != nil && e.unpinning != 0 {
+	e := p.entry(ino)
+	if e.unpinning != 0 {
 		return false
-	}
-	if e == nil {
-		e = &pin{unreported: true}
-		p.pins[ino] = e
-		p.unreported = append(p.unreported, ino)
 	}
 	e.users++
 	return true
 }
 
-// HoldAgain adds a user of an inode that has one, and so is pinned.
+// HoldAgain adds a user of an inode, and never waits. If the leader has no pin, a keepalive reports it.
 func (p *Pins) HoldAgain(ino fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,8 +93,14 @@ func (p *Pins) entry(ino fs.Ino) *pin {
 	if e == nil {
 		e = &pin{}
 		p.pins[ino] = e
+		p.markUnreported(ino, e)
 	}
 	return e
+}
+
+func (p *Pins) markUnreported(ino fs.Ino, e *pin) {
+	e.unreported = true
+	p.unreported = append(p.unreported, ino)
 }
 
 // Release removes a user. After the last one, a later keepalive unpins the inode.
@@ -118,7 +122,7 @@ func (p *Pins) Reported(ino fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if e := p.pins[ino]; e != nil {
-		e.unreported = false
+		e.unreported, e.reporting = false, 0
 	}
 }
 
@@ -126,15 +130,15 @@ func (p *Pins) Reported(ino fs.Ino) {
 func (p *Pins) AnyUnreported() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.unreported) > 0
+	return len(p.unreported) > 0 || p.reporting != 0
 }
 
-// IsUnreported reports whether an inode has users and the leader does not know of them.
+// IsUnreported reports whether an inode has users and the leader may not know of them.
 func (p *Pins) IsUnreported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e := p.pins[ino]
-	return e != nil && e.unreported && e.users > 0
+	return e != nil && (e.unreported || e.reporting != 0) && e.users > 0
 }
 
 // IsReported reports whether the leader may have a pin on an inode.
@@ -170,7 +174,7 @@ func (p *Pins) Len() int {
 // ReportNow has a keepalive sent soon.
 func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 
-// TakeUnreported returns the pins that the next keepalive reports.
+// TakeUnreported returns the pins that a keepalive reports. It is called after TakeUnpins for that one.
 func (p *Pins) TakeUnreported() (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -183,7 +187,7 @@ func (p *Pins) TakeUnreported() (list []fs.Ino) {
 				delete(p.pins, ino)
 			}
 		default:
-			e.unreported = false
+			e.unreported, e.reporting, p.reporting = false, p.seq, p.seq
 			list = append(list, ino)
 		}
 	}
@@ -195,6 +199,7 @@ func (p *Pins) TakeUnreported() (list []fs.Ino) {
 func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.seq = seq
 	for len(p.unused) > 0 && len(list) < unpinsMax {
 		ino := p.unused[0]
 		p.unused = p.unused[1:]
@@ -213,12 +218,20 @@ func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
 func (p *Pins) Acknowledged(seq uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.reporting <= seq {
+		p.reporting = 0
+	}
 	for ino, e := range p.pins {
-		if e.unpinning != 0 && e.unpinning <= seq {
-			e.endUnpinning()
-			if e.users == 0 {
-				delete(p.pins, ino)
-			}
+		if e.reporting <= seq {
+			e.reporting = 0
+		}
+		if e.unpinning == 0 || e.unpinning > seq {
+			continue
+		}
+		if e.endUnpinning(); e.users == 0 {
+			delete(p.pins, ino)
+		} else { // they came while the unpin was on its way
+			p.markUnreported(ino, e)
 		}
 	}
 }
@@ -229,8 +242,12 @@ func (p *Pins) Acknowledged(seq uint64) {
 func (p *Pins) Reattached() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.reporting = 0
 	for ino, e := range p.pins {
-		if e.unpinning == 0 {
+		if e.listed != p.lists { // the first keepalive ends the pins that were not told again
+			p.markUnreported(ino, e)
+		}
+		if e.reporting = 0; e.unpinning == 0 {
 			continue
 		}
 		if e.endUnpinning(); e.users == 0 {

@@ -72,7 +72,25 @@ func TestPins_AreReportedAgainAfterAnAttachFailed(t *testing.T) {
 		t.Fatal("counted as told by a list that may never arrive")
 	}
 	p.Reattached()
-	if p.TakeUnreported(); p.IsUnreported(7) {
+	p.TakeUnpins(1)
+	if p.TakeUnreported(); !p.AnyUnreported() || !p.IsUnreported(7) {
+		t.Fatal("counted as told by a keepalive that may never arrive")
+	}
+	if p.Acknowledged(1); p.AnyUnreported() || p.IsUnreported(7) {
 		t.Fatal("not reported after the first keepalive")
+	}
+}
+
+func TestPins_AUserThatComesDuringAnUnpinIsReported(t *testing.T) {
+	p := NewPins()
+	p.HoldUnreported(7)
+	p.Reported(7)
+	p.Release(7)
+	p.TakeUnpins(1)
+	p.HoldAgain(7)
+	p.Acknowledged(1)
+	p.TakeUnpins(2)
+	if got := p.TakeUnreported(); len(got) != 1 {
+		t.Fatalf("reported %v", got)
 	}
 }
