@@ -59,6 +59,12 @@ func (ns namespace) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 // Link gives an inode another name.
 func (ns namespace) Link(ctx context.Context, ino, parent fs.Ino, name string) (fs.Attr, error) {
 	ctx = ns.client.Begin(ctx)
+	n := ns.writer.Use(ino)
+	defer n.Release()
+	n.MarkKnown() // a temporary file keeps its data from now on, even if it is closed meanwhile
+	if err := n.CheckWhole(); err != nil {
+		return fs.Attr{}, fmt.Errorf("link %q: %w", name, err)
+	}
 	needs, err := ns.writer.PrepareName(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, fmt.Errorf("link %q: %w", name, err)

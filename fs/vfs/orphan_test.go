@@ -106,3 +106,28 @@ func TestUnnamedFile_LosesNoChangeWhenItIsClosed(t *testing.T) {
 		})
 	}
 }
+
+// A program can keep an O_PATH descriptor of a temporary file, which does not count as a handle.
+func TestTmpfile_GetsNoNameAfterItsDataWasDropped(t *testing.T) {
+	m := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour}).leased(t, Config{})
+	h := m.nameless([]byte("data"))
+	h.Release()
+	if _, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "named"); err == nil {
+		m.open("named", rw).mustBe(t, []byte("data"))
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		t.Error(err)
+	}
+}
+
+func TestTmpfile_KeepsWhatIsWrittenWhileItGetsAName(t *testing.T) {
+	m := newWorld(t, memleader.Config{TimeoutMillis: 600_000}).leased(t, Config{})
+	h := m.nameless(nil)
+	deliver := m.holdReply(func() error {
+		_, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "named")
+		return err
+	})
+	h.mustWrite(t, []byte("data"), 0)
+	h.Release()
+	deliver()
+	m.open("named", rw).mustBe(t, []byte("data"))
+}

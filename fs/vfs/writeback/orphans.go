@@ -10,7 +10,7 @@ import (
 
 // The dirty data of a temporary file is dropped when the file has neither names nor handles. No
 // program may read the file afterwards, because it would miss these writes. So the data is flushed
-// if another mount could have the file open, and after a drop this mount refuses to open the file.
+// if another mount could have the file open, and after a drop this mount refuses to open or link it.
 // It is also flushed if the trash keeps the file.
 
 // MarkPrivate is called before a file is created. No other mount can know the file until this one
@@ -63,8 +63,8 @@ func (w *Writer) FlushIfDeleted(ctx context.Context, ino fs.Ino) (err error) {
 	return err
 }
 
-// CheckWhole is called after Open. It returns ErrNotExist if the file was removed and its data was
-// dropped, while a program that had found the name was opening it.
+// CheckWhole is called after Open, and before a link. It returns ErrNotExist if the file's data was
+// dropped, although a program could still refer to the file.
 func (n *Inode) CheckWhole() error {
 	if n.w.dropped.has(n.ino) {
 		return fmt.Errorf("the file was removed: %w", fs.ErrNotExist)
