@@ -171,9 +171,9 @@ type Event struct {
 	// request. The mount responds with a LockChecked for each, which has the number LockCheck.
 	LockChecks []Ino
 	LockCheck  uint64
-	// Limits, sent with Nodes, says that space is limited: there are quotas, or the disks are
-	// nearly full. The mount must then reserve space (see Space) before it accepts data into
-	// memory.
+	// Limits, sent with Nodes, says that space is limited: there are quotas or policies, or the
+	// disks are nearly full. The mount must then reserve space (see Space) before it accepts data
+	// into memory.
 	Limits bool
 	// ReservesInodes, sent with Limits, says that only quotas limit space, and that the leader
 	// reserves inodes, too. Then mounts may go on applying operations themselves.

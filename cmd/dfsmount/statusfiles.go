@@ -61,7 +61,7 @@ func (m *mounter) describeStatus(client *mount.Client, start time.Time) string {
 	}
 	space := "enough"
 	if client.FS.Limited() {
-		space = "reserved in the cluster before each write: there are quotas, or little space is left"
+		space = "reserved in the cluster before each write: there are quotas or policies, or little space is left"
 	}
 	return fmt.Sprintf("cluster: %s\nlast answer: %s ago\nspace for writes: %s\ndisk cache: %s\ncertificate: %s\n"+
 		"mounted from: %s\nprocess: %d\nup: %s\n", cluster, since.Round(time.Millisecond), space,

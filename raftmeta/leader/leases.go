@@ -70,26 +70,26 @@ func (l *Leader) settleTrash(ctx context.Context, inos []fs.Ino) error {
 }
 
 // settlePath has the mounts commit what they have changed on the way to a path, so that a command
-// which names the path finds what users see there. It is no error if the path does not exist.
-func (l *Leader) settlePath(ctx context.Context, path string) error {
+// which names the path finds what users see there. It returns the inode, or 0 if the path does not exist.
+func (l *Leader) settlePath(ctx context.Context, path string) (fs.Ino, error) {
 	ino := fs.RootIno
 	for name := range strings.SplitSeq(path, "/") {
 		if name == "" {
 			continue
 		}
 		if _, err := l.awaitLeasesAs(ctx, fs.LeaseCall{}, ino); err != nil {
-			return err
+			return 0, err
 		}
 		a, err := readValue(ctx, l, func(s *readView) (fs.Attr, error) { return s.Lookup(ino, name) })
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) {
-			return nil
+			return 0, nil
 		}
 		if err != nil {
-			return err
+			return 0, err
 		}
 		ino = a.Ino
 	}
-	return nil
+	return ino, nil
 }
 
 // granted tells the caller which leases come with the reply, and the records of their inodes.

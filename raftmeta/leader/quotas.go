@@ -45,7 +45,7 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 	if err != nil {
 		return err
 	}
-	if err := l.settlePath(ctx, path); err != nil {
+	if err := l.settleBorder(ctx, path); err != nil {
 		return err
 	}
 	kept, err := readValue(ctx, l, func(s *readView) (bool, error) { return s.Accounting() })
@@ -66,6 +66,33 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 				"try again later: %w", err)
 		}
 	}
+}
+
+// settleBorder has the mounts commit what they have done below a path that may become a tree. The tree
+// could refuse these operations, such as a hard link to a file outside.
+func (l *Leader) settleBorder(ctx context.Context, path string) error {
+	dir, err := l.settlePath(ctx, path)
+	if err != nil || dir == 0 || dir == fs.RootIno {
+		return err
+	}
+	if _, err := l.awaitLeasesAs(ctx, fs.LeaseCall{}, dir); err != nil {
+		return err
+	}
+	encloses, err := readValue(ctx, l, func(s *readView) (bool, error) {
+		tree, _, err := s.PayersFor(dir, nil)
+		if err != nil || tree == dir {
+			return false, err
+		}
+		first, err := s.Readdir(dir, 0, 1)
+		return len(first.Entries) > 0, err
+	})
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) {
+		return nil // the command says that
+	}
+	if err != nil || !encloses {
+		return err
+	}
+	return l.sessions.leases.Settle(ctx)
 }
 
 func aboutQuota(what string, of fs.QuotaOf, err error) error {

@@ -163,7 +163,9 @@ func (rs reserver) spaceLeft(event fs.Event) uint64 {
 func (rs reserver) limits(event *fs.Event) {
 	limited := false
 	err := rs.l.local(func(s *readView) (err error) {
-		limited, err = s.HasLimits()
+		if limited, err = s.HasLimits(); err == nil && !limited {
+			limited, err = s.HasTrees() // only reservations tell a mount which links would cross their borders
+		}
 		return err
 	})
 	short := err != nil || rs.l.logSpace.full.Load() != nil || rs.spaceLeft(*event) < rs.l.sessions.shortage()

@@ -30,7 +30,7 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 	if err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
-	if err := l.settlePath(ctx, scope.Subtree); err != nil {
+	if _, err := l.settlePath(ctx, scope.Subtree); err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
 	who.Subtree, who.ReadOnly = scope.Subtree, scope.ReadOnly

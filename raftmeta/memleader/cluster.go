@@ -247,6 +247,11 @@ func (c *Cluster) SetPolicy(path string, p fs.Policy) error {
 	return errors.Join(change(), c.countQuotas())
 }
 
+// BeginPolicy is SetPolicy for a test that acts before the quota scan. scan does the rest.
+func (c *Cluster) BeginPolicy(path string, p fs.Policy) (scan func() error, err error) {
+	return c.countQuotas, c.present().SetPolicy(context.Background(), path, p)
+}
+
 // countQuotas finishes the quota scan, and tells every mount whether there are limits.
 func (c *Cluster) countQuotas() (err error) {
 	c.mu.Lock()

@@ -44,6 +44,15 @@ func (v clusterView) HasLimits() (bool, error) {
 	return a.Limited > 0, err
 }
 
+// HasTrees reports whether any directory has a quota or policy, or is still losing one.
+func (v View) HasTrees() (found bool, err error) {
+	err = v.accounts(record.KeyTree, record.TreeKey(0), func(uint64, *record.Account) bool {
+		found = true
+		return false
+	})
+	return found, err
+}
+
 // Quotas returns at most limit quotas after past. It includes trees that have only a policy, and users
 // and groups without limits, only if all is set.
 func (v View) Quotas(past fs.QuotaID, limit int, all bool) ([]fs.Quota, error) {
