@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
 
@@ -145,7 +146,8 @@ func (c keeper) sendKeepalive(st *stream) error {
 	k.Activity, k.Flushed, k.Late = c.cfg.Activity(), c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
 	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)
 	if k.Pins = c.Pins.TakeUnreported(); k.Seq == 1 {
-		k.Pins, k.Locks, k.ChecksLocks = c.Pins.Unlisted(), c.cfg.Locks.Reclaim(st.session), c.hooks.CheckLocks != nil
+		k.Pins = journal.Distinct(append(k.Pins, c.Pins.Unlisted()...))
+		k.Locks, k.ChecksLocks = c.cfg.Locks.Reclaim(st.session), c.hooks.CheckLocks != nil
 		k.Version, k.PID, k.Courteous = c.cfg.Mount.Version, c.cfg.Mount.PID, c.cfg.Mount.Courteous
 	}
 	return st.Send(k)

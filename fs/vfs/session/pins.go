@@ -34,7 +34,7 @@ type Pins struct {
 
 type pin struct {
 	users      int
-	unreported bool          // the leader does not know of it
+	unreported bool          // the leader may not know of it
 	reporting  uint64        // Seq of the unanswered keepalive that reports it; 0: none does
 	listed     uint64        // the last list that contained it
 	unpinning  uint64        // Seq of the keepalive that unpins the inode; 0: none does
@@ -178,20 +178,19 @@ func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 func (p *Pins) TakeUnreported() (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	var idle []fs.Ino
 	for _, ino := range p.unreported {
 		e := p.pins[ino]
 		switch {
 		case e == nil || !e.unreported:
-		case e.users == 0:
-			if e.unreported = false; e.unpinning == 0 {
-				delete(p.pins, ino)
-			}
+		case e.users == 0: // it is unpinned, unless a user comes first
+			idle = append(idle, ino)
 		default:
 			e.unreported, e.reporting, p.reporting = false, p.seq, p.seq
 			list = append(list, ino)
 		}
 	}
-	p.unreported = nil
+	p.unreported = idle
 	return list
 }
 
@@ -230,21 +229,21 @@ func (p *Pins) Acknowledged(seq uint64) {
 		}
 		if e.endUnpinning(); e.users == 0 {
 			delete(p.pins, ino)
-		} else { // they came while the unpin was on its way
+		} else { // a user was added while the unpin was in flight
 			p.markUnreported(ino, e)
 		}
 	}
 }
 
-// Reattached is called when the session has a new stream. Unacknowledged keepalives of the old
-// stream may be lost, so their unpins are sent again. Unpinning twice does no harm, nor does it
-// under the next session.
+// Reattached is called when Attach has given the session a new stream. Unacknowledged keepalives of
+// the old stream may be lost, so their unpins are sent again. Unpinning twice does no harm, nor does
+// it under the next session.
 func (p *Pins) Reattached() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reporting = 0
 	for ino, e := range p.pins {
-		if e.listed != p.lists { // the first keepalive ends the pins that were not told again
+		if e.unreported = false; e.listed != p.lists { // the leader drops pins that Attach did not list
 			p.markUnreported(ino, e)
 		}
 		if e.reporting = 0; e.unpinning == 0 {

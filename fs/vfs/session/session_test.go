@@ -72,12 +72,34 @@ func TestPins_AreReportedAgainAfterAnAttachFailed(t *testing.T) {
 		t.Fatal("counted as told by a list that may never arrive")
 	}
 	p.Reattached()
+	if p.TakeUnreported(); p.IsUnreported(7) {
+		t.Fatal("not reported after the first keepalive")
+	}
+}
+
+func TestPins_CountAsReportedOnlyAfterTheReply(t *testing.T) {
+	p := NewPins()
+	p.HoldUnreported(7)
 	p.TakeUnpins(1)
 	if p.TakeUnreported(); !p.AnyUnreported() || !p.IsUnreported(7) {
 		t.Fatal("counted as told by a keepalive that may never arrive")
 	}
 	if p.Acknowledged(1); p.AnyUnreported() || p.IsUnreported(7) {
-		t.Fatal("not reported after the first keepalive")
+		t.Fatal("not reported after the reply")
+	}
+}
+
+// The leader may have got a Pin call whose caller has given up.
+func TestPins_AnUnreportedPinIsUnpinnedToo(t *testing.T) {
+	p := NewPins()
+	if err := p.Hold(t.Context(), 7); err != nil {
+		t.Fatal(err)
+	}
+	p.TakeUnpins(1)
+	p.Release(7)
+	p.TakeUnreported()
+	if got := p.TakeUnpins(2); len(got) != 1 {
+		t.Fatalf("unpinned %v", got)
 	}
 }
 
