@@ -175,8 +175,8 @@ type Event struct {
 	// disks are nearly full. The mount must then reserve space (see Space) before it accepts data
 	// into memory.
 	Limits bool
-	// ReservesInodes, sent with Limits, says that only quotas limit space, and that the leader
-	// reserves inodes, too. Then mounts may go on applying operations themselves.
+	// ReservesInodes, sent with Limits, says that the disks have enough space, and that the
+	// leader reserves inodes, too. Then mounts may go on applying operations themselves.
 	ReservesInodes bool
 	// Journal says that the leader supports LeaseCall.Journal. Every event has it.
 	Journal bool

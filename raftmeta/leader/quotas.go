@@ -26,7 +26,7 @@ func (l *Leader) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
 }
 
 func (l *Leader) setQuota(ctx context.Context, of fs.QuotaOf, cmd *command.SetQuota) error {
-	return l.changeTree(ctx, of.Path, func(path string) command.Command {
+	return l.changeTree(ctx, of.Path, cmd.Remove, func(path string) command.Command {
 		cmd.Of = of
 		cmd.Of.Path = path
 		return cmd
@@ -40,12 +40,16 @@ const removalWait = 5 * time.Second
 // path in the form that the state machine needs. For the quota of a user or group, the path is empty.
 // If the directory's last quota or policy was removed a moment ago, the state machine refuses a new one until
 // the quota scan has visited all files.
-func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path string) command.Command) error {
+func (l *Leader) changeTree(ctx context.Context, path string, removes bool, cmd func(path string) command.Command) error {
 	path, err := fs.ParseSubtree(path)
 	if err != nil {
 		return err
 	}
-	if err := l.settleBorder(ctx, path); err != nil {
+	dir, err := l.settlePath(ctx, path)
+	if err == nil && !removes && dir != 0 && dir != fs.RootIno {
+		err = l.settleBorder(ctx, dir)
+	}
+	if err != nil {
 		return err
 	}
 	kept, err := readValue(ctx, l, func(s *readView) (bool, error) { return s.Accounting() })
@@ -68,31 +72,29 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 	}
 }
 
-// settleBorder has the mounts commit what they have done below a path that may become a tree. The tree
-// could refuse these operations, such as a hard link to a file outside.
-func (l *Leader) settleBorder(ctx context.Context, path string) error {
-	dir, err := l.settlePath(ctx, path)
-	if err != nil || dir == 0 || dir == fs.RootIno {
-		return err
-	}
-	if _, err := l.awaitLeasesAs(ctx, fs.LeaseCall{}, dir); err != nil {
-		return err
-	}
-	encloses, err := readValue(ctx, l, func(s *readView) (bool, error) {
+// borderWait is how long settleBorder waits for mounts. That is enough for their journals, which they
+// commit first. It may not be for their data, and a busy mount must not make the command fail.
+const borderWait = 2 * time.Second
+
+// settleBorder is called before a directory may become a tree. The tree could refuse operations that
+// mounts have acknowledged, such as a hard link to a file outside. So all mounts that are not away
+// commit their journals, unless the directory is empty.
+func (l *Leader) settleBorder(ctx context.Context, dir fs.Ino) error {
+	tree, err := readValue(ctx, l, func(s *readView) (fs.Ino, error) {
 		tree, _, err := s.PayersFor(dir, nil)
-		if err != nil || tree == dir {
-			return false, err
-		}
-		first, err := s.Readdir(dir, 0, 1)
-		return len(first.Entries) > 0, err
+		return tree, err
 	})
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrNotDir) {
-		return nil // the command says that
-	}
-	if err != nil || !encloses {
+	if err != nil || tree == dir {
 		return err
 	}
-	return l.sessions.leases.Settle(ctx)
+	short, cancel := context.WithTimeout(ctx, borderWait)
+	defer cancel()
+	_ = l.sessions.leases.SettleInodes(short, dir) // see borderWait
+	first, err := readValue(ctx, l, func(s *readView) (fs.Listing, error) { return s.Readdir(dir, 0, 1) })
+	if len(first.Entries) > 0 {
+		_ = l.sessions.leases.Settle(short)
+	}
+	return err
 }
 
 func aboutQuota(what string, of fs.QuotaOf, err error) error {

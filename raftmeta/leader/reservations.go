@@ -164,7 +164,7 @@ func (rs reserver) limits(event *fs.Event) {
 	limited := false
 	err := rs.l.local(func(s *readView) (err error) {
 		if limited, err = s.HasLimits(); err == nil && !limited {
-			limited, err = s.HasTrees() // only reservations tell a mount which links would cross their borders
+			limited, err = s.HasBorders() // only reservations tell a mount which links would cross them
 		}
 		return err
 	})

@@ -50,7 +50,7 @@ func (m *Manager) settleSession(ctx context.Context, s fs.SessionID) error {
 			recalled[ino] = true
 		}
 		for part := range slices.Chunk(held, settleSize) {
-			if err := m.settleInodes(ctx, part); err != nil {
+			if err := m.SettleInodes(ctx, part...); err != nil {
 				return err
 			}
 		}
@@ -58,7 +58,8 @@ func (m *Manager) settleSession(ctx context.Context, s fs.SessionID) error {
 	return nil // the rest was changed after the call
 }
 
-func (m *Manager) settleInodes(ctx context.Context, inos []fs.Ino) error {
+// SettleInodes recalls the exclusive leases on some inodes, except from sessions that are silent.
+func (m *Manager) SettleInodes(ctx context.Context, inos ...fs.Ino) error {
 	look := func(ino fs.Ino) *lease.Request { return &lease.Request{Ino: ino, Kind: lease.Look} }
 	list, err := m.askAndGuess(0, inos, guess{}, unlessSilent, look)
 	if err == nil {

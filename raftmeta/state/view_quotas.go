@@ -44,9 +44,9 @@ func (v clusterView) HasLimits() (bool, error) {
 	return a.Limited > 0, err
 }
 
-// HasTrees reports whether any directory has a quota or policy, or is still losing one.
-func (v View) HasTrees() (found bool, err error) {
-	err = v.accounts(record.KeyTree, record.TreeKey(0), func(uint64, *record.Account) bool {
+// HasBorders reports whether a directory other than the root has a quota or policy, or is still losing one.
+func (v View) HasBorders() (found bool, err error) {
+	err = v.accounts(record.KeyTree, record.TreeKey(fs.RootIno+1), func(uint64, *record.Account) bool {
 		found = true
 		return false
 	})

@@ -40,8 +40,8 @@ func (n *Nodes) update(event *fs.Event) {
 // AcceptJournal reports whether the leader supports the journal; see fs.Event.Journal.
 func (n *Nodes) AcceptJournal() bool { return n.journal.Load() }
 
-// Limited reports whether the cluster has quotas or little free space. Then a write must reserve
-// space before its data is taken into memory.
+// Limited reports whether the cluster has quotas, policies or little free space. Then a write must
+// reserve space before its data is taken into memory.
 func (n *Nodes) Limited() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
