@@ -61,8 +61,7 @@ func (ns namespace) Link(ctx context.Context, ino, parent fs.Ino, name string) (
 	ctx = ns.client.Begin(ctx)
 	n := ns.writer.Use(ino)
 	defer n.Release()
-	n.MarkKnown() // a temporary file keeps its data from now on, even if it is closed meanwhile
-	if err := n.CheckWhole(); err != nil {
+	if err := n.BeginLink(); err != nil {
 		return fs.Attr{}, fmt.Errorf("link %q: %w", name, err)
 	}
 	needs, err := ns.writer.PrepareName(ctx, ino)
@@ -109,11 +108,40 @@ func (ns namespace) RemoveTree(ctx context.Context, g Guards, parent fs.Ino, nam
 }
 
 func (ns namespace) remove(ctx context.Context, g Guards, op fs.Op) error {
+	if err := ns.flushIfLinked(ctx, op.Effects().Names[0]); err != nil {
+		return err
+	}
 	r, err := writeback.Last(ns.writer.Do(ctx, g.before(op)...))
 	if err == nil {
-		ns.writer.NameRemovedFrom(r.Parent.Ino, r.Attr)
+		ns.nameRemoved(r.Parent.Ino, r.Attr)
 	}
 	return err
+}
+
+// hidesFiles reports whether the session has a subtree or a Squash. A file is then out of its reach if
+// it has names only elsewhere, and the leader refuses changes to it.
+func (ns namespace) hidesFiles() bool {
+	s := ns.client.Session()
+	return s != nil && s.HidesFiles()
+}
+
+// flushIfLinked is called before a name is removed. It flushes the file if that may take it out of reach.
+func (ns namespace) flushIfLinked(ctx context.Context, name fs.Name) error {
+	if !ns.hidesFiles() || !ns.writer.AnyUnflushed() {
+		return nil
+	}
+	a, err := ns.Lookup(ctx, name.Dir, name.Name)
+	if err != nil || a.IsDir() || a.Nlink < 2 {
+		return nil // the removal itself returns the error
+	}
+	return ns.writer.FlushIfKnown(ctx, a.Ino) // otherwise this mount has made all its names, as git does
+}
+
+func (ns namespace) nameRemoved(dir fs.Ino, a fs.Attr) {
+	ns.writer.NameRemovedFrom(dir, a)
+	if a.Nlink > 0 && ns.hidesFiles() && ns.client.Pins.IsHeld(a.Ino) {
+		ns.cache.Invalidate([]fs.Ino{a.Ino}) // the next write asks the leader, and fails if it is out of reach
+	}
 }
 
 // Rename moves a name. What this mount has written to the file is durable before the new name is,
@@ -153,6 +181,8 @@ func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then .
 		var other writeback.Data
 		other, err = ns.prepareMove(ctx, op.NewParent, op.NewName)
 		needs = append(needs, other...)
+	} else if err == nil {
+		err = ns.flushIfLinked(ctx, fs.Name{Dir: op.NewParent, Name: op.NewName})
 	}
 	if err != nil {
 		return fs.Result{}, err
@@ -165,7 +195,7 @@ func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then .
 	r := results[len(results)-1-len(then)]
 	ns.writer.ObserveChange(r.Attr)
 	if r.Replaced.Ino != 0 {
-		ns.writer.NameRemovedFrom(op.NewParent, r.Replaced)
+		ns.nameRemoved(op.NewParent, r.Replaced)
 	}
 	return r, nil
 }

@@ -27,8 +27,9 @@ type Batch struct {
 	Unnamed []fs.Ino // the inodes that they leave without a name
 	Creates uint64   // how many inodes they create
 
-	bytes int
-	named map[fs.Op][2]fs.Ino // the inodes to which a link or a rename gives a name
+	bytes  int
+	named  map[fs.Op][2]fs.Ino // the inodes to which a link or a rename gives a name
+	losers map[fs.Op]fs.Ino    // the inode from which a removal or a rename takes a name for good
 }
 
 // Add adds an operation that has been applied with a result. The batch keeps op.
@@ -39,7 +40,7 @@ func (b *Batch) Add(op fs.Op, result *fs.Result) {
 	if e.Creates != 0 {
 		b.Creates++
 	}
-	// partial: only these give a name to an existing inode
+	// partial: only these change the names of an existing inode
 	switch op := op.(type) {
 	case *fs.Link:
 		b.addNamed(op, op.Ino, 0)
@@ -48,7 +49,10 @@ func (b *Batch) Add(op fs.Op, result *fs.Result) {
 			b.addNamed(op, result.Attr.Ino, result.Replaced.Ino)
 		} else {
 			b.addNamed(op, result.Attr.Ino, 0)
+			b.addLoser(op, result.Replaced.Ino)
 		}
+	case *fs.Unlink, *fs.Rmdir:
+		b.addLoser(op, result.Attr.Ino)
 	}
 	for _, a := range [...]*fs.Attr{&result.Attr, &result.Replaced} {
 		if a.Ino != 0 && a.Nlink == 0 {
@@ -62,6 +66,13 @@ func (b *Batch) addNamed(op fs.Op, first, second fs.Ino) {
 		b.named = map[fs.Op][2]fs.Ino{}
 	}
 	b.named[op] = [2]fs.Ino{first, second}
+}
+
+func (b *Batch) addLoser(op fs.Op, ino fs.Ino) {
+	if b.losers == nil {
+		b.losers = map[fs.Op]fs.Ino{}
+	}
+	b.losers[op] = ino
 }
 
 // IsFull reports whether further operations belong into another batch.
@@ -79,29 +90,6 @@ func (b *Batch) Naming(inos ...fs.Ino) (ops []fs.Op) {
 
 // Named returns the inodes to which a link or a rename in the batch gives a name. Either may be 0.
 func (b *Batch) Named(op fs.Op) [2]fs.Ino { return b.named[op] }
-
-// Drop removes operations that cannot be committed. If one of them creates an inode, Drop also
-// removes the later operations that change this inode by number. It returns all removed operations,
-// and the inodes that these have changed or created.
-func (b *Batch) Drop(ops ...fs.Op) (dropped []fs.Op, inos []fs.Ino) {
-	uncreated := map[fs.Ino]bool{}
-	var kept []fs.Op
-	for _, op := range b.Ops {
-		changed := InosOf(op)
-		if !slices.Contains(ops, op) && !slices.ContainsFunc(changed, func(ino fs.Ino) bool { return uncreated[ino] }) {
-			kept = append(kept, op)
-			continue
-		}
-		dropped, inos = append(dropped, op), append(inos, changed...)
-		delete(b.named, op)
-		if ino := op.Effects().Creates; ino != 0 {
-			uncreated[ino] = true
-			inos = append(inos, ino)
-		}
-	}
-	b.Ops = kept
-	return dropped, Distinct(inos)
-}
 
 // encodedBytes estimates the size of an operation in a transaction.
 func encodedBytes(op fs.Op, names []Name) int {

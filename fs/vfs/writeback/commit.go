@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/journal"
 )
 
 // committer commits jobs. For each attempt it builds a transaction (build.go), sends it (send.go)
@@ -32,7 +33,7 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 		}
 	}
 	wait := client.Backoff()
-	for aborts := 0; len(j.parts)+len(j.journalOps()) > 0; {
+	for aborts := 0; len(j.parts)+len(c.journal.opsOf(j)) > 0; {
 		a := c.build(j)
 		o, staged := c.send(ctx, j, a)
 		switch {
@@ -47,7 +48,7 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 			// operation's own EPERM is in o.Result.
 			c.client.Fenced(j.session)
 			return fmt.Errorf("%w: %v", fs.ErrFenced, o.Err)
-		case !staged && len(j.journalOps()) > 0 && ctx.Err() == nil:
+		case !staged && len(c.journal.opsOf(j)) > 0 && ctx.Err() == nil:
 			c.failBlob(j, a, o.Err)
 		case o.Err != nil:
 			return o.Err
@@ -120,6 +121,7 @@ func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 		c.log.Error("a write was refused and is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 	}
 	j.failPart(p, err)
+	c.dropNamesOfLostData(j)
 }
 
 // failBlob handles a journal job whose blob cannot be stored. It drops the data of the blob, and
@@ -141,7 +143,7 @@ func (c *committer) finish(j *job, err error) {
 		}
 		p.fail(err)
 	}
-	if ops := j.journalOps(); len(ops) > 0 {
+	if ops := c.journal.opsOf(j); len(ops) > 0 {
 		j.lost = err
 		c.log.Error("changes of names and attributes are lost", "operations", len(ops), "err", err)
 		c.reportLostOps(j.batch.Inos, err)
@@ -211,11 +213,18 @@ func (c *committer) noteRetry(j *job, cause error) {
 func (c *committer) IsRetrying() bool { return c.retrying.Load() > 0 }
 
 // dropOps drops operations of a sealed job, because the leader has refused them or their data is
-// lost. The leader refuses an operation only if a limit such as a quota has changed meanwhile.
+// lost, and the later ones that rely on them. The leader refuses an operation only if a limit such as
+// a quota has changed meanwhile.
 func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
-	c.journal.mu.Lock()
-	dropped, inos := j.batch.Drop(ops...)
-	c.journal.mu.Unlock()
+	q := &c.journal
+	q.mu.Lock()
+	var batches []*journal.Batch
+	for _, later := range q.jobs[slices.Index(q.jobs, j):] {
+		batches = append(batches, later.batch)
+	}
+	dropped, inos := journal.Drop(batches, ops...)
+	c.cache.Invalidate(inos) // before the next operation can rely on them
+	q.mu.Unlock()
 	for _, op := range dropped {
 		c.log.Error("an operation that was answered before is lost", "op", fmt.Sprintf("%T", op), "err", err)
 	}
@@ -226,6 +235,7 @@ func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
 // close of these files report the error, and so does Sync.
 func (c *committer) reportLostOps(inos []fs.Ino, err error) {
 	c.inodes.losses.set(err, inos...)
+	c.inodes.dropped.remove(inos) // a file whose removal is lost has its name again
 	for _, ino := range inos {
 		c.inodes.ifInUse(ino, func(n *Inode) {
 			n.mu.Lock()

@@ -76,14 +76,6 @@ type part struct {
 
 func newJob(s *session.Session) *job { return &job{session: s, done: make(chan struct{})} }
 
-// journalOps returns the operations of the journal that are neither committed nor dropped.
-func (j *job) journalOps() []fs.Op {
-	if j.batch == nil {
-		return nil
-	}
-	return j.batch.Ops
-}
-
 // start starts a job, unless it is started already. The job joins the trace of ctx.
 func (f *flusher) start(ctx context.Context, j *job) {
 	f.packMu.Lock()

@@ -74,6 +74,16 @@ func (q *journalJobs) current() *job {
 	return q.open
 }
 
+// opsOf returns the operations of a job that are neither committed nor dropped.
+func (q *journalJobs) opsOf(j *job) []fs.Op {
+	if j.batch == nil {
+		return nil
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return j.batch.Ops
+}
+
 func (q *journalJobs) all() []*job {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -97,7 +97,10 @@ func (c *committer) dropNamesOfLostData(j *job) {
 	if cause == nil {
 		return
 	}
-	if ops := j.batch.Naming(inos...); len(ops) > 0 {
+	c.journal.mu.Lock()
+	ops := j.batch.Naming(inos...)
+	c.journal.mu.Unlock()
+	if len(ops) > 0 {
 		c.dropOps(j, cause, ops...)
 	}
 }

@@ -29,6 +29,30 @@ func (n *Inode) MarkKnown() {
 	n.privateIn = nil
 }
 
+// BeginLink is called before a file gets a name. A temporary file keeps its data from now on, even if it
+// is closed meanwhile. The error is that of CheckWhole.
+func (n *Inode) BeginLink() error {
+	n.mu.Lock()
+	if n.attr.Nlink == 0 {
+		n.privateIn = nil
+	}
+	n.mu.Unlock()
+	return n.CheckWhole()
+}
+
+// FlushIfKnown flushes a file, unless no other mount can know it. fsync reports lost data.
+func (w *Writer) FlushIfKnown(ctx context.Context, ino fs.Ino) (err error) {
+	w.ifInUse(ino, func(n *Inode) {
+		n.mu.Lock()
+		due := n.privateIn == nil && n.unflushed()
+		n.mu.Unlock()
+		if due {
+			_, err = n.flush(ctx)
+		}
+	})
+	return err
+}
+
 // isNeededInTrash reports whether the trash may keep a file that has just lost its last name, in dir,
 // and would lack some of its data or attributes. What is written later needs no keeping.
 func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
@@ -63,7 +87,7 @@ func (w *Writer) FlushIfDeleted(ctx context.Context, ino fs.Ino) (err error) {
 	return err
 }
 
-// CheckWhole is called after Open, and before a link. It returns ErrNotExist if the file's data was
+// CheckWhole is called after Open. It returns ErrNotExist if the file's data was
 // dropped, although a program could still refer to the file.
 func (n *Inode) CheckWhole() error {
 	if n.w.dropped.has(n.ino) {
@@ -89,6 +113,15 @@ func (d *droppedFiles) add(ino fs.Ino) {
 		d.newer, d.older = map[fs.Ino]bool{}, d.newer
 	}
 	d.newer[ino] = true
+}
+
+func (d *droppedFiles) remove(inos []fs.Ino) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, ino := range inos {
+		delete(d.newer, ino)
+		delete(d.older, ino)
+	}
 }
 
 func (d *droppedFiles) has(ino fs.Ino) bool {

@@ -1,0 +1,126 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"dfs/fs"
+	"dfs/raftmeta/memleader"
+)
+
+// In these tests a write is lost after it was acknowledged. Data that was synced before must stay.
+
+func (m *mount) mustRename(from, to string) {
+	m.t.Helper()
+	if err := m.Rename(ctxT(m.t), fs.RootIno, from, fs.RootIno, to, 0); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func TestLostWrite_LeavesSyncedFilesTheirNames(t *testing.T) {
+	for name, then := range map[string]func(m *mount, h *Handle){
+		"replaced by a new file": func(m *mount, _ *Handle) {
+			m.create("new").mustWrite(m.t, []byte("lost"), 0)
+			m.mustRename("new", "f")
+		},
+		"replaced while it has unsynced data": func(m *mount, h *Handle) {
+			h.mustWrite(m.t, []byte("lost"), 100)
+			h.Release()
+			m.create("new").mustWrite(m.t, []byte("lost"), 0)
+			m.mustRename("new", "f")
+		},
+		"rotated": func(m *mount, h *Handle) {
+			h.mustWrite(m.t, []byte("lost"), 100)
+			m.mustRename("f", "f.1")
+			m.create("new")
+			m.mustRename("new", "f")
+		},
+		"rotated in two transactions": func(m *mount, h *Handle) {
+			h.mustWrite(m.t, []byte("lost"), 100)
+			m.mustRename("f", "f.1")
+			sent, refuse := make(chan struct{}), make(chan struct{})
+			m.sw.hook("flush.decide.before", sync.OnceValue(func() error { close(sent); <-refuse; return nil }))
+			m.writer.StartCommit()
+			<-sent
+			defer close(refuse)
+			m.create("new")
+			m.mustRename("new", "f")
+		},
+		"linked and unlinked": func(m *mount, h *Handle) {
+			h.mustWrite(m.t, []byte("lost"), 100)
+			_, err := m.Link(ctxT(m.t), h.Ino(), fs.RootIno, "g")
+			if err := errors.Join(err, m.Unlink(ctxT(m.t), fs.RootIno, "f")); err != nil {
+				m.t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			var refuses atomic.Bool
+			line := &refusing{refuse: func(op fs.Op) bool { _, is := op.(*fs.Write); return is && refuses.Load() }}
+			w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+			m := w.leased(t, Config{})
+			w.wrap = nil
+			m.switchTrashOff()
+			m.tree() // now the mount knows all names
+			h := m.stored("f", []byte("synced"))
+			refuses.Store(true)
+			then(m, h)
+			mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
+			for _, m := range []*mount{m, w.mount(t, Config{})} {
+				m.open("f", rw).mustBe(t, []byte("synced"))
+			}
+		})
+	}
+}
+
+// introduced tells the leader whose Getattr it is, as the headers of a real call do.
+type introduced struct{ fs.Meta }
+
+func (m introduced) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	if call := fs.LeasesOf(ctx); call != nil {
+		ctx = fs.WithCaller(ctx, fs.Caller{Session: call.Session, Epoch: call.Epoch})
+	}
+	return m.Meta.Getattr(ctx, ino)
+}
+
+func TestSubtreeMount_KeepsWritesToAFileThatHasOtherNamesOutside(t *testing.T) {
+	for name, remove := range map[string]func(m *mount, dir fs.Ino) error{
+		"unlink": func(m *mount, dir fs.Ino) error { return m.Unlink(ctxT(m.t), dir, "f") },
+		"rename": func(m *mount, dir fs.Ino) error {
+			_, err := m.Symlink(ctxT(m.t), Caller{}, dir, "new", "target")
+			return errors.Join(err, m.Rename(ctxT(m.t), dir, "new", dir, "f", 0))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			whole := w.leased(t, Config{})
+			outside, dir := whole.stored("g", []byte("one")), whole.mkdir(fs.RootIno, "sub")
+			_, err := whole.Link(ctxT(t), outside.Ino(), dir, "f")
+			if err := errors.Join(err, whole.Sync(ctxT(t))); err != nil {
+				t.Fatal(err)
+			}
+			w.wrap = func(m fs.Meta) fs.Meta { return introduced{m} }
+			m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
+			eventually(t, "leases may be used", m.cache.Valid)
+			_, h, _, err := m.FS.Open(ctxT(t), outside.Ino(), rw)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer h.Release()
+			h.mustWrite(t, []byte("two"), 3)
+			if err := remove(m, dir); err != nil {
+				t.Fatal(err)
+			}
+			_, err = h.Write(ctxT(t), []byte("three"), 6)
+			mustBeErr(t, err, fs.ErrAccess)
+			if err := m.Sync(ctxT(t)); err != nil {
+				t.Error(err)
+			}
+			outside.mustBe(t, []byte("onetwo"))
+		})
+	}
+}
