@@ -49,7 +49,7 @@ func (l *Leader) changeTree(ctx context.Context, path string, removes bool, cmd 
 	if err == nil && !removes && dir != 0 && dir != fs.RootIno {
 		err = l.settleBorder(ctx, dir)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrNotDir) { // the command says those
 		return err
 	}
 	kept, err := readValue(ctx, l, func(s *readView) (bool, error) { return s.Accounting() })
@@ -72,8 +72,8 @@ func (l *Leader) changeTree(ctx context.Context, path string, removes bool, cmd 
 	}
 }
 
-// borderWait is how long settleBorder waits for mounts. That is enough for their journals, which they
-// commit first. It may not be for their data, and a busy mount must not make the command fail.
+// borderWait is how long settleBorder waits for mounts. That is usually enough for their journals. A
+// mount with much data to flush must not make the command fail.
 const borderWait = 2 * time.Second
 
 // settleBorder is called before a directory may become a tree. The tree could refuse operations that
