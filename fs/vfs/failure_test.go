@@ -21,7 +21,7 @@ func TestNoSpace_IsReportedOnceByEachHandle(t *testing.T) {
 	h.mustWrite(t, pattern(1, 100_000), 0)
 	m.sw.set("stage", fs.ErrNoSpace)
 	mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
-	mustBeErr(t, h2.Flush(ctxT(t)), fs.ErrNoSpace)
+	mustBeErr(t, h2.Fsync(ctxT(t), false), fs.ErrNoSpace)
 	m.sw.set("stage", nil)
 	for _, h := range []*Handle{h, h2, m.open("f", rw)} {
 		if err := h.Fsync(ctxT(t), false); err != nil {

@@ -124,3 +124,65 @@ func TestSubtreeMount_KeepsWritesToAFileThatHasOtherNamesOutside(t *testing.T) {
 		})
 	}
 }
+
+// loseAWrite makes a file whose data is lost in the background.
+func (m *mount) loseAWrite(name string) *Handle {
+	h := m.createKnown(name)
+	h.mustWrite(m.t, pattern(1, 100_000), 0)
+	m.sw.set("stage", fs.ErrNoSpace)
+	m.writer.StartFlush()
+	eventually(m.t, "the data is lost", func() bool { return !h.n.IsUnflushed() })
+	m.sw.set("stage", nil)
+	return h
+}
+
+func TestLostWrite_FailsTheNextRenameOnce(t *testing.T) {
+	m := newWorld(t, memleader.Config{}).leased(t, Config{})
+	old := m.stored("f", []byte("synced"))
+	m.loseAWrite("new").Release()
+	mustBeErr(t, m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0), fs.ErrNoSpace)
+	m.open("f", rw).mustBe(t, []byte("synced"))
+	old.Release()
+	m.mustRename("new", "f")
+	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+}
+
+// A child process closes the descriptors that it has inherited, and ignores errors.
+func TestLostWrite_IsReportedByFsyncAfterAClose(t *testing.T) {
+	m := newWorld(t, memleader.Config{}).leased(t, Config{})
+	h := m.loseAWrite("f")
+	mustBeErr(t, h.Flush(ctxT(t)), fs.ErrNoSpace)
+	if err := h.Flush(ctxT(t)); err != nil {
+		t.Errorf("the second close: %v", err)
+	}
+	mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+	h.mustFlush(t)
+	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+}
+
+func TestLostWrite_IsReportedAfterAnInterruptedSync(t *testing.T) {
+	m := newWorld(t, memleader.Config{}).leased(t, Config{})
+	m.loseAWrite("f")
+	m.create("g")
+	g := m.block("commit")
+	ctx, cancel := context.WithCancel(ctxT(t))
+	go func() { <-g.reached; cancel() }()
+	mustBeErr(t, m.Sync(ctx), context.Canceled)
+	close(g.open)
+	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+}
+
+func TestLostOperation_IsReportedByADirectoryThatIsOpenedLater(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	line := &refusing{refuse: func(op fs.Op) bool { _, is := op.(*fs.Create); return is }}
+	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+	m := w.leased(t, Config{})
+	m.mkdir(fs.RootIno, "d")
+	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
+	d, err := m.OpenDir(ctxT(t), fs.RootIno)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Release()
+	mustBeErr(t, d.Fsync(ctxT(t)), fs.ErrQuota)
+}

@@ -131,15 +131,18 @@ func (ns namespace) flushIfLinked(ctx context.Context, name fs.Name) error {
 		return nil
 	}
 	a, err := ns.Lookup(ctx, name.Dir, name.Name)
-	if err != nil || a.IsDir() || a.Nlink < 2 {
-		return nil // the removal itself returns the error
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return ns.writer.FlushIfKnown(ctx, a.Ino) // otherwise this mount has made all its names, as git does
+	if err != nil || a.IsDir() || a.Nlink < 2 {
+		return err
+	}
+	return ns.writer.FlushIfKnown(ctx, a.Ino)
 }
 
 func (ns namespace) nameRemoved(dir fs.Ino, a fs.Attr) {
 	ns.writer.NameRemovedFrom(dir, a)
-	if a.Nlink > 0 && ns.hidesFiles() && ns.client.Pins.IsHeld(a.Ino) {
+	if a.Nlink > 0 && ns.hidesFiles() && ns.writer.HasWritersAndIsKnown(a.Ino) {
 		ns.cache.Invalidate([]fs.Ino{a.Ino}) // the next write asks the leader, and fails if it is out of reach
 	}
 }
@@ -203,11 +206,11 @@ func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then .
 // prepareMove returns the unflushed data of the file that has a name, and is about to get another
 // one.
 func (ns namespace) prepareMove(ctx context.Context, dir fs.Ino, name string) (writeback.Data, error) {
-	if !ns.writer.AnyUnflushed() {
+	if !ns.writer.AnyUnflushed() && !ns.writer.AnyLoss() {
 		return nil, nil
 	}
 	a, err := ns.Lookup(ctx, dir, name)
-	if err != nil {
+	if err != nil || a.IsDir() {
 		return nil, err
 	}
 	data, err := ns.writer.PrepareName(ctx, a.Ino)

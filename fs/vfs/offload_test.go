@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -198,5 +199,27 @@ func TestSmallSync_FileThatIsOpenedAfterTheMoveIsPinned(t *testing.T) {
 		h.mustWrite(t, []byte("more"), uint64(len(content)))
 		h.mustFlush(t)
 		h.mustBe(t, append(content, "more"...))
+	})
+}
+
+func TestSmallSync_IsNotMovedBehindATruncationOfTheClosedFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		h, _ := syncedBig(t, m)
+		h.Release()
+		m.cache.ForgetLayout(h.Ino()) // so the leader decides
+		g := m.block("op.decide.before")
+		var calls sync.WaitGroup
+		calls.Go(func() { setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetSize}) })
+		<-g.reached
+		flush := m.block("flush.decide.before")
+		calls.Go(func() { m.writer.Offload(ctxT(t), h.Ino()) })
+		synctest.Wait()
+		close(g.open)
+		calls.Wait()
+		close(flush.open)
+		if err := m.Sync(ctxT(t)); err != nil || m.attr(h.Ino()).Size != 0 {
+			t.Errorf("size %d, %v", m.attr(h.Ino()).Size, err)
+		}
 	})
 }

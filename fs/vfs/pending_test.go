@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -268,5 +269,49 @@ func TestSetattr_OfAnUnflushedFileReturnsWhatAnotherMountHasChanged(t *testing.T
 	a, err := m.Setattr(ctxT(t), h.Ino(), mtime(42))
 	if err != nil || a.Size != 100 || a.Mode != 0o600 {
 		t.Errorf("size %d, mode %o: %v", a.Size, a.Mode, err)
+	}
+}
+
+func TestModeBehindLostData_DoesNotUndoALaterMode(t *testing.T) {
+	m := newWorld(t, memleader.Config{}).leased(t, Config{})
+	h := m.createKnown("f")
+	h.mustWrite(t, pattern(1, 100_000), 0)
+	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o666})
+	g := m.block("flush.prepare.before")
+	m.writer.StartFlush()
+	<-g.reached
+	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+	m.sw.set("stage", fs.ErrNoSpace)
+	close(g.open)
+	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+	if err := m.Sync(ctxT(t)); err != nil || m.attr(h.Ino()).Mode != 0o600 {
+		t.Errorf("mode %o, %v", m.attr(h.Ino()).Mode, err)
+	}
+}
+
+func TestRefusedMode_IsNotSentForEver(t *testing.T) {
+	w := newWorld(t, memleader.Config{})
+	whole := w.leased(t, Config{})
+	sub := whole.mkdir(fs.RootIno, "sub")
+	dir := whole.mkdir(sub, "d")
+	if err := whole.Sync(ctxT(t)); err != nil {
+		t.Fatal(err)
+	}
+	m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
+	_, h, err := m.Create(ctxT(t), Caller{}, dir, "f", 0o644, rw)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Release()
+	h.mustFlush(t)
+	if err := errors.Join(whole.Rename(ctxT(t), sub, "d", fs.RootIno, "d", 0), whole.Sync(ctxT(t))); err != nil {
+		t.Fatal(err)
+	}
+	h.mustWrite(t, []byte("data"), 0)
+	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrAccess) // the data
+	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrAccess) // the mode alone
+	if err := m.Sync(ctxT(t)); err != nil {
+		t.Error(err)
 	}
 }

@@ -95,7 +95,7 @@ func (h *Handle) acquireWith(ctx context.Context, source fs.Ino) (done func(), e
 
 // Flush is close(2) of one descriptor. Other mounts see what was written before. It is durable a
 // moment later, or when Fsync returns. Flush waits for nothing, and reports a late error that this
-// handle has not reported yet.
+// handle has not reported yet. Fsync then reports it, too.
 func (h *Handle) Flush(ctx context.Context) error {
 	h.f.locks.DescriptorClosed(&h.locks)
 	switch {
@@ -104,9 +104,9 @@ func (h *Handle) Flush(ctx context.Context) error {
 	case h.released.Load():
 		return fs.ErrClosed
 	case !h.f.cache.Holds(h.Ino(), fs.LeaseExclusive):
-		return h.flushOwn(ctx)
+		return h.flushOwn(ctx, h.lostAtClose)
 	}
-	return cmp.Or(h.Lost(), h.LockLost())
+	return cmp.Or(h.lostAtClose(), h.LockLost())
 }
 
 // Fsync makes the file durable, whichever mount has written it, as fsync(2) does with what other
@@ -114,7 +114,7 @@ func (h *Handle) Flush(ctx context.Context) error {
 // difference.
 func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
 	alone := h.f.cache.IsUnreleased(h.Ino()) // then no other mount has unflushed data of it
-	if err := h.flushOwn(ctx); err != nil {
+	if err := h.flushOwn(ctx, h.Lost); err != nil {
 		return err
 	}
 	h.f.writer.OffloadIfFull(ctx, h.Ino())
@@ -129,20 +129,24 @@ func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
 }
 
 // flushOwn makes durable what this mount has written to the file.
-func (h *Handle) flushOwn(ctx context.Context) error {
+func (h *Handle) flushOwn(ctx context.Context, lost func() error) error {
 	if h.released.Load() {
 		return fs.ErrClosed
 	}
 	flushed := h.n.Flush(ctx)
-	if err := cmp.Or(h.Lost(), h.LockLost(), flushed); err != nil {
+	if err := cmp.Or(lost(), h.LockLost(), flushed); err != nil {
 		return err
 	}
 	return h.n.AwaitStrayPages(ctx)
 }
 
 // Lost returns an error, once, if something written to the file could not be flushed and is lost.
-func (h *Handle) Lost() error {
-	if err := h.n.LateError(&h.errs); err != nil {
+func (h *Handle) Lost() error { return h.aboutLoss(h.n.LateError(&h.errs)) }
+
+func (h *Handle) lostAtClose() error { return h.aboutLoss(h.n.CloseError(&h.errs)) }
+
+func (h *Handle) aboutLoss(err error) error {
+	if err != nil {
 		return fmt.Errorf("earlier writes to inode %d are lost: %w", h.Ino(), err)
 	}
 	return nil

@@ -141,7 +141,7 @@ func (p *Pins) IsUnreported(ino fs.Ino) bool {
 	return e != nil && (e.unreported || e.reporting != 0) && e.users > 0
 }
 
-// IsReported reports whether the leader may have a pin on an inode.
+// IsReported reports whether the leader has been told of a pin on an inode.
 func (p *Pins) IsReported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -48,8 +48,9 @@ type attemptPart struct {
 
 // build returns the next attempt of a job: one blob with a new id, and the operations that map it.
 func (c *committer) build(j *job) *attempt {
-	a := &attempt{parts: j.nextParts(), applied: len(c.journal.opsOf(j))}
-	for _, op := range c.journal.opsOf(j) {
+	ops := c.journal.opsOf(j)
+	a := &attempt{parts: j.nextParts(), applied: len(ops)}
+	for _, op := range ops {
 		a.add(nil, op)
 	}
 	b := blobBuilder{id: j.session.NextBlob(), size: c.chooseInline(j, a.parts)}

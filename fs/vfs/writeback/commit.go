@@ -10,7 +10,6 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/client"
-	"dfs/fs/vfs/journal"
 )
 
 // committer commits jobs. For each attempt it builds a transaction (build.go), sends it (send.go)
@@ -120,6 +119,7 @@ func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 	if !p.skipReport {
 		c.log.Error("a write was refused and is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 	}
+	p.refused = true
 	j.failPart(p, err)
 	c.dropNamesOfLostData(j)
 }
@@ -146,7 +146,11 @@ func (c *committer) finish(j *job, err error) {
 	if ops := c.journal.opsOf(j); len(ops) > 0 {
 		j.lost = err
 		c.log.Error("changes of names and attributes are lost", "operations", len(ops), "err", err)
-		c.reportLostOps(j.batch.Inos, err)
+		if err != errClosing && !errors.Is(err, fs.ErrFenced) { // otherwise the later jobs fail, too
+			c.dropOps(j, err, ops...)
+		} else {
+			c.reportLostOps(ops, j.batch.Inos, err)
+		}
 	}
 	if j.batch != nil {
 		c.removeFromJournal(j)
@@ -176,13 +180,29 @@ func (p *part) fail(err error) {
 			return
 		}
 		n.reportLoss(err)
-		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || n.gone
-		if s := p.set; s != nil && s.Set&^times != 0 && !final {
-			again := *s // mode and owner do not depend on the lost data, but times do
-			again.Set &^= times
-			n.setPending(again)
+		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || n.gone || p.refused && len(p.segs) == 0
+		if p.set != nil && !final {
+			p.retryAttributes()
 		}
 	})
+}
+
+// retryAttributes makes the mode and owner of a failed part pending again, unless they have been set
+// anew. They do not depend on the lost data, but times do. The inode's mu is held.
+func (p *part) retryAttributes() {
+	n, again := p.n, *p.set
+	again.Set &^= times
+	for _, later := range n.inFlight[slices.Index(n.inFlight, p)+1:] {
+		if later.set != nil {
+			again.Set &^= later.set.Set
+		}
+	}
+	if n.pending != nil {
+		again.Set &^= n.pending.Set
+	}
+	if again.Set != 0 {
+		n.setPending(again)
+	}
 }
 
 // end calls record and removes the part from its inode, in one step under the inode's mu.
@@ -211,40 +231,6 @@ func (c *committer) noteRetry(j *job, cause error) {
 
 // IsRetrying reports whether a flush has failed, and is being tried again.
 func (c *committer) IsRetrying() bool { return c.retrying.Load() > 0 }
-
-// dropOps drops operations of a sealed job, because the leader has refused them or their data is
-// lost, and the later ones that rely on them. The leader refuses an operation only if a limit such as
-// a quota has changed meanwhile.
-func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
-	q := &c.journal
-	q.mu.Lock()
-	var batches []*journal.Batch
-	for _, later := range q.jobs[slices.Index(q.jobs, j):] {
-		batches = append(batches, later.batch)
-	}
-	dropped, inos := journal.Drop(batches, ops...)
-	c.cache.Invalidate(inos) // before the next operation can rely on them
-	q.mu.Unlock()
-	for _, op := range dropped {
-		c.log.Error("an operation that was answered before is lost", "op", fmt.Sprintf("%T", op), "err", err)
-	}
-	c.reportLostOps(inos, err)
-}
-
-// reportLostOps records that acknowledged operations on inos will never be committed. fsync and
-// close of these files report the error, and so does Sync.
-func (c *committer) reportLostOps(inos []fs.Ino, err error) {
-	c.inodes.losses.set(err, inos...)
-	c.inodes.dropped.remove(inos) // a file whose removal is lost has its name again
-	for _, ino := range inos {
-		c.inodes.ifInUse(ino, func(n *Inode) {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			n.setError(err)
-		})
-	}
-	c.cache.Invalidate(inos)
-}
 
 // releaseUnnamed releases the leases on inodes that a committed job has unlinked and that are not
 // open here. The releases usually wait for the next regular keepalive. Otherwise SQLite, which

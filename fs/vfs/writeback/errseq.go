@@ -21,11 +21,15 @@ func (n *Inode) setError(err error) {
 	n.errs.count++
 	n.errs.last = err
 	n.errs.unreported.Store(true)
+	n.w.losses.any.Store(true)
 	n.updateRecord()
 }
 
 // ErrorCursor records which late errors of an inode a handle has reported.
-type ErrorCursor struct{ reported uint64 }
+type ErrorCursor struct {
+	reported uint64
+	closed   uint64 // what close(2) has reported; see CloseError
+}
 
 // NewCursor returns the cursor for a new handle. The handle will report the last error only if no
 // other handle has reported it.
@@ -33,9 +37,9 @@ func (n *Inode) NewCursor() ErrorCursor {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.errs.unreported.Load() {
-		return ErrorCursor{n.errs.count - 1}
+		return ErrorCursor{reported: n.errs.count - 1}
 	}
-	return ErrorCursor{n.errs.count}
+	return ErrorCursor{reported: n.errs.count}
 }
 
 // LateError returns the error that lost changes after their calls had returned, once for each
@@ -47,10 +51,40 @@ func (n *Inode) LateError(c *ErrorCursor) error {
 		return nil
 	}
 	c.reported = n.errs.count
+	return n.takeError()
+}
+
+// CloseError is LateError for close(2). LateError still returns the error afterwards, because nobody
+// looks at the result when a child process closes the descriptors that it has inherited.
+func (n *Inode) CloseError(c *ErrorCursor) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if max(c.reported, c.closed) == n.errs.count {
+		return nil
+	}
+	c.closed = n.errs.count
+	return n.takeError()
+}
+
+// unreportedError returns a late error that no call has reported yet, once.
+func (n *Inode) unreportedError() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.errs.unreported.Load() {
+		return nil
+	}
+	return n.takeError()
+}
+
+// takeError returns the last error, and notes that it is reported; mu is held.
+func (n *Inode) takeError() error {
 	n.errs.unreported.Store(false)
 	n.updateRecord()
 	return n.errs.last
 }
+
+// AnyLoss reports whether any inode has ever had a late error.
+func (t *inodeTable) AnyLoss() bool { return t.losses.any.Load() }
 
 // reportLoss records a late error for the inode's handles and for Sync; mu is held.
 func (n *Inode) reportLoss(err error) {
@@ -69,6 +103,8 @@ func (t *inodeTable) OnLoss(fn func(fs.Ino, error)) {
 // losses to other callers keeps its own record through notify, so that it does not consume this
 // one.
 type losses struct {
+	any atomic.Bool // see AnyLoss
+
 	mu       sync.Mutex
 	err      error
 	notify   func(fs.Ino, error) // may be nil

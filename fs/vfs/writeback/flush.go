@@ -69,7 +69,11 @@ func (n *Inode) DrainAll(ctx context.Context) error {
 // Sync flushes everything that this mount has changed. An error says that some of it is not durable
 // yet, or that some was lost since the last Sync.
 func (f *flusher) Sync(ctx context.Context) error {
-	return cmp.Or(f.flushAll(ctx), f.inodes.losses.report())
+	err := f.flushAll(ctx)
+	if err != nil && (ctx.Err() != nil || errors.Is(err, fs.ErrUnavailable)) {
+		return err // the caller may try again, and must learn of a loss then
+	}
+	return cmp.Or(err, f.inodes.losses.report())
 }
 
 // Commit is Sync that does not report earlier losses.

@@ -89,7 +89,7 @@ func (n *Inode) InheritCursor(pending fs.Code) ErrorCursor {
 		n.errs.count, n.errs.last = 1, earlierError(pending)
 		n.updateRecord()
 	}
-	return ErrorCursor{n.errs.count - 1}
+	return ErrorCursor{reported: n.errs.count - 1}
 }
 
 // Save returns the state of an open inode that has nothing unflushed.

@@ -30,7 +30,8 @@ const abortsMax = 8
 // Until a data job is started or a journal job is sealed, journal.mu guards needs, packMu guards
 // the other fields, and changing the batch takes both journal.mu and the lock of the cache.
 // Afterwards the goroutine that runs the job owns it. Other goroutines still read started, sealed
-// and openedAt, and Names and Creates of the batch. They read its operations under journal.mu.
+// and openedAt, and Names and Creates of the batch. Its operations need journal.mu, because an earlier
+// job may drop some.
 type job struct {
 	session *session.Session  // nil if the job was packed while there was none
 	parts   []*part           // the parts that are neither committed nor refused
@@ -70,6 +71,7 @@ type part struct {
 	committed uint64         // the offset up to which segs are committed, if the job takes several transactions
 	lost      error          // why the data was dropped; guarded by the inode's mu
 
+	refused    bool // by the leader
 	isOffload  bool // the data is in the metadata already, so a failure loses nothing
 	skipReport bool // a failure is no late error: the writer waits for the part, or it is an offload
 }

@@ -2,9 +2,11 @@ package writeback
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/vfs/journal"
 )
 
 // If a program writes a file and then renames or links it, no crash may leave the new name with
@@ -16,11 +18,14 @@ type Data []*part
 
 // PrepareName is called before a rename or link of a file. It returns the file's unflushed data,
 // for DoAfter. If no space is reserved for the data, it waits for the flush instead, so that a lack
-// of space fails the operation.
+// of space fails the operation. So does an earlier loss that no call has reported.
 func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		if n.IsUnflushed() {
 			needs, err = n.prepareName(ctx)
+		}
+		if lost := n.unreportedError(); lost != nil {
+			err = fmt.Errorf("earlier changes of inode %d are lost: %w", ino, lost)
 		}
 	})
 	return needs, err
@@ -103,4 +108,53 @@ func (c *committer) dropNamesOfLostData(j *job) {
 	if len(ops) > 0 {
 		c.dropOps(j, cause, ops...)
 	}
+}
+
+// dropOps drops operations of a sealed job that cannot be committed, and the later ones that rely on
+// them.
+func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
+	q := &c.journal
+	q.mu.Lock()
+	var batches []*journal.Batch
+	for _, later := range q.jobs[slices.Index(q.jobs, j):] {
+		batches = append(batches, later.batch)
+	}
+	dropped, inos := journal.Drop(batches, ops...)
+	c.cache.Invalidate(inos) // before the next operation can rely on them
+	q.mu.Unlock()
+	for _, op := range dropped {
+		c.log.Error("an operation that was answered before is lost", "op", fmt.Sprintf("%T", op), "err", err)
+	}
+	c.reportLostOps(dropped, inos, err)
+}
+
+// reportLostOps records that acknowledged operations will never be committed. inos are all inodes that
+// they change. fsync and close of these files report the error, and so does Sync.
+func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
+	c.inodes.losses.set(err, inos...)
+	// If nobody uses an inode now, the error waits for the next handle. That is not needed for an
+	// inode that does not exist, or whose names are all that the operations have changed.
+	waits := map[fs.Ino]bool{}
+	for _, ino := range inos {
+		waits[ino] = c.inodes.dropped.remove(ino) // it has its name again, but not its last writes
+	}
+	for _, ino := range journal.InosOf(ops...) {
+		waits[ino] = true
+	}
+	for _, op := range ops {
+		waits[op.Effects().Creates] = false
+	}
+	for _, ino := range inos {
+		use := c.inodes.useIfPresent
+		if waits[ino] {
+			use = c.inodes.Use
+		}
+		if n := use(ino); n != nil {
+			n.mu.Lock()
+			n.setError(err)
+			n.mu.Unlock()
+			n.Release()
+		}
+	}
+	c.cache.Invalidate(inos)
 }

@@ -40,17 +40,30 @@ func (n *Inode) BeginLink() error {
 	return n.CheckWhole()
 }
 
-// FlushIfKnown flushes a file, unless no other mount can know it. fsync reports lost data.
+// isPrivate reports whether no other mount can know the file; mu is held.
+func (n *Inode) isPrivate() bool { return n.privateIn != nil && !n.privateIn.Ended() }
+
+// FlushIfKnown flushes a file that other mounts may know, and so may have linked.
 func (w *Writer) FlushIfKnown(ctx context.Context, ino fs.Ino) (err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		n.mu.Lock()
-		due := n.privateIn == nil && n.unflushed()
+		due := !n.isPrivate() && n.unflushed()
 		n.mu.Unlock()
 		if due {
-			_, err = n.flush(ctx)
+			err = n.Flush(ctx)
 		}
 	})
 	return err
+}
+
+// HasWritersAndIsKnown reports whether a file is open for writing, and other mounts may know it.
+func (w *Writer) HasWritersAndIsKnown(ino fs.Ino) (is bool) {
+	w.ifInUse(ino, func(n *Inode) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		is = n.writers > 0 && !n.isPrivate()
+	})
+	return is
 }
 
 // isNeededInTrash reports whether the trash may keep a file that has just lost its last name, in dir,
@@ -66,7 +79,7 @@ func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
 // a file, if no other mount knows the file; mu is held.
 func (n *Inode) dropIfOrphan() bool {
 	orphan := n.handles == 0 && n.attr.Nlink == 0
-	if orphan && !n.forTrash && n.isDirty() && n.privateIn != nil && !n.privateIn.Ended() && n.w.cache.IsAlone(n.ino) {
+	if orphan && !n.forTrash && n.isDirty() && n.isPrivate() && n.w.cache.IsAlone(n.ino) {
 		n.w.dropped.add(n.ino)
 		n.dropDirty()
 	}
@@ -115,13 +128,13 @@ func (d *droppedFiles) add(ino fs.Ino) {
 	d.newer[ino] = true
 }
 
-func (d *droppedFiles) remove(inos []fs.Ino) {
+func (d *droppedFiles) remove(ino fs.Ino) (had bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, ino := range inos {
-		delete(d.newer, ino)
-		delete(d.older, ino)
-	}
+	had = d.newer[ino] || d.older[ino]
+	delete(d.newer, ino)
+	delete(d.older, ino)
+	return had
 }
 
 func (d *droppedFiles) has(ino fs.Ino) bool {

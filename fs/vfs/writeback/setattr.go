@@ -14,17 +14,17 @@ import (
 // client.Acquire, and held is its result. Only if held is true may the change wait in memory for
 // the data. A truncation that removes very many extents takes several transactions.
 func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr, error) {
-	n := w.useIfPresent(s.Ino)
-	if n == nil {
-		return w.setattrInSteps(ctx, s)
-	}
+	n, unlimited := w.Use(s.Ino), ctx
 	defer n.Release()
 	ctx, cancel := lazycontext.WithTimeout(ctx, w.cfg.OpTimeout)
 	defer cancel()
-	if err := n.Lock(ctx); err != nil {
+	if err := n.Lock(ctx); err != nil { // also of a closed file, or an offload could undo the change
 		return fs.Attr{}, err
 	}
 	defer n.Unlock()
+	if n.Attr().Ino == 0 && !n.IsUnflushed() { // nobody else uses it
+		return w.setattrInSteps(unlimited, s)
+	}
 	if err := session.OriginOf(ctx).MayChange(); err != nil { // unflushed data may be that of the next session
 		return fs.Attr{}, err
 	}
