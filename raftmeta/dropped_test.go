@@ -44,13 +44,19 @@ func (c *testCluster) restore(id fs.NodeID, copied string, unnoticed bool) {
 }
 
 // forget commits files on n1 and n2 only, stops all nodes, and restores n2 from a copy that lacks
-// the files.
-func (c *testCluster) forget(s *testSession, unnoticed bool) {
+// the files. If elect is set, the copy lacks an election, too.
+func (c *testCluster) forget(s *testSession, unnoticed, elect bool) {
 	c.t.Helper()
 	c.retry(s.tx(s.create("old")))
 	c.converge()
 	copied := c.backUp("n2")
 	c.stop("n3")
+	if elect {
+		c.leader()
+		c.setCut("n1", true)
+		c.eventually("there is no leader", func() bool { return !c.node("n1").isRaftLeader() && !c.node("n2").isRaftLeader() })
+		c.setCut("n1", false)
+	}
 	for i := range 10 {
 		c.retry(s.tx(s.create(fmt.Sprint("acked", i))))
 	}
@@ -83,7 +89,7 @@ func (c *testCluster) mustElectNobody(a, b *Node) {
 
 func TestRestoredVoter_ElectsNoLeaderThatLacksCommittedEntries(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	c.forget(c.session(), false)
+	c.forget(c.session(), false, false)
 	n2, n3 := c.start("n2"), c.start("n3")
 	c.mustElectNobody(n2, n3)
 	if !n2.Restored() || n3.Restored() {
@@ -111,7 +117,7 @@ func TestRestoredVoter_WithoutALogDoesNotVote(t *testing.T) {
 	if err := c.node("n1").Bootstrap(servers, testInit()); err != nil {
 		t.Fatal(err)
 	}
-	c.forget(c.session(), false)
+	c.forget(c.session(), false, false)
 	c.restore("n2", empty, false)
 	c.mustElectNobody(c.start("n2"), c.start("n3"))
 	c.start("n1")
@@ -142,18 +148,20 @@ func TestRestoredVoters_ElectALeaderWhenAllAnswer(t *testing.T) {
 
 func TestDroppedEntries_TheNodeThatHasThemKeepsThem(t *testing.T) {
 	for name, o := range map[string]struct {
-		later               int // entries in the new history
-		snapshot, stateless bool
+		later                      int // entries in the new history
+		snapshot, stateless, elect bool
 	}{
 		"the new log is shorter":                 {later: 1},
 		"the new log is longer":                  {later: 40},
 		"the leader sends a snapshot":            {later: 40, snapshot: true},
+		"a term has had two leaders":             {later: 40, elect: true},
+		"two leaders, and a snapshot":            {later: 40, elect: true, snapshot: true},
 		"the node has lost its state in a crash": {later: 40, stateless: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
 			s := c.session()
-			c.forget(s, true)
+			c.forget(s, true, o.elect)
 			if o.stateless {
 				if err := os.Remove(filepath.Join(c.dir, "n1", "state", "CURRENT")); err != nil {
 					t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 
 // changesMark begins a list of term changes. The leader sends it in a field that only older
 // versions of hashicorp/raft read.
-const changesMark = "terms="
+const changesMark = "starts="
 
 func encodeChanges(changes ...storage.TermChange) []byte {
 	return storage.AppendTermChanges([]byte(changesMark), changes...)

@@ -2,6 +2,8 @@ package storage
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -17,7 +19,7 @@ import (
 // Files of a History, in the directory of the state databases.
 const (
 	appliedFile = "APPLIED"
-	termsFile   = "TERMS"
+	termsFile   = "TERMSTARTS"
 )
 
 // termChangesMax is how many of the newest term changes a History remembers.
@@ -48,6 +50,14 @@ type History struct {
 type TermChange struct {
 	Last  Position // the last command of the earlier term
 	First Position // the first command of the later term
+	// Sum is the CommandSum of that command. Two leaders of one term often begin at the same index.
+	Sum uint64
+}
+
+// CommandSum returns a checksum of the data of a log entry.
+func CommandSum(data []byte) uint64 {
+	sum := sha256.Sum256(data)
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // openHistory opens the History in dir, or creates an empty one.
@@ -174,14 +184,17 @@ func excludes(p, q Position) bool {
 func AppendTermChanges(b []byte, changes ...TermChange) []byte {
 	for _, c := range changes {
 		b = append(append(b, ondisk.EncodePosition(c.Last)...), ondisk.EncodePosition(c.First)...)
+		b = binary.BigEndian.AppendUint64(b, c.Sum)
 	}
 	return b
 }
 
 // ParseTermChanges is the reverse of AppendTermChanges.
 func ParseTermChanges(b []byte) (changes []TermChange) {
-	for ; len(b) >= 2*ondisk.PositionSize; b = b[2*ondisk.PositionSize:] {
-		changes = append(changes, TermChange{ondisk.ParsePosition(b), ondisk.ParsePosition(b[ondisk.PositionSize:])})
+	const first, sum, size = ondisk.PositionSize, 2 * ondisk.PositionSize, 2*ondisk.PositionSize + 8
+	for ; len(b) >= size; b = b[size:] {
+		changes = append(changes,
+			TermChange{ondisk.ParsePosition(b), ondisk.ParsePosition(b[first:]), binary.BigEndian.Uint64(b[sum:])})
 	}
 	return changes
 }

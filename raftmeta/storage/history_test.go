@@ -14,8 +14,8 @@ func TestHistory_SurvivesARestartAndNeverGoesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, ahead := TermChange{Position{Index: 4, Term: 1}, Position{Index: 6, Term: 2}},
-		TermChange{Position{Index: 20, Term: 2}, Position{Index: 22, Term: 5}}
+	first, ahead := TermChange{Position{Index: 4, Term: 1}, Position{Index: 6, Term: 2}, 7},
+		TermChange{Position{Index: 20, Term: 2}, Position{Index: 22, Term: 5}, 7}
 	if err := errors.Join(h.Advance(Position{Index: 9, Term: 2}, first), h.Advance(Position{Index: 7, Term: 2}, first),
 		h.Learn([]TermChange{ahead}), h.close()); err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ func TestApplied_ExcludesNothingOfItsOwnLog(t *testing.T) {
 				continue
 			}
 			if n := len(commands); n > 0 && commands[n-1].Term != term {
-				changes = append(changes, TermChange{commands[n-1], p})
+				changes = append(changes, TermChange{commands[n-1], p, p.Index})
 			}
 			commands = append(commands, p)
 		}
@@ -66,7 +66,7 @@ func TestApplied_ExcludesNothingOfItsOwnLog(t *testing.T) {
 }
 
 func TestApplied_ExcludesOtherHistories(t *testing.T) {
-	a := Applied{Position{Index: 30, Term: 4}, []TermChange{{Position{Index: 20, Term: 2}, Position{Index: 23, Term: 4}}}}
+	a := Applied{Position{Index: 30, Term: 4}, []TermChange{{Position{Index: 20, Term: 2}, Position{Index: 23, Term: 4}, 7}}}
 	for _, p := range []Position{
 		{Index: 30, Term: 3}, {Index: 30, Term: 5}, {Index: 25, Term: 5},
 		{Index: 31, Term: 3}, {Index: 15, Term: 4}, {Index: 24, Term: 2},
@@ -76,9 +76,10 @@ func TestApplied_ExcludesOtherHistories(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]TermChange{
-		"another leader of the same term": {Position{Index: 20, Term: 2}, Position{Index: 22, Term: 4}},
-		"the term ends earlier":           {Position{Index: 28, Term: 4}, Position{Index: 35, Term: 5}},
-		"the term does not exist":         {Position{Index: 10, Term: 2}, Position{Index: 12, Term: 6}},
+		"another leader of the same term": {Position{Index: 20, Term: 2}, Position{Index: 22, Term: 4}, 7},
+		"another first command":           {Position{Index: 20, Term: 2}, Position{Index: 23, Term: 4}, 8},
+		"the term ends earlier":           {Position{Index: 28, Term: 4}, Position{Index: 35, Term: 5}, 7},
+		"the term does not exist":         {Position{Index: 10, Term: 2}, Position{Index: 12, Term: 6}, 7},
 	} {
 		if !a.ExcludesChange(c) {
 			t.Errorf("%s: the change %v is possible", name, c)

@@ -212,7 +212,7 @@ func (f *FSM) applyEntry(g *group, l *raft.Log) (*Applied, error) {
 		for i := range a.Replies {
 			a.Replies[i].Err = fs.CodeUnavailable
 		}
-		g.add(storage.Position{Index: l.Index, Term: l.Term}, nil)
+		g.add(l, nil)
 		return a, nil
 	}
 	cmds := make([]command.Command, len(batch))
@@ -227,7 +227,7 @@ func (f *FSM) applyEntry(g *group, l *raft.Log) (*Applied, error) {
 		}
 		f.recorder.after(&a.Replies[i])
 	}
-	g.add(storage.Position{Index: l.Index, Term: l.Term}, cmds)
+	g.add(l, cmds)
 	return a, nil
 }
 
@@ -281,12 +281,13 @@ func (g *group) Delete(key []byte) error {
 	return g.Overlay.Delete(key)
 }
 
-func (g *group) add(at storage.Position, cmds []command.Command) {
+func (g *group) add(l *raft.Log, cmds []command.Command) {
+	at := storage.Position{Index: l.Index, Term: l.Term}
 	if g.commands == nil {
 		g.commands = make(map[uint64][]command.Command)
 	}
 	if last := cmp.Or(g.last, g.before); last.Index > 0 && last.Term != at.Term {
-		g.changes = append(g.changes, storage.TermChange{Last: last, First: at})
+		g.changes = append(g.changes, storage.TermChange{Last: last, First: at, Sum: storage.CommandSum(l.Data)})
 	}
 	g.commands[at.Index], g.last = cmds, at
 }
