@@ -241,3 +241,20 @@ func TestCrash_ThenCloseEndsTheSessionOfTheDeadProcess(t *testing.T) {
 		}
 	})
 }
+
+func TestCrash_FailsARenameOnlyIfTheFileHasLostData(t *testing.T) {
+	inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+		a.stored("moved", []byte("old")).Release()
+		h := a.stored("written", []byte("old"))
+		h.mustWrite(t, []byte("new"), 0)
+		h.Release()
+		a.mustRename("moved", "elsewhere")
+		a.crash(nil)
+		a.crash(nil)
+		time.Sleep(time.Minute)
+		a.mustRename("moved", "elsewhere")
+		mustBeErr(t, a.Rename(ctxT(t), fs.RootIno, "written", fs.RootIno, "elsewhere", 0), fs.ErrFenced)
+		a.mustRename("written", "elsewhere")
+		mustBeErr(t, a.Sync(ctxT(t)), fs.ErrFenced)
+	})
+}

@@ -206,7 +206,7 @@ func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then .
 // prepareMove returns the unflushed data of the file that has a name, and is about to get another
 // one.
 func (ns namespace) prepareMove(ctx context.Context, dir fs.Ino, name string) (writeback.Data, error) {
-	if !ns.writer.AnyUnflushed() && !ns.writer.AnyLoss() {
+	if !ns.writer.AnyUnflushed() && !ns.writer.AnyIncomplete() {
 		return nil, nil
 	}
 	a, err := ns.Lookup(ctx, dir, name)

@@ -50,7 +50,7 @@ type History struct {
 type TermChange struct {
 	Last  Position // the last command of the earlier term
 	First Position // the first command of the later term
-	// Sum is the CommandSum of that command. Two leaders of one term often begin at the same index.
+	// Sum is the CommandSum of the command at First. Two leaders of one term often begin at the same index.
 	Sum uint64
 }
 

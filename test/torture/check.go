@@ -50,6 +50,8 @@ func (f Fault) excuses(r *Record) bool {
 		return false
 	case r.Kind == Open && r.Ino != 0, r.Kind == Append && r.Path != "": // close(2) reports earlier losses of the file
 		return true
+	case r.Errno == syscall.EIO && slices.Contains([]Kind{Rename, NoReplace, Exchange, Link}, r.Kind): // so do these
+		return true
 	case r.Path != "": // the step may use a descriptor of a file or directory that is lost
 		return r.Call < f.To || r.onContent() && r.Call < f.Reopened
 	case r.Kind == Stat, r.Kind == List, r.Kind == ReadMap, r.Kind == Read && r.Cached:

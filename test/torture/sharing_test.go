@@ -131,6 +131,7 @@ func TestRestart_ExcusesOnlyWhatACrashMayFail(t *testing.T) {
 		{"a write through a new descriptor", at("71-72", 1, failed(write(0, 1), syscall.EIO)), false},
 		{"a stat in flight", at("41-52", 1, failed(stat, syscall.EIO)), false},
 		{"a mkdir in flight", at("41-52", 1, failed(mkdir, syscall.EIO)), true},
+		{"a later rename of a file that has lost a write", at("71-72", 1, failed(two(Rename, a, b), syscall.EIO)), true},
 		{"a later mkdir", at("61-62", 1, failed(mkdir, syscall.EIO)), false},
 	} {
 		result := Check(&Round{Fault: Fault{Ends: 1, From: 50, To: 60, Reopened: 70}, Records: []Record{c.call}})

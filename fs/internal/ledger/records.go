@@ -56,6 +56,7 @@ type Change struct {
 	Unreported atomic.Bool
 	Unsynced   atomic.Bool
 	Created    bool // the leader may not know the inode
+	Content    bool // what is unsynced, or lost and unreported, includes data of the file
 	Name       Name
 }
 
@@ -118,7 +119,7 @@ func (l *Ledger) AddChange(ino fs.Ino, unsynced, created bool) *Change {
 	c.Error.Store(0)
 	c.Unreported.Store(false)
 	c.Unsynced.Store(unsynced)
-	c.Created = created
+	c.Created, c.Content = created, false
 	l.Name(ino, &c.Name)
 	l.Changes.Publish(c, uint64(ino))
 	return c

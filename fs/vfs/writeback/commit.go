@@ -179,7 +179,7 @@ func (p *part) fail(err error) {
 		if p.lost = err; p.skipReport {
 			return
 		}
-		n.reportLoss(err)
+		n.reportLoss(err, len(p.segs) > 0)
 		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !final {
 			p.retryAttributes()

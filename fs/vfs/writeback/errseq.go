@@ -14,14 +14,16 @@ type errseq struct {
 	last  error
 
 	unreported atomic.Bool // no handle has reported last yet; may be read without a lock
+	incomplete bool        // data is among what is lost and unreported
 }
 
-// setError records a late error for the inode's handles; mu is held.
-func (n *Inode) setError(err error) {
+// setError records a late error for the inode's handles. ofData says that data is lost, and not only
+// names or attributes. mu is held.
+func (n *Inode) setError(err error, ofData bool) {
+	n.setIncomplete(ofData || n.errs.incomplete)
 	n.errs.count++
 	n.errs.last = err
 	n.errs.unreported.Store(true)
-	n.w.losses.any.Store(true)
 	n.updateRecord()
 }
 
@@ -66,11 +68,23 @@ func (n *Inode) CloseError(c *ErrorCursor) error {
 	return n.takeError()
 }
 
-// unreportedError returns a late error that no call has reported yet, once.
-func (n *Inode) unreportedError() error {
+// setIncomplete sets errseq.incomplete; mu is held.
+func (n *Inode) setIncomplete(is bool) {
+	switch {
+	case is == n.errs.incomplete:
+	case is:
+		n.w.losses.incomplete.Add(1)
+	default:
+		n.w.losses.incomplete.Add(-1)
+	}
+	n.errs.incomplete = is
+}
+
+// incompleteError returns the late error, once, if the file has lost data and no call has reported that.
+func (n *Inode) incompleteError() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.errs.unreported.Load() {
+	if !n.errs.incomplete {
 		return nil
 	}
 	return n.takeError()
@@ -79,16 +93,17 @@ func (n *Inode) unreportedError() error {
 // takeError returns the last error, and notes that it is reported; mu is held.
 func (n *Inode) takeError() error {
 	n.errs.unreported.Store(false)
+	n.setIncomplete(false)
 	n.updateRecord()
 	return n.errs.last
 }
 
-// AnyLoss reports whether any inode has ever had a late error.
-func (t *inodeTable) AnyLoss() bool { return t.losses.any.Load() }
+// AnyIncomplete reports whether a file has lost data, and no call has reported that.
+func (t *inodeTable) AnyIncomplete() bool { return t.losses.incomplete.Load() > 0 }
 
-// reportLoss records a late error for the inode's handles and for Sync; mu is held.
-func (n *Inode) reportLoss(err error) {
-	n.setError(err)
+// reportLoss is setError that also tells Sync.
+func (n *Inode) reportLoss(err error, ofData bool) {
+	n.setError(err, ofData)
 	n.w.losses.set(err, n.ino)
 }
 
@@ -103,7 +118,7 @@ func (t *inodeTable) OnLoss(fn func(fs.Ino, error)) {
 // losses to other callers keeps its own record through notify, so that it does not consume this
 // one.
 type losses struct {
-	any atomic.Bool // see AnyLoss
+	incomplete atomic.Int64 // how many inodes have errseq.incomplete
 
 	mu       sync.Mutex
 	err      error

@@ -32,6 +32,8 @@ func (n *Inode) updateRecord() {
 		n.record.Error.Store(uint32(fs.CodeOf(n.errs.last)))
 		n.record.Unreported.Store(n.errs.unreported.Load())
 	}
+	n.record.Content = n.errs.incomplete || len(n.dirty) > 0 && !n.offloading ||
+		slices.ContainsFunc(n.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.isOffload })
 	n.record.Unsynced.Store(unsynced)
 }
 
@@ -40,8 +42,8 @@ func earlierError(code fs.Code) error {
 	return fmt.Errorf("before this process took over the mount: %w", fs.FromCode(code))
 }
 
-// unreportedMax is for how many inodes a process inherits an error that no program has asked for. Some
-// never get one, because they were removed.
+// unreportedMax is for how many unused inodes a process inherits or keeps an error that no program has
+// asked for. Some never get one, because they were removed.
 const unreportedMax = 1 << 16
 
 // InheritErrors reports the changes that the process before has not committed as lost, and keeps its
@@ -58,9 +60,9 @@ func (w *Writer) InheritErrors(changes []*ledger.Change) {
 		n := w.Use(c.Ino)
 		n.mu.Lock()
 		if c.Unsynced.Load() {
-			n.reportLoss(ErrDied)
+			n.reportLoss(ErrDied, c.Content)
 		} else if c.Unreported.Load() && i < unreportedMax {
-			n.setError(earlierError(fs.Code(c.Error.Load())))
+			n.setError(earlierError(fs.Code(c.Error.Load())), c.Content)
 		}
 		n.mu.Unlock()
 		n.Release()

@@ -179,7 +179,7 @@ func (n *Inode) loseDirty(err error) {
 		return
 	}
 	if !n.offloading {
-		n.reportLoss(err)
+		n.reportLoss(err, len(n.dirty) > 0)
 	}
 	n.dropDirty()
 }

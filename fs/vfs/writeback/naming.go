@@ -18,14 +18,14 @@ type Data []*part
 
 // PrepareName is called before a rename or link of a file. It returns the file's unflushed data,
 // for DoAfter. If no space is reserved for the data, it waits for the flush instead, so that a lack
-// of space fails the operation. So does an earlier loss that no call has reported.
+// of space fails the operation. It also fails, once, if the file has lost data unnoticed.
 func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err error) {
 	w.ifInUse(ino, func(n *Inode) {
 		if n.IsUnflushed() {
 			needs, err = n.prepareName(ctx)
 		}
-		if lost := n.unreportedError(); lost != nil {
-			err = fmt.Errorf("earlier changes of inode %d are lost: %w", ino, lost)
+		if lost := n.incompleteError(); lost != nil {
+			err = fmt.Errorf("earlier writes to inode %d are lost: %w", ino, lost)
 		}
 	})
 	return needs, err
@@ -133,25 +133,31 @@ func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
 func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
 	c.inodes.losses.set(err, inos...)
 	// If nobody uses an inode now, the error waits for the next handle. That is not needed for an
-	// inode that does not exist, or whose names are all that the operations have changed.
+	// inode that does not exist, nor for a file that has only got or lost a name.
 	waits := map[fs.Ino]bool{}
-	for _, ino := range inos {
-		waits[ino] = c.inodes.dropped.remove(ino) // it has its name again, but not its last writes
-	}
-	for _, ino := range journal.InosOf(ops...) {
-		waits[ino] = true
+	for _, op := range ops {
+		e := op.Effects()
+		for _, name := range e.Names {
+			waits[name.Dir] = true
+		}
+		if len(e.Names) == 0 {
+			for _, ino := range e.Changes {
+				waits[ino] = true
+			}
+		}
 	}
 	for _, op := range ops {
-		waits[op.Effects().Creates] = false
+		delete(waits, op.Effects().Creates)
 	}
 	for _, ino := range inos {
+		ofData := c.inodes.dropped.remove(ino) // it has its name again, but not its last writes
 		use := c.inodes.useIfPresent
-		if waits[ino] {
+		if (ofData || waits[ino]) && c.inodes.count() < unreportedMax {
 			use = c.inodes.Use
 		}
 		if n := use(ino); n != nil {
 			n.mu.Lock()
-			n.setError(err)
+			n.setError(err, ofData)
 			n.mu.Unlock()
 			n.Release()
 		}

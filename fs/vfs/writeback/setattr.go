@@ -22,7 +22,7 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 		return fs.Attr{}, err
 	}
 	defer n.Unlock()
-	if n.Attr().Ino == 0 && !n.IsUnflushed() { // nobody else uses it
+	if n.Attr().Ino == 0 && !n.IsUnflushed() { // the file is closed, and no offload has begun
 		return w.setattrInSteps(unlimited, s)
 	}
 	if err := session.OriginOf(ctx).MayChange(); err != nil { // unflushed data may be that of the next session

@@ -43,6 +43,12 @@ func (t *inodeTable) useIfPresent(ino fs.Ino) *Inode {
 	return n
 }
 
+func (t *inodeTable) count() int {
+	t.usersMu.Lock()
+	defer t.usersMu.Unlock()
+	return len(t.inUse)
+}
+
 func (t *inodeTable) ifInUse(ino fs.Ino, fn func(*Inode)) {
 	if n := t.useIfPresent(ino); n != nil {
 		defer n.Release()

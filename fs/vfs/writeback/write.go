@@ -211,7 +211,7 @@ func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err erro
 	n.removePrivileges(wr.removes)
 	n.updateTracked()
 	if !wasTracked && fenced() {
-		n.reportLoss(fs.ErrFenced)
+		n.reportLoss(fs.ErrFenced, false) // the write itself fails
 		n.dropDirty()
 		return cost, false, fs.ErrFenced
 	}

@@ -134,7 +134,7 @@ func (r *rig) rename(n *Inode, from, to string) {
 func TestTable_KeepsOnlyInodesWithUsersOrAnErrorToReport(t *testing.T) {
 	r := newRig(t)
 	a, b := r.Use(1), r.Use(2)
-	b.setError(fs.ErrNoSpace)
+	b.setError(fs.ErrNoSpace, false)
 	a.Release()
 	b.Release()
 	if r.useIfPresent(1) != nil || r.useIfPresent(2) != b {
