@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/leader"
 )
 
 // storageWorld is a cluster whose members call Join again and again, like dfsnode, so that the leader
@@ -234,6 +235,9 @@ func TestMemberWithAFullDisk_DoesNotGetTheMetadata(t *testing.T) {
 	w.report(full)
 	if without := w.call(); !slices.Equal(without, []fs.NodeID{full.ID}) {
 		t.Errorf("%v hold no metadata", without)
+	}
+	if slices.ContainsFunc((&leaderTerm{n: w.leader()}).LogSpace(), func(s leader.LogSpace) bool { return s.Full }) {
+		t.Error("its disk counts as space for the log, so new files are refused, and the trash is purged")
 	}
 	w.alive(full.ID, fs.NodeAlive)
 	w.eventually("it gets the metadata when there is space", func() bool { return len(w.call()) == 0 })

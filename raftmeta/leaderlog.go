@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
@@ -42,15 +43,20 @@ func (r *leaderTerm) Nodes() fs.Event { return r.n.roster.News() }
 func (*leaderTerm) NextTick(period time.Duration) time.Duration { return period }
 
 // LogSpace implements leader.Log. Members tell how much space they have by gossip, which is late.
-// Those that gossip does not see alive, or that do not tell (older versions), are left out.
+// Those that gossip does not see alive, or that do not tell (older versions), are left out. So are
+// those that do not get the log.
 func (r *leaderTerm) LogSpace() (list []leader.LogSpace) {
 	n := r.n
 	if bytes, full, err := n.store.Disk.Free(); err == nil {
 		list = append(list, leader.LogSpace{Node: n.cfg.ID, Bytes: bytes, Full: full})
 	}
+	others := map[fs.NodeID]bool{}
+	for _, s := range n.adapter.Servers() {
+		others[consensus.NodeOf(s.ID)] = consensus.NodeOf(s.ID) != n.cfg.ID
+	}
 	for _, member := range n.roster.Nodes() {
 		load := &member.Load
-		if member.ID == n.cfg.ID || member.State != fs.NodeAlive || load.MetaFreeBytes == 0 && !load.MetaFull {
+		if !others[member.ID] || member.State != fs.NodeAlive || load.MetaFreeBytes == 0 && !load.MetaFull {
 			continue
 		}
 		list = append(list, leader.LogSpace{Node: member.ID, Bytes: load.MetaFreeBytes, Full: load.MetaFull,

@@ -193,12 +193,14 @@ func (s *Set) Staged(ctx context.Context) (list []blob.Entry, err error) {
 }
 
 // Usage implements blob.Store. The space of a disk that is being drained does not count, so that
-// the cluster moves replicas to other nodes if this one gets too full.
+// the cluster moves replicas to other nodes if this one gets too full. While a disk is being opened,
+// the space is unknown and both numbers are 0. Otherwise the node could seem full, and the cluster
+// would purge the trash.
 func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 	if ctx.Err() != nil {
 		return all, context.Cause(ctx)
 	}
-	open, _ := s.working()
+	open, complete := s.working()
 	all.ReadOnly = true
 	for _, m := range open {
 		u, err := m.store.Usage(ctx)
@@ -214,6 +216,9 @@ func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 			all.TotalBytes, all.FreeBytes = all.TotalBytes+u.TotalBytes, all.FreeBytes+u.FreeBytes
 			all.ReadOnly = all.ReadOnly && (u.ReadOnly || m.store.Hangs())
 		}
+	}
+	if !complete {
+		all.TotalBytes, all.FreeBytes = 0, 0
 	}
 	return all, nil
 }

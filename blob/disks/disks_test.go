@@ -301,6 +301,9 @@ func TestDiskThatIsOpened_FailsTheList(t *testing.T) {
 			t.Errorf("blob %s is said not to exist", b.ID)
 		}
 	}
+	if u, err := s.Usage(t.Context()); err != nil || u.TotalBytes != 0 || u.ReadOnly {
+		t.Errorf("the space is said to be known, or no blobs are taken: %+v, %v", u, err)
+	}
 	close(m.slow)
 	eventually(t, "all blobs are there", func() bool {
 		list, err := s.List(t.Context(), fs.BlobID{}, 100)

@@ -167,7 +167,7 @@ func findShortage(metaFull *fs.NodeID, nodes []fs.NodeInfo, replicas int) shorta
 	for _, n := range nodes {
 		alive := n.State == fs.NodeAlive
 		switch {
-		case metaFull != nil && alive && n.Load.MetaFull:
+		case metaFull != nil && *metaFull == n.ID && alive && n.Load.MetaFull:
 			return shortage{fmt.Sprintf("node %s has no space for metadata", n.ID), true}
 		case n.Draining:
 		case alive && isNearlyFull(&n.Load):

@@ -22,7 +22,7 @@ func (l *Leader) keepTrash() {
 	}
 	k.Members = func() (nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID) {
 		for _, member := range l.log.LogSpace() {
-			if member.Bytes < trash.MetadataLow {
+			if member.Full || member.Bytes < trash.MetadataLow {
 				lowOnMetadata = append(lowOnMetadata, member.Node)
 			}
 		}

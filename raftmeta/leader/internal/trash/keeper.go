@@ -265,7 +265,7 @@ func findShortage(nodes []fs.NodeInfo, lowOnMetadata []fs.NodeID, config *state.
 	for _, n := range nodes {
 		alive, wanted := n.State == fs.NodeAlive, wantedFree(n.Load.DiskTotalBytes)
 		switch {
-		case alive && (n.Load.MetaFull || slices.Contains(lowOnMetadata, n.ID)):
+		case alive && slices.Contains(lowOnMetadata, n.ID):
 			return shortage{Reason: "node " + string(n.ID) + " has little space for metadata", Metadata: true}
 		case n.Draining:
 		case alive && n.Load.DiskFreeBytes < wanted:

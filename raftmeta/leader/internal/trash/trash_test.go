@@ -172,7 +172,10 @@ func TestKeeper_FreesTheOldestFilesAndNoMoreThanNeeded(t *testing.T) {
 		node.Load.DiskFreeBytes += fs.BlobMax
 		w.run(time.Minute)
 		w.want(fs.RootIno, "d", "e")
-		node.Load.MetaFull = true
+		node.Load.MetaFull = true // but it holds no metadata
+		w.work()
+		w.want(fs.RootIno, "d", "e")
+		w.Members = func() ([]fs.NodeInfo, []fs.NodeID) { return w.members, []fs.NodeID{node.ID} }
 		w.work()
 		w.want(fs.RootIno)
 	})
