@@ -153,7 +153,7 @@ type Removal struct {
 	VotersLeft, VotersAlive int
 	Blobs                   uint64 // live blobs with a replica on the node
 	Bytes                   uint64 // sum of their lengths; 0 from nodes of older versions
-	Last                    uint64 // those of them with no replica on another node that is alive
+	Last                    uint64 // those of them without which the other nodes that are alive would lack data
 	// MinReplicas is how many replicas a commit would need without the node, and MinReplicasNow how
 	// many it needs now.
 	MinReplicas, MinReplicasNow int

@@ -119,3 +119,56 @@ func TestEncode_ReplicatesBlobsAgainIfTheirPolicySaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestEncode_DissolvesAWeakStripeThatHasLeftItsPolicy(t *testing.T) {
+	w, _, _ := newCoding(t)
+	defer w.close()
+	w.code = stripe.Code{}
+	w.setPolicy(fs.Policy{Replicas: 2, Code: "4+1"})
+	w.settle()
+	if n := len(w.stripes()); n != 2 {
+		t.Fatalf("%d stripes were made, want 2", n)
+	}
+	w.setPolicy(fs.Policy{})
+	w.settle()
+	if n := len(w.stripes()); n != 0 {
+		t.Errorf("%d stripes are left that survive the loss of one node only", n)
+	}
+}
+
+func TestEncode_CopiesASingleReplicaToAnotherNode(t *testing.T) {
+	w := newWorld(t, six...)
+	defer w.close()
+	written(w, w.newWriter(), 4, "a", "b", "c")
+	w.settle()
+	for _, r := range w.table() {
+		w.decide(&command.SetReplicas{Blob: r.ID, Remove: []fs.NodeID{"b", "c"}})
+	}
+	w.setPolicy(fs.Policy{Replicas: 1, Code: "4+2"})
+	w.settle()
+	if n := len(w.stripes()); n != 1 {
+		t.Errorf("%d stripes were made, want 1", n)
+	}
+}
+
+func TestRepair_DoesNotKeepOnlyADamagedReplica(t *testing.T) {
+	for _, damaged := range six[:3] {
+		w := newWorld(t, six[:3]...)
+		m := w.newWriter()
+		m.blobs = longBlobs
+		id := written(w, m, 1, six[:3]...)[0].id
+		w.settle()
+		w.nodes[damaged].disk.Damage(id, longLength-1)
+		w.setPolicy(fs.Policy{Replicas: 1})
+		for range 4 * repair.Phases { // before a scrub finds the damage
+			w.nodes["a"].keeper.repairer.Round(t.Context())
+			w.catchUp()
+		}
+		if left := w.replicas(id); slices.Equal(left, []fs.NodeID{damaged}) {
+			t.Errorf("only the damaged replica on %s is left", damaged)
+		} else {
+			w.settle()
+		}
+		w.close()
+	}
+}

@@ -22,6 +22,9 @@ import (
 
 const blobLength = 100
 
+// Blobs with a counter above longBlobs have several chunks.
+const longBlobs, longLength = 1 << 30, 200_000
+
 // tb has the methods that *testing.T and *rapid.T have in common.
 type tb interface {
 	Helper()
@@ -343,6 +346,9 @@ func (r *remote) Usage(ctx context.Context) (blob.Usage, error) {
 // blobOf returns the blob with an id. Its bytes depend only on the id.
 func blobOf(id fs.BlobID) *blob.Blob {
 	data := make([]byte, blobLength)
+	if id.Counter > longBlobs {
+		data = make([]byte, longLength)
+	}
 	for i := range data {
 		data[i] = byte(uint64(i) * (id.Counter + uint64(id.Session)*31 + 7))
 	}

@@ -82,6 +82,29 @@ func TestStripe_MayLoseAReplicaWhileTheOthersAreThere(t *testing.T) {
 	c.do(&command.SetReplicas{Blob: b, Remove: []fs.NodeID{"n2"}})
 }
 
+func TestStripe_DependsOnItsParityWhileANodeIsDown(t *testing.T) {
+	c, a, _ := striped(t)
+	r := c.blob(a)
+	for down, want := range map[fs.NodeID]bool{"n1": true, "n2": false} {
+		if got, err := c.view().DependsOn(&r, "n3", func(id fs.NodeID) bool { return id != down }); err != nil || got != want {
+			t.Errorf("while %s is down: %v, %v", down, got, err)
+		}
+	}
+}
+
+// The blobs that have not been replicated yet still rely on it.
+func TestStripe_KeepsItsParityApartWhileItIsDissolved(t *testing.T) {
+	c, a, _ := striped(t)
+	data := c.blob(a)
+	c.do(&command.DissolveStripe{Stripe: data.Stripe})
+	parity := c.blob(data.Stripe)
+	for b, want := range map[*state.BlobRecord]int{&data: 0, &parity: 2} {
+		if avoid, err := c.view().StripeNodes(b); err != nil || len(avoid) != want {
+			t.Errorf("blob %v avoids %v, %v", b.ID, avoid, err)
+		}
+	}
+}
+
 func TestStripe_OutlivesItsNodes(t *testing.T) {
 	c, a, b := striped(t)
 	alive := func(id fs.NodeID) bool { return id != "n1" }

@@ -110,13 +110,13 @@ func (v clusterView) Stripe(id fs.BlobID) (s StripeRecord, ok bool, err error) {
 }
 
 // StripeNodes returns the nodes that must not get a replica of a blob, because they have others of
-// its stripe.
+// its stripe. While a stripe is dissolved, the blobs that are in use get their replicas anywhere.
 func (v clusterView) StripeNodes(b *BlobRecord) (nodes []fs.NodeID, err error) {
 	if !b.InStripe() {
 		return nil, nil
 	}
 	s, _, err := v.Stripe(b.Stripe)
-	if err != nil || s.Dissolving {
+	if err != nil || s.Dissolving && b.LiveBytes > 0 {
 		return nil, err
 	}
 	for _, id := range s.Blobs {
@@ -129,6 +129,22 @@ func (v clusterView) StripeNodes(b *BlobRecord) (nodes []fs.NodeID, err error) {
 		}
 	}
 	return nodes, nil
+}
+
+// DependsOn reports whether a blob is in use and can be read only with a node, given the other nodes
+// that are alive. The node may have its last replica, or a blob that is needed to compute it.
+func (v clusterView) DependsOn(b *BlobRecord, node fs.NodeID, alive func(fs.NodeID) bool) (bool, error) {
+	remains := func(id fs.NodeID) bool { return id != node && alive(id) }
+	if b.LiveBytes == 0 || slices.ContainsFunc(b.Replicas, remains) {
+		return false, nil
+	}
+	if computable, err := v.Computable(b, remains); err != nil || computable {
+		return false, err
+	}
+	if slices.Contains(b.Replicas, node) {
+		return true, nil
+	}
+	return v.Computable(b, func(id fs.NodeID) bool { return id == node || alive(id) })
 }
 
 // Computable reports whether the bytes of a blob can be computed from others of its stripe, with

@@ -190,8 +190,8 @@ func countReplicas(s *storage.ReadView, plan *fs.Removal) (known, removed bool, 
 
 const blobsPage = 4096
 
-// countBlobs adds to plan how many blobs are stored on the node, and how many of them on no other
-// living node. The latter does not include blobs in a stripe that the others can compute.
+// countBlobs adds to plan how many blobs are stored on the node, and how many blobs the other living
+// nodes can neither read nor compute without it.
 func countBlobs(ctx context.Context, s *storage.ReadView, plan *fs.Removal, alive func(fs.NodeID) bool) error {
 	for past := (fs.BlobID{}); ; {
 		page, err := s.Blobs(past, blobsPage)
@@ -201,22 +201,18 @@ func countBlobs(ctx context.Context, s *storage.ReadView, plan *fs.Removal, aliv
 		for i := range page {
 			b := &page[i]
 			past = b.ID
-			if !b.Needed() || !slices.Contains(b.Replicas, plan.Node) {
-				continue
+			if b.Needed() && slices.Contains(b.Replicas, plan.Node) {
+				plan.Blobs++
+				plan.Bytes += uint64(b.Length)
 			}
-			plan.Blobs++
-			plan.Bytes += uint64(b.Length)
-			remains := func(id fs.NodeID) bool { return id != plan.Node && alive(id) }
-			if b.LiveBytes == 0 || slices.ContainsFunc(b.Replicas, remains) {
-				continue
-			}
-			if computable, err := s.Computable(b, remains); err != nil {
+			if last, err := s.DependsOn(b, plan.Node, alive); err != nil {
 				return err
-			} else if !computable {
+			} else if last {
 				plan.Last++
 			}
 		}
 		if len(page) < blobsPage {
+			plan.Last = min(plan.Last, plan.Blobs) // several blobs may need the same parity
 			return nil
 		}
 		if ctx.Err() != nil {

@@ -60,7 +60,7 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		}
 		return nil
 	})
-	unconfirmed := func(b state.BlobRecord) bool { return !e.IsConfirmed(ctx, &b.BlobInfo, nil, len(b.Replicas)) }
+	unconfirmed := func(b state.BlobRecord) bool { return !e.MayRemain(ctx, &b.BlobInfo, nil, len(b.Replicas)) }
 	for i := range found {
 		d := &found[i]
 		if d.End && slices.ContainsFunc(d.live, unconfirmed) {
@@ -89,7 +89,8 @@ func (e *Encoder) dissolve(v state.View, s *state.StripeRecord) (*dissolution, e
 		used += min(b.LiveBytes, uint64(b.Length))
 		if b.LiveBytes > 0 {
 			d.live = append(d.live, b)
-			unwanted = unwanted || decidesCode(b.Policy) && e.codeOf(&b) != code
+			// A file may have left the policy that allowed a weak code.
+			unwanted = unwanted || (decidesCode(b.Policy) || e.isTooWeak(code, &b)) && e.codeOf(&b) != code
 		}
 	}
 	if !s.Dissolving {

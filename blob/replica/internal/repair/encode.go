@@ -191,10 +191,15 @@ func (e *Encoder) codeOf(r *state.BlobRecord) (code stripe.Code) {
 	case e.Code != nil && r.Policy.Replicas != 1: // a single replica takes less space than a stripe
 		code = e.Code(r)
 	}
-	if decidesCode(r.Policy) && code.Parity < cmp.Or(r.Policy.Replicas, e.Pool.Replicas)-1 {
+	if decidesCode(r.Policy) && e.isTooWeak(code, r) {
 		return stripe.Code{}
 	}
 	return code
+}
+
+// isTooWeak reports whether a code survives the loss of fewer nodes than the replicas of a blob would.
+func (e *Encoder) isTooWeak(code stripe.Code, r *state.BlobRecord) bool {
+	return code.Parity < cmp.Or(r.Policy.Replicas, e.Pool.Replicas)-1
 }
 
 // decidesCode reports whether the erasure code of a blob depends on its policy.
@@ -276,7 +281,7 @@ func (e *Encoder) readForStripe(ctx context.Context, d *placed) (*blob.Blob, err
 	err := e.Step("encode.read", func() (err error) {
 		ctx, cancel := context.WithTimeout(blob.WithOwnCopy(ctx), e.Pool.GetTimeout)
 		defer cancel()
-		if len(from.Replicas) > 1 {
+		if !slices.Contains(from.Replicas, d.node.ID) {
 			r, err = e.Set.Get(ctx, &from, 0, from.Length)
 			return err
 		}

@@ -206,7 +206,12 @@ func (r *Repairer) takeStep(ctx context.Context, term uint64, t Topology, id fs.
 	switch {
 	case step.copyTo != nil:
 	case step.remove != nil:
-		if !r.IsConfirmed(ctx, &b.BlobInfo, step.remove, b.Wanted) {
+		if b.Wanted == 1 { // MayRemain reads the blob
+			if err := r.rate.WaitN(ctx, int(b.Length)); err != nil {
+				return err
+			}
+		}
+		if !r.MayRemain(ctx, &b.BlobInfo, step.remove, b.Wanted) {
 			return fmt.Errorf("blob %s keeps its replicas for now: %w", id, errUnconfirmed)
 		}
 		return r.setReplicas(ctx, term, &command.SetReplicas{Blob: id, Remove: step.remove})

@@ -91,16 +91,29 @@ func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inS
 // IsConfirmed reports whether at least want replicas, not counting those in except, prove that they
 // have the blob. The metadata is no proof: a listed node may have a new, empty disk.
 func (e *Env) IsConfirmed(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
+	return e.haveBlob(ctx, info, except, want, 1)
+}
+
+// MayRemain is IsConfirmed before all other copies are given up. A single replica must be intact as a
+// whole, because nothing could repair it afterwards.
+func (e *Env) MayRemain(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
+	if want == 1 {
+		return e.haveBlob(ctx, info, except, want, info.Length)
+	}
+	return e.IsConfirmed(ctx, info, except, want)
+}
+
+func (e *Env) haveBlob(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int, length uint32) bool {
 	for _, n := range e.Pool.Members() {
-		if want > 0 && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) && e.hasBlob(ctx, n, info) {
+		if want > 0 && slices.Contains(info.Replicas, n.ID) && !slices.Contains(except, n.ID) && e.hasBlob(ctx, n, info, length) {
 			want--
 		}
 	}
 	return want <= 0
 }
 
-// hasBlob reports whether a node returns the first byte of a blob.
-func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo) bool {
+// hasBlob reports whether a node returns the first bytes of a blob.
+func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo, length uint32) bool {
 	if !e.Pool.CheckHealth(n) { // without this probe, nothing may notice that the node works again
 		return false
 	}
@@ -110,9 +123,9 @@ func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo) boo
 	}
 	ctx, cancel := context.WithTimeout(blob.WithOwnCopy(ctx), e.Pool.GetTimeout)
 	defer cancel()
-	got, err := store.Get(ctx, info, 0, 1)
+	got, err := store.Get(ctx, info, 0, length)
 	if err == nil {
-		_, err = got.Verify(info, 0, 1)
+		_, err = got.Verify(info, 0, length)
 	}
 	return err == nil
 }
