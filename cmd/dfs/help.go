@@ -76,8 +76,9 @@ const nodeRemoveLong = `Removes a node for good. The command first prints the co
 go on. The node is no member any more, its blobs are copied to other nodes, and its process ends if it
 is running. Removing a node again changes nothing.
 
-The command refuses to remove a node that is alive or has the last replica of a blob, unless --force
-is given. It always refuses if there would be no quorum without the node.
+The command refuses to remove a node that is alive or has the last replica of a blob, and while
+another node lacks replicas, unless --force is given. It always refuses if there would be no quorum
+without the node.
 
 The node's name cannot be used again. To use the machine again, delete the node's data directory and
 start dfsnode with another --name, or without --name.`

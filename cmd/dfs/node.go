@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -67,7 +70,7 @@ func (a *admin) nodeRemoveCommand() *cobra.Command {
 		Long:  nodeRemoveLong,
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: a.runLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
-			return removeNode(ctx, confirmedRemoval{c, cmd}, fs.NodeID(args[0]), force, cmd.OutOrStdout())
+			return removeNode(ctx, confirmedRemoval{c, cmd, a.Timeout}, fs.NodeID(args[0]), force, cmd.OutOrStdout())
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false,
@@ -78,16 +81,41 @@ func (a *admin) nodeRemoveCommand() *cobra.Command {
 
 // confirmedRemoval asks the user before it removes a node.
 type confirmedRemoval struct {
-	fs.Membership
-	cmd *cobra.Command
+	*metarpc.Client
+	cmd     *cobra.Command
+	timeout time.Duration
 }
 
 // RemoveNode implements fs.Membership.
 func (c confirmedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bool) error {
+	if !force {
+		s, err := currentStatus(ctx, c.Client)
+		if err != nil {
+			return err
+		}
+		s.Nodes = slices.DeleteFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == id || !n.State.Works() })
+		asking, cancel := context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+		if err := checkNoneLacks(diagnosis.AskMembers(asking, c.Client, s)); err != nil {
+			return err
+		}
+	}
 	if err := confirm(c.cmd); err != nil {
 		return err
 	}
-	return c.Membership.RemoveNode(ctx, id, force)
+	return c.Client.RemoveNode(ctx, id, force)
+}
+
+// checkNoneLacks refuses a removal while another node lacks replicas. The leader counts these as present.
+func checkNoneLacks(others []diagnosis.NodeAnswer) error {
+	for _, n := range others {
+		if n.Err == nil && n.Status.Upkeep.Missing > 0 {
+			return fmt.Errorf("%w: node %s lacks %s, and this node may have the only other copies; wait until "+
+				`"dfs doctor" no longer reports that, or use --force`,
+				errRefused, n.ID, plural(int(n.Status.Upkeep.Missing), "replica"))
+		}
+	}
+	return nil
 }
 
 // removeNode prints the consequences of removing a node, and then removes it or returns why not.

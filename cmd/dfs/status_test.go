@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 )
 
@@ -223,6 +225,17 @@ func TestNodeRemoval_PrintsConsequencesAndRefusesHarmfulRemovals(t *testing.T) {
 		if refused := !c.removes && !m.plan.Removed; refused != (err != nil) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestNodeRemoval_WaitsForANodeThatRefillsADisk(t *testing.T) {
+	others := []diagnosis.NodeAnswer{{ID: "a", Status: &fs.Status{}}, {ID: "b", Err: fs.ErrUnavailable}}
+	if err := checkNoneLacks(others); err != nil {
+		t.Error(err)
+	}
+	others[0].Status.Upkeep.Missing = 7
+	if err := checkNoneLacks(others); !errors.Is(err, errRefused) || !strings.Contains(err.Error(), "a lacks 7 replicas") {
+		t.Error(err)
 	}
 }
 
