@@ -147,8 +147,12 @@ func TestUndelete_BringsBackATreeAsItWas(t *testing.T) {
 	m.Sh(time.Minute, `mkdir -p docs/sub docs/empty docs/many; head -c 9000000 /dev/urandom > docs/big; echo small > docs/sub/small; ln docs/big docs/sub/link
 		ln -s sub/small docs/symlink; chmod 640 docs/sub/small; chown 12:34 docs/big; setfattr -n user.note -v hello docs/sub; touch -d 2001-02-03 docs/sub/small
 		for i in $(seq 1500); do echo $i > docs/many/f$i; done`)
-	const describe = "find docs -printf '%P %y %m %U %G %s %n %l %T@\\n' | sort; find docs -type f -print0 | sort -z | xargs -0 cat | md5sum; getfattr -R -d docs"
-	describeFew := strings.ReplaceAll(describe, "docs", "docs/[!m]*")
+	// Several programs read the files, because each waits for the mount several times for each file.
+	const list = `find docs -printf '%P %y %m %U %G %s %n %l %T@\n' | sort
+		find docs -type f -print0 | xargs -0 -P 16 -n 50 md5sum | sort
+		`
+	const xattrs = "getfattr -d docs; getfattr -R -d docs/[!m]* docs/many/f1500"
+	describe, describeFew := list+xattrs, strings.ReplaceAll(list+"getfattr -R -d docs", "docs", "docs/[!m]*")
 	original, few := m.Sh(time.Minute, describe), m.Sh(time.Minute, describeFew)
 	operate(t, c, 0, "snapshot", "create", "first")
 	m.Sh(time.Minute, "rm -rf docs; mkdir docs; echo later > docs/later")
