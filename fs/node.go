@@ -87,7 +87,7 @@ func (s *NodeState) UnmarshalText(text []byte) error {
 
 // Load is what a node reports about itself by gossip. It is a few seconds old at most.
 type Load struct {
-	DiskTotalBytes uint64
+	DiskTotalBytes uint64  // 0: the space is unknown
 	DiskFreeBytes  uint64  // space for blobs; the disk's reserve is already subtracted
 	CPU            float64 // busy share of all cores, 0 … 1
 	Memory         float64 // used share, 0 … 1
@@ -153,7 +153,7 @@ type Removal struct {
 	VotersLeft, VotersAlive int
 	Blobs                   uint64 // live blobs with a replica on the node
 	Bytes                   uint64 // sum of their lengths; 0 from nodes of older versions
-	Last                    uint64 // those of them without which the other nodes that are alive would lack data
+	Last                    uint64 // blobs that the other living nodes can neither read nor compute; at most Blobs
 	// MinReplicas is how many replicas a commit would need without the node, and MinReplicasNow how
 	// many it needs now.
 	MinReplicas, MinReplicasNow int

@@ -159,7 +159,7 @@ type Upkeep struct {
 	Healed   uint64 // own copies that were missing or damaged, and were restored
 	Lost     uint64 // own copies that could not be restored, counted at each attempt
 	Unknown  uint64 // own copies that the metadata does not list, at the last inspection
-	Missing  uint64 // own copies found missing or damaged by the last inspection, not restored yet
+	Missing  uint64 // own copies found missing or damaged, not restored yet; an estimate until the inspection ends
 	// Whole is the Raft index at the beginning of the last inspection that left no copy missing:
 	// the node has all blobs that it should have had by then. 0: no such inspection since the
 	// start.

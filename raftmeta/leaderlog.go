@@ -44,7 +44,7 @@ func (*leaderTerm) NextTick(period time.Duration) time.Duration { return period 
 
 // LogSpace implements leader.Log. Members tell how much space they have by gossip, which is late.
 // Those that gossip does not see alive, or that do not tell (older versions), are left out. So are
-// those that do not get the log.
+// nodes that are not in Raft's configuration.
 func (r *leaderTerm) LogSpace() (list []leader.LogSpace) {
 	n := r.n
 	if bytes, full, err := n.store.Disk.Free(); err == nil {

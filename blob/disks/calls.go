@@ -193,9 +193,9 @@ func (s *Set) Staged(ctx context.Context) (list []blob.Entry, err error) {
 }
 
 // Usage implements blob.Store. The space of a disk that is being drained does not count, so that
-// the cluster moves replicas to other nodes if this one gets too full. While a disk is being opened,
-// the space is unknown and both numbers are 0. Otherwise the node could seem full, and the cluster
-// would purge the trash.
+// the cluster moves replicas to other nodes if this one gets too full. If a disk is being opened and
+// the others are more than half full, the space is unknown and both numbers are 0. Otherwise the node
+// could seem full, and the cluster would purge the trash.
 func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 	if ctx.Err() != nil {
 		return all, context.Cause(ctx)
@@ -217,7 +217,7 @@ func (s *Set) Usage(ctx context.Context) (all blob.Usage, err error) {
 			all.ReadOnly = all.ReadOnly && (u.ReadOnly || m.store.Hangs())
 		}
 	}
-	if !complete {
+	if !complete && all.FreeBytes < all.TotalBytes/2 {
 		all.TotalBytes, all.FreeBytes = 0, 0
 	}
 	return all, nil

@@ -301,14 +301,27 @@ func TestDiskThatIsOpened_FailsTheList(t *testing.T) {
 			t.Errorf("blob %s is said not to exist", b.ID)
 		}
 	}
-	if u, err := s.Usage(t.Context()); err != nil || u.TotalBytes != 0 || u.ReadOnly {
-		t.Errorf("the space is said to be known, or no blobs are taken: %+v, %v", u, err)
-	}
 	close(m.slow)
 	eventually(t, "all blobs are there", func() bool {
 		list, err := s.List(t.Context(), fs.BlobID{}, 100)
 		return err == nil && len(list) == len(blobs)
 	})
+}
+
+func TestDiskThatIsOpened_DoesNotMakeTheNodeSeemFull(t *testing.T) {
+	m := newMachine(t, 2, 1<<20)
+	s := m.open()
+	large := blob.New(fs.BlobID{Session: 9, Counter: 1}, make([]byte, 900<<10))
+	if _, err := m.disk(m.paths[1]).Stage(t.Context(), blob.Tx{ID: fs.TxID{Session: 9, Seq: 1}, Epoch: 1}, large); err != nil {
+		t.Fatal(err)
+	}
+	m.slow = make(chan struct{})
+	defer close(m.slow)
+	m.disk(m.paths[0]).failed <- fs.ErrUnavailable
+	eventually(t, "the disk is being opened", func() bool { return stateOf(t, s, m.paths[0]).State == fs.DiskOpening })
+	if u, err := s.Usage(t.Context()); err != nil || u.TotalBytes != 0 || u.ReadOnly {
+		t.Errorf("the space is said to be known, or no blobs are taken: %+v, %v", u, err)
+	}
 }
 
 func TestHangingDisk_GetsNoNewBlobs(t *testing.T) {

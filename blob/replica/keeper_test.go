@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -195,8 +196,13 @@ func TestInspect_ReplacesMissingAndDamagedCopies(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.disk.Damage(list[2].id, 9)
+	var meanwhile atomic.Uint64
+	w.at = func(string) error { meanwhile.CompareAndSwap(0, n.keeper.Counts().Missing); return nil }
 	if err := n.keeper.inspectOnce(t.Context()); err != nil {
 		t.Fatal(err)
+	}
+	if w.at = nil; meanwhile.Load() != 1 || n.keeper.Counts().Missing != 0 {
+		t.Errorf("%d copies were said to be missing during the inspection; then %+v", meanwhile.Load(), n.keeper.Counts())
 	}
 	if !n.intact(list[0].id) || n.intact(list[2].id) {
 		t.Error("want an inspection that replaces missing copies but does not find damaged ones")

@@ -74,7 +74,7 @@ func (a *admin) nodeRemoveCommand() *cobra.Command {
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false,
-		"remove the node even if it is alive, or has the last replica of a blob, which is then lost")
+		"remove the node even if it is alive, or may have the last replica of a blob, which is then lost")
 	yesFlag(cmd)
 	return cmd
 }

@@ -143,8 +143,12 @@ func (rs reserver) spaceLeft(event fs.Event) uint64 {
 	for i := range event.Nodes {
 		node := &event.Nodes[i]
 		known = known || node.State != fs.NodeUnknown
-		if node.State.Works() && !node.Load.ReadOnly {
-			free = append(free, node.Load.DiskFreeBytes)
+		switch load := &node.Load; {
+		case !node.State.Works() || load.ReadOnly:
+		case load.DiskTotalBytes == 0 && load.DiskFreeBytes == 0: // it takes blobs, and is opening a disk
+			free = append(free, math.MaxUint64)
+		default:
+			free = append(free, load.DiskFreeBytes)
 		}
 	}
 	switch {

@@ -213,8 +213,8 @@ func nodeAlarms(s *fs.Status, add func(name, remedy, cause string, args ...any))
 		if l.MetaFull {
 			add("metadata-full", "remove files, free space on that node's disk, or enlarge the disk; "+
 				"if that is impossible, remove the node (dfs node remove "+string(n.ID)+")",
-				"NO SPACE FOR METADATA on the disk of node %s: on all nodes, files can be removed but not "+
-					"created or written", n.ID)
+				"NO SPACE FOR METADATA on the disk of node %s: if it holds metadata, files can be removed "+
+					"but not created or written, on all nodes", n.ID)
 		}
 		switch {
 		case l.ReadOnly && l.DiskTotalBytes == 0:

@@ -123,7 +123,7 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy stri
 	if u.Missing > 0 {
 		add("replicas-missing", fmt.Sprintf("node %s lacks %s that it should have: until it has them, "+
 			"files have fewer copies than the status shows", n.ID, english.Plural(int(u.Missing), "replica", "")),
-			"nothing while the number falls: the node copies them from other nodes; do not stop or remove these meanwhile")
+			"nothing if this passes: the node copies them from other nodes; do not stop or remove these meanwhile")
 	}
 	if u.Healed > 0 {
 		add("replica-damaged", fmt.Sprintf("node %s has repaired %s since its start that were missing or damaged",

@@ -138,6 +138,9 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 			found = append(found, damage{info.ID, fault})
 		}
 	}
+	if deep == nil && in.Counters.Missing.Load() == 0 { // refilling a disk may take hours; the end of the pass corrects it
+		in.Counters.Missing.Store(uint64(len(found)))
+	}
 	level := slog.LevelWarn
 	if len(found) > healsLogged {
 		in.Log.Warn("replacing many missing or damaged copies of this node", "count", len(found),

@@ -60,7 +60,12 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		}
 		return nil
 	})
-	unconfirmed := func(b state.BlobRecord) bool { return !e.MayRemain(ctx, &b.BlobInfo, nil, len(b.Replicas)) }
+	unconfirmed := func(b state.BlobRecord) bool {
+		if len(b.Replicas) == 1 && e.rate.WaitN(ctx, int(b.Length)) != nil { // MayRemain reads the blob
+			return true
+		}
+		return !e.MayRemain(ctx, &b.BlobInfo, nil, len(b.Replicas))
+	}
 	for i := range found {
 		d := &found[i]
 		if d.End && slices.ContainsFunc(d.live, unconfirmed) {

@@ -143,7 +143,8 @@ func (r *Repairer) examine(t Topology) error {
 	more, zones := true, t.zones()
 	for n := 0; more && n < passPages && len(p.todo) < repairsMax; n++ {
 		var page []state.BlobRecord
-		var avoid [][]fs.NodeID // for each blob of the page
+		var avoid [][]fs.NodeID         // for each blob of the page
+		leaving := map[fs.BlobID]bool{} // unused blobs of stripes that are being dissolved: garbage soon
 		err := r.Meta.View(func(v state.View, _ catalog.Position) error {
 			stats, err := v.Stats()
 			if err == nil {
@@ -158,6 +159,11 @@ func (r *Repairer) examine(t Topology) error {
 				if step := t.next(&page[i], nil); zones > 1 || step.isStep() || step.missing {
 					avoid[i], err = v.StripeNodes(&page[i])
 				}
+				if err == nil && page[i].LiveBytes == 0 && avoid[i] != nil {
+					var s state.StripeRecord
+					s, _, err = v.Stripe(page[i].Stripe)
+					leaving[page[i].ID] = s.Dissolving
+				}
 			}
 			return err
 		})
@@ -171,7 +177,7 @@ func (r *Repairer) examine(t Topology) error {
 			step := t.next(&page[i], avoid[i])
 			if step.isStep() && p.phase.includes(&step) {
 				p.todo = append(p.todo, page[i].ID)
-			} else if step.missing && p.phase == anyBlob {
+			} else if step.missing && p.phase == anyBlob && !leaving[page[i].ID] {
 				stuck++
 			}
 		}
