@@ -182,3 +182,16 @@ func TestCommandsOfRoot_LeaveThePlaceToItsOwner(t *testing.T) {
 		return err
 	}))
 }
+
+// The blobs have been moved to a larger disk.
+func TestRemove_KeepsASymbolicLinkAboveTheFile(t *testing.T) {
+	place, disk := t.TempDir(), t.TempDir()
+	err := errors.Join(os.Symlink(disk, filepath.Join(place, "blobs")), os.Mkdir(filepath.Join(disk, "1"), 0o700),
+		os.WriteFile(filepath.Join(disk, "1", "old"), nil, 0o600), os.WriteFile(filepath.Join(disk, "kept"), nil, 0o600))
+	if err := errors.Join(err, dir(place).remove(t.Context(), "blobs/1/old")); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(filepath.Join(place, "blobs")); err != nil || len(left) != 1 {
+		t.Errorf("%v are left, %v", left, err)
+	}
+}

@@ -130,8 +130,8 @@ func (d dir) remove(_ context.Context, name string) error {
 		return err
 	}
 	for parent := filepath.Dir(path); strings.HasPrefix(parent, string(d)+"/") &&
-		os.Remove(parent) == nil; parent = filepath.Dir(parent) {
-		// The directory was empty.
+		unix.Rmdir(parent) == nil; parent = filepath.Dir(parent) {
+		// The directory was empty. os.Remove would also remove a symbolic link to a full one.
 	}
 	return nil
 }

@@ -126,6 +126,10 @@ type flagged struct {
 }
 
 func (r *restoration) run(ctx context.Context) (err error) {
+	if r.To.Squash().On() {
+		return fmt.Errorf("restoring the owners of files needs a certificate for mounts without --root-squash or --user: %w",
+			fs.ErrPermission)
+	}
 	if err := r.checkRoot(); err != nil {
 		return err
 	}

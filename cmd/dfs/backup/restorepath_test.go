@@ -138,3 +138,20 @@ func TestRestore_IntoASubtreeChangesNoDirectoryOutside(t *testing.T) {
 	}
 	w.wantPaths("/dir", "/sub")
 }
+
+func TestRestore_RefusesACertificateThatWouldChangeTheOwners(t *testing.T) {
+	old, d := newWorld(t), openDir(t)
+	old.fill()
+	create(t, d, old, 1)
+	w := newWorld(t)
+	must[fs.Attr](t)(w.fs.Setattr(t.Context(), w.fs.Root(), fs.Setattr{Set: fs.SetMode, Mode: 0o777}))
+	w.check(w.fs.Sync(t.Context()))
+	owner := fs.Owner{Name: "m", Role: "mount", Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 100, GID: 100}}}
+	squashed := *w
+	squashed.fs = must[*vfs.FS](t)(vfs.New(fs.WithCaller(t.Context(), fs.Caller{Owner: owner}), vfs.Config{}, w.Mount(nil), w.Store))
+	t.Cleanup(func() { w.check(squashed.fs.Close(context.Background())) })
+	if err := squashed.restorePath(d.Repository, "/dir/small", "/small"); !errors.Is(err, fs.ErrPermission) {
+		t.Errorf("%v, want %v", err, fs.ErrPermission)
+	}
+	w.wantPaths()
+}
