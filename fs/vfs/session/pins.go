@@ -35,6 +35,8 @@ type Pins struct {
 type pin struct {
 	users      int
 	unreported bool          // the leader may not know of it
+	uncalled   bool          // a user makes no Pin call, and so needs a keepalive to report it
+	queued     bool          // it is in Pins.unreported
 	reporting  uint64        // Seq of the unanswered keepalive that reports it; 0: none does
 	listed     uint64        // the last list that contained it
 	unpinning  uint64        // Seq of the keepalive that unpins the inode; 0: none does
@@ -77,7 +79,7 @@ func (p *Pins) HoldUnreported(ino fs.Ino) bool {
 	if e.unpinning != 0 {
 		return false
 	}
-	e.users++
+	p.addUncalled(ino, e)
 	return true
 }
 
@@ -85,22 +87,31 @@ func (p *Pins) HoldUnreported(ino fs.Ino) bool {
 func (p *Pins) HoldAgain(ino fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.entry(ino).users++
+	p.addUncalled(ino, p.entry(ino))
 }
 
 func (p *Pins) entry(ino fs.Ino) *pin {
 	e := p.pins[ino]
 	if e == nil {
-		e = &pin{}
+		e = &pin{unreported: true}
 		p.pins[ino] = e
-		p.markUnreported(ino, e)
 	}
 	return e
 }
 
+func (p *Pins) addUncalled(ino fs.Ino, e *pin) {
+	e.users++
+	if e.uncalled = true; e.unreported {
+		p.markUnreported(ino, e)
+	}
+}
+
+// markUnreported has a keepalive report a pin, unless Pin calls do that. The leader may refuse these, and
+// a keepalive would make a removed file look open.
 func (p *Pins) markUnreported(ino fs.Ino, e *pin) {
-	e.unreported = true
-	p.unreported = append(p.unreported, ino)
+	if e.unreported = true; e.uncalled && !e.queued {
+		e.queued, p.unreported = true, append(p.unreported, ino)
+	}
 }
 
 // Release removes a user. After the last one, a later keepalive unpins the inode.
@@ -111,7 +122,7 @@ func (p *Pins) Release(ino fs.Ino) {
 	if e.users--; e.users > 0 {
 		return
 	}
-	p.unused = append(p.unused, ino)
+	e.uncalled, p.unused = false, append(p.unused, ino)
 	if len(p.unused) >= unpinsMax/2 {
 		p.ReportNow()
 	}
@@ -178,19 +189,17 @@ func (p *Pins) ReportNow() { broadcast.Notify(p.Due) }
 func (p *Pins) TakeUnreported() (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var idle []fs.Ino
 	for _, ino := range p.unreported {
 		e := p.pins[ino]
-		switch {
-		case e == nil || !e.unreported:
-		case e.users == 0: // it is unpinned, unless a user comes first
-			idle = append(idle, ino)
-		default:
+		if e == nil || !e.queued {
+			continue
+		}
+		if e.queued = false; e.unreported && e.uncalled && e.users > 0 {
 			e.unreported, e.reporting, p.reporting = false, p.seq, p.seq
 			list = append(list, ino)
 		}
 	}
-	p.unreported = idle
+	p.unreported = nil
 	return list
 }
 

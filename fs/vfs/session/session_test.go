@@ -89,6 +89,25 @@ func TestPins_CountAsReportedOnlyAfterTheReply(t *testing.T) {
 	}
 }
 
+// If the leader refuses the call for a removed file, that file must not look open to other mounts.
+func TestPins_OfAPinCallAreNotReported(t *testing.T) {
+	p := NewPins()
+	p.HoldUnreported(7)
+	p.Release(7)
+	for _, ino := range []fs.Ino{7, 8} {
+		if err := p.Hold(t.Context(), ino); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := p.TakeUnreported(); len(got) != 0 {
+		t.Fatalf("reported %v", got)
+	}
+	p.HoldUnreported(8)
+	if got := p.TakeUnreported(); len(got) != 1 {
+		t.Fatalf("reported %v for a user without a call", got)
+	}
+}
+
 // The leader may have got a Pin call whose caller has given up.
 func TestPins_AnUnreportedPinIsUnpinnedToo(t *testing.T) {
 	p := NewPins()
