@@ -50,13 +50,14 @@ func (r *leaderTerm) LogSpace() (list []leader.LogSpace) {
 	if bytes, full, err := n.store.Disk.Free(); err == nil {
 		list = append(list, leader.LogSpace{Node: n.cfg.ID, Bytes: bytes, Full: full})
 	}
-	others := map[fs.NodeID]bool{}
+	inRaft := map[fs.NodeID]bool{}
 	for _, s := range n.adapter.Servers() {
-		others[consensus.NodeOf(s.ID)] = consensus.NodeOf(s.ID) != n.cfg.ID
+		inRaft[consensus.NodeOf(s.ID)] = true
 	}
 	for _, member := range n.roster.Nodes() {
 		load := &member.Load
-		if !others[member.ID] || member.State != fs.NodeAlive || load.MetaFreeBytes == 0 && !load.MetaFull {
+		if member.ID == n.cfg.ID || !inRaft[member.ID] || member.State != fs.NodeAlive ||
+			load.MetaFreeBytes == 0 && !load.MetaFull {
 			continue
 		}
 		list = append(list, leader.LogSpace{Node: member.ID, Bytes: load.MetaFreeBytes, Full: load.MetaFull,

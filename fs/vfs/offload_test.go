@@ -189,9 +189,7 @@ func TestSmallSync_FileThatIsOpenedAfterTheMoveIsPinned(t *testing.T) {
 		h, content := syncedBig(t, m)
 		h.Release()
 		eventually(t, "the file is unpinned", func() bool { return !m.client.Pins.Has(h.Ino()) })
-		for w.inlineBytes(t, h.Ino()) > 0 {
-			time.Sleep(time.Millisecond)
-		}
+		eventually(t, "the data has left the metadata", func() bool { return w.inlineBytes(t, h.Ino()) == 0 })
 		h = m.open("f", rw)
 		if err := errors.Join(other.Unlink(ctxT(t), fs.RootIno, "f"), w.meta.Reap()); err != nil {
 			t.Fatal(err)

@@ -150,6 +150,7 @@ func (c *committer) finish(j *job, err error) {
 			c.dropOps(j, err, ops...)
 		} else {
 			c.reportLostOps(ops, j.batch.Inos, err)
+			c.cache.Invalidate(j.batch.Inos)
 		}
 	}
 	if j.batch != nil {

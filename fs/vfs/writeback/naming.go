@@ -162,5 +162,4 @@ func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
 			n.Release()
 		}
 	}
-	c.cache.Invalidate(inos)
 }
