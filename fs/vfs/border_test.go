@@ -8,7 +8,8 @@ import (
 	"dfs/raftmeta/memleader"
 )
 
-// In these tests a directory gets a policy, and so a border that hard links cannot cross.
+// In these tests a directory gets a storage policy. From then on, the cluster refuses a hard link between
+// a file outside that directory and a name inside it.
 
 // borderScene is a mount that holds the leases of /outside/f and /p/inside.
 type borderScene struct {

@@ -11,7 +11,8 @@ import (
 	"dfs/raftmeta/memleader"
 )
 
-// In these tests a write is lost after it was acknowledged. Data that was synced before must stay.
+// In these tests write(2) succeeds, but the data cannot be stored later. The program must get an error,
+// and must not lose any data that it has synced before.
 
 func (m *mount) mustRename(from, to string) {
 	m.t.Helper()
@@ -77,10 +78,11 @@ func TestLostWrite_LeavesSyncedFilesTheirNames(t *testing.T) {
 	}
 }
 
-// introduced tells the leader whose Getattr it is, as the headers of a real call do.
-type introduced struct{ fs.Meta }
+// withCaller adds the session to the context of Getattr, as the RPC layer does in a real cluster.
+// Without it, the leader would not restrict the call to the session's subtree.
+type withCaller struct{ fs.Meta }
 
-func (m introduced) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+func (m withCaller) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 	if call := fs.LeasesOf(ctx); call != nil {
 		ctx = fs.WithCaller(ctx, fs.Caller{Session: call.Session, Epoch: call.Epoch})
 	}
@@ -103,7 +105,7 @@ func TestSubtreeMount_KeepsWritesToAFileThatHasOtherNamesOutside(t *testing.T) {
 			if err := errors.Join(err, whole.Sync(ctxT(t))); err != nil {
 				t.Fatal(err)
 			}
-			w.wrap = func(m fs.Meta) fs.Meta { return introduced{m} }
+			w.wrap = func(m fs.Meta) fs.Meta { return withCaller{m} }
 			m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
 			eventually(t, "leases may be used", m.cache.Valid)
 			_, h, _, err := m.FS.Open(ctxT(t), outside.Ino(), rw)

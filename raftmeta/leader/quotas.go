@@ -76,9 +76,10 @@ func (l *Leader) changeTree(ctx context.Context, path string, removes bool, cmd 
 // mount with much data to flush must not make the command fail.
 const borderWait = 2 * time.Second
 
-// settleBorder is called before a directory may become a tree. The tree could refuse operations that
-// mounts have acknowledged, such as a hard link to a file outside. So all mounts that are not away
-// commit their journals, unless the directory is empty.
+// settleBorder is called before a directory gets a quota or policy. If it has neither yet, the cluster
+// will then refuse hard links into and out of it. Mounts may have accepted such links without having
+// committed them. So settleBorder asks all reachable mounts to commit their changes first. If the
+// directory is empty, it only asks the mount that holds the directory's lease.
 func (l *Leader) settleBorder(ctx context.Context, dir fs.Ino) error {
 	tree, err := readValue(ctx, l, func(s *readView) (fs.Ino, error) {
 		tree, _, err := s.PayersFor(dir, nil)

@@ -129,8 +129,8 @@ func TestOpen_RefusesOtherFormatsAndFiles(t *testing.T) {
 	}
 }
 
-// A running mount hands these records to the next release. So a field that moves or changes its meaning
-// needs a new Format, and code that reads the old one.
+// A running mount hands these records to the next release. If you move a field or change its meaning,
+// raise the constant Format, and add code that still reads the previous layout.
 func TestFormat_HasTheseLayouts(t *testing.T) {
 	for typ, want := range map[reflect.Type]string{
 		reflect.TypeFor[header]():      "312: magic@0 format@8 tables@16 notes@144 counters@272",

@@ -42,7 +42,7 @@ func Drop(batches []*Batch, ops ...fs.Op) (dropped []fs.Op, inos []fs.Ino) {
 	return dropped, Distinct(inos)
 }
 
-// Drop is the function Drop for a batch that no other follows.
+// Drop calls the function Drop for this batch alone. It does not remove operations from later batches.
 func (b *Batch) Drop(ops ...fs.Op) (dropped []fs.Op, inos []fs.Ino) { return Drop([]*Batch{b}, ops...) }
 
 func containsAny[K comparable](set map[K]bool, keys []K) bool {

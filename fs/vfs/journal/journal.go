@@ -29,7 +29,7 @@ type Batch struct {
 
 	bytes  int
 	named  map[fs.Op][2]fs.Ino // the inodes to which a link or a rename gives a name
-	losers map[fs.Op]fs.Ino    // the inode from which a removal or a rename takes a name for good
+	losers map[fs.Op]fs.Ino    // the inode that an operation unlinks, or that a rename replaces
 }
 
 // Add adds an operation that has been applied with a result. The batch keeps op.
@@ -40,7 +40,7 @@ func (b *Batch) Add(op fs.Op, result *fs.Result) {
 	if e.Creates != 0 {
 		b.Creates++
 	}
-	// partial: only these change the names of an existing inode
+	// partial: no other operation adds a name to an existing inode, or removes one
 	switch op := op.(type) {
 	case *fs.Link:
 		b.addNamed(op, op.Ino, 0)

@@ -106,8 +106,9 @@ func (p *Pins) addUncalled(ino fs.Ino, e *pin) {
 	}
 }
 
-// markUnreported has a keepalive report a pin, unless Pin calls do that. The leader may refuse these, and
-// a keepalive would make a removed file look open.
+// markUnreported notes that the leader may lack a pin, and queues it for the next keepalive. It is not
+// queued if all its users make their own Pin call. The leader refuses that call for a removed file, but
+// would accept the keepalive. Other mounts would then think that the file is still open.
 func (p *Pins) markUnreported(ino fs.Ino, e *pin) {
 	if e.unreported = true; e.uncalled && !e.queued {
 		e.queued, p.unreported = true, append(p.unreported, ino)
@@ -152,7 +153,8 @@ func (p *Pins) IsUnreported(ino fs.Ino) bool {
 	return e != nil && (e.unreported || e.reporting != 0) && e.users > 0
 }
 
-// IsReported reports whether the leader has been told of a pin on an inode.
+// IsReported reports whether this mount has asked the leader to keep an inode from being deleted, and
+// has not finished unpinning it.
 func (p *Pins) IsReported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -244,9 +246,9 @@ func (p *Pins) Acknowledged(seq uint64) {
 	}
 }
 
-// Reattached is called when Attach has given the session a new stream. Unacknowledged keepalives of
-// the old stream may be lost, so their unpins are sent again. Unpinning twice does no harm, nor does
-// it under the next session.
+// Reattached is called after the mount has reconnected to a leader. Keepalives that got no reply on the
+// old connection may be lost, so the unpins in them are sent again. It does no harm to unpin an inode
+// twice, or under a later session.
 func (p *Pins) Reattached() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -188,8 +188,9 @@ func (p *part) fail(err error) {
 	})
 }
 
-// retryAttributes makes the mode and owner of a failed part pending again, unless they have been set
-// anew. They do not depend on the lost data, but times do. The inode's mu is held.
+// retryAttributes queues again a chmod or chown that was sent together with data that is now lost. It
+// skips fields that a later call has changed. It never retries timestamps, because they would make the
+// file look up to date. The inode's mu is held.
 func (p *part) retryAttributes() {
 	n, again := p.n, *p.set
 	again.Set &^= times

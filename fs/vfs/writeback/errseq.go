@@ -68,7 +68,8 @@ func (n *Inode) CloseError(c *ErrorCursor) error {
 	return n.takeError()
 }
 
-// setIncomplete sets errseq.incomplete; mu is held.
+// setIncomplete records whether the file has lost data that no system call has reported yet, and updates
+// the mount's count of such files. mu is held.
 func (n *Inode) setIncomplete(is bool) {
 	switch {
 	case is == n.errs.incomplete:

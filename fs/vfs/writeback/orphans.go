@@ -10,8 +10,8 @@ import (
 
 // The dirty data of a temporary file is dropped when the file has neither names nor handles. No
 // program may read the file afterwards, because it would miss these writes. So the data is flushed
-// if another mount could have the file open, and after a drop this mount refuses to open or link it.
-// It is also flushed if the trash keeps the file.
+// instead if another mount could have the file open, or if the trash keeps the file. Once data has been
+// dropped, this mount refuses to open the file or to give it a name.
 
 // MarkPrivate is called before a file is created. No other mount can know the file until this one
 // begins to release its lease, or until the session ends.
@@ -100,8 +100,8 @@ func (w *Writer) FlushIfDeleted(ctx context.Context, ino fs.Ino) (err error) {
 	return err
 }
 
-// CheckWhole is called after Open. It returns ErrNotExist if the file's data was
-// dropped, although a program could still refer to the file.
+// CheckWhole returns ErrNotExist if the file's data was dropped. A program can still reach such a file
+// if it looked up the name just before the removal, or through an O_PATH descriptor.
 func (n *Inode) CheckWhole() error {
 	if n.w.dropped.has(n.ino) {
 		return fmt.Errorf("the file was removed: %w", fs.ErrNotExist)

@@ -197,7 +197,8 @@ func (e *Encoder) codeOf(r *state.BlobRecord) (code stripe.Code) {
 	return code
 }
 
-// isTooWeak reports whether a code survives the loss of fewer nodes than the replicas of a blob would.
+// isTooWeak reports whether an erasure code would protect a blob less than replication does. With n
+// replicas, n-1 nodes may fail, so the code needs at least n-1 parity blobs.
 func (e *Encoder) isTooWeak(code stripe.Code, r *state.BlobRecord) bool {
 	return code.Parity < cmp.Or(r.Policy.Replicas, e.Pool.Replicas)-1
 }

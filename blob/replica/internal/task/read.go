@@ -94,8 +94,8 @@ func (e *Env) IsConfirmed(ctx context.Context, info *fs.BlobInfo, except []fs.No
 	return e.haveBlob(ctx, info, except, want, 1)
 }
 
-// MayRemain is IsConfirmed before all other copies are given up. A single replica must be intact as a
-// whole, because nothing could repair it afterwards.
+// MayRemain reports whether want replicas are good enough to delete all others. It checks what
+// IsConfirmed does. If want is 1, it verifies the whole blob, because no copy is left to repair it from.
 func (e *Env) MayRemain(ctx context.Context, info *fs.BlobInfo, except []fs.NodeID, want int) bool {
 	if want == 1 {
 		return e.haveBlob(ctx, info, except, want, info.Length)
@@ -112,7 +112,8 @@ func (e *Env) haveBlob(ctx context.Context, info *fs.BlobInfo, except []fs.NodeI
 	return want <= 0
 }
 
-// hasBlob reports whether a node returns the first bytes of a blob.
+// hasBlob reads the first length bytes of a blob from a node, and reports whether they match their
+// checksums.
 func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo, length uint32) bool {
 	if !e.Pool.CheckHealth(n) { // without this probe, nothing may notice that the node works again
 		return false

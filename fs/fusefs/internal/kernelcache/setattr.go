@@ -53,7 +53,9 @@ func (p *pages) changed(a *fs.Attr) {
 // mayHaveBytesBeyondSize reports whether the page cache may hold more bytes of a file than the file
 // size that the kernel has cached. That happens if another mount appends and a page fault reads the
 // new bytes, because a page fault does not refresh the size. The kernel would treat a truncation to
-// its cached size as no change, and keep these bytes. before is the state before the truncation.
+// its cached size as no change, and keep these bytes.
+//
+// The parameter before describes the size that the kernel had cached when the truncation began.
 func (p *pages) mayHaveBytesBeyondSize(ino fs.Ino, before kernelSize) (may bool) {
 	p.withOpen(ino, func(t *fileState) {
 		confirmed := before.current && before.invalidations == t.kernel.invalidations
