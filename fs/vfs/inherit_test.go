@@ -258,3 +258,50 @@ func TestCrash_FailsARenameOnlyIfTheFileHasLostData(t *testing.T) {
 		mustBeErr(t, a.Sync(ctxT(t)), fs.ErrFenced)
 	})
 }
+
+// Shells ignore the result of close, and so does a process that exits.
+func TestLostWrite_IsNotClearedByClose(t *testing.T) {
+	losses := map[string]func(a *lineage) (*Handle, error){
+		"full store": func(a *lineage) (*Handle, error) { return a.loseAWrite("f"), fs.ErrNoSpace },
+		"crash": func(a *lineage) (*Handle, error) {
+			id := a.keep(a.stored("f", []byte("first")))
+			a.handles[id].mustWrite(a.t, []byte("second"), 5)
+			a.crash(nil)
+			return a.handles[id], fs.ErrFenced
+		},
+	}
+	takeovers := map[string]func(a *lineage){
+		"same process": func(*lineage) {},
+		"upgrade":      (*lineage).upgrade,
+		"crash":        func(a *lineage) { a.crash(nil) },
+	}
+	calls := map[string]func(a *lineage, ino fs.Ino) error{
+		"fsync": func(a *lineage, _ fs.Ino) error { return a.open("f", syscall.O_RDONLY).Fsync(ctxT(a.t), false) },
+		"rename": func(a *lineage, _ fs.Ino) error {
+			return a.Rename(ctxT(a.t), fs.RootIno, "f", fs.RootIno, "g", 0)
+		},
+		"link": func(a *lineage, ino fs.Ino) error {
+			_, err := a.Link(ctxT(a.t), ino, fs.RootIno, "g")
+			return err
+		},
+	}
+	for loss, lose := range losses {
+		for takeover, takeOver := range takeovers {
+			for name, call := range calls {
+				t.Run(loss+", "+takeover+", "+name, func(t *testing.T) {
+					inherited(t, func(t *testing.T, a *lineage, _ *mount) {
+						writer, want := lose(a)
+						mustBeErr(t, writer.Flush(ctxT(t)), want)
+						writer.Release()
+						later := a.open("f", rw)
+						mustBeErr(t, later.Flush(ctxT(t)), want)
+						later.Release()
+						takeOver(a)
+						mustBeErr(t, call(a, writer.Ino()), want)
+						mustBeErr(t, call(a, writer.Ino()), nil)
+					})
+				})
+			}
+		}
+	}
+}

@@ -95,7 +95,7 @@ func (h *Handle) acquireWith(ctx context.Context, source fs.Ino) (done func(), e
 
 // Flush is close(2) of one descriptor. Other mounts see what was written before. It is durable a
 // moment later, or when Fsync returns. Flush waits for nothing, and reports a late error that this
-// handle has not reported yet. Fsync then reports it, too.
+// handle has not reported yet. It never clears the error: Fsync, Rename or Link reports it again.
 func (h *Handle) Flush(ctx context.Context) error {
 	h.f.locks.DescriptorClosed(&h.locks)
 	switch {

@@ -13,7 +13,7 @@ type errseq struct {
 	count uint64 // how many errors there were
 	last  error
 
-	unreported atomic.Bool // no handle has reported last yet; may be read without a lock
+	unreported atomic.Bool // no call but close has returned last yet; may be read without a lock
 	incomplete bool        // data is among what is lost and unreported
 }
 
@@ -34,7 +34,7 @@ type ErrorCursor struct {
 }
 
 // NewCursor returns the cursor for a new handle. The handle will report the last error only if no
-// other handle has reported it.
+// other handle has reported it. A close does not count.
 func (n *Inode) NewCursor() ErrorCursor {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -56,8 +56,9 @@ func (n *Inode) LateError(c *ErrorCursor) error {
 	return n.takeError()
 }
 
-// CloseError is LateError for close(2). LateError still returns the error afterwards, because nobody
-// looks at the result when a child process closes the descriptors that it has inherited.
+// CloseError returns the error that LateError would return, once for each cursor, for close(2). Most
+// programs ignore the result of close, so the error does not count as reported: a later fsync, rename
+// or link still fails, also after the handle was released.
 func (n *Inode) CloseError(c *ErrorCursor) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -65,7 +66,7 @@ func (n *Inode) CloseError(c *ErrorCursor) error {
 		return nil
 	}
 	c.closed = n.errs.count
-	return n.takeError()
+	return n.errs.last
 }
 
 // setIncomplete records whether the file has lost data that no system call has reported yet, and updates
