@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"dfs/raftmeta/internal/simnet"
 )
 
 func TestConfig_IsChecked(t *testing.T) {
@@ -57,23 +59,25 @@ func TestSnapshotDue_WeighsLogAgainstDump(t *testing.T) {
 }
 
 func TestSnapshots_AreTakenByThemselvesAndBoundTheLog(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotInterval, cfg.SnapshotBytes, cfg.TrailingBytes = 20*time.Millisecond, 400<<10, 64<<10
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.SnapshotInterval, cfg.SnapshotBytes, cfg.TrailingBytes = 20*time.Millisecond, 400<<10, 64<<10
+		})
+		s := c.session()
+		n := c.leader()
+		file := s.create("a")
+		c.must(n, s.tx(file))
+		for range 60 {
+			c.must(n, s.tx(setBigXattr(file.Ino)))
+		}
+		c.eventually("the log is cut", func() bool {
+			first, err := n.store.Log.FirstIndex()
+			last, err2 := n.store.Log.LastIndex()
+			return err == nil && err2 == nil && first > 20 && last-first < 40
+		})
+		list, err := n.store.Snapshots.List()
+		if err != nil || len(list) == 0 || len(list) > 2 {
+			t.Errorf("%d snapshots, %v", len(list), err)
+		}
 	})
-	s := c.session()
-	n := c.leader()
-	file := s.create("a")
-	c.must(n, s.tx(file))
-	for range 60 {
-		c.must(n, s.tx(setBigXattr(file.Ino)))
-	}
-	c.eventually("the log is cut", func() bool {
-		first, err := n.store.Log.FirstIndex()
-		last, err2 := n.store.Log.LastIndex()
-		return err == nil && err2 == nil && first > 20 && last-first < 40
-	})
-	list, err := n.store.Snapshots.List()
-	if err != nil || len(list) == 0 || len(list) > 2 {
-		t.Errorf("%d snapshots, %v", len(list), err)
-	}
 }

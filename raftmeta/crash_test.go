@@ -15,6 +15,8 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/internal/simnet"
+	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/state/statetest"
 )
 
@@ -54,7 +56,7 @@ func TestKill9_LosesNothingAcknowledged(t *testing.T) {
 	if acked < 500 {
 		t.Fatalf("only %d commands before the kills", acked)
 	}
-	kept := reopenVictim(t, copyDir(t, dir))
+	kept := reopenVictim(t, testfiles.CopyDir(t, dir))
 	if err := os.RemoveAll(filepath.Join(dir, "n1", "state")); err != nil {
 		t.Fatal(err)
 	}
@@ -144,41 +146,43 @@ func reopenVictim(t *testing.T, dir string) victimState {
 // Three nodes apply random commands, during restarts with and without the state, partitions and snapshots. In the end
 // all must have the same state.
 func TestRandomTroubles_EndInEqualStates(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 9))
-	c := newClusterOf(t, 3, *statetest.NewGenerator(rng.IntN).Next().(*command.Init), func(cfg *Config) {
-		cfg.TrailingEntries = 5
-	})
-	gen := statetest.NewGenerator(rng.IntN)
-	for i := range 400 {
-		cmd := gen.Next()
-		n := c.leader()
-		ctx, cancel := n.bound(c.ctx())
-		reply, err := n.proposer.propose(ctx, command.Encode(cmd), 0)
-		cancel()
-		if err == nil {
-			gen.Observe(cmd, reply)
-		}
-		if i%40 != 39 {
-			continue
-		}
-		victim := nodeID(rng.IntN(3))
-		switch rng.IntN(4) {
-		case 0:
-			c.stop(victim)
-			c.start(victim)
-		case 1:
-			c.stop(victim)
-			if err := os.RemoveAll(filepath.Join(c.dir, string(victim), "state")); err != nil {
-				t.Fatal(err)
+	simnet.Test(t, func(t *testing.T) {
+		rng := rand.New(rand.NewPCG(3, 9))
+		c := newClusterOf(t, 3, *statetest.NewGenerator(rng.IntN).Next().(*command.Init), func(cfg *Config) {
+			cfg.TrailingEntries = 5
+		})
+		gen := statetest.NewGenerator(rng.IntN)
+		for i := range 400 {
+			cmd := gen.Next()
+			n := c.leader()
+			ctx, cancel := n.bound(c.ctx())
+			reply, err := n.proposer.propose(ctx, command.Encode(cmd), 0)
+			cancel()
+			if err == nil {
+				gen.Observe(cmd, reply)
 			}
-			c.start(victim)
-		case 2:
-			c.setCut(victim, true)
-			c.leader()
-			c.setCut(victim, false)
-		case 3:
-			snapshotNow(t, c.leader())
+			if i%40 != 39 {
+				continue
+			}
+			victim := nodeID(rng.IntN(3))
+			switch rng.IntN(4) {
+			case 0:
+				c.stop(victim)
+				c.start(victim)
+			case 1:
+				c.stop(victim)
+				if err := os.RemoveAll(filepath.Join(c.dir, string(victim), "state")); err != nil {
+					t.Fatal(err)
+				}
+				c.start(victim)
+			case 2:
+				c.setCut(victim, true)
+				c.leader()
+				c.setCut(victim, false)
+			case 3:
+				snapshotNow(t, c.leader())
+			}
 		}
-	}
-	c.converge()
+		c.converge()
+	})
 }

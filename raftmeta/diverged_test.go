@@ -14,6 +14,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
@@ -58,30 +59,32 @@ func (c *testCluster) stopped(n *Node) (err error) {
 func TestDivergedNode_StopsAndIsRebuilt(t *testing.T) {
 	for _, role := range []string{"follower", "leader"} {
 		t.Run(role, func(t *testing.T) {
-			c := newCluster(t, 3, nil)
-			s := c.session()
-			c.must(c.leader(), s.tx(s.create("a")))
-			c.converge()
-			n := c.follower()
-			if role == "leader" {
-				n = c.leader()
-			}
-			corrupt(t, n)
-			c.must(c.leader(), s.tx(s.create("b")))
-			began := time.Now()
-			err := c.stopped(n)
-			t.Logf("found after %v: %v", time.Since(began), err)
-			if errors.Is(err, fs.ErrCorrupt) || !strings.Contains(err.Error(), "start the node again") {
-				t.Errorf("%s has stopped with %v", n.cfg.ID, err)
-			}
-			c.stop(n.cfg.ID)
-			again := c.start(n.cfg.ID)
-			if again.divergence.rebuilt.Load() == 0 {
-				t.Error("it does not know that its state is a rebuilt one")
-			}
-			c.retry(s.tx(s.create("c")))
-			c.converge()
-			c.eventually("the rebuilt state is found to be right", func() bool { return again.divergence.rebuilt.Load() == 0 })
+			simnet.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				s := c.session()
+				c.must(c.leader(), s.tx(s.create("a")))
+				c.converge()
+				n := c.follower()
+				if role == "leader" {
+					n = c.leader()
+				}
+				corrupt(t, n)
+				c.must(c.leader(), s.tx(s.create("b")))
+				began := time.Now()
+				err := c.stopped(n)
+				t.Logf("found after %v: %v", time.Since(began), err)
+				if errors.Is(err, fs.ErrCorrupt) || !strings.Contains(err.Error(), "start the node again") {
+					t.Errorf("%s has stopped with %v", n.cfg.ID, err)
+				}
+				c.stop(n.cfg.ID)
+				again := c.start(n.cfg.ID)
+				if again.divergence.rebuilt.Load() == 0 {
+					t.Error("it does not know that its state is a rebuilt one")
+				}
+				c.retry(s.tx(s.create("c")))
+				c.converge()
+				c.eventually("the rebuilt state is found to be right", func() bool { return again.divergence.rebuilt.Load() == 0 })
+			})
 		})
 	}
 }
@@ -89,17 +92,19 @@ func TestDivergedNode_StopsAndIsRebuilt(t *testing.T) {
 // If a rebuilt state is wrong again, the snapshot or the log is wrong, and rebuilding it once more
 // would not help. They match their checksums, so they may have changes that the others have lost.
 func TestDivergedNode_KeepsItsDataIfItsLogDiffers(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	s := c.session()
-	c.must(c.leader(), s.tx(s.create("a")))
-	c.converge()
-	n := c.follower()
-	n.divergence.rebuilt.Store(n.store.State.Applied() + 1) // so that it is not found to agree meanwhile
-	corrupt(t, n)
-	c.must(c.leader(), s.tx(s.create("b")))
-	if err := c.stopped(n); !isDropped(err) || strings.Contains(err.Error(), "delete") {
-		t.Errorf("%s has stopped with %v", n.cfg.ID, err)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		s := c.session()
+		c.must(c.leader(), s.tx(s.create("a")))
+		c.converge()
+		n := c.follower()
+		n.divergence.rebuilt.Store(n.store.State.Applied() + 1) // so that it is not found to agree meanwhile
+		corrupt(t, n)
+		c.must(c.leader(), s.tx(s.create("b")))
+		if err := c.stopped(n); !isDropped(err) || strings.Contains(err.Error(), "delete") {
+			t.Errorf("%s has stopped with %v", n.cfg.ID, err)
+		}
+	})
 }
 
 // unopenedNode returns a node without Raft and without a state.
@@ -202,54 +207,58 @@ func TestDivergedNode_KilledBeforeItsStateWasMarkedRebuildsItAfterTheNextStart(t
 // If two nodes have different states, there is no majority that shows which is right. Both
 // continue, and report it.
 func TestDivergedNode_WithoutAMajorityIsReported(t *testing.T) {
-	c := newCluster(t, 2, nil)
-	s := c.session()
-	c.must(c.leader(), s.tx(s.create("a")))
-	c.converge()
-	corrupt(t, c.follower())
-	c.must(c.leader(), s.tx(s.create("b")))
-	c.eventually("the status says so", func() bool {
-		status, err := c.leader().Status(t.Context())
-		return err == nil && slices.Equal(status.Differing, []fs.NodeID{"n1", "n2"})
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, nil)
+		s := c.session()
+		c.must(c.leader(), s.tx(s.create("a")))
+		c.converge()
+		corrupt(t, c.follower())
+		c.must(c.leader(), s.tx(s.create("b")))
+		c.eventually("the status says so", func() bool {
+			status, err := c.leader().Status(t.Context())
+			return err == nil && slices.Equal(status.Differing, []fs.NodeID{"n1", "n2"})
+		})
+		c.must(c.leader(), s.tx(s.create("c")))
 	})
-	c.must(c.leader(), s.tx(s.create("c")))
 }
 
 // Nodes apply entries in different groups, and one gets its state from a snapshot. Their checksums
 // must be equal nevertheless.
 func TestHealthyNodes_HaveTheSameTallies(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries, cfg.TrailingBytes = 1, 1 })
-	s := c.session()
-	late := c.follower().cfg.ID
-	write := func(from, to int) {
-		for i := from; i < to; i++ {
-			c.retry(s.tx(s.create(fmt.Sprint("f", i))))
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries, cfg.TrailingBytes = 1, 1 })
+		s := c.session()
+		late := c.follower().cfg.ID
+		write := func(from, to int) {
+			for i := from; i < to; i++ {
+				c.retry(s.tx(s.create(fmt.Sprint("f", i))))
+			}
 		}
-	}
-	write(0, 50)
-	c.stop(late)
-	write(50, 50+consensus.CheckpointInterval)
-	leader := c.leader()
-	if err := leader.raft.Load().Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	restored := c.start(late)
-	write(50+consensus.CheckpointInterval, 100+consensus.CheckpointInterval)
-	c.converge()
-	compared := 0
-	for _, id := range c.ids() {
-		n := c.node(id)
-		for index := uint64(1); index <= leader.store.State.Applied(); index++ {
-			own, known := n.checkpoints.After(index)
-			if want, ok := leader.checkpoints.After(index); ok && known {
-				compared++
-				if own != want {
-					t.Fatalf("after entry %d %s has %+v, %s has %+v", index, id, own, leader.cfg.ID, want)
+		write(0, 50)
+		c.stop(late)
+		write(50, 50+consensus.CheckpointInterval)
+		leader := c.leader()
+		if err := leader.raft.Load().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		restored := c.start(late)
+		write(50+consensus.CheckpointInterval, 100+consensus.CheckpointInterval)
+		c.converge()
+		compared := 0
+		for _, id := range c.ids() {
+			n := c.node(id)
+			for index := uint64(1); index <= leader.store.State.Applied(); index++ {
+				own, known := n.checkpoints.After(index)
+				if want, ok := leader.checkpoints.After(index); ok && known {
+					compared++
+					if own != want {
+						t.Fatalf("after entry %d %s has %+v, %s has %+v", index, id, own, leader.cfg.ID, want)
+					}
 				}
 			}
 		}
-	}
-	if first, _ := restored.store.Log.FirstIndex(); first < 50 || compared < 100 {
-		t.Errorf("%s has its log from entry %d on, and %d states were compared", late, first, compared)
-	}
+		if first, _ := restored.store.Log.FirstIndex(); first < 50 || compared < 100 {
+			t.Errorf("%s has its log from entry %d on, and %d states were compared", late, first, compared)
+		}
+	})
 }

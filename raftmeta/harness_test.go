@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,20 +19,21 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
 
-// testCluster is a cluster of nodes in one process. A test can cut off their transports, which are
-// in memory.
+// testCluster is a cluster of nodes in one process, for use in simnet.Test. A test can cut nodes off
+// from the network.
 type testCluster struct {
 	t      *testing.T
 	dir    string
 	tune   func(*Config)
+	net    *simnet.Network
 	mu     sync.Mutex
 	nodes  map[fs.NodeID]*Node
-	trans  map[fs.NodeID]*raft.InmemTransport
 	cut    map[fs.NodeID]bool
 	gossip map[fs.NodeID]fs.NodeInfo
 	faults map[fs.NodeID]map[string]func() error // by node and step
@@ -39,7 +41,7 @@ type testCluster struct {
 	mounts sync.WaitGroup                        // see keepTelling
 }
 
-// fast are short time-outs for tests. They are long enough that a busy machine causes no elections.
+// fast are short time-outs for tests.
 var fast = Timings{Heartbeat: 150 * time.Millisecond, Commit: 5 * time.Millisecond, Operation: 3 * time.Second,
 	NodesInterval: 100 * time.Millisecond, Reap: 50 * time.Millisecond, Stable: 200 * time.Millisecond,
 	Failed: 600 * time.Millisecond,
@@ -52,10 +54,24 @@ func newCluster(t *testing.T, n int, tune func(*Config)) *testCluster {
 
 func newClusterOf(t *testing.T, n int, init command.Init, tune func(*Config)) *testCluster {
 	t.Helper()
-	c := &testCluster{t: t, dir: t.TempDir(), tune: tune, nodes: map[fs.NodeID]*Node{},
-		trans: map[fs.NodeID]*raft.InmemTransport{},
-		cut:   map[fs.NodeID]bool{}, gossip: map[fs.NodeID]fs.NodeInfo{}, faults: map[fs.NodeID]map[string]func() error{}}
+	c := emptyCluster(t, t.TempDir(), tune)
+	c.found(n, init)
+	return c
+}
+
+// emptyCluster returns a cluster in which no node runs yet. Its nodes have their directories in dir.
+func emptyCluster(t *testing.T, dir string, tune func(*Config)) *testCluster {
+	c := &testCluster{t: t, dir: dir, tune: tune, nodes: map[fs.NodeID]*Node{}, cut: map[fs.NodeID]bool{},
+		gossip: map[fs.NodeID]fs.NodeInfo{}, faults: map[fs.NodeID]map[string]func() error{}}
+	c.net = &simnet.Network{Route: c.route, Timeout: 250 * time.Millisecond}
 	t.Cleanup(c.close)
+	return c
+}
+
+// found starts n nodes, and forms a cluster of them.
+func (c *testCluster) found(n int, init command.Init) {
+	t := c.t
+	t.Helper()
 	var servers []fs.NodeInfo
 	for i := range n {
 		id := nodeID(i)
@@ -86,7 +102,6 @@ func newClusterOf(t *testing.T, n int, init command.Init, tune func(*Config)) *t
 			return err == nil && !scanning
 		})
 	}
-	return c
 }
 
 // info returns what a running node reports about itself.
@@ -151,15 +166,13 @@ func (c *testCluster) fault(id fs.NodeID, step string) error {
 
 // open opens a node and connects it. Unlike start, it returns the error.
 func (c *testCluster) open(id fs.NodeID) (*Node, error) {
-	_, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(addrOf(id)), 250*time.Millisecond)
-	n, err := Open(c.config(id, memTransport{trans}))
+	n, err := Open(c.config(id, c.net.Listen(raft.ServerAddress(addrOf(id)))))
 	if err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.nodes[id], c.trans[id] = n, trans
-	c.wire()
+	c.nodes[id] = n
 	c.mounts.Go(func() { c.keepTelling(n) })
 	return n, nil
 }
@@ -173,34 +186,24 @@ func (c *testCluster) start(id fs.NodeID) *Node {
 	return n
 }
 
-// memTransport reaches a server only under its own id, like consensus.Transport.
-type memTransport struct{ *raft.InmemTransport }
+// latency is how long a message takes in a healthy network.
+const latency = 200 * time.Microsecond
 
-func (memTransport) ServeAs(raft.ServerID) {}
-
-func (memTransport) OnEnd(func()) {}
-
-func (memTransport) AddressOf(id raft.ServerID, at raft.ServerAddress) raft.ServerAddress {
-	return raft.ServerAddress(id) + "@" + at
+// route delivers all messages between nodes that are not cut off.
+func (c *testCluster) route(m simnet.Message) simnet.Fate {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return simnet.Fate{Delay: latency, Reset: c.cut[nodeAt(m.From)] || c.cut[nodeAt(m.To)]}
 }
 
-// wire connects all transports that are not cut off. The caller holds mu.
-func (c *testCluster) wire() {
-	for a, ta := range c.trans {
-		ta.DisconnectAll()
-		for b, tb := range c.trans {
-			if a == b || !c.cut[a] && !c.cut[b] {
-				ta.Connect(memTransport{}.AddressOf(c.nodes[b].server, raft.ServerAddress(addrOf(b))), tb)
-			}
-		}
-	}
+func nodeAt(addr raft.ServerAddress) fs.NodeID {
+	return fs.NodeID(strings.TrimSuffix(string(addr), ":1"))
 }
 
 func (c *testCluster) setCut(id fs.NodeID, cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cut[id] = cut
-	c.wire()
 }
 
 func (c *testCluster) stop(id fs.NodeID) {
@@ -211,8 +214,6 @@ func (c *testCluster) stop(id fs.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.nodes, id)
-	delete(c.trans, id)
-	c.wire()
 }
 
 func (c *testCluster) close() {
@@ -316,6 +317,9 @@ func (c *testCluster) follower() *Node {
 
 func (c *testCluster) ctx() context.Context { return c.t.Context() }
 
+// pollPause is the time between two checks of a condition.
+const pollPause = 5 * time.Millisecond
+
 // eventually polls until cond returns true.
 func (c *testCluster) eventually(what string, cond func() bool) {
 	c.t.Helper()
@@ -329,7 +333,7 @@ func eventually(t *testing.T, what string, cond func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("not within 20 s: %s", what)
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(pollPause)
 	}
 }
 

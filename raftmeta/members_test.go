@@ -14,6 +14,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/simnet"
 	"dfs/raftmeta/state"
 )
 
@@ -44,163 +45,177 @@ func voting(n *Node) []string {
 }
 
 func TestOneNodeGrows_ToFiveVotersAndALearner(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	s := c.session()
-	c.must(c.leader(), s.tx(s.create("a")))
-	for i := 1; i < 6; i++ {
-		c.start(nodeID(i))
-		c.join(nodeID(i), "")
-		c.join(nodeID(i), "") // a repeated call changes nothing
-	}
-	c.eventually("five vote", func() bool { return len(voting(c.leader())) == 5 })
-	c.converge() // the learner has the state too
-	st, err := c.leader().Status(c.ctx())
-	if err != nil {
-		t.Fatal(err)
-	}
-	voters, members := 0, 0
-	for _, n := range st.Nodes {
-		if n.Voter {
-			voters++
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		s := c.session()
+		c.must(c.leader(), s.tx(s.create("a")))
+		for i := 1; i < 6; i++ {
+			c.start(nodeID(i))
+			c.join(nodeID(i), "")
+			c.join(nodeID(i), "") // a repeated call changes nothing
 		}
-		if n.Member {
-			members++
+		c.eventually("five vote", func() bool { return len(voting(c.leader())) == 5 })
+		c.converge() // the learner has the state too
+		st, err := c.leader().Status(c.ctx())
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if voters != 5 || members != 6 || !st.Quorum || st.Cluster != "test-cluster" {
-		t.Errorf("status: %+v", st)
-	}
-	learner := slices.IndexFunc(st.Nodes, func(n fs.NodeStatus) bool { return !n.Voter })
-	if _, err := c.node(st.Nodes[learner].ID).Getattr(c.ctx(), fs.RootIno); !errors.Is(err, fs.ErrNotLeader) {
-		t.Errorf("a learner's answer: %v", err)
-	}
+		voters, members := 0, 0
+		for _, n := range st.Nodes {
+			if n.Voter {
+				voters++
+			}
+			if n.Member {
+				members++
+			}
+		}
+		if voters != 5 || members != 6 || !st.Quorum || st.Cluster != "test-cluster" {
+			t.Errorf("status: %+v", st)
+		}
+		learner := slices.IndexFunc(st.Nodes, func(n fs.NodeStatus) bool { return !n.Voter })
+		if _, err := c.node(st.Nodes[learner].ID).Getattr(c.ctx(), fs.RootIno); !errors.Is(err, fs.ErrNotLeader) {
+			t.Errorf("a learner's answer: %v", err)
+		}
+	})
 }
 
 func TestFailedVoter_IsReplacedByALearner(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.start("n4")
-	c.join("n4", "")
-	failed := c.follower()
-	if failed.cfg.ID == "n4" {
-		failed = c.node("n2")
-	}
-	c.eventually("the fourth follows", func() bool { return c.node("n4").ClusterID() != "" })
-	c.mu.Lock()
-	c.gossip[failed.cfg.ID] = fs.NodeInfo{ID: failed.cfg.ID, State: fs.NodeDead}
-	c.mu.Unlock()
-	c.setCut(failed.cfg.ID, true)
-	c.eventually("the learner votes in the failed one's place", func() bool {
-		v := voting(c.leader())
-		return len(v) == 3 && slices.Contains(v, "n4") && !slices.Contains(v, string(failed.cfg.ID))
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.start("n4")
+		c.join("n4", "")
+		failed := c.follower()
+		if failed.cfg.ID == "n4" {
+			failed = c.node("n2")
+		}
+		c.eventually("the fourth follows", func() bool { return c.node("n4").ClusterID() != "" })
+		c.mu.Lock()
+		c.gossip[failed.cfg.ID] = fs.NodeInfo{ID: failed.cfg.ID, State: fs.NodeDead}
+		c.mu.Unlock()
+		c.setCut(failed.cfg.ID, true)
+		c.eventually("the learner votes in the failed one's place", func() bool {
+			v := voting(c.leader())
+			return len(v) == 3 && slices.Contains(v, "n4") && !slices.Contains(v, string(failed.cfg.ID))
+		})
+		if !slices.ContainsFunc(c.leader().roster.Members(), func(m fs.NodeInfo) bool { return m.ID == failed.cfg.ID }) {
+			t.Error("the failed node was removed from the cluster")
+		}
+		c.setCut(failed.cfg.ID, false)
+		c.converge()
 	})
-	if !slices.ContainsFunc(c.leader().roster.Members(), func(m fs.NodeInfo) bool { return m.ID == failed.cfg.ID }) {
-		t.Error("the failed node was removed from the cluster")
-	}
-	c.setCut(failed.cfg.ID, false)
-	c.converge()
 }
 
 func TestFailedVoterWithoutALearner_Stays(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	f := c.follower()
-	c.setCut(f.cfg.ID, true)
-	for end := time.Now().Add(3 * fast.Failed); time.Now().Before(end); {
-		if v := voting(c.leader()); len(v) != 3 {
-			t.Fatalf("the voters became %v", v)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		f := c.follower()
+		c.setCut(f.cfg.ID, true)
+		for end := time.Now().Add(3 * fast.Failed); time.Now().Before(end); time.Sleep(pollPause) {
+			if v := voting(c.leader()); len(v) != 3 {
+				t.Fatalf("the voters became %v", v)
+			}
 		}
-	}
+	})
 }
 
 func TestJoin_OfAnotherClusterIsRefused(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	if _, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: "x", Addr: "x:1"}, "other"); !errors.Is(err, fs.ErrWrongCluster) {
-		t.Errorf("join: %v", err)
-	}
-	if _, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: "x"}, ""); !errors.Is(err, fs.ErrInvalid) {
-		t.Errorf("join without an address: %v", err)
-	}
-	if n := len(c.leader().adapter.Servers()); n != 1 {
-		t.Errorf("%d members", n)
-	}
-	n := c.start("n2")
-	if _, err := n.Join(c.ctx(), fs.NodeInfo{ID: "x", Addr: "x:1"}, ""); !errors.Is(err, fs.ErrNotLeader) {
-		t.Errorf("join at a node without a cluster: %v", err)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		if _, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: "x", Addr: "x:1"}, "other"); !errors.Is(err, fs.ErrWrongCluster) {
+			t.Errorf("join: %v", err)
+		}
+		if _, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: "x"}, ""); !errors.Is(err, fs.ErrInvalid) {
+			t.Errorf("join without an address: %v", err)
+		}
+		if n := len(c.leader().adapter.Servers()); n != 1 {
+			t.Errorf("%d members", n)
+		}
+		n := c.start("n2")
+		if _, err := n.Join(c.ctx(), fs.NodeInfo{ID: "x", Addr: "x:1"}, ""); !errors.Is(err, fs.ErrNotLeader) {
+			t.Errorf("join at a node without a cluster: %v", err)
+		}
+	})
 }
 
 func TestJoin_AgainUpdatesAddressAndZone(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	f := c.follower()
-	_, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: f.cfg.ID, Addr: "elsewhere:1", Zone: "z", Directory: f.directory,
-		Level: state.NewestLevel}, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range c.leader().adapter.Servers() {
-		if s.ID == f.server && (s.Address != "elsewhere:1" || s.Suffrage != raft.Voter) {
-			t.Errorf("in the configuration: %+v", s)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		f := c.follower()
+		_, err := c.leader().Join(c.ctx(), fs.NodeInfo{ID: f.cfg.ID, Addr: "elsewhere:1", Zone: "z", Directory: f.directory,
+			Level: state.NewestLevel}, "")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.eventually("the new address is recorded", func() bool {
-		return slices.ContainsFunc(c.leader().roster.Members(), func(m fs.NodeInfo) bool {
-			return m.ID == f.cfg.ID && m.Addr == "elsewhere:1" && m.Zone == "z"
+		for _, s := range c.leader().adapter.Servers() {
+			if s.ID == f.server && (s.Address != "elsewhere:1" || s.Suffrage != raft.Voter) {
+				t.Errorf("in the configuration: %+v", s)
+			}
+		}
+		c.eventually("the new address is recorded", func() bool {
+			return slices.ContainsFunc(c.leader().roster.Members(), func(m fs.NodeInfo) bool {
+				return m.ID == f.cfg.ID && m.Addr == "elsewhere:1" && m.Zone == "z"
+			})
 		})
 	})
 }
 
 func TestStatfs_AddsUpLiveNodesOverReplicas(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.mu.Lock()
-	for i, state := range []fs.NodeState{fs.NodeAlive, fs.NodeSuspect, fs.NodeDead} {
-		c.gossip[nodeID(i)] = fs.NodeInfo{ID: nodeID(i), State: state, Load: fs.Load{DiskTotalBytes: 300, DiskFreeBytes: 150}}
-	}
-	c.gossip["stranger"] = fs.NodeInfo{ID: "stranger", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 9999}}
-	c.mu.Unlock()
-	f, err := c.leader().Statfs(c.ctx(), fs.RootIno)
-	if err != nil || f.TotalBytes != 200 || f.FreeBytes != 100 || f.Inodes != 1 {
-		t.Errorf("%+v %v", f, err)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.mu.Lock()
+		for i, state := range []fs.NodeState{fs.NodeAlive, fs.NodeSuspect, fs.NodeDead} {
+			c.gossip[nodeID(i)] = fs.NodeInfo{ID: nodeID(i), State: state, Load: fs.Load{DiskTotalBytes: 300, DiskFreeBytes: 150}}
+		}
+		c.gossip["stranger"] = fs.NodeInfo{ID: "stranger", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 9999}}
+		c.mu.Unlock()
+		f, err := c.leader().Statfs(c.ctx(), fs.RootIno)
+		if err != nil || f.TotalBytes != 200 || f.FreeBytes != 100 || f.Inodes != 1 {
+			t.Errorf("%+v %v", f, err)
+		}
+	})
 }
 
 func TestTransactions_AreRemembered(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.Staged = func() []fs.TxStatus {
-			return []fs.TxStatus{{ID: fs.TxID{Session: 9, Seq: 9}, State: fs.TxPrepared, Staged: []fs.NodeID{"n1"}}}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) {
+			cfg.Staged = func() []fs.TxStatus {
+				return []fs.TxStatus{{ID: fs.TxID{Session: 9, Seq: 9}, State: fs.TxPrepared, Staged: []fs.NodeID{"n1"}}}
+			}
+		})
+		n, s := c.leader(), c.session()
+		file := s.create("a")
+		c.must(n, s.tx(file))
+		blob := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 1}, Length: 10, Replicas: []fs.NodeID{"n1", "n2"}}
+		tx := s.tx(&fs.Write{Ino: file.Ino, Extents: []fs.Extent{{Len: 10, Blob: blob.ID}}, Time: 1})
+		tx.Blobs = []fs.BlobInfo{blob}
+		c.must(n, tx)
+		refused := s.tx(s.create("a"))
+		if r, err := n.Commit(c.ctx(), refused); err != nil || r.Err != fs.CodeExist {
+			t.Fatalf("%+v %v", r, err)
+		}
+		list, err := n.Transactions(c.ctx(), 10)
+		if err != nil || len(list) != 4 {
+			t.Fatalf("%+v %v", list, err)
+		}
+		if list[0].State != fs.TxPrepared || list[1].ID != refused.ID || list[1].State != fs.TxAborted ||
+			list[1].Err != fs.CodeExist ||
+			list[2].State != fs.TxDecided || len(list[2].Blobs) != 1 {
+			t.Errorf("%+v", list)
+		}
+		if got := list[3].Ops[0]; got != fmt.Sprintf("create 1/a → %d", file.Ino) {
+			t.Errorf("described as %q", got)
+		}
+		if st, err := n.Transaction(c.ctx(), tx.ID); err != nil || st.ID != tx.ID {
+			t.Errorf("%+v %v", st, err)
+		}
+		if _, err := n.Transaction(c.ctx(), fs.TxID{Session: 99}); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("an unknown one: %v", err)
+		}
+		d := <-n.Decisions()
+		if d.Tx != tx.ID || !d.Committed || len(d.Blobs) != 1 || d.Blobs[0] != blob.ID {
+			t.Errorf("the blob store is told %+v", d)
 		}
 	})
-	n, s := c.leader(), c.session()
-	file := s.create("a")
-	c.must(n, s.tx(file))
-	blob := fs.BlobInfo{ID: fs.BlobID{Session: s.ID, Counter: 1}, Length: 10, Replicas: []fs.NodeID{"n1", "n2"}}
-	tx := s.tx(&fs.Write{Ino: file.Ino, Extents: []fs.Extent{{Len: 10, Blob: blob.ID}}, Time: 1})
-	tx.Blobs = []fs.BlobInfo{blob}
-	c.must(n, tx)
-	refused := s.tx(s.create("a"))
-	if r, err := n.Commit(c.ctx(), refused); err != nil || r.Err != fs.CodeExist {
-		t.Fatalf("%+v %v", r, err)
-	}
-	list, err := n.Transactions(c.ctx(), 10)
-	if err != nil || len(list) != 4 {
-		t.Fatalf("%+v %v", list, err)
-	}
-	if list[0].State != fs.TxPrepared || list[1].ID != refused.ID || list[1].State != fs.TxAborted ||
-		list[1].Err != fs.CodeExist ||
-		list[2].State != fs.TxDecided || len(list[2].Blobs) != 1 {
-		t.Errorf("%+v", list)
-	}
-	if got := list[3].Ops[0]; got != fmt.Sprintf("create 1/a → %d", file.Ino) {
-		t.Errorf("described as %q", got)
-	}
-	if st, err := n.Transaction(c.ctx(), tx.ID); err != nil || st.ID != tx.ID {
-		t.Errorf("%+v %v", st, err)
-	}
-	if _, err := n.Transaction(c.ctx(), fs.TxID{Session: 99}); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("an unknown one: %v", err)
-	}
-	d := <-n.Decisions()
-	if d.Tx != tx.ID || !d.Committed || len(d.Blobs) != 1 || d.Blobs[0] != blob.ID {
-		t.Errorf("the blob store is told %+v", d)
-	}
 }
 
 func TestDecisions_OverflowIsTold(t *testing.T) {

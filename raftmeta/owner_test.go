@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/simnet"
 )
 
 var (
@@ -104,176 +105,186 @@ func uses(n *Node, s fs.Session, ino fs.Ino) map[string]func(context.Context) er
 }
 
 func TestBoundCertificate_SeesItsSubtreeOnly(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	in, inside, outside := grove(c)
-	n := c.leader()
-	s := c.openAs(bob, fs.Mount{})
-	if s.Root != in || !s.NeedsFileRef || s.ReadOnly {
-		t.Fatalf("opened %+v", s)
-	}
-	for name, read := range reads(n, in, inside) {
-		if err := read(under(c.ctx(), bob, s)); err != nil {
-			t.Errorf("%s inside: %v", name, err)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		in, inside, outside := grove(c)
+		n := c.leader()
+		s := c.openAs(bob, fs.Mount{})
+		if s.Root != in || !s.NeedsFileRef || s.ReadOnly {
+			t.Fatalf("opened %+v", s)
 		}
-		if err := read(by(c.ctx(), bob)); !errors.Is(err, fs.ErrAccess) {
-			t.Errorf("%s without a session: %v", name, err)
-		}
-	}
-	for _, at := range [][2]fs.Ino{{fs.RootIno, outside}, {1 << 40, 1 << 40}} {
-		for name, read := range reads(n, at[0], at[1]) {
-			if err := read(under(c.ctx(), bob, s)); !errors.Is(err, fs.ErrAccess) {
-				t.Errorf("%s of %v: %v", name, at, err)
+		for name, read := range reads(n, in, inside) {
+			if err := read(under(c.ctx(), bob, s)); err != nil {
+				t.Errorf("%s inside: %v", name, err)
+			}
+			if err := read(by(c.ctx(), bob)); !errors.Is(err, fs.ErrAccess) {
+				t.Errorf("%s without a session: %v", name, err)
 			}
 		}
-		if _, err := n.Pin(by(c.ctx(), bob), s, at[1]); !errors.Is(err, fs.ErrAccess) {
-			t.Errorf("pin %d: %v", at[1], err)
+		for _, at := range [][2]fs.Ino{{fs.RootIno, outside}, {1 << 40, 1 << 40}} {
+			for name, read := range reads(n, at[0], at[1]) {
+				if err := read(under(c.ctx(), bob, s)); !errors.Is(err, fs.ErrAccess) {
+					t.Errorf("%s of %v: %v", name, at, err)
+				}
+			}
+			if _, err := n.Pin(by(c.ctx(), bob), s, at[1]); !errors.Is(err, fs.ErrAccess) {
+				t.Errorf("pin %d: %v", at[1], err)
+			}
 		}
-	}
-	if _, err := n.Statfs(by(c.ctx(), bob), fs.RootIno); !errors.Is(err, fs.ErrAccess) {
-		t.Errorf("statfs without a session: %v", err)
-	}
-	if _, err := n.Pin(by(c.ctx(), bob), s, inside); err != nil {
-		t.Errorf("pin inside: %v", err)
-	}
-	if status, err := n.Status(by(c.ctx(), bob)); err != nil || len(status.Sessions) > 0 || len(status.Nodes) == 0 {
-		t.Errorf("status: %+v, %v", status, err)
-	}
-	if status, err := n.Status(by(c.ctx(), eve)); err != nil || len(status.Sessions) == 0 {
-		t.Errorf("status for who is not bound: %+v, %v", status, err)
-	}
+		if _, err := n.Statfs(by(c.ctx(), bob), fs.RootIno); !errors.Is(err, fs.ErrAccess) {
+			t.Errorf("statfs without a session: %v", err)
+		}
+		if _, err := n.Pin(by(c.ctx(), bob), s, inside); err != nil {
+			t.Errorf("pin inside: %v", err)
+		}
+		if status, err := n.Status(by(c.ctx(), bob)); err != nil || len(status.Sessions) > 0 || len(status.Nodes) == 0 {
+			t.Errorf("status: %+v, %v", status, err)
+		}
+		if status, err := n.Status(by(c.ctx(), eve)); err != nil || len(status.Sessions) == 0 {
+			t.Errorf("status for who is not bound: %+v, %v", status, err)
+		}
+	})
 }
 
 // A pinned orphan uses space on all disks, so a mount may only pin inodes that it can access.
 func TestBoundSession_PinsNothingOutside(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	_, inside, outside := grove(c)
-	s := c.openAs(bob, fs.Mount{})
-	n := c.leader()
-	alloc := func(s fs.Session) fs.Ino {
-		t.Helper()
-		inos, err := n.AllocInos(c.ctx(), s, 10)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		_, inside, outside := grove(c)
+		s := c.openAs(bob, fs.Mount{})
+		n := c.leader()
+		alloc := func(s fs.Session) fs.Ino {
+			t.Helper()
+			inos, err := n.AllocInos(c.ctx(), s, 10)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return inos.From
+		}
+		own, others, beyond := alloc(s), alloc(c.session().Session), fs.Ino(1<<40) // nothing of which has been made
+		pinned := func() []fs.Ino { return n.probe().Pins(s.ID) }
+		st, err := n.Attach(by(c.ctx(), bob), s, fs.Held{Pins: []fs.Ino{inside, outside, own, others, beyond}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return inos.From
-	}
-	own, others, beyond := alloc(s), alloc(c.session().Session), fs.Ino(1<<40) // nothing of which has been made
-	pinned := func() []fs.Ino { return n.probe().Pins(s.ID) }
-	st, err := n.Attach(by(c.ctx(), bob), s, fs.Held{Pins: []fs.Ino{inside, outside, own, others, beyond}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := pinned(); !slices.Equal(got, []fs.Ino{inside, own}) {
-		t.Errorf("pinned by attaching: %v", got)
-	}
-	if err := st.Send(fs.Keepalive{Seq: 1, Pins: []fs.Ino{outside, inside, own + 1, others, beyond}}); err != nil {
-		t.Fatal(err)
-	}
-	if got := pinned(); !slices.Equal(got, []fs.Ino{inside, own, own + 1}) {
-		t.Errorf("pinned by the first beat: %v", got)
-	}
-	var during []fs.Ino
-	c.onStep(n.cfg.ID, "propose.before", func() error { during = pinned(); return nil })
-	tx := &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch, Replicas: 3}
-	for _, ino := range []fs.Ino{own + 2, outside, others, beyond} {
-		tx.Ops = append(tx.Ops, &fs.Create{Ino: ino, Type: fs.TypeRegular, Pin: true})
-	}
-	if r, err := n.Commit(by(c.ctx(), bob), tx); err != nil || r.Err != fs.CodeAccess {
-		t.Errorf("made what is others': %+v, %v", r, err)
-	}
-	if !slices.Equal(during, []fs.Ino{inside, own, own + 1, own + 2}) {
-		t.Errorf("pinned while it was decided: %v", during)
-	}
+		if got := pinned(); !slices.Equal(got, []fs.Ino{inside, own}) {
+			t.Errorf("pinned by attaching: %v", got)
+		}
+		if err := st.Send(fs.Keepalive{Seq: 1, Pins: []fs.Ino{outside, inside, own + 1, others, beyond}}); err != nil {
+			t.Fatal(err)
+		}
+		if got := pinned(); !slices.Equal(got, []fs.Ino{inside, own, own + 1}) {
+			t.Errorf("pinned by the first beat: %v", got)
+		}
+		var during []fs.Ino
+		c.onStep(n.cfg.ID, "propose.before", func() error { during = pinned(); return nil })
+		tx := &fs.Tx{ID: fs.TxID{Session: s.ID, Seq: 1}, Epoch: s.Epoch, Replicas: 3}
+		for _, ino := range []fs.Ino{own + 2, outside, others, beyond} {
+			tx.Ops = append(tx.Ops, &fs.Create{Ino: ino, Type: fs.TypeRegular, Pin: true})
+		}
+		if r, err := n.Commit(by(c.ctx(), bob), tx); err != nil || r.Err != fs.CodeAccess {
+			t.Errorf("made what is others': %+v, %v", r, err)
+		}
+		if !slices.Equal(during, []fs.Ino{inside, own, own + 1, own + 2}) {
+			t.Errorf("pinned while it was decided: %v", during)
+		}
+	})
 }
 
 func TestSession_IsItsOwnersAlone(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	_, inside, _ := grove(c)
-	n := c.leader()
-	s := c.openAs(bob, fs.Mount{})
-	wider, other, node := bob, bob, bob
-	wider.Scope, other.Name, node.Role = fs.Scope{}, "mallory", "node"
-	for _, who := range []fs.Owner{eve, wider, other, node} {
-		for name, call := range uses(n, s, inside) {
-			if err := call(by(c.ctx(), who)); !errors.Is(err, fs.ErrPermission) {
-				t.Errorf("%s by %+v: %v", name, who, err)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		_, inside, _ := grove(c)
+		n := c.leader()
+		s := c.openAs(bob, fs.Mount{})
+		wider, other, node := bob, bob, bob
+		wider.Scope, other.Name, node.Role = fs.Scope{}, "mallory", "node"
+		for _, who := range []fs.Owner{eve, wider, other, node} {
+			for name, call := range uses(n, s, inside) {
+				if err := call(by(c.ctx(), who)); !errors.Is(err, fs.ErrPermission) {
+					t.Errorf("%s by %+v: %v", name, who, err)
+				}
+			}
+			if err := n.CloseSession(by(c.ctx(), who), s); !errors.Is(err, fs.ErrPermission) {
+				t.Errorf("closed by %+v: %v", who, err)
 			}
 		}
-		if err := n.CloseSession(by(c.ctx(), who), s); !errors.Is(err, fs.ErrPermission) {
-			t.Errorf("closed by %+v: %v", who, err)
+		for name, call := range uses(n, s, inside) {
+			if err := call(by(c.ctx(), bob)); err != nil {
+				t.Errorf("%s by its owner: %v", name, err)
+			}
 		}
-	}
-	for name, call := range uses(n, s, inside) {
-		if err := call(by(c.ctx(), bob)); err != nil {
-			t.Errorf("%s by its owner: %v", name, err)
+		if err := errors.Join(n.CloseSession(by(c.ctx(), bob), s), n.CloseSession(by(c.ctx(), bob), s)); err != nil {
+			t.Errorf("closed by its owner: %v", err)
 		}
-	}
-	if err := errors.Join(n.CloseSession(by(c.ctx(), bob), s), n.CloseSession(by(c.ctx(), bob), s)); err != nil {
-		t.Errorf("closed by its owner: %v", err)
-	}
-	for name, call := range uses(n, s, inside) {
-		if err := call(by(c.ctx(), bob)); !errors.Is(err, fs.ErrFenced) {
-			t.Errorf("%s when it has ended: %v", name, err)
+		for name, call := range uses(n, s, inside) {
+			if err := call(by(c.ctx(), bob)); !errors.Is(err, fs.ErrFenced) {
+				t.Errorf("%s when it has ended: %v", name, err)
+			}
 		}
-	}
+	})
 }
 
 func TestSession_IsItsOwnersAloneAtTheNextLeaderToo(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	_, inside, outside := grove(c)
-	s := c.openAs(bob, fs.Mount{})
-	c.stop(c.leader().cfg.ID)
-	n := c.leader()
-	if _, err := n.AllocInos(by(c.ctx(), eve), s, 1); !errors.Is(err, fs.ErrPermission) {
-		t.Errorf("alloc by another: %v", err)
-	}
-	if _, err := n.Getattr(under(c.ctx(), bob, s), inside); err != nil {
-		t.Errorf("getattr inside: %v", err)
-	}
-	if _, err := n.Getattr(under(c.ctx(), bob, s), outside); !errors.Is(err, fs.ErrAccess) {
-		t.Errorf("getattr outside: %v", err)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		_, inside, outside := grove(c)
+		s := c.openAs(bob, fs.Mount{})
+		c.stop(c.leader().cfg.ID)
+		n := c.leader()
+		if _, err := n.AllocInos(by(c.ctx(), eve), s, 1); !errors.Is(err, fs.ErrPermission) {
+			t.Errorf("alloc by another: %v", err)
+		}
+		if _, err := n.Getattr(under(c.ctx(), bob, s), inside); err != nil {
+			t.Errorf("getattr inside: %v", err)
+		}
+		if _, err := n.Getattr(under(c.ctx(), bob, s), outside); !errors.Is(err, fs.ErrAccess) {
+			t.Errorf("getattr outside: %v", err)
+		}
+	})
 }
 
 func TestOpenSession_StaysWithinTheCertificate(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	in, _, _ := grove(c)
-	n := c.leader()
-	for _, test := range []struct {
-		owner fs.Owner
-		asked fs.Mount
-		err   error
-		says  string
-		root  fs.Ino
-		ro    bool
-	}{
-		{eve, fs.Mount{}, nil, "", fs.RootIno, false},
-		{eve, fs.Mount{Subtree: "/in", ReadOnly: true}, nil, "", in, true},
-		{bob, fs.Mount{Subtree: "/in"}, nil, "", in, false},
-		{carol, fs.Mount{}, nil, "", fs.RootIno, true},
-		{bob, fs.Mount{Subtree: "/other"}, fs.ErrAccess, "bound to", 0, false},
-		{bob, fs.Mount{Subtree: "/in/none"}, fs.ErrNotExist, "/in/none", 0, false},
-		{bob, fs.Mount{Subtree: "/in/f"}, fs.ErrNotDir, "/in/f", 0, false},
-		{bob, fs.Mount{Subtree: "/in/../x"}, fs.ErrInvalid, "subtree", 0, false},
-	} {
-		s, err := n.OpenSession(by(c.ctx(), test.owner), test.asked)
-		if !errors.Is(err, test.err) || s.Root != test.root || s.ReadOnly != test.ro || err != nil &&
-			!strings.Contains(err.Error(), test.says) {
-			t.Errorf("%+v of %+v: %+v, %v", test.asked, test.owner, s, err)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		in, _, _ := grove(c)
+		n := c.leader()
+		for _, test := range []struct {
+			owner fs.Owner
+			asked fs.Mount
+			err   error
+			says  string
+			root  fs.Ino
+			ro    bool
+		}{
+			{eve, fs.Mount{}, nil, "", fs.RootIno, false},
+			{eve, fs.Mount{Subtree: "/in", ReadOnly: true}, nil, "", in, true},
+			{bob, fs.Mount{Subtree: "/in"}, nil, "", in, false},
+			{carol, fs.Mount{}, nil, "", fs.RootIno, true},
+			{bob, fs.Mount{Subtree: "/other"}, fs.ErrAccess, "bound to", 0, false},
+			{bob, fs.Mount{Subtree: "/in/none"}, fs.ErrNotExist, "/in/none", 0, false},
+			{bob, fs.Mount{Subtree: "/in/f"}, fs.ErrNotDir, "/in/f", 0, false},
+			{bob, fs.Mount{Subtree: "/in/../x"}, fs.ErrInvalid, "subtree", 0, false},
+		} {
+			s, err := n.OpenSession(by(c.ctx(), test.owner), test.asked)
+			if !errors.Is(err, test.err) || s.Root != test.root || s.ReadOnly != test.ro || err != nil &&
+				!strings.Contains(err.Error(), test.says) {
+				t.Errorf("%+v of %+v: %+v, %v", test.asked, test.owner, s, err)
+			}
 		}
-	}
-	ro := c.openAs(carol, fs.Mount{})
-	if _, err := n.AllocInos(by(c.ctx(), carol), ro, 1); !errors.Is(err, fs.ErrReadOnly) {
-		t.Errorf("alloc: %v", err)
-	}
-	if _, err := n.Commit(by(c.ctx(), carol), &fs.Tx{ID: fs.TxID{Session: ro.ID, Seq: 1},
-		Epoch: ro.Epoch}); !errors.Is(err, fs.ErrReadOnly) {
-		t.Errorf("commit: %v", err)
-	}
-	if _, err := n.Abort(by(c.ctx(), carol), ro.Epoch, fs.TxID{Session: ro.ID, Seq: 1 << 40}); !errors.Is(err, fs.ErrReadOnly) {
-		t.Errorf("abort, of which the outcome would be remembered: %v", err)
-	}
-	if _, err := n.Getattr(by(c.ctx(), carol), in); err != nil {
-		t.Errorf("a certificate that is bound to reading only reads without a session: %v", err)
-	}
+		ro := c.openAs(carol, fs.Mount{})
+		if _, err := n.AllocInos(by(c.ctx(), carol), ro, 1); !errors.Is(err, fs.ErrReadOnly) {
+			t.Errorf("alloc: %v", err)
+		}
+		if _, err := n.Commit(by(c.ctx(), carol), &fs.Tx{ID: fs.TxID{Session: ro.ID, Seq: 1},
+			Epoch: ro.Epoch}); !errors.Is(err, fs.ErrReadOnly) {
+			t.Errorf("commit: %v", err)
+		}
+		if _, err := n.Abort(by(c.ctx(), carol), ro.Epoch, fs.TxID{Session: ro.ID, Seq: 1 << 40}); !errors.Is(err, fs.ErrReadOnly) {
+			t.Errorf("abort, of which the outcome would be remembered: %v", err)
+		}
+		if _, err := n.Getattr(by(c.ctx(), carol), in); err != nil {
+			t.Errorf("a certificate that is bound to reading only reads without a session: %v", err)
+		}
+	})
 }

@@ -66,7 +66,9 @@ func (r *leaderTerm) ProveLeader(ctx context.Context, since time.Time) error {
 func (r *leaderTerm) proveFollowed(ctx context.Context, since time.Time, atOnce bool) error {
 	for {
 		last, changed := r.n.adapter.FollowedAt(r.term)
-		if last.After(since) && r.ctx.Err() == nil {
+		// A sole voter gets no replies that would wake it, and the clock may not have advanced yet.
+		followed := last.After(since) || last.Equal(since) && len(r.n.adapter.Voters()) == 1
+		if followed && r.ctx.Err() == nil {
 			return nil
 		}
 		if atOnce {

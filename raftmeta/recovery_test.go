@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	iofs "io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -15,10 +14,11 @@ import (
 
 	badger "github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/options"
-	"github.com/hashicorp/raft"
 
 	"dfs/fs"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/simnet"
+	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/state"
 )
 
@@ -42,30 +42,6 @@ func flip(t *testing.T, path string, at int64) {
 	}
 }
 
-// copyDir copies a directory that may be changing. It ignores files that vanish meanwhile.
-func copyDir(t *testing.T, from string) string {
-	t.Helper()
-	to := t.TempDir()
-	err := filepath.WalkDir(from, func(path string, d iofs.DirEntry, err error) error {
-		if errors.Is(err, iofs.ErrNotExist) {
-			return nil
-		}
-		rel, _ := filepath.Rel(from, path) // path begins with from
-		if err != nil || d.IsDir() {
-			return errors.Join(err, os.MkdirAll(filepath.Join(to, rel), 0o700))
-		}
-		data, err := os.ReadFile(path)
-		if errors.Is(err, iofs.ErrNotExist) {
-			return nil
-		}
-		return errors.Join(err, os.WriteFile(filepath.Join(to, rel), data, 0o600))
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return to
-}
-
 // snapshotNow makes a node take a snapshot and shorten its log.
 func snapshotNow(t *testing.T, n *Node) {
 	t.Helper()
@@ -75,85 +51,89 @@ func snapshotNow(t *testing.T, n *Node) {
 }
 
 func TestAllNodes_ComeBackFromDisk(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	s := c.session()
-	for i := range 10 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-	}
-	c.converge()
-	want := digest(t, c.leader())
-	for _, id := range c.ids() {
-		c.stop(id)
-	}
-	for i := range 3 {
-		c.start(nodeID(i))
-	}
-	n := c.leader()
-	if _, err := n.Lookup(c.ctx(), fs.RootIno, "f9"); err != nil {
-		t.Fatal(err)
-	}
-	c.converge()
-	if digest(t, n) != want {
-		t.Error("the state has changed")
-	}
-	c.must(n, s.tx(s.create("after")))
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		s := c.session()
+		for i := range 10 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
+		}
+		c.converge()
+		want := digest(t, c.leader())
+		for _, id := range c.ids() {
+			c.stop(id)
+		}
+		for i := range 3 {
+			c.start(nodeID(i))
+		}
+		n := c.leader()
+		if _, err := n.Lookup(c.ctx(), fs.RootIno, "f9"); err != nil {
+			t.Fatal(err)
+		}
+		c.converge()
+		if digest(t, n) != want {
+			t.Error("the state has changed")
+		}
+		c.must(n, s.tx(s.create("after")))
+	})
 }
 
 // The log is often much larger than the state. A node that confuses the two would find its disk
 // full.
 func TestRestartedNode_KnowsHowLargeItsStateIs(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	s := c.session()
-	file := s.create("a")
-	c.must(c.leader(), s.tx(file))
-	for range 100 {
-		c.must(c.leader(), s.tx(setBigXattr(file.Ino))) // in the place of the one before
-	}
-	c.stop("n1")
-	n := c.start("n1")
-	if logged := n.store.Log.BytesWritten(); logged < 3_000_000 {
-		t.Fatalf("only %d bytes were logged", logged)
-	}
-	c.eventually("the state's size is measured", func() bool { return n.store.State.Size() < 100_000 })
-	if size := n.store.State.Size(); size < 30_000 {
-		t.Errorf("a state with an attribute of 30 KiB is said to have %d bytes", size)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		s := c.session()
+		file := s.create("a")
+		c.must(c.leader(), s.tx(file))
+		for range 100 {
+			c.must(c.leader(), s.tx(setBigXattr(file.Ino))) // in the place of the one before
+		}
+		c.stop("n1")
+		n := c.start("n1")
+		if logged := n.store.Log.BytesWritten(); logged < 3_000_000 {
+			t.Fatalf("only %d bytes were logged", logged)
+		}
+		c.eventually("the state's size is measured", func() bool { return n.store.State.Size() < 100_000 })
+		if size := n.store.State.Size(); size < 30_000 {
+			t.Errorf("a state with an attribute of 30 KiB is said to have %d bytes", size)
+		}
+	})
 }
 
 // A crash loses what was not synced. The node must have the same state again, from the tables and
 // the log. If it cannot use the tables, it needs the snapshot, too.
 func TestCrashedNode_HasTheStateOfTheLog(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) { cfg.TrailingEntries = 2 })
-	s := c.session()
-	for i := range 20 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-		if i == 9 {
-			snapshotNow(t, c.leader())
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.TrailingEntries = 2 })
+		s := c.session()
+		for i := range 20 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
+			if i == 9 {
+				snapshotNow(t, c.leader())
+			}
 		}
-	}
-	n := c.leader()
-	if first, err := n.store.Log.FirstIndex(); err != nil || first < 5 {
-		t.Fatalf("the log still begins at %d (%v): the snapshot would not be needed", first, err)
-	}
-	want := digest(t, n)
-	crashed := crashNode(t, n)
-	for name, prepare := range map[string]func(dir string){
-		"killed":             func(string) {},
-		"power cut":          func(dir string) { loseMemtables(t, dir) },
-		"older version":      func(dir string) { markState(t, dir, 0) },
-		"with another state": func(dir string) { markState(t, dir, 1) },
-	} {
-		c2 := &testCluster{t: t, dir: copyDir(t, crashed), tune: c.tune, nodes: map[fs.NodeID]*Node{},
-			trans: map[fs.NodeID]*raft.InmemTransport{}, cut: map[fs.NodeID]bool{},
-			faults: map[fs.NodeID]map[string]func() error{}}
-		prepare(filepath.Join(c2.dir, "n1"))
-		n := c2.start("n1")
-		c2.leader()
-		if got := digest(t, n) == want; got != (name != "with another state") {
-			t.Errorf("%s: the state is that of the log: %v", name, got)
+		n := c.leader()
+		if first, err := n.store.Log.FirstIndex(); err != nil || first < 5 {
+			t.Fatalf("the log still begins at %d (%v): the snapshot would not be needed", first, err)
 		}
-		c2.close()
-	}
+		want := digest(t, n)
+		crashed := crashNode(t, n)
+		for name, prepare := range map[string]func(dir string){
+			"killed":             func(string) {},
+			"power cut":          func(dir string) { loseMemtables(t, dir) },
+			"older version":      func(dir string) { markState(t, dir, 0) },
+			"with another state": func(dir string) { markState(t, dir, 1) },
+		} {
+			c2 := emptyCluster(t, testfiles.CopyDir(t, crashed), c.tune)
+			prepare(filepath.Join(c2.dir, "n1"))
+			n := c2.start("n1")
+			c2.leader()
+			if got := digest(t, n) == want; got != (name != "with another state") {
+				t.Errorf("%s: the state is that of the log: %v", name, got)
+			}
+			c2.close()
+		}
+	})
 }
 
 // crashNode copies the present directory of a node to the directory of the same node in a new
@@ -161,7 +141,7 @@ func TestCrashedNode_HasTheStateOfTheLog(t *testing.T) {
 func crashNode(t *testing.T, n *Node) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.Rename(copyDir(t, n.cfg.Dir), filepath.Join(dir, string(n.cfg.ID))); err != nil {
+	if err := os.Rename(testfiles.CopyDir(t, n.cfg.Dir), filepath.Join(dir, string(n.cfg.ID))); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -240,86 +220,92 @@ func spoilState(t *testing.T, dir string) {
 }
 
 func TestDamagedState_StopsTheNodeAndARestartMendsIt(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	s := c.session()
-	for i := range 20 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-	}
-	c.converge()
-	victim := c.follower().cfg
-	c.stop(victim.ID)
-	spoilState(t, victim.Dir)
-	n, err := c.open(victim.ID)
-	if err == nil {
-		c.must(c.leader(), s.tx(s.create("another"))) // the follower meets the damage when it applies this, or before
-		err = <-n.Failed()
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		s := c.session()
+		for i := range 20 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
+		}
+		c.converge()
+		victim := c.follower().cfg
 		c.stop(victim.ID)
-	}
-	if errors.Is(err, fs.ErrCorrupt) || strings.Contains(err.Error(), "remove") {
-		t.Errorf("the node says %v", err)
-	}
-	c.start(victim.ID)
-	c.must(c.leader(), s.tx(s.create("one more")))
-	c.converge()
+		spoilState(t, victim.Dir)
+		n, err := c.open(victim.ID)
+		if err == nil {
+			c.must(c.leader(), s.tx(s.create("another"))) // the follower meets the damage when it applies this, or before
+			err = <-n.Failed()
+			c.stop(victim.ID)
+		}
+		if errors.Is(err, fs.ErrCorrupt) || strings.Contains(err.Error(), "remove") {
+			t.Errorf("the node says %v", err)
+		}
+		c.start(victim.ID)
+		c.must(c.leader(), s.tx(s.create("one more")))
+		c.converge()
+	})
 }
 
 func TestLaggingAndNewNodes_GetASnapshot(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
-	s := c.session()
-	lagging := c.follower().cfg.ID
-	c.stop(lagging)
-	for i := range 30 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-	}
-	leader := c.leader()
-	snapshotNow(t, leader)
-	first, err := leader.store.Log.FirstIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := c.start(lagging)
-	if last, err := n.store.Log.LastIndex(); err != nil || last >= first {
-		t.Fatalf("the node that was away ends at %d (%v), the leader's log begins at %d: no snapshot is needed", last, err, first)
-	}
-	c.converge()
-	c.eventually("the local blob store is told to compare what it has with the new state", n.MissedDecisions)
-	joined := c.start("n9")
-	if id, err := c.leader().Join(c.ctx(), c.info("n9", ""), ""); err != nil || id.Cluster != "test-cluster" {
-		t.Fatalf("join: %+v %v", id, err)
-	}
-	c.converge()
-	if joined.ClusterID() != "test-cluster" {
-		t.Errorf("the new node believes in cluster %q", joined.ClusterID())
-	}
-	want := digest(t, joined)
-	c.stop("n9")
-	if n := c.start("n9"); digest(t, n) != want {
-		t.Error("the new node's state has changed over a restart")
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
+		s := c.session()
+		lagging := c.follower().cfg.ID
+		c.stop(lagging)
+		for i := range 30 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
+		}
+		leader := c.leader()
+		snapshotNow(t, leader)
+		first, err := leader.store.Log.FirstIndex()
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := c.start(lagging)
+		if last, err := n.store.Log.LastIndex(); err != nil || last >= first {
+			t.Fatalf("the node that was away ends at %d (%v), the leader's log begins at %d: no snapshot is needed", last, err, first)
+		}
+		c.converge()
+		c.eventually("the local blob store is told to compare what it has with the new state", n.MissedDecisions)
+		joined := c.start("n9")
+		if id, err := c.leader().Join(c.ctx(), c.info("n9", ""), ""); err != nil || id.Cluster != "test-cluster" {
+			t.Fatalf("join: %+v %v", id, err)
+		}
+		c.converge()
+		if joined.ClusterID() != "test-cluster" {
+			t.Errorf("the new node believes in cluster %q", joined.ClusterID())
+		}
+		want := digest(t, joined)
+		c.stop("n9")
+		if n := c.start("n9"); digest(t, n) != want {
+			t.Error("the new node's state has changed over a restart")
+		}
+	})
 }
 
 // Otherwise the lagging node would never get one.
 func TestDamagedSnapshotThatANodeNeeds_IsReplacedByTheLeader(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries, cfg.SnapshotInterval = 2, 50*time.Millisecond })
-	s := c.session()
-	lagging := c.follower().cfg.ID
-	c.stop(lagging)
-	for i := range 30 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-	}
-	for _, id := range c.ids() { // another node may lead later
-		if id == lagging {
-			continue
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries, cfg.SnapshotInterval = 2, 50*time.Millisecond })
+		s := c.session()
+		lagging := c.follower().cfg.ID
+		c.stop(lagging)
+		for i := range 30 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
 		}
-		snapshotNow(t, c.node(id))
-		files, err := filepath.Glob(filepath.Join(c.node(id).cfg.Dir, "snapshots", "*", "state.bin"))
-		if err != nil || len(files) != 1 {
-			t.Fatal(files, err)
+		for _, id := range c.ids() { // another node may lead later
+			if id == lagging {
+				continue
+			}
+			snapshotNow(t, c.node(id))
+			files, err := filepath.Glob(filepath.Join(c.node(id).cfg.Dir, "snapshots", "*", "state.bin"))
+			if err != nil || len(files) != 1 {
+				t.Fatal(files, err)
+			}
+			flip(t, files[0], 200)
 		}
-		flip(t, files[0], 200)
-	}
-	c.start(lagging)
-	c.converge()
+		c.start(lagging)
+		c.converge()
+	})
 }
 
 // killDuringRestore reconnects a node that is so far behind that the leader sends it a snapshot. It
@@ -356,25 +342,27 @@ func TestOldLeader_WithEntriesPastTheSnapshotCatchesUp(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
-			s, old := c.session(), c.leader()
-			c.converge()
-			c.setCut(old.cfg.ID, true)
-			for range 4 * consensus.EntriesMax {
-				old.raft.Load().Barrier(0) // it is never committed
-			}
-			for i := range 2 * consensus.EntriesMax { // more than one message that is under way may hold
-				c.retry(s.tx(s.create(fmt.Sprint("f", i))))
-			}
-			for _, id := range c.ids() { // either may lead later
-				if id != old.cfg.ID {
-					c.eventually("the follower has the files", func() bool { return digest(t, c.node(id)) == digest(t, c.leader()) })
-					snapshotNow(t, c.node(id))
+			simnet.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
+				s, old := c.session(), c.leader()
+				c.converge()
+				c.setCut(old.cfg.ID, true)
+				for range 4 * consensus.EntriesMax {
+					old.raft.Load().Barrier(0) // it is never committed
 				}
-			}
-			connect(c, old.cfg.ID)
-			c.retry(s.tx(s.create("later")))
-			c.converge()
+				for i := range 2 * consensus.EntriesMax { // more than one message that is under way may hold
+					c.retry(s.tx(s.create(fmt.Sprint("f", i))))
+				}
+				for _, id := range c.ids() { // either may lead later
+					if id != old.cfg.ID {
+						c.eventually("the follower has the files", func() bool { return digest(t, c.node(id)) == digest(t, c.leader()) })
+						snapshotNow(t, c.node(id))
+					}
+				}
+				connect(c, old.cfg.ID)
+				c.retry(s.tx(s.create("later")))
+				c.converge()
+			})
 		})
 	}
 }
@@ -384,30 +372,32 @@ func TestOldLeader_WithEntriesPastTheSnapshotCatchesUp(t *testing.T) {
 func TestKilledInTheMiddleOfRestore_FinishesAtTheNextStart(t *testing.T) {
 	for _, step := range []string{"restore.pair", "restore.filled"} {
 		t.Run(step, func(t *testing.T) {
-			c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
-			s := c.session()
-			victim := c.follower().cfg.ID
-			c.setCut(victim, true)
-			for i := range 2 * consensus.EntriesMax { // more than one message that is under way may hold
-				c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-			}
-			snapshotNow(t, c.leader())
-			c.killDuringRestore(victim, step)
-			for i := range 5 {
-				c.must(c.leader(), s.tx(s.create(fmt.Sprint("g", i))))
-			}
-			old := c.leader().cfg.ID
-			c.stop(old)
-			c.start(old) // whoever leads now begins at the end of its log
-			c.leader()
-			n := c.start(victim)
-			if _, err := os.Stat(filepath.Join(n.cfg.Dir, "state", "CURRENT")); err != nil {
-				t.Error(err)
-			}
-			c.converge()
-			if err := n.ctx.Err(); err != nil {
-				t.Error("the node has stopped")
-			}
+			simnet.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, func(cfg *Config) { cfg.TrailingEntries = 2 })
+				s := c.session()
+				victim := c.follower().cfg.ID
+				c.setCut(victim, true)
+				for i := range 2 * consensus.EntriesMax { // more than one message that is under way may hold
+					c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
+				}
+				snapshotNow(t, c.leader())
+				c.killDuringRestore(victim, step)
+				for i := range 5 {
+					c.must(c.leader(), s.tx(s.create(fmt.Sprint("g", i))))
+				}
+				old := c.leader().cfg.ID
+				c.stop(old)
+				c.start(old) // whoever leads now begins at the end of its log
+				c.leader()
+				n := c.start(victim)
+				if _, err := os.Stat(filepath.Join(n.cfg.Dir, "state", "CURRENT")); err != nil {
+					t.Error(err)
+				}
+				c.converge()
+				if err := n.ctx.Err(); err != nil {
+					t.Error("the node has stopped")
+				}
+			})
 		})
 	}
 }
@@ -415,38 +405,40 @@ func TestKilledInTheMiddleOfRestore_FinishesAtTheNextStart(t *testing.T) {
 // A node whose metadata was deleted must not vote as the server that it was, because it does not
 // know what that one has acknowledged. It joins as a new server.
 func TestNodeThatHasLostItsLog_ComesBackAsANewServer(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	s := c.session()
-	leader := c.leader()
-	var others []*Node
-	for _, id := range c.ids() {
-		if id != leader.cfg.ID {
-			others = append(others, c.node(id))
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		s := c.session()
+		leader := c.leader()
+		var others []*Node
+		for _, id := range c.ids() {
+			if id != leader.cfg.ID {
+				others = append(others, c.node(id))
+			}
 		}
-	}
-	behind, loses := others[0].cfg.ID, others[1].cfg
-	c.converge()
-	c.setCut(behind, true)
-	c.must(leader, s.tx(s.create("precious"))) // acknowledged: the leader has it, and loses
-	c.stop(loses.ID)
-	if err := os.RemoveAll(loses.Dir); err != nil {
-		t.Fatal(err)
-	}
-	c.stop(leader.cfg.ID)
-	c.setCut(behind, false)
-	lost := c.start(loses.ID)
-	for end := time.Now().Add(10 * fast.Heartbeat); time.Now().Before(end); time.Sleep(fast.Heartbeat / 10) {
-		if c.node(behind).IsLeader() || lost.IsLeader() {
-			t.Fatal("a node that lacks what was acknowledged is elected with the vote of one that has forgotten it")
+		behind, loses := others[0].cfg.ID, others[1].cfg
+		c.converge()
+		c.setCut(behind, true)
+		c.must(leader, s.tx(s.create("precious"))) // acknowledged: the leader has it, and loses
+		c.stop(loses.ID)
+		if err := os.RemoveAll(loses.Dir); err != nil {
+			t.Fatal(err)
 		}
-	}
-	c.start(leader.cfg.ID)
-	if _, err := c.leader().Lookup(c.ctx(), fs.RootIno, "precious"); err != nil {
-		t.Error(err)
-	}
-	c.rejoin(loses.ID)
-	c.eventually("it votes again", func() bool { return len(c.leader().adapter.Voters()) == 3 })
-	c.converge()
+		c.stop(leader.cfg.ID)
+		c.setCut(behind, false)
+		lost := c.start(loses.ID)
+		for end := time.Now().Add(10 * fast.Heartbeat); time.Now().Before(end); time.Sleep(fast.Heartbeat / 10) {
+			if c.node(behind).IsLeader() || lost.IsLeader() {
+				t.Fatal("a node that lacks what was acknowledged is elected with the vote of one that has forgotten it")
+			}
+		}
+		c.start(leader.cfg.ID)
+		if _, err := c.leader().Lookup(c.ctx(), fs.RootIno, "precious"); err != nil {
+			t.Error(err)
+		}
+		c.rejoin(loses.ID)
+		c.eventually("it votes again", func() bool { return len(c.leader().adapter.Voters()) == 3 })
+		c.converge()
+	})
 }
 
 // damageLog changes an entry in the middle of the first file of a node's log.
@@ -467,143 +459,157 @@ func damageLog(t *testing.T, dir string) {
 }
 
 func TestDamagedLog_IsRefusedWithAdvice(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	s := c.session()
-	for i := range 50 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-	}
-	c.stop("n1")
-	damageLog(t, filepath.Join(c.dir, "n1"))
-	_, err := c.open("n1")
-	if !errors.Is(err, fs.ErrCorrupt) {
-		t.Fatalf("opened a damaged log: %v", err)
-	}
-	for _, want := range []string{filepath.Join(c.dir, "n1"), "delete that directory", "new member"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q does not say %q", err, want)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		s := c.session()
+		for i := range 50 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
 		}
-	}
+		c.stop("n1")
+		damageLog(t, filepath.Join(c.dir, "n1"))
+		_, err := c.open("n1")
+		if !errors.Is(err, fs.ErrCorrupt) {
+			t.Fatalf("opened a damaged log: %v", err)
+		}
+		for _, want := range []string{filepath.Join(c.dir, "n1"), "delete that directory", "new member"} {
+			if !strings.Contains(err.Error(), want) {
+				t.Errorf("%q does not say %q", err, want)
+			}
+		}
+	})
 }
 
 func TestDamagedSnapshot_IsRefusedWhenNeeded(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) { cfg.TrailingEntries = 2 })
-	s := c.session()
-	for i := range 20 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-	}
-	snapshotNow(t, c.leader())
-	crashed := crashNode(t, c.leader())
-	files, err := filepath.Glob(filepath.Join(crashed, "n1", "snapshots", "*", "state.bin"))
-	if err != nil || len(files) != 1 {
-		t.Fatal(files, err)
-	}
-	flip(t, files[0], 200)
-	if err := os.Remove(filepath.Join(crashed, "n1", "state", "CURRENT")); err != nil { // otherwise the state is used
-		t.Fatal(err)
-	}
-	c.dir = crashed
-	if n, err := c.open("n1"); !errors.Is(err, fs.ErrCorrupt) {
-		t.Errorf("opened with a damaged snapshot: %v", err)
-		if n != nil {
-			_ = n.Close()
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.TrailingEntries = 2 })
+		s := c.session()
+		for i := range 20 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
 		}
-	}
-}
-
-// Raft would start with wrong members or a wrong log index.
-func TestFlippedBitInTheDescriptionOfASnapshot_IsRefused(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) { cfg.TrailingEntries = 2 })
-	s := c.session()
-	for i := range 20 {
-		c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
-	}
-	snapshotNow(t, c.leader())
-	c.stop("n1")
-	files, err := filepath.Glob(filepath.Join(c.dir, "n1", "snapshots", "*", "meta.json"))
-	if err != nil || len(files) != 1 {
-		t.Fatal(files, err)
-	}
-	text, err := os.ReadFile(files[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	for at := 0; at < len(text); at += 11 {
-		flip(t, files[0], int64(at))
+		snapshotNow(t, c.leader())
+		crashed := crashNode(t, c.leader())
+		files, err := filepath.Glob(filepath.Join(crashed, "n1", "snapshots", "*", "state.bin"))
+		if err != nil || len(files) != 1 {
+			t.Fatal(files, err)
+		}
+		flip(t, files[0], 200)
+		if err := os.Remove(filepath.Join(crashed, "n1", "state", "CURRENT")); err != nil { // otherwise the state is used
+			t.Fatal(err)
+		}
+		c.dir = crashed
 		if n, err := c.open("n1"); !errors.Is(err, fs.ErrCorrupt) {
-			t.Errorf("byte %d (%q) changed: %v", at, text[at], err)
+			t.Errorf("opened with a damaged snapshot: %v", err)
 			if n != nil {
 				_ = n.Close()
 			}
 		}
-		if err := os.WriteFile(files[0], text, 0o600); err != nil {
+	})
+}
+
+// Raft would start with wrong members or a wrong log index.
+func TestFlippedBitInTheDescriptionOfASnapshot_IsRefused(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.TrailingEntries = 2 })
+		s := c.session()
+		for i := range 20 {
+			c.must(c.leader(), s.tx(s.create(fmt.Sprint("f", i))))
+		}
+		snapshotNow(t, c.leader())
+		c.stop("n1")
+		files, err := filepath.Glob(filepath.Join(c.dir, "n1", "snapshots", "*", "meta.json"))
+		if err != nil || len(files) != 1 {
+			t.Fatal(files, err)
+		}
+		text, err := os.ReadFile(files[0])
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	c.start("n1")
-	c.must(c.leader(), s.tx(s.create("more")))
+		for at := 0; at < len(text); at += 11 {
+			flip(t, files[0], int64(at))
+			if n, err := c.open("n1"); !errors.Is(err, fs.ErrCorrupt) {
+				t.Errorf("byte %d (%q) changed: %v", at, text[at], err)
+				if n != nil {
+					_ = n.Close()
+				}
+			}
+			if err := os.WriteFile(files[0], text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.start("n1")
+		c.must(c.leader(), s.tx(s.create("more")))
+	})
 }
 
 // If a committed entry cannot be read while the node runs, the node stops. It neither panics nor
 // skips the entry.
 func TestLogThatGoesBadWhileRunning_StopsTheNode(t *testing.T) {
-	c := newCluster(t, 3, func(cfg *Config) { cfg.logCacheBytes = -1 }) // what is applied is read from disk
-	s := c.session()
-	c.must(c.leader(), s.tx(s.create("a")))
-	f := c.follower()
-	// The entry is stored correctly and damaged before it is applied.
-	bad := errors.New("spoiled")
-	c.onStep(f.cfg.ID, "log.read", func() error { return fmt.Errorf("%w: %w", bad, fs.ErrCorrupt) })
-	c.must(c.leader(), s.tx(s.create("b")))
-	select {
-	case err := <-f.Failed():
-		if !errors.Is(err, bad) || !strings.Contains(err.Error(), "delete that directory") {
-			t.Errorf("stopped with %v", err)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, func(cfg *Config) { cfg.logCacheBytes = -1 }) // what is applied is read from disk
+		s := c.session()
+		c.must(c.leader(), s.tx(s.create("a")))
+		f := c.follower()
+		// The entry is stored correctly and damaged before it is applied.
+		bad := errors.New("spoiled")
+		c.onStep(f.cfg.ID, "log.read", func() error { return fmt.Errorf("%w: %w", bad, fs.ErrCorrupt) })
+		c.must(c.leader(), s.tx(s.create("b")))
+		select {
+		case err := <-f.Failed():
+			if !errors.Is(err, bad) || !strings.Contains(err.Error(), "delete that directory") {
+				t.Errorf("stopped with %v", err)
+			}
+		case <-time.After(10 * time.Second):
+			t.Fatal("the node has not stopped")
 		}
-	case <-time.After(10 * time.Second):
-		t.Fatal("the node has not stopped")
-	}
-	if _, err := f.Getattr(c.ctx(), fs.RootIno); err == nil {
-		t.Error("a stopped node answers")
-	}
-	c.must(c.leader(), s.tx(s.create("c"))) // the others go on
+		if _, err := f.Getattr(c.ctx(), fs.RootIno); err == nil {
+			t.Error("a stopped node answers")
+		}
+		c.must(c.leader(), s.tx(s.create("c"))) // the others go on
+	})
 }
 
 func TestSecondProcess_IsTold(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	if _, err := c.open("n1"); !errors.Is(err, fs.ErrBusy) {
-		t.Errorf("opened twice: %v", err)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		if _, err := c.open("n1"); !errors.Is(err, fs.ErrBusy) {
+			t.Errorf("opened twice: %v", err)
+		}
+	})
 }
 
 func TestBootstrap_OnlyWhereThereIsNothing(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	n := c.node("n1")
-	if err := n.Bootstrap([]fs.NodeInfo{c.info("n1", "")}, testInit()); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("bootstrapped twice: %v", err)
-	}
-	other := c.start("n2")
-	if has, err := other.HasState(); has || err != nil {
-		t.Errorf("a new node has a state: %v %v", has, err)
-	}
-	if err := other.Bootstrap([]fs.NodeInfo{{ID: "n1", Addr: addrOf("n1")}}, testInit()); !errors.Is(err, fs.ErrInvalid) {
-		t.Errorf("bootstrapped others: %v", err)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		n := c.node("n1")
+		if err := n.Bootstrap([]fs.NodeInfo{c.info("n1", "")}, testInit()); !errors.Is(err, fs.ErrExist) {
+			t.Errorf("bootstrapped twice: %v", err)
+		}
+		other := c.start("n2")
+		if has, err := other.HasState(); has || err != nil {
+			t.Errorf("a new node has a state: %v %v", has, err)
+		}
+		if err := other.Bootstrap([]fs.NodeInfo{{ID: "n1", Addr: addrOf("n1")}}, testInit()); !errors.Is(err, fs.ErrInvalid) {
+			t.Errorf("bootstrapped others: %v", err)
+		}
+	})
 }
 
 // The file with the cluster's id has no checksum, but the state has one.
 func TestFlippedBitInTheClusterID_IsCorrected(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	s := c.session()
-	c.must(c.leader(), s.tx(s.create("a")))
-	c.converge()
-	f := c.follower()
-	id, path := f.ClusterID(), filepath.Join(f.cfg.Dir, "cluster")
-	c.stop(f.cfg.ID)
-	flip(t, path, 7)
-	if n := c.start(f.cfg.ID); n.ClusterID() != id {
-		t.Errorf("the node belongs to cluster %s, not %s", n.ClusterID(), id)
-	}
-	if text, err := os.ReadFile(path); err != nil || string(text) != id+"\n" {
-		t.Errorf("the file contains %q, %v", text, err)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		s := c.session()
+		c.must(c.leader(), s.tx(s.create("a")))
+		c.converge()
+		f := c.follower()
+		id, path := f.ClusterID(), filepath.Join(f.cfg.Dir, "cluster")
+		c.stop(f.cfg.ID)
+		flip(t, path, 7)
+		if n := c.start(f.cfg.ID); n.ClusterID() != id {
+			t.Errorf("the node belongs to cluster %s, not %s", n.ClusterID(), id)
+		}
+		if text, err := os.ReadFile(path); err != nil || string(text) != id+"\n" {
+			t.Errorf("the file contains %q, %v", text, err)
+		}
+	})
 }

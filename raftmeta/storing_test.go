@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/simnet"
 )
 
 // report sets what gossip says about a node.
@@ -35,57 +36,61 @@ func (c *testCluster) leastStays(n *Node, want int, why string) {
 }
 
 func TestFounders_AreMembersThatStoreFromTheFirstMomentOn(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	s := c.session()
-	stream, err := c.leader().Attach(c.ctx(), s.Session, fs.Held{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = stream.Close() }()
-	first, err := stream.Recv()
-	if err != nil || len(first.Nodes) != 3 || first.MinReplicas != 2 || s.MinReplicas != 2 {
-		t.Errorf("the first notice is %+v (%v), the session needs %d", first, err, s.MinReplicas)
-	}
-}
-
-func TestNewMember_CountsOnceItTakesBlobs(t *testing.T) {
-	c := newCluster(t, 1, func(cfg *Config) { cfg.Voters = 1 }) // n2 learns, so that it may be cut off
-	n, s := c.leader(), c.session()
-	stream, err := n.Attach(c.ctx(), s.Session, fs.Held{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = stream.Close() }()
-	if got := c.least(n); got != 1 {
-		t.Fatalf("a lone node: at least %d", got)
-	}
-	c.start("n2")
-	c.join("n2", "")
-	c.leastStays(n, 1, "a node that only joined")
-	full := fs.NodeInfo{ID: "n2", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 100, ReadOnly: true}}
-	c.report(full)
-	c.leastStays(n, 1, "a full one")
-	well := full
-	well.Load.ReadOnly = false
-	c.setCut("n2", true)
-	c.eventually("the leader misses it", func() bool {
-		term, _ := n.Leader()
-		sent, _, ok := n.adapter.LastContact(term, c.node("n2").server)
-		return ok && time.Since(sent) > 7*fast.Heartbeat // longer than Adapter.SilenceMax can be
-	})
-	c.report(well)
-	c.leastStays(n, 1, "one that cannot be reached")
-	c.setCut("n2", false)
-	c.eventually("it counts", func() bool { return c.least(n) == 2 })
-	c.eventually("the mount is told", func() bool {
-		notice, err := stream.Recv()
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		s := c.session()
+		stream, err := c.leader().Attach(c.ctx(), s.Session, fs.Held{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return notice.MinReplicas == 2 && len(notice.Nodes) == 2
+		defer func() { _ = stream.Close() }()
+		first, err := stream.Recv()
+		if err != nil || len(first.Nodes) != 3 || first.MinReplicas != 2 || s.MinReplicas != 2 {
+			t.Errorf("the first notice is %+v (%v), the session needs %d", first, err, s.MinReplicas)
+		}
 	})
-	c.report(full)
-	c.leastStays(n, 2, "a member that has become full")
-	c.report(fs.NodeInfo{ID: "n2", State: fs.NodeDead})
-	c.leastStays(n, 2, "a member that is called dead")
+}
+
+func TestNewMember_CountsOnceItTakesBlobs(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, func(cfg *Config) { cfg.Voters = 1 }) // n2 learns, so that it may be cut off
+		n, s := c.leader(), c.session()
+		stream, err := n.Attach(c.ctx(), s.Session, fs.Held{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = stream.Close() }()
+		if got := c.least(n); got != 1 {
+			t.Fatalf("a lone node: at least %d", got)
+		}
+		c.start("n2")
+		c.join("n2", "")
+		c.leastStays(n, 1, "a node that only joined")
+		full := fs.NodeInfo{ID: "n2", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 100, ReadOnly: true}}
+		c.report(full)
+		c.leastStays(n, 1, "a full one")
+		well := full
+		well.Load.ReadOnly = false
+		c.setCut("n2", true)
+		c.eventually("the leader misses it", func() bool {
+			term, _ := n.Leader()
+			sent, _, ok := n.adapter.LastContact(term, c.node("n2").server)
+			return ok && time.Since(sent) > 7*fast.Heartbeat // longer than Adapter.SilenceMax can be
+		})
+		c.report(well)
+		c.leastStays(n, 1, "one that cannot be reached")
+		c.setCut("n2", false)
+		c.eventually("it counts", func() bool { return c.least(n) == 2 })
+		c.eventually("the mount is told", func() bool {
+			notice, err := stream.Recv()
+			if err != nil {
+				t.Fatal(err)
+			}
+			return notice.MinReplicas == 2 && len(notice.Nodes) == 2
+		})
+		c.report(full)
+		c.leastStays(n, 2, "a member that has become full")
+		c.report(fs.NodeInfo{ID: "n2", State: fs.NodeDead})
+		c.leastStays(n, 2, "a member that is called dead")
+	})
 }

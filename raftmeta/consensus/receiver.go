@@ -3,7 +3,6 @@ package consensus
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/retry"
+	"dfs/raftmeta/internal/longlock"
 )
 
 // receiver passes received messages to Raft, and keeps the promise on which read leases depend: a
@@ -42,8 +42,8 @@ type receiver struct {
 	hold        time.Duration                                                 // how long a promise lasts
 	delays      *delays
 	promised    atomic.Pointer[promise]
-	released    atomic.Uint64 // the newest term whose leader hands over
-	mu          sync.RWMutex  // read-locked while a heartbeat gets a reply, locked for votes and transfers
+	released    atomic.Uint64    // the newest term whose leader hands over
+	mu          longlock.RWMutex // read-locked while a heartbeat gets a reply, locked for votes and transfers
 }
 
 // promise is made by the reply to a leader's heartbeat: to vote for no other node for some time.

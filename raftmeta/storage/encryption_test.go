@@ -15,6 +15,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/keyring"
+	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage/internal/storagetest"
 )
@@ -134,7 +135,7 @@ func TestSwitchedOnEncryption_LeavesNothingReadable(t *testing.T) {
 	}
 	for _, at := range []string{"log.write", "log.copied", "log.replace", "log.removed", ""} {
 		t.Run(at, func(t *testing.T) {
-			c := encryptionConfig(storagetest.CopyDir(t, plain), keys)
+			c := encryptionConfig(testfiles.CopyDir(t, plain), keys)
 			c.Faults = func(step string) error {
 				if step == at {
 					return killed

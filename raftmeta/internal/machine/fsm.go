@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"dfs/raftmeta/changes"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/longlock"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
 )
@@ -75,7 +75,7 @@ type FSM struct {
 	recorder *changeRecorder
 	failed   atomic.Pointer[error]
 
-	mu             sync.Mutex       // held while entries are applied; guards the fields below
+	mu             longlock.RWMutex // held while entries are applied; guards the fields below
 	handed         uint64           // the last entry that was applied, or need not be applied again
 	members        *storage.Members // at handed; nil: unknown
 	postponed      []*raft.Log      // after handed

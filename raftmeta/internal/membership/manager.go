@@ -6,7 +6,6 @@ package membership
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,6 +14,7 @@ import (
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/internal/longlock"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 )
@@ -42,9 +42,9 @@ type Manager struct {
 	ctx     context.Context // ends with the term
 	callers callers
 
-	mu       sync.Mutex // held during a whole change of members, also while Raft commits it
-	proposed uint64     // the highest feature level that was proposed in this term
-	released time.Time  // when a member last had to give up the metadata
+	mu       longlock.RWMutex // held during a whole change of members, also while Raft commits it
+	proposed uint64           // the highest feature level that was proposed in this term
+	released time.Time        // when a member last had to give up the metadata
 }
 
 // NewManager returns the Manager of a term that has begun at began, and ends with ctx.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/fs"
-	"dfs/raftmeta/storage/internal/storagetest"
+	"dfs/raftmeta/internal/testfiles"
 )
 
 // withFreeDescriptors runs fn while the process can open only n more files.
@@ -36,7 +36,7 @@ func TestLog_WithoutDescriptorsIsNotCalledDamaged(t *testing.T) {
 	}
 	for free := range 100 {
 		var err error
-		work := storagetest.CopyDir(t, dir) // raft-wal keeps its database locked after an error
+		work := testfiles.CopyDir(t, dir) // raft-wal keeps its database locked after an error
 		withFreeDescriptors(t, free, func() { l, err = openTestLog(t, work) })
 		if err == nil {
 			if err := errors.Join(wantEntries(l, 1, 400), l.Close()); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/storage/internal/ondisk"
 	"dfs/raftmeta/storage/internal/storagetest"
 )
@@ -107,7 +108,7 @@ func TestLog_AnyFlippedBitIsRefusedOrHarmless(t *testing.T) {
 	}
 	refused := 0
 	for i := range 120 {
-		work := storagetest.CopyDir(t, dir)
+		work := testfiles.CopyDir(t, dir)
 		path := filepath.Join(work, filepath.Base(segments[i%len(segments)]))
 		info, err := os.Stat(path)
 		if err != nil {
@@ -250,7 +251,7 @@ func TestLog_CutOnPurposeIsNoLoss(t *testing.T) {
 	if err := l.DeleteRange(1, 20); err != nil { // as after a snapshot was restored
 		t.Fatal(err)
 	}
-	crashed := storagetest.CopyDir(t, dir)
+	crashed := testfiles.CopyDir(t, dir)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}

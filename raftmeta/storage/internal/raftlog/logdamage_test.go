@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/storage/internal/ondisk"
 	"dfs/raftmeta/storage/internal/storagetest"
 )
@@ -30,7 +31,7 @@ func TestLog_DamageThatTheDecoderPanicsOnIsRefused(t *testing.T) {
 	// after the headers of the segment and of the first frame: the fields of the first entry
 	const begin = 40
 	for at := int64(begin); at < begin+24; at++ {
-		work := storagetest.CopyDir(t, dir)
+		work := testfiles.CopyDir(t, dir)
 		f, err := os.OpenFile(filepath.Join(work, filepath.Base(segments[0])), os.O_RDWR, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -68,7 +69,7 @@ func TestLog_KilledAfterASegmentWasCompletedGoesOn(t *testing.T) {
 		if segments, err := filepath.Glob(filepath.Join(dir, "*.wal")); err != nil || len(segments) < 2 {
 			continue
 		}
-		crashed := storagetest.CopyDir(t, dir)
+		crashed := testfiles.CopyDir(t, dir)
 		for name, content := range before {
 			if err := os.WriteFile(filepath.Join(crashed, name), content, 0o600); err != nil {
 				t.Fatal(err)

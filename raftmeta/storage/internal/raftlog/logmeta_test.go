@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/storage/internal/storagetest"
 )
 
@@ -55,7 +56,7 @@ func TestLog_AnyFlippedBitBesideTheVotesIsRefusedOrHarmless(t *testing.T) {
 		for content[at] == 0 && at%os.Getpagesize() >= 32 { // most of the file is empty
 			at = rand.IntN(len(content))
 		}
-		work := storagetest.CopyDir(t, dir)
+		work := testfiles.CopyDir(t, dir)
 		storagetest.Flip(t, filepath.Join(work, "wal-meta.db"), int64(at))
 		l, err := openTestLog(t, work)
 		if errors.Is(err, fs.ErrCorrupt) {
@@ -93,7 +94,7 @@ func TestLog_PagesThatAreLongerThanTheFileAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for page := int64(0); page < info.Size()/int64(os.Getpagesize()); page++ {
-		work := storagetest.CopyDir(t, dir)
+		work := testfiles.CopyDir(t, dir)
 		name := filepath.Join(work, "wal-meta.db")
 		content, err := os.ReadFile(name)
 		if err != nil {

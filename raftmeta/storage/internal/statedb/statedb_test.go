@@ -15,6 +15,7 @@ import (
 	badger "github.com/dgraph-io/badger/v4"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/testfiles"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage/internal/ondisk"
 	"dfs/raftmeta/storage/internal/snapshot"
@@ -60,7 +61,7 @@ func get(t *testing.T, s *StateDB, key string) string {
 // crash returns a copy of the directory as it would be if the process were killed now.
 func crash(t *testing.T, s *StateDB) string {
 	t.Helper()
-	return storagetest.CopyDir(t, s.dir)
+	return testfiles.CopyDir(t, s.dir)
 }
 
 // After a crash the logs of memtables must not be used, whatever is left of them.

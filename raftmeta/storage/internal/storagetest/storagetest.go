@@ -5,10 +5,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	iofs "io/fs"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -76,30 +74,6 @@ func Flip(t *testing.T, path string, at int64) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// CopyDir copies a directory that may be in use. It leaves out files that are deleted meanwhile.
-func CopyDir(t *testing.T, from string) string {
-	t.Helper()
-	to := t.TempDir()
-	err := filepath.WalkDir(from, func(path string, d iofs.DirEntry, err error) error {
-		if errors.Is(err, iofs.ErrNotExist) {
-			return nil
-		}
-		rel, _ := filepath.Rel(from, path) // cannot fail: path begins with from
-		if err != nil || d.IsDir() {
-			return errors.Join(err, os.MkdirAll(filepath.Join(to, rel), 0o700))
-		}
-		data, err := os.ReadFile(path)
-		if errors.Is(err, iofs.ErrNotExist) {
-			return nil
-		}
-		return errors.Join(err, os.WriteFile(filepath.Join(to, rel), data, 0o600))
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return to
 }
 
 // Memory returns a state with n keys.
