@@ -40,17 +40,15 @@ type Fault struct {
 }
 
 // excuses reports whether r may fail without a definite answer.
-func (f Fault) excuses(r *Record) bool {
-	switch {
+func (round *Round) excuses(r *Record) bool {
+	switch f := round.Fault; {
 	case r.Mount != f.Ends:
 		return false
 	case f.Reopened == 0:
 		return !f.Crashed || r.Call < f.To
 	case r.Return < f.From || r.Errno != syscall.EIO && r.Path == "":
 		return false
-	case r.Kind == Open && r.Ino != 0, r.Kind == Append && r.Path != "": // close(2) reports earlier losses of the file
-		return true
-	case r.Errno == syscall.EIO && slices.Contains([]Kind{Rename, NoReplace, Exchange, Link}, r.Kind): // so do these
+	case r.Errno == syscall.EIO && round.closeMayReportLoss(r):
 		return true
 	case r.Path != "": // the step may use a descriptor of a file or directory that is lost
 		return r.Call < f.To || r.onContent() && r.Call < f.Reopened
@@ -58,8 +56,9 @@ func (f Fault) excuses(r *Record) bool {
 		return false
 	case r.onContent(), r.Kind == SyncDir: // a descriptor for writing, or an error that is reported once
 		return r.Call < f.Reopened
+	default: // also renames and links: their files are empty, and have no data to lose
+		return r.Call < f.To
 	}
-	return r.Call < f.To
 }
 
 // checkMax limits the time to check one history. checkAgainMax is the limit for the second attempt.
@@ -111,9 +110,9 @@ func Check(round *Round) Result {
 		r := &round.Records[i]
 		t.Ops[r.Kind]++
 		t.Steps += len(r.Steps)
-		t.checkAnswer(title, r, round.Fault)
+		t.checkAnswer(title, r, round)
 		for k := range r.Steps {
-			t.checkAnswer(title, &r.Steps[k], round.Fault)
+			t.checkAnswer(title, &r.Steps[k], round)
 		}
 	}
 	for _, h := range round.histories() {
@@ -124,11 +123,11 @@ func Check(round *Round) Result {
 }
 
 // checkAnswer checks what can be said of a record without the others.
-func (t *Result) checkAnswer(title string, r *Record, fault Fault) {
+func (t *Result) checkAnswer(title string, r *Record, round *Round) {
 	switch {
 	case r.Wrong != "":
 		t.Violations = append(t.Violations, fmt.Sprintf("%s%s: %s", title, r, r.Wrong))
-	case !r.outcomeKnown() && !fault.excuses(r):
+	case !r.outcomeKnown() && !round.excuses(r):
 		t.Violations = append(t.Violations, fmt.Sprintf("%s%s failed", title, r))
 	case !r.outcomeKnown():
 		t.InDoubt++

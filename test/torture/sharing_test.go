@@ -131,12 +131,45 @@ func TestRestart_ExcusesOnlyWhatACrashMayFail(t *testing.T) {
 		{"a write through a new descriptor", at("71-72", 1, failed(write(0, 1), syscall.EIO)), false},
 		{"a stat in flight", at("41-52", 1, failed(stat, syscall.EIO)), false},
 		{"a mkdir in flight", at("41-52", 1, failed(mkdir, syscall.EIO)), true},
-		{"a later rename of a file that has lost a write", at("71-72", 1, failed(two(Rename, a, b), syscall.EIO)), true},
+		{"a rename in flight", at("41-52", 1, failed(two(Rename, a, b), syscall.EIO)), true},
+		{"a later rename", at("61-62", 1, failed(two(Rename, a, b), syscall.EIO)), false},
+		{"a later link", at("61-62", 1, failed(link(7, b), syscall.EIO)), false},
 		{"a later mkdir", at("61-62", 1, failed(mkdir, syscall.EIO)), false},
 	} {
 		result := Check(&Round{Fault: Fault{Ends: 1, From: 50, To: 60, Reopened: 70}, Records: []Record{c.call}})
 		if excused := len(result.Violations) == 0; excused != c.excused {
 			t.Errorf("%s: violations %q", c.name, result.Violations)
+		}
+	}
+}
+
+func TestRestart_ExcusesCloseOnlyForAFileWithUnsyncedChanges(t *testing.T) {
+	appendTo := func(path string) Record { return Record{Op: Op{Kind: Append, Path: path}} }
+	grown := func(when string, mount int, path string) []Record {
+		step := at(when, mount, appendTo(path))
+		return []Record{at(when, mount, Record{Op: Op{Kind: Grow, Path: path}, Steps: []Record{step}})}
+	}
+	renamed := at("3-4", 1, two(Rename, b, a))
+	for _, c := range []struct {
+		name    string
+		before  []Record
+		call    Record
+		excused bool
+	}{
+		{"unsynced data", grown("1-2", 1, "t/f"), appendTo("t/f"), true},
+		{"data of another file", grown("1-2", 1, "t/g"), appendTo("t/f"), false},
+		{"data of another mount", grown("1-2", 0, "t/f"), appendTo("t/f"), false},
+		{"data from after the crash", grown("61-62", 1, "t/f"), appendTo("t/f"), false},
+		{"an unsynced rename", []Record{renamed}, opened(a, 7), true},
+		{"a refused rename", []Record{failed(renamed, syscall.ENOENT)}, opened(a, 7), false},
+		{"a synced rename", []Record{renamed, at("5-6", 1, on(SyncDir, a))}, opened(a, 7), false},
+		{"a rename of an older file", []Record{renamed, at("5-6", 0, created(b, 7))}, opened(b, 7), false},
+		{"an unsynced link", []Record{at("1-2", 1, link(7, b))}, opened(a, 7), true},
+		{"a link of another file", []Record{at("1-2", 1, link(8, b))}, opened(a, 7), false},
+	} {
+		round := Round{Fault: Fault{Ends: 1, From: 50, To: 60, Reopened: 70}, Records: c.before}
+		if got := round.excuses(new(at("71-72", 1, failed(c.call, syscall.EIO)))); got != c.excused {
+			t.Errorf("%s: excused is %v", c.name, got)
 		}
 	}
 }
