@@ -23,6 +23,7 @@ import (
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
+	"dfs/test/arch"
 )
 
 // testCluster is a cluster of nodes in one process, for use in simnet.Test. A test can cut nodes off
@@ -146,6 +147,9 @@ func (c *testCluster) gossiped() []fs.NodeInfo {
 
 // onStep calls fn whenever a node reaches a step; nil removes it.
 func (c *testCluster) onStep(id fs.NodeID, step string, fn func() error) {
+	if err := arch.CheckFailpoint(step); err != nil {
+		c.t.Error(err)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.faults[id] == nil {

@@ -14,6 +14,7 @@ import (
 	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
+	"dfs/test/arch"
 )
 
 // Thresholds of the packages below, which do not export them.
@@ -60,14 +61,16 @@ func newWorld(t testing.TB, cfg memleader.Config) *world {
 
 // switchboard makes steps and calls of one mount fail, by name.
 type switchboard struct {
+	t testing.TB
+
 	mu     sync.Mutex
 	broken map[string]error
 	counts map[string]int
 	hooks  map[string]func() error
 }
 
-func newSwitchboard() *switchboard {
-	return &switchboard{broken: map[string]error{}, counts: map[string]int{}, hooks: map[string]func() error{}}
+func newSwitchboard(t testing.TB) *switchboard {
+	return &switchboard{t: t, broken: map[string]error{}, counts: map[string]int{}, hooks: map[string]func() error{}}
 }
 
 func (s *switchboard) at(step string) error {
@@ -84,7 +87,19 @@ func (s *switchboard) at(step string) error {
 	return err
 }
 
+// check fails the test if there is no such step.
+func (s *switchboard) check(step string) {
+	switch step {
+	case "*", "stage", "stage.answer", "get", "get.missing", "get.corrupt": // all steps, and those of faultyBlobs
+	default:
+		if err := arch.CheckFailpoint(step); err != nil {
+			s.t.Error(err)
+		}
+	}
+}
+
 func (s *switchboard) set(step string, err error) {
+	s.check(step)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
@@ -95,12 +110,14 @@ func (s *switchboard) set(step string, err error) {
 }
 
 func (s *switchboard) hook(step string, fn func() error) {
+	s.check(step)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hooks[step] = fn
 }
 
 func (s *switchboard) count(step string) int {
+	s.check(step)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.counts[step]
@@ -166,7 +183,7 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 	if cfg.OpTimeout == 0 {
 		cfg.OpTimeout = 10 * time.Second
 	}
-	sw := newSwitchboard()
+	sw := newSwitchboard(t)
 	cfg.Faults = sw.at
 	var line fs.Meta = w.meta.Mount(sw.at)
 	if w.wrap != nil {

@@ -50,7 +50,7 @@ func (l *lineage) dup(fd int) int {
 }
 
 func (l *lineage) begin(t testing.TB, newFS func(Config, fs.Meta, Blobs) (*FS, error)) {
-	sw := newSwitchboard()
+	sw := newSwitchboard(t)
 	f, err := newFS(Config{Mount: fs.Mount{Courteous: true}, FlushAge: time.Hour, Faults: sw.at}, l.w.meta.Mount(sw.at),
 		faultyBlobs{l.w.store, sw.at})
 	mustBeErr(t, err, nil)

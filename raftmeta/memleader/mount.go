@@ -13,7 +13,7 @@ import (
 
 // Mount is one mount's connection to the cluster. Before each call its faults are asked at the
 // call's name ("commit", "lookup", "pin", "attach", "beat", …), and once more after a commit or a
-// lock call was carried out ("commit.reply", "lock.reply"), where an error means that the reply
+// lock call was carried out ("commit.answer", "lock.answer"), where an error means that the reply
 // is lost.
 type Mount struct {
 	c      *Cluster

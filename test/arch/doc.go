@@ -4,4 +4,6 @@
 // Each rule is a value with its reason. Rules only parse the source, so they also work on a tree
 // that does not compile. For each rule a test plants a violation and checks that the rule reports
 // it. Test files may import anything.
+//
+// The package also lists the failpoints, so that other tests can check the names that they use.
 package arch

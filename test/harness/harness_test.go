@@ -167,17 +167,18 @@ func TestDiskWithoutPower_KeepsWhatWasSynced(t *testing.T) {
 }
 
 func TestSteps_ActAndCount(t *testing.T) {
-	s := newSteps()
-	if s.at("a") != nil || s.Reached("a") != 1 {
+	const step = "log.write"
+	s := newSteps(t)
+	if s.at(step) != nil || s.Reached(step) != 1 {
 		t.Error("a step without an action has failed or was not counted")
 	}
 	bad := errors.New("bad")
-	s.On("a", func() error { return bad })
-	if !errors.Is(s.at("a"), bad) || s.at("b") != nil || s.Reached("a") != 1 {
-		t.Errorf("the step was reached %d times since On, want once", s.Reached("a"))
+	s.On(step, func() error { return bad })
+	if !errors.Is(s.at(step), bad) || s.at("b") != nil || s.Reached(step) != 1 {
+		t.Errorf("the step was reached %d times since On, want once", s.Reached(step))
 	}
 	s.Clear()
-	if s.at("a") != nil {
+	if s.at(step) != nil {
 		t.Error("a step still fails after Clear")
 	}
 }

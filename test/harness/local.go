@@ -80,7 +80,7 @@ func (l *Local) start(n, founders int) {
 	before := len(l.Nodes)
 	for i := range n {
 		name := fmt.Sprintf("n%d", before+i+1)
-		l.Nodes = append(l.Nodes, &LocalNode{Name: name, Faults: newSteps(), local: l, config: node.Config{
+		l.Nodes = append(l.Nodes, &LocalNode{Name: name, Faults: newSteps(l.t), local: l, config: node.Config{
 			Name: name, Dir: filepath.Join(l.dir, name), Listen: address(ports[2*i]), Gossip: address(ports[2*i+1]),
 			HTTP: "off", Metrics: "off", BootstrapExpect: founders, Voters: 5, Replicas: 3, Placement: "weighted",
 			SessionTimeout: 2 * time.Second, GarbageGrace: 200 * time.Millisecond, SweepInterval: 300 * time.Millisecond,
@@ -325,7 +325,7 @@ func (l *Local) Leader(except ...*LocalNode) *LocalNode {
 // Client opens a session, as a mount does.
 func (l *Local) Client(name string) *LocalClient {
 	l.t.Helper()
-	c := &LocalClient{Name: name, Faults: newSteps(), local: l}
+	c := &LocalClient{Name: name, Faults: newSteps(l.t), local: l}
 	var addrs []string
 	for _, x := range l.Nodes {
 		addrs = append(addrs, x.config.Listen)

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"dfs/test/arch"
 )
 
 // Process is a program that a test has started. It is killed at the end of the test. If the test
@@ -48,6 +50,9 @@ var spawner = sync.OnceValue(func() chan<- func() {
 // output written before a SIGKILL is not lost.
 func start(t testing.TB, name, log string, env []string, argv ...string) *Process {
 	t.Helper()
+	if err := arch.CheckFailpointsIn(env); err != nil {
+		t.Fatal(err)
+	}
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		t.Fatal(err)

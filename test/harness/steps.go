@@ -4,23 +4,28 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"dfs/test/arch"
 )
 
 // Steps controls the failpoints of one node or client: a test can make a step fail or wait. It also
 // counts how often each step was reached.
 type Steps struct {
+	t testing.TB
+
 	mu      sync.Mutex
 	actions map[string]func() error
 	reached map[string]int
 }
 
-func newSteps() *Steps {
-	return &Steps{actions: map[string]func() error{}, reached: map[string]int{}}
+func newSteps(t testing.TB) *Steps {
+	return &Steps{t: t, actions: map[string]func() error{}, reached: map[string]int{}}
 }
 
 // On makes the step run action each time it is reached, and resets its count. An error of action
 // makes the step fail.
 func (s *Steps) On(step string, action func() error) {
+	s.check(step)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.actions[step] = action
@@ -36,9 +41,17 @@ func (s *Steps) Clear() {
 
 // Reached returns how often the step was reached, since the last call of On for it.
 func (s *Steps) Reached(step string) int {
+	s.check(step)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reached[step]
+}
+
+// check fails the test if there is no such step.
+func (s *Steps) check(step string) {
+	if err := arch.CheckFailpoint(step); err != nil {
+		s.t.Error(err)
+	}
 }
 
 // at is called at each step; it is the fs.Faults of the node or client.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"dfs/test/arch"
 )
 
 // workersOf returns the workers of a supervisor, the oldest first. There are two during an upgrade.
@@ -103,6 +105,9 @@ func (m *Mount) Upgrade(flags ...string) error { return m.UpgradeWith(nil, flags
 
 // UpgradeWith is Upgrade with additional environment variables. The new worker gets "DFS_FAILPOINTS=…".
 func (m *Mount) UpgradeWith(env []string, flags ...string) error {
+	if err := arch.CheckFailpointsIn(env); err != nil {
+		m.cluster.t.Error(err) // the caller may expect the upgrade to fail
+	}
 	argv := append([]string{Program(m.cluster.t, "dfsmount"), "--replace", m.Dir}, flags...)
 	if m.cluster.net != nil {
 		argv = m.cluster.net.within(cmp.Or(m.host, clientNamespace), argv)
