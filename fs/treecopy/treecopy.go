@@ -52,7 +52,7 @@ func (c *Copier) Dir(ctx context.Context, from *fs.Attr, to fs.Ino) error {
 	if err := c.entries(ctx, from, to, ""); err != nil {
 		return err
 	}
-	return c.finish(ctx, from, to, fs.SetMode|fs.SetUID|fs.SetGID)
+	return c.finish(ctx, &fs.Dirent{Attr: *from}, to, fs.SetMode|fs.SetUID|fs.SetGID)
 }
 
 // Name copies a file, or a directory with everything in it, to a new name in an empty directory.
@@ -150,7 +150,7 @@ func (c *Copier) entry(ctx context.Context, e *fs.Dirent, parent fs.Ino, path st
 		return err
 	}
 	c.expectLinks(a, made.Ino)
-	return c.finish(ctx, a, made.Ino, 0)
+	return c.finish(ctx, e, made.Ino, 0)
 }
 
 func (c *Copier) expectLinks(a *fs.Attr, made fs.Ino) {
@@ -171,9 +171,9 @@ func (c *Copier) dir(ctx context.Context, who vfs.Caller, e *fs.Dirent, parent f
 		return err
 	}
 	if a.Mode&fs.ModeSetgid != 0 {
-		return c.finish(ctx, a, made.Ino, fs.SetMode)
+		return c.finish(ctx, e, made.Ino, fs.SetMode)
 	}
-	return c.finish(ctx, a, made.Ino, 0)
+	return c.finish(ctx, e, made.Ino, 0)
 }
 
 func (c *Copier) file(ctx context.Context, who vfs.Caller, e *fs.Dirent, parent fs.Ino, path string) error {
@@ -187,15 +187,18 @@ func (c *Copier) file(ctx context.Context, who vfs.Caller, e *fs.Dirent, parent 
 	if err := c.From.CopyData(ctx, a, h, path); err != nil {
 		return err
 	}
-	return c.finish(ctx, a, made.Ino, 0)
+	return c.finish(ctx, e, made.Ino, 0)
 }
 
 // finish copies the attributes that creating an inode does not set, and those in also. The times
 // come last, because the other changes set them.
-func (c *Copier) finish(ctx context.Context, a *fs.Attr, to fs.Ino, also fs.SetMask) error {
-	names, err := c.From.Listxattr(ctx, a.Ino)
-	if err != nil {
-		return err
+func (c *Copier) finish(ctx context.Context, e *fs.Dirent, to fs.Ino, also fs.SetMask) (err error) {
+	a := &e.Attr
+	var names []string
+	if !e.NoXattrs {
+		if names, err = c.From.Listxattr(ctx, a.Ino); err != nil {
+			return err
+		}
 	}
 	for _, name := range names {
 		value, err := c.From.Getxattr(ctx, a.Ino, name)

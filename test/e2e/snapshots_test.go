@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -140,6 +141,25 @@ func interruptUndelete(t *testing.T, m *harness.Mount) (complete bool) {
 	return err == nil
 }
 
+// metadataReads returns how many calls that read metadata the nodes serve while fn runs.
+func metadataReads(t *testing.T, c *harness.Cluster, fn func()) int {
+	counter := regexp.MustCompile(
+		`dfs_rpc_seconds_count\{operation="(?:lookup|getattr|readdir|readlink|layout|\w+xattr)",service="meta"\} (\d+)`)
+	count := func() (sum int) {
+		for _, n := range c.Nodes {
+			_, metrics := get(t, n.MetricsURL("/metrics"))
+			for _, match := range counter.FindAllStringSubmatch(metrics, -1) {
+				calls, _ := strconv.Atoi(match[1]) // only digits match
+				sum += calls
+			}
+		}
+		return sum
+	}
+	before := count()
+	fn()
+	return count() - before
+}
+
 func TestUndelete_BringsBackATreeAsItWas(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 3, "--garbage-grace", "1s")
@@ -147,13 +167,9 @@ func TestUndelete_BringsBackATreeAsItWas(t *testing.T) {
 	m.Sh(time.Minute, `mkdir -p docs/sub docs/empty docs/many; head -c 9000000 /dev/urandom > docs/big; echo small > docs/sub/small; ln docs/big docs/sub/link
 		ln -s sub/small docs/symlink; chmod 640 docs/sub/small; chown 12:34 docs/big; setfattr -n user.note -v hello docs/sub; touch -d 2001-02-03 docs/sub/small
 		for i in $(seq 1500); do echo $i > docs/many/f$i; done`)
-	// Several programs read the files, because each waits for the mount several times for each file.
-	const list = `find docs -printf '%P %y %m %U %G %s %n %l %T@\n' | sort
-		find docs -type f -print0 | xargs -0 -P 16 -n 50 md5sum | sort
-		`
-	const xattrs = "getfattr -d docs; getfattr -R -d docs/[!m]* docs/many/f1500"
-	describe, describeFew := list+xattrs, strings.ReplaceAll(list+"getfattr -R -d docs", "docs", "docs/[!m]*")
-	original, few := m.Sh(time.Minute, describe), m.Sh(time.Minute, describeFew)
+	const describe = `find docs -printf '%P %y %m %U %G %s %n %l %T@\n' | sort
+		find docs -type f -print0 | sort -z | xargs -0 md5sum; getfattr -R -d docs`
+	original := m.Sh(time.Minute, describe)
 	operate(t, c, 0, "snapshot", "create", "first")
 	m.Sh(time.Minute, "rm -rf docs; mkdir docs; echo later > docs/later")
 	operate(t, c, 0, "snapshot", "create", "second")
@@ -167,17 +183,25 @@ func TestUndelete_BringsBackATreeAsItWas(t *testing.T) {
 		t.Errorf("from the newest snapshot came %q", got)
 	}
 	undelete("docs/sub/small") // only the first snapshot has it
-	// cp waits for the leader several times for each file of a snapshot, so it gets only a few.
-	m.Sh(time.Minute, "rm -r docs; mkdir docs; cp -a .snapshots/first/docs/[!m]* docs")
-	if got := m.Sh(time.Minute, describeFew); got != few {
-		t.Errorf("the tree is\n%s\nwant\n%s", got, few)
+	m.Sh(time.Minute, "rm -r docs")
+	wantOneReadPerFile := func(program string, restore func()) {
+		reads := metadataReads(t, c, restore)
+		t.Logf("%s: %d reads of metadata", program, reads)
+		// The kernel also looks up the snapshot again in each second, for up to a minute.
+		if reads == 0 || reads > 1500+100+4*60 {
+			t.Errorf("%s: want one read for each of the 1500 files, and a few for the directories", program)
+		}
+	}
+	wantOneReadPerFile("cp", func() { m.Sh(time.Minute, "cp -a .snapshots/first/docs .") })
+	if got := m.Sh(time.Minute, describe); got != original {
+		t.Errorf("the tree is\n%s\nwant\n%s", got, original)
 	}
 	if got := number(t, m, "ls .snapshots/first/docs/many | wc -l"); got != 1500 {
 		t.Errorf("the snapshot lists %d of 1500 files", got)
 	}
 	operate(t, c, 0, "snapshot", "rm", "second")
 	m.Sh(time.Minute, "rm -r docs; setfacl -d -m u:1:rwx .; chgrp 5 .; chmod g+s .; if ls docs 2>&-; then exit 1; fi") // the kernel knows that it is gone
-	undelete("docs")
+	wantOneReadPerFile("dfs undelete", func() { undelete("docs") })
 	m.Sh(time.Minute, `setfacl -b .; chmod g-s .; test -z "$(getfacl -R --skip-base docs)"`)
 	if got := m.Sh(time.Minute, describe); got != original {
 		t.Errorf("dfs undelete has made the tree\n%s\nwant\n%s", got, original)

@@ -412,6 +412,9 @@ func (l *listed) add(dir fs.Ino, entries []fs.Dirent) {
 	}
 	for _, e := range entries {
 		l.names[entryName{dir, e.Name}], l.attrs[e.Attr.Ino] = e.Attr.Ino, e.Attr
+		if e.NoXattrs {
+			l.bare[e.Attr.Ino] = true
+		}
 	}
 }
 
