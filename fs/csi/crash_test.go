@@ -141,6 +141,7 @@ func (w *world) checkNothingLeft(c *controller) {
 // The process dies before or after each change that it makes, and a new one takes over. A volume is
 // then either missing or complete, and the repeated call completes what was begun.
 func TestCrashAtAnyStep_NeverShowsAnIncompleteVolume(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	first := w.start(nil)
 	dir := w.origin(first)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestFieldsOfARequest_AreHonouredOrRefused(t *testing.T) {
+	t.Parallel()
 	c, ctx := newWorld(t).start(nil), t.Context()
 	capabilities := []*csi.VolumeCapability{{AccessType: &csi.VolumeCapability_Mount{Mount: &csi.VolumeCapability_MountVolume{}},
 		AccessMode: &csi.VolumeCapability_AccessMode{Mode: csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER}}}

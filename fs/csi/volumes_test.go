@@ -35,6 +35,7 @@ func (w *world) pauseAt(n int) (c *controller, paused <-chan struct{}, resume fu
 // Two processes create the same volume: one was cut off and comes back, after another one has taken
 // over.
 func TestTwoProcessesThatCloneTheSameVolume_MakeOneCompleteVolume(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	want := w.describe(w.origin(w.start(nil)))
 	request := creation("v", 1<<30, volumeSource("origin"))
@@ -71,6 +72,7 @@ func TestTwoProcessesThatCloneTheSameVolume_MakeOneCompleteVolume(t *testing.T) 
 // Kubernetes gives up after some seconds and calls again. Large volumes would never be finished if
 // each call began anew.
 func TestCloneThatTakesLongerThanItsCaller_IsFinished(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	want := w.describe(w.origin(w.start(nil)))
 	c, paused, resume := w.pauseAt(3)
@@ -92,6 +94,7 @@ func TestCloneThatTakesLongerThanItsCaller_IsFinished(t *testing.T) {
 }
 
 func TestCloneThatExceedsItsQuota_FailsAndLeavesNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	c := w.start(nil)
 	w.origin(c)
@@ -106,6 +109,7 @@ func TestCloneThatExceedsItsQuota_FailsAndLeavesNothing(t *testing.T) {
 }
 
 func TestVolume_WithoutASizeGetsThatOfItsOrigin(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	c := w.start(nil)
 	w.origin(c)
@@ -127,6 +131,7 @@ func TestVolume_WithoutASizeGetsThatOfItsOrigin(t *testing.T) {
 }
 
 func TestIDs_AreShortAndUniqueForAllNames(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("x", 127)
 	seen := map[string]string{}
 	for _, name := range []string{"pvc-4f1c0d52-8a3b-4c5e-9f0a-1b2c3d4e5f60", long + "1", long + "2", "a/b", "a@b",
@@ -149,6 +154,7 @@ func TestIDs_AreShortAndUniqueForAllNames(t *testing.T) {
 }
 
 func TestVolumeWithImmutableFiles_CanBeDeleted(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t)
 	c := w.start(nil)
 	dir := w.origin(c)

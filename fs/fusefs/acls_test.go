@@ -18,6 +18,7 @@ func (r *rig) getACL(ino uint64) (string, fuse.Status) {
 }
 
 func TestRootACL_IsNoneOnceTheClusterIsGone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	var gone atomic.Bool
 	r.root.gone = gone.Load
@@ -41,6 +42,7 @@ func TestRootACL_IsNoneOnceTheClusterIsGone(t *testing.T) {
 
 // A call that the kernel permits during an outage may succeed later, so the ACL must not vanish.
 func TestRootACL_IsTheLastKnownOneOnceTheClusterIsGone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	r.root.gone = func() bool { return true }
 	const anyID = "\xff\xff\xff\xff"
@@ -59,6 +61,7 @@ func TestRootACL_IsTheLastKnownOneOnceTheClusterIsGone(t *testing.T) {
 }
 
 func TestUmask_ComesAlongWithWhatIsMade(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	var out fuse.EntryOut
 	r.ok("mkdir", r.Mkdir(nil, &fuse.MkdirIn{InHeader: header(1), Mode: 0o777, Umask: 0o27}, "d", &out))

@@ -11,6 +11,7 @@ import (
 )
 
 func TestSetattr_TranslatesEachFlag(t *testing.T) {
+	t.Parallel()
 	now := time.Unix(100, 5)
 	nowTime := fs.TimeOf(now)
 	in := fuse.SetAttrIn{}
@@ -44,6 +45,7 @@ func TestSetattr_TranslatesEachFlag(t *testing.T) {
 // The kernel sends a GETATTR with a handle before it reads from its page cache, and may cache the
 // reply under a lease.
 func TestGetattr_BeforeAReadReturnsTheNewAtime(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	ino, fh, _ := r.create("f", 0)
 	r.write(ino, fh, 0, "data", 0)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestConfig_SetsDefaultsAndRefusesInvalidValues(t *testing.T) {
+	t.Parallel()
 	good := Config{Dir: "/x", FS: &vfs.FS{}}
 	c, err := good.withDefaults()
 	if err != nil || c.MaxWrite != 1<<20 || c.MaxBackground < 64 || c.Subtype != "dfs" || c.FsName != "dfs" ||

@@ -16,6 +16,7 @@ import (
 // To open a file handle, the kernel asks for the parents up to the root of the mount, which may be
 // a subtree.
 func TestFileHandle_ParentsEndAtTheMountsRoot(t *testing.T) {
+	t.Parallel()
 	cluster, err := memleader.New(memleader.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -77,6 +78,7 @@ func TestFileHandle_ParentsEndAtTheMountsRoot(t *testing.T) {
 }
 
 func TestDeviceUUID_StaysAndDiffersBetweenClustersAndSubtrees(t *testing.T) {
+	t.Parallel()
 	id := deviceUUID("one", fs.RootIno)
 	if id.String() != "4f2346b9-6ff9-5ac2-8490-6e142f981a14" {
 		t.Errorf("the UUID has changed to %s, which makes the handles of NFS clients stale", id)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestRenameFlags_TwoAreSupported(t *testing.T) {
+	t.Parallel()
 	for flags, want := range map[uint32]fs.RenameFlags{
 		0: 0, unix.RENAME_NOREPLACE: fs.RenameNoReplace, unix.RENAME_EXCHANGE: fs.RenameExchange,
 	} {
@@ -25,6 +26,7 @@ func TestRenameFlags_TwoAreSupported(t *testing.T) {
 }
 
 func TestAllocateMode_ThreeAreSupported(t *testing.T) {
+	t.Parallel()
 	const keep = unix.FALLOC_FL_KEEP_SIZE
 	for mode, want := range map[uint32]struct {
 		m    fs.AllocateMode

@@ -104,6 +104,7 @@ func (r *rig) mkdir(name string) uint64 {
 }
 
 func TestWritebackThroughAnAppendHandle_KeepsItsOffset(t *testing.T) {
+	t.Parallel()
 	// The kernel writes a page of a shared mapping back through any handle that is open for
 	// writing, without O_APPEND.
 	r := newRig(t, nil)
@@ -123,6 +124,7 @@ func TestWritebackThroughAnAppendHandle_KeepsItsOffset(t *testing.T) {
 }
 
 func TestAppendFlag_SetLaterAppends(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	ino, fh, _ := r.create("f", 0)
 	r.write(ino, fh, 0, "0123", unix.O_RDWR)
@@ -134,6 +136,7 @@ func TestAppendFlag_SetLaterAppends(t *testing.T) {
 }
 
 func TestSecondHandle_MakesTheNextOpenDropPages(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	ino, fh, _ := r.create("f", 0)
 	open := func() bool {
@@ -158,6 +161,7 @@ func TestSecondHandle_MakesTheNextOpenDropPages(t *testing.T) {
 }
 
 func TestCreate_IsStaleIfAnotherMountWasFaster(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	r.create("f", 0)
 	for flags, want := range map[uint32]fuse.Status{
@@ -172,6 +176,7 @@ func TestCreate_IsStaleIfAnotherMountWasFaster(t *testing.T) {
 }
 
 func TestDeletedInode_IsStaleButMissingNameIsNot(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	var attr fuse.AttrOut
 	if st := r.GetAttr(nil, &fuse.GetAttrIn{InHeader: header(12345)}, &attr); st != fuse.Status(unix.ESTALE) {
@@ -189,6 +194,7 @@ func TestDeletedInode_IsStaleButMissingNameIsNot(t *testing.T) {
 }
 
 func TestCacheTimeout_AppliesToNamesAttributesAndMissingNames(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.CacheTimeout = time.Hour })
 	r.mkdir("d")
 	h := header(1)
@@ -205,6 +211,7 @@ func TestCacheTimeout_AppliesToNamesAttributesAndMissingNames(t *testing.T) {
 }
 
 func TestListing_ContinuesWhereTheBufferWasFull(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	dir := r.mkdir("d")
 	for i := range 100 {
@@ -235,6 +242,7 @@ func TestListing_ContinuesWhereTheBufferWasFull(t *testing.T) {
 }
 
 func TestDots_HaveFixedOffsets(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	r.mkdir("d")
 	var opened fuse.OpenOut
@@ -260,6 +268,7 @@ func (r *rig) list600(in *fuse.ReadIn) []fuse.DirEntry {
 }
 
 func TestUnprivilegedWrite_ClearsSetIDBitsEachTime(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	ino, fh, _ := r.create("f", 0)
 	mode := func() uint32 {
@@ -290,6 +299,7 @@ func TestUnprivilegedWrite_ClearsSetIDBitsEachTime(t *testing.T) {
 }
 
 func TestUnknownHandle_IsBad(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	if _, st := r.Write(nil, &fuse.WriteIn{InHeader: header(1), Fh: 77}, nil); st != fuse.EBADF {
 		t.Error(st)
@@ -301,6 +311,7 @@ func TestUnknownHandle_IsBad(t *testing.T) {
 }
 
 func TestPanic_IsCountedAndLogged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	func() {
 		defer func() {
@@ -320,6 +331,7 @@ func TestPanic_IsCountedAndLogged(t *testing.T) {
 }
 
 func TestStats_CountCallsErrorsAndTime(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	r.mkdir("d")
 	var out fuse.EntryOut
@@ -339,6 +351,7 @@ func TestStats_CountCallsErrorsAndTime(t *testing.T) {
 }
 
 func TestClose_ReleasesOpenHandles(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	r.create("f", 0)
 	var opened fuse.OpenOut

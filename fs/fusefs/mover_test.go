@@ -11,6 +11,7 @@ import (
 // While the kernel has cached the attributes of a directory, it follows ".." without a request, to
 // the parent in its cache.
 func TestMisplacedDirectory_HasNoCachedAttributes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	old, other := r.mkdir("old"), r.mkdir("other")
 	var made fuse.EntryOut

@@ -11,6 +11,7 @@ import (
 )
 
 func TestOpenByTheReaderOfRegions_KeepsPagesAndHidesNoChange(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	const helperPid = 77
 	helper := mounthelper.New(nil, mounthelper.Hello{})

@@ -11,6 +11,7 @@ import (
 
 // The rig's requests come from thread 0, of which /proc says nothing. So each may be a rename.
 func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	lookup := func(dir uint64, name string, want fuse.Status) {
 		t.Helper()
@@ -46,6 +47,7 @@ func TestLookup_OfWhatAnotherMountHasRenamedIsStaleOnceInAPath(t *testing.T) {
 }
 
 func TestLookup_OfHardLinksAndOwnRenamesIsNotStale(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	node, _, _ := r.create("f", 0)
 	root := header(1)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestRoot_RepliesFromMemoryWithoutTheCluster(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	var gone atomic.Bool
 	r.root.gone = gone.Load
@@ -39,6 +40,7 @@ func TestRoot_RepliesFromMemoryWithoutTheCluster(t *testing.T) {
 }
 
 func TestRootRequest_IsCancelledWhenTheClusterBecomesUnreachable(t *testing.T) {
+	t.Parallel()
 	var gone atomic.Bool
 	o := &rootCache{gone: gone.Load}
 	o.last.Store(&fs.Attr{})

@@ -10,6 +10,7 @@ import (
 )
 
 func TestRaiseSize_OnlyBeforeAReadAndOnceUnderALease(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	k := r.kernel
 	ino, fh, _ := r.create("f", 0)
@@ -32,6 +33,7 @@ func TestRaiseSize_OnlyBeforeAReadAndOnceUnderALease(t *testing.T) {
 // The kernel may process the reply to the GETATTR before that to the SETATTR. Then stat(2) reports the
 // size from before the truncation, which may also be from before another mount's write.
 func TestRaiseSize_OnceForAStatAfterAnExtension(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	ino, _, _ := r.create("f", 0)
 	in := fuse.SetAttrIn{SetAttrInCommon: fuse.SetAttrInCommon{InHeader: header(ino), Valid: fuse.FATTR_SIZE, Size: 40}}

@@ -33,6 +33,7 @@ func lookup(t *testing.T, d fuse.RawFileSystem, dir uint64, name string) fuse.En
 }
 
 func TestStatusFiles_AreReadableWithoutTheCluster(t *testing.T) {
+	t.Parallel()
 	_, d, asked := statusRig(t)
 	dir := lookup(t, d, 1, fs.StatusDir)
 	if dir.NodeId < protocol.StatusDirNode || dir.Mode != syscall.S_IFDIR|0o555 {
@@ -78,6 +79,7 @@ func TestStatusFiles_AreReadableWithoutTheCluster(t *testing.T) {
 }
 
 func TestStatusDirectory_CannotBeChangedNorReplaced(t *testing.T) {
+	t.Parallel()
 	r, d, _ := statusRig(t)
 	ino, _, _ := r.create("real", 0)
 	dir := lookup(t, d, 1, fs.StatusDir).NodeId

@@ -11,6 +11,7 @@ import (
 
 // The kernel may accept the attributes in any other reply after they were invalidated.
 func TestAttributes_AreValidOnlyInTheReplyToAGetattr(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	var created fuse.CreateOut
 	r.ok("create", r.Create(nil, &fuse.CreateIn{InHeader: header(1), Flags: unix.O_RDWR, Mode: 0o644}, "f", &created))
@@ -39,6 +40,7 @@ func TestAttributes_AreValidOnlyInTheReplyToAGetattr(t *testing.T) {
 
 // With io_submit(2), a thread writes several times at once, and others may call stat(2) meanwhile.
 func TestAttributesFromBeforeAWrite_AreForgotten(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	k := r.kernel
 	node, fh, _ := r.create("f", 0)
@@ -61,6 +63,7 @@ func TestAttributesFromBeforeAWrite_AreForgotten(t *testing.T) {
 }
 
 func TestWrite_DropsPagesOnlyIfTheKernelMayHaveSome(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	k := r.kernel
 	node, fh, _ := r.create("f", 0)

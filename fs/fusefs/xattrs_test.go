@@ -9,6 +9,7 @@ import (
 
 // "ls -l" asks for the label of each file until it is told that there are none.
 func TestSELinuxLabel_IsUnsupportedUnlessSet(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil)
 	ino, _, _ := r.create("f", 0)
 	in := header(ino)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestToken_IsRequired(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
 	if err := os.WriteFile(file, []byte("# ours\n\n0123456789abcdef\nfedcba9876543210\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -47,6 +48,7 @@ func TestToken_IsRequired(t *testing.T) {
 }
 
 func TestTokenOfAFile_WithTLSNeedsACertificate(t *testing.T) {
+	t.Parallel()
 	const token = "0123456789abcdef"
 	s := New(Config{Tokens: &Tokens{checked: time.Now(), sums: [][sha256.Size]byte{sha256.Sum256([]byte(token))}}})
 	r := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/fs/", nil)
@@ -61,6 +63,7 @@ func TestTokenOfAFile_WithTLSNeedsACertificate(t *testing.T) {
 }
 
 func TestTokenFile_IsReadAgainWhenItChanges(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
 	write := func(text string, age time.Duration) {
 		t.Helper()
@@ -110,6 +113,7 @@ func TestTokenFile_IsReadAgainWhenItChanges(t *testing.T) {
 }
 
 func TestHostNameOnLoopback_NeedsAToken(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.put("/f", "x").is(t, 201, "")
 	for host, status := range map[string]int{"127.0.0.1": 200, "localhost:1": 200, "[::1]:7480": 200, "evil.example": 403,
@@ -131,6 +135,7 @@ func TestHostNameOnLoopback_NeedsAToken(t *testing.T) {
 }
 
 func TestCrossOriginReads_AreRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.put("/f", "x").is(t, 201, "")
 	for _, header := range []string{"Sec-Fetch-Site: cross-site", "Sec-Fetch-Site: same-site", "Origin: http://evil.example"} {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestRange_OneByteRangeIsServed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.put("/f", "0123456789").is(t, 201, "")
 	w.put("/empty", "").is(t, 201, "")
@@ -58,6 +59,7 @@ func TestRange_OneByteRangeIsServed(t *testing.T) {
 }
 
 func TestPreconditions_FollowRFC9110(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	tag := w.put("/f", "x").is(t, 201, "").Header.Get("Etag")
 	other := `"1-1"`
@@ -107,6 +109,7 @@ func TestPreconditions_FollowRFC9110(t *testing.T) {
 }
 
 func TestPath_IsDecodedOnceOrRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.ask("PUT", Prefix+"/d?mkdir", nil).is(t, 201, "")
 	long := strings.Repeat("n", fs.NameMax)
@@ -162,6 +165,7 @@ func (w *world) ino(name string) fs.Ino {
 }
 
 func TestSymlinks_StayInTheTree(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.ask("PUT", Prefix+"/d?mkdir", nil).is(t, 201, "")
 	w.put("/d/f", "here").is(t, 201, "")
@@ -202,6 +206,7 @@ func TestSymlinks_StayInTheTree(t *testing.T) {
 }
 
 func TestChanges_ReturnTheRightErrors(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.ask("POST", Prefix+"/d?mkdir", nil).is(t, 201, "")
 	w.put("/f", "x").is(t, 201, "")
@@ -258,6 +263,7 @@ func TestChanges_ReturnTheRightErrors(t *testing.T) {
 // A parser that ignores the malformed part of a query would take a rename for the upload of an
 // empty file.
 func TestMalformedQuery_ChangesNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.put("/f", "precious").is(t, 201, "")
 	for _, query := range []string{"rename=/x;y", "rename=/x%zz", "rename=/x&rename=/y"} {
@@ -269,6 +275,7 @@ func TestMalformedQuery_ChangesNothing(t *testing.T) {
 }
 
 func TestListETag_ChangesWithTheListing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.ask("PUT", Prefix+"/d?mkdir", nil).is(t, 201, "")
 	w.put("/d/f", "x").is(t, 201, "")
@@ -281,6 +288,7 @@ func TestListETag_ChangesWithTheListing(t *testing.T) {
 }
 
 func TestList_PagesEndWhileTheDirectoryGrows(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.ask("PUT", Prefix+"/d?mkdir", nil).is(t, 201, "")
 	for i := range 5 {

@@ -64,6 +64,7 @@ func TestMissingBody_DoesNotDelayAnError(t *testing.T) {
 }
 
 func TestRequests_AreObserved(t *testing.T) {
+	t.Parallel()
 	seen := make(chan Done, 10)
 	w := newWorld(t, Config{Observe: func(d Done) { seen <- d }})
 	w.put("/f", "12345").is(t, 201, "")
@@ -86,6 +87,7 @@ func TestRequests_AreObserved(t *testing.T) {
 }
 
 func TestPanic_IsObservedAsAnError(t *testing.T) {
+	t.Parallel()
 	var got Done
 	s := New(Config{Observe: func(d Done) { got = d }, FS: func(context.Context) (*vfs.FS, error) { panic("a bug") }})
 	func() {
@@ -99,6 +101,7 @@ func TestPanic_IsObservedAsAnError(t *testing.T) {
 }
 
 func TestRequestID_IsSentToTheCluster(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	cfg := Config{FS: func(ctx context.Context) (*vfs.FS, error) {
 		if id := fs.RequestID(ctx); id != "mine" {
@@ -130,6 +133,7 @@ func TestWaitingUploads_UseNoClusterResources(t *testing.T) {
 }
 
 func TestLostBlob_IsNotReportedAsConflict(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.put("/f", noise(1<<20)).is(t, 201, "")
 	list, err := w.store.List(t.Context(), fs.BlobID{}, 10)
@@ -145,6 +149,7 @@ func TestLostBlob_IsNotReportedAsConflict(t *testing.T) {
 }
 
 func TestTooLargeBody_IsRefusedAndLeavesNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{MaxBytes: 1000})
 	w.put("/f", noise(1000)).is(t, 201, "")
 	w.put("/g", noise(1001)).is(t, 413, "too_large")
@@ -153,6 +158,7 @@ func TestTooLargeBody_IsRefusedAndLeavesNothing(t *testing.T) {
 }
 
 func TestFullCluster_Is507(t *testing.T) {
+	t.Parallel()
 	w := newWorldOn(t, Config{}, memstore.Config{Node: "n1", CapacityBytes: 1 << 20}, nil)
 	a := w.put("/f", noise(6<<20)).is(t, 507, "no_space")
 	if strings.Contains(string(a.body), "blob") {
@@ -163,6 +169,7 @@ func TestFullCluster_Is507(t *testing.T) {
 }
 
 func TestSessionThatEndsDuringAnUpload_Is503(t *testing.T) {
+	t.Parallel()
 	ended := make(chan struct{}, 1)
 	var w *world
 	faults := func(step string) error {

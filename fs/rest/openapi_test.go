@@ -65,6 +65,7 @@ func (d *description) query(o *operation) (names []string) {
 }
 
 func TestOpenAPI_DescribesExactlyTheRoutes(t *testing.T) {
+	t.Parallel()
 	d := describe(t)
 	statuses, params := map[string]map[int]bool{}, map[string]map[string]bool{}
 	for _, rt := range routes {
@@ -120,6 +121,7 @@ func TestOpenAPI_DescribesExactlyTheRoutes(t *testing.T) {
 var codeInSource = regexp.MustCompile(`(?:newError\([^,]+, |\{\w+\.Err\w+, \d+, )"([a-z_]+)"`)
 
 func TestOpenAPI_ListsAllErrorCodes(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -145,6 +147,7 @@ func TestOpenAPI_ListsAllErrorCodes(t *testing.T) {
 }
 
 func TestOpenAPI_IsServed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	if a := w.ask("GET", openAPIPath, nil).is(t, 200, ""); string(a.body) != string(openAPI) {
 		t.Error("something else is served")

@@ -34,6 +34,7 @@ func (w *world) list(path string) (l Listing, names []string) {
 }
 
 func TestSnapshots_AreReadAndNeverChanged(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.ask("PUT", Prefix+"/d?mkdir", nil).is(t, 201, "")
 	w.put("/d/f", "old").is(t, 201, "")
@@ -70,6 +71,7 @@ func TestSnapshots_AreReadAndNeverChanged(t *testing.T) {
 }
 
 func TestRestore_BringsAFileBackAsItWas(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	content := noise(300 << 10)
 	was := w.write("f", content)
@@ -102,6 +104,7 @@ func TestRestore_BringsAFileBackAsItWas(t *testing.T) {
 }
 
 func TestRestore_KeepsDirectoriesAndSymlinks(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	// The new parent has a default ACL, which must not apply to what is restored.
 	open := encodeACL([]aclEntry{{1, 7, nobodys}, {2, 7, alice}, {4, 7, nobodys}, {16, 7, nobodys}, {32, 7, nobodys}})
@@ -142,6 +145,7 @@ func TestRestore_KeepsDirectoriesAndSymlinks(t *testing.T) {
 
 // A user gets no access through a snapshot that the user did not have then, and owns what is restored.
 func TestRestore_NeedsPermissionForTheOldFile(t *testing.T) {
+	t.Parallel()
 	user := &User{Root: true}
 	w := newUsersWorld(t, user, nil)
 	f, g := w.write("f", "secret"), w.write("g", "public")
@@ -162,6 +166,7 @@ func TestRestore_NeedsPermissionForTheOldFile(t *testing.T) {
 }
 
 func TestReplicas_NameTheNodesWithTheBytes(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.put("/big", noise(5<<20)).is(t, 201, "")
 	w.put("/small", "x").is(t, 201, "")
@@ -178,6 +183,7 @@ func TestReplicas_NameTheNodesWithTheBytes(t *testing.T) {
 }
 
 func TestProtectedPaths_NeedWhatFilesNeed(t *testing.T) {
+	t.Parallel()
 	s := New(Config{Login: access.Login{Local: func(*http.Request) (User, error) { return User{}, nil }}})
 	protected := s.Protect(func(w http.ResponseWriter, _ *http.Request, _ *access.Account) error {
 		w.WriteHeader(http.StatusTeapot)

@@ -293,6 +293,7 @@ func (w *world) sameOwner(dir fs.Ino, name, path string) {
 
 // The user needs search permission for every directory of a path, including those in symlinks.
 func TestPermissions_ApplyToAllDirectoriesOfAPath(t *testing.T) {
+	t.Parallel()
 	user := User{UID: alice, GID: staff, Groups: []uint32{staff}}
 	w := newUsersWorld(t, &user, nil)
 	secret, err := w.mount.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "secret", 0o700)
@@ -319,6 +320,7 @@ func TestPermissions_ApplyToAllDirectoriesOfAPath(t *testing.T) {
 // Otherwise a user could make root write to any file, with a symlink in a directory like /tmp.
 // Alice is the user of --rest-uid here: she owns the files that root creates, but is not root.
 func TestSymlinkOfAnotherUser_InStickyPublicDirectoryIsNotFollowed(t *testing.T) {
+	t.Parallel()
 	w := newUsersWorld(t, &User{UID: alice, Root: true}, nil)
 	w.write("passwd", "old")
 	tmp, err := w.mount.Mkdir(t.Context(), vfs.Caller{UID: bob}, fs.RootIno, "tmp", 0o777|fs.ModeSticky)
@@ -369,6 +371,7 @@ func (i *intruder) at(step string) error {
 // In a sticky directory, the permission to remove a name depends on its file. Another mount may
 // replace the file after the permission was checked.
 func TestRemovalInAStickyDirectory_SparesAReplacedFile(t *testing.T) {
+	t.Parallel()
 	var other intruder
 	w := newUsersWorld(t, &User{UID: alice, GID: staff, Groups: []uint32{staff}}, other.at)
 	tmp, err := w.mount.Mkdir(t.Context(), vfs.Caller{}, fs.RootIno, "tmp", 0o777|fs.ModeSticky)
@@ -404,6 +407,7 @@ func TestRemovalInAStickyDirectory_SparesAReplacedFile(t *testing.T) {
 // A user may move a directory to another one only with write permission for it. Another mount may
 // replace it after the permission was checked.
 func TestRenameToAnotherDirectory_SparesAReplacedDirectory(t *testing.T) {
+	t.Parallel()
 	var other intruder
 	w := newUsersWorld(t, &User{UID: alice, GID: staff, Groups: []uint32{staff}}, other.at)
 	mkdir := func(parent fs.Ino, name string, who, mode uint32) fs.Ino {
@@ -427,6 +431,7 @@ func TestRenameToAnotherDirectory_SparesAReplacedDirectory(t *testing.T) {
 // mkdir of an existing name fails before permissions are checked. If another mount removes the name
 // in between, mkdir must not create it without permission.
 func TestMkdirOfExistingName_CreatesNothing(t *testing.T) {
+	t.Parallel()
 	var other intruder
 	w := newUsersWorld(t, &User{UID: alice, GID: staff, Groups: []uint32{staff}}, other.at)
 	w.write("f", "")
@@ -435,6 +440,7 @@ func TestMkdirOfExistingName_CreatesNothing(t *testing.T) {
 }
 
 func TestWrongToken_IsRefusedEvenIfTheUserHasPermission(t *testing.T) {
+	t.Parallel()
 	w := newUsersWorld(t, &User{Root: true}, nil)
 	w.get("/?list").is(t, 200, "")
 	w.get("/?list", "Authorization: Bearer 0123456789abcdef").is(t, 401, "unauthorized")

@@ -18,6 +18,7 @@ import (
 )
 
 func TestPut_AndMountSeeEachOthersChangesAtOnce(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	for _, size := range []int{0, 1, 5000, bufferSize + 1, 5 << 20} {
 		name := fmt.Sprintf("f%d", size)
@@ -40,6 +41,7 @@ func TestPut_AndMountSeeEachOthersChangesAtOnce(t *testing.T) {
 }
 
 func TestPut_KeepsAttributesOfAnExistingFile(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	old := w.write("f", noise(9<<20))
 	ctx := t.Context()
@@ -69,6 +71,7 @@ func TestPut_KeepsAttributesOfAnExistingFile(t *testing.T) {
 }
 
 func TestNewFiles_BelongToTheConfiguredOwner(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{Login: access.Login{Owner: vfs.Caller{UID: 5, GID: 6}}})
 	w.put("/f", "x").is(t, 201, "")
 	w.ask("PUT", Prefix+"/d?mkdir", nil).is(t, 201, "")
@@ -90,6 +93,7 @@ type broken struct{}
 func (*broken) Read([]byte) (int, error) { return 0, errors.New("cut") }
 
 func TestInterruptedUpload_LeavesNothing(t *testing.T) {
+	t.Parallel()
 	for _, there := range []bool{false, true} {
 		w := newWorld(t, Config{})
 		inodes := uint64(1)
@@ -123,6 +127,7 @@ func TestInterruptedUpload_LeavesNothing(t *testing.T) {
 
 // The connection stays open, so only the length of the body shows that it is incomplete.
 func TestIncompleteBody_IsRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	for kind, request := range map[string]string{
 		"length":  "Content-Length: 10\r\n\r\n12345",
@@ -149,6 +154,7 @@ func TestIncompleteBody_IsRefused(t *testing.T) {
 }
 
 func TestTwoPutsWithTheSameIfMatch_OneWins(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	tag := w.put("/f", "0").is(t, 201, "").Header.Get("Etag")
 	for round := range 20 {
@@ -185,6 +191,7 @@ func TestTwoPutsWithTheSameIfMatch_OneWins(t *testing.T) {
 }
 
 func TestConcurrentPuts_LeaveOneCompleteContent(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	var wg sync.WaitGroup
 	whole := map[string]bool{}
@@ -217,6 +224,7 @@ func TestConcurrentPuts_LeaveOneCompleteContent(t *testing.T) {
 }
 
 func TestCreateOnly_OneWins(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -252,6 +260,7 @@ func (g *gate) Read(p []byte) (int, error) {
 }
 
 func TestIfMatch_IsCheckedWhenTheChangeIsApplied(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	tag := w.put("/f", "old").is(t, 201, "").Header.Get("Etag")
 	open := make(chan struct{})
@@ -276,6 +285,7 @@ func TestIfMatch_IsCheckedWhenTheChangeIsApplied(t *testing.T) {
 }
 
 func TestReader_SeesOneVersionOfALargeFile(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	size := 24 << 20
 	w.put("/f", strings.Repeat("a", size)).is(t, 201, "")

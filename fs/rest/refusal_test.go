@@ -15,6 +15,7 @@ import (
 )
 
 func TestHeadersOfAChange_AreHonouredOrRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.put("/f", "old").is(t, 201, "")
 	checksums := func(content string) []string {
@@ -52,6 +53,7 @@ func TestHeadersOfAChange_AreHonouredOrRefused(t *testing.T) {
 
 // The cluster accepts some transactions of a request, and refuses the others.
 func TestFailedRestore_LeavesNothing(t *testing.T) {
+	t.Parallel()
 	var left atomic.Int32
 	left.Store(1000)
 	w := newWorldOn(t, Config{}, memstore.Config{Node: "n1"}, func(step string) error {
@@ -76,6 +78,7 @@ func TestFailedRestore_LeavesNothing(t *testing.T) {
 }
 
 func TestPut_ComesAfterWhatAMountHasNotFlushed(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	_, h, _, err := w.mount.Open(t.Context(), w.write("f", "old").Ino, syscall.O_RDWR)
 	if err != nil {
@@ -95,6 +98,7 @@ func TestPut_ComesAfterWhatAMountHasNotFlushed(t *testing.T) {
 }
 
 func TestRenameOfADirectoryOutOfAQuota_IsRefusedAsOnAMount(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, Config{})
 	w.ask("PUT", Prefix+"/team?mkdir", nil).is(t, 201, "")
 	if err := w.meta.SetQuota(fs.QuotaOf{Path: "/team"}, &fs.LimitChange{SetBytes: true,

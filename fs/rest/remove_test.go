@@ -10,6 +10,7 @@ import (
 
 // The web console removes the entries one by one after this reply.
 func TestRecursiveDelete_IsNotSupportedBelowItsFeatureLevel(t *testing.T) {
+	t.Parallel()
 	for level, supported := range map[uint64]bool{state.LevelTrash - 1: false, state.LevelTrash: true} {
 		w := newWorldWith(t, memleader.Config{Level: level}, Config{}, memstore.Config{Node: "n1"}, nil)
 		w.ask("PUT", Prefix+"/d?mkdir", nil).is(t, 201, "")

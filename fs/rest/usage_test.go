@@ -23,6 +23,7 @@ func (c *counter) DiskUsage(_ context.Context, r fs.DiskUsageRequest) (u *fs.Dis
 }
 
 func TestUsage_CountsWhatTheUserMayRead(t *testing.T) {
+	t.Parallel()
 	user, count := User{Root: true}, &counter{}
 	cfg := Config{Usage: count, Login: access.Login{Local: func(*http.Request) (User, error) { return user, nil }}}
 	w := newWorldWith(t, memleader.Config{}, cfg, memstore.Config{Node: "n1"}, nil)
@@ -59,6 +60,7 @@ func TestUsage_CountsWhatTheUserMayRead(t *testing.T) {
 }
 
 func TestUsage_OfASnapshotFollowsThePathAsOtherRequestsDo(t *testing.T) {
+	t.Parallel()
 	count := &counter{}
 	w := newWorld(t, Config{Usage: count})
 	count.world = w

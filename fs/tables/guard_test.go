@@ -61,6 +61,7 @@ func hasNewest(db *badger.DB, key []byte, ts uint64) (ok bool) {
 }
 
 func TestGuard_RefusesEachResultThatAFlippedBitInABlockMakesWrong(t *testing.T) {
+	t.Parallel()
 	for name, key := range testKeys {
 		t.Run(name, func(t *testing.T) {
 			db := openGuarded(t, key, 2)
@@ -93,6 +94,7 @@ func TestGuard_RefusesEachResultThatAFlippedBitInABlockMakesWrong(t *testing.T) 
 }
 
 func TestGuard_RefusesEachResultThatADamagedIndexMakesWrong(t *testing.T) {
+	t.Parallel()
 	db := openGuarded(t, nil, 2)
 	path := Files(db)[1]
 	content, err := os.ReadFile(path)
@@ -143,6 +145,7 @@ func TestGuard_RefusesEachResultThatADamagedIndexMakesWrong(t *testing.T) {
 }
 
 func TestGuard_AcceptsKeysThatAnIntactDatabaseLacks(t *testing.T) {
+	t.Parallel()
 	for name, key := range testKeys {
 		g := NewGuard(openGuarded(t, key, 2))
 		for i := range 10 * guardedKeys {
@@ -155,6 +158,7 @@ func TestGuard_AcceptsKeysThatAnIntactDatabaseLacks(t *testing.T) {
 }
 
 func TestGuard_NoticesThatACompactionHasReadADamagedBlock(t *testing.T) {
+	t.Parallel()
 	for name, key := range testKeys {
 		for _, damaged := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", damaged: ", damaged), func(t *testing.T) {

@@ -68,6 +68,7 @@ func flip(t *testing.T, path string, at int, old byte) {
 }
 
 func TestCheck_FindsAFlippedBitAnywhereInATable(t *testing.T) {
+	t.Parallel()
 	for name, key := range testKeys {
 		t.Run(name, func(t *testing.T) {
 			dir, path, content := databaseWithTable(t, key)
@@ -92,6 +93,7 @@ func TestCheck_FindsAFlippedBitAnywhereInATable(t *testing.T) {
 }
 
 func TestCheck_RefusesAnotherKey(t *testing.T) {
+	t.Parallel()
 	for name, key := range testKeys {
 		dir, _, _ := databaseWithTable(t, key)
 		for other, wrong := range map[string][]byte{"plain": nil, "encrypted": testKeys["encrypted"],
@@ -104,6 +106,7 @@ func TestCheck_RefusesAnotherKey(t *testing.T) {
 }
 
 func TestCheck_FindsAMissingTableAndIgnoresUnlistedOnes(t *testing.T) {
+	t.Parallel()
 	dir, path, content := databaseWithTable(t, nil)
 	leftover := filepath.Join(dir, "000099.sst") // as an interrupted compaction leaves it
 	if err := os.WriteFile(leftover, content[:100], 0o600); err != nil {
@@ -125,6 +128,7 @@ func TestCheck_FindsAMissingTableAndIgnoresUnlistedOnes(t *testing.T) {
 
 // The database is open and mapped when the bit is flipped. Badger itself does not report it.
 func TestVerify_FindsAFlippedBitInAnOpenDatabase(t *testing.T) {
+	t.Parallel()
 	for name, key := range testKeys {
 		t.Run(name, func(t *testing.T) {
 			dir, path, content := databaseWithTable(t, key)
@@ -147,6 +151,7 @@ func TestVerify_FindsAFlippedBitInAnOpenDatabase(t *testing.T) {
 }
 
 func TestVerifyFile_FindsDamageUnlessTheTableWasRemoved(t *testing.T) {
+	t.Parallel()
 	for name, key := range testKeys {
 		t.Run(name, func(t *testing.T) {
 			dir, path, content := databaseWithTable(t, key)

@@ -32,184 +32,198 @@ func (m *mount) decisions() int { return m.sw.count("op.decide.before") }
 
 // The kernel may serve reads of cached pages without a request.
 func TestOpen_DropsTheCacheIfTheFirstReadMustSetTheAtime(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{Now: (&clock{now: 1000}).tick})
-	h := m.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	h.mustFlush(t)
-	for i, c := range []struct {
-		flags uint32
-		keep  bool
-	}{
-		{syscall.O_RDONLY | syscall.O_NOATIME, false}, // changed since the last open
-		{syscall.O_RDONLY | syscall.O_NOATIME, true},
-		{syscall.O_RDONLY, false},
-		{syscall.O_RDONLY, true},
-	} {
-		_, r, keep, err := m.FS.Open(ctxT(t), h.Ino(), c.flags)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{Now: (&clock{now: 1000}).tick})
+		h := m.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		h.mustFlush(t)
+		for i, c := range []struct {
+			flags uint32
+			keep  bool
+		}{
+			{syscall.O_RDONLY | syscall.O_NOATIME, false}, // changed since the last open
+			{syscall.O_RDONLY | syscall.O_NOATIME, true},
+			{syscall.O_RDONLY, false},
+			{syscall.O_RDONLY, true},
+		} {
+			_, r, keep, err := m.FS.Open(ctxT(t), h.Ino(), c.flags)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if keep != c.keep {
+				t.Errorf("open %d: the kernel may keep pages: %v, want %v", i, keep, c.keep)
+			}
+			r.mustRead(t)
+			r.Release()
 		}
-		if keep != c.keep {
-			t.Errorf("open %d: the kernel may keep pages: %v, want %v", i, keep, c.keep)
-		}
-		r.mustRead(t)
-		r.Release()
-	}
+	})
 }
 
 func TestRead_IsShownAtOnceAndSentLater(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	c := &clock{now: 1000}
-	m := w.mount(t, Config{Now: c.tick})
-	var all []*Handle
-	for n := range 5 {
-		h := m.create(fmt.Sprint("f", n))
-		h.mustWrite(t, []byte("data"), 0)
-		h.mustFlush(t)
-		all = append(all, h)
-	}
-	before := m.decisions()
-	for _, h := range all {
-		old := m.attr(h.Ino())
-		h.mustRead(t)
-		got := m.attr(h.Ino())
-		if got.Atime <= old.Mtime || got.Ctime != old.Ctime || got.Version != old.Version {
-			t.Errorf("read, it shows %+v after %+v", got, old)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		c := &clock{now: 1000}
+		m := w.mount(t, Config{Now: c.tick})
+		var all []*Handle
+		for n := range 5 {
+			h := m.create(fmt.Sprint("f", n))
+			h.mustWrite(t, []byte("data"), 0)
+			h.mustFlush(t)
+			all = append(all, h)
 		}
-		if a := w.mount(t, Config{}).attr(h.Ino()); a != old {
-			t.Errorf("another mount sees %+v already", a)
+		before := m.decisions()
+		for _, h := range all {
+			old := m.attr(h.Ino())
+			h.mustRead(t)
+			got := m.attr(h.Ino())
+			if got.Atime <= old.Mtime || got.Ctime != old.Ctime || got.Version != old.Version {
+				t.Errorf("read, it shows %+v after %+v", got, old)
+			}
+			if a := w.mount(t, Config{}).attr(h.Ino()); a != old {
+				t.Errorf("another mount sees %+v already", a)
+			}
 		}
-	}
-	m.sendAtimes(ctxT(t))
-	for _, h := range all {
-		h.mustRead(t) // not recorded, by the rule of relatime
-	}
-	m.sendAtimes(ctxT(t))
-	other := w.mount(t, Config{})
-	for _, h := range all {
-		if a, b := m.attr(h.Ino()), other.attr(h.Ino()); a != b || a.Atime <= a.Mtime {
-			t.Errorf("%+v, the other mount sees %+v", a, b)
+		m.sendAtimes(ctxT(t))
+		for _, h := range all {
+			h.mustRead(t) // not recorded, by the rule of relatime
 		}
-	}
-	if n := m.decisions() - before; n != 1 {
-		t.Errorf("it took %d transactions", n)
-	}
-	w.audit(t)
+		m.sendAtimes(ctxT(t))
+		other := w.mount(t, Config{})
+		for _, h := range all {
+			if a, b := m.attr(h.Ino()), other.attr(h.Ino()); a != b || a.Atime <= a.Mtime {
+				t.Errorf("%+v, the other mount sees %+v", a, b)
+			}
+		}
+		if n := m.decisions() - before; n != 1 {
+			t.Errorf("it took %d transactions", n)
+		}
+		w.audit(t)
+	})
 }
 
 func TestRead_IsRecordedAfterAChangeOrADay(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	c := &clock{now: 1000}
-	m := w.mount(t, Config{Now: c.tick})
-	h := m.create("f")
-	h.mustRead(t)
-	for n, change := range []func(){
-		func() { h.mustWrite(t, []byte("x"), 0) },
-		func() { setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600}) },
-		func() { c.now += 24 * 60 * 60 },
-		func() { m.sendAtimes(ctxT(t)) },
-	} {
-		old := m.attr(h.Ino()).Atime
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		c := &clock{now: 1000}
+		m := w.mount(t, Config{Now: c.tick})
+		h := m.create("f")
 		h.mustRead(t)
-		if a := m.attr(h.Ino()).Atime; a != old {
-			t.Errorf("%d: without a change the atime becomes %d, from %d", n, a, old)
+		for n, change := range []func(){
+			func() { h.mustWrite(t, []byte("x"), 0) },
+			func() { setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600}) },
+			func() { c.now += 24 * 60 * 60 },
+			func() { m.sendAtimes(ctxT(t)) },
+		} {
+			old := m.attr(h.Ino()).Atime
+			h.mustRead(t)
+			if a := m.attr(h.Ino()).Atime; a != old {
+				t.Errorf("%d: without a change the atime becomes %d, from %d", n, a, old)
+			}
+			change()
+			h.mustRead(t)
+			if a := m.attr(h.Ino()).Atime; (a != old) != (n < 3) {
+				t.Errorf("%d: after the change the atime becomes %d, from %d", n, a, old)
+			}
 		}
-		change()
-		h.mustRead(t)
-		if a := m.attr(h.Ino()).Atime; (a != old) != (n < 3) {
-			t.Errorf("%d: after the change the atime becomes %d, from %d", n, a, old)
-		}
-	}
+	})
 }
 
 func TestRead_OfUnflushedDataIsSentAfterTheData(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	c := &clock{now: 1000}
-	m, other := w.mount(t, Config{Now: c.tick}), w.mount(t, Config{})
-	h := m.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	setattr(t, m, h.Ino(), atimeOf(5))
-	h.mustRead(t)
-	want := m.attr(h.Ino()).Atime
-	before := m.decisions()
-	m.sendAtimes(ctxT(t))
-	if n := m.decisions() - before; n != 0 {
-		t.Errorf("told before the data: %d transactions", n)
-	}
-	h.mustFlush(t)
-	m.sendAtimes(ctxT(t))
-	if a := other.attr(h.Ino()); a.Size != 4 || a.Atime != want {
-		t.Errorf("behind the data: %+v, want atime %d", a, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		c := &clock{now: 1000}
+		m, other := w.mount(t, Config{Now: c.tick}), w.mount(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		setattr(t, m, h.Ino(), atimeOf(5))
+		h.mustRead(t)
+		want := m.attr(h.Ino()).Atime
+		before := m.decisions()
+		m.sendAtimes(ctxT(t))
+		if n := m.decisions() - before; n != 0 {
+			t.Errorf("told before the data: %d transactions", n)
+		}
+		h.mustFlush(t)
+		m.sendAtimes(ctxT(t))
+		if a := other.attr(h.Ino()); a.Size != 4 || a.Atime != want {
+			t.Errorf("behind the data: %+v, want atime %d", a, want)
+		}
+	})
 }
 
 // A read on one mount takes no lease from another one, which sees the new atime when it has to ask
 // again.
 func TestRead_RevokesNoLease(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	c := &clock{now: 1000}
-	h := w.leased(t, Config{Now: c.tick}).create("f")
-	m, other := w.leased(t, Config{Now: c.tick}), w.leased(t, Config{})
-	old := other.attr(h.Ino())
-	m.open("f", syscall.O_RDONLY).mustRead(t)
-	m.sendAtimes(ctxT(t))
-	if a := m.attr(h.Ino()); a.Atime <= old.Atime || a.Version != old.Version {
-		t.Errorf("told, it shows %+v after %+v", a, old)
-	}
-	if n := other.asked(func() {
-		if a := other.attr(h.Ino()); a != old {
-			t.Errorf("the other mount sees %+v under its lease, after %+v", a, old)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		c := &clock{now: 1000}
+		h := w.leased(t, Config{Now: c.tick}).create("f")
+		m, other := w.leased(t, Config{Now: c.tick}), w.leased(t, Config{})
+		old := other.attr(h.Ino())
+		m.open("f", syscall.O_RDONLY).mustRead(t)
+		m.sendAtimes(ctxT(t))
+		if a := m.attr(h.Ino()); a.Atime <= old.Atime || a.Version != old.Version {
+			t.Errorf("told, it shows %+v after %+v", a, old)
 		}
-	}, reads...); n != 0 {
-		t.Errorf("the other mount's lease is gone: it asked %d times", n)
-	}
-	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-	if a := other.attr(h.Ino()); a != m.attr(h.Ino()) || a.Atime <= old.Atime {
-		t.Errorf("without its lease it sees %+v", a)
-	}
+		if n := other.asked(func() {
+			if a := other.attr(h.Ino()); a != old {
+				t.Errorf("the other mount sees %+v under its lease, after %+v", a, old)
+			}
+		}, reads...); n != 0 {
+			t.Errorf("the other mount's lease is gone: it asked %d times", n)
+		}
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		if a := other.attr(h.Ino()); a != m.attr(h.Ino()) || a.Atime <= old.Atime {
+			t.Errorf("without its lease it sees %+v", a)
+		}
+	})
 }
 
 // The lease may have gone and come back before the reply to an fs.UpdateAtime arrives.
 func TestSentRead_ChangesOnlyTheAtimeInTheRecords(t *testing.T) {
-	m := newWorld(t, memleader.Config{}).leased(t, Config{})
-	ino := m.createKnown("f").Ino()
-	known := m.attr(ino)
-	for _, version := range []uint64{known.Version - 1, known.Version + 1, known.Version} {
-		m.learnCommit(&fs.UpdateAtime{Ino: ino}, fs.Result{Attr: fs.Attr{Ino: ino, Version: version, Atime: 42}})
-		want := known
-		if version == known.Version {
-			want.Atime = 42
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		ino := m.createKnown("f").Ino()
+		known := m.attr(ino)
+		for _, version := range []uint64{known.Version - 1, known.Version + 1, known.Version} {
+			m.learnCommit(&fs.UpdateAtime{Ino: ino}, fs.Result{Attr: fs.Attr{Ino: ino, Version: version, Atime: 42}})
+			want := known
+			if version == known.Version {
+				want.Atime = 42
+			}
+			if got, _, _ := m.cache.Attr(ino); got != want {
+				t.Errorf("after an answer with version %d: %+v, want %+v", version, got, want)
+			}
 		}
-		if got, _, _ := m.cache.Attr(ino); got != want {
-			t.Errorf("after an answer with version %d: %+v, want %+v", version, got, want)
-		}
-	}
+	})
 }
 
 func TestUtimes_IsNotUndoneByAnEarlierRead(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	c := &clock{now: 1000}
-	m, other := w.mount(t, Config{Now: c.tick}), w.mount(t, Config{})
-	h := m.createKnown("f")
-	keep := m.attr(h.Ino()).Atime
-	// As tar --atime-preserve does: the time is set back to what it was.
-	h.mustRead(t)
-	setattr(t, m, h.Ino(), atimeOf(int64(keep)))
-	m.sendAtimes(ctxT(t))
-	if a := other.attr(h.Ino()).Atime; a != keep {
-		t.Errorf("set back on the same mount, it is %d, want %d", a, keep)
-	}
-	// on another mount
-	h.mustRead(t)
-	setattr(t, other, h.Ino(), atimeOf(7))
-	if a := m.attr(h.Ino()).Atime; a != 7 {
-		t.Errorf("set on another mount, it is shown as %d", a)
-	}
-	m.sendAtimes(ctxT(t))
-	if a, b := other.attr(h.Ino()).Atime, m.attr(h.Ino()).Atime; a != 7 || b != 7 {
-		t.Errorf("set on another mount, it is %d and %d", a, b)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		c := &clock{now: 1000}
+		m, other := w.mount(t, Config{Now: c.tick}), w.mount(t, Config{})
+		h := m.createKnown("f")
+		keep := m.attr(h.Ino()).Atime
+		// As tar --atime-preserve does: the time is set back to what it was.
+		h.mustRead(t)
+		setattr(t, m, h.Ino(), atimeOf(int64(keep)))
+		m.sendAtimes(ctxT(t))
+		if a := other.attr(h.Ino()).Atime; a != keep {
+			t.Errorf("set back on the same mount, it is %d, want %d", a, keep)
+		}
+		// on another mount
+		h.mustRead(t)
+		setattr(t, other, h.Ino(), atimeOf(7))
+		if a := m.attr(h.Ino()).Atime; a != 7 {
+			t.Errorf("set on another mount, it is shown as %d", a)
+		}
+		m.sendAtimes(ctxT(t))
+		if a, b := other.attr(h.Ino()).Atime, m.attr(h.Ino()).Atime; a != 7 || b != 7 {
+			t.Errorf("set on another mount, it is %d and %d", a, b)
+		}
+	})
 }
 
 func TestUtimes_WaitsForAReadThatIsBeingSent(t *testing.T) {
@@ -257,55 +271,59 @@ func TestUtimes_WaitsForAReadThatIsBeingSent(t *testing.T) {
 }
 
 func TestListing_IsARead(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	c := &clock{now: 1000}
-	m, other := w.mount(t, Config{WriteThrough: true, Now: c.tick}), w.mount(t, Config{WriteThrough: true})
-	m.create("f")
-	list := func(noAtime bool) {
-		d, err := m.OpenDir(ctxT(t), fs.RootIno)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer d.Release()
-		d.NoAtime = noAtime
-		for range 2 {
-			if err := d.Read(ctxT(t), 0, func(fs.Dirent) bool { return true }); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		c := &clock{now: 1000}
+		m, other := w.mount(t, Config{WriteThrough: true, Now: c.tick}), w.mount(t, Config{WriteThrough: true})
+		m.create("f")
+		list := func(noAtime bool) {
+			d, err := m.OpenDir(ctxT(t), fs.RootIno)
+			if err != nil {
 				t.Fatal(err)
 			}
+			defer d.Release()
+			d.NoAtime = noAtime
+			for range 2 {
+				if err := d.Read(ctxT(t), 0, func(fs.Dirent) bool { return true }); err != nil {
+					t.Fatal(err)
+				}
+			}
 		}
-	}
-	old := m.attr(fs.RootIno)
-	if list(true); m.attr(fs.RootIno) != old {
-		t.Errorf("with O_NOATIME: %+v", m.attr(fs.RootIno))
-	}
-	list(false)
-	m.sendAtimes(ctxT(t))
-	if a := other.attr(fs.RootIno); a.Atime <= old.Mtime || a != m.attr(fs.RootIno) || a.Version != old.Version {
-		t.Errorf("%+v, was %+v", a, old)
-	}
+		old := m.attr(fs.RootIno)
+		if list(true); m.attr(fs.RootIno) != old {
+			t.Errorf("with O_NOATIME: %+v", m.attr(fs.RootIno))
+		}
+		list(false)
+		m.sendAtimes(ctxT(t))
+		if a := other.attr(fs.RootIno); a.Atime <= old.Mtime || a != m.attr(fs.RootIno) || a.Version != old.Version {
+			t.Errorf("%+v, was %+v", a, old)
+		}
+	})
 }
 
 func TestRead_IsNotRecordedWhereNobodyWantsIt(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	for name, test := range map[string]struct {
-		cfg   Config
-		flags uint32
-	}{
-		"noatime": {Config{NoAtime: true}, rw}, "read-only": {Config{ReadOnly: true}, syscall.O_RDONLY},
-		"O_NOATIME": {Config{}, rw | syscall.O_NOATIME},
-	} {
-		h := w.mount(t, Config{}).createKnown(name)
-		m := w.mount(t, test.cfg)
-		old := m.attr(h.Ino())
-		m.open(name, test.flags).mustRead(t)
-		if a := m.attr(h.Ino()); a != old || m.atimes.Len() > 0 {
-			t.Errorf("%s: %+v, was %+v", name, a, old)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		for name, test := range map[string]struct {
+			cfg   Config
+			flags uint32
+		}{
+			"noatime": {Config{NoAtime: true}, rw}, "read-only": {Config{ReadOnly: true}, syscall.O_RDONLY},
+			"O_NOATIME": {Config{}, rw | syscall.O_NOATIME},
+		} {
+			h := w.mount(t, Config{}).createKnown(name)
+			m := w.mount(t, test.cfg)
+			old := m.attr(h.Ino())
+			m.open(name, test.flags).mustRead(t)
+			if a := m.attr(h.Ino()); a != old || m.atimes.Len() > 0 {
+				t.Errorf("%s: %+v, was %+v", name, a, old)
+			}
 		}
-	}
-	m := w.mount(t, Config{NoDirAtime: true})
-	if m.noteRead(m.attr(fs.RootIno)); m.atimes.Len() > 0 {
-		t.Error("nodiratime: a listing is noted")
-	}
+		m := w.mount(t, Config{NoDirAtime: true})
+		if m.noteRead(m.attr(fs.RootIno)); m.atimes.Len() > 0 {
+			t.Error("nodiratime: a listing is noted")
+		}
+	})
 }
 
 func TestClose_DoesNotWaitLongToSendAccessTimes(t *testing.T) {

@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -40,38 +41,42 @@ func (s *borderScene) link() error {
 }
 
 func TestNewPolicy_KeepsAHardLinkThatWasMadeBefore(t *testing.T) {
-	s := newBorderScene(t)
-	if err := s.link(); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(s.w.meta.SetPolicy("/p", fs.Policy{Replicas: 1}), s.Sync(ctxT(t))); err != nil {
-		t.Error(err)
-	}
-	if _, err := s.w.mount(t, Config{}).Lookup(ctxT(t), s.inside, "g"); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newBorderScene(t)
+		if err := s.link(); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(s.w.meta.SetPolicy("/p", fs.Policy{Replicas: 1}), s.Sync(ctxT(t))); err != nil {
+			t.Error(err)
+		}
+		if _, err := s.w.mount(t, Config{}).Lookup(ctxT(t), s.inside, "g"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // The quota scan revokes no lease. So a mount may have records from before it for ever.
 func TestNewPolicy_RefusesAHardLinkAtOnceDespiteOldRecords(t *testing.T) {
-	s := newBorderScene(t)
-	scan, err := s.w.meta.BeginPolicy("/p", fs.Policy{Replicas: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, ino := range []fs.Ino{s.file, s.inside} {
-		if _, err := s.Setattr(ctxT(t), ino, fs.Setattr{Set: fs.SetMode, Mode: 0o700}); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		s := newBorderScene(t)
+		scan, err := s.w.meta.BeginPolicy("/p", fs.Policy{Replicas: 1})
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := scan(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the mount has heard of the policy", s.Limited)
-	if err := s.link(); !errors.Is(err, fs.ErrCrossDevice) {
-		t.Errorf("link: %v, want ErrCrossDevice", err)
-	}
-	if err := s.Sync(ctxT(t)); err != nil {
-		t.Error(err)
-	}
+		for _, ino := range []fs.Ino{s.file, s.inside} {
+			if _, err := s.Setattr(ctxT(t), ino, fs.Setattr{Set: fs.SetMode, Mode: 0o700}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := scan(); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the mount has heard of the policy", s.Limited)
+		if err := s.link(); !errors.Is(err, fs.ErrCrossDevice) {
+			t.Errorf("link: %v, want ErrCrossDevice", err)
+		}
+		if err := s.Sync(ctxT(t)); err != nil {
+			t.Error(err)
+		}
+	})
 }

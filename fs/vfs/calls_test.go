@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -60,35 +61,39 @@ func (w *world) linkedFile(t *testing.T) fs.Ino {
 // The mount changes a file, commits that, and releases the lease because it has too many. The reply to
 // the listing brings a newer lease, and the old attributes.
 func TestLateListing_DoesNotUndoAChangeUnderAnEarlierLease(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, line := w.leasedWithSlowListing(t, Config{})
-	h := m.createKnown("f")
-	h.Release()
-	line.during(t, m, func() {
-		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o400}); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, line := w.leasedWithSlowListing(t, Config{})
+		h := m.createKnown("f")
+		h.Release()
+		line.during(t, m, func() {
+			if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o400}); err != nil {
+				t.Error(err)
+			}
+			m.cache.Release([]fs.Ino{h.Ino()}, false)
+			eventually(t, "the lease is released", func() bool { return !m.cache.IsUnreleased(h.Ino()) })
+		})
+		if mode := m.attr(h.Ino()).Mode; mode != 0o400 {
+			t.Errorf("the mode is %o", mode)
 		}
-		m.cache.Release([]fs.Ino{h.Ino()}, false)
-		eventually(t, "the lease is released", func() bool { return !m.cache.IsUnreleased(h.Ino()) })
 	})
-	if mode := m.attr(h.Ino()).Mode; mode != 0o400 {
-		t.Errorf("the mode is %o", mode)
-	}
 }
 
 // The leader changes a file by way of its name, while the mount does not know of its lease yet.
 func TestLateListing_DoesNotUndoAChangeByTheLeader(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	ino := w.linkedFile(t)
-	m, line := w.leasedWithSlowListing(t, Config{WriteThrough: true})
-	line.during(t, m, func() {
-		if err := m.Unlink(ctxT(t), fs.RootIno, "g"); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		ino := w.linkedFile(t)
+		m, line := w.leasedWithSlowListing(t, Config{WriteThrough: true})
+		line.during(t, m, func() {
+			if err := m.Unlink(ctxT(t), fs.RootIno, "g"); err != nil {
+				t.Error(err)
+			}
+		})
+		if links := m.attr(ino).Nlink; links != 1 {
+			t.Errorf("the file has %d links", links)
 		}
 	})
-	if links := m.attr(ino).Nlink; links != 1 {
-		t.Errorf("the file has %d links", links)
-	}
 }
 
 // recordlessLayout replies to Layout without records, as the leader does while it revokes the lease.
@@ -108,15 +113,17 @@ func (r *recordlessLayout) Layout(ctx context.Context, ino fs.Ino, off, n uint64
 
 // A late reply leaves the mount with a lease, but without the file's record.
 func TestRead_UnderALeaseWithoutARecordUsesTheAnswer(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	w.wrap = func(m fs.Meta) fs.Meta { return &recordlessLayout{Meta: m} }
-	m := w.leased(t, Config{})
-	h := m.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	h.mustFlush(t)
-	m.forgetRecords(&fs.Removexattr{Ino: h.Ino(), Name: "user.missing"}, 0)
-	p := make([]byte, 4)
-	if n, err := h.read(ctxT(t), p, 0, nil); err != nil || string(p[:n]) != "data" {
-		t.Errorf("read %q: %v", p[:n], err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta { return &recordlessLayout{Meta: m} }
+		m := w.leased(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		h.mustFlush(t)
+		m.forgetRecords(&fs.Removexattr{Ino: h.Ino(), Name: "user.missing"}, 0)
+		p := make([]byte, 4)
+		if n, err := h.read(ctxT(t), p, 0, nil); err != nil || string(p[:n]) != "data" {
+			t.Errorf("read %q: %v", p[:n], err)
+		}
+	})
 }

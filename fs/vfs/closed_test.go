@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -13,7 +14,7 @@ func wholeFile(owner uint64) fs.Lock {
 
 func TestLock_OfAFileWhoseReleaseIsStillQueuedIsGranted(t *testing.T) {
 	for _, where := range []string{"same mount", "other mount", "after a change of leaders"} {
-		t.Run(where, func(t *testing.T) {
+		runInFakeTime(t, where, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			a := w.mount(t, Config{})
 			q, b := a.withQueue(), a
@@ -43,44 +44,48 @@ func TestLock_OfAFileWhoseReleaseIsStillQueuedIsGranted(t *testing.T) {
 }
 
 func TestLock_WaitsForTheFlushOfAClosedFileOnAnotherMount(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.mount(t, Config{}), w.mount(t, Config{})
-	first, next := a.createKnown("f"), b.open("f", rw)
-	mustLock(t, first, wholeFile(1), fs.LockGranted)
-	first.mustWrite(t, []byte("data"), 0)
-	flush := a.block("commit")
-	first.Release()
-	<-flush.reached
-	replies := b.sw.count("lock.answer")
-	b.sw.hook("lock", func() error {
-		if b.sw.count("lock.answer") == replies+1 { // the leader's time-out was over once
-			close(flush.open)
-		}
-		return nil
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.mount(t, Config{}), w.mount(t, Config{})
+		first, next := a.createKnown("f"), b.open("f", rw)
+		mustLock(t, first, wholeFile(1), fs.LockGranted)
+		first.mustWrite(t, []byte("data"), 0)
+		flush := a.block("commit")
+		first.Release()
+		<-flush.reached
+		replies := b.sw.count("lock.answer")
+		b.sw.hook("lock", func() error {
+			if b.sw.count("lock.answer") == replies+1 { // the leader's time-out was over once
+				close(flush.open)
+			}
+			return nil
+		})
+		mustLock(t, next, wholeFile(2), fs.LockGranted)
 	})
-	mustLock(t, next, wholeFile(2), fs.LockGranted)
 }
 
 func TestLock_OfAFileWithLateStoresIsRefusedWhileAnotherMountHasItOpen(t *testing.T) {
-	w := newWorld(t, memleader.Config{TimeoutMillis: 1000})
-	a, b := w.mount(t, Config{}), w.mount(t, Config{})
-	a.SetLateWriteBack()
-	h := a.createKnown("f")
-	h.mustWrite(t, []byte("data"), 0)
-	mustLock(t, h, rangeLock(1, fs.LockRead, 0, 0), fs.LockGranted)
-	other := b.open("f", rw)
-	eventually(t, "the leader knows both pins", func() bool { return b.client.Pins.IsReported(h.Ino()) })
-	mustLock(t, other, rangeLock(1, fs.LockRead, 0, 0), fs.LockGranted)
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 1, 1), fs.LockGranted) // nothing was stored yet
-	if _, err := h.WritePages(ctxT(t), []byte("DATA"), 0); err != nil {
-		t.Fatal(err)
-	}
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 2, 2), fs.LockFull)
-	mustLock(t, other, rangeLock(1, fs.LockWrite, 2, 2), fs.LockGranted)
-	mustLock(t, other, rangeLock(1, fs.LockWrite, 1, 1), fs.LockBusy)
-	other.Release()
-	eventually(t, "locks work again", func() bool {
-		state, err := h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 2, 2), false)
-		return err == nil && state == fs.LockGranted
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 1000})
+		a, b := w.mount(t, Config{}), w.mount(t, Config{})
+		a.SetLateWriteBack()
+		h := a.createKnown("f")
+		h.mustWrite(t, []byte("data"), 0)
+		mustLock(t, h, rangeLock(1, fs.LockRead, 0, 0), fs.LockGranted)
+		other := b.open("f", rw)
+		eventually(t, "the leader knows both pins", func() bool { return b.client.Pins.IsReported(h.Ino()) })
+		mustLock(t, other, rangeLock(1, fs.LockRead, 0, 0), fs.LockGranted)
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 1, 1), fs.LockGranted) // nothing was stored yet
+		if _, err := h.WritePages(ctxT(t), []byte("DATA"), 0); err != nil {
+			t.Fatal(err)
+		}
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 2, 2), fs.LockFull)
+		mustLock(t, other, rangeLock(1, fs.LockWrite, 2, 2), fs.LockGranted)
+		mustLock(t, other, rangeLock(1, fs.LockWrite, 1, 1), fs.LockBusy)
+		other.Release()
+		eventually(t, "locks work again", func() bool {
+			state, err := h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 2, 2), false)
+			return err == nil && state == fs.LockGranted
+		})
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -14,45 +15,47 @@ import (
 // A mount tells of new directories only when it commits them, and it has many transactions of them here,
 // one below the other. A snapshot must wait for all, and for the data of the last file.
 func TestClusterSnapshot_HasWhatMountsHaveNotCommitted(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{FlushAge: time.Hour})
-	m.create("warm") // this brings the lease on the root
-	dir := fs.RootIno
-	for depth := range fs.JournalMax {
-		a, err := m.Mkdir(ctxT(t), Caller{}, dir, "d", 0o755)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{FlushAge: time.Hour})
+		m.create("warm") // this brings the lease on the root
+		dir := fs.RootIno
+		for depth := range fs.JournalMax {
+			a, err := m.Mkdir(ctxT(t), Caller{}, dir, "d", 0o755)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range journal.OpsMax {
+				if _, err := m.Mkdir(ctxT(t), Caller{}, a.Ino, fmt.Sprint(i), 0o755); err != nil {
+					t.Fatalf("directory %d at depth %d: %v", i, depth, err)
+				}
+			}
+			dir = a.Ino
+		}
+		file, h, err := m.Create(ctxT(t), Caller{}, dir, "file", 0o644, rw)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range journal.OpsMax {
-			if _, err := m.Mkdir(ctxT(t), Caller{}, a.Ino, fmt.Sprint(i), 0o755); err != nil {
-				t.Fatalf("directory %d at depth %d: %v", i, depth, err)
-			}
+		h.mustWrite(t, []byte("the last change"), 0)
+		if err := w.meta.CreateSnapshot(ctxT(t), "s", 1); err != nil {
+			t.Fatal(err)
 		}
-		dir = a.Ino
-	}
-	file, h, err := m.Create(ctxT(t), Caller{}, dir, "file", 0o644, rw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.mustWrite(t, []byte("the last change"), 0)
-	if err := w.meta.CreateSnapshot(ctxT(t), "s", 1); err != nil {
-		t.Fatal(err)
-	}
-	h.mustWrite(t, []byte("THE"), 0)
-	h.Release()
-	s, err := m.OpenReader(ctxT(t), file.Ino.In(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Release()
-	p := make([]byte, 100)
-	if n, err := s.Read(ctxT(t), p, 0); err != nil || string(p[:n]) != "the last change" {
-		t.Errorf("the snapshot has %q, %v", p[:n], err)
-	}
-	list, err := ReadPast(ctxT(t), m.FS, dir.In(fs.SnapshotList), func(ctx context.Context, r fs.Reader) (fs.Listing, error) {
-		return r.Readdir(ctx, dir.In(fs.SnapshotList), 0, 10)
+		h.mustWrite(t, []byte("THE"), 0)
+		h.Release()
+		s, err := m.OpenReader(ctxT(t), file.Ino.In(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Release()
+		p := make([]byte, 100)
+		if n, err := s.Read(ctxT(t), p, 0); err != nil || string(p[:n]) != "the last change" {
+			t.Errorf("the snapshot has %q, %v", p[:n], err)
+		}
+		list, err := ReadPast(ctxT(t), m.FS, dir.In(fs.SnapshotList), func(ctx context.Context, r fs.Reader) (fs.Listing, error) {
+			return r.Readdir(ctx, dir.In(fs.SnapshotList), 0, 10)
+		})
+		if err != nil || len(list.Entries) != 1 || list.Entries[0].Name != "s" {
+			t.Errorf("the snapshots of the directory are %+v, %v", list, err)
+		}
 	})
-	if err != nil || len(list.Entries) != 1 || list.Entries[0].Name != "s" {
-		t.Errorf("the snapshots of the directory are %+v, %v", list, err)
-	}
 }

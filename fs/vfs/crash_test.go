@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"time"
 
 	"dfs/blob"
 	"dfs/fs"
@@ -63,7 +64,7 @@ func (w *world) dropUndecided(t testing.TB) {
 // another mount finds one complete round: the last one that was synced, or a later one.
 func TestCrashAnywhere_LeavesAllOrNothing(t *testing.T) {
 	const files = 3
-	rapid.Check(t, func(rt *rapid.T) {
+	checkInFakeTime(t, func(t testing.TB, rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.start(t, Config{InlineMax: rapid.SampledFrom([]int{-1, 2000, fs.InlineMax}).Draw(rt, "inline")})
 		step := rapid.SampledFrom(crashSteps()).Draw(rt, "step")
@@ -124,7 +125,7 @@ func (m *mount) syncUntil(crashed func() bool) bool {
 		select {
 		case err := <-acked:
 			return err == nil
-		default:
+		case <-time.After(time.Millisecond):
 			if crashed() {
 				m.abandon()
 				return <-acked == nil
@@ -137,20 +138,17 @@ func (m *mount) syncUntil(crashed func() bool) bool {
 // was written later.
 func TestCrashInOneFile_KeepsWhatFsyncAcknowledged(t *testing.T) {
 	const size = 20_000
-	rapid.Check(t, func(rt *rapid.T) {
+	checkInFakeTime(t, func(t testing.TB, rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.start(t, Config{BlobSize: 3000, InlineMax: 500})
 		h := m.create("f")
 		if err := m.Sync(ctxT(t)); err != nil {
 			rt.Fatal(err)
 		}
-		allowed := make([]map[byte]bool, size) // since the last fsync
-		forget := func() {
-			for i := range allowed {
-				allowed[i] = map[byte]bool{0: true}
-			}
+		allowed := make([][]byte, size) // since the last fsync
+		for i := range allowed {
+			allowed[i] = []byte{0}
 		}
-		forget()
 		now := make([]byte, size)
 		crashed := m.crashOn(rapid.SampledFrom(crashSteps()[:8]).Draw(rt, "step"), rapid.IntRange(1, 30).Draw(rt, "nth"))
 		for i := 1; i < 200 && !crashed(); i++ {
@@ -159,11 +157,11 @@ func TestCrashInOneFile_KeepsWhatFsyncAcknowledged(t *testing.T) {
 			h.mustWrite(t, bytes.Repeat([]byte{byte(i)}, n), uint64(off))
 			for k := off; k < off+n; k++ {
 				now[k] = byte(i)
-				allowed[k][byte(i)] = true
+				allowed[k] = append(allowed[k], byte(i))
 			}
 			if rapid.IntRange(0, 5).Draw(rt, "sync") == 0 && m.syncUntil(crashed) {
 				for k := range allowed {
-					allowed[k] = map[byte]bool{now[k]: true}
+					allowed[k] = append(allowed[k][:0], now[k])
 				}
 			}
 		}
@@ -178,7 +176,7 @@ func TestCrashInOneFile_KeepsWhatFsyncAcknowledged(t *testing.T) {
 			rt.Fatal(err)
 		}
 		for k := range got {
-			if !allowed[k][got[k]] {
+			if bytes.IndexByte(allowed[k], got[k]) < 0 {
 				rt.Fatalf("byte %d is %d, allowed are %v", k, got[k], allowed[k])
 			}
 		}

@@ -1,10 +1,12 @@
 package vfs
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -49,7 +51,7 @@ func (w *world) holds(t *testing.T, m *mount, h *Handle) {
 
 func TestCreateAndOpen_IsOneCall(t *testing.T) {
 	for name, makeOne := range makers() {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{WriteThrough: true})
 			warm(t, m)
@@ -73,13 +75,15 @@ func TestCreateAndOpen_IsOneCall(t *testing.T) {
 
 func TestCreateAndOpen_SurvivesARemovalBeforeItsAnswer(t *testing.T) {
 	for name, makeOne := range makers() {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
-			m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
+			other := w.mount(t, Config{WriteThrough: true})
+			w.wrap = func(m fs.Meta) fs.Meta { return leaseless{m} } // a lease would delay the removal
+			m := w.mount(t, Config{WriteThrough: true})
 			m.untilReply(func() error {
 				if name == "named" {
 					if err := other.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-						return err
+						t.Errorf("the file was not removed: %v", err)
 					}
 				}
 				return w.meta.Reap()
@@ -97,7 +101,7 @@ func TestCreateAndOpen_SurvivesARemovalBeforeItsAnswer(t *testing.T) {
 // file is being created.
 func TestCreateAndOpen_SurvivesAChangeOfLeadersBeforeItsAnswer(t *testing.T) {
 	for name, makeOne := range makers() {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{})
 			eventually(t, "the session is attached", func() bool { return m.sw.count("beat") > 0 })
@@ -127,7 +131,7 @@ func TestCreateAndOpen_SurvivesAChangeOfLeadersBeforeItsAnswer(t *testing.T) {
 // next session does.
 func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 	for name, makeOne := range makers() {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 			m := w.mount(t, Config{})
 			m.untilReply(func() error {
@@ -157,24 +161,47 @@ func TestCreateAndOpen_UnderASessionThatEndedMeanwhile(t *testing.T) {
 }
 
 func TestCreate_ThatIsRefusedLeavesNoPin(t *testing.T) {
-	// A stream that breaks would be attached again, with the present list of pins.
-	w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
-	m := w.mount(t, Config{})
-	// Otherwise the first keepalive may report the new file, and the leader relies on the mount to
-	// unpin it.
-	eventually(t, "the first beat is past", func() bool { return m.sw.count("beat") > 1 })
-	if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "f", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if w.meta.Pins() != 0 {
-		t.Error("a directory that was made is pinned")
-	}
-	_, err := makers()["named"](m)
-	mustBeErr(t, err, fs.ErrExist)
-	if w.meta.Pins() != 0 {
-		t.Error("the leader pins what was never made")
-	}
-	eventually(t, "the mount has forgotten it", func() bool {
-		return m.client.Pins.Len() == 0
+	synctest.Test(t, func(t *testing.T) {
+		// A stream that breaks would be attached again, with the present list of pins.
+		w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
+		m := w.mount(t, Config{})
+		// Otherwise the first keepalive may report the new file, and the leader relies on the mount to
+		// unpin it.
+		eventually(t, "the first beat is past", func() bool { return m.sw.count("beat") > 1 })
+		if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "f", 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if w.meta.Pins() != 0 {
+			t.Error("a directory that was made is pinned")
+		}
+		_, err := makers()["named"](m)
+		mustBeErr(t, err, fs.ErrExist)
+		if w.meta.Pins() != 0 {
+			t.Error("the leader pins what was never made")
+		}
+		eventually(t, "the mount has forgotten it", func() bool {
+			return m.client.Pins.Len() == 0
+		})
 	})
+}
+
+// leaseless is a leader that grants no leases for the calls of a create in the root.
+type leaseless struct{ fs.Meta }
+
+func wantNoLease(ctx context.Context) context.Context {
+	if call := fs.LeasesOf(ctx); call != nil {
+		call.Want = fs.LeaseNone
+	}
+	return ctx
+}
+
+func (m leaseless) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
+	if ino == fs.RootIno {
+		ctx = wantNoLease(ctx)
+	}
+	return m.Meta.Getattr(ctx, ino)
+}
+
+func (m leaseless) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
+	return m.Meta.Commit(wantNoLease(ctx), tx)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -76,48 +77,52 @@ func (m *mount) renameAll(t *testing.T, d *DirHandle, k, most int) map[fs.Ino]in
 }
 
 func TestListing_OfADirectoryWhoseEntriesAreRenamedEndsAndHasEachOnce(t *testing.T) {
-	const n = 2500 // several replies; the largest have 1024 entries
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	m.fill(n)
-	for _, k := range []int{1, 100} {
-		if seen := m.renameAll(t, m.openRoot(), k, n); len(seen) != n {
-			t.Errorf("read %d at once: %d entries of %d", k, len(seen), n)
+	synctest.Test(t, func(t *testing.T) {
+		const n = 2500 // several replies; the largest have 1024 entries
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		m.fill(n)
+		for _, k := range []int{1, 100} {
+			if seen := m.renameAll(t, m.openRoot(), k, n); len(seen) != n {
+				t.Errorf("read %d at once: %d entries of %d", k, len(seen), n)
+			}
 		}
-	}
+	})
 }
 
 func TestListing_HasWhatStaysAndEndsWhereTheDirectoryEndedWhenItBegan(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	m.fill(1500)
-	d := m.openRoot()
-	first := d.readSome(t, 0, 10)
-	rename := func(name, to string) {
-		t.Helper()
-		if err := m.Rename(ctxT(t), fs.RootIno, name, fs.RootIno, to, 0); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		m.fill(1500)
+		d := m.openRoot()
+		first := d.readSome(t, 0, 10)
+		rename := func(name, to string) {
+			t.Helper()
+			if err := m.Rename(ctxT(t), fs.RootIno, name, fs.RootIno, to, 0); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	rename("f700", "other")  // the file stays, with another name
-	rename("f0", "f1499")    // the name stays, as when an editor saves a file
-	rename("f1", "f2")       // both are behind the reader
-	m.fillNamed("new", 2000) // these are created after the listing began
-	place := first[9].Cookie
-	rest := d.readSome(t, place, 5000)
-	if len(rest) != 1490 || rest[690].Name != "other" || rest[1489].Name != "f1499" || rest[1489].Attr.Ino != first[0].Attr.Ino {
-		t.Errorf("%d entries follow the first ten", len(rest))
-	}
-	// telldir and seekdir: a position stays valid, and the listing ends where it did before.
-	if again := d.readSome(t, first[4].Cookie, 5000); len(again) != 1495 || again[0].Name != "f5" {
-		t.Errorf("%d entries behind the fifth", len(again))
-	}
-	if rewound := d.readSome(t, 0, 5000); len(rewound) != 3498 {
-		t.Errorf("%d entries after rewinding", len(rewound))
-	}
-	if seen := m.renameAll(t, d, 7, 3498); len(seen) != 3498 {
-		t.Errorf("%d entries were renamed", len(seen))
-	}
+		rename("f700", "other")  // the file stays, with another name
+		rename("f0", "f1499")    // the name stays, as when an editor saves a file
+		rename("f1", "f2")       // both are behind the reader
+		m.fillNamed("new", 2000) // these are created after the listing began
+		place := first[9].Cookie
+		rest := d.readSome(t, place, 5000)
+		if len(rest) != 1490 || rest[690].Name != "other" || rest[1489].Name != "f1499" || rest[1489].Attr.Ino != first[0].Attr.Ino {
+			t.Errorf("%d entries follow the first ten", len(rest))
+		}
+		// telldir and seekdir: a position stays valid, and the listing ends where it did before.
+		if again := d.readSome(t, first[4].Cookie, 5000); len(again) != 1495 || again[0].Name != "f5" {
+			t.Errorf("%d entries behind the fifth", len(again))
+		}
+		if rewound := d.readSome(t, 0, 5000); len(rewound) != 3498 {
+			t.Errorf("%d entries after rewinding", len(rewound))
+		}
+		if seen := m.renameAll(t, d, 7, 3498); len(seen) != 3498 {
+			t.Errorf("%d entries were renamed", len(seen))
+		}
+	})
 }
 
 // ghosts lists an additional first entry, of an inode that does not exist.
@@ -134,41 +139,45 @@ func (g ghosts) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, limit 
 }
 
 func TestList_LeavesOutOnlyWhatIsGone(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	w.wrap = func(m fs.Meta) fs.Meta { return ghosts{m} }
-	m := w.mount(t, Config{})
-	m.fill(3)
-	if l, err := m.List(ctxT(t), fs.RootIno, 0, 2); err != nil || len(l.Entries) != 2 {
-		t.Errorf("%d entries, %v: the caller takes a page that is not full for the last one", len(l.Entries), err)
-	}
-	l, err := m.List(ctxT(t), fs.RootIno, 0, 10)
-	if err != nil || len(l.Entries) != 3 {
-		t.Fatalf("%d entries, %v", len(l.Entries), err)
-	}
-	for _, e := range l.Entries {
-		if e.Attr.Ino == 0 || e.Attr.Nlink != 1 {
-			t.Errorf("%s has the attributes %+v", e.Name, e.Attr)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta { return ghosts{m} }
+		m := w.mount(t, Config{})
+		m.fill(3)
+		if l, err := m.List(ctxT(t), fs.RootIno, 0, 2); err != nil || len(l.Entries) != 2 {
+			t.Errorf("%d entries, %v: the caller takes a page that is not full for the last one", len(l.Entries), err)
 		}
-	}
+		l, err := m.List(ctxT(t), fs.RootIno, 0, 10)
+		if err != nil || len(l.Entries) != 3 {
+			t.Fatalf("%d entries, %v", len(l.Entries), err)
+		}
+		for _, e := range l.Entries {
+			if e.Attr.Ino == 0 || e.Attr.Nlink != 1 {
+				t.Errorf("%s has the attributes %+v", e.Name, e.Attr)
+			}
+		}
+	})
 }
 
 // The leader decides a create. Before its reply, another call brings the directory's attributes,
 // which contain the change already.
 func TestCreateAtLeader_IsNotAppliedTwiceToTheListing(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{WriteThrough: true})
-	m.names(t) // from now on, the mount knows the whole directory
-	getattr := func() error {
-		_, _, err := m.client.FetchAttr(ctxT(t), fs.RootIno)
-		return err
-	}
-	m.untilReply(getattr)
-	m.create("a")
-	if err := getattr(); err != nil {
-		t.Fatal(err)
-	}
-	m.create("b")
-	if got := m.names(t); !slices.Equal(got, []string{"a", "b"}) {
-		t.Errorf("the directory contains %q, want a and b", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{WriteThrough: true})
+		m.names(t) // from now on, the mount knows the whole directory
+		getattr := func() error {
+			_, _, err := m.client.FetchAttr(ctxT(t), fs.RootIno)
+			return err
+		}
+		m.untilReply(getattr)
+		m.create("a")
+		if err := getattr(); err != nil {
+			t.Fatal(err)
+		}
+		m.create("b")
+		if got := m.names(t); !slices.Equal(got, []string{"a", "b"}) {
+			t.Errorf("the directory contains %q, want a and b", got)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -15,37 +16,39 @@ import (
 )
 
 func TestFragmentedFile_IsOverwrittenTruncatedAndClonedInSteps(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	const n = 3 * fs.ExtentsMax
-	want := make([]byte, 2*n-1)
-	for i := range n {
-		want[2*i] = 'x'
-		h.mustWrite(t, []byte("x"), uint64(2*i))
-	}
-	h.mustFlush(t)
-	dst := m.create("g")
-	if k, err := h.CopyTo(ctxT(t), dst, fs.Clone{Len: uint64(len(want))}); err != nil || k != uint64(len(want)) {
-		t.Fatalf("copied %d, %v", k, err)
-	}
-	dst.mustBe(t, want)
-	if err := dst.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: 1, Len: 2*n - 3, KeepSize: true}); err != nil {
-		t.Fatal(err)
-	}
-	punched := make([]byte, len(want))
-	punched[0], punched[len(want)-1] = 'x', 'x'
-	dst.mustBe(t, punched)
-	truncate(t, m, m.open("f", rw), 5)
-	h.mustBe(t, []byte("x\x00x\x00x"))
-	for i := range n { // again, which replaces the data
-		h.mustWrite(t, []byte("x"), uint64(2*i))
-	}
-	h.mustFlush(t)
-	h.mustWrite(t, pattern(1, 2*n), 0)
-	h.mustFlush(t)
-	h.mustBe(t, pattern(1, 2*n))
-	w.audit(t)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		const n = 3 * fs.ExtentsMax
+		want := make([]byte, 2*n-1)
+		for i := range n {
+			want[2*i] = 'x'
+			h.mustWrite(t, []byte("x"), uint64(2*i))
+		}
+		h.mustFlush(t)
+		dst := m.create("g")
+		if k, err := h.CopyTo(ctxT(t), dst, fs.Clone{Len: uint64(len(want))}); err != nil || k != uint64(len(want)) {
+			t.Fatalf("copied %d, %v", k, err)
+		}
+		dst.mustBe(t, want)
+		if err := dst.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: 1, Len: 2*n - 3, KeepSize: true}); err != nil {
+			t.Fatal(err)
+		}
+		punched := make([]byte, len(want))
+		punched[0], punched[len(want)-1] = 'x', 'x'
+		dst.mustBe(t, punched)
+		truncate(t, m, m.open("f", rw), 5)
+		h.mustBe(t, []byte("x\x00x\x00x"))
+		for i := range n { // again, which replaces the data
+			h.mustWrite(t, []byte("x"), uint64(2*i))
+		}
+		h.mustFlush(t)
+		h.mustWrite(t, pattern(1, 2*n), 0)
+		h.mustFlush(t)
+		h.mustBe(t, pattern(1, 2*n))
+		w.audit(t)
+	})
 }
 
 // fragment makes a file of n inline extents of one byte, stride apart. That is faster than writing
@@ -73,30 +76,32 @@ func fragment(t *testing.T, m *mount, h *Handle, n, stride int) {
 
 // Each operation is small enough, but all operations for one blob together touch too many extents.
 func TestFlushThatIsTooMuchForOneTransaction_TakesSeveral(t *testing.T) {
-	const stride, n = 8, fs.TxExtentsMax + fs.TxExtentsMax/8
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{OpTimeout: 30 * time.Second})
-	h := m.create("f")
-	fragment(t, m, h, n, stride)
-	other := m.create("g")
-	other.mustWrite(t, []byte("small"), 0)
-	want := pattern(1, stride*n)
-	h.mustWrite(t, want, 0)
-	setattr(t, m, h.Ino(), mtime(42))
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	h.mustBe(t, want)
-	v := w.mount(t, Config{})
-	v.open("f", rw).mustBe(t, want)
-	v.open("g", rw).mustBe(t, []byte("small"))
-	if a := v.attr(h.Ino()); a.Mtime != 42 {
-		t.Fatalf("mtime is %d", a.Mtime)
-	}
-	if m.writer.MemoryInUse() != 0 {
-		t.Fatal("flushed data is still counted")
-	}
-	w.audit(t)
+	synctest.Test(t, func(t *testing.T) {
+		const stride, n = 8, fs.TxExtentsMax + fs.TxExtentsMax/8
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: 30 * time.Second})
+		h := m.create("f")
+		fragment(t, m, h, n, stride)
+		other := m.create("g")
+		other.mustWrite(t, []byte("small"), 0)
+		want := pattern(1, stride*n)
+		h.mustWrite(t, want, 0)
+		setattr(t, m, h.Ino(), mtime(42))
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		h.mustBe(t, want)
+		v := w.mount(t, Config{})
+		v.open("f", rw).mustBe(t, want)
+		v.open("g", rw).mustBe(t, []byte("small"))
+		if a := v.attr(h.Ino()); a.Mtime != 42 {
+			t.Fatalf("mtime is %d", a.Mtime)
+		}
+		if m.writer.MemoryInUse() != 0 {
+			t.Fatal("flushed data is still counted")
+		}
+		w.audit(t)
+	})
 }
 
 // strict is a leader with lower limits for the bytes that a Write may span, and for the Writes in a
@@ -125,7 +130,7 @@ func (s *strict) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 
 // A divided flush respects each limit, and flushes everything once and in order.
 func TestDividedFlush_KeepsEveryByteAndItsOrder(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	checkInFakeTime(t, func(t testing.TB, rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
 		line := &strict{span: rapid.Uint64Range(spanMin, 4*spanMin).Draw(rt, "span"),
 			writes: rapid.IntRange(1, 5).Draw(rt, "writes")}
@@ -182,38 +187,40 @@ func TestDividedFlush_KeepsEveryByteAndItsOrder(t *testing.T) {
 
 // After a crash between the transactions of one job, the file has the first part of the data.
 func TestCrashInADividedFlush_LeavesItsFront(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	line := &strict{span: spanMin, writes: 1}
-	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
-	m := w.start(t, Config{})
-	w.wrap = nil
-	h := m.create("f")
-	h.mustWrite(t, bytes.Repeat([]byte{1}, 8*spanMin), 0)
-	setattr(t, m, h.Ino(), mtime(42))
-	crashed, once := make(chan struct{}), sync.Once{}
-	m.sw.hook("flush.decide.before", func() error {
-		if line.decisions < 3 {
-			return nil
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		line := &strict{span: spanMin, writes: 1}
+		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+		m := w.start(t, Config{})
+		w.wrap = nil
+		h := m.create("f")
+		h.mustWrite(t, bytes.Repeat([]byte{1}, 8*spanMin), 0)
+		setattr(t, m, h.Ino(), mtime(42))
+		crashed, once := make(chan struct{}), sync.Once{}
+		m.sw.hook("flush.decide.before", func() error {
+			if line.decisions < 3 {
+				return nil
+			}
+			m.sw.set("*", fs.ErrUnavailable)
+			once.Do(func() { close(crashed) })
+			return fs.ErrUnavailable
+		})
+		m.writer.StartFlush()
+		select {
+		case <-crashed:
+		case <-ctxT(t).Done():
+			t.Fatal("the flush does not come to its fourth transaction")
 		}
-		m.sw.set("*", fs.ErrUnavailable)
-		once.Do(func() { close(crashed) })
-		return fs.ErrUnavailable
+		m.abandon()
+		if err := w.meta.ExpireAll(); err != nil {
+			t.Fatal(err)
+		}
+		w.dropUndecided(t)
+		v := w.mount(t, Config{})
+		v.open("f", rw).mustBe(t, bytes.Repeat([]byte{1}, 3*spanMin))
+		if v.attr(h.Ino()).Mtime == 42 {
+			t.Fatal("the times came before all of their data")
+		}
+		w.audit(t)
 	})
-	m.writer.StartFlush()
-	select {
-	case <-crashed:
-	case <-ctxT(t).Done():
-		t.Fatal("the flush does not come to its fourth transaction")
-	}
-	m.abandon()
-	if err := w.meta.ExpireAll(); err != nil {
-		t.Fatal(err)
-	}
-	w.dropUndecided(t)
-	v := w.mount(t, Config{})
-	v.open("f", rw).mustBe(t, bytes.Repeat([]byte{1}, 3*spanMin))
-	if v.attr(h.Ino()).Mtime == 42 {
-		t.Fatal("the times came before all of their data")
-	}
-	w.audit(t)
 }

@@ -14,46 +14,50 @@ import (
 )
 
 func TestNoSpace_IsReportedOnceByEachHandle(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	h2 := m.open("f", rw)
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	m.sw.set("stage", fs.ErrNoSpace)
-	mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
-	mustBeErr(t, h2.Fsync(ctxT(t), false), fs.ErrNoSpace)
-	m.sw.set("stage", nil)
-	for _, h := range []*Handle{h, h2, m.open("f", rw)} {
-		if err := h.Fsync(ctxT(t), false); err != nil {
-			t.Fatalf("reported twice: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		h2 := m.open("f", rw)
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		m.sw.set("stage", fs.ErrNoSpace)
+		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		mustBeErr(t, h2.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		m.sw.set("stage", nil)
+		for _, h := range []*Handle{h, h2, m.open("f", rw)} {
+			if err := h.Fsync(ctxT(t), false); err != nil {
+				t.Fatalf("reported twice: %v", err)
+			}
 		}
-	}
-	h.mustBe(t, nil)
-	if m.writer.MemoryInUse() != 0 {
-		t.Fatal("lost data is still counted")
-	}
+		h.mustBe(t, nil)
+		if m.writer.MemoryInUse() != 0 {
+			t.Fatal("lost data is still counted")
+		}
+	})
 }
 
 func TestLateErrorNobodySaw_IsReportedByTheNextOpener(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	m.create("other")
-	_, h, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o644, rw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.sw.set("stage", fs.ErrNoSpace)
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	h.Release()
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
-	m.sw.set("stage", nil)
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Fatalf("reported again: %v", err)
-	}
-	mustBeErr(t, m.open("f", rw).Fsync(ctxT(t), false), fs.ErrNoSpace)
-	if err := m.open("f", rw).Fsync(ctxT(t), false); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		m.create("other")
+		_, h, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o644, rw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.sw.set("stage", fs.ErrNoSpace)
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		h.Release()
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		m.sw.set("stage", nil)
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Fatalf("reported again: %v", err)
+		}
+		mustBeErr(t, m.open("f", rw).Fsync(ctxT(t), false), fs.ErrNoSpace)
+		if err := m.open("f", rw).Fsync(ctxT(t), false); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 func TestOutage_KeepsTheDataAndFlushesItLater(t *testing.T) {
@@ -124,51 +128,55 @@ func (e *editor) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 }
 
 func TestRefusedPart_DoesNotTakeTheOthersOfItsTransactionWithIt(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	reaped := fs.Ino(0)
-	w.wrap = func(m fs.Meta) fs.Meta {
-		return &editor{m, func(tx *fs.Tx) {
-			for i, op := range tx.Ops {
-				if wr, ok := op.(*fs.Write); ok && wr.Ino == reaped {
-					tx.Ops[i] = &fs.Write{Ino: 999, Extents: wr.Extents, Time: wr.Time} // as if the file had been deleted
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		reaped := fs.Ino(0)
+		w.wrap = func(m fs.Meta) fs.Meta {
+			return &editor{m, func(tx *fs.Tx) {
+				for i, op := range tx.Ops {
+					if wr, ok := op.(*fs.Write); ok && wr.Ino == reaped {
+						tx.Ops[i] = &fs.Write{Ino: 999, Extents: wr.Extents, Time: wr.Time} // as if the file had been deleted
+					}
 				}
-			}
-		}}
-	}
-	m := w.mount(t, Config{InlineMax: -1})
-	var files []*Handle
-	for i := range 3 {
-		h := m.create(string(rune('a' + i)))
-		h.mustWrite(t, pattern(i, 5000), 0)
-		files = append(files, h)
-	}
-	reaped = files[1].Ino()
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrStale)
-	mustBeErr(t, files[1].Fsync(ctxT(t), false), fs.ErrStale)
-	for _, i := range []int{0, 2} {
-		files[i].mustFlush(t)
-		w.mount(t, Config{}).open(string(rune('a'+i)), rw).mustBe(t, pattern(i, 5000))
-	}
-	w.audit(t)
+			}}
+		}
+		m := w.mount(t, Config{InlineMax: -1})
+		var files []*Handle
+		for i := range 3 {
+			h := m.create(string(rune('a' + i)))
+			h.mustWrite(t, pattern(i, 5000), 0)
+			files = append(files, h)
+		}
+		reaped = files[1].Ino()
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrStale)
+		mustBeErr(t, files[1].Fsync(ctxT(t), false), fs.ErrStale)
+		for _, i := range []int{0, 2} {
+			files[i].mustFlush(t)
+			w.mount(t, Config{}).open(string(rune('a'+i)), rw).mustBe(t, pattern(i, 5000))
+		}
+		w.audit(t)
+	})
 }
 
 func TestLostAnswer_DoesNotRepeatTheOperation(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{WriteThrough: true})
-	lost := false
-	m.sw.hook("commit.answer", func() error {
-		if lost {
-			return nil
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{WriteThrough: true})
+		lost := false
+		m.sw.hook("commit.answer", func() error {
+			if lost {
+				return nil
+			}
+			lost = true
+			return fs.ErrUnavailable
+		})
+		if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755); err != nil {
+			t.Fatalf("a repeated commit was taken for a second mkdir: %v", err)
 		}
-		lost = true
-		return fs.ErrUnavailable
+		if m.sw.count("commit") != 2 {
+			t.Fatal("the test lost no answer")
+		}
 	})
-	if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755); err != nil {
-		t.Fatalf("a repeated commit was taken for a second mkdir: %v", err)
-	}
-	if m.sw.count("commit") != 2 {
-		t.Fatal("the test lost no answer")
-	}
 }
 
 func TestTimedOutOperation_NeverHappensLater(t *testing.T) {
@@ -235,23 +243,23 @@ func interrupted(t *testing.T, m *mount, call func(ctx context.Context) error) e
 }
 
 func TestInterruptedCall_NeverHappensLater(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{WriteThrough: true})
-	h := m.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	h.mustFlush(t)
-	for name, call := range map[string]func(ctx context.Context) error{
-		"unlink": func(ctx context.Context) error { return m.Unlink(ctx, fs.RootIno, "f") },
-		"truncate": func(ctx context.Context) error {
-			_, err := m.Setattr(ctx, h.Ino(), fs.Setattr{Set: fs.SetSize})
+	for name, call := range map[string]func(ctx context.Context, h *Handle) error{
+		"unlink": func(ctx context.Context, h *Handle) error { return h.f.Unlink(ctx, fs.RootIno, "f") },
+		"truncate": func(ctx context.Context, h *Handle) error {
+			_, err := h.f.Setattr(ctx, h.Ino(), fs.Setattr{Set: fs.SetSize})
 			return err
 		},
-		"punch": func(ctx context.Context) error {
+		"punch": func(ctx context.Context, h *Handle) error {
 			return h.Allocate(ctx, fs.Allocate{Mode: fs.AllocatePunch, Len: 4, KeepSize: true})
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			mustBeErr(t, interrupted(t, m, call), context.Canceled)
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			m := w.mount(t, Config{WriteThrough: true})
+			h := m.create("f")
+			h.mustWrite(t, []byte("data"), 0)
+			h.mustFlush(t)
+			mustBeErr(t, interrupted(t, m, func(ctx context.Context) error { return call(ctx, h) }), context.Canceled)
 			r := m.client.Session()
 			w.meta.View(func(v state.View) {
 				o, err := v.Outcome(r.LastTx(), r.Epoch)
@@ -265,31 +273,35 @@ func TestInterruptedCall_NeverHappensLater(t *testing.T) {
 }
 
 func TestInterruptedCall_ReturnsTheResultIfThereIsOne(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{WriteThrough: true})
-	warm(t, m)
-	ctx, cancel := context.WithCancel(ctxT(t))
-	m.sw.hook("commit.answer", func() error {
-		cancel()
-		return fs.ErrUnavailable
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{WriteThrough: true})
+		warm(t, m)
+		ctx, cancel := context.WithCancel(ctxT(t))
+		m.sw.hook("commit.answer", func() error {
+			cancel()
+			return fs.ErrUnavailable
+		})
+		if _, err := m.Mkdir(ctx, Caller{}, fs.RootIno, "d", 0o755); err != nil {
+			t.Fatalf("it has happened, but the caller is told %v", err)
+		}
 	})
-	if _, err := m.Mkdir(ctx, Caller{}, fs.RootIno, "d", 0o755); err != nil {
-		t.Fatalf("it has happened, but the caller is told %v", err)
-	}
 }
 
 func TestFenceBehindALostAnswer_DoesNotRepeatTheOperation(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{WriteThrough: true})
-	warm(t, m)
-	before := m.sw.count("commit")
-	m.sw.set("commit", errors.Join(fs.ErrFenced, fs.ErrUnavailable)) // the client has tried more than once
-	_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
-	mustBeErr(t, err, fs.ErrFenced)
-	if n := m.sw.count("commit") - before; n != 1 {
-		t.Fatalf("it was sent %d times", n)
-	}
-	m.sw.set("commit", nil)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{WriteThrough: true})
+		warm(t, m)
+		before := m.sw.count("commit")
+		m.sw.set("commit", errors.Join(fs.ErrFenced, fs.ErrUnavailable)) // the client has tried more than once
+		_, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+		mustBeErr(t, err, fs.ErrFenced)
+		if n := m.sw.count("commit") - before; n != 1 {
+			t.Fatalf("it was sent %d times", n)
+		}
+		m.sw.set("commit", nil)
+	})
 }
 
 // refuser refuses some flushes, as the leader does when a node that voted was removed.
@@ -306,18 +318,20 @@ func (r *refuser) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 }
 
 func TestRemovedVoter_MakesTheFlushStageItsDataAgain(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	line := &refuser{}
-	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	line.left.Store(3)
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	h.mustFlush(t)
-	if n := m.sw.count("stage"); n != 4 {
-		t.Fatalf("staged %d times", n)
-	}
-	h.mustBe(t, pattern(1, 100_000))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		line := &refuser{}
+		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		line.left.Store(3)
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		h.mustFlush(t)
+		if n := m.sw.count("stage"); n != 4 {
+			t.Fatalf("staged %d times", n)
+		}
+		h.mustBe(t, pattern(1, 100_000))
+	})
 }
 
 // onlyBlob returns the one blob that there is.
@@ -331,52 +345,58 @@ func (w *world) onlyBlob(t *testing.T) fs.BlobID {
 }
 
 func TestCorruptBlob_IsAnErrorAndNeverWrongBytes(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.mount(t, Config{}), w.mount(t, Config{})
-	h := a.create("f")
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	h.mustFlush(t)
-	if !w.store.Damage(w.onlyBlob(t), 5) {
-		t.Fatal("no such blob")
-	}
-	_, err := b.open("f", rw).Read(ctxT(t), make([]byte, 10), 0)
-	mustBeErr(t, err, fs.ErrCorrupt)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.mount(t, Config{}), w.mount(t, Config{})
+		h := a.create("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		h.mustFlush(t)
+		if !w.store.Damage(w.onlyBlob(t), 5) {
+			t.Fatal("no such blob")
+		}
+		_, err := b.open("f", rw).Read(ctxT(t), make([]byte, 10), 0)
+		mustBeErr(t, err, fs.ErrCorrupt)
+	})
 }
 
 func TestStoreThatDoesNotVerify_IsNotTrusted(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	h.mustFlush(t)
-	m.sw.set("get.corrupt", fs.ErrCorrupt)
-	_, err := h.Read(ctxT(t), make([]byte, 10), 0)
-	mustBeErr(t, err, fs.ErrCorrupt)
-	m.sw.set("get.corrupt", nil)
-	h.mustBe(t, pattern(1, 100_000))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		h.mustFlush(t)
+		m.sw.set("get.corrupt", fs.ErrCorrupt)
+		_, err := h.Read(ctxT(t), make([]byte, 10), 0)
+		mustBeErr(t, err, fs.ErrCorrupt)
+		m.sw.set("get.corrupt", nil)
+		h.mustBe(t, pattern(1, 100_000))
+	})
 }
 
 func TestVanishedBlob_MakesTheReaderAskForTheLayoutAgain(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.mount(t, Config{}), w.mount(t, Config{CacheSize: 1})
-	h := a.create("f")
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	h.mustFlush(t)
-	old := w.onlyBlob(t)
-	hb := b.open("f", rw)
-	if _, err := hb.Read(ctxT(t), make([]byte, 10), 0); err != nil {
-		t.Fatal(err)
-	}
-	h.mustWrite(t, pattern(2, 100_000), 0)
-	h.mustFlush(t)
-	if err := w.store.Delete(ctxT(t), []fs.BlobID{old}); err != nil {
-		t.Fatal(err)
-	}
-	p := make([]byte, 100_000)
-	if _, err := hb.Read(ctxT(t), p, 0); err != nil {
-		t.Fatal(err)
-	}
-	if string(p) != string(pattern(2, 100_000)) {
-		t.Fatal("not the new data")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.mount(t, Config{}), w.mount(t, Config{CacheSize: 1})
+		h := a.create("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		h.mustFlush(t)
+		old := w.onlyBlob(t)
+		hb := b.open("f", rw)
+		if _, err := hb.Read(ctxT(t), make([]byte, 10), 0); err != nil {
+			t.Fatal(err)
+		}
+		h.mustWrite(t, pattern(2, 100_000), 0)
+		h.mustFlush(t)
+		if err := w.store.Delete(ctxT(t), []fs.BlobID{old}); err != nil {
+			t.Fatal(err)
+		}
+		p := make([]byte, 100_000)
+		if _, err := hb.Read(ctxT(t), p, 0); err != nil {
+			t.Fatal(err)
+		}
+		if string(p) != string(pattern(2, 100_000)) {
+			t.Fatal("not the new data")
+		}
+	})
 }

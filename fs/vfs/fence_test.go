@@ -50,6 +50,7 @@ func TestWriterThatOutlivesItsSession_Fails(t *testing.T) {
 // When a session is over, the kernel first drops what it has cached. Only then may there be a next
 // session, under which the old leases would look valid.
 func TestNextSession_BeginsWhenTheLastOnesLeasesAreForgotten(t *testing.T) {
+	// Fake time would stand still while the session loop waits for a mutex.
 	w := newWorld(t, memleader.Config{})
 	m := w.leased(t, Config{})
 	k := &kernel{reached: make(chan struct{}, 9)}

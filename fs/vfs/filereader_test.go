@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -11,59 +12,63 @@ import (
 )
 
 func TestFileReader_ShowsOneVersion(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.mount(t, Config{ReadAhead: -1}), w.mount(t, Config{})
-	old := pattern(1, 6<<20)
-	f := m.create("f")
-	f.mustWrite(t, old, 0) // not flushed yet
-	s, err := m.OpenReader(ctxT(t), f.Ino())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Release()
-	read := func(size int) ([]byte, error) {
-		p := make([]byte, size)
-		n, err := s.Read(ctxT(t), p, 0)
-		return p[:n], err
-	}
-	if p, err := read(100); err != nil || !bytes.Equal(p, old[:100]) {
-		t.Fatalf("%d bytes, %v", len(p), err)
-	}
-	h := other.nameless(pattern(2, 7<<20))
-	if _, err := h.Replace(ctxT(t), other.now("f")); err != nil {
-		t.Fatal(err)
-	}
-	if p, err := read(8 << 20); err != nil || !bytes.Equal(p, old) {
-		t.Fatalf("%d bytes, %v", len(p), err)
-	}
-	// When the old blobs have been deleted, reads say so.
-	s.layout = state.NewPartial()
-	if _, err := read(100); !errors.Is(err, fs.ErrConflict) {
-		t.Errorf("of a layout that is no more: %v", err)
-	}
-	d, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = m.OpenReader(ctxT(t), d.Ino)
-	mustBeErr(t, err, fs.ErrIsDir)
-}
-
-func TestFileReader_CopiesOnlyItsVersion(t *testing.T) {
-	for _, size := range []int{100, 2 * cloneMin} {
+	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
-		m, other := w.mount(t, Config{}), w.mount(t, Config{})
+		m, other := w.mount(t, Config{ReadAhead: -1}), w.mount(t, Config{})
+		old := pattern(1, 6<<20)
 		f := m.create("f")
-		f.mustWrite(t, pattern(1, size), 0)
+		f.mustWrite(t, old, 0) // not flushed yet
 		s, err := m.OpenReader(ctxT(t), f.Ino())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Release()
-		if _, err := other.nameless(pattern(2, size)).Replace(ctxT(t), other.now("f")); err != nil {
+		read := func(size int) ([]byte, error) {
+			p := make([]byte, size)
+			n, err := s.Read(ctxT(t), p, 0)
+			return p[:n], err
+		}
+		if p, err := read(100); err != nil || !bytes.Equal(p, old[:100]) {
+			t.Fatalf("%d bytes, %v", len(p), err)
+		}
+		h := other.nameless(pattern(2, 7<<20))
+		if _, err := h.Replace(ctxT(t), other.now("f")); err != nil {
 			t.Fatal(err)
 		}
-		_, err = s.CopyTo(ctxT(t), m.create("copy"), fs.Clone{Len: uint64(size)})
-		mustBeErr(t, err, fs.ErrConflict)
-	}
+		if p, err := read(8 << 20); err != nil || !bytes.Equal(p, old) {
+			t.Fatalf("%d bytes, %v", len(p), err)
+		}
+		// When the old blobs have been deleted, reads say so.
+		s.layout = state.NewPartial()
+		if _, err := read(100); !errors.Is(err, fs.ErrConflict) {
+			t.Errorf("of a layout that is no more: %v", err)
+		}
+		d, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = m.OpenReader(ctxT(t), d.Ino)
+		mustBeErr(t, err, fs.ErrIsDir)
+	})
+}
+
+func TestFileReader_CopiesOnlyItsVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, size := range []int{100, 2 * cloneMin} {
+			w := newWorld(t, memleader.Config{})
+			m, other := w.mount(t, Config{}), w.mount(t, Config{})
+			f := m.create("f")
+			f.mustWrite(t, pattern(1, size), 0)
+			s, err := m.OpenReader(ctxT(t), f.Ino())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Release()
+			if _, err := other.nameless(pattern(2, size)).Replace(ctxT(t), other.now("f")); err != nil {
+				t.Fatal(err)
+			}
+			_, err = s.CopyTo(ctxT(t), m.create("copy"), fs.Clone{Len: uint64(size)})
+			mustBeErr(t, err, fs.ErrConflict)
+		}
+	})
 }

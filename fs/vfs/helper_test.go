@@ -34,11 +34,6 @@ const (
 
 const times = fs.SetAtime | fs.SetMtime
 
-var started = time.Now()
-
-// uptime is a clock for Config.Boottime.
-func uptime() time.Duration { return time.Hour + time.Since(started) }
-
 // world is a cluster of one node in memory.
 type world struct {
 	meta  *memleader.Cluster
@@ -183,6 +178,9 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 	if cfg.OpTimeout == 0 {
 		cfg.OpTimeout = 10 * time.Second
 	}
+	if cfg.Boottime == nil {
+		cfg.Boottime = uptime
+	}
 	sw := newSwitchboard(t)
 	cfg.Faults = sw.at
 	var line fs.Meta = w.meta.Mount(sw.at)
@@ -201,6 +199,7 @@ func (w *world) start(t testing.TB, cfg Config) *mount {
 		t.Fatal(err)
 	}
 	m := &mount{FS: f, t: t, sw: sw}
+	t.Cleanup(m.abandon) // no goroutine may outlive a test in fake time
 	// Most tests need the leases and the journal, which come with the first keepalive. A wrapped
 	// connection may have no leases.
 	began := time.Now()

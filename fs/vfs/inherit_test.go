@@ -51,8 +51,8 @@ func (l *lineage) dup(fd int) int {
 
 func (l *lineage) begin(t testing.TB, newFS func(Config, fs.Meta, Blobs) (*FS, error)) {
 	sw := newSwitchboard(t)
-	f, err := newFS(Config{Mount: fs.Mount{Courteous: true}, FlushAge: time.Hour, Faults: sw.at}, l.w.meta.Mount(sw.at),
-		faultyBlobs{l.w.store, sw.at})
+	f, err := newFS(Config{Mount: fs.Mount{Courteous: true}, FlushAge: time.Hour, Faults: sw.at, Boottime: uptime},
+		l.w.meta.Mount(sw.at), faultyBlobs{l.w.store, sw.at})
 	mustBeErr(t, err, nil)
 	l.mount, l.lost, l.dropped = &mount{FS: f, t: t, sw: sw}, nil, map[fs.Ino]bool{}
 	f.SetKernel(l)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -22,35 +23,37 @@ import (
 )
 
 func TestJournal_ChangesOfNamesNeedNoCall(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	m.create("warm") // this brings the lease on the root
-	_, err := m.Lookup(ctxT(t), fs.RootIno, "d")
-	mustBeErr(t, err, fs.ErrNotExist)
-	asked := m.asked(func() {
-		d, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i := range 100 {
-			name := fmt.Sprint("f", i)
-			a, h, err := m.Create(ctxT(t), Caller{}, d.Ino, name, 0o644, rw)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		m.create("warm") // this brings the lease on the root
+		_, err := m.Lookup(ctxT(t), fs.RootIno, "d")
+		mustBeErr(t, err, fs.ErrNotExist)
+		asked := m.asked(func() {
+			d, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
 			if err != nil {
 				t.Fatal(err)
 			}
-			h.mustWrite(t, []byte("data"), 0)
-			h.Release()
-			if _, err := m.Setattr(ctxT(t), a.Ino, fs.Setattr{Set: fs.SetMode | fs.SetMtime, Mode: 0o600}); err != nil {
-				t.Fatal(err)
+			for i := range 100 {
+				name := fmt.Sprint("f", i)
+				a, h, err := m.Create(ctxT(t), Caller{}, d.Ino, name, 0o644, rw)
+				if err != nil {
+					t.Fatal(err)
+				}
+				h.mustWrite(t, []byte("data"), 0)
+				h.Release()
+				if _, err := m.Setattr(ctxT(t), a.Ino, fs.Setattr{Set: fs.SetMode | fs.SetMtime, Mode: 0o600}); err != nil {
+					t.Fatal(err)
+				}
+				if err := m.Rename(ctxT(t), d.Ino, name, d.Ino, "g"+name, 0); err != nil {
+					t.Fatal(err)
+				}
 			}
-			if err := m.Rename(ctxT(t), d.Ino, name, d.Ino, "g"+name, 0); err != nil {
-				t.Fatal(err)
-			}
+		}, "commit", "getattr", "lookup", "pin")
+		if asked > 0 {
+			t.Errorf("%d calls", asked)
 		}
-	}, "commit", "getattr", "lookup", "pin")
-	if asked > 0 {
-		t.Errorf("%d calls", asked)
-	}
+	})
 }
 
 // tree maps each path that a mount shows to the content of the file, or to "dir" for a directory.
@@ -198,7 +201,7 @@ func (g *gardener) work() bool {
 
 // startWithMemory starts a mount that may have too little memory for the metadata that it uses, and
 // that may ask for all names of a directory early.
-func (w *world) startWithMemory(t *testing.T, rt *rapid.T) *mount {
+func (w *world) startWithMemory(t testing.TB, rt *rapid.T) *mount {
 	cfg := Config{MetadataMax: rapid.SampledFrom([]int64{1, 3000, 1 << 20}).Draw(rt, "memory")}
 	cfg.cacheTuning = cache.Tuning{LargeDir: 1, LookupsMissing: rapid.SampledFrom([]int{1, lookupsMissing}).Draw(rt, "misses")}
 	return w.start(t, cfg)
@@ -207,7 +210,7 @@ func (w *world) startWithMemory(t *testing.T, rt *rapid.T) *mount {
 // The mount dies at some step of the protocol. Other mounts then find the tree as it was at one
 // moment, which is not before the last Sync. A file that was renamed to its name is complete.
 func TestJournal_ACrashLeavesAnEarlierMoment(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	checkInFakeTime(t, func(t testing.TB, rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
 		m := w.start(t, Config{})
 		g := newGardener(rt, m)
@@ -247,17 +250,19 @@ func TestJournal_ACrashLeavesAnEarlierMoment(t *testing.T) {
 
 // There is no data to flush, so fsync is only about the journal.
 func TestFsync_OfAnEmptyFile_KeepsItAndItsName(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.start(t, Config{})
-	m.create("empty").mustFlush(t)
-	m.create("forgotten")
-	m.abandon()
-	if err := w.meta.ExpireAll(); err != nil {
-		t.Fatal(err)
-	}
-	if got := w.start(t, Config{}).names(t); !slices.Contains(got, "empty") || slices.Contains(got, "forgotten") {
-		t.Errorf("after the crash of the mount there are %q, want the synced file only", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.start(t, Config{})
+		m.create("empty").mustFlush(t)
+		m.create("forgotten")
+		m.abandon()
+		if err := w.meta.ExpireAll(); err != nil {
+			t.Fatal(err)
+		}
+		if got := w.start(t, Config{}).names(t); !slices.Contains(got, "empty") || slices.Contains(got, "forgotten") {
+			t.Errorf("after the crash of the mount there are %q, want the synced file only", got)
+		}
+	})
 }
 
 func (t tree) String() string {
@@ -270,7 +275,7 @@ func (t tree) String() string {
 
 // Another mount lists everything without a sync, and changes it. Both always see the same.
 func TestJournal_OthersSeeWhatIsNotCommitted(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	checkInFakeTime(t, func(t testing.TB, rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
 		a, b := w.startWithMemory(t, rt), w.startWithMemory(t, rt)
 		g := newGardener(rt, a)
@@ -319,135 +324,145 @@ func (r *refusing) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) 
 }
 
 func TestJournal_OfARefusedOperationOnlyDependentsAreLost(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	line := &refusing{refuse: func(op fs.Op) bool { c, is := op.(*fs.Create); return is && c.Name == "bad" }}
-	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
-	m := w.mount(t, Config{})
-	w.wrap = nil
-	for _, dir := range []string{"good", "bad", "better"} {
-		a, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, dir, 0o755)
-		if err == nil {
-			_, err = m.Mkdir(ctxT(t), Caller{}, a.Ino, "sub", 0o755)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		line := &refusing{refuse: func(op fs.Op) bool { c, is := op.(*fs.Create); return is && c.Name == "bad" }}
+		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+		m := w.mount(t, Config{})
+		w.wrap = nil
+		for _, dir := range []string{"good", "bad", "better"} {
+			a, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, dir, 0o755)
+			if err == nil {
+				_, err = m.Mkdir(ctxT(t), Caller{}, a.Ino, "sub", 0o755)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err != nil {
-			t.Fatal(err)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Errorf("the loss is reported again: %v", err)
 		}
-	}
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Errorf("the loss is reported again: %v", err)
-	}
-	want := tree{"good": "dir", "good/sub": "dir", "better": "dir", "better/sub": "dir"}
-	for _, m := range []*mount{m, w.mount(t, Config{})} {
-		if got := m.tree(); !want.is(got) {
-			t.Errorf("got %s", got)
+		want := tree{"good": "dir", "good/sub": "dir", "better": "dir", "better/sub": "dir"}
+		for _, m := range []*mount{m, w.mount(t, Config{})} {
+			if got := m.tree(); !want.is(got) {
+				t.Errorf("got %s", got)
+			}
 		}
-	}
+	})
 }
 
 func TestJournal_AFileWhoseDataIsLostReplacesNothing(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	old := m.create("f")
-	old.mustWrite(t, pattern(1, 100_000), 0)
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	h := m.create("new")
-	h.mustWrite(t, pattern(2, 100_000), 0)
-	m.sw.set("stage", fs.ErrNoSpace)
-	if err := m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0); err != nil {
-		t.Fatal(err)
-	}
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
-	m.sw.set("stage", nil)
-	if got, want := w.mount(t, Config{}).tree(), (tree{"f": string(pattern(1, 100_000)), "new": unsure}); !want.is(got) {
-		t.Errorf("got %s", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		old := m.create("f")
+		old.mustWrite(t, pattern(1, 100_000), 0)
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		h := m.create("new")
+		h.mustWrite(t, pattern(2, 100_000), 0)
+		m.sw.set("stage", fs.ErrNoSpace)
+		if err := m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0); err != nil {
+			t.Fatal(err)
+		}
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		m.sw.set("stage", nil)
+		if got, want := w.mount(t, Config{}).tree(), (tree{"f": string(pattern(1, 100_000)), "new": unsure}); !want.is(got) {
+			t.Errorf("got %s", got)
+		}
+	})
 }
 
 // Shells and editors truncate a file before they write it again.
 func TestJournal_EmptyingAFileNeedsNoCommit(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{FlushAge: time.Hour})
-	for _, size := range []int{100, 100_000} {
-		h := m.create(fmt.Sprint(size))
-		h.mustWrite(t, pattern(1, size), 0)
-		h.mustFlush(t)
-		commits := m.asked(func() {
-			for i := range 3 {
-				a, again, _, err := m.FS.Open(ctxT(t), h.Ino(), rw|syscall.O_TRUNC)
-				if err != nil || a.Size != 0 {
-					t.Fatalf("size %d, %v", a.Size, err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{FlushAge: time.Hour})
+		for _, size := range []int{100, 100_000} {
+			h := m.create(fmt.Sprint(size))
+			h.mustWrite(t, pattern(1, size), 0)
+			h.mustFlush(t)
+			commits := m.asked(func() {
+				for i := range 3 {
+					a, again, _, err := m.FS.Open(ctxT(t), h.Ino(), rw|syscall.O_TRUNC)
+					if err != nil || a.Size != 0 {
+						t.Fatalf("size %d, %v", a.Size, err)
+					}
+					again.mustWrite(t, pattern(i, size/2), 0)
+					again.Release()
 				}
-				again.mustWrite(t, pattern(i, size/2), 0)
-				again.Release()
+			}, "commit")
+			if commits > 0 {
+				t.Errorf("%d commits for a file of %d bytes", commits, size)
 			}
-		}, "commit")
-		if commits > 0 {
-			t.Errorf("%d commits for a file of %d bytes", commits, size)
+			h.mustBe(t, pattern(2, size/2))
+			h.mustFlush(t)
+			w.mount(t, Config{}).open(fmt.Sprint(size), rw).mustBe(t, pattern(2, size/2))
 		}
-		h.mustBe(t, pattern(2, size/2))
-		h.mustFlush(t)
-		w.mount(t, Config{}).open(fmt.Sprint(size), rw).mustBe(t, pattern(2, size/2))
-	}
+	})
 }
 
 // chmod, truncate and fallocate have leases already when their operation enters the journal. It may
 // be the last one that a transaction has room for.
 func TestJournal_WhenFullIsCommittedWhateverFillsIt(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	dir, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range journal.OpsMax - 1 {
-		setattr(t, m, dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o700})
-	}
-	eventually(t, "the journal is committed", func() bool { return m.cache.Pending(dir.Ino) == nil })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		dir, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range journal.OpsMax - 1 {
+			setattr(t, m, dir.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o700})
+		}
+		eventually(t, "the journal is committed", func() bool { return m.cache.Pending(dir.Ino) == nil })
+	})
 }
 
 // Programs that write many files and rename each to its place go on while the data is being stored.
 func TestJournal_RenamesDoNotWaitForDataOnItsWay(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	const files = 5 * fs.JournalMax
-	want := tree{}
-	for i := range files {
-		h := m.create(fmt.Sprint(i))
-		h.mustWrite(t, pattern(i, 10_000), 0)
-		want[fmt.Sprint("done", i)] = string(pattern(i, 10_000))
-	}
-	done := m.storing()
-	m.createKnown("other")
-	commits, renamed := m.sw.count("commit"), make(chan error)
-	go func() {
-		var err error
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		const files = 5 * fs.JournalMax
+		want := tree{}
 		for i := range files {
-			err = cmp.Or(err, m.Rename(ctxT(t), fs.RootIno, fmt.Sprint(i), fs.RootIno, fmt.Sprint("done", i), 0))
+			h := m.create(fmt.Sprint(i))
+			h.mustWrite(t, pattern(i, 10_000), 0)
+			want[fmt.Sprint("done", i)] = string(pattern(i, 10_000))
 		}
-		renamed <- err
-	}()
-	select {
-	case err := <-renamed:
-		if err != nil {
-			t.Error(err)
+		done := m.storing()
+		m.createKnown("other")
+		commits, renamed := m.sw.count("commit"), make(chan error)
+		go func() {
+			var err error
+			for i := range files {
+				err = cmp.Or(err, m.Rename(ctxT(t), fs.RootIno, fmt.Sprint(i), fs.RootIno, fmt.Sprint("done", i), 0))
+			}
+			renamed <- err
+		}()
+		select {
+		case err := <-renamed:
+			if err != nil {
+				t.Error(err)
+			}
+		case <-time.After(5 * time.Second):
+			t.Error("the renames wait for the storage nodes")
 		}
-	case <-time.After(5 * time.Second):
-		t.Error("the renames wait for the storage nodes")
-	}
-	done(nil)
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	if n := m.sw.count("commit") - commits; n > 4 {
-		t.Errorf("%d transactions for the data and the renames", n)
-	}
-	want["other"] = ""
-	if got := w.mount(t, Config{}).tree(); !want.is(got) {
-		t.Errorf("got %s", got)
-	}
+		done(nil)
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		if n := m.sw.count("commit") - commits; n > 4 {
+			t.Errorf("%d transactions for the data and the renames", n)
+		}
+		want["other"] = ""
+		if got := w.mount(t, Config{}).tree(); !want.is(got) {
+			t.Errorf("got %s", got)
+		}
+	})
 }
 
 // storing begins to store all unflushed data. That ends when the test calls done with the result.
@@ -472,115 +487,123 @@ func (m *mount) createStoring(name string) (done func(error)) {
 // A rename first looks for the data of the file, and then enters the journal. Other operations may
 // enter it in between.
 func TestJournal_ARenameNeedsItsOwnData(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	old := m.createKnown("old")
-	old.mustWrite(t, []byte("old content"), 0)
-	old.mustFlush(t)
-	done := m.createStoring("new")
-	a, err := m.Lookup(ctxT(t), fs.RootIno, "new")
-	if err != nil {
-		t.Fatal(err)
-	}
-	needs, err := m.writer.PrepareName(ctxT(t), a.Ino)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "dir", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	m.writer.StartCommit()
-	eventually(t, "the first job is committed", func() bool { return m.cache.Pending(fs.RootIno) == nil })
-	if _, err := m.writer.DoAfter(ctxT(t), needs, &fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno,
-		NewName: "old", Time: m.FS.now()}); err != nil {
-		t.Fatal(err)
-	}
-	done(fs.ErrNoSpace)
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
-	if got := w.mount(t, Config{}).tree(); got["old"] != "old content" {
-		t.Errorf("a file was replaced by one of %d bytes, whose data is lost", len(got["old"]))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		old := m.createKnown("old")
+		old.mustWrite(t, []byte("old content"), 0)
+		old.mustFlush(t)
+		done := m.createStoring("new")
+		a, err := m.Lookup(ctxT(t), fs.RootIno, "new")
+		if err != nil {
+			t.Fatal(err)
+		}
+		needs, err := m.writer.PrepareName(ctxT(t), a.Ino)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "dir", 0o755); err != nil {
+			t.Fatal(err)
+		}
+		m.writer.StartCommit()
+		eventually(t, "the first job is committed", func() bool { return m.cache.Pending(fs.RootIno) == nil })
+		if _, err := m.writer.DoAfter(ctxT(t), needs, &fs.Rename{Parent: fs.RootIno, Name: "new", NewParent: fs.RootIno,
+			NewName: "old", Time: m.FS.now()}); err != nil {
+			t.Fatal(err)
+		}
+		done(fs.ErrNoSpace)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		if got := w.mount(t, Config{}).tree(); got["old"] != "old content" {
+			t.Errorf("a file was replaced by one of %d bytes, whose data is lost", len(got["old"]))
+		}
+	})
 }
 
 // An exchange gives both files a name.
 func TestExchange_AfterACrashShowsWholeFiles(t *testing.T) {
-	for _, names := range [][2]string{{"old", "new"}, {"new", "old"}} {
-		w := newWorld(t, memleader.Config{})
-		m := w.start(t, Config{})
-		old := m.createKnown("old")
-		old.mustWrite(t, []byte("old content"), 0)
-		old.mustFlush(t)
-		m.createKnown("new").mustWrite(t, pattern(1, 100_000), 0)
-		if err := m.Rename(ctxT(t), fs.RootIno, names[0], fs.RootIno, names[1], fs.RenameExchange); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, names := range [][2]string{{"old", "new"}, {"new", "old"}} {
+			w := newWorld(t, memleader.Config{})
+			m := w.start(t, Config{})
+			old := m.createKnown("old")
+			old.mustWrite(t, []byte("old content"), 0)
+			old.mustFlush(t)
+			m.createKnown("new").mustWrite(t, pattern(1, 100_000), 0)
+			if err := m.Rename(ctxT(t), fs.RootIno, names[0], fs.RootIno, names[1], fs.RenameExchange); err != nil {
+				t.Fatal(err)
+			}
+			if err := m.writer.CommitJournal(ctxT(t), fs.RootIno); err != nil {
+				t.Fatal(err)
+			}
+			m.abandon()
+			if err := w.meta.ExpireAll(); err != nil {
+				t.Fatal(err)
+			}
+			w.dropUndecided(t)
+			if got, want := w.mount(t, Config{}).tree(),
+				(tree{"old": string(pattern(1, 100_000)), "new": "old content"}); !want.is(got) {
+				t.Errorf("exchange of %v: got %s", names, got)
+			}
 		}
-		if err := m.writer.CommitJournal(ctxT(t), fs.RootIno); err != nil {
-			t.Fatal(err)
-		}
-		m.abandon()
-		if err := w.meta.ExpireAll(); err != nil {
-			t.Fatal(err)
-		}
-		w.dropUndecided(t)
-		if got, want := w.mount(t, Config{}).tree(),
-			(tree{"old": string(pattern(1, 100_000)), "new": "old content"}); !want.is(got) {
-			t.Errorf("exchange of %v: got %s", names, got)
-		}
-	}
+	})
 }
 
 // The leader decides a rename if it has a precondition.
 func TestRename_AtTheLeaderWaitsForTheData(t *testing.T) {
-	for _, outcome := range []error{nil, fs.ErrNoSpace} {
-		w := newWorld(t, memleader.Config{})
-		m := w.leased(t, Config{})
-		done := m.createStoring("a")
-		root, err := m.Getattr(ctxT(t), fs.RootIno)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, outcome := range []error{nil, fs.ErrNoSpace} {
+			w := newWorld(t, memleader.Config{})
+			m := w.leased(t, Config{})
+			done := m.createStoring("a")
+			root, err := m.Getattr(ctxT(t), fs.RootIno)
+			if err != nil {
+				t.Fatal(err)
+			}
+			renamed := make(chan error, 1)
+			go func() {
+				renamed <- m.RenameIf(ctxT(t), Guards{{fs.RootIno, root.Version}}, fs.RootIno, "a", fs.RootIno, "b", 0)
+			}()
+			select {
+			case err := <-renamed:
+				t.Errorf("renamed before the data was stored: %v", err)
+			case <-time.After(50 * time.Millisecond):
+			}
+			done(outcome)
+			mustBeErr(t, <-renamed, outcome)
+			if _, err := m.Lookup(ctxT(t), fs.RootIno, "b"); (err == nil) != (outcome == nil) {
+				t.Errorf("the data: %v, the new name: %v", outcome, err)
+			}
+			_ = m.Sync(ctxT(t)) // reports the loss
 		}
-		renamed := make(chan error, 1)
-		go func() {
-			renamed <- m.RenameIf(ctxT(t), Guards{{fs.RootIno, root.Version}}, fs.RootIno, "a", fs.RootIno, "b", 0)
-		}()
-		select {
-		case err := <-renamed:
-			t.Errorf("renamed before the data was stored: %v", err)
-		case <-time.After(50 * time.Millisecond):
-		}
-		done(outcome)
-		mustBeErr(t, <-renamed, outcome)
-		if _, err := m.Lookup(ctxT(t), fs.RootIno, "b"); (err == nil) != (outcome == nil) {
-			t.Errorf("the data: %v, the new name: %v", outcome, err)
-		}
-		_ = m.Sync(ctxT(t)) // reports the loss
-	}
+	})
 }
 
 // When a session ends, changes that were not committed are lost. The mount shows the tree without
 // them, and reports the loss once.
 func TestJournal_EndsWithItsSession(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	kept := m.createKnown("kept")
-	h := m.create("lost")
-	if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "lost too", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	expire(t, w, m)
-	eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrFenced)
-	if got := m.tree(); !(tree{"kept": ""}).is(got) {
-		t.Errorf("got %s", got)
-	}
-	if _, err := h.Write(ctxT(t), []byte("x"), 0); err == nil {
-		err = h.Fsync(ctxT(t), false)
-		if err == nil {
-			t.Error("a file that never was in the cluster can be written")
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		kept := m.createKnown("kept")
+		h := m.create("lost")
+		if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "lost too", 0o755); err != nil {
+			t.Fatal(err)
 		}
-	}
-	kept.mustWrite(t, []byte("x"), 0)
-	kept.mustFlush(t)
+		expire(t, w, m)
+		eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrFenced)
+		if got := m.tree(); !(tree{"kept": ""}).is(got) {
+			t.Errorf("got %s", got)
+		}
+		if _, err := h.Write(ctxT(t), []byte("x"), 0); err == nil {
+			err = h.Fsync(ctxT(t), false)
+			if err == nil {
+				t.Error("a file that never was in the cluster can be written")
+			}
+		}
+		kept.mustWrite(t, []byte("x"), 0)
+		kept.mustFlush(t)
+	})
 }
 
 // watchedContext counts how often a call makes use of its context.
@@ -594,40 +617,42 @@ func (c *watchedContext) MakeContext() (context.Context, context.CancelFunc) {
 // The FUSE front end takes any use of the context for a sign that the call may wait, and has another
 // thread serve the next request. That takes longer than these calls.
 func TestCallsThatAreAnsweredHere_DoNotUseTheirContext(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	dir := m.mkdir(fs.RootIno, "d")
-	var a fs.Attr
-	var h *Handle
-	for _, c := range []struct {
-		name string
-		call func(context.Context) error
-	}{
-		{"create", func(ctx context.Context) (err error) {
-			a, h, err = m.Create(ctx, Caller{}, dir, "f", 0o644, rw)
-			return
-		}},
-		{"chmod", func(ctx context.Context) error {
-			_, err := m.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-			return err
-		}},
-		{"truncate", func(ctx context.Context) error {
-			_, err := m.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetSize})
-			return err
-		}},
-		{"write", func(ctx context.Context) error { _, err := h.Write(ctx, []byte("x"), 0); return err }},
-		{"close", func(ctx context.Context) error { defer h.Release(); return h.Flush(ctx) }},
-		{"lookup", func(ctx context.Context) error { _, err := m.Lookup(ctx, dir, "f"); return err }},
-		{"rename", func(ctx context.Context) error { return m.Rename(ctx, dir, "f", dir, "g", 0) }},
-		{"unlink", func(ctx context.Context) error { return m.Unlink(ctx, dir, "g") }},
-	} {
-		watched := &watchedContext{}
-		ctx := &lazycontext.Context{Make: watched}
-		if err := c.call(ctx); err != nil {
-			t.Fatalf("%s: %v", c.name, err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		dir := m.mkdir(fs.RootIno, "d")
+		var a fs.Attr
+		var h *Handle
+		for _, c := range []struct {
+			name string
+			call func(context.Context) error
+		}{
+			{"create", func(ctx context.Context) (err error) {
+				a, h, err = m.Create(ctx, Caller{}, dir, "f", 0o644, rw)
+				return
+			}},
+			{"chmod", func(ctx context.Context) error {
+				_, err := m.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+				return err
+			}},
+			{"truncate", func(ctx context.Context) error {
+				_, err := m.Setattr(ctx, a.Ino, fs.Setattr{Set: fs.SetSize})
+				return err
+			}},
+			{"write", func(ctx context.Context) error { _, err := h.Write(ctx, []byte("x"), 0); return err }},
+			{"close", func(ctx context.Context) error { defer h.Release(); return h.Flush(ctx) }},
+			{"lookup", func(ctx context.Context) error { _, err := m.Lookup(ctx, dir, "f"); return err }},
+			{"rename", func(ctx context.Context) error { return m.Rename(ctx, dir, "f", dir, "g", 0) }},
+			{"unlink", func(ctx context.Context) error { return m.Unlink(ctx, dir, "g") }},
+		} {
+			watched := &watchedContext{}
+			ctx := &lazycontext.Context{Make: watched}
+			if err := c.call(ctx); err != nil {
+				t.Fatalf("%s: %v", c.name, err)
+			}
+			if ctx.End(); watched.made > 0 {
+				t.Errorf("%s has used its context", c.name)
+			}
 		}
-		if ctx.End(); watched.made > 0 {
-			t.Errorf("%s has used its context", c.name)
-		}
-	}
+	})
 }

@@ -3,6 +3,7 @@ package vfs
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -31,82 +32,90 @@ func killing(m *mount, h *Handle) map[string]func(ctx context.Context) error {
 }
 
 func TestUnprivilegedChange_TakesBitsThatAnotherMountHasJustSet(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.mount(t, Config{}), w.mount(t, Config{})
-	h := m.create("f")
-	for name, change := range killing(m, h) {
-		h.mustWrite(t, pattern(1, 2*cloneMin), 0)
-		h.mustFlush(t)
-		setattr(t, other, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o6755}) // m does not know
-		if err := change(ctxT(t)); err != nil {
-			t.Fatalf("%s: %v", name, err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{}), w.mount(t, Config{})
+		h := m.create("f")
+		for name, change := range killing(m, h) {
+			h.mustWrite(t, pattern(1, 2*cloneMin), 0)
+			h.mustFlush(t)
+			setattr(t, other, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o6755}) // m does not know
+			if err := change(ctxT(t)); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			if a := m.attr(h.Ino()); a.Mode != 0o755 {
+				t.Errorf("%s: shown as %o", name, a.Mode)
+			}
+			h.mustFlush(t)
+			if a := other.attr(h.Ino()); a.Mode != 0o755 {
+				t.Errorf("%s: flushed as %o", name, a.Mode)
+			}
 		}
-		if a := m.attr(h.Ino()); a.Mode != 0o755 {
-			t.Errorf("%s: shown as %o", name, a.Mode)
-		}
-		h.mustFlush(t)
-		if a := other.attr(h.Ino()); a.Mode != 0o755 {
-			t.Errorf("%s: flushed as %o", name, a.Mode)
-		}
-	}
-	w.audit(t)
+		w.audit(t)
+	})
 }
 
 func TestUnprivilegedWrite_TakesBitsInTheTransactionOfItsData(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
-	h := m.create("f")
-	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
-	before := m.sw.count("commit")
-	if _, err := h.WriteKillPriv(ctxT(t), []byte("data"), 0); err != nil {
-		t.Fatal(err)
-	}
-	if a := m.attr(h.Ino()); a.Mode != 0o755 || a.Size != 4 || m.sw.count("commit") != before {
-		t.Fatalf("mode %o, %d bytes before the flush", a.Mode, a.Size)
-	}
-	if a := other.attr(h.Ino()); a.Mode != 0o755 || a.Size != 4 {
-		t.Fatalf("mode %o, %d bytes seen by the other mount", a.Mode, a.Size)
-	}
-	if n := m.sw.count("commit") - before; n != 1 {
-		t.Fatalf("%d transactions", n)
-	}
-}
-
-func TestTruncation_TakesTheBitsOfTheWriteThatItCutsOff(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
-	h := m.create("f")
-	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
-	if _, err := h.WriteKillPriv(ctxT(t), []byte("data"), 0); err != nil {
-		t.Fatal(err)
-	}
-	truncate(t, m, h, 0)
-	if a := other.attr(h.Ino()); a.Mode != 0o755 {
-		t.Fatalf("mode %o", a.Mode)
-	}
-}
-
-func TestPrivilegedWrite_KeepsBitsThatWereSetAfterAnUnprivilegedOne(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
-	h := m.create("f")
-	for name, end := range map[string]func(){
-		"flush":    func() { h.mustFlush(t) },
-		"truncate": func() { truncate(t, m, h, 0) },
-		"expire": func() {
-			m.client.Fenced(expire(t, w, m))
-			mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
-		},
-	} {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
+		h := m.create("f")
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
+		before := m.sw.count("commit")
 		if _, err := h.WriteKillPriv(ctxT(t), []byte("data"), 0); err != nil {
 			t.Fatal(err)
 		}
-		end()
-		setattr(t, other, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755}) // m does not know
-		h.mustWrite(t, []byte("root"), 0)
-		h.mustFlush(t)
-		if a := other.attr(h.Ino()); a.Mode != 0o4755 {
-			t.Errorf("%s: mode %o after a privileged write", name, a.Mode)
+		if a := m.attr(h.Ino()); a.Mode != 0o755 || a.Size != 4 || m.sw.count("commit") != before {
+			t.Fatalf("mode %o, %d bytes before the flush", a.Mode, a.Size)
 		}
-	}
+		if a := other.attr(h.Ino()); a.Mode != 0o755 || a.Size != 4 {
+			t.Fatalf("mode %o, %d bytes seen by the other mount", a.Mode, a.Size)
+		}
+		if n := m.sw.count("commit") - before; n != 1 {
+			t.Fatalf("%d transactions", n)
+		}
+	})
+}
+
+func TestTruncation_TakesTheBitsOfTheWriteThatItCutsOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
+		h := m.create("f")
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755})
+		if _, err := h.WriteKillPriv(ctxT(t), []byte("data"), 0); err != nil {
+			t.Fatal(err)
+		}
+		truncate(t, m, h, 0)
+		if a := other.attr(h.Ino()); a.Mode != 0o755 {
+			t.Fatalf("mode %o", a.Mode)
+		}
+	})
+}
+
+func TestPrivilegedWrite_KeepsBitsThatWereSetAfterAnUnprivilegedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{WriteThrough: true}), w.mount(t, Config{WriteThrough: true})
+		h := m.create("f")
+		for name, end := range map[string]func(){
+			"flush":    func() { h.mustFlush(t) },
+			"truncate": func() { truncate(t, m, h, 0) },
+			"expire": func() {
+				m.client.Fenced(expire(t, w, m))
+				mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
+			},
+		} {
+			if _, err := h.WriteKillPriv(ctxT(t), []byte("data"), 0); err != nil {
+				t.Fatal(err)
+			}
+			end()
+			setattr(t, other, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o4755}) // m does not know
+			h.mustWrite(t, []byte("root"), 0)
+			h.mustFlush(t)
+			if a := other.attr(h.Ino()); a.Mode != 0o4755 {
+				t.Errorf("%s: mode %o after a privileged write", name, a.Mode)
+			}
+		}
+	})
 }

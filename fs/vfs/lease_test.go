@@ -69,32 +69,34 @@ func (m *mount) asked(fn func(), calls ...string) int {
 var reads = []string{"lookup", "getattr", "readdir", "listxattr", "getxattr", "pin", "layout"}
 
 func TestUnderALease_NothingIsAskedAgain(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	m.create("f").mustWrite(t, []byte("x"), 0)
-	look := func() {
-		a, err := m.Lookup(ctxT(t), fs.RootIno, "f")
-		if err != nil || a.Size != 1 {
-			t.Fatal(a, err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		m.create("f").mustWrite(t, []byte("x"), 0)
+		look := func() {
+			a, err := m.Lookup(ctxT(t), fs.RootIno, "f")
+			if err != nil || a.Size != 1 {
+				t.Fatal(a, err)
+			}
+			if _, err := m.Getattr(ctxT(t), a.Ino); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := m.Lookup(ctxT(t), fs.RootIno, "missing"); !errors.Is(err, fs.ErrNotExist) {
+				t.Fatal(err)
+			}
+			if _, err := m.Getxattr(ctxT(t), a.Ino, "user.x"); !errors.Is(err, fs.ErrNoXattr) {
+				t.Fatal(err)
+			}
+			if got := m.names(t); len(got) != 1 || got[0] != "f" {
+				t.Fatal(got)
+			}
+			m.open("f", rw).mustBe(t, []byte("x"))
 		}
-		if _, err := m.Getattr(ctxT(t), a.Ino); err != nil {
-			t.Fatal(err)
+		look()
+		if n := m.asked(look, reads...); n != 0 {
+			t.Fatalf("%d calls were made for what is known", n)
 		}
-		if _, err := m.Lookup(ctxT(t), fs.RootIno, "missing"); !errors.Is(err, fs.ErrNotExist) {
-			t.Fatal(err)
-		}
-		if _, err := m.Getxattr(ctxT(t), a.Ino, "user.x"); !errors.Is(err, fs.ErrNoXattr) {
-			t.Fatal(err)
-		}
-		if got := m.names(t); len(got) != 1 || got[0] != "f" {
-			t.Fatal(got)
-		}
-		m.open("f", rw).mustBe(t, []byte("x"))
-	}
-	look()
-	if n := m.asked(look, reads...); n != 0 {
-		t.Fatalf("%d calls were made for what is known", n)
-	}
+	})
 }
 
 // names lists the root directory.
@@ -113,51 +115,53 @@ func (m *mount) names(t testing.TB) []string {
 }
 
 func TestOtherMountsChanges_AreSeenAtTheNextCall(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.leased(t, Config{}), w.leased(t, Config{})
-	ha := a.create("f")
-	ha.mustWrite(t, []byte("one"), 0)
-	hb := b.open("f", rw)
-	hb.mustBe(t, []byte("one")) // what a has not flushed yet
-	for i := range 20 {
-		from, to, in := ha, hb, a
-		if i%2 == 1 {
-			from, to, in = hb, ha, b
-		}
-		want := fmt.Appendf(nil, "round %02d", i)
-		from.mustWrite(t, want, 0)
-		to.mustBe(t, want)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
+		ha := a.create("f")
+		ha.mustWrite(t, []byte("one"), 0)
+		hb := b.open("f", rw)
+		hb.mustBe(t, []byte("one")) // what a has not flushed yet
+		for i := range 20 {
+			from, to, in := ha, hb, a
+			if i%2 == 1 {
+				from, to, in = hb, ha, b
+			}
+			want := fmt.Appendf(nil, "round %02d", i)
+			from.mustWrite(t, want, 0)
+			to.mustBe(t, want)
 
-		name := fmt.Sprint("n", i)
-		other := a
-		if in == a {
-			other = b
+			name := fmt.Sprint("n", i)
+			other := a
+			if in == a {
+				other = b
+			}
+			if _, err := other.Lookup(ctxT(t), fs.RootIno, name); !errors.Is(err, fs.ErrNotExist) {
+				t.Fatal(err)
+			}
+			if _, err := in.Mkdir(ctxT(t), Caller{}, fs.RootIno, name, 0o755); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := other.Lookup(ctxT(t), fs.RootIno, name); err != nil {
+				t.Fatal("made by the other mount, and not there:", err)
+			}
+			if got := other.names(t); len(got) != i+2 {
+				t.Fatal(i, got)
+			}
 		}
-		if _, err := other.Lookup(ctxT(t), fs.RootIno, name); !errors.Is(err, fs.ErrNotExist) {
+		if err := a.Rename(ctxT(t), fs.RootIno, "n1", fs.RootIno, "n2", 0); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := in.Mkdir(ctxT(t), Caller{}, fs.RootIno, name, 0o755); err != nil {
+		if _, err := b.Lookup(ctxT(t), fs.RootIno, "n1"); !errors.Is(err, fs.ErrNotExist) {
 			t.Fatal(err)
 		}
-		if _, err := other.Lookup(ctxT(t), fs.RootIno, name); err != nil {
-			t.Fatal("made by the other mount, and not there:", err)
+		if err := b.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
 		}
-		if got := other.names(t); len(got) != i+2 {
-			t.Fatal(i, got)
+		if at, err := a.Getattr(ctxT(t), ha.Ino()); err != nil || at.Nlink != 0 {
+			t.Fatal("removed by the other mount, and known as if not:", at, err)
 		}
-	}
-	if err := a.Rename(ctxT(t), fs.RootIno, "n1", fs.RootIno, "n2", 0); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.Lookup(ctxT(t), fs.RootIno, "n1"); !errors.Is(err, fs.ErrNotExist) {
-		t.Fatal(err)
-	}
-	if err := b.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-		t.Fatal(err)
-	}
-	if at, err := a.Getattr(ctxT(t), ha.Ino()); err != nil || at.Nlink != 0 {
-		t.Fatal("removed by the other mount, and known as if not:", at, err)
-	}
+	})
 }
 
 // kernel is a front end that caches everything that it may, as far as a test tells it.
@@ -264,86 +268,95 @@ func TestOwnChange_IsSeenByNobodyElseBeforeItIsKnownHere(t *testing.T) {
 }
 
 func TestOpenUnderALease_IsPinnedBeforeTheLeaseGoes(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.leased(t, Config{}), w.leased(t, Config{})
-	h := b.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	h.mustFlush(t)
-	h.Release()
-	a.open("f", syscall.O_RDONLY).Release()
-	var r *Handle
-	if n := a.asked(func() { r = a.open("f", syscall.O_RDONLY) }, "pin"); n != 0 {
-		t.Fatalf("opening asked %d times", n)
-	}
-	if err := b.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.meta.Reap(); err != nil {
-		t.Fatal(err)
-	}
-	r.mustBe(t, []byte("data"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
+		h := b.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		h.mustFlush(t)
+		h.Release()
+		a.open("f", syscall.O_RDONLY).Release()
+		var r *Handle
+		if n := a.asked(func() { r = a.open("f", syscall.O_RDONLY) }, "pin"); n != 0 {
+			t.Fatalf("opening asked %d times", n)
+		}
+		if err := b.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.meta.Reap(); err != nil {
+			t.Fatal(err)
+		}
+		r.mustBe(t, []byte("data"))
+	})
 }
 
 func TestOwnUnlinkOfAnOpenFile_KeepsIt(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a := w.leased(t, Config{})
-	h := a.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	h.mustFlush(t)
-	h.Release()
-	eventually(t, "the pin of the first handle is gone", func() bool {
-		a.client.Pins.Due <- struct{}{}
-		return !a.client.Pins.Has(h.Ino())
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a := w.leased(t, Config{})
+		h := a.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		h.mustFlush(t)
+		h.Release()
+		eventually(t, "the pin of the first handle is gone", func() bool {
+			a.client.Pins.Due <- struct{}{}
+			return !a.client.Pins.Has(h.Ino())
+		})
+		r := a.open("f", syscall.O_RDONLY)
+		if err := a.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.meta.Reap(); err != nil {
+			t.Fatal(err)
+		}
+		r.mustBe(t, []byte("data"))
 	})
-	r := a.open("f", syscall.O_RDONLY)
-	if err := a.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.meta.Reap(); err != nil {
-		t.Fatal(err)
-	}
-	r.mustBe(t, []byte("data"))
 }
 
 func TestFailover_KeepsLeasesAndTheNextLeaderRevokesThem(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.leased(t, Config{}), w.leased(t, Config{})
-	h := a.create("f")
-	h.mustWrite(t, []byte("dirty"), 0)
-	if err := w.meta.Failover(); err != nil {
-		t.Fatal(err)
-	}
-	b.awaitLeases()
-	if !a.cache.Holds(h.Ino(), fs.LeaseExclusive) {
-		t.Fatal("the lease was lost with the leader")
-	}
-	b.open("f", rw).mustBe(t, []byte("dirty"))
-	if a.cache.Holds(h.Ino(), fs.LeaseExclusive) {
-		t.Fatal("the next leader does not know of the lease")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
+		h := a.create("f")
+		h.mustWrite(t, []byte("dirty"), 0)
+		if err := w.meta.Failover(); err != nil {
+			t.Fatal(err)
+		}
+		b.awaitLeases()
+		if !a.cache.Holds(h.Ino(), fs.LeaseExclusive) {
+			t.Fatal("the lease was lost with the leader")
+		}
+		b.open("f", rw).mustBe(t, []byte("dirty"))
+		if a.cache.Holds(h.Ino(), fs.LeaseExclusive) {
+			t.Fatal("the next leader does not know of the lease")
+		}
+	})
 }
 
 func TestEndedSession_KnowsNothing(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.leased(t, Config{}), w.leased(t, Config{})
-	k := &kernel{}
-	a.SetKernel(k)
-	ino := b.createKnown("f").Ino()
-	if _, valid, err := a.GetattrFor(ctxT(t), ino); err != nil || valid == 0 {
-		t.Fatal(valid, err)
-	}
-	expire(t, w, a)
-	if _, err := b.Setattr(ctxT(t), ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
-	if at, err := a.Getattr(ctxT(t), ino); err != nil || at.Mode != 0o600 {
-		t.Fatal(at, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
+		k := &kernel{}
+		a.SetKernel(k)
+		ino := b.createKnown("f").Ino()
+		if _, valid, err := a.GetattrFor(ctxT(t), ino); err != nil || valid == 0 {
+			t.Fatal(valid, err)
+		}
+		expire(t, w, a)
+		if _, err := b.Setattr(ctxT(t), ino, fs.Setattr{Set: fs.SetMode, Mode: 0o600}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
+		if at, err := a.Getattr(ctxT(t), ino); err != nil || at.Mode != 0o600 {
+			t.Fatal(at, err)
+		}
+	})
 }
 
 // Two mounts change the same two directories in both orders, and the same file, all the time.
 func TestAcquire_NeverDeadlocks(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, memleader.Config{})
 	mounts := []*mount{w.leased(t, Config{}), w.leased(t, Config{})}
 	var dirs [2]fs.Ino
@@ -387,6 +400,7 @@ func TestAcquire_NeverDeadlocks(t *testing.T) {
 
 // Eight writers on two mounts append records of different lengths to one file.
 func TestAppends_OfTwoMountsAreAllThereAndComplete(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, memleader.Config{})
 	mounts := []*mount{w.leased(t, Config{}), w.leased(t, Config{})}
 	mounts[0].create("log")
@@ -429,170 +443,182 @@ func TestAppends_OfTwoMountsAreAllThereAndComplete(t *testing.T) {
 
 // A mount that was stopped for a while may have replied to its kernel late.
 func TestExpiredLeases_MakeTheKernelDropItsCaches(t *testing.T) {
-	w := newWorld(t, memleader.Config{TimeoutMillis: 300})
-	m := w.leased(t, Config{})
-	k := &kernel{}
-	m.SetKernel(k)
-	ino := m.create("f").Ino()
-	if _, valid, err := m.GetattrFor(ctxT(t), ino); err != nil || valid == 0 || valid > 300*time.Millisecond {
-		t.Fatal(valid, err)
-	}
-	m.sw.set("beat", fs.ErrUnavailable)
-	m.sw.set("attach", fs.ErrUnavailable)
-	eventually(t, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
-	asked := func() int {
-		return m.asked(func() {
-			if _, err := m.Getattr(ctxT(t), ino); err != nil {
-				t.Fatal(err)
-			}
-		}, "getattr")
-	}
-	if asked() == 0 {
-		t.Fatal("a lease is used when its time is over")
-	}
-	m.sw.set("beat", nil)
-	m.sw.set("attach", nil)
-	eventually(t, "leases are as good as before", func() bool { return asked() == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 300})
+		m := w.leased(t, Config{})
+		k := &kernel{}
+		m.SetKernel(k)
+		ino := m.create("f").Ino()
+		if _, valid, err := m.GetattrFor(ctxT(t), ino); err != nil || valid == 0 || valid > 300*time.Millisecond {
+			t.Fatal(valid, err)
+		}
+		m.sw.set("beat", fs.ErrUnavailable)
+		m.sw.set("attach", fs.ErrUnavailable)
+		eventually(t, "the front forgets", func() bool { k.mu.Lock(); defer k.mu.Unlock(); return k.dropped[ino] > 0 && k.names > 0 })
+		asked := func() int {
+			return m.asked(func() {
+				if _, err := m.Getattr(ctxT(t), ino); err != nil {
+					t.Fatal(err)
+				}
+			}, "getattr")
+		}
+		if asked() == 0 {
+			t.Fatal("a lease is used when its time is over")
+		}
+		m.sw.set("beat", nil)
+		m.sw.set("attach", nil)
+		eventually(t, "leases are as good as before", func() bool { return asked() == 0 })
+	})
 }
 
 // No event tells a mount that the leader has deleted an inode. So what only another mount has open
 // is not answered from the cache.
 func TestOrphan_ThatIsNotOpenHereIsAskedForEachTime(t *testing.T) {
-	w := newWorld(t, memleader.Config{TimeoutMillis: 300})
-	m, other := w.leased(t, Config{}), w.leased(t, Config{})
-	here := m.create("f")
-	ino := here.Ino()
-	h := other.open("f", syscall.O_RDONLY)
-	if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-		t.Fatal(err)
-	}
-	look := func() {
-		t.Helper()
-		if a, err := m.Getattr(ctxT(t), ino); err != nil || a.Nlink != 0 {
-			t.Fatal(a, err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 300})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		here := m.create("f")
+		ino := here.Ino()
+		h := other.open("f", syscall.O_RDONLY)
+		if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	look()
-	if n := m.asked(look, reads...); n != 0 {
-		t.Errorf("open here, it is asked for %d times", n)
-	}
-	here.Release()
-	if _, valid, err := m.GetattrFor(ctxT(t), ino); err != nil || valid != 0 {
-		t.Errorf("the front may believe it for %v, %v", valid, err)
-	}
-	h.Release()
-	eventually(t, "it is reaped", func() bool {
-		_, err := m.Getattr(ctxT(t), ino)
-		return errors.Is(err, fs.ErrNotExist)
+		look := func() {
+			t.Helper()
+			if a, err := m.Getattr(ctxT(t), ino); err != nil || a.Nlink != 0 {
+				t.Fatal(a, err)
+			}
+		}
+		look()
+		if n := m.asked(look, reads...); n != 0 {
+			t.Errorf("open here, it is asked for %d times", n)
+		}
+		here.Release()
+		if _, valid, err := m.GetattrFor(ctxT(t), ino); err != nil || valid != 0 {
+			t.Errorf("the front may believe it for %v, %v", valid, err)
+		}
+		h.Release()
+		eventually(t, "it is reaped", func() bool {
+			_, err := m.Getattr(ctxT(t), ino)
+			return errors.Is(err, fs.ErrNotExist)
+		})
 	})
 }
 
 // A reader sees the content before the truncation or after it, and no zeros in between.
 func TestReadDuringATruncation_SeesTheOldContentOrTheNew(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{WriteThrough: true}) // so that the leader truncates the file
-	h := m.create("f")
-	old := pattern(1, 100)
-	h.mustWrite(t, old[:60], 0)
-	h.mustFlush(t)
-	h.mustWrite(t, old[60:], 60)
-	h.mustBe(t, old) // now the mount knows its extents
-	looked := false
-	m.sw.hook("op.decide.after", func() error {
-		if looked {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{WriteThrough: true}) // so that the leader truncates the file
+		h := m.create("f")
+		old := pattern(1, 100)
+		h.mustWrite(t, old[:60], 0)
+		h.mustFlush(t)
+		h.mustWrite(t, old[60:], 60)
+		h.mustBe(t, old) // now the mount knows its extents
+		looked := false
+		m.sw.hook("op.decide.after", func() error {
+			if looked {
+				return nil
+			}
+			looked = true
+			p := make([]byte, 100)
+			k, err := h.Read(ctxT(t), p, 0)
+			if err != nil || !bytes.Equal(p[:k], old) && !bytes.Equal(p[:k], old[:30]) {
+				t.Errorf("%d bytes, %v, %s", k, err, diff(p[:k], old))
+			}
 			return nil
+		})
+		truncate(t, m, h, 30)
+		if !looked {
+			t.Fatal("nobody looked")
 		}
-		looked = true
-		p := make([]byte, 100)
-		k, err := h.Read(ctxT(t), p, 0)
-		if err != nil || !bytes.Equal(p[:k], old) && !bytes.Equal(p[:k], old[:30]) {
-			t.Errorf("%d bytes, %v, %s", k, err, diff(p[:k], old))
-		}
-		return nil
+		h.mustBe(t, old[:30])
 	})
-	truncate(t, m, h, 30)
-	if !looked {
-		t.Fatal("nobody looked")
-	}
-	h.mustBe(t, old[:30])
 }
 
 // A truncation does not hide what another mount has done before.
 func TestStatDuringATruncation_IsOfTheFileAsOthersLeftIt(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.leased(t, Config{WriteThrough: true}), w.leased(t, Config{})
-	h := a.create("f")
-	h.mustWrite(t, pattern(1, 10), 0)
-	b.open("f", rw).mustWrite(t, pattern(2, 90), 10)
-	looked := false
-	a.sw.hook("op.decide.before", func() error {
-		if at, err := a.Getattr(ctxT(t), h.Ino()); !looked && (err != nil || at.Size != 100) {
-			t.Errorf("size %d, %v", at.Size, err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{WriteThrough: true}), w.leased(t, Config{})
+		h := a.create("f")
+		h.mustWrite(t, pattern(1, 10), 0)
+		b.open("f", rw).mustWrite(t, pattern(2, 90), 10)
+		looked := false
+		a.sw.hook("op.decide.before", func() error {
+			if at, err := a.Getattr(ctxT(t), h.Ino()); !looked && (err != nil || at.Size != 100) {
+				t.Errorf("size %d, %v", at.Size, err)
+			}
+			looked = true
+			return nil
+		})
+		truncate(t, a, h, 30)
+		if !looked {
+			t.Fatal("nobody looked")
 		}
-		looked = true
-		return nil
 	})
-	truncate(t, a, h, 30)
-	if !looked {
-		t.Fatal("nobody looked")
-	}
 }
 
 // While the leader decides the new mode of a directory, this mount creates a file there. The mount
 // must not keep the old mode.
 func TestChmodOfADirectory_CountsWhileAFileIsCreatedThere(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	mkdir := func(parent fs.Ino, name string) fs.Ino {
-		t.Helper()
-		a, err := m.Mkdir(ctxT(t), Caller{}, parent, name, 0o700)
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		mkdir := func(parent fs.Ino, name string) fs.Ino {
+			t.Helper()
+			a, err := m.Mkdir(ctxT(t), Caller{}, parent, name, 0o700)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return a.Ino
+		}
+		d, e := mkdir(fs.RootIno, "d"), mkdir(fs.RootIno, "e")
+		mkdir(d, "sub")
+		if err := m.Sync(ctxT(t)); err != nil {
 			t.Fatal(err)
 		}
-		return a.Ino
-	}
-	d, e := mkdir(fs.RootIno, "d"), mkdir(fs.RootIno, "e")
-	mkdir(d, "sub")
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	// Only the leader can decide this rename. The mount then does not know the attributes of d any
-	// more, and so the leader also decides the mode.
-	if err := m.Rename(ctxT(t), d, "sub", e, "sub", 0); err != nil {
-		t.Fatal(err)
-	}
-	created := false
-	m.sw.hook("op.decide.before", func() error {
-		if !created {
-			created = true
-			mkdir(d, "new")
+		// Only the leader can decide this rename. The mount then does not know the attributes of d any
+		// more, and so the leader also decides the mode.
+		if err := m.Rename(ctxT(t), d, "sub", e, "sub", 0); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		created := false
+		m.sw.hook("op.decide.before", func() error {
+			if !created {
+				created = true
+				mkdir(d, "new")
+			}
+			return nil
+		})
+		if _, err := m.Setattr(ctxT(t), d, fs.Setattr{Set: fs.SetMode, Mode: 0o755}); err != nil {
+			t.Fatal(err)
+		}
+		if a, err := m.Getattr(ctxT(t), d); err != nil || a.Mode != 0o755 || !created {
+			t.Errorf("mode %o, %v, created %v", a.Mode, err, created)
+		}
 	})
-	if _, err := m.Setattr(ctxT(t), d, fs.Setattr{Set: fs.SetMode, Mode: 0o755}); err != nil {
-		t.Fatal(err)
-	}
-	if a, err := m.Getattr(ctxT(t), d); err != nil || a.Mode != 0o755 || !created {
-		t.Errorf("mode %o, %v, created %v", a.Mode, err, created)
-	}
 }
 
 // fsync(2) makes durable what all processes have written, on any machine.
 func TestFsync_OfAnotherMountsWritesOutlivesThatMount(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.leased(t, Config{}), w.start(t, Config{})
-	b.awaitLeases()
-	hb := b.create("f")
-	hb.mustWrite(t, []byte("data"), 0)
-	ha := a.open("f", rw)
-	hb.mustWrite(t, []byte("more"), 4)
-	ha.mustFlush(t)
-	b.abandon()
-	if err := w.meta.ExpireAll(); err != nil {
-		t.Fatal(err)
-	}
-	w.dropUndecided(t)
-	w.mount(t, Config{}).open("f", syscall.O_RDONLY).mustBe(t, []byte("datamore"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.leased(t, Config{}), w.start(t, Config{})
+		b.awaitLeases()
+		hb := b.create("f")
+		hb.mustWrite(t, []byte("data"), 0)
+		ha := a.open("f", rw)
+		hb.mustWrite(t, []byte("more"), 4)
+		ha.mustFlush(t)
+		b.abandon()
+		if err := w.meta.ExpireAll(); err != nil {
+			t.Fatal(err)
+		}
+		w.dropUndecided(t)
+		w.mount(t, Config{}).open("f", syscall.O_RDONLY).mustBe(t, []byte("datamore"))
+	})
 }
 
 // SQLite creates and removes a journal file in each transaction.

@@ -38,19 +38,21 @@ func (m *mount) once(step string, fn func()) {
 // If the reply to a granted request is lost, the lock is released as soon as the leader can be
 // asked.
 func TestLock_WithoutAnAnswerIsReleased(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{OpTimeout: time.Second})
-	h := m.create("f")
-	m.sw.set("lock.answer", fs.ErrUnavailable)
-	if _, err := h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false); !errors.Is(err, fs.ErrUnavailable) {
-		t.Fatal(err)
-	}
-	if n := len(w.meta.Locks()); n != 1 {
-		t.Fatalf("%d locks at the leader, the test is void", n)
-	}
-	m.sw.set("lock.answer", nil)
-	eventually(t, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
-	mustLock(t, h, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{OpTimeout: time.Second})
+		h := m.create("f")
+		m.sw.set("lock.answer", fs.ErrUnavailable)
+		if _, err := h.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false); !errors.Is(err, fs.ErrUnavailable) {
+			t.Fatal(err)
+		}
+		if n := len(w.meta.Locks()); n != 1 {
+			t.Fatalf("%d locks at the leader, the test is void", n)
+		}
+		m.sw.set("lock.answer", nil)
+		eventually(t, "it is given up", func() bool { return len(w.meta.Locks()) == 0 })
+		mustLock(t, h, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)
+	})
 }
 
 // The request never reaches the leader. The mount has forgotten the old lock by then, so nobody
@@ -92,139 +94,153 @@ func TestUnlock_WithoutALeaderEnds(t *testing.T) {
 
 // A reply does not count if another leader took over while it was on its way.
 func TestLock_GrantedByAnEarlierLeaderIsAskedForAgain(t *testing.T) {
-	w := newWorld(t, memleader.Config{TimeoutMillis: 400})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	m.once("lock.answer", func() {
-		told, _ := m.lockTable.Generation()
-		if err := w.meta.Failover(); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 400})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		m.once("lock.answer", func() {
+			told, _ := m.lockTable.Generation()
+			if err := w.meta.Failover(); err != nil {
+				t.Error(err)
+			}
+			eventually(t, "the next leader was told", func() bool { now, _ := m.lockTable.Generation(); return now != told })
+		})
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		if n := len(w.meta.Locks()); n != 1 {
+			t.Errorf("the leader knows of %d locks", n)
 		}
-		eventually(t, "the next leader was told", func() bool { now, _ := m.lockTable.Generation(); return now != told })
 	})
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	if n := len(w.meta.Locks()); n != 1 {
-		t.Errorf("the leader knows of %d locks", n)
-	}
 }
 
 // A lock that is being released is not reported to a new leader, because the old one may have given
 // it to somebody else.
 func TestUnlock_InProgressIsNotReportedToTheNextLeaderAsALock(t *testing.T) {
-	w := newWorld(t, memleader.Config{TimeoutMillis: 400})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	w.openElsewhere(t, "f")
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 20, 29), fs.LockGranted)
-	m.once("lock", func() {
-		if err := w.meta.Failover(); err != nil {
-			t.Error(err)
-		}
-		eventually(t, "the next leader was told", func() bool { return len(w.meta.Locks()) > 0 })
-		if list := w.meta.Locks(); len(list) != 1 || list[0].Start != 20 {
-			t.Errorf("it was told %+v", list)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 400})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		w.openElsewhere(t, "f")
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 20, 29), fs.LockGranted)
+		m.once("lock", func() {
+			if err := w.meta.Failover(); err != nil {
+				t.Error(err)
+			}
+			eventually(t, "the next leader was told", func() bool { return len(w.meta.Locks()) > 0 })
+			if list := w.meta.Locks(); len(list) != 1 || list[0].Start != 20 {
+				t.Errorf("it was told %+v", list)
+			}
+		})
+		if state, err := h.Unlock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9)); err != nil || state != fs.LockGranted {
+			t.Fatal(state, err)
 		}
 	})
-	if state, err := h.Unlock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9)); err != nil || state != fs.LockGranted {
-		t.Fatal(state, err)
-	}
 }
 
 // A reply counts only if the session is certainly alive.
 func TestLock_DoesNotCountWhenTheSessionMayBeOver(t *testing.T) {
-	w := newWorld(t, memleader.Config{TimeoutMillis: 400})
-	var slept atomic.Int64
-	m := w.leased(t, Config{Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
-	h := m.create("f")
-	m.once("lock.answer", func() { slept.Add(int64(time.Second)) }) // the machine is suspended for as long as a session lives
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	if !m.cache.Valid() || m.sw.count("lock") < 2 {
-		t.Errorf("believed in after %d calls, the session surely alive: %v", m.sw.count("lock"), m.cache.Valid())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 400})
+		var slept atomic.Int64
+		m := w.leased(t, Config{Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
+		h := m.create("f")
+		m.once("lock.answer", func() { slept.Add(int64(time.Second)) }) // the machine is suspended for as long as a session lives
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		if !m.cache.Valid() || m.sw.count("lock") < 2 {
+			t.Errorf("believed in after %d calls, the session surely alive: %v", m.sw.count("lock"), m.cache.Valid())
+		}
+	})
 }
 
 // The leader learns with the next keepalive what was opened under a lease. Until then it refuses
 // locks on it.
 func TestLock_OfWhatWasOpenedUnderALease(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.leased(t, Config{}), w.leased(t, Config{})
-	theirs := other.create("f")
-	m.open("f", rw).Release()
-	eventually(t, "the file is not pinned", func() bool { return !m.client.Pins.IsHeld(theirs.Ino()) })
-	var h *Handle
-	if n := m.asked(func() { h = m.open("f", rw) }, "pin"); n != 0 {
-		t.Fatalf("opening asked %d times", n)
-	}
-	defer h.Release()
-	mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		theirs := other.create("f")
+		m.open("f", rw).Release()
+		eventually(t, "the file is not pinned", func() bool { return !m.client.Pins.IsHeld(theirs.Ino()) })
+		var h *Handle
+		if n := m.asked(func() { h = m.open("f", rw) }, "pin"); n != 0 {
+			t.Fatalf("opening asked %d times", n)
+		}
+		defer h.Release()
+		mustLock(t, h, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+	})
 }
 
 func TestLostSession_FailsTheHandlesThatRelyOnALock(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	locked := m.create("f")
-	guarded, reader := m.createKnown("g"), m.open("f", syscall.O_RDONLY)
-	mustLock(t, locked, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	expire(t, w, m)
-	eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
-	_, err := locked.Write(ctxT(t), []byte("x"), 0)
-	mustBeErr(t, err, fs.ErrFenced)
-	_, err = locked.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
-	mustBeErr(t, err, fs.ErrFenced)
-	mustBeErr(t, locked.Fsync(ctxT(t), false), fs.ErrFenced)
-	_, err = guarded.Write(ctxT(t), []byte("x"), 0)
-	mustBeErr(t, err, fs.ErrFenced)
-	mustBeErr(t, guarded.Allocate(ctxT(t), fs.Allocate{Len: 1}), fs.ErrFenced)
-	mustBeErr(t, guarded.Fsync(ctxT(t), false), fs.ErrFenced)
-	mustBeErr(t, guarded.Flush(ctxT(t)), fs.ErrFenced)
-	reader.mustBe(t, nil)
-	free := m.open("f", rw)
-	free.mustWrite(t, []byte("x"), 0)
-	free.mustFlush(t)
-	mustLock(t, free, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		locked := m.create("f")
+		guarded, reader := m.createKnown("g"), m.open("f", syscall.O_RDONLY)
+		mustLock(t, locked, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		expire(t, w, m)
+		eventually(t, "a new session is open", func() bool { r := m.client.Session(); return r != nil && r.ID > 1 })
+		_, err := locked.Write(ctxT(t), []byte("x"), 0)
+		mustBeErr(t, err, fs.ErrFenced)
+		_, err = locked.Lock(ctxT(t), rangeLock(1, fs.LockWrite, 0, 9), false)
+		mustBeErr(t, err, fs.ErrFenced)
+		mustBeErr(t, locked.Fsync(ctxT(t), false), fs.ErrFenced)
+		_, err = guarded.Write(ctxT(t), []byte("x"), 0)
+		mustBeErr(t, err, fs.ErrFenced)
+		mustBeErr(t, guarded.Allocate(ctxT(t), fs.Allocate{Len: 1}), fs.ErrFenced)
+		mustBeErr(t, guarded.Fsync(ctxT(t), false), fs.ErrFenced)
+		mustBeErr(t, guarded.Flush(ctxT(t)), fs.ErrFenced)
+		reader.mustBe(t, nil)
+		free := m.open("f", rw)
+		free.mustWrite(t, []byte("x"), 0)
+		free.mustFlush(t)
+		mustLock(t, free, rangeLock(2, fs.LockWrite, 0, 9), fs.LockGranted)
+	})
 }
 
 // The next owner of a lock sees what was written under it, without fsync.
 func TestUnlock_MakesWritesVisible(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	a, b := w.mount(t, Config{}), w.mount(t, Config{})
-	ha := a.create("f")
-	hb := b.open("f", rw)
-	mustLock(t, ha, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
-	ha.mustWrite(t, []byte("written"), 0)
-	granted := make(chan error, 1)
-	go func() {
-		_, err := hb.Lock(context.Background(), rangeLock(1, fs.LockRead, 0, 9), true)
-		granted <- err
-	}()
-	eventually(t, "the other mount waits", func() bool { return len(w.meta.Locks()) == 2 })
-	if state, err := ha.Unlock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9)); err != nil || state != fs.LockGranted {
-		t.Fatal(state, err)
-	}
-	if err := <-granted; err != nil {
-		t.Fatal(err)
-	}
-	hb.mustBe(t, []byte("written"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		a, b := w.mount(t, Config{}), w.mount(t, Config{})
+		ha := a.create("f")
+		hb := b.open("f", rw)
+		mustLock(t, ha, rangeLock(1, fs.LockWrite, 0, 9), fs.LockGranted)
+		ha.mustWrite(t, []byte("written"), 0)
+		granted := make(chan error, 1)
+		go func() {
+			_, err := hb.Lock(context.Background(), rangeLock(1, fs.LockRead, 0, 9), true)
+			granted <- err
+		}()
+		eventually(t, "the other mount waits", func() bool { return len(w.meta.Locks()) == 2 })
+		if state, err := ha.Unlock(ctxT(t), rangeLock(1, fs.LockRead, 0, 9)); err != nil || state != fs.LockGranted {
+			t.Fatal(state, err)
+		}
+		if err := <-granted; err != nil {
+			t.Fatal(err)
+		}
+		hb.mustBe(t, []byte("written"))
+	})
 }
 
 func TestRelease_FreesWhatWasTakenThroughTheHandle(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	stays := m.create("f")
-	_, h, _, err := m.Open(ctxT(t), stays.Ino(), rw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	flock := fs.Lock{Kind: fs.LockFlock, Owner: 5, Type: fs.LockWrite, End: fs.LockEnd}
-	mustLock(t, h, flock, fs.LockGranted)
-	mustLock(t, h, rangeLock(5, fs.LockWrite, 0, 9), fs.LockGranted)
-	mustLock(t, stays, rangeLock(6, fs.LockWrite, 10, 19), fs.LockGranted)
-	h.Release()
-	flock.Owner = 6
-	mustLock(t, stays, flock, fs.LockGranted) // at once, on this mount
-	mustLock(t, stays, rangeLock(6, fs.LockWrite, 0, 9), fs.LockGranted)
-	if !m.lockTable.Idle() {
-		t.Error("something is left behind")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		stays := m.create("f")
+		_, h, _, err := m.Open(ctxT(t), stays.Ino(), rw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		flock := fs.Lock{Kind: fs.LockFlock, Owner: 5, Type: fs.LockWrite, End: fs.LockEnd}
+		mustLock(t, h, flock, fs.LockGranted)
+		mustLock(t, h, rangeLock(5, fs.LockWrite, 0, 9), fs.LockGranted)
+		mustLock(t, stays, rangeLock(6, fs.LockWrite, 10, 19), fs.LockGranted)
+		h.Release()
+		flock.Owner = 6
+		mustLock(t, stays, flock, fs.LockGranted) // at once, on this mount
+		mustLock(t, stays, rangeLock(6, fs.LockWrite, 0, 9), fs.LockGranted)
+		if !m.lockTable.Idle() {
+			t.Error("something is left behind")
+		}
+	})
 }

@@ -16,6 +16,7 @@ import (
 // Requests and replies get lost, and the leader changes. Nevertheless two owners never have the
 // same lock, and everybody gets it in the end.
 func TestLocks_ExcludeWhileLeadersChangeAndAnswersAreLost(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
 	mounts := w.mounts(t, 3)
 	file := mounts[0].create("f")
@@ -37,6 +38,7 @@ func TestLocks_ExcludeWhileLeadersChangeAndAnswersAreLost(t *testing.T) {
 // The same, while mounts open and close the file, so that sometimes the leader decides about its
 // locks and sometimes one of the mounts.
 func TestLocks_ExcludeWhileDelegationsComeAndGo(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
 	mounts := w.mounts(t, 3)
 	mounts[0].createKnown("f").Release()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -58,7 +59,7 @@ func TestLostWrite_LeavesSyncedFilesTheirNames(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			var refuses atomic.Bool
 			line := &refusing{refuse: func(op fs.Op) bool { _, is := op.(*fs.Write); return is && refuses.Load() }}
@@ -97,7 +98,7 @@ func TestSubtreeMount_KeepsWritesToAFileThatHasOtherNamesOutside(t *testing.T) {
 			return errors.Join(err, m.Rename(ctxT(m.t), dir, "new", dir, "f", 0))
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			whole := w.leased(t, Config{})
 			outside, dir := whole.stored("g", []byte("one")), whole.mkdir(fs.RootIno, "sub")
@@ -139,52 +140,60 @@ func (m *mount) loseAWrite(name string) *Handle {
 }
 
 func TestLostWrite_FailsTheNextRenameOnce(t *testing.T) {
-	m := newWorld(t, memleader.Config{}).leased(t, Config{})
-	old := m.stored("f", []byte("synced"))
-	m.loseAWrite("new").Release()
-	mustBeErr(t, m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0), fs.ErrNoSpace)
-	m.open("f", rw).mustBe(t, []byte("synced"))
-	old.Release()
-	m.mustRename("new", "f")
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		old := m.stored("f", []byte("synced"))
+		m.loseAWrite("new").Release()
+		mustBeErr(t, m.Rename(ctxT(t), fs.RootIno, "new", fs.RootIno, "f", 0), fs.ErrNoSpace)
+		m.open("f", rw).mustBe(t, []byte("synced"))
+		old.Release()
+		m.mustRename("new", "f")
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+	})
 }
 
 // A child process closes the descriptors that it has inherited, and ignores errors.
 func TestLostWrite_IsReportedByFsyncAfterAClose(t *testing.T) {
-	m := newWorld(t, memleader.Config{}).leased(t, Config{})
-	h := m.loseAWrite("f")
-	mustBeErr(t, h.Flush(ctxT(t)), fs.ErrNoSpace)
-	if err := h.Flush(ctxT(t)); err != nil {
-		t.Errorf("the second close: %v", err)
-	}
-	mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
-	h.mustFlush(t)
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		h := m.loseAWrite("f")
+		mustBeErr(t, h.Flush(ctxT(t)), fs.ErrNoSpace)
+		if err := h.Flush(ctxT(t)); err != nil {
+			t.Errorf("the second close: %v", err)
+		}
+		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+		h.mustFlush(t)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+	})
 }
 
 func TestLostWrite_IsReportedAfterAnInterruptedSync(t *testing.T) {
-	m := newWorld(t, memleader.Config{}).leased(t, Config{})
-	m.loseAWrite("f")
-	m.create("g")
-	g := m.block("commit")
-	ctx, cancel := context.WithCancel(ctxT(t))
-	go func() { <-g.reached; cancel() }()
-	mustBeErr(t, m.Sync(ctx), context.Canceled)
-	close(g.open)
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		m.loseAWrite("f")
+		m.create("g")
+		g := m.block("commit")
+		ctx, cancel := context.WithCancel(ctxT(t))
+		go func() { <-g.reached; cancel() }()
+		mustBeErr(t, m.Sync(ctx), context.Canceled)
+		close(g.open)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+	})
 }
 
 func TestLostOperation_IsReportedByADirectoryThatIsOpenedLater(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	line := &refusing{refuse: func(op fs.Op) bool { _, is := op.(*fs.Create); return is }}
-	w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
-	m := w.leased(t, Config{})
-	m.mkdir(fs.RootIno, "d")
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
-	d, err := m.OpenDir(ctxT(t), fs.RootIno)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Release()
-	mustBeErr(t, d.Fsync(ctxT(t)), fs.ErrQuota)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		line := &refusing{refuse: func(op fs.Op) bool { _, is := op.(*fs.Create); return is }}
+		w.wrap = func(m fs.Meta) fs.Meta { line.Meta = m; return line }
+		m := w.leased(t, Config{})
+		m.mkdir(fs.RootIno, "d")
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
+		d, err := m.OpenDir(ctxT(t), fs.RootIno)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Release()
+		mustBeErr(t, d.Fsync(ctxT(t)), fs.ErrQuota)
+	})
 }

@@ -219,7 +219,7 @@ func (tw *twins) check(rt *rapid.T) {
 }
 
 func TestFile_BehavesAsAByteSlice(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	checkInFakeTime(t, func(t testing.TB, rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
 		tw := &twins{w: w}
 		cfg := Config{BlobSize: rapid.SampledFrom([]int{1000, 8192, fs.BlobMax}).Draw(rt, "blobsize"),

@@ -6,34 +6,37 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
 )
 
 func TestCreate_OpensWhatIsThereUnlessExclusive(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	h.mustWrite(t, []byte("old"), 0)
-	a, h2, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw)
-	if err != nil || a.Ino != h.Ino() || a.Size != 3 {
-		t.Fatal(a, err)
-	}
-	defer h2.Release()
-	_, _, err = m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw|syscall.O_EXCL)
-	mustBeErr(t, err, fs.ErrExist)
-	a, h3, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw|syscall.O_TRUNC)
-	if err != nil || a.Size != 0 {
-		t.Fatal(a, err)
-	}
-	defer h3.Release()
-	h.mustBe(t, nil)
-	if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	_, _, err = m.Create(ctxT(t), Caller{}, fs.RootIno, "d", 0o600, rw)
-	mustBeErr(t, err, fs.ErrIsDir)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, []byte("old"), 0)
+		a, h2, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw)
+		if err != nil || a.Ino != h.Ino() || a.Size != 3 {
+			t.Fatal(a, err)
+		}
+		defer h2.Release()
+		_, _, err = m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw|syscall.O_EXCL)
+		mustBeErr(t, err, fs.ErrExist)
+		a, h3, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw|syscall.O_TRUNC)
+		if err != nil || a.Size != 0 {
+			t.Fatal(a, err)
+		}
+		defer h3.Release()
+		h.mustBe(t, nil)
+		if _, err := m.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755); err != nil {
+			t.Fatal(err)
+		}
+		_, _, err = m.Create(ctxT(t), Caller{}, fs.RootIno, "d", 0o600, rw)
+		mustBeErr(t, err, fs.ErrIsDir)
+	})
 }
 
 // racingPin removes an inode before it can be pinned.
@@ -59,163 +62,175 @@ func (r *racingPin) Pin(ctx context.Context, s fs.Session, ino fs.Ino) (fs.Attr,
 }
 
 func TestCreate_OfAFileThatIsRemovedBeforeItIsPinnedMakesItAnew(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	other := w.mount(t, Config{WriteThrough: true})
-	race := &racingPin{}
-	w.wrap = func(m fs.Meta) fs.Meta { race.Meta = m; return race }
-	race.unattached = true // without leases, so that opening pins; Attach would also pin the file
-	m := w.mount(t, Config{})
-	old, err := other.Mknod(ctxT(t), Caller{}, fs.RootIno, "f", fs.TypeRegular, 0o644, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	race.before = func() {
-		if err := other.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		other := w.mount(t, Config{WriteThrough: true})
+		race := &racingPin{}
+		w.wrap = func(m fs.Meta) fs.Meta { race.Meta = m; return race }
+		race.unattached = true // without leases, so that opening pins; Attach would also pin the file
+		m := w.mount(t, Config{})
+		old, err := other.Mknod(ctxT(t), Caller{}, fs.RootIno, "f", fs.TypeRegular, 0o644, 0)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	h := m.create("f")
-	if a, err := m.Lookup(ctxT(t), fs.RootIno, "f"); err != nil || a.Ino != h.Ino() || a.Ino == old.Ino {
-		t.Fatal(a, err)
-	}
+		race.before = func() {
+			if err := other.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+				t.Error(err)
+			}
+		}
+		h := m.create("f")
+		if a, err := m.Lookup(ctxT(t), fs.RootIno, "f"); err != nil || a.Ino != h.Ino() || a.Ino == old.Ino {
+			t.Fatal(a, err)
+		}
+	})
 }
 
 func TestNamesAndAttributes_GoThrough(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	ctx := ctxT(t)
-	d, err := m.Mkdir(ctx, Caller{UID: 3, GID: 4}, fs.RootIno, "d", 0o750)
-	if err != nil || d.UID != 3 || d.GID != 4 || d.Mode != 0o750 || !d.IsDir() {
-		t.Fatal(d, err)
-	}
-	l, err := m.Symlink(ctx, Caller{}, d.Ino, "l", "target")
-	if err != nil || l.Type != fs.TypeSymlink {
-		t.Fatal(l, err)
-	}
-	if s, err := m.Readlink(ctx, l.Ino); err != nil || s != "target" {
-		t.Fatal(s, err)
-	}
-	if a, err := m.Link(ctx, l.Ino, fs.RootIno, "l2"); err != nil || a.Nlink != 2 {
-		t.Fatal(a, err)
-	}
-	mustBeErr(t, m.Rmdir(ctx, fs.RootIno, "d"), fs.ErrNotEmpty)
-	if err := m.Rename(ctx, d.Ino, "l", fs.RootIno, "l3", fs.RenameNoReplace); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Rmdir(ctx, fs.RootIno, "d"); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Setxattr(ctx, l.Ino, "user.a", []byte("v"), fs.XattrCreate); err != nil {
-		t.Fatal(err)
-	}
-	mustBeErr(t, m.Setxattr(ctx, l.Ino, "user.a", nil, fs.XattrCreate), fs.ErrExist)
-	if v, err := m.Getxattr(ctx, l.Ino, "user.a"); err != nil || string(v) != "v" {
-		t.Fatal(v, err)
-	}
-	if names, err := m.Listxattr(ctx, l.Ino); err != nil || len(names) != 1 {
-		t.Fatal(names, err)
-	}
-	if err := m.Removexattr(ctx, l.Ino, "user.a"); err != nil {
-		t.Fatal(err)
-	}
-	_, err = m.Getxattr(ctx, l.Ino, "user.a")
-	mustBeErr(t, err, fs.ErrNoXattr)
-	if s, err := m.Statfs(ctx, fs.RootIno); err != nil || s.Inodes != 2 {
-		t.Fatal(s, err)
-	}
-	_, err = m.OpenDir(ctx, l.Ino)
-	mustBeErr(t, err, fs.ErrNotDir)
-	_, _, _, err = m.FS.Open(ctx, fs.RootIno, rw)
-	mustBeErr(t, err, fs.ErrIsDir)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		ctx := ctxT(t)
+		d, err := m.Mkdir(ctx, Caller{UID: 3, GID: 4}, fs.RootIno, "d", 0o750)
+		if err != nil || d.UID != 3 || d.GID != 4 || d.Mode != 0o750 || !d.IsDir() {
+			t.Fatal(d, err)
+		}
+		l, err := m.Symlink(ctx, Caller{}, d.Ino, "l", "target")
+		if err != nil || l.Type != fs.TypeSymlink {
+			t.Fatal(l, err)
+		}
+		if s, err := m.Readlink(ctx, l.Ino); err != nil || s != "target" {
+			t.Fatal(s, err)
+		}
+		if a, err := m.Link(ctx, l.Ino, fs.RootIno, "l2"); err != nil || a.Nlink != 2 {
+			t.Fatal(a, err)
+		}
+		mustBeErr(t, m.Rmdir(ctx, fs.RootIno, "d"), fs.ErrNotEmpty)
+		if err := m.Rename(ctx, d.Ino, "l", fs.RootIno, "l3", fs.RenameNoReplace); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Rmdir(ctx, fs.RootIno, "d"); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Setxattr(ctx, l.Ino, "user.a", []byte("v"), fs.XattrCreate); err != nil {
+			t.Fatal(err)
+		}
+		mustBeErr(t, m.Setxattr(ctx, l.Ino, "user.a", nil, fs.XattrCreate), fs.ErrExist)
+		if v, err := m.Getxattr(ctx, l.Ino, "user.a"); err != nil || string(v) != "v" {
+			t.Fatal(v, err)
+		}
+		if names, err := m.Listxattr(ctx, l.Ino); err != nil || len(names) != 1 {
+			t.Fatal(names, err)
+		}
+		if err := m.Removexattr(ctx, l.Ino, "user.a"); err != nil {
+			t.Fatal(err)
+		}
+		_, err = m.Getxattr(ctx, l.Ino, "user.a")
+		mustBeErr(t, err, fs.ErrNoXattr)
+		if s, err := m.Statfs(ctx, fs.RootIno); err != nil || s.Inodes != 2 {
+			t.Fatal(s, err)
+		}
+		_, err = m.OpenDir(ctx, l.Ino)
+		mustBeErr(t, err, fs.ErrNotDir)
+		_, _, _, err = m.FS.Open(ctx, fs.RootIno, rw)
+		mustBeErr(t, err, fs.ErrIsDir)
+	})
 }
 
 func TestRenameOverAnOpenFile_KeepsItReadable(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	old := m.create("f")
-	old.mustWrite(t, pattern(1, 10_000), 0)
-	m.create("g")
-	if err := m.Rename(ctxT(t), fs.RootIno, "g", fs.RootIno, "f", 0); err != nil {
-		t.Fatal(err)
-	}
-	old.mustBe(t, pattern(1, 10_000))
-	old.mustFlush(t)
-	old.mustBe(t, pattern(1, 10_000))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		old := m.create("f")
+		old.mustWrite(t, pattern(1, 10_000), 0)
+		m.create("g")
+		if err := m.Rename(ctxT(t), fs.RootIno, "g", fs.RootIno, "f", 0); err != nil {
+			t.Fatal(err)
+		}
+		old.mustBe(t, pattern(1, 10_000))
+		old.mustFlush(t)
+		old.mustBe(t, pattern(1, 10_000))
+	})
 }
 
 func TestUnlinkedUnopenedDirtyFile_IsDropped(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	m.switchTrashOff()
-	_, h, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.mustWrite(t, pattern(1, 10_000), 0)
-	h.Release()
-	if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-		t.Fatal(err)
-	}
-	if m.writer.MemoryInUse() != 0 || m.sw.count("stage") != 0 {
-		t.Fatal("data that nobody can reach is kept, or flushed")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		m.switchTrashOff()
+		_, h, err := m.Create(ctxT(t), Caller{}, fs.RootIno, "f", 0o600, rw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.mustWrite(t, pattern(1, 10_000), 0)
+		h.Release()
+		if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
+		}
+		if m.writer.MemoryInUse() != 0 || m.sw.count("stage") != 0 {
+			t.Fatal("data that nobody can reach is kept, or flushed")
+		}
+	})
 }
 
 // If both names are hard links to the same file, rename(2) does nothing. The kernel usually sees this
 // itself, but not if another mount has only just created the second name.
 func TestRenameBetweenTwoNamesOfAFile_LeavesBoth(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	f := m.create("f").Ino()
-	if _, err := m.Link(ctxT(t), f, fs.RootIno, "g"); err != nil {
-		t.Fatal(err)
-	}
-	for _, flags := range []fs.RenameFlags{0, fs.RenameExchange} {
-		if err := m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "g", flags); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		f := m.create("f").Ino()
+		if _, err := m.Link(ctxT(t), f, fs.RootIno, "g"); err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range []string{"f", "g"} {
-			if a, err := m.Lookup(ctxT(t), fs.RootIno, name); err != nil || a.Ino != f || a.Nlink != 2 {
-				t.Errorf("flags %d: %s is inode %d with %d links, %v; want %d with 2", flags, name, a.Ino, a.Nlink, err, f)
+		for _, flags := range []fs.RenameFlags{0, fs.RenameExchange} {
+			if err := m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "g", flags); err != nil {
+				t.Fatal(err)
+			}
+			for _, name := range []string{"f", "g"} {
+				if a, err := m.Lookup(ctxT(t), fs.RootIno, name); err != nil || a.Ino != f || a.Nlink != 2 {
+					t.Errorf("flags %d: %s is inode %d with %d links, %v; want %d with 2", flags, name, a.Ino, a.Nlink, err, f)
+				}
 			}
 		}
-	}
-	// A rename to a new name removes the old one.
-	if err := m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "h", 0); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.Lookup(ctxT(t), fs.RootIno, "f"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("f was renamed, but is there: %v", err)
-	}
+		// A rename to a new name removes the old one.
+		if err := m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "h", 0); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.Lookup(ctxT(t), fs.RootIno, "f"); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("f was renamed, but is there: %v", err)
+		}
+	})
 }
 
 func TestNameOf_FindsWhatWasMovedToALargeDirectoryInTwoCalls(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	mkdir := func(parent fs.Ino, name string) fs.Ino {
-		a, err := m.Mkdir(ctxT(t), Caller{}, parent, name, 0o755)
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		mkdir := func(parent fs.Ino, name string) fs.Ino {
+			a, err := m.Mkdir(ctxT(t), Caller{}, parent, name, 0o755)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return a.Ino
+		}
+		large, moved := mkdir(fs.RootIno, "large"), mkdir(fs.RootIno, "before")
+		var middle fs.Ino
+		for i := range 3 * listMax {
+			if ino := mkdir(large, fmt.Sprint(i)); i == 3*listMax/2 {
+				middle = ino
+			}
+		}
+		if err := m.Rename(ctxT(t), fs.RootIno, "before", large, "after", 0); err != nil {
 			t.Fatal(err)
 		}
-		return a.Ino
-	}
-	large, moved := mkdir(fs.RootIno, "large"), mkdir(fs.RootIno, "before")
-	var middle fs.Ino
-	for i := range 3 * listMax {
-		if ino := mkdir(large, fmt.Sprint(i)); i == 3*listMax/2 {
-			middle = ino
+		calls := m.sw.count("readdir")
+		if name, err := m.NameOf(ctxT(t), large, moved); name != "after" || err != nil || m.sw.count("readdir") != calls+2 {
+			t.Errorf("%q, %v, after %d calls", name, err, m.sw.count("readdir")-calls)
 		}
-	}
-	if err := m.Rename(ctxT(t), fs.RootIno, "before", large, "after", 0); err != nil {
-		t.Fatal(err)
-	}
-	calls := m.sw.count("readdir")
-	if name, err := m.NameOf(ctxT(t), large, moved); name != "after" || err != nil || m.sw.count("readdir") != calls+2 {
-		t.Errorf("%q, %v, after %d calls", name, err, m.sw.count("readdir")-calls)
-	}
-	if name, err := m.NameOf(ctxT(t), large, middle); name != fmt.Sprint(3*listMax/2) || err != nil {
-		t.Errorf("in the middle: %q, %v", name, err)
-	}
-	_, err := m.NameOf(ctxT(t), fs.RootIno, moved)
-	mustBeErr(t, err, fs.ErrNotExist)
+		if name, err := m.NameOf(ctxT(t), large, middle); name != fmt.Sprint(3*listMax/2) || err != nil {
+			t.Errorf("in the middle: %q, %v", name, err)
+		}
+		_, err := m.NameOf(ctxT(t), fs.RootIno, moved)
+		mustBeErr(t, err, fs.ErrNotExist)
+	})
 }

@@ -48,138 +48,152 @@ func syncedBig(t testing.TB, m *mount) (h *Handle, content []byte) {
 }
 
 func TestSmallSync_MovesItsDataToStorageNodesLater(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	var ahead atomic.Int64
-	m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time {
-		return time.Now().Add(time.Duration(ahead.Load()))
-	}})
-	h, content := syncedBig(t, m)
-	if n := w.inlineBytes(t, h.Ino()); n != 5000 {
-		t.Fatalf("the metadata has %d bytes", n)
-	}
-	before := m.attr(h.Ino())
-	ahead.Store(int64(offloadAge))
-	eventually(t, "the data has left the metadata", func() bool { return w.inlineBytes(t, h.Ino()) == 0 })
-	h.mustBe(t, content)
-	if now := m.attr(h.Ino()); now.Mtime != before.Mtime || now.Ctime != before.Ctime {
-		t.Errorf("the times are %+v, were %+v", now, before)
-	}
-	w.mount(t, Config{}).open("f", rw).mustBe(t, content)
-	w.audit(t)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		var ahead atomic.Int64
+		m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time {
+			return time.Now().Add(time.Duration(ahead.Load()))
+		}})
+		h, content := syncedBig(t, m)
+		if n := w.inlineBytes(t, h.Ino()); n != 5000 {
+			t.Fatalf("the metadata has %d bytes", n)
+		}
+		before := m.attr(h.Ino())
+		ahead.Store(int64(offloadAge))
+		eventually(t, "the data has left the metadata", func() bool { return w.inlineBytes(t, h.Ino()) == 0 })
+		h.mustBe(t, content)
+		if now := m.attr(h.Ino()); now.Mtime != before.Mtime || now.Ctime != before.Ctime {
+			t.Errorf("the times are %+v, were %+v", now, before)
+		}
+		w.mount(t, Config{}).open("f", rw).mustBe(t, content)
+		w.audit(t)
+	})
 }
 
 // The mount's timer hardly ever finds such a file without unflushed data. Here it does not fire at all.
 func TestSmallSync_WithoutPausesLeavesLittleInTheMetadata(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{FlushAge: time.Hour})
-	const step = 32 << 10
-	h, content := m.create("f"), pattern(1, 3*offloadBytes)
-	for off := 0; off < len(content); off += step {
-		h.mustWrite(t, content[off:off+step], uint64(off))
-		if err := h.Fsync(ctxT(t), false); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{FlushAge: time.Hour})
+		const step = 32 << 10
+		h, content := m.create("f"), pattern(1, 3*offloadBytes)
+		for off := 0; off < len(content); off += step {
+			h.mustWrite(t, content[off:off+step], uint64(off))
+			if err := h.Fsync(ctxT(t), false); err != nil {
+				t.Fatal(err)
+			}
+			if n := w.inlineBytes(t, h.Ino()); n > offloadBytes {
+				t.Fatalf("the metadata has %d bytes of the first %d", n, off+step)
+			}
 		}
-		if n := w.inlineBytes(t, h.Ino()); n > offloadBytes {
-			t.Fatalf("the metadata has %d bytes of the first %d", n, off+step)
-		}
-	}
-	w.mount(t, Config{}).open("f", rw).mustBe(t, content)
+		w.mount(t, Config{}).open("f", rw).mustBe(t, content)
+	})
 }
 
 func TestSmallSync_LeavesNothingInTheMetadataForOtherMounts(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.leased(t, Config{}), w.leased(t, Config{})
-	h, content := syncedBig(t, m)
-	o := other.open("f", rw)
-	o.mustWrite(t, content[:10], 0) // this needs the lease
-	o.mustFlush(t)
-	o.mustBe(t, content)
-	if n := w.inlineBytes(t, h.Ino()); n > 10 {
-		t.Errorf("the metadata has %d bytes", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		h, content := syncedBig(t, m)
+		o := other.open("f", rw)
+		o.mustWrite(t, content[:10], 0) // this needs the lease
+		o.mustFlush(t)
+		o.mustBe(t, content)
+		if n := w.inlineBytes(t, h.Ino()); n > 10 {
+			t.Errorf("the metadata has %d bytes", n)
+		}
+	})
 }
 
 func TestSmallSync_IsNotLostWhenItsDataCannotBeMoved(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	var ahead atomic.Int64
-	m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time {
-		return time.Now().Add(time.Duration(ahead.Load()))
-	}})
-	h, content := syncedBig(t, m)
-	staged := m.sw.count("stage")
-	m.sw.set("stage", fs.ErrNoSpace)
-	ahead.Store(int64(offloadAge))
-	eventually(t, "the data is moved", func() bool { return m.sw.count("stage") > staged && !h.n.IsUnflushed() })
-	m.sw.set("stage", nil)
-	if err := h.Fsync(ctxT(t), false); err != nil {
-		t.Errorf("durable data is reported as lost: %v", err)
-	}
-	h.mustBe(t, content)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		var ahead atomic.Int64
+		m := w.mount(t, Config{FlushAge: 20 * time.Millisecond, Now: func() time.Time {
+			return time.Now().Add(time.Duration(ahead.Load()))
+		}})
+		h, content := syncedBig(t, m)
+		staged := m.sw.count("stage")
+		m.sw.set("stage", fs.ErrNoSpace)
+		ahead.Store(int64(offloadAge))
+		eventually(t, "the data is moved", func() bool { return m.sw.count("stage") > staged && !h.n.IsUnflushed() })
+		m.sw.set("stage", nil)
+		if err := h.Fsync(ctxT(t), false); err != nil {
+			t.Errorf("durable data is reported as lost: %v", err)
+		}
+		h.mustBe(t, content)
+	})
 }
 
 // The mount may die after any of the transactions that move the data.
 func TestSmallSync_EachStepOfAMoveKeepsTheMtime(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	const mtime = fs.Time(12345)
-	m := w.mount(t, Config{FlushAge: time.Hour, BlobSize: 64 << 10})
-	h := m.createKnown("f")
-	for _, off := range []uint64{0, 100_000} {
-		h.mustWrite(t, pattern(1, 40_000), off)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		const mtime = fs.Time(12345)
+		m := w.mount(t, Config{FlushAge: time.Hour, BlobSize: 64 << 10})
+		h := m.createKnown("f")
+		for _, off := range []uint64{0, 100_000} {
+			h.mustWrite(t, pattern(1, 40_000), off)
+			h.mustFlush(t)
+		}
+		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMtime, Mtime: mtime}); err != nil {
+			t.Fatal(err)
+		}
 		h.mustFlush(t)
-	}
-	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetMtime, Mtime: mtime}); err != nil {
-		t.Fatal(err)
-	}
-	h.mustFlush(t)
-	var steps atomic.Uint64
-	m.sw.hook("flush.decide.after", func() error {
-		steps.Add(1)
-		w.meta.View(func(v state.View) {
-			if a, err := v.Getattr(h.Ino()); err != nil || a.Mtime != mtime {
-				t.Errorf("the mtime is %d: %v", a.Mtime, err)
-			}
+		var steps atomic.Uint64
+		m.sw.hook("flush.decide.after", func() error {
+			steps.Add(1)
+			w.meta.View(func(v state.View) {
+				if a, err := v.Getattr(h.Ino()); err != nil || a.Mtime != mtime {
+					t.Errorf("the mtime is %d: %v", a.Mtime, err)
+				}
+			})
+			return nil
 		})
-		return nil
+		m.writer.Offload(ctxT(t), h.Ino())
+		h.mustFlush(t)
+		if steps.Load() < 2 {
+			t.Fatal("the move took fewer than two transactions, the test is void")
+		}
 	})
-	m.writer.Offload(ctxT(t), h.Ino())
-	h.mustFlush(t)
-	if steps.Load() < 2 {
-		t.Fatal("the move took fewer than two transactions, the test is void")
-	}
 }
 
 func TestSmallSync_IsMovedAfterACallerHasGivenUp(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	h, _ := syncedBig(t, m)
-	m.cache.ForgetLayout(h.Ino())
-	ctx, cancel := context.WithCancel(ctxT(t))
-	m.sw.hook("layout", func() error { cancel(); return context.Canceled })
-	m.writer.Offload(ctx, h.Ino())
-	if ctx.Err() == nil {
-		t.Fatal("the layout was not asked for, the test is void")
-	}
-	m.sw.hook("layout", nil)
-	m.writer.Offload(ctxT(t), h.Ino())
-	h.mustFlush(t)
-	if n := w.inlineBytes(t, h.Ino()); n != 0 {
-		t.Errorf("the metadata has %d bytes", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		h, _ := syncedBig(t, m)
+		m.cache.ForgetLayout(h.Ino())
+		ctx, cancel := context.WithCancel(ctxT(t))
+		m.sw.hook("layout", func() error { cancel(); return context.Canceled })
+		m.writer.Offload(ctx, h.Ino())
+		if ctx.Err() == nil {
+			t.Fatal("the layout was not asked for, the test is void")
+		}
+		m.sw.hook("layout", nil)
+		m.writer.Offload(ctxT(t), h.Ino())
+		h.mustFlush(t)
+		if n := w.inlineBytes(t, h.Ino()); n != 0 {
+			t.Errorf("the metadata has %d bytes", n)
+		}
+	})
 }
 
 // Only small files keep their data in the metadata. Another mount has made this one large.
 func TestWrite_ToAFileThatHasGrownElsewhereLeavesNothingInTheMetadata(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.leased(t, Config{}), w.leased(t, Config{})
-	h := m.createKnown("f")
-	other.open("f", rw).mustWrite(t, pattern(1, 100_000), 0)
-	h.mustWrite(t, pattern(2, 4000), 0)
-	if err := m.writer.FlushForClose(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	if n := w.inlineBytes(t, h.Ino()); n != 0 {
-		t.Errorf("the metadata has %d bytes", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		h := m.createKnown("f")
+		other.open("f", rw).mustWrite(t, pattern(1, 100_000), 0)
+		h.mustWrite(t, pattern(2, 4000), 0)
+		if err := m.writer.FlushForClose(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		if n := w.inlineBytes(t, h.Ino()); n != 0 {
+			t.Errorf("the metadata has %d bytes", n)
+		}
+	})
 }
 
 func TestSmallSync_FileThatIsOpenedAfterTheMoveIsPinned(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -12,31 +13,35 @@ import (
 
 // The kernel has found the name before the unlink, and opens the file after it.
 func TestRemovedFile_DoesNotOpenWithoutItsLastWrites(t *testing.T) {
-	m := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour}).leased(t, Config{})
-	m.switchTrashOff()
-	h := m.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	h.Release()
-	if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, _, err := m.Open(ctxT(t), h.Ino(), syscall.O_RDONLY); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("open of a file whose data was dropped: %v, want ErrNotExist", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour}).leased(t, Config{})
+		m.switchTrashOff()
+		h := m.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		h.Release()
+		if err := m.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, _, err := m.Open(ctxT(t), h.Ino(), syscall.O_RDONLY); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("open of a file whose data was dropped: %v, want ErrNotExist", err)
+		}
+	})
 }
 
 func TestRemovedFile_HasItsLastWritesForAnotherMount(t *testing.T) {
-	w := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour})
-	a, b := w.leased(t, Config{}), w.leased(t, Config{})
-	h := a.create("f")
-	h.mustWrite(t, []byte("one"), 0)
-	r := b.open("f", syscall.O_RDONLY)
-	h.mustWrite(t, []byte("two"), 3)
-	h.Release()
-	if err := a.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
-		t.Fatal(err)
-	}
-	r.mustBe(t, []byte("onetwo"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour})
+		a, b := w.leased(t, Config{}), w.leased(t, Config{})
+		h := a.create("f")
+		h.mustWrite(t, []byte("one"), 0)
+		r := b.open("f", syscall.O_RDONLY)
+		h.mustWrite(t, []byte("two"), 3)
+		h.Release()
+		if err := a.Unlink(ctxT(t), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
+		}
+		r.mustBe(t, []byte("onetwo"))
+	})
 }
 
 // Once a file without a name is closed, the leader may delete it. No change of it may wait in the
@@ -81,7 +86,7 @@ func TestUnnamedFile_LosesNoChangeWhenItIsClosed(t *testing.T) {
 		"chmod":    {removed, setattr(fs.Setattr{Set: fs.SetMode, Mode: 0o400}), false},
 		"truncate": {removed, setattr(fs.Setattr{Set: fs.SetSize, Size: 1 << 20}), false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{TimeoutMillis: 600_000})
 			m := w.leased(t, Config{})
 			h := c.open(t, m)
@@ -109,25 +114,29 @@ func TestUnnamedFile_LosesNoChangeWhenItIsClosed(t *testing.T) {
 
 // A program can keep an O_PATH descriptor of a temporary file, which does not count as a handle.
 func TestTmpfile_GetsNoNameAfterItsDataWasDropped(t *testing.T) {
-	m := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour}).leased(t, Config{})
-	h := m.nameless([]byte("data"))
-	h.Release()
-	if _, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "named"); err == nil {
-		m.open("named", rw).mustBe(t, []byte("data"))
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{TimeoutMillis: 600_000, ReapDelay: time.Hour}).leased(t, Config{})
+		h := m.nameless([]byte("data"))
+		h.Release()
+		if _, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "named"); err == nil {
+			m.open("named", rw).mustBe(t, []byte("data"))
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			t.Error(err)
+		}
+	})
 }
 
 func TestTmpfile_KeepsWhatIsWrittenWhileItGetsAName(t *testing.T) {
-	m := newWorld(t, memleader.Config{TimeoutMillis: 600_000}).leased(t, Config{})
-	h := m.nameless(nil)
-	deliver := m.holdReply(func() error {
-		_, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "named")
-		return err
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{TimeoutMillis: 600_000}).leased(t, Config{})
+		h := m.nameless(nil)
+		deliver := m.holdReply(func() error {
+			_, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "named")
+			return err
+		})
+		h.mustWrite(t, []byte("data"), 0)
+		h.Release()
+		deliver()
+		m.open("named", rw).mustBe(t, []byte("data"))
 	})
-	h.mustWrite(t, []byte("data"), 0)
-	h.Release()
-	deliver()
-	m.open("named", rw).mustBe(t, []byte("data"))
 }

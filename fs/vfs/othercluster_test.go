@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -29,7 +30,7 @@ func TestNextSession_InWhichIDsMeanSomethingElseIsNotUsed(t *testing.T) {
 		"another cluster":  func(s *fs.Session) { s.Cluster = "other" },
 		"an earlier state": func(s *fs.Session) { s.ID = 1 },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			w.wrap = func(m fs.Meta) fs.Meta { return &replaced{Meta: m, change: change} }
 			m := w.mount(t, Config{})
@@ -50,16 +51,18 @@ func TestNextSession_InWhichIDsMeanSomethingElseIsNotUsed(t *testing.T) {
 
 // Mounts of older versions name the cluster only in their sessions.
 func TestSessionOfAnotherCluster_IsNotTakenForTheOneWithItsNumbers(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, line := w.mount(t, Config{WriteThrough: true}), w.meta.Mount(nil)
-	foreign := m.client.Session().Session
-	foreign.Cluster = "other"
-	mustBeErr(t, errOf(line.Attach(ctxT(t), foreign, fs.Held{})), fs.ErrFenced)
-	if err := line.CloseSession(ctxT(t), foreign); err != nil {
-		t.Fatal(err)
-	}
-	m.mkdir(fs.RootIno, "d")
-	if m.Session() != foreign.ID {
-		t.Error("the session was closed")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, line := w.mount(t, Config{WriteThrough: true}), w.meta.Mount(nil)
+		foreign := m.client.Session().Session
+		foreign.Cluster = "other"
+		mustBeErr(t, errOf(line.Attach(ctxT(t), foreign, fs.Held{})), fs.ErrFenced)
+		if err := line.CloseSession(ctxT(t), foreign); err != nil {
+			t.Fatal(err)
+		}
+		m.mkdir(fs.RootIno, "d")
+		if m.Session() != foreign.ID {
+			t.Error("the session was closed")
+		}
+	})
 }

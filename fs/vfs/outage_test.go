@@ -18,13 +18,10 @@ import (
 
 const hardTimeout = time.Second // the OpTimeout of these tests
 
-// fakeUptime is a Config.Boottime that follows the time of package synctest.
-func fakeUptime() time.Duration { return time.Duration(time.Now().UnixNano()) }
-
 // waitingCalls prepares files, and returns calls on m that each need the cluster, by name. Those
 // that begin with "blob" need storage nodes, too.
 func waitingCalls(t *testing.T, w *world, m *mount) map[string]func(context.Context) error {
-	content, other := pattern(1, 200<<10), w.mount(t, Config{Boottime: fakeUptime})
+	content, other := pattern(1, 200<<10), w.mount(t, Config{Boottime: uptime})
 	for _, name := range []string{"read", "reader", "fsync", "append", "lock", "unlock", "downgrade", "truncate", "unlink"} {
 		h := other.create(name)
 		h.mustWrite(t, content, 0)
@@ -124,7 +121,7 @@ func (m *mount) cutOff() {
 func TestHardMount_WaitsForTheLeaderAndThenForStorageNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, log := newWorld(t, memleader.Config{}), &outageLog{}
-		m := w.leased(t, Config{Boottime: fakeUptime, Hard: true, OpTimeout: hardTimeout,
+		m := w.leased(t, Config{Boottime: uptime, Hard: true, OpTimeout: hardTimeout,
 			Logger: slog.New(slog.NewTextHandler(log, nil))})
 		calls := waitingCalls(t, w, m)
 		m.cutOff()
@@ -168,7 +165,7 @@ func TestHardMount_WaitsForTheLeaderAndThenForStorageNodes(t *testing.T) {
 func TestHardMount_CallsEndWithTheirContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
-		m := w.leased(t, Config{Boottime: fakeUptime, Hard: true, OpTimeout: hardTimeout})
+		m := w.leased(t, Config{Boottime: uptime, Hard: true, OpTimeout: hardTimeout})
 		calls := waitingCalls(t, w, m)
 		m.cutOff()
 		ctx, kill := context.WithCancel(t.Context())
@@ -194,7 +191,7 @@ func TestHardMount_AsksForTimeWhileItCannotFlushForAnotherMount(t *testing.T) {
 	for _, hard := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
-			m, other := w.leased(t, Config{Boottime: fakeUptime, Hard: hard}), w.mount(t, Config{Boottime: fakeUptime})
+			m, other := w.leased(t, Config{Boottime: uptime, Hard: hard}), w.mount(t, Config{Boottime: uptime})
 			h := m.createKnown("f")
 			m.sw.set("stage", fs.ErrUnavailable)
 			h.mustWrite(t, pattern(1, 200<<10), 0)
@@ -218,7 +215,7 @@ func TestHardMount_AsksForTimeWhileItCannotFlushForAnotherMount(t *testing.T) {
 func TestHardMount_StillReturnsRealErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
-		m := w.leased(t, Config{Boottime: fakeUptime, Hard: true})
+		m := w.leased(t, Config{Boottime: uptime, Hard: true})
 		h, p := m.create("f"), pattern(1, 200<<10)
 		h.mustWrite(t, p, 0)
 		h.mustFlush(t)

@@ -34,50 +34,54 @@ func mtime(at fs.Time) fs.Setattr { return fs.Setattr{Set: fs.SetMtime, Mtime: a
 
 // tar and cp -p do this to each file, in this order.
 func TestExtractedFile_CostsOneTransactionForItsDataAndTimes(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.leased(t, Config{})
-	warm(t, m)
-	for _, c := range []struct {
-		name    string
-		behind  []fs.Setattr // between write and close
-		commits int
-	}{
-		{"plain", nil, 1},
-		{"utimes", []fs.Setattr{mtime(42)}, 1},
-		{"utimes chown", []fs.Setattr{mtime(42), {Set: fs.SetUID | fs.SetGID, UID: 1, GID: 2}}, 1},
-		{"chmod", []fs.Setattr{{Set: fs.SetMode, Mode: 0o600}}, 1},
-		{"utimes chown chmod", []fs.Setattr{mtime(42), {Set: fs.SetUID, UID: 1}, {Set: fs.SetMode, Mode: 0o600}}, 1},
-	} {
-		before := m.sw.count("commit")
-		h := m.create(c.name)
-		h.mustWrite(t, []byte("data"), 0)
-		for _, s := range c.behind {
-			setattr(t, m, h.Ino(), s)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		warm(t, m)
+		for _, c := range []struct {
+			name    string
+			behind  []fs.Setattr // between write and close
+			commits int
+		}{
+			{"plain", nil, 1},
+			{"utimes", []fs.Setattr{mtime(42)}, 1},
+			{"utimes chown", []fs.Setattr{mtime(42), {Set: fs.SetUID | fs.SetGID, UID: 1, GID: 2}}, 1},
+			{"chmod", []fs.Setattr{{Set: fs.SetMode, Mode: 0o600}}, 1},
+			{"utimes chown chmod", []fs.Setattr{mtime(42), {Set: fs.SetUID, UID: 1}, {Set: fs.SetMode, Mode: 0o600}}, 1},
+		} {
+			before := m.sw.count("commit")
+			h := m.create(c.name)
+			h.mustWrite(t, []byte("data"), 0)
+			for _, s := range c.behind {
+				setattr(t, m, h.Ino(), s)
+			}
+			if err := h.Flush(ctxT(t)); err != nil {
+				t.Fatal(err)
+			}
+			h.mustFlush(t)
+			if n := m.sw.count("commit") - before; n != c.commits {
+				t.Errorf("%s: %d transactions, want %d", c.name, n, c.commits)
+			}
+			if a := w.mount(t, Config{}).attr(h.Ino()); len(c.behind) > 0 && c.behind[0].Set == fs.SetMtime && a.Mtime != 42 {
+				t.Errorf("%s: mtime is %d", c.name, a.Mtime)
+			}
 		}
-		if err := h.Flush(ctxT(t)); err != nil {
-			t.Fatal(err)
-		}
-		h.mustFlush(t)
-		if n := m.sw.count("commit") - before; n != c.commits {
-			t.Errorf("%s: %d transactions, want %d", c.name, n, c.commits)
-		}
-		if a := w.mount(t, Config{}).attr(h.Ino()); len(c.behind) > 0 && c.behind[0].Set == fs.SetMtime && a.Mtime != 42 {
-			t.Errorf("%s: mtime is %d", c.name, a.Mtime)
-		}
-	}
+	})
 }
 
 func TestModeOfUnflushedFile_IsSeenByOthersAtTheirNextCall(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.mount(t, Config{}), w.mount(t, Config{})
-	h := m.createKnown("f")
-	h.mustWrite(t, []byte("data"), 0)
-	setattr(t, m, h.Ino(), mtime(42))
-	a := setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode | fs.SetUID, Mode: 0o4700, UID: 7})
-	b := other.attr(h.Ino())
-	if a.Version, a.Used = b.Version, b.Used; b != a || a.Mode != 0o4700 || a.UID != 7 || a.Mtime != 42 || a.Size != 4 {
-		t.Fatalf("answered\n%+v, the other mount sees\n%+v", a, b)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.mount(t, Config{}), w.mount(t, Config{})
+		h := m.createKnown("f")
+		h.mustWrite(t, []byte("data"), 0)
+		setattr(t, m, h.Ino(), mtime(42))
+		a := setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode | fs.SetUID, Mode: 0o4700, UID: 7})
+		b := other.attr(h.Ino())
+		if a.Version, a.Used = b.Version, b.Used; b != a || a.Mode != 0o4700 || a.UID != 7 || a.Mtime != 42 || a.Size != 4 {
+			t.Fatalf("answered\n%+v, the other mount sees\n%+v", a, b)
+		}
+	})
 }
 
 func TestTimesOfUnflushedFile_AreFlushedByAgeAlsoWithoutData(t *testing.T) {
@@ -111,27 +115,29 @@ func TestTimesOfUnflushedFile_AreFlushedByAgeAlsoWithoutData(t *testing.T) {
 }
 
 func TestWriteBehindUtimes_SetsMtimeAndLeavesAtime(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	now := time.Unix(1000, 0)
-	m := w.mount(t, Config{Now: func() time.Time { return now }})
-	h := m.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	setattr(t, m, h.Ino(), fs.Setattr{Set: times, Atime: 41, Mtime: 42})
-	now = time.Unix(2000, 0)
-	h.mustWrite(t, []byte("more"), 2)
-	check := func(a fs.Attr) {
-		t.Helper()
-		if a.Atime != 41 || a.Mtime != fs.TimeOf(now) || a.Ctime != fs.TimeOf(now) {
-			t.Fatalf("%+v", a)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		now := time.Unix(1000, 0)
+		m := w.mount(t, Config{Now: func() time.Time { return now }})
+		h := m.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		setattr(t, m, h.Ino(), fs.Setattr{Set: times, Atime: 41, Mtime: 42})
+		now = time.Unix(2000, 0)
+		h.mustWrite(t, []byte("more"), 2)
+		check := func(a fs.Attr) {
+			t.Helper()
+			if a.Atime != 41 || a.Mtime != fs.TimeOf(now) || a.Ctime != fs.TimeOf(now) {
+				t.Fatalf("%+v", a)
+			}
 		}
-	}
-	check(m.attr(h.Ino()))
-	setattr(t, m, h.Ino(), mtime(43))
-	now = time.Unix(3000, 0)
-	truncate(t, m, h, 3)
-	check(m.attr(h.Ino()))
-	h.mustFlush(t)
-	check(w.mount(t, Config{}).attr(h.Ino()))
+		check(m.attr(h.Ino()))
+		setattr(t, m, h.Ino(), mtime(43))
+		now = time.Unix(3000, 0)
+		truncate(t, m, h, 3)
+		check(m.attr(h.Ino()))
+		h.mustFlush(t)
+		check(w.mount(t, Config{}).attr(h.Ino()))
+	})
 }
 
 // An mtime that says "up to date" must not be committed without its data.
@@ -140,7 +146,7 @@ func TestTimesBehindLostData_AreLostWithIt(t *testing.T) {
 		"no space": func(_ *world, m *mount) error { m.sw.set("stage", fs.ErrNoSpace); return fs.ErrNoSpace },
 		"fenced":   func(w *world, m *mount) error { expire(t, w, m); return fs.ErrFenced },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			m := w.mount(t, Config{WriteThrough: true})
 			h := m.create("f")
@@ -156,37 +162,41 @@ func TestTimesBehindLostData_AreLostWithIt(t *testing.T) {
 }
 
 func TestModeBehindLostData_IsSetNevertheless(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{WriteThrough: true})
-	h := m.create("f")
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	m.sw.set("stage", fs.ErrNoSpace)
-	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-	if a := w.mount(t, Config{WriteThrough: true}).attr(h.Ino()); a.Mode != 0o600 || a.Size != 0 {
-		t.Fatalf("mode %o, size %d", a.Mode, a.Size)
-	}
-	mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{WriteThrough: true})
+		h := m.create("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		m.sw.set("stage", fs.ErrNoSpace)
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		if a := w.mount(t, Config{WriteThrough: true}).attr(h.Ino()); a.Mode != 0o600 || a.Size != 0 {
+			t.Fatalf("mode %o, size %d", a.Mode, a.Size)
+		}
+		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
+	})
 }
 
 func TestTimesLostAlone_AreReported(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	h.mustWrite(t, []byte("data"), 0)
-	g := m.block("commit")
-	m.writer.StartFlush()
-	<-g.reached
-	setattr(t, m, h.Ino(), mtime(42))
-	close(g.open)
-	eventually(t, "the data is committed", func() bool { return m.writer.MemoryInUse() == 0 })
-	expire(t, w, m)
-	eventually(t, "the loss is noticed", func() bool { return !h.n.IsUnflushed() })
-	mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, []byte("data"), 0)
+		g := m.block("commit")
+		m.writer.StartFlush()
+		<-g.reached
+		setattr(t, m, h.Ino(), mtime(42))
+		close(g.open)
+		eventually(t, "the data is committed", func() bool { return m.writer.MemoryInUse() == 0 })
+		expire(t, w, m)
+		eventually(t, "the loss is noticed", func() bool { return !h.n.IsUnflushed() })
+		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
+	})
 }
 
 // What this mount shows of an unflushed file is what the state machine makes of it in the end.
 func TestView_IsWhatTheFlushMakesOfIt(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	checkInFakeTime(t, func(t testing.TB, rt *rapid.T) {
 		w := newWorld(t, memleader.Config{})
 		clock := int64(1000)
 		m := w.start(t, Config{BlobSize: 1000, InlineMax: 100, Now: func() time.Time { clock++; return time.Unix(clock, 0) }})
@@ -260,58 +270,64 @@ func compareAttrs(rt *rapid.T, what string, got, want fs.Attr) {
 
 // Neither write nor Setattr needs the attributes, so the mount may still have those from the open.
 func TestSetattr_OfAnUnflushedFileReturnsWhatAnotherMountHasChanged(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, other := w.leased(t, Config{}), w.leased(t, Config{})
-	h := m.createKnown("f")
-	other.open("f", rw).mustWrite(t, pattern(1, 100), 0)
-	setattr(t, other, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-	h.mustWrite(t, []byte("x"), 0)
-	a, err := m.Setattr(ctxT(t), h.Ino(), mtime(42))
-	if err != nil || a.Size != 100 || a.Mode != 0o600 {
-		t.Errorf("size %d, mode %o: %v", a.Size, a.Mode, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		h := m.createKnown("f")
+		other.open("f", rw).mustWrite(t, pattern(1, 100), 0)
+		setattr(t, other, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		h.mustWrite(t, []byte("x"), 0)
+		a, err := m.Setattr(ctxT(t), h.Ino(), mtime(42))
+		if err != nil || a.Size != 100 || a.Mode != 0o600 {
+			t.Errorf("size %d, mode %o: %v", a.Size, a.Mode, err)
+		}
+	})
 }
 
 func TestModeBehindLostData_DoesNotUndoALaterMode(t *testing.T) {
-	m := newWorld(t, memleader.Config{}).leased(t, Config{})
-	h := m.createKnown("f")
-	h.mustWrite(t, pattern(1, 100_000), 0)
-	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o666})
-	g := m.block("flush.prepare.before")
-	m.writer.StartFlush()
-	<-g.reached
-	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-	m.sw.set("stage", fs.ErrNoSpace)
-	close(g.open)
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
-	if err := m.Sync(ctxT(t)); err != nil || m.attr(h.Ino()).Mode != 0o600 {
-		t.Errorf("mode %o, %v", m.attr(h.Ino()).Mode, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		h := m.createKnown("f")
+		h.mustWrite(t, pattern(1, 100_000), 0)
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o666})
+		g := m.block("flush.prepare.before")
+		m.writer.StartFlush()
+		<-g.reached
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		m.sw.set("stage", fs.ErrNoSpace)
+		close(g.open)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrNoSpace)
+		if err := m.Sync(ctxT(t)); err != nil || m.attr(h.Ino()).Mode != 0o600 {
+			t.Errorf("mode %o, %v", m.attr(h.Ino()).Mode, err)
+		}
+	})
 }
 
 func TestRefusedMode_IsNotSentForEver(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	whole := w.leased(t, Config{})
-	sub := whole.mkdir(fs.RootIno, "sub")
-	dir := whole.mkdir(sub, "d")
-	if err := whole.Sync(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
-	_, h, err := m.Create(ctxT(t), Caller{}, dir, "f", 0o644, rw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer h.Release()
-	h.mustFlush(t)
-	if err := errors.Join(whole.Rename(ctxT(t), sub, "d", fs.RootIno, "d", 0), whole.Sync(ctxT(t))); err != nil {
-		t.Fatal(err)
-	}
-	h.mustWrite(t, []byte("data"), 0)
-	setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrAccess) // the data
-	mustBeErr(t, m.Sync(ctxT(t)), fs.ErrAccess) // the mode alone
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		whole := w.leased(t, Config{})
+		sub := whole.mkdir(fs.RootIno, "sub")
+		dir := whole.mkdir(sub, "d")
+		if err := whole.Sync(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
+		_, h, err := m.Create(ctxT(t), Caller{}, dir, "f", 0o644, rw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer h.Release()
+		h.mustFlush(t)
+		if err := errors.Join(whole.Rename(ctxT(t), sub, "d", fs.RootIno, "d", 0), whole.Sync(ctxT(t))); err != nil {
+			t.Fatal(err)
+		}
+		h.mustWrite(t, []byte("data"), 0)
+		setattr(t, m, h.Ino(), fs.Setattr{Set: fs.SetMode, Mode: 0o600})
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrAccess) // the data
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrAccess) // the mode alone
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -55,49 +55,51 @@ func (m *mount) mkdir(dir fs.Ino, name string) fs.Ino {
 }
 
 func TestQuota_FilesOfATreeAreMadeHere(t *testing.T) {
-	w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
-	m := w.mount(t, Config{})
-	top := m.mkdir(fs.RootIno, "d")
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	w.setQuota(t, "/d", 0, fs.Limits{Bytes: 1 << 30, Inodes: 100_000})
-	w.setQuota(t, "", 7, fs.Limits{Bytes: 1 << 30, Inodes: 100_000})
-	m.knows()
-	decided := m.decisions()
-	for i := range 10 {
-		dir := m.mkdir(top, fmt.Sprint("d", i))
-		for k := range 30 {
-			name := fmt.Sprint("f", k)
-			a, h, err := m.Create(ctxT(t), Caller{}, dir, name+".tmp", 0o644, rw)
-			if err != nil {
-				t.Fatal(err)
-			}
-			h.mustWrite(t, []byte("some data"), 0)
-			_, err = m.Setattr(ctxT(t), a.Ino, fs.Setattr{Set: fs.SetUID | fs.SetMode, UID: 7, Mode: 0o600})
-			h.Release()
-			err = errors.Join(err, m.Rename(ctxT(t), dir, name+".tmp", dir, name, 0))
-			if _, e := m.Link(ctxT(t), a.Ino, dir, name+".link"); e != nil {
-				t.Fatal(e)
-			}
-			err = errors.Join(err, m.Unlink(ctxT(t), dir, name+".link"), m.Rename(ctxT(t), dir, name, top, fmt.Sprint(i, k), 0))
-			if err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
+		m := w.mount(t, Config{})
+		top := m.mkdir(fs.RootIno, "d")
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		w.setQuota(t, "/d", 0, fs.Limits{Bytes: 1 << 30, Inodes: 100_000})
+		w.setQuota(t, "", 7, fs.Limits{Bytes: 1 << 30, Inodes: 100_000})
+		m.knows()
+		decided := m.decisions()
+		for i := range 10 {
+			dir := m.mkdir(top, fmt.Sprint("d", i))
+			for k := range 30 {
+				name := fmt.Sprint("f", k)
+				a, h, err := m.Create(ctxT(t), Caller{}, dir, name+".tmp", 0o644, rw)
+				if err != nil {
+					t.Fatal(err)
+				}
+				h.mustWrite(t, []byte("some data"), 0)
+				_, err = m.Setattr(ctxT(t), a.Ino, fs.Setattr{Set: fs.SetUID | fs.SetMode, UID: 7, Mode: 0o600})
+				h.Release()
+				err = errors.Join(err, m.Rename(ctxT(t), dir, name+".tmp", dir, name, 0))
+				if _, e := m.Link(ctxT(t), a.Ino, dir, name+".link"); e != nil {
+					t.Fatal(e)
+				}
+				err = errors.Join(err, m.Unlink(ctxT(t), dir, name+".link"), m.Rename(ctxT(t), dir, name, top, fmt.Sprint(i, k), 0))
+				if err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	if n := m.decisions() - decided; n != 0 {
-		t.Errorf("the leader has decided %d operations", n)
-	}
-	if n := m.sw.count("room"); n > 100 { // some every two seconds
-		t.Errorf("asked the leader %d times for reservations", n)
-	}
-	if err := m.Sync(ctxT(t)); err != nil {
-		t.Fatal(err)
-	}
-	if used := w.usage(t); used[0] != (fs.Usage{Bytes: 2700, Inodes: 311}) || used[1] != (fs.Usage{Bytes: 2700, Inodes: 300}) {
-		t.Errorf("%+v", used)
-	}
+		if n := m.decisions() - decided; n != 0 {
+			t.Errorf("the leader has decided %d operations", n)
+		}
+		if n := m.sw.count("room"); n > 100 { // some every two seconds
+			t.Errorf("asked the leader %d times for reservations", n)
+		}
+		if err := m.Sync(ctxT(t)); err != nil {
+			t.Fatal(err)
+		}
+		if used := w.usage(t); used[0] != (fs.Usage{Bytes: 2700, Inodes: 311}) || used[1] != (fs.Usage{Bytes: 2700, Inodes: 300}) {
+			t.Errorf("%+v", used)
+		}
+	})
 }
 
 // Several mounts create files until a quota stops them. If a create succeeds, the file stays,
@@ -209,28 +211,30 @@ func (m countingMeta) Reserve(ctx context.Context, s fs.Session, add fs.Addition
 }
 
 func TestQuota_TheLeaderDecidesInATreeThatIsBeingCounted(t *testing.T) {
-	w := limited(t, 1<<30)
-	w.wrap = func(m fs.Meta) fs.Meta { return countingMeta{m} }
-	m := w.mount(t, Config{}).knows()
-	dir := m.mkdir(fs.RootIno, "d")
-	decided, asked := m.decisions(), m.sw.count("room")
-	const files = 50
-	for i := range files {
-		name := fmt.Sprint(i)
-		_, h, err := m.Create(ctxT(t), Caller{}, dir, name, 0o644, rw)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := limited(t, 1<<30)
+		w.wrap = func(m fs.Meta) fs.Meta { return countingMeta{m} }
+		m := w.mount(t, Config{}).knows()
+		dir := m.mkdir(fs.RootIno, "d")
+		decided, asked := m.decisions(), m.sw.count("room")
+		const files = 50
+		for i := range files {
+			name := fmt.Sprint(i)
+			_, h, err := m.Create(ctxT(t), Caller{}, dir, name, 0o644, rw)
+			if err != nil {
+				t.Fatal(err)
+			}
+			h.mustWrite(t, []byte("data"), 0)
+			h.Release()
+			if err := m.Rename(ctxT(t), dir, name, fs.RootIno, name, 0); err != nil {
+				t.Fatal(err)
+			}
 		}
-		h.mustWrite(t, []byte("data"), 0)
-		h.Release()
-		if err := m.Rename(ctxT(t), dir, name, fs.RootIno, name, 0); err != nil {
-			t.Fatal(err)
+		if n := m.decisions() - decided; n != 2*files {
+			t.Errorf("the leader has decided %d operations", n)
 		}
-	}
-	if n := m.decisions() - decided; n != 2*files {
-		t.Errorf("the leader has decided %d operations", n)
-	}
-	if n := m.sw.count("room") - asked; n > 2*files+10 { // two for the data of each file: who pays, and how much is left
-		t.Errorf("asked the leader %d times for reservations", n)
-	}
+		if n := m.sw.count("room") - asked; n > 2*files+10 { // two for the data of each file: who pays, and how much is left
+			t.Errorf("asked the leader %d times for reservations", n)
+		}
+	})
 }

@@ -53,9 +53,11 @@ func (r reordering) Readdir(ctx context.Context, dir fs.Ino, after fs.Cookie, li
 type aspect func(round int) (check func(*mount) error, err error)
 
 func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {
+	t.Parallel()
 	for _, through := range []bool{false, true} {
 		for _, watched := range []bool{false, true} {
 			t.Run(fmt.Sprintf("write-through %v, watched %v", through, watched), func(t *testing.T) {
+				t.Parallel()
 				w := newWorld(t, memleader.Config{})
 				w.wrap = func(m fs.Meta) fs.Meta { return reordering{m} }
 				m := w.leased(t, Config{WriteThrough: through, FlushAge: time.Millisecond, InlineMax: 300})
@@ -79,9 +81,11 @@ func TestReorderedReplies_LeaveEachChangeVisible(t *testing.T) {
 }
 
 func TestReorderedReplies_LeaveEachNameRight(t *testing.T) {
+	t.Parallel()
 	for _, through := range []bool{false, true} {
 		for _, watched := range []bool{false, true} {
 			t.Run(fmt.Sprintf("write-through %v, watched %v", through, watched), func(t *testing.T) {
+				t.Parallel()
 				w := newWorld(t, memleader.Config{})
 				w.wrap = func(m fs.Meta) fs.Meta { return reordering{m} }
 				m, other := w.leased(t, Config{WriteThrough: through, FlushAge: time.Millisecond}), w.leased(t, Config{})

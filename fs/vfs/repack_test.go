@@ -91,172 +91,185 @@ func (w *world) extents(t testing.TB, ino fs.Ino) (n int) {
 }
 
 func TestCompaction_FreesTheSpaceOfPunchedFiles(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	h, content := m.create("f"), pattern(1, 4*fs.BlobMax)
-	h.mustWrite(t, content, 0)
-	h.mustFlush(t)
-	for at := range len(content) / fs.BlobMax {
-		hole := fs.Range{From: uint64(at*fs.BlobMax + 4096), To: uint64((at + 1) * fs.BlobMax)}
-		if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: hole.From, Len: hole.To - hole.From,
-			KeepSize: true}); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, node := w.leased(t, Config{}), w.leased(t, Config{})
+		h, content := m.create("f"), pattern(1, 4*fs.BlobMax)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		for at := range len(content) / fs.BlobMax {
+			hole := fs.Range{From: uint64(at*fs.BlobMax + 4096), To: uint64((at + 1) * fs.BlobMax)}
+			if err := h.Allocate(ctxT(t), fs.Allocate{Mode: fs.AllocatePunch, Off: hole.From, Len: hole.To - hole.From,
+				KeepSize: true}); err != nil {
+				t.Fatal(err)
+			}
+			clear(content[hole.From:hole.To])
+		}
+		h.mustFlush(t)
+		if stored, live := w.storedBytes(t); stored != uint64(len(content)) || live != 4*4096 {
+			t.Fatalf("before: %d bytes are stored, and %d mapped", stored, live)
+		}
+		before := m.attr(h.Ino())
+		if err := w.compact(t, node); err != nil {
 			t.Fatal(err)
 		}
-		clear(content[hole.From:hole.To])
-	}
-	h.mustFlush(t)
-	if stored, live := w.storedBytes(t); stored != uint64(len(content)) || live != 4*4096 {
-		t.Fatalf("before: %d bytes are stored, and %d mapped", stored, live)
-	}
-	before := m.attr(h.Ino())
-	if err := w.compact(t, node); err != nil {
-		t.Fatal(err)
-	}
-	if stored, live := w.storedBytes(t); stored != 4*4096 || live != stored {
-		t.Errorf("after: %d bytes are stored, and %d mapped", stored, live)
-	}
-	if now := m.attr(h.Ino()); now != before {
-		t.Errorf("the attributes are %+v, were %+v", now, before)
-	}
-	h.mustBe(t, content) // m still has the old extents among its records
-	node.open("f", rw).mustBe(t, content)
-	w.audit(t)
+		if stored, live := w.storedBytes(t); stored != 4*4096 || live != stored {
+			t.Errorf("after: %d bytes are stored, and %d mapped", stored, live)
+		}
+		if now := m.attr(h.Ino()); now != before {
+			t.Errorf("the attributes are %+v, were %+v", now, before)
+		}
+		h.mustBe(t, content) // m still has the old extents among its records
+		node.open("f", rw).mustBe(t, content)
+		w.audit(t)
+	})
 }
 
 func TestCompaction_JoinsTheExtentsOfALog(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	h := m.create("log")
-	var content []byte
-	for n := range 10_000 {
-		record := pattern(n, 400+n%300) // some of the records are short enough for the metadata
-		h.mustWrite(t, record, uint64(len(content)))
-		h.mustFlush(t)
-		content = append(content, record...)
-	}
-	before := w.extents(t, h.Ino())
-	if err := w.compact(t, node); err != nil {
-		t.Fatal(err)
-	}
-	after := w.extents(t, h.Ino())
-	t.Logf("%d bytes: %d extents before, %d after", len(content), before, after)
-	if before < 100 || after > 2+len(content)/longEnough {
-		t.Errorf("%d bytes had %d extents and have %d", len(content), before, after)
-	}
-	h.mustBe(t, content)
-	node.open("log", rw).mustBe(t, content)
-	w.audit(t)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, node := w.leased(t, Config{}), w.leased(t, Config{})
+		h := m.create("log")
+		var content []byte
+		for n := range 10_000 {
+			record := pattern(n, 400+n%300) // some of the records are short enough for the metadata
+			h.mustWrite(t, record, uint64(len(content)))
+			h.mustFlush(t)
+			content = append(content, record...)
+		}
+		before := w.extents(t, h.Ino())
+		if err := w.compact(t, node); err != nil {
+			t.Fatal(err)
+		}
+		after := w.extents(t, h.Ino())
+		t.Logf("%d bytes: %d extents before, %d after", len(content), before, after)
+		if before < 100 || after > 2+len(content)/longEnough {
+			t.Errorf("%d bytes had %d extents and have %d", len(content), before, after)
+		}
+		h.mustBe(t, content)
+		node.open("log", rw).mustBe(t, content)
+		w.audit(t)
+	})
 }
 
 // longEnough is the average length of extents that is promised for logs.
 const longEnough = 1 << 20
 
 func TestCompaction_DoesNotCopyWhatClonesShare(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	const record = 100_000 // long enough for a blob of its own
-	h, content := m.create("log"), pattern(1, 5*record)
-	for at := 0; at < len(content); at += record {
-		h.mustWrite(t, content[at:at+record], uint64(at))
-		h.mustFlush(t)
-	}
-	c := m.create("clone")
-	if _, err := h.clone(ctxT(t), c, fs.Clone{Len: uint64(len(content))}); err != nil {
-		t.Fatal(err)
-	}
-	before, _ := w.storedBytes(t)
-	if err := w.compact(t, node); err != nil {
-		t.Fatal(err)
-	}
-	if after, _ := w.storedBytes(t); after > before {
-		t.Errorf("%d bytes are stored, and were %d", after, before)
-	}
-	c.mustBe(t, content)
-	w.audit(t)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, node := w.leased(t, Config{}), w.leased(t, Config{})
+		const record = 100_000 // long enough for a blob of its own
+		h, content := m.create("log"), pattern(1, 5*record)
+		for at := 0; at < len(content); at += record {
+			h.mustWrite(t, content[at:at+record], uint64(at))
+			h.mustFlush(t)
+		}
+		c := m.create("clone")
+		if _, err := h.clone(ctxT(t), c, fs.Clone{Len: uint64(len(content))}); err != nil {
+			t.Fatal(err)
+		}
+		before, _ := w.storedBytes(t)
+		if err := w.compact(t, node); err != nil {
+			t.Fatal(err)
+		}
+		if after, _ := w.storedBytes(t); after > before {
+			t.Errorf("%d bytes are stored, and were %d", after, before)
+		}
+		c.mustBe(t, content)
+		w.audit(t)
+	})
 }
 
 // One of three files has a blob whose last replica is lost.
 func TestCompaction_LeavesOutWhatCannotBeRead(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	var files []*Handle
-	for n := range 3 {
-		h := m.create(fmt.Sprint(n))
-		h.mustWrite(t, pattern(n, 300_000), 0)
-		h.mustFlush(t)
-		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, node := w.leased(t, Config{}), w.leased(t, Config{})
+		var files []*Handle
+		for n := range 3 {
+			h := m.create(fmt.Sprint(n))
+			h.mustWrite(t, pattern(n, 300_000), 0)
+			h.mustFlush(t)
+			if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}); err != nil {
+				t.Fatal(err)
+			}
+			h.mustFlush(t)
+			files = append(files, h)
 		}
-		h.mustFlush(t)
-		files = append(files, h)
-	}
-	w.meta.View(func(v state.View) {
-		l, err := v.Layout(files[1].Ino(), 0, 1)
-		if err != nil {
-			t.Fatal(err)
+		w.meta.View(func(v state.View) {
+			l, err := v.Layout(files[1].Ino(), 0, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := w.store.Delete(ctxT(t), []fs.BlobID{l.Extents[0].Blob}); err != nil {
+				t.Fatal(err)
+			}
+		})
+		mustBeErr(t, w.compact(t, node), fs.ErrNotExist)
+		if stored, live := w.storedBytes(t); stored != 500_000 || live != 300_000 {
+			t.Errorf("%d bytes are stored, and %d mapped, want the lost blob and the rest of the others", stored, live)
 		}
-		if err := w.store.Delete(ctxT(t), []fs.BlobID{l.Extents[0].Blob}); err != nil {
-			t.Fatal(err)
+		for n := 0; n < 3; n += 2 {
+			node.open(fmt.Sprint(n), rw).mustBe(t, pattern(n, 300_000)[:100_000])
 		}
 	})
-	mustBeErr(t, w.compact(t, node), fs.ErrNotExist)
-	if stored, live := w.storedBytes(t); stored != 500_000 || live != 300_000 {
-		t.Errorf("%d bytes are stored, and %d mapped, want the lost blob and the rest of the others", stored, live)
-	}
-	for n := 0; n < 3; n += 2 {
-		node.open(fmt.Sprint(n), rw).mustBe(t, pattern(n, 300_000)[:100_000])
-	}
 }
 
 // While a node is down, a commit needs only MinReplicas votes. But the old replicas are deleted
 // afterwards.
 func TestCompaction_DoesNotLowerTheNumberOfReplicas(t *testing.T) {
-	all := []fs.NodeID{"n1", "n2", "n3"}
-	w := newWorld(t, memleader.Config{Replicas: 3, MinReplicas: 2, Nodes: []fs.NodeInfo{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}}})
-	w.votes = func() []fs.NodeID { return all }
-	m := w.leased(t, Config{})
-	up := all[:2]
-	w.votes = func() []fs.NodeID { return up }
-	node := w.leased(t, Config{})
-	h, content := m.create("f"), pattern(1, 300_000)
-	h.mustWrite(t, content, 0)
-	h.mustFlush(t)
-	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}); err != nil {
-		t.Fatal(err)
-	}
-	h.mustFlush(t)
-	mustBeErr(t, w.compact(t, node), fs.ErrUnavailable)
-	if stored, _ := w.storedBytes(t); stored != 300_000 {
-		t.Errorf("while a node is down: %d bytes are stored, want the old blob", stored)
-	}
-	up = all
-	if err := w.compact(t, node); err != nil {
-		t.Fatal(err)
-	}
-	if stored, _ := w.storedBytes(t); stored != 100_000 {
-		t.Errorf("with all nodes: %d bytes are stored, want a new blob", stored)
-	}
-	h.mustBe(t, content[:100_000])
+	synctest.Test(t, func(t *testing.T) {
+		all := []fs.NodeID{"n1", "n2", "n3"}
+		w := newWorld(t, memleader.Config{Replicas: 3, MinReplicas: 2, Nodes: []fs.NodeInfo{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}}})
+		w.votes = func() []fs.NodeID { return all }
+		m := w.leased(t, Config{})
+		up := all[:2]
+		w.votes = func() []fs.NodeID { return up }
+		node := w.leased(t, Config{})
+		h, content := m.create("f"), pattern(1, 300_000)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}); err != nil {
+			t.Fatal(err)
+		}
+		h.mustFlush(t)
+		mustBeErr(t, w.compact(t, node), fs.ErrUnavailable)
+		if stored, _ := w.storedBytes(t); stored != 300_000 {
+			t.Errorf("while a node is down: %d bytes are stored, want the old blob", stored)
+		}
+		up = all
+		if err := w.compact(t, node); err != nil {
+			t.Fatal(err)
+		}
+		if stored, _ := w.storedBytes(t); stored != 100_000 {
+			t.Errorf("with all nodes: %d bytes are stored, want a new blob", stored)
+		}
+		h.mustBe(t, content[:100_000])
+	})
 }
 
 // An erasure-coded blob has one replica, but the loss of two nodes does not harm it. So its copy
 // needs as many replicas as any other blob.
 func TestMostReplicas_OfACodedBlobIsAll(t *testing.T) {
-	for want, b := range map[int]*state.BlobRecord{
-		2: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a", "b"}}},
-		math.MaxInt: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a"}},
-			Stripe: fs.BlobID{Session: fs.ParitySession, Counter: 1}},
-	} {
-		e := state.MappedExtent{Extent: fs.Extent{Len: 1, Blob: fs.BlobID{Session: 1, Counter: 1}}, Stored: b}
-		if got := mostReplicas([]state.MappedExtent{e}); got != want {
-			t.Errorf("%+v counts as %d replicas, want %d", b, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		for want, b := range map[int]*state.BlobRecord{
+			2: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a", "b"}}},
+			math.MaxInt: {BlobInfo: fs.BlobInfo{Replicas: []fs.NodeID{"a"}},
+				Stripe: fs.BlobID{Session: fs.ParitySession, Counter: 1}},
+		} {
+			e := state.MappedExtent{Extent: fs.Extent{Len: 1, Blob: fs.BlobID{Session: 1, Counter: 1}}, Stored: b}
+			if got := mostReplicas([]state.MappedExtent{e}); got != want {
+				t.Errorf("%+v counts as %d replicas, want %d", b, got, want)
+			}
 		}
-	}
+	})
 }
 
 // Two mounts write to one file in turns, and with flushes at random, while the compactor moves its
 // data all the time.
 func TestCompaction_LosesNothingOfConcurrentWriters(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, memleader.Config{})
 	mounts, node := []*mount{w.leased(t, Config{}), w.leased(t, Config{})}, w.leased(t, Config{})
 	first := mounts[0].createKnown("f")
@@ -361,126 +374,136 @@ func TestCompaction_LeavesTheOldOrTheNewExtents(t *testing.T) {
 // A mount has cached where the bytes of a file are. It asks again before it reads from blobs that may
 // be deleted by now.
 func TestCompaction_OfAFileThatIsReadLater(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	var slept atomic.Int64
-	m, node := w.leased(t, Config{}), w.leased(t, Config{})
-	reader := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
-		return uptime() + time.Duration(slept.Load())
-	}})
-	h, content := m.create("f"), pattern(1, 100_000)
-	h.mustWrite(t, content, 0)
-	h.mustFlush(t)
-	truncated := fs.Setattr{Set: fs.SetSize, Size: 40_000}
-	if _, err := m.Setattr(ctxT(t), h.Ino(), truncated); err != nil {
-		t.Fatal(err)
-	}
-	content = content[:40_000]
-	r := reader.open("f", rw)
-	r.mustBe(t, content)
-	if err := w.compact(t, node); err != nil {
-		t.Fatal(err)
-	}
-	slept.Store(int64(cache.LayoutAgeMax))
-	reader.awaitLeases()
-	reader.sw.hook("get.missing", func() error { t.Error("the mount reads a blob that was deleted"); return nil })
-	r.mustBe(t, content)
-	if n := reader.asked(func() { r.mustBe(t, content) }, "layout"); n > 0 {
-		t.Errorf("the next read has asked for the layout %d times", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		var slept atomic.Int64
+		m, node := w.leased(t, Config{}), w.leased(t, Config{})
+		reader := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
+			return uptime() + time.Duration(slept.Load())
+		}})
+		h, content := m.create("f"), pattern(1, 100_000)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		truncated := fs.Setattr{Set: fs.SetSize, Size: 40_000}
+		if _, err := m.Setattr(ctxT(t), h.Ino(), truncated); err != nil {
+			t.Fatal(err)
+		}
+		content = content[:40_000]
+		r := reader.open("f", rw)
+		r.mustBe(t, content)
+		if err := w.compact(t, node); err != nil {
+			t.Fatal(err)
+		}
+		slept.Store(int64(cache.LayoutAgeMax))
+		reader.awaitLeases()
+		reader.sw.hook("get.missing", func() error { t.Error("the mount reads a blob that was deleted"); return nil })
+		r.mustBe(t, content)
+		if n := reader.asked(func() { r.mustBe(t, content) }, "layout"); n > 0 {
+			t.Errorf("the next read has asked for the layout %d times", n)
+		}
+	})
 }
 
 // A mount clones a file whose data has moved since it learned the extents. So it gets the old extents
 // for the clone, too, and must ask as early as for the source.
 func TestCompaction_OfAFileThatIsClonedLater(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	var slept atomic.Int64
-	node := w.leased(t, Config{})
-	m := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
-		return uptime() + time.Duration(slept.Load())
-	}})
-	h, content := m.create("f"), pattern(1, 100_000)
-	h.mustWrite(t, content, 0)
-	h.mustFlush(t)
-	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 40_000}); err != nil {
-		t.Fatal(err)
-	}
-	h.mustFlush(t)
-	if err := w.compact(t, node); err != nil {
-		t.Fatal(err)
-	}
-	slept.Store(int64(cache.LayoutAgeMax / 2))
-	m.awaitLeases()
-	c := m.create("clone")
-	if _, err := h.clone(ctxT(t), c, fs.Clone{Len: 40_000}); err != nil {
-		t.Fatal(err)
-	}
-	slept.Store(int64(cache.LayoutAgeMax))
-	m.awaitLeases()
-	m.sw.hook("get.missing", func() error { t.Error("the mount reads a blob that was deleted"); return nil })
-	c.mustBe(t, content[:40_000])
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		var slept atomic.Int64
+		node := w.leased(t, Config{})
+		m := w.leased(t, Config{CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
+			return uptime() + time.Duration(slept.Load())
+		}})
+		h, content := m.create("f"), pattern(1, 100_000)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 40_000}); err != nil {
+			t.Fatal(err)
+		}
+		h.mustFlush(t)
+		if err := w.compact(t, node); err != nil {
+			t.Fatal(err)
+		}
+		slept.Store(int64(cache.LayoutAgeMax / 2))
+		m.awaitLeases()
+		c := m.create("clone")
+		if _, err := h.clone(ctxT(t), c, fs.Clone{Len: 40_000}); err != nil {
+			t.Fatal(err)
+		}
+		slept.Store(int64(cache.LayoutAgeMax))
+		m.awaitLeases()
+		m.sw.hook("get.missing", func() error { t.Error("the mount reads a blob that was deleted"); return nil })
+		c.mustBe(t, content[:40_000])
+	})
 }
 
 // A long download goes on while the file is compacted.
 func TestCompaction_OfAFileWithAFileReader(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	m, node := w.leased(t, Config{CacheSize: 1, ReadAhead: -1}), w.leased(t, Config{})
-	h, content := m.create("f"), pattern(1, 300_000)
-	h.mustWrite(t, content, 0)
-	h.mustFlush(t)
-	if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}); err != nil {
-		t.Fatal(err)
-	}
-	s, err := m.OpenReader(ctxT(t), h.Ino())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Release()
-	got := make([]byte, 100_000)
-	for at := 0; at < len(got); at += 50_000 {
-		if _, err := s.Read(ctxT(t), got[at:at+50_000], uint64(at)); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, node := w.leased(t, Config{CacheSize: 1, ReadAhead: -1}), w.leased(t, Config{})
+		h, content := m.create("f"), pattern(1, 300_000)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		if _, err := m.Setattr(ctxT(t), h.Ino(), fs.Setattr{Set: fs.SetSize, Size: 100_000}); err != nil {
 			t.Fatal(err)
 		}
-		if err := w.compact(t, node); err != nil {
+		s, err := m.OpenReader(ctxT(t), h.Ino())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if !bytes.Equal(got, content[:len(got)]) {
-		t.Error(diff(got, content))
-	}
+		defer s.Release()
+		got := make([]byte, 100_000)
+		for at := 0; at < len(got); at += 50_000 {
+			if _, err := s.Read(ctxT(t), got[at:at+50_000], uint64(at)); err != nil {
+				t.Fatal(err)
+			}
+			if err := w.compact(t, node); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !bytes.Equal(got, content[:len(got)]) {
+			t.Error(diff(got, content))
+		}
+	})
 }
 
 // The leader has failed, and the next one is not elected yet.
 func TestRead_OfAFileThatWasOpenForLongWorksWithoutALeader(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	var slept atomic.Int64
-	m := w.leased(t, Config{OpTimeout: 3 * time.Second, CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
-		return uptime() + time.Duration(slept.Load())
-	}})
-	h, content := m.create("f"), pattern(1, 100_000)
-	h.mustWrite(t, content, 0)
-	h.mustFlush(t)
-	h.mustBe(t, content)
-	slept.Store(int64(cache.LayoutAgeMax))
-	m.awaitLeases()
-	m.sw.set("layout", fs.ErrUnavailable)
-	h.mustBe(t, content)
-	m.sw.set("layout", nil)
-	if n := m.asked(func() { h.mustBe(t, content) }, "layout"); n != 1 {
-		t.Errorf("the next read has asked for the layout %d times, want once", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		var slept atomic.Int64
+		m := w.leased(t, Config{OpTimeout: 3 * time.Second, CacheSize: 1, ReadAhead: -1, Boottime: func() time.Duration {
+			return uptime() + time.Duration(slept.Load())
+		}})
+		h, content := m.create("f"), pattern(1, 100_000)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		h.mustBe(t, content)
+		slept.Store(int64(cache.LayoutAgeMax))
+		m.awaitLeases()
+		m.sw.set("layout", fs.ErrUnavailable)
+		h.mustBe(t, content)
+		m.sw.set("layout", nil)
+		if n := m.asked(func() { h.mustBe(t, content) }, "layout"); n != 1 {
+			t.Errorf("the next read has asked for the layout %d times, want once", n)
+		}
+	})
 }
 
 func TestRead_OfBytesInTheCacheDoesNotAskWhereTheyAre(t *testing.T) {
-	w := newWorld(t, memleader.Config{})
-	var slept atomic.Int64
-	m := w.leased(t, Config{Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
-	h, content := m.create("f"), pattern(1, 100_000)
-	h.mustWrite(t, content, 0)
-	h.mustFlush(t)
-	h.mustBe(t, content)
-	slept.Store(int64(cache.LayoutAgeMax))
-	m.awaitLeases()
-	if n := m.asked(func() { h.mustBe(t, content) }, "layout"); n > 0 {
-		t.Errorf("a read of cached bytes has asked for the layout %d times", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		var slept atomic.Int64
+		m := w.leased(t, Config{Boottime: func() time.Duration { return uptime() + time.Duration(slept.Load()) }})
+		h, content := m.create("f"), pattern(1, 100_000)
+		h.mustWrite(t, content, 0)
+		h.mustFlush(t)
+		h.mustBe(t, content)
+		slept.Store(int64(cache.LayoutAgeMax))
+		m.awaitLeases()
+		if n := m.asked(func() { h.mustBe(t, content) }, "layout"); n > 0 {
+			t.Errorf("a read of cached bytes has asked for the layout %d times", n)
+		}
+	})
 }

@@ -43,7 +43,7 @@ func withRescue(t *testing.T, cfg Config, test func(*testing.T, *rescuing)) {
 		if cfg.RescueDirs == nil {
 			cfg.RescueDirs = []string{t.TempDir()}
 		}
-		cfg.Boottime = fakeUptime
+		cfg.Boottime = uptime
 		refused := &atomic.Bool{}
 		w.wrap = func(m fs.Meta) fs.Meta { return refusable{m, refused} }
 		m := w.start(t, cfg)

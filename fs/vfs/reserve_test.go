@@ -142,51 +142,57 @@ func TestWrite_TwoMountsShareAQuotaExactly(t *testing.T) {
 }
 
 func TestWrite_ReservesNothingWithoutLimits(t *testing.T) {
-	w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
-	m := w.mount(t, Config{})
-	h := m.create("f")
-	for n := range 100 {
-		h.mustWrite(t, make([]byte, 1000), uint64(n)*1000)
-	}
-	if n := m.sw.count("room"); n != 0 {
-		t.Errorf("asked %d times", n)
-	}
-	if err := w.meta.SetQuota(fs.QuotaOf{}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 40}}); err != nil {
-		t.Fatal(err)
-	}
-	m.knows()
-	for n := range 100 {
-		h.mustWrite(t, make([]byte, 1000), uint64(n)*1000)
-	}
-	if n := m.sw.count("room"); n != 1 {
-		t.Errorf("asked %d times, for what one grant covers", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
+		m := w.mount(t, Config{})
+		h := m.create("f")
+		for n := range 100 {
+			h.mustWrite(t, make([]byte, 1000), uint64(n)*1000)
+		}
+		if n := m.sw.count("room"); n != 0 {
+			t.Errorf("asked %d times", n)
+		}
+		if err := w.meta.SetQuota(fs.QuotaOf{}, &fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: 1 << 40}}); err != nil {
+			t.Fatal(err)
+		}
+		m.knows()
+		for n := range 100 {
+			h.mustWrite(t, make([]byte, 1000), uint64(n)*1000)
+		}
+		if n := m.sw.count("room"); n != 1 {
+			t.Errorf("asked %d times, for what one grant covers", n)
+		}
+	})
 }
 
 // Data without a reservation is not taken into memory.
 func TestWrite_WithoutAReservationIsFlushedAtOnce(t *testing.T) {
-	w := limited(t, 1<<30)
-	m := w.mount(t, Config{}).knows()
-	h := m.create("f")
-	m.sw.set("room", fs.ErrInvalid)
-	h.mustWrite(t, []byte("data"), 0)
-	if h.n.IsUnflushed() {
-		t.Error("it is in memory only")
-	}
-	h.mustBe(t, []byte("data"))
+	synctest.Test(t, func(t *testing.T) {
+		w := limited(t, 1<<30)
+		m := w.mount(t, Config{}).knows()
+		h := m.create("f")
+		m.sw.set("room", fs.ErrInvalid)
+		h.mustWrite(t, []byte("data"), 0)
+		if h.n.IsUnflushed() {
+			t.Error("it is in memory only")
+		}
+		h.mustBe(t, []byte("data"))
+	})
 }
 
 func TestWrite_IsRefusedWhenANodeHasNoSpaceForMetadata(t *testing.T) {
-	m := limited(t, 1<<30).mount(t, Config{}).knows()
-	h := m.create("f")
-	m.sw.set("room", fs.ErrNoSpace)
-	n, err := h.Write(ctxT(t), []byte("refused"), 0)
-	if mustBeErr(t, err, fs.ErrNoSpace); n != 0 || h.n.IsUnflushed() {
-		t.Errorf("%d bytes were taken", n)
-	}
-	m.sw.set("room", nil)
-	h.mustWrite(t, []byte("data"), 0)
-	h.mustBe(t, []byte("data"))
+	synctest.Test(t, func(t *testing.T) {
+		m := limited(t, 1<<30).mount(t, Config{}).knows()
+		h := m.create("f")
+		m.sw.set("room", fs.ErrNoSpace)
+		n, err := h.Write(ctxT(t), []byte("refused"), 0)
+		if mustBeErr(t, err, fs.ErrNoSpace); n != 0 || h.n.IsUnflushed() {
+			t.Errorf("%d bytes were taken", n)
+		}
+		m.sw.set("room", nil)
+		h.mustWrite(t, []byte("data"), 0)
+		h.mustBe(t, []byte("data"))
+	})
 }
 
 // If the quota is used up, a write fails at once. Waiting for other mounts could not help.

@@ -16,6 +16,7 @@ import (
 // Each goroutine owns the bytes at its offsets, in files that all share. Meanwhile there are
 // flushes, truncations beyond the end, renames, reopened files and failing calls.
 func TestManyGoroutines_LeaveEveryFileWhole(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, memleader.Config{TimeoutMillis: 60})
 	m := w.mount(t, Config{FlushAge: 2 * time.Millisecond, DirtyMax: 100_000, BlobSize: 5000, InlineMax: 300, CacheSize: 100_000})
 	const goroutines, files, rounds, stride = 8, 3, 60, 700

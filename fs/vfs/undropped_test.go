@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"testing"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs/mapped"
@@ -11,11 +12,14 @@ import (
 // stuckKernel writes no page back when it is asked to, as during a truncation.
 type stuckKernel struct{ *mapper }
 
-func (stuckKernel) DropPages(fs.Ino) bool { return false }
+func (stuckKernel) DropPages(fs.Ino) bool {
+	time.Sleep(time.Second) // as long as a real front end waits
+	return false
+}
 
 func TestPageThatIsWrittenBackAfterItsLease_UndoesNoChangeOfAnotherMount(t *testing.T) {
 	for name, size := range map[string]uint64{"small file": 3 * mapped.PageSize, "too large for twins": 1 << 30} {
-		t.Run(name, func(t *testing.T) {
+		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{})
 			a, b := w.leased(t, Config{}), w.leased(t, Config{})
 			h := a.createKnown("f")

@@ -88,6 +88,7 @@ func (w *world) symlink(dir fs.Ino, name, target string) {
 }
 
 func TestRepeatedMove_LeavesTheDestination(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/draft/", "/draft/thesis")
 	w.ask("root", "MOVE", "/draft", nil, "Destination: /final").is(t, 201)
@@ -96,6 +97,7 @@ func TestRepeatedMove_LeavesTheDestination(t *testing.T) {
 }
 
 func TestOverlappingSourceAndDestination_AreRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/a/", "/a/sub/", "/a/sub/f")
 	w.symlink(fs.RootIno, "alias", "a")
@@ -111,6 +113,7 @@ func TestOverlappingSourceAndDestination_AreRefused(t *testing.T) {
 }
 
 func TestChangeThatIsAllowedOnlyInPart_ChangesNothing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.chmod("/users", 0o777)
 	w.build("nobody", "/users/mixed/", "/users/mixed/a", "/users/mine/", "/users/mine/f")
@@ -133,6 +136,7 @@ func TestChangeThatIsAllowedOnlyInPart_ChangesNothing(t *testing.T) {
 }
 
 func TestMoveOutOfAQuota_LeavesTheDestination(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/team/", "/old/", "/old/f")
 	if err := w.meta.SetQuota(fs.QuotaOf{Path: "/team"}, &fs.LimitChange{SetInodes: true,
@@ -146,6 +150,7 @@ func TestMoveOutOfAQuota_LeavesTheDestination(t *testing.T) {
 
 // The cluster refuses one transaction of a request: the first, the second, and so on.
 func TestFailureAtAnyStep_ChangesAllOrNothing(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ method, path, header, has string }{
 		{"MOVE", "/src", "Destination: /dst", "/dst/d/f"}, {"COPY", "/src", "Destination: /dst", "/dst/d/f"},
 		{"MOVE", "/src", "Destination: /file", "/file/d/f"}, {"COPY", "/src", "Destination: /file", "/file/d/f"},
@@ -184,6 +189,7 @@ func TestFailureAtAnyStep_ChangesAllOrNothing(t *testing.T) {
 }
 
 func TestDeleteOfAFolder_WorksInAFullCluster(t *testing.T) {
+	t.Parallel()
 	var left atomic.Int32
 	w := newWorld(t, func(step string) error {
 		if step != "commit" {
@@ -201,6 +207,7 @@ func TestDeleteOfAFolder_WorksInAFullCluster(t *testing.T) {
 }
 
 func TestMovesWithoutOverwrite_HaveOneWinner(t *testing.T) {
+	t.Parallel()
 	var w *world
 	var race atomic.Bool
 	w = newWorld(t, func(step string) error {
@@ -219,6 +226,7 @@ func TestMovesWithoutOverwrite_HaveOneWinner(t *testing.T) {
 }
 
 func TestHeadersOfAChange_AreHonouredOrRefused(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/f", "/g", "/d/", "/d/f")
 	const past = "Mon, 02 Jan 2006 15:04:05 GMT"
@@ -247,6 +255,7 @@ func TestHeadersOfAChange_AreHonouredOrRefused(t *testing.T) {
 const exclusiveLock = `<?xml version="1.0"?><lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>`
 
 func TestIfHeader_IsEvaluatedWhole(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/f", "/g")
 	token := w.ask("root", "LOCK", "/f", strings.NewReader(exclusiveLock)).is(t, 200).Header.Get("Lock-Token")
@@ -267,6 +276,7 @@ func TestIfHeader_IsEvaluatedWhole(t *testing.T) {
 
 // The file may appear after LOCK has found it missing.
 func TestLock_NeverEmptiesAFile(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/f")
 	q := &request{tree: &access.Tree{FS: w.mount, User: access.User{Root: true}}, path: access.Path{Names: []string{"f"}},
@@ -282,6 +292,7 @@ func setProperty(name string) *strings.Reader {
 }
 
 func TestConcurrentChangesOfProperties_AreAllKept(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/f")
 	var writers sync.WaitGroup
@@ -305,6 +316,7 @@ func TestConcurrentChangesOfProperties_AreAllKept(t *testing.T) {
 }
 
 func TestCopy_KeepsPermissionsAndProperties(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/d/", "/d/private", "/d/plain", "/old")
 	w.chmod("/d", 0o750)
@@ -327,6 +339,7 @@ func TestCopy_KeepsPermissionsAndProperties(t *testing.T) {
 }
 
 func TestFolder_CanBeCopiedBackFromItsOwnSnapshot(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/d/", "/d/f")
 	before := w.tree()

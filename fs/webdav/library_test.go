@@ -22,6 +22,7 @@ func (unavailableFS) OpenFile(context.Context, string, int, os.FileMode) (webdav
 }
 
 func TestLibrary_ReportsAnyErrorAsNotFound(t *testing.T) {
+	t.Parallel()
 	w := httptest.NewRecorder()
 	h := webdav.Handler{FileSystem: unavailableFS{webdav.NewMemFS()}, LockSystem: webdav.NewMemLS()}
 	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/f", nil))
@@ -31,6 +32,7 @@ func TestLibrary_ReportsAnyErrorAsNotFound(t *testing.T) {
 }
 
 func TestLibrary_HasNoSharedLocks(t *testing.T) {
+	t.Parallel()
 	w := httptest.NewRecorder()
 	h := webdav.Handler{FileSystem: webdav.NewMemFS(), LockSystem: webdav.NewMemLS()}
 	h.ServeHTTP(w, httptest.NewRequest("LOCK", "/f", strings.NewReader(sharedLock)))

@@ -15,6 +15,7 @@ import (
 )
 
 func TestUnreadableFolder_IsAnError(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/closed/", "/closed/f")
 	w.symlink(fs.RootIno, "link", "closed/f")
@@ -31,6 +32,7 @@ func TestUnreadableFolder_IsAnError(t *testing.T) {
 
 // One call to the cluster fails: the first, the second, and so on.
 func TestListing_IsCompleteOrAnError(t *testing.T) {
+	t.Parallel()
 	for step, reached := int32(1), true; reached; step++ {
 		var left atomic.Int32
 		w := newWorld(t, func(at string) error {
@@ -74,6 +76,7 @@ func TestListing_IsCompleteOrAnError(t *testing.T) {
 
 // Editors save a file by renaming a new one over it.
 func TestFileThatIsReplacedByRenames_NeverLooksMissing(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.build("root", "/d/", "/d/f")
 	dir := w.attr("/d").Ino
@@ -107,6 +110,7 @@ func TestFileThatIsReplacedByRenames_NeverLooksMissing(t *testing.T) {
 }
 
 func TestGet_BeginsAgainIfTheFileChangesBeforeTheFirstByte(t *testing.T) {
+	t.Parallel()
 	var change atomic.Pointer[func() error]
 	w := newWorld(t, func(at string) error {
 		if at == "layout" {

@@ -191,6 +191,7 @@ func TestLock_EndsUnlessItIsRefreshed(t *testing.T) {
 }
 
 func TestLocks_AreLimitedForEachPrincipal(t *testing.T) {
+	t.Parallel()
 	table, expires := newLockTable(), time.Now().Add(time.Hour)
 	for i := range locksMax {
 		root := fmt.Sprint("/", i)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestWebDAV_AndMountSeeEachOthersChangesAtOnce(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	big := strings.Repeat("0123456789abcdef", 50_000) + "end"
 	for path, content := range map[string]string{"/empty": "", "/small": "x", "/big": big} {
@@ -41,6 +42,7 @@ func TestWebDAV_AndMountSeeEachOthersChangesAtOnce(t *testing.T) {
 }
 
 func TestIncompleteUpload_LeavesTheOldContent(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.put("/f", "old").is(t, 201)
 	for name, body := range map[string]string{
@@ -75,6 +77,7 @@ func TestIncompleteUpload_LeavesTheOldContent(t *testing.T) {
 }
 
 func TestAccounts_StayInTheirDirectories(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.put("/secret", "secret").is(t, 201)
 	w.put("/users/f", "shared").is(t, 201)
@@ -115,6 +118,7 @@ func TestAccounts_StayInTheirDirectories(t *testing.T) {
 
 // A client that copies or deletes a tree entry by entry would follow such a link.
 func TestListing_HasNoSymlinksToDirectories(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.put("/f", "content").is(t, 201)
 	for name, target := range map[string]string{"up": "..", "gone": "nothing", "link": "/f"} {
@@ -156,6 +160,7 @@ func TestListing_HasNoSymlinksToDirectories(t *testing.T) {
 }
 
 func TestConditionalChange_ComparesTheETag(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	tag := w.put("/f", "1", "If-None-Match: *").is(t, 201).Header.Get("Etag")
 	w.put("/f", "2", "If-None-Match: *").is(t, 412)
@@ -172,6 +177,7 @@ func TestConditionalChange_ComparesTheETag(t *testing.T) {
 // The library removes a file first that MOVE and COPY replace. There must be a file of that name all
 // the time, even if the cluster accepts only the first change and then fails.
 func TestReplacedFile_StaysUntilItIsReplaced(t *testing.T) {
+	t.Parallel()
 	var left atomic.Int32 // changes that the cluster accepts
 	left.Store(1000)
 	w := newWorld(t, func(step string) error {
@@ -204,6 +210,7 @@ func TestReplacedFile_StaysUntilItIsReplaced(t *testing.T) {
 }
 
 func TestErrors_HaveAStatusThatClientsUnderstand(t *testing.T) {
+	t.Parallel()
 	var failure atomic.Pointer[fs.Error]
 	w := newWorld(t, func(step string) error {
 		if err := failure.Load(); err != nil && step == "commit" {
@@ -225,6 +232,7 @@ func TestErrors_HaveAStatusThatClientsUnderstand(t *testing.T) {
 }
 
 func TestModificationTime_IsThatOfTheOriginal(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	for range 2 { // a new file and an existing one
 		got := w.put("/f", "x", "X-OC-Mtime: 1234567890").is(t, 201)
@@ -237,6 +245,7 @@ func TestModificationTime_IsThatOfTheOriginal(t *testing.T) {
 }
 
 func TestLocks_HoldForAllAccountsAndEnd(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	const want = `<?xml version="1.0"?><lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>`
 	got := w.ask("alice", "LOCK", "/f", strings.NewReader(want), "Timeout: Infinite").is(t, 201)
@@ -253,6 +262,7 @@ func TestLocks_HoldForAllAccountsAndEnd(t *testing.T) {
 // An account must not disturb others with locks outside its directory, without the permission to write,
 // or with their tokens.
 func TestLocks_CannotBeUsedAgainstOthers(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	const want = `<?xml version="1.0"?><lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>`
 	w.put("/f", "x").is(t, 201)
@@ -273,6 +283,7 @@ func TestLocks_CannotBeUsedAgainstOthers(t *testing.T) {
 }
 
 func TestWebPages_CannotUseTheServer(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	w.put("/f", "x").is(t, 201)
 	w.ask("root", "GET", "/f", io.Reader(nil), "Sec-Fetch-Site: cross-site").is(t, 403)
@@ -282,6 +293,7 @@ func TestWebPages_CannotUseTheServer(t *testing.T) {
 }
 
 func TestSnapshots_CanBeReadAndCopiedBack(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, nil)
 	big := strings.Repeat("0123456789abcdef", 20_000) // its extents are shared
 	w.put("/users/f", "old").is(t, 201)
