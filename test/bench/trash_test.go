@@ -20,7 +20,7 @@ var (
 func BenchmarkTrash(b *testing.B) {
 	const rounds, wait = 3, 30 * time.Minute
 	for b.Loop() {
-		c := harness.StartClusterWith(b, []string{harness.WithTrash}, 1)
+		c := harness.StartCluster(b, 1)
 		harness.Run(b, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
 		m, s := c.Mount("-o", "allow_other"), harness.OpenMetaSession(b, c.Addrs())
 		fill := func(name, keep string, files int) {

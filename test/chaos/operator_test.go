@@ -109,7 +109,7 @@ func TestChaos_OperatorLosesNothing(t *testing.T) {
 
 func newOperator(t *testing.T) *operator {
 	disks := []*harness.Disk{harness.NewDisk(t, diskBytes), harness.NewDisk(t, diskBytes)}
-	c := harness.StartClusterWith(t, []string{"DFS_FAILPOINTS=schedule.hurry=error", harness.WithTrash}, 3,
+	c := harness.StartClusterWith(t, []string{"DFS_FAILPOINTS=schedule.hurry=error"}, 3,
 		"--garbage-grace", "1s", "--sweep-interval", "1s", "--compact-every", "1s", "--code-after", "1s")
 	plain, diskNode := c.Add(), c.Add()
 	diskNode.Flags = []string{"--store", disks[0].Dir, "--store", disks[1].Dir}

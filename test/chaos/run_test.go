@@ -79,6 +79,7 @@ func (r *run) during(failure func()) {
 	for _, c := range r.crews {
 		c.waitForProgress()
 	}
+	r.mounts[0].SwitchTrashOff(filepath.Base(r.crews[0].notes)) // so that the failure also meets the deletion of blobs
 	failure()
 	r.cluster.WaitFormed(len(r.nodes))
 	for _, c := range r.crews {
@@ -110,6 +111,7 @@ func (r *run) check() {
 		r.old = r.old[1:]
 	}
 	if r.round%10 == 0 {
+		r.mounts[0].EmptyTrash() // a long run would fill the disks
 		r.t.Logf("round %d: %d records acknowledged so far", r.round, r.acked)
 	}
 }

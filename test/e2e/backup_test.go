@@ -111,6 +111,7 @@ func TestBackup_OfABusyFilesystemIsConsistent(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 3, "--garbage-grace", "10ms")
 	m := c.Mount()
+	m.SwitchTrashOff(".") // so that blobs disappear during a backup
 	const write = `n=0
 while [ ! -e stop ]; do
 	head -c 200000 /dev/urandom > new

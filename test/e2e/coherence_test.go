@@ -36,6 +36,7 @@ func TestUnlinkedOpenFile_StaysReadableFromWhereItIsOpen(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 1, "--garbage-grace", "1s")
 	a, b := c.Mount(), c.Mount()
+	b.SwitchTrashOff(".") // so that only the open descriptor keeps the data
 	a.Sh(time.Minute, fmt.Sprintf(`seq 100000 > f; sha256sum < f > /dev/null; exec 3< f
 		rm %s/f; test ! -e f; sleep 4; seq 100000 | cmp - /dev/fd/3`, b.Dir))
 	c.WaitSettled(90 * time.Second)

@@ -109,7 +109,7 @@ const slowness = `(async () => {
 func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 	t.Parallel()
 	do := browse(t)
-	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 3)
+	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	const nasty = `<img src=x onerror=alert(1)> & 100%.txt`
 	m.Sh(time.Minute, `mkdir docs; echo "how it was" > "docs/`+nasty+`"; sync "docs/`+nasty+`"`)
@@ -166,11 +166,12 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 	do := browse(t)
 	c := harness.StartCluster(t, 1, "--require-account")
 	m := c.Mount()
+	m.SwitchTrashOff(".") // so that only the snapshot has the deleted file
 	m.Sh(time.Minute, `mkdir docs; echo text >docs/report; echo text >docs/draft; sync docs/report docs/draft`)
 	if r := c.Dfs(c.Addrs(), "snapshot", "create", "first"); r.Failure() != nil {
 		t.Fatal(r.Failure())
 	}
-	m.Sh(time.Minute, `rm docs/draft`) // this cluster has no trash, so only the snapshot has it
+	m.Sh(time.Minute, `rm docs/draft`)
 	secret := account(t, c, "add", "alice", "--directory", "/docs", "--read-only")
 	do("log in", chromedp.Navigate(c.Nodes[0].URL("/")), chromedp.SendKeys("//input[@name='token']", secret+"\n"),
 		chromedp.WaitVisible(with("span", "alice (only /docs, read-only)")), chromedp.WaitVisible(with("th/button", "report")),

@@ -99,6 +99,7 @@ func TestFullDisk_EverythingCanBeRemovedAndSpaceComesBack(t *testing.T) {
 			usage(t, c, "full")
 			expectDoctor(t, c, kind.finding)
 			m.Sh(3*time.Minute, "test $(cat kept) = kept; rm -r full")
+			m.EmptyTrash()
 			expectSpace(t, c, m, empty)
 			for _, n := range c.Nodes {
 				if !n.Alive() {

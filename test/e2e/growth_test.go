@@ -16,6 +16,7 @@ func TestClusterGrowsToTenNodesAndShrinksToFive_WhileFilesAreCopied(t *testing.T
 	t.Parallel()
 	c := harness.StartCluster(t, 1, "--sweep-interval", "1s", "--garbage-grace", "2s")
 	m := c.Mount()
+	m.SwitchTrashOff(".") // so that blobs disappear while nodes are drained
 	m.Sh(time.Minute, "mkdir src && for i in $(seq 50); do head -c 50K /dev/urandom > src/$i; done && head -c 20M /dev/urandom > src/large && sync src/* src")
 	copier := make(chan harness.Result, 1)
 	go func() {

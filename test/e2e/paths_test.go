@@ -56,7 +56,7 @@ var pathCommands = []pathCommand{
 
 func TestEveryCommand_TakesPathsAsPeopleTypeThem(t *testing.T) {
 	t.Parallel()
-	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	c := harness.StartCluster(t, 1)
 	m, work := c.Mount(), t.TempDir()
 	harness.Eventually(t, time.Minute, func() error {
 		return harness.Command{Argv: []string{"ls", m.Path(".snapshots/.trash")}}.Exec().Failure()

@@ -90,6 +90,7 @@ func TestSnapshot_IsProtectedByTodaysPermissionsToo(t *testing.T) {
 func TestUndelete_BringsParentsBackAsTheyWere(t *testing.T) {
 	t.Parallel()
 	c, m := sharedMount(t)
+	m.SwitchTrashOff(".") // so that the file comes from the snapshot
 	const describe = "stat -c '%n %a %U %G %Y' home/private home/private/in home/private/in/f; getfacl -R home/private/in; getfattr -d home/private"
 	want := m.Sh(time.Minute, `install -d -o nobody -g nogroup home; install -d -m 700 -o nobody -g nogroup home/private; install -d -m 2750 -o nobody -g nogroup home/private/in
 		echo diary >home/private/in/f; touch home/private/other; chown -R nobody: home; setfattr -n user.k -v v home/private; setfacl -m u:4321:rx home/private/in

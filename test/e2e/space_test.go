@@ -14,6 +14,7 @@ func TestSpaceComesBack_AfterRemoval(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, 3, "--garbage-grace", "5s")
 	m := c.Mount()
+	m.SwitchTrashOff(".") // the subject is the space of files that are gone for good
 	const written = 300 << 20
 	// empty is the disk usage of each node without blobs. It does not grow later, because the log
 	// file is preallocated.

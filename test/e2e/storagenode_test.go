@@ -82,6 +82,7 @@ func TestStorageNode_DoesWhatOthersDo(t *testing.T) {
 		}
 		return nil
 	})
+	m.SwitchTrashOff(".") // so that the node has to delete blobs
 	m.Sh(time.Minute, "sha256sum --quiet -c sum && rm -r d && sync .")
 	c.WaitSettled(time.Minute)
 	operate(t, c, 0, "fsck")

@@ -26,6 +26,7 @@ type holding struct {
 var holdings = []holding{
 	{"open files", holdOpenFiles},
 	{"removed files", holdRemovedFiles},
+	{"removed files without a trash", holdRemovedFilesWithoutTrash},
 	{"O_APPEND", holdAppend},
 	{"O_TMPFILE", holdTmpfile},
 	{"directory position", holdDirectoryPosition},
@@ -132,6 +133,12 @@ func holdOpenFiles(s *scene) func() {
 		s.b.has("written", "new"+largeContent[3:])
 		s.b.has("closed", "content")
 	}
+}
+
+// holdRemovedFilesWithoutTrash holds files whose data only their descriptors keep.
+func holdRemovedFilesWithoutTrash(s *scene) func() {
+	s.b.SwitchTrashOff(s.b.dir)
+	return holdRemovedFiles(s)
 }
 
 func holdRemovedFiles(s *scene) func() {

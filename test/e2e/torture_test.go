@@ -92,8 +92,7 @@ func (s *torment) staff() {
 
 func TestTorture_ThreeMountsAreAsOneMachine(t *testing.T) {
 	s := newTorment(t)
-	s.cluster, s.fabric = harness.StartNetnsClusterWith(t, []string{harness.WithTrash}, 3,
-		"--session-timeout", tortureSession.String())
+	s.cluster, s.fabric = harness.StartNetnsCluster(t, 3, "--session-timeout", tortureSession.String())
 	for m := range s.mounts {
 		if m == 0 && s.plan.OldMount {
 			s.mounts[m] = harness.Releases[len(harness.Releases)-1].MountAt(s.cluster, mountHost(m), mountMetrics...)

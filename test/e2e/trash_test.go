@@ -40,7 +40,7 @@ func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can switch to another user")
 	}
-	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	c := harness.StartCluster(t, 1)
 	harness.Run(t, "chmod", "a+x", c.Dir, filepath.Dir(c.Dir))
 	a, b := c.Mount("-o", "allow_other"), c.Mount()
 	run := trashScript(t, c, a)
@@ -74,7 +74,7 @@ func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
 func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "sqlite3")
-	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	run := trashScript(t, c, m)
 	awaitTrash(t, m)
@@ -88,7 +88,7 @@ func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
 
 func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
 	t.Parallel()
-	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	c := harness.StartCluster(t, 1)
 	m, other := c.Mount("--flush-age", "1m"), c.Mount()
 	run := trashScript(t, c, m)
 	awaitTrash(t, m)
@@ -100,7 +100,7 @@ func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
 // A container sees only a part of the mount, without .dfs/sync.
 func TestUndelete_IsDurableThroughABindMountOnAnOldKernel(t *testing.T) {
 	t.Parallel()
-	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	c := harness.StartCluster(t, 1)
 	m, other := c.MountWith([]string{oldKernel}, longFlush), c.Mount()
 	run := trashScript(t, c, m)
 	awaitTrash(t, m)
@@ -121,10 +121,6 @@ func TestTrash_GivesWayOldestFirstWhenTheDiskIsFull(t *testing.T) {
 	t.Parallel()
 	harness.NeedProgram(t, "python3")
 	c := harness.StartClusterOnDisks(t, 1, 1<<30, "--garbage-grace", "1s")
-	n := c.Nodes[0]
-	n.Kill()
-	n.Restart(harness.WithTrash)
-	c.WaitFormed(1)
 	m := c.Mount()
 	awaitTrash(t, m)
 	fillDisk(t, m, fillWithBlobs)
@@ -152,7 +148,7 @@ func TestRm_RemovesNoMoreThanTheKernelWouldAllow(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make bind mounts")
 	}
-	c := harness.StartClusterWith(t, []string{harness.WithTrash}, 1)
+	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	run := trashScript(t, c, m)
 	run(m, `mkdir -p 'a b/ro'; touch 'a b/f' 'a b/ro/f'

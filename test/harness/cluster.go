@@ -144,28 +144,7 @@ func (n *Node) Start(env ...string) {
 		argv = n.cluster.net.within(n.Name, append(argv, "--insecure"))
 	}
 	n.Process = start(n.cluster.root, n.Name, filepath.Join(n.cluster.Dir, n.Name+".log"),
-		trashOnlyIfAsked(slices.Concat(n.cluster.env, env)), argv...)
-}
-
-// WithTrash, in the environment for StartClusterWith, makes the cluster keep deleted files, as it does
-// outside of tests. Other clusters free them at once, which many tests wait for.
-const WithTrash = "TEST_TRASH=1"
-
-// startTrash is the step at which a leader starts the trash.
-const startTrash = "trash.start"
-
-func trashOnlyIfAsked(env []string) []string {
-	const name, rule = "DFS_FAILPOINTS=", startTrash + "=error"
-	if slices.Contains(env, WithTrash) {
-		return env
-	}
-	env = append([]string{name}, env...) // the last value counts
-	for i, line := range env {
-		if rules, ok := strings.CutPrefix(line, name); ok {
-			env[i] = name + strings.TrimSuffix(rule+","+rules, ",")
-		}
-	}
-	return env
+		slices.Concat(n.cluster.env, env), argv...)
 }
 
 // Restart starts a node whose process has ended.

@@ -126,9 +126,6 @@ func (x *LocalNode) Start() {
 
 // faults is called at each step of the node.
 func (x *LocalNode) faults(step string) error {
-	if step == startTrash {
-		return errors.New("local clusters keep no deleted files")
-	}
 	if to, ok := strings.CutPrefix(step, "dial:"); ok && x.local.isCut(x.Name, to) {
 		return errCut
 	}

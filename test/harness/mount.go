@@ -61,6 +61,9 @@ func (c *Cluster) start(m *Mount, env, flags []string) *Mount {
 	m.Dir, m.cluster = c.MountPoint(fmt.Sprintf("mnt%d", c.mounts)), c
 	m.RescueDir = m.Dir + "-rescue"
 	m.Start(env, flags...)
+	if TestsWithoutTrash[c.root.Name()] {
+		m.SwitchTrashOff(".")
+	}
 	return m
 }
 
@@ -156,6 +159,26 @@ func (m *Mount) Path(name string) string { return filepath.Join(m.Dir, name) }
 func (m *Mount) Sh(timeout time.Duration, script string) string {
 	m.cluster.t.Helper()
 	return Shell(m.cluster.t, timeout, m.Dir, script)
+}
+
+// TestsWithoutTrash has the names of tests whose mounts begin with SwitchTrashOff. Only TestMain sets it.
+var TestsWithoutTrash map[string]bool
+
+// SwitchTrashOff makes the cluster keep no file that is deleted below a directory of the mount from
+// now on. It is only for tests whose subject the trash would hide.
+func (m *Mount) SwitchTrashOff(dir string) {
+	m.cluster.t.Helper()
+	Run(m.cluster.t, Program(m.cluster.t, "dfs"), "trash", "set", m.Path(dir), "off")
+}
+
+// EmptyTrash makes the leader purge all that has been deleted in the mount. It skips the test if it
+// is not run as root.
+func (m *Mount) EmptyTrash() {
+	m.cluster.t.Helper()
+	if os.Geteuid() != 0 {
+		m.cluster.t.Skip("only root can empty the trash")
+	}
+	RunFor(m.cluster.t, 3*time.Minute, Program(m.cluster.t, "dfs"), "trash", "empty", m.Dir)
 }
 
 func isMounted(dir string) bool {

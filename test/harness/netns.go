@@ -53,20 +53,9 @@ func StartNetnsCluster(t testing.TB, n int, flags ...string) (*Cluster, *Fabric)
 // of diskBytes.
 func StartNetnsClusterOnDisks(t testing.TB, n int, diskBytes int64, flags ...string) (*Cluster, *Fabric) {
 	t.Helper()
-	return startInNamespaces(t, n, diskBytes, nil, flags)
-}
-
-// StartNetnsClusterWith is StartNetnsCluster with additional environment variables for all nodes.
-func StartNetnsClusterWith(t testing.TB, env []string, n int, flags ...string) (*Cluster, *Fabric) {
-	t.Helper()
-	return startInNamespaces(t, n, 0, env, flags)
-}
-
-func startInNamespaces(t testing.TB, n int, diskBytes int64, env, flags []string) (*Cluster, *Fabric) {
-	t.Helper()
 	f := NewFabric(t)
 	c := newCluster(t, flags)
-	c.net, c.diskBytes, c.env = f, diskBytes, env
+	c.net, c.diskBytes = f, diskBytes
 	f.attach(clientNamespace)
 	c.form(n)
 	return c, f
