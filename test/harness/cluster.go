@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"encoding/json"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -178,23 +177,6 @@ func (c *Cluster) Dfs(addrs string, args ...string) Result {
 	return Command{Argv: argv, Timeout: 30 * time.Second}.Exec()
 }
 
-// Status returns the status as seen by a node, or by the first node that answers.
-func (c *Cluster) Status(of ...*Node) (*fs.Status, error) {
-	addrs := c.Addrs()
-	if len(of) > 0 {
-		addrs = of[0].RPC
-	}
-	r := c.Dfs(addrs, "status", "--json", "--timeout", "5s")
-	if err := r.Failure(); err != nil {
-		return nil, err
-	}
-	s := &fs.Status{}
-	if err := json.Unmarshal([]byte(r.Out), s); err != nil {
-		return nil, fmt.Errorf("dfs status --json: %w\n%s", err, r.Out)
-	}
-	return s, nil
-}
-
 // WaitFormed waits until every running node sees a quorum, a leader, and n members that are alive.
 func (c *Cluster) WaitFormed(n int) {
 	c.t.Helper()
@@ -313,13 +295,9 @@ func (c *Cluster) nothingStaged() error {
 		if n.Process == nil || !n.Alive() {
 			continue
 		}
-		r := c.Dfs(n.RPC, "tx", "ls", "--json", "--limit", "1000")
-		if err := r.Failure(); err != nil {
+		list, err := c.transactions(n)
+		if err != nil {
 			return err
-		}
-		var list []fs.TxStatus
-		if err := json.Unmarshal([]byte(r.Out), &list); err != nil {
-			return fmt.Errorf("dfs tx ls --json: %w", err)
 		}
 		for _, tx := range list {
 			if tx.State == fs.TxPrepared || len(tx.Staged) > 0 {

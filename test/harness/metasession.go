@@ -6,9 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
-	"dfs/cluster"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -98,19 +95,11 @@ func (m *MetaSession) Do(ops ...fs.Op) {
 // dialMeta returns a client of the nodes with these RPC addresses. It ends with the test.
 func dialMeta(t testing.TB, addrs string) *metarpc.Client {
 	t.Helper()
-	peers, err := cluster.ParseAddrs(addrs, cluster.PortRPC)
+	meta, disconnect, err := connect(addrs, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dialer := cluster.NewDialer(cluster.DialerConfig{})
-	t.Cleanup(func() { _ = dialer.Close() }) // all calls have ended
-	meta, err := metarpc.NewClient(metarpc.Config{Peers: peers, Dial: func(addr string) (grpc.ClientConnInterface, error) {
-		return dialer.DialGRPC(addr)
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = meta.Close() }) // all calls have ended
+	t.Cleanup(disconnect)
 	return meta
 }
 
