@@ -20,6 +20,7 @@ facl() { getfacl -cnpE "$1" | grep . | paste -sd ' '; }
 }
 
 func TestACL_LetsInAndKeepsOutOnEveryMount(t *testing.T) {
+	t.Parallel()
 	acls(t, `
 echo secret > f; chmod 600 f
 no as1 cat f; no as1 cat $b/f
@@ -41,6 +42,7 @@ no as2 cat d/f`)
 }
 
 func TestACL_AndTheModeChangeTogether(t *testing.T) {
+	t.Parallel()
 	acls(t, `
 echo x > f; chmod 640 f
 setfacl -m u:1001:rwx f
@@ -60,6 +62,7 @@ no setfacl -d -m u:1001:r f`)
 }
 
 func TestDefaultACL_IsInheritedInsteadOfTheUmask(t *testing.T) {
+	t.Parallel()
 	acls(t, `
 umask 077
 echo x > plain; is "$(stat -c %a plain)" 600
@@ -83,6 +86,7 @@ echo x > d/i; is "$(facl $b/d/i)" "user::rw- group::rw- other::r--"`)
 }
 
 func TestACL_SurvivesCopyAndArchive(t *testing.T) {
+	t.Parallel()
 	need(t, "tar", "cp")
 	acls(t, `
 mkdir d; echo x > d/f; setfacl -m u:1001:rw,m::rw d/f; setfacl -m g:1005:rwx d; setfacl -d -m u:1002:r d
@@ -96,6 +100,7 @@ is "$(cd $b/d && facl f && facl .)" "$(cd e && facl f && facl .)"`)
 }
 
 func TestACL_SetFromOutsideTheGroupTakesSetgid(t *testing.T) {
+	t.Parallel()
 	acls(t, `
 for group in 1005 1002; do
   echo x > f; chown 1001:$group f; chmod 2770 f
@@ -110,12 +115,13 @@ echo x > f; no as1 setfacl -m u:1001:rwx f`)
 }
 
 func TestTmpfile_InheritsTheDefaultACL(t *testing.T) {
+	t.Parallel()
 	need(t, "setfacl", "getfacl")
 	r := start(t, 2, options{})
 	d := r.dir() + "/d"
 	must(t, os.Mkdir(d, 0o755))
 	script(t, d, "setfacl -d -m u:1001:rw,o::- .; chgrp 1005 .; chmod g+s .")
-	fd, err := unix.Open(d, unix.O_TMPFILE|unix.O_RDWR, 0o666)
+	fd, err := unix.Open(d, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o666)
 	must(t, err)
 	must(t, unix.Linkat(unix.AT_FDCWD, fdPath(fd), unix.AT_FDCWD, d+"/f", unix.AT_SYMLINK_FOLLOW))
 	must(t, unix.Close(fd))
@@ -126,6 +132,7 @@ func TestTmpfile_InheritsTheDefaultACL(t *testing.T) {
 }
 
 func TestACL_IsRefusedWhereNobodyChecksPermissions(t *testing.T) {
+	t.Parallel()
 	need(t, "setfacl")
 	d := start(t, 1, options{NoPermissionChecks: true}).dir()
 	must(t, os.WriteFile(d+"/f", nil, 0o600))
@@ -155,9 +162,10 @@ func TestACL_IsCheckedWithoutACallToTheCluster(t *testing.T) {
 }
 
 func TestACL_ReadThroughADescriptorIsWhatWasSetThere(t *testing.T) {
+	t.Parallel()
 	f := start(t, 1, options{}).dir() + "/f"
 	must(t, os.WriteFile(f, nil, 0o640))
-	fd, err := unix.Open(f, unix.O_RDWR, 0)
+	fd, err := unix.Open(f, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	must(t, err)
 	defer unix.Close(fd)
 	const name = "system.posix_acl_access"

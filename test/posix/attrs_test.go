@@ -20,6 +20,7 @@ func lstat(t *testing.T, path string) unix.Stat_t {
 }
 
 func TestAttributes_ComeBackAsTheyWereSet(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f := d + "/f"
 	must(t, os.WriteFile(f, make([]byte, 1000), 0o640))
@@ -46,6 +47,7 @@ func TestAttributes_ComeBackAsTheyWereSet(t *testing.T) {
 }
 
 func TestDirectories_CountTheirLinks(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	must(t, os.MkdirAll(d+"/a/b", 0o755))
 	must(t, os.Mkdir(d+"/a/c", 0o755))
@@ -59,6 +61,7 @@ func TestDirectories_CountTheirLinks(t *testing.T) {
 }
 
 func TestTimes_AreSetToTheNanosecond(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f := d + "/f"
 	must(t, os.WriteFile(f, nil, 0o644))
@@ -88,6 +91,7 @@ func TestTimes_AreSetToTheNanosecond(t *testing.T) {
 }
 
 func TestBirthTime_IsTold(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	before := time.Now().Add(-time.Second).Unix()
 	must(t, os.WriteFile(d+"/f", nil, 0o644))
@@ -101,6 +105,7 @@ func TestBirthTime_IsTold(t *testing.T) {
 }
 
 func TestDeviceNodes_KeepTheirNumbers(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root makes device nodes")
 	}
@@ -120,6 +125,7 @@ func TestDeviceNodes_KeepTheirNumbers(t *testing.T) {
 }
 
 func TestFifo_ConnectsTwoProcesses(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	must(t, unix.Mkfifo(d+"/p", 0o600))
 	cat := exec.Command("cat", d+"/p")
@@ -135,6 +141,7 @@ func TestFifo_ConnectsTwoProcesses(t *testing.T) {
 }
 
 func TestUmask_IsAppliedOnce(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	out, err := exec.Command("sh", "-c", "umask 027; cd "+d+"; touch f; mkdir d; mkfifo p").CombinedOutput()
 	if err != nil {
@@ -148,6 +155,7 @@ func TestUmask_IsAppliedOnce(t *testing.T) {
 }
 
 func TestStatfs_TellsSpaceAndNames(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	var st unix.Statfs_t
 	must(t, unix.Statfs(d, &st))
@@ -158,6 +166,7 @@ func TestStatfs_TellsSpaceAndNames(t *testing.T) {
 }
 
 func TestBlocks_AreNotZeroForUnflushedData(t *testing.T) {
+	t.Parallel()
 	// tar --sparse would treat a file without blocks as one hole.
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")

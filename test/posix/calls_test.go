@@ -102,6 +102,7 @@ func with(name string, flags int, fn func(fd int) error) func(string) error {
 }
 
 func TestNames_AnswerAsTheManualSays(t *testing.T) {
+	t.Parallel()
 	runCalls(t, []call{
 		{"stat", touch("f"), func(d string) error { return stat(d + "/f") }, 0},
 		{"stat of nothing", nil, func(d string) error { return stat(d + "/f") }, unix.ENOENT},
@@ -184,6 +185,7 @@ func rename(from, to string, flags uint) func(string) error {
 }
 
 func TestRename_AnswersAsTheManualSays(t *testing.T) {
+	t.Parallel()
 	runCalls(t, []call{
 		{"file", touch("a"), rename("a", "b", 0), 0},
 		{"nothing", nil, rename("a", "b", 0), unix.ENOENT},

@@ -39,6 +39,7 @@ func wantContent(t *testing.T, path string, wanted []byte) {
 }
 
 func TestLargeFile_ComesBackAsWritten(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	data := noise(1, 40<<20+123)
 	must(t, os.WriteFile(d+"/f", data, 0o644))
@@ -60,6 +61,7 @@ func TestLargeFile_ComesBackAsWritten(t *testing.T) {
 }
 
 func TestRandomWrites_MatchAModel(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
 	must(t, err)
@@ -102,6 +104,7 @@ func TestRandomWrites_MatchAModel(t *testing.T) {
 }
 
 func TestAppend_OfManyLosesNothing(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	const writers, each = 8, 100
 	var all sync.WaitGroup
@@ -132,6 +135,7 @@ func TestAppend_OfManyLosesNothing(t *testing.T) {
 }
 
 func TestAppendHandle_ReadsAndMaps(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{StatusFiles: true}).dir()
 	must(t, os.WriteFile(d+"/f", []byte("head "), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_APPEND|os.O_RDWR, 0)
@@ -157,6 +161,7 @@ func TestAppendHandle_ReadsAndMaps(t *testing.T) {
 }
 
 func TestAppendFlag_SetLaterWorks(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	must(t, os.WriteFile(d+"/f", []byte("0123456789"), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_RDWR, 0)
@@ -174,6 +179,7 @@ func TestAppendFlag_SetLaterWorks(t *testing.T) {
 }
 
 func TestAppendFlag_TakenAwayWorks(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	must(t, os.WriteFile(d+"/f", []byte("0123456789"), 0o644))
 	f, err := os.OpenFile(d+"/f", os.O_RDWR|os.O_APPEND, 0)
@@ -220,6 +226,7 @@ func TestMapping_WritesAfterClose(t *testing.T) {
 }
 
 func TestHoles_ReadAsZerosAndAreFound(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
 	must(t, err)
@@ -249,6 +256,7 @@ func TestHoles_ReadAsZerosAndAreFound(t *testing.T) {
 }
 
 func TestHugeSparseFile_HasItsBytes(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
 	must(t, err)
@@ -273,6 +281,7 @@ func TestHugeSparseFile_HasItsBytes(t *testing.T) {
 }
 
 func TestUnlinkedOpenFile_LivesOn(t *testing.T) {
+	t.Parallel()
 	r := start(t, 1, options{})
 	d := r.dir()
 	before := inodes(t, d)
@@ -308,8 +317,9 @@ func inodes(t *testing.T, d string) uint64 {
 }
 
 func TestTmpfile_GetsANameByLink(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
-	fd, err := unix.Open(d, unix.O_TMPFILE|unix.O_RDWR, 0o640)
+	fd, err := unix.Open(d, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o640)
 	must(t, err)
 	defer unix.Close(fd)
 	_, err = unix.Write(fd, []byte("nameless"))
@@ -333,11 +343,12 @@ func TestOpenTruncate_EmptiesTheFileInOneRequest(t *testing.T) {
 }
 
 func TestSyncWrites_AreDurableAtOnce(t *testing.T) {
+	t.Parallel()
 	r := start(t, 2, options{})
 	for name, flags := range map[string]int{
 		"sync": unix.O_SYNC, "dsync": unix.O_DSYNC, "append": unix.O_SYNC | unix.O_APPEND, "direct": unix.O_SYNC | unix.O_DIRECT,
 	} {
-		fd, err := unix.Open(r.opts.Dirs[0]+"/"+name, unix.O_CREAT|unix.O_WRONLY|flags, 0o644)
+		fd, err := unix.Open(r.opts.Dirs[0]+"/"+name, unix.O_CREAT|unix.O_WRONLY|flags|unix.O_CLOEXEC, 0o644)
 		must(t, err)
 		page, err := unix.Mmap(-1, 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 		must(t, err)

@@ -42,7 +42,7 @@ func names(list []fuse.DirEntry) []string {
 
 func openDir(t *testing.T, dir string) int {
 	t.Helper()
-	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	must(t, err)
 	t.Cleanup(func() { unix.Close(fd) })
 	return fd
@@ -86,6 +86,7 @@ func TestListing_HasEveryNameOnceWithItsType(t *testing.T) {
 }
 
 func TestSeekdir_FindsItsPlaceWhileEntriesGo(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	fill(t, d, 500, "f")
 	fd := openDir(t, d)
@@ -118,6 +119,7 @@ func TestSeekdir_FindsItsPlaceWhileEntriesGo(t *testing.T) {
 }
 
 func TestListing_WhileRemoving_MissesNothing(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	fill(t, d, 1000, "f")
 	fd := openDir(t, d)
@@ -154,6 +156,7 @@ func TestListing_WhileRenaming_EndsAndHasEachNameOnce(t *testing.T) {
 }
 
 func TestRemovedDirectory_StaysWhileOpen(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	must(t, os.Mkdir(d+"/d", 0o755))
 	fd := openDir(t, d+"/d")
@@ -166,7 +169,7 @@ func TestRemovedDirectory_StaysWhileOpen(t *testing.T) {
 	if st.Nlink != 0 {
 		t.Errorf("nlink %d", st.Nlink)
 	}
-	_, err = unix.Openat(fd, "f", unix.O_CREAT|unix.O_WRONLY, 0o644)
+	_, err = unix.Openat(fd, "f", unix.O_CREAT|unix.O_WRONLY|unix.O_CLOEXEC, 0o644)
 	want(t, "create in a removed directory", err, unix.ENOENT)
 }
 

@@ -21,10 +21,10 @@ func handleOf(t *testing.T, path string) unix.FileHandle {
 // openHandle calls open_by_handle_at(2) on the mount that contains dir.
 func openHandle(t *testing.T, dir string, h unix.FileHandle, flags int) (int, error) {
 	t.Helper()
-	mount, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	mount, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	must(t, err)
 	defer unix.Close(mount)
-	return unix.OpenByHandleAt(mount, h, flags)
+	return unix.OpenByHandleAt(mount, h, flags|unix.O_CLOEXEC)
 }
 
 // wantHandle checks that a handle opens a file with the given content, or fails with the given
@@ -68,6 +68,7 @@ func rooted(t *testing.T) {
 }
 
 func TestFileHandle_OutlivesTheMount(t *testing.T) {
+	t.Parallel()
 	rooted(t)
 	r := start(t, 2, options{})
 	d, other := r.dir(), r.opts.Dirs[1]
@@ -124,7 +125,7 @@ func testDirHandles(t *testing.T, d string, handles map[string]unix.FileHandle, 
 			t.Errorf("%s is at %s, %v", name, got, err)
 		}
 		if name == "/a/b" {
-			kept, err := unix.Openat(fd, "kept", unix.O_RDONLY, 0)
+			kept, err := unix.Openat(fd, "kept", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 			must(t, err)
 			must(t, unix.Close(kept))
 			var up, parent unix.Stat_t
@@ -139,12 +140,13 @@ func testDirHandles(t *testing.T, d string, handles map[string]unix.FileHandle, 
 }
 
 func TestFileHandle_OfARemovedFileWorksWhileItIsOpen(t *testing.T) {
+	t.Parallel()
 	rooted(t)
 	r := start(t, 2, options{})
 	d, other := r.dir(), r.opts.Dirs[1]
 	must(t, os.WriteFile(d+"/f", []byte("orphan"), 0o644))
 	h := handleOf(t, d+"/f")
-	held, err := unix.Open(other+"/f", unix.O_RDWR, 0)
+	held, err := unix.Open(other+"/f", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	must(t, err)
 	must(t, os.Remove(d+"/f"))
 	r.must(command{Do: "remount", Wait: 5000})
@@ -157,6 +159,7 @@ func TestFileHandle_OfARemovedFileWorksWhileItIsOpen(t *testing.T) {
 // The cluster deletes a removed file a little later. What a program wrote to it in that time would be
 // lost.
 func TestFileHandle_OfARemovedFileThatNobodyHasOpenIsStale(t *testing.T) {
+	t.Parallel()
 	rooted(t)
 	r := start(t, 2, options{})
 	d, other := r.dir(), r.opts.Dirs[1]
@@ -184,6 +187,7 @@ func TestFileHandle_OfARemovedFileThatNobodyHasOpenIsStale(t *testing.T) {
 }
 
 func TestRemovedFile_OpensAgainThroughADescriptor(t *testing.T) {
+	t.Parallel()
 	r := start(t, 2, options{})
 	for i := range 20 {
 		name := fmt.Sprint("/f", i)
@@ -205,6 +209,7 @@ func TestRemovedFile_OpensAgainThroughADescriptor(t *testing.T) {
 }
 
 func TestFileHandle_ShowsWhatOtherMountsWrite(t *testing.T) {
+	t.Parallel()
 	rooted(t)
 	r := start(t, 2, options{})
 	must(t, os.WriteFile(r.dir()+"/f", []byte("old"), 0o644))

@@ -26,6 +26,7 @@ type attempt struct {
 }
 
 func TestChattr_ForbidsChangesThroughEveryMount(t *testing.T) {
+	t.Parallel()
 	need(t, "chattr", "lsattr")
 	if os.Geteuid() != 0 {
 		t.Skip("only root may set these flags")
@@ -120,6 +121,7 @@ func TestChattr_ForbidsChangesThroughEveryMount(t *testing.T) {
 }
 
 func TestChattr_ShowsFlagsAndKeepsTheAtime(t *testing.T) {
+	t.Parallel()
 	need(t, "chattr", "lsattr", "xfs_io")
 	if os.Geteuid() != 0 {
 		t.Skip("only root may set these flags")

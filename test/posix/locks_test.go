@@ -31,6 +31,7 @@ func onOneAndTwoMounts(t *testing.T, play func(t *testing.T, r *remote, a, b *lo
 }
 
 func TestFlock_ExcludesAndIsHandedOver(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("flock-try r", "ok")
 		b.do("flock-try r", "ok")
@@ -46,6 +47,7 @@ func TestFlock_ExcludesAndIsHandedOver(t *testing.T) {
 }
 
 func TestFcntl_RangesExclude(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("set w 10 10", "ok")
 		b.do("set w 0 10", "ok")
@@ -66,6 +68,7 @@ func TestFcntl_RangesExclude(t *testing.T) {
 }
 
 func TestFcntl_GetTellsTheHolder(t *testing.T) {
+	t.Parallel()
 	r, first, second := twoMounts(t)
 	_ = r
 	a, b, c := newLocker(t, first), newLocker(t, first), newLocker(t, second)
@@ -77,6 +80,7 @@ func TestFcntl_GetTellsTheHolder(t *testing.T) {
 }
 
 func TestOFDLocks_BelongToTheDescription(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("ofd-set w 0 10", "ok")
 		b.do("ofd-set r 5 1", "EAGAIN")
@@ -90,6 +94,7 @@ func TestOFDLocks_BelongToTheDescription(t *testing.T) {
 }
 
 func TestDeadlock_IsToldToTheLastOne(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("set w 0 1", "ok")
 		b.do("set w 1 1", "ok")
@@ -101,6 +106,7 @@ func TestDeadlock_IsToldToTheLastOne(t *testing.T) {
 }
 
 func TestDeathOfAHolder_FreesItsLocks(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("flock-try w", "ok")
 		a.do("set w 0 0", "ok")
@@ -114,6 +120,7 @@ func TestDeathOfAHolder_FreesItsLocks(t *testing.T) {
 }
 
 func TestDeathOfWhoWaits_TakesItOutOfTheLine(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("set w 0 0", "ok")
 		b.waits(r, "wait w 0 0", 1)
@@ -170,6 +177,7 @@ func TestSignal_EndsTheWait(t *testing.T) {
 
 // If the call is restarted after a signal, as in Go, it keeps its place in the queue.
 func TestSignal_ThatRestartsTheCallIsHarmless(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("set w 0 0", "ok")
 		b.waits(r, "wait w 0 0", 1)
@@ -199,6 +207,7 @@ func TestLostSession_MakesHandlesUseless(t *testing.T) {
 }
 
 func TestFailover_KeepsLocksAndWaits(t *testing.T) {
+	t.Parallel()
 	onOneAndTwoMounts(t, func(t *testing.T, r *remote, a, b *locker) {
 		a.do("set w 0 10", "ok")
 		a.do("flock-try w", "ok")

@@ -8,6 +8,7 @@ import (
 )
 
 func TestUnprivilegedChange_TakesSetIDBits(t *testing.T) {
+	t.Parallel()
 	r := start(t, 2, options{AllowOther: true, Suid: true})
 	f := r.dir() + "/f"
 	for _, c := range []struct {
@@ -31,6 +32,7 @@ func TestUnprivilegedChange_TakesSetIDBits(t *testing.T) {
 }
 
 func TestPrivilegedChange_KeepsSetIDBits(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root is privileged")
 	}
@@ -46,6 +48,7 @@ func TestPrivilegedChange_KeepsSetIDBits(t *testing.T) {
 }
 
 func TestSetIDBitsSetWhileOpen_AreTakenByTheNextWrite(t *testing.T) {
+	t.Parallel()
 	r := start(t, 1, options{AllowOther: true, Suid: true})
 	f := r.dir() + "/f"
 	must(t, os.WriteFile(f, []byte("program"), 0o777))
@@ -72,6 +75,7 @@ func TestSetIDBitsSetWhileOpen_AreTakenByTheNextWrite(t *testing.T) {
 }
 
 func TestPermissions_AreCheckedForOthers(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{AllowOther: true}).dir()
 	must(t, os.Mkdir(d+"/private", 0o700))
 	must(t, os.WriteFile(d+"/private/f", []byte("x"), 0o644))
@@ -94,6 +98,7 @@ func TestPermissions_AreCheckedForOthers(t *testing.T) {
 }
 
 func TestNewFiles_BelongToTheirMaker(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{AllowOther: true}).dir()
 	must(t, unix.Chmod(d, 0o777))
 	must(t, asNobody(t, "create", d+"/f"))
@@ -110,6 +115,7 @@ func TestNewFiles_BelongToTheirMaker(t *testing.T) {
 }
 
 func TestOtherUsers_AreLockedOutWithoutAllowOther(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	if err := asNobody(t, "stat", d); err == nil {
 		t.Error("another user may look into the mount")

@@ -9,6 +9,7 @@ import (
 )
 
 func TestFallocate_DoesEachMode(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f, err := os.Create(d + "/f")
 	must(t, err)
@@ -43,6 +44,7 @@ func TestFallocate_DoesEachMode(t *testing.T) {
 }
 
 func TestCopyFileRange_CopiesAnyBytes(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	src := noise(6, 10<<20+77)
 	must(t, os.WriteFile(d+"/src", src, 0o644))
@@ -81,6 +83,7 @@ func TestCopyFileRange_CopiesAnyBytes(t *testing.T) {
 }
 
 func TestClone_IsRefusedByTheKernelAndCpFallsBack(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	must(t, os.WriteFile(d+"/a", []byte("x"), 0o644))
 	a, err := os.Open(d + "/a")

@@ -29,6 +29,7 @@ umask 022
 }
 
 func TestSetgidDirectory_HandsItsGroupOn(t *testing.T) {
+	t.Parallel()
 	users(t, `
 mkdir d; chgrp 1005 d; chmod 2777 d
 as1 perl -e "$make" 2775 d/f1; is "$(stat -c '%a %g' $b/d/f1)" "2775 1005"
@@ -45,6 +46,7 @@ as2 perl -e "$make" 2775 d/f6; is "$(stat -c '%a %g' d/f6)" "2775 1002"`)
 }
 
 func TestChmodAndChown_ByWhomAndWhatTheyTake(t *testing.T) {
+	t.Parallel()
 	users(t, `
 touch f; chown 1002:1005 f; as2 chmod 2770 f; is "$(stat -c %a $b/f)" 770
 touch g; chown 1001:1005 g; as1 chmod 2770 $b/g; is "$(stat -c %a g)" 2770
@@ -56,6 +58,7 @@ mkdir d; chmod 6755 d; chown 1001 d; is "$(stat -c %a $b/d)" 6755`)
 }
 
 func TestSupplementaryGroups_Count(t *testing.T) {
+	t.Parallel()
 	users(t, `
 echo x > f; chgrp 1005 f; chmod 060 f
 as1 cat f >/dev/null; as1 cat $b/f >/dev/null; no as2 cat f
@@ -64,6 +67,7 @@ as1 touch d/f; no as2 touch d/g; no as2 ls $b/d`)
 }
 
 func TestStickyDirectory_LetsOnlyOwnersRemove(t *testing.T) {
+	t.Parallel()
 	users(t, `
 mkdir d; chown 1003 d; chmod 1777 d
 as1 touch d/f; as2 touch d/g; as2 mkdir d/s
@@ -76,6 +80,7 @@ chmod 777 $b/d; as1 rm -f d/h`)
 // Within a mount, the kernel prevents writing to a running program, and running a program that is
 // open for writing. The kernel of another mount does not know about this.
 func TestRunningProgram_CannotBeWrittenOnItsMount(t *testing.T) {
+	t.Parallel()
 	need(t, "sleep", "true")
 	users(t, `
 cp "$(type -P sleep)" s; cp "$(type -P true)" t
@@ -92,6 +97,7 @@ printf x >> $b/s`)
 }
 
 func TestLongPaths_WorkStepByStep(t *testing.T) {
+	t.Parallel()
 	users(t, `
 perl -e '
 my $name = "n" x 255;

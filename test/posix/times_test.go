@@ -37,6 +37,7 @@ func (s stamps) since(was stamps) string {
 // Every call must set the times that POSIX requires, of its file (f, or as named) and of the
 // directory (d).
 func TestEveryCall_UpdatesTheTimesThatItShould(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir() + "/d"
 	f := d + "/f"
 	must(t, os.Mkdir(d, 0o755))
@@ -110,12 +111,13 @@ func (r *remote) later(t *testing.T, path string, want unix.Timespec) {
 }
 
 func TestRead_SetsAtimeAsRelatimeDoes(t *testing.T) {
+	t.Parallel()
 	r := start(t, 2, options{})
 	f, other := r.dir()+"/f", r.opts.Dirs[1]+"/f"
 	must(t, os.WriteFile(f, make([]byte, 3<<20), 0o644)) // its pages stay in the kernel
 	read := func(flags int) string {
 		was := stampsOf(t, f)
-		fd, err := unix.Open(f, unix.O_RDONLY|flags, 0)
+		fd, err := unix.Open(f, unix.O_RDONLY|flags|unix.O_CLOEXEC, 0)
 		must(t, err)
 		defer unix.Close(fd)
 		var st unix.Stat_t
@@ -153,6 +155,7 @@ func TestRead_SetsAtimeAsRelatimeDoes(t *testing.T) {
 }
 
 func TestAtime_ReadJustBeforeUnmountingIsKept(t *testing.T) {
+	t.Parallel()
 	r := start(t, 2, options{})
 	must(t, os.WriteFile(r.dir()+"/f", []byte("x"), 0o644))
 	_, err := os.ReadFile(r.dir() + "/f")
@@ -165,6 +168,7 @@ func TestAtime_ReadJustBeforeUnmountingIsKept(t *testing.T) {
 }
 
 func TestNoatime_RecordsNoReads(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{NoAtime: true}).dir()
 	must(t, os.WriteFile(d+"/f", []byte("x"), 0o644))
 	file, dir := stampsOf(t, d+"/f"), stampsOf(t, d)
@@ -187,6 +191,7 @@ func TestNoatime_RecordsNoReads(t *testing.T) {
 // If a backup program restores the atime, like tar --atime-preserve, its earlier reads must not
 // change the atime again.
 func TestAtimeSetBackAfterAReadStays(t *testing.T) {
+	t.Parallel()
 	r := start(t, 2, options{})
 	f := r.dir() + "/f"
 	must(t, os.WriteFile(f, []byte("x"), 0o644))

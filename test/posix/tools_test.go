@@ -101,6 +101,7 @@ PY`)
 }
 
 func TestExecutables_RunFromTheMount(t *testing.T) {
+	t.Parallel()
 	need(t, "cp", "gcc")
 	script(t, start(t, 1, options{}).dir(), `
 cp "$(type -P true)" t; ./t

@@ -12,6 +12,7 @@ import (
 )
 
 func TestXattr_AnswersAsTheManualSays(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f := d + "/f"
 	must(t, os.WriteFile(f, nil, 0o644))
@@ -47,6 +48,7 @@ func TestXattr_AnswersAsTheManualSays(t *testing.T) {
 }
 
 func TestXattr_HoldsEmptyAndLargestValues(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	f := d + "/f"
 	must(t, os.WriteFile(f, nil, 0o644))
@@ -69,6 +71,7 @@ func TestXattr_HoldsEmptyAndLargestValues(t *testing.T) {
 }
 
 func TestXattr_ListsAllNames(t *testing.T) {
+	t.Parallel()
 	d := start(t, 1, options{}).dir()
 	must(t, os.Mkdir(d+"/d", 0o755))
 	var names []string
