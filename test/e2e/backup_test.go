@@ -15,7 +15,7 @@ import (
 func operate(t testing.TB, c *harness.Cluster, code int, args ...string) string {
 	t.Helper()
 	r := harness.Command{Argv: append([]string{harness.Program(t, "dfs"), "--addr", c.Addrs()}, args...),
-		Timeout: 5 * time.Minute}.Exec()
+		Env: c.CommandEnv, Timeout: 5 * time.Minute}.Exec()
 	if r.Code != code || r.Hung {
 		t.Fatalf("dfs %s: exit code %d, want %d\n%s%s", strings.Join(args, " "), r.Code, code, r.Out, r.Err)
 	}
@@ -80,14 +80,12 @@ find . -type f -exec sync {} +`)
 	operate(t, fresh, 1, "backup", dir)
 }
 
-// The test is not parallel because the commands find the server by variables.
 func TestBackup_ToS3OnAScheduleCanBeRestored(t *testing.T) {
-	for _, v := range harness.StartS3(t).Env {
-		name, value, _ := strings.Cut(v, "=")
-		t.Setenv(name, value)
-	}
+	t.Parallel()
+	s3 := harness.StartS3(t)
 	const place = "s3://" + harness.S3Bucket + "/dfs"
 	old := harness.StartCluster(t, 1)
+	old.CommandEnv = s3.Env
 	sums := writeFiles(old.Mount(), 20)
 	service := old.StartDfs("schedule", old.Addrs(), "backup", place, "--every", "24h")
 	service.WaitPrinted(time.Minute, "is complete")
@@ -99,6 +97,7 @@ func TestBackup_ToS3OnAScheduleCanBeRestored(t *testing.T) {
 		t.Errorf("the backups are\n%s", out)
 	}
 	fresh := harness.StartClusterNamed(t, "m", 1)
+	fresh.CommandEnv = s3.Env
 	operate(t, fresh, 0, "restore", place)
 	if got := fresh.Mount().Sh(time.Minute, "sha256sum f*"); got != sums {
 		t.Errorf("the restored files are\n%s, but were\n%s", got, sums)

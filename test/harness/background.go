@@ -15,7 +15,7 @@ func (c *Cluster) StartDfs(name, addrs string, args ...string) *Process {
 	if c.net != nil {
 		argv = c.net.within(clientNamespace, append(argv, "--insecure"))
 	}
-	return start(c.t, name, filepath.Join(c.Dir, name+".log"), nil, argv...)
+	return start(c.t, name, filepath.Join(c.Dir, name+".log"), c.CommandEnv, argv...)
 }
 
 // Output returns everything that the process has printed.

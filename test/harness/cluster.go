@@ -24,6 +24,8 @@ type Cluster struct {
 	mounts int
 	net    *Fabric // nil: all nodes use the loopback interface
 
+	CommandEnv []string // additional environment variables of the command dfs
+
 	diskBytes int64 // size of each node's Disk; 0: the nodes have plain directories
 }
 
@@ -174,7 +176,7 @@ func (c *Cluster) Dfs(addrs string, args ...string) Result {
 	if slices.Contains(args, "doctor") || slices.Contains(args, "bundle") {
 		argv = withoutMounts(argv)
 	}
-	return Command{Argv: argv, Timeout: 30 * time.Second}.Exec()
+	return Command{Argv: argv, Env: c.CommandEnv, Timeout: 30 * time.Second}.Exec()
 }
 
 // WaitFormed waits until every running node sees a quorum, a leader, and n members that are alive.
