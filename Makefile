@@ -44,9 +44,15 @@ SCRATCH = $(shell findmnt -fnbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 
 # Tests of different packages must not see each other's mounts.
 ISOLATE = -exec "'$(CURDIR)/.ci/isolate'"
 
-# TEST prints the result of each package when it has ended. With STRICT=1, a skipped test is a failure.
-TEST = $(SCRATCH) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json \
-	--post-run-command '.ci/failures bin/$@.json' -- $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
+# The tests use the programs in ./bin, and run them with coarser timers, which saves a fifth of their processor time.
+# Benchmarks and long runs keep the kernel's timers.
+HARNESS = HARNESS_PROGRAMS='$(CURDIR)/bin' HARNESS_TIMER_SLACK=1ms
+
+# TEST prints the result of each package when it has ended, and then the slowest and the failed tests.
+# A target that uses it depends on build. With STRICT=1, a skipped test is a failure.
+TEST = $(SCRATCH) $(HARNESS) $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --jsonfile bin/$@.json \
+	--post-run-command "sh -c '.ci/slowest bin/$@.json; .ci/failures bin/$@.json'" \
+	-- $(ISOLATE) -count=1 -vet=off -ldflags '-s -w' -timeout 25m
 NO_SKIPS = @[ -z "$(STRICT)" ] || ! grep '"Action":"skip".*"Test":' bin/$@.json || { echo "tests were skipped"; exit 1; }
 
 # These tests of test/e2e build an earlier release or a foreign program, which takes minutes the first time.
@@ -73,11 +79,11 @@ test-install: build ## install the package, the image and a clone, and run a clu
 	$(TEST) -run '$(WITH_CSI_SANITY)' ./test/e2e
 	$(NO_SKIPS)
 
-gateways: ## Samba and NFS-Ganesha on two gateways, with real clients and smbtorture; needs root and the packages in .ci/run
+gateways: build ## Samba and NFS-Ganesha on two gateways, with real clients and smbtorture; needs root and the packages in .ci/run
 	$(TEST) -parallel 4 ./test/gateways
 	$(NO_SKIPS)
 
-gateways-short: ## the same without smbtorture, in half a minute
+gateways-short: build ## the same without smbtorture, in half a minute
 	$(TEST) -parallel 4 -skip TestSmbtorture ./test/gateways
 	$(NO_SKIPS)
 

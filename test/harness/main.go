@@ -18,8 +18,8 @@ import (
 // sweep only look there, so that they never touch other people's processes and mounts.
 var workDir = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", "dfs-test-") })
 
-// programsEnv is an environment variable that names a directory with the three commands, for
-// machines without Go.
+// programsEnv is an environment variable that names a directory with the three commands. It saves
+// linking them for each package, and serves machines without Go.
 const programsEnv = "HARNESS_PROGRAMS"
 
 // programs builds the three commands once. It builds them without the race detector, as users get
@@ -31,7 +31,10 @@ var programs = sync.OnceValues(func() (string, error) {
 	}
 	bin := filepath.Join(dir, "bin")
 	if built := os.Getenv(programsEnv); built != "" {
-		return bin, os.CopyFS(bin, os.DirFS(built))
+		// Processes are recognized by the path of the copy. Another process writes it: a child of this
+		// one could inherit the descriptor for a moment, and then the program would fail with ETXTBSY.
+		const script = `mkdir -p "$0" && cp dfsnode dfsmount dfs "$0"`
+		return bin, Command{Argv: []string{"sh", "-c", script, bin}, Dir: built}.Exec().Failure()
 	}
 	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", bin+"/", "./cmd/dfsnode",
 		"./cmd/dfsmount", "./cmd/dfs")
