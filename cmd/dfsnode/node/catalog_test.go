@@ -62,6 +62,7 @@ func eventually(t *testing.T, what string, holds func() error) {
 }
 
 func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
+	t.Parallel()
 	first := startNode(t, "n1", "", func(*Node) {})
 	nodes := []*Node{first}
 	for _, name := range []string{"n2", "n3"} {
@@ -148,6 +149,7 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 
 // A node without metadata asks another one for the status. That answers it as a node, which may see all mounts.
 func TestNodeWithoutMetadata_ShowsNoMountsToCallersOfASubtree(t *testing.T) {
+	t.Parallel()
 	first := startNode(t, "n1", "", func(n *Node) { n.cfg.SessionTimeout = time.Minute }) // the session sends no keepalives
 	for _, name := range []string{"n2", "n3"} {
 		startNode(t, name, first.Gossip(), func(*Node) {})

@@ -12,6 +12,7 @@ import (
 
 // The console shows all mounts, which an account for a part of the tree must not see.
 func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	client, err := w.node.http.newClient(statusTimeout)
 	if err != nil {
@@ -61,6 +62,7 @@ func TestConsole_TellsAccountsOfADirectoryOnlyWhoTheyAre(t *testing.T) {
 // A proxy on the node's machine passes on the requests of strangers, so with --require-account nobody
 // sees the state of the cluster without an account.
 func TestRequireAccount_AlsoProtectsTheStatus(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	for name, directory := range map[string]string{"all": "", "part": "/in"} {
 		if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: name,

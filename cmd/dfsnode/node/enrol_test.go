@@ -58,6 +58,7 @@ func csr(t *testing.T) []byte {
 }
 
 func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {
+	t.Parallel()
 	n, _ := formed(t)
 	ctx := t.Context()
 	token, err := n.certs.tls.NewToken(pki.RoleNode)
@@ -108,6 +109,7 @@ func TestEnrol_RetriesWithTheSameKeyCountAsOneUse(t *testing.T) {
 
 // Mounts must not get the issuer's key.
 func TestEnrol_AMountGetsOnlyItsCertificate(t *testing.T) {
+	t.Parallel()
 	n, _ := formed(t)
 	token, err := n.certs.tls.NewToken(pki.RoleMount)
 	if err != nil {

@@ -163,6 +163,7 @@ func (w *boundWorld) rpc(dir string) (*metarpc.Client, *blobrpc.Client) {
 }
 
 func TestRestrictedMount_SeesAndChangesOnlyItsSubtree(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	ctx := t.Context()
 	m := w.mount(w.issue("bob", fs.Scope{Subtree: "/in"}), mount.Config{}).FS
@@ -233,6 +234,7 @@ func TestRestrictedMount_SeesAndChangesOnlyItsSubtree(t *testing.T) {
 }
 
 func TestMount_CanChooseASubtree(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	boss, bob := w.issue("boss", fs.Scope{}), w.issue("bob", fs.Scope{Subtree: "/in"})
 	m := w.mount(boss, mount.Config{Subtree: "/in", ReadOnly: true}).FS
@@ -274,6 +276,7 @@ func (w *boundWorld) layout(ino fs.Ino) (fs.Extent, fs.BlobInfo, uint64) {
 }
 
 func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	ctx := t.Context()
 	mine, info, index := w.layout(w.inside)
@@ -365,6 +368,7 @@ func TestStorageNode_ServesARestrictedCertificateOnlyItsOwnFiles(t *testing.T) {
 }
 
 func TestStorageNode_StagesOnlyForTheOwnerOfTheSession(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	ctx := t.Context()
 	bob := w.issue("bob", fs.Scope{Subtree: "/in"})
@@ -430,6 +434,7 @@ func TestStorageNode_StagesOnlyForTheOwnerOfTheSession(t *testing.T) {
 
 // The same over the network, where reads carry the session and every connection the certificate.
 func TestRestrictedCertificate_OverTheNetwork(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	ctx := t.Context()
 	meta, _ := w.rpc(w.issue("bob", fs.Scope{Subtree: "/in"}))
@@ -470,6 +475,7 @@ func TestRestrictedCertificate_OverTheNetwork(t *testing.T) {
 // A certificate permits over HTTP what it permits on a mount. That of an account permits what the
 // account may do, and a client with the account's secret needs none.
 func TestHTTPOverTLS_PermitsWhatCertificatesAndAccountsPermit(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	const secret = "alice-has-a-secret-here"
 	if err := w.node.meta.PutAccount(t.Context(), fs.Account{Name: "alice", Secret: secret, Directory: "/in",
@@ -545,6 +551,7 @@ func TestHTTPOverTLS_PermitsWhatCertificatesAndAccountsPermit(t *testing.T) {
 // The status lists other mounts and their machines, so HTTP must hide it from the same certificates
 // as gRPC.
 func TestHTTPStatus_HidesSessionsFromRestrictedCertificates(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t) // with the session of an unrestricted mount
 	for name, c := range map[string]struct {
 		scope fs.Scope
@@ -577,6 +584,7 @@ func TestHTTPStatus_HidesSessionsFromRestrictedCertificates(t *testing.T) {
 }
 
 func TestRevokedMount_LosesItsSessionAndCannotConnect(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	laptop := w.issue("laptop", fs.Scope{})
 	m, err := w.open(laptop, mount.Config{})

@@ -12,6 +12,7 @@ import (
 
 // The client makes the calls itself, without the checks of a mount.
 func TestSquashedCertificate_IsEnforcedByTheNode(t *testing.T) {
+	t.Parallel()
 	w := newBoundWorld(t)
 	ctx := t.Context()
 	root := w.mount(w.issue("boss", fs.Scope{}), mount.Config{}).FS
