@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -56,9 +57,14 @@ type LocalClient struct {
 
 var errCut = errors.New("the network is interrupted")
 
+// procsMin is the GOMAXPROCS of dfsnode and dfsmount on a small machine. With less, a few threads that
+// wait in the kernel hold up the heartbeats of all nodes.
+const procsMin = 8
+
 // StartLocal starts n nodes and waits until they have formed a cluster.
 func StartLocal(t testing.TB, n int) *Local {
 	t.Helper()
+	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), procsMin))
 	l := &Local{t: t, dir: testDir(t), cut: map[string]bool{}}
 	l.start(n, n)
 	return l
