@@ -16,7 +16,7 @@ import (
 )
 
 func TestOperator_CanWatchTheCluster(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--zone", "r1")
 	m := c.Mount()
 	m.Sh(time.Minute, "mkdir d; head -c 100K /dev/urandom > d/f; sync d/f")
@@ -76,7 +76,7 @@ func TestOperator_CanWatchTheCluster(t *testing.T) {
 }
 
 func TestHTTP_TellsOfLifeAndLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	n := c.Nodes[0]
 	for url, wants := range map[string][]string{
@@ -120,7 +120,7 @@ func get(t *testing.T, url string) (int, string) {
 }
 
 func TestSimulation_PrintsShares(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	file := filepath.Join(t.TempDir(), "nodes.json")
 	nodes := `[{"id":"a","disk_total":1000000000000,"disk_free":900000000000,"cpu":0.1},{"id":"b","disk_total":1000000000000,"disk_free":100000000000,"cpu":0.9}]`
 	if err := os.WriteFile(file, []byte(nodes), 0o600); err != nil {
@@ -146,7 +146,7 @@ func TestSimulation_PrintsShares(t *testing.T) {
 }
 
 func TestFourthNode_JoinsAndServes(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	fourth := c.Add()

@@ -33,7 +33,7 @@ getfattr -R -h -d -m - -e hex . | grep -v '^$'
 getfacl -R -n -p .`
 
 func TestBackup_BringsBackAllFilesAfterTheLossOfEveryNode(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "getfattr", "getfacl", "setfattr", "setfacl")
 	if os.Getuid() != 0 {
 		t.Skip("only root can give files to other users and make device nodes")
@@ -81,7 +81,7 @@ find . -type f -exec sync {} +`)
 }
 
 func TestBackup_ToS3OnAScheduleCanBeRestored(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s3 := harness.StartS3(t)
 	const place = "s3://" + harness.S3Bucket + "/dfs"
 	old := harness.StartCluster(t, 1)
@@ -107,7 +107,7 @@ func TestBackup_ToS3OnAScheduleCanBeRestored(t *testing.T) {
 // Each file has the checksum of its content as its name, so that a restored file can be checked.
 // Files are removed all the time, and their data a moment later.
 func TestBackup_OfABusyFilesystemIsConsistent(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--garbage-grace", "10ms")
 	m := c.Mount()
 	m.SwitchTrashOff(".") // so that blobs disappear during a backup
@@ -155,7 +155,7 @@ for f; do test "$f" = "f-$(sha256sum < "$f" | cut -c 1-64)"; done`)
 }
 
 func TestFsck_RepairsANodeThatHasLostItsBlobs(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	sums := writeFiles(m, 20)

@@ -47,7 +47,7 @@ func runBad(t *testing.T, cases []badCase) {
 }
 
 func TestBadUsage_IsExplained(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	if err := os.WriteFile(file, []byte("zone: r1\nvotes: 3\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestBadUsage_IsExplained(t *testing.T) {
 }
 
 func TestBadSurroundings_AreExplained(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -125,7 +125,7 @@ func TestBadSurroundings_AreExplained(t *testing.T) {
 }
 
 func TestDirectoryInUse_IsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	n := c.Nodes[0]
 	args := []string{"dfsnode", "--listen", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--http", "off", "--metrics",
@@ -136,7 +136,7 @@ func TestDirectoryInUse_IsRefused(t *testing.T) {
 }
 
 func TestNodeOfAnotherCluster_IsRefused(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	ours, theirs := harness.StartCluster(t, 1), harness.StartClusterNamed(t, "stray", 1)
 	stray := theirs.Nodes[0]
 	stray.Stop(15 * time.Second)
@@ -152,7 +152,7 @@ func TestNodeOfAnotherCluster_IsRefused(t *testing.T) {
 }
 
 func TestFullDisk_IsENOSPCAndHeals(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--max-bytes", "120MiB", "--garbage-grace", "1s")
 	m := c.Mount()
 	r := harness.Command{Dir: m.Dir, Argv: []string{"dd", "if=/dev/urandom", "of=big", "bs=1M", "count=200",
@@ -168,7 +168,7 @@ func TestFullDisk_IsENOSPCAndHeals(t *testing.T) {
 }
 
 func TestStatusWithoutQuorum_SaysSo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	c.Nodes[0].Kill()
 	c.Nodes[1].Kill()

@@ -24,7 +24,7 @@ func fileCapability(number int) []byte {
 const asNobody = "setpriv --reuid 65534 --regid 65534 --clear-groups sh -c "
 
 func TestFileCapabilities_GoWithAWriteThroughAnyMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can set file capabilities")
 	}

@@ -128,7 +128,7 @@ func (c *certified) wantRefused(m *harness.Mount, why string, scripts ...string)
 }
 
 func TestRefusedCertificate_FailsCallsAtOnceUntilItIsReplaced(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := startCertified(t, 1)
 	dir := c.issue("laptop", pki.Request{Role: pki.RoleMount, Name: "laptop"})
 	first := c.Mount("--tls-dir", dir)
@@ -153,7 +153,7 @@ func TestRefusedCertificate_FailsCallsAtOnceUntilItIsReplaced(t *testing.T) {
 
 // This waits for a real certificate to expire.
 func TestExpiredCertificate_FailsCallsAtOnceAndLosesNothing(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if !*jumps {
 		t.Skip("needs -jumps")
 	}
@@ -185,7 +185,7 @@ func TestExpiredCertificate_FailsCallsAtOnceAndLosesNothing(t *testing.T) {
 }
 
 func TestCluster_ComesBackAfterItsCertificatesHaveExpired(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := startCertified(t, 1)
 	c.must(c.dfs("snapshot", "create", "before").Failure(), c.dfs("ca", "revoke", "--force", "thief").Failure())
 	node := c.Nodes[0]
@@ -203,7 +203,7 @@ func TestCluster_ComesBackAfterItsCertificatesHaveExpired(t *testing.T) {
 }
 
 func TestClocksThatJumpByYears_CostNoSnapshotAndNeedNoOperator(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if !*jumps {
 		t.Skip("needs -jumps")
 	}
@@ -299,7 +299,7 @@ func TestClocksThatJumpByYears_CostNoSnapshotAndNeedNoOperator(t *testing.T) {
 }
 
 func TestDeadNode_CausesAFewLogLines(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	dead := c.Follower()

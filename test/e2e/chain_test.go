@@ -40,7 +40,7 @@ func chainFaults() (all []chainFault) {
 // A program that writes and syncs sees no error when a node of its chain fails, and the other nodes have
 // its data.
 func TestChain_LosesNothingWhenANodeFails(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, fabric := harness.StartNetnsCluster(t, 3)
 	source := t.TempDir() + "/source"
 	harness.Shell(t, time.Minute, "/", "seq 150000 > "+source)

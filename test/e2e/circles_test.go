@@ -81,7 +81,7 @@ var circles = []struct {
 }
 
 func TestTwoMountsAtOnce_NeverWaitInACircle(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	a, b := newSide(t, c, "--dirty-max=8MiB"), newSide(t, c, "--dirty-max=8MiB")
 	for i, circle := range circles {
@@ -263,7 +263,7 @@ func writeWithoutMemory(t *testing.T, a, b side) {
 // While a mount is being unmounted, it still releases leases, and first writes back the data that
 // others wait for.
 func TestMountBeingUnmounted_GivesBackWhatOthersWaitFor(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	b := newSide(t, c)
 	for range 3 {
@@ -291,7 +291,7 @@ func TestMountBeingUnmounted_GivesBackWhatOthersWaitFor(t *testing.T) {
 // During a READ the kernel locks its page. A write on another mount waits only briefly until the
 // page is invalidated, and not until the READ ends.
 func TestReadThatHangs_HoldsUpOtherMountsForAMoment(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	b := newSide(t, c)
 	b.does(request{Do: "write", Path: "f", Data: bytes.Repeat([]byte("o"), 100_000)})

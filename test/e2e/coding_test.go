@@ -102,7 +102,7 @@ func flipBit(t testing.TB, n *harness.Node, data []byte) {
 
 // Six nodes erasure-code old files. Then two nodes fail, a bit flips, and a node is replaced.
 func TestErasureCoding_SavesSpaceAndSurvivesTwoNodes(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 5, "--code", "4+2", "--code-after", "2s", "--sweep-interval", "1s", "--garbage-grace",
 		"1s", "--replace-after", "5m")
 	c.Add().Start()

@@ -9,7 +9,7 @@ import (
 )
 
 func TestSecondMount_SeesClosedFiles(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	a, b := c.Mount(), c.Mount()
 	a.Sh(2*time.Minute, `mkdir d; for i in $(seq 40); do seq $((i * 1000)) > d/f$i; done
@@ -33,7 +33,7 @@ func TestSecondMount_SeesClosedFiles(t *testing.T) {
 }
 
 func TestUnlinkedOpenFile_StaysReadableFromWhereItIsOpen(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--garbage-grace", "1s")
 	a, b := c.Mount(), c.Mount()
 	b.SwitchTrashOff(".") // so that only the open descriptor keeps the data

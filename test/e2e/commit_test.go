@@ -58,7 +58,7 @@ const longFlush = "--flush-age=50s"
 const oldKernel = "DFS_FAILPOINTS=kernel.old=error"
 
 func TestCoordinatorKilledAtEachArrow_AllOrNothing(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", "3s", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	witness := c.Mount()
 	v := newVersions(t)
@@ -100,7 +100,7 @@ func TestCoordinatorKilledAtEachArrow_AllOrNothing(t *testing.T) {
 }
 
 func TestParticipantKilledAtEachArrow_NothingAcknowledgedIsLost(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", "3s", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	m := c.Mount(longFlush)
 	v := newVersions(t)
@@ -144,7 +144,7 @@ func TestParticipantKilledAtEachArrow_NothingAcknowledgedIsLost(t *testing.T) {
 }
 
 func TestLeaderKilledAtEachArrow_WorkGoesOn(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", "5s", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	m := c.Mount()
 	restartAll := func(env ...string) {

@@ -12,7 +12,7 @@ import (
 // Most of a file is overwritten or punched out, and a log grows by small synchronous writes. The
 // cluster frees the space and joins the pieces, while programs have the files open.
 func TestCompaction_FreesTheSpaceOfDeadBytes(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--compact-every", "1s", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	m, other := c.Mount(), c.Mount()
 	m.Sh(2*time.Minute, `head -c 40M /dev/urandom > f; sync f

@@ -107,7 +107,7 @@ const slowness = `(async () => {
 // A new user finds out with the console alone which node is down, gets a deleted file back,
 // finds a large folder and gives it a quota.
 func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	do := browse(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
@@ -162,7 +162,7 @@ func TestConsole_ShowsWhatIsWrongAndBringsFilesBack(t *testing.T) {
 
 // An account for a directory sees its files, but neither the cluster nor buttons that it must not use.
 func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	do := browse(t)
 	c := harness.StartCluster(t, 1, "--require-account")
 	m := c.Mount()
@@ -186,7 +186,7 @@ func TestConsole_ShowsAnAccountOnlyWhatItMayUse(t *testing.T) {
 
 // A picture that is opened in a tab of its own is a document, and an SVG then runs its scripts.
 func TestConsole_PreviewHasNotItsOrigin(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	do := browse(t)
 	c := harness.StartCluster(t, 1)
 	c.Mount().Sh(time.Minute, `echo '<svg xmlns="http://www.w3.org/2000/svg" width="99" height="99"/>' >picture.svg; sync picture.svg`)

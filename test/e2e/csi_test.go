@@ -21,7 +21,7 @@ import (
 const sanityTests = "github.com/kubernetes-csi/csi-test/v5/cmd/csi-sanity@v5.6.0"
 
 func TestCSI_PassesTheConformanceTests(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)
 	harness.InstallTool(t, c.Dir, sanityTests)
@@ -147,7 +147,7 @@ func (m *machine) unpublish(t *testing.T, volume string, pods ...string) {
 }
 
 func TestCSI_VolumesAreSharedLimitedCopiedAndRemoved(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)
 	m1, m2 := k.machine(t), k.machine(t)

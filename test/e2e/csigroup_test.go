@@ -15,7 +15,7 @@ import (
 // Kubelet publishes a volume again every minute. Unless the driver takes care of fsGroup, kubelet
 // changes all files each time.
 func TestCSI_FSGroupIsAppliedOnce(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	k := startCSI(t, harness.StartCluster(t, 1))
 	m, v := k.machine(t), k.create(t, "v", nil)
 	if !slices.ContainsFunc(ask(t, m.NodeGetCapabilities, &csi.NodeGetCapabilitiesRequest{}).Capabilities,

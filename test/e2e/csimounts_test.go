@@ -43,7 +43,7 @@ func (m *machine) checkUnmounted(t *testing.T) {
 }
 
 func TestCSI_DeadMountIsReportedAndReplaced(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)
 	pid := filepath.Join(c.Dir, "mount.pid")
@@ -75,7 +75,7 @@ func TestCSI_DeadMountIsReportedAndReplaced(t *testing.T) {
 }
 
 func TestCSI_MountHealsAndIsUpgradedUnderItsPod(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)
 	m := k.machine(t)
@@ -105,7 +105,7 @@ func TestCSI_MountHealsAndIsUpgradedUnderItsPod(t *testing.T) {
 
 // Containers that see all files of the machine, such as monitoring agents, keep copies of mounts.
 func TestCSI_VolumeCanLeaveWhileAContainerHasACopyOfTheMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "unshare")
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)
@@ -133,7 +133,7 @@ func TestCSI_VolumeCanLeaveWhileAContainerHasACopyOfTheMount(t *testing.T) {
 
 // When a container ends, everything in its cgroup is killed.
 func TestCSI_MountsSurviveTheContainerOfTheDriver(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	container, mounts := cgroup(t, "container"), cgroup(t, "mounts")
 	c := harness.StartCluster(t, 1)
 	k := startCSI(t, c)

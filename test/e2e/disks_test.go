@@ -67,7 +67,7 @@ sha256sum --quiet -c load.sums
 echo $i files`
 
 func TestPulledDisk_CostsNeitherDataNorTheNode(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	a, b := harness.NewDisk(t, 1<<30), harness.NewDisk(t, 1<<30)
 	c := harness.StartCluster(t, 3, "--sweep-interval", "1s")
 	m := c.Mount()
@@ -143,7 +143,7 @@ func lacksNothing(t *testing.T, c *harness.Cluster, n *harness.Node) {
 
 // A node starts while one of its disks is not mounted. Then all blobs move to one disk.
 func TestUnmountedDisk_IsLeftAloneAndADrainedOneIsEmpty(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	a, b := harness.NewDisk(t, 1<<30), harness.NewDisk(t, 1<<30)
 	c := harness.StartCluster(t, 3, "--sweep-interval", "1s")
 	n := c.Follower()
@@ -190,7 +190,7 @@ func TestUnmountedDisk_IsLeftAloneAndADrainedOneIsEmpty(t *testing.T) {
 
 // A disk hangs: the process that has its store answers nothing. Writes must go on.
 func TestHangingDisk_IsGivenUpAndOpenedAgain(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	a, b := harness.NewDisk(t, 1<<30), harness.NewDisk(t, 1<<30)
 	c := harness.StartCluster(t, 3, "--sweep-interval", "1s")
 	n := c.Follower()

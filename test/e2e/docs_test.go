@@ -59,7 +59,7 @@ func (p *page) wantAllUsed() {
 // The demo has fixed ports and directories. So it runs in a network namespace, in a copy of the files
 // that it needs, and with a make that takes the programs as built.
 func TestManual_OneMachineWorksAsPrinted(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "make", "git")
 	w := newTLSWorld(t)
 	realMake, err := exec.LookPath("make")
@@ -87,7 +87,7 @@ func TestManual_OneMachineWorksAsPrinted(t *testing.T) {
 }
 
 func TestManual_ThreeMachinesWorkAsPrinted(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	w := newTLSWorld(t)
 	p := readPage(t, "three-machines.md")
 	w.startNodes(p.next("Start the nodes"), tlsNodes...)
@@ -103,7 +103,7 @@ func TestManual_ThreeMachinesWorkAsPrinted(t *testing.T) {
 
 // The cluster of docs/tls.md first loses two of its three nodes, and then all.
 func TestManual_DisasterRecoveryWorksAsPrinted(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	w := newTLSWorld(t)
 	setup := readPage(t, "tls.md")
 	w.atAuthority(setup.next("Make the certificates"))

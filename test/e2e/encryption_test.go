@@ -16,7 +16,7 @@ import (
 // The nodes get a new encryption key one after the other, while two mounts work. The workload checks every
 // answer.
 func TestRollingChangeOfTheEncryptionKey_NoCallFails(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	file := filepath.Join(t.TempDir(), "key")
 	use := func(keys ...string) {
 		t.Helper()
@@ -70,7 +70,7 @@ func TestRollingChangeOfTheEncryptionKey_NoCallFails(t *testing.T) {
 // This is the procedure in the manual of dfsnode: a node's disk is erased, and the node gets a key and
 // copies its data back.
 func TestErasedNodeThatStartsWithAKey_HasOnlyEncryptedData(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	sums := m.Sh(time.Minute, "for i in 1 2 3; do seq -f 'secret %g' 30000 >f$i; done; sync f*; sha256sum f*")

@@ -30,7 +30,7 @@ func leaderKills(t *testing.T) int {
 }
 
 func TestLeaderKilledAgainAndAgain_NothingStaleAndNothingSyncedLost(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	a, b := c.Mount(), c.Mount()
 	work := newAgent(t)

@@ -135,14 +135,14 @@ func (w *watcher) end() []answer {
 }
 
 func TestStoppedMount_ShowsNothingStaleOnceOthersChangeIt(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", shortSession.String())
 	a, b := c.Mount(longFlush), c.Mount()
 	changeBehind(t, a, b, func() { a.Signal(syscall.SIGSTOP) }, func() { a.Signal(syscall.SIGCONT) })
 }
 
 func TestMountCutOff_ShowsNothingStaleOnceOthersChangeIt(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, fabric := harness.StartNetnsCluster(t, 3, "--session-timeout", shortSession.String())
 	a, b := c.MountAt("lonely", longFlush), c.Mount()
 	changeBehind(t, a, b, func() { fabric.CutHost("lonely") }, func() { fabric.HealHost("lonely") })
@@ -223,7 +223,7 @@ func judge(t *testing.T, c change, looks []answer, changed time.Time) string {
 }
 
 func TestStoppedMount_LosesWhatWasNotSyncedAndSaysSoOnce(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", shortSession.String(), "--garbage-grace", "1s", "--sweep-interval", "1s")
 	a, b := c.Mount(longFlush), c.Mount()
 	aa, ba := newAgent(t), newAgent(t)
@@ -285,19 +285,20 @@ func TestStoppedMount_LosesWhatWasNotSyncedAndSaysSoOnce(t *testing.T) {
 // A mount is stopped in the middle of a flush, and continues after its session has ended. Neither
 // the storage nodes nor the leader may accept anything from the old session.
 func TestMountStoppedInAFlush_ChangesNothingWhenItGoesOn(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", shortSession.String(), "--garbage-grace", "1s", "--sweep-interval", "1s")
 	b := c.Mount()
+	var subtests sync.WaitGroup // with t.Parallel, the cluster would idle until all other tests have begun
 	for _, step := range []string{"flush.prepare.before", "replica.stage.before", "flush.prepare.after", "flush.decide.before"} {
-		t.Run(step, func(t *testing.T) {
-			t.Parallel()
+		a := c.MountWith([]string{"DFS_FAILPOINTS=" + step + "=stop@1"}, longFlush)
+		test := func(t *testing.T) {
 			name := step
 			ba := newAgent(t)
 			old, late, now := bytes.Repeat([]byte("o"), 100_000), bytes.Repeat([]byte("l"), 100_000),
 				bytes.Repeat([]byte("n"), 100_000)
 			ba.do(in(b, request{Do: "write", Path: name, Data: old}))
 			harness.Shell(t, patience, b.Dir, "sync "+name)
-			a, aa := c.MountWith([]string{"DFS_FAILPOINTS=" + step + "=stop@1"}, longFlush), newAgent(t)
+			aa := newAgent(t)
 			aa.do(in(a, request{Do: "open", Path: name, To: "f", Flags: unix.O_RDWR}))
 			aa.do(request{Do: "pwrite", Handle: "f", Data: late})
 			sync := aa.begin(request{Do: "fsync", Handle: "f"})
@@ -323,14 +324,16 @@ func TestMountStoppedInAFlush_ChangesNothingWhenItGoesOn(t *testing.T) {
 			if got := ba.do(in(b, request{Do: "read", Path: name})); got != string(late) {
 				t.Errorf("the other mount reads %.10q…, want the content synced in the new session", got)
 			}
-		})
+		}
+		subtests.Go(func() { t.Run(step, test) })
 	}
-	t.Cleanup(func() { c.WaitSettled(time.Minute) })
+	subtests.Wait()
+	c.WaitSettled(time.Minute)
 }
 
 // A mount that was killed delays others until its session ends, and not longer.
 func TestMountKilled_HoldsUpOthersForItsSession(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", shortSession.String())
 	a, b := newSide(t, c, longFlush), newSide(t, c)
 	a.Sh(time.Minute, "mkdir dir; sync dir")
@@ -352,7 +355,7 @@ func TestMountKilled_HoldsUpOthersForItsSession(t *testing.T) {
 // The leader that granted the leases is disconnected. The next leader must revoke them, so that the
 // mount's unsynced data is not lost.
 func TestLeaderCutOff_TheNextOneHasLeasesGivenBack(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, fabric := harness.StartNetnsCluster(t, 3)
 	a, b := newSide(t, c, longFlush), newSide(t, c)
 	a.does(request{Do: "mkdir", Path: "dir"})

@@ -72,48 +72,47 @@ print(n, "files:", os.strerror(e.errno))
 	noSpace = "No space left on device"
 )
 
-// TestFullDisk_EverythingCanBeRemovedAndSpaceComesBack fills three small disks. To save time, it first
-// takes most of the space itself.
-func TestFullDisk_EverythingCanBeRemovedAndSpaceComesBack(t *testing.T) {
-	t.Parallel()
+func TestFullDisk_OfBlobsCanBeEmptied(t *testing.T) {
+	fillAndEmpty(t, fillWithBlobs, 620<<20, "DISK FULL on node n") // blobs may use only half of the disk
+}
+
+func TestFullDisk_OfSmallFilesCanBeEmptied(t *testing.T) {
+	fillAndEmpty(t, fillWithSmallFiles, 250<<20, "DISK FULL on node n")
+}
+
+func TestFullDisk_OfExtendedAttributesCanBeEmptied(t *testing.T) {
+	fillAndEmpty(t, fillWithAttributes, 330<<20, "NO SPACE FOR METADATA on the disk of node n")
+}
+
+// fillAndEmpty fills three small disks with a script, and expects a finding of "dfs doctor". Then it
+// removes everything, and the space must come back. To save time, it first takes all but free bytes itself.
+func fillAndEmpty(t *testing.T, script string, free int64, finding string) {
+	harness.Parallel(t)
 	harness.NeedProgram(t, "python3")
-	for _, kind := range []struct {
-		name, script string
-		free         int64
-		finding      string // of "dfs doctor"
-	}{
-		{"blobs", fillWithBlobs, 620 << 20, "DISK FULL on node n"}, // blobs may use only half of the disk
-		{"small files", fillWithSmallFiles, 250 << 20, "DISK FULL on node n"},
-		{"extended attributes", fillWithAttributes, 330 << 20, "NO SPACE FOR METADATA on the disk of node n"},
-	} {
-		t.Run(kind.name, func(t *testing.T) {
-			t.Parallel()
-			c := harness.StartClusterOnDisks(t, 3, 1<<30, "--garbage-grace", "5s")
-			m := c.Mount()
-			m.Sh(time.Minute, "echo kept > kept; sync kept")
-			for _, n := range c.Nodes {
-				n.Disk.Take(n.Disk.Free() - kind.free)
-			}
-			empty := usage(t, c, "empty")
-			fillDisk(t, m, kind.script)
-			usage(t, c, "full")
-			expectDoctor(t, c, kind.finding)
-			m.Sh(3*time.Minute, "test $(cat kept) = kept; rm -r full")
-			m.EmptyTrash()
-			expectSpace(t, c, m, empty)
-			for _, n := range c.Nodes {
-				if !n.Alive() {
-					t.Errorf("%s has exited:\n%s", n.Name, n.Tail(10))
-				}
-			}
-		})
+	c := harness.StartClusterOnDisks(t, 3, 1<<30, "--garbage-grace", "5s")
+	m := c.Mount()
+	m.Sh(time.Minute, "echo kept > kept; sync kept")
+	for _, n := range c.Nodes {
+		n.Disk.Take(n.Disk.Free() - free)
+	}
+	empty := usage(t, c, "empty")
+	fillDisk(t, m, script)
+	usage(t, c, "full")
+	expectDoctor(t, c, finding)
+	m.Sh(3*time.Minute, "test $(cat kept) = kept; rm -r full")
+	m.EmptyTrash()
+	expectSpace(t, c, m, empty)
+	for _, n := range c.Nodes {
+		if !n.Alive() {
+			t.Errorf("%s has exited:\n%s", n.Name, n.Tail(10))
+		}
 	}
 }
 
 // Another program fills the disks. The nodes must keep running or exit in an orderly way. A node
 // that is started on a full disk must wait for space.
 func TestFullDisk_FilledByAnotherProgram(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "python3")
 	c := harness.StartClusterOnDisks(t, 3, 1<<30, "--garbage-grace", "5s")
 	m := c.Mount()

@@ -13,7 +13,7 @@ import (
 // One node becomes ten, and then five, while files are copied all the time. Only seven of the ten hold
 // the metadata, and some of these are among those that leave.
 func TestClusterGrowsToTenNodesAndShrinksToFive_WhileFilesAreCopied(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--sweep-interval", "1s", "--garbage-grace", "2s")
 	m := c.Mount()
 	m.SwitchTrashOff(".") // so that blobs disappear while nodes are drained

@@ -8,7 +8,7 @@ import (
 )
 
 func TestLeaderStoppedCleanly_HandsOver(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	stalls := watchStalls(m.Dir)

@@ -11,7 +11,7 @@ import (
 )
 
 func TestBackup_IsDurableOnAFUSEMountOfAnOldKernel(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, target := harness.StartCluster(t, 1), harness.StartCluster(t, 1)
 	c.Mount().Sh(time.Minute, "seq 100000 >f; sync f")
 	m := target.MountWith([]string{oldKernel}, longFlush)
@@ -26,7 +26,7 @@ func TestBackup_IsDurableOnAFUSEMountOfAnOldKernel(t *testing.T) {
 
 // The mount would keep the files for a minute, and another program writes all the time.
 func TestBackup_HasClosedFilesThatWereNotSynced(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m, dir := c.Mount("--flush-age", "1m"), filepath.Join(t.TempDir(), "backups")
 	stop, writer := filepath.Join(t.TempDir(), "stop"), make(chan error, 1)
@@ -54,7 +54,7 @@ func TestBackup_HasClosedFilesThatWereNotSynced(t *testing.T) {
 }
 
 func TestBackup_CommandsTellOfDamageAndOfAnOlderRestore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m, dir := c.Mount(), filepath.Join(t.TempDir(), "backups")
 	m.Sh(time.Minute, "head -c 1M /dev/urandom > f")
@@ -76,7 +76,7 @@ func TestBackup_CommandsTellOfDamageAndOfAnOlderRestore(t *testing.T) {
 
 // The schedule makes the snapshots, with an hour in five seconds.
 func TestDrain_LeavesAutomaticSnapshots(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 4)
 	for _, n := range c.Nodes {
 		n.Kill()

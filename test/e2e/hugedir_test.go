@@ -22,7 +22,7 @@ var hugeEntries = flag.Int("entries", 50_000, "number of entries in the huge dir
 const mountHeapMax = 128 << 20
 
 func TestHugeDirectory_IsListedWholeWhileItShrinks(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	n := *hugeEntries
 	c := harness.StartCluster(t, 3)
 	// Less cache and garbage, so that the peak shows what depends on the size of the directory.

@@ -40,7 +40,7 @@ func waitAddresses(t *testing.T, c *harness.Cluster) {
 }
 
 func TestNewAddresses_TheNodesFindEachOther(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--no-read-lease")
 	m := c.Mount()
 	sums := writeFiles(m, 3)
@@ -71,7 +71,7 @@ func TestNewAddresses_TheNodesFindEachOther(t *testing.T) {
 }
 
 func TestClone_IsRefusedWhileItsOriginalRuns(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	storing := c.Add()
 	storing.Flags = []string{"--metadata", "no"}
@@ -100,7 +100,7 @@ func TestClone_IsRefusedWhileItsOriginalRuns(t *testing.T) {
 // A snapshot of a virtual machine's disk is rolled back while the only other node with the last
 // files is down.
 func TestDroppedChanges_DoctorTellsAndTheOperatorGetsThemBack(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	n2.Stop(time.Minute)
@@ -154,7 +154,7 @@ func TestDroppedChanges_DoctorTellsAndTheOperatorGetsThemBack(t *testing.T) {
 
 // Each node's log then names the addresses of the other cluster's nodes, which have the same names.
 func TestTwoClusters_StayApartWhenTheyExchangeTheirAddresses(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	clusters := []*harness.Cluster{harness.StartCluster(t, 3), harness.StartCluster(t, 3)}
 	var sums []string
 	for _, c := range clusters {
@@ -182,7 +182,7 @@ func TestTwoClusters_StayApartWhenTheyExchangeTheirAddresses(t *testing.T) {
 
 // The nodes of both clusters have the same name, and their blobs the same ids.
 func TestBlobsOfAnotherCluster_AreNeitherUsedNorDeleted(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	own, other := harness.StartCluster(t, 1, "--garbage-grace", "0s"), harness.StartCluster(t, 1)
 	n, foreign := own.Nodes[0], other.Nodes[0]
 	m := other.Mount()

@@ -13,7 +13,7 @@ import (
 // If the leader of a cluster that nobody uses goes, it must be replaced, and the first read must see
 // what was written last.
 func TestLeaderGoneWhileTheClusterIsIdle_WritesContinueSoon(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	a, b := c.Mount(), c.Mount()
 	write := func(text string) time.Duration {

@@ -47,7 +47,7 @@ func mapIDs(t *testing.T, dir string) (*os.File, error) {
 }
 
 func TestIDMappedMount_WorksAcrossAnUpgrade(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setpriv", "setfattr", "getfattr", "fallocate")
 	if os.Geteuid() != 0 {
 		t.Skip("only root can map ids")

@@ -124,7 +124,7 @@ func (n *inotify) heard(a *harness.Mount, change string, want ...string) {
 // startForInotify starts a cluster for a parallel test of dfsmount --inotify, which needs root.
 func startForInotify(t *testing.T) *harness.Cluster {
 	t.Helper()
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("dfsmount --inotify needs root")
 	}

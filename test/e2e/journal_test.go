@@ -19,7 +19,7 @@ var kills = flag.Int("kills", 3, "how often a mount is killed while it unpacks a
 // entries of the archive up to one of them, no part of a file that was renamed to its name, and
 // everything that was synced.
 func TestMountKilled_WhileItUnpacks(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--session-timeout", shortSession.String())
 	survivor := c.Mount()
 	out := t.TempDir()

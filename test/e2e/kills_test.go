@@ -10,7 +10,7 @@ import (
 )
 
 func TestCopyDuringKills_EndsEqual(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	local := t.TempDir()
@@ -86,7 +86,7 @@ func watchStalls(dir string) func() time.Duration {
 }
 
 func TestKilledMount_IsReplacedByMountingAgain(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	m.Sh(time.Minute, "echo kept > f && sync f")

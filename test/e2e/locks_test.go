@@ -83,7 +83,7 @@ func waitForLine(t *testing.T, c *harness.Cluster, n int, args ...string) (list 
 }
 
 func TestFileLocks_HoldAcrossMounts(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "flock")
 	c := harness.StartCluster(t, 3, "--session-timeout", "3s")
 	ma, mb := c.Mount(), c.Mount()
@@ -167,7 +167,7 @@ func TestFileLocks_HoldAcrossMounts(t *testing.T) {
 }
 
 func TestSQLite_OfTwoMountsAtOnceLosesNoRow(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "sqlite3")
 	c := harness.StartCluster(t, 3)
 	mounts := []*harness.Mount{c.Mount(), c.Mount()}

@@ -17,7 +17,7 @@ import (
 // A program guards files with a lock file. Its mount is stopped, another mount gets the lock, and
 // the program's calls wait in the kernel meanwhile.
 func TestStoppedLockHolder_ChangesNothingOfItsSuccessor(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--session-timeout", shortSession.String())
 	a, b := c.Mount(), c.Mount()
 	aa, ba := newAgent(t), newAgent(t)
@@ -101,7 +101,7 @@ var fileCalls = []int{unix.SYS_PWRITE64, unix.SYS_FTRUNCATE, unix.SYS_TRUNCATE, 
 
 // HDF5 locks a file without waiting, and unlocks it by closing it.
 func TestClosedFile_IsNotLockedAnyMore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	a, b := c.Mount(), c.Mount()
 	var steps []request

@@ -102,7 +102,7 @@ func (s *storer) run(id, rounds int) error {
 // Programs on two mounts change neighbouring bytes of the same page at the same time: through
 // mappings, under locks, and with pwrite.
 func TestMapping_StoresUnderLocksAreNeverLost(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	c := harness.StartCluster(t, 3)
 	mounts := []*harness.Mount{c.Mount(), c.Mount()}
@@ -142,7 +142,7 @@ func TestMapping_StoresUnderLocksAreNeverLost(t *testing.T) {
 // mount, which has had the file open all the time, must see the data. Otherwise SQLite would
 // overwrite committed rows.
 func TestMapping_StoresUnderALockSurviveTheirMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	c := harness.StartCluster(t, 3, "--session-timeout", shortSession.String())
 	dies, stays := c.Mount(), c.Mount()

@@ -21,7 +21,7 @@ func background(t *testing.T, c *harness.Cluster, argv ...string) harness.Result
 }
 
 func TestMountInTheBackground_WorksWhenTheCommandReturns(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	dir, pid := c.MountPoint("bg"), filepath.Join(c.Dir, "bg.pid")
 	mount := func() {
@@ -74,7 +74,7 @@ func gone(pidFile string) error {
 }
 
 func TestMountOptions_ReachTheKernel(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	c.Mount().Sh(time.Minute, "echo x > f; chmod 600 f")
 	ro := c.Mount("-o", "ro,allow_other")
@@ -98,7 +98,7 @@ func TestMountOptions_ReachTheKernel(t *testing.T) {
 }
 
 func TestProgramNamedLikeTheSubtype_Mounts(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	dir, pid := c.MountPoint("sub"), filepath.Join(c.Dir, "sub.pid")
 	r := background(t, c, "dfs", c.Addrs(), dir, "-o", "rw,noauto,pid-file="+pid+",log-file="+filepath.Join(c.Dir, "sub.log"))
@@ -111,7 +111,7 @@ func TestProgramNamedLikeTheSubtype_Mounts(t *testing.T) {
 }
 
 func TestSignalledMount_WritesBackFirst(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.Mount(longFlush)
 	m.Sh(time.Minute, "exec 3> f; head -c 3M /dev/zero >&3; cp /dev/null g")
@@ -123,7 +123,7 @@ func TestSignalledMount_WritesBackFirst(t *testing.T) {
 
 // What was read once is on the local disk, also for the next mount.
 func TestDiskCache_ServesTheNextMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	dir := t.TempDir()
 	m := c.Mount("--cache-dir", dir)
@@ -139,7 +139,7 @@ func TestDiskCache_ServesTheNextMount(t *testing.T) {
 // The mount ends with its namespace, inside of the process's exit. If that waited for the process, the
 // process would stay for ever, and every sync(2) on the machine with it.
 func TestKilledMount_EndsIfItIsTheLastProcessOfItsContainer(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root for a mount namespace")
 	}

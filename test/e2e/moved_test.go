@@ -15,7 +15,7 @@ func shellIn(m, other *harness.Mount, script string) string {
 }
 
 func TestMovedDirectory_ParentIsTheNewOneForWhoWorksInIt(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: only mounts of root follow moved directories")
 	}
@@ -88,7 +88,7 @@ func TestMovedDirectory_ParentIsTheNewOneForWhoWorksInIt(t *testing.T) {
 }
 
 func TestMovedDirectory_WhileBothParentsAreBusy(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: only mounts of root follow moved directories")
 	}
@@ -107,7 +107,7 @@ func TestMovedDirectory_WhileBothParentsAreBusy(t *testing.T) {
 // The kernel cannot move a dentry while the old parent directory is locked. Nevertheless, a look-up
 // by the new name must succeed.
 func TestMovedDirectory_IsFoundByItsNewNameWhileTheOldParentIsBusy(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: only mounts of root follow moved directories")
 	}

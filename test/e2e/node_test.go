@@ -11,7 +11,7 @@ import (
 )
 
 func TestRemovedNode_EndsAndTheMachineJoinsUnderAnotherName(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	c.Add().Start("DFS_BOOTSTRAP_EXPECT=0")
 	c.WaitFormed(4)
@@ -67,7 +67,7 @@ func TestRemovedNode_EndsAndTheMachineJoinsUnderAnotherName(t *testing.T) {
 }
 
 func TestNodeThatWasCutOff_HearsThatItWasRemoved(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	victim := c.Follower()
 	victim.Kill()

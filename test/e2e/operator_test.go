@@ -23,7 +23,7 @@ func dfs(c *harness.Cluster, addr string, code int, wants []string, args ...stri
 }
 
 func TestOperator_SeesWhatIsWrongWithoutAQuorumToo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--zone", "r1")
 	m := c.Mount()
 	m.Sh(time.Minute, "mkdir d; head -c 100K /dev/urandom > d/f; sync d/f; ln -s f d/l; sync d; cat .dfs/version")
@@ -94,7 +94,7 @@ func TestOperator_SeesWhatIsWrongWithoutAQuorumToo(t *testing.T) {
 
 // If the doctor probed the mounts of the tests that run beside it, they could not unmount meanwhile.
 func TestDoctorInATest_DoesNotProbeMounts(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root for a mount namespace")
 	}

@@ -82,7 +82,7 @@ func startOnCue(t *testing.T, dir, before, after string) (p *os.Process, cue fun
 
 // Each blob has one replica, so reads must also wait for the node that comes back after the election.
 func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "bash", "flock")
 	c := harness.StartCluster(t, 3, "--replicas", "1")
 	hard, other := c.Mount("-o", "hard,op-timeout=1s,flush-age=1m"), c.Mount()
@@ -153,7 +153,7 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 }
 
 func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--session-timeout", shortSession.String())
 	a, b := c.Mount(longFlush), c.Mount()
 	aa, ba := newAgent(t), newAgent(t)
@@ -196,7 +196,7 @@ func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
 
 // If Start waited for the mount, its child would keep the pipes of other tests' commands open meanwhile.
 func TestCommandInAStoppedMount_EndsAtItsTimeout(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	m := harness.StartCluster(t, 1).Mount()
 	m.Signal(syscall.SIGSTOP)
 	defer m.Signal(syscall.SIGCONT)

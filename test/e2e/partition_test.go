@@ -9,7 +9,7 @@ import (
 )
 
 func TestPartitionedNode_CatchesUp(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, fabric := harness.StartNetnsCluster(t, 3)
 	m := c.Mount()
 	m.Sh(time.Minute, "echo before > before; sync before")
@@ -57,7 +57,7 @@ func want(text string, parts ...string) error {
 }
 
 func TestNodeWithoutFlags_IsAClusterThatGrows(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	fabric := harness.NewFabric(t)
 	dir := t.TempDir()
 	first := fabric.Start("alone", "dfsnode", "DFS_DIR="+dir+"/one")

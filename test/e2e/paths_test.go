@@ -55,7 +55,7 @@ var pathCommands = []pathCommand{
 }
 
 func TestEveryCommand_TakesPathsAsPeopleTypeThem(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m, work := c.Mount(), t.TempDir()
 	harness.Eventually(t, time.Minute, func() error {
@@ -106,7 +106,7 @@ func TestEveryCommand_TakesPathsAsPeopleTypeThem(t *testing.T) {
 }
 
 func TestEveryCommandWithAPath_IsInTheTable(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	reference, err := os.ReadFile("../../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestEveryCommandWithAPath_IsInTheTable(t *testing.T) {
 }
 
 func TestSubtree_MayLeadIntoAnotherMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	m.Sh(time.Minute, "mkdir www; touch www/needle; sync .")

@@ -63,7 +63,7 @@ func storedAs(c *harness.Cluster, path string, want stored) error {
 // Five nodes are in two zones. Policies are set, changed and removed, while files from before and
 // after that exist.
 func TestPolicy_AppliesToNewAndOldFiles(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--zone", "a", "--code-after", "2s", "--sweep-interval", "1s", "--garbage-grace", "1s")
 	for range 2 {
 		n := c.Add()
@@ -139,7 +139,7 @@ func TestPolicy_AppliesToNewAndOldFiles(t *testing.T) {
 // Three nodes store text: one as usual, one on a disk of its own, and one encrypted. It must take less
 // space on each of them when the policy says so, and the old space again when that ends.
 func TestPolicy_CompressesNewAndOldFiles(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	// On a small disk, an idle store may keep 16 MiB of garbage, and files that are half garbage.
 	const diskBytes = 3 << 30
 	extra := harness.NewDisk(t, diskBytes)

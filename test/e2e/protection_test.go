@@ -11,7 +11,7 @@ import (
 )
 
 func TestCommands_OnAMountOfASubtreeConcernOnlyThat(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "script")
 	c := harness.StartCluster(t, 1)
 	c.Mount().Sh(time.Minute, "mkdir -p scratch/own; for f in f scratch/f scratch/own/f; do head -c 3M /dev/urandom >$f; done; ln scratch/f scratch/g")
@@ -57,7 +57,7 @@ func sharedMount(t *testing.T) (*harness.Cluster, *harness.Mount) {
 }
 
 func TestSnapshot_IsProtectedByTodaysPermissionsToo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, m := sharedMount(t)
 	files := map[string]bool{"same": true, "deleted": true, "gone/f": true, "group": true,
 		"chmod": false, "replaced": false, "renamed": false, "acl": false, "dir/f": false, "newdir/f": false, "opened": false}
@@ -88,7 +88,7 @@ func TestSnapshot_IsProtectedByTodaysPermissionsToo(t *testing.T) {
 }
 
 func TestUndelete_BringsParentsBackAsTheyWere(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, m := sharedMount(t)
 	m.SwitchTrashOff(".") // so that the file comes from the snapshot
 	const describe = "stat -c '%n %a %U %G %Y' home/private home/private/in home/private/in/f; getfacl -R home/private/in; getfattr -d home/private"

@@ -55,7 +55,7 @@ func number(t testing.TB, m *harness.Mount, script string) int {
 }
 
 func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--garbage-grace", "1s")
 	a, b := c.Mount(), c.Mount()
 	// The very first quota is in force as soon as the command has returned.
@@ -152,7 +152,7 @@ func TestQuota_OfATreeIsExactAcrossMounts(t *testing.T) {
 }
 
 func TestQuota_OfAUserFollowsTheOwner(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	m.Sh(time.Minute, "mkdir d; chmod 777 d; touch d/mine; chown 4321 d/mine; head -c 2M /dev/zero > d/roots; sync d/roots")
@@ -188,7 +188,7 @@ func TestQuota_OfAUserFollowsTheOwner(t *testing.T) {
 // When the nodes are full, write(2) returns ENOSPC. Everything that it has accepted before must be
 // there, and deleting it must free the space.
 func TestSpace_ThatIsUsedUpIsToldByWrite(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--max-bytes", "512MiB", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	m := c.Mount()
 	m.Sh(3*time.Minute, `dd if=/dev/urandom of=f bs=1M count=1000 2>&1 | tee /dev/stderr | grep 'error writing.*No space left on device'

@@ -34,7 +34,7 @@ func cachedPages(t *testing.T, f *os.File, size int) (n int) {
 }
 
 func TestRandomReads_BringTheFileIntoThePageCache(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: only mounts of root read regions of files ahead")
 	}

@@ -15,7 +15,7 @@ import (
 // cluster from the other two, and then starts the three again, with their old data. Together they have a
 // majority of the old cluster, and must not continue it.
 func TestRecover_TheClusterContinuesWithTheNodesThatAreLeft(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 5, "--replicas", "5")
 	m := c.Mount()
 	sums := writeFiles(m, 5)
@@ -61,7 +61,7 @@ func TestRecover_TheClusterContinuesWithTheNodesThatAreLeft(t *testing.T) {
 // and the third one does not know the last file. The nodes without metadata have copies of it, and keep them
 // until the operator has deleted what they have set aside.
 func TestRecover_StorageNodesGoOnAndKeepTheirBlobs(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--min-replicas", "3", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	survivor, lost := c.Nodes[0], c.Nodes[1:3]
 	for range 2 {

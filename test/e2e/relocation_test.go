@@ -35,7 +35,7 @@ func replicasOn(c *harness.Cluster, file string, node string) (n int, err error)
 
 // A node fails for good, and nobody does anything about it. Then another one is drained.
 func TestNodeDeadForLong_IsReplacedByTheOthers(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 4, "--replace-after", "2s", "--sweep-interval", "1s")
 	m := c.Mount()
 	m.Sh(time.Minute, "head -c 30M /dev/urandom > f; sync f; sha256sum f > sum; sync sum")

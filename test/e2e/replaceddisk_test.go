@@ -44,7 +44,7 @@ func votes(c *harness.Cluster, n *harness.Node, voters int) error {
 // Three nodes; n3 is off while files are written. n1 and n2 are killed, and n2's disk is lost. If
 // n2 still had its vote, it would elect n3, which lacks the files.
 func TestVoterWithALostDisk_ErasesNothing(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	n1, n2, n3 := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	m := c.Mount()
@@ -129,7 +129,7 @@ func whole(t testing.TB, c *harness.Cluster, n *harness.Node, before disk) {
 // Two processes get the same name. The one that is a member keeps running. The other one exits and
 // says why.
 func TestSecondNodeWithATakenName_IsTold(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	second := c.Add()
 	second.Name = c.Follower().Name
@@ -146,7 +146,7 @@ func TestSecondNodeWithATakenName_IsTold(t *testing.T) {
 // The old disk was not broken: its node is started again after a new data directory has replaced
 // it.
 func TestReplacedDirectoryThatComesBack_IsTold(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	n := c.Follower()
 	before := diskOf(t, c, n)
@@ -170,7 +170,7 @@ func TestReplacedDirectoryThatComesBack_IsTold(t *testing.T) {
 // In Raft's configuration, nodes of the previous version have ids without a directory. Replacing
 // their disks must work, too.
 func TestUpgradedCluster_ReplacesADisk(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartPreviousCluster(t, 3)
 	for _, n := range c.Nodes {
 		n.Upgrade()

@@ -14,7 +14,7 @@ import (
 // While a call extends a file, Linux 7.3 limits the size that stat(2) reports to the one that the
 // kernel had before. If the mount does not raise that size first, one of ten rounds fails.
 func TestStatAtTheStartOfAResize_SeesTheWriteOfAnotherMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	a, b := c.Mount(), c.Mount()
 	for name, resize := range map[string]func(fd int) error{

@@ -18,7 +18,7 @@ func status(t *testing.T, args ...string) string {
 }
 
 func TestREST_AndAMountAreOneFilesystem(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "curl")
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()

@@ -15,7 +15,7 @@ import (
 
 // Programs that speak WebDAV, S3 and REST use the same files as a mount.
 func TestServe_AllProtocolsAndAMountAreOneFilesystem(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "rclone", "curl")
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
@@ -67,7 +67,7 @@ func remotes(c *harness.Cluster, name, secret, webdav, s3 string) string {
 // When it is removed, it stops working on all machines, also for programs that keep their
 // connections.
 func TestAccount_HasTheSameRightsEverywhereUntilItIsRemoved(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "rclone", "curl")
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()

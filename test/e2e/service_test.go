@@ -90,7 +90,7 @@ func (m *serviceManager) beats(during time.Duration) (count int) {
 }
 
 func TestNodeUnderAServiceManager_IsReadyBeatsAndStops(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	m := newServiceManager(t)
 	n := m.node()
 	m.await("READY=1", 20*time.Second)
@@ -111,7 +111,7 @@ func TestNodeUnderAServiceManager_IsReadyBeatsAndStops(t *testing.T) {
 }
 
 func TestNodeWhoseDiskHangs_BeatsNoMore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	m := newServiceManager(t)
 	// Each probe writes to three directories. The first two probes succeed, and the third one
 	// hangs.
@@ -126,7 +126,7 @@ func TestNodeWhoseDiskHangs_BeatsNoMore(t *testing.T) {
 }
 
 func TestNodeWhoseDiskFails_EndsAndSaysWhich(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	m := newServiceManager(t)
 	n := m.node("DFS_FAILPOINTS=probe.write=error@20")
 	m.await("STOPPING=1", time.Minute) // the node would wait if nobody read its messages
@@ -139,7 +139,7 @@ func TestNodeWhoseDiskFails_EndsAndSaysWhich(t *testing.T) {
 }
 
 func TestUnits_AreSound(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "systemd-analyze")
 	for _, program := range []string{"dfsnode", "dfs"} {
 		name := map[string]string{"dfsnode": "dfsnode", "dfs": "dfs-backup"}[program]

@@ -15,7 +15,7 @@ import (
 // The kernel ignores the answer to the GETATTR before a read(2) if the inode changes meanwhile. If the
 // mount does not raise the kernel's size itself, the read ends at the old size.
 func TestReadDuringALocalChange_SeesTheWriteOfAnotherMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	a, b := c.Mount(), c.Mount()
 	for name, change := range map[string]func(fd int) error{

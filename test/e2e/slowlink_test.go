@@ -43,7 +43,7 @@ func look(t *testing.T, m *harness.Mount) time.Duration {
 // A mount with a slow link must work, only slowly. It must not lose data, even if other mounts read
 // what it is writing. The other mounts may have to wait for some seconds.
 func TestSlowMount_LosesNothingWhenOthersLook(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, fabric := harness.StartNetnsCluster(t, 3, "--session-timeout", slowSession.String())
 	fabric.Throttle("far", slowLink)
 	far, near := c.MountAt("far"), c.Mount()
@@ -70,7 +70,7 @@ func TestSlowMount_LosesNothingWhenOthersLook(t *testing.T) {
 // If the link does not work at all any more, the session ends after its timeout, so that other
 // mounts do not wait forever.
 func TestSlowMountCutOff_HoldsUpOthersForItsSession(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c, fabric := harness.StartNetnsCluster(t, 3, "--session-timeout", slowSession.String())
 	fabric.Throttle("far", slowLink)
 	far, near := c.MountAt("far"), c.Mount()

@@ -11,7 +11,7 @@ import (
 )
 
 func TestSpaceComesBack_AfterRemoval(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--garbage-grace", "5s")
 	m := c.Mount()
 	m.SwitchTrashOff(".") // the subject is the space of files that are gone for good

@@ -28,7 +28,7 @@ func as(user, script string) string {
 }
 
 func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setpriv", "setfattr", "chattr")
 	if os.Geteuid() != 0 {
 		t.Skip("only root can switch to another user")
@@ -127,7 +127,7 @@ func TestSquash_IsEnforcedAtTheSystemCallAndOverHTTP(t *testing.T) {
 }
 
 func TestSquashedJoinToken_IsRefusedBelowItsFeatureLevel(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := startCertified(t, 1, "--max-feature-level", "10")
 	if r := c.dfs("join-token", "--role", "mount", "--root-squash"); r.Code != 1 || !strings.Contains(r.Err, "level 11") {
 		t.Errorf("exit code %d: %s%s", r.Code, r.Out, r.Err)

@@ -35,7 +35,7 @@ func waitMetadata(t *testing.T, c *harness.Cluster, node *harness.Node, want boo
 // A node without metadata does everything that others do: it is an entrance for mounts, dfs and HTTP, and
 // it settles, heals and deletes its blobs.
 func TestStorageNode_DoesWhatOthersDo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--replicas", "4", "--garbage-grace", "1s", "--sweep-interval", "1s")
 	node := c.Add()
 	node.Flags = []string{"--metadata", "no"}
@@ -90,7 +90,7 @@ func TestStorageNode_DoesWhatOthersDo(t *testing.T) {
 
 // A node gets the metadata, votes, and gives it up again. Its file data stays.
 func TestNode_GetsTheMetadataAndGivesItUp(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--sweep-interval", "1s")
 	for range 2 {
 		n := c.Add()
@@ -143,7 +143,7 @@ func TestNode_GetsTheMetadataAndGivesItUp(t *testing.T) {
 }
 
 func TestNode_SignalWhileItStartsIsNoFailure(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	node, asked := c.Add(), filepath.Join(c.Dir, "asked")
 	node.Flags = []string{"--encryption-key-command", "touch " + asked + "; sleep 100"}

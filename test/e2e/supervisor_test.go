@@ -20,7 +20,7 @@ const processFunc = `process() { sed -n 's/^process: //p' "$1/.dfs/status"; }
 `
 
 func TestReplace_ChangesOptionsOrLeavesTheOldVersionServing(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	metrics := harness.FreeAddr(t)
 	m := c.Mount("--zone", "z1", "--flush-age", "2s", "--metrics", metrics)
@@ -112,7 +112,7 @@ func mountThatCannotExit(t *testing.T, moreFailpoints string, flags ...string) (
 }
 
 func TestWorkerThatCannotExit_HoldsNoProgramAfterTheLastRestart(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, who can abort a connection without /sys/fs/fuse/connections")
 	}
@@ -126,7 +126,7 @@ func TestWorkerThatCannotExit_HoldsNoProgramAfterTheLastRestart(t *testing.T) {
 }
 
 func TestWorkerThatCannotExit_IsReplaced(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	a, stuck := mountThatCannotExit(t, "", "--metrics", harness.FreeAddr(t), "--cache-dir", t.TempDir())
 	a.KillWorker()
 	stuck.ok()
@@ -142,7 +142,7 @@ func TestWorkerThatCannotExit_IsReplaced(t *testing.T) {
 }
 
 func TestMountUpgrade_ReportsEachMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m, alone := c.Mount(), c.Mount("--supervise=false")
 	old := m.WorkerPID()
@@ -165,7 +165,7 @@ func TestMountUpgrade_ReportsEachMount(t *testing.T) {
 }
 
 func TestMountThatCannotRestart_FailsItsCallsAndCanBeReplaced(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.MountWith([]string{"DFS_FAILPOINTS=takeover.prepared=error"})
 	m.Sh(time.Minute, "echo kept >f; sync f")
@@ -203,7 +203,7 @@ func inContainer(t *testing.T, c *harness.Cluster, script string) {
 }
 
 func TestMountsOfFstabAndOfUsers_HealAndAreUpgraded(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setpriv", "fusermount3")
 	if info, err := os.Stat("/dev/fuse"); err != nil || info.Mode().Perm()&0o006 != 0o006 {
 		t.Skip("needs a /dev/fuse that all users can open")
@@ -239,7 +239,7 @@ func TestMountsOfFstabAndOfUsers_HealAndAreUpgraded(t *testing.T) {
 }
 
 func TestSupervisor_WorksAsTheFirstProcessOfAContainer(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	inContainer(t, harness.StartCluster(t, 1), `
 		mkdir m
 		(
@@ -256,7 +256,7 @@ func TestSupervisor_WorksAsTheFirstProcessOfAContainer(t *testing.T) {
 }
 
 func TestPackageScriptAndMountCommand_UpgradeMounts(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if types, err := os.ReadFile("/proc/filesystems"); err != nil || !bytes.Contains(types, []byte("overlay")) {
 		t.Skip("needs overlayfs")
 	}

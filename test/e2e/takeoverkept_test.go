@@ -61,7 +61,7 @@ func TestMountUpgrade_ProgramsKeepWhatTheyHold(t *testing.T) {
 
 // The kernel lowers its size of a file only if it accepts the reply to a GETATTR.
 func TestMountUpgrade_TheFirstCallSeesATruncation(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
 	s.a.write("f", "content")
 	s.a.sync()
@@ -82,7 +82,7 @@ func TestWorkerCrash_ProgramsKeepWhatWasSynced(t *testing.T) {
 }
 
 func keepsHoldings(t *testing.T, crash bool, all []holding, takeOver func(*scene)) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, for --inotify and to follow moved directories")
 	}

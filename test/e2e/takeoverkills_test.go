@@ -16,7 +16,7 @@ import (
 
 // The worker dies after the cluster has committed an append, and before it has replied.
 func TestWorkerCrash_AppliesNoRequestTwice(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, endlessSession), []string{"DFS_FAILPOINTS=flush.decide.after=stop@1"})
 	s.b.write("log", "old ")
 	s.a.open("log", "log", unix.O_WRONLY|unix.O_APPEND)
@@ -29,7 +29,7 @@ func TestWorkerCrash_AppliesNoRequestTwice(t *testing.T) {
 }
 
 func TestWorkerCrash_RepeatsOnlyRequestsThatChangeNothing(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
 	s.b.must(request{Do: "mkdir", Path: "dir"})
 	for _, name := range []string{"read", "mapped", "log", "dir/f"} {
@@ -98,7 +98,7 @@ func threadsIn(pid int, words ...string) (n int) {
 // A thread of the worker waits in the kernel for a page that is locked until the worker has replied to
 // its READ. SIGKILL does not end that thread, so the successor must not wait for the process to end.
 func TestWorkerCrash_WhileItDropsAPageThatIsBeingRead(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartClusterWith(t, []string{"DFS_FAILPOINTS=get.found=sleep:1h@1"}, 1, endlessSession)
 	s := newScene(t, c, nil, "--op-timeout=1h")
 	s.b.write("f", largeContent)
@@ -132,7 +132,7 @@ func TestWorkerCrash_WhileItDropsAPageThatIsBeingRead(t *testing.T) {
 }
 
 func TestWorkerCrash_WhileTheClusterIsDown(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
 	s.b.write("f", largeContent)
 	s.b.sync()
@@ -160,7 +160,7 @@ var successorSteps = []string{"takeover.start", "takeover.mount.before", "takeov
 func stopAt(step string) []string { return []string{"DFS_FAILPOINTS=" + step + "=stop@1"} }
 
 func TestWorkerCrash_DuringTheRecoveryFromACrash(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, endlessSession)
 	for _, step := range successorSteps {
 		t.Run(step, func(t *testing.T) {
@@ -180,7 +180,7 @@ func TestWorkerCrash_DuringTheRecoveryFromACrash(t *testing.T) {
 // An upgrade flushes before the old worker leaves. So whichever process dies after that, no data is
 // lost. The lock must stay, or its holder must learn that it is gone.
 func TestWorkerCrash_DuringAnUpgrade(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, endlessSession)
 	for _, kill := range []struct {
 		step     string

@@ -84,7 +84,7 @@ func awaitAndGiveUp(s *scene) func() {
 }
 
 func TestWorkerCrash_EndsLocksAndTellsTheirHolders(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, endlessSession)
 	for _, k := range lockKinds {
 		t.Run(k.name, func(t *testing.T) {

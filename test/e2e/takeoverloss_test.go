@@ -12,7 +12,7 @@ import (
 )
 
 func TestWorkerCrash_NoLossIsSilent(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, endlessSession)
 	for name, then := range map[string]func(*scene){
 		"one crash":        func(*scene) {},
@@ -112,7 +112,7 @@ func (s *scene) reportsLoss(names ...string) {
 // The session of a stopped mount ends because another mount needs its files. No program has learnt of
 // that when the mount is upgraded.
 func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, "--session-timeout", shortSession.String()), nil)
 	for _, name := range []string{"open", "closed"} {
 		s.a.open(name, name, unix.O_WRONLY|unix.O_CREAT)
@@ -136,7 +136,7 @@ func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
 
 // Stores that the kernel has not written back are in no worker's memory. They must arrive, or fail.
 func TestWorkerCrash_LosesNoStoreToAMappingSilently(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	s := newScene(t, harness.StartCluster(t, 1, endlessSession), nil)
 	s.b.write("f", largeContent)
 	s.a.open("f", "f", unix.O_RDWR)

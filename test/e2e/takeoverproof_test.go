@@ -66,7 +66,7 @@ type runner struct {
 
 // The upgrades come first, because the mount remembers losses.
 func TestTakeoversUnderLoad(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	// The default --flush-age lets a crash also find flushes in progress.
 	p := &proof{scene: newScene(t, harness.StartCluster(t, *takeoverNodes), nil, "--flush-age=1s", "-o", "allow_other")}
 	activities := map[string]func(*proof, *runner) activity{

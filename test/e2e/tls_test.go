@@ -156,7 +156,7 @@ func (w *tlsWorld) restoreRevocations() {
 }
 
 func TestTLS_FromTheAuthorityToAMountAsInTheManual(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	w := newTLSWorld(t)
 	p := readPage(t, "tls.md")
 	w.atAuthority(p.next("Make the certificates"))

@@ -150,7 +150,7 @@ func (w *tlsWorld) mounted(m *harness.Process, dir string) {
 // All certificates expire after a few seconds and are renewed again and again, while a mount is
 // used.
 func TestTLS_CertificatesOfSecondsAreRenewedUnderAWorkload(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	const life = 15 * time.Second
 	w := newTLSWorld(t)
 	ca := filepath.Join(w.root, "dfs-ca")

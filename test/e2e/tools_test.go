@@ -13,7 +13,7 @@ import (
 
 // All tools use the same cluster and mount. What one tool leaves must not disturb the next one.
 func TestOrdinaryTools_WorkOnAMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	local := t.TempDir()

@@ -197,7 +197,7 @@ func (s *torment) report() {
 }
 
 func TestTorture_FindsStaleCaches(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	s := newTorment(t)
 	s.mounts[0], s.mounts[2] = c.Mount(), c.Mount()

@@ -90,7 +90,7 @@ func (c *spanCollector) has(begins string, ends ...string) error {
 }
 
 func TestTrace_OfAnFsyncLeadsFromTheMountToTheLeaderAndTheDisks(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	c := &spanCollector{spans: map[string]*otlp.Span{}, of: map[string]string{}}
 	srv := httptest.NewServer(c)

@@ -36,7 +36,7 @@ const (
 )
 
 func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can switch to another user")
 	}
@@ -72,7 +72,7 @@ func TestTrash_BringsBackWhatWasDeletedAMomentAgo(t *testing.T) {
 }
 
 func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "sqlite3")
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
@@ -87,7 +87,7 @@ func TestUndelete_WarnsOfFilesThatTheDirectoryHadLostBefore(t *testing.T) {
 }
 
 func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m, other := c.Mount("--flush-age", "1m"), c.Mount()
 	run := trashScript(t, c, m)
@@ -99,7 +99,7 @@ func TestUndelete_IsDurableWhenItReturns(t *testing.T) {
 
 // A container sees only a part of the mount, without .dfs/sync.
 func TestUndelete_IsDurableThroughABindMountOnAnOldKernel(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m, other := c.MountWith([]string{oldKernel}, longFlush), c.Mount()
 	run := trashScript(t, c, m)
@@ -111,14 +111,14 @@ func TestUndelete_IsDurableThroughABindMountOnAnOldKernel(t *testing.T) {
 }
 
 func TestRm_WalksInAClusterOfAnOlderLevel(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--max-feature-level", "9")
 	m := c.Mount()
 	trashScript(t, c, m)(m, treeToDelete+"cp -a d e; dfs rm d 2>&- || dfs rm -r d dfs:/e; dfs rm -r . $PWD dfs:/ 2>&- || ls", "bin\noutside")
 }
 
 func TestTrash_GivesWayOldestFirstWhenTheDiskIsFull(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "python3")
 	c := harness.StartClusterOnDisks(t, 1, 1<<30, "--garbage-grace", "1s")
 	m := c.Mount()
@@ -144,7 +144,7 @@ func awaitTrash(t *testing.T, m *harness.Mount) {
 }
 
 func TestRm_RemovesNoMoreThanTheKernelWouldAllow(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	if os.Geteuid() != 0 {
 		t.Skip("only root can make bind mounts")
 	}

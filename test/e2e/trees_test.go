@@ -11,7 +11,7 @@ import (
 
 // The commands for trees work through a mount, with the permissions that the kernel would give the user.
 func TestTreeCommands_WorkThroughAMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setpriv", "unshare")
 	if os.Geteuid() != 0 {
 		t.Skip("only root can switch to another user")
@@ -43,7 +43,7 @@ func TestTreeCommands_WorkThroughAMount(t *testing.T) {
 
 // Through the HTTP port, too, a path in a mount means what the user sees there.
 func TestMvAndClone_DoNotTakeTheFileOfThatNameInTheRoot(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
 	m.Sh(time.Minute, "mkdir sub; echo root > f; echo sub > sub/f; sync .")
@@ -61,7 +61,7 @@ func TestMvAndClone_DoNotTakeTheFileOfThatNameInTheRoot(t *testing.T) {
 }
 
 func TestWarm_FillsTheDiskCache(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.Mount("--cache-dir", t.TempDir(), "--cache-size", "64MiB")
 	// The writer has the data in memory, so reads would not reach its disk cache.

@@ -14,7 +14,7 @@ import (
 // makes the cluster change to the newest feature level, and then no node can go back. The workload
 // checks every answer, so a stale read or a lost write also fails the test.
 func TestRollingUpgrade_NoCallFails(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartPreviousCluster(t, 3)
 	old := harness.PreviousProgram(t, "dfsmount")
 	a, b := c.MountBy(old, nil), c.MountBy(old, nil)

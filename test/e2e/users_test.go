@@ -35,7 +35,7 @@ func ownAddress(t *testing.T) string {
 // A node is run by root, without any flags about security. It must allow local users exactly what
 // the file permissions allow.
 func TestLocalUsers_GetTheirOwnPermissions(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "curl", "setpriv")
 	if os.Geteuid() != 0 {
 		t.Skip("only root can switch to another user")
@@ -90,7 +90,7 @@ func TestLocalUsers_GetTheirOwnPermissions(t *testing.T) {
 // A client of the RPC port without TLS acts as root: it can mount, remove nodes and set quotas. So
 // other local users must be refused.
 func TestRPCPortOnLoopback_ServesRootAndItsOwnUserOnly(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "setpriv")
 	if os.Geteuid() != 0 {
 		t.Skip("only root can switch to another user")

@@ -8,7 +8,7 @@ import (
 )
 
 func TestFiveNodes_WorkOnAfterTwoAreKilledAtOnce(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 5)
 	m := c.Mount()
 	sums := writeFiles(m, 5)

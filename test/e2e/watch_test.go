@@ -28,7 +28,7 @@ func watched(t *testing.T, output string) (list []fs.Change) {
 }
 
 func TestWatch_PrintsWhatMountsDoBelowAPath(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	a, b := c.Mount(), c.Mount()
 	a.Sh(time.Minute, "mkdir d other; sync d")
@@ -57,7 +57,7 @@ func TestWatch_PrintsWhatMountsDoBelowAPath(t *testing.T) {
 // Nodes are killed while many files are created. dfs watch listens to two nodes. As long as one of
 // them lives, it must print each file once, in order.
 func TestWatch_LosesNothingWhenNodesDie(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	m := c.Mount()
 	w := c.StartDfs("watch", c.Addrs(), "watch", "/", "--json")
