@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"dfs/raftmeta/internal/simnet"
 )
 
 func TestDelays_TimeoutsFollowTheWorstForAMinute(t *testing.T) {
@@ -50,59 +52,63 @@ func TestDelays_SleepNoticesLateTimers(t *testing.T) {
 // If all messages are late, a leader that is silent for a few times as long is not dead, and does not
 // step down. With constant time-outs, each round of this test would end the leader's term.
 func TestBusyMachine_SilentLeaderKeepsLeading(t *testing.T) {
-	const heartbeat = 600 * time.Millisecond
-	c := newCluster(t, 3, heartbeat)
-	leader := c.leader()
-	term := leader.raft.Load().CurrentTerm()
-	busy := func() {
-		for _, m := range c.members {
-			m.delays.add(heartbeat)
-			eventually(t, "the time-outs have grown", func() bool {
-				return m.raft.Load().ReloadableConfig().ElectionTimeout >= delayFactor*heartbeat
-			})
+	simnet.Test(t, func(t *testing.T) {
+		const heartbeat = 600 * time.Millisecond
+		c := newCluster(t, 3, heartbeat)
+		leader := c.leader()
+		term := leader.raft.Load().CurrentTerm()
+		busy := func() {
+			for _, m := range c.members {
+				m.delays.add(heartbeat)
+				eventually(t, "the time-outs have grown", func() bool {
+					return m.raft.Load().ReloadableConfig().ElectionTimeout >= delayFactor*heartbeat
+				})
+			}
 		}
-	}
-	for range 3 {
-		busy()
-		c.setCut(leader, true)
-		time.Sleep(2 * heartbeat) // the silence itself
-		c.setCut(leader, false)
-		c.leader()
-	}
-	if r := leader.raft.Load(); r.State() != raft.Leader || r.CurrentTerm() != term {
-		t.Errorf("%s is %v in term %d; it led in term %d", leader.id, r.State(), r.CurrentTerm(), term)
-	}
+		for range 3 {
+			busy()
+			c.setCut(leader, true)
+			time.Sleep(2 * heartbeat) // the silence itself
+			c.setCut(leader, false)
+			c.leader()
+		}
+		if r := leader.raft.Load(); r.State() != raft.Leader || r.CurrentTerm() != term {
+			t.Errorf("%s is %v in term %d; it led in term %d", leader.id, r.State(), r.CurrentTerm(), term)
+		}
 
-	busy()
-	c.setCut(leader, true) // for good
-	began := time.Now()
-	c.leader()
-	if took, most := time.Since(began), 4*timeoutMax*heartbeat; took > most {
-		t.Errorf("a dead leader was replaced after %v, later than %v", took, most)
-	}
+		busy()
+		c.setCut(leader, true) // for good
+		began := time.Now()
+		c.leader()
+		if took, most := time.Since(began), 4*timeoutMax*heartbeat; took > most {
+			t.Errorf("a dead leader was replaced after %v, later than %v", took, most)
+		}
+	})
 }
 
 // Raft is told that silent followers have replied. That must prove nothing, and must end.
 func TestBusyMachine_SilentFollowersProveNothing(t *testing.T) {
-	const heartbeat = 600 * time.Millisecond
-	c := newCluster(t, 3, heartbeat)
-	leader := c.leader()
-	r := leader.raft.Load()
-	term := r.CurrentTerm()
-	leader.delays.add(heartbeat)
-	c.setCut(leader, true)
-	cut := time.Now()
-	time.Sleep(2 * heartbeat)
-	if r.State() != raft.Leader {
-		t.Errorf("the leader is %v", r.State())
-	}
-	if at, _ := leader.FollowedAt(term); at.After(cut) || leader.HasReadLease(term) {
-		t.Errorf("followed %v after the cut; read lease: %v", at.Sub(cut), leader.HasReadLease(term))
-	}
-	if got := r.ReloadableConfig().HeartbeatTimeout; got != heartbeat {
-		t.Errorf("the leader sends heartbeats in every tenth of %v", got)
-	}
-	eventually(t, "the leader steps down", func() bool { return r.State() != raft.Leader })
+	simnet.Test(t, func(t *testing.T) {
+		const heartbeat = 600 * time.Millisecond
+		c := newCluster(t, 3, heartbeat)
+		leader := c.leader()
+		r := leader.raft.Load()
+		term := r.CurrentTerm()
+		leader.delays.add(heartbeat)
+		c.setCut(leader, true)
+		cut := time.Now()
+		time.Sleep(2 * heartbeat)
+		if r.State() != raft.Leader {
+			t.Errorf("the leader is %v", r.State())
+		}
+		if at, _ := leader.FollowedAt(term); at.After(cut) || leader.HasReadLease(term) {
+			t.Errorf("followed %v after the cut; read lease: %v", at.Sub(cut), leader.HasReadLease(term))
+		}
+		if got := r.ReloadableConfig().HeartbeatTimeout; got != heartbeat {
+			t.Errorf("the leader sends heartbeats in every tenth of %v", got)
+		}
+		eventually(t, "the leader steps down", func() bool { return r.State() != raft.Leader })
+	})
 }
 
 // Adapter.heartbeat need not excuse silent servers any more when this test fails.
@@ -114,14 +120,16 @@ func TestLibrary_CannotReloadTheLeaderLease(t *testing.T) {
 
 // A leader of an older version sends only one heartbeat a second if all replies have NoRetryBackoff.
 func TestHeartbeatReply_DoesNotLetAnOlderLeaderPause(t *testing.T) {
-	c := newCluster(t, 3, testHeartbeat)
-	leader, follower := c.leader(), c.follower()
-	req := &raft.AppendEntriesRequest{Term: leader.raft.Load().CurrentTerm(), RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(addrOf(leader.id))}}
-	reply := leader.sendHeartbeat(follower.id, addrOf(follower.id), req)
-	if reply.err != nil || !reply.resp.Success || reply.resp.NoRetryBackoff {
-		t.Errorf("the reply is %+v", reply)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, testHeartbeat)
+		leader, follower := c.leader(), c.follower()
+		req := &raft.AppendEntriesRequest{Term: leader.raft.Load().CurrentTerm(), RPCHeader: raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(addrOf(leader.id))}}
+		reply := leader.sendHeartbeat(follower.id, addrOf(follower.id), req)
+		if reply.err != nil || !reply.resp.Success || reply.resp.NoRetryBackoff {
+			t.Errorf("the reply is %+v", reply)
+		}
+	})
 }
 
 // Our messages need not travel in fields of Raft's own when a new field can take them.

@@ -87,7 +87,7 @@ func (v *preVotes) request(ctx context.Context, req *raft.RequestPreVoteRequest,
 		if resp.Granted && past < v.yield && v.hasBetterRival(rankOf(req)) {
 			resp.Granted = false
 		}
-		if resp.Granted || resp.Term > req.Term || past+v.pause > round {
+		if resp.Granted || resp.Term > req.Term || past+v.pause >= round {
 			return nil
 		}
 		if retry.Sleep(ctx, v.pause) != nil || !isCandidate() {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"dfs/fs"
+	"dfs/raftmeta/internal/simnet"
 )
 
 const testHeartbeat = 150 * time.Millisecond
@@ -49,161 +50,172 @@ func TestReceiver_AcceptsTransfersOnlyDirectlyAfterAMarkedTerm(t *testing.T) {
 }
 
 func TestReceiver_RefusesALateTimeoutNow(t *testing.T) {
-	c := newCluster(t, 3, testHeartbeat)
-	leader, f := c.leader(), c.follower()
-	term := f.raft.Load().CurrentTerm()
-	err := leader.network.TimeoutNow(f.id, addrOf(f.id), &raft.TimeoutNowRequest{RPCHeader: header(leader.id)},
-		&raft.TimeoutNowResponse{})
-	if !errors.Is(err, fs.ErrStale) {
-		t.Fatalf("a transfer although the leader does not hand over: %v", err)
-	}
-	if got := f.raft.Load().CurrentTerm(); got != term {
-		t.Errorf("the term went from %d to %d", term, got)
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, testHeartbeat)
+		leader, f := c.leader(), c.follower()
+		term := f.raft.Load().CurrentTerm()
+		err := leader.network.TimeoutNow(f.id, addrOf(f.id), &raft.TimeoutNowRequest{RPCHeader: header(leader.id)},
+			&raft.TimeoutNowResponse{})
+		if !errors.Is(err, fs.ErrStale) {
+			t.Fatalf("a transfer although the leader does not hand over: %v", err)
+		}
+		if got := f.raft.Load().CurrentTerm(); got != term {
+			t.Errorf("the term went from %d to %d", term, got)
+		}
+	})
 }
 
 // A node that has left its leader must not answer as if it still followed the leader.
 func TestReceiver_WithholdsTheAnswerOfACandidate(t *testing.T) {
-	c := newCluster(t, 3, testHeartbeat)
-	f := c.follower()
-	heartbeat := func(term uint64) error {
-		reply := make(chan raft.RPCResponse, 1)
-		f.receiver.heartbeat(raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
-			RPCHeader: header("n9"), Term: term}}, func(rpc raft.RPC) {
-			rpc.Respond(&raft.AppendEntriesResponse{Term: term, Success: true}, nil)
-		})
-		return (<-reply).Error
-	}
-	term := f.raft.Load().CurrentTerm()
-	if err := heartbeat(term); err != nil {
-		t.Errorf("a follower's answer in its term: %v", err)
-	}
-	if err := heartbeat(term - 1); err == nil {
-		t.Error("a success in an older term was passed on")
-	}
-	c.setCut(f, true)
-	eventually(t, "it is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
-	if err := heartbeat(f.raft.Load().CurrentTerm()); err == nil {
-		t.Error("a candidate's success was passed on")
-	}
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, testHeartbeat)
+		f := c.follower()
+		heartbeat := func(term uint64) error {
+			reply := make(chan raft.RPCResponse, 1)
+			f.receiver.heartbeat(raft.RPC{RespChan: reply, Command: &raft.AppendEntriesRequest{
+				RPCHeader: header("n9"), Term: term}}, func(rpc raft.RPC) {
+				rpc.Respond(&raft.AppendEntriesResponse{Term: term, Success: true}, nil)
+			})
+			return (<-reply).Error
+		}
+		term := f.raft.Load().CurrentTerm()
+		if err := heartbeat(term); err != nil {
+			t.Errorf("a follower's answer in its term: %v", err)
+		}
+		if err := heartbeat(term - 1); err == nil {
+			t.Error("a success in an older term was passed on")
+		}
+		c.setCut(f, true)
+		eventually(t, "it is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
+		if err := heartbeat(f.raft.Load().CurrentTerm()); err == nil {
+			t.Error("a candidate's success was passed on")
+		}
+	})
 }
 
 // A slow disk stores a vote while the old leader returns. This node must not answer its heartbeats as
 // if it still followed it: two such answers would give it a read lease, beside the new leader that
 // gets the vote.
 func TestReceiver_AnswersNoHeartbeatWhileAVoteIsStored(t *testing.T) {
-	c := newCluster(t, 3, testHeartbeat)
-	leader, f := c.leader(), c.follower()
-	other := c.members[0]
-	for _, m := range c.members {
-		if m != leader && m != f {
-			other = m
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, testHeartbeat)
+		leader, f := c.leader(), c.follower()
+		other := c.members[0]
+		for _, m := range c.members {
+			if m != leader && m != f {
+				other = m
+			}
 		}
-	}
-	c.setCut(f, true)
-	eventually(t, "the follower is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
+		c.setCut(f, true)
+		eventually(t, "the follower is a candidate", func() bool { return f.raft.Load().State() == raft.Candidate })
 
-	storing, stored := make(chan struct{}, 16), make(chan struct{})
-	slow := func() { storing <- struct{}{}; <-stored }
-	f.votes.beforeWrite.Store(&slow)
-	term := f.raft.Load().CurrentTerm()
-	voted := make(chan raft.RPCResponse, 1)
-	go f.receiver.receive(t.Context(), raft.RPC{RespChan: voted, Command: &raft.RequestVoteRequest{
-		RPCHeader: header(other.id), Term: term + 1, LastLogIndex: 1 << 30, LastLogTerm: term + 1}})
-	<-storing
+		storing, stored := make(chan struct{}, 16), make(chan struct{})
+		slow := func() { storing <- struct{}{}; <-stored }
+		f.votes.beforeWrite.Store(&slow)
+		term := f.raft.Load().CurrentTerm()
+		voted := make(chan raft.RPCResponse, 1)
+		go f.receiver.receive(t.Context(), raft.RPC{RespChan: voted, Command: &raft.RequestVoteRequest{
+			RPCHeader: header(other.id), Term: term + 1, LastLogIndex: 1 << 30, LastLogTerm: term + 1}})
+		<-storing
 
-	replies := make(chan raft.RPCResponse, 2)
-	for range 2 {
-		go (*f.network.onHeartbeat.Load())(raft.RPC{RespChan: replies,
-			Command: &raft.AppendEntriesRequest{RPCHeader: header(leader.id), Term: term}})
-	}
-	refused := func(reply raft.RPCResponse) {
-		t.Helper()
-		if m := reply.Response.(*raft.AppendEntriesResponse); reply.Error == nil && m.Success {
-			t.Error("the node follows the old leader while, or after, it votes against it")
+		replies := make(chan raft.RPCResponse, 2)
+		for range 2 {
+			go (*f.network.onHeartbeat.Load())(raft.RPC{RespChan: replies,
+				Command: &raft.AppendEntriesRequest{RPCHeader: header(leader.id), Term: term}})
 		}
-	}
-	select {
-	case reply := <-replies:
-		refused(reply)
-		replies <- reply
-	case <-time.After(50 * time.Millisecond): // no answer before the vote is stored, as it should be
-	}
-	close(stored)
-	refused(<-replies)
-	refused(<-replies)
-	if reply := <-voted; !reply.Response.(*raft.RequestVoteResponse).Granted {
-		t.Error("the vote was not granted, so this test shows nothing")
-	}
+		refused := func(reply raft.RPCResponse) {
+			t.Helper()
+			if m := reply.Response.(*raft.AppendEntriesResponse); reply.Error == nil && m.Success {
+				t.Error("the node follows the old leader while, or after, it votes against it")
+			}
+		}
+		select {
+		case reply := <-replies:
+			refused(reply)
+			replies <- reply
+		case <-time.After(50 * time.Millisecond): // no answer before the vote is stored, as it should be
+		}
+		close(stored)
+		refused(<-replies)
+		refused(<-replies)
+		if reply := <-voted; !reply.Response.(*raft.RequestVoteResponse).Granted {
+			t.Error("the vote was not granted, so this test shows nothing")
+		}
+	})
 }
 
 // Between the moment when Raft's main goroutine finds the leader silent and the moment when it leaves
 // the leader, heartbeats may still be answered. These answers are promises, too.
 func TestReceiver_KeepsAPromiseThatRaftDoesNotKnow(t *testing.T) {
-	c := newCluster(t, 3, time.Second)
-	f, leader := c.follower(), c.leader()
-	ask := func(id raft.ServerID, hold time.Duration) (reached bool) {
-		own := newReceiver(nil, f.raft.Load, f.delays, hold)
-		own.promised.Store(f.receiver.promised.Load())
-		reply := make(chan raft.RPCResponse, 1)
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			own.receive(t.Context(), raft.RPC{RespChan: reply, Command: &raft.RequestVoteRequest{RPCHeader: header(id), Term: 1}})
-		}()
-		select {
-		case rpc := <-own.out:
-			rpc.Respond(&raft.RequestVoteResponse{}, nil)
-			reached = true
-		case <-done:
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, time.Second)
+		f, leader := c.follower(), c.leader()
+		ask := func(id raft.ServerID, hold time.Duration) (reached bool) {
+			own := newReceiver(nil, f.raft.Load, f.delays, hold)
+			own.promised.Store(f.receiver.promised.Load())
+			time.Sleep(time.Nanosecond) // the promise may have been made at this very moment
+			reply := make(chan raft.RPCResponse, 1)
+			done := make(chan struct{})
+			go func() {
+				defer close(done)
+				own.receive(t.Context(), raft.RPC{RespChan: reply, Command: &raft.RequestVoteRequest{RPCHeader: header(id), Term: 1}})
+			}()
+			select {
+			case rpc := <-own.out:
+				rpc.Respond(&raft.RequestVoteResponse{}, nil)
+				reached = true
+			case <-done:
+			}
+			if m := (<-reply).Response.(*raft.RequestVoteResponse); m.Granted {
+				t.Error("the vote was granted")
+			}
+			return reached
 		}
-		if m := (<-reply).Response.(*raft.RequestVoteResponse); m.Granted {
-			t.Error("the vote was granted")
+		if ask("x", time.Hour) {
+			t.Error("another node's request for a vote reached Raft directly after the leader's heartbeat")
 		}
-		return reached
-	}
-	if ask("x", time.Hour) {
-		t.Error("another node's request for a vote reached Raft directly after the leader's heartbeat")
-	}
-	if !ask(leader.id, time.Hour) {
-		t.Error("the leader's own request was refused")
-	}
-	if !ask("x", time.Nanosecond) {
-		t.Error("the promise does not end")
-	}
-	request := &raft.RequestVoteRequest{RPCHeader: header(f.id), Term: 1}
-	err := f.RequestVote(leader.id, addrOf(leader.id), request, &raft.RequestVoteResponse{})
-	if !errors.Is(err, fs.ErrBusy) {
-		t.Errorf("the node is a candidate against a leader whose heartbeat it has just answered: %v", err)
-	}
-	request.LeadershipTransfer = true
-	if err := f.RequestVote(leader.id, addrOf(leader.id), request, &raft.RequestVoteResponse{}); err != nil {
-		t.Errorf("a leadership transfer: %v", err)
-	}
+		if !ask(leader.id, time.Hour) {
+			t.Error("the leader's own request was refused")
+		}
+		if !ask("x", time.Nanosecond) {
+			t.Error("the promise does not end")
+		}
+		request := &raft.RequestVoteRequest{RPCHeader: header(f.id), Term: 1}
+		err := f.RequestVote(leader.id, addrOf(leader.id), request, &raft.RequestVoteResponse{})
+		if !errors.Is(err, fs.ErrBusy) {
+			t.Errorf("the node is a candidate against a leader whose heartbeat it has just answered: %v", err)
+		}
+		request.LeadershipTransfer = true
+		if err := f.RequestVote(leader.id, addrOf(leader.id), request, &raft.RequestVoteResponse{}); err != nil {
+			t.Errorf("a leadership transfer: %v", err)
+		}
+	})
 }
 
 // A node with a promise refuses pre-votes without Raft, but remembers the candidate. The receiver
 // under test gets no heartbeats, which would replace the promise.
 func TestReceiver_RefusesPreVotesDuringAPromise(t *testing.T) {
-	f := newCluster(t, 3, testHeartbeat).follower()
-	own := newReceiver(nil, f.raft.Load, newDelays(time.Second), time.Second)
-	own.onPreVote = f.preVotes.saw
-	own.promised.Store(&promise{"n9", time.Now().Add(time.Hour)})
-	reply := make(chan raft.RPCResponse, 1)
-	rpc := raft.RPC{RespChan: reply}
-	if !own.refusePreVote(rpc, candidate("x", 100)) {
-		t.Fatal("it was left to Raft")
-	}
-	if resp, ok := (<-reply).Response.(*raft.RequestPreVoteResponse); !ok || resp.Granted ||
-		resp.Term != f.raft.Load().CurrentTerm() {
-		t.Errorf("answered %v", resp)
-	}
-	if !f.preVotes.hasBetterRival(rank{term: 4, index: 99}) {
-		t.Error("it does not remember the candidate")
-	}
-	if own.refusePreVote(rpc, candidate("n9", 100)) {
-		t.Error("the leader's own request was refused")
-	}
+	simnet.Test(t, func(t *testing.T) {
+		f := newCluster(t, 3, testHeartbeat).follower()
+		own := newReceiver(nil, f.raft.Load, newDelays(time.Second), time.Second)
+		own.onPreVote = f.preVotes.saw
+		own.promised.Store(&promise{"n9", time.Now().Add(time.Hour)})
+		reply := make(chan raft.RPCResponse, 1)
+		rpc := raft.RPC{RespChan: reply}
+		if !own.refusePreVote(rpc, candidate("x", 100)) {
+			t.Fatal("it was left to Raft")
+		}
+		if resp, ok := (<-reply).Response.(*raft.RequestPreVoteResponse); !ok || resp.Granted ||
+			resp.Term != f.raft.Load().CurrentTerm() {
+			t.Errorf("answered %v", resp)
+		}
+		if !f.preVotes.hasBetterRival(rank{term: 4, index: 99}) {
+			t.Error("it does not remember the candidate")
+		}
+		if own.refusePreVote(rpc, candidate("n9", 100)) {
+			t.Error("the leader's own request was refused")
+		}
+	})
 }
 
 // A node that has led may still be writing entries. Its answer to a new leader's message says that
@@ -233,24 +245,26 @@ func TestReceiver_OfADeposedLeader_WaitsForItsOwnWrite(t *testing.T) {
 // the new leader. The new leader's own entry at this index would then count as a duplicate, and the
 // states would differ.
 func TestLeader_DeposedByAHeartbeat_StoresNoCommandInTheNewTerm(t *testing.T) {
-	c := newCluster(t, 3, time.Second)
-	leader, f := c.leader(), c.follower()
-	r := leader.raft.Load()
-	term := r.CurrentTerm() + 1
-	reply := make(chan raft.RPCResponse, 1)
-	(*leader.network.onHeartbeat.Load())(raft.RPC{RespChan: reply,
-		Command: &raft.AppendEntriesRequest{RPCHeader: header(f.id), Term: term}})
-	<-reply
-	_ = r.Apply([]byte("x"), 0).Error() // on a slow machine, this node may lead again, in a later term
-	log := leader.votes.StableStore.(*raft.InmemStore)
-	last, err := log.LastIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := uint64(1); i <= last; i++ {
-		var entry raft.Log
-		if err := log.GetLog(i, &entry); err != nil || entry.Term == term {
-			t.Errorf("entry %d is %+v, %v; another node leads in term %d", i, entry, err, term)
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, time.Second)
+		leader, f := c.leader(), c.follower()
+		r := leader.raft.Load()
+		term := r.CurrentTerm() + 1
+		reply := make(chan raft.RPCResponse, 1)
+		(*leader.network.onHeartbeat.Load())(raft.RPC{RespChan: reply,
+			Command: &raft.AppendEntriesRequest{RPCHeader: header(f.id), Term: term}})
+		<-reply
+		_ = r.Apply([]byte("x"), 0).Error() // on a slow machine, this node may lead again, in a later term
+		log := leader.votes.StableStore.(*raft.InmemStore)
+		last, err := log.LastIndex()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		for i := uint64(1); i <= last; i++ {
+			var entry raft.Log
+			if err := log.GetLog(i, &entry); err != nil || entry.Term == term {
+				t.Errorf("entry %d is %+v, %v; another node leads in term %d", i, entry, err, term)
+			}
+		}
+	})
 }
