@@ -64,8 +64,15 @@ func (m *sessionTime) clone() *sessionTime {
 	return &c
 }
 
-func (m *sessionTime) String() string {
-	return fmt.Sprint(m.now, m.holder.dump(), m.up, m.down, m.left, m.heard, m.revoked, m.ended)
+func (m *sessionTime) hash() stateHash {
+	h := new(stateHash)
+	mixHolder(h, m.holder)
+	mix(h, m.now, m.heard, m.revoked)
+	mix(h, m.up...)
+	mix(h, m.down...)
+	mix(h, m.left)
+	mix(h, m.ended)
+	return *h
 }
 
 // steps returns the events that are possible next.
@@ -152,7 +159,7 @@ func (m *sessionTime) take(e event) {
 // exploreTime tries every order of events. bad is a sequence after which the mount uses leases
 // although its session has ended; nil if there is none.
 func exploreTime(r timeRules) (states int, bad []string) {
-	seen := map[string]bool{}
+	seen := map[stateHash]bool{}
 	var path []string
 	var visit func(m *sessionTime) bool
 	visit = func(m *sessionTime) bool {
@@ -160,7 +167,7 @@ func exploreTime(r timeRules) (states int, bad []string) {
 			bad = append(path, fmt.Sprintf("at %d the mount uses its leases until %d", m.now, m.holder.Until()))
 			return false
 		}
-		key := m.String()
+		key := m.hash()
 		if seen[key] {
 			return true
 		}

@@ -2,7 +2,7 @@ package lease
 
 import (
 	"flag"
-	"hash/maphash"
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -12,16 +12,14 @@ import (
 // violation, the steps that lead to it.
 func explore(t *testing.T, limit int, fresh func() *world) (states int, bad []string) {
 	t.Helper()
-	seed := maphash.MakeSeed()
-	seen := map[uint64]bool{}
-	var path []string
+	seen := map[stateHash]bool{}
 	var visit func(w *world) bool
 	visit = func(w *world) bool {
 		if why := w.audit(); why != "" {
-			bad = append(path, why)
+			bad = []string{why}
 			return false
 		}
-		key := maphash.String(seed, w.String())
+		key := w.hash()
 		if seen[key] {
 			return true
 		}
@@ -32,19 +30,18 @@ func explore(t *testing.T, limit int, fresh func() *world) (states int, bad []st
 		list := w.choices()
 		if len(list) == 0 {
 			if why := w.stuck(); why != "" {
-				bad = append(path, why)
+				bad = []string{why}
 				return false
 			}
 		}
 		for n := range list {
 			next := w.clone()
 			step := next.choices()[n]
-			path = append(path, step.name)
 			step.do()
 			if !visit(next) {
+				bad = append([]string{fmt.Sprintf(step.format, step.args...)}, bad...)
 				return false
 			}
-			path = path[:len(path)-1]
 		}
 		return true
 	}
@@ -222,6 +219,7 @@ func TestEveryOrderOfEvents_IsCoherent(t *testing.T) {
 	}
 	for name, scenario := range all {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			states, bad := explore(t, 5_000_000, func() *world { return scenario(rules{}) })
 			if bad != nil {
 				t.Fatalf("after %d states:\n%s", states, strings.Join(bad, "\n"))
@@ -260,6 +258,7 @@ func TestMissingRule_IsFound(t *testing.T) {
 		"dropping does not wait for locked pages": {"a mapping and a writer", rules{dropOnce: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			states, bad := explore(t, 5_000_000, func() *world { return all[test.scenario](test.rules) })
 			if bad == nil {
 				t.Fatalf("nothing was found in %d states", states)

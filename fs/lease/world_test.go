@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"dfs/fs"
@@ -139,14 +138,16 @@ func newWorld(r rules, crashes, lapses int, scripts ...[]string) *world {
 }
 
 type choice struct {
-	name string
-	do   func()
+	format string // of its name, which is needed only after a violation
+	args   []any
+	do     func()
 }
 
 // choices returns all steps that are possible now, in a fixed order.
 func (w *world) choices() (list []choice) {
+	list = make([]choice, 0, 8)
 	add := func(do func(), format string, args ...any) {
-		list = append(list, choice{fmt.Sprintf(format, args...), do})
+		list = append(list, choice{format, args, do})
 	}
 	for _, m := range w.mounts {
 		w.mountChoices(m, add)
@@ -161,8 +162,8 @@ func (w *world) choices() (list []choice) {
 			add(func() { w.execute(c) }, "execute %s", c.id)
 		}
 	}
-	for _, s := range slices.Sorted(maps.Keys(w.up)) {
-		if len(w.up[s]) > 0 {
+	for _, m := range w.mounts {
+		if s := m.id; len(w.up[s]) > 0 {
 			add(func() { w.receive(s) }, "leader hears %d", s)
 		}
 	}
@@ -582,51 +583,4 @@ func (w *world) stuck() string {
 		}
 	}
 	return ""
-}
-
-// String contains all state that influences later steps. Equal strings mean equal worlds.
-func (w *world) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%d %d %v %v %d %d %d %d %d %d %v|", w.value, w.version, w.ended, w.done, w.ghost, w.term, w.crash,
-		w.lapse, w.spare, w.turns, w.secret)
-	for _, m := range w.mounts {
-		fmt.Fprintf(&b, "%d %d %d %d %v %d %v %v %v %v %d|", m.now, m.term, m.cached, m.known, m.dirty, m.next, m.gone,
-			m.use != nil, m.call != nil, m.seen, m.txs)
-		fmt.Fprintf(&b, "%d %v %v %v", m.leases, m.pass, m.again, m.script)
-		if m.page != nil {
-			fmt.Fprint(&b, "p", *m.page)
-		}
-		if m.fill != nil {
-			fmt.Fprint(&b, "f", *m.fill)
-		}
-		b.WriteString(m.holder.dump())
-	}
-	for _, c := range w.rpcs {
-		fmt.Fprintf(&b, "%s %d %d %d %d %v %v %v %v|", c.id, c.value, c.version, c.mark, c.term, c.asked, c.grant, c.back, c.err)
-	}
-	fmt.Fprintf(&b, "%v %v|%s", w.up, w.down, w.table.dump())
-	return b.String()
-}
-
-func (h *Holder) dump() string {
-	s := fmt.Sprintf("%d %d %d %v %d %d ", h.validUntil, h.Until(), h.inFlight, h.lastRevoked, h.attachment, h.term)
-	for _, ino := range slices.Sorted(maps.Keys(h.leases)) {
-		l := *h.leases[ino]
-		l.revocations = 0
-		s += fmt.Sprint(ino, l)
-	}
-	return s
-}
-
-func (t *Table) dump() string {
-	s := fmt.Sprintf("%d %v %v %v ", t.seq, t.unreclaimed, t.dropped, t.unserved)
-	for _, ino := range slices.Sorted(maps.Keys(t.inodes)) {
-		i := t.inodes[ino]
-		s += fmt.Sprint(ino)
-		s += fmt.Sprint(i.holders)
-		for _, r := range append(slices.Clone(i.queue), i.changes...) {
-			s += fmt.Sprint(*r)
-		}
-	}
-	return s
 }
