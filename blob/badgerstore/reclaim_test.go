@@ -1,6 +1,7 @@
 package badgerstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -58,10 +59,9 @@ func fillBy(t *testing.T, s *Store, session uint64, n, size, callers int) []*blo
 func seeded(session, counter uint64, size int) *blob.Blob {
 	data := blobtest.Bytes(size, session<<32|counter)
 	if counter%4 > 0 {
-		for i := range data {
-			if i%1024 < 256 {
-				data[i] = 'x'
-			}
+		run := bytes.Repeat([]byte("x"), 256)
+		for i := 0; i < len(data); i += 1024 {
+			copy(data[i:], run)
 		}
 	}
 	return blob.New(blobtest.ID(session, counter), data)

@@ -3,8 +3,9 @@ package blobtest
 import (
 	"bytes"
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -26,7 +27,8 @@ func Bytes(n int, seed uint64) []byte {
 		key[i] = byte(seed >> (8 * i))
 	}
 	b := make([]byte, n)
-	_, _ = rand.NewChaCha8(key).Read(b) // never fails
+	block, _ := aes.NewCipher(key[:])                                    // the key has a valid length
+	cipher.NewCTR(block, make([]byte, aes.BlockSize)).XORKeyStream(b, b) // several times as fast as math/rand
 	return b
 }
 

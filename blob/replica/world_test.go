@@ -349,8 +349,12 @@ func blobOf(id fs.BlobID) *blob.Blob {
 	if id.Counter > longBlobs {
 		data = make([]byte, longLength)
 	}
-	for i := range data {
+	const period = 256
+	for i := range min(period, len(data)) {
 		data[i] = byte(uint64(i) * (id.Counter + uint64(id.Session)*31 + 7))
+	}
+	for done := period; done < len(data); done *= 2 {
+		copy(data[done:], data[:done])
 	}
 	return blob.New(id, data)
 }
