@@ -41,6 +41,7 @@ func TestRevokedCertificate_HasNoSessions(t *testing.T) {
 }
 
 func TestRevokedCertificates_AreLimited(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	for _, name := range []string{"", "a/b"} {
 		if a := c.send(&command.RevokeCertificate{Name: name}); a.Err != fs.CodeInvalid {

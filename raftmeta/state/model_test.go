@@ -74,6 +74,7 @@ func (w *world) scanPolicies() (changed int, err error) {
 }
 
 func TestApply_AgreesWithTheModel(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		g := statetest.NewGenerator(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "n") })
 		g.Remaps = true
@@ -91,6 +92,7 @@ func TestApply_AgreesWithTheModel(t *testing.T) {
 
 // Package rapid prefers small numbers and short runs. Plain random numbers allow longer runs.
 func TestApply_AgreesWithTheModelOverLongRuns(t *testing.T) {
+	t.Parallel()
 	runs, steps := 12, 400
 	if testing.Short() {
 		runs = 2

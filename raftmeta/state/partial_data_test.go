@@ -12,6 +12,7 @@ import (
 // A Partial learns random ranges of a file, as the cluster returns them. It must give back each range
 // that it knows completely, and name the first unknown offset of the others.
 func TestPartial_GivesBackTheLayoutsThatItWasTold(t *testing.T) {
+	t.Parallel()
 	const size = 1000
 	rapid.Check(t, func(rt *rapid.T) {
 		var file []fs.Extent

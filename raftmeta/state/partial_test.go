@@ -55,6 +55,7 @@ func knowSome(t *testing.T, kv state.Reader, share float64) *state.Partial {
 // A mount that applies operations to the records that it has gets what the cluster gets, or learns
 // that it cannot know.
 func TestPartial_GivesTheResultsOfTheCluster(t *testing.T) {
+	t.Parallel()
 	// The cluster also refuses for reasons that a mount does not see: its own numbers, quotas,
 	// blobs and sessions.
 	own := map[fs.Code]bool{fs.CodeQuota: true, fs.CodeInvalid: true, fs.CodeFenced: true, fs.CodeAccess: true,

@@ -14,6 +14,7 @@ import (
 // share blobs. Check compares the policy of each blob with those of its files after every command.
 // In the end, a scan must leave each blob with exactly what its files want.
 func TestPolicies_ReachEveryBlobWhileFilesChange(t *testing.T) {
+	t.Parallel()
 	runs, steps := 60, 400
 	if testing.Short() {
 		runs = 10

@@ -101,6 +101,7 @@ func TestUpgrade_MakesAPolicyScanOfTheSnapshotsDue(t *testing.T) {
 // Scans run in small steps while random commands change files, policies and snapshots. Whenever no
 // scan is due, a walk through each snapshot must find no file with fewer replicas than it wants.
 func TestPolicies_ReachEveryBlobOfEverySnapshot(t *testing.T) {
+	t.Parallel()
 	runs, checked := 60, 0
 	if testing.Short() {
 		runs = 10

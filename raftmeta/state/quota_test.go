@@ -13,6 +13,7 @@ import (
 // The quota scan runs in small steps, between random commands that also set and remove quotas.
 // Check counts the usage again after every command. In the end the scan must finish.
 func TestQuotas_UsageEqualsARecountAfterEveryCommand(t *testing.T) {
+	t.Parallel()
 	runs, steps := 60, 300
 	if testing.Short() {
 		runs = 10

@@ -18,6 +18,7 @@ import (
 // TestSnapshots_StayAsTheTreeWas compares each snapshot with a copy of the state that was made at the
 // same moment, while random commands change the tree, and snapshots are made and removed.
 func TestSnapshots_StayAsTheTreeWas(t *testing.T) {
+	t.Parallel()
 	runs, steps := 12, 400
 	if testing.Short() {
 		runs = 5

@@ -143,6 +143,7 @@ func TestRing_CloseTellsTheOthers(t *testing.T) {
 }
 
 func TestRing_BreaksConnectionsToDeadNodes(t *testing.T) {
+	t.Parallel()
 	// It stays open, as if b hung while its kernel still responds.
 	tr, err := rpc.Listen(t.Context(), rpc.Config{Listen: "127.0.0.1:0"})
 	if err != nil {
@@ -351,6 +352,7 @@ func TestRing_RefusesPlaintextBeyondLoopback(t *testing.T) {
 
 // The other node answers probes, because they contain only the name.
 func TestRing_MemberIsDeadIfANodeOfAnotherClusterHasItsNameAndAddress(t *testing.T) {
+	t.Parallel()
 	open := func(id, cluster, listen string, join ...string) *Ring {
 		cfg := ringConfig(t, id, join...)
 		cfg.Cluster, cfg.Listen = cluster, listen

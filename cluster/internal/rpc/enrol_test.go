@@ -184,6 +184,7 @@ func TestEnrol_SendsNoSecretToAnotherCluster(t *testing.T) {
 }
 
 func TestEnrol_EndsMalformedAndSlowRequests(t *testing.T) {
+	t.Parallel()
 	log := &clustertest.LogBuffer{}
 	tr, token := enrolNode(t, log, func(context.Context, *EnrolRequest) (*pki.Grant, error) {
 		t.Error("the enroller was called")

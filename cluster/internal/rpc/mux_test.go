@@ -38,6 +38,7 @@ func TestMux_ClosesInvalidConnectionsAndLogsWhy(t *testing.T) {
 }
 
 func TestMux_ClosesSlowHandshakesAtTheDeadline(t *testing.T) {
+	t.Parallel()
 	tr := listen(t, Config{})
 	conn := clustertest.RawDial(t, tr.Addr())
 	stop := make(chan struct{})
@@ -124,6 +125,7 @@ func TestMux_ClosingOneProtocolKeepsTheOther(t *testing.T) {
 }
 
 func TestMux_ClosesConnectionsThatNobodyAccepts(t *testing.T) {
+	t.Parallel()
 	tr := listen(t, Config{})
 	d := dialer(t, DialerConfig{})
 	var conns []net.Conn

@@ -10,6 +10,7 @@ import (
 
 // A blob on a slow link may take longer than messageTimeout.
 func TestSlowRequest_IsAcceptedWhileItsBytesArrive(t *testing.T) {
+	t.Parallel()
 	const limit = 2 * time.Second
 	h := newTestServer(t, func(in *admission) { in.messageTimeout = limit })
 	slow := newBadClient(t, h.peer(t, pki.RoleMount, "slow"), h.tr.Addr())

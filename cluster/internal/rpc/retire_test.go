@@ -40,6 +40,7 @@ func shortLived(t *testing.T, ca string, role pki.Role, life time.Duration,
 // A node and a mount have certificates that last for a few seconds, and the mount calls the node
 // all the time.
 func TestRenewal_NoCallFailsWhenConnectionsAreReplaced(t *testing.T) {
+	t.Parallel()
 	const life = 8 * time.Second
 	ca := testCA(t)
 	issuer := func() (*pki.Issuer, error) { return pki.OpenIssuer(ca) }

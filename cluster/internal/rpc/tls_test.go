@@ -291,6 +291,7 @@ func TestHangingHandshake_EndsAtTheDeadline(t *testing.T) {
 }
 
 func TestConnection_EndsWithItsCertificate(t *testing.T) {
+	t.Parallel()
 	ca := testCA(t)
 	tr := listen(t, Config{TLS: credentialsFor(t, ca, pki.RoleNode)})
 	accepted := make(chan net.Conn, 1)
