@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs"
@@ -16,58 +17,60 @@ import (
 // Requests and replies get lost, and the leader changes. Nevertheless two owners never have the
 // same lock, and everybody gets it in the end.
 func TestLocks_ExcludeWhileLeadersChangeAndAnswersAreLost(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
-	mounts := w.mounts(t, 3)
-	file := mounts[0].create("f")
-	var writers, readers atomic.Int32
-	w.underChaos(t, mounts, func(unlocked chan<- struct{}) {
-		var workers sync.WaitGroup
-		for i := range 9 {
-			h := mounts[i%3].open("f", rw)
-			workers.Go(func() { lockUnlock(t, h, uint64(i), 12, &writers, &readers, unlocked) })
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
+		mounts := w.mounts(t, 3)
+		file := mounts[0].create("f")
+		var writers, readers atomic.Int32
+		w.underChaos(t, mounts, func(unlocked chan<- struct{}) {
+			var workers sync.WaitGroup
+			for i := range 9 {
+				h := mounts[i%3].open("f", rw)
+				workers.Go(func() { lockUnlock(t, h, uint64(i), 12, &writers, &readers, unlocked) })
+			}
+			workers.Wait()
+		})
+		eventually(t, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
+		if err := file.LockLost(); err != nil {
+			t.Error(err)
 		}
-		workers.Wait()
 	})
-	eventually(t, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
-	if err := file.LockLost(); err != nil {
-		t.Error(err)
-	}
 }
 
 // The same, while mounts open and close the file, so that sometimes the leader decides about its
 // locks and sometimes one of the mounts.
 func TestLocks_ExcludeWhileDelegationsComeAndGo(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
-	mounts := w.mounts(t, 3)
-	mounts[0].createKnown("f").Release()
-	var writers, readers, here atomic.Int32
-	open := make(chan struct{}, 2) // a token for each worker that has the file open
-	w.underChaos(t, mounts, func(unlocked chan<- struct{}) {
-		var workers sync.WaitGroup
-		for i := range 6 {
-			m := mounts[i%3]
-			workers.Go(func() {
-				for range 8 {
-					open <- struct{}{}
-					h := m.open("f", rw)
-					lockUnlock(t, h, uint64(i), 6, &writers, &readers, unlocked)
-					if decides, _ := m.lockTable.Delegated(h.Ino()); decides {
-						here.Add(1)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{TimeoutMillis: 2000})
+		mounts := w.mounts(t, 3)
+		mounts[0].createKnown("f").Release()
+		var writers, readers, here atomic.Int32
+		open := make(chan struct{}, 2) // a token for each worker that has the file open
+		w.underChaos(t, mounts, func(unlocked chan<- struct{}) {
+			var workers sync.WaitGroup
+			for i := range 6 {
+				m := mounts[i%3]
+				workers.Go(func() {
+					for range 8 {
+						open <- struct{}{}
+						h := m.open("f", rw)
+						lockUnlock(t, h, uint64(i), 6, &writers, &readers, unlocked)
+						if decides, _ := m.lockTable.Delegated(h.Ino()); decides {
+							here.Add(1)
+						}
+						h.Release()
+						<-open
 					}
-					h.Release()
-					<-open
-				}
-			})
+				})
+			}
+			workers.Wait()
+		})
+		eventually(t, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
+		if here.Load() == 0 {
+			t.Error("no mount ever decided, the test is void")
 		}
-		workers.Wait()
+		t.Logf("after %d of 48 turns the mount decided about the locks", here.Load())
 	})
-	eventually(t, "nothing is locked at the end", func() bool { return len(w.meta.Locks()) == 0 })
-	if here.Load() == 0 {
-		t.Error("no mount ever decided, the test is void")
-	}
-	t.Logf("after %d of 48 turns the mount decided about the locks", here.Load())
 }
 
 func (w *world) mounts(t *testing.T, n int) (list []*mount) {
