@@ -61,8 +61,9 @@ WITH_CSI_SANITY := TestCSI_PassesTheConformanceTests
 WITH_JUMPS := TestExpiredCertificate_FailsCalls|TestClocksThatJump
 
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
+# Those of test/e2e also wait until the processors have time; see harness.Parallel.
 test: build ## all tests, apart from those of compat, test-install, gateways and jumps
-	$(TEST) -p 4 -parallel 6 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
+	$(TEST) -p 4 -parallel 10 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
 		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/sim \
 		$$(go list ./... | grep -vE 'test/(compat|install|gateways)$$')
 	$(NO_SKIPS)
@@ -95,10 +96,14 @@ quick: format vet ## fast tests for the edit loop, in less than a minute; result
 
 # The packages in which goroutines share state.
 CONCURRENT := fs/vfs|fs/fusefs|fs/lock|raftmeta(/(internal|consensus|leader|leases|changes|metarpc)|$$)|blob/(replica|disks|diskcache)|cluster
+RACED = $$(go list ./... | grep -E '^dfs/($(CONCURRENT))')
 
 race: ## the packages with concurrency, under the race detector; needs a C compiler
-	$(SCRATCH) CGO_ENABLED=1 go test $(ISOLATE) -race -count=1 -vet=off -p 4 -timeout 25m ./raftmeta ./fs/vfs \
-		$$(go list ./... | grep -E '^dfs/($(CONCURRENT))')
+	$(SCRATCH) CGO_ENABLED=1 go test $(ISOLATE) -race -count=1 -vet=off -p 4 -timeout 25m ./raftmeta ./fs/vfs $(RACED)
+
+# Compiles what race needs into the build cache.
+race-build:
+	CGO_ENABLED=1 go list -race -test -deps -export $(RACED) >/dev/null
 
 FUZZTIME ?= 60s
 fuzz: ## every fuzz target for FUZZTIME each; their seeds are part of the tests
@@ -151,9 +156,18 @@ kernels: ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, map
 planted: ## plant bugs that lose data, one after the other, and see that the tests fail; about five minutes
 	$(SCRATCH) go run ./test/planted
 
+# The tests of other programs leave processor time unused, and the analysis gets that.
 check: ## what CI runs
-	$(MAKE) STRICT=1 format tidy generated test vet staticcheck compat test-install gateways-short race
+	$(MAKE) STRICT=1 format tidy generated test
+	$(MAKE) -j 2 check-others check-source
+	$(MAKE) race
 	.ci/kernels -short
+
+check-others:
+	$(MAKE) -j 1 STRICT=1 compat test-install gateways-short
+
+check-source:
+	nice -n 19 $(MAKE) -j 1 vet staticcheck race-build
 
 format:
 	@bad=$$(gofmt -l cmd fs cluster blob raftmeta test); if [ -n "$$bad" ]; then echo "not formatted by gofmt:" $$bad; exit 1; fi
