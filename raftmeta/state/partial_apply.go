@@ -90,6 +90,10 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 		}
 		if old := p.inodes[i.Ino]; old == nil || old.Used == 0 {
 			p.learnWritten(i.Ino)
+		} else if p.files[i.Ino] == nil && i.Used > old.Used {
+			// A write behind the end needs no other extents. Without an entry in files, its extent would
+			// never be removed, and would show in a later hole.
+			p.files[i.Ino] = &fileMap{}
 		}
 	}
 	if err := ns.KV.Flush(p); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/state"
+	"dfs/raftmeta/state/internal/record"
 )
 
 // A Partial learns random ranges of a file, as the cluster returns them. It must give back each range
@@ -108,5 +109,23 @@ func mustHave(rt *rapid.T, l *fs.Layout, want []fs.Extent) {
 		if !e.Inline() && !has[e.Blob] {
 			rt.Fatalf("the blob %v is missing", e.Blob)
 		}
+	}
+}
+
+// A write behind the end is the only change of data that can be followed without a layout.
+func TestPartial_ForgetsAnExtentThatItGotWithoutALayout(t *testing.T) {
+	p, inode := state.NewPartial(), record.Inode{Attr: fs.Attr{Ino: 7, Type: fs.TypeRegular, Nlink: 1, Size: 10, Used: 10}}
+	all := func(fs.Ino, bool) bool { return true }
+	if err := p.Learn([]fs.Record{{Key: record.InodeKey(7), Value: record.Encode(&inode)}}, all); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.Follow([]fs.Op{&fs.Write{Ino: 7, Extents: []fs.Extent{{Off: 20, Len: 3, Data: []byte("old")}}}}, nil, 1); err != nil {
+		t.Fatal(err)
+	}
+	p.ForgetLayout(7) // the leader has replaced these bytes by a hole
+	a, _ := p.Attr(7)
+	p.LearnLayout(10, fs.SizeMax, &fs.Layout{Attr: a})
+	if l, _, ok := p.Layout(&a, 20, 23); !ok || len(l.Extents) > 0 {
+		t.Errorf("the hole has the layout %+v", l)
 	}
 }
