@@ -269,3 +269,17 @@ func TestUnknownSession_IsFenced(t *testing.T) {
 		}
 	})
 }
+
+func TestCourteousSession_SurvivesSilenceBeforeItsFirstKeepalive(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := shortSessions(t, 1, time.Second, nil)
+		s, err := c.leader().OpenSession(c.ctx(), fs.Mount{Path: "/mnt", Courteous: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		if c.leader().Fenced(s.Epoch, s.ID) {
+			t.Error("the session has ended, although nobody needed it")
+		}
+	})
+}

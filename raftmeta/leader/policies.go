@@ -58,7 +58,7 @@ func (s *policyScanner) run() {
 		if err != nil && l.ctx.Err() == nil {
 			l.logger.Warn("cannot apply the policies of directories to older files; trying again", "err", err)
 		}
-		pause := 3 * time.Since(began)
+		pause := max(3*time.Since(began), time.Millisecond) // steps do nothing while a snapshot is being removed
 		if s.scan == nil {
 			pause = l.cfg.Steps
 		}

@@ -42,6 +42,9 @@ func (p Probe) NothingPinned() bool {
 	return len(p.l.sessions.pins) == 0 && len(p.l.sessions.reaping) == 0
 }
 
+// NothingReserved reports whether no session has a reservation.
+func (p Probe) NothingReserved() bool { return p.l.reservations.IsEmpty() }
+
 // Reapable reports whether the reaper could free an inode now, if it is an orphan.
 func (p Probe) Reapable(ino fs.Ino) bool {
 	marked := p.l.sessions.beginReap([]fs.Ino{ino})

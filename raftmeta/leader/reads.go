@@ -144,7 +144,8 @@ func (l *Leader) Lookup(ctx context.Context, dir fs.Ino, name string) (fs.Attr, 
 				return a, err
 			})
 			// If the name still means the same, the reply shows no later change of the directory.
-			if r.overtaken(child) || err != nil && r.overtaken(dir) {
+			// Nobody revokes a lease on a deleted directory, so a repetition would never end.
+			if r.overtaken(child) || err != nil && r.overtaken(dir) && r.exists(dir) {
 				continue
 			}
 			if err != nil {

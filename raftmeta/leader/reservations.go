@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -67,6 +68,10 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 		})
 		return list, err
 	}, want, back)
+	if _, gone := rs.l.sessions.find(ctx, s); errors.Is(gone, fs.ErrFenced) { // it has ended meanwhile
+		rs.l.reservations.Drop(s.ID)
+		return fs.Reservation{}, gone
+	}
 	r.Tree, r.Counting = tree, counting
 	if err == nil && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
 		err = rs.takeFromAway(s.ID, list, want, r.Wait)

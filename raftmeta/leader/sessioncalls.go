@@ -43,6 +43,11 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 	}
 	l.logger.Info("session opened", "session", reply.Session.ID, "host", who.Host, "path", who.Path, "certificate", owner.Name,
 		"subtree", who.Subtree, "readonly", who.ReadOnly)
+	if who.Courteous {
+		// The record lacks the flag, and the mount works before its first keepalive brings it. After an
+		// error, the session or this term has ended.
+		_ = l.sessions.withSession(ctx, reply.Session, func(e *session) error { e.mount.Courteous = true; return nil })
+	}
 	return reply.Session, nil
 }
 

@@ -87,6 +87,13 @@ func (t *Table) Keepalive(id fs.SessionID, late bool, now time.Time) {
 	}
 }
 
+// IsEmpty reports whether no reservation of this term is left.
+func (t *Table) IsEmpty() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.grants) == 0
+}
+
 // Drop ends all reservations of a session that has ended.
 func (t *Table) Drop(id fs.SessionID) {
 	t.mu.Lock()
