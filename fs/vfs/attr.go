@@ -25,6 +25,7 @@ func (at attributes) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.
 	if a, valid, ok := at.Known(ino); ok {
 		return a, valid, nil
 	}
+	defer at.writer.Use(ino).Release() // keeps the result of a flush that overtakes the reply
 	a, valid, err := at.client.FetchAttr(ctx, ino)
 	if err != nil {
 		return fs.Attr{}, 0, err

@@ -187,7 +187,7 @@ func before(entries []fs.Dirent, end fs.Cookie) []fs.Dirent {
 // change of them.
 func (d *DirHandle) Fsync(ctx context.Context) error {
 	if err := d.f.writer.CommitJournal(ctx, d.Ino()); err != nil {
-		return fmt.Errorf("fsync directory %d: %w", d.Ino(), fs.Unavailable(err))
+		return fmt.Errorf("fsync directory %d: %w", d.Ino(), fs.UnavailableIfUnknown(err))
 	}
 	return d.n.LateError(&d.errs)
 }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,10 +42,8 @@ func (f *FS) OpenReader(ctx context.Context, ino fs.Ino) (*FileReader, error) {
 	}
 	n, a, err := f.hold(ctx, ino, false)
 	if err == nil {
-		if err = openable(a); err == nil && n.IsUnflushed() {
-			if err = n.Flush(ctx); err == nil {
-				a, err = n.Refresh(ctx)
-			}
+		if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil {
+			a, err = f.flushedAttr(ctx, n)
 		}
 		if err != nil {
 			f.unhold(n)
@@ -54,6 +53,19 @@ func (f *FS) OpenReader(ctx context.Context, ino fs.Ino) (*FileReader, error) {
 		return nil, fmt.Errorf("open inode %d: %w", ino, err)
 	}
 	return &FileReader{f: f, ino: ino, pinned: n, attr: a, until: a.Size, layout: state.NewPartial()}, nil
+}
+
+// flushedAttr flushes a file, and returns attributes that fit their Version.
+func (f *FS) flushedAttr(ctx context.Context, n *writeback.Inode) (fs.Attr, error) {
+	if err := n.Lock(ctx); err != nil { // otherwise the Version could have half of a write
+		return fs.Attr{}, err
+	}
+	defer n.Unlock()
+	if err := cmp.Or(n.DrainAll(ctx), f.writer.CommitJournal(ctx, n.Ino())); err != nil {
+		return fs.Attr{}, err
+	}
+	a, err := f.client.Getattr(ctx, n.Ino())
+	return a, fs.StaleIfGone(err)
 }
 
 // OpenReaderOf is OpenReader for an inode in a snapshot of the cluster, whose attributes are known.

@@ -83,6 +83,7 @@ func (f *FS) Resume(p *Predecessor, newest uint64) []Kept {
 		f.ledger.Changes.Remove(c)
 	}
 	f.client.Nodes.Restore(h)
+	f.client.Pins.Requested(h.PinRequests...)
 	if h.EndedUpto > 0 {
 		f.client.Origins.End(h.EndedWithLocks, h.EndedUpto)
 	}

@@ -64,6 +64,7 @@ func (f *FS) Leave() *ledger.Handover {
 		h.Mappings, h.Dropped = f.mappings.Save(), f.writer.Dropped()
 		if s != nil {
 			h.Session, h.Locks = s.Used(), f.lockTable.Save(ids)
+			h.PinRequests = f.client.Pins.Requests()
 			f.cache.Save(h)
 			f.client.Nodes.Save(h)
 		}

@@ -39,6 +39,13 @@ func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.
 	if err != nil {
 		return fs.Attr{}, valid, err
 	}
+	if valid.Outdated {
+		a, valid.Attr, err = attributes(ns).GetattrFor(ctx, a.Ino)
+		if errors.Is(err, fs.ErrNotExist) { // the name may mean another file by now
+			return ns.LookupFor(ctx, dir, name)
+		}
+		return a, Validity{Entry: ns.NameValid(dir, name, a.Ino), Attr: valid.Attr}, err
+	}
 	return ns.view(a), valid, nil
 }
 

@@ -241,7 +241,7 @@ func (f *FS) RenameWith(ctx context.Context, from Entry, to NewName, m Metadata)
 		return fs.Attr{}, nil, err
 	}
 	defer n.Unlock()
-	if _, err := n.Drain(ctx); err != nil { // what this mount has written breaks the guard
+	if err := n.DrainWhole(ctx); err != nil { // what this mount has written breaks the guard
 		return fs.Attr{}, nil, err
 	}
 	now := f.now()

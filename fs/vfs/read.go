@@ -42,7 +42,7 @@ func (h *Handle) read(ctx context.Context, p []byte, off uint64, l *blobreader.L
 	defer cancel()
 	k, err := h.readData(ctx, p, off, l)
 	if err != nil {
-		return 0, fmt.Errorf("read inode %d at %d: %w", h.Ino(), off, fs.Unavailable(err))
+		return 0, fmt.Errorf("read inode %d at %d: %w", h.Ino(), off, fs.UnavailableIfUnknown(err))
 	}
 	if err := h.LockLost(); err != nil { // the read may have waited for the next session
 		return 0, err

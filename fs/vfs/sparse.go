@@ -103,7 +103,7 @@ func (h *Handle) Seek(ctx context.Context, off uint64, whence Whence) (uint64, e
 	for {
 		lay, err := h.f.client.Layout(ctx, h.Ino(), off)
 		if err != nil {
-			return 0, fs.Unavailable(err)
+			return 0, fs.UnavailableIfUnknown(err)
 		}
 		at, found, err := seek(lay, off, whence)
 		if found || err != nil {

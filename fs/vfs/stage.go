@@ -51,7 +51,10 @@ func (f *FS) WithStage(ctx context.Context, who Caller, near fs.Ino, build func(
 		return err
 	}
 	f.client.Pins.Reported(s.dir)
-	return build(ctx, s)
+	if err := build(ctx, s); err != nil { // without the session, the stage and its snapshot do not exist
+		return cmp.Or(session.OriginOf(ctx).MayChange(), err)
+	}
+	return nil
 }
 
 // Dir returns the directory of the stage.
@@ -95,6 +98,7 @@ func (s *Stage) Commit(ctx context.Context, ops []fs.Op) error {
 func (s *Stage) commit(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.f.cfg.OpTimeout)
 	defer cancel()
+	defer context.AfterFunc(s.f.tasks.Context(), cancel)()
 	c := s.f.client
 	under, err := c.AwaitSession(ctx)
 	if err = cmp.Or(session.OriginOf(ctx).MayChange(), err); err != nil {

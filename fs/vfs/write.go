@@ -123,7 +123,7 @@ func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
 	}
 	// To reply, the leader has the other mounts flush theirs.
 	if _, err := h.n.Refresh(ctx); err != nil {
-		return fmt.Errorf("fsync inode %d: %w", h.Ino(), fs.Unavailable(err))
+		return fmt.Errorf("fsync inode %d: %w", h.Ino(), fs.UnavailableIfUnknown(err))
 	}
 	return nil
 }

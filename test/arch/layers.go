@@ -29,7 +29,7 @@ var layers = map[string]int{
 	"raftmeta": 2, "raftmeta/leader": 2, "raftmeta/memleader": 2, "blob/catalog": 2, "blob/replica": 2, "blob/compact": 2,
 
 	"fs/fusefs": 3, "fs/fusefs/dispatch": 1, "fs/access": 3, "fs/rest": 3, "fs/webdav": 3, "fs/s3server": 3,
-	"fs/treecopy": 3, "fs/csi": 3,
+	"fs/treecopy": 3, "fs/csi": 3, "fs/vfs/vfstest": 3,
 }
 
 // All packages below cmd/ are in layerCmd, and all below test/ in layerTest.

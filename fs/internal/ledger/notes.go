@@ -62,7 +62,9 @@ type Handover struct {
 	Dropped  []fs.Ino           // removed files whose data was never flushed, the oldest first
 	Late     map[uint64]fs.Code // by Handle.ID: an error that the handle has not reported
 	LateDirs map[fs.Ino]fs.Code // the same for the next fsync of a directory
-	Requests [][]byte           // that were read, but not served, in order
+
+	PinRequests []fs.Ino `json:",omitempty"` // inodes that a late request may still pin
+	Requests    [][]byte // that were read, but not served, in order
 }
 
 // NumbersSkipped is added to each counter of calls in a Handover. A background task of the process that

@@ -32,7 +32,7 @@ func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *jou
 	if obstacle != nil {
 		return nil, obstacle, nil
 	}
-	if slices.ContainsFunc(ops, c.needsLeader) || slices.ContainsFunc(inos, c.awaitsDecision) ||
+	if slices.ContainsFunc(ops, c.needsLeader) ||
 		slices.ContainsFunc(inos, c.isUnnamed) { // no lease keeps the leader from deleting it, once it is closed
 		return nil, &Obstacle{}, nil
 	}
@@ -91,6 +91,9 @@ func (c *Cache) needs(ops []fs.Op) ([]fs.Ino, *Obstacle) {
 
 // missing returns what this mount lacks for a change of an inode, or nil.
 func (c *Cache) missing(ino fs.Ino) *Obstacle {
+	if c.awaitsDecision(ino) {
+		return &Obstacle{}
+	}
 	if c.isLeaving(ino) || !c.isExclusive(ino) || c.usable(ino) == nil {
 		return &Obstacle{Lease: ino}
 	}
@@ -135,6 +138,11 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 			c.pending[ino] = b
 			c.recordChange(ino, false)
 			b.Inos = append(b.Inos, ino)
+		}
+	}
+	for _, op := range ops {
+		if ino := fs.Changed(op); ino != 0 {
+			c.changes[ino].Content = true
 		}
 	}
 }

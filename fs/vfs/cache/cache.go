@@ -53,7 +53,6 @@ type Cache struct {
 	changes map[fs.Ino]*ledger.Change // for each inode in pending
 	squash  fs.Squash                 // of the mount's certificate
 
-	deciding decisions
 }
 
 // New returns a cache without leases. SetHooks must be called before it gets any.
@@ -67,11 +66,12 @@ func New(cfg Config) *Cache {
 	cfg.LargeDir = cmp.Or(cfg.LargeDir, 1024)
 	cfg.LookupsMissing = cmp.Or(cfg.LookupsMissing, lookupsMissing)
 	t := &table{cfg: cfg, holder: lease.NewHolder(), entries: map[fs.Ino]*entry{}, lru: list.New(), arrivals: list.New(),
-		records: state.NewPartial(), pending: map[fs.Ino]*journal.Batch{}, calls: newCallsInFlight()}
+		records: state.NewPartial(), pending: map[fs.Ino]*journal.Batch{}, calls: newCallsInFlight(),
+		deciding: decisions{map[fs.Ino]int{}, map[fs.Ino]int{}}}
 	kernel := &kernelCache{table: t}
 	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
 	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel}, evictAt: cfg.BytesMax,
-		changes: map[fs.Ino]*ledger.Change{}, deciding: decisions{map[fs.Ino]int{}, map[fs.Ino]int{}},
+		changes: map[fs.Ino]*ledger.Change{},
 		releaser: &releaser{table: t, kernel: kernel, keepalives: alive, releasing: map[fs.Ino]*release{},
 			yields: yields{byIno: map[fs.Ino]yield{}}}}
 }

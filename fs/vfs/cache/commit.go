@@ -35,7 +35,7 @@ func (c *Cache) BeginCommit(tx *fs.Tx, applied int) Commit {
 // leader has added. result has one Result for each.
 func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 	c := re.c
-	c.learnVersions(result.Results[:commit.applied])
+	c.learnVersions(ops, result.Results[:commit.applied])
 	for i := commit.applied; i < len(ops); i++ {
 		r := &result.Results[i]
 		// partial: the code below handles all other operations
@@ -51,6 +51,9 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 		c.checkOrder(&r.Replaced)
 		set, isSetattr := ops[i].(*fs.Setattr)
 		switch {
+		case isSetattr && set.Set == 0 && !set.KillPriv && c.pending[set.Ino] != nil:
+			c.learnCtime(r.Attr)
+			continue
 		case isSetattr && set.Set&fs.SetSize != 0, !isSetattr && fs.Changed(ops[i]) != 0:
 			c.followData(ops[i], commit, result.Index, inOrder)
 		case !isSetattr || set.Set&fs.SetMode != 0 || r.Attr.IsDir():
@@ -81,7 +84,7 @@ func (c *Cache) checkOrder(a *fs.Attr) bool {
 
 // learnVersions takes in the results of operations from the journal. The records have them already,
 // except for the Versions, which the leader assigns.
-func (c *Cache) learnVersions(results []fs.Result) {
+func (c *Cache) learnVersions(ops []fs.Op, results []fs.Result) {
 	type span struct{ first, last uint64 }
 	versions := map[fs.Ino]span{} // a directory is in the result of each operation on its names
 	for i := range results {
@@ -89,6 +92,9 @@ func (c *Cache) learnVersions(results []fs.Result) {
 		for _, a := range [...]*fs.Attr{&r.Attr, &r.Parent, &r.Replaced} {
 			v := versions[a.Ino]
 			versions[a.Ino] = span{cmp.Or(v.first, a.Version), max(v.last, a.Version)}
+		}
+		if op, ok := ops[i].(*fs.Rename); ok && op.Parent != op.NewParent && c.entries[op.Parent] != nil {
+			c.entries[op.Parent].behind = true // the result lacks the Version of the old directory
 		}
 	}
 	for ino, v := range versions {
@@ -126,6 +132,16 @@ func (c *Cache) learnAttr(a fs.Attr) {
 	}
 	c.records.LearnAttr(&a)
 	c.markChanged(a.Ino)
+}
+
+// learnCtime takes in the result of a flush that has only set the ctime. No other flush can be in flight
+// while the journal changes the size or the mode of a file, which the result then lacks.
+func (c *Cache) learnCtime(a fs.Attr) {
+	if old, ok := c.records.Attr(a.Ino); ok {
+		old.Version, old.Ctime = a.Version, a.Ctime
+		a = old
+	}
+	c.learnAttr(a)
 }
 
 // learnAtime takes in the result of an fs.UpdateAtime. The mount may have another lease by now than

@@ -2,8 +2,8 @@ package cache
 
 import "dfs/fs"
 
-// While the leader decides an operation on a file, other operations on that file go to the leader, too.
-// If the journal took one, the first one's result would lack it, and would not fit the records.
+// While the leader decides an operation on an inode, other operations on that inode go to the leader, too.
+// The journal would judge them by records that lack the first one: it could give one name to two files.
 
 // decisions counts the operations that the leader is deciding.
 type decisions struct {
@@ -47,16 +47,23 @@ func (c *Cache) dirsOfUnknownNames(ops []fs.Op) (dirs []fs.Ino) {
 	return dirs
 }
 
-// awaitsDecision reports whether the leader is deciding an operation that may change a file. It is false
-// for directories, because changes of different names fit in any order.
-func (c *Cache) awaitsDecision(ino fs.Ino) bool {
-	if len(c.deciding.on) == 0 {
+// awaitsDecision reports whether the leader is deciding an operation that may change an inode.
+func (t *table) awaitsDecision(ino fs.Ino) bool {
+	if len(t.deciding.on) == 0 {
 		return false
 	}
-	a, _ := c.records.Attr(ino)
-	if a.IsDir() {
+	a, _ := t.records.Attr(ino)
+	parent := t.records.Parent(ino)
+	return t.deciding.on[ino] > 0 || t.deciding.in[parent] > 0 ||
+		len(t.deciding.in) > 0 && (a.Nlink > 1 && !a.IsDir() || parent == 0)
+}
+
+// mayBeOvertaken reports whether programs may have seen a decision in another reply that the records of a
+// file still lack. The journal is committed before the decision is requested.
+func (t *table) mayBeOvertaken(ino fs.Ino) bool {
+	if !t.awaitsDecision(ino) || t.pending[ino] != nil {
 		return false
 	}
-	parent := c.records.Parent(ino)
-	return c.deciding.on[ino] > 0 || c.deciding.in[parent] > 0 || len(c.deciding.in) > 0 && (a.Nlink > 1 || parent == 0)
+	a, _ := t.records.Attr(ino)
+	return !a.IsDir()
 }

@@ -42,6 +42,8 @@ func (noKernel) DropPages(fs.Ino) bool { return true }
 type Validity struct {
 	Entry time.Duration // what the name means, or that there is none
 	Attr  time.Duration
+	// Outdated says that the attributes may lack an earlier change by this mount. Only package client sets it.
+	Outdated bool
 }
 
 // kernelCache tracks what the kernel may have cached, and invalidates it.

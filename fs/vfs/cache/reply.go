@@ -89,6 +89,19 @@ func (re Reply) AttrFor(replied fs.Attr) (fs.Attr, time.Duration) {
 	return replied, 0
 }
 
+// MayLackChanges reports whether the result of Attr may lack changes that this mount had not committed
+// when it sent the call.
+func (re Reply) MayLackChanges(ino fs.Ino) bool {
+	if _, ok := re.c.cached(ino); ok {
+		return false
+	}
+	changed := re.c.calls.changed[ino]
+	if e := re.c.entries[ino]; e != nil {
+		changed = max(changed, e.changed)
+	}
+	return changed > re.sent || re.c.pending[ino] != nil
+}
+
 // NameCall is a lookup of a name at the leader.
 type NameCall struct {
 	// NeedsJournal says that the journal must be committed before the call: the directory's record

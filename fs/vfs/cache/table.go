@@ -24,15 +24,16 @@ type table struct {
 
 	// mu is held for short times only. Unexported methods of all parts expect it to be held, unless
 	// they say otherwise.
-	mu      sync.Mutex
-	holder  *lease.Holder
-	entries map[fs.Ino]*entry         // one for each lease
-	lru     *list.List                // of *entry, the least recently used first
-	records *state.Partial            // of the inodes in entries, and of no others
-	pending map[fs.Ino]*journal.Batch // the last uncommitted batch that changes an inode
-	now     Stamp
-	calls   callsInFlight
-	changed broadcast.Change // announced when a change has ended, and at each step of a release
+	mu       sync.Mutex
+	holder   *lease.Holder
+	entries  map[fs.Ino]*entry         // one for each lease
+	lru      *list.List                // of *entry, the least recently used first
+	records  *state.Partial            // of the inodes in entries, and of no others
+	pending  map[fs.Ino]*journal.Batch // the last uncommitted batch that changes an inode
+	now      Stamp
+	calls    callsInFlight
+	deciding decisions
+	changed  broadcast.Change // announced when a change has ended, and at each step of a release
 
 	arrivals *list.List // of *entry, in the order in which the leases came
 	upgrades upgrades
@@ -69,7 +70,7 @@ func (t *table) Now() Stamp {
 // usable returns the entry of an inode if its records may be used now, and nil otherwise.
 func (t *table) usable(ino fs.Ino) *entry {
 	e := t.entries[ino]
-	if e == nil || e.stale || t.remaining(ino) == 0 {
+	if e == nil || e.stale || t.remaining(ino) == 0 || t.mayBeOvertaken(ino) {
 		return nil
 	}
 	t.lru.MoveToBack(e.elem)

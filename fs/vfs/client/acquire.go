@@ -92,6 +92,9 @@ func (c *Client) acquire(ctx context.Context, inos, also []fs.Ino, avoid func(fs
 // requestExclusive requests the exclusive lease on an inode. It returns false if none can be used:
 // the leader does not support leases, or the session is about to end.
 func (c *Client) requestExclusive(ctx context.Context, ino fs.Ino, needed time.Time) (bool, error) {
+	if err := c.hooks.CommitJournal(ctx, ino); err != nil { // after an outage the leader may not know the inode yet
+		return false, err
+	}
 	call, asked := fs.LeaseCall{Want: fs.LeaseExclusive, Upgrade: c.cache.GuessUpgrades(ino)}, time.Now()
 	r := c.attrRequest(ino, call, func(re cache.Reply, _ fs.Attr) {
 		re.BeginTurn(ino, needed, time.Since(asked))

@@ -39,6 +39,9 @@ func (c *Client) LeasedAttr(ctx context.Context, ino fs.Ino) (fs.Attr, cache.Lea
 	if ok {
 		return attr, before, nil
 	}
+	if err := c.hooks.CommitJournal(ctx, ino); err != nil {
+		return fs.Attr{}, cache.Lease{}, err
+	}
 	var lease cache.Lease
 	_, err := c.attrRequest(ino, fs.LeaseCall{Want: fs.LeaseShared, Page: true}, func(a cache.Reply, replied fs.Attr) {
 		attr, lease = a.Attr(replied), a.Lease(ino, before)

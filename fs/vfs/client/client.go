@@ -43,6 +43,9 @@ type Hooks struct {
 	// EndSession is called when a session may have ended. It must call end once. If that returns
 	// true, it must drop everything that belongs to the session, before it returns.
 	EndSession func(end func() bool)
+	// AwaitLosses returns when the flushes of the ended session have failed. Under the next session
+	// their data would hide what other mounts have written since. It may be nil.
+	AwaitLosses func()
 	// Gone is called for an open inode that the cluster has deleted between two sessions.
 	Gone func(fs.Ino)
 	// Flushed and Late return these fields of a Keepalive.

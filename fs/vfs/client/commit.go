@@ -26,6 +26,17 @@ type Tx struct {
 	Delayed func(error)
 }
 
+// pins returns the inodes that the leader pins for the transaction.
+func (tx *Tx) pins() []fs.Ino {
+	inos := slices.Clip(tx.Leases.Open)
+	for _, op := range tx.Ops {
+		if create, ok := op.(*fs.Create); ok && create.Pin {
+			inos = append(inos, create.Ino)
+		}
+	}
+	return inos
+}
+
 // Outcome is what Commit has learned about a transaction.
 type Outcome struct {
 	Result *fs.TxResult // nil: Err says why there is none
@@ -40,6 +51,7 @@ type Outcome struct {
 // ended, the error is ErrFenced, ErrAborted, or one like ErrTooLarge, which means that the
 // transaction was not even proposed.
 func (c *Client) Commit(ctx context.Context, tx *Tx) Outcome {
+	defer c.Pins.Requested(tx.pins()...)
 	var o Outcome
 	for wait := Backoff(); ; _ = wait.SleepOr(ctx, tx.Session.Over()) {
 		result, sent, err := c.commitOnce(ctx, tx)

@@ -44,6 +44,7 @@ func (c *Client) FetchName(ctx context.Context, dir fs.Ino, name string) (attr f
 			if err == nil {
 				valid.Entry = a.LearnName(call, replied.Ino)
 				attr, valid.Attr = a.AttrFor(replied)
+				valid.Outdated = a.MayLackChanges(replied.Ino)
 			} else if errors.Is(err, fs.ErrNotExist) {
 				valid.Entry = a.LearnName(call, 0)
 			}

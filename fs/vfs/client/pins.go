@@ -56,6 +56,7 @@ func (c *Client) ReportPin(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 // tries again: the next session pins what is in use here, and this call finds out whether that
 // worked. first is LeaseCall.FirstOpen.
 func (c *Client) pin(ctx context.Context, ino fs.Ino, first bool) (fs.Attr, error) {
+	defer c.Pins.Requested(ino)
 	return inSession(ctx, c, func(s *session.Session) (fs.Attr, error) {
 		if err := c.hooks.CommitJournal(ctx, ino); err != nil {
 			return fs.Attr{}, err

@@ -81,6 +81,9 @@ func (c *Client) Fenced(s *session.Session) {
 // openNextSession opens a new session, pins what is open here and makes the session the current
 // one. It returns an error if there can be no further session.
 func (c keeper) openNextSession(ctx context.Context) error {
+	if c.hooks.AwaitLosses != nil {
+		c.hooks.AwaitLosses()
+	}
 	for wait := Backoff(); ctx.Err() == nil; _ = wait.Sleep(ctx) {
 		s, err := c.openSession(ctx)
 		if errors.Is(err, fs.ErrWrongCluster) || errors.Is(err, errOtherSquash) {
@@ -174,6 +177,7 @@ func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
 }
 
 func (c keeper) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
+	defer c.Pins.Requested(ino)
 	_, err := Bounded(ctx, c.Client, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
 		c.hooks.Gone(ino) // deleted, or moved to a place that the session may not see

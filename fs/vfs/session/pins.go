@@ -25,11 +25,12 @@ type Pins struct {
 
 	mu         sync.Mutex
 	pins       map[fs.Ino]*pin
-	unused     []fs.Ino // candidates for unpinning; some may be in use again
-	unreported []fs.Ino // candidates for TakeUnreported; some may have been reported since
-	lists      uint64   // how many lists have been made for Attach
-	seq        uint64   // of the newest keepalive
-	reporting  uint64   // Seq of the newest keepalive that reports pins; 0 once it has been answered
+	unused     []fs.Ino     // candidates for unpinning; some may be in use again
+	unreported []fs.Ino     // candidates for TakeUnreported; some may have been reported since
+	lists      uint64       // how many lists have been made for Attach
+	seq        uint64       // of the newest keepalive
+	reporting  uint64       // Seq of the newest keepalive that reports pins; 0 once it has been answered
+	requests   []pinRequest // those of the last requestLife, the oldest first
 }
 
 type pin struct {
@@ -210,6 +211,7 @@ func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.seq = seq
+	p.unpinLateRequests()
 	for len(p.unused) > 0 && len(list) < unpinsMax {
 		ino := p.unused[0]
 		p.unused = p.unused[1:]

@@ -16,7 +16,8 @@ import (
 // methods may be called from any goroutine.
 type Session struct {
 	fs.Session
-	fenced chan struct{} // closed when the mount knows that the session has ended
+	life context.Context // ends when the mount knows that the session has ended
+	end  context.CancelFunc
 
 	mu        sync.Mutex
 	seq       uint64              // of the newest transaction
@@ -32,7 +33,8 @@ const rangesMax = 8
 
 // New returns a session that has just been opened.
 func New(s fs.Session) *Session {
-	return &Session{Session: s, fenced: make(chan struct{}), open: make(map[uint64]struct{})}
+	life, end := context.WithCancel(context.Background())
+	return &Session{Session: s, life: life, end: end, open: make(map[uint64]struct{})}
 }
 
 // Continue returns a session that another process has used before.
@@ -139,17 +141,17 @@ func (s *Session) Allocated(ops []fs.Op) bool {
 }
 
 // Over returns a channel that is closed when the mount knows that the session has ended.
-func (s *Session) Over() <-chan struct{} { return s.fenced }
+func (s *Session) Over() <-chan struct{} { return s.life.Done() }
+
+// During returns a context that also ends with the session. The caller must call stop.
+func (s *Session) During(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	detach := context.AfterFunc(s.life, cancel)
+	return ctx, func() { detach(); cancel() }
+}
 
 // Ended reports whether the mount knows that the session has ended.
-func (s *Session) Ended() bool {
-	select {
-	case <-s.fenced:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Session) Ended() bool { return s.life.Err() != nil }
 
 // Timeout returns after what silence of the mount the cluster ends the session.
 func (s *Session) Timeout() time.Duration {
@@ -199,7 +201,7 @@ func (c *Current) Drop(s *Session) bool {
 		return false
 	}
 	c.session = nil
-	close(s.fenced)
+	s.end()
 	return true
 }
 

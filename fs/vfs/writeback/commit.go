@@ -31,6 +31,8 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 			return err
 		}
 	}
+	ctx, stop := j.session.During(ctx)
+	defer stop()
 	wait := client.Backoff()
 	for aborts := 0; len(j.parts)+len(c.journal.opsOf(j)) > 0; {
 		a := c.build(j)
@@ -39,9 +41,9 @@ func (c *committer) commitAll(ctx context.Context, j *job) (err error) {
 		case errors.Is(o.Err, fs.ErrAborted) && aborts < abortsMax:
 			aborts++
 			c.log.Warn("a flush was aborted by somebody else; flushing under a new id", "err", o.Err)
-		case errors.Is(o.Err, fs.ErrFenced):
+		case errors.Is(o.Err, fs.ErrFenced), o.Err != nil && j.session.Ended():
 			c.client.Fenced(j.session)
-			return o.Err
+			return fs.ErrFenced
 		case fs.CodeOf(o.Err) == fs.CodePermission:
 			// The session belongs to a certificate that was replaced by one with another name. An
 			// operation's own EPERM is in o.Result.
@@ -116,7 +118,7 @@ func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 		err = fs.ErrStale // the file was removed, and the leader has deleted the inode
 	}
 	p := a.owners[result.Failed]
-	if !p.skipReport {
+	if !p.isOffload {
 		c.log.Error("a write was refused and is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 	}
 	p.refused = true
@@ -138,7 +140,7 @@ func (c *committer) failBlob(j *job, a *attempt, err error) {
 // finish ends a job. Its remaining parts and operations fail with err.
 func (c *committer) finish(j *job, err error) {
 	for _, p := range j.parts {
-		if err != errClosing && !p.skipReport {
+		if err != errClosing && !p.isOffload {
 			c.log.Error("a write is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 		}
 		p.fail(err)
@@ -177,9 +179,7 @@ func (p *part) fail(err error) {
 				"ino", n.ino, "err", err)
 			return
 		}
-		if p.lost = err; p.skipReport {
-			return
-		}
+		p.lost = err
 		n.reportLoss(err, len(p.segs) > 0)
 		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !final {

@@ -28,43 +28,97 @@ func (wr *write) writeIfContended(ctx context.Context, p []byte, off uint64) (in
 		return 0, err
 	}
 	defer n.Unlock()
-	if _, err := n.Drain(ctx); err != nil { // fsync reports lost data
-		return 0, err
-	}
-	if err := w.CommitJournal(ctx, n.ino); err != nil {
+	if err := n.drainWithJournal(ctx); err != nil {
 		return 0, err
 	}
 	if w.client.Nodes.Limited() && !w.space.reserveNow(ctx, n.addition(len(p))) {
 		return 0, nil
 	}
-	op := &fs.Write{Ino: n.ino, Time: fs.TimeOf(w.cfg.Now()), KillPriv: wr.removes&SetID != 0}
-	var after fs.Attr
-	var err error
 	began := time.Now()
-	if !w.tasks.Run(func() { after, err = n.writeDirect(ctx, op, bytes.Clone(p), off) }) {
-		return 0, fs.ErrClosed
+	short, cancel := n.interruptible(ctx)
+	defer cancel()
+	after, err := wr.writeDirect(short, p, off)
+	if _, ok := errors.AsType[declined](err); ok {
+		return 0, ctx.Err()
 	}
 	if err != nil {
 		return 0, fmt.Errorf("write inode %d at %d: %w", n.ino, off, fs.UnavailableIfUnknown(err))
 	}
-	if after.Ino == 0 {
-		return 0, nil
-	}
-	n.Observe(after)
 	w.cache.Contention().WroteDirect(n.ino, after.Version, time.Since(began))
 	return len(p), nil
 }
 
-// writeDirect commits data in a transaction of its own, and returns the file's new attributes; none
-// if the write needs the lease. The operation lock is held, and nothing is unflushed.
-func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (fs.Attr, error) {
+// writeThrough writes directly as much of p as the quota allows, because no space could be reserved.
+// The mount has the lease, and the operation lock is held.
+func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, error) {
+	n := wr.n
+	if err := n.drainWithJournal(ctx); err != nil {
+		return 0, err
+	}
+	for wait := client.Backoff(); ; {
+		_, err := wr.writeDirect(ctx, p, off)
+		_, unchanged := errors.AsType[declined](err)
+		switch code := fs.CodeOf(err); {
+		case err == nil:
+			return len(p), nil
+		case code == fs.CodeQuota:
+			r, unknown := n.w.client.Reserve(ctx, n.addition(len(p)), fs.Return{All: true})
+			if unknown != nil || r.Left == 0 || r.Left >= uint64(len(p)) {
+				return 0, err
+			}
+			p = p[:r.Left]
+		case code == fs.CodeTooManyExtents && len(p) > spanMin:
+			p = p[:len(p)/2]
+		case !unchanged || !mayPass(err) || wait.Sleep(ctx) != nil:
+			return 0, fs.StaleIfGone(err)
+		}
+	}
+}
+
+// mayPass reports whether a flush would try again after an error; see commitAll.
+func mayPass(err error) bool {
+	code := fs.CodeOf(err)
+	return fs.MayRetry(err) || code == fs.CodeAborted || code == fs.CodeConflict || code == fs.CodeNoXattr
+}
+
+// drainWithJournal commits all earlier changes of the file. fsync reports lost data.
+func (n *Inode) drainWithJournal(ctx context.Context) error {
+	if _, err := n.Drain(ctx); err != nil {
+		return err
+	}
+	return n.w.CommitJournal(ctx, n.ino)
+}
+
+// declined is the error of a direct write that has certainly changed nothing.
+type declined struct{ error }
+
+func (d declined) Unwrap() error { return d.error }
+
+// writeDirect commits p in a transaction of its own, and returns the file's new attributes. The
+// operation lock is held, and nothing is unflushed.
+func (wr *write) writeDirect(ctx context.Context, p []byte, off uint64) (after fs.Attr, err error) {
+	n, w := wr.n, wr.n.w
+	op := &fs.Write{Ino: n.ino, Time: fs.TimeOf(w.cfg.Now()), KillPriv: wr.removes&SetID != 0}
+	if !w.tasks.Run(func() { after, err = n.sendDirect(ctx, op, bytes.Clone(p), off) }) {
+		return fs.Attr{}, fs.ErrClosed
+	}
+	if err == nil {
+		n.Observe(after)
+	}
+	return after, err
+}
+
+func (n *Inode) sendDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (fs.Attr, error) {
 	w := n.w
-	ctx, cancel := n.interruptible(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(w.life, cancel)()
 	s := w.client.Session()
-	if err := session.OriginOf(ctx).MayChange(); s == nil || err != nil {
+	if err := session.OriginOf(ctx).MayChange(); err != nil {
 		return fs.Attr{}, err
+	}
+	if s == nil {
+		return fs.Attr{}, declined{fs.ErrFenced}
 	}
 	w.budget.Give(-int64(len(data))) // so the mount keeps the reservation for it
 	defer w.budget.Give(int64(len(data)))
@@ -76,12 +130,9 @@ func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off 
 	} else {
 		b := blob.New(s.NextBlob(), data)
 		nodes, err := w.Stage(ctx, s, id, b, 1)
-		if err != nil { // a flush tries again for as long as it takes
+		if err != nil {
 			s.End(id)
-			if isInterrupted(ctx) {
-				return fs.Attr{}, nil
-			}
-			return fs.Attr{}, ctx.Err()
+			return fs.Attr{}, declined{err}
 		}
 		extent.Blob, blobs = b.ID, []fs.BlobInfo{b.Info(nodes)}
 	}
@@ -92,14 +143,21 @@ func (n *Inode) writeDirect(ctx context.Context, op *fs.Write, data []byte, off 
 func (n *Inode) commitDirect(ctx context.Context, s *session.Session, tx *fs.Tx) (fs.Attr, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.w.cfg.OpTimeout)
 	defer cancel()
-	o := n.w.client.CommitOrAbort(ctx, s, tx)
-	if wasRefused(o) || o.Err != nil && !o.InDoubt && isInterrupted(ctx) {
-		return fs.Attr{}, nil
+	defer n.w.cache.BeginDecision(tx.Ops)()
+	if err := n.w.CommitJournal(ctx, n.ino); err != nil { // links and renames need no operation lock
+		s.End(tx.ID)
+		return fs.Attr{}, declined{err}
 	}
-	if o.Err != nil {
+	switch o := n.w.client.CommitOrAbort(ctx, s, tx); {
+	case o.Err == nil && o.Result.Err == fs.CodeOK:
+		return o.Result.Results[0].Attr, nil
+	case o.Err == nil:
+		return fs.Attr{}, declined{fs.FromCode(o.Result.Err)}
+	case errors.Is(o.Err, fs.ErrAborted), !o.InDoubt && (errors.Is(o.Err, fs.ErrStillFlushing) || isInterrupted(ctx)):
+		return fs.Attr{}, declined{o.Err}
+	default:
 		return fs.Attr{}, cmp.Or(session.OriginOf(ctx).MayChange(), o.Err)
 	}
-	return o.Result.Results[0].Attr, nil
 }
 
 // errStoresWait is the cause with which lockForStores interrupts a direct write.
@@ -132,12 +190,4 @@ func (n *Inode) interruptible(ctx context.Context) (context.Context, context.Can
 		cancel(errStoresWait)
 	}
 	return ctx, func() { cancel(nil) }
-}
-
-// wasRefused reports whether a transaction has certainly changed nothing, although the leader works.
-func wasRefused(o client.Outcome) bool {
-	if o.Err == nil {
-		return o.Result.Err != fs.CodeOK
-	}
-	return errors.Is(o.Err, fs.ErrAborted) || !o.InDoubt && errors.Is(o.Err, fs.ErrStillFlushing)
 }

@@ -64,7 +64,17 @@ func (w *Writer) DoAcquired(ctx context.Context, ops ...fs.Op) ([]fs.Result, err
 
 // DoFlushed is Do for an operation that must come after all earlier writes to an inode.
 func (w *Writer) DoFlushed(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
-	ctx, cancel := context.WithTimeout(w.client.Begin(ctx), w.cfg.OpTimeout)
+	return w.withInode(ctx, ino, func(ctx context.Context, n *Inode) (fs.Result, error) { return n.doDrained(ctx, op) })
+}
+
+// withInode acquires an inode, and calls change with its operation lock held.
+func (w *Writer) withInode(ctx context.Context, ino fs.Ino,
+	change func(context.Context, *Inode) (fs.Result, error)) (fs.Result, error) {
+	ctx, err := w.client.BeginChange(ctx)
+	if err != nil {
+		return fs.Result{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.cfg.OpTimeout)
 	defer cancel()
 	done, _, err := w.client.Acquire(ctx, ino)
 	if err != nil {
@@ -77,10 +87,15 @@ func (w *Writer) DoFlushed(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result
 		return fs.Result{}, err
 	}
 	defer n.Unlock()
+	return change(ctx, n)
+}
+
+// doDrained flushes the file, and then runs an operation; the operation lock is held.
+func (n *Inode) doDrained(ctx context.Context, op fs.Op) (fs.Result, error) {
 	if _, err := n.Drain(ctx); err != nil { // lost data is reported by fsync
 		return fs.Result{}, err
 	}
-	return Last(w.DoAcquired(ctx, op))
+	return Last(n.w.DoAcquired(ctx, op))
 }
 
 // Last returns the result of the last operation. Its arguments are what Do returns.

@@ -57,7 +57,11 @@ func (n *Inode) Drain(ctx context.Context) (lost, err error) {
 	if !n.IsUnflushed() {
 		return nil, nil
 	}
-	return n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
+	lost, err = n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
+	if lost != nil && err == nil { // a chmod that was sent with the data is pending again
+		_, err = n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
+	}
+	return lost, err
 }
 
 // DrainAll is Drain that returns lost data as an error.

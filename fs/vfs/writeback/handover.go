@@ -53,6 +53,11 @@ func (w *Writer) InheritErrors(changes []*ledger.Change) {
 	if code := fs.Code(w.cfg.Ledger.SyncError.Load()); code != fs.CodeOK {
 		w.losses.set(earlierError(code))
 	}
+	for _, c := range slices.Backward(changes) {
+		if isDropped(c) {
+			w.dropped.add(c.Ino)
+		}
+	}
 	for i, c := range changes {
 		if c.Created { // its directory has a record, too, and so has its data
 			continue
@@ -60,7 +65,7 @@ func (w *Writer) InheritErrors(changes []*ledger.Change) {
 		n := w.Use(c.Ino)
 		n.mu.Lock()
 		if c.Unsynced.Load() {
-			n.reportLoss(ErrDied, c.Content)
+			n.reportLoss(ErrDied, w.dropped.remove(c.Ino) || c.Content) // it may have its name again
 		} else if c.Unreported.Load() && i < unreportedMax {
 			n.setError(earlierError(fs.Code(c.Error.Load())), c.Content)
 		}

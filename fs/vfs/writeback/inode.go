@@ -35,10 +35,9 @@ type Inode struct {
 	storesWaiting   int                     // calls of WriteStores that need the operation lock
 	interruptDirect context.CancelCauseFunc // of the last direct write, or nil
 
-	tracked        bool // something is unflushed, so the inode has one more user, a pin and a place in the dirty set
-	gone           bool // the leader has deleted the inode
-	writingThrough bool // the writer is about to flush the dirty data, and returns its errors itself
-	hadStores      bool // the kernel has written back pages of a mapping since the file was opened
+	tracked   bool // something is unflushed, so the inode has one more user, a pin and a place in the dirty set
+	gone      bool // the leader has deleted the inode
+	hadStores bool // the kernel has written back pages of a mapping since the file was opened
 }
 
 // Ino returns the number of the inode.
@@ -170,6 +169,16 @@ func (n *Inode) updateTracked() {
 	}
 }
 
+// jobs returns the jobs of the parts in flight.
+func (n *Inode) jobs() (list []*job) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, p := range n.inFlight {
+		list = append(list, p.job)
+	}
+	return list
+}
+
 // loseDirty drops the dirty data and pending attributes, and records err as a late error. Parts in
 // flight fail with their jobs.
 func (n *Inode) loseDirty(err error) {
@@ -196,6 +205,7 @@ func (n *Inode) Open(writable bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.handles++
+	n.gone = false // it may have left the subtree of the mount, and come back
 	if writable {
 		n.writers++
 	}

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,6 +30,12 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 		}
 	})
 	return needs, err
+}
+
+// DrainWhole is DrainAll before the file gets a name. Like PrepareName, it also fails once for an earlier loss.
+func (n *Inode) DrainWhole(ctx context.Context) error {
+	err := n.DrainAll(ctx)
+	return cmp.Or(n.incompleteError(), err)
 }
 
 func (n *Inode) prepareName(ctx context.Context) (Data, error) {
@@ -134,9 +141,10 @@ func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
 	c.inodes.losses.set(err, inos...)
 	// If nobody uses an inode now, the error waits for the next handle. That is not needed for an
 	// inode that does not exist, nor for a file that has only got or lost a name.
-	waits := map[fs.Ino]bool{}
+	waits, resized := map[fs.Ino]bool{}, map[fs.Ino]bool{}
 	for _, op := range ops {
 		e := op.Effects()
+		resized[e.Data] = true
 		for _, name := range e.Names {
 			waits[name.Dir] = true
 		}
@@ -151,6 +159,7 @@ func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
 	}
 	for _, ino := range inos {
 		ofData := c.inodes.dropped.remove(ino) // it has its name again, but not its last writes
+		ofData = ofData || resized[ino] && waits[ino]
 		use := c.inodes.useIfPresent
 		if (ofData || waits[ino]) && c.inodes.count() < unreportedMax {
 			use = c.inodes.Use

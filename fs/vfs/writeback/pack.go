@@ -156,7 +156,7 @@ func (j *job) partOf(n *Inode, size uint64) *part {
 		j.after = append(j.after, n.inFlight[last].job)
 	}
 	p := &part{n: n, job: j, size: size, mtime: n.mtime, removes: n.removes, dirtiedAt: n.dirtiedAt,
-		isOffload: n.offloading, skipReport: n.writingThrough || n.offloading}
+		isOffload: n.offloading}
 	if p.isOffload && n.pending != nil { // each transaction restores the mtime, because the next may fail
 		p.set = n.pending
 		j.ops++

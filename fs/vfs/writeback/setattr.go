@@ -161,22 +161,13 @@ func (w *Writer) shrink(ctx context.Context, s fs.Setattr) error {
 // ChangeACL is Do for an operation that changes the access ACL of an inode. If possible it leaves
 // the file's data unflushed.
 func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
-	ctx, err := w.client.BeginChange(ctx)
-	if err != nil {
-		return fs.Result{}, err
-	}
-	n := w.Use(ino)
-	defer n.Release()
-	if n.IsUnflushed() {
+	return w.withInode(ctx, ino, func(ctx context.Context, n *Inode) (fs.Result, error) {
 		if r, done, err := n.changeACLInJournal(ctx, op); done {
 			w.startClosed()
 			return r, err
 		}
-		if _, err := n.flush(ctx); err != nil {
-			return fs.Result{}, err
-		}
-	}
-	return Last(w.Do(ctx, op))
+		return n.doDrained(ctx, op)
+	})
 }
 
 // changeACLInJournal changes the ACL of a file without flushing its data. An ACL changes the mode,

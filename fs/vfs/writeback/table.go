@@ -171,7 +171,7 @@ func (t *inodeTable) UnflushedBytes() (bytes int64) {
 			bytes += n.dirty.Bytes()
 		}
 		for _, p := range n.inFlight {
-			if !p.skipReport {
+			if !p.isOffload {
 				bytes += p.segs.Bytes()
 			}
 		}

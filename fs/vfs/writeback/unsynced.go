@@ -96,7 +96,7 @@ func (n *Inode) copyUnsynced() Unsynced {
 	}
 	u := Unsynced{Attr: c.mergedAttr(), Committed: c.attr.Size, Layouts: layouts}
 	atRisk := len(c.dirty) > 0 && !c.offloading ||
-		slices.ContainsFunc(c.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.skipReport })
+		slices.ContainsFunc(c.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.isOffload })
 	if !atRisk {
 		u.Attr.Size = u.Committed // without the bytes of a write that has not returned
 		return u

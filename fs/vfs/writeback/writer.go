@@ -69,7 +69,8 @@ type Writer struct {
 	*inodeTable
 	*committer
 	*flusher
-	space *reserver
+	space  *reserver
+	doomed []*job // those that were unfinished when their session ended; guarded by packMu
 }
 
 // shared is the state that all parts of a Writer use.
@@ -97,7 +98,7 @@ func New(cfg Config) *Writer {
 	s.uplink = uplink.New(cfg.DirtyMax, s.budget.SetMax)
 	w := &Writer{shared: s}
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
-	w.losses.recorded = &cfg.Ledger.SyncError
+	w.losses.recorded, w.dropped.ledger = &cfg.Ledger.SyncError, cfg.Ledger
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax)}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
@@ -136,6 +137,7 @@ func (w *Writer) EndSession(end func() bool) {
 	w.rescue(fs.ErrFenced)
 	for _, n := range w.dirty.all() {
 		n.loseDirty(fs.ErrFenced)
+		w.doomed = append(w.doomed, n.jobs()...)
 	}
 	w.offloads.clear() // other mounts may change the files from now on
 	w.cache.LoseAll()
@@ -143,7 +145,20 @@ func (w *Writer) EndSession(end func() bool) {
 	if j := w.journal.takeClosed(); j != nil { // the job fails, and reports its operations as lost
 		w.startLocked(j)
 	}
+	w.doomed = append(w.doomed, w.journal.all()...)
 	w.space.table.Clear()
+}
+
+// AwaitLosses implements client.Hooks.AwaitLosses.
+func (w *Writer) AwaitLosses() {
+	w.packMu.Lock()
+	jobs := w.doomed
+	w.doomed = nil
+	w.packMu.Unlock()
+	// They fail at once, unless one was packed between two sessions and is still waiting for the next.
+	ctx, cancel := context.WithTimeout(w.life, 5*time.Second)
+	defer cancel()
+	_ = awaitJobs(ctx, jobs)
 }
 
 // isSmall reports whether a file of some size keeps its data in the metadata.
