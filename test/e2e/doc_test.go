@@ -20,10 +20,6 @@ func TestMain(m *testing.M) {
 	if os.Getenv(agentEnv) != "" {
 		os.Exit(agentMain())
 	}
-	harness.TestsWithoutTrash = map[string]bool{ // their files must come from snapshots
-		"TestUndelete_BringsBackATreeAsItWas":         true,
-		"TestUndelete_ThatIsInterruptedLeavesNothing": true,
-	}
 	harness.GiveWay()
 	os.Exit(harness.Main(m))
 }

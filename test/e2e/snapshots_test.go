@@ -18,7 +18,7 @@ import (
 // A snapshot has everything that programs on any mount had written before the command, although they did
 // not sync it, and nothing that they began to write afterwards.
 func TestSnapshot_HasWhatWasWrittenBefore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3)
 	mounts := []*harness.Mount{c.Mount(), c.Mount()}
 	files := t.TempDir() + "/progress"
@@ -78,7 +78,7 @@ func TestSnapshot_HasWhatWasWrittenBefore(t *testing.T) {
 // A container with a read-only volume sees a read-only bind mount of a mount that can be changed. Its
 // root user must not be able to have the mount change it, nor to read all snapshots by inode number.
 func TestUndelete_ChangesNothingThroughAReadOnlyBindMount(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	harness.NeedProgram(t, "unshare")
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
@@ -99,9 +99,10 @@ func TestUndelete_ChangesNothingThroughAReadOnlyBindMount(t *testing.T) {
 
 // A directory that is not complete must not look like the old one.
 func TestUndelete_ThatIsInterruptedLeavesNothing(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 1)
 	m := c.Mount()
+	m.SwitchTrashOff(".") // the files must come from the snapshot
 	m.Sh(time.Minute, "mkdir docs docs/sub; cd docs; for i in $(seq 2000); do echo $i >sub/$i; done")
 	operate(t, c, 0, "snapshot", "create", "s")
 	for complete := true; complete; { // the interrupt came too late
@@ -161,9 +162,10 @@ func metadataReads(t *testing.T, c *harness.Cluster, fn func()) int {
 }
 
 func TestUndelete_BringsBackATreeAsItWas(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--garbage-grace", "1s")
 	m := c.Mount()
+	m.SwitchTrashOff(".") // the files must come from the snapshot
 	m.Sh(time.Minute, `mkdir -p docs/sub docs/empty docs/many; head -c 9000000 /dev/urandom > docs/big; echo small > docs/sub/small; ln docs/big docs/sub/link
 		ln -s sub/small docs/symlink; chmod 640 docs/sub/small; chown 12:34 docs/big; setfattr -n user.note -v hello docs/sub; touch -d 2001-02-03 docs/sub/small
 		for i in $(seq 1500); do echo $i > docs/many/f$i; done`)

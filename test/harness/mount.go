@@ -61,9 +61,6 @@ func (c *Cluster) start(m *Mount, env, flags []string) *Mount {
 	m.Dir, m.cluster = c.MountPoint(fmt.Sprintf("mnt%d", c.mounts)), c
 	m.RescueDir = m.Dir + "-rescue"
 	m.Start(env, flags...)
-	if TestsWithoutTrash[c.root.Name()] {
-		m.SwitchTrashOff(".")
-	}
 	return m
 }
 
@@ -160,9 +157,6 @@ func (m *Mount) Sh(timeout time.Duration, script string) string {
 	m.cluster.t.Helper()
 	return Shell(m.cluster.t, timeout, m.Dir, script)
 }
-
-// TestsWithoutTrash has the names of tests whose mounts begin with SwitchTrashOff. Only TestMain sets it.
-var TestsWithoutTrash map[string]bool
 
 // SwitchTrashOff makes the cluster keep no file that is deleted below a directory of the mount from
 // now on. It is only for tests whose subject the trash would hide.
