@@ -64,7 +64,7 @@ WITH_JUMPS := TestExpiredCertificate_FailsCalls|TestClocksThatJump
 # Those of test/e2e also wait until the processors have time; see harness.Parallel.
 test: build ## all tests, apart from those of compat, test-install, gateways and jumps
 	$(TEST) -p 4 -parallel 10 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
-		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/sim \
+		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/inprocess \
 		$$(go list ./... | grep -vE 'test/(compat|install|gateways)$$')
 	$(NO_SKIPS)
 
@@ -138,6 +138,10 @@ SEED   ?= 0
 GIB    ?= 2
 CHAOS  = $(SCRATCH) go test -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES) -seed=$(SEED) -fault='$(FAULT)' -gib=$(GIB)
 
+OPS ?= 1000000
+sim: ## simulate mounts under faults, for OPS operations on new seeds; SEED or PLAN repeats and shrinks a failure
+	$(SCRATCH) go run ./test/sim -ops $(OPS) -seed $(SEED) -plan '$(PLAN)'
+
 powercut: ## cut the power of all nodes CYCLES times, and check that nothing synced is lost; needs root
 	$(CHAOS) -run TestPowerCut
 
@@ -153,7 +157,7 @@ deadnode: ## kill one of five nodes for good while writers work, with GIB of dat
 kernels: ## boot Debian's Linux 6.1 and 6.12 in qemu, and run the coherence, mapping, lock, SQLite and takeover tests there
 	.ci/kernels
 
-planted: ## plant bugs that lose data, one after the other, and see that the tests fail; about five minutes
+planted: ## plant bugs that lose data, one after the other, and see that the tests fail; about a quarter of an hour
 	$(SCRATCH) go run ./test/planted
 
 # The tests of other programs leave processor time unused, and the analysis gets that.

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -32,13 +33,12 @@ func run(only string) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // a leftover is harmless
 	planted, caught := 0, 0
-	for _, b := range bugs {
+	for _, b := range allBugs() {
 		if !strings.Contains(b.what, only) {
 			continue
 		}
 		planted++
-		began := time.Now()
-		found, err := plant(dir, &b)
+		found, took, err := plant(dir, &b)
 		if err != nil {
 			return fmt.Errorf("%s: %w", b.what, err)
 		}
@@ -47,7 +47,7 @@ func run(only string) error {
 			caught++
 			verdict = "caught"
 		}
-		fmt.Printf("%-10s  %s (%s)\n", verdict, b.what, time.Since(began).Round(time.Second))
+		fmt.Printf("%-10s  %s (%s)\n", verdict, b.what, took)
 	}
 	fmt.Printf("%d of %d planted bugs were caught\n", caught, planted)
 	if caught < planted {
@@ -69,36 +69,46 @@ func (b *bug) source() ([]byte, error) {
 }
 
 // plant runs the tests with one bug, and reports whether one of them fails.
-func plant(dir string, b *bug) (caught bool, err error) {
+func plant(dir string, b *bug) (caught bool, took string, err error) {
 	source, err := b.source()
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
 	changed := filepath.Join(dir, "changed.go")
 	if err := os.WriteFile(changed, source, 0o600); err != nil {
-		return false, err
+		return false, "", err
 	}
 	path, err := filepath.Abs(b.file)
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{path: changed}})
 	if err != nil {
-		return false, err
+		return false, "", err
 	}
 	file := filepath.Join(dir, "overlay.json")
 	if err := os.WriteFile(file, overlay, 0o600); err != nil {
-		return false, err
+		return false, "", err
 	}
 	cmd := exec.Command("go", "test", "-count=1", "-failfast", "-vet=off", "-timeout", "5m", "-overlay", file,
 		"-run", b.run, b.pkg)
+	if b.pkg == simulation {
+		cmd = exec.Command("go", "run", simulation, "-overlay", file, "-from", "1", "-time", b.run, "-shrink", "0", "-out", dir)
+	}
 	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=1") // the source tree stays as it is
+	began := time.Now()
 	out, err := cmd.CombinedOutput()
+	took = time.Since(began).Round(time.Second).String()
+	if m := searched.FindSubmatch(out); m != nil { // without the time to build
+		took = string(m[1])
+	}
 	if err == nil {
-		return false, nil
+		return false, took, nil
 	}
 	if !strings.Contains(string(out), "--- FAIL") && !strings.Contains(string(out), "panic: ") {
-		return false, fmt.Errorf("the tests did not run: %w\n%s", err, out)
+		return false, "", fmt.Errorf("the tests did not run: %w\n%s", err, out)
 	}
-	return true, nil
+	return true, took, nil
 }
+
+var searched = regexp.MustCompile(`searched for (\S+)`)

@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader"
+	"dfs/raftmeta/state"
+)
+
+// operationTimeout and the timings in elect are the defaults of a node.
+const operationTimeout = 5 * time.Second
+
+// Config is what a cluster is formed with.
+type Config struct {
+	Level          uint64
+	Trash          bool
+	SessionTimeout time.Duration
+	// Applied is called after each command that has succeeded, and once for each transaction.
+	Applied func(command.Command, *state.Reply)
+}
+
+// Cluster is the committed state, its leader, and one storage node.
+type Cluster struct {
+	*Env
+	Store *Store
+
+	cfg   Config
+	life  context.Context
+	kv    *state.Memory
+	index uint64
+	term  *term // the latest one
+}
+
+// New forms a cluster that runs until ctx ends.
+func New(ctx context.Context, env *Env, cfg Config) *Cluster {
+	c := &Cluster{Env: env, cfg: cfg, life: ctx, kv: state.NewMemory()}
+	c.Store = newStore(c)
+	c.apply(&command.Init{Cluster: "sim", Time: 1, Replicas: 1, MinReplicas: 1, InlineMax: fs.InlineMax,
+		SessionTimeout: cfg.SessionTimeout.Milliseconds(), Founders: []fs.NodeInfo{c.Store.node()}})
+	c.apply(&command.EnableQuotas{})
+	c.apply(&command.RaiseLevel{Level: cfg.Level})
+	if cfg.Level >= state.LevelSnapshots {
+		c.apply(&command.ScheduleSnapshots{})
+	}
+	c.elect(1)
+	return c
+}
+
+// Must returns a value that only a broken state can deny.
+func Must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// View reads the committed state.
+func (c *Cluster) View() state.View { return state.NewView(c.kv) }
+
+// Check verifies the invariants of the committed state, as dfs fsck does.
+func (c *Cluster) Check() error { return state.Check(c.kv) }
+
+// Leader returns the latest leader, which may be deposed.
+func (c *Cluster) Leader() *leader.Leader { return c.term.leader }
+
+// RaiseLevel proposes the newest feature level, as the last node of a rolling upgrade causes.
+func (c *Cluster) RaiseLevel() error {
+	return c.term.Propose(c.life, command.Encode(&command.RaiseLevel{Level: state.NewestLevel}), nil).Err
+}
+
+func (c *Cluster) apply(cmd command.Command) leader.Outcome {
+	c.index++
+	reply := Must(state.Apply(c.kv, c.index, cmd))
+	code, repeated := reply.Err, false
+	if reply.Tx != nil {
+		code, repeated = cmp.Or(code, reply.Tx.Err), reply.Tx.Index != c.index
+	}
+	if c.term != nil && !repeated {
+		c.Notef("log", "    %v: %v", describe(cmd), Verdict(fs.FromCode(code)))
+		if code == fs.CodeOK {
+			c.cfg.Applied(cmd, &reply)
+		}
+	}
+	return leader.Outcome{Answer: reply, Index: c.index}
+}
+
+// Verdict describes the result of a call.
+func Verdict(err error) Lazy {
+	if err == nil {
+		return func() string { return "ok" }
+	}
+	return err.Error
+}
+
+func describe(cmd command.Command) Lazy {
+	return func() string {
+		tx, ok := cmd.(*command.Tx)
+		if !ok {
+			return strings.TrimPrefix(fmt.Sprintf("%T %.60s", cmd, fmt.Sprint(cmd)[1:]), "*command.")
+		}
+		var ops []string
+		for _, op := range tx.Ops {
+			ops = append(ops, op.Describe())
+		}
+		return fmt.Sprintf("tx %v [%s]", tx.ID, strings.Join(ops, "; "))
+	}
+}
+
+func (c *Cluster) elect(number uint64) {
+	t := &term{c: c, number: number, kv: c.kv, index: &c.index, proposed: make(chan struct{}, 1)}
+	t.ctx, t.end = context.WithCancel(c.life)
+	t.leader = Must(leader.New(t.ctx, number, t, leader.Config{Operation: operationTimeout, Retry: 600 * time.Millisecond,
+		NodesInterval: time.Second, Reap: 2 * time.Second, Steps: 400 * time.Millisecond, Trash: c.cfg.Trash,
+		Logger: c.Logger("led")}))
+	c.term = t
+	go t.leader.Run()
+	go t.replicate()
+}
+
+// Failover replaces the leader. The seed chooses how many of its pending proposals are committed,
+// when it notices that it is deposed, and when the next leader is elected.
+func (c *Cluster) Failover() {
+	old, d := c.term, c.Dice("failover")
+	if old.deposed {
+		return
+	}
+	old.deposed, old.kv, old.index = true, c.kv.Clone(), new(c.index)
+	time.AfterFunc(Between(d, time.Millisecond, 2*time.Second), old.end)
+	for _, p := range old.pending[:d.IntN(len(old.pending)+1)] {
+		c.Reached[InDoubt]++
+		c.apply(p.cmd)
+	}
+	if retry.Sleep(c.life, Between(d, time.Millisecond, 2*time.Second)) == nil {
+		c.Notef("led", "term %d begins", old.number+1)
+		c.elect(old.number + 1)
+	}
+}
+
+// The faults that this package counts in Env.Reached.
+const (
+	InDoubt  = "fault proposal committed in doubt"
+	Dropped  = "fault message dropped"
+	Repeated = "fault request repeated"
+)

@@ -1,0 +1,120 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/blob"
+	"dfs/blob/memstore"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+// garbageGrace is for how long a node keeps a blob that no file uses.
+const garbageGrace = 30 * time.Second
+
+// Store is the storage node.
+type Store struct {
+	// Before these times the node fails all requests, refuses blobs, or reports little free space.
+	DownUntil, FullUntil, TightUntil time.Time
+
+	c       *Cluster
+	disk    *memstore.Store
+	garbage map[fs.BlobID]time.Time // when Collect first saw each blob unused
+}
+
+func newStore(c *Cluster) *Store {
+	return &Store{c: c, disk: memstore.New(memstore.Config{Node: "n1"}), garbage: map[fs.BlobID]time.Time{}}
+}
+
+func (s *Store) node() fs.NodeInfo {
+	n := fs.NodeInfo{ID: "n1", Addr: "n1:1", State: fs.NodeAlive, Load: fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1 << 39}}
+	if time.Now().Before(s.TightUntil) {
+		n.Load.DiskTotalBytes, n.Load.DiskFreeBytes = 128<<20, 64<<20
+	}
+	return n
+}
+
+// atStore makes one request to the storage node.
+func atStore[T any](ctx context.Context, n *Conn, name string, id fs.BlobID, serve func(*Store) (T, error)) (T, error) {
+	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	value, err := exchange(limited, n, name, func(context.Context) (none T, _ error) {
+		if time.Now().Before(n.c.Store.DownUntil) {
+			return none, errBroken
+		}
+		return serve(n.c.Store)
+	})
+	if errors.Is(err, fs.ErrTimeout) {
+		err = errors.Join(ctx.Err(), errBroken)
+	}
+	n.c.Notef(n.link.Name, "    %s %v: %v", name, id, Verdict(err))
+	return value, err
+}
+
+func (n *Conn) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
+	return atStore(ctx, n, "Stage", b.ID, func(s *Store) ([]fs.NodeID, error) {
+		if time.Now().Before(s.FullUntil) {
+			n.link.Refused()
+			return nil, fs.ErrNoSpace
+		}
+		return s.disk.Stage(s.c.life, tx, b)
+	})
+}
+
+func (n *Conn) Get(ctx context.Context, info *fs.BlobInfo, off, length uint32) (*blob.Range, error) {
+	sent := *info
+	return atStore(ctx, n, "Get", info.ID, func(s *Store) (*blob.Range, error) { return s.disk.Get(s.c.life, &sent, off, length) })
+}
+
+// Content returns the committed bytes of a file, without a mount and without delay.
+func (s *Store) Content(l *fs.Layout) []byte {
+	content := make([]byte, l.Attr.Size)
+	for _, e := range l.Extents {
+		if !e.Inline() {
+			info := &l.Blobs[slices.IndexFunc(l.Blobs, func(b fs.BlobInfo) bool { return b.ID == e.Blob })]
+			r := Must(s.disk.Get(s.c.life, info, uint32(e.BlobOff), uint32(e.Len)))
+			e.Data = r.Data[uint32(e.BlobOff)-r.Off:][:e.Len]
+		}
+		copy(content[e.Off:], e.Data)
+	}
+	return content
+}
+
+// Collect deletes the blobs that the state machine has given up: garbage after its grace time, and
+// the blobs of transactions that can no longer be committed. The error names a blob that is neither
+// in the state nor given up, which is normal only while its transaction runs.
+func (s *Store) Collect() (undecided error) {
+	v := s.c.View()
+	var due, aborted []fs.BlobID
+	for _, g := range Must(v.Garbage(fs.BlobID{}, blob.ListMax)) {
+		if seen, ok := s.garbage[g.ID]; !ok {
+			s.garbage[g.ID] = time.Now()
+		} else if time.Since(seen) > garbageGrace {
+			due = append(due, g.ID)
+		}
+	}
+	for _, e := range Must(s.disk.Staged(context.Background())) {
+		if _, listed, _ := v.Blob(e.ID); listed {
+			continue
+		}
+		if Must(v.Outcome(e.Tx.ID, e.Tx.Epoch)) == state.Undecided {
+			undecided = fmt.Errorf("blob %v of transaction %v", e.ID, e.Tx.ID)
+		} else {
+			aborted = append(aborted, e.ID)
+		}
+	}
+	_ = s.disk.Delete(context.Background(), append(aborted, due...)) // memory does not fail
+	if len(due) > 0 {
+		s.c.Reached[Collected]++
+		s.c.term.Propose(s.c.life, command.Encode(&command.DeleteBlobs{Blobs: due}), nil) // or in the next round
+	}
+	return undecided
+}
+
+// Collected counts the rounds that have deleted garbage, in Env.Reached.
+const Collected = "route garbage collection"

@@ -1,0 +1,182 @@
+package model
+
+import (
+	"iter"
+	"slices"
+)
+
+// reader is a kind of call that reports losses.
+type reader int
+
+const (
+	byFsync reader = iota
+	bySync
+	byNaming // rename and link, which report only lost data
+	readers
+)
+
+type fileEvent struct {
+	*Call
+	op   func(*File)
+	role role
+}
+
+type role uint8
+
+const (
+	sees       role = iota
+	seesIfIdle      // counts only if no change runs meanwhile
+	rescues         // sees the file before the loss
+	changes
+	syncs // does not make other mounts flush
+)
+
+// syncCall is an fsync of an inode or, with ino 0, a sync of the mount.
+type syncCall struct {
+	*Call
+	ino Ino
+}
+
+func (h *History) add(ino Ino, e fileEvent) { h.files[ino] = append(h.files[ino], e) }
+
+// See adds a call that has read a file or its attributes, unless it has failed.
+func (h *History) See(c *Call, ino Ino, op func(*File)) {
+	if c.OK() {
+		h.add(ino, fileEvent{c, op, sees})
+	}
+}
+
+// SeeCommitted is See for the committed state after a call that flushes. That state need not have
+// changes that ran during the call, so it counts only if there were none.
+func (h *History) SeeCommitted(c *Call, ino Ino, op func(*File)) {
+	if c.OK() {
+		h.add(ino, fileEvent{c, op, seesIfIdle})
+	}
+}
+
+// Rescue adds a copy that a mount has saved of a file before it dropped the unsynced changes. It counts
+// only if no call changed the file meanwhile.
+func (h *History) Rescue(c *Call, ino Ino, op func(*File)) {
+	if !h.isChanged(ino, c.Span, func(o *Call) bool { return o.Mount == c.Mount }) {
+		h.add(ino, fileEvent{c, op, rescues})
+	}
+}
+
+// Change adds a call that changes a file, unless it was refused.
+func (h *History) Change(c *Call, ino Ino, op func(*File)) {
+	if c.Refusal == 0 {
+		h.add(ino, fileEvent{c, op, changes})
+	}
+}
+
+// IsIdle reports whether nothing has changed a file during a span, apart from one call.
+func (h *History) IsIdle(ino Ino, during Span, except *Call) bool {
+	return !h.isChanged(ino, during, func(c *Call) bool { return c != except }) &&
+		!slices.ContainsFunc(h.Losses, func(l Loss) bool { return l.Ino == ino && l.Overlaps(during) })
+}
+
+func (h *History) isChanged(ino Ino, during Span, by func(*Call) bool) bool {
+	return slices.ContainsFunc(h.files[ino], func(e fileEvent) bool {
+		return e.role == changes && by(e.Call) && e.effective().Overlaps(during)
+	})
+}
+
+// Fsync adds an fsync(2), which has succeeded or failed.
+func (h *History) Fsync(c *Call, ino Ino) {
+	h.syncs = append(h.syncs, syncCall{c, ino})
+	h.add(ino, fileEvent{c, func(f *File) { f.sync(c, fields, byFsync, byNaming) }, syncs})
+}
+
+// Sync adds a syncfs(2) that has succeeded or has reported a loss.
+func (h *History) Sync(c *Call) { h.syncs = append(h.syncs, syncCall{c, 0}) }
+
+// Naming adds a rename or link of a file. If it is committed, so is the data written before it.
+func (h *History) Naming(c *Call, ino Ino) {
+	h.add(ino, fileEvent{c, func(f *File) {
+		if c.OK() && c.Committed != 0 || c.Unknown || c.Refusal == Other {
+			f.sync(c, Size+1, byNaming, byFsync)
+		}
+	}, syncs})
+}
+
+// sync makes the first fields durable if the call has succeeded. If it has failed, it has reported all
+// losses to its own kind of reader, and to one other kind.
+func (f *File) sync(c *Call, first Field, own, other reader) {
+	mount := uint8(1) << c.Mount
+	if !c.OK() {
+		f.untold[own] &^= mount
+		f.untold[other] &^= mount
+		return
+	}
+	f.wrong = f.untold[own]&mount != 0
+	if f.writer == c.Mount {
+		clear(f.earlier[:first])
+	}
+}
+
+// lose lets the fields from one on have any value that they have had since they were last durable.
+func (f File) lose(from Field, tell ...reader) File {
+	for i := from; i < fields; i++ {
+		f.values[i] |= f.earlier[i]
+	}
+	for _, r := range tell {
+		f.untold[r] |= 1 << f.writer
+	}
+	return f
+}
+
+func (h *History) fileEvents(ino Ino) (events []event[File]) {
+	losses := slices.DeleteFunc(slices.Clone(h.Losses), func(l Loss) bool { return l.Ino != ino })
+	list := slices.Clone(h.files[ino])
+	for _, s := range h.syncs {
+		if s.ino == 0 && len(losses) > 0 {
+			list = append(list, fileEvent{s.Call, func(f *File) { f.sync(s.Call, fields, bySync, bySync) }, syncs})
+		}
+	}
+	for _, e := range list {
+		if e.role != seesIfIdle || h.IsIdle(ino, e.Span, nil) {
+			events = append(events, event[File]{e.effective(), e.Call, func(f File) iter.Seq[File] { return e.outcomes(f, losses) }})
+		}
+	}
+	return events
+}
+
+// outcomes applies a call to f, and to what a reported loss may have left of f.
+func (e fileEvent) outcomes(f File, losses []Loss) iter.Seq[File] {
+	return func(yield func(File) bool) {
+		try := func(f File) bool {
+			after := e.apply(f)
+			return after.wrong || yield(after)
+		}
+		mayBeLost := slices.ContainsFunc(losses, func(l Loss) bool {
+			return l.Mount == f.writer && l.Overlaps(Span{f.now, e.effective().End}) && (e.role != rescues || l.End < e.Begin)
+		})
+		// The loss comes first because it allows more values. Otherwise a late read would make the search go far back.
+		if mayBeLost && !(try(f.lose(0, byFsync, bySync, byNaming)) && try(f.lose(Mtime, byFsync, bySync))) {
+			return
+		}
+		if try(f) && e.Unknown && e.role == changes {
+			yield(f)
+		}
+	}
+}
+
+func (e fileEvent) apply(f File) File {
+	f.now = max(f.now, e.Begin)
+	if e.role != syncs && f.writer != e.Mount { // what another mount sees is durable
+		f.earlier, f.writer = [fields]Values{}, 0
+	}
+	before := f
+	if e.op(&f); e.role != changes {
+		return f
+	}
+	if f.writer = e.Mount; e.Unknown { // any part of the change may be missing
+		for i, v := range before.values {
+			f.values[i] |= v
+		}
+		if f.values[Size] != before.values[Size] {
+			f.values[Size] |= f.earlier[Size]
+		}
+	}
+	return f
+}

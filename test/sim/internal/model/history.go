@@ -1,0 +1,107 @@
+// Package model is the oracle of the simulation: a plain tree in memory. It imports nothing of the
+// product.
+//
+// A History collects calls with their results. Check then looks for an order of the calls in which
+// the plain tree gives the same results (linearizability). It does so for each file and for the
+// names separately. A change may vanish only if it was not synced, no other mount has seen it, and
+// its mount has reported a loss.
+package model
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+type (
+	// Ino identifies a file or directory.
+	Ino uint64
+	// Mount numbers the mounts from 1. Mount 0 is an observer of the committed state.
+	Mount uint8
+	// Moment counts the events of a run, from 1.
+	Moment int
+)
+
+// Root is the root directory.
+const Root Ino = 1
+
+// Span is a period of a run, with both ends.
+type Span struct{ Begin, End Moment }
+
+// Overlaps reports whether two spans have a moment in common.
+func (s Span) Overlaps(o Span) bool { return s.Begin <= o.End && o.Begin <= s.End }
+
+// Call is one call of a program. Its fields may change until Check.
+type Call struct {
+	Span
+	ID        int
+	Mount     Mount
+	Refusal   Errors // the call has failed with this error, and so must have changed nothing
+	Unknown   bool   // the call has failed in a way that leaves its outcome open
+	Committed Moment // when the log first applied an operation of the call; 0: never
+}
+
+// OK reports whether the call has succeeded.
+func (c *Call) OK() bool { return c.Refusal == 0 && !c.Unknown }
+
+// effective returns the span in which the call may take effect.
+func (c *Call) effective() Span {
+	if c.Unknown {
+		return Span{c.Begin, max(c.End, c.Committed)}
+	}
+	return c.Span
+}
+
+// Loss says that a mount has reported lost changes of an inode. The span reaches from the first
+// possible cause to the report.
+type Loss struct {
+	Span
+	Mount Mount
+	Ino   Ino
+}
+
+// History is what the programs of one run have done and seen.
+type History struct {
+	Kinds  map[Ino]Kind
+	Stored map[Ino]bool // the inodes whose creation was committed
+	Losses []Loss
+	// Causes has the moments at which a mount has crashed, lost a session, or had a flush refused.
+	Causes map[Mount][]Moment
+	// Rest is the moment from which no mount may show a lost name any more.
+	Rest Moment
+
+	names []nameEvent
+	files map[Ino][]fileEvent
+	syncs []syncCall
+}
+
+// New returns the history of an empty root directory.
+func New() *History {
+	return &History{Kinds: map[Ino]Kind{Root: Directory}, Stored: map[Ino]bool{Root: true},
+		Causes: map[Mount][]Moment{}, files: map[Ino][]fileEvent{}}
+}
+
+// Check returns the first violation. Its text begins with the name of the check.
+func (h *History) Check() error {
+	if err := h.checkJournals(); err != nil {
+		return err
+	}
+	if err := unexplained(Tree{kinds: h.Kinds}, h.nameEvents()); err != nil {
+		return fmt.Errorf("names: %w", err)
+	}
+	for _, ino := range slices.Sorted(maps.Keys(h.files)) {
+		if err := unexplained(newFile(), h.fileEvents(ino)); err != nil {
+			return fmt.Errorf("content: inode %d: %w", ino, err)
+		}
+	}
+	return nil
+}
+
+// CauseAfter returns the first possible cause of a loss on a mount after a moment.
+func (h *History) CauseAfter(m Mount, after Moment) (at Moment, ok bool) {
+	causes := h.Causes[m]
+	if i, _ := slices.BinarySearch(causes, after); i < len(causes) {
+		return causes[i], true
+	}
+	return 0, false
+}

@@ -1,0 +1,124 @@
+package model
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+)
+
+type nameEvent struct {
+	*Call
+	op   func(*Tree)
+	dirs []Ino // that the call changes
+}
+
+// isLost reports whether a change was acknowledged and never committed.
+func (e nameEvent) isLost() bool { return len(e.dirs) > 0 && e.OK() && e.Committed == 0 }
+
+// Names adds a call that reads names, or changes names in some directories.
+func (h *History) Names(c *Call, op func(*Tree), changed ...Ino) {
+	h.names = append(h.names, nameEvent{c, op, changed})
+}
+
+func (h *History) nameEvents() (events []event[Tree]) {
+	for _, e := range h.names {
+		if e.Refusal == Other || e.Unknown && len(e.dirs) == 0 {
+			continue
+		}
+		if h.Rest != 0 && e.Begin > h.Rest {
+			e.Call = new(*e.Call)
+			e.Mount = 0
+		}
+		var d *doomed
+		if len(e.dirs) > 0 && e.Refusal == 0 && e.Committed == 0 {
+			from, _ := h.CauseAfter(e.Mount, e.Begin)
+			if report, ok := h.reportOf(e); ok {
+				from = min(from, report)
+			}
+			d = &doomed{e.Mount, from}
+		}
+		events = append(events, event[Tree]{e.effective(), e.Call, func(t Tree) iter.Seq[Tree] { return e.outcomes(t, d) }})
+	}
+	return events
+}
+
+// outcomes applies a call to t, and to t without more and more of the mount's lost changes.
+func (e nameEvent) outcomes(t Tree, d *doomed) iter.Seq[Tree] {
+	return func(yield func(Tree) bool) {
+		if e.Unknown && d != nil && !yield(t) {
+			return
+		}
+		for {
+			after := Tree{kinds: t.kinds, entries: t.entries, mount: e.Mount, doomed: d}
+			e.op(&after)
+			if e.Refusal&(after.must|after.may) != 0 {
+				yield(t)
+				return
+			}
+			if e.Refusal == 0 && after.must == 0 && !after.wrong && (!yield(after) || len(e.dirs) == 0) {
+				return
+			}
+			i := slices.IndexFunc(t.entries, func(x entry) bool {
+				return x.doomed != nil && x.doomed.mount == e.Mount && x.doomed.from <= e.End
+			})
+			if i < 0 {
+				return
+			}
+			gone := t.entries[i].doomed
+			t.entries = slices.DeleteFunc(slices.Clone(t.entries), func(x entry) bool { return x.doomed == gone })
+		}
+	}
+}
+
+// reportOf returns when the mount first reported a loss that can be that of a call.
+func (h *History) reportOf(e nameEvent) (at Moment, ok bool) {
+	for _, l := range h.Losses {
+		if l.Mount == e.Mount && l.End > e.Begin && (slices.Contains(e.dirs, l.Ino) || !h.Stored[e.dirs[0]]) {
+			return l.End, true
+		}
+	}
+	return 0, false
+}
+
+// checkJournals compares the results of the calls that change names with what the log has applied.
+func (h *History) checkJournals() error {
+	changes := slices.DeleteFunc(slices.Clone(h.names), func(e nameEvent) bool { return len(e.dirs) == 0 })
+	for _, e := range changes {
+		if e.Refusal != 0 && e.Committed != 0 {
+			return fmt.Errorf("refusal: #%d has failed, and yet it was committed", e.ID)
+		}
+		if _, reported := h.reportOf(e); e.isLost() && !reported {
+			return fmt.Errorf("silent loss: #%d was never committed, and its mount has reported nothing", e.ID)
+		}
+		if !e.OK() {
+			continue
+		}
+		if err := h.checkSynced(e); err != nil {
+			return err
+		}
+		cause, _ := h.CauseAfter(e.Mount, e.Begin)
+		for _, later := range changes {
+			if later.Mount == e.Mount && e.Mount != 0 && later.Begin > e.End && later.Committed != 0 &&
+				(later.Committed < e.Committed || e.isLost() && later.Committed < cause) {
+				return fmt.Errorf("order: #%d was committed without the earlier #%d", later.ID, e.ID)
+			}
+		}
+	}
+	return nil
+}
+
+// checkSynced verifies that the syncs after a change of names have committed it, unless one has failed.
+func (h *History) checkSynced(e nameEvent) error {
+	for _, s := range h.syncs {
+		covers := s.Mount == e.Mount && s.Begin > e.End && (s.ino == 0 || slices.Contains(e.dirs, s.ino))
+		if !covers || !s.OK() || e.Committed != 0 && e.Committed < s.End {
+			continue
+		}
+		if !slices.ContainsFunc(h.syncs, func(o syncCall) bool {
+			return o.Mount == e.Mount && o.ino == s.ino && !o.OK() && o.Overlaps(Span{e.Begin, s.End})
+		}) {
+			return fmt.Errorf("durability: #%d has succeeded, but #%d was not committed", s.ID, e.ID)
+		}
+	}
+	return nil
+}

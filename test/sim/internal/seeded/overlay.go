@@ -1,0 +1,86 @@
+// Package seeded makes Go's own choices follow a seed: the order of goroutines, of timers that are
+// due together, of the cases of a select, and of maps.
+//
+// Go has no interface for that. So the simulation, and nothing else, is built with an overlay that
+// changes a few lines of the standard library. A goroutine then runs until it blocks, and the
+// simulation's own data needs no locks.
+package seeded
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Tag is the build tag that must be set together with the overlay.
+const Tag = "seeded"
+
+// edit replaces text that occurs exactly once in a file. In with, "@" stands for that text.
+type edit struct{ file, text, with string }
+
+var edits = []edit{
+	// Maps and math/rand get the state without advancing it. Libraries make maps at their first use,
+	// so a run would otherwise depend on the runs before it.
+	{"runtime/rand.go", "func rand() uint64 {", "@ if Seed != 0 && getg().bubble != nil { return Seed }"},
+	{"runtime/rand.go", "// OS-specific startup can set startupRand", `
+		var Seed uint64
+		func Goroutine() uint64 { return getg().goid }
+		func seededRand() uint32 {
+			if Seed == 0 { return cheaprand() }
+			Seed ^= Seed << 13; Seed ^= Seed >> 7; Seed ^= Seed << 17
+			return uint32(Seed >> 32)
+		}
+		@`},
+	{"runtime/alg.go", "hashkey[i] = uintptr(bootstrapRand())", "hashkey[i] = uintptr(i+1) * 0x9e3779b9"},
+	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
+	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededRand() % uint32(norder + 1)"},
+	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = seededRand()"},
+	{"runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {",
+		"@ if Seed != 0 { next = gp.bubble != nil && seededRand()%2 == 0 }"},
+
+	// Addresses differ from run to run, so they must not decide the order of a map. With one hash for all
+	// keys, such a map can have some hundred entries.
+	{"internal/abi/map.go", "Hasher    func(", "KeyHash func("},
+	{"internal/abi/map.go", "type MapType struct {", `
+		func (mt *MapType) Hasher(key unsafe.Pointer, seed uintptr) uintptr {
+			if k := mt.Key.Kind(); k == Pointer && mt.Key.Elem().Kind() == Struct || k == Interface { return 0 }
+			return mt.KeyHash(key, seed)
+		}
+		@`},
+	{"reflect/map.go", "mt.Hasher =", "mt.KeyHash ="},
+	{"hash/maphash/maphash_runtime.go", ").Hasher", ").KeyHash"},
+	{"internal/sync/hashtriemap.go", "mapType.Hasher", "mapType.KeyHash"},
+
+	// Real time must neither preempt a goroutine nor hand over a mutex.
+	{"runtime/proc.go", "func retake(now int64) uint32 {", "@ if Seed != 0 { return 0 }"},
+	{"internal/sync/mutex.go", "starvationThresholdNs = 1e6", "starvationThresholdNs = 1e18"},
+
+	// A goroutine can be delayed before it locks a mutex, and fake time passes while others wait for it.
+	{"runtime/runtime2.go", "var isIdleInSynctest = [len(waitReasonStrings)]bool{",
+		"@ waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"},
+	{"sync/mutex.go", "import (", `@ "internal/runtime/sys"`},
+	{"sync/mutex.go", "func (m *Mutex) Lock() {",
+		"var BeforeLock func(uintptr)\n//go:noinline\n@ if BeforeLock != nil { BeforeLock(sys.GetCallerPC()) }"},
+}
+
+// Overlay returns the changed files of the Go installation in goroot, by their paths.
+func Overlay(goroot string) (map[string]string, error) {
+	files := map[string]string{}
+	for _, e := range edits {
+		path := filepath.Join(goroot, "src", e.file)
+		if files[path] == "" {
+			source, err := os.ReadFile(path)
+			if err != nil {
+				return nil, err
+			}
+			files[path] = string(source)
+		}
+		if n := strings.Count(files[path], e.text); n != 1 {
+			return nil, fmt.Errorf("%s contains %q %d times, want once; use the Go version of go.mod, "+
+				"or adapt test/sim/internal/seeded", e.file, e.text, n)
+		}
+		files[path] = strings.Replace(files[path], e.text, strings.Replace(e.with, "@", e.text, 1), 1)
+	}
+	return files, nil
+}

@@ -1,0 +1,117 @@
+package world
+
+import (
+	"cmp"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+	"dfs/test/sim/internal/model"
+)
+
+const (
+	expiry = "fault session expired"
+	away   = "fault session away"
+)
+
+// limitLag is the "few seconds" in which mounts learn of a new quota or policy.
+const limitLag = 10 * time.Second
+
+// applied watches the log, to learn which calls are committed and when sessions end.
+func (w *world) applied(cmd command.Command, reply *state.Reply) {
+	// partial: the other commands change nothing that programs see
+	switch cmd := cmd.(type) {
+	case *command.Tx:
+		for i, op := range cmd.Ops {
+			w.committed(op)
+			w.noteDeletion(op, &reply.Tx.Results[i])
+		}
+	case *command.OpenSession:
+		w.sessions[reply.Session.ID] = w.mounts[cmd.Mount.Path[1]-'a']
+	case *command.EndSession:
+		w.sessionEnded(cmd)
+	case *command.MarkAbsence:
+		w.Reached[away]++
+	case *command.SetQuota, *command.SetPolicy:
+		w.limited = time.Now().Add(limitLag)
+	case *command.MakeSnapshot:
+		w.snapshots[cmd.Name] = w.image(fs.RootIno)
+	case *command.CreateSnapshot:
+		w.snapshots[cmd.Name] = w.image(fs.RootIno)
+	case *command.PruneTree:
+		for _, n := range cmd.Names {
+			if ino, _ := w.View().Child(n.Dir, n.Name); ino == 0 {
+				w.history.Names(w.observer("prunes "+show(n)), func(t *model.Tree) { t.Prune(nameOf(n)) }, model.Ino(n.Dir))
+			}
+		}
+	}
+}
+
+// observer returns a call for something that happens in the committed state, now.
+func (w *world) observer(what string) *model.Call {
+	now := w.tick()
+	k := &call{Call: model.Call{ID: len(w.calls) + 1, Span: model.Span{Begin: now, End: now}, Committed: now}}
+	w.calls = append(w.calls, k)
+	w.Notef("log", "#%d %s", k.ID, what)
+	return &k.Call
+}
+
+func (w *world) noteEnd(s fs.SessionID) { w.ended[s] = cmp.Or(w.ended[s], w.tick()) }
+
+func (w *world) sessionEnded(cmd *command.EndSession) {
+	m := w.sessions[cmd.Session]
+	if cmd.Expired && w.ended[cmd.Session] == 0 && m.proc.Session() == cmd.Session {
+		if w.Reached[expiry]++; !w.isDisturbed(time.Now()) && !w.plan.Has(shortSessions) {
+			w.failf("expiry: session %d of mount %s has ended without a fault", cmd.Session, m.link.Name)
+		}
+	}
+	m.noteCause()
+	w.noteEnd(cmd.Session)
+}
+
+func (w *world) committed(op fs.Op) {
+	k := w.stamps[timeOf(op)]
+	if create, ok := op.(*fs.Create); ok {
+		w.history.Stored[model.Ino(create.Ino)] = true
+		if create.Type == fs.TypeDir {
+			w.history.Kinds[model.Ino(create.Ino)] = model.Directory
+		}
+		if k != nil {
+			k.created = create.Ino
+		}
+	}
+	if k == nil {
+		return
+	}
+	if k.applied != nil {
+		k.applied(op)
+	} else if _, isSetattr := op.(*fs.Setattr); k.ino != 0 || !isSetattr && fs.Changed(op) == 0 { // not only its ctime
+		k.Committed = cmp.Or(k.Committed, w.tick())
+	}
+}
+
+func timeOf(op fs.Op) fs.Time {
+	// partial: Effects has the time of the operations that change data or attributes
+	switch op := op.(type) {
+	case *fs.Create:
+		return op.Time
+	case *fs.Link:
+		return op.Time
+	case *fs.Unlink:
+		return op.Time
+	case *fs.Rmdir:
+		return op.Time
+	case *fs.Rename:
+		return op.Time
+	case *fs.RemoveTree:
+		return op.Time
+	case *fs.Setxattr:
+		return op.Time
+	case *fs.Removexattr:
+		return op.Time
+	case *fs.HoldSnapshot:
+		return op.Time
+	}
+	return op.Effects().Time
+}

@@ -1,0 +1,197 @@
+package world
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs"
+	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/model"
+	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/seeded"
+)
+
+// caller is a program. Its methods in the tables of draw.go are the steps of a plan.
+type caller struct {
+	*mount
+	name  string
+	step  plan.Step // the present one
+	used  int       // how many of its arguments
+	slots [2]*handle
+}
+
+// call is one call of vfs.FS.
+type call struct {
+	model.Call
+	ctx     context.Context
+	step    string
+	text    string
+	ino     fs.Ino  // what the call is about; 0: names
+	handle  *handle // nil: the call uses none
+	source  *handle // of a copy
+	created fs.Ino
+	names   []fs.Name // that the call may give to a file
+	err     error
+
+	began   time.Time
+	session fs.SessionID // at that time
+	changes bool
+	reports bool        // its error may be about an earlier loss
+	guarded bool        // it has a precondition that others can break
+	applied func(fs.Op) // gets the committed operations of a call that makes several transactions
+	cleanup func()
+}
+
+// callTimeMax is how long a call may take. All faults end much sooner.
+const callTimeMax = 15 * time.Minute
+
+func (c *caller) take(s plan.Step) {
+	c.stalls.pause(s.Pause)
+	if f := find(faults, s.Kind); f != nil {
+		c.Reached["fault "+s.Kind]++
+		c.Notef(c.name, "FAULT %s", s.Kind)
+		c.faults.Go(func() { f.run(&caller{mount: c.mount, name: c.name, step: s}) })
+		return
+	}
+	c.gate.RLock()
+	defer c.gate.RUnlock()
+	c.step, c.used = s, 0
+	find(calls, s.Kind).run(c)
+	c.step = plan.Step{}
+}
+
+// pick returns the step's next choice among n.
+func (c *caller) pick(n int) int {
+	args, i := c.step.Args, c.used
+	c.used++
+	return (args[i%len(args)] + i/len(args)*args[(i+2)%len(args)]/7) % n
+}
+
+func (c *caller) pickDir() fs.Ino {
+	switch n := c.pick(12); {
+	case n < 4 && len(c.dirs) > 0:
+		return c.dirs[n%len(c.dirs)]
+	case n == 4:
+		return c.proc.Root()
+	}
+	return c.home
+}
+
+var names = []string{"w", "x", "y", "z"}
+
+func (c *caller) pickName() fs.Name {
+	return fs.Name{Dir: c.pickDir(), Name: names[c.pick(either(c.world, fewFiles, 2, len(names)))]}
+}
+
+// pickFile returns a regular file that the mount has seen, or 0.
+func (c *caller) pickFile() fs.Ino {
+	if len(c.files) == 0 {
+		c.pickHandle()
+	}
+	if len(c.files) == 0 {
+		return 0
+	}
+	return c.files[c.pick(len(c.files))]
+}
+
+// pickInode returns a file, and sometimes a directory.
+func (c *caller) pickInode() fs.Ino {
+	if ino := c.pickFile(); ino != 0 && c.pick(5) > 0 {
+		return ino
+	}
+	return c.pickDir()
+}
+
+func (c *caller) pickSlot() **handle { return &c.slots[c.pick(4)/3] }
+
+// pickHandle returns an open file, and opens one if need be. It returns nil if that fails.
+func (c *caller) pickHandle() *handle {
+	slot := c.pickSlot()
+	if *slot == nil || (*slot).broken {
+		c.createIn(slot, syscall.O_RDWR)
+	}
+	return *slot
+}
+
+// begin starts a call about an inode, or about names if ino is 0. end must follow.
+func (c *caller) begin(ino fs.Ino, format string, args ...any) *call {
+	k := &call{step: c.step.Kind, text: fmt.Sprintf(format, args...), ino: ino, began: time.Now(), session: c.proc.Session()}
+	c.calls = append(c.calls, k)
+	k.ID, k.Mount, k.Begin = len(c.calls), c.id, c.tick()
+	c.running[seeded.Goroutine()] = k
+	c.Notef(c.name, "#%d %s", k.ID, k.text)
+	for _, h := range c.slots {
+		if h != nil && h.Ino() == ino {
+			k.handle = h
+		}
+	}
+	ctx, interrupt := context.WithCancel(c.proc.ctx)
+	if d := c.Dice(c.name); c.plan.Has(signals) && k.step != "" && d.IntN(10) == 0 {
+		time.AfterFunc(cluster.Between(d, 20*time.Microsecond, 20*time.Millisecond), interrupt)
+	}
+	limit := time.AfterFunc(callTimeMax, func() { c.failf("hang: #%d has not ended", k.ID) })
+	k.ctx, k.cleanup = ctx, func() { limit.Stop(); interrupt() }
+	return k
+}
+
+// beginOn is begin for a call through a handle.
+func (c *caller) beginOn(h *handle, format string, args ...any) *call {
+	k := c.begin(h.Ino(), format, args...)
+	k.handle = h
+	return k
+}
+
+// changing marks a call that changes something, and so may cause a loss.
+func (k *call) changing() *call {
+	k.changes = true
+	return k
+}
+
+// reporting marks a call that reports earlier losses.
+func (k *call) reporting() *call {
+	k.reports = true
+	return k
+}
+
+// end records the outcome of a call, and reports whether the call has succeeded.
+func (c *caller) end(k *call, err error) bool {
+	defer k.cleanup()
+	delete(c.running, seeded.Goroutine())
+	if c.proc.conn.Dead {
+		err = errDied
+	}
+	k.End, k.err = c.tick(), err
+	c.Notef(c.name, "#%d → %v", k.ID, cluster.Verdict(err))
+	if err != nil {
+		c.classify(k)
+	} else if k.step != "" {
+		c.Reached["call "+k.step]++
+	}
+	return err == nil
+}
+
+// prepare makes the directories in which a new mount works.
+func (c *caller) prepare() {
+	if c.id == 1 && c.plan.Has(trashOffHere) {
+		c.must("set-up", c.proc.Setxattr(c.life, fs.RootIno, fs.XattrTrash, []byte(fs.TrashOff), 0))
+	}
+	if c.id == 1 {
+		_, err := c.proc.Setattr(c.life, fs.RootIno, fs.Setattr{Set: fs.SetMode, Mode: baseMode})
+		c.must("set-up", err)
+		c.prepareMapping(c.mkdirAt(fs.Name{Dir: fs.RootIno, Name: sharedDir}))
+	}
+	if !c.isSubtree() {
+		c.home = cluster.Must(c.proc.Lookup(c.life, fs.RootIno, sharedDir)).Ino
+	}
+	if c.plan.Has(ownDirs) {
+		c.home = c.mkdirAt(fs.Name{Dir: c.home, Name: c.link.Name})
+	}
+	c.dirs = nil
+	c.must("set-up", c.proc.Sync(c.life))
+}
+
+// user owns new files. It is not root, whose files no quota of a user counts.
+var user = vfs.Caller{UID: 1000, GID: 1000}

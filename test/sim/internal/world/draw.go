@@ -1,0 +1,170 @@
+package world
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/plan"
+)
+
+const (
+	trash         plan.Feature = "trash"
+	trashOffHere  plan.Feature = "trash-off-in-root"
+	oldLevel      plan.Feature = "old-level"
+	subtree       plan.Feature = "subtree"       // mount c shows only /s
+	writeThrough  plan.Feature = "write-through" // mount b has no journal, like a gateway
+	hard          plan.Feature = "hard"
+	courteous     plan.Feature = "courteous"
+	shortSessions plan.Feature = "short-sessions"
+	rescue        plan.Feature = "rescue"
+	smallCaches   plan.Feature = "small-caches"
+	smallBlobs    plan.Feature = "small-blobs"
+	littleMemory  plan.Feature = "little-memory"
+	noInline      plan.Feature = "no-inline"
+	tinyBlocks    plan.Feature = "tiny-blocks"
+	largeBlocks   plan.Feature = "large-blocks"
+	earlyFlush    plan.Feature = "early-flush"
+	fastClock     plan.Feature = "fast-clock" // the wall clock runs fast, so work in the background is soon due
+	uncached      plan.Feature = "uncached"   // contended files are written without a lease
+	fewFiles      plan.Feature = "few-files"
+	ownDirs       plan.Feature = "own-directories" // each mount mostly works alone
+	slow          plan.Feature = "slow-messages"
+	verySlow      plan.Feature = "very-slow-messages"
+	lossy         plan.Feature = "lossy-network"
+	stalls        plan.Feature = "stalls"
+	signals       plan.Feature = "signals"
+)
+
+// features has the share of the runs with each feature, in per cent.
+var features = []struct {
+	plan.Feature
+	share int
+}{
+	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 15}, {writeThrough, 15}, {hard, 20}, {courteous, 70},
+	{shortSessions, 60}, {rescue, 30}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
+	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 20}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
+	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15},
+}
+
+// kind is a kind of step. weight says how frequent it is in the runs that have it.
+type kind struct {
+	name   string
+	weight int
+	run    func(*caller)
+}
+
+var calls = []kind{
+	{"create", 30, (*caller).create}, {"tmpfile", 10, (*caller).tmpfile}, {"open", 30, (*caller).open},
+	{"close", 30, (*caller).close}, {"fsync", 30, (*caller).fsync}, {"sync", 10, (*caller).sync},
+	{"write", 60, (*caller).write}, {"read", 40, (*caller).read}, {"truncate", 20, (*caller).truncate},
+	{"fallocate", 20, (*caller).fallocate}, {"copy", 20, (*caller).copy}, {"seek", 5, (*caller).seek},
+	{"read-version", 5, (*caller).readVersion}, {"replace", 5, (*caller).replace},
+	{"stat", 30, (*caller).stat}, {"setattr", 30, (*caller).setattr}, {"setxattr", 20, (*caller).setxattr},
+	{"getxattr", 20, (*caller).getxattr}, {"setfacl", 10, (*caller).setfacl}, {"chattr", 5, (*caller).chattr},
+	{"statfs", 3, (*caller).statfs}, {"store", 5, (*caller).store}, {"rename-with", 5, (*caller).renameWith},
+	{"move-range", 5, (*caller).moveRange}, {"list-attrs", 5, (*caller).listAttrs},
+	{"lookup", 30, (*caller).lookup}, {"list", 20, (*caller).list}, {"fsync-dir", 10, (*caller).fsyncDir},
+	{"mkdir", 15, (*caller).mkdir}, {"mknod", 5, (*caller).mknod}, {"link", 20, (*caller).hardLink},
+	{"unlink", 20, (*caller).unlink}, {"rmdir", 10, (*caller).rmdir}, {"rename", 30, (*caller).rename},
+	{"remove-tree", 5, (*caller).removeTree}, {"lock", 20, (*caller).lock},
+	{"snapshot", 3, (*caller).snapshot}, {"read-snapshot", 5, (*caller).readSnapshot},
+	{"clone-tree", 2, (*caller).cloneTree}, {"compact", 5, (*caller).compact},
+}
+
+// faults run in the background, while their caller goes on.
+var faults = []kind{
+	{"failover", 3, (*caller).failover}, {"absence", 3, (*caller).absence}, {"crash", 3, (*caller).crash},
+	{"upgrade", 3, (*caller).upgrade}, {"store-down", 2, (*caller).storeDown}, {"store-full", 3, (*caller).storeFull},
+	{"store-tight", 1, (*caller).storeTight}, {"quota", 3, (*caller).quota}, {"policy", 2, (*caller).policy},
+	{"raise-level", 1, (*caller).raiseLevel},
+}
+
+func find(kinds []kind, name string) *kind {
+	if i := slices.IndexFunc(kinds, func(k kind) bool { return k.name == name }); i >= 0 {
+		return &kinds[i]
+	}
+	return nil
+}
+
+// Validate returns an error if a plan has an unknown feature or step.
+func Validate(p *plan.Plan) error {
+	known := Expected()
+	for _, f := range p.Features {
+		if !slices.Contains(known, "feature "+string(f)) {
+			return fmt.Errorf("there is no feature %q; test/sim/internal/world/draw.go lists them", f)
+		}
+	}
+	for _, s := range p.Steps {
+		if find(calls, s.Kind) == nil && find(faults, s.Kind) == nil {
+			return fmt.Errorf("there is no step %q; test/sim/internal/world/draw.go lists them", s.Kind)
+		}
+	}
+	return nil
+}
+
+// Expected lists what a long run must reach.
+func Expected() []string {
+	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported, rescued}
+	for _, f := range features {
+		list = append(list, "feature "+string(f.Feature))
+	}
+	for _, k := range calls {
+		list = append(list, "call "+k.name)
+	}
+	for _, k := range faults {
+		list = append(list, "fault "+k.name)
+	}
+	for _, r := range routes {
+		list = append(list, r)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// Draw returns the plan of a seed. It first draws which features, calls and faults exist at all, and
+// how frequent they are. A run with few kinds of steps reaches states that a run with all of them
+// hardly does (Groce and others, "Swarm Testing", 2012).
+func Draw(seed uint64) *plan.Plan {
+	d, p := rand.New(rand.NewPCG(seed, 0)), &plan.Plan{Seed: seed}
+	for _, f := range features {
+		if d.IntN(100) < f.share {
+			p.Features = append(p.Features, f.Feature)
+		}
+	}
+	var urn []string
+	for len(urn) < 100 {
+		urn = drawKinds(d, calls, 20+d.IntN(70))
+	}
+	urn = append(urn, drawKinds(d, faults, 20*d.IntN(4))...)
+	callers, hurry, rests := 1+d.IntN(plan.Callers), d.Float64(), 0.03*float64(d.IntN(3))
+	for range 100 + d.IntN(500) {
+		s := plan.Step{Caller: d.IntN(callers), Kind: urn[d.IntN(len(urn))]}
+		switch x := d.Float64(); {
+		case x < rests:
+			s.Pause = cluster.Between(d, 100*time.Millisecond, 8*time.Second).Round(time.Millisecond)
+		case x > hurry:
+			s.Pause = cluster.Between(d, 20*time.Microsecond, 30*time.Millisecond).Round(10 * time.Microsecond)
+		}
+		for i := range s.Args {
+			s.Args[i] = d.IntN(argsMax)
+		}
+		p.Steps = append(p.Steps, s)
+	}
+	return p
+}
+
+// argsMax has many divisors, so that remainders are evenly distributed.
+const argsMax = 60
+
+// drawKinds returns the names of about share per cent of the kinds, each as often as its drawn weight.
+func drawKinds(d *rand.Rand, kinds []kind, share int) (urn []string) {
+	for _, k := range kinds {
+		if d.IntN(100) < share {
+			urn = append(urn, slices.Repeat([]string{k.name}, 1+d.IntN(2*k.weight))...)
+		}
+	}
+	return urn
+}

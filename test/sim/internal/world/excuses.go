@@ -1,0 +1,150 @@
+package world
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/fs"
+	"dfs/test/sim/internal/model"
+)
+
+// This file decides which errors and losses the faults of a run explain. Each rule follows
+// docs/guarantees.md.
+
+var errDied = errors.New("the process of the mount has died")
+
+// refusals are the errors that the model judges.
+var refusals = map[fs.Code]model.Errors{fs.CodeNotExist: model.NotExist, fs.CodeStale: model.NotExist,
+	fs.CodeExist: model.Exist, fs.CodeNotDir: model.NotDir, fs.CodeIsDir: model.IsDir, fs.CodeNotEmpty: model.NotEmpty,
+	fs.CodeLoop: model.Loop}
+
+// classify sets the outcome of a call that has failed, and fails the run if nothing explains the error.
+func (c *caller) classify(k *call) {
+	code := fs.CodeOf(k.err)
+	if k.handle != nil && (code == fs.CodeFenced || code == fs.CodeStale || code == fs.CodeAccess) {
+		k.handle.broken = true
+	}
+	switch {
+	case k.err == errDied, k.ctx.Err() != nil && (errors.Is(k.err, context.Canceled) || fs.MayRetry(k.err)),
+		code == fs.CodeFenced && c.hasLostSession(k), isTimeout(k.err) && c.isDisturbed(k.began):
+		k.Unknown = true
+	case c.isAboutLoss(k), c.isRefusedByFeature(k):
+		k.Refusal = model.Other
+	case refusals[code] != 0 && k.ino == 0:
+		k.Refusal = refusals[code]
+	case refusals[code] == model.NotExist && (k.handle == nil || c.hasLostSession(k) || c.isLostFile(k.ino)):
+		k.Refusal = model.NotExist
+		c.history.Names(&k.Call, func(t *model.Tree) { t.Use(model.Ino(k.ino)) })
+		c.files = slices.DeleteFunc(c.files, func(ino fs.Ino) bool { return ino == k.ino })
+		c.dirs = slices.DeleteFunc(c.dirs, func(ino fs.Ino) bool { return ino == k.ino })
+	default:
+		c.failf("error %q: nothing explains #%d, %s: %v", fs.FromCode(code), k.ID, k.text, k.err)
+	}
+}
+
+func isTimeout(err error) bool {
+	return errors.Is(err, fs.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// disturb notes a fault that lasts for some time. Afterwards sessions may have to expire.
+func (w *world) disturb(lasts time.Duration) {
+	w.disturbed = later(w.disturbed, lasts+2*w.sessionTimeout()+5*time.Second)
+}
+
+// later returns t, or the time after d if that is later.
+func later(t time.Time, d time.Duration) time.Time { return time.Now().Add(max(time.Until(t), d)) }
+
+// isDisturbed reports whether faults may have kept messages from arriving since some time.
+func (w *world) isDisturbed(since time.Time) bool {
+	return since.Before(w.disturbed) || w.Lossy+w.VerySlow > 0
+}
+
+// hasLostSession reports whether the session has ended under which a call began or its file was opened.
+func (m *mount) hasLostSession(k *call) bool {
+	return m.ended[k.session] != 0 || k.handle != nil && m.ended[k.handle.session] != 0 ||
+		k.source != nil && m.ended[k.source.session] != 0
+}
+
+// isLostFile reports whether the creation of an inode is lost.
+func (m *mount) isLostFile(ino fs.Ino) bool {
+	return !m.history.Stored[model.Ino(ino)] && slices.ContainsFunc(m.losses, func(l loss) bool { return l.ino == ino })
+}
+
+// isAboutLoss reports whether a call returns the error of a loss: as one that reports losses, or because
+// it has waited for the flush.
+func (m *mount) isAboutLoss(k *call) bool {
+	return slices.ContainsFunc(m.losses, func(l loss) bool {
+		return l.code == fs.CodeOf(k.err) && (l.at > k.Begin || k.reports && (k.ino == 0 || k.ino == l.ino || k.source != nil))
+	})
+}
+
+func (m *mount) isRefusedByFeature(k *call) bool {
+	switch fs.CodeOf(k.err) {
+	case fs.CodeQuota, fs.CodeCrossDevice:
+		return !m.limited.IsZero()
+	case fs.CodeNoSpace:
+		return !m.Store.FullUntil.IsZero()
+	case fs.CodeAccess:
+		return m.isSubtree()
+	case fs.CodeStale: // the next session may not see the file, or the source of a copy is gone
+		return (m.isSubtree() || k.source != nil) && m.hasLostSession(k) || k.source != nil && m.isLostFile(k.source.Ino())
+	case fs.CodeNotSupported:
+		return m.plan.Has(oldLevel)
+	case fs.CodeConflict, fs.CodeBusy:
+		return k.guarded
+	}
+	return false
+}
+
+// loss is a report of lost changes.
+type loss struct {
+	ino  fs.Ino
+	code fs.Code
+	at   model.Moment
+}
+
+const lossReported = "fault loss reported"
+
+func (m *mount) noteCause() { m.history.Causes[m.id] = append(m.history.Causes[m.id], m.tick()) }
+
+// noteLoss fails the run unless the mount had unsynced changes of the inode, and a fault can have lost them.
+func (m *mount) noteLoss(ino fs.Ino, err error) {
+	m.Notef(m.link.Name, "LOSS of inode %d: %v", ino, err)
+	m.Reached[lossReported]++
+	now := m.tick()
+	i := slices.IndexFunc(m.calls, func(k *call) bool {
+		return k.Mount == m.id && k.changes && (k.End == 0 || k.End > m.synced) && (k.ino == 0 || k.ino == ino)
+	})
+	if i < 0 {
+		m.failf("false loss: mount %s had no unsynced changes of inode %d: %v", m.link.Name, ino, err)
+	}
+	oldest := m.calls[i]
+	cause, ok := m.history.CauseAfter(m.id, oldest.Begin)
+	if end := m.ended[oldest.session]; end != 0 && end < oldest.Begin {
+		cause, ok = end, true
+	}
+	if !ok || !m.mayLose(ino, fs.CodeOf(err), oldest) {
+		m.failf("loss by %q: no fault explains why mount %s has lost changes of inode %d", fs.FromCode(fs.CodeOf(err)), m.link.Name, ino)
+	}
+	m.losses = append(m.losses, loss{ino, fs.CodeOf(err), now})
+	m.history.Losses = append(m.history.Losses, model.Loss{Span: model.Span{Begin: cause, End: now}, Mount: m.id, Ino: model.Ino(ino)})
+}
+
+// mayLose reports whether the guarantees allow a loss with an error. oldest is the first unsynced change.
+func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
+	switch why {
+	case fs.CodeFenced:
+		return m.hasLostSession(oldest)
+	case fs.CodeNoSpace:
+		return oldest.began.Before(m.Store.FullUntil)
+	case fs.CodeQuota, fs.CodeCrossDevice:
+		return oldest.began.Before(m.limited)
+	case fs.CodeAccess:
+		return m.isSubtree()
+	}
+	// A change that builds on a lost one may be refused for any reason.
+	return m.isLostFile(ino) || m.hasLostSession(oldest) ||
+		slices.ContainsFunc(m.losses, func(l loss) bool { return l.at > m.synced })
+}

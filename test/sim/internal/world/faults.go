@@ -1,0 +1,81 @@
+package world
+
+import (
+	"context"
+	"time"
+
+	"dfs/fs"
+	"dfs/raftmeta/leader"
+	"dfs/test/sim/internal/cluster"
+)
+
+// pickDuration returns how long a fault lasts: from a moment to several session time-outs.
+func (c *caller) pickDuration() time.Duration {
+	d := c.sessionTimeout() * []time.Duration{1, 10, 60, 110, 160, 400}[c.pick(6)] / 100
+	c.Notef(c.name, "… for %v", d)
+	return d
+}
+
+// setFor keeps a fault on for some time.
+func setFor(until *time.Time, d time.Duration) {
+	*until = later(*until, d)
+	time.Sleep(d)
+}
+
+func (c *caller) failover() {
+	c.disturb(0)
+	c.Failover()
+}
+
+// absence cuts the mount's machine off. The leader decides whether its session expires.
+func (c *caller) absence() {
+	d := c.pickDuration()
+	c.disturb(d)
+	setFor(&c.link.CutUntil, d)
+}
+
+func (c *caller) storeDown() {
+	d := c.pickDuration()
+	c.disturb(d)
+	setFor(&c.Store.DownUntil, d)
+}
+
+// storeFull refuses blobs without a warning, as when another program fills the disk.
+func (c *caller) storeFull() { setFor(&c.Store.FullUntil, c.pickDuration()/10) }
+
+func (c *caller) storeTight() { setFor(&c.Store.TightUntil, c.pickDuration()) }
+
+func (c *caller) raiseLevel() { c.Notef("op", "raise the level: %v", cluster.Verdict(c.RaiseLevel())) }
+
+func (c *caller) pickPath() string {
+	return []string{"", "/" + sharedDir, "/" + sharedDir + "/" + names[0]}[c.pick(3)]
+}
+
+// quota sets a small quota, and removes it after a while.
+func (c *caller) quota() {
+	of := fs.QuotaOf{Path: c.pickPath()}
+	if c.pick(3) == 0 {
+		of = fs.QuotaOf{User: true, UID: user.UID + uint32(c.pick(2))}
+	}
+	change := fs.LimitChange{SetBytes: true, Limits: fs.Limits{Bytes: c.blocks.bytes(1 + c.pick(30))}}
+	if c.pick(3) == 0 {
+		change = fs.LimitChange{SetInodes: true, Limits: fs.Limits{Inodes: uint64(2 + c.pick(10))}}
+	}
+	c.operate("SetQuota", func(ctx context.Context, l *leader.Leader) error { return l.SetQuota(ctx, of, change) })
+	time.Sleep(c.pickDuration())
+	c.operate("RemoveQuota", func(ctx context.Context, l *leader.Leader) error { return l.RemoveQuota(ctx, of) })
+}
+
+func (c *caller) policy() {
+	path := c.pickPath()
+	c.operate("SetPolicy", func(ctx context.Context, l *leader.Leader) error {
+		return l.SetPolicy(ctx, path, fs.Policy{Compress: fs.PolicyOn})
+	})
+	time.Sleep(c.pickDuration())
+	c.operate("RemovePolicy", func(ctx context.Context, l *leader.Leader) error { return l.RemovePolicy(ctx, path) })
+}
+
+// operate runs a command of dfs. It may fail, because its directory or snapshot need not exist.
+func (c *caller) operate(name string, command func(context.Context, *leader.Leader) error) {
+	_ = c.operator.Command(c.life, name, command)
+}

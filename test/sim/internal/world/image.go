@@ -1,0 +1,74 @@
+package world
+
+import (
+	"errors"
+	"slices"
+
+	"dfs/fs"
+	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/model"
+)
+
+// image is a copy of a file or tree in the committed state.
+type image struct {
+	fs.Attr
+	name     fs.Name // zero at the top
+	xattr    int
+	content  []tag
+	children []*image
+}
+
+// image returns nil if the inode does not exist.
+func (w *world) image(ino fs.Ino) *image {
+	v := w.View().Whole()
+	a, err := v.Getattr(ino)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	im := &image{Attr: cluster.Must(a, err)}
+	if value, err := v.Getxattr(ino, xattrName); err == nil {
+		im.xattr = int(value[0])
+	}
+	if a.Type == fs.TypeRegular {
+		im.content = w.blocks.decode(w.Store.Content(cluster.Must(v.Layout(ino, 0, fs.SizeMax))))
+	}
+	if a.IsDir() {
+		list, _ := v.Readdir(ino, 0, fs.ReaddirMax) // a removed directory has no entries
+		for _, e := range list.Entries {
+			child := w.image(e.Attr.Ino)
+			child.name = fs.Name{Dir: ino, Name: e.Name}
+			im.children = append(im.children, child)
+		}
+	}
+	return im
+}
+
+// all returns the image and everything below it.
+func (im *image) all() []*image {
+	list := []*image{im}
+	for _, child := range im.children {
+		list = append(list, child.all()...)
+	}
+	return list
+}
+
+// isCopyOf compares two trees, apart from their inode numbers.
+func (im *image) isCopyOf(o *image) bool {
+	return im.Type == o.Type && im.Mode == o.Mode && im.UID == o.UID && im.Mtime == o.Mtime && im.xattr == o.xattr &&
+		slices.Equal(im.content, o.content) &&
+		slices.EqualFunc(im.children, o.children, func(a, b *image) bool { return a.name.Name == b.name.Name && a.isCopyOf(b) })
+}
+
+// sawCommitted records that a call has made the committed state of a file current. im may be nil.
+func (w *world) sawCommitted(k *model.Call, im *image) {
+	if im == nil {
+		return
+	}
+	w.Notef("log", "#%d has %v, xattr %d %v", k.ID, w.showAttr(im.Attr), im.xattr, im.content)
+	content := values(im.content)
+	w.history.SeeCommitted(k, model.Ino(im.Ino), func(f *model.File) {
+		w.seeAttr(f, im.Attr)
+		f.See(model.Xattr, model.Is(im.xattr))
+		f.Read(0, blocksMax, content)
+	})
+}

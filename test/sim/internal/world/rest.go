@@ -1,0 +1,133 @@
+package world
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"dfs/fs"
+	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/model"
+)
+
+// rest stops the faults, lets the cluster calm down, and checks what is left.
+func (w *world) rest() {
+	w.Notef("", "the faults stop")
+	if w.Lossy+w.VerySlow > 0 {
+		w.disturb(0)
+	}
+	w.Slow, w.VerySlow, w.Lossy, w.stalls.on = 0, 0, 0, false
+	time.Sleep(max(time.Until(w.disturbed), reapTime))
+	for _, m := range w.mounts {
+		m.closeFiles()
+	}
+	w.awaitNoLeftovers()
+	w.compareAll()
+	for _, m := range w.mounts {
+		w.must("umount", errors.Join(m.proc.Close(w.life), syscall.Close(m.ledger)))
+		m.checkRescues()
+	}
+	w.must("fsck", w.Check())
+	w.must("blob left over", w.Store.Collect())
+	for _, s := range cluster.Must(w.View().Sessions()) {
+		if held, _, _ := w.Leader().Probe().Leases().Counts(s.ID); held > 0 {
+			w.failf("lease left over: session %d holds %d after its mount is gone", s.ID, held)
+		}
+	}
+}
+
+// reapTime is enough for the leader to delete a file that has neither a name nor a pin.
+const reapTime = 5 * time.Second
+
+// closeFiles reads each open file once more, closes it, and syncs the mount.
+func (m *mount) closeFiles() {
+	for _, c := range m.callers {
+		for i, h := range c.slots {
+			if h != nil {
+				c.readAt(h, 0, model.Blocks)
+				c.closeIn(&c.slots[i])
+			}
+		}
+	}
+	m.callers[0].sync() // may report a loss
+	before := m.synced
+	if m.callers[0].sync(); m.synced == before {
+		m.failf("sync: mount %s fails twice without a fault", m.link.Name)
+	}
+}
+
+func (w *world) awaitNoLeftovers() {
+	for end := time.Now().Add(2 * time.Minute); w.leftover() != nil; time.Sleep(time.Second) {
+		if time.Now().After(end) {
+			w.failf("%v", w.leftover())
+		}
+	}
+}
+
+// leftover names something that no idle mount should keep.
+func (w *world) leftover() error {
+	l := w.Leader()
+	for _, s := range l.Sessions() {
+		if s.Pins > 0 {
+			return fmt.Errorf("pin left over: session %d pins %v", s.ID, l.Probe().Pins(s.ID))
+		}
+		if s.Recalls > 0 {
+			return fmt.Errorf("revocation left over: session %d has not released %d leases", s.ID, s.Recalls)
+		}
+	}
+	if locks := cluster.Must(l.Locks(w.life, 0, 1)).Locks; len(locks) > 0 {
+		return fmt.Errorf("lock left over: %+v", locks[0])
+	}
+	if !l.Probe().NothingReserved() {
+		return errors.New("reservation left over: the leader still has one")
+	}
+	if trees := cluster.Must(w.View().Removals(1)); len(trees) > 0 {
+		return fmt.Errorf("tree left over: directory %d is not taken apart", trees[0])
+	}
+	return nil
+}
+
+// compareAll shows the committed tree to the model, and reads all of it through each mount.
+func (w *world) compareAll() {
+	top, k := w.image(fs.RootIno), w.observer("is the final state")
+	w.history.Rest = k.Begin
+	w.checkTrash(k)
+	for _, im := range top.all() {
+		found := map[string]model.Ino{}
+		for _, child := range im.children {
+			found[child.name.Name] = model.Ino(child.Ino)
+		}
+		w.sawCommitted(k, im)
+		w.history.Names(k, func(t *model.Tree) { t.List(model.Ino(im.Ino), found) })
+	}
+	for _, m := range w.mounts {
+		for _, im := range w.image(m.proc.Root()).all() {
+			m.callers[0].compare(im)
+		}
+	}
+}
+
+// compare reads an inode through a mount, from its cache as far as that has it.
+func (c *caller) compare(im *image) {
+	got, err := c.proc.Getattr(c.life, im.Ino)
+	want := cluster.Must(c.View().Getattr(im.Ino))
+	if im.Ino == c.proc.Root() {
+		want.Parent, got.Parent = 0, 0 // a subtree hides what is above it
+	}
+	if got.Atime = want.Atime; err != nil || got != want { // access times may lag
+		c.failf("cache: mount %s has %+v (%v), and the leader %+v", c.link.Name, got, err, want)
+	}
+	c.getxattrOf(im.Ino)
+	if im.name.Dir != 0 {
+		c.lookupAt(im.name)
+	}
+	if im.IsDir() {
+		c.listDir(im.Ino)
+	} else if im.Type == fs.TypeRegular {
+		if c.openIn(&c.slots[0], im.Ino, syscall.O_RDONLY); c.slots[0] != nil {
+			c.readAt(c.slots[0], 0, model.Blocks)
+			c.closeIn(&c.slots[0])
+		}
+	}
+}

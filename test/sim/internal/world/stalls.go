@@ -1,0 +1,112 @@
+package world
+
+import (
+	"path"
+	"runtime"
+	"strings"
+	"time"
+
+	"dfs/fs/broadcast"
+	"dfs/test/sim/internal/cluster"
+)
+
+// staller delays goroutines of the product before they lock a mutex, as a busy machine does. That
+// opens the windows between two critical sections, in which no message travels.
+type staller struct {
+	env      *cluster.Env
+	on       bool
+	visits   []int // by site.index
+	stalled  broadcast.Change
+	locks    int
+	lockedAt time.Duration // when locks was last a multiple of locksMax
+}
+
+// site is a place in the product that locks a mutex.
+type site struct {
+	index    int
+	function string
+	route    string // see routes
+}
+
+// sites has nil for places outside of the mount and the leader. It outlives a run, to save time.
+var sites = map[uintptr]*site{}
+
+// routes names the ways that a change can take, each by a function that locks a mutex.
+var routes = map[string]string{
+	"writeback.(*Writer).tryApply":               "route journal",
+	"writeback.(*write).addDirty":                "route dirty data",
+	"writeback.(*Inode).deferSetattr":            "route pending attributes",
+	"cache.(*Cache).BeginDecision":               "route decided by the leader",
+	"writeback.(*Inode).interruptible":           "route direct write",
+	"writeback.(*Inode).WriteStores":             "route mapped stores",
+	"writeback.(*Inode).redirty":                 "route offload",
+	"writeback.(*journalJobs).uncommittedInodes": "route reservations returned",
+	"writeback.(*Inode).packIntoOpenJob":         "route data with its new name",
+	"writeback.(*committer).dropOps":             "route dropped operations",
+	"writeback.(*droppedFiles).add":              "route dropped temporary data",
+	"client.(*unresolvedTxs).add":                "route in-doubt transaction",
+}
+
+func newStaller(env *cluster.Env) *staller { return &staller{env: env} }
+
+func siteAt(pc uintptr) *site {
+	s, known := sites[pc]
+	if !known {
+		name := runtime.FuncForPC(pc - 1).Name()
+		if strings.HasPrefix(name, "dfs/fs/vfs") || strings.HasPrefix(name, "dfs/raftmeta/") {
+			s = &site{len(sites), path.Base(name), routes[path.Base(name)]}
+		}
+		sites[pc] = s
+	}
+	return s
+}
+
+// beforeLock makes a stall less likely with each visit of a site, so that rare paths get their share.
+func (s *staller) beforeLock(pc uintptr) {
+	at := siteAt(pc)
+	if at == nil {
+		return
+	}
+	s.watchSpinning()
+	if at.route != "" {
+		s.env.Reached[at.route]++
+	}
+	if !s.on {
+		return
+	}
+	for len(s.visits) <= at.index {
+		s.visits = append(s.visits, 0)
+	}
+	s.visits[at.index]++
+	if d := s.env.Dice("stalls"); d.IntN(4+min(s.visits[at.index], 300)) == 0 {
+		delay := cluster.Between(d, 20*time.Microsecond, 20*time.Millisecond)
+		s.env.Notef("", "    %s stalls for %v", at.function, delay)
+		if d.IntN(4) == 0 {
+			s.stalled.Announce()
+		}
+		time.Sleep(delay)
+	}
+}
+
+// pause sleeps between two steps. A stall may end the pause early, so that calls meet the stalled work.
+func (s *staller) pause(d time.Duration) {
+	if d > 0 {
+		select {
+		case <-time.After(d):
+		case <-s.stalled.Next():
+		}
+	}
+}
+
+// locksMax is more locks than a run takes at one instant of fake time.
+const locksMax = 200_000
+
+// watchSpinning panics in a goroutine that loops without waiting. Fake time would stand still for ever.
+func (s *staller) watchSpinning() {
+	if s.locks++; s.locks%locksMax == 0 {
+		if s.lockedAt == s.env.Elapsed() {
+			panic("a goroutine loops without waiting")
+		}
+		s.lockedAt = s.env.Elapsed()
+	}
+}

@@ -1,0 +1,172 @@
+// Package world carries out one plan: it runs the product's mounts on a simulated cluster, makes the
+// calls, injects the faults, and checks the results. See test/sim/DESIGN.md.
+//
+// It runs under package seeded, where goroutines switch only when they block. So it has no locks, but
+// any call of the product may let other goroutines run.
+package world
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/raftmeta/state"
+	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/model"
+	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/seeded"
+)
+
+// Config is the surroundings of a run.
+type Config struct {
+	Dir   string            // for rescued files
+	Trace io.Writer         // may be nil
+	Abort func(plan.Result) // is called at the first failure, and must end the process
+}
+
+// world is the state of one run.
+type world struct {
+	*cluster.Cluster
+	cfg      Config
+	plan     *plan.Plan
+	life     context.Context
+	history  *model.History
+	blocks   blockCodec
+	stalls   *staller
+	mounts   []*mount
+	operator *cluster.Conn
+
+	moment  model.Moment
+	calls   []*call           // by their ids, from 1
+	running map[uint64]*call  // by goroutine
+	stamps  map[fs.Time]*call // the call that has read each time from the wall clock
+	wall    time.Time         // the last of these times
+	appends int
+
+	mappedFile fs.Ino
+	deletions  []deletion
+
+	faults    sync.WaitGroup
+	disturbed time.Time                     // until when faults may make calls time out
+	limited   time.Time                     // until when a mount may be unaware of a new quota or policy
+	sessions  map[fs.SessionID]*mount       // all that were opened
+	ended     map[fs.SessionID]model.Moment // when the log has ended a session, or its process has died
+	snapshots map[string]*image
+	locks     []*heldLock
+}
+
+// Run carries out a plan, inside a synctest bubble.
+func Run(p *plan.Plan, cfg Config) plan.Result {
+	env := cluster.NewEnv(p.Seed, cfg.Trace)
+	life, end := context.WithCancel(context.Background())
+	w := &world{cfg: cfg, plan: p, life: life, history: model.New(), blocks: codecFor(p), stalls: newStaller(env)}
+	seeded.Start(p.Seed, w.stalls.beforeLock)
+	defer seeded.Stop()
+	w.form(env)
+	w.work()
+	w.rest()
+	if err := w.history.Check(); err != nil {
+		w.failf("%v", err)
+	}
+	w.checkLocks()
+	end()
+	time.Sleep(time.Hour) // all messages arrive; synctest reports the goroutines that are left then
+	return w.result("")
+}
+
+func (w *world) form(env *cluster.Env) {
+	w.running, w.stamps, w.snapshots = map[uint64]*call{}, map[fs.Time]*call{}, map[string]*image{}
+	w.sessions, w.ended = map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
+	for _, f := range w.plan.Features {
+		env.Reached["feature "+string(f)]++
+	}
+	w.Cluster = cluster.New(w.life, env, cluster.Config{Trash: w.plan.Has(trash), SessionTimeout: w.sessionTimeout(),
+		Level: either(w, oldLevel, 1+w.plan.Seed%(state.NewestLevel-1), state.NewestLevel), Applied: w.applied})
+	w.operator = w.Connect(&cluster.Link{Name: "op"})
+	go retry.Every(w.life, 10*time.Second, func() { _ = w.Store.Collect() }) // transactions may be running
+	for i := range plan.Mounts {
+		m := newMount(w, i)
+		w.mounts = append(w.mounts, m)
+		m.start()
+		(&caller{mount: m, name: m.link.Name}).prepare()
+	}
+}
+
+// either returns on if the run has a feature, and off otherwise.
+func either[T any](w *world, f plan.Feature, on, off T) T {
+	if w.plan.Has(f) {
+		return on
+	}
+	return off
+}
+
+func (w *world) sessionTimeout() time.Duration {
+	return either(w, shortSessions, 2*time.Second, 10*time.Second)
+}
+
+// work takes the steps of the plan, and returns when all calls and faults have ended.
+func (w *world) work() {
+	w.Notef("", "the plan begins")
+	w.Slow, w.VerySlow, w.Lossy = either(w, slow, 0.15, 0), either(w, verySlow, 0.005, 0), either(w, lossy, 0.01, 0)
+	w.stalls.on = w.plan.Has(stalls)
+	var callers sync.WaitGroup
+	for n := range plan.Callers {
+		c := &caller{mount: w.mounts[n/2], name: plan.CallerName(n)}
+		c.mount.callers = append(c.mount.callers, c)
+		callers.Go(func() {
+			for _, s := range w.plan.Steps {
+				if s.Caller == n {
+					c.take(s)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	w.faults.Wait()
+}
+
+// tick returns a new moment.
+func (w *world) tick() model.Moment {
+	w.moment++
+	return w.moment
+}
+
+// now is the wall clock of all mounts. No time is returned twice, so the time in an operation tells
+// which call has made it.
+func (w *world) now() time.Time {
+	if t := time.Now().Add(w.Elapsed() * either[time.Duration](w, fastClock, 50, 0)); t.After(w.wall) {
+		w.wall = t
+	} else {
+		w.wall = w.wall.Add(1)
+	}
+	if k := w.running[seeded.Goroutine()]; k != nil {
+		w.stamps[fs.TimeOf(w.wall)] = k
+	}
+	return w.wall
+}
+
+func (w *world) result(failure string) plan.Result {
+	r := plan.Result{Failure: failure, Digest: w.Digest, Reached: w.Reached}
+	for _, k := range w.calls {
+		if k.step != "" {
+			r.Calls++
+		}
+	}
+	return r
+}
+
+// failf ends the run. The text begins with the name of a check and a colon.
+func (w *world) failf(format string, args ...any) {
+	w.cfg.Abort(w.result(fmt.Sprintf(format, args...)))
+}
+
+// must fails the run after an error that no fault can explain.
+func (w *world) must(what string, err error) {
+	if err != nil {
+		w.failf("%s: %v", what, err)
+	}
+}
