@@ -28,7 +28,8 @@ const (
 	seesIfIdle      // counts only if no change runs meanwhile
 	rescues         // sees the file before the loss
 	changes
-	syncs // does not make other mounts flush
+	syncs // this role and the next do not make other mounts flush
+	names
 )
 
 // syncCall is an fsync of an inode or, with ino 0, a sync of the mount.
@@ -93,10 +94,10 @@ func (h *History) Sync(c *Call) { h.syncs = append(h.syncs, syncCall{c, 0}) }
 // Naming adds a rename or link of a file. If it is committed, so is the data written before it.
 func (h *History) Naming(c *Call, ino Ino) {
 	h.add(ino, fileEvent{c, func(f *File) {
-		if c.OK() && c.Committed != 0 || c.Unknown || c.Refusal == Other {
+		if c.OK() && c.Committed != 0 || c.mayHaveReported() {
 			f.sync(c, Size+1, byNaming, byFsync)
 		}
-	}, syncs})
+	}, names})
 }
 
 // sync makes the first fields durable if the call has succeeded. If it has failed, it has reported all
@@ -125,8 +126,34 @@ func (f File) lose(from Field, tell ...reader) File {
 	return f
 }
 
+// fileLoss is a loss that can explain missing attributes, and perhaps missing data.
+type fileLoss struct {
+	Loss
+	ofData bool
+}
+
+// isTold returns false if a reader has succeeded after a loss although no call had reported it. File.untold
+// would show the same, but only after a long search.
+func (h *History) isTold(l Loss, r reader) bool {
+	events := h.files[l.Ino]
+	return !slices.ContainsFunc(events, func(e fileEvent) bool {
+		succeeded := e.role == syncs && r == byFsync || e.role == names && r == byNaming && e.Committed != 0
+		return succeeded && e.OK() && e.Mount == l.Mount && e.Begin > l.End && !slices.ContainsFunc(events, func(o fileEvent) bool {
+			return o.role >= syncs && o.Mount == l.Mount && o.mayHaveReported() && o.Overlaps(Span{l.Begin, e.End})
+		})
+	})
+}
+
+// mayHaveReported reports whether a call has failed with an error that can be about a loss.
+func (c *Call) mayHaveReported() bool { return c.Unknown || c.Refusal == Other }
+
 func (h *History) fileEvents(ino Ino) (events []event[File]) {
-	losses := slices.DeleteFunc(slices.Clone(h.Losses), func(l Loss) bool { return l.Ino != ino })
+	var losses []fileLoss
+	for _, l := range h.Losses {
+		if l.Ino == ino && h.isTold(l, byFsync) {
+			losses = append(losses, fileLoss{l, h.isTold(l, byNaming)})
+		}
+	}
 	list := slices.Clone(h.files[ino])
 	for _, s := range h.syncs {
 		if s.ino == 0 && len(losses) > 0 {
@@ -142,17 +169,20 @@ func (h *History) fileEvents(ino Ino) (events []event[File]) {
 }
 
 // outcomes applies a call to f, and to what a reported loss may have left of f.
-func (e fileEvent) outcomes(f File, losses []Loss) iter.Seq[File] {
+func (e fileEvent) outcomes(f File, losses []fileLoss) iter.Seq[File] {
 	return func(yield func(File) bool) {
 		try := func(f File) bool {
 			after := e.apply(f)
 			return after.wrong || yield(after)
 		}
-		mayBeLost := slices.ContainsFunc(losses, func(l Loss) bool {
-			return l.Mount == f.writer && l.Overlaps(Span{f.now, e.effective().End}) && (e.role != rescues || l.End < e.Begin)
-		})
+		attributes, data := false, false
+		for _, l := range losses {
+			if l.Mount == f.writer && l.Overlaps(Span{f.now, e.effective().End}) && (e.role != rescues || l.End < e.Begin) {
+				attributes, data = true, data || l.ofData
+			}
+		}
 		// The loss comes first because it allows more values. Otherwise a late read would make the search go far back.
-		if mayBeLost && !(try(f.lose(0, byFsync, bySync, byNaming)) && try(f.lose(Mtime, byFsync, bySync))) {
+		if data && !try(f.lose(0, byFsync, bySync, byNaming)) || attributes && !try(f.lose(Mtime, byFsync, bySync)) {
 			return
 		}
 		if try(f) && e.Unknown && e.role == changes {
@@ -163,7 +193,7 @@ func (e fileEvent) outcomes(f File, losses []Loss) iter.Seq[File] {
 
 func (e fileEvent) apply(f File) File {
 	f.now = max(f.now, e.Begin)
-	if e.role != syncs && f.writer != e.Mount { // what another mount sees is durable
+	if e.role < syncs && f.writer != e.Mount { // what another mount sees is durable
 		f.earlier, f.writer = [fields]Values{}, 0
 	}
 	before := f

@@ -31,11 +31,7 @@ func (h *History) nameEvents() (events []event[Tree]) {
 		}
 		var d *doomed
 		if len(e.dirs) > 0 && e.Refusal == 0 && e.Committed == 0 {
-			from, _ := h.CauseAfter(e.Mount, e.Begin)
-			if report, ok := h.reportOf(e); ok {
-				from = min(from, report)
-			}
-			d = &doomed{e.Mount, from}
+			d = &doomed{e.Mount, h.lostFrom(e)}
 		}
 		events = append(events, event[Tree]{e.effective(), e.Call, func(t Tree) iter.Seq[Tree] { return e.outcomes(t, d) }})
 	}
@@ -70,6 +66,15 @@ func (e nameEvent) outcomes(t Tree, d *doomed) iter.Seq[Tree] {
 	}
 }
 
+// lostFrom returns the first moment at which the mount can have dropped the changes of a call.
+func (h *History) lostFrom(e nameEvent) Moment {
+	from, _ := h.CauseAfter(e.Mount, e.Begin)
+	if report, ok := h.reportOf(e); ok {
+		return min(from, report)
+	}
+	return from
+}
+
 // reportOf returns when the mount first reported a loss that can be that of a call.
 func (h *History) reportOf(e nameEvent) (at Moment, ok bool) {
 	for _, l := range h.Losses {
@@ -96,10 +101,9 @@ func (h *History) checkJournals() error {
 		if err := h.checkSynced(e); err != nil {
 			return err
 		}
-		cause, _ := h.CauseAfter(e.Mount, e.Begin)
 		for _, later := range changes {
 			if later.Mount == e.Mount && e.Mount != 0 && later.Begin > e.End && later.Committed != 0 &&
-				(later.Committed < e.Committed || e.isLost() && later.Committed < cause) {
+				(later.Committed < e.Committed || e.isLost() && later.Committed < h.lostFrom(e)) {
 				return fmt.Errorf("order: #%d was committed without the earlier #%d", later.ID, e.ID)
 			}
 		}

@@ -24,10 +24,16 @@ func (c *caller) change(k *call, op func(*model.File)) {
 }
 func (c *caller) see(k *call, op func(*model.File)) { c.history.See(&k.Call, model.Ino(k.ino), op) }
 
+// unseenMax is after how many writes a file is read. The model must try all orders of writes that nobody has seen.
+const unseenMax = 10
+
 func (c *caller) write() {
 	h := c.pickHandle()
 	if h == nil {
 		return
+	}
+	if c.writes[h.Ino()]++; c.writes[h.Ino()]%unseenMax == 0 {
+		c.readAt(h, 0, model.Blocks)
 	}
 	if h.appends {
 		c.append(h)

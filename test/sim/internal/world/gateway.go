@@ -12,14 +12,14 @@ import (
 func (c *caller) renameWith() {
 	from, to := c.pickName(), c.pickName()
 	a, ok := c.lookupAt(from)
-	if !ok || from == to {
+	aside := fs.Name{Dir: to.Dir, Name: names[c.pick(len(names))]}
+	if !ok || from == to || from == aside {
 		return
 	}
 	op, way := fs.Rename{Parent: from.Dir, Name: from.Name, NewParent: to.Dir, NewName: to.Name}, c.pick(2)
 	k := c.begin(0, "rename %s %s %s", show(from), show(to),
 		[]string{"if it is unchanged", "after moving that aside"}[way]).changing().reporting()
 	k.guarded = true
-	aside := fs.Name{Dir: to.Dir, Name: names[c.pick(len(names))]}
 	k.names = []fs.Name{to, aside}
 	var err error
 	switch way {

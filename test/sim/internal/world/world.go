@@ -46,6 +46,7 @@ type world struct {
 	stamps  map[fs.Time]*call // the call that has read each time from the wall clock
 	wall    time.Time         // the last of these times
 	appends int
+	writes  map[fs.Ino]int
 
 	mappedFile fs.Ino
 	deletions  []deletion
@@ -80,6 +81,7 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 
 func (w *world) form(env *cluster.Env) {
 	w.running, w.stamps, w.snapshots = map[uint64]*call{}, map[fs.Time]*call{}, map[string]*image{}
+	w.writes = map[fs.Ino]int{}
 	w.sessions, w.ended = map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
 	for _, f := range w.plan.Features {
 		env.Reached["feature "+string(f)]++
