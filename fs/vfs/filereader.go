@@ -57,6 +57,14 @@ func (f *FS) OpenReader(ctx context.Context, ino fs.Ino) (*FileReader, error) {
 
 // flushedAttr flushes a file, and returns attributes that fit their Version.
 func (f *FS) flushedAttr(ctx context.Context, n *writeback.Inode) (fs.Attr, error) {
+	if err := n.Flush(ctx); err != nil {
+		return fs.Attr{}, err
+	}
+	if a, err := f.client.Getattr(ctx, n.Ino()); err != nil || !n.IsUnflushed() && f.cache.Pending(n.Ino()) == nil {
+		return a, fs.StaleIfGone(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.cfg.OpTimeout)
+	defer cancel()
 	if err := n.Lock(ctx); err != nil { // otherwise the Version could have half of a write
 		return fs.Attr{}, err
 	}

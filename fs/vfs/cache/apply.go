@@ -13,10 +13,11 @@ import (
 // Obstacle is the reason why the mount cannot apply operations itself. At most one field is set.
 // The zero value means that the leader must decide them.
 type Obstacle struct {
-	Lease  fs.Ino       // an inode without an exclusive lease
-	Record fs.Ino       // an inode whose records this mount does not have
-	Name   journal.Name // a name that this mount does not know
-	Space  *fs.Addition // what no reservation covers
+	Lease    fs.Ino       // an inode without an exclusive lease
+	Record   fs.Ino       // an inode whose records this mount does not have
+	Name     journal.Name // a name that this mount does not know
+	Space    *fs.Addition // what no reservation covers
+	Decision fs.Ino       // an inode about which the leader is deciding another operation
 }
 
 // Apply applies operations to the records, by the rules of package raftmeta/state, and adds them to
@@ -91,8 +92,8 @@ func (c *Cache) needs(ops []fs.Op) ([]fs.Ino, *Obstacle) {
 
 // missing returns what this mount lacks for a change of an inode, or nil.
 func (c *Cache) missing(ino fs.Ino) *Obstacle {
-	if c.awaitsDecision(ino) {
-		return &Obstacle{}
+	if c.awaitsDecision(ino) && c.isExclusive(ino) {
+		return &Obstacle{Decision: ino}
 	}
 	if c.isLeaving(ino) || !c.isExclusive(ino) || c.usable(ino) == nil {
 		return &Obstacle{Lease: ino}

@@ -94,7 +94,12 @@ func (c *Cache) learnVersions(ops []fs.Op, results []fs.Result) {
 			versions[a.Ino] = span{cmp.Or(v.first, a.Version), max(v.last, a.Version)}
 		}
 		if op, ok := ops[i].(*fs.Rename); ok && op.Parent != op.NewParent && c.entries[op.Parent] != nil {
-			c.entries[op.Parent].behind = true // the result lacks the Version of the old directory
+			// The result lacks the old directory. Its Version has risen by one, unless both names mean one file.
+			if dir, _ := c.records.Attr(op.Parent); r.Attr.Nlink == 1 {
+				versions[op.Parent] = span{last: max(versions[op.Parent].last, dir.Version) + 1}
+			} else {
+				c.entries[op.Parent].behind = true
+			}
 		}
 	}
 	for ino, v := range versions {

@@ -1,8 +1,13 @@
 package cache
 
-import "dfs/fs"
+import (
+	"context"
+	"time"
 
-// While the leader decides an operation on an inode, other operations on that inode go to the leader, too.
+	"dfs/fs"
+)
+
+// While the leader decides an operation on an inode, others on that inode wait, or go to the leader, too.
 // The journal would judge them by records that lack the first one: it could give one name to two files.
 
 // decisions counts the operations that the leader is deciding.
@@ -24,6 +29,30 @@ func (c *Cache) BeginDecision(ops []fs.Op) (end func()) {
 		defer c.mu.Unlock()
 		count(c.deciding.on, inos, -1)
 		count(c.deciding.in, dirs, -1)
+		c.changed.Announce()
+	}
+}
+
+// decisionWait is how long an operation waits for a decision before it goes to the leader, too.
+const decisionWait = 100 * time.Millisecond
+
+// AwaitDecision waits until the leader decides nothing about an inode, and reports whether that is so.
+// Without the wait, busy threads would keep each other out of the journal for ever.
+func (c *Cache) AwaitDecision(ctx context.Context, ino fs.Ino) bool {
+	ctx, cancel := context.WithTimeout(ctx, decisionWait)
+	defer cancel()
+	for {
+		c.mu.Lock()
+		waits, changed := c.awaitsDecision(ino), c.changed.Next()
+		c.mu.Unlock()
+		if !waits {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 

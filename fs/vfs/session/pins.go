@@ -222,6 +222,9 @@ func (p *Pins) TakeUnpins(seq uint64) (list []fs.Ino) {
 		e.unpinning = seq
 		list = append(list, ino)
 	}
+	if len(p.unused) > 0 {
+		p.ReportNow()
+	}
 	return list
 }
 

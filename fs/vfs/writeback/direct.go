@@ -61,6 +61,9 @@ func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, e
 		switch code := fs.CodeOf(err); {
 		case err == nil:
 			return len(p), nil
+		case !unchanged:
+			wr.unknown = err
+			return 0, err
 		case code == fs.CodeQuota:
 			r, unknown := n.w.client.Reserve(ctx, n.addition(len(p)), fs.Return{All: true})
 			if unknown != nil || r.Left == 0 || r.Left >= uint64(len(p)) {
@@ -69,7 +72,7 @@ func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, e
 			p = p[:r.Left]
 		case code == fs.CodeTooManyExtents && len(p) > spanMin:
 			p = p[:len(p)/2]
-		case !unchanged || !mayPass(err) || wait.Sleep(ctx) != nil:
+		case !mayPass(err) || wait.Sleep(ctx) != nil:
 			return 0, fs.StaleIfGone(err)
 		}
 	}
@@ -99,7 +102,7 @@ func (d declined) Unwrap() error { return d.error }
 func (wr *write) writeDirect(ctx context.Context, p []byte, off uint64) (after fs.Attr, err error) {
 	n, w := wr.n, wr.n.w
 	op := &fs.Write{Ino: n.ino, Time: fs.TimeOf(w.cfg.Now()), KillPriv: wr.removes&SetID != 0}
-	if !w.tasks.Run(func() { after, err = n.sendDirect(ctx, op, bytes.Clone(p), off) }) {
+	if !w.tasks.Run(func() { after, err = wr.sendDirect(ctx, op, bytes.Clone(p), off) }) {
 		return fs.Attr{}, fs.ErrClosed
 	}
 	if err == nil {
@@ -108,8 +111,8 @@ func (wr *write) writeDirect(ctx context.Context, p []byte, off uint64) (after f
 	return after, err
 }
 
-func (n *Inode) sendDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (fs.Attr, error) {
-	w := n.w
+func (wr *write) sendDirect(ctx context.Context, op *fs.Write, data []byte, off uint64) (fs.Attr, error) {
+	n, w := wr.n, wr.n.w
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(w.life, cancel)()
@@ -129,7 +132,8 @@ func (n *Inode) sendDirect(ctx context.Context, op *fs.Write, data []byte, off u
 		extent.Data = data
 	} else {
 		b := blob.New(s.NextBlob(), data)
-		nodes, err := w.Stage(ctx, s, id, b, 1)
+		wr.tries++
+		nodes, err := w.Stage(ctx, s, id, b, wr.tries)
 		if err != nil {
 			s.End(id)
 			return fs.Attr{}, declined{err}

@@ -180,6 +180,8 @@ func (w *Writer) resolveObstacle(ctx context.Context, o *cache.Obstacle) bool {
 			done()
 		}
 		return held && err == nil
+	case o.Decision != 0:
+		return w.cache.AwaitDecision(ctx, o.Decision)
 	case o.Record != 0:
 		_, _, err := w.client.FetchAttr(ctx, o.Record)
 		return err == nil

@@ -124,8 +124,10 @@ func (t *inodeTable) Dropped() []fs.Ino {
 
 // InheritDropped is the opposite of Dropped.
 func (t *inodeTable) InheritDropped(inos []fs.Ino) {
+	t.dropped.mu.Lock()
+	defer t.dropped.mu.Unlock()
 	for _, ino := range inos {
-		t.dropped.add(ino)
+		t.dropped.note(ino)
 	}
 }
 

@@ -132,17 +132,19 @@ func isDropped(c *ledger.Change) bool { return c.Created && !c.Unsynced.Load() }
 func (d *droppedFiles) add(ino fs.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.newer[ino] || d.older[ino] {
-		return
-	}
-	if d.newer == nil || len(d.newer) == droppedMin {
-		d.newer, d.older = map[fs.Ino]bool{}, d.newer
-	}
-	d.newer[ino] = true
+	d.note(ino)
 	if d.records = append(d.records, d.ledger.AddChange(ino, false, true)); len(d.records) > droppedRecordsMax {
 		d.ledger.Changes.Remove(d.records[0])
 		d.records = d.records[1:]
 	}
+}
+
+// note is add without a record; mu is held.
+func (d *droppedFiles) note(ino fs.Ino) {
+	if d.newer == nil || len(d.newer) == droppedMin {
+		d.newer, d.older = map[fs.Ino]bool{}, d.newer
+	}
+	d.newer[ino] = true
 }
 
 func (d *droppedFiles) remove(ino fs.Ino) (had bool) {

@@ -161,6 +161,17 @@ func (w *Writer) shrink(ctx context.Context, s fs.Setattr) error {
 // ChangeACL is Do for an operation that changes the access ACL of an inode. If possible it leaves
 // the file's data unflushed.
 func (w *Writer) ChangeACL(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result, error) {
+	ctx = w.client.Begin(ctx)
+	n := w.Use(ino)
+	defer n.Release()
+	if _, inFlight, _ := n.backlog(); inFlight > 0 { // on a slow link this takes longer than withInode allows
+		if _, err := n.flush(ctx); err != nil {
+			return fs.Result{}, err
+		}
+	}
+	if err := w.awaitJournal(ctx); err != nil {
+		return fs.Result{}, err
+	}
 	return w.withInode(ctx, ino, func(ctx context.Context, n *Inode) (fs.Result, error) {
 		if r, done, err := n.changeACLInJournal(ctx, op); done {
 			w.startClosed()

@@ -21,7 +21,9 @@ type write struct {
 	origin  *session.Origin
 	session *session.Session // of the exclusive lease; nil for pages of a mapping, which need none
 	reserve reserveWait
-	yielded bool // the write has yielded the lease once, or must not; see takeMemory
+	tries   int   // of a direct write
+	unknown error // why a direct write has no known outcome; a repetition could append twice
+	yielded bool  // the write has yielded the lease once, or must not; see takeMemory
 }
 
 // Write buffers p under an exclusive lease, so that no other mount sees the file without it. If
@@ -55,11 +57,14 @@ func (n *Inode) WriteUncached(ctx context.Context, p []byte, off uint64, removes
 // writeLeased is writeExclusive within the time limit of waitWithProgress.
 func (wr *write) writeLeased(ctx context.Context, p []byte, off uint64, appends bool) (done int, err error) {
 	err = wr.n.w.waitWithProgress(ctx, func(ctx context.Context) (err error) {
-		if done, err = wr.writeExclusive(ctx, p, off, appends); done > 0 {
+		if done, err = wr.writeExclusive(ctx, p, off, appends); done > 0 || wr.unknown != nil {
 			return nil // as write(2) does: if the error lasts, the next call returns it
 		}
 		return err
 	})
+	if done == 0 && wr.unknown != nil {
+		return 0, fmt.Errorf("write inode %d: %w", wr.n.ino, fs.UnavailableIfUnknown(wr.unknown))
+	}
 	return done, err
 }
 

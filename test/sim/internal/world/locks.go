@@ -13,10 +13,11 @@ import (
 // heldLock is one request for a file lock. Each handle is an owner, and has one lock at most.
 type heldLock struct {
 	fs.Lock
-	request  *call
-	state    fs.LockState // 0: the request has failed
-	released *call        // the first unlock or close; nil: none has begun
-	unlocked bool         // that call has certainly released the lock
+	request   *call
+	state     fs.LockState // 0: the request has failed
+	released  *call        // the first unlock or close; nil: none has begun
+	unlocked  bool         // that call has certainly released the lock
+	disturbed bool         // the mount may have lost its connection to the leader during the request
 }
 
 // release is called when a call begins that releases the lock. l may be nil.
@@ -54,7 +55,7 @@ func (c *caller) lock() {
 	}
 	state, err := h.Lock(k.ctx, l.Lock, wait)
 	if c.end(k, err) {
-		l.state = state
+		l.state, l.disturbed = state, c.isDisturbed(k.began)
 		c.Notef(c.name, "#%d granted: %t", k.ID, state == fs.LockGranted)
 	}
 	if l.state == fs.LockGranted {
@@ -99,7 +100,8 @@ func (w *world) checkLocks() {
 				w.failf("locks: #%d and #%d were both granted", l.request.ID, o.request.ID)
 			}
 			free := o.unlocked && o.released.End < l.request.Begin && w.ended[o.request.session] > l.request.End
-			blocked = blocked || o.state != fs.LockBusy && o.request.Begin < l.request.End && !free
+			lostGrant := o.request.Overlaps(l.request.Span) && o.disturbed // see docs/guarantees.md
+			blocked = blocked || lostGrant || o.state != fs.LockBusy && o.request.Begin < l.request.End && !free
 		}
 		if l.state > fs.LockGranted && !blocked {
 			w.failf("locks: #%d was refused, but nobody held a conflicting lock", l.request.ID)
