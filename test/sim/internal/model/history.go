@@ -52,8 +52,8 @@ func (c *Call) effective() Span {
 	return c.Span
 }
 
-// Loss says that a mount has reported lost changes of an inode. The span reaches from the first
-// possible cause to the report.
+// Loss says that a mount has reported lost changes of an inode. The span reaches from its
+// cause to the report.
 type Loss struct {
 	Span
 	Mount Mount
@@ -97,8 +97,8 @@ func (h *History) Check() error {
 	return nil
 }
 
-// CauseAfter returns the first possible cause of a loss on a mount after a moment.
-func (h *History) CauseAfter(m Mount, after Moment) (at Moment, ok bool) {
+// causeAfter returns the first possible cause of a loss on a mount after a moment.
+func (h *History) causeAfter(m Mount, after Moment) (at Moment, ok bool) {
 	causes := h.Causes[m]
 	if i, _ := slices.BinarySearch(causes, after); i < len(causes) {
 		return causes[i], true

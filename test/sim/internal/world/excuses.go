@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -121,13 +122,12 @@ func (m *mount) noteLoss(ino fs.Ino, err error) {
 		m.failf("false loss: mount %s had no unsynced changes of inode %d: %v", m.link.Name, ino, err)
 	}
 	oldest := m.calls[i]
-	cause, ok := m.history.CauseAfter(m.id, oldest.Begin)
-	if end := m.ended[oldest.session]; end != 0 && end < oldest.Begin {
-		cause, ok = end, true
-	}
-	if !ok || !m.mayLose(ino, fs.CodeOf(err), oldest) {
+	causes := m.history.Causes[m.id]
+	if len(causes) == 0 || !m.mayLose(ino, fs.CodeOf(err), oldest) {
 		m.failf("loss by %q: no fault explains why mount %s has lost changes of inode %d", fs.FromCode(fs.CodeOf(err)), m.link.Name, ino)
 	}
+	// Other mounts miss the changes from the end of the session on, long before this one reports them.
+	cause := cmp.Or(m.ended[m.proc.Session()], causes[len(causes)-1])
 	m.losses = append(m.losses, loss{ino, fs.CodeOf(err), now})
 	m.history.Losses = append(m.history.Losses, model.Loss{Span: model.Span{Begin: cause, End: now}, Mount: m.id, Ino: model.Ino(ino)})
 }
