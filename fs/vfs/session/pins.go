@@ -237,16 +237,20 @@ func (p *Pins) Acknowledged(seq uint64) {
 		p.reporting = 0
 	}
 	for ino, e := range p.pins {
+		pinnedAgain := e.reporting >= e.unpinning
 		if e.reporting <= seq {
 			e.reporting = 0
 		}
 		if e.unpinning == 0 || e.unpinning > seq {
 			continue
 		}
-		if e.endUnpinning(); e.users == 0 {
-			delete(p.pins, ino)
-		} else { // a user was added while the unpin was in flight
+		switch e.endUnpinning(); {
+		case e.users > 0: // a user was added while the unpin was in flight
 			p.markUnreported(ino, e)
+		case pinnedAgain: // such a user was reported, and has left
+			e.unreported, p.unused = true, append(p.unused, ino)
+		default:
+			delete(p.pins, ino)
 		}
 	}
 }

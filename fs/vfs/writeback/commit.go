@@ -181,7 +181,8 @@ func (p *part) fail(err error) {
 		}
 		p.lost = err
 		n.reportLoss(err, len(p.segs) > 0)
-		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || n.gone || p.refused && len(p.segs) == 0
+		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||
+			n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !final {
 			p.retryAttributes()
 		}

@@ -122,6 +122,9 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 		if err := w.awaitJournal(ctx); err != nil {
 			return nil, false, err
 		}
+		if err := w.checkMoved(ops); err != nil {
+			return nil, false, err
+		}
 		results, obstacle, err := w.tryApply(ctx, ops, needs)
 		if obstacle == nil {
 			w.startClosed()
@@ -200,6 +203,9 @@ func (w *Writer) resolveObstacle(ctx context.Context, o *cache.Obstacle) bool {
 func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (results []fs.Result, err error) {
 	if w.client.ReadOnly() {
 		return nil, fs.ErrReadOnly
+	}
+	if err := w.checkMoved(ops); err != nil {
+		return nil, err
 	}
 	for try := 0; try < applyTries && w.mayJournal(ops...); try++ {
 		results, obstacle, err := w.tryApply(ctx, ops, needs)

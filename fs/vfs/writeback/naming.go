@@ -32,6 +32,16 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 	return needs, err
 }
 
+// checkMoved repeats the check of PrepareName for the file that a final rename would move now. A name means
+// another file than before if the journal has dropped an operation meanwhile.
+func (w *Writer) checkMoved(ops []fs.Op) (lost error) {
+	if op, ok := ops[len(ops)-1].(*fs.Rename); ok && w.AnyIncomplete() {
+		a, _, _ := w.cache.Lookup(op.Parent, op.Name)
+		w.ifInUse(a.Ino, func(n *Inode) { lost = n.incompleteError() })
+	}
+	return lost
+}
+
 // DrainWhole is DrainAll before the file gets a name. Like PrepareName, it also fails once for an earlier loss.
 func (n *Inode) DrainWhole(ctx context.Context) error {
 	err := n.DrainAll(ctx)
