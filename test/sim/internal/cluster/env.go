@@ -24,6 +24,8 @@ type Env struct {
 
 	// The shares of messages that are slow, that take seconds, and that are dropped or repeated.
 	Slow, VerySlow, Lossy float64
+	// Distance is added to the time that each message travels, at most.
+	Distance time.Duration
 
 	began time.Time
 	dice  map[string]*rand.Rand
@@ -66,7 +68,7 @@ func (e *Env) latency(d *rand.Rand) time.Duration {
 	case x < e.Slow:
 		return Between(d, time.Millisecond, 100*time.Millisecond)
 	}
-	return Between(d, 50*time.Microsecond, 500*time.Microsecond)
+	return Between(d, 50*time.Microsecond, 500*time.Microsecond+e.Distance)
 }
 
 // Elapsed returns the fake time since the start of the run.

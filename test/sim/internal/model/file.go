@@ -118,7 +118,7 @@ func (f *File) Truncate(size int) {
 // Scramble is a change of the data that the caller cannot describe.
 func (f *File) Scramble() {
 	for field := range Mtime + 1 {
-		f.Set(field, AnyValue)
+		f.values[field], f.earlier[field] = AnyValue, AnyValue
 	}
 }
 

@@ -36,6 +36,7 @@ const (
 	lossy         plan.Feature = "lossy-network"
 	stalls        plan.Feature = "stalls"
 	signals       plan.Feature = "signals"
+	leisurely     plan.Feature = "leisurely" // pauses and messages take longer, so calls meet more timers
 )
 
 // features has the share of the runs with each feature, in per cent.
@@ -46,7 +47,7 @@ var features = []struct {
 	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 15}, {writeThrough, 15}, {hard, 20}, {courteous, 70},
 	{shortSessions, 60}, {rescue, 30}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 20}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
-	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15},
+	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 30},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.
@@ -140,13 +141,17 @@ func Draw(seed uint64) *plan.Plan {
 	}
 	urn = append(urn, drawKinds(d, faults, 20*d.IntN(4))...)
 	callers, hurry, rests := 1+d.IntN(plan.Callers), d.Float64(), 0.03*float64(d.IntN(3))
+	pauseMax := 30 * time.Millisecond
+	if p.Has(leisurely) {
+		pauseMax = 500 * time.Millisecond
+	}
 	for range 100 + d.IntN(500) {
 		s := plan.Step{Caller: d.IntN(callers), Kind: urn[d.IntN(len(urn))]}
 		switch x := d.Float64(); {
 		case x < rests:
 			s.Pause = cluster.Between(d, 100*time.Millisecond, 8*time.Second).Round(time.Millisecond)
 		case x > hurry:
-			s.Pause = cluster.Between(d, 20*time.Microsecond, 30*time.Millisecond).Round(10 * time.Microsecond)
+			s.Pause = cluster.Between(d, 20*time.Microsecond, pauseMax).Round(10 * time.Microsecond)
 		}
 		for i := range s.Args {
 			s.Args[i] = d.IntN(argsMax)

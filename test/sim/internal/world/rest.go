@@ -3,6 +3,7 @@ package world
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
@@ -17,7 +18,7 @@ func (w *world) rest() {
 	if w.Lossy+w.VerySlow > 0 {
 		w.disturb(0)
 	}
-	w.Slow, w.VerySlow, w.Lossy, w.stalls.on = 0, 0, 0, false
+	w.Slow, w.VerySlow, w.Lossy, w.Distance, w.stalls.on = 0, 0, 0, 0, false
 	time.Sleep(max(time.Until(w.disturbed), reapTime))
 	for _, m := range w.mounts {
 		m.closeFiles()
@@ -45,6 +46,7 @@ func (m *mount) closeFiles() {
 	for _, c := range m.callers {
 		for i, h := range c.slots {
 			if h != nil {
+				m.checkPinned(h)
 				c.readAt(h, 0, model.Blocks)
 				c.closeIn(&c.slots[i])
 			}
@@ -54,6 +56,14 @@ func (m *mount) closeFiles() {
 	before := m.synced
 	if m.callers[0].sync(); m.synced == before {
 		m.failf("sync: mount %s fails twice without a fault", m.link.Name)
+	}
+}
+
+// checkPinned verifies that the leader knows of a file that has been open for some time.
+func (m *mount) checkPinned(h *handle) {
+	if m.ended[h.session] == 0 && !m.isSubtree() && !m.isLostFile(h.Ino()) &&
+		!slices.Contains(m.Leader().Probe().Pins(h.session), h.Ino()) {
+		m.failf("pin: inode %d is open on mount %s, but the leader could delete it", h.Ino(), m.link.Name)
 	}
 }
 

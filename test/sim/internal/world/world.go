@@ -114,7 +114,7 @@ func (w *world) sessionTimeout() time.Duration {
 func (w *world) work() {
 	w.Notef("", "the plan begins")
 	w.Slow, w.VerySlow, w.Lossy = either(w, slow, 0.15, 0), either(w, verySlow, 0.005, 0), either(w, lossy, 0.01, 0)
-	w.stalls.on = w.plan.Has(stalls)
+	w.stalls.on, w.Distance = w.plan.Has(stalls), either(w, leisurely, 50*time.Millisecond, 0)
 	var callers sync.WaitGroup
 	for n := range plan.Callers {
 		c := &caller{mount: w.mounts[n/2], name: plan.CallerName(n)}
