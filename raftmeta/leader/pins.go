@@ -66,6 +66,11 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 	if err := l.cfg.Faults.At("pin.registered"); err != nil {
 		return attr, err
 	}
+	// An inode that does not exist gets no lease. If its creation was refused, the mount still has changes of
+	// it, and would release that lease only after a commit that waits for the release.
+	if errors.Is(l.local(look), fs.ErrNotExist) {
+		err = l.read(ctx, look)
+	}
 	for again := true; again && err == nil; again = t.leases.Overtaken(s.ID, ino) {
 		if leases, err = l.awaitLeases(ctx, ino); err == nil {
 			err = l.read(ctx, look)

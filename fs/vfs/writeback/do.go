@@ -122,7 +122,7 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 		if err := w.awaitJournal(ctx); err != nil {
 			return nil, false, err
 		}
-		if err := w.checkMoved(ops); err != nil {
+		if err := w.checkMoved(ctx, ops); err != nil {
 			return nil, false, err
 		}
 		results, obstacle, err := w.tryApply(ctx, ops, needs)
@@ -204,7 +204,7 @@ func (w *Writer) doAcquired(ctx context.Context, needs Data, ops []fs.Op) (resul
 	if w.client.ReadOnly() {
 		return nil, fs.ErrReadOnly
 	}
-	if err := w.checkMoved(ops); err != nil {
+	if err := w.checkMoved(ctx, ops); err != nil {
 		return nil, err
 	}
 	for try := 0; try < applyTries && w.mayJournal(ops...); try++ {
@@ -243,6 +243,9 @@ func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 		if err := w.commitWholeJournal(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if err := w.checkMoved(ctx, ops); err != nil {
+		return nil, err
 	}
 	return w.client.Transact(ctx, ops)
 }

@@ -34,9 +34,9 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 
 // checkMoved repeats the check of PrepareName for the file that a final rename would move now. A name means
 // another file than before if the journal has dropped an operation meanwhile.
-func (w *Writer) checkMoved(ops []fs.Op) (lost error) {
+func (w *Writer) checkMoved(ctx context.Context, ops []fs.Op) (lost error) {
 	if op, ok := ops[len(ops)-1].(*fs.Rename); ok && w.AnyIncomplete() {
-		a, _, _ := w.cache.Lookup(op.Parent, op.Name)
+		a, _, _ := w.client.Lookup(ctx, op.Parent, op.Name) // the rename itself reports an error
 		w.ifInUse(a.Ino, func(n *Inode) { lost = n.incompleteError() })
 	}
 	return lost
