@@ -178,6 +178,9 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte, squash
 	if err != nil {
 		return nil, err
 	}
+	if a.carriedOut() && len(tx.Blobs) > 0 {
+		m.l.recent.add(tx.Blobs)
+	}
 	if created(&a) {
 		m.l.granted(ctx, work.Born(), nil)
 	} else {

@@ -46,6 +46,7 @@ type Leader struct {
 	sessions     *sessionTable
 	reservations *reservations.Table
 	logSpace     logSpace
+	recent       recentBlobs
 	removals     trash.Gate
 	treeRemoved  chan struct{} // wakes pruneTrees
 	loops        sync.WaitGroup

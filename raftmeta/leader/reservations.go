@@ -8,6 +8,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/reservations"
@@ -164,7 +166,7 @@ func (rs reserver) spaceLeft(event fs.Event) uint64 {
 	}
 	slices.SortFunc(free, func(a, b uint64) int { return cmp.Compare(b, a) })
 	left := free[max(event.MinReplicas, 1)-1]
-	return left - min(left, spaceMargin)
+	return left - min(left, spaceMargin+rs.l.recent.bytes())
 }
 
 // limits says in an event whether mounts have to reserve space before they accept data, and whether
@@ -220,4 +222,39 @@ func (rs reserver) payers(ctx context.Context, s fs.Session, add *fs.Addition) (
 		return err
 	})
 	return tree, counting, err
+}
+
+// recentBlobs counts the bytes of the blobs that were committed in the last seconds. The free space
+// that nodes report may not show them yet, and must not be reserved a second time.
+type recentBlobs struct {
+	mu      sync.RWMutex
+	seconds [5]struct {
+		at    int64 // Unix time
+		bytes uint64
+	}
+}
+
+func (r *recentBlobs) add(blobs []fs.BlobInfo) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now().Unix()
+	s := &r.seconds[uint64(now)%uint64(len(r.seconds))]
+	if s.at != now {
+		s.at, s.bytes = now, 0
+	}
+	for i := range blobs {
+		s.bytes += uint64(blobs[i].Length)
+	}
+}
+
+func (r *recentBlobs) bytes() (sum uint64) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	now := time.Now().Unix()
+	for _, s := range r.seconds {
+		if age := now - s.at; age >= 0 && age < int64(len(r.seconds)) {
+			sum += s.bytes
+		}
+	}
+	return sum
 }
