@@ -176,6 +176,20 @@ func TestRepair_WithoutATargetIsLeftForLater(t *testing.T) {
 	}
 }
 
+// Otherwise "dfs node drain" would give up because a few gossip messages are late.
+func TestRepair_IsNotStuckWhileTheTargetIsOnlySuspect(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	w.nodes["c"].suspect = true
+	written(w, w.newWriter(), 1, "a", "b")
+	for range repair.Phases + 1 {
+		w.nodes["a"].keeper.repairer.Round(t.Context())
+	}
+	if p := w.nodes["a"].keeper.Relocation(); p.Done != 1 || p.Stuck != 0 {
+		t.Errorf("progress %+v; want a complete pass without a stuck blob", p)
+	}
+}
+
 func TestRepair_NeverCopiesDamagedBytes(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	defer w.close()

@@ -64,6 +64,7 @@ type node struct {
 	load    fs.Load
 	disk    *memstore.Store
 	down    bool
+	suspect bool
 	drains  bool
 	mem     *state.Memory
 	applied int
@@ -131,6 +132,8 @@ func (w *world) view() []fs.NodeInfo {
 		s := fs.NodeAlive
 		if w.nodes[id].down {
 			s = fs.NodeDead
+		} else if w.nodes[id].suspect {
+			s = fs.NodeSuspect
 		}
 		list = append(list, fs.NodeInfo{ID: id, Addr: string(id), State: s, Zone: w.nodes[id].zone,
 			Load: w.nodes[id].load, Draining: w.nodes[id].drains})

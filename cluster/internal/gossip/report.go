@@ -3,6 +3,7 @@ package gossip
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 
 	"dfs/cluster/internal/endpoint"
 	"dfs/fs"
@@ -32,7 +33,7 @@ type report struct {
 	cluster   string // id; empty if the node belongs to no cluster yet
 	expect    uint32 // --bootstrap-expect; 0 if the node is not a candidate
 	leaving   bool   // the node is shutting down
-	seq       uint64 // makes each report different, so that memberlist sends it
+	nonce     uint64
 	applied   uint64 // Raft index
 	load      fs.Load
 	directory string // random identity of the metadata directory; older versions send none
@@ -40,6 +41,11 @@ type report struct {
 	// versions send none.
 	recovered uint64
 }
+
+// newNonce makes each report different, so that memberlist passes it on. The encoded length varies, too:
+// memberlist's queue can mistake two messages of one length for the same, and would then drop the
+// reports of one node again and again. See docs/workarounds.md.
+func newNonce() uint64 { return rand.Uint64() >> (7 * rand.IntN(8)) }
 
 // permille is the resolution in which shares are sent.
 const permille = 1000
@@ -77,7 +83,7 @@ func (r *report) wire(c *wire.Coder) {
 	c.String(&r.cluster)
 	wire.Uint(c, &r.expect)
 	c.Bool(&r.leaving)
-	c.Uint64(&r.seq)
+	c.Uint64(&r.nonce)
 	c.Uint64(&r.applied)
 	c.Uint64(&r.load.DiskTotalBytes)
 	c.Uint64(&r.load.DiskFreeBytes)

@@ -15,7 +15,8 @@ import (
 func largestReport() report {
 	return report{directory: strings.Repeat("d", DirectoryMax), recovered: recoveredMax,
 		addr: strings.Repeat("a", AddrMax), zone: strings.Repeat("z", zoneMax), version: strings.Repeat("v", versionMax),
-		cluster: strings.Repeat("c", ClusterMax), expect: ExpectMax, leaving: true, seq: math.MaxUint64, applied: math.MaxUint64,
+		cluster: strings.Repeat("c", ClusterMax), expect: ExpectMax, leaving: true, nonce: math.MaxUint64,
+		applied: math.MaxUint64,
 		load: fs.Load{DiskTotalBytes: math.MaxUint64, DiskFreeBytes: math.MaxUint64, CPU: 1, Memory: 1,
 			InFlight: math.MaxUint32, ReadOnly: true,
 			MetaFreeBytes: metaFreeMaxMiB << 20, MetaFull: true},
@@ -117,4 +118,41 @@ func FuzzReport_NeverPanics(f *testing.F) {
 			t.Errorf("%+v became %+v, %v", r, again, err)
 		}
 	})
+}
+
+// queuedReport is a message in memberlist's queue. It replaces the last one about the same node.
+type queuedReport struct {
+	node string
+	report
+}
+
+func (q *queuedReport) Name() string                        { return q.node }
+func (q *queuedReport) Message() []byte                     { return q.encode() }
+func (*queuedReport) Invalidates(memberlist.Broadcast) bool { return false }
+func (*queuedReport) Finished()                             {}
+
+// droppedReports queues the reports of two nodes in each of 1,000 rounds, and counts those that are not sent.
+func droppedReports(nonce func() uint64) (dropped int) {
+	q := memberlist.TransmitLimitedQueue{NumNodes: func() int { return 2 }, RetransmitMult: 1}
+	for range 2 {
+		q.QueueBroadcast(&queuedReport{"a", report{nonce: nonce()}})
+	}
+	for range 1000 {
+		q.QueueBroadcast(&queuedReport{"a", report{nonce: nonce()}})
+		q.QueueBroadcast(&queuedReport{"b", report{nonce: nonce()}})
+		dropped += 2 - len(q.GetBroadcasts(0, 1400))
+	}
+	return dropped
+}
+
+func TestMemberlist_KeepsDroppingReportsOfOneLength(t *testing.T) {
+	if n := droppedReports(func() uint64 { return 1 }); n != 1000 {
+		t.Errorf("memberlist has dropped %d reports, and not one in each round; newNonce may be a counter again", n)
+	}
+}
+
+func TestReport_IsNotDroppedAgainAndAgain(t *testing.T) {
+	if n := droppedReports(newNonce); n > 20 {
+		t.Errorf("%d reports were dropped", n)
+	}
 }

@@ -106,9 +106,8 @@ type Ring struct {
 	once      sync.Once
 	closed    error
 
-	mu        sync.Mutex
-	reportSeq uint64
-	leaving   bool
+	mu      sync.Mutex
+	leaving bool
 }
 
 // OpenRing starts gossip and returns at once. Members are found in the background, for as long as
@@ -293,19 +292,16 @@ func (r *Ring) reportLoop(ctx context.Context) {
 
 // announce makes a new report about this node, and waits at most wait until gossip has sent it.
 func (r *Ring) announce(wait time.Duration) {
-	r.mu.Lock()
-	r.reportSeq++
-	r.mu.Unlock()
 	_ = r.list.UpdateNode(wait) // the error says that it has yet to be sent
 }
 
 func (r *Ring) report() report {
 	r.mu.Lock()
-	seq, leaving := r.reportSeq, r.leaving
+	leaving := r.leaving
 	r.mu.Unlock()
 	rep := report{
 		addr: r.cfg.Addr, zone: r.cfg.Zone, version: r.cfg.Version, cluster: r.filter.own(),
-		expect: uint32(r.cfg.Expect), leaving: leaving, seq: seq, directory: r.cfg.Directory,
+		expect: uint32(r.cfg.Expect), leaving: leaving, nonce: newNonce(), directory: r.cfg.Directory,
 	}
 	if r.cfg.Load != nil {
 		rep.load = r.cfg.Load()

@@ -192,7 +192,9 @@ func (r *Repairer) examine(t Topology) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progress.Running = p.next.IsZero()
-	r.progress.Stuck += stuck
+	if !t.anySuspect() { // such a node is soon alive again, or dead
+		r.progress.Stuck += stuck
+	}
 	r.progress.Done = min(float64(p.examined)/float64(max(total, 1)*uint64(Phases-p.first)), 1)
 	return nil
 }

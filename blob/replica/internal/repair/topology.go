@@ -76,6 +76,15 @@ func (t Topology) anyDraining() bool {
 	return false
 }
 
+func (t Topology) anySuspect() bool {
+	for _, n := range t {
+		if n.State == fs.NodeSuspect {
+			return true
+		}
+	}
+	return false
+}
+
 // zones returns the number of different zones.
 func (t Topology) zones() int {
 	zones := map[string]bool{}
