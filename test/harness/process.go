@@ -23,12 +23,13 @@ import (
 // Process is a program that a test has started. It is killed at the end of the test. If the test
 // fails, the end of its log is printed.
 type Process struct {
-	t    testing.TB
-	name string
-	log  string // file
-	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has ended
-	err  error         // result of Wait; valid when done is closed
+	t       testing.TB
+	name    string
+	log     string // file
+	logFrom int64  // where the output of this process begins in that file
+	cmd     *exec.Cmd
+	done    chan struct{} // closed when the process has ended
+	err     error         // result of Wait; valid when done is closed
 
 	supervises bool // it may have workers
 }
@@ -74,6 +75,10 @@ func start(t testing.TB, name, log string, env []string, argv ...string) *Proces
 		t.Fatal(err)
 	}
 	defer out.Close() // the child process has its own descriptor
+	earlier, err := out.Stat()
+	if err != nil {
+		t.Fatal(err)
+	}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.Env = append(cleanEnv(), env...)
@@ -83,7 +88,7 @@ func start(t testing.TB, name, log string, env []string, argv ...string) *Proces
 	if err := <-started; err != nil {
 		t.Fatalf("start %s: %v", name, err)
 	}
-	p := &Process{t: t, name: name, log: log, cmd: cmd, done: make(chan struct{})}
+	p := &Process{t: t, name: name, log: log, logFrom: earlier.Size(), cmd: cmd, done: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
 		close(p.done)
@@ -200,10 +205,10 @@ func (p *Process) Tail(lines int) string {
 	return string(bytes.Join(all[max(0, len(all)-lines):], []byte("\n")))
 }
 
-// Logged reports whether the log contains text.
+// Logged reports whether this process has logged text. The process before a restart does not count.
 func (p *Process) Logged(text string) bool {
 	data, err := os.ReadFile(p.log)
-	return err == nil && bytes.Contains(data, []byte(text))
+	return err == nil && bytes.Contains(data[p.logFrom:], []byte(text))
 }
 
 // testDir creates a directory for the test below workDir, so that leftovers in it are found.
