@@ -39,10 +39,15 @@ func (at attributes) GetattrFor(ctx context.Context, ino fs.Ino) (fs.Attr, time.
 
 // Known is GetattrFor for attributes that need no request to the cluster.
 func (at attributes) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool) {
-	if a, valid, ok = at.cache.Attr(ino); !ok || at.client.IsOrphan(&a) {
-		return fs.Attr{}, 0, false
+	for {
+		flushes := at.writer.Flushes()
+		if a, valid, ok = at.cache.Attr(ino); !ok || at.client.IsOrphan(&a) {
+			return fs.Attr{}, 0, false
+		}
+		if a = at.view(a); flushes == at.writer.Flushes() {
+			return a, valid, true
+		}
 	}
-	return at.view(a), valid, true
 }
 
 // Setattr changes attributes; Ino and Time of s are set here. A truncation that cuts very many

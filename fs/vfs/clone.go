@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"dfs/fs"
+	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -167,17 +168,34 @@ func (f *FS) commitMove(ctx context.Context, g Guards, dst fs.Ino,
 	ops func(steps uint64, now fs.Time) []fs.Op) (a fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
 	defer cancel()
-	var needs writeback.Data // what this mount has written comes first, and then breaks a guard
+	whole := ops(1, f.now())
+	if err := f.client.ReportPinOfRemoved(ctx, whole[len(whole)-1]); err != nil {
+		return fs.Attr{}, err
+	}
+	inos := journal.InosOf(whole...)
 	for _, one := range g {
-		data, err := f.writer.PrepareName(ctx, one.Ino)
-		if err != nil {
+		inos = append(inos, one.Ino)
+	}
+	inos = journal.Distinct(inos) // sorted, as operation locks must be
+	done, _, err := f.client.Acquire(ctx, inos...)
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	defer done()
+	for _, ino := range inos {
+		n := f.writer.Use(ino)
+		defer n.Release()
+		if err := n.Lock(ctx); err != nil {
 			return fs.Attr{}, err
 		}
-		needs = append(needs, data...)
+		defer n.Unlock()
+		if err := n.DrainWhole(ctx); err != nil { // what this mount has written breaks a guard
+			return fs.Attr{}, err
+		}
 	}
 	var results []fs.Result
 	for _, steps := range replaceSteps {
-		results, err = f.writer.DoAfter(ctx, needs, g.before(ops(steps, f.now())...)...)
+		results, err = f.writer.DoAcquired(ctx, g.before(ops(steps, f.now())...)...)
 		if !errors.Is(err, fs.ErrQuota) && !errors.Is(err, fs.ErrTooManyExtents) {
 			break
 		}

@@ -149,11 +149,12 @@ func (e *engine) hold(ctx context.Context, ino fs.Ino, ifUsed bool) (*writeback.
 			return nil, fs.Attr{}, err
 		}
 	}
+	n := e.writer.Use(ino) // keeps the result of a flush that overtakes the reply
 	a, err := e.client.Hold(ctx, ino, ifUsed)
 	if err != nil {
+		n.Release()
 		return nil, fs.Attr{}, err
 	}
-	n := e.writer.Use(ino)
 	return n, n.Observe(a), nil
 }
 

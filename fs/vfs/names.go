@@ -32,6 +32,7 @@ func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.
 	if err := ns.writer.PermitSearch(ctx, dir); err != nil {
 		return fs.Attr{}, Validity{}, err
 	}
+	flushes := ns.writer.Flushes()
 	a, valid, err := ns.client.Lookup(ctx, dir, name)
 	if ns.hidesFromRoot(dir) {
 		valid.Entry = 0
@@ -39,14 +40,14 @@ func (ns namespace) LookupFor(ctx context.Context, dir fs.Ino, name string) (fs.
 	if err != nil {
 		return fs.Attr{}, valid, err
 	}
-	if valid.Outdated {
+	if a = ns.view(a); valid.Outdated || a.Type == fs.TypeRegular && flushes != ns.writer.Flushes() {
 		a, valid.Attr, err = attributes(ns).GetattrFor(ctx, a.Ino)
 		if errors.Is(err, fs.ErrNotExist) { // the name may mean another file by now
 			return ns.LookupFor(ctx, dir, name)
 		}
 		return a, Validity{Entry: ns.NameValid(dir, name, a.Ino), Attr: valid.Attr}, err
 	}
-	return ns.view(a), valid, nil
+	return a, valid, nil
 }
 
 // NameValid returns how long a front end may assume that a name means an inode. It must be called

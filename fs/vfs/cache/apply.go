@@ -107,12 +107,22 @@ func (c *Cache) missing(ino fs.Ino) *Obstacle {
 // needsLeader reports whether the leader must decide an operation, although the mount has its
 // records.
 func (c *Cache) needsLeader(op fs.Op) bool {
-	if ino := fs.Changed(op); ino != 0 { // the leader removes the capabilities
-		_, err := c.xattr(ino, fs.CapabilityXattr)
-		return !errors.Is(err, fs.ErrNoXattr)
+	// With a change of data, the leader removes the capabilities that the file had before the transaction.
+	// So no change of capabilities may share a transaction with data.
+	// partial: the other operations change no extended attribute
+	switch op := op.(type) {
+	case *fs.Setxattr:
+		return op.Name == fs.CapabilityXattr || op.Flags == fs.XattrSetFlags // only the leader knows the feature level
+	case *fs.Removexattr:
+		return op.Name == fs.CapabilityXattr && c.mayHaveCapabilities(op.Ino)
 	}
-	set, ok := op.(*fs.Setxattr)
-	return ok && set.Flags == fs.XattrSetFlags // only the leader knows the feature level
+	ino := fs.Changed(op)
+	return ino != 0 && c.mayHaveCapabilities(ino)
+}
+
+func (c *Cache) mayHaveCapabilities(ino fs.Ino) bool {
+	_, err := c.xattr(ino, fs.CapabilityXattr)
+	return !errors.Is(err, fs.ErrNoXattr)
 }
 
 // addToBatch records operations that have been applied, and that have changed inos.

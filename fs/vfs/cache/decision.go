@@ -12,8 +12,9 @@ import (
 
 // decisions counts the operations that the leader is deciding.
 type decisions struct {
-	on map[fs.Ino]int // by the inodes that they change
-	in map[fs.Ino]int // by directory, if they remove a name and only the leader knows what it means
+	on    map[fs.Ino]int // by the inodes that they change
+	in    map[fs.Ino]int // by directory, if they remove a name and only the leader knows what it means
+	names map[fs.Name]int
 }
 
 // BeginDecision is called for operations that the leader must decide, before the journal is
@@ -22,13 +23,18 @@ func (c *Cache) BeginDecision(ops []fs.Op) (end func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	inos, dirs := c.changedBy(ops...), c.dirsOfUnknownNames(ops)
-	count(c.deciding.on, inos, +1)
-	count(c.deciding.in, dirs, +1)
+	add := func(change int) {
+		count(c.deciding.on, inos, change)
+		count(c.deciding.in, dirs, change)
+		for _, op := range ops {
+			count(c.deciding.names, op.Effects().Names, change)
+		}
+	}
+	add(+1)
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		count(c.deciding.on, inos, -1)
-		count(c.deciding.in, dirs, -1)
+		add(-1)
 		c.changed.Announce()
 	}
 }
@@ -56,10 +62,10 @@ func (c *Cache) AwaitDecision(ctx context.Context, ino fs.Ino) bool {
 	}
 }
 
-func count(counts map[fs.Ino]int, inos []fs.Ino, change int) {
-	for _, ino := range inos {
-		if counts[ino] += change; counts[ino] == 0 {
-			delete(counts, ino)
+func count[K fs.Ino | fs.Name](counts map[K]int, keys []K, change int) {
+	for _, k := range keys {
+		if counts[k] += change; counts[k] == 0 {
+			delete(counts, k)
 		}
 	}
 }
@@ -95,4 +101,14 @@ func (t *table) mayBeOvertaken(ino fs.Ino) bool {
 	}
 	a, _ := t.records.Attr(ino)
 	return !a.IsDir()
+}
+
+// nameMayBeOvertaken is mayBeOvertaken for one name. The other names of its directory stay usable.
+func (t *table) nameMayBeOvertaken(n fs.Name) bool {
+	return t.deciding.names[n] > 0 && t.pending[n.Dir] == nil
+}
+
+// listMayBeOvertaken is mayBeOvertaken for all names of a directory.
+func (t *table) listMayBeOvertaken(dir fs.Ino) bool {
+	return t.deciding.on[dir] > 0 && t.pending[dir] == nil
 }

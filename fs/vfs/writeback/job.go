@@ -109,6 +109,7 @@ func (f *flusher) run(j *job) {
 		f.committer.dropNamesOfLostData(j)
 	}
 	err := f.committer.commitAll(f.life, j)
+	_ = j.awaitEarlier(f.life) // also after a failure, because later jobs wait only for this one
 	if f.life.Err() != nil && err != nil {
 		err = errClosing
 	}

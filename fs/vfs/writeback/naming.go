@@ -32,12 +32,21 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 	return needs, err
 }
 
-// checkMoved repeats the check of PrepareName for the file that a final rename would move now. A name means
+// checkMoved repeats the check of PrepareName for the files that renames would move now. A name means
 // another file than before if the journal has dropped an operation meanwhile.
 func (w *Writer) checkMoved(ctx context.Context, ops []fs.Op) (lost error) {
-	if op, ok := ops[len(ops)-1].(*fs.Rename); ok && w.AnyIncomplete() {
-		a, _, _ := w.client.Lookup(ctx, op.Parent, op.Name) // the rename itself reports an error
-		w.ifInUse(a.Ino, func(n *Inode) { lost = n.incompleteError() })
+	check := func(dir fs.Ino, name string) {
+		if lost == nil && w.AnyIncomplete() {
+			a, _, _ := w.client.Lookup(ctx, dir, name) // the rename itself reports an error
+			w.ifInUse(a.Ino, func(n *Inode) { lost = n.incompleteError() })
+		}
+	}
+	for _, op := range ops {
+		if op, ok := op.(*fs.Rename); ok {
+			if check(op.Parent, op.Name); op.Flags&fs.RenameExchange != 0 {
+				check(op.NewParent, op.NewName)
+			}
+		}
 	}
 	return lost
 }

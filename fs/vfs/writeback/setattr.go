@@ -112,8 +112,9 @@ func (n *Inode) truncateInJournal(ctx context.Context, s fs.Setattr) (a fs.Attr,
 	if len(n.inFlight) > 0 || len(n.dirty) == 0 || n.dirty[0].Off < s.Size || !w.mayJournal() {
 		return fs.Attr{}, false, nil
 	}
-	s.KillPriv = s.KillPriv || n.removes&SetID != 0 // the write that would clear the bits is dropped
-	results, obstacle, err := w.tryApply(ctx, []fs.Op{&s}, nil)
+	op := s
+	op.KillPriv = s.KillPriv || n.removes&SetID != 0 // the write that would clear the bits is dropped
+	results, obstacle, err := w.tryApply(ctx, []fs.Op{&op}, nil)
 	if obstacle != nil || err != nil {
 		return fs.Attr{}, false, err
 	}

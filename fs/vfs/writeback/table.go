@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"dfs/fs"
 )
@@ -77,9 +78,14 @@ func (n *Inode) Release() {
 }
 
 type dirtySet struct {
-	mu     sync.Mutex
-	inodes map[*Inode]struct{}
+	mu       sync.Mutex
+	inodes   map[*Inode]struct{}
+	removals atomic.Uint64
 }
+
+// Flushes counts the files that have become clean. The table may forget such a file at once. So if the
+// count changes between a read of attributes and Observe, the result may lack the flushed changes.
+func (t *inodeTable) Flushes() uint64 { return t.dirty.removals.Load() }
 
 // AnyUnflushed reports whether any file has unflushed data.
 func (t *inodeTable) AnyUnflushed() bool {
@@ -98,6 +104,7 @@ func (d *dirtySet) remove(n *Inode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.inodes, n)
+	d.removals.Add(1)
 }
 
 func (d *dirtySet) all() []*Inode {
