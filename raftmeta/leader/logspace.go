@@ -91,6 +91,9 @@ func (g *logSpace) update() {
 // growthOf returns how a transaction makes the replicated state grow.
 func growthOf(tx *fs.Tx) (g fs.Growth) {
 	for _, op := range tx.Ops {
+		if set, ok := op.(*fs.Setxattr); ok && set.Name == fs.XattrEmptyTrash && len(set.Value) <= 1 {
+			continue // it frees space, as a removal does
+		}
 		g = max(g, op.Effects().Adds)
 	}
 	return g

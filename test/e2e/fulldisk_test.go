@@ -91,10 +91,6 @@ func fillAndEmpty(t *testing.T, script string, free int64, finding string) {
 	harness.NeedProgram(t, "python3")
 	c := harness.StartClusterOnDisks(t, 3, 1<<30, "--garbage-grace", "5s")
 	m := c.Mount()
-	withTrash := script == fillWithBlobs // "dfs trash empty" fails while there is no space for metadata
-	if !withTrash {
-		m.SwitchTrashOff(".")
-	}
 	m.Sh(time.Minute, "echo kept > kept; sync kept")
 	for _, n := range c.Nodes {
 		n.Disk.Take(n.Disk.Free() - free)
@@ -104,9 +100,7 @@ func fillAndEmpty(t *testing.T, script string, free int64, finding string) {
 	usage(t, c, "full")
 	expectDoctor(t, c, finding)
 	m.Sh(3*time.Minute, "test $(cat kept) = kept; rm -r full")
-	if withTrash {
-		m.EmptyTrash()
-	}
+	m.EmptyTrash()
 	expectSpace(t, c, m, empty)
 	for _, n := range c.Nodes {
 		if !n.Alive() {
