@@ -102,6 +102,9 @@ func plant(dir string, b *bug) (caught bool, took string, err error) {
 	if m := searched.FindSubmatch(out); m != nil { // without the time to build
 		took = string(m[1])
 	}
+	if m := failedSeed.FindSubmatch(out); m != nil {
+		took += fmt.Sprintf(", seed %s, check %s", m[1], m[2])
+	}
 	if err == nil {
 		return false, took, nil
 	}
@@ -111,4 +114,7 @@ func plant(dir string, b *bug) (caught bool, took string, err error) {
 	return true, took, nil
 }
 
-var searched = regexp.MustCompile(`searched for (\S+)`)
+var (
+	searched   = regexp.MustCompile(`searched for (\S+)`)
+	failedSeed = regexp.MustCompile(`SEED=(\d+): ([^:]*)`)
+)

@@ -28,23 +28,34 @@ type Env struct {
 	Distance time.Duration
 
 	began time.Time
-	dice  map[string]*rand.Rand
+	dice  map[string]*dice
 }
 
 // NewEnv returns an environment without faults.
 func NewEnv(seed uint64, trace io.Writer) *Env {
-	return &Env{Seed: seed, Trace: trace, Reached: map[string]int{}, began: time.Now(), dice: map[string]*rand.Rand{}}
+	return &Env{Seed: seed, Trace: trace, Reached: map[string]int{}, began: time.Now(), dice: map[string]*dice{}}
 }
 
-// Dice returns the random numbers for one purpose. Each purpose has its own, so that removing a step
-// from a plan changes few other choices.
+type dice struct {
+	*rand.Rand
+	source  rand.PCG
+	purpose uint64
+	at      time.Duration // for which source is seeded
+}
+
+// Dice returns the random numbers for one purpose at this instant. They do not depend on earlier
+// choices, so a step takes the same course when steps before it are removed from the plan.
 func (e *Env) Dice(purpose string) *rand.Rand {
 	d := e.dice[purpose]
 	if d == nil {
-		d = rand.New(rand.NewPCG(e.Seed, mix(0, purpose)))
-		e.dice[purpose] = d
+		d = &dice{purpose: mix(e.Seed, purpose), at: -1}
+		d.Rand, e.dice[purpose] = rand.New(&d.source), d
 	}
-	return d
+	if now := e.Elapsed(); d.at != now {
+		d.at = now
+		d.source.Seed(d.purpose, uint64(now))
+	}
+	return d.Rand
 }
 
 // mix continues an FNV-1a hash.

@@ -21,6 +21,8 @@ const garbageGrace = 30 * time.Second
 type Store struct {
 	// Before these times the node fails all requests, refuses blobs, or reports little free space.
 	DownUntil, FullUntil, TightUntil time.Time
+	// Refusals is the share of blobs that the node refuses at other times.
+	Refusals float64
 
 	c       *Cluster
 	disk    *memstore.Store
@@ -52,13 +54,16 @@ func atStore[T any](ctx context.Context, n *Conn, name string, id fs.BlobID, ser
 	if errors.Is(err, fs.ErrTimeout) {
 		err = errors.Join(ctx.Err(), errBroken)
 	}
+	if errors.Is(err, fs.ErrNoSpace) {
+		n.link.NoSpaceAt = time.Now()
+	}
 	n.c.Notef(n.link.Name, "    %s %v: %v", name, id, Verdict(err))
 	return value, err
 }
 
 func (n *Conn) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
 	return atStore(ctx, n, "Stage", b.ID, func(s *Store) ([]fs.NodeID, error) {
-		if time.Now().Before(s.FullUntil) {
+		if time.Now().Before(s.FullUntil) || s.c.Dice("store").Float64() < s.Refusals {
 			n.link.Refused()
 			return nil, fs.ErrNoSpace
 		}

@@ -14,6 +14,14 @@ const AnyValue = ^Values(0)
 // Is returns the set of one number.
 func Is(n int) Values { return 1 << n }
 
+// IsTrue returns the set of 1 or 0.
+func IsTrue(fact bool) Values {
+	if fact {
+		return Is(1)
+	}
+	return Is(0)
+}
+
 // Blocks is how many blocks of a file the model knows. Offsets and sizes count blocks.
 const Blocks = 24
 
@@ -26,6 +34,8 @@ const (
 	Mode
 	Owner
 	Xattr // 0: there is none
+	Setuid
+	Capability // 0: there is none
 	fields
 )
 
@@ -82,6 +92,14 @@ func (f *File) Write(off int, blocks []Values) {
 			f.earlier[Size] |= (Is(off+len(blocks)+1) - Is(off+1)) &^ (sizes&-sizes - 1)
 		}
 		f.Set(Mtime, Is(0))
+		f.DropPrivileges(false)
+	}
+}
+
+// DropPrivileges is a part of each change of the data. Only root keeps the setuid bit.
+func (f *File) DropPrivileges(asUser bool) {
+	if f.Set(Capability, Is(0)); asUser {
+		f.Set(Setuid, Is(0))
 	}
 }
 
@@ -97,6 +115,7 @@ func (f *File) Append(block Values) {
 			f.Allow(Field(off), block)
 		}
 	}
+	f.DropPrivileges(false)
 	f.Set(Size, sizes<<1)
 	f.Set(Mtime, Is(0))
 }
@@ -110,6 +129,7 @@ func (f *File) Zero(from, to int) {
 
 // Truncate is truncate(2).
 func (f *File) Truncate(size int) {
+	f.Allow(Capability, Is(0)) // a file without a name keeps it
 	f.Zero(size, Blocks)
 	f.Set(Size, Is(size))
 	f.Set(Mtime, Is(0))
@@ -117,6 +137,8 @@ func (f *File) Truncate(size int) {
 
 // Scramble is a change of the data that the caller cannot describe.
 func (f *File) Scramble() {
+	f.Allow(Setuid, Is(0))
+	f.Allow(Capability, Is(0))
 	for field := range Mtime + 1 {
 		f.values[field], f.earlier[field] = AnyValue, AnyValue
 	}

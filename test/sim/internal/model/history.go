@@ -97,8 +97,8 @@ func (h *History) Check() error {
 	return nil
 }
 
-// causeAfter returns the first possible cause of a loss on a mount after a moment.
-func (h *History) causeAfter(m Mount, after Moment) (at Moment, ok bool) {
+// CauseAfter returns the first possible cause of a loss on a mount after a moment.
+func (h *History) CauseAfter(m Mount, after Moment) (at Moment, ok bool) {
 	causes := h.Causes[m]
 	if i, _ := slices.BinarySearch(causes, after); i < len(causes) {
 		return causes[i], true

@@ -68,7 +68,7 @@ func (e nameEvent) outcomes(t Tree, d *doomed) iter.Seq[Tree] {
 
 // lostFrom returns the first moment at which the mount can have dropped the changes of a call.
 func (h *History) lostFrom(e nameEvent) Moment {
-	from, _ := h.causeAfter(e.Mount, e.Begin)
+	from, _ := h.CauseAfter(e.Mount, e.Begin)
 	if report, ok := h.reportOf(e); ok {
 		return min(from, report)
 	}

@@ -19,7 +19,15 @@ type Plan struct {
 	Seed     uint64 // chooses all delays, and so the order of messages and goroutines
 	Features []Feature
 	Steps    []Step
+	Stalls   []Stall // these happen even without the feature that draws stalls
 }
+
+// Stall identifies the delay of a goroutine, at one place and instant.
+type Stall uint32
+
+// Timed is the feature of a plan in which each Pause counts from the start of the run. The removal of a
+// step then shifts no other one.
+const Timed Feature = "timed"
 
 // Feature is a setting that is on or off for a whole run.
 type Feature string
@@ -49,6 +57,7 @@ type Result struct {
 	Calls   int
 	Digest  uint64         // of all events and their times
 	Reached map[string]int // features, steps, faults and routes
+	Timed   *Plan          // after a failure: the steps and stalls of this run, at their times
 }
 
 // Check returns the name of the check that has failed.
@@ -73,6 +82,9 @@ func (p *Plan) String() string {
 	for _, s := range p.Steps {
 		fmt.Fprintln(&b, CallerName(s.Caller), s.Pause, s.Kind, strings.Trim(fmt.Sprint(s.Args), "[]"))
 	}
+	for _, s := range p.Stalls {
+		fmt.Fprintln(&b, "stall", s)
+	}
 	return b.String()
 }
 
@@ -88,6 +100,9 @@ func Parse(text string) (*Plan, error) {
 			_, err = fmt.Sscan(words[1], &p.Seed)
 		case len(words) == 2 && words[0] == "with":
 			p.Features = append(p.Features, Feature(words[1]))
+		case len(words) == 2 && words[0] == "stall":
+			p.Stalls = append(p.Stalls, 0)
+			_, err = fmt.Sscan(words[1], &p.Stalls[len(p.Stalls)-1])
 		default:
 			err = p.parseStep(line)
 		}

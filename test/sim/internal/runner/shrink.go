@@ -12,80 +12,47 @@ type shrinker struct {
 	worker *Worker
 	check  string
 	best   plan.Plan
-	seeds  int // with how many seeds each candidate is tried
 }
 
-// seedsMax bounds shrinker.seeds.
-const seedsMax = 27
-
-// Shrink removes steps and features from a plan for as long as the same check fails, or until ctx ends.
-// A removal shifts the timing of a race, so later rounds try each candidate with more seeds.
+// Shrink removes steps, stalls and features from a plan for as long as the same check fails, or until ctx
+// ends. It works on the timed form of the plan, so that a removal leaves later races as they are.
 func (p *Program) Shrink(ctx context.Context, failing *plan.Plan, check string) *plan.Plan {
-	s := shrinker{worker: p.Worker(), check: check, best: *failing, seeds: 1}
+	s := shrinker{worker: p.Worker(), check: check, best: *failing}
 	defer s.worker.Close()
-	for s.seeds <= seedsMax && ctx.Err() == nil {
-		before := len(s.best.Steps) + len(s.best.Features)
-		if s.round(ctx); len(s.best.Steps)+len(s.best.Features) == before {
-			s.seeds *= 3
-		}
+	if timed := s.worker.Run(plan.Request{Plan: failing}).Timed; timed != nil { // a panic leaves none
+		s.try(ctx, *timed)
+	}
+	for before := 0; before != s.size(); {
+		before = s.size()
+		s.round(ctx)
 	}
 	return &s.best
 }
 
+func (s *shrinker) size() int { return len(s.best.Steps) + len(s.best.Stalls) + len(s.best.Features) }
+
 func (s *shrinker) round(ctx context.Context) {
-	for caller := range plan.Callers {
-		s.removeLast(ctx, func(step plan.Step) bool { return step.Caller == caller })
-	}
-	for _, f := range s.best.Features {
-		p := s.best
-		p.Features = slices.DeleteFunc(slices.Clone(p.Features), func(other plan.Feature) bool { return other == f })
-		s.try(ctx, p)
-	}
-	tried := map[string]bool{}
-	for _, step := range s.best.Steps {
-		if !tried[step.Kind] {
-			tried[step.Kind] = true
-			s.remove(ctx, func(_ int, other plan.Step) bool { return other.Kind == step.Kind })
-		}
-	}
-	for size := len(s.best.Steps) / 2; size > len(s.best.Steps)/40; size /= 2 {
-		for end := len(s.best.Steps); end > 0; end -= size {
-			s.remove(ctx, func(i int, _ plan.Step) bool { return end-size <= i && i < end })
+	thin(ctx, s, func(p *plan.Plan) *[]plan.Step { return &p.Steps })
+	thin(ctx, s, func(p *plan.Plan) *[]plan.Stall { return &p.Stalls })
+	thin(ctx, s, func(p *plan.Plan) *[]plan.Feature { return &p.Features })
+}
+
+// thin tries to remove ever smaller parts from one list of the plan, the last part first.
+func thin[T plan.Step | plan.Stall | plan.Feature](ctx context.Context, s *shrinker, list func(*plan.Plan) *[]T) {
+	for size := len(*list(&s.best)); size > 0; size /= 2 {
+		for end := len(*list(&s.best)); end > 0; end -= size {
+			p := s.best
+			*list(&p) = slices.Delete(slices.Clone(*list(&p)), max(0, end-size), end)
+			s.try(ctx, p)
 		}
 	}
 }
 
-// removeLast finds by bisection how many of some steps can go from the end. That shifts no timing.
-func (s *shrinker) removeLast(ctx context.Context, among func(plan.Step) bool) {
-	for low, high := 0, len(s.best.Steps); low < high; {
-		from := (low + high) / 2
-		if s.remove(ctx, func(i int, step plan.Step) bool { return i >= from && among(step) }) {
-			high = from
-		} else {
-			low = from + 1
-		}
+func (s *shrinker) try(ctx context.Context, p plan.Plan) {
+	if ctx.Err() != nil {
+		return
 	}
-}
-
-// remove reports whether the plan fails without some steps.
-func (s *shrinker) remove(ctx context.Context, goes func(int, plan.Step) bool) bool {
-	p := s.best
-	p.Steps = nil
-	for i, step := range s.best.Steps {
-		if !goes(i, step) {
-			p.Steps = append(p.Steps, step)
-		}
+	if result := s.worker.Run(plan.Request{Plan: &p}); result.Check() == s.check {
+		s.best = p
 	}
-	return len(p.Steps) == len(s.best.Steps) || s.try(ctx, p)
-}
-
-func (s *shrinker) try(ctx context.Context, p plan.Plan) bool {
-	for i := 0; i < s.seeds && ctx.Err() == nil; i++ {
-		if result := s.worker.Run(plan.Request{Plan: &p}); result.Check() == s.check {
-			s.best = p
-			return true
-		}
-		p.Seed++
-	}
-	return false
 }

@@ -24,7 +24,7 @@ var edits = []edit{
 	// so a run would otherwise depend on the runs before it.
 	{"runtime/rand.go", "func rand() uint64 {", "@ if Seed != 0 && getg().bubble != nil { return Seed }"},
 	{"runtime/rand.go", "// OS-specific startup can set startupRand", `
-		var Seed uint64
+		var Seed, FirstSeed uint64
 		func Goroutine() uint64 { return getg().goid }
 		func seededRand() uint32 {
 			if Seed == 0 { return cheaprand() }
@@ -32,6 +32,8 @@ var edits = []edit{
 			return uint32(Seed >> 32)
 		}
 		@`},
+	// The choices of one instant do not depend on those before it; see cluster.Env.Dice.
+	{"runtime/synctest.go", "bubble.now = next", "@; if Seed != 0 { Seed = (FirstSeed+uint64(next))*0x9e3779b97f4a7c15 | 1 }"},
 	{"runtime/alg.go", "hashkey[i] = uintptr(bootstrapRand())", "hashkey[i] = uintptr(i+1) * 0x9e3779b9"},
 	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededRand() % uint32(norder + 1)"},

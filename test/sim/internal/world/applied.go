@@ -25,16 +25,25 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	case *command.Tx:
 		for i, op := range cmd.Ops {
 			w.committed(op)
+			w.noteEffect(op, &reply.Tx.Results[i])
 			w.noteDeletion(op, &reply.Tx.Results[i])
+		}
+		if w.plan.Has(eager) && w.Dice("eager").IntN(2) == 0 {
+			w.stalls.window.Announce()
 		}
 	case *command.OpenSession:
 		w.sessions[reply.Session.ID] = w.mounts[cmd.Mount.Path[1]-'a']
 	case *command.EndSession:
 		w.sessionEnded(cmd)
+	case *command.Reap:
+		w.movedOut = true
 	case *command.MarkAbsence:
 		w.Reached[away]++
 	case *command.SetQuota, *command.SetPolicy:
 		w.limited = time.Now().Add(limitLag)
+		w.limits.update(w.View())
+	case *command.QuotaScan:
+		w.limits.update(w.View())
 	case *command.MakeSnapshot:
 		w.snapshots[cmd.Name] = w.image(fs.RootIno)
 	case *command.CreateSnapshot:

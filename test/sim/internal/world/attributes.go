@@ -25,6 +25,8 @@ func (w *world) showAttr(a fs.Attr) cluster.Lazy {
 	}
 }
 
+func modeOf(a fs.Attr) int { return int(a.Mode &^ (baseMode | fs.ModeSetuid)) }
+
 func mtimeOf(a fs.Attr) int {
 	if a.Mtime < 64 {
 		return int(a.Mtime)
@@ -33,13 +35,14 @@ func mtimeOf(a fs.Attr) int {
 }
 
 func (w *world) seeAttr(f *model.File, a fs.Attr) {
-	if a.Type == fs.TypeSymlink {
+	if a.Type != fs.TypeRegular && !a.IsDir() {
 		return
 	}
-	f.See(model.Mode, model.Is(int(a.Mode^baseMode)))
+	f.See(model.Mode, model.Is(modeOf(a)))
 	f.See(model.Owner, model.Is(int(a.UID%user.UID)))
 	if !a.IsDir() {
 		f.See(model.Size, model.Is(int(a.Size)/int(w.blocks)))
+		f.See(model.Setuid, model.IsTrue(a.Mode&fs.ModeSetuid != 0))
 		f.See(model.Mtime, model.Is(mtimeOf(a)))
 	}
 }
@@ -54,8 +57,9 @@ func (c *caller) sawAttr(k *call, a fs.Attr) {
 	}
 }
 
-func (c *caller) stat() {
-	ino := c.pickInode()
+func (c *caller) stat() { c.statOf(c.pickInode()) }
+
+func (c *caller) statOf(ino fs.Ino) {
 	k := c.begin(ino, "stat %d", ino)
 	if a, err := c.proc.Getattr(k.ctx, ino); c.end(k, err) {
 		c.sawAttr(k, a)
@@ -73,13 +77,18 @@ func (c *caller) statfs() {
 func (c *caller) setattr() {
 	ino, which := c.pickInode(), c.pick(3)
 	k := c.begin(ino, "%s %d", []string{"chmod", "chown", "utimes"}[which], ino).changing()
-	v := k.value()
+	v, setuid := k.value(), fs.ModeSetuid*uint32(c.pick(2))
 	a, err := c.proc.Setattr(k.ctx, ino, fs.Setattr{Set: []fs.SetMask{fs.SetMode, fs.SetUID, fs.SetMtime}[which],
-		Mode: baseMode | uint32(v), UID: user.UID + uint32(v), Mtime: fs.Time(v)})
+		Mode: baseMode | setuid | uint32(v), UID: user.UID + uint32(v), Mtime: fs.Time(v)})
 	if c.end(k, err) {
 		c.sawAttr(k, a)
 	}
-	c.change(k, func(f *model.File) { f.Set([]model.Field{model.Mode, model.Owner, model.Mtime}[which], model.Is(v)) })
+	c.change(k, func(f *model.File) {
+		field := []model.Field{model.Mode, model.Owner, model.Mtime}[which]
+		if f.Set(field, model.Is(v)); field != model.Mtime {
+			f.Set(model.Setuid, model.IsTrue(field == model.Mode && setuid != 0))
+		}
+	})
 }
 
 // setfacl sets an ACL that says no more than a mode.
@@ -109,14 +118,18 @@ func (c *caller) setxattr() {
 		c.change(k, func(f *model.File) { f.Set(model.Xattr, model.Is(k.value())) })
 		return
 	}
-	k := c.begin(ino, "removexattr %d", ino).changing()
-	err := c.proc.Removexattr(k.ctx, ino, xattrName)
+	c.removexattr(ino, xattrName, model.Xattr)
+}
+
+func (c *caller) removexattr(ino fs.Ino, name string, field model.Field) {
+	k := c.begin(ino, "removexattr %d %s", ino, name).changing()
+	err := c.proc.Removexattr(k.ctx, ino, name)
 	if errors.Is(err, fs.ErrNoXattr) && !c.isAboutLoss(&call{Call: k.Call, err: err}) {
-		c.endGetxattr(k, nil, err)
+		c.endGetxattr(k, field, nil, err)
 		return
 	}
 	c.end(k, err)
-	c.change(k, func(f *model.File) { f.Set(model.Xattr, model.Is(0)) })
+	c.change(k, func(f *model.File) { f.Set(field, model.Is(0)) })
 }
 
 func (c *caller) getxattr() {
@@ -136,15 +149,32 @@ func (c *caller) getxattr() {
 func (c *caller) getxattrOf(ino fs.Ino) {
 	k := c.begin(ino, "getxattr %d", ino)
 	value, err := c.proc.Getxattr(k.ctx, ino, xattrName)
-	c.endGetxattr(k, value, err)
+	c.endGetxattr(k, model.Xattr, value, err)
 }
 
-func (c *caller) endGetxattr(k *call, value []byte, err error) {
+func (c *caller) endGetxattr(k *call, field model.Field, value []byte, err error) {
 	if errors.Is(err, fs.ErrNoXattr) {
 		value, err = []byte{0}, nil
 	}
 	if c.end(k, err) {
 		c.Notef(c.name, "#%d saw %d", k.ID, value[0])
-		c.see(k, func(f *model.File) { f.See(model.Xattr, model.Is(int(value[0]))) })
+		c.see(k, func(f *model.File) { f.See(field, model.Is(int(value[0]))) })
+	}
+}
+
+// capability sets, removes or reads the capabilities of a file, which each write removes.
+func (c *caller) capability() {
+	switch ino := c.pickFile(); {
+	case ino == 0:
+	case c.pick(2) == 0:
+		k := c.begin(ino, "setcap %d", ino).changing()
+		c.end(k, c.proc.Setxattr(k.ctx, ino, fs.CapabilityXattr, []byte{byte(k.value())}, 0))
+		c.change(k, func(f *model.File) { f.Set(model.Capability, model.Is(k.value())) })
+	case c.pick(3) == 0:
+		c.removexattr(ino, fs.CapabilityXattr, model.Capability)
+	default:
+		k := c.begin(ino, "getcap %d", ino)
+		value, err := c.proc.Getxattr(k.ctx, ino, fs.CapabilityXattr)
+		c.endGetxattr(k, model.Capability, value, err)
 	}
 }

@@ -21,6 +21,7 @@ type caller struct {
 	step  plan.Step // the present one
 	used  int       // how many of its arguments
 	slots [2]*handle
+	last  *call
 }
 
 // call is one call of vfs.FS.
@@ -36,20 +37,25 @@ type call struct {
 	names   []fs.Name // that the call may give to a file
 	err     error
 
-	began   time.Time
-	session fs.SessionID // at that time
-	changes bool
-	reports bool        // its error may be about an earlier loss
-	guarded bool        // it has a precondition that others can break
-	applied func(fs.Op) // gets the committed operations of a call that makes several transactions
-	cleanup func()
+	began     time.Time
+	session   fs.SessionID // at that time
+	changes   bool
+	reports   bool        // its error may be about an earlier loss
+	guards    vfs.Guards  // its preconditions
+	contested bool        // it gives up if others change what it works on
+	linked    fs.Ino      // the file to which it adds a name
+	effect    effect      // of its committed operations
+	applied   func(fs.Op) // gets the committed operations of a call that makes several transactions
+	cleanup   func()
 }
 
 // callTimeMax is how long a call may take. All faults end much sooner.
 const callTimeMax = 15 * time.Minute
 
 func (c *caller) take(s plan.Step) {
-	c.stalls.pause(s.Pause)
+	c.stalls.pause(s)
+	s.Pause = c.Elapsed()
+	c.timed.Steps = append(c.timed.Steps, s)
 	if f := find(faults, s.Kind); f != nil {
 		c.Reached["fault "+s.Kind]++
 		c.Notef(c.name, "FAULT %s", s.Kind)
@@ -60,7 +66,25 @@ func (c *caller) take(s plan.Step) {
 	defer c.gate.RUnlock()
 	c.step, c.used = s, 0
 	find(calls, s.Kind).run(c)
+	if c.plan.Has(watchful) {
+		c.lookAround()
+	}
 	c.step = plan.Step{}
+}
+
+// lookAround reads what the last call was about. Many wrong states last only until the next change.
+func (c *caller) lookAround() {
+	switch k := c.last; {
+	case k == nil || !k.changes || k.ino == c.mappedFile && k.ino != 0:
+	case k.handle != nil && c.handles[k.handle.id] != nil && c.pick(3) > 0:
+		c.readAt(k.handle, 0, model.Blocks)
+	case k.ino != 0:
+		c.statOf(k.ino)
+	case c.pick(3) > 0:
+		c.lookupAt(c.pickUsedName())
+	default:
+		c.listDir(c.pickUsedName().Dir)
+	}
 }
 
 // pick returns the step's next choice among n.
@@ -84,6 +108,21 @@ var names = []string{"w", "x", "y", "z"}
 
 func (c *caller) pickName() fs.Name {
 	return fs.Name{Dir: c.pickDir(), Name: names[c.pick(either(c.world, fewFiles, 2, len(names)))]}
+}
+
+// pickUsedName mostly returns a name that a call on this mount has recently given to a file, or is giving.
+func (c *caller) pickUsedName() fs.Name {
+	if n := c.pick(5); n < 4 && len(c.given) > 0 {
+		return c.given[max(0, len(c.given)-max(n, 1))]
+	}
+	return c.pickName()
+}
+
+// pickNewName is pickName for a call that gives the name to a file.
+func (c *caller) pickNewName() fs.Name {
+	n := c.pickName()
+	c.given = append(c.given, n)
+	return n
 }
 
 // pickFile returns a regular file that the mount has seen, or 0.
@@ -119,7 +158,7 @@ func (c *caller) pickHandle() *handle {
 // begin starts a call about an inode, or about names if ino is 0. end must follow.
 func (c *caller) begin(ino fs.Ino, format string, args ...any) *call {
 	k := &call{step: c.step.Kind, text: fmt.Sprintf(format, args...), ino: ino, began: time.Now(), session: c.proc.Session()}
-	c.calls = append(c.calls, k)
+	c.calls, c.last = append(c.calls, k), k
 	k.ID, k.Mount, k.Begin = len(c.calls), c.id, c.tick()
 	c.running[seeded.Goroutine()] = k
 	c.Notef(c.name, "#%d %s", k.ID, k.text)

@@ -40,15 +40,22 @@ func (c *caller) write() {
 		return
 	}
 	off, count := c.pickRange()
+	write, asUser := h.Write, c.pick(2) == 1
+	if asUser {
+		write = h.WriteKillPriv
+	}
 	k := c.beginOn(h, "write %d at %d+%d", h.Ino(), off, count).changing()
 	data := c.blocks.encode(k.ID, count)
 	blocks := values(c.blocks.decode(data))
-	n, err := h.Write(k.ctx, data, c.blocks.bytes(off))
+	n, err := write(k.ctx, data, c.blocks.bytes(off))
 	clear(data) // the caller may reuse its buffer
 	if c.end(k, err) {
 		blocks = blocks[:n/int(c.blocks)]
 	}
-	c.change(k, func(f *model.File) { f.Write(off, blocks) })
+	c.change(k, func(f *model.File) {
+		f.Write(off, blocks)
+		f.DropPrivileges(asUser)
+	})
 }
 
 func (c *caller) append(h *handle) {
@@ -103,11 +110,14 @@ func (c *caller) endRead(k *call, off, count int, data []byte, err error) []mode
 // readVersion reads a whole file as a gateway does.
 func (c *caller) readVersion() {
 	if ino := c.pickFile(); ino != 0 {
-		k := c.begin(ino, "read one version of %d", ino)
-		k.guarded = true
-		data, err := c.readWhole(k, ino)
-		c.endRead(k, 0, blocksMax, data, err)
+		c.readVersionOf(ino)
 	}
+}
+
+func (c *caller) readVersionOf(ino fs.Ino) (*call, []model.Values) {
+	k := c.begin(ino, "read one version of %d", ino)
+	data, err := c.readWhole(k, ino)
+	return k, c.endRead(k, 0, blocksMax, data, err)
 }
 
 func (c *caller) readWhole(k *call, ino fs.Ino) ([]byte, error) {
@@ -116,6 +126,7 @@ func (c *caller) readWhole(k *call, ino fs.Ino) ([]byte, error) {
 		return nil, err
 	}
 	defer r.Release()
+	k.guards = guardsOf(r.Attr())
 	data := c.dirtyBuffer(int(r.Attr().Size) / int(c.blocks))
 	n, err := r.Read(k.ctx, data, 0)
 	return data[:n], err
@@ -148,7 +159,7 @@ func (c *caller) fallocate() {
 		if f.Allow(model.Mtime, model.Is(0)); op.Mode != fs.AllocatePlain {
 			f.Zero(off, off+count)
 		}
-		if !op.KeepSize {
+		if f.DropPrivileges(false); !op.KeepSize {
 			f.Extend(off + count)
 		}
 	})
@@ -194,6 +205,7 @@ func (c *caller) copy() {
 	k.source = src
 	n, err := src.CopyTo(k.ctx, dst.Handle, fs.Clone{SrcOff: c.blocks.bytes(from), DstOff: c.blocks.bytes(to), Len: length})
 	if c.end(k, err) && n == 0 {
+		c.change(k, func(f *model.File) { f.Allow(model.Capability, model.Is(0)) })
 		return
 	}
 	c.changeFrom(read, k, k.ino, func(f *model.File) {

@@ -36,7 +36,10 @@ const (
 	lossy         plan.Feature = "lossy-network"
 	stalls        plan.Feature = "stalls"
 	signals       plan.Feature = "signals"
-	leisurely     plan.Feature = "leisurely" // pauses and messages take longer, so calls meet more timers
+	leisurely     plan.Feature = "leisurely"   // pauses and messages take longer, so calls meet more timers
+	eager         plan.Feature = "eager"       // steps tend to begin while the reply to a commit is in flight
+	watchful      plan.Feature = "watchful"    // callers look at what they have changed
+	flakyStore    plan.Feature = "flaky-store" // the store refuses single blobs
 )
 
 // features has the share of the runs with each feature, in per cent.
@@ -46,8 +49,9 @@ var features = []struct {
 }{
 	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 15}, {writeThrough, 15}, {hard, 20}, {courteous, 70},
 	{shortSessions, 60}, {rescue, 30}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
-	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 20}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
-	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 30},
+	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
+	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
+	{watchful, 40}, {flakyStore, 15},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.
@@ -57,23 +61,40 @@ type kind struct {
 	run    func(*caller)
 }
 
-var calls = []kind{
-	{"create", 30, (*caller).create}, {"tmpfile", 10, (*caller).tmpfile}, {"open", 30, (*caller).open},
-	{"close", 30, (*caller).close}, {"fsync", 30, (*caller).fsync}, {"sync", 10, (*caller).sync},
-	{"write", 60, (*caller).write}, {"read", 40, (*caller).read}, {"truncate", 20, (*caller).truncate},
-	{"fallocate", 20, (*caller).fallocate}, {"copy", 20, (*caller).copy}, {"seek", 5, (*caller).seek},
-	{"read-version", 5, (*caller).readVersion}, {"replace", 5, (*caller).replace},
-	{"stat", 30, (*caller).stat}, {"setattr", 30, (*caller).setattr}, {"setxattr", 20, (*caller).setxattr},
-	{"getxattr", 20, (*caller).getxattr}, {"setfacl", 10, (*caller).setfacl}, {"chattr", 5, (*caller).chattr},
-	{"statfs", 3, (*caller).statfs}, {"store", 5, (*caller).store}, {"rename-with", 5, (*caller).renameWith},
-	{"move-range", 5, (*caller).moveRange}, {"list-attrs", 5, (*caller).listAttrs},
-	{"lookup", 30, (*caller).lookup}, {"list", 20, (*caller).list}, {"fsync-dir", 10, (*caller).fsyncDir},
-	{"mkdir", 15, (*caller).mkdir}, {"mknod", 5, (*caller).mknod}, {"link", 20, (*caller).hardLink},
-	{"unlink", 20, (*caller).unlink}, {"rmdir", 10, (*caller).rmdir}, {"rename", 30, (*caller).rename},
-	{"remove-tree", 5, (*caller).removeTree}, {"lock", 20, (*caller).lock},
-	{"snapshot", 3, (*caller).snapshot}, {"read-snapshot", 5, (*caller).readSnapshot},
-	{"clone-tree", 2, (*caller).cloneTree}, {"compact", 5, (*caller).compact},
+// families groups the calls by their subject. Each run has the first family, and about half of the others.
+var families = [][]kind{
+	{ // files
+		{"create", 30, (*caller).create}, {"tmpfile", 10, (*caller).tmpfile}, {"open", 30, (*caller).open},
+		{"close", 30, (*caller).close}, {"write", 60, (*caller).write}, {"read", 40, (*caller).read},
+		{"fsync", 30, (*caller).fsync}, {"stat", 30, (*caller).stat}, {"sync", 10, (*caller).sync},
+	},
+	{ // ranges
+		{"truncate", 20, (*caller).truncate}, {"fallocate", 20, (*caller).fallocate}, {"copy", 20, (*caller).copy},
+		{"seek", 5, (*caller).seek}, {"store", 5, (*caller).store}, {"compact", 5, (*caller).compact},
+	},
+	{ // attributes
+		{"setattr", 30, (*caller).setattr}, {"setxattr", 20, (*caller).setxattr}, {"getxattr", 20, (*caller).getxattr},
+		{"setfacl", 10, (*caller).setfacl}, {"chattr", 5, (*caller).chattr}, {"capability", 10, (*caller).capability},
+	},
+	{ // names
+		{"lookup", 30, (*caller).lookup}, {"list", 20, (*caller).list}, {"fsync-dir", 10, (*caller).fsyncDir},
+		{"mkdir", 15, (*caller).mkdir}, {"mknod", 5, (*caller).mknod}, {"link", 20, (*caller).hardLink},
+		{"unlink", 20, (*caller).unlink}, {"rmdir", 10, (*caller).rmdir}, {"rename", 30, (*caller).rename},
+		{"whiteout", 10, (*caller).whiteout}, {"find-name", 3, (*caller).findName},
+	},
+	{ // gateways
+		{"read-version", 5, (*caller).readVersion}, {"replace", 5, (*caller).replace},
+		{"replace-from", 3, (*caller).replaceFrom}, {"rename-with", 5, (*caller).renameWith},
+		{"move-range", 5, (*caller).moveRange}, {"list-attrs", 5, (*caller).listAttrs},
+	},
+	{ // the rest
+		{"lock", 20, (*caller).lock}, {"statfs", 3, (*caller).statfs}, {"remove-tree", 5, (*caller).removeTree},
+		{"snapshot", 3, (*caller).snapshot}, {"read-snapshot", 5, (*caller).readSnapshot},
+		{"clone-tree", 2, (*caller).cloneTree},
+	},
 }
+
+var calls = slices.Concat(families...)
 
 // faults run in the background, while their caller goes on.
 var faults = []kind{
@@ -94,7 +115,7 @@ func find(kinds []kind, name string) *kind {
 func Validate(p *plan.Plan) error {
 	known := Expected()
 	for _, f := range p.Features {
-		if !slices.Contains(known, "feature "+string(f)) {
+		if f != plan.Timed && !slices.Contains(known, "feature "+string(f)) {
 			return fmt.Errorf("there is no feature %q; test/sim/internal/world/draw.go lists them", f)
 		}
 	}
@@ -137,10 +158,15 @@ func Draw(seed uint64) *plan.Plan {
 	}
 	var urn []string
 	for len(urn) < 100 {
-		urn = drawKinds(d, calls, 20+d.IntN(70))
+		urn = nil
+		for i, family := range families {
+			if i == 0 || d.IntN(2) == 0 {
+				urn = append(urn, drawKinds(d, family, 30+d.IntN(70))...)
+			}
+		}
 	}
 	urn = append(urn, drawKinds(d, faults, 20*d.IntN(4))...)
-	callers, hurry, rests := 1+d.IntN(plan.Callers), d.Float64(), 0.03*float64(d.IntN(3))
+	callers, hurry, rests := []int{1, 2, 2, 2, 3, 4, 5, plan.Callers}[d.IntN(8)], d.Float64(), 0.03*float64(d.IntN(3))
 	pauseMax := 30 * time.Millisecond
 	if p.Has(leisurely) {
 		pauseMax = 500 * time.Millisecond

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs"
+	"dfs/raftmeta/state"
+	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 )
 
@@ -83,20 +86,50 @@ func (m *mount) isAboutLoss(k *call) bool {
 
 func (m *mount) isRefusedByFeature(k *call) bool {
 	switch fs.CodeOf(k.err) {
-	case fs.CodeQuota, fs.CodeCrossDevice:
-		return !m.limited.IsZero()
+	case fs.CodeQuota:
+		return k.began.Before(m.limits.quotaUntil)
+	case fs.CodeCrossDevice:
+		return k.began.Before(m.limits.borderUntil)
 	case fs.CodeNoSpace:
-		return !m.Store.FullUntil.IsZero()
+		return !m.link.NoSpaceAt.Before(k.began)
 	case fs.CodeAccess:
-		return m.isSubtree()
+		return m.mayBeOutOfReach(k)
 	case fs.CodeStale: // the next session may not see the file, or the source of a copy is gone
 		return (m.isSubtree() || k.source != nil) && m.hasLostSession(k) || k.source != nil && m.isLostFile(k.source.Ino())
 	case fs.CodeNotSupported:
 		return m.plan.Has(oldLevel)
 	case fs.CodeConflict, fs.CodeBusy:
-		return k.guarded
+		return k.contested || slices.ContainsFunc(k.guards, m.isBroken)
 	}
 	return false
+}
+
+// isBroken reports whether a file has another Version than a precondition demands.
+func (w *world) isBroken(g vfs.Guard) bool {
+	a, err := w.View().Getattr(g.Ino)
+	return err != nil || a.Version != g.Version
+}
+
+// mayBeOutOfReach reports whether the mount of a subtree may have lost its access to a file. The leader
+// does not tell such a mount whether the file was moved away, or does not exist.
+func (m *mount) mayBeOutOfReach(k *call) bool {
+	snapshot, _ := k.ino.Snapshot()
+	return m.isSubtree() && (m.movedOut || snapshot != 0 || len(m.losses) > 0)
+}
+
+// limitWatch knows until when the cluster has had quotas, and borders that a link or rename cannot cross.
+type limitWatch struct{ quotaUntil, borderUntil time.Time }
+
+func (l *limitWatch) update(v state.View) {
+	follow := func(until *time.Time, exists bool) {
+		if exists {
+			*until = time.Now().AddDate(1, 0, 0)
+		} else if time.Until(*until) > 0 {
+			*until = time.Now()
+		}
+	}
+	follow(&l.quotaUntil, len(cluster.Must(v.Quotas(fs.QuotaID{}, 1, false))) > 0)
+	follow(&l.borderUntil, cluster.Must(v.HasBorders()) || cluster.Must(v.QuotaScanning()))
 }
 
 // loss is a report of lost changes.
@@ -138,11 +171,11 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	case fs.CodeFenced:
 		return m.hasLostSession(oldest)
 	case fs.CodeNoSpace:
-		return oldest.began.Before(m.Store.FullUntil)
+		return oldest.began.Before(m.link.NoSpaceAt)
 	case fs.CodeQuota, fs.CodeCrossDevice:
 		return oldest.began.Before(m.limited)
 	case fs.CodeAccess:
-		return m.isSubtree()
+		return m.mayBeOutOfReach(oldest)
 	}
 	// A change that builds on a lost one may be refused for any reason.
 	return m.isLostFile(ino) || m.hasLostSession(oldest) ||

@@ -41,10 +41,10 @@ func (c *caller) create() { c.createIn(c.pickSlot(), c.pickFlags()|uint32(c.pick
 
 func (c *caller) createIn(slot **handle, flags uint32) {
 	c.closeIn(slot)
-	n := c.pickName()
+	n := c.pickNewName()
 	flags |= either[uint32](c.world, uncached, vfs.OpenUncached, 0)
 	k := c.begin(0, "create %s, flags %#x", show(n), flags).changing()
-	k.guarded, k.names = true, []fs.Name{n}
+	k.contested, k.names = true, []fs.Name{n}
 	a, h, err := c.proc.Create(k.ctx, user, n.Dir, n.Name, baseMode, flags)
 	*slot = c.keep(k, h, flags)
 	switch {

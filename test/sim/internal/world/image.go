@@ -12,10 +12,10 @@ import (
 // image is a copy of a file or tree in the committed state.
 type image struct {
 	fs.Attr
-	name     fs.Name // zero at the top
-	xattr    int
-	content  []tag
-	children []*image
+	name              fs.Name // zero at the top
+	xattr, capability int
+	content           []tag
+	children          []*image
 }
 
 // image returns nil if the inode does not exist.
@@ -28,6 +28,9 @@ func (w *world) image(ino fs.Ino) *image {
 	im := &image{Attr: cluster.Must(a, err)}
 	if value, err := v.Getxattr(ino, xattrName); err == nil {
 		im.xattr = int(value[0])
+	}
+	if value, err := v.Getxattr(ino, fs.CapabilityXattr); err == nil {
+		im.capability = int(value[0])
 	}
 	if a.Type == fs.TypeRegular {
 		im.content = w.blocks.decode(w.Store.Content(cluster.Must(v.Layout(ino, 0, fs.SizeMax))))
@@ -69,6 +72,7 @@ func (w *world) sawCommitted(k *model.Call, im *image) {
 	w.history.SeeCommitted(k, model.Ino(im.Ino), func(f *model.File) {
 		w.seeAttr(f, im.Attr)
 		f.See(model.Xattr, model.Is(im.xattr))
+		f.See(model.Capability, model.Is(im.capability))
 		f.Read(0, blocksMax, content)
 	})
 }

@@ -28,6 +28,7 @@ type mount struct {
 	home        fs.Ino
 	dirs, files []fs.Ino // the inodes that callers have last seen here, the newest first
 
+	given   []fs.Name    // see pickNewName
 	synced  model.Moment // the beginning of the last sync that has succeeded
 	losses  []loss
 	unsaved []rescuedFile
@@ -53,12 +54,14 @@ const sharedDir = "s"
 
 func (m *mount) isSubtree() bool { return m.plan.Has(subtree) && m.link.Name == "c" }
 
+func (m *mount) isWriteThrough() bool { return m.plan.Has(writeThrough) && m.link.Name == "b" }
+
 func (m *mount) config() vfs.Config {
 	w, block := m.world, int(m.blocks)
 	cfg := vfs.Config{
 		Mount:        fs.Mount{Path: "/" + m.link.Name, Courteous: w.plan.Has(courteous)},
 		DirtyMax:     either(w, littleMemory, int64(6*block), 0),
-		FlushAge:     either(w, earlyFlush, 100*time.Millisecond, 0),
+		FlushAge:     either(w, earlyFlush, 60*time.Millisecond, 0),
 		BlobSize:     either(w, smallBlobs, 3*block, 0),
 		InlineMax:    either(w, noInline, -1, 0),
 		CacheSize:    either(w, smallCaches, 4*block, 0),
@@ -66,7 +69,7 @@ func (m *mount) config() vfs.Config {
 		MetadataMax:  either[int64](w, smallCaches, 16<<10, 0),
 		RescueDirs:   either(w, rescue, []string{w.cfg.Dir}, nil),
 		Hard:         w.plan.Has(hard),
-		WriteThrough: w.plan.Has(writeThrough) && m.link.Name == "b",
+		WriteThrough: m.isWriteThrough(),
 		Now:          w.now,
 		Boottime:     func() time.Duration { return time.Hour + w.Elapsed() },
 		Logger:       w.Logger(m.link.Name),

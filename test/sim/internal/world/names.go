@@ -12,7 +12,7 @@ import (
 func nameOf(n fs.Name) model.Name { return model.Name{Dir: model.Ino(n.Dir), Name: n.Name} }
 func show(n fs.Name) string       { return fmt.Sprintf("%d/%s", n.Dir, n.Name) }
 
-func (c *caller) lookup() { c.lookupAt(c.pickName()) }
+func (c *caller) lookup() { c.lookupAt(c.pickUsedName()) }
 
 func (c *caller) lookupAt(n fs.Name) (fs.Attr, bool) {
 	k := c.begin(0, "lookup %s", show(n))
@@ -67,7 +67,7 @@ func (c *caller) endCreate(k *call, n fs.Name, a fs.Attr, err error) {
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Create(nameOf(n), model.Ino(k.created)) }, model.Ino(n.Dir))
 }
 
-func (c *caller) mkdir() { c.mkdirAt(c.pickName()) }
+func (c *caller) mkdir() { c.mkdirAt(c.pickNewName()) }
 
 func (c *caller) mkdirAt(n fs.Name) fs.Ino {
 	k := c.begin(0, "mkdir %s", show(n)).changing()
@@ -85,7 +85,7 @@ func (c *caller) mkdirAt(n fs.Name) fs.Ino {
 
 // mknod makes a regular file without opening it, or a symlink.
 func (c *caller) mknod() {
-	n := c.pickName()
+	n := c.pickNewName()
 	if c.pick(2) == 0 {
 		k := c.begin(0, "mknod %s", show(n)).changing()
 		a, err := c.proc.Mknod(k.ctx, user, n.Dir, n.Name, fs.TypeRegular, baseMode, 0)
@@ -103,12 +103,12 @@ func (c *caller) mknod() {
 }
 
 func (c *caller) hardLink() {
-	ino, n := c.pickFile(), c.pickName()
+	ino, n := c.pickFile(), c.pickNewName()
 	if ino == 0 {
 		return
 	}
 	k := c.begin(0, "link %d to %s", ino, show(n)).changing().reporting()
-	k.names = []fs.Name{n}
+	k.names, k.linked = []fs.Name{n}, ino
 	var err error
 	if h := c.slots[0]; h != nil && h.Ino() == ino && h.temporary && c.pick(2) == 0 {
 		k.handle = h
@@ -122,29 +122,29 @@ func (c *caller) hardLink() {
 }
 
 func (c *caller) unlink() {
-	n := c.pickName()
+	n := c.pickUsedName()
 	k := c.begin(0, "unlink %s", show(n)).changing()
 	c.end(k, c.proc.Unlink(k.ctx, n.Dir, n.Name))
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Unlink(nameOf(n)) }, model.Ino(n.Dir))
 }
 
 func (c *caller) rmdir() {
-	n := c.pickName()
+	n := c.pickUsedName()
 	k := c.begin(0, "rmdir %s", show(n)).changing()
 	c.end(k, c.proc.Rmdir(k.ctx, n.Dir, n.Name))
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Rmdir(nameOf(n)) }, model.Ino(n.Dir))
 }
 
 func (c *caller) removeTree() {
-	n := c.pickName()
+	n := c.pickUsedName()
 	k := c.begin(0, "remove the tree %s", show(n)).changing()
-	k.guarded = true
+	k.contested = true
 	c.end(k, c.proc.RemoveTree(k.ctx, nil, n.Dir, n.Name, fs.Remover{Root: true}))
 	c.history.Names(&k.Call, func(t *model.Tree) { t.RemoveTree(nameOf(n)) }, model.Ino(n.Dir))
 }
 
 func (c *caller) rename() {
-	from, to := c.pickName(), c.pickName()
+	from, to := c.pickUsedName(), c.pickNewName()
 	op, verb, rule := fs.Rename{Parent: from.Dir, Name: from.Name, NewParent: to.Dir, NewName: to.Name}, "rename", (*model.Tree).Rename
 	switch c.pick(6) {
 	case 4:
@@ -162,14 +162,49 @@ func (c *caller) rename() {
 		}
 		rule(t, nameOf(from), nameOf(to))
 	}, model.Ino(from.Dir), model.Ino(to.Dir))
+	c.noteMove(k, from, r.Attr.Ino)
+	if k.OK() && op.Flags == fs.RenameExchange && r.Replaced.Ino != 0 {
+		c.noteMove(k, to, r.Replaced.Ino)
+	}
+}
+
+// whiteout is the rename of overlayfs, which leaves a device under the old name.
+// The call does not return the device, so the model learns of it from the log, and it must not be lost.
+func (c *caller) whiteout() {
+	if !c.isWriteThrough() {
+		return
+	}
+	from, to := c.pickUsedName(), c.pickNewName()
+	k := c.begin(0, "rename %s %s, with a whiteout", show(from), show(to)).changing().reporting()
+	k.names = []fs.Name{from, to}
+	r, err := c.proc.RenameWhiteout(k.ctx, user, fs.Rename{Parent: from.Dir, Name: from.Name, NewParent: to.Dir, NewName: to.Name})
+	c.end(k, err)
+	c.history.Names(&k.Call, func(t *model.Tree) {
+		t.Rename(nameOf(from), nameOf(to))
+		t.Create(nameOf(from), model.Ino(k.created))
+	}, model.Ino(from.Dir), model.Ino(to.Dir))
+	c.noteMove(k, from, r.Attr.Ino)
+}
+
+// findName asks for the name of a directory, as the kernel does for a file handle.
+func (c *caller) findName() {
+	parent, dir := c.pickDir(), c.pickDir()
+	k := c.begin(0, "find the name of %d in %d", dir, parent)
+	if name, err := c.proc.NameOf(k.ctx, parent, dir); c.end(k, err) {
+		c.history.Names(&k.Call, func(t *model.Tree) { t.Lookup(model.Name{Dir: model.Ino(parent), Name: name}, model.Ino(dir)) })
+	}
+}
+
+// noteMove is noteNaming for a rename.
+func (c *caller) noteMove(k *call, from fs.Name, moved fs.Ino) {
 	if k.OK() {
-		c.Notef(c.name, "#%d moved %d", k.ID, r.Attr.Ino)
+		c.Notef(c.name, "#%d moved %d", k.ID, moved)
 	}
 	// If the file got its old name only during the call, the caller cannot have meant that file.
 	if !k.OK() || !slices.ContainsFunc(c.calls, func(o *call) bool {
 		return o != k && (o.End == 0 || o.End > k.Begin) && slices.Contains(o.names, from)
 	}) {
-		c.noteNaming(k, r.Attr.Ino)
+		c.noteNaming(k, moved)
 	}
 }
 

@@ -72,7 +72,7 @@ func (c *caller) cloneTree() {
 	}
 	k := c.begin(0, "clone the tree %d to %s", src, show(to)).changing()
 	var frozen, made *image
-	k.guarded, k.applied = true, func(op fs.Op) {
+	k.contested, k.applied = true, func(op fs.Op) {
 		if _, ok := op.(*fs.HoldSnapshot); ok {
 			frozen = c.image(src)
 		} else if _, ok := op.(*fs.Rename); ok {
@@ -123,7 +123,9 @@ func (w *world) adopt(k *call, made, source *image) {
 	for _, im := range made.all() {
 		w.history.Change(at, model.Ino(im.Ino), func(f *model.File) {
 			f.Write(0, values(im.content))
-			f.Set(model.Mode, model.Is(int(im.Mode^baseMode)))
+			f.Set(model.Mode, model.Is(modeOf(im.Attr)))
+			f.Set(model.Setuid, model.IsTrue(im.Mode&fs.ModeSetuid != 0))
+			f.Set(model.Capability, model.Is(im.capability))
 			f.Set(model.Owner, model.Is(int(im.UID%user.UID)))
 			f.Set(model.Mtime, model.Is(mtimeOf(im.Attr)))
 			f.Set(model.Xattr, model.Is(im.xattr))

@@ -3,20 +3,24 @@ package world
 import (
 	"path"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"dfs/fs/broadcast"
 	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/plan"
 )
 
 // staller delays goroutines of the product before they lock a mutex, as a busy machine does. That
 // opens the windows between two critical sections, in which no message travels.
 type staller struct {
 	env      *cluster.Env
+	plan     *plan.Plan
+	record   *plan.Plan // gets the stalls that happen
 	on       bool
-	visits   []int // by site.index
-	stalled  broadcast.Change
+	visits   []int            // by site.index
+	window   broadcast.Change // a goroutine stalls, or the reply to a commit is in flight
 	locks    int
 	lockedAt time.Duration // when locks was last a multiple of locksMax
 }
@@ -47,8 +51,6 @@ var routes = map[string]string{
 	"client.(*unresolvedTxs).add":                "route in-doubt transaction",
 }
 
-func newStaller(env *cluster.Env) *staller { return &staller{env: env} }
-
 func siteAt(pc uintptr) *site {
 	s, known := sites[pc]
 	if !known {
@@ -78,23 +80,36 @@ func (s *staller) beforeLock(pc uintptr) {
 		s.visits = append(s.visits, 0)
 	}
 	s.visits[at.index]++
-	if d := s.env.Dice("stalls"); d.IntN(4+min(s.visits[at.index], 300)) == 0 {
+	d := s.env.Dice(at.function)
+	id := plan.Stall(d.Uint32())
+	if int(id)%(4+min(s.visits[at.index], 300)) == 0 && s.plan.Has(stalls) || slices.Contains(s.plan.Stalls, id) {
+		s.record.Stalls = append(s.record.Stalls, id)
 		delay := cluster.Between(d, 20*time.Microsecond, 20*time.Millisecond)
 		s.env.Notef("", "    %s stalls for %v", at.function, delay)
 		if d.IntN(4) == 0 {
-			s.stalled.Announce()
+			s.window.Announce()
 		}
 		time.Sleep(delay)
 	}
 }
 
-// pause sleeps between two steps. A stall may end the pause early, so that calls meet the stalled work.
-func (s *staller) pause(d time.Duration) {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-s.stalled.Next():
+// pause sleeps before a step. An open window ends the pause early, so that calls meet unfinished work. A
+// timed plan wakes up, too, because that affects the order of other goroutines.
+func (s *staller) pause(step plan.Step) {
+	left, afterWindow := step.Pause, time.Duration(1+step.Caller)*time.Microsecond
+	if s.plan.Has(plan.Timed) {
+		left -= s.env.Elapsed()
+	}
+	if left <= 0 {
+		return
+	}
+	select {
+	case <-time.After(left):
+	case <-s.window.Next():
+		if s.plan.Has(plan.Timed) {
+			afterWindow = step.Pause - s.env.Elapsed()
 		}
+		time.Sleep(afterWindow)
 	}
 }
 

@@ -33,6 +33,7 @@ type world struct {
 	*cluster.Cluster
 	cfg      Config
 	plan     *plan.Plan
+	timed    *plan.Plan // see plan.Result
 	life     context.Context
 	history  *model.History
 	blocks   blockCodec
@@ -52,7 +53,9 @@ type world struct {
 	deletions  []deletion
 
 	faults    sync.WaitGroup
-	disturbed time.Time                     // until when faults may make calls time out
+	disturbed time.Time // until when faults may make calls time out
+	limits    limitWatch
+	movedOut  bool                          // a file or directory may have left the subtree, or was deleted
 	limited   time.Time                     // until when a mount may be unaware of a new quota or policy
 	sessions  map[fs.SessionID]*mount       // all that were opened
 	ended     map[fs.SessionID]model.Moment // when the log has ended a session, or its process has died
@@ -64,7 +67,8 @@ type world struct {
 func Run(p *plan.Plan, cfg Config) plan.Result {
 	env := cluster.NewEnv(p.Seed, cfg.Trace)
 	life, end := context.WithCancel(context.Background())
-	w := &world{cfg: cfg, plan: p, life: life, history: model.New(), blocks: codecFor(p), stalls: newStaller(env)}
+	w := &world{cfg: cfg, plan: p, life: life, history: model.New(), blocks: codecFor(p), timed: &plan.Plan{Seed: p.Seed}}
+	w.stalls = &staller{env: env, plan: p, record: w.timed}
 	seeded.Start(p.Seed, w.stalls.beforeLock)
 	defer seeded.Stop()
 	w.form(env)
@@ -74,6 +78,7 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 		w.failf("%v", err)
 	}
 	w.checkLocks()
+	w.checkReliance()
 	end()
 	time.Sleep(time.Hour) // all messages arrive; synctest reports the goroutines that are left then
 	return w.result("")
@@ -84,8 +89,11 @@ func (w *world) form(env *cluster.Env) {
 	w.writes = map[fs.Ino]int{}
 	w.sessions, w.ended = map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
 	for _, f := range w.plan.Features {
-		env.Reached["feature "+string(f)]++
+		if env.Reached["feature "+string(f)]++; f != stalls && f != plan.Timed {
+			w.timed.Features = append(w.timed.Features, f)
+		}
 	}
+	w.timed.Features = append(w.timed.Features, plan.Timed)
 	w.Cluster = cluster.New(w.life, env, cluster.Config{Trash: w.plan.Has(trash), SessionTimeout: w.sessionTimeout(),
 		Level: either(w, oldLevel, 1+w.plan.Seed%(state.NewestLevel-1), state.NewestLevel), Applied: w.applied})
 	w.operator = w.Connect(&cluster.Link{Name: "op"})
@@ -114,7 +122,8 @@ func (w *world) sessionTimeout() time.Duration {
 func (w *world) work() {
 	w.Notef("", "the plan begins")
 	w.Slow, w.VerySlow, w.Lossy = either(w, slow, 0.15, 0), either(w, verySlow, 0.005, 0), either(w, lossy, 0.01, 0)
-	w.stalls.on, w.Distance = w.plan.Has(stalls), either(w, leisurely, 50*time.Millisecond, 0)
+	w.stalls.on, w.Distance = w.plan.Has(stalls) || len(w.plan.Stalls) > 0, either(w, leisurely, 50*time.Millisecond, 0)
+	w.Store.Refusals = either(w, flakyStore, 0.15, 0)
 	var callers sync.WaitGroup
 	for n := range plan.Callers {
 		c := &caller{mount: w.mounts[n/2], name: plan.CallerName(n)}
@@ -153,6 +162,9 @@ func (w *world) now() time.Time {
 
 func (w *world) result(failure string) plan.Result {
 	r := plan.Result{Failure: failure, Digest: w.Digest, Reached: w.Reached}
+	if failure != "" {
+		r.Timed = w.timed
+	}
 	for _, k := range w.calls {
 		if k.step != "" {
 			r.Calls++

@@ -1,0 +1,47 @@
+package world
+
+import (
+	"slices"
+
+	"dfs/fs"
+)
+
+// effect is what the committed operations of a call have done to names.
+type effect struct {
+	names   []fs.Name
+	unnamed []fs.Ino // the inodes that have lost their last name
+}
+
+// noteEffect is called for each committed operation.
+func (w *world) noteEffect(op fs.Op, r *fs.Result) {
+	e, k := op.Effects(), w.stamps[timeOf(op)]
+	if k == nil || len(e.Names) == 0 {
+		return
+	}
+	k.effect.names = append(k.effect.names, e.Names...)
+	for _, a := range []fs.Attr{r.Attr, r.Replaced} {
+		if a.Ino != 0 && a.Nlink == 0 {
+			k.effect.unnamed = append(k.effect.unnamed, a.Ino)
+		}
+	}
+	w.movedOut = w.movedOut || !e.NewNames
+}
+
+// checkReliance verifies that what is left after a loss is an earlier moment of the work: a change that
+// was acknowledged on top of a lost one must be lost, too.
+func (w *world) checkReliance() {
+	for i, lost := range w.calls {
+		gaveName := len(lost.names) > 1 || lost.linked != 0 || lost.created != 0
+		if !gaveName || !lost.OK() || lost.Committed != 0 {
+			continue
+		}
+		cause, _ := w.history.CauseAfter(lost.Mount, lost.Begin)
+		for _, k := range w.calls[i:] {
+			onTop := k.Mount == lost.Mount && k.OK() && lost.End < k.Begin && k.End < cause
+			if onTop && (slices.Contains(k.effect.unnamed, lost.linked) ||
+				slices.ContainsFunc(k.effect.names, func(n fs.Name) bool { return slices.Contains(lost.names, n) })) {
+				w.failf("reliance: #%d was committed, although it builds on the lost #%d", k.ID, lost.ID)
+			}
+		}
+	}
+}
