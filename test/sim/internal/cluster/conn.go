@@ -61,6 +61,9 @@ func exchange[T any](ctx context.Context, n *Conn, name string, serve func(conte
 	}
 	replies, d := make(chan reply, 2), n.c.Dice(n.link.Name+name)
 	there, back := n.c.latency(d), n.c.latency(d)
+	if d.Float64() < n.c.Late {
+		back += Between(d, 5*time.Millisecond, 200*time.Millisecond)
+	}
 	dropsRequest, dropsReply := n.drops(d), n.drops(d)
 	if d.Float64() < n.c.Lossy { // the sender gives up, and the request overlaps with the next attempt
 		n.c.Reached[Repeated]++

@@ -24,6 +24,8 @@ type Env struct {
 
 	// The shares of messages that are slow, that take seconds, and that are dropped or repeated.
 	Slow, VerySlow, Lossy float64
+	// Late is the share of replies that take much longer than their requests.
+	Late float64
 	// Distance is added to the time that each message travels, at most.
 	Distance time.Duration
 

@@ -32,6 +32,7 @@ const (
 	fewFiles      plan.Feature = "few-files"
 	ownDirs       plan.Feature = "own-directories" // each mount mostly works alone
 	slow          plan.Feature = "slow-messages"
+	lateReplies   plan.Feature = "late-replies" // many later requests overtake a reply
 	verySlow      plan.Feature = "very-slow-messages"
 	lossy         plan.Feature = "lossy-network"
 	stalls        plan.Feature = "stalls"
@@ -47,11 +48,11 @@ var features = []struct {
 	plan.Feature
 	share int
 }{
-	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 15}, {writeThrough, 15}, {hard, 20}, {courteous, 70},
+	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 20}, {writeThrough, 30}, {hard, 20}, {courteous, 70},
 	{shortSessions, 60}, {rescue, 30}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
-	{watchful, 40}, {flakyStore, 15},
+	{watchful, 40}, {flakyStore, 15}, {lateReplies, 35},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.
@@ -167,12 +168,12 @@ func Draw(seed uint64) *plan.Plan {
 	}
 	urn = append(urn, drawKinds(d, faults, 20*d.IntN(4))...)
 	callers, hurry, rests := []int{1, 2, 2, 2, 3, 4, 5, plan.Callers}[d.IntN(8)], d.Float64(), 0.03*float64(d.IntN(3))
-	pauseMax := 30 * time.Millisecond
+	firstCaller, pauseMax := 2*d.IntN(plan.Mounts), 30*time.Millisecond
 	if p.Has(leisurely) {
 		pauseMax = 500 * time.Millisecond
 	}
 	for range 100 + d.IntN(500) {
-		s := plan.Step{Caller: d.IntN(callers), Kind: urn[d.IntN(len(urn))]}
+		s := plan.Step{Caller: (firstCaller + d.IntN(callers)) % plan.Callers, Kind: urn[d.IntN(len(urn))]}
 		switch x := d.Float64(); {
 		case x < rests:
 			s.Pause = cluster.Between(d, 100*time.Millisecond, 8*time.Second).Round(time.Millisecond)

@@ -123,7 +123,7 @@ func (w *world) work() {
 	w.Notef("", "the plan begins")
 	w.Slow, w.VerySlow, w.Lossy = either(w, slow, 0.15, 0), either(w, verySlow, 0.005, 0), either(w, lossy, 0.01, 0)
 	w.stalls.on, w.Distance = w.plan.Has(stalls) || len(w.plan.Stalls) > 0, either(w, leisurely, 50*time.Millisecond, 0)
-	w.Store.Refusals = either(w, flakyStore, 0.15, 0)
+	w.Late, w.Store.Refusals = either(w, lateReplies, 0.2, 0), either(w, flakyStore, 0.15, 0)
 	var callers sync.WaitGroup
 	for n := range plan.Callers {
 		c := &caller{mount: w.mounts[n/2], name: plan.CallerName(n)}
