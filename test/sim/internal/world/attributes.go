@@ -164,8 +164,11 @@ func (c *caller) endGetxattr(k *call, field model.Field, value []byte, err error
 
 // capability sets, removes or reads the capabilities of a file, which each write removes.
 func (c *caller) capability() {
-	switch ino := c.pickFile(); {
-	case ino == 0:
+	h := c.pickHandle() // a deleted file that nobody has open may lack its last writes
+	if h == nil {
+		return
+	}
+	switch ino := h.Ino(); {
 	case c.pick(2) == 0:
 		k := c.begin(ino, "setcap %d", ino).changing()
 		c.end(k, c.proc.Setxattr(k.ctx, ino, fs.CapabilityXattr, []byte{byte(k.value())}, 0))

@@ -98,7 +98,7 @@ func (c *caller) pickDir() fs.Ino {
 	switch n := c.pick(12); {
 	case n < 4 && len(c.dirs) > 0:
 		return c.dirs[n%len(c.dirs)]
-	case n == 4:
+	case n == 4, n < 8 && c.plan.Has(roaming):
 		return c.proc.Root()
 	}
 	return c.home
@@ -121,6 +121,9 @@ func (c *caller) pickUsedName() fs.Name {
 // pickNewName is pickName for a call that gives the name to a file.
 func (c *caller) pickNewName() fs.Name {
 	n := c.pickName()
+	if c.pick(3) == 2 {
+		n = c.pickUsedName()
+	}
 	c.given = append(c.given, n)
 	return n
 }

@@ -15,7 +15,7 @@ const (
 	trashOffHere  plan.Feature = "trash-off-in-root"
 	oldLevel      plan.Feature = "old-level"
 	subtree       plan.Feature = "subtree"       // mount c shows only /s
-	writeThrough  plan.Feature = "write-through" // mount b has no journal, like a gateway
+	writeThrough  plan.Feature = "write-through" // mounts a and b have no journal, like gateways
 	hard          plan.Feature = "hard"
 	courteous     plan.Feature = "courteous"
 	shortSessions plan.Feature = "short-sessions"
@@ -30,6 +30,7 @@ const (
 	fastClock     plan.Feature = "fast-clock" // the wall clock runs fast, so work in the background is soon due
 	uncached      plan.Feature = "uncached"   // contended files are written without a lease
 	fewFiles      plan.Feature = "few-files"
+	roaming       plan.Feature = "roaming"         // callers use all directories alike
 	ownDirs       plan.Feature = "own-directories" // each mount mostly works alone
 	slow          plan.Feature = "slow-messages"
 	lateReplies   plan.Feature = "late-replies" // many later requests overtake a reply
@@ -48,11 +49,11 @@ var features = []struct {
 	plan.Feature
 	share int
 }{
-	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 20}, {writeThrough, 30}, {hard, 20}, {courteous, 70},
+	{trash, 60}, {trashOffHere, 20}, {oldLevel, 10}, {subtree, 20}, {writeThrough, 25}, {hard, 20}, {courteous, 70},
 	{shortSessions, 60}, {rescue, 30}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
-	{watchful, 40}, {flakyStore, 15}, {lateReplies, 35},
+	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.

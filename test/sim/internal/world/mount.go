@@ -54,7 +54,7 @@ const sharedDir = "s"
 
 func (m *mount) isSubtree() bool { return m.plan.Has(subtree) && m.link.Name == "c" }
 
-func (m *mount) isWriteThrough() bool { return m.plan.Has(writeThrough) && m.link.Name == "b" }
+func (m *mount) isWriteThrough() bool { return m.plan.Has(writeThrough) && m.link.Name != "c" }
 
 func (m *mount) config() vfs.Config {
 	w, block := m.world, int(m.blocks)

@@ -36,6 +36,9 @@ func (w *world) checkReliance() {
 			continue
 		}
 		cause, _ := w.history.CauseAfter(lost.Mount, lost.Begin)
+		if slices.ContainsFunc(w.mounts[lost.Mount-1].losses, func(l loss) bool { return lost.Begin < l.at && l.at < cause }) {
+			continue // an earlier cause may have dropped the change at any time
+		}
 		for _, k := range w.calls[i:] {
 			onTop := k.Mount == lost.Mount && k.OK() && lost.End < k.Begin && k.End < cause
 			if onTop && (slices.Contains(k.effect.unnamed, lost.linked) ||
