@@ -57,7 +57,7 @@ type Mount struct {
 	// Courteous asks the leader to keep the session while it is silent, until somebody needs what it
 	// holds, or for AwayMax. In return the mount treats its shared leases on directories as void
 	// whenever its lease time has lapsed. The session's record does not store this field: the leader
-	// learns it from Keepalive.Courteous.
+	// learns it from OpenSession, and a later leader from Keepalive.Courteous.
 	Courteous bool
 }
 

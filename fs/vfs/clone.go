@@ -189,7 +189,7 @@ func (f *FS) commitMove(ctx context.Context, g Guards, dst fs.Ino,
 			return fs.Attr{}, err
 		}
 		defer n.Unlock()
-		if err := n.DrainWhole(ctx); err != nil { // what this mount has written breaks a guard
+		if err := n.DrainWhole(ctx); err != nil { // unflushed writes then break a guard
 			return fs.Attr{}, err
 		}
 	}

@@ -21,8 +21,9 @@ func (at attributes) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]b
 
 // Listxattr returns the names of the extended attributes, sorted.
 func (at attributes) Listxattr(ctx context.Context, ino fs.Ino) ([]string, error) {
+	lost := at.writer.HasLostCapabilities(ino) // first, because the flush may overtake the reply
 	names, err := at.client.Listxattr(ctx, ino)
-	if at.writer.HasLostCapabilities(ino) {
+	if lost {
 		names = slices.DeleteFunc(names, func(name string) bool { return name == fs.CapabilityXattr })
 	}
 	return names, err

@@ -185,7 +185,7 @@ func (g *postgres) verify() error {
 func (g *postgres) finish() error {
 	if g.kills.Load() == 0 {
 		for _, level := range []string{"WARNING:", "ERROR:", "PANIC:"} {
-			if g.server.Logged(level) {
+			if strings.Contains(g.server.Output(), level) {
 				return fmt.Errorf("the server has logged %s\n%s", level, g.server.Tail(20))
 			}
 		}

@@ -108,11 +108,13 @@ func (c *Cache) missing(ino fs.Ino) *Obstacle {
 // records.
 func (c *Cache) needsLeader(op fs.Op) bool {
 	// With a change of data, the leader removes the capabilities that the file had before the transaction.
-	// So no change of capabilities may share a transaction with data.
+	// So no change of capabilities may share a transaction with data. Flags depend on the feature level,
+	// which only the leader knows.
+	//
 	// partial: the other operations change no extended attribute
 	switch op := op.(type) {
 	case *fs.Setxattr:
-		return op.Name == fs.CapabilityXattr || op.Flags == fs.XattrSetFlags // only the leader knows the feature level
+		return op.Name == fs.CapabilityXattr || op.Flags == fs.XattrSetFlags
 	case *fs.Removexattr:
 		return op.Name == fs.CapabilityXattr && c.mayHaveCapabilities(op.Ino)
 	}

@@ -23,6 +23,11 @@ func (c *Cache) BeginDecision(ops []fs.Op) (end func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	inos, dirs := c.changedBy(ops...), c.dirsOfUnknownNames(ops)
+	for _, op := range ops {
+		if created := op.Effects().Creates; created != 0 { // a lookup may bring its lease before the reply does
+			inos = append(inos, created)
+		}
+	}
 	add := func(change int) {
 		count(c.deciding.on, inos, change)
 		count(c.deciding.in, dirs, change)

@@ -32,7 +32,7 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 	return needs, err
 }
 
-// checkMoved repeats the check of PrepareName for the files that renames would move now. A name means
+// checkMoved repeats the check of PrepareName for the files that a rename would move now. A name means
 // another file than before if the journal has dropped an operation meanwhile.
 func (w *Writer) checkMoved(ctx context.Context, ops []fs.Op) (lost error) {
 	check := func(dir fs.Ino, name string) {
@@ -41,11 +41,12 @@ func (w *Writer) checkMoved(ctx context.Context, ops []fs.Op) (lost error) {
 			w.ifInUse(a.Ino, func(n *Inode) { lost = n.incompleteError() })
 		}
 	}
-	for _, op := range ops {
+	for _, op := range slices.Backward(ops) {
 		if op, ok := op.(*fs.Rename); ok {
 			if check(op.Parent, op.Name); op.Flags&fs.RenameExchange != 0 {
 				check(op.NewParent, op.NewName)
 			}
+			break // an earlier rename only moves the target aside
 		}
 	}
 	return lost

@@ -103,6 +103,7 @@ type shownFiles struct {
 }
 
 func (f shownFiles) Attr(ino fs.Ino) (*fs.Attr, error) {
+	defer f.w.Use(ino).Release() // keeps the result of a flush that overtakes the reply
 	a, err := f.w.client.Getattr(f.ctx, ino)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -178,7 +178,9 @@ func (r *Repairer) examine(t Topology) error {
 			if step.isStep() && p.phase.includes(&step) {
 				p.todo = append(p.todo, page[i].ID)
 			} else if step.missing && p.phase == anyBlob && !leaving[page[i].ID] {
-				stuck++
+if p.found++; !t.hasSuspectTarget(&page[i], avoid[i]) {
+stuck++
+}
 			}
 		}
 		p.examined += uint64(len(page))
@@ -186,15 +188,13 @@ func (r *Repairer) examine(t Topology) error {
 			p.after = page[len(page)-1].ID
 		}
 	}
-	if p.found += len(p.todo) + int(stuck); !more {
+	if p.found += len(p.todo); !more {
 		p.endPhase()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progress.Running = p.next.IsZero()
-	if !t.anySuspect() { // such a node is soon alive again, or dead
-		r.progress.Stuck += stuck
-	}
+	r.progress.Stuck += stuck
 	r.progress.Done = min(float64(p.examined)/float64(max(total, 1)*uint64(Phases-p.first)), 1)
 	return nil
 }

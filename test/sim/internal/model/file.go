@@ -42,12 +42,13 @@ const (
 // File is the content and the attributes of an inode. A field has one value, except after a loss or a
 // call with an unknown outcome. The next call that sees the field then settles it.
 type File struct {
-	values  [fields]Values
-	earlier [fields]Values // the values that unsynced changes have replaced
-	writer  Mount          // has made these changes
-	untold  [readers]uint8 // the mounts on which a kind of call must report a loss before it succeeds
-	now     Moment         // the latest beginning of a call so far
-	wrong   bool           // the call's result is impossible
+	values   [fields]Values
+	earlier  [fields]Values // the values that unsynced changes have replaced
+	writer   Mount          // has made these changes
+	untold   [readers]uint8 // the mounts on which a kind of call must report a loss before it succeeds
+	reported Moment         // the end of these losses; History.isTold judges later calls
+	now      Moment         // the latest beginning of a call so far
+	wrong    bool           // the call's result is impossible
 }
 
 func newFile() (f File) {

@@ -116,7 +116,8 @@ func (f *File) sync(c *Call, first Field, own, other reader) {
 }
 
 // lose lets the fields from one on have any value that they have had since they were last durable.
-func (f File) lose(from Field, tell ...reader) File {
+func (f File) lose(from Field, reported Moment, tell ...reader) File {
+	f.reported = max(f.reported, reported)
 	for i := from; i < fields; i++ {
 		f.values[i] |= f.earlier[i]
 	}
@@ -133,7 +134,7 @@ type fileLoss struct {
 }
 
 // isTold returns false if a reader has succeeded after a loss although no call had reported it. File.untold
-// would show the same, but only after a long search.
+// does the same for calls that begin before the mount knows of the loss.
 func (h *History) isTold(l Loss, r reader) bool {
 	events := h.files[l.Ino]
 	return !slices.ContainsFunc(events, func(e fileEvent) bool {
@@ -144,13 +145,23 @@ func (h *History) isTold(l Loss, r reader) bool {
 	})
 }
 
+// isToldToSync is isTold for syncs of the whole mount.
+func (h *History) isToldToSync(l Loss) bool {
+	return !slices.ContainsFunc(h.syncs, func(s syncCall) bool {
+		return s.ino == 0 && s.Mount == l.Mount && s.OK() && s.Begin > l.End &&
+			!slices.ContainsFunc(h.syncs, func(o syncCall) bool {
+				return o.ino == 0 && o.Mount == l.Mount && !o.OK() && o.Overlaps(Span{l.Begin, s.End})
+			})
+	})
+}
+
 // mayHaveReported reports whether a call has failed with an error that can be about a loss.
 func (c *Call) mayHaveReported() bool { return c.Unknown || c.Refusal == Other }
 
 func (h *History) fileEvents(ino Ino) (events []event[File]) {
 	var losses []fileLoss
 	for _, l := range h.Losses {
-		if l.Ino == ino && h.isTold(l, byFsync) {
+		if l.Ino == ino && h.isTold(l, byFsync) && h.isToldToSync(l) {
 			losses = append(losses, fileLoss{l, h.isTold(l, byNaming)})
 		}
 	}
@@ -175,14 +186,15 @@ func (e fileEvent) outcomes(f File, losses []fileLoss) iter.Seq[File] {
 			after := e.apply(f)
 			return after.wrong || yield(after)
 		}
-		attributes, data := false, false
+		attributes, data, reported := false, false, Moment(0)
 		for _, l := range losses {
 			if l.Mount == f.writer && l.Overlaps(Span{f.now, e.effective().End}) && (e.role != rescues || l.End < e.Begin) {
-				attributes, data = true, data || l.ofData
+				attributes, data, reported = true, data || l.ofData, max(reported, l.End)
 			}
 		}
 		// The loss comes first because it allows more values. Otherwise a late read would make the search go far back.
-		if data && !try(f.lose(0, byFsync, bySync, byNaming)) || attributes && !try(f.lose(Mtime, byFsync, bySync)) {
+		if data && !try(f.lose(0, reported, byFsync, bySync, byNaming)) ||
+			attributes && !try(f.lose(Mtime, reported, byFsync, bySync)) {
 			return
 		}
 		if try(f) && e.Unknown && e.role == changes {
@@ -192,7 +204,9 @@ func (e fileEvent) outcomes(f File, losses []fileLoss) iter.Seq[File] {
 }
 
 func (e fileEvent) apply(f File) File {
-	f.now = max(f.now, e.Begin)
+	if f.now = max(f.now, e.Begin); e.Begin > f.reported {
+		f.untold, f.reported = [readers]uint8{}, 0
+	}
 	if e.role < syncs && f.writer != e.Mount { // what another mount sees is durable
 		f.earlier, f.writer = [fields]Values{}, 0
 	}

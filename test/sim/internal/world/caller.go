@@ -42,7 +42,7 @@ type call struct {
 	changes   bool
 	reports   bool        // its error may be about an earlier loss
 	guards    vfs.Guards  // its preconditions
-	contested bool        // it gives up if others change what it works on
+	contested bool        // it may fail with EBUSY or a conflict when other calls interfere
 	linked    fs.Ino      // the file to which it adds a name
 	effect    effect      // of its committed operations
 	applied   func(fs.Op) // gets the committed operations of a call that makes several transactions

@@ -27,7 +27,7 @@ func (c *caller) renameWith() {
 	k := c.begin(0, "rename %s %s %s", show(from), show(to),
 		[]string{"if it is unchanged", "after moving that aside"}[way]).changing().reporting()
 	k.guards = guardsOf(a)
-	k.names = []fs.Name{to, aside}
+	k.names = []fs.Name{from, to, aside}[:2+way]
 	var err error
 	switch way {
 	case 0:

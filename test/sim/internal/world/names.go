@@ -58,7 +58,7 @@ func (c *caller) fsyncDir() {
 
 // endCreate ends a call that adds an inode under a name.
 func (c *caller) endCreate(k *call, n fs.Name, a fs.Attr, err error) {
-	if err == nil {
+	if k.names = []fs.Name{n}; err == nil {
 		k.created = a.Ino
 		c.Notef(c.name, "#%d made %d", k.ID, a.Ino)
 		c.remember(a)
@@ -169,7 +169,8 @@ func (c *caller) rename() {
 }
 
 // whiteout is the rename of overlayfs, which leaves a device under the old name.
-// The call does not return the device, so the model learns of it from the log, and it must not be lost.
+// The call does not return the device, so the model learns of it from the log. That needs a mount
+// without a journal, which commits every call that succeeds.
 func (c *caller) whiteout() {
 	if !c.isWriteThrough() {
 		return

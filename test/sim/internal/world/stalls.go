@@ -93,8 +93,9 @@ func (s *staller) beforeLock(pc uintptr) {
 	}
 }
 
-// pause sleeps before a step. An open window ends the pause early, so that calls meet unfinished work. A
-// timed plan wakes up, too, because that affects the order of other goroutines.
+// pause sleeps before a step. A stall or a commit may end the pause early, so that calls meet unfinished
+// work. In a timed plan the caller then sleeps on: without the wake-up, goroutines would run in another
+// order than in the run that the plan repeats.
 func (s *staller) pause(step plan.Step) {
 	left, afterWindow := step.Pause, time.Duration(1+step.Caller)*time.Microsecond
 	if s.plan.Has(plan.Timed) {
