@@ -153,7 +153,11 @@ func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr,
 	if _, err := dst.Drain(ctx); err != nil {
 		return fs.Attr{}, err
 	}
-	r, err := h.f.replace(ctx, g, h.Ino(), h.n.Attr().Size, m)
+	src, err := h.n.Refresh(ctx) // other mounts may have changed a source that has a name
+	if err != nil {
+		return fs.Attr{}, err
+	}
+	r, err := h.f.replace(ctx, g, h.Ino(), src.Size, m)
 	if err != nil {
 		return fs.Attr{}, fs.StaleIfGone(err) // if dst is gone that is a conflict, so this error is about the source
 	}

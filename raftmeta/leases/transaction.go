@@ -20,6 +20,7 @@ type Transaction struct {
 	let     []pending // ended by End
 	names   []fs.Name // locked
 	created []fs.Lease
+unknown []fs.Lease // those of created that no earlier attempt has granted
 }
 
 // Begin waits until a session's transaction may be proposed in this term. End must follow. call
@@ -122,8 +123,11 @@ func (w *Transaction) grantCreated(inos []fs.Ino, used bool) {
 				w.manager.table.Count(w.session) >= fs.LeasesMax {
 				break
 			}
-			if g := w.manager.table.Born(w.session, ino, used); g.Mode > fs.LeaseNone {
-				w.created = append(w.created, g)
+			held := w.manager.table.Holds(w.session, ino)
+if g := w.manager.table.Born(w.session, ino, used); g.Mode > fs.LeaseNone {
+if w.created = append(w.created, g); held == fs.LeaseNone {
+w.unknown = append(w.unknown, g)
+}
 			}
 		}
 		return nil
@@ -135,8 +139,11 @@ func (w *Transaction) Born() []fs.Lease { return w.created }
 
 // End must be called when the transaction has been applied, or never will be in this term. done:
 // this attempt has carried it out. If not, the leases on the inodes that it would have created are
-// void.
+// void, unless the session had them before: a late copy of a committed transaction may fail.
 func (w *Transaction) End(done bool) {
+if !done {
+w.created = w.unknown
+}
 	w.manager.end(w.created, w.session, done)
 	w.manager.abandon(w.let)
 	w.manager.unlockNames(w.names)

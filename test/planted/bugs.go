@@ -5,7 +5,7 @@ type bug struct {
 	what      string
 	file      string // relative to the root of the repository
 	code, bad string // bad replaces code, which must occur exactly once
-	pkg, run  string // go test -run RUN PKG; for the simulation, run is how long it may search
+	pkg, run  string // go test -run RUN PKG
 }
 
 var bugs = []bug{

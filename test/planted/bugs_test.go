@@ -14,11 +14,13 @@ var testFunction = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 // renamed the tests that must notice it.
 func TestBugs_StillApply(t *testing.T) {
 	t.Chdir("../..")
-	for _, b := range allBugs() {
-		if _, err := b.source(); err != nil {
+	for _, b := range trials() {
+		if _, err := writeOverlay(t.TempDir(), b.edits); err != nil {
 			t.Errorf("%s: %v", b.what, err)
 		}
-		if b.pkg != simulation && !slices.ContainsFunc(testsIn(t, b.pkg), regexp.MustCompile(b.run).MatchString) {
+	}
+	for _, b := range bugs {
+		if !slices.ContainsFunc(testsIn(t, b.pkg), regexp.MustCompile(b.run).MatchString) {
 			t.Errorf("%s: no test in %s matches %s; update bugs.go", b.what, b.pkg, b.run)
 		}
 	}

@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -12,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 )
@@ -33,12 +33,16 @@ func run(only string) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // a leftover is harmless
 	planted, caught := 0, 0
-	for _, b := range allBugs() {
+	for _, b := range trials() {
 		if !strings.Contains(b.what, only) {
 			continue
 		}
 		planted++
-		found, took, err := plant(dir, &b)
+		overlay, err := writeOverlay(dir, b.edits)
+		if err != nil {
+			return fmt.Errorf("%s: %w", b.what, err)
+		}
+		found, took, err := b.test(overlay)
 		if err != nil {
 			return fmt.Errorf("%s: %w", b.what, err)
 		}
@@ -56,65 +60,56 @@ func run(only string) error {
 	return nil
 }
 
-// source returns the file with the bug in it.
-func (b *bug) source() ([]byte, error) {
-	text, err := os.ReadFile(b.file)
-	if err != nil {
-		return nil, err
-	}
-	if n := strings.Count(string(text), b.code); n != 1 {
-		return nil, fmt.Errorf("%s contains %q %d times, want once; update bugs.go", b.file, b.code, n)
-	}
-	return []byte(strings.Replace(string(text), b.code, b.bad, 1)), nil
+// edit replaces code, which must occur exactly once in a file.
+type edit struct{ file, code, bad string }
+
+// trial is a bug, and the test that must notice it in a build with an overlay.
+type trial struct {
+	what  string
+	edits []edit
+	test  func(overlay string) (caught bool, details string, err error)
 }
 
-// plant runs the tests with one bug, and reports whether one of them fails.
-func plant(dir string, b *bug) (caught bool, took string, err error) {
-	source, err := b.source()
-	if err != nil {
-		return false, "", err
+func trials() (list []trial) {
+	for _, b := range bugs {
+		list = append(list, trial{b.what, []edit{{b.file, b.code, b.bad}}, b.test})
 	}
-	changed := filepath.Join(dir, "changed.go")
-	if err := os.WriteFile(changed, source, 0o600); err != nil {
-		return false, "", err
+	for _, f := range pastFaults {
+		list = append(list, trial{"sim: " + f.mendedBy + " " + f.what, f.edits, search})
 	}
-	path, err := filepath.Abs(b.file)
-	if err != nil {
-		return false, "", err
+	return list
+}
+
+// writeOverlay writes edited copies of source files into dir, and returns the file for "go build -overlay".
+func writeOverlay(dir string, edits []edit) (string, error) {
+	copies := map[string]string{}
+	for i, e := range edits {
+		text, err := os.ReadFile(cmp.Or(copies[e.file], e.file))
+		if err != nil {
+			return "", err
+		}
+		if n := strings.Count(string(text), e.code); n != 1 {
+			return "", fmt.Errorf("%s contains %q %d times, want once; update test/planted", e.file, e.code, n)
+		}
+		copies[e.file] = filepath.Join(dir, fmt.Sprint(i, ".go"))
+		if err := os.WriteFile(copies[e.file], []byte(strings.Replace(string(text), e.code, e.bad, 1)), 0o600); err != nil {
+			return "", err
+		}
 	}
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{path: changed}})
-	if err != nil {
-		return false, "", err
-	}
-	file := filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(file, overlay, 0o600); err != nil {
-		return false, "", err
-	}
-	cmd := exec.Command("go", "test", "-count=1", "-failfast", "-vet=off", "-timeout", "5m", "-overlay", file,
+	path := filepath.Join(dir, "overlay.json")
+	text, err := json.Marshal(struct{ Replace map[string]string }{copies})
+	return path, errors.Join(err, os.WriteFile(path, text, 0o600))
+}
+
+// test reports whether one of the bug's tests fails.
+func (b bug) test(overlay string) (caught bool, took string, err error) {
+	cmd := exec.Command("go", "test", "-count=1", "-failfast", "-vet=off", "-timeout", "5m", "-overlay", overlay,
 		"-run", b.run, b.pkg)
-	if b.pkg == simulation {
-		cmd = exec.Command("go", "run", simulation, "-overlay", file, "-from", "1", "-time", b.run, "-shrink", "0", "-out", dir)
-	}
 	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=1") // the source tree stays as it is
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
-	took = time.Since(began).Round(time.Second).String()
-	if m := searched.FindSubmatch(out); m != nil { // without the time to build
-		took = string(m[1])
-	}
-	if m := failedSeed.FindSubmatch(out); m != nil {
-		took += fmt.Sprintf(", seed %s, check %s", m[1], m[2])
-	}
-	if err == nil {
-		return false, took, nil
-	}
-	if !strings.Contains(string(out), "--- FAIL") && !strings.Contains(string(out), "panic: ") {
+	if err != nil && !strings.Contains(string(out), "--- FAIL") && !strings.Contains(string(out), "panic: ") {
 		return false, "", fmt.Errorf("the tests did not run: %w\n%s", err, out)
 	}
-	return true, took, nil
+	return err != nil, time.Since(began).Round(time.Second).String(), nil
 }
-
-var (
-	searched   = regexp.MustCompile(`searched for (\S+)`)
-	failedSeed = regexp.MustCompile(`SEED=(\d+): ([^:]*)`)
-)

@@ -1,52 +1,85 @@
 package main
 
-import "slices"
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+)
 
-const simulation = "./test/sim"
+// pastFault is a fault that dfs has had. The simulation must find it within a minute, by a search and
+// without its stored plans.
+type pastFault struct {
+	mendedBy string // the commit
+	what     string
+	edits    []edit
+}
 
-func allBugs() []bug { return slices.Concat(bugs, simulated) }
+var pastFaults = []pastFault{
+	{"c2028156", "a rename is committed although the file's data was refused", []edit{
+		{"fs/vfs/writeback/commit.go", "j.failPart(p, err)\n\tc.dropNamesOfLostData(j)", "j.failPart(p, err)"},
+	}},
+	{"c2028156", "operations are committed although they rely on a dropped one", []edit{
+		{"fs/vfs/journal/drop.go",
+			"linked[b.losers[op]] || containsAny(created, e.Changes) || containsAny(names, e.Names)", "containsAny(created, e.Changes)"},
+	}},
+	{"c072ab33", "an offload undoes the truncation of a closed file", []edit{
+		{"fs/vfs/writeback/setattr.go", "n, unlimited := w.Use(s.Ino), ctx",
+			"n, unlimited := w.useIfPresent(s.Ino), ctx\nif n == nil {\nreturn w.setattrInSteps(ctx, s)\n}"},
+	}},
+	{"c072ab33", "a file that has lost data is renamed without an error", []edit{
+		{"fs/vfs/writeback/naming.go", "lost := n.incompleteError(); lost != nil", "lost := error(nil); lost != nil"},
+	}},
+	{"510fd4f6", "the cache follows transactions in the order of their replies", []edit{
+		{"fs/vfs/cache/commit.go", "case !ok || a.Version == old.Version+1:", "case !ok || old.Ino != 0:"},
+	}},
+	{"f52caa99", "a reply of the leader undoes the journal's changes", []edit{
+		{"fs/vfs/cache/decision.go", "if len(t.deciding.on) == 0 {", "if a, _ := t.records.Attr(ino); !a.IsDir() {"},
+		{"fs/vfs/writeback/inode.go", "n.w.cache.Cached(n.ino); ok {\n\t\tn.setAttr(cached)",
+			"n.w.cache.Cached(n.ino); ok && cached.Version >= a.Version {\n\t\tn.keepIfNewest(cached)"},
+	}},
+	{"fb89dcaa", "a late reply leaves wrong names in the cache", []edit{
+		{"fs/vfs/cache/commit.go", "if !c.isStateBefore(op, r) {", "if false {"},
+		{"fs/vfs/cache/commit.go", "if why != fs.CodeExist &&", "if true || why != fs.CodeExist &&"},
+		{"fs/vfs/cache/reply.go", "call.Uncommitted = ino", ""},
+		{"fs/vfs/client/transact.go", "c.invalidateCommitted(tx.Ops, result)", "c.cache.InvalidateChanged(tx.Ops)"},
+		{"fs/vfs/client/transact.go", "c.invalidateCommitted(tx.ops, result)", ""},
+	}},
+	{"5366282f", "the pin of an offload counts as reported", []edit{
+		{"fs/vfs/session/pins.go", "p.addUncalled(ino, p.entry(ino))",
+			"if p.pins[ino] == nil {\np.pins[ino] = &pin{}\n}\np.pins[ino].users++"},
+	}},
+	{"e528b812", "the journal changes a file without a name", []edit{
+		{"fs/vfs/cache/apply.go", "slices.ContainsFunc(inos, c.isUnnamed)", "false"},
+	}},
+	{"15a6a60d", "the next session begins before the unsynced files are saved", []edit{
+		{"fs/vfs/client/session.go", "c.turnover.Lock()\n\t\ts := c.Session()\n\t\tc.turnover.Unlock()",
+			"if c.turnover.TryLock() {\nc.turnover.Unlock()\n} else {\nc.hooks.AwaitLosses = nil\n}\ns := c.Session()"},
+	}},
+	{"79cbe10a", "an extent stays in the cache when its layout is forgotten", []edit{
+		{"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", ""},
+	}},
+}
 
-// simulated are faults that dfs has had. The simulation must find each by a search, without its stored plans.
-var simulated = []bug{
-	{"sim: a rename is committed although the file's data was refused",
-		"fs/vfs/writeback/commit.go", "j.failPart(p, err)\n\tc.dropNamesOfLostData(j)", "j.failPart(p, err)",
-		simulation, "1m"},
-	{"sim: operations are committed although they rely on a dropped one",
-		"fs/vfs/journal/drop.go",
-		"linked[b.losers[op]] || containsAny(created, e.Changes) || containsAny(names, e.Names)", "containsAny(created, e.Changes)",
-		simulation, "1m"},
-	{"sim: an offload undoes the truncation of a closed file",
-		"fs/vfs/writeback/setattr.go", "n, unlimited := w.Use(s.Ino), ctx",
-		"n, unlimited := w.useIfPresent(s.Ino), ctx\nif n == nil {\nreturn w.setattrInSteps(ctx, s)\n}",
-		simulation, "1m"},
-	{"sim: a file that has lost data is renamed without an error",
-		"fs/vfs/writeback/naming.go", "lost := n.incompleteError(); lost != nil", "lost := error(nil); lost != nil",
-		simulation, "1m"},
-	{"sim: the cache follows transactions in the order of their replies",
-		"fs/vfs/cache/commit.go", "case !ok || a.Version == old.Version+1:", "case !ok || old.Ino != 0:",
-		simulation, "1m"},
-	{"sim: an open file takes attributes that lack the journal's changes",
-		"fs/vfs/writeback/inode.go", "n.w.cache.Cached(n.ino); ok {\n\t\tn.setAttr(cached)",
-		"n.w.cache.Cached(n.ino); ok && cached.Version >= a.Version {\n\t\tn.keepIfNewest(cached)",
-		simulation, "1m"},
-	{"sim: the journal changes a file while the leader decides about it",
-		"fs/vfs/cache/decision.go", "if len(t.deciding.on) == 0 {", "if a, _ := t.records.Attr(ino); !a.IsDir() {",
-		simulation, "1m"},
-	{"sim: a late reply is replayed on names that have changed since",
-		"fs/vfs/cache/commit.go", "if !c.isStateBefore(op, r) {", "if false {",
-		simulation, "1m"},
-	{"sim: the pin of an offload counts as reported",
-		"fs/vfs/session/pins.go", "p.addUncalled(ino, p.entry(ino))",
-		"if p.pins[ino] == nil {\np.pins[ino] = &pin{}\n}\np.pins[ino].users++",
-		simulation, "1m"},
-	{"sim: the journal changes a file without a name",
-		"fs/vfs/cache/apply.go", "slices.ContainsFunc(inos, c.isUnnamed)", "false",
-		simulation, "1m"},
-	{"sim: the next session begins before the unsynced files are saved",
-		"fs/vfs/client/session.go", "c.turnover.Lock()\n\t\ts := c.Session()\n\t\tc.turnover.Unlock()",
-		"if c.turnover.TryLock() {\nc.turnover.Unlock()\n} else {\nc.hooks.AwaitLosses = nil\n}\ns := c.Session()",
-		simulation, "1m"},
-	{"sim: an extent stays in the cache when its layout is forgotten",
-		"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", "",
-		simulation, "1m"},
+var foundBySearch = regexp.MustCompile(`SEED=(\d+): ([^:]*)(?s:.*)searched for (\S+)`)
+
+// search is the test of a pastFault. A failure counts only if its seed passes without the fault.
+func search(overlay string) (caught bool, details string, err error) {
+	simulate := func(args ...string) ([]byte, error) {
+		common := []string{"run", "./test/sim", "-shrink", "0", "-out", filepath.Dir(overlay)}
+		return exec.Command("go", append(common, args...)...).CombinedOutput()
+	}
+	out, err := simulate("-overlay", overlay, "-from", "1", "-time", "1m")
+	if err == nil {
+		return false, "1m", nil
+	}
+	found := foundBySearch.FindStringSubmatch(string(out))
+	if found == nil {
+		return false, "", fmt.Errorf("the simulation did not run: %w\n%s", err, out)
+	}
+	seed, check, took := found[1], found[2], found[3]
+	if out, err := simulate("-seed", seed); err != nil {
+		return false, "", fmt.Errorf("seed %s also fails without the fault; mend that first: %w\n%s", seed, err, out)
+	}
+	return true, fmt.Sprintf("%s, seed %s, check %s", took, seed, check), nil
 }

@@ -13,7 +13,7 @@ import (
 // decisions counts the operations that the leader is deciding.
 type decisions struct {
 	on    map[fs.Ino]int // by the inodes that they change
-	in    map[fs.Ino]int // by directory, if they remove a name and only the leader knows what it means
+	in    map[fs.Ino]int // by directory, if they remove a name, which may mean another file by then
 	names map[fs.Name]int
 }
 
@@ -22,18 +22,24 @@ type decisions struct {
 func (c *Cache) BeginDecision(ops []fs.Op) (end func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	inos, dirs := c.changedBy(ops...), c.dirsOfUnknownNames(ops)
+	inos := c.changedBy(ops...)
+	var dirs []fs.Ino
+	var names []fs.Name
 	for _, op := range ops {
-		if created := op.Effects().Creates; created != 0 { // a lookup may bring its lease before the reply does
-			inos = append(inos, created)
+		e := op.Effects()
+		if e.Creates != 0 { // a lookup may bring its lease before the reply does
+			inos = append(inos, e.Creates)
+		}
+		for _, n := range e.Names {
+			if names = append(names, n); !e.NewNames {
+				dirs = append(dirs, n.Dir)
+			}
 		}
 	}
 	add := func(change int) {
 		count(c.deciding.on, inos, change)
 		count(c.deciding.in, dirs, change)
-		for _, op := range ops {
-			count(c.deciding.names, op.Effects().Names, change)
-		}
+		count(c.deciding.names, names, change)
 	}
 	add(+1)
 	return func() {
@@ -73,18 +79,6 @@ func count[K fs.Ino | fs.Name](counts map[K]int, keys []K, change int) {
 			delete(counts, k)
 		}
 	}
-}
-
-func (c *Cache) dirsOfUnknownNames(ops []fs.Op) (dirs []fs.Ino) {
-	for _, op := range ops {
-		effects := op.Effects()
-		for _, n := range effects.Names {
-			if _, known := c.records.Name(n.Dir, n.Name); !effects.NewNames && (!known || !c.isExclusive(n.Dir)) {
-				dirs = append(dirs, n.Dir)
-			}
-		}
-	}
-	return dirs
 }
 
 // awaitsDecision reports whether the leader is deciding an operation that may change an inode.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
@@ -89,7 +90,9 @@ func (c *Client) ReportPinOfRemoved(ctx context.Context, op fs.Op) error {
 	if err != nil || !c.Pins.IsUnreported(a.Ino) {
 		return nil // the operation itself returns the error
 	}
-	_, err = c.ReportPin(ctx, a.Ino)
+	if _, err = c.ReportPin(ctx, a.Ino); errors.Is(err, fs.ErrNotExist) {
+		return nil // the name may mean another file by now
+	}
 	return err
 }
 

@@ -58,11 +58,8 @@ func (b *Budget) Take(ctx context.Context, n int64, pressed func()) error {
 	}
 }
 
-// Give returns n bytes.
+// Give returns n bytes. It wakes Take even if n is 0, because pressed may rely on a flush that has just ended.
 func (b *Budget) Give(n int64) {
-	if n == 0 {
-		return
-	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n

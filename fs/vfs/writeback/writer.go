@@ -184,6 +184,10 @@ func (s *shared) mayJournal(ops ...fs.Op) bool {
 func (w *Writer) FlushLoop(ctx context.Context) {
 	retry.Every(ctx, max(w.cfg.FlushAge/4, time.Millisecond), func() {
 		w.flushOld()
-		w.offload(ctx, w.offloads.due(w.cfg.Now())...)
+		if due := w.offloads.due(w.cfg.Now()); len(due) > 0 {
+			ctx, cancel := context.WithTimeout(ctx, w.cfg.FlushAge) // a busy file must not hold up all flushes
+			defer cancel()
+			w.offload(ctx, due...)
+		}
 	})
 }

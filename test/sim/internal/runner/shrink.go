@@ -32,6 +32,14 @@ func (p *Program) Shrink(ctx context.Context, failing *plan.Plan, check string) 
 func (s *shrinker) size() int { return len(s.best.Steps) + len(s.best.Stalls) + len(s.best.Features) }
 
 func (s *shrinker) round(ctx context.Context) {
+	tried := map[string]bool{}
+	for _, step := range s.best.Steps {
+		if p := s.best; !tried[step.Kind] {
+			tried[step.Kind] = true
+			p.Steps = slices.DeleteFunc(slices.Clone(p.Steps), func(other plan.Step) bool { return other.Kind == step.Kind })
+			s.try(ctx, p)
+		}
+	}
 	thin(ctx, s, func(p *plan.Plan) *[]plan.Step { return &p.Steps })
 	thin(ctx, s, func(p *plan.Plan) *[]plan.Stall { return &p.Stalls })
 	thin(ctx, s, func(p *plan.Plan) *[]plan.Feature { return &p.Features })

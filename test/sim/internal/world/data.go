@@ -52,10 +52,16 @@ func (c *caller) write() {
 	if c.end(k, err) {
 		blocks = blocks[:n/int(c.blocks)]
 	}
-	c.change(k, func(f *model.File) {
-		f.Write(off, blocks)
-		f.DropPrivileges(asUser)
-	})
+	from := off
+	for _, end := range append(k.effect.writeEnds, off+len(blocks)) { // at a quota's limit, a write takes several steps
+		if at := from; at < end && end <= off+len(blocks) {
+			from = end
+			c.change(k, func(f *model.File) {
+				f.Write(at, blocks[at-off:end-off])
+				f.DropPrivileges(asUser)
+			})
+		}
+	}
 }
 
 func (c *caller) append(h *handle) {
@@ -184,6 +190,9 @@ func (c *caller) seek() {
 	})
 }
 
+// cloneLength is so long that a copy shares extents, bytes.
+const cloneLength = 1 << 30
+
 // copy is copy_file_range(2). The model checks each file alone, so the caller reads the source first.
 func (c *caller) copy() {
 	src, dst := c.pickHandle(), c.pickHandle()
@@ -192,8 +201,8 @@ func (c *caller) copy() {
 	}
 	from, count := c.pickRange()
 	to, length := c.pick(offsetsMax), c.blocks.bytes(count)
-	if src.Ino() != dst.Ino() && to <= from { // a long range shares extents
-		count, length = blocksMax-from, 1<<30
+	if src.Ino() != dst.Ino() && to <= from {
+		count, length = blocksMax-from, cloneLength
 	} else if src.Ino() == dst.Ino() && max(from-to, to-from) < count {
 		return
 	}
@@ -205,7 +214,9 @@ func (c *caller) copy() {
 	k.source = src
 	n, err := src.CopyTo(k.ctx, dst.Handle, fs.Clone{SrcOff: c.blocks.bytes(from), DstOff: c.blocks.bytes(to), Len: length})
 	if c.end(k, err) && n == 0 {
-		c.change(k, func(f *model.File) { f.Allow(model.Capability, model.Is(0)) })
+		if length == cloneLength { // the leader has decided it all the same
+			c.change(k, func(f *model.File) { f.Allow(model.Capability, model.Is(0)) })
+		}
 		return
 	}
 	c.changeFrom(read, k, k.ino, func(f *model.File) {

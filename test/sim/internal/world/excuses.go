@@ -96,6 +96,8 @@ func (m *mount) isRefusedByFeature(k *call) bool {
 		return m.mayBeOutOfReach(k)
 	case fs.CodeStale: // the next session may not see the file, or the source of a copy is gone
 		return (m.isSubtree() || k.source != nil) && m.hasLostSession(k) || k.source != nil && m.isLostFile(k.source.Ino())
+	case fs.CodeAborted: // the leader has refused an earlier attempt, whose reply is lost
+		return k.contested && m.isDisturbed(k.began)
 	case fs.CodeNotSupported:
 		return m.plan.Has(oldLevel)
 	case fs.CodeConflict, fs.CodeBusy:

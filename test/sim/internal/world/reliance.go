@@ -6,15 +6,19 @@ import (
 	"dfs/fs"
 )
 
-// effect is what the committed operations of a call have done to names.
+// effect is what the committed operations of a call have done.
 type effect struct {
-	names   []fs.Name
-	unnamed []fs.Ino // the inodes that have lost their last name
+	names     []fs.Name
+	unnamed   []fs.Ino // the inodes that have lost their last name
+	writeEnds []int    // in blocks; only while there is a quota
 }
 
 // noteEffect is called for each committed operation.
 func (w *world) noteEffect(op fs.Op, r *fs.Result) {
 	e, k := op.Effects(), w.stamps[timeOf(op)]
+	if write, ok := op.(*fs.Write); ok && k != nil && k.began.Before(w.limits.quotaUntil) {
+		k.effect.writeEnds = append(k.effect.writeEnds, int(write.Extents[0].End())/int(w.blocks))
+	}
 	if k == nil || len(e.Names) == 0 {
 		return
 	}
