@@ -125,6 +125,7 @@ func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
 		p.into = pending
 		return pending
 	}
+	p.into = nil // the rest of the file, and its attributes, must not overtake these bytes
 	if k := len(p.jobs); k == 0 || p.jobs[k-1].sync != sync || !p.jobs[k-1].fits(bytes, int64(f.cfg.BlobSize)) {
 		j := newJob(f.client.Session())
 		j.sync, j.parent = sync, p.parent
