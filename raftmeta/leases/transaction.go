@@ -20,7 +20,7 @@ type Transaction struct {
 	let     []pending // ended by End
 	names   []fs.Name // locked
 	created []fs.Lease
-unknown []fs.Lease // those of created that no earlier attempt has granted
+	unknown []fs.Lease // those of created that no earlier attempt has granted
 }
 
 // Begin waits until a session's transaction may be proposed in this term. End must follow. call
@@ -124,10 +124,10 @@ func (w *Transaction) grantCreated(inos []fs.Ino, used bool) {
 				break
 			}
 			held := w.manager.table.Holds(w.session, ino)
-if g := w.manager.table.Born(w.session, ino, used); g.Mode > fs.LeaseNone {
-if w.created = append(w.created, g); held == fs.LeaseNone {
-w.unknown = append(w.unknown, g)
-}
+			if g := w.manager.table.Born(w.session, ino, used); g.Mode > fs.LeaseNone {
+				if w.created = append(w.created, g); held == fs.LeaseNone {
+					w.unknown = append(w.unknown, g)
+				}
 			}
 		}
 		return nil
@@ -141,9 +141,9 @@ func (w *Transaction) Born() []fs.Lease { return w.created }
 // this attempt has carried it out. If not, the leases on the inodes that it would have created are
 // void, unless the session had them before: a late copy of a committed transaction may fail.
 func (w *Transaction) End(done bool) {
-if !done {
-w.created = w.unknown
-}
+	if !done {
+		w.created = w.unknown
+	}
 	w.manager.end(w.created, w.session, done)
 	w.manager.abandon(w.let)
 	w.manager.unlockNames(w.names)

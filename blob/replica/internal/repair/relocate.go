@@ -178,9 +178,9 @@ func (r *Repairer) examine(t Topology) error {
 			if step.isStep() && p.phase.includes(&step) {
 				p.todo = append(p.todo, page[i].ID)
 			} else if step.missing && p.phase == anyBlob && !leaving[page[i].ID] {
-if p.found++; !t.hasSuspectTarget(&page[i], avoid[i]) {
-stuck++
-}
+				if p.found++; !t.hasSuspectTarget(&page[i], avoid[i]) {
+					stuck++
+				}
 			}
 		}
 		p.examined += uint64(len(page))

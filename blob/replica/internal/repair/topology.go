@@ -79,8 +79,8 @@ func (t Topology) anyDraining() bool {
 // hasSuspectTarget reports whether a suspect node could take a replica. That node will soon be alive
 // again, or dead, so the blob is not stuck yet.
 func (t Topology) hasSuspectTarget(r *state.BlobRecord, avoid []fs.NodeID) bool {
-for id, n := range t {
-if n.State == fs.NodeSuspect && !n.Load.ReadOnly && !slices.Contains(r.Replicas, id) && !slices.Contains(avoid, id) {
+	for id, n := range t {
+		if n.State == fs.NodeSuspect && !n.Load.ReadOnly && !slices.Contains(r.Replicas, id) && !slices.Contains(avoid, id) {
 			return true
 		}
 	}
