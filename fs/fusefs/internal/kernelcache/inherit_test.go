@@ -2,6 +2,7 @@ package kernelcache
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs"
 )
@@ -44,13 +45,15 @@ func TestInherited_TheFirstReplyDropsPagesOnlyIfThereCanBeAny(t *testing.T) {
 }
 
 func TestInherited_NoDropOfUncoveredPagesFollowsTheFirstReply(t *testing.T) {
-	c, k, a := inheritedFile(t)
-	c.Reading(a.Ino, fs.Range{To: pageSize})
-	c.Uncovered(a.Ino)
-	c.BeforeReply(&a)
-	if n := k.count(a.Ino); n != 2 {
-		t.Errorf("%d drops came before the reply, want that of the uncovered pages and its own", n)
-	}
+	synctest.Test(t, func(t *testing.T) { // in real time, the drop could be over before BeforeReply begins
+		c, k, a := inheritedFile(t)
+		c.Reading(a.Ino, fs.Range{To: pageSize})
+		c.Uncovered(a.Ino)
+		c.BeforeReply(&a)
+		if n := k.count(a.Ino); n != 2 {
+			t.Errorf("%d drops came before the reply, want that of the uncovered pages and its own", n)
+		}
+	})
 }
 
 // inheritedFile returns a Cache that has inherited one file with some bytes, and does not follow its size.
