@@ -105,7 +105,7 @@ func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.f.cfg.OpTimeout)
 	defer cancel()
-	done, err := dst.lockForChange(ctx, dst.n)
+	done, err := dst.lockForChange(ctx, cmp.Or(s.pinned, dst.n))
 	if err != nil {
 		return 0, err
 	}

@@ -130,8 +130,8 @@ func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr,
 	}
 	ctx, cancel := context.WithTimeout(h.f.client.Begin(ctx), h.f.cfg.OpTimeout)
 	defer cancel()
-	done, _, err := h.f.client.Acquire(ctx, g.Ino)
-	if errors.Is(err, fs.ErrNotExist) {
+	done, _, err := h.f.client.Acquire(ctx, g.Ino, h.Ino()) // both, or two mounts could wait for each other's source
+	if err = h.orLost(ctx, err); fs.CodeOf(err) == fs.CodeNotExist {
 		return fs.Attr{}, fmt.Errorf("%v: %w", err, fs.ErrConflict)
 	}
 	if err != nil {

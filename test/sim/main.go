@@ -7,7 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"os/signal"
@@ -93,15 +92,18 @@ func search(ctx context.Context, program *runner.Program) error {
 	}
 	fmt.Println("running the seeds from", *first)
 	began := time.Now()
+	var failed []uint64
 	s := program.Search(*first, func(s *runner.Summary) bool {
+		for seed, failure := range s.Failures {
+			if ctx.Err() == nil && !slices.Contains(failed, seed) {
+				failed = append(failed, seed)
+				fmt.Printf("--- FAIL: make sim SEED=%d: %s\n", seed, failure)
+			}
+		}
 		return ctx.Err() == nil && len(s.Failures) < *failures && (*limit == 0 && s.Calls < *ops || time.Since(began) < *limit)
 	})
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
-	}
-	failed := slices.Sorted(maps.Keys(s.Failures))
-	for _, seed := range failed {
-		fmt.Printf("--- FAIL: make sim SEED=%d: %s\n", seed, s.Failures[seed])
 	}
 	if len(failed) == 0 {
 		for _, what := range world.Expected() {

@@ -2,6 +2,7 @@ package cache
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"dfs/fs"
@@ -12,9 +13,10 @@ import (
 
 // decisions counts the operations that the leader is deciding.
 type decisions struct {
-	on    map[fs.Ino]int // by the inodes that they change
-	in    map[fs.Ino]int // by directory, if they remove a name, which may mean another file by then
-	names map[fs.Name]int
+	on     map[fs.Ino]int // by the inodes that they change
+	in     map[fs.Ino]int // by directory, if they remove a name, which may mean another file by then
+	itself map[fs.Ino]int // as on, but without the directories of their names
+	names  map[fs.Name]int
 }
 
 // BeginDecision is called for operations that the leader must decide, before the journal is
@@ -36,7 +38,11 @@ func (c *Cache) BeginDecision(ops []fs.Op) (end func()) {
 			}
 		}
 	}
+	itself := slices.DeleteFunc(slices.Clone(inos), func(ino fs.Ino) bool {
+		return slices.ContainsFunc(names, func(n fs.Name) bool { return n.Dir == ino })
+	})
 	add := func(change int) {
+		count(c.deciding.itself, itself, change)
 		count(c.deciding.on, inos, change)
 		count(c.deciding.in, dirs, change)
 		count(c.deciding.names, names, change)
@@ -92,14 +98,14 @@ func (t *table) awaitsDecision(ino fs.Ino) bool {
 		len(t.deciding.in) > 0 && (a.Nlink > 1 && !a.IsDir() || parent == 0)
 }
 
-// mayBeOvertaken reports whether programs may have seen a decision in another reply that the records of a
-// file still lack. The journal is committed before the decision is requested.
+// mayBeOvertaken reports whether programs may have seen a decision in another reply that the records of an
+// inode still lack. The journal is committed before the decision is requested.
 func (t *table) mayBeOvertaken(ino fs.Ino) bool {
 	if !t.awaitsDecision(ino) || t.pending[ino] != nil {
 		return false
 	}
 	a, _ := t.records.Attr(ino)
-	return !a.IsDir()
+	return !a.IsDir() || t.deciding.itself[ino] > 0
 }
 
 // nameMayBeOvertaken is mayBeOvertaken for one name. The other names of its directory stay usable.

@@ -61,9 +61,13 @@ func (c *caller) endCreate(k *call, n fs.Name, a fs.Attr, err error) {
 	if k.names = []fs.Name{n}; err == nil {
 		k.created = a.Ino
 		c.Notef(c.name, "#%d made %d", k.ID, a.Ino)
+		if a.IsDir() {
+			c.history.Kinds[model.Ino(a.Ino)] = model.Directory
+		}
+	}
+	if c.end(k, err) {
 		c.remember(a)
 	}
-	c.end(k, err)
 	c.history.Names(&k.Call, func(t *model.Tree) { t.Create(nameOf(n), model.Ino(k.created)) }, model.Ino(n.Dir))
 }
 
