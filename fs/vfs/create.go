@@ -103,6 +103,8 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	n := f.writer.Use(ino)
 	defer n.Release()
 	n.MarkPrivate()
+	n.Open(false) // another thread may write, remove and close the file before it has its handle
+	defer n.Close(false)
 	results, here, err := f.writer.Apply(ctx, &op)
 	if err != nil {
 		f.client.Pins.Release(ino)
