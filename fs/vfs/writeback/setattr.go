@@ -25,6 +25,11 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	if n.Attr().Ino == 0 && !n.IsUnflushed() { // the file is closed, and no offload has begun
 		return w.setattrInSteps(unlimited, s)
 	}
+	if _, cached := w.cache.Cached(s.Ino); !cached && held && n.IsUnflushed() { // the result has all attributes
+		if _, err := n.Refresh(ctx); err != nil {
+			return fs.Attr{}, err
+		}
+	}
 	if err := session.OriginOf(ctx).MayChange(); err != nil { // unflushed data may be that of the next session
 		return fs.Attr{}, err
 	}
