@@ -168,12 +168,8 @@ func (c *Cache) followData(op fs.Op, commit Commit, index uint64, inOrder bool) 
 	e := commit.exclusive[ino]
 	_, isClone := op.(*fs.Clone)
 	follows := inOrder && !isClone && e != nil && c.entries[ino] == e && c.isExclusive(ino)
-	before, _ := c.records.Attr(ino)
 	if !follows || c.records.Follow([]fs.Op{op}, commit.tx.Blobs, index) != nil {
 		c.records.ForgetLayout(ino)
-	} else if a, _ := c.records.Attr(ino); a.Ctime < before.Ctime && c.pending[ino] != nil {
-		a.Ctime = before.Ctime // of a later operation in the journal
-		c.records.LearnAttr(&a)
 	}
 	c.markChanged(ino)
 }

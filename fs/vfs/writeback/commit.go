@@ -185,6 +185,7 @@ func (p *part) fail(err error) {
 			n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !final {
 			p.retryAttributes()
+			n.w.cache.Release([]fs.Ino{n.ino}, false) // without the lost times, the cached ctime may not be the leader's
 		}
 	})
 }
