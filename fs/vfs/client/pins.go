@@ -90,6 +90,12 @@ func (c *Client) ReportPinOfRemoved(ctx context.Context, op fs.Op) error {
 	if err != nil || !c.Pins.IsUnreported(a.Ino) {
 		return nil // the operation itself returns the error
 	}
+	short, cancel := context.WithTimeout(ctx, c.cfg.OpTimeout)
+	defer cancel()
+	if err := c.Pins.Hold(short, a.Ino); err != nil { // otherwise an unpin could overtake the reply
+		return fs.Unavailable(err)
+	}
+	defer c.Pins.Release(a.Ino)
 	if _, err = c.ReportPin(ctx, a.Ino); errors.Is(err, fs.ErrNotExist) {
 		return nil // the name may mean another file by now
 	}
