@@ -237,6 +237,9 @@ func (t *Tree) newName(d *destination) vfs.NewName {
 // overtaken returns errTryAgain if a transaction was refused because somebody else has changed the
 // file, taken its name, or removed its directory.
 func overtaken(err error) error {
+	if errors.Is(err, fs.ErrStale) { // the new content is gone with its session, so no attempt can succeed
+		return err
+	}
 	if errors.Is(err, fs.ErrConflict) || errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) {
 		return errTryAgain
 	}

@@ -105,11 +105,15 @@ func (s *FileReader) CopyTo(ctx context.Context, dst *Handle, op fs.Clone) (uint
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.f.cfg.OpTimeout)
 	defer cancel()
-	done, err := dst.lockForChange(ctx, cmp.Or(s.pinned, dst.n))
+	done, err := dst.acquireWith(ctx, cmp.Or(s.pinned, dst.n).Ino())
 	if err != nil {
-		return 0, err
+		return 0, fs.StaleIfGone(err)
 	}
 	defer done()
+	if err := dst.n.Lock(ctx); err != nil { // the guard protects the source
+		return 0, err
+	}
+	defer dst.n.Unlock()
 	var g Guards
 	if s.pinned != nil {
 		g = Guards{{Ino: s.ino, Version: s.attr.Version}}

@@ -67,7 +67,7 @@ func New(cfg Config) *Cache {
 	cfg.LookupsMissing = cmp.Or(cfg.LookupsMissing, lookupsMissing)
 	t := &table{cfg: cfg, holder: lease.NewHolder(), entries: map[fs.Ino]*entry{}, lru: list.New(), arrivals: list.New(),
 		records: state.NewPartial(), pending: map[fs.Ino]*journal.Batch{}, calls: newCallsInFlight(),
-		deciding: decisions{map[fs.Ino]int{}, map[fs.Ino]int{}, map[fs.Ino]int{}, map[fs.Name]int{}}}
+		deciding: decisions{map[fs.Ino]int{}, map[fs.Ino]int{}}}
 	kernel := &kernelCache{table: t}
 	alive := &keepalives{table: t, due: make(chan struct{}, 1), sentAt: map[uint64]time.Duration{}}
 	return &Cache{table: t, kernelCache: kernel, keepalives: alive, reader: &reader{t, kernel}, evictAt: cfg.BytesMax,

@@ -2,7 +2,6 @@ package cache
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"dfs/fs"
@@ -13,10 +12,8 @@ import (
 
 // decisions counts the operations that the leader is deciding.
 type decisions struct {
-	on     map[fs.Ino]int // by the inodes that they change
-	in     map[fs.Ino]int // by directory, if they remove a name, which may mean another file by then
-	itself map[fs.Ino]int // as on, but without the directories of their names
-	names  map[fs.Name]int
+	on map[fs.Ino]int // by the inodes that they change
+	in map[fs.Ino]int // by directory, if they remove a name, which may mean another file by then
 }
 
 // BeginDecision is called for operations that the leader must decide, before the journal is
@@ -26,32 +23,24 @@ func (c *Cache) BeginDecision(ops []fs.Op) (end func()) {
 	defer c.mu.Unlock()
 	inos := c.changedBy(ops...)
 	var dirs []fs.Ino
-	var names []fs.Name
 	for _, op := range ops {
 		e := op.Effects()
 		if e.Creates != 0 { // a lookup may bring its lease before the reply does
 			inos = append(inos, e.Creates)
 		}
 		for _, n := range e.Names {
-			if names = append(names, n); !e.NewNames {
+			if !e.NewNames {
 				dirs = append(dirs, n.Dir)
 			}
 		}
 	}
-	itself := slices.DeleteFunc(slices.Clone(inos), func(ino fs.Ino) bool {
-		return slices.ContainsFunc(names, func(n fs.Name) bool { return n.Dir == ino })
-	})
-	add := func(change int) {
-		count(c.deciding.itself, itself, change)
-		count(c.deciding.on, inos, change)
-		count(c.deciding.in, dirs, change)
-		count(c.deciding.names, names, change)
-	}
-	add(+1)
+	count(c.deciding.on, inos, +1)
+	count(c.deciding.in, dirs, +1)
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		add(-1)
+		count(c.deciding.on, inos, -1)
+		count(c.deciding.in, dirs, -1)
 		c.changed.Announce()
 	}
 }
@@ -79,10 +68,10 @@ func (c *Cache) AwaitDecision(ctx context.Context, ino fs.Ino) bool {
 	}
 }
 
-func count[K fs.Ino | fs.Name](counts map[K]int, keys []K, change int) {
-	for _, k := range keys {
-		if counts[k] += change; counts[k] == 0 {
-			delete(counts, k)
+func count(counts map[fs.Ino]int, inos []fs.Ino, change int) {
+	for _, ino := range inos {
+		if counts[ino] += change; counts[ino] == 0 {
+			delete(counts, ino)
 		}
 	}
 }
@@ -101,19 +90,5 @@ func (t *table) awaitsDecision(ino fs.Ino) bool {
 // mayBeOvertaken reports whether programs may have seen a decision in another reply that the records of an
 // inode still lack. The journal is committed before the decision is requested.
 func (t *table) mayBeOvertaken(ino fs.Ino) bool {
-	if !t.awaitsDecision(ino) || t.pending[ino] != nil {
-		return false
-	}
-	a, _ := t.records.Attr(ino)
-	return !a.IsDir() || t.deciding.itself[ino] > 0
-}
-
-// nameMayBeOvertaken is mayBeOvertaken for one name. The other names of its directory stay usable.
-func (t *table) nameMayBeOvertaken(n fs.Name) bool {
-	return t.deciding.names[n] > 0 && t.pending[n.Dir] == nil
-}
-
-// listMayBeOvertaken is mayBeOvertaken for all names of a directory.
-func (t *table) listMayBeOvertaken(dir fs.Ino) bool {
-	return t.deciding.on[dir] > 0 && t.pending[dir] == nil
+	return t.awaitsDecision(ino) && t.pending[ino] == nil
 }

@@ -138,7 +138,7 @@ func (rl *releaser) endDrop(cached []kernelInode) {
 func (rl *releaser) Opened(a fs.Attr) (keepPages bool) {
 	rl.mu.Lock()
 	defer rl.mu.Unlock()
-	if e := rl.usable(a.Ino); e != nil {
+	if e := rl.entries[a.Ino]; e != nil && !e.stale && rl.remaining(a.Ino) > 0 { // also during a decision
 		keepPages, e.opened = e.opened == a.Ctime, a.Ctime
 	}
 	return keepPages

@@ -76,7 +76,7 @@ func (rd *reader) Lookup(dir fs.Ino, name string) (a fs.Attr, valid Validity, ok
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
 	d := rd.usable(dir)
-	if d == nil || rd.nameMayBeOvertaken(fs.Name{Dir: dir, Name: name}) {
+	if d == nil {
 		return fs.Attr{}, Validity{}, false
 	}
 	ino, ok := rd.records.Name(dir, name)
@@ -94,7 +94,7 @@ func (rd *reader) List(dir fs.Ino) (all []fs.Dirent, end fs.Cookie, ok bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
 	d := rd.usable(dir)
-	if d == nil || !rd.records.Whole(dir) || rd.listMayBeOvertaken(dir) {
+	if d == nil || !rd.records.Whole(dir) {
 		return nil, 0, false
 	}
 	all, end, err := rd.records.Entries(dir)

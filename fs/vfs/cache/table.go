@@ -171,6 +171,14 @@ func (t *table) IsAlone(ino fs.Ino) bool {
 	return !t.isLeaving(ino) && t.isExclusive(ino)
 }
 
+// IsBecomingShared reports whether the mount has to give up an exclusive lease, and keeps a shared one.
+func (t *table) IsBecomingShared(ino fs.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	keep, leaving := t.holder.Leaving(ino)
+	return leaving && keep == fs.LeaseShared
+}
+
 func (t *table) isExclusive(ino fs.Ino) bool { return t.holder.Held(ino).Mode == fs.LeaseExclusive }
 
 // isLeaving reports whether a lease has to be released.

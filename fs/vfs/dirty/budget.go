@@ -12,7 +12,7 @@ type Budget struct {
 	mu    sync.Mutex
 	max   int64
 	used  int64
-	freed broadcast.Change // announced when used shrinks or max grows
+	freed broadcast.Change // announced by Give, and when max grows
 }
 
 // NewBudget returns a Budget of max bytes.

@@ -47,7 +47,12 @@ func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outc
 
 // leasesFor describes to the leader the leases under which an attempt is sent.
 func (c *committer) leasesFor(j *job, a *attempt) fs.LeaseCall {
-	call := fs.LeaseCall{Stray: !c.cache.AllExclusive(journal.InosOf(a.ops...)...), Changed: a.losingCapabilities()}
+	// The step down to a shared lease does not wait for stores to a new mapping. The leader would then revoke
+	// that lease for this attempt, and its release would wait for the attempt.
+	lowered := slices.ContainsFunc(a.parts, func(p *attemptPart) bool {
+		return p.n.HasHadStores() && c.cache.IsBecomingShared(p.n.ino)
+	})
+	call := fs.LeaseCall{Stray: lowered || !c.cache.AllExclusive(journal.InosOf(a.ops...)...), Changed: a.losingCapabilities()}
 	if call.Stray { // data of a mapping goes to the leader before other mounts have dropped their pages
 		for _, p := range a.parts {
 			p.n.stalePages.Store(true)
