@@ -184,8 +184,9 @@ func (p *part) fail(err error) {
 		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||
 			n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !final {
-			p.retryAttributes()
-			n.w.cache.Release([]fs.Ino{n.ino}, false) // without the lost times, the cached ctime may not be the leader's
+			if p.retryAttributes(); n.pending == nil { // no flush will bring the cached ctime in line with the leader's
+				n.w.cache.Release([]fs.Ino{n.ino}, false)
+			}
 		}
 	})
 }
