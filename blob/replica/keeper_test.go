@@ -176,7 +176,7 @@ func TestRepair_WithoutATargetIsLeftForLater(t *testing.T) {
 	}
 }
 
-// Otherwise "dfs node drain" would give up because a few gossip messages are late.
+// "dfs node drain" gives up when a blob is stuck. A few late gossip messages must not cause that.
 func TestRepair_IsNotStuckWhileTheTargetIsOnlySuspect(t *testing.T) {
 	w := newWorld(t, "a", "b", "c")
 	defer w.close()

@@ -205,7 +205,7 @@ func (p *Process) Tail(lines int) string {
 	return string(bytes.Join(all[max(0, len(all)-lines):], []byte("\n")))
 }
 
-// Logged reports whether this process has logged text. The process before a restart does not count.
+// Logged reports whether this process has logged text. It ignores lines from before a restart.
 func (p *Process) Logged(text string) bool {
 	data, err := os.ReadFile(p.log)
 	return err == nil && bytes.Contains(data[p.logFrom:], []byte(text))

@@ -63,7 +63,8 @@ var pastFaults = []pastFault{
 
 var foundBySearch = regexp.MustCompile(`SEED=(\d+): ([^:]*)(?s:.*)searched for (\S+)`)
 
-// search is the test of a pastFault. A failure counts only if its seed passes without the fault.
+// search runs the simulation for up to a minute with a planted fault.
+// A failure counts only if its seed passes without the fault.
 func search(overlay string) (caught bool, details string, err error) {
 	simulate := func(args ...string) ([]byte, error) {
 		common := []string{"run", "./test/sim", "-shrink", "0", "-out", filepath.Dir(overlay)}

@@ -45,7 +45,8 @@ func (c *Cache) BeginDecision(ops []fs.Op) (end func()) {
 	}
 }
 
-// decisionWait is how long an operation waits for a decision before it goes to the leader, too.
+// decisionWait is how long an operation waits for the leader's reply to an earlier operation on the
+// same inode. After that, the mount sends it to the leader instead of adding it to the journal.
 const decisionWait = 100 * time.Millisecond
 
 // AwaitDecision waits until the leader decides nothing about an inode, and reports whether that is so.

@@ -32,8 +32,8 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 	return needs, err
 }
 
-// checkMoved repeats the check of PrepareName for the files that a rename would move now. A name means
-// another file than before if the journal has dropped an operation meanwhile.
+// checkMoved returns an error if a rename would move a file that has lost data. PrepareName has
+// checked that, but a lost operation may have left a different file under the name since then.
 func (w *Writer) checkMoved(ctx context.Context, ops []fs.Op) (lost error) {
 	check := func(dir fs.Ino, name string) {
 		if lost == nil && w.AnyIncomplete() {

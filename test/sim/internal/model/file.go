@@ -97,7 +97,8 @@ func (f *File) Write(off int, blocks []Values) {
 	}
 }
 
-// DropPrivileges is a part of each change of the data. Only root keeps the setuid bit.
+// DropPrivileges removes the file's capabilities, as each write does. If the writer is not root, it
+// also clears the setuid bit.
 func (f *File) DropPrivileges(asUser bool) {
 	if f.Set(Capability, Is(0)); asUser {
 		f.Set(Setuid, Is(0))

@@ -145,7 +145,7 @@ func (h *History) isTold(l Loss, r reader) bool {
 	})
 }
 
-// isToldToSync is isTold for syncs of the whole mount.
+// isToldToSync returns false if a sync of the mount has succeeded after a loss that no sync had reported.
 func (h *History) isToldToSync(l Loss) bool {
 	return !slices.ContainsFunc(h.syncs, func(s syncCall) bool {
 		return s.ino == 0 && s.Mount == l.Mount && s.OK() && s.Begin > l.End &&

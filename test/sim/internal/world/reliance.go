@@ -6,7 +6,7 @@ import (
 	"dfs/fs"
 )
 
-// effect is what the committed operations of a call have done.
+// effect records the names and data that a call has changed in the committed state.
 type effect struct {
 	names     []fs.Name
 	unnamed   []fs.Ino // the inodes that have lost their last name

@@ -94,8 +94,8 @@ func (s *staller) beforeLock(pc uintptr) {
 }
 
 // pause sleeps before a step. A stall or a commit may end the pause early, so that calls meet unfinished
-// work. In a timed plan the caller then sleeps on: without the wake-up, goroutines would run in another
-// order than in the run that the plan repeats.
+// work. A timed plan replays a recorded run. Its callers also wake up early, to keep the recorded
+// order of goroutines, and then sleep until the recorded time of the step.
 func (s *staller) pause(step plan.Step) {
 	left, afterWindow := step.Pause, time.Duration(1+step.Caller)*time.Microsecond
 	if s.plan.Has(plan.Timed) {
