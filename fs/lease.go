@@ -91,8 +91,7 @@ type LeaseCall struct {
 	// lease, the call waits behind the sessions that want to change the inode, for a bounded time.
 	Page bool
 	// Stray is for a Commit of pages that were changed through a shared memory mapping. The leader
-	// revokes the leases of other sessions on the file, but the Commit does not wait until they are
-	// released.
+	// revokes the leases of other sessions on the file, but the Commit waits only for an exclusive one.
 	Stray bool
 	// Changed is for a Commit. It lists the files whose data the transaction changes (see the
 	// function Changed), except for those that it changes only through a shared memory mapping. The
@@ -105,7 +104,8 @@ type LeaseCall struct {
 	// their events support this (Event.Journal).
 	Journal bool
 	// Direct is for a Commit of changes that the mount's caches do not contain yet. The leader lets no
-	// other session see them while the mount has an exclusive lease; see lease.Table.Overtaken.
+	// other session see them while the mount has an exclusive lease; see lease.Table.Overtaken. Only
+	// older leaders need the flag for that.
 	Direct bool
 	// Also is for a Layout. It lists other files on which the session holds leases, at most AlsoMax.
 	// If they are small, Records says where their bytes are stored, too.

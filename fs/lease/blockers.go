@@ -15,7 +15,7 @@ func (t *Table) Blockers(r *Request) (list []fs.SessionID) {
 		return nil
 	}
 	i, needs, tolerates := t.inodes[r.Ino], Exclusive, None
-	if r.isRead() {
+	if r.isRead() || r.Kind == Stray {
 		needs, tolerates = Shared, Shared
 	}
 	if t.mayConflict(i, r, needs) {

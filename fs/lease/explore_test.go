@@ -242,7 +242,7 @@ func TestMissingRule_IsFound(t *testing.T) {
 		"a new leader has no grace period":                {"the leader dies", rules{grantEarly: true}},
 		"a session has not listed all its leases":         {"the leader dies", rules{toldEarly: true}},
 		"a lease is used after the session's time":        {"a session ends", rules{useAfterTime: true}},
-		"a change does not wait for those who cache":      {"two writers", rules{changeOpenly: true}},
+		"a change does not wait for those who cache":      {"direct writes", rules{changeOpenly: true}},
 		"a page that came while pages were dropped stays": {"a mapping and a writer", rules{leavePages: true}},
 		"a page is taken that no lease covers":            {"a mapping and a writer", rules{fillAnyway: true}},
 		"a new file comes without its lease": {"a file is created in a journal, and the leader dies",

@@ -51,7 +51,7 @@ func (r *Request) isChange() bool { return r.Kind == Change || r.Kind == Stray }
 // A Page request does wait for the writers that came before it. But if its session's own lease is
 // revoked, it is served at once without a lease: the release may need this very page.
 func (t *Table) serveRead(i *inode, r *Request) bool {
-	if !r.isRead() || t.mayConflict(i, r, Shared) || i.heldByOthers(r.Session, Exclusive) {
+	if !r.isRead() || t.mayBeExclusiveElsewhere(i, r) {
 		return false
 	}
 	if r.Kind == Hold {
@@ -75,13 +75,15 @@ func (t *Table) serveRead(i *inode, r *Request) bool {
 // may hold an exclusive lease: other sessions then see the change only after that lease was
 // released, and so not before the mount itself knows that the change was applied.
 //
+// A Stray waits only for an exclusive lease. Its holder writes back whole pages, which would undo the Stray.
+//
 // A change waits only for releases, never for other requests. So transactions that change several
 // inodes cannot deadlock.
 func (t *Table) serveChange(i *inode, r *Request) bool {
-	if !r.isChange() || r.Kind == Change && (t.mayConflict(i, r, Exclusive) || i.cachedFor(r)) {
+	if !r.isChange() || t.mayBeExclusiveElsewhere(i, r) || r.Kind == Change && (t.mayConflict(i, r, Exclusive) || i.cachedFor(r)) {
 		return false
 	}
-	if own := i.holding(r.Session); own != nil && r.Direct {
+	if own := i.holding(r.Session); own != nil {
 		own.changed = true
 	}
 	i.changes = append(i.changes, r)
@@ -105,6 +107,11 @@ func (t *Table) serveExclusive(i *inode, r *Request) bool {
 	r.Grant = t.grant(i, r.Session, r.Ino, Exclusive)
 	t.decide(r, finished)
 	return true
+}
+
+// mayBeExclusiveElsewhere reports whether another session may hold the exclusive lease.
+func (t *Table) mayBeExclusiveElsewhere(i *inode, r *Request) bool {
+	return t.mayConflict(i, r, Shared) || i.heldByOthers(r.Session, Exclusive)
 }
 
 // mayConflict reports whether, in the grace period, a session may hold a conflicting lease that it

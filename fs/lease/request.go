@@ -10,7 +10,7 @@ const (
 	Look   Kind = iota // read the inode once, without a lease
 	Hold               // read the inode, and get a lease of Request.Mode if possible
 	Change             // commit a transaction that changes the inode
-	Stray              // a Change of pages from a shared memory mapping; it never waits
+	Stray              // a Change of pages from a shared memory mapping; it does not wait for shared leases
 )
 
 // Request is a session's request for one inode. The caller fills in the first six fields and
@@ -21,7 +21,7 @@ type Request struct {
 	Kind    Kind
 	Mode    Mode // for Hold: the wanted lease
 	Page    bool // for Hold with Mode Shared: wait for the lease, instead of going on without one
-	Direct  bool // for Change: the caches of the session's mount do not contain it
+	Direct  bool // has no effect
 
 	// Grant is the reply to a Hold. If its Mode is None, the session may read or change the inode
 	// once, at the leader, but must not cache it.

@@ -55,7 +55,7 @@ type holding struct {
 	mode    Mode
 	revoked bool // the session was told to release the lease, except for the mode keep
 	keep    Mode
-	changed bool // a direct Change was admitted under this lease, or an earlier grant of it
+	changed bool // a Change was admitted under this lease, or an earlier grant of it
 }
 
 // NewTable begins a leader term. live lists the sessions that were alive before; only they know
@@ -256,8 +256,8 @@ func (t *Table) Recalled(s fs.SessionID, ino fs.Ino, seq uint64) bool {
 }
 
 // Overtaken is called after a read that the table has decided. It reports whether another session has
-// got the exclusive lease since, and has begun a direct change. The read may have seen that change while
-// the mount that made it still caches the old content. So the caller must repeat the read.
+// got the exclusive lease since, and has begun a change. The read may have seen half of a flush, or a direct
+// change while the mount that made it still caches the old content. So the caller must repeat the read.
 func (t *Table) Overtaken(s fs.SessionID, ino fs.Ino) bool {
 	i := t.inodes[ino]
 	return i != nil && i.heldByOthers(s, Exclusive) && i.holders[0].changed

@@ -362,7 +362,7 @@ func (w *world) arrive(c *rpc) {
 		}
 		c.asked.Kind, c.asked.Mode = Hold, Exclusive
 	default:
-		c.asked.Kind, c.asked.Direct = Change, c.kind == "write"
+		c.asked.Kind = Change
 		if w.rules.changeOpenly {
 			c.asked.Kind = Stray
 		}

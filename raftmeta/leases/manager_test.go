@@ -166,7 +166,7 @@ func TestChange_OfWhoHoldsItExclusivelyGoesAtOnce(t *testing.T) {
 	})
 }
 
-func TestStray_WaitsForNobodyButRecalls(t *testing.T) {
+func TestStray_RevokesSharedLeasesWithoutWaiting(t *testing.T) {
 	at(t, nil, func(t *testing.T, o *office) {
 		o.hold(2, fs.LeaseShared, 5)
 		w := o.begin(t.Context(), 1, fs.LeaseCall{Stray: true}, nil, write(5))

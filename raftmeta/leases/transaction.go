@@ -16,7 +16,6 @@ import (
 type Transaction struct {
 	manager *Manager
 	session fs.SessionID
-	direct  bool
 	let     []pending // ended by End
 	names   []fs.Name // locked
 	created []fs.Lease
@@ -29,7 +28,7 @@ type Transaction struct {
 // session.
 func (m *Manager) Begin(ctx context.Context, s fs.SessionID, tx *fs.Tx, call fs.LeaseCall,
 	resolve Resolver) (*Transaction, error) {
-	w := &Transaction{manager: m, session: s, direct: call.Direct}
+	w := &Transaction{manager: m, session: s}
 	if err := w.begin(ctx, tx, call, resolve); err != nil {
 		w.End(false)
 		return nil, err
@@ -91,7 +90,7 @@ func (w *Transaction) wait(ctx context.Context, t *touched, changes, looks []fs.
 	list, err := w.manager.ask(w.session, inos, func(ino fs.Ino) *lease.Request {
 		r := &lease.Request{Session: w.session, Ino: ino, Kind: lease.Look}
 		if k < n {
-			r.Kind, r.Direct = lease.Change, w.direct
+			r.Kind = lease.Change
 			if t.changes[ino] {
 				r.Kind = lease.Stray
 			}
