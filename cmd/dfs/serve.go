@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/httpport"
+	"dfs/cmd/internal/logfile"
 	"dfs/cmd/internal/repeatlog"
 	"dfs/fs/access"
 	"dfs/fs/s3server"
@@ -204,6 +205,7 @@ type serving struct {
 // serve opens a session with the cluster, and runs a server until it returns.
 func (a *admin) serve(cmd *cobra.Command, o *serveOptions, name string, run func(context.Context, *serving) error) error {
 	s := &serving{log: slog.New(repeatlog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))}
+	logfile.ReopenAtHangup(s.log)
 	var err error
 	if s.public, err = o.public(s.log); err != nil {
 		return err

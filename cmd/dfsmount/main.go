@@ -32,6 +32,9 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == supervisor.WorkerFlag {
 		os.Exit(runWorker(os.Environ()))
 	}
+	if len(os.Args) > 1 && os.Args[1] == supervisor.AdoptFlag {
+		os.Exit(cli.Main(adoptCommand(os.Environ()), []string{}, os.Stdout, os.Stderr))
+	}
 	if isMountHelper(os.Args[0]) {
 		h := &mountHelper{}
 		os.Exit(h.exitCode(cli.Main(h.command(os.Environ()), os.Args[1:], os.Stdout, os.Stderr)))
@@ -51,6 +54,7 @@ type mounter struct {
 
 	given  supervisor.Settings // the options that the user has set
 	worker *supervisor.Worker  // nil unless this process is the worker of a supervisor
+	orphan *supervisor.Orphan  // nil unless this process replaces a supervisor
 }
 
 func command(args, env []string) *cobra.Command { return newCommand(&mounter{args: args, env: env}) }

@@ -7,7 +7,10 @@ import (
 	"log/slog"
 	"maps"
 
+	"github.com/spf13/cobra"
+
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/logfile"
 	"dfs/cmd/internal/pidfile"
 	"dfs/cmd/internal/supervisor"
 	"dfs/fs/fusefs"
@@ -23,12 +26,29 @@ func (m *mounter) supervise(ctx context.Context, log *slog.Logger) error {
 	err := supervisor.Run(ctx, supervisor.Config{
 		Program: self, Name: "dfsmount", Dir: m.Dir, Settings: settings,
 		Env: successorEnv(m.env), FirstEnv: failpoints(m.env), Mounted: m.announce, Logger: log,
+		NewLog: logfile.ReopenAtHangup(log), Orphan: m.orphan,
 	})
 	return errors.Join(err, pidfile.Remove(m.PIDFile)) // last, because scripts wait until it has disappeared
 }
 
+// adoptCommand supervises the worker that has started this process.
+func adoptCommand(env []string) *cobra.Command {
+	return &cobra.Command{Use: "dfsmount", DisableFlagParsing: true, RunE: func(cmd *cobra.Command, _ []string) error {
+		orphan, err := supervisor.FindOrphan()
+		if err != nil {
+			return err
+		}
+		m := &mounter{env: env, given: orphan.Settings, orphan: orphan}
+		if err := m.applySettings(m.given); err != nil {
+			return err
+		}
+		return m.supervise(cmd.Context(), m.Log.New(cmd.ErrOrStderr()))
+	}}
+}
+
 // serveAlone serves the mount in this process.
 func (m *mounter) serveAlone(ctx context.Context, log *slog.Logger) error {
+	logfile.ReopenAtHangup(log)
 	return errors.Join(m.serve(ctx, log), pidfile.Remove(m.PIDFile))
 }
 

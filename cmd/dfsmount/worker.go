@@ -14,26 +14,22 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/supervisor"
 	"dfs/fs/fusefs"
+	"dfs/fs/retry"
 )
 
 // runWorker is the main function of a worker; see package supervisor. It returns the exit code.
 func runWorker(env []string) int {
-	// The supervisor forwards a signal as a message, because the worker often gets it, too: from the
-	// terminal or from systemd. A second signal to the supervisor kills both.
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
-	go func() {
-		<-signals
-		signal.Stop(signals) // as in cli.Main, a second signal kills
-		stop()
-	}()
+	signal.Ignore(syscall.SIGHUP) // the supervisor sends the new log
 	worker, err := supervisor.Attach(stop)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "dfsmount: %v\n", err)
 		return cli.ExitFailed
 	}
+	go leaveAtSignal(ctx, signals, worker)
 	m := &mounter{env: env, worker: worker}
 	if err = m.applySettings(worker.Settings); err == nil {
 		err = m.validate()
@@ -45,6 +41,22 @@ func runWorker(env []string) int {
 		return cli.ExitFailed
 	}
 	return cli.ExitOK
+}
+
+// stopDelay is how long a worker waits after a signal for the supervisor's order to unmount. A terminal and
+// systemd send the signal to both processes.
+const stopDelay = 500 * time.Millisecond
+
+// leaveAtSignal has the worker replaced if only that gets a signal. As in cli.Main, a second signal kills.
+func leaveAtSignal(ctx context.Context, signals chan os.Signal, worker *supervisor.Worker) {
+	<-signals
+	signal.Stop(signals)
+	for retry.Sleep(ctx, stopDelay) == nil {
+		if worker.IsSupervised() {
+			worker.AskToLeave(supervisor.DefaultTimeout)
+			return
+		}
+	}
 }
 
 // isSuccessor reports whether this process continues a mount that another one has made.
@@ -126,6 +138,7 @@ func (m *mounter) leave(ctx context.Context, server *fusefs.Server, timeout time
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := server.Leave(ctx); err != nil {
+		log.Warn("cannot hand the mount over; this process goes on", "err", err)
 		m.worker.Refuse(err)
 		return false
 	}

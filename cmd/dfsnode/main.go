@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/dfsnode/service"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/logfile"
 	"dfs/cmd/internal/pidfile"
 	"dfs/cmd/internal/tracing"
 	"dfs/cmd/internal/version"
@@ -64,6 +65,7 @@ func run(cmd *cobra.Command, options *config.Node, env []string) (err error) {
 		return err
 	}
 	log := options.Log.New(cmd.ErrOrStderr())
+	logfile.ReopenAtHangup(log)
 	if options.Memory > 0 {
 		debug.SetMemoryLimit(int64(options.Memory))
 	}

@@ -104,6 +104,9 @@ func (f *handler) Access(cancel <-chan struct{}, in *fuse.AccessIn) fuse.Status 
 
 func (f *handler) StatFs(cancel <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return f.Do(OpStatfs, cancel, in, func(r *protocol.Request) error {
+		if err := f.beforeUmount(r); err != nil {
+			return err
+		}
 		s, err := f.FS.Statfs(r, r.Ino())
 		if err != nil {
 			return protocol.StaleInode(err)

@@ -53,9 +53,7 @@ func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (
 		var n int
 		if in.WriteFlags&fuse.WRITE_CACHE != 0 {
 			f.cache.WroteBack(file.ino)
-			if n, err = h.WritePages(r, data, in.Offset); errors.Is(err, fs.ErrFenced) {
-				f.noteLoss(file.ino, err)
-			}
+			n, err = h.WritePages(vfs.WithJob(r, file.opener), data, in.Offset)
 		} else {
 			n, err = f.cache.Write(r, h, file.flags, in, data)
 		}

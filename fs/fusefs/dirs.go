@@ -1,8 +1,6 @@
 package fusefs
 
 import (
-	"cmp"
-
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
 
@@ -77,6 +75,6 @@ func (f *handler) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status
 		if err != nil {
 			return err
 		}
-		return cmp.Or(d.Fsync(r), f.losses.reportFor(d.Ino()))
+		return d.Fsync(r)
 	})
 }

@@ -22,7 +22,7 @@ const openFlags = unix.O_ACCMODE | unix.O_APPEND | unix.O_TRUNC | unix.O_NOATIME
 
 // fillOpened registers the handle, and fills in the reply for the kernel.
 func (f *handler) fillOpened(r *protocol.Request, out *fuse.OpenOut, a *fs.Attr, h *vfs.Handle, flags uint32, keepCache bool) {
-	out.Fh = f.files.Add(&file{h: h, ino: a.Ino, flags: flags & openFlags})
+	out.Fh = f.files.Add(&file{h: h, ino: a.Ino, flags: flags & openFlags, opener: r.Job})
 	h.Keep(out.Fh, r.In.Unique)
 	f.cache.NoteSize(a) // O_TRUNC
 	f.cache.Opened(a, canRead(flags))
@@ -153,6 +153,7 @@ type file struct {
 	ino   fs.Ino
 	flags uint32 // of h
 
+	opener vfs.Job // counts as the author of stores to mappings; 0 under a later process
 	random randomreads.History
 
 	mu     sync.Mutex

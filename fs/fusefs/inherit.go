@@ -163,12 +163,6 @@ func (f *handler) inheritRecords(p *vfs.Predecessor, places []*ledger.Place, los
 	if losses != nil {
 		f.losses.all = Losses(*losses)
 	}
-	if p.Handover != nil {
-		f.losses.dirs = map[fs.Ino]error{}
-		for dir, code := range p.Handover.LateDirs {
-			f.losses.dirs[dir] = fs.FromCode(code)
-		}
-	}
 }
 
 // resume takes over the handles and the requests, and ends the pause.

@@ -131,19 +131,9 @@ func (s *Server) handOver() {
 		s.replay.Abandon()
 	}
 	h := s.cfg.FS.Leave()
-	h.Requests, h.LateDirs = s.fuse.Held(), s.handler.losses.unreportedDirs()
+	h.Requests = s.fuse.Held()
 	l := s.cfg.FS.Ledger()
 	l.Handover.Set(h)
 	l.Close()
 	s.handler.Device.Mute()
-}
-
-func (l *lossRecord) unreportedDirs() map[fs.Ino]fs.Code {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	dirs := map[fs.Ino]fs.Code{}
-	for dir, err := range l.dirs {
-		dirs[dir] = fs.CodeOf(err)
-	}
-	return dirs
 }

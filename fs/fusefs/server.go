@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -144,7 +145,9 @@ func (s *Server) closeDevice() error {
 
 // serve runs until the kernel closes the connection, because the mount has ended, or until Leave.
 func (s *Server) serve() {
+	stop := s.startLoops()
 	s.fuse.Serve()
+	stop()
 	if close(s.served); s.claimed.Swap(true) {
 		return
 	}
@@ -160,6 +163,20 @@ func (s *Server) serve() {
 	}
 	s.handler.close()
 	s.removeAborted()
+}
+
+// jobsPoll is how often the mount looks for process groups that have ended before they were told of a loss.
+const jobsPoll = 5 * time.Second
+
+func (s *Server) startLoops() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var loops sync.WaitGroup
+	loops.Go(func() { s.commitWhenUnmounted(ctx) })
+	loops.Go(func() { retry.Every(ctx, jobsPoll, func() { s.cfg.FS.ForgetJobs(protocol.HasEnded) }) })
+	return func() {
+		cancel()
+		loops.Wait()
+	}
 }
 
 // removeAborted unmounts if somebody has aborted the FUSE connection. Otherwise every call on the

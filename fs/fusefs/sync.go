@@ -30,7 +30,7 @@ const LostPrefix = "LOST: "
 const RescuePrefix = "RESCUE: "
 
 // Losses describes the changes that a mount has lost before they were synced, for example because
-// its session ended. A program that has closed its file cannot be told.
+// its session ended.
 type Losses struct {
 	Count uint64    // of files and directories, since the mount began
 	Paths []string  // the last ones, from the root of the mount; a directory ends with a slash
@@ -53,8 +53,7 @@ type lossRecord struct {
 	mu       sync.Mutex
 	all      Losses
 	reported protocol.RecentMap[fs.Ino, time.Time]
-	dirs     map[fs.Ino]error // losses that no fsync of the directory has reported yet
-	unknown  error            // the last loss, until reportToUnknown has returned it
+	unknown  error // the last loss, until reportToUnknown has returned it
 }
 
 // noteLoss is the function for vfs.FS.OnLoss.
@@ -62,8 +61,7 @@ func (f *handler) noteLoss(ino fs.Ino, err error) {
 	if errors.Is(err, fs.ErrStale) { // the file was removed
 		return
 	}
-	path, dir := f.moves.PathOf(ino)
-	if f.losses.add(ino, path, dir, err) {
+	if path := f.pathOf(ino); f.losses.add(ino, path, err) {
 		f.recordLosses()
 		f.Logger.Error("changes that were not synced are lost", "path", path, "ino", ino, "err", err)
 	}
@@ -76,13 +74,10 @@ func (f *handler) pathOf(ino fs.Ino) string {
 }
 
 // add reports whether the loss is a new one.
-func (l *lossRecord) add(ino fs.Ino, path string, dir fs.Ino, err error) bool {
+func (l *lossRecord) add(ino fs.Ino, path string, err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.dirs == nil {
-		l.dirs = map[fs.Ino]error{}
-	}
-	l.dirs[dir], l.unknown = err, err
+	l.unknown = err
 	now := time.Now()
 	if last, ok := l.reported.Get(ino); ok && now.Sub(last) < oneLoss {
 		return false
@@ -91,18 +86,6 @@ func (l *lossRecord) add(ino fs.Ino, path string, dir fs.Ino, err error) bool {
 	kept := l.all.Paths[max(0, len(l.all.Paths)+1-lostPathsMax):]
 	l.all = Losses{Count: l.all.Count + 1, Paths: append(kept[:len(kept):len(kept)], path), Last: now}
 	return true
-}
-
-// reportFor returns an error, once, if changes of a directory or of files in it are lost.
-func (l *lossRecord) reportFor(dir fs.Ino) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	err := l.dirs[dir]
-	if err == nil {
-		return nil
-	}
-	delete(l.dirs, dir)
-	return fmt.Errorf("earlier changes in directory %d are lost: %w", dir, err)
 }
 
 // reportToUnknown returns the last loss, once, to a caller that may ignore it.

@@ -54,7 +54,7 @@ func (at attributes) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool)
 // extents is done in several transactions. If the file has unflushed data, the other changes are
 // committed together with that data (writeback/DESIGN.md, invariant 5).
 func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
-	ctx, err := at.client.BeginChange(ctx)
+	ctx, err := at.writer.BeginChange(ctx)
 	if err != nil {
 		return fs.Attr{}, err
 	}

@@ -41,9 +41,12 @@ type Config struct {
 	// WriteThrough has the leader commit each change of names and attributes before the call
 	// returns. It is for front ends whose users expect that a decided request is durable.
 	WriteThrough bool
-	NoAtime      bool             // reads do not change access times; otherwise they do by the rule of relatime, see mount(8)
-	NoDirAtime   bool             // nor do listings of directories
-	Now          func() time.Time // time.Now
+	// CloseSync makes Handle.Flush wait until a written file and its name are durable. Calls that add a
+	// name without opening a file wait, too.
+	CloseSync  bool
+	NoAtime    bool             // reads do not change access times; otherwise they do by the rule of relatime, see mount(8)
+	NoDirAtime bool             // nor do listings of directories
+	Now        func() time.Time // time.Now
 	// Boottime is a clock that goes on while the machine sleeps. Its start does not matter.
 	// CLOCK_BOOTTIME.
 	Boottime    func() time.Duration

@@ -75,7 +75,7 @@ func (ns namespace) create(ctx context.Context, who Caller, op fs.Create) (fs.At
 }
 
 func (e *engine) fillCreate(ctx context.Context, who Caller, op *fs.Create) error {
-	if err := e.client.MayChange(); err != nil {
+	if _, err := e.writer.BeginChange(ctx); err != nil {
 		return err
 	}
 	ino, err := e.client.NewIno(ctx)

@@ -24,6 +24,7 @@ func TestNoSpace_IsReportedOnceByEachHandle(t *testing.T) {
 		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrNoSpace)
 		mustBeErr(t, h2.Fsync(ctxT(t), false), fs.ErrNoSpace)
 		m.sw.set("stage", nil)
+		mustBeErr(t, m.open("f", rw).Fsync(ctxT(t), false), fs.ErrNoSpace) // the first one that is opened later
 		for _, h := range []*Handle{h, h2, m.open("f", rw)} {
 			if err := h.Fsync(ctxT(t), false); err != nil {
 				t.Fatalf("reported twice: %v", err)

@@ -98,8 +98,8 @@ func assemble(ctx context.Context, cfg Config, meta fs.Meta, blobs Blobs, l *led
 	f.rescuer = newRescuer(e)
 	f.writer = writeback.New(writeback.Config{Client: f.client, Cache: f.cache, Store: blobs, BlobCache: f.reader.Cache(),
 		Mappings: f.mappings, Tasks: f.tasks, DirtyMax: cfg.DirtyMax, FlushAge: cfg.FlushAge, BlobSize: cfg.BlobSize,
-		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, Now: cfg.Now,
-		Ledger: l, Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger, Rescue: f.rescuer.hook()})
+		InlineMax: cfg.InlineMax, OpTimeout: cfg.OpTimeout, WriteThrough: cfg.WriteThrough, CloseSync: cfg.CloseSync, Now: cfg.Now,
+		Ledger: l, Tracer: cfg.Tracer, Faults: cfg.Faults, Logger: cfg.Logger, Rescue: f.rescuer.hook(), LostStores: f.kept.loseStores})
 	f.locks = locks.New(locks.Config{Meta: meta, Table: f.lockTable, Client: f.client, Cache: f.cache, Writer: f.writer,
 		Mappings: f.mappings, Tasks: f.tasks, Queue: &f.queue, OpTimeout: cfg.OpTimeout, Logger: cfg.Logger})
 	return f, nil
@@ -109,7 +109,7 @@ func (f *FS) start(awaitDrops func()) {
 	f.client.Start(client.Hooks{CommitJournal: f.writer.CommitJournal, EndSession: f.endSession, Gone: f.writer.Gone,
 		Flushed: f.writer.Progress, Late: f.writer.IsLate, Recall: f.locks.ReturnDelegations, CheckLocks: f.locks.AnswerChecks,
 		Drain: f.queue.Drain, AwaitDrops: awaitDrops, AwaitLosses: f.writer.AwaitLosses})
-	f.tasks.Loop(f.writer.FlushLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
+	f.tasks.Loop(f.writer.FlushLoop, f.writer.PruneLoop, f.cache.WatchExpiry, f.atimeLoop, f.watchOutage, f.rescuer.watchRefusal)
 }
 
 // endSession implements client.Hooks.EndSession. Cached blobs go, too: if the cluster was reset to

@@ -28,7 +28,7 @@ type Handle struct {
 	// lockLosses is the mount's count of lost locks when the open began.
 	lockLosses uint64
 	record     *ledger.Handle // nil until Keep
-	failed     bool           // the handle has lost data or locks under an earlier process
+	failed     atomic.Bool    // stores to a mapping are lost, or data or locks under an earlier process
 }
 
 // Ino returns the inode that the handle is open on.

@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/locks"
 	"dfs/fs/vfs/locktable"
 )
@@ -77,6 +78,11 @@ func (f *FS) Resume(p *Predecessor, newest uint64) []Kept {
 		h = f.assessCrash(p, newest)
 	}
 	f.writer.InheritErrors(p.Changes)
+	for dir, code := range h.LateDirs {
+		if dir != 0 {
+			f.writer.Losses().InheritCode(dir, losses.OfMetadata, code)
+		}
+	}
 	f.writer.InheritDropped(h.Dropped)
 	kept := f.reopen(p.Handles, h)
 	for _, c := range p.Changes {
@@ -101,7 +107,7 @@ func (f *FS) assessCrash(p *Predecessor, newest uint64) *ledger.Handover {
 	h := &ledger.Handover{}
 	changed := map[fs.Ino]bool{}
 	for _, c := range p.Changes {
-		changed[c.Ino] = true
+		changed[c.Ino] = changed[c.Ino] || c.Unsynced.Load()
 	}
 	if slices.ContainsFunc(p.Handles, func(r *ledger.Handle) bool { return r.State.Locks.Load() > 0 }) {
 		f.ledger.LockLosses.Add(1)
@@ -114,6 +120,7 @@ func (f *FS) assessCrash(p *Predecessor, newest uint64) *ledger.Handover {
 		if r.State.Locks.Load() > 0 || writable && changed[r.Ino] {
 			r.State.Failed.Store(true)
 		}
+		r.LostStores = r.LostStores || mayBeMapped(r) && changed[r.Ino]
 		if writable { // other mounts may change the pages that programs have stored to
 			h.Mappings = append(h.Mappings, ledger.Mapping{Ino: r.Ino, Fenced: true})
 		}
@@ -139,21 +146,15 @@ func (f *FS) reopen(records []*ledger.Handle, h *ledger.Handover) []Kept {
 			kept[i].Dir = &DirHandle{f: f, n: n, limit: listMin, record: r, until: r.Until, NoAtime: r.Flags == dirNoAtime}
 		} else {
 			n.Open(isWritable(r.Flags))
-			file := &Handle{f: f, n: n, flags: r.Flags, locks: locks.Handle{Inode: n}, lockLosses: r.LockLosses, record: r,
-				failed: r.State.Failed.Load()}
+			file := &Handle{f: f, n: n, flags: r.Flags, locks: locks.Handle{Inode: n}, lockLosses: r.LockLosses, record: r}
+			file.failed.Store(r.State.Failed.Load())
 			defer r.State.Locks.Add(-r.State.Locks.Load()) // after the table has counted them anew
 			file.locks.Record(&r.State)
 			kept[i].File, lockHandles[r.ID] = file, &file.locks
 		}
+		_, cursor := kept[i].inode()
+		*cursor = losses.CursorOf(r)
 		f.kept.add(r, kept[i])
-	}
-	for _, pending := range []bool{true, false} {
-		for i, r := range records {
-			if code := h.Late[r.ID]; (code != fs.CodeOK) == pending {
-				n, cursor := kept[i].inode()
-				*cursor = n.InheritCursor(code)
-			}
-		}
 	}
 	for i := range h.Inodes {
 		n := f.writer.Use(h.Inodes[i].Attr.Ino)

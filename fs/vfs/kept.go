@@ -1,8 +1,11 @@
 package vfs
 
 import (
+	"fmt"
 	"maps"
+	"slices"
 	"sync"
+	"syscall"
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
@@ -17,8 +20,9 @@ type Kept struct {
 
 // keptHandles has the handles that are in the ledger.
 type keptHandles struct {
-	mu      sync.Mutex
-	handles map[*ledger.Handle]Kept
+	mu         sync.Mutex
+	handles    map[*ledger.Handle]Kept
+	lostStores []*ledger.Handle // the records with that flag
 }
 
 func (k *keptHandles) add(record *ledger.Handle, h Kept) {
@@ -27,7 +31,39 @@ func (k *keptHandles) add(record *ledger.Handle, h Kept) {
 	if k.handles == nil {
 		k.handles = map[*ledger.Handle]Kept{}
 	}
-	k.handles[record] = h
+	if k.handles[record] = h; record.LostStores {
+		k.lostStores = append(k.lostStores, record)
+	}
+}
+
+// mayBeMapped reports whether programs can store to a mapping of a handle.
+func mayBeMapped(r *ledger.Handle) bool {
+	return !r.IsDir && r.Flags&syscall.O_ACCMODE == syscall.O_RDWR
+}
+
+// loseStores fails the handles through which a file may be mapped. A program then gets SIGBUS instead
+// of the old content of a page.
+func (k *keptHandles) loseStores(ino fs.Ino) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for r, h := range k.handles {
+		if r.Ino == ino && mayBeMapped(r) && !r.LostStores {
+			r.State.Failed.Store(true)
+			h.File.failed.Store(true)
+			r.LostStores, k.lostStores = true, append(k.lostStores, r)
+		}
+	}
+}
+
+// mayStore returns an error while a mapping that has lost stores may still exist. The kernel shares pages
+// between mappings, and writes them back through any handle.
+func (k *keptHandles) mayStore(ino fs.Ino) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if slices.ContainsFunc(k.lostStores, func(r *ledger.Handle) bool { return r.Ino == ino }) {
+		return fmt.Errorf("a program that has lost stores to inode %d still has it open: %w", ino, fs.ErrFenced)
+	}
+	return nil
 }
 
 func (k *keptHandles) all() map[*ledger.Handle]Kept {
@@ -67,6 +103,9 @@ func (e *engine) keep(ino fs.Ino, h Kept, id, request uint64, flags uint32, lock
 	r.ID, r.Request, r.LockLosses, r.Until, r.Flags, r.IsDir = id, request, lockLosses, 0, flags, h.Dir != nil
 	r.State.Locks.Store(0)
 	r.State.Failed.Store(false)
+	r.LostStores = false
+	_, cursor := h.inode()
+	cursor.KeepIn(r)
 	e.ledger.Name(ino, &r.Name)
 	e.ledger.Handles.Publish(r, uint64(ino))
 	e.kept.add(r, h)
@@ -80,6 +119,7 @@ func (e *engine) unkeep(record *ledger.Handle) {
 	}
 	e.kept.mu.Lock()
 	delete(e.kept.handles, record)
+	e.kept.lostStores = slices.DeleteFunc(e.kept.lostStores, func(r *ledger.Handle) bool { return r == record })
 	e.kept.mu.Unlock()
 	e.ledger.Handles.Remove(record)
 }

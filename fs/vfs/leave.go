@@ -57,7 +57,7 @@ func (f *FS) Settle(ctx context.Context) error {
 // Close may be called.
 func (f *FS) Leave() *ledger.Handover {
 	f.detached.Store(true)
-	h := &ledger.Handover{Late: map[uint64]fs.Code{}}
+	h := &ledger.Handover{}
 	f.client.Detach(func(s *session.Session) {
 		ids := f.saveHandles(h)
 		h.EndedWithLocks, h.EndedUpto = f.client.Origins.LastEnd()
@@ -76,10 +76,7 @@ func (f *FS) Leave() *ledger.Handover {
 func (f *FS) saveHandles(h *ledger.Handover) map[locktable.Handle]uint64 {
 	ids, saved := map[locktable.Handle]uint64{}, map[fs.Ino]bool{}
 	for record, kept := range f.kept.all() {
-		n, cursor := kept.inode()
-		if code := n.PendingError(cursor); code != fs.CodeOK {
-			h.Late[record.ID] = code
-		}
+		n, _ := kept.inode()
 		if kept.File != nil {
 			ids[&kept.File.locks] = record.ID
 		}

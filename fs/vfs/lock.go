@@ -59,9 +59,8 @@ func (h *Handle) TestLock(ctx context.Context, l fs.Lock) (conflict fs.Lock, own
 // Programs also guard a file with a lock on another one. The error stays until the handle is
 // released.
 func (h *Handle) LockLost() error {
-	if h.failed {
-		return fmt.Errorf("writes to inode %d, or locks, were lost under an earlier process of this mount: %w",
-			h.Ino(), fs.ErrFenced)
+	if h.failed.Load() {
+		return fmt.Errorf("writes to inode %d, or locks, were lost while it was open: %w", h.Ino(), fs.ErrFenced)
 	}
 	if h.writable() && h.lockLosses != h.f.lockTable.Losses() {
 		return fmt.Errorf("inode %d was open for writing when this mount lost file locks: %w", h.Ino(), fs.ErrFenced)

@@ -183,7 +183,7 @@ func (ns namespace) RenameWhiteout(ctx context.Context, who Caller, op fs.Rename
 // RenameOp is RenameIf that returns what was moved and replaced. Time of op is set here. The
 // operations in then are part of the same transaction.
 func (ns namespace) RenameOp(ctx context.Context, g Guards, op fs.Rename, then ...fs.Op) (fs.Result, error) {
-	ctx, err := ns.client.BeginChange(ctx)
+	ctx, err := ns.writer.BeginChange(ctx)
 	if err != nil {
 		return fs.Result{}, err
 	}

@@ -95,10 +95,19 @@ func (h *Handle) covers(ctx context.Context, lease cache.Lease, dropsBegun uint6
 // WritePages is Write for pages of a shared mapping that the front end's kernel writes back. Only
 // the bytes that programs have changed are written. It waits neither for other mounts nor for free
 // space. Fsync and Unlock wait for the first, and Fsync reports if there was no space.
+// After an error the stores are lost, and so the handles fail through which the file may be mapped.
 func (h *Handle) WritePages(ctx context.Context, p []byte, off uint64) (int, error) {
+	n, err := h.writePages(ctx, p, off)
+	if err != nil && h.writable() {
+		h.n.LoseStores(ctx, err)
+	}
+	return n, err
+}
+
+func (h *Handle) writePages(ctx context.Context, p []byte, off uint64) (int, error) {
 	// Unlike beginWrite, this asks for no attributes: the release of a lease may be waiting for the pages.
 	ctx, err := h.f.client.BeginChange(ctx)
-	if err = cmp.Or(err, h.canWrite()); err != nil {
+	if err = cmp.Or(err, h.canWrite(), h.f.kept.mayStore(h.Ino())); err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.f.cfg.OpTimeout)

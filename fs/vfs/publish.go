@@ -78,6 +78,9 @@ func (to *NewName) created(results []fs.Result) (dirs []fs.Attr) {
 func (h *Handle) LinkWith(ctx context.Context, to NewName, m Metadata) (file fs.Attr, dirs []fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(h.f.client.Begin(ctx), h.f.cfg.OpTimeout)
 	defer cancel()
+	if err := h.f.writer.JobError(ctx); err != nil {
+		return fs.Attr{}, nil, err
+	}
 	ops, parent, err := h.f.createDirs(ctx, &to)
 	if err != nil {
 		return fs.Attr{}, nil, err
@@ -130,6 +133,9 @@ func (h *Handle) ReplaceWith(ctx context.Context, g Guard, m Metadata) (fs.Attr,
 	}
 	ctx, cancel := context.WithTimeout(h.f.client.Begin(ctx), h.f.cfg.OpTimeout)
 	defer cancel()
+	if err := h.f.writer.JobError(ctx); err != nil {
+		return fs.Attr{}, err
+	}
 	done, _, err := h.f.client.Acquire(ctx, g.Ino, h.Ino()) // both, or two mounts could wait for each other's source
 	if err = h.orLost(ctx, err); fs.CodeOf(err) == fs.CodeNotExist {
 		return fs.Attr{}, fmt.Errorf("%v: %w", err, fs.ErrConflict)
@@ -230,6 +236,9 @@ func replaceOps(dst fs.Ino, old uint64, src fs.Ino, size, steps uint64, now fs.T
 func (f *FS) RenameWith(ctx context.Context, from Entry, to NewName, m Metadata) (file fs.Attr, dirs []fs.Attr, err error) {
 	ctx, cancel := context.WithTimeout(f.client.Begin(ctx), f.cfg.OpTimeout)
 	defer cancel()
+	if err := f.writer.JobError(ctx); err != nil {
+		return fs.Attr{}, nil, err
+	}
 	ops, parent, err := f.createDirs(ctx, &to)
 	if err != nil {
 		return fs.Attr{}, nil, err

@@ -35,6 +35,7 @@ func TestPageThatIsWrittenBackAfterItsLease_UndoesNoChangeOfAnotherMount(t *test
 			stored := byte(1)
 			if size > 3*mapped.PageSize {
 				mustBeErr(t, err, fs.ErrFenced)
+				mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
 				stored = 0
 			} else if err != nil {
 				t.Fatal(err)

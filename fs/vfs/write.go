@@ -44,7 +44,7 @@ func (h *Handle) appends() bool { return h.flags&syscall.O_APPEND != 0 }
 // beginWrite begins a request that changes the file. The request gets its origin first: a handle
 // that is usable afterwards has lost no lock with an earlier session.
 func (h *Handle) beginWrite(ctx context.Context) (context.Context, error) {
-	ctx, err := h.f.client.BeginChange(ctx)
+	ctx, err := h.f.writer.BeginChange(ctx)
 	if err = cmp.Or(err, h.canWrite()); err != nil {
 		return ctx, err
 	}
@@ -94,7 +94,8 @@ func (h *Handle) acquireWith(ctx context.Context, source fs.Ino) (done func(), e
 }
 
 // Flush is close(2) of one descriptor. Other mounts see what was written before. It is durable a
-// moment later, or when Fsync returns. Flush waits for nothing, and reports a late error that this
+// moment later, or when Fsync returns. Only with Config.CloseSync does Flush wait.
+// It reports a late error that this
 // handle has not reported yet. It never clears the error: Fsync, Rename or Link reports it again.
 func (h *Handle) Flush(ctx context.Context) error {
 	h.f.locks.DescriptorClosed(&h.locks)
@@ -103,7 +104,7 @@ func (h *Handle) Flush(ctx context.Context) error {
 		return nil
 	case h.released.Load():
 		return fs.ErrClosed
-	case !h.f.cache.Holds(h.Ino(), fs.LeaseExclusive):
+	case h.f.cfg.CloseSync, !h.f.cache.Holds(h.Ino(), fs.LeaseExclusive):
 		return h.flushOwn(ctx, h.lostAtClose)
 	}
 	return cmp.Or(h.lostAtClose(), h.LockLost())
@@ -113,6 +114,10 @@ func (h *Handle) Flush(ctx context.Context) error {
 // processes have written. Attributes and data are committed together, so dataOnly makes no
 // difference.
 func (h *Handle) Fsync(ctx context.Context, dataOnly bool) error {
+	return h.f.orJobError(ctx, h.fsync(ctx))
+}
+
+func (h *Handle) fsync(ctx context.Context) error {
 	alone := h.f.cache.IsUnreleased(h.Ino()) // then no other mount has unflushed data of it
 	if err := h.flushOwn(ctx, h.Lost); err != nil {
 		return err

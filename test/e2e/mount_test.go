@@ -148,7 +148,7 @@ func TestKilledMount_EndsIfItIsTheLastProcessOfItsContainer(t *testing.T) {
 	harness.Shell(t, time.Minute, c.Dir, fmt.Sprintf(`
 		unshare --mount %s --pid-file pid --log-file mount.log %s %s
 		pid=$(cat pid); grep -q "/container .* fuseblk.dfs " /proc/$pid/mountinfo
-		worker=$(sed -n 's/^process: //p' "/proc/$pid/root$PWD/container/.dfs/status"); kill -9 $pid
+		worker=$(sed -n 's/^process: //p' "/proc/$pid/root$PWD/container/.dfs/status"); kill -9 $pid $worker
 		for pid in $pid $worker; do
 			while [ "$(ls /proc/$pid/task 2>/dev/null | wc -l)" -gt 1 ] || grep -qs '^State:.*[DRS] ' /proc/$pid/status; do sleep 0.05; done
 		done`,

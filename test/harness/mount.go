@@ -200,6 +200,9 @@ func KillDetached(t testing.TB, pidFile string, s syscall.Signal) {
 	if err := syscall.Kill(pid, s); err != nil {
 		t.Fatalf("send a signal to dfsmount (process %d): %v", pid, err)
 	}
+	if s == syscall.SIGKILL {
+		killAll(all)
+	}
 	Eventually(t, 30*time.Second, func() error { return allEnded(all) })
 }
 

@@ -144,21 +144,27 @@ func (p *Process) Kill() {
 	workers := p.workers()
 	_ = p.cmd.Process.Kill() // fails if the process has just ended
 	<-p.done
-	for allEnded(workers) != nil { // the kernel kills them with their supervisor
+	killAll(workers)
+	for allEnded(workers) != nil {
 		time.Sleep(time.Millisecond)
 	}
 }
 
 // Signal sends a signal to the process. After SIGSTOP it waits until the process has stopped: on a
-// busy machine, some threads would go on for a while. SIGSTOP and SIGCONT go to its worker, if it has one.
+// busy machine, some threads would go on for a while. SIGSTOP and SIGCONT go to its worker, if it has one,
+// and SIGKILL goes to both.
 func (p *Process) Signal(s syscall.Signal) {
 	p.t.Helper()
 	pid, send := p.PID(), func() error { return p.cmd.Process.Signal(s) }
-	if workers := p.workers(); len(workers) > 0 && (s == syscall.SIGSTOP || s == syscall.SIGCONT) {
+	workers := p.workers()
+	if len(workers) > 0 && (s == syscall.SIGSTOP || s == syscall.SIGCONT) {
 		pid, send = workers[len(workers)-1], func() error { return syscall.Kill(pid, s) }
 	}
 	if err := send(); err != nil {
 		p.t.Fatalf("%s: %v: %v", p.name, s, err)
+	}
+	if s == syscall.SIGKILL {
+		killAll(workers)
 	}
 	if s == syscall.SIGSTOP {
 		Eventually(p.t, 20*time.Second, func() error {
@@ -263,5 +269,12 @@ func Eventually(t testing.TB, timeout time.Duration, check func() error) {
 			t.Fatalf("not within %s: %v", timeout, err)
 		}
 		time.Sleep(pause)
+	}
+}
+
+// killAll kills workers, which would outlive their supervisor.
+func killAll(workers []int) {
+	for _, pid := range workers {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // fails if it has just ended
 	}
 }

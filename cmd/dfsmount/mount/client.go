@@ -221,7 +221,7 @@ func (c *Client) openFS(ctx context.Context, newFS func(context.Context, vfs.Con
 			Subtree: cfg.Subtree, ReadOnly: cfg.ReadOnly || deps.ReadOnly, Courteous: deps.Courteous},
 		DirtyMax: int64(cfg.DirtyMax), InlineMax: int(cfg.InlineMax), CacheSize: int(cfg.CacheMemory),
 		MetadataMax: int64(cfg.CacheMetadata), FlushAge: cfg.FlushAge, OpTimeout: cfg.OpTimeout,
-		Hard: cfg.Hard, RescueDirs: deps.RescueDirs,
+		Hard: cfg.Hard, CloseSync: cfg.CloseSync, RescueDirs: deps.RescueDirs,
 		ReadOnly: cfg.ReadOnly || deps.ReadOnly, NoAtime: deps.NoAtime, NoDirAtime: deps.NoDirAtime,
 		WriteThrough: deps.WriteThrough, Activity: c.activity, Tracer: deps.Tracer, Faults: deps.Faults, Logger: deps.Logger,
 	}, c.meta, blobs)

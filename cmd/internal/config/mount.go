@@ -43,6 +43,7 @@ type Mount struct {
 	Debug          bool
 	Inotify        bool
 	Dirsync        bool
+	CloseSync      bool
 	BlockDevice    bool
 	Hard           bool
 	RescueDir      string // or NoRescue
@@ -106,6 +107,8 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 		"as root, mount on an empty loop device (type fuseblk.dfs), so that umount and sync wait for the commit")
 	flags.BoolVar(&m.Dirsync, "dirsync", false,
 		"commit each change of a directory before its call returns, as an NFS server needs; slower")
+	flags.BoolVar(&m.CloseSync, "close-sync", false,
+		"close of a written file waits until the file and its name are durable, as on NFS; for imports and uploads")
 	flags.BoolVar(&m.Inotify, "inotify", false,
 		"report changes by other mounts to programs that use inotify(7); needs root, and not for read-only mounts")
 	m.Trace.register(flags)

@@ -48,6 +48,11 @@ type child struct {
 	result *message // nil: it has sent none
 }
 
+func newChild(c conn) *child {
+	return &child{conn: c, prepared: make(event), serving: make(event), left: make(event), ending: make(event), gone: make(event),
+		refused: make(chan error, 1)}
+}
+
 // launch is what a worker is started from.
 type launch struct {
 	program  int // descriptor of the executable
@@ -61,11 +66,11 @@ func (s *supervisor) spawn(l launch, env []string, hello message) (*child, error
 		return nil, fmt.Errorf("create the socket for a worker: %w", err)
 	}
 	defer unix.Close(pair[1]) // the worker has its own descriptor
-	c := &child{prepared: make(event), serving: make(event), left: make(event), ending: make(event), gone: make(event),
-		refused: make(chan error, 1)}
-	if c.conn, err = newConn(pair[0]); err != nil {
+	socket, err := newConn(pair[0])
+	if err != nil {
 		return nil, fmt.Errorf("create the socket for a worker: %w", err)
 	}
+	c := newChild(socket)
 	hello.Kind, hello.Settings, hello.Crashes, hello.LastCrash = kindHello, l.settings, s.crashes, s.lastCrash
 	if err = s.kept.sendTo(c.conn, hello); err == nil {
 		c.process, err = s.reaper.start(l.program, pair[1], []string{s.Name, WorkerFlag, s.Dir}, overlay(s.Env, env))

@@ -91,9 +91,9 @@ func fakeWork(ctx context.Context, w *Worker) error {
 		case "fail":
 			return fmt.Errorf("%w: bad %s", config.ErrUsage, step)
 		case "unknown":
-			return w.conn.send(message{Kind: "of a later version"})
+			return w.conn.Load().send(message{Kind: "of a later version"})
 		case "version2":
-			_, err := w.conn.Write(encoded(message{Protocol: 2, Kind: kindPrepared}))
+			_, err := w.conn.Load().Write(encoded(message{Protocol: 2, Kind: kindPrepared}))
 			time.Sleep(time.Hour)
 			return err
 		}

@@ -42,11 +42,22 @@ func (r *reaper) reapOne() bool {
 	defer r.mu.Unlock()
 	var status syscall.WaitStatus
 	pid, _ := syscall.Wait4(-1, &status, syscall.WNOHANG, nil) // fails if there are no children
+	r.ended(pid, status)
+	return pid > 0
+}
+
+// add and ended are called with mu held.
+func (r *reaper) add(pid int) *process {
+	p := &process{pid: pid, reaper: r, exit: make(chan syscall.WaitStatus, 1)}
+	r.running[pid] = p.exit
+	return p
+}
+
+func (r *reaper) ended(pid int, status syscall.WaitStatus) {
 	if exit, ok := r.running[pid]; ok {
 		exit <- status
 		delete(r.running, pid)
 	}
-	return pid > 0
 }
 
 // process is a child process.
@@ -56,21 +67,18 @@ type process struct {
 	exit   chan syscall.WaitStatus
 }
 
-// start starts a worker's process. The kernel kills it when the calling thread ends.
+// start starts a worker's process.
 func (r *reaper) start(program, socket int, args, env []string) (*process, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	pid, err := syscall.ForkExec(fmt.Sprint("/proc/self/fd/", programFD), args, &syscall.ProcAttr{
 		Env:   env,
 		Files: []uintptr{0, 1, 2, socketFD: uintptr(socket), programFD: uintptr(program)},
-		Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL},
 	})
 	if err != nil {
 		return nil, err
 	}
-	p := &process{pid: pid, reaper: r, exit: make(chan syscall.WaitStatus, 1)}
-	r.running[pid] = p.exit
-	return p, nil
+	return r.add(pid), nil
 }
 
 // kill sends SIGKILL, unless the process has been reaped.

@@ -46,7 +46,8 @@ const (
 	kindHello kind = "hello" // Settings, Previous, Upgrade, Crashes, LastCrash; the kept descriptors
 	kindStart kind = "start" // the predecessor has left or died
 	kindLeave kind = "leave" // Timeout
-	kindStop  kind = "stop"  // unmount, as after SIGTERM
+	kindStop  kind = "stop"  // unmount
+	kindLog   kind = "log"   // the new standard error
 
 	// From a worker to the supervisor:
 	kindPrepared kind = "prepared"

@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -32,6 +31,8 @@ type Config struct {
 	// Mounted is called when the first worker serves. If it fails, the mount ends.
 	Mounted func() error
 	Logger  *slog.Logger
+	NewLog  <-chan struct{} // tells that standard error is another file; may be nil
+	Orphan  *Orphan         // the first worker, if that runs already
 
 	delayMin time.Duration // for tests; 0: restartDelayMin
 }
@@ -64,8 +65,6 @@ type supervisor struct {
 // to unmount. Run returns the error of the last worker. It reaps all children of the process, so
 // the caller must not start any.
 func Run(ctx context.Context, cfg Config) error {
-	runtime.LockOSThread() // the workers die with the thread that has started them
-	defer runtime.UnlockOSThread()
 	if err := pinNamespace(); err != nil {
 		return err
 	}
@@ -84,7 +83,12 @@ func Run(ctx context.Context, cfg Config) error {
 		close(over)
 		reaping.Wait()
 	}()
-	if s.current, err = s.spawn(s.launch, cfg.FirstEnv, message{}); err != nil {
+	if cfg.Orphan != nil {
+		s.current, err = s.adopt(cfg.Orphan)
+	} else {
+		s.current, err = s.spawn(s.launch, cfg.FirstEnv, message{})
+	}
+	if err != nil {
 		return err
 	}
 	if err := s.awaitMount(ctx); err != nil {
@@ -115,7 +119,9 @@ func (s *supervisor) awaitMount(ctx context.Context) (err error) {
 	if s.control, err = listen(c.device); err != nil {
 		s.Logger.Warn("this mount cannot be upgraded in place", "err", err)
 	}
-	if err := s.Mounted(); err != nil {
+	if err := s.Mounted(); err != nil && s.Orphan != nil {
+		s.Logger.Warn("cannot announce the new supervisor", "err", err)
+	} else if err != nil {
 		c.tell(message{Kind: kindStop})
 		<-c.gone
 		return errors.Join(err, c.err())
@@ -134,6 +140,8 @@ func (s *supervisor) supervise(ctx context.Context) error {
 		case <-stop:
 			c.tell(message{Kind: kindStop})
 			stopped = c
+		case <-s.NewLog:
+			c.tell(message{Kind: kindLog, fds: descriptors{unix.Stderr}})
 		case r := <-requests:
 			r.answer(s.upgrade(ctx, r))
 		case <-c.ending:

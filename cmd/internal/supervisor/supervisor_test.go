@@ -79,16 +79,6 @@ func TestResultOfTheWorker_IsThatOfTheSupervisor(t *testing.T) {
 	}
 }
 
-func TestKilledSupervisor_TakesTheWorkerWithIt(t *testing.T) {
-	t.Parallel()
-	m := mounted(t)
-	pid, _ := m.call()
-	m.kill(pid)
-	m.call()
-	must(t, m.cmd.Process.Kill())
-	m.awaitEnd()
-}
-
 func TestUpgrade_ChangesTheGivenSettingsForAllLaterWorkers(t *testing.T) {
 	t.Parallel()
 	m := mounted(t, "a=1", "b=\xff")

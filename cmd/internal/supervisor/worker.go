@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
+
+	"dfs/cmd/internal/logfile"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,9 +25,10 @@ type Worker struct {
 	Crashes   int      // of earlier workers
 	LastCrash time.Time
 
-	conn  conn
-	start event
-	leave chan time.Duration
+	conn    atomic.Pointer[conn]
+	serving atomic.Pointer[service] // nil before Serving, and after Left or Ending
+	start   event
+	leave   chan time.Duration
 }
 
 // Attach connects a process that was started with WorkerFlag to its supervisor. It calls stop when
@@ -41,7 +45,8 @@ func Attach(stop func()) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{Settings: hello.Settings, Previous: hello.Previous, Upgrade: hello.Upgrade, Crashes: hello.Crashes,
-		LastCrash: hello.LastCrash, conn: c, start: make(event), leave: make(chan time.Duration, 1)}
+		LastCrash: hello.LastCrash, start: make(event), leave: make(chan time.Duration, 1)}
+	w.conn.Store(&c)
 	for _, fd := range hello.fds {
 		w.Inherited = append(w.Inherited, os.NewFile(uintptr(fd), "inherited"))
 	}
@@ -59,9 +64,13 @@ func setName(name string) {
 
 func (w *Worker) read(stop func()) {
 	for {
-		m, err := w.conn.receive()
+		m, err := w.conn.Load().receive()
 		if err != nil {
-			return // the supervisor has died, so the kernel kills this process
+			w.replaceSupervisor()
+			continue
+		}
+		if m.Kind == kindLog && len(m.fds) > 0 {
+			_ = logfile.Use(m.fds[0]) // otherwise the log stays in the old file
 		}
 		m.fds.close()
 		switch m.Kind {
@@ -70,17 +79,25 @@ func (w *Worker) read(stop func()) {
 		case kindStop:
 			stop()
 		case kindLeave:
-			select {
-			case w.leave <- m.Timeout:
-			default: // the answer to the waiting request serves for both
-			}
+			w.AskToLeave(m.Timeout)
 		}
 	}
 }
 
+// AskToLeave has Leave deliver a request. If the worker leaves, the supervisor starts another one.
+func (w *Worker) AskToLeave(timeout time.Duration) {
+	select {
+	case w.leave <- timeout:
+	default: // the answer to the waiting request serves for both
+	}
+}
+
+// IsSupervised reports whether a supervisor would start a successor.
+func (w *Worker) IsSupervised() bool { return w.conn.Load().send(message{}) == nil }
+
 // Prepared reports that a successor is ready, and waits until its predecessor has left or died.
 func (w *Worker) Prepared(ctx context.Context) error {
-	if err := w.conn.send(message{Kind: kindPrepared}); err != nil {
+	if err := w.conn.Load().send(message{Kind: kindPrepared}); err != nil {
 		return err
 	}
 	select {
@@ -98,16 +115,29 @@ func (w *Worker) Serving(version, dir string, files []*os.File) error {
 	if err != nil && w.Inherited == nil { // only the first worker's device counts
 		return fmt.Errorf("find the device number of %s: %w", dir, err)
 	}
-	m := message{Kind: kindServing, Version: version, Device: device}
+	s := &service{version, device, files}
+	w.serving.Store(s)
+	return s.sendTo(w.conn.Load())
+}
+
+// service is what a supervisor must know of a worker that serves.
+type service struct {
+	version string
+	device  uint64
+	files   []*os.File
+}
+
+func (s *service) sendTo(c *conn) error {
+	m := message{Kind: kindServing, Version: s.version, Device: s.device}
 	defer func() { m.fds.close() }()
-	for _, f := range files {
+	for _, f := range s.files {
 		fd, err := duplicate(f)
 		if err != nil {
 			return fmt.Errorf("give %s to the supervisor: %w", f.Name(), err)
 		}
 		m.fds = append(m.fds, fd)
 	}
-	return w.conn.send(m)
+	return c.send(m)
 }
 
 // duplicate copies a descriptor. It avoids File.Fd, which may make the file blocking.
@@ -123,16 +153,23 @@ func duplicate(f *os.File) (fd int, err error) {
 // Leave delivers requests to stop serving within a time. The worker answers each with Left or Refuse.
 func (w *Worker) Leave() <-chan time.Duration { return w.leave }
 
-// The following messages fail only if the supervisor has died, which kills this process.
+// The following messages fail only if the supervisor has died.
 
 // Refuse reports that the worker goes on serving.
-func (w *Worker) Refuse(why error) { _ = w.conn.send(withError(message{Kind: kindRefused}, why)) }
+func (w *Worker) Refuse(why error) {
+	_ = w.conn.Load().send(withError(message{Kind: kindRefused}, why))
+}
 
 // Left reports that the worker has freed everything that its successor needs. It must exit then.
-func (w *Worker) Left() { _ = w.conn.send(message{Kind: kindLeft}) }
+func (w *Worker) Left() { w.stopServing(kindLeft) }
 
 // Ending reports that the mount ends. From then on the supervisor starts no other worker.
-func (w *Worker) Ending() { _ = w.conn.send(message{Kind: kindEnding}) }
+func (w *Worker) Ending() { w.stopServing(kindEnding) }
+
+func (w *Worker) stopServing(k kind) {
+	w.serving.Store(nil)
+	_ = w.conn.Load().send(message{Kind: k})
+}
 
 // Exit reports the result of the worker, which must exit then. The supervisor shows the error.
-func (w *Worker) Exit(err error) { _ = w.conn.send(withError(message{Kind: kindResult}, err)) }
+func (w *Worker) Exit(err error) { _ = w.conn.Load().send(withError(message{Kind: kindResult}, err)) }

@@ -35,6 +35,7 @@ type Ledger struct {
 	Changes  Table[Change]
 	Places   Table[Place]
 	Helpers  Table[Helper]
+	Jobs     Table[Job]
 
 	Mount    Note[Mount]
 	Sessions Note[Sessions]
@@ -126,7 +127,7 @@ type table interface {
 }
 
 func (l *Ledger) tables() []table {
-	return []table{&l.Requests, &l.Handles, &l.Leases, &l.Changes, &l.Places, &l.Helpers}
+	return []table{&l.Requests, &l.Handles, &l.Leases, &l.Changes, &l.Places, &l.Helpers, &l.Jobs}
 }
 
 // Load reads the tables after the process before has left or died. From then on this process may

@@ -60,7 +60,7 @@ type Handover struct {
 	Inodes   []Inode
 	Mappings []Mapping
 	Dropped  []fs.Ino           // removed files whose data was never flushed, the oldest first
-	Late     map[uint64]fs.Code // by Handle.ID: an error that the handle has not reported
+	Late     map[uint64]fs.Code // of version 0.1.0, by Handle.ID: an error that the handle has not reported
 	LateDirs map[fs.Ino]fs.Code // the same for the next fsync of a directory
 
 	PinRequests []fs.Ino `json:",omitempty"` // inodes that a late request may still pin

@@ -35,6 +35,8 @@ type Handle struct {
 	Until      fs.Cookie
 	Flags      uint32 // of vfs.FS.Open
 	IsDir      bool
+	LostStores bool   // a mapping through the handle may have lost stores
+	LossesSeen uint16 // the Change.Losses that the handle has reported
 	State      HandleState
 	Name       Name
 }
@@ -51,13 +53,22 @@ type Lease struct{ Ino fs.Ino }
 // Change is an inode with changes that are not committed yet, or that are lost.
 type Change struct {
 	Ino fs.Ino
-	// Error is the fs.Code of the inode's last loss, and Unreported says that no program has got it.
+	// Error is the fs.Code of the inode's last loss. Unreported: no descriptor that was opened
+	// later has reported it.
 	Error      atomic.Uint32
 	Unreported atomic.Bool
 	Unsynced   atomic.Bool
-	Created    bool // the leader may not know the inode
-	Content    bool // what is unsynced, or lost and unreported, includes data of the file
+	Created    bool   // the leader may not know the inode
+	Content    bool   // what is unsynced, or lost and unreported, includes data of the file
+	Losses     uint16 // how many there were
 	Name       Name
+}
+
+// Job is a group of programs with changes that are not committed yet, or that are lost.
+type Job struct {
+	ID       uint64
+	Unsynced atomic.Bool
+	Lost     atomic.Bool // and the job has not been told
 }
 
 // Place says where the kernel has a directory, or where the path of an inode in a snapshot leads today.
@@ -119,7 +130,7 @@ func (l *Ledger) AddChange(ino fs.Ino, unsynced, created bool) *Change {
 	c.Error.Store(0)
 	c.Unreported.Store(false)
 	c.Unsynced.Store(unsynced)
-	c.Created, c.Content = created, false
+	c.Created, c.Content, c.Losses = created, false, 0
 	l.Name(ino, &c.Name)
 	l.Changes.Publish(c, uint64(ino))
 	return c

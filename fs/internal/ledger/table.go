@@ -9,7 +9,7 @@ import (
 // Record is the types of which there are tables. They contain no pointers. The first eight bytes of a
 // record are its key, which is not zero.
 type Record interface {
-	Request | Handle | Lease | Change | Place | Helper
+	Request | Handle | Lease | Change | Place | Helper | Job
 }
 
 // Table is a set of records. It has no index: the caller keeps the pointer to a record, and may change

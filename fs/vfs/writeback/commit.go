@@ -180,7 +180,7 @@ func (p *part) fail(err error) {
 			return
 		}
 		p.lost = err
-		n.reportLoss(err, len(p.segs) > 0)
+		n.reportLoss(err, len(p.segs) > 0, p.authors)
 		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||
 			n.gone || p.refused && len(p.segs) == 0
 		if p.set != nil && !final {
@@ -207,6 +207,7 @@ func (p *part) retryAttributes() {
 	}
 	if again.Set != 0 {
 		n.setPending(again)
+		n.w.losses.AddAuthors(&n.authors, p.authors...)
 	}
 }
 
@@ -216,6 +217,7 @@ func (p *part) end(record func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	record()
+	n.w.losses.ClearAuthors(&p.authors)
 	n.inFlight = slices.DeleteFunc(n.inFlight, func(other *part) bool { return other == p })
 	n.w.budget.Give(p.segs.Cost())
 	n.updateTracked()

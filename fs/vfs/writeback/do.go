@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/reservation"
 	"dfs/fs/vfs/session"
@@ -27,7 +28,7 @@ func (w *Writer) Do(ctx context.Context, ops ...fs.Op) ([]fs.Result, error) {
 
 // DoAfter is Do for operations that may only be committed after some data; see PrepareName.
 func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Result, error) {
-	ctx, err := w.client.BeginChange(ctx)
+	ctx, err := w.BeginChange(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func (w *Writer) DoFlushed(ctx context.Context, ino fs.Ino, op fs.Op) (fs.Result
 // withInode acquires an inode, and calls change with its operation lock held.
 func (w *Writer) withInode(ctx context.Context, ino fs.Ino,
 	change func(context.Context, *Inode) (fs.Result, error)) (fs.Result, error) {
-	ctx, err := w.client.BeginChange(ctx)
+	ctx, err := w.BeginChange(ctx)
 	if err != nil {
 		return fs.Result{}, err
 	}
@@ -144,7 +145,7 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 	if w.client.Nodes.Limited() {
 		reserved = w.space.table
 	}
-	origin, q := session.OriginOf(ctx), &w.journal
+	origin, author, q := session.OriginOf(ctx), losses.JobOf(ctx), &w.journal
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := w.client.Session() // under mu, so that EndSession closes every job of that session
@@ -157,6 +158,10 @@ func (w *Writer) tryApply(ctx context.Context, ops []fs.Op, needs Data) ([]fs.Re
 	results, obstacle, err := w.cache.Apply(ops, reserved, func() *journal.Batch {
 		j := w.openJob(s)
 		j.needs = append(j.needs, needs...)
+		w.losses.AddAuthors(&j.authors, author)
+		for _, op := range ops {
+			j.madeBy[op] = author
+		}
 		return j.batch
 	})
 	if q.open != nil && q.open.batch.IsFull() {

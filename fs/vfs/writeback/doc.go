@@ -7,5 +7,5 @@
 // released. Unflushed means dirty or in flight.
 //
 // A call that has returned may still fail in its flush, for example because the session was fenced.
-// The Inode keeps such a late error until a handle reports it. DESIGN.md has the invariants.
+// Package losses keeps such a late error until it is reported. DESIGN.md has the invariants.
 package writeback

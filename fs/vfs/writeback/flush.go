@@ -77,7 +77,7 @@ func (f *flusher) Sync(ctx context.Context) error {
 	if err != nil && (ctx.Err() != nil || errors.Is(err, fs.ErrUnavailable)) {
 		return err // the caller may try again, and must learn of a loss then
 	}
-	return cmp.Or(err, f.inodes.losses.report())
+	return cmp.Or(err, f.losses.ForSync())
 }
 
 // Commit is Sync that does not report earlier losses.

@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
+	"dfs/fs/vfs/internal/losses"
 )
 
 // This file tells the next process of the mount what is lost, and takes over from the one before.
@@ -16,87 +17,55 @@ import (
 var ErrDied = fmt.Errorf("the process of the mount has died: %w", fs.ErrFenced)
 
 // updateRecord brings the ledger up to date with the inode; mu is held. It is called before a change
-// is acknowledged.
+// is acknowledged, and after a loss is recorded.
 func (n *Inode) updateRecord() {
+	if !n.isDirty() {
+		n.w.losses.ClearAuthors(&n.authors)
+	}
 	unsynced := n.isDirty() && !n.offloading || slices.ContainsFunc(n.inFlight, func(p *part) bool { return !p.isOffload })
 	l := n.w.cfg.Ledger
-	if !unsynced && n.errs.count == 0 {
+	if !unsynced {
 		l.Changes.Remove(n.record)
 		n.record = nil
 		return
 	}
 	if n.record == nil {
-		n.record = l.AddChange(n.ino, unsynced, false)
+		n.record = l.AddChange(n.ino, true, false)
 	}
-	if n.errs.count > 0 {
-		n.record.Error.Store(uint32(fs.CodeOf(n.errs.last)))
-		n.record.Unreported.Store(n.errs.unreported.Load())
-	}
-	n.record.Content = n.errs.incomplete || len(n.dirty) > 0 && !n.offloading ||
+	n.record.Content = len(n.dirty) > 0 && !n.offloading ||
 		slices.ContainsFunc(n.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.isOffload })
-	n.record.Unsynced.Store(unsynced)
 }
 
-// earlierError stands for an error of an earlier process.
-func earlierError(code fs.Code) error {
-	return fmt.Errorf("before this process took over the mount: %w", fs.FromCode(code))
-}
-
-// unreportedMax is for how many unused inodes a process inherits or keeps an error that no program has
-// asked for. Some never get one, because they were removed.
-const unreportedMax = 1 << 16
-
-// InheritErrors reports the changes that the process before has not committed as lost, and keeps its
-// late errors. The caller removes the records.
+// InheritErrors takes over the losses of the process before, and adds the changes that it has not
+// committed. The caller removes the records.
 func (w *Writer) InheritErrors(changes []*ledger.Change) {
-	slices.SortFunc(changes, func(a, b *ledger.Change) int { return cmp.Compare(b.Ino, a.Ino) }) // new files first
-	if code := fs.Code(w.cfg.Ledger.SyncError.Load()); code != fs.CodeOK {
-		w.losses.set(earlierError(code))
-	}
-	for _, c := range slices.Backward(changes) {
+	slices.SortFunc(changes, func(a, b *ledger.Change) int { return cmp.Compare(a.Ino, b.Ino) })
+	w.losses.Inherit(changes)
+	for _, c := range changes {
 		if isDropped(c) {
 			w.dropped.add(c.Ino)
 		}
 	}
-	for i, c := range changes {
-		if c.Created { // its directory has a record, too, and so has its data
-			continue
+	for _, c := range changes {
+		if c.Unsynced.Load() && !c.Created { // the directory of a new file has a record, and so has its data
+			w.losses.Record(c.Ino, kindOfLoss(w.dropped.remove(c.Ino) || c.Content), ErrDied, nil) // it may have its name again
 		}
-		n := w.Use(c.Ino)
-		n.mu.Lock()
-		if c.Unsynced.Load() {
-			n.reportLoss(ErrDied, w.dropped.remove(c.Ino) || c.Content) // it may have its name again
-		} else if c.Unreported.Load() && i < unreportedMax {
-			n.setError(earlierError(fs.Code(c.Error.Load())), c.Content)
-		}
-		n.mu.Unlock()
-		n.Release()
 	}
 }
 
 // PendingError returns the code of the error that LateError would return.
-func (n *Inode) PendingError(c *ErrorCursor) fs.Code {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if c.reported == n.errs.count {
-		return fs.CodeOK
-	}
-	return fs.CodeOf(n.errs.last)
-}
+func (n *Inode) PendingError(c *ErrorCursor) fs.Code { return fs.CodeOf(n.w.losses.Peek(n.ino, c)) }
 
-// InheritCursor returns the cursor for a handle of the process before. pending is its PendingError. The
-// cursors of a file are made after InheritErrors, first those with a pending error.
-func (n *Inode) InheritCursor(pending fs.Code) ErrorCursor {
+// InheritCursor returns the cursor for a handle of a process that kept no cursors in the ledger. pending
+// is its PendingError. It is called after InheritErrors.
+func (n *Inode) InheritCursor(pending fs.Code) (c ErrorCursor) {
 	if pending == fs.CodeOK {
 		return n.NewCursor()
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.errs.count == 0 {
-		n.errs.count, n.errs.last = 1, earlierError(pending)
-		n.updateRecord()
+	if n.PendingError(&c) == fs.CodeOK {
+		n.w.losses.InheritCode(n.ino, losses.OfName, pending)
 	}
-	return ErrorCursor{reported: n.errs.count - 1}
+	return c
 }
 
 // Save returns the state of an open inode that has nothing unflushed.

@@ -8,11 +8,12 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/session"
 )
 
 // Inode is the mount's state of a file that is in use, apart from its cached records: unflushed
-// changes, open handles and late errors. Its methods may be called from any goroutine.
+// changes and open handles. Its methods may be called from any goroutine.
 type Inode struct {
 	w       *Writer
 	ino     fs.Ino
@@ -26,9 +27,9 @@ type Inode struct {
 	mu sync.Mutex // never held during I/O
 	changes
 	handles int
-	writers int // handles that may write
-	errs    errseq
-	record  *ledger.Change // nil: nothing is unsynced, and there was no late error
+	writers int            // handles that may write
+	authors losses.Authors // of the dirty data and the pending attributes
+	record  *ledger.Change // nil: nothing is unsynced
 	// privateIn is the session that has created the file, as long as no other mount can know the file.
 	privateIn *session.Session
 
@@ -188,7 +189,7 @@ func (n *Inode) loseDirty(err error) {
 		return
 	}
 	if !n.offloading {
-		n.reportLoss(err, len(n.dirty) > 0)
+		n.reportLoss(err, len(n.dirty) > 0, n.authors)
 	}
 	n.dropDirty()
 }

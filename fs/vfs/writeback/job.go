@@ -14,6 +14,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/spans"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
@@ -49,8 +50,10 @@ type job struct {
 	batch    *journal.Batch // the operations, which come before the data
 	openedAt time.Time
 	sealed   bool
-	needs    Data  // must be durable before the operations
-	lost     error // why operations were lost; read it only when done is closed
+	authors  losses.Authors       // of the operations; guarded by journal.mu
+	madeBy   map[fs.Op]losses.Job // the same
+	needs    Data                 // must be durable before the operations
+	lost     error                // why operations were lost; read it only when done is closed
 
 	mu       sync.Mutex
 	retryErr error // the last failure after which the job tried again
@@ -61,6 +64,7 @@ type job struct {
 type part struct {
 	n         *Inode
 	job       *job
+	authors   losses.Authors // guarded by the inode's mu
 	segs      dirty.Segments // immutable
 	mtime     fs.Time        // of the last write in segs
 	removes   Privileges     // that the commit of segs removes from the file

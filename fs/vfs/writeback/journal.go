@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
@@ -25,7 +26,7 @@ func (sh *shared) openJob(s *session.Session) *job {
 	q := &sh.journal
 	if q.open == nil {
 		q.open = newJob(s)
-		q.open.batch, q.open.openedAt = new(journal.Batch), sh.cfg.Now()
+		q.open.batch, q.open.openedAt, q.open.madeBy = new(journal.Batch), sh.cfg.Now(), map[fs.Op]losses.Job{}
 		if k := len(q.jobs); k > 0 {
 			q.open.after = []*job{q.jobs[k-1]}
 		}
@@ -190,5 +191,20 @@ func (sh *shared) removeFromJournal(j *job) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	sh.cache.EndBatch(j.batch)
+	sh.losses.ClearAuthors(&j.authors)
 	q.jobs = slices.DeleteFunc(q.jobs, func(other *job) bool { return other == j })
+}
+
+// authorsOf returns who has made some operations of unfinished jobs.
+func (q *journalJobs) authorsOf(ops []fs.Op) (by losses.Authors) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, j := range q.jobs {
+		for _, op := range ops {
+			if author, ok := j.madeBy[op]; ok && !slices.Contains(by, author) {
+				by = append(by, author)
+			}
+		}
+	}
+	return by
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/journal"
 )
 
@@ -25,10 +26,10 @@ func (w *Writer) PrepareName(ctx context.Context, ino fs.Ino) (needs Data, err e
 		if n.IsUnflushed() {
 			needs, err = n.prepareName(ctx)
 		}
-		if lost := n.incompleteError(); lost != nil {
-			err = fmt.Errorf("earlier writes to inode %d are lost: %w", ino, lost)
-		}
 	})
+	if lost := w.losses.ForRename(ino); lost != nil {
+		err = fmt.Errorf("earlier writes to inode %d are lost: %w", ino, lost)
+	}
 	return needs, err
 }
 
@@ -38,7 +39,7 @@ func (w *Writer) checkMoved(ctx context.Context, ops []fs.Op) (lost error) {
 	check := func(dir fs.Ino, name string) {
 		if lost == nil && w.AnyIncomplete() {
 			a, _, _ := w.client.Lookup(ctx, dir, name) // the rename itself reports an error
-			w.ifInUse(a.Ino, func(n *Inode) { lost = n.incompleteError() })
+			lost = w.losses.ForRename(a.Ino)
 		}
 	}
 	for _, op := range slices.Backward(ops) {
@@ -55,7 +56,7 @@ func (w *Writer) checkMoved(ctx context.Context, ops []fs.Op) (lost error) {
 // DrainWhole is DrainAll before the file gets a name. Like PrepareName, it also fails once for an earlier loss.
 func (n *Inode) DrainWhole(ctx context.Context) error {
 	err := n.DrainAll(ctx)
-	return cmp.Or(n.incompleteError(), err)
+	return cmp.Or(n.w.losses.ForRename(n.ino), err)
 }
 
 func (n *Inode) prepareName(ctx context.Context) (Data, error) {
@@ -156,39 +157,36 @@ func (c *committer) dropOps(j *job, err error, ops ...fs.Op) {
 }
 
 // reportLostOps records that acknowledged operations will never be committed. inos are all inodes that
-// they change. fsync and close of these files report the error, and so does Sync.
+// they change.
 func (c *committer) reportLostOps(ops []fs.Op, inos []fs.Ino, err error) {
-	c.inodes.losses.set(err, inos...)
-	// If nobody uses an inode now, the error waits for the next handle. That is not needed for an
-	// inode that does not exist, nor for a file that has only got or lost a name.
-	waits, resized := map[fs.Ino]bool{}, map[fs.Ino]bool{}
+	kinds, by := kindsOfLoss(ops), c.journal.authorsOf(ops)
+	for _, ino := range inos {
+		if c.inodes.dropped.remove(ino) { // it has its name again, but not its last writes
+			kinds[ino] = losses.OfData
+		}
+		n := c.inodes.Use(ino) // its release removes an entry that has no reader
+		c.losses.Record(ino, kinds[ino], err, by)
+		n.Release()
+		by = nil // they are told once
+	}
+}
+
+// kindsOfLoss returns what inodes lose with some operations. For all others, that is losses.OfName.
+func kindsOfLoss(ops []fs.Op) map[fs.Ino]losses.Kind {
+	kinds := map[fs.Ino]losses.Kind{}
 	for _, op := range ops {
 		e := op.Effects()
-		resized[e.Data] = true
 		for _, name := range e.Names {
-			waits[name.Dir] = true
+			kinds[name.Dir] = losses.OfMetadata
 		}
 		if len(e.Names) == 0 {
 			for _, ino := range e.Changes {
-				waits[ino] = true
+				kinds[ino] = max(kinds[ino], kindOfLoss(ino == e.Data))
 			}
 		}
 	}
 	for _, op := range ops {
-		delete(waits, op.Effects().Creates)
+		delete(kinds, op.Effects().Creates) // no program can open it later
 	}
-	for _, ino := range inos {
-		ofData := c.inodes.dropped.remove(ino) // it has its name again, but not its last writes
-		ofData = ofData || resized[ino] && waits[ino]
-		use := c.inodes.useIfPresent
-		if (ofData || waits[ino]) && c.inodes.count() < unreportedMax {
-			use = c.inodes.Use
-		}
-		if n := use(ino); n != nil {
-			n.mu.Lock()
-			n.setError(err, ofData)
-			n.mu.Unlock()
-			n.Release()
-		}
-	}
+	return kinds
 }

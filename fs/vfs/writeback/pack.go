@@ -112,6 +112,7 @@ func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64)
 		p.set, n.pending = n.pending, nil
 		j.ops++
 	}
+	n.updateRecord()
 }
 
 // jobFor returns the job for a number of bytes of n, a file of that size. If a journal job has
@@ -151,6 +152,7 @@ func (j *job) acceptsData(bytes, max int64) bool {
 // partOf returns the last part of j if it belongs to n, and otherwise adds a part. n.mu is held.
 func (j *job) partOf(n *Inode, size uint64) *part {
 	if k := len(j.parts) - 1; k >= 0 && j.parts[k].n == n {
+		n.w.losses.AddAuthors(&j.parts[k].authors, n.authors...)
 		return j.parts[k]
 	}
 	if last := len(n.inFlight) - 1; last >= 0 {
@@ -162,6 +164,7 @@ func (j *job) partOf(n *Inode, size uint64) *part {
 		p.set = n.pending
 		j.ops++
 	}
+	n.w.losses.AddAuthors(&p.authors, n.authors...)
 	j.parts, n.inFlight = append(j.parts, p), append(n.inFlight, p)
 	return p
 }

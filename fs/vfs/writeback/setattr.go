@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/lazycontext"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/session"
 )
 
@@ -54,7 +55,7 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 	w := n.w
 	switch {
 	case s.Set == fs.SetSize:
-		if a, done = n.truncateDirty(s); done {
+		if a, done = n.truncateDirty(ctx, s); done {
 			return a, true, nil
 		}
 		n.fetchExtents(ctx, s.Size)
@@ -64,7 +65,7 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 		return fs.Attr{}, false, nil
 	case held && (onlyTimes(&s) || w.mayJournal() && !w.cache.MayHaveXattrs(s.Ino) && n.reserveForChown(ctx, &s)):
 		// An inode with extended attributes may have an ACL, which chmod changes, too.
-		a, done = n.deferSetattr(s, session.OriginOf(ctx))
+		a, done = n.deferSetattr(ctx, s)
 		return a, done, nil
 	case s.Set&owners != 0 && w.client.Nodes.Limited():
 		return fs.Attr{}, false, nil // a quota may refuse it, and the data would be lost with it
@@ -75,7 +76,7 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 // truncateDirty handles a truncation that removes only dirty data and leaves dirty data at the end
 // of the file, as when a linker has written too much. Dropping that data is enough. done is false
 // for any other truncation.
-func (n *Inode) truncateDirty(s fs.Setattr) (a fs.Attr, done bool) {
+func (n *Inode) truncateDirty(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w := n.w
@@ -89,6 +90,7 @@ func (n *Inode) truncateDirty(s fs.Setattr) (a fs.Attr, done bool) {
 		n.removePrivileges(SetID)
 	}
 	n.noteModified(s.Time)
+	w.losses.AddAuthors(&n.authors, losses.JobOf(ctx))
 	return n.mergedAttr(), true
 }
 
@@ -236,10 +238,10 @@ func onlyTimes(s *fs.Setattr) bool { return s.Set != 0 && s.Set&^times == 0 && !
 
 // deferSetattr makes s pending, so that it is committed with the file's data. s must not set the
 // size. ok is false if nothing is unflushed, or if the request's session has ended.
-func (n *Inode) deferSetattr(s fs.Setattr, origin *session.Origin) (a fs.Attr, ok bool) {
+func (n *Inode) deferSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.gone || !n.unflushed() || origin.MayChange() != nil {
+	if n.gone || !n.unflushed() || session.OriginOf(ctx).MayChange() != nil {
 		return fs.Attr{}, false
 	}
 	if !n.isDirty() {
@@ -247,6 +249,7 @@ func (n *Inode) deferSetattr(s fs.Setattr, origin *session.Origin) (a fs.Attr, o
 	}
 	s.Time = max(s.Time, n.mtime) // the reply to a change may arrive after a later write
 	n.setPending(s)
+	n.w.losses.AddAuthors(&n.authors, losses.JobOf(ctx))
 	n.updateRecord()
 	return n.mergedAttr(), true
 }

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -13,7 +14,6 @@ import (
 type inodeTable struct {
 	w       *Writer // only for new Inodes
 	dirty   dirtySet
-	losses  losses
 	dropped droppedFiles
 
 	usersMu sync.Mutex
@@ -44,12 +44,6 @@ func (t *inodeTable) useIfPresent(ino fs.Ino) *Inode {
 	return n
 }
 
-func (t *inodeTable) count() int {
-	t.usersMu.Lock()
-	defer t.usersMu.Unlock()
-	return len(t.inUse)
-}
-
 func (t *inodeTable) ifInUse(ino fs.Ino, fn func(*Inode)) {
 	if n := t.useIfPresent(ino); n != nil {
 		defer n.Release()
@@ -65,15 +59,14 @@ func (n *Inode) Retain() {
 	n.users++
 }
 
-// Release removes a user. An inode without users stays in the table only if it has an unreported
-// late error.
+// Release removes a user.
 func (n *Inode) Release() {
 	t := n.w.inodeTable
 	t.usersMu.Lock()
 	defer t.usersMu.Unlock()
-	if n.users--; n.users == 0 && !n.errs.unreported.Load() {
+	if n.users--; n.users == 0 {
 		delete(t.inUse, n.ino)
-		n.w.cfg.Ledger.Changes.Remove(n.record)
+		n.w.losses.Closed(n.ino)
 	}
 }
 
@@ -126,7 +119,7 @@ func (t *inodeTable) Observe(a fs.Attr) fs.Attr {
 func (t *inodeTable) ObserveChange(a fs.Attr) fs.Attr {
 	if a.Type == fs.TypeRegular {
 		t.ifInUse(a.Ino, func(n *Inode) {
-			n.deferSetattr(fs.Setattr{Ino: a.Ino, Time: a.Ctime}, nil)
+			n.deferSetattr(context.Background(), fs.Setattr{Ino: a.Ino, Time: a.Ctime})
 			a = n.Observe(a)
 		})
 	}

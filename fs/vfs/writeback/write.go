@@ -8,6 +8,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/session"
 )
 
@@ -165,7 +166,7 @@ func (wr *write) writeToMemory(ctx context.Context, p []byte, off uint64) error 
 	if err := wr.takeMemory(ctx, estimate); err != nil {
 		return err
 	}
-	cost, full, err := wr.addDirty(p, off)
+	cost, full, err := wr.addDirty(p, off, losses.JobOf(ctx))
 	n.w.budget.Give(estimate - cost)
 	if err == nil && full {
 		n.w.launch([]*Inode{n}, (*dirty.Segments).TakeFull) // it need not wait for more data
@@ -198,7 +199,7 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 // session before and after. If the session ends between the checks, EndSession misses the inode
 // unless that was in the dirty set before. So addDirty then drops p. In all other cases EndSession
 // finds p, together with the earlier data.
-func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err error) {
+func (wr *write) addDirty(p []byte, off uint64, by losses.Job) (cost int64, full bool, err error) {
 	n := wr.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -214,9 +215,10 @@ func (wr *write) addDirty(p []byte, off uint64) (cost int64, full bool, err erro
 	n.offloading = false
 	n.noteModified(fs.TimeOf(now))
 	n.removePrivileges(wr.removes)
+	n.w.losses.AddAuthors(&n.authors, by)
 	n.updateTracked()
 	if !wasTracked && fenced() {
-		n.reportLoss(fs.ErrFenced, false) // the write itself fails
+		n.reportLoss(fs.ErrFenced, false, nil) // the write itself fails
 		n.dropDirty()
 		return cost, false, fs.ErrFenced
 	}

@@ -18,6 +18,7 @@ import (
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/dirty"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/mapped"
 	"dfs/fs/vfs/reservation"
 	"dfs/fs/vfs/tasks"
@@ -48,6 +49,7 @@ type Config struct {
 	InlineMax    int
 	OpTimeout    time.Duration
 	WriteThrough bool
+	CloseSync    bool
 	Now          func() time.Time
 	Tracer       spans.Tracer
 	Faults       fs.Faults
@@ -55,6 +57,8 @@ type Config struct {
 	// Rescue gets a copy of the unsynced files before the mount drops them, and the reason. It must
 	// not block or call the Writer. It may be nil.
 	Rescue func(files []Unsynced, cause error)
+	// LostStores is called when stores to a mapping of a file are lost. The same rules apply.
+	LostStores func(fs.Ino)
 }
 
 // Writer has the unflushed changes of one mount. Its methods may be called from any goroutine.
@@ -82,6 +86,7 @@ type shared struct {
 	life   context.Context // ends when the mount stops flushing
 	log    *slog.Logger
 
+	losses   *losses.Table
 	journal  journalJobs
 	offloads offloads
 	budget   *dirty.Budget
@@ -98,7 +103,7 @@ func New(cfg Config) *Writer {
 	s.uplink = uplink.New(cfg.DirtyMax, s.budget.SetMax)
 	w := &Writer{shared: s}
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
-	w.losses.recorded, w.dropped.ledger = &cfg.Ledger.SyncError, cfg.Ledger
+	w.losses, w.dropped.ledger = losses.New(cfg.Ledger), cfg.Ledger
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax)}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
@@ -177,7 +182,16 @@ func (s *shared) inlineSyncMax() int64 {
 // is tight, the leader decides each operation that takes space.
 func (s *shared) mayJournal(ops ...fs.Op) bool {
 	nodes := &s.client.Nodes
-	return !s.cfg.WriteThrough && nodes.AcceptJournal() && !(slices.ContainsFunc(ops, takesSpace) && nodes.Tight())
+	return !s.cfg.WriteThrough && nodes.AcceptJournal() && !(slices.ContainsFunc(ops, takesSpace) && nodes.Tight()) &&
+		!(s.cfg.CloseSync && slices.ContainsFunc(ops, addsNameWithoutClose))
+}
+
+// addsNameWithoutClose reports whether an operation adds a name that no close(2) will make durable.
+func addsNameWithoutClose(op fs.Op) bool {
+	if create, ok := op.(*fs.Create); ok {
+		return create.Type != fs.TypeRegular
+	}
+	return op.Effects().NewNames || isRename(op)
 }
 
 // FlushLoop flushes what is old enough, until ctx ends.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"dfs/fs/vfs/blobcache"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/fs/vfs/locktable"
 	"dfs/fs/vfs/mapped"
 	"dfs/fs/vfs/tasks"
@@ -131,20 +133,15 @@ func (r *rig) rename(n *Inode, from, to string) {
 	r.must(err)
 }
 
-func TestTable_KeepsOnlyInodesWithUsersOrAnErrorToReport(t *testing.T) {
+func TestLosses_AreKeptOnlyForFilesThatExist(t *testing.T) {
 	r := newRig(t)
-	a, b := r.Use(1), r.Use(2)
-	b.setError(fs.ErrNoSpace, false)
-	a.Release()
-	b.Release()
-	if r.useIfPresent(1) != nil || r.useIfPresent(2) != b {
-		t.Error("the wrong inode is there")
+	exists := r.create("f").ino
+	for _, ino := range []fs.Ino{exists, exists + 1} {
+		r.losses.Record(ino, losses.OfData, fs.ErrNoSpace, nil)
+		r.pruneIfDeleted(t.Context(), ino)
 	}
-	if b.LateError(new(ErrorCursor)) == nil {
-		t.Error("no error is reported")
-	}
-	if b.Release(); len(r.inUse) > 0 {
-		t.Error("an inode stays")
+	if got := r.losses.Inodes(); !slices.Equal(got, []fs.Ino{exists}) || r.useIfPresent(exists+1) != nil {
+		t.Errorf("the table has %v", got)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -26,8 +27,9 @@ const (
 )
 
 func mountOnBlockDevice(dir string, o *Options, data string) error {
-	if !filepath.IsLocal(o.FsName) {
-		return fmt.Errorf("%q cannot be the name of a block device", o.FsName)
+	source := strings.TrimRight(o.FsName, "/") // no path of a device ends with a slash, and mount -a ignores one
+	if !filepath.IsLocal(source) {
+		return fmt.Errorf("%q cannot be the name of a block device", source)
 	}
 	if _, err := pinNamespace(); err != nil {
 		return fmt.Errorf("open the mount namespace: %w", err)
@@ -45,12 +47,12 @@ func mountOnBlockDevice(dir string, o *Options, data string) error {
 		return err
 	}
 	defer os.RemoveAll(cwd)
-	link := filepath.Join(cwd, o.FsName)
+	link := filepath.Join(cwd, source)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(link), 0o700), os.Symlink(device.Name(), link)); err != nil {
 		return err
 	}
 	return inDirectory(cwd, func() error {
-		return unix.Mount(o.FsName, dir, blockType+"."+o.Subtype, o.mountFlags(),
+		return unix.Mount(source, dir, blockType+"."+o.Subtype, o.mountFlags(),
 			fmt.Sprintf("%s,blksize=%d", data, blockBytes))
 	})
 }

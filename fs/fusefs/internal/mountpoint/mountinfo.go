@@ -2,12 +2,16 @@ package mountpoint
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // Entry is one line of /proc/self/mountinfo; see proc_pid_mountinfo(5).
@@ -57,4 +61,27 @@ func unescape(s string) string {
 		c, _ := strconv.ParseUint(match[1:], 8, 8) // the pattern allows only bytes
 		return string([]byte{byte(c)})
 	})
+}
+
+// AwaitUnmount returns when Mounted has become false, or with the error of ctx.
+func (p *Point) AwaitUnmount(ctx context.Context) error {
+	table, err := unix.Open("/proc/self/mountinfo", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("watch the mounts: %w", err)
+	}
+	defer unix.Close(table)
+	ended, end, err := os.Pipe()
+	if err != nil {
+		return fmt.Errorf("watch the mounts: %w", err)
+	}
+	defer ended.Close()
+	defer end.Close()
+	defer context.AfterFunc(ctx, func() { _, _ = end.Write([]byte{0}) })() // fails only after the return
+	events := []unix.PollFd{{Fd: int32(table), Events: unix.POLLPRI}, {Fd: int32(ended.Fd()), Events: unix.POLLIN}}
+	for ctx.Err() == nil && p.Mounted() {
+		if _, err := unix.Poll(events, -1); err != nil && !errors.Is(err, unix.EINTR) {
+			return fmt.Errorf("watch the mounts: %w", err)
+		}
+	}
+	return ctx.Err()
 }

@@ -114,3 +114,9 @@ func inOwnUserNamespace(proc string) bool {
 	ours, _ := os.Readlink("/proc/self/ns/user") // empty after an error
 	return err == nil && theirs == ours
 }
+
+// IsProgram reports whether a thread has a name, which is usually that of its executable.
+func IsProgram(tid uint32, name string) bool {
+	comm, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/comm")
+	return err == nil && string(comm) == name+"\n"
+}

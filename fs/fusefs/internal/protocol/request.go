@@ -34,6 +34,7 @@ type Request struct {
 	In        *fuse.InHeader // valid until the request is done
 	Pid       uint32
 	Origin    *vfs.Origin
+	Job       vfs.Job         // 0 if the request can change nothing
 	unique    uint64          // the kernel's number of the request
 	interrupt <-chan struct{} // go-fuse closes it at an INTERRUPT
 	Start     time.Time
@@ -53,6 +54,10 @@ func (c *Conn) Do(op Op, interrupt <-chan struct{}, in *fuse.InHeader, fn func(r
 	}
 	r.Context = vfs.WithOrigin(&r.waiting, r.Origin)
 	defer r.waiting.End()
+	if needsJob(op) {
+		r.Job = jobOf(in)
+		r.Context = vfs.WithJob(r.Context, r.Job)
+	}
 	if in.Uid == 0 && c.FS.Squash().On() && !c.IsHelper(in.Pid) { // helpers work for all users
 		r.Context = vfs.FromRoot(r.Context)
 	}

@@ -51,7 +51,9 @@ func startProcess(log string, argv []string) (*process, error) {
 }
 
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // fails if it has ended
+	if p.cmd.Process.Signal(syscall.Signal(0)) == nil {
+		_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) // with the worker of a mount; fails if both have just ended
+	}
 	<-p.done
 }
 

@@ -3,6 +3,7 @@ package world
 import (
 	"context"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
@@ -22,11 +23,13 @@ type caller struct {
 	used  int       // how many of its arguments
 	slots [2]*handle
 	last  *call
+	told  model.Moment // the beginning of the last call that has failed for its job
 }
 
 // call is one call of vfs.FS.
 type call struct {
 	model.Call
+	by      *caller
 	ctx     context.Context
 	step    string
 	text    string
@@ -37,16 +40,17 @@ type call struct {
 	names   []fs.Name // that the call may give to a file
 	err     error
 
-	began     time.Time
-	session   fs.SessionID // at that time
-	changes   bool
-	reports   bool        // its error may be about an earlier loss
-	guards    vfs.Guards  // its preconditions
-	contested bool        // it may fail with EBUSY or a conflict when other calls interfere
-	linked    fs.Ino      // the file to which it adds a name
-	effect    effect      // of its committed operations
-	applied   func(fs.Op) // gets the committed operations of a call that makes several transactions
-	cleanup   func()
+	began       time.Time
+	session     fs.SessionID // at that time
+	lastSession fs.SessionID // at its end
+	changes     bool
+	reports     bool        // its error may be about an earlier loss
+	guards      vfs.Guards  // its preconditions
+	contested   bool        // it may fail with EBUSY or a conflict when other calls interfere
+	linked      fs.Ino      // the file to which it adds a name
+	effect      effect      // of its committed operations
+	applied     func(fs.Op) // gets the committed operations of a call that makes several transactions
+	cleanup     func()
 }
 
 // callTimeMax is how long a call may take. All faults end much sooner.
@@ -162,7 +166,7 @@ func (c *caller) pickHandle() *handle {
 func (c *caller) begin(ino fs.Ino, format string, args ...any) *call {
 	k := &call{step: c.step.Kind, text: fmt.Sprintf(format, args...), ino: ino, began: time.Now(), session: c.proc.Session()}
 	c.calls, c.last = append(c.calls, k), k
-	k.ID, k.Mount, k.Begin = len(c.calls), c.id, c.tick()
+	k.ID, k.Mount, k.Begin, k.by = len(c.calls), c.id, c.tick(), c
 	c.running[seeded.Goroutine()] = k
 	c.Notef(c.name, "#%d %s", k.ID, k.text)
 	for _, h := range c.slots {
@@ -170,7 +174,7 @@ func (c *caller) begin(ino fs.Ino, format string, args ...any) *call {
 			k.handle = h
 		}
 	}
-	ctx, interrupt := context.WithCancel(c.proc.ctx)
+	ctx, interrupt := context.WithCancel(vfs.WithJob(c.proc.ctx, either(c.world, jobs, vfs.Job(1+slices.Index(c.callers, c)), 0)))
 	if d := c.Dice(c.name); c.plan.Has(signals) && k.step != "" && d.IntN(10) == 0 {
 		time.AfterFunc(cluster.Between(d, 20*time.Microsecond, 20*time.Millisecond), interrupt)
 	}
@@ -205,7 +209,7 @@ func (c *caller) end(k *call, err error) bool {
 	if c.proc.conn.Dead {
 		err = errDied
 	}
-	k.End, k.err = c.tick(), err
+	k.End, k.err, k.lastSession = c.tick(), err, c.proc.Session()
 	c.Notef(c.name, "#%d → %v", k.ID, cluster.Verdict(err))
 	if err != nil {
 		c.classify(k)

@@ -42,6 +42,8 @@ const (
 	eager         plan.Feature = "eager"       // steps tend to begin while the reply to a commit is in flight
 	watchful      plan.Feature = "watchful"    // callers look at what they have changed
 	flakyStore    plan.Feature = "flaky-store" // the store refuses single blobs
+	jobs          plan.Feature = "jobs"        // each caller is a process group
+	closeSync     plan.Feature = "close-sync"
 )
 
 // features has the share of the runs with each feature, in per cent.
@@ -53,7 +55,7 @@ var features = []struct {
 	{shortSessions, 60}, {rescue, 30}, {smallCaches, 25}, {smallBlobs, 40}, {littleMemory, 20}, {noInline, 20},
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
-	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40},
+	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.
@@ -131,7 +133,8 @@ func Validate(p *plan.Plan) error {
 
 // Expected lists what a long run must reach.
 func Expected() []string {
-	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported, rescued}
+	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
+		jobTold, rescued}
 	for _, f := range features {
 		list = append(list, "feature "+string(f.Feature))
 	}

@@ -30,11 +30,14 @@ func (c *caller) classify(k *call) {
 	if k.handle != nil && (code == fs.CodeFenced || code == fs.CodeStale || code == fs.CodeAccess) {
 		k.handle.broken = true
 	}
+	if errors.Is(k.err, vfs.ErrJobLost) {
+		c.checkJobError(k)
+	}
 	switch {
 	case k.err == errDied, k.ctx.Err() != nil && (errors.Is(k.err, context.Canceled) || fs.MayRetry(k.err)),
 		code == fs.CodeFenced && c.hasLostSession(k), isTimeout(k.err) && c.isDisturbed(k.began):
 		k.Unknown = true
-	case c.isAboutLoss(k), c.isRefusedByFeature(k):
+	case errors.Is(k.err, vfs.ErrJobLost), c.isAboutLoss(k), c.isRefusedByFeature(k):
 		k.Refusal = model.Other
 	case refusals[code] != 0 && k.ino == 0:
 		k.Refusal = refusals[code]
@@ -136,9 +139,10 @@ func (l *limitWatch) update(v state.View) {
 
 // loss is a report of lost changes.
 type loss struct {
-	ino  fs.Ino
-	code fs.Code
-	at   model.Moment
+	ino    fs.Ino
+	code   fs.Code
+	at     model.Moment
+	synced model.Moment // mount.synced at that time
 }
 
 const lossReported = "fault loss reported"
@@ -163,7 +167,7 @@ func (m *mount) noteLoss(ino fs.Ino, err error) {
 	}
 	// Other mounts miss the changes from the end of the session on, long before this one reports them.
 	cause := cmp.Or(m.ended[m.proc.Session()], causes[len(causes)-1])
-	m.losses = append(m.losses, loss{ino, fs.CodeOf(err), now})
+	m.losses = append(m.losses, loss{ino, fs.CodeOf(err), now, m.synced})
 	m.history.Losses = append(m.history.Losses, model.Loss{Span: model.Span{Begin: cause, End: now}, Mount: m.id, Ino: model.Ino(ino)})
 }
 

@@ -31,6 +31,7 @@ type mount struct {
 	given   []fs.Name    // see pickNewName
 	synced  model.Moment // the beginning of the last sync that has succeeded
 	losses  []loss
+	crashes []loss // without inodes
 	unsaved []rescuedFile
 }
 
@@ -70,6 +71,7 @@ func (m *mount) config() vfs.Config {
 		RescueDirs:   either(w, rescue, []string{w.cfg.Dir}, nil),
 		Hard:         w.plan.Has(hard),
 		WriteThrough: m.isWriteThrough(),
+		CloseSync:    w.plan.Has(closeSync),
 		Now:          w.now,
 		Boottime:     func() time.Duration { return time.Hour + w.Elapsed() },
 		Logger:       w.Logger(m.link.Name),
@@ -123,7 +125,7 @@ func (m *mount) crash() {
 	m.disturb(0)
 	m.noteCause()
 	m.noteEnd(p.Session())
-	p.conn.Dead = true
+	p.conn.Dead, m.crashes = true, append(m.crashes, loss{at: m.tick(), synced: m.synced})
 	p.Ledger().Close()
 	p.kill()
 	m.faults.Go(func() { _ = p.Close(p.ctx) }) // what it cannot flush is lost

@@ -79,6 +79,7 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 	}
 	w.checkLocks()
 	w.checkReliance()
+	w.checkTold()
 	end()
 	time.Sleep(time.Hour) // all messages arrive; synctest reports the goroutines that are left then
 	return w.result("")

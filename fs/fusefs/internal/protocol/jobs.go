@@ -1,0 +1,41 @@
+package protocol
+
+import (
+	"errors"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"dfs/fs/vfs"
+)
+
+// userJob is added to a user id. Smaller jobs are process groups. The ledger stores these numbers.
+const userJob vfs.Job = 1 << 32
+
+func needsJob(op Op) bool {
+	switch op {
+	case OpLookup, OpGetattr, OpStatx, OpRead, OpGetxattr, OpReaddir, OpFlush, OpRelease:
+		return false
+	}
+	return true
+}
+
+// jobOf returns the process group of a request's thread, or else its user: a thread or a group in an outer
+// namespace has the id 0. A cache would save little, and would miss setpgid(2).
+func jobOf(in *fuse.InHeader) vfs.Job {
+	if in.Pid != 0 {
+		if group, err := unix.Getpgid(int(in.Pid)); err == nil && group != 0 {
+			return vfs.Job(group)
+		}
+	}
+	return userJob + vfs.Job(in.Uid)
+}
+
+// HasEnded reports whether a job is a process group without processes.
+func HasEnded(job vfs.Job) bool {
+	if job >= userJob {
+		return false
+	}
+	_, err := unix.Getpriority(unix.PRIO_PGRP, int(job))
+	return errors.Is(err, unix.ESRCH)
+}

@@ -1,0 +1,56 @@
+package losses
+
+import (
+	"errors"
+	"testing"
+
+	"dfs/fs"
+	"dfs/fs/internal/ledger"
+)
+
+func TestReaders_ClearNothingForEachOther(t *testing.T) {
+	for first := range 5 {
+		table := New(ledger.Private())
+		before := table.Open(7)
+		table.Record(7, OfData, fs.ErrFenced, Authors{1})
+		if table.ForClose(7, &before) == nil || table.ForClose(7, new(table.Open(7))) == nil {
+			t.Fatal("close reports nothing")
+		}
+		if first == 4 && table.ForRename(7) == nil {
+			t.Fatal("the file can be renamed")
+		}
+		readers := []func() error{table.ForSync, func() error { return table.ForJob(1) },
+			func() error { return table.ForFsync(7, &before) }, func() error { return table.ForFsync(7, new(table.Open(7))) }}
+		for i := range readers {
+			i = (first + i) % len(readers)
+			if once, twice := readers[i](), readers[i](); once == nil || twice != nil {
+				t.Errorf("reader %d after reader %d: got %v, and then %v", i, first, once, twice)
+			}
+		}
+		if table.Closed(7); table.AnyIncomplete() || len(table.entries)+len(table.authors) > 0 {
+			t.Error("the table is not empty")
+		}
+	}
+}
+
+func TestCountThatOverflows_FailsEachFsync(t *testing.T) {
+	table := New(ledger.Private())
+	c := table.Open(7)
+	for range countMax + 1 {
+		table.Record(7, OfData, fs.ErrNoSpace, nil)
+		if table.ForFsync(7, &c) == nil {
+			t.Fatal("a loss is not reported")
+		}
+	}
+}
+
+func TestRecordWithoutACount_IsReportedToOpenDescriptors(t *testing.T) {
+	l := ledger.Private()
+	old := l.AddChange(7, false, false)
+	old.Error.Store(uint32(fs.CodeQuota))
+	table := New(l)
+	table.Inherit([]*ledger.Change{old})
+	if err := table.ForFsync(7, new(CursorOf(&ledger.Handle{}))); !errors.Is(err, fs.ErrQuota) {
+		t.Errorf("got %v", err)
+	}
+}
