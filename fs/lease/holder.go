@@ -353,6 +353,7 @@ func (h *Holder) Held(ino fs.Ino) Grant {
 // only for calls that are sent from now on.
 func (h *Holder) Reclaim() []Grant {
 	h.attachment++
+	h.validUntil = h.Until() // the same leader may still end the session for one of these revocations
 	h.term, h.revocations = 0, nil
 	clear(h.lastRevoked) // each leader numbers its grants from 1
 	list := make([]Grant, 0, len(h.leases))

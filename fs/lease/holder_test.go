@@ -153,3 +153,14 @@ func TestAdoptedLease_IsReclaimedAndUsableAfterRenew(t *testing.T) {
 		t.Error("the lease is not usable")
 	}
 }
+
+func TestReclaim_DoesNotProlongTheTimeOfARevocation(t *testing.T) {
+	h := NewHolder()
+	h.Adopt(1, Exclusive)
+	h.Renew(0, 10)
+	h.Recalled(Recall{Ino: 1})
+	h.Renew(5, 10)
+	if h.Reclaim(); h.Readable(1, 12) > 0 {
+		t.Error("the lease can be used after the leader may have ended the session")
+	}
+}

@@ -178,9 +178,12 @@ func startSupervisor(t *testing.T, settings ...string) *fakeMount {
 	out, err := m.cmd.StdoutPipe()
 	must(t, err)
 	m.out = bufio.NewReader(out)
+	m.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(t, m.cmd.Start())
 	t.Cleanup(func() {
-		_ = m.cmd.Process.Kill() // it may have ended
+		if m.cmd.ProcessState == nil {
+			_ = syscall.Kill(-m.cmd.Process.Pid, syscall.SIGKILL) // with its workers; they may have ended
+		}
 		_ = m.cmd.Wait()
 		_ = ours.Close()
 		if t.Failed() {
