@@ -104,6 +104,26 @@ type Held struct {
 	// Flushed is the same as in a Keepalive: keepalives that would have shown progress may have been
 	// lost with the stream before.
 	Flushed uint64
+
+	// CanResume says that the mount understands Event.Suspension. Work is its answer to that.
+	CanResume bool
+	Work      Work
+}
+
+// Work is what a suspended session wants to go on with. If another session has changed or locked any of it, the
+// session ends.
+type Work struct {
+	Suspension uint64 // of the Event
+	Bases      []Base // one for each lease and each file with unflushed data
+	Locked     []Ino  // the files with locks
+}
+
+// Base is the committed state of an inode that a mount's changes build on.
+type Base struct {
+	Ino     Ino
+	Mode    LeaseMode
+	Version uint64 // 0: the inode is new, or the mount does not know
+	IsNew   bool   // the mount has created it, and does not know that to be committed
 }
 
 // Stream connects a session with the leader. The mount sends keepalives and receives events. One
@@ -150,6 +170,11 @@ type Keepalive struct {
 	Version   string
 	PID       int
 	Courteous bool
+
+	// Barrier is the last Event.Barrier that the mount has followed. Only mounts with Held.CanResume send it.
+	Barrier uint64
+	// Tidy is the same for Event.Tidy.
+	Tidy uint64
 }
 
 // Event is an event that the leader sends to a mount. Fields without news are zero.
@@ -180,4 +205,14 @@ type Event struct {
 	ReservesInodes bool
 	// Journal says that the leader supports LeaseCall.Journal. Every event has it.
 	Journal bool
+
+	// Suspension is not 0 if the leader has taken the session's leases while it was away. The event says nothing
+	// else, and is the only one of its stream. The mount must attach again, with Held.Work.
+	Suspension uint64
+	// Barrier is not 0 while a quota or policy is about to be set. The mount drops its reservations, and then
+	// repeats the number in a keepalive.
+	Barrier uint64
+	// Tidy changes when the space of deleted files is needed. The mount commits its deletions, and then repeats
+	// the number in a keepalive.
+	Tidy uint64
 }

@@ -42,6 +42,15 @@ func (i Ino) InTrash() bool {
 	return s == Trash
 }
 
+// EarlierInTrash returns an unlisted name in the trash: for the file that was deleted under a name so many times
+// before its last deletion.
+func EarlierInTrash(name string, back int) string {
+	if back == 0 {
+		return name
+	}
+	return fmt.Sprintf("%s.~-%d~", name, back)
+}
+
 // ParseTrashTime decodes a value of XattrTrash: TrashOff, which is 0, or a time as
 // time.ParseDuration takes it. The state machine depends on it, so what it accepts must not change.
 func ParseTrashTime(value []byte) (keep time.Duration, ok bool) {

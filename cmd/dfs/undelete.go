@@ -29,15 +29,16 @@ place, with everything below it if it is a directory. It does not replace a file
 another place with --to. Directories above the file that were deleted, too, come back with their
 owners and permissions, but without their other files. "dfs trash ls" lists what was deleted.
 
-After "rm -r", a directory comes back with all files that were deleted from it in its last hour. A
-warning names those that went before the last pause in the deletions.
+After "rm -r", a directory comes back as it was when its removal began: after the last pause of more
+than 2 s in its deletions. The command names the files that were deleted in the hour before; --all
+brings them back, too. Use that if the removal was slow or interrupted.
 
 The file or directory appears when it is complete and durable. Until then, the copy is in a directory
 .undelete-NUMBER beside it. If the command fails or is interrupted, it removes that. After a crash,
 remove it yourself.`
 
 func (a *admin) undeleteCommand() *cobra.Command {
-	to := ""
+	to, all := "", false
 	cmd := &cobra.Command{
 		Use:     "undelete PATH...",
 		Short:   "Bring deleted files back from the trash, or from a snapshot",
@@ -55,13 +56,14 @@ func (a *admin) undeleteCommand() *cobra.Command {
 			for n := 0; n < len(args) && err == nil; n++ {
 				var path string
 				if path, err = a.deletedPath(ctx, args[n]); err == nil {
-					err = undelete(ctx, path, to, cmd.OutOrStdout(), cmd.ErrOrStderr())
+					err = undelete(ctx, path, to, all, cmd.OutOrStdout(), cmd.ErrOrStderr())
 				}
 			}
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "copy to this path instead of the old one")
+	cmd.Flags().BoolVar(&all, "all", false, "also bring back what was deleted from a directory in the hour before its removal")
 	return cmd
 }
 
@@ -84,7 +86,7 @@ func (a *admin) deletedPath(ctx context.Context, arg string) (string, error) {
 	return arg, nil
 }
 
-func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
+func undelete(ctx context.Context, path, to string, all bool, w, errs io.Writer) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return err
@@ -102,15 +104,16 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := restoreWithParents(ctx, from.path, path, to, errs); err != nil {
+	notes, err := from.chooseFiles(ctx, to, all, errs)
+	if err == nil {
+		err = restoreWithParents(ctx, from, path, to, errs)
+	}
+	if err != nil {
 		return err
 	}
-	if from.inTrash { // the trash may have given way during the copy, too
-		stat, s, err := findInTrash(ctx, from.path, errs)
-		if err == nil && stat.Mode&unix.S_IFMT == unix.S_IFDIR && !s.Exact {
-			warnOfEarlierFiles(ctx, from.path, to, errs)
-		}
-		if s.Incomplete || err != nil {
+	_, _ = io.WriteString(errs, notes) // the copy does not depend on the terminal
+	if from.inTrash {                  // the trash may have given way during the copy, too
+		if _, s, err := findInTrash(ctx, from.path, errs); s.Incomplete || err != nil {
 			return fmt.Errorf("%s is back, but may lack files that the trash does not have; look for them in %s",
 				to, filepath.Join(filepath.Dir(path), fs.SnapshotDir))
 		}
@@ -120,12 +123,12 @@ func undelete(ctx context.Context, path, to string, w, errs io.Writer) error {
 
 // restoreWithParents is restore for a place whose directory may be missing. from is path in a snapshot.
 // The missing directories that path had, too, become as they are in that snapshot. Others are new.
-func restoreWithParents(ctx context.Context, from, path, to string, errs io.Writer) error {
+func restoreWithParents(ctx context.Context, from oldCopy, path, to string, errs io.Writer) error {
 	var parents []parent
 	for dir := filepath.Dir(to); !exists(dir); dir = filepath.Dir(dir) {
 		p := parent{name: dir}
 		if below, ok := strings.CutPrefix(path, dir+"/"); ok {
-			p.then = strings.TrimSuffix(from, "/"+below)
+			p.then = filepath.Join(from.path, strings.Repeat("../", 1+strings.Count(below, "/")))
 		}
 		parents = append(parents, p)
 	}
@@ -135,7 +138,7 @@ func restoreWithParents(ctx context.Context, from, path, to string, errs io.Writ
 // restore copies a file or directory from a snapshot, with owners, modes, times, ACLs, attributes
 // and hard links. It gets its name when it is complete, together with its missing parents, which
 // are listed from the innermost one on.
-func restore(ctx context.Context, from, to string, parents []parent, errs io.Writer) error {
+func restore(ctx context.Context, from oldCopy, to string, parents []parent, errs io.Writer) error {
 	top := to
 	if len(parents) > 0 {
 		top = parents[len(parents)-1].name
@@ -148,7 +151,11 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 		_, _ = fmt.Fprintf(errs, "warning: %v\n", err) // the copy does not depend on the terminal
 	}
 	copied := filepath.Join(dir, filepath.Base(to))
-	err = copyPast(ctx, from, copied, errs)
+	// The trash needs no copy of what is deleted here. If this fails, it gets one.
+	_ = unix.Setxattr(dir, fs.XattrTrash, []byte(fs.TrashOff), 0)
+	if err = copyPast(ctx, from.path, copied, errs); err == nil {
+		err = leaveOut(copied, from.earlier)
+	}
 	for name, i := to, 0; err == nil && i < len(parents); name, i = parents[i].name, i+1 {
 		copied, err = parents[i].wrap(copied, filepath.Base(name))
 	}
@@ -158,8 +165,6 @@ func restore(ctx context.Context, from, to string, parents []parent, errs io.Wri
 	if err == nil {
 		err = publish(copied, top)
 	}
-	// The trash needs no copy of it. If this fails, it gets one.
-	_ = unix.Setxattr(dir, fs.XattrTrash, []byte(fs.TrashOff), 0)
 	if err == nil {
 		return errors.Join(os.Remove(dir), syncMountOf(filepath.Dir(dir), durable.SyncDir))
 	}
@@ -231,6 +236,7 @@ func publish(copied, to string) error {
 type oldCopy struct {
 	path    string // empty: there is none
 	inTrash bool
+	earlier []deletion // are left out
 }
 
 // newestCopy finds the newest copy of a file. Each directory knows its own snapshots and trash only. If
@@ -270,14 +276,33 @@ func newestCopyIn(ctx context.Context, dir, within string, snapshots []string, e
 			return oldCopy{}, &iofs.PathError{Op: "lstat", Path: copied, Err: err}
 		}
 	}
-	trashed := filepath.Join(trashOf(dir), within)
+	trashed, _ := deletedBelow(trashOf(dir), within)
 	switch deleted, _, err := findInTrash(ctx, trashed, errs); {
 	case err != nil && !isMissing(err):
 		return oldCopy{}, &iofs.PathError{Op: "read", Path: trashed, Err: err}
 	case err == nil && (found.path == "" || deleted.Ctim.Nano() >= then.Ctim.Nano()):
-		return oldCopy{trashed, true}, nil
+		return oldCopy{path: trashed, inTrash: true}, nil
 	}
 	return found, nil
+}
+
+// deletedBelow returns where a path is below a directory in the trash. Each directory on the way may have been
+// removed several times; the last one that had the rest of the path counts. Other errors than a missing file
+// are left to the caller's own lookup.
+func deletedBelow(dir, within string) (path string, found bool) {
+	first, rest, _ := strings.Cut(within, "/")
+	for back := 0; ; back++ {
+		path = filepath.Join(dir, fs.EarlierInTrash(first, back))
+		switch _, err := os.Lstat(path); {
+		case isMissing(err) || errors.Is(err, unix.ENAMETOOLONG):
+			return filepath.Join(dir, within), false
+		case err != nil || rest == "":
+			return filepath.Join(path, rest), true
+		}
+		if path, found = deletedBelow(path, rest); found {
+			return path, true
+		}
+	}
 }
 
 func isMissing(err error) bool {

@@ -1,20 +1,24 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	iofs "io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// To the cluster, the unlink calls of "rm -r" look like any other deletion. So an undeleted directory
-// gets all files that were deleted from it in the hour before its removal. This file finds those that
-// were probably deleted before "rm -r" began, so that "dfs undelete" can warn of them.
+// To the cluster, the unlink calls of "rm -r" look like any other deletion. So a directory in the trash
+// has all files that were deleted from it in the hour before its removal. This file finds those that
+// were probably deleted before "rm -r" began, so that "dfs undelete" can leave them out.
 
 const (
 	removalPause = 2 * time.Second // one "rm -r" rarely stops for longer between two files
@@ -27,16 +31,38 @@ type deletion struct {
 	time time.Time
 }
 
-// warnOfEarlierFiles warns of the files that a directory may have lost before it was removed. from is
-// the directory in the trash, and to is its copy.
-func warnOfEarlierFiles(ctx context.Context, from, to string, errs io.Writer) {
-	list, err := listDeletions(ctx, from)
-	if err != nil {
-		// The copy is complete, so neither this error nor one of the terminal fails the command.
-		_, _ = fmt.Fprintf(errs, "warning: %s may have files that were deleted before it; checking that failed: %v\n", to, err)
-		return
+// chooseFiles sets c.earlier, unless all is true. It returns what the user must know about the copy at to.
+func (c *oldCopy) chooseFiles(ctx context.Context, to string, all bool, errs io.Writer) (notes string, err error) {
+	if !c.inTrash {
+		return "", nil
 	}
-	_, _ = io.WriteString(errs, describeEarlier(list, from, to)+describeJournals(list, to))
+	if stat, s, err := findInTrash(ctx, c.path, errs); err != nil || stat.Mode&unix.S_IFMT != unix.S_IFDIR || s.Exact {
+		return "", err
+	}
+	list, err := listDeletions(ctx, c.path)
+	if err != nil {
+		return "", fmt.Errorf("find out when the removal of %s began: %w", to, err)
+	}
+	if start := removalStart(list); !all {
+		c.earlier, notes = deletedBefore(list, start), describeEarlier(list, c.path, to)
+		list = slices.DeleteFunc(list, func(d deletion) bool { return d.time.Before(start) })
+	}
+	return notes + describeJournals(list, to), nil
+}
+
+// leaveOut removes files from a copy. Their directories keep their times.
+func leaveOut(copied string, files []deletion) error {
+	for _, d := range files {
+		path := filepath.Join(copied, d.path)
+		dir, err := os.Stat(filepath.Dir(path))
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(os.RemoveAll(path), os.Chtimes(filepath.Dir(path), time.Time{}, dir.ModTime())); err != nil {
+			return fmt.Errorf("leave out a file that was deleted earlier (--all keeps it): %w", err)
+		}
+	}
+	return nil
 }
 
 // listDeletions returns each directory before its files.
@@ -70,18 +96,23 @@ func removalStart(list []deletion) time.Time {
 	return start
 }
 
-func describeEarlier(list []deletion, from, to string) string {
-	start := removalStart(list)
-	var earlier []deletion
+// deletedBefore does not list the files in a directory that it lists.
+func deletedBefore(list []deletion, start time.Time) (earlier []deletion) {
 	for _, d := range list {
 		if d.time.Before(start) && (len(earlier) == 0 || !strings.HasPrefix(d.path, earlier[len(earlier)-1].path+"/")) {
 			earlier = append(earlier, d)
 		}
 	}
+	return earlier
+}
+
+func describeEarlier(list []deletion, from, to string) string {
+	start := removalStart(list)
+	earlier := deletedBefore(list, start)
 	if len(earlier) == 0 {
 		return ""
 	}
-	text := "warning: these were deleted before the rest of the directory; remove those that you do not want back:\n"
+	text := "warning: these were deleted before the rest of the directory, and are left out; --all brings them back:\n"
 	for _, d := range earlier[:min(len(earlier), namedMax)] {
 		text += fmt.Sprintf("  %q, %v earlier\n", filepath.Join(to, d.path), start.Sub(d.time).Round(time.Second))
 	}

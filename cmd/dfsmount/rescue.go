@@ -2,8 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -13,7 +11,7 @@ import (
 )
 
 // rescueDirs returns the places for unsynced files that the mount can no longer flush, the best
-// first. The default has a second place, because a home directory may be missing, or in the mount.
+// first.
 func (m *mounter) rescueDirs() ([]string, error) {
 	switch {
 	case m.RescueDir == config.NoRescue:
@@ -26,17 +24,7 @@ func (m *mounter) rescueDirs() ([]string, error) {
 		}
 		return []string{m.RescueDir}, nil
 	}
-	second := fmt.Sprintf("/var/tmp/dfs-rescue-%d", os.Geteuid())
-	if os.Geteuid() == 0 {
-		return []string{"/var/lib/dfs-rescue", second}, nil
-	}
-	if state := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(state) {
-		return []string{filepath.Join(state, "dfs", "rescue"), second}, nil
-	}
-	if home, err := os.UserHomeDir(); err == nil && filepath.IsAbs(home) {
-		return []string{filepath.Join(home, ".local", "state", "dfs", "rescue"), second}, nil
-	}
-	return []string{second}, nil
+	return config.DefaultRescueDirs(), nil
 }
 
 // describeRescues returns a line of the status file for each of the last rescues.

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/fusefs/internal/protocol"
+	"dfs/fs/vfs"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -31,7 +32,7 @@ func (f *handler) supported(name string) error {
 func (f *handler) GetXAttr(cancel <-chan struct{}, in *fuse.InHeader, name string,
 	dest []byte) (n uint32, status fuse.Status) {
 	status = f.Do(OpGetxattr, cancel, in, func(r *protocol.Request) error {
-		if err := f.supported(name); err != nil {
+		if err := f.supported(name); err != nil && name != vfs.XattrIdentity {
 			return err
 		}
 		value, err := f.getxattr(r, name)

@@ -41,8 +41,7 @@ func (t *Table) ExclusiveHolder(ino fs.Ino) fs.SessionID {
 // mount will treat the lease as void ([Holder.Lapse]).
 func (t *Table) TakeShared(s fs.SessionID, ino fs.Ino) {
 	if t.Holds(s, ino) == Shared {
-		t.removeHolder(s, ino)
-		t.serve(ino)
+		t.TakeAway(s, ino)
 	}
 }
 
@@ -58,6 +57,14 @@ func (t *Table) Leases(s fs.SessionID) []fs.Ino {
 func (t *Table) Revoke(s fs.SessionID, ino fs.Ino, keep Mode) {
 	if h := t.holding(s, ino); h != nil {
 		t.revoke(h, ino, keep)
+		t.serve(ino)
+	}
+}
+
+// TakeAway removes any lease of a suspended session.
+func (t *Table) TakeAway(s fs.SessionID, ino fs.Ino) {
+	if t.Holds(s, ino) > None {
+		t.removeHolder(s, ino)
 		t.serve(ino)
 	}
 }

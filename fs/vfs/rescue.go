@@ -75,6 +75,18 @@ func (f *FS) Rescues() []Rescue {
 	return list
 }
 
+type (
+	// SavedFiles lists what one rescue has saved for one user.
+	SavedFiles = rescuedir.Index
+	// SavedFile is one of SavedFiles.
+	SavedFile = rescuedir.Saved
+	// Identity is one version of an inode.
+	Identity = rescuedir.Identity
+)
+
+// ReadSavedFiles reads the list in the directory of a user, below Rescue.Dir. Version 0.1.0 wrote none.
+func ReadSavedFiles(dir string) (SavedFiles, error) { return rescuedir.ReadIndex(dir) }
+
 // CheckRescueDir returns an error if dir cannot be one of Config.RescueDirs, because it is in the
 // mount at mountPoint or in another dfs mount.
 func CheckRescueDir(dir, mountPoint string) error {
@@ -145,7 +157,8 @@ func (r *rescuer) start(unsynced []writeback.Unsynced, cause error) {
 	if r.closed { // Close has saved these files
 		return
 	}
-	job := rescuedir.Job{Dirs: r.cfg.RescueDirs, Mount: r.cfg.Mount.Path, Cause: cause, Time: r.cfg.Now()}
+	job := rescuedir.Job{Dirs: r.cfg.RescueDirs, Mount: r.cfg.Mount.Path, Cause: cause, Time: r.cfg.Now(),
+		Root: Identity{Cluster: r.client.Cluster(), Ino: r.client.Root()}}
 	for i := range unsynced {
 		r.addTo(&job, &unsynced[i])
 	}
@@ -170,7 +183,7 @@ func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 		job.Names = append(job.Names, rescuedir.Name{Path: path, UID: u.Attr.UID, Target: u.Target, OldName: u.OldName})
 		return
 	}
-	job.Files = append(job.Files, rescuedir.File{Path: path, Attr: u.Attr, Data: u.Data, Committed: u.Committed,
+	job.Files = append(job.Files, rescuedir.File{Path: path, Attr: u.Attr, Data: u.Data, Committed: u.Committed, IsNew: u.IsNew,
 		Fetch: func(ctx context.Context, missing []fs.Range, write rescuedir.WriteAt) error {
 			return r.fetch(ctx, u, missing, write)
 		}})

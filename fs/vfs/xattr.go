@@ -3,6 +3,7 @@ package vfs
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,7 +17,27 @@ func (at attributes) Getxattr(ctx context.Context, ino fs.Ino, name string) ([]b
 	if name == fs.CapabilityXattr && at.writer.HasLostCapabilities(ino) {
 		return nil, fs.ErrNoXattr
 	}
+	if name == XattrIdentity {
+		return at.identity(ctx, ino)
+	}
 	return at.client.Getxattr(ctx, ino, name)
+}
+
+// XattrIdentity is an unlisted attribute of each inode: its Identity as JSON.
+const XattrIdentity = "system.dfs_identity"
+
+// identity flushes first, because a Version counts only committed changes.
+func (at attributes) identity(ctx context.Context, ino fs.Ino) ([]byte, error) {
+	n := at.writer.Use(ino)
+	defer n.Release()
+	if err := n.Flush(ctx); err != nil {
+		return nil, err
+	}
+	a, err := at.client.CommittedAttr(ctx, ino)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(Identity{Cluster: at.client.Cluster(), Ino: ino, Version: a.Version})
 }
 
 // Listxattr returns the names of the extended attributes, sorted.

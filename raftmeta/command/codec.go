@@ -153,6 +153,11 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		wire.Uint(c, &m.Session)
 		wire.Uint(c, &m.Epoch)
 		c.Bool(&m.Expired)
+	case *Suspend:
+		wire.Uint(c, &m.Session)
+		wire.Uint(c, &m.Epoch)
+		wire.Uint(c, &m.Mark)
+		wire.Uint(c, &m.Locked)
 	case *MarkAbsence:
 		wire.Uint(c, &m.Session)
 		wire.Uint(c, &m.Epoch)

@@ -65,6 +65,15 @@ type AbsenceMark uint64
 // Away reports whether the session has gone away last.
 func (m AbsenceMark) Away() bool { return m%2 == 1 }
 
+// Suspend is MarkAbsence for a session whose leases the leader is about to take. Its transactions are refused
+// with ErrUnavailable until a later mark says that it is back. It may be repeated, and needs feature level 12.
+type Suspend struct {
+	Session fs.SessionID
+	Epoch   fs.Epoch
+	Mark    AbsenceMark
+	Locked  fs.Ino // a file on which another session is about to get a lock; 0: none
+}
+
 // AllocInos allocates inode numbers to a session.
 type AllocInos struct {
 	Session fs.SessionID
@@ -302,6 +311,7 @@ var commandTypes = []reflect.Type{
 	38: reflect.TypeFor[MarkAbsence](),
 	39: reflect.TypeFor[TendTrash](),
 	40: reflect.TypeFor[PruneTree](),
+	41: reflect.TypeFor[Suspend](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -341,4 +351,5 @@ func (*SetBlobPolicies) isCommand()    {}
 func (*MakeSnapshot) isCommand()       {}
 func (*ExpireSnapshot) isCommand()     {}
 func (*RemoveAccountAt) isCommand()    {}
+func (*Suspend) isCommand()            {}
 func (*MarkAbsence) isCommand()        {}

@@ -31,19 +31,34 @@ func (t *sessionTable) noteSilence(e *session, silence time.Duration) {
 		t.leases.SetSilent(e.ID, true)
 	}
 	if e.presence == lapsed && silence > t.expiry(e) {
-		e.presence = away
-		t.l.logger.Info("session is away; it ends when somebody needs what it holds", "session", e.ID, "host", e.mount.Host,
-			"path", e.mount.Path)
-		if e.stream != nil {
-			e.stream.end(fmt.Errorf("session %d was away: %w", e.ID, fs.ErrUnavailable))
-			e.stream = nil
-		}
-		e.mark++
-		mark := e.mark
-		t.l.loops.Go(func() { t.recordAway(e, mark) })
+		t.setAway(e)
 	}
 	if e.presence == away {
 		t.locks.Withdraw(e.ID) // a lock that it were granted would make it needed
+	}
+}
+
+// setAway and setBack are called with mu held.
+func (t *sessionTable) setAway(e *session) {
+	if e.presence == away {
+		return
+	}
+	e.presence = away
+	t.l.logger.Info("session is away", "session", e.ID, "host", e.mount.Host,
+		"path", e.mount.Path)
+	if e.stream != nil {
+		e.stream.end(fmt.Errorf("session %d was away: %w", e.ID, fs.ErrUnavailable))
+		e.stream = nil
+	}
+	e.mark++
+	mark := e.mark
+	t.l.loops.Go(func() { t.recordAway(e, mark) })
+}
+
+func (t *sessionTable) setBack(e *session) {
+	if e.presence == away {
+		t.hear(e, t.clock.Now())
+		e.mark++
 	}
 }
 
@@ -68,10 +83,10 @@ func (t *sessionTable) recordAway(e *session, mark command.AbsenceMark) {
 func (t *sessionTable) recordBack(ctx context.Context, e *session) error {
 	var mark, marked command.AbsenceMark
 	err := t.withSession(ctx, e.Session, func(e *session) error {
-		if e.presence == away {
-			t.hear(e, t.clock.Now())
-			e.mark++
+		if err := e.checkActive(); err != nil {
+			return err
 		}
+		t.setBack(e)
 		mark, marked = e.mark, e.marked
 		return nil
 	})
@@ -146,8 +161,8 @@ func (t *sessionTable) serveNeeds() {
 	}
 }
 
-// markNeeded marks those of some courteous sessions that somebody waits for, and returns them. It
-// takes shared leases on directories instead, if that is all that is needed.
+// markNeeded makes way for the calls that wait for some courteous sessions. It takes shared leases on
+// directories, if that is all that is needed. It marks and returns the sessions that must end.
 func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) {
 	needs := t.leases.Needs(late)
 	dirs := t.sharedDirs(needs)
@@ -156,19 +171,43 @@ func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) 
 	overdue, locks := t.leases.Overdue(), t.neededLocks()
 	for id := range late {
 		e := t.sessions[id]
-		if e == nil || e.expiring {
+		if e == nil || e.expiring || e.suspension == resuming {
 			continue
 		}
+		if lock, locked := locks[id]; locked {
+			t.needLocksOrPins(e, t.neededBy(lock.by, lock.String()))
+		}
 		left := t.takeDirs(e, needs[id], dirs)
-		lock, locked := locks[id]
-		switch {
-		case len(left) > 0 && (t.endsIfNeeded(e) || slices.Contains(overdue, id)):
-			list = append(list, e.markExpiring(t.neededBy(left[0].By, fmt.Sprintf("a lease on inode %d", left[0].Ino))))
-		case locked && t.endsIfNeeded(e):
-			list = append(list, e.markExpiring(t.neededBy(lock.by, lock.String())))
+		if len(left) == 0 || e.expiring || e.suspension == active && !t.endsIfNeeded(e) && !slices.Contains(overdue, id) {
+			continue
+		}
+		switch reason := t.neededBy(left[0].By, fmt.Sprintf("a lease on inode %d", left[0].Ino)); {
+		case t.suspends && e.presence != present:
+			t.makeWay(e, reason)
+		case !t.suspends || !t.isAboutToLapse(e):
+			list = append(list, e.markExpiring(reason))
 		}
 	}
 	return list
+}
+
+// isAboutToLapse reports whether a session has been silent for most of its time. The last keepalive may have
+// arrived just after a revocation. Then that is overdue a moment before the lease can be taken. mu is held.
+func (t *sessionTable) isAboutToLapse(e *session) bool {
+	limit := revokeTimeout(&e.Session)
+	return t.clock.Now()-e.heard >= limit-limit/6
+}
+
+// needLocksOrPins ends a session that is away and holds what is needed. If the leader does not know what it
+// holds, a suspension is enough. mu is held.
+func (t *sessionTable) needLocksOrPins(e *session, reason string) {
+	switch {
+	case !t.endsIfNeeded(e):
+	case e.pinsKnown:
+		t.startExpiry(e, reason)
+	default:
+		t.makeWay(e, reason)
+	}
 }
 
 // sharedDirs returns the directories among the inodes whose shared leases are needed.
@@ -192,9 +231,7 @@ func (t *sessionTable) sharedDirs(needs map[fs.SessionID][]leases.Need) inoSet {
 // takeDirs takes the needed shared leases on directories from a session whose mount has stopped using
 // its leases, and returns the other needs. mu is held, so that no keepalive is acknowledged in between.
 func (t *sessionTable) takeDirs(e *session, needs []leases.Need, dirs inoSet) (left []leases.Need) {
-	// The last keepalive may have arrived just after the revocation. Then that is overdue a moment before
-	// the lease can be taken.
-	if limit := revokeTimeout(&e.Session); e.presence == present && t.clock.Now()-e.heard < limit-limit/6 {
+	if e.presence == present && !t.isAboutToLapse(e) {
 		return needs
 	}
 	var taken []fs.Ino
@@ -237,9 +274,8 @@ func (t *sessionTable) neededLocks() map[fs.SessionID]lockNeed {
 // hold. mu is held.
 func (t *sessionTable) endIfAway(holders []fs.SessionID, by fs.SessionID, what string) {
 	for _, id := range holders {
-		if e := t.sessions[id]; e != nil && t.endsIfNeeded(e) && !e.expiring && id != by && !t.closed {
-			e.markExpiring(t.neededBy(by, what))
-			t.l.loops.Go(func() { t.expire(e) })
+		if e := t.sessions[id]; e != nil && t.endsIfNeeded(e) && id != by {
+			t.startExpiry(e, t.neededBy(by, what))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,7 +52,7 @@ type committer struct{ l *Leader }
 func (m committer) commit(ctx context.Context, tx *fs.Tx, encoded []byte) (*fs.TxResult, error) {
 	session := fs.Session{ID: tx.ID.Session, Epoch: tx.Epoch}
 	e, err := m.l.ownSession(ctx, session)
-	if err != nil {
+	if err = cmp.Or(err, m.l.sessions.checkActive(session.ID)); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
 	if holdsSnapshot(tx) && !e.ReadOnly {

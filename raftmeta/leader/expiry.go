@@ -114,6 +114,14 @@ func (e *session) markExpiring(reason string) *session {
 	return e
 }
 
+// startExpiry ends a session in the background. mu is held.
+func (t *sessionTable) startExpiry(e *session, reason string) {
+	if !e.expiring && !t.closed {
+		e.markExpiring(reason)
+		t.l.loops.Go(func() { t.expire(e) })
+	}
+}
+
 // expire proposes the end of a session until it is applied. There is no way back: once an
 // EndSession has been proposed, it may be committed at any time, so the leader must not reply to the
 // session again.

@@ -46,6 +46,8 @@ type Leader struct {
 	sessions     *sessionTable
 	reservations *reservations.Table
 	logSpace     logSpace
+	barrier      barrier
+	reclaimer    reclaimer
 	recent       recentBlobs
 	removals     trash.Gate
 	treeRemoved  chan struct{} // wakes pruneTrees
@@ -61,7 +63,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 		return nil, err
 	}
 	l.reservations.Inherit(l.sessions.ids(), time.Now())
-	l.logSpace.l = l
+	l.logSpace.l, l.reclaimer.reaping = l, make(chan struct{}, 1)
 	l.logSpace.update()
 	return l, nil
 }

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -21,7 +22,7 @@ func (l *Leader) leaseCall(ctx context.Context) (fs.LeaseCall, error) {
 	}
 	s := fs.Session{ID: c.Session, Epoch: c.Epoch}
 	e, err := l.ownSession(ctx, s)
-	if err != nil {
+	if err = cmp.Or(err, l.sessions.checkActive(s.ID)); err != nil {
 		return fs.LeaseCall{}, err
 	}
 	w := fs.LeaseCall{Session: c.Session, Epoch: c.Epoch, Want: c.Want, Page: c.Page, Stray: c.Stray, Also: c.Also,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 )
 
 var _ fs.LockLister = (*Leader)(nil)
@@ -50,7 +51,14 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 	for {
 		var returned <-chan struct{}
 		var check *lockCheck
+		var note *command.Suspend
 		err = t.withSession(ctx, s, func(e *session) (err error) {
+			if err := e.checkActive(); err != nil {
+				return err
+			}
+			if note = t.unnotedLock(c); note != nil {
+				return nil
+			}
 			if check = t.checkLocks(e, c, checked); check != nil {
 				t.beginLockWait(wait, []fs.SessionID{check.holder.ID})
 				return nil
@@ -63,6 +71,11 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 			}
 			return err
 		})
+		if note != nil {
+			if err = t.noteLock(ctx, note); err == nil {
+				continue
+			}
+		}
 		if check != nil {
 			if !t.awaitCheck(ctx, check, checksEnd) {
 				return fs.LockAnswer{State: fs.LockLater}, nil
@@ -94,7 +107,11 @@ type lockWait struct {
 // held.
 func (t *sessionTable) beginLockWait(w *lockWait, holders []fs.SessionID) {
 	if len(holders) > 0 {
-		t.endIfAway(holders, w.by, w.String())
+		for _, id := range holders {
+			if e := t.sessions[id]; e != nil && id != w.by {
+				t.needLocksOrPins(e, t.neededBy(w.by, w.String()))
+			}
+		}
 		w.holder, t.lockWaits[w] = holders[0], struct{}{}
 	}
 }

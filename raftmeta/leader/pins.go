@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 // with leadership proven after the registration; DESIGN.md argues why no reap can slip in between.
 func (l *Leader) Pin(ctx context.Context, s fs.Session, ino fs.Ino) (fs.Attr, error) {
 	attr, err := l.pin(ctx, s, ino)
-	if err != nil {
+	if err = cmp.Or(l.sessions.checkActive(s.ID), err); err != nil {
 		return fs.Attr{}, fmt.Errorf("pin inode %d: %w", ino, err)
 	}
 	return attr, nil

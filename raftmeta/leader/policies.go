@@ -19,13 +19,13 @@ func (l *Leader) SetPolicy(ctx context.Context, path string, p fs.Policy) error 
 	if err := p.Validate(); err != nil {
 		return err
 	}
-	return aboutPolicy("set", path, l.changeTree(ctx, path, false,
+	return aboutPolicy("set", path, l.changeTree(ctx, path,
 		func(path string) command.Command { return &command.SetPolicy{Path: path, Policy: p} }))
 }
 
 // RemovePolicy implements fs.Quotas.
 func (l *Leader) RemovePolicy(ctx context.Context, path string) error {
-	return aboutPolicy("remove", path, l.changeTree(ctx, path, true,
+	return aboutPolicy("remove", path, l.changeTree(ctx, path,
 		func(path string) command.Command { return &command.SetPolicy{Path: path, Remove: true} }))
 }
 

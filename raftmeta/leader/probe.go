@@ -103,4 +103,4 @@ func (p Probe) Reap() error {
 }
 
 // SendEvent sends the state of the nodes to all streams now.
-func (p Probe) SendEvent() { p.l.sessions.sendEvent(p.l.sessions.event(), true) }
+func (p Probe) SendEvent() { p.l.sessions.announce() }

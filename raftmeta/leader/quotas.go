@@ -26,7 +26,7 @@ func (l *Leader) RemoveQuota(ctx context.Context, of fs.QuotaOf) error {
 }
 
 func (l *Leader) setQuota(ctx context.Context, of fs.QuotaOf, cmd *command.SetQuota) error {
-	return l.changeTree(ctx, of.Path, cmd.Remove, func(path string) command.Command {
+	return l.changeTree(ctx, of.Path, func(path string) command.Command {
 		cmd.Of = of
 		cmd.Of.Path = path
 		return cmd
@@ -40,14 +40,19 @@ const removalWait = 5 * time.Second
 // path in the form that the state machine needs. For the quota of a user or group, the path is empty.
 // If the directory's last quota or policy was removed a moment ago, the state machine refuses a new one until
 // the quota scan has visited all files.
-func (l *Leader) changeTree(ctx context.Context, path string, removes bool, cmd func(path string) command.Command) error {
+func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path string) command.Command) error {
 	path, err := fs.ParseSubtree(path)
 	if err != nil {
 		return err
 	}
 	dir, err := l.settlePath(ctx, path)
-	if err == nil && !removes && dir != 0 && dir != fs.RootIno {
-		err = l.settleBorder(ctx, dir)
+	if err == nil && dir != 0 {
+		var lower func()
+		lower, err = l.raiseBarrier(ctx)
+		defer lower()
+		if err == nil {
+			err = l.settleBelow(ctx, dir)
+		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrNotDir) { // the command says those
 		return err
@@ -61,7 +66,7 @@ func (l *Leader) changeTree(ctx context.Context, path string, removes bool, cmd 
 	}
 	wait, end := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}, time.Now().Add(removalWait)
 	for {
-		_, err = l.change(ctx, cmd(path))
+		err = l.changeLimit(ctx, cmd(path))
 		if !errors.Is(err, fs.ErrBusy) {
 			return err
 		}
@@ -72,30 +77,17 @@ func (l *Leader) changeTree(ctx context.Context, path string, removes bool, cmd 
 	}
 }
 
-// borderWait is how long settleBorder waits for mounts. That is usually enough for their journals. A
-// mount with much data to flush must not make the command fail.
-const borderWait = 2 * time.Second
-
-// settleBorder is called before a directory gets a quota or policy. If it has neither yet, the cluster
-// will then refuse hard links into and out of it. Mounts may have accepted such links without having
-// committed them. So settleBorder asks all reachable mounts to commit their changes first. If the
-// directory is empty, it only asks the mount that holds the directory's lease.
-func (l *Leader) settleBorder(ctx context.Context, dir fs.Ino) error {
-	tree, err := readValue(ctx, l, func(s *readView) (fs.Ino, error) {
-		tree, _, err := s.PayersFor(dir, nil)
-		return tree, err
-	})
-	if err != nil || tree == dir {
+// settleBelow has the mounts commit what a quota or policy of a directory could refuse. If the directory is
+// empty, it only asks the mount that holds its lease.
+func (l *Leader) settleBelow(ctx context.Context, dir fs.Ino) error {
+	if err := l.sessions.leases.SettleInodes(ctx, dir); err != nil {
 		return err
 	}
-	short, cancel := context.WithTimeout(ctx, borderWait)
-	defer cancel()
-	_ = l.sessions.leases.SettleInodes(short, dir) // see borderWait
-	first, err := readValue(ctx, l, func(s *readView) (fs.Listing, error) { return s.Readdir(dir, 0, 1) })
-	if len(first.Entries) > 0 {
-		_ = l.sessions.leases.Settle(short)
+	unused, err := readValue(ctx, l, func(s *readView) (bool, error) { return s.HoldsNothing(dir) })
+	if err != nil || unused && dir != fs.RootIno { // the root also stands for users and groups
+		return err
 	}
-	return err
+	return l.sessions.leases.Settle(ctx)
 }
 
 func aboutQuota(what string, of fs.QuotaOf, err error) error {

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 
 	"dfs/fs"
@@ -21,7 +22,8 @@ func leased[T any](ctx context.Context, l *Leader, fn func(leasedRead) (T, error
 		var none T
 		return none, err
 	}
-	return fn(leasedRead{l, ctx, w})
+	result, err := fn(leasedRead{l, ctx, w})
+	return result, cmp.Or(l.sessions.checkActive(w.Session), err)
 }
 
 // peek reads the local state as the caller may see it. An error means that there is nothing to wait
@@ -235,7 +237,7 @@ func (l *Leader) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 }
 
 // Statfs implements fs.Reader. The space of the cluster is what the live nodes report, divided by
-// the number of replicas. Quotas can make it less.
+// the number of replicas. Deleted files count as free. Quotas can make it less.
 func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (f fs.Statfs, err error) {
 	err = l.read(ctx, func(s *readView) error {
 		seen, err := s.seenBy(fs.CallerOf(ctx))
@@ -272,7 +274,9 @@ func (l *Leader) space(s *readView) (fs.Statfs, error) {
 		f.TotalBytes /= replicas
 		f.FreeBytes /= replicas
 	}
-	return f, nil
+	deleted, err := l.reclaimable(s)
+	f.FreeBytes = max(f.FreeBytes, min(f.FreeBytes+deleted, f.TotalBytes))
+	return f, err
 }
 
 // neighbourRecords returns the extents of a small file on which the caller has a lease, or nothing. The

@@ -61,6 +61,8 @@ func (r reaper) orphans(past fs.Ino) (list []fs.Ino, err error) {
 // a failed proposal until the term ends: the command may yet be committed, and until its outcome is
 // known the inodes must not be pinned.
 func (r reaper) reapPiece(orphans []fs.Ino) {
+	r.l.reclaimer.reaping <- struct{}{}
+	defer func() { <-r.l.reclaimer.reaping }()
 	list := r.l.sessions.beginReap(orphans)
 	defer r.l.sessions.endReap(list)
 	for left := list; len(left) > 0 && r.l.ctx.Err() == nil; {
@@ -121,29 +123,31 @@ func (r reaper) needStages() {
 	}
 }
 
-// needPins ends the sessions that are away and have not told this leader their pins.
+// needPins stops waiting for the sessions that are away and have not told this leader their pins.
 func (t *sessionTable) needPins() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var unknown []fs.SessionID
-	for id, e := range t.sessions {
+	for _, e := range t.sessions {
 		if !e.pinsKnown {
-			unknown = append(unknown, id)
+			t.needLocksOrPins(e, "the leader needs to know its open files, to delete removed ones")
 		}
 	}
-	t.endIfAway(unknown, 0, "to know its open files, to delete removed ones")
 }
 
 // beginReap marks the inodes that may be reaped now, so that they cannot be pinned any more. It
-// marks none until every live session has told its pins.
+// marks none until every session has told its pins, or is suspended. Such a session keeps the orphans of
+// earlier terms.
 func (t *sessionTable) beginReap(inos []fs.Ino) (marked []fs.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.arePinsKnown() {
-		return nil
+	for _, e := range t.sessions {
+		if !e.pinsKnown && e.suspension != suspended {
+			return nil
+		}
 	}
+	known := t.arePinsKnown()
 	for _, ino := range inos {
-		if t.pins[ino] == 0 {
+		if _, old := slices.BinarySearch(t.oldOrphans, ino); t.pins[ino] == 0 && (known || !old) {
 			t.reaping[ino] = struct{}{}
 			marked = append(marked, ino)
 		}

@@ -48,28 +48,25 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	if full := rs.l.logSpace.full.Load(); full != nil { // what is left is for data that was accepted before
 		return fs.Reservation{}, errNoLogSpace(*full)
 	}
+	if rs.l.barrierNumber() != 0 {
+		return fs.Reservation{Counting: true}, nil
+	}
 	tree, counting, err := rs.payers(ctx, e.Session, add)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
 	want := add.Usage
 	if counting {
-		want.Inodes = 0
+		want = rs.wantDuringScan(want)
 	}
-	var list []reservations.Account
-	if left := rs.spaceLeft(rs.l.log.Nodes()); left < rs.l.sessions.shortage() {
-		list = append(list, reservations.Account{ID: clusterSpace, Left: fs.Usage{Bytes: left, Inodes: reservations.Unlimited}})
+	r, list, err := rs.grant(s.ID, add, want, back)
+	if short := exhausted(list, want); err == nil && len(short) > 0 && r.Bytes+r.Inodes == 0 {
+		if len(short) == 1 && short[0].ID == clusterSpace {
+			err = rs.awaitReclaim(&r)
+		} else if err = rs.reapFor(ctx, short); err == nil {
+			r, list, err = rs.grant(s.ID, add, want, fs.Return{})
+		}
 	}
-	r, err := rs.l.reservations.GrantFrom(s.ID, func() ([]reservations.Account, error) {
-		err := rs.l.local(func(snap *readView) error {
-			_, quotas, err := snap.PayersOfAddition(add)
-			for i := range quotas {
-				list = append(list, accountOf(&quotas[i]))
-			}
-			return err
-		})
-		return list, err
-	}, want, back)
 	if _, gone := rs.l.sessions.find(ctx, s); errors.Is(gone, fs.ErrFenced) { // it has ended meanwhile
 		rs.l.reservations.Drop(s.ID)
 		return fs.Reservation{}, gone
@@ -79,6 +76,44 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 		err = rs.takeFromAway(s.ID, list, want, r.Wait)
 	}
 	return r, err
+}
+
+// wantDuringScan returns what may be reserved while the quota scan adds to a usage. A limit could be reached
+// before the mount has used the reservation.
+func (rs reserver) wantDuringScan(want fs.Usage) (safe fs.Usage) {
+	_ = rs.l.local(func(s *readView) error { // after an error nothing is safe
+		if limited, err := s.HasLimits(); err == nil && !limited {
+			safe.Bytes = want.Bytes
+		}
+		return nil
+	})
+	return safe
+}
+
+// grant reserves in the accounts that pay for an addition, and returns these.
+func (rs reserver) grant(s fs.SessionID, add *fs.Addition, want fs.Usage,
+	back fs.Return) (r fs.Reservation, list []reservations.Account, err error) {
+	if left := rs.spaceLeft(rs.l.log.Nodes()); left < rs.l.sessions.shortage() {
+		list = append(list, reservations.Account{ID: clusterSpace, Left: fs.Usage{Bytes: left, Inodes: reservations.Unlimited}})
+	}
+	r, err = rs.l.reservations.GrantFrom(s, func() ([]reservations.Account, error) {
+		err := rs.l.local(func(snap *readView) error {
+			_, quotas, err := snap.PayersOfAddition(add)
+			for i := range quotas {
+				list = append(list, accountOf(&quotas[i]))
+			}
+			return err
+		})
+		return list, err
+	}, want, back)
+	return r, list, err
+}
+
+// exhausted returns the accounts that leave too little, whatever is reserved.
+func exhausted(accounts []reservations.Account, want fs.Usage) []reservations.Account {
+	return slices.DeleteFunc(slices.Clone(accounts), func(a reservations.Account) bool {
+		return a.Left.Bytes >= want.Bytes && a.Left.Inodes >= want.Inodes
+	})
 }
 
 // takeFromAway is called when a session has not got the space that it wants. It ends the sessions that
@@ -94,9 +129,7 @@ func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account
 	if waits {
 		holders = rs.l.reservations.Holders(accounts, want)
 	}
-	orphans, err := rs.orphansCharged(slices.DeleteFunc(slices.Clone(accounts), func(a reservations.Account) bool {
-		return a.Left.Bytes >= want.Bytes && a.Left.Inodes >= want.Inodes
-	}))
+	orphans, err := rs.orphansCharged(exhausted(accounts, want))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.endIfAway(holders, by, "the space that it has reserved")
@@ -172,6 +205,7 @@ func (rs reserver) spaceLeft(event fs.Event) uint64 {
 // limits says in an event whether mounts have to reserve space before they accept data, and whether
 // they can do that for inodes, too.
 func (rs reserver) limits(event *fs.Event) {
+	event.Barrier = rs.l.barrierNumber() // before the state is read, which has the new limit afterwards
 	limited := false
 	err := rs.l.local(func(s *readView) (err error) {
 		if limited, err = s.HasLimits(); err == nil && !limited {
@@ -179,7 +213,8 @@ func (rs reserver) limits(event *fs.Event) {
 		}
 		return err
 	})
-	short := err != nil || rs.l.logSpace.full.Load() != nil || rs.spaceLeft(*event) < rs.l.sessions.shortage()
+	short := err != nil || event.Barrier != 0 ||
+		rs.l.logSpace.full.Load() != nil || rs.spaceLeft(*event) < rs.l.sessions.shortage()
 	event.Limits = limited || short
 	event.ReservesInodes = !short
 }

@@ -81,13 +81,19 @@ func (l *Leader) AllocInos(ctx context.Context, s fs.Session, count int) (fs.Ino
 // keepalive on it completes the list of pins; see completePins.
 func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Stream, error) {
 	pins := held.Pins
-	if len(pins) > pinsMax || len(held.Leases) > fs.LeasesMax {
+	if len(pins) > pinsMax || max(len(held.Leases), len(held.Work.Bases)) > fs.LeasesMax {
 		return nil, fmt.Errorf("attach with %d pins and %d leases: %w", len(pins), len(held.Leases), fs.ErrTooLarge)
 	}
 	t := l.sessions
 	e, err := l.ownSession(ctx, s)
 	if err == nil {
 		pins, err = l.pinnable(ctx, e.Session, pins)
+	}
+	if err == nil {
+		var notice fs.Stream
+		if notice, err = t.resume(ctx, e, &held); notice != nil {
+			return notice, nil
+		}
 	}
 	if err == nil {
 		err = t.recordBack(ctx, e)
@@ -115,12 +121,13 @@ func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Str
 		if e.stream != nil {
 			e.stream.end(fmt.Errorf("session %d has attached anew: %w", s.ID, fs.ErrUnavailable))
 		}
-		e.stream = st
+		e.stream, e.confirms = st, held.CanResume
 		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("attach: %w", err)
 	}
+	t.announceTo(st)
 	if err := l.cfg.Faults.At("attach.told"); err != nil {
 		return nil, errors.Join(fmt.Errorf("attach: %w", err), st.Close())
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/lock"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/leases"
@@ -23,26 +24,31 @@ import (
 type sessionTable struct {
 	l *Leader
 
+	announcing sync.Mutex // held while an event is made and sent, so that none overtakes a later one
+
 	// mu guards everything below, also inside each session. It is held for moments only, never
 	// while waiting.
-	mu        sync.Mutex
-	sessions  map[fs.SessionID]*session
-	pins      map[fs.Ino]int      // number of sessions that pin an inode; never 0
-	reaping   map[fs.Ino]struct{} // inodes that a Reap is proposed for; they cannot be pinned any more
-	locks     *lock.Table
-	lockWaits map[*lockWait]struct{}
-	lastCheck uint64 // number of the newest lockCheck
-	keepsAway bool   // the feature level allows sessions that are away
-	closed    bool   // the term has ended
+	mu           sync.Mutex
+	sessions     map[fs.SessionID]*session
+	pins         map[fs.Ino]int      // number of sessions that pin an inode; never 0
+	reaping      map[fs.Ino]struct{} // inodes that a Reap is proposed for; they cannot be pinned any more
+	locks        *lock.Table
+	lockWaits    map[*lockWait]struct{}
+	confirmation broadcast.Change // a keepalive has arrived
+	lastCheck    uint64           // number of the newest lockCheck
+	keepsAway    bool             // the feature level allows sessions that are away
+	suspends     bool             // and suspended ones
+	closed       bool             // the term has ended
 	// removedAt is the index of a state that contains no session which was removed from the table.
 	// Sessions are only added from this state or a later one: a session must not come back.
 	removedAt uint64
 
 	// The rest is set by takeOver and never changed.
 
-	period time.Duration   // how often the leader looks for silent sessions
-	clock  *leases.Clock   // ticks when it does
-	leases *leases.Manager // has its own lock, which may be taken while mu is held
+	oldOrphans []fs.Ino        // sorted; sessions that have not told their pins may have them open
+	period     time.Duration   // how often the leader looks for silent sessions
+	clock      *leases.Clock   // ticks when it does
+	leases     *leases.Manager // has its own lock, which may be taken while mu is held
 }
 
 // session is what the leader remembers of a live session.
@@ -66,6 +72,12 @@ type session struct {
 	mark     command.AbsenceMark // the latest one that was proposed
 	marked   command.AbsenceMark // the latest one that is known to be applied
 
+	suspension     suspension
+	lockedByOthers state.LockedInos // as far as the state is known to have them
+
+	confirms        bool   // its mount confirms fs.Event.Barrier and Tidy
+	barrier, tidied uint64 // from its last keepalive
+
 	checksLocks bool         // its mount replies to lock checks
 	checks      []*lockCheck // those that calls wait for
 }
@@ -87,9 +99,11 @@ func newSessionTable(l *Leader) *sessionTable {
 func (t *sessionTable) takeOver() error {
 	t.period = t.expiryPeriod()
 	t.clock = leases.NewClock(2 * t.period)
-	if err := t.sync(false); err != nil {
+	orphans, err := reaper{t.l}.orphans(0)
+	if err = cmp.Or(err, t.sync(false)); err != nil {
 		return err
 	}
+	t.oldOrphans = orphans
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.leases = leases.New(t.l.term, t.clock, slices.Sorted(maps.Keys(t.sessions)))
@@ -97,6 +111,9 @@ func (t *sessionTable) takeOver() error {
 		if e.mark.Away() {
 			e.presence, e.mount.Courteous = away, true
 			t.leases.SetSilent(e.ID, true)
+		}
+		if e.suspension == suspended {
+			t.takeAll(e)
 		}
 	}
 	return nil
@@ -121,7 +138,7 @@ func (t *sessionTable) sync(pinsKnown bool) error {
 		if s.index < t.removedAt {
 			return nil // the next call does it
 		}
-		t.keepsAway = level >= state.LevelAbsences
+		t.keepsAway, t.suspends = level >= state.LevelAbsences, level >= state.LevelSuspensions
 		live := make(map[fs.SessionID]bool, len(list))
 		for i := range list {
 			live[list[i].ID] = true
@@ -169,6 +186,9 @@ func (t *sessionTable) add(s *state.SessionRecord, pinsKnown bool) {
 	}
 	t.sessions[s.ID] = &session{Session: s.Session, owner: s.Owner, mount: s.Mount, heard: t.clock.Now(), pinsKnown: pinsKnown,
 		pins: map[fs.Ino]uint64{}, mark: s.Absence, marked: s.Absence}
+	if e := t.sessions[s.ID]; s.Suspended {
+		e.suspension, e.lockedByOthers = suspended, s.LockedByOthers
+	}
 	if t.leases != nil {
 		t.leases.Open(s.ID)
 	}

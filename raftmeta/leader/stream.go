@@ -38,7 +38,7 @@ type stream struct {
 var _ fs.Stream = (*stream)(nil)
 
 func newStream(t *sessionTable, s fs.Session, held []fs.Lease) *stream {
-	return &stream{t: t, session: s, held: held, signal: make(chan struct{}, 1), done: make(chan struct{}), event: t.event()}
+	return &stream{t: t, session: s, held: held, signal: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // Send implements fs.Stream. It returns after the leader has proven its leadership, because a
@@ -118,6 +118,8 @@ func (s *stream) process(ctx context.Context, b *fs.Keepalive, heard time.Durati
 	s.t.leases.Ack(s.session.ID, b.Releases)
 	s.t.l.reservations.Keepalive(s.session.ID, b.Late, time.Now())
 	return s.withSession(ctx, func(e *session) error {
+		e.barrier, e.tidied = b.Barrier, b.Tidy
+		s.t.confirmation.Announce()
 		s.extend(e, b.Flushed)
 		for _, ino := range b.Unpins {
 			s.t.unpin(e, ino)
@@ -292,17 +294,31 @@ func (t *sessionTable) sendEvents() {
 	var told time.Time
 	tick := max(period/5, 10*time.Millisecond)
 	for retry.Sleep(t.l.ctx, tick) == nil {
+		t.announcing.Lock()
 		event := t.event()
 		if lacksStorage(&event) {
 			t.leases.NoteOutage()
 		}
-		same := sameEvent(last, event)
-		if same && time.Since(told) < period-tick/2 {
-			continue
+		if same := sameEvent(last, event); !same || time.Since(told) >= period-tick/2 {
+			last, told = event, time.Now()
+			t.sendEvent(event, !same)
 		}
-		last, told = event, time.Now()
-		t.sendEvent(event, !same)
+		t.announcing.Unlock()
 	}
+}
+
+// announce sends the present event to all streams at once.
+func (t *sessionTable) announce() {
+	t.announcing.Lock()
+	defer t.announcing.Unlock()
+	t.sendEvent(t.event(), true)
+}
+
+// announceTo gives a new stream its first event.
+func (t *sessionTable) announceTo(s *stream) {
+	t.announcing.Lock()
+	defer t.announcing.Unlock()
+	s.tell(t.event(), true)
 }
 
 func (t *sessionTable) sendEvent(event fs.Event, atOnce bool) {
@@ -319,6 +335,7 @@ func (t *sessionTable) sendEvent(event fs.Event, atOnce bool) {
 func (t *sessionTable) event() fs.Event {
 	event := t.l.log.Nodes()
 	reserver{t.l}.limits(&event)
+	event.Tidy = t.l.tidyNumber()
 	return event
 }
 

@@ -1,7 +1,10 @@
 package leases
 
 import (
+	"context"
+	"fmt"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/broadcast"
@@ -118,4 +121,43 @@ func (m *Manager) Forgive(s fs.SessionID) {
 	for ino, a := range one.asked {
 		one.asked[ino] = asked{seq: a.seq, first: now, moved: now, last: now}
 	}
+}
+
+// TakeAll removes the leases of a suspended session, also those that it has yet to reclaim.
+func (m *Manager) TakeAll(s fs.SessionID) {
+	var inos []fs.Ino
+	_ = m.do(func() error { // an error: the term has ended
+		m.table.Told(s)
+		inos = m.table.Leases(s)
+		return nil
+	})
+	_ = inSteps(m, s, inos, func(ino fs.Ino) error { // an error: it has ended, and holds nothing any more
+		m.table.TakeAway(s, ino)
+		m.acknowledged(s, m.sessions[s], ino)
+		return nil
+	})
+	m.finish()
+}
+
+// Restore grants a suspended session the leases for its work. Its next Attach sends their recalls.
+func (m *Manager) Restore(ctx context.Context, s fs.SessionID, limit time.Duration, work []fs.Base) error {
+	if err := m.Attach(s, limit, func([]fs.Revocation) {}); err != nil {
+		return err
+	}
+	for _, mode := range []fs.LeaseMode{fs.LeaseExclusive, fs.LeaseShared, fs.LeaseNone} {
+		var inos []fs.Ino
+		for _, b := range work {
+			if b.Mode == mode {
+				inos = append(inos, b.Ino)
+			}
+		}
+		got, err := m.Read(ctx, s, mode, inos...)
+		if err != nil {
+			return err
+		}
+		if mode > fs.LeaseNone && len(got) < len(inos) {
+			return fmt.Errorf("other sessions are changing what session %d has cached: %w", s, fs.ErrUnavailable)
+		}
+	}
+	return nil
 }

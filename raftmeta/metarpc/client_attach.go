@@ -15,7 +15,8 @@ import (
 // Attach implements fs.Meta. ctx limits only the opening of the stream, not its life.
 func (c *Client) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Stream, error) {
 	hello := &metapb.Hello{Session: toSession(s), Pins: each(held.Pins, toIno), Leases: toHeld(held.Leases),
-		Flushed: held.Flushed}
+		Flushed: held.Flushed, CanResume: held.CanResume, Suspension: held.Work.Suspension,
+		Bases: each(held.Work.Bases, toBase), Locked: each(held.Work.Locked, toIno)}
 	if err := checkHello(hello); err != nil {
 		return nil, err
 	}

@@ -174,14 +174,15 @@ func fromInoRange(r *metapb.InoRange) fs.InoRange {
 func toBeat(b fs.Keepalive) *metapb.Beat {
 	return &metapb.Beat{Seq: b.Seq, Pins: each(b.Pins, toIno), Unpins: each(b.Unpins, toIno),
 		Acks: toAcks(b.Releases), Activity: toActivity(b.Activity), Locks: toLockClaim(b.Locks),
-		Flushed: b.Flushed, Late: b.Late, ChecksLocks: b.ChecksLocks,
+		Flushed: b.Flushed, Late: b.Late,
+		Barrier: b.Barrier, Tidy: b.Tidy, ChecksLocks: b.ChecksLocks,
 		Version: []byte(b.Version), Pid: int64(b.PID), Courteous: b.Courteous}
 }
 
 func fromBeat(b *metapb.Beat) fs.Keepalive {
 	return fs.Keepalive{Seq: b.GetSeq(), Pins: each(b.GetPins(), fromIno), Unpins: each(b.GetUnpins(), fromIno),
 		Releases: fromAcks(b.GetAcks()), Activity: fromActivity(b.GetActivity()), Locks: fromLockClaim(b.GetLocks()),
-		Flushed: b.GetFlushed(), Late: b.GetLate(), ChecksLocks: b.GetChecksLocks(),
+		Flushed: b.GetFlushed(), Late: b.GetLate(), Barrier: b.GetBarrier(), Tidy: b.GetTidy(), ChecksLocks: b.GetChecksLocks(),
 		Version: string(b.GetVersion()), PID: int(b.GetPid()), Courteous: b.GetCourteous()}
 }
 
@@ -189,7 +190,8 @@ func toNotice(n fs.Event) *metapb.Notice {
 	return &metapb.Notice{Ack: n.Ack, Nodes: each(n.Nodes, toNodeInfo), MinReplicas: uint32(n.MinReplicas), Limits: n.Limits,
 		Term: n.Term, Recalls: toRecalls(n.Revocations, false), OptionalRecalls: toRecalls(n.Revocations, true),
 		Tickets: n.Tickets, Extended: n.Extended, Journal: n.Journal,
-		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes,
+		LockRecalls: each(n.LockRecalls, toIno), ReservesInodes: n.ReservesInodes, Suspension: n.Suspension,
+		Barrier: n.Barrier, Tidy: n.Tidy,
 		LockChecks: each(n.LockChecks, toIno), LockCheck: n.LockCheck}
 }
 
@@ -197,5 +199,15 @@ func fromNotice(n *metapb.Notice) fs.Event {
 	return fs.Event{Ack: n.GetAck(), Nodes: each(n.GetNodes(), fromNodeInfo), MinReplicas: int(n.GetMinReplicas()),
 		Limits: n.GetLimits(), Term: n.GetTerm(), Revocations: fromRecalls(n), Tickets: n.GetTickets(),
 		Extended: n.GetExtended(), Journal: n.GetJournal(), LockRecalls: each(n.GetLockRecalls(), fromIno),
+		Suspension: n.GetSuspension(), Barrier: n.GetBarrier(), Tidy: n.GetTidy(),
 		ReservesInodes: n.GetReservesInodes(), LockChecks: each(n.GetLockChecks(), fromIno), LockCheck: n.GetLockCheck()}
+}
+
+func toBase(b fs.Base) *metapb.Base {
+	return &metapb.Base{Ino: uint64(b.Ino), Mode: uint32(b.Mode), Version: b.Version, IsNew: b.IsNew}
+}
+
+func fromBase(b *metapb.Base) fs.Base {
+	return fs.Base{Ino: fs.Ino(b.GetIno()), Mode: fs.LeaseMode(min(b.GetMode(), uint32(fs.LeaseExclusive))),
+		Version: b.GetVersion(), IsNew: b.GetIsNew()}
 }

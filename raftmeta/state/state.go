@@ -108,6 +108,7 @@ const (
 	LevelFlushMounts     = record.LevelFlushMounts
 	LevelAccountRemovals = record.LevelAccountRemovals
 	LevelAbsences        = record.LevelAbsences
+	LevelSuspensions     = record.LevelSuspensions
 	LevelTrash           = record.LevelTrash
 	LevelGroupQuotas     = record.LevelGroupQuotas
 	LevelSquash          = record.LevelSquash

@@ -8,6 +8,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -46,7 +47,27 @@ func (v View) openTrashDir(dir fs.Ino) (trashDir, error) {
 // olderName is the name in the trash of a file whose name has been deleted again since.
 func olderName(name string, c fs.Cookie) string {
 	suffix := fmt.Sprintf(".~%d~", c)
-	return name[:min(len(name), fs.NameMax-len(suffix))] + suffix
+	end := min(len(name), fs.NameMax-len(suffix))
+	for end > 0 && end < len(name) && !utf8.RuneStart(name[end]) {
+		end--
+	}
+	return name[:end] + suffix
+}
+
+// earlierDeletion resolves a result of fs.EarlierInTrash. It returns 0 for any other name.
+func (v View) earlierDeletion(dir fs.Ino, name string) (fs.Cookie, error) {
+	at := strings.LastIndex(name, ".~-")
+	if at < 0 {
+		return 0, nil
+	}
+	var of record.Deletions
+	_, err := record.Get(v.r, record.NewestKey(dir, name[:at]), &of)
+	for i, cookie := range of.Older {
+		if name == fs.EarlierInTrash(name[:at], len(of.Older)-i) {
+			return cookie, err
+		}
+	}
+	return 0, err
 }
 
 // lookupDeleted is Lookup in the trash.
@@ -61,12 +82,18 @@ func (v View) lookupDeleted(dir fs.Ino, name string) (fs.Attr, error) {
 	}
 	cookie := of.Newest
 	if !newest {
+		if cookie, err = v.earlierDeletion(dir, name); err != nil {
+			return fs.Attr{}, err
+		}
+	}
+	numbered := cookie == 0
+	if numbered {
 		number := strings.TrimSuffix(name, "~")
 		n, _ := strconv.ParseUint(number[strings.LastIndexByte(number, '~')+1:], 10, 64) // no name has the cookie 0
 		cookie = fs.Cookie(n)
 	}
 	d, err := record.ReadDeleted(v.r, dir, cookie)
-	if d == nil || !newest && name != olderName(d.Name, cookie) {
+	if d == nil || numbered && name != olderName(d.Name, cookie) {
 		return fs.Attr{}, cmp.Or(err, fmt.Errorf("look up %q in the trash of %d: %w", name, dir, fs.ErrNotExist))
 	}
 	return v.Getattr(d.Ino)
@@ -156,19 +183,31 @@ func (v clusterView) TrashedNames(past TrashedName, limit int) (list []TrashedNa
 
 // KeptBytes returns how many bytes of data a name keeps in the trash, or will when its orphan is reaped.
 func (v clusterView) KeptBytes(at command.TrashedName) (uint64, error) {
+	_, bytes, err := v.KeptFile(at)
+	return bytes, err
+}
+
+// KeptFile is KeptBytes that also returns the owner of the file. That is 0 if the file is gone.
+func (v clusterView) KeptFile(at command.TrashedName) (uid uint32, bytes uint64, err error) {
 	d, err := record.ReadDeleted(v.r, at.Dir, at.Cookie)
 	if d == nil {
-		return 0, err
+		return 0, 0, err
 	}
 	k, err := record.ReadKept(v.r, d.Ino)
-	if k != nil && k.Cookie == at.Cookie {
-		return k.Inode.Used, nil
+	if k != nil {
+		if k.Cookie == at.Cookie {
+			bytes = k.Inode.Used
+		}
+		return k.Inode.UID, bytes, nil
 	}
-	orphan, failed := record.ReadInode(v.r, d.Ino)
-	if orphan == nil || orphan.Nlink > 0 {
-		return 0, cmp.Or(err, failed)
+	i, failed := record.ReadInode(v.r, d.Ino)
+	if i == nil {
+		return 0, 0, cmp.Or(err, failed)
 	}
-	return orphan.Used, err
+	if i.Nlink == 0 {
+		bytes = i.Used
+	}
+	return i.UID, bytes, err
 }
 
 // NextEmptying returns a request to empty the trash, or the zero value if there is none. A request

@@ -2,6 +2,8 @@ package config
 
 import (
 	"cmp"
+	"fmt"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -157,4 +159,23 @@ func (m *Mount) Validate() error {
 	}
 	return cmp.Or(m.TLS.validate(m.Insecure), policy("--write-policy", m.WritePolicy),
 		policy("--read-policy", m.ReadPolicy), m.Trace.validate(), m.Log.Validate())
+}
+
+// RootRescueDir is the default of --rescue-dir for root.
+const RootRescueDir = "/var/lib/dfs-rescue"
+
+// DefaultRescueDirs returns the places for this user, the best first. There are two, because a home directory
+// may be missing, or in the mount.
+func DefaultRescueDirs() []string {
+	second := fmt.Sprintf("/var/tmp/dfs-rescue-%d", os.Geteuid())
+	if os.Geteuid() == 0 {
+		return []string{RootRescueDir, second}
+	}
+	if state := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(state) {
+		return []string{filepath.Join(state, "dfs", "rescue"), second}
+	}
+	if home, err := os.UserHomeDir(); err == nil && filepath.IsAbs(home) {
+		return []string{filepath.Join(home, ".local", "state", "dfs", "rescue"), second}
+	}
+	return []string{second}
 }

@@ -12,7 +12,7 @@ type Counters struct {
 	LockLosses atomic.Uint64 // how often a session has ended with file locks
 	SyncError  atomic.Uint64 // the fs.Code that the next sync of the whole mount reports
 	// Replayed is the fs.Position up to which inotify replay has repeated the changes of other mounts:
-	// Index<<20 | N. It is 0 while no program watches.
+	// Index<<20 | N.
 	Replayed atomic.Uint64
 	// LockedUpto is the number of the last request that programs made before a crash took their locks.
 	LockedUpto atomic.Uint64

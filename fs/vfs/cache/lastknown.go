@@ -1,6 +1,12 @@
 package cache
 
-import "dfs/fs"
+import (
+	"maps"
+	"slices"
+
+	"dfs/fs"
+	"dfs/fs/vfs/journal"
+)
 
 // LastKnown returns the records of an inode even if its lease has expired. They say what programs
 // here last saw, and may differ from what the cluster has now. layouts cover the whole file, in
@@ -21,4 +27,19 @@ func (rd *reader) LastKnown(ino fs.Ino) (a fs.Attr, layouts []*fs.Layout, ok boo
 			return a, layouts, true
 		}
 	}
+}
+
+// LastVersion returns the Version in the records of an inode, even if its lease has expired; 0 if there is none.
+func (rd *reader) LastVersion(ino fs.Ino) uint64 {
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	a, _ := rd.records.Attr(ino)
+	return a.Version
+}
+
+// Leased returns the inodes with leases, including expired ones and those that are being released.
+func (c *Cache) Leased() []fs.Ino {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return journal.Distinct(slices.AppendSeq(slices.Collect(maps.Keys(c.entries)), maps.Keys(c.releasing)))
 }

@@ -61,6 +61,14 @@ type Hooks struct {
 	Drain func() uint64
 	// AwaitDrops is called before the session of a dead process is ended. It may be nil.
 	AwaitDrops func()
+	// DropReservations is called for each new fs.Event.Barrier. It may be nil.
+	DropReservations func()
+	// CommitDeletions is called for each new fs.Event.Tidy. It may be nil.
+	CommitDeletions func(context.Context)
+	// ReleaseClean and Bases resume a suspended session. ReleaseClean releases the leases without work, and Bases
+	// returns fs.Work.Bases for the others. If they are nil, such a session ends.
+	ReleaseClean func(context.Context)
+	Bases        func([]fs.Lease) []fs.Base
 }
 
 // Client is the client of one mount. Its methods may be called from any goroutine.
@@ -82,9 +90,13 @@ type Client struct {
 	keeping     sync.WaitGroup // the keeper
 	abandoned   []fs.Session   // of processes that have died; only the keeper uses them
 
+	suspension uint64        // the fs.Event.Suspension that the next Attach answers; the same
 	inoTurn    chan struct{} // held while asking for a range of inode numbers
 	layouts    turns         // one caller at a time asks for the layout of a file
 	unresolved unresolvedTxs
+
+	tidyAsked, tidied atomic.Uint64 // the last fs.Event.Tidy, and the last one that is done
+	tidyDue           chan struct{}
 }
 
 // Open opens a session with the cluster. Call Start right afterwards: the session expires unless it
@@ -105,7 +117,7 @@ func newClient(cfg Config) *Client {
 		cfg.Ledger = ledger.Private()
 	}
 	return &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache,
-		log: cfg.Logger, inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
+		log: cfg.Logger, tidyDue: make(chan struct{}, 1), inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
 		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}, Nodes: Nodes{note: &cfg.Ledger.Nodes}}
 }
 
@@ -119,7 +131,7 @@ func (c *Client) Start(hooks Hooks) {
 	c.cfg.Tasks.Loop(func(ctx context.Context) {
 		defer c.keeping.Done()
 		keeper{c}.keepSession(ctx)
-	}, resolver{c}.resolveLoop)
+	}, resolver{c}.resolveLoop, c.tidyLoop)
 }
 
 // Close ends the sessions, after Config.Tasks was cancelled. It tries that even if ctx is over,

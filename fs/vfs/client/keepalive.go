@@ -2,10 +2,12 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/broadcast"
 	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/session"
 )
@@ -21,6 +23,8 @@ const (
 	// for another one (metarpc/DESIGN.md, "A call").
 	keepalivesPerTimeout = 10
 )
+
+var errSuspended = errors.New("the session is suspended")
 
 // stream is the connection of a session to one leader.
 type stream struct {
@@ -66,6 +70,9 @@ func (c keeper) attach(ctx context.Context, s *session.Session) (fs.Stream, erro
 	defer cancel()
 	c.releaseLapsed()
 	held := fs.Held{Pins: c.Pins.List(), Leases: c.cache.Reclaim(), Flushed: c.hooks.Flushed()}
+	if held.CanResume = c.hooks.Bases != nil; c.suspension != 0 {
+		held.Work = fs.Work{Suspension: c.suspension, Bases: c.hooks.Bases(held.Leases), Locked: c.cfg.Locks.Locked(s)}
+	}
 	st, err := c.meta.Attach(ctx, s.Session, held)
 	if err != nil {
 		return nil, fmt.Errorf("attach session %d: %w", s.ID, err)
@@ -122,6 +129,9 @@ func (c keeper) keepAlive(ctx context.Context, st *stream) (replied bool, err er
 		case <-c.cache.KeepaliveDue():
 			err = c.sendKeepalive(st)
 		case event := <-st.events:
+			if c.suspension = event.Suspension; c.suspension != 0 {
+				return false, errSuspended
+			}
 			if event.Ack != 0 {
 				silence.Reset(silenceMax)
 				replied = true
@@ -141,7 +151,7 @@ func (c keeper) sendKeepalive(st *stream) error {
 	st.seq++
 	// Releases come first: what is opened from now on is opened under leases that are not among
 	// them.
-	k := fs.Keepalive{Seq: st.seq, Releases: c.cache.BeginKeepalive(st.seq)}
+	k := fs.Keepalive{Seq: st.seq, Releases: c.cache.BeginKeepalive(st.seq), Barrier: c.Nodes.Barrier(), Tidy: c.tidied.Load()}
 	k.Unpins = c.Pins.TakeUnpins(k.Seq)
 	k.Activity, k.Flushed, k.Late = c.cfg.Activity(), c.hooks.Flushed(), c.Nodes.Limited() && c.hooks.Late()
 	c.cfg.Locks.Unpinning(k.Seq, k.Unpins)
@@ -154,6 +164,14 @@ func (c keeper) sendKeepalive(st *stream) error {
 }
 
 func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
+	c.Nodes.update(event) // before the leases can be used
+	if event.Barrier != 0 && c.Nodes.barrier.Swap(event.Barrier) != event.Barrier && c.hooks.DropReservations != nil {
+		c.hooks.DropReservations()
+		c.Pins.ReportNow()
+	}
+	if event.Tidy != 0 && c.tidyAsked.Swap(event.Tidy) != event.Tidy {
+		broadcast.Notify(c.tidyDue)
+	}
 	c.cache.HandleEvent(event)
 	c.hooks.Recall(event.LockRecalls)
 	if len(event.LockChecks) > 0 {
@@ -167,7 +185,6 @@ func (c keeper) handleEvent(s *session.Session, event *fs.Event) {
 		c.noteContact()
 	}
 	c.cfg.Locks.Wake(event.Tickets)
-	c.Nodes.update(event)
 }
 
 func (c *Client) noteContact() {
@@ -181,4 +198,21 @@ func (c *Client) SinceContact() (since time.Duration, gone bool) {
 	since = time.Since(*c.lastContact.Load())
 	s := c.Session()
 	return since, s == nil || since > s.Timeout()/2
+}
+
+// tidyLoop answers fs.Event.Tidy until ctx ends.
+func (c *Client) tidyLoop(ctx context.Context) {
+	for {
+		select {
+		case <-c.tidyDue:
+		case <-ctx.Done():
+			return
+		}
+		number := c.tidyAsked.Load()
+		if c.hooks.CommitDeletions != nil {
+			c.hooks.CommitDeletions(ctx)
+		}
+		c.tidied.Store(number)
+		c.Pins.ReportNow()
+	}
 }

@@ -12,6 +12,7 @@ import (
 // Nodes is what the leader has last said about the storage nodes and their space.
 type Nodes struct {
 	journal atomic.Bool
+	barrier atomic.Uint64
 	note    *ledger.Note[[]fs.NodeInfo] // the next process may have to find the cluster by them; may be nil
 
 	mu       sync.Mutex
@@ -81,3 +82,6 @@ func (n *Nodes) OnChange(fn func(nodes []fs.NodeInfo, minReplicas int)) {
 		fn(slices.Clone(last.Nodes), last.MinReplicas)
 	}
 }
+
+// Barrier returns the last fs.Event.Barrier that was not 0.
+func (n *Nodes) Barrier() uint64 { return n.barrier.Load() }

@@ -35,10 +35,15 @@ func (c keeper) keepSession(ctx context.Context) {
 				c.sessions.Fail(err)
 				return
 			}
-			wait = Backoff()
+			wait, c.suspension = Backoff(), 0
 			continue
 		}
 		replied, err := c.serveStream(ctx, s)
+		if errors.Is(err, errSuspended) {
+			c.log.Info("others have gone on while this mount was away; it keeps its work unless they have changed that", "session", s.ID)
+			c.hooks.ReleaseClean(ctx)
+			continue
+		}
 		// After the certificate was replaced by one with another name, the session is not ours any more.
 		if errors.Is(err, fs.ErrFenced) || fs.CodeOf(err) == fs.CodePermission {
 			c.Fenced(s)
@@ -178,6 +183,8 @@ func (c keeper) repinAll(ctx context.Context, s *session.Session) error {
 
 func (c keeper) repin(ctx context.Context, s *session.Session, ino fs.Ino) error {
 	defer c.Pins.Requested(ino)
+	ctx, cancel := context.WithTimeout(ctx, 2*s.Timeout()) // without keepalives, it may be suspended by then
+	defer cancel()
 	_, err := Bounded(ctx, c.Client, func(ctx context.Context) (fs.Attr, error) { return c.meta.Pin(ctx, s.Session, ino) })
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrAccess) {
 		c.hooks.Gone(ino) // deleted, or moved to a place that the session may not see

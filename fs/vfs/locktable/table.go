@@ -470,3 +470,18 @@ func (t *Table) Idle() bool {
 	defer t.mu.Unlock()
 	return len(t.closing)+len(t.inFlight)+len(t.tickets) == 0
 }
+
+// Locked returns the files on which a session holds locks.
+func (t *Table) Locked(s *session.Session) (inos []fs.Ino) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for ino, owners := range t.owners {
+		for _, o := range owners {
+			if o.session == s && len(o.reclaimable(true)) > 0 {
+				inos = append(inos, ino)
+				break
+			}
+		}
+	}
+	return inos
+}

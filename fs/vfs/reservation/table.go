@@ -116,6 +116,14 @@ func (t *Table) Clear() {
 	clear(t.left)
 }
 
+// Reset is Clear that also forgets the quota trees of all inodes.
+func (t *Table) Reset() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	clear(t.left)
+	clear(t.trees)
+}
+
 func (t *Table) take(add *fs.Addition, now time.Time) bool {
 	of, known := t.tree(add.Ino, now)
 	if !known || add.Usage == (fs.Usage{}) {

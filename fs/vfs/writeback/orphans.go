@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -166,4 +167,15 @@ func (d *droppedFiles) has(ino fs.Ino) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.newer[ino] || d.older[ino]
+}
+
+// CommitDeletions implements client.Hooks.CommitDeletions. What fails is reported as a loss, or tried again.
+func (w *Writer) CommitDeletions(ctx context.Context) {
+	err := w.commitWholeJournal(ctx)
+	for _, n := range w.dirty.all() {
+		err = cmp.Or(err, w.FlushIfDeleted(ctx, n.ino))
+	}
+	if err != nil {
+		w.log.Debug("not all deletions are committed", "err", err)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -30,14 +31,16 @@ const (
 // reserver gets reservations of space from the leader.
 type reserver struct {
 	*shared
-	flusher *flusher
-	table   *reservation.Table
-	slots   *semaphore.Weighted // a request takes one; returning all reservations takes all
+	flusher  *flusher
+	table    *reservation.Table
+	slots    *semaphore.Weighted // a request takes one; returning all reservations takes all
+	learning sync.Mutex          // held while a reply is added to table, and while that is reset
 }
 
 // reserveWait bounds how long one call waits for other mounts to return their reservations.
 type reserveWait struct {
 	began time.Time // of the first reply that reserved nothing
+	until time.Time // for how long the leader has asked the mount to wait
 }
 
 // shouldWait reports whether to wait and ask again, after a reply that reserves nothing.
@@ -45,7 +48,11 @@ func (t *reserveWait) shouldWait(add *fs.Addition, r *fs.Reservation) bool {
 	if t.began.IsZero() {
 		t.began = time.Now()
 	}
-	return r.Wait && (add.Bytes == 0 || r.Left > 0) && time.Since(t.began) <= time.Duration(r.Millis)*time.Millisecond
+	if !r.Wait || add.Bytes > 0 && r.Left == 0 {
+		return false
+	}
+	t.until = t.began.Add(time.Duration(r.Millis) * time.Millisecond)
+	return !time.Now().After(t.until)
 }
 
 // reserve charges add to this mount's reservations, and asks the leader for more if they do not
@@ -145,7 +152,7 @@ func (rs *reserver) requestReservation(ctx context.Context, add *fs.Addition) (r
 
 func (rs *reserver) requestOnce(ctx context.Context, add, ask *fs.Addition,
 	back fs.Return) (r fs.Reservation, granted bool, err error) {
-	asked := time.Now()
+	asked, barrier := time.Now(), rs.client.Nodes.Barrier()
 	r, err = rs.client.Reserve(ctx, ask, back)
 	if errors.Is(err, fs.ErrNoSpace) {
 		return fs.Reservation{}, false, err
@@ -156,6 +163,11 @@ func (rs *reserver) requestOnce(ctx context.Context, add, ask *fs.Addition,
 	}
 	if r.Counting || !rs.client.Nodes.ReserveInodes() {
 		r.Tree = add.Ino // the reservation is for this inode only; an older leader does not say who pays
+	}
+	rs.learning.Lock()
+	defer rs.learning.Unlock()
+	if rs.client.Nodes.Barrier() != barrier { // the reply may be older than a new quota
+		return fs.Reservation{}, false, nil
 	}
 	use := min(time.Duration(r.Millis)*time.Millisecond/2, fs.ReservationUse)
 	return r, rs.table.LearnAndTake(add, &r, asked.Add(use)), nil
@@ -189,4 +201,11 @@ func (w *Writer) IsLate() bool {
 		defer n.mu.Unlock()
 		return n.isDirty() && n.dirtiedAt.Before(limit) || len(n.inFlight) > 0 && n.inFlight[0].dirtiedAt.Before(limit)
 	})
+}
+
+// DropReservations implements client.Hooks.DropReservations.
+func (w *Writer) DropReservations() {
+	w.space.learning.Lock()
+	defer w.space.learning.Unlock()
+	w.space.table.Reset()
 }

@@ -18,6 +18,7 @@ type Unsynced struct {
 	Data      dirty.Segments
 	Committed uint64
 	Layouts   []*fs.Layout // all extents of the committed content, or none if they are not known
+	IsNew     bool         // the journal has its creation
 
 	// OnlyName says that there is no content to save. The inode is a new symlink to Target, or it
 	// has got a name by a link, or by a rename from OldName.
@@ -74,7 +75,7 @@ func (w *Writer) copyUnsynced() []Unsynced {
 			u.Committed = min(u.Committed, c.sizeMin)
 		}
 		u.OnlyName = len(u.Data) == 0 && !(c.created && u.Attr.Type == fs.TypeRegular)
-		u.Target, u.OldName = c.target, c.oldName
+		u.Target, u.OldName, u.IsNew = c.target, c.oldName, c.created
 		if u.Attr.Nlink > 0 && (!u.OnlyName || c.named || c.target != "") {
 			files = append(files, u)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
@@ -60,6 +61,9 @@ func (wr *write) writeLeased(ctx context.Context, p []byte, off uint64, appends 
 	err = wr.n.w.waitWithProgress(ctx, func(ctx context.Context) (err error) {
 		if done, err = wr.writeExclusive(ctx, p, off, appends); done > 0 || wr.unknown != nil {
 			return nil // as write(2) does: if the error lasts, the next call returns it
+		}
+		if errors.Is(err, context.DeadlineExceeded) && time.Now().Before(wr.reserve.until) {
+			return fmt.Errorf("wait for the space of deleted files: %w", fs.ErrStillFlushing)
 		}
 		return err
 	})

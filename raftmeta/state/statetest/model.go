@@ -75,12 +75,14 @@ func (b *blob) garbage() bool { return b.dead && b.stripe.IsZero() }
 
 type session struct {
 	fs.Session
-	owner   fs.Owner
-	mount   fs.Mount
-	inos    []fs.InoRange // of a bound session
-	done    uint64
-	absence command.AbsenceMark
-	results map[uint64]*fs.TxResult
+	owner     fs.Owner
+	mount     fs.Mount
+	inos      []fs.InoRange // of a bound session
+	done      uint64
+	absence   command.AbsenceMark
+	suspended bool
+	locked    []fs.Ino
+	results   map[uint64]*fs.TxResult
 }
 
 // NewModel returns the model of a cluster before Init.
@@ -146,7 +148,16 @@ func (m *Model) apply(cmd command.Command) state.Reply {
 		}
 	case *command.MarkAbsence:
 		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch {
+			if c.Mark > s.absence && !c.Mark.Away() {
+				s.suspended, s.locked = false, nil
+			}
 			s.absence = max(s.absence, c.Mark)
+		}
+	case *command.Suspend:
+		if s := m.sessions[c.Session]; s != nil && s.Epoch == c.Epoch && c.Mark >= s.absence && c.Mark.Away() {
+			if s.absence, s.suspended = c.Mark, true; c.Locked != 0 && !slices.Contains(s.locked, c.Locked) {
+				s.locked = append(s.locked, c.Locked)
+			}
 		}
 	case *command.AllocInos:
 		s := m.sessions[c.Session]

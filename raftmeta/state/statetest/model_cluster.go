@@ -46,6 +46,9 @@ func (m *Model) tx(t *fs.Tx) state.Reply {
 	if s.ReadOnly {
 		return state.Reply{Err: fs.CodeReadOnly}
 	}
+	if s.suspended {
+		return state.Reply{Err: fs.CodeUnavailable}
+	}
 	inodes, blobs := m.copyTree()
 	result := m.applyOps(s, t)
 	if result.Err != fs.CodeOK {

@@ -7,32 +7,34 @@
 package inotify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"dfs/fs"
-	"dfs/fs/broadcast"
 	"dfs/fs/fusefs/internal/mounthelper"
 	"dfs/fs/fusefs/internal/protocol"
 	"dfs/fs/internal/ledger"
 	"dfs/fs/retry"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
 const (
-	// watchScanInterval is how often the inotify watches of this machine are listed.
-	watchScanInterval = time.Second
+	// After a scan for inotify watches, the next one waits for scanRest times as long, and at most for scanRestMax.
+	scanRest    = 10
+	scanRestMax = time.Second
+	// backlogMax is how many replies of the stream wait for a scan, or for their replay.
+	backlogMax = 1024
 	// retryDelay is the time between two attempts to start a helper or to open the stream of
 	// changes.
 	retryDelay = 2 * time.Second
@@ -45,11 +47,11 @@ type Replayer struct {
 	command func() *exec.Cmd // see fusefs.Config.Helper
 	handler *handler
 
-	watched atomic.Pointer[map[fs.Ino]bool] // inodes with inotify watches
-	some    chan struct{}                   // signals that there are watches
-	hello   mounthelper.Hello
-	helper  *mounthelper.Process // nil: none is running
-	record  *ledger.Helper       // of helper
+	watched           map[fs.Ino]bool // inodes with inotify watches
+	scanned, nextScan time.Time       // when the last scan for them began, and when another may
+	hello             mounthelper.Hello
+	helper            *mounthelper.Process // nil: none is running
+	record            *ledger.Helper       // of helper
 
 	ctx    context.Context // ends with the mount
 	cancel context.CancelFunc
@@ -59,9 +61,8 @@ type Replayer struct {
 // New returns a Replayer, and the file system that must get all requests in place of inner.
 func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher,
 	command func() *exec.Cmd) (*Replayer, fuse.RawFileSystem) {
-	p := &Replayer{conn: conn, watcher: w, command: command, handler: newHandler(conn, inner), some: make(chan struct{}, 1)}
+	p := &Replayer{conn: conn, watcher: w, command: command, handler: newHandler(conn, inner)}
 	p.handler.fakes.Add(conn.FS.Ledger().Process.Load() % 1024 << 32) // the kernel may have those of earlier processes
-	p.watched.Store(&map[fs.Ino]bool{})
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p, p.handler
 }
@@ -69,7 +70,6 @@ func New(conn *protocol.Conn, inner fuse.RawFileSystem, w fs.Watcher,
 // Start starts the replay. The mount must be in service.
 func (p *Replayer) Start(dir string, dev uint64) {
 	p.hello = mounthelper.Hello{Mount: dir, Dev: dev, Generation: p.conn.Generation}
-	p.loops.Go(func() { p.scanWatches(p.ctx, kernelDev(dev)) })
 	p.loops.Go(func() { p.run(p.ctx) })
 }
 
@@ -85,40 +85,23 @@ func (p *Replayer) Close() {
 // Abandon is Close that does not wait, because the helper may wait for a reply of the next process.
 func (p *Replayer) Abandon() { p.cancel() }
 
-// scanWatches updates e.watched periodically. A watch that has ended stays in it for one more scan:
-// to replay a change too many does no harm.
-func (p *Replayer) scanWatches(ctx context.Context, dev uint64) {
-	tick := time.NewTicker(watchScanInterval)
-	defer tick.Stop()
-	var before map[fs.Ino]bool
-	for {
-		found := watchedInodes("/proc", dev)
-		watched := maps.Clone(found)
-		maps.Copy(watched, before)
-		before = found
-		p.watched.Store(&watched)
-		if len(watched) > 0 {
-			broadcast.Notify(p.some)
-		} else {
-			p.setReplayed(fs.Position{})
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+// scanWatches makes sure that p.watched has all watches that were set before a time.
+func (p *Replayer) scanWatches(ctx context.Context, before time.Time) {
+	if p.scanned.After(before) || retry.Sleep(ctx, time.Until(p.nextScan)) != nil {
+		return
+	}
+	p.scanned = time.Now()
+	p.watched = watchedInodes("/proc", kernelDev(p.hello.Dev))
+	p.nextScan = time.Now().Add(min(scanRest*time.Since(p.scanned), scanRestMax))
+	if len(p.watched) == 0 {
+		p.drop()
 	}
 }
 
-// run replays changes while there are inotify watches.
+// run replays changes until ctx ends.
 func (p *Replayer) run(ctx context.Context) {
 	defer p.drop()
-	for {
-		select {
-		case <-p.some:
-		case <-ctx.Done():
-			return
-		}
+	for ctx.Err() == nil {
 		if err := p.follow(ctx); err != nil && ctx.Err() == nil {
 			p.conn.Logger.Warn("inotify replay is interrupted: programs may miss changes of other mounts; trying again",
 				"err", err)
@@ -128,23 +111,49 @@ func (p *Replayer) run(ctx context.Context) {
 	}
 }
 
-// follow replays changes until there are no inotify watches any more, or until an error.
+// follow replays changes until an error. It also does so without watches, because one may be set at any time.
 func (p *Replayer) follow(ctx context.Context) (err error) {
 	stream, err := p.watcher.Watch(ctx, fs.WatchRequest{Ino: p.conn.FS.Root(), After: p.replayed()})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stream.Close()) }()
-	for len(*p.watched.Load()) > 0 {
-		c, err := stream.Recv(ctx)
-		if err != nil {
+	backlog := make(chan reply, backlogMax)
+	both, ctx := errgroup.WithContext(ctx)
+	both.Go(func() error { return p.replayAll(ctx, backlog) })
+	both.Go(func() error {
+		for {
+			c, err := stream.Recv(ctx)
+			select {
+			case backlog <- reply{c, err, time.Now()}:
+			case <-ctx.Done():
+			}
+			if err != nil || ctx.Err() != nil {
+				close(backlog)
+				return nil
+			}
+		}
+	})
+	return both.Wait()
+}
+
+// reply is a result of fs.ChangeStream.Recv.
+type reply struct {
+	fs.Changes
+	err     error
+	arrived time.Time
+}
+
+func (p *Replayer) replayAll(ctx context.Context, backlog <-chan reply) error {
+	for c := range backlog {
+		if err := cmp.Or(c.err, ctx.Err()); err != nil {
 			return err
 		}
 		if c.Missing {
 			p.conn.Logger.Warn("inotify replay has lost changes of other mounts: there were too many, or nodes have failed")
 		}
 		for i := range c.List {
-			if err := p.replay(ctx, &c.List[i]); err != nil {
+			if err := p.replay(ctx, &c.List[i], c.arrived); err != nil {
 				return err
 			}
 			p.setReplayed(c.List[i].Position)
@@ -156,11 +165,12 @@ func (p *Replayer) follow(ctx context.Context) (err error) {
 
 // replay replays a change. A call that fails is not an error: the file may have changed again in
 // the meantime.
-func (p *Replayer) replay(ctx context.Context, c *fs.Change) error {
+func (p *Replayer) replay(ctx context.Context, c *fs.Change, arrived time.Time) error {
 	if c.Session == p.conn.FS.Session() {
 		return nil
 	}
-	for _, x := range plan(c, *p.watched.Load(), p.conn.NodeOf) {
+	p.scanWatches(ctx, arrived)
+	for _, x := range plan(c, p.watched, p.conn.NodeOf) {
 		refused, err := p.call(ctx, &x)
 		if err != nil {
 			return fmt.Errorf("call the inotify helper: %w", err)

@@ -3,6 +3,7 @@
 //	DIR/2026-01-31T08-15-00Z-k3x7qa2m/  one for each Job
 //	    1000/                           one for each owner of files; only this user may enter it
 //	        README.txt                  lists the files, and the real ranges of incomplete ones
+//	        .index                        the same for "dfs rescue"
 //	        files/PATH                  files as programs would have read them
 //	        incomplete/PATH             files with holes in place of content that is in the cluster
 //
@@ -34,6 +35,7 @@ const fetchBytesMax = 1 << 30
 type Job struct {
 	Dirs  []string // absolute; the first one that works is used
 	Mount string   // the mount point
+	Root  Identity // see Index
 	Cause error
 	Time  time.Time
 	Files []File
@@ -42,8 +44,9 @@ type Job struct {
 
 // File is a regular file to save.
 type File struct {
-	Path string // from the root of the mount; it may contain any bytes
-	Attr fs.Attr
+	Path  string // from the root of the mount; it may contain any bytes
+	Attr  fs.Attr
+	IsNew bool // its creation is not known to be committed
 	// The content is Data. Where that has nothing, it is what Fetch gets below the offset
 	// Committed, and zeros from there on.
 	Data      dirty.Segments

@@ -18,8 +18,9 @@ const Notes = "README.txt"
 const introduction = `Unsynced files of user %d on the dfs mount at %q, saved at %s.
 Cause: %v.
 
-The cluster may lack these changes, and others may have changed the files since. Compare before you
-copy a file back. Nothing removes this directory; do that when you no longer need it.
+The cluster may lack these changes, and others may have changed the files since. "dfs rescue ls"
+compares them, and "dfs rescue apply" puts them back.
+Nothing removes this directory; do that when you no longer need it.
 
 If a program wrote to a file through a shared mapping (mmap), the copy lacks the stores that the
 kernel had not yet written back, even if the file is listed as complete.
@@ -32,15 +33,15 @@ from the cluster. To put a range into a copy of the cluster's file:
      skip=OFFSET seek=OFFSET count=LENGTH
 `
 
-// writeNotes replaces the notes in one step.
-func (u *userDir) writeNotes() error {
-	next := u.path(Notes + ".new")
-	err := u.root.WriteFile(next, []byte(u.notes()), 0o600)
+// replace writes a file in one step.
+func (u *userDir) replace(name string, content []byte) error {
+	next := u.path(name + ".new")
+	err := u.root.WriteFile(next, content, 0o600)
 	if err == nil {
 		err = syncPath(u.root, next)
 	}
 	if err == nil {
-		return u.root.Rename(next, u.path(Notes))
+		return u.root.Rename(next, u.path(name))
 	}
 	if removed := u.root.Remove(next); !errors.Is(removed, os.ErrNotExist) {
 		return errors.Join(err, removed)

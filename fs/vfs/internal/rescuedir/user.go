@@ -169,7 +169,7 @@ func (u *userDir) commit() error {
 			errs = append(errs, e.markComplete())
 		}
 	}
-	errs = append(errs, u.writeNotes())
+	errs = append(errs, u.replace(Notes, []byte(u.notes())), u.writeIndex())
 	for dir := range u.dirs {
 		errs = append(errs, syncPath(u.root, dir))
 	}
@@ -220,8 +220,10 @@ func (u *userDir) handOver() error {
 			paths = append(paths, e.path())
 		}
 	}
-	if _, err := u.root.Lstat(u.path(Notes)); err == nil {
-		paths = append(paths, u.path(Notes))
+	for _, name := range []string{Notes, indexName} {
+		if _, err := u.root.Lstat(u.path(name)); err == nil {
+			paths = append(paths, u.path(name))
+		}
 	}
 	for _, dir := range slices.Backward(slices.Sorted(maps.Keys(u.dirs))) { // each before its parent
 		if u.root.Remove(dir) != nil {

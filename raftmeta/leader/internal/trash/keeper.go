@@ -46,6 +46,7 @@ type Keeper struct {
 	nodes         []fs.NodeInfo
 	lowOnMetadata []fs.NodeID
 
+	shares   shares
 	emptying command.Emptying
 	scanned  state.TrashedName // the names up to this one are not covered by emptying, or purged
 
@@ -124,7 +125,7 @@ func (k *Keeper) plan(v state.View) (*round, error) {
 	return k.planEmptying(v)
 }
 
-// planPurge takes the names that expire first.
+// planPurge takes the names that have expired, or else those that must give way.
 func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	first, err := v.TrashedNames(state.TrashedName{}, 1)
 	if err != nil || len(first) == 0 {
@@ -138,33 +139,49 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &round{TendTrash: command.TendTrash{Early: true}}
-	wanted := func(state.TrashedName) bool { return true }
 	switch most := max(k.NamesMax, stats.Inodes); {
 	case first[0].Due <= t.Clock:
-		r.Early, r.reason = false, "their time is over"
-		wanted = func(n state.TrashedName) bool { return n.Due <= t.Clock }
+		return planExpired(v, t)
 	case t.Names > most:
-		r.reason = "the trash has too many files"
-		wanted = func(state.TrashedName) bool { return t.Names-uint64(len(r.Purge)) > most }
+		return k.planEarly(v, "the trash has too many files", byNames, func(r *round) bool { return t.Names-uint64(len(r.Purge)) > most })
 	case short.Metadata:
-		r.reason = short.Reason
+		return k.planEarly(v, short.Reason, byNames, func(*round) bool { return true })
 	case short.Bytes > k.freeing && t.Bytes > 0:
-		r.reason = short.Reason
-		wanted = func(state.TrashedName) bool { return k.freeing+r.bytes < short.Bytes }
-	default:
-		return nil, nil
+		return k.planEarly(v, short.Reason, byBytes, func(r *round) bool { return k.freeing+r.bytes < short.Bytes })
 	}
+	if time.Now().After(k.shares.until) {
+		k.shares = shares{}
+	}
+	return nil, nil
+}
+
+func planExpired(v state.View, t *state.Trash) (*round, error) {
+	r := &round{reason: "their time is over"}
 	names, err := v.TrashedNames(state.TrashedName{}, batch)
-	for n := 0; err == nil && n < len(names) && wanted(names[n]); n++ {
+	for n := 0; n < len(names) && names[n].Due <= t.Clock; n++ {
 		r.Purge = append(r.Purge, names[n].TrashedName)
-		if r.Early {
-			var bytes uint64
-			bytes, err = v.KeptBytes(names[n].TrashedName)
-			r.bytes += bytes
-		}
 	}
 	return r, err
+}
+
+// planEarly takes names from the owners who have the most, for as long as more are needed.
+func (k *Keeper) planEarly(v state.View, reason string, compare func(a, b *share) int, needsMore func(*round) bool) (*round, error) {
+	r := &round{TendTrash: command.TendTrash{Early: true}}
+	if complete, err := k.shares.update(v); !complete {
+		return r, err
+	}
+	for len(r.Purge) < batch && needsMore(r) {
+		name, ok := k.shares.take(compare)
+		if !ok {
+			break
+		}
+		bytes, err := v.KeptBytes(name)
+		if err != nil {
+			return nil, err
+		}
+		r.Purge, r.bytes, r.reason = append(r.Purge, name), r.bytes+bytes, reason
+	}
+	return r, nil
 }
 
 // shortage also forgets the bytes of earlier purges when the nodes have had the time to free them.
@@ -226,6 +243,7 @@ func (k *Keeper) count(v state.View, index uint64, r *round) error {
 		}
 		if left > 0 {
 			done, r.bytes = done-1, r.bytes-min(left, r.bytes)
+			k.shares = shares{} // they lack this name
 		}
 	}
 	k.purged[r.reason] += done

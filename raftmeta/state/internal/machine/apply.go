@@ -17,7 +17,7 @@ type Reply struct {
 	// Err is the reason why the command was refused. For a Tx or an Abort it means that there is no
 	// result to return: ErrFenced (the session has ended), ErrStale (the transaction was decided,
 	// but its result has been deleted), ErrReadOnly, or ErrUnavailable (the cluster is not
-	// initialized yet).
+	// initialized yet, or the session is suspended).
 	Err fs.Code
 	// Tx is the result of a Tx or an Abort. It has an Err of its own.
 	Tx      *fs.TxResult
@@ -65,6 +65,8 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		reply.Session, err = c.sessions.openSession(m)
 	case *command.EndSession:
 		err = c.sessions.endSession(m)
+	case *command.Suspend:
+		err = c.sessions.suspend(m)
 	case *command.MarkAbsence:
 		err = c.sessions.markAbsence(m)
 	case *command.AllocInos:

@@ -80,7 +80,19 @@ func (c *sessionTable) markAbsence(m *command.MarkAbsence) error {
 	if err != nil || s == nil || s.Epoch != m.Epoch || s.Absence >= m.Mark {
 		return err
 	}
-	s.Absence = m.Mark
+	if s.Absence = m.Mark; !m.Mark.Away() {
+		s.Suspended, s.LockedByOthers = false, nil
+	}
+	return c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
+}
+
+func (c *sessionTable) suspend(m *command.Suspend) error {
+	s, err := record.ReadSession(c.KV, m.Session)
+	if err != nil || s == nil || s.Epoch != m.Epoch || s.Absence > m.Mark || !m.Mark.Away() {
+		return err
+	}
+	s.Absence, s.Suspended = m.Mark, true
+	s.LockedByOthers.Add(m.Locked)
 	return c.KV.Set(record.SessionKey(s.ID), record.Encode(s))
 }
 

@@ -21,6 +21,9 @@ func applyTx(kv record.KV, c *change, tx *fs.Tx) (Reply, error) {
 	if err := session.CheckWritable(); err != nil {
 		return Reply{}, err
 	}
+	if session.Suspended {
+		return Reply{}, record.Refuse(fs.ErrUnavailable)
+	}
 	result := &fs.TxResult{Index: c.index}
 	result.Results, result.Failed, err = c.applyOps(session, tx)
 	if refused, ok := errors.AsType[record.Refusal](err); ok {

@@ -58,8 +58,11 @@ const (
 	// LevelSquash adds sessions whose certificates have an fs.Squash.
 	LevelSquash = 11
 
+	// LevelSuspensions adds command.Suspend.
+	LevelSuspensions = 12
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelSquash
+	NewestLevel = LevelSuspensions
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
@@ -102,6 +105,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelAccountRemovals
 	case *command.MarkAbsence:
 		needs = LevelAbsences
+	case *command.Suspend:
+		needs = LevelSuspensions
 	case *command.TendTrash, *command.PruneTree:
 		needs = LevelTrash
 	case *command.SetQuota:

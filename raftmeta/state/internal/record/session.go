@@ -1,6 +1,7 @@
 package record
 
 import (
+	"math"
 	"slices"
 
 	"dfs/fs"
@@ -24,6 +25,25 @@ type SessionRecord struct {
 	Inos []fs.InoRange
 	// While Absence says that the session is away, no leader acknowledges its keepalives.
 	Absence command.AbsenceMark
+	// Suspended says that the leader may have taken its leases; see command.Suspend.
+	Suspended      bool
+	LockedByOthers LockedInos
+}
+
+// LockedInos is a set of inodes that errs towards having all of them.
+type LockedInos []fs.Ino
+
+// lockedMax is the size from which on the set has all inodes.
+const lockedMax = 4096
+
+// MayHave reports whether an inode may have been added.
+func (l LockedInos) MayHave(ino fs.Ino) bool { return len(l) >= lockedMax || slices.Contains(l, ino) }
+
+// Add adds an inode, unless it is 0.
+func (l *LockedInos) Add(ino fs.Ino) {
+	if ino != 0 && !l.MayHave(ino) {
+		*l = append(*l, ino)
+	}
 }
 
 func (r *SessionRecord) wire(c *wire.Coder) {
@@ -35,7 +55,7 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	wire.Uint(c, &r.Root)
 	wire.Slice(c, &r.Inos, command.WireInoRange)
 	if c.Decoding() && c.Left() > 0 || r.version() > 1 {
-		wire.Uint(c, &r.Absence)
+		r.wireAbsence(c)
 		if command.WireSquash(c, &r.Owner.Scope.Squash); r.version() == 1 {
 			c.Fail(wire.ErrMalformed)
 		}
@@ -45,8 +65,28 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	}
 }
 
-// version 2 adds the Absence, and version 3 the Squash.
+// suspendedMark stands before the Absence of a suspended session. The Squash must stay the last field.
+const suspendedMark command.AbsenceMark = math.MaxUint64
+
+func (r *SessionRecord) wireAbsence(c *wire.Coder) {
+	first := r.Absence
+	if r.Suspended {
+		first = suspendedMark
+	}
+	if wire.Uint(c, &first); c.Decoding() {
+		r.Absence, r.Suspended = first, first == suspendedMark
+	}
+	if r.Suspended {
+		wire.Uint(c, &r.Absence)
+		wire.Slice(c, (*[]fs.Ino)(&r.LockedByOthers), wire.Uint[fs.Ino])
+	}
+}
+
+// version 2 adds the Absence, version 3 the Squash, and version 4 the suspension.
 func (r *SessionRecord) version() byte {
+	if r.Suspended {
+		return 4
+	}
 	if r.Owner.Scope.Squash.On() {
 		return 3
 	}

@@ -15,9 +15,10 @@ import (
 // Link is the network of one machine.
 type Link struct {
 	Name      string
-	CutUntil  time.Time // all messages are lost before this time
-	NoSpaceAt time.Time // when the machine has last been told that the store is full
-	Refused   func()    // is called when the cluster has refused a transaction or a blob
+	CutUntil  time.Time                   // all messages are lost before this time
+	NoSpaceAt time.Time                   // when the machine has last been told that the store is full
+	Refused   func()                      // is called when the cluster has refused a transaction or a blob
+	Attaches  func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
 }
 
 // Conn connects one process to the cluster. It implements fs.Meta and vfs.Blobs.

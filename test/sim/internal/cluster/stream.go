@@ -31,6 +31,7 @@ const window = 64
 
 func (n *Conn) Attach(ctx context.Context, session fs.Session, held fs.Held) (fs.Stream, error) {
 	remote, err := Call(ctx, n, "Attach", held, func(ctx context.Context, l *leader.Leader) (fs.Stream, error) {
+		n.link.Attaches(session.ID, held)
 		return l.Attach(ctx, session, held)
 	})
 	if err != nil {

@@ -73,7 +73,7 @@ func (h *History) Change(c *Call, ino Ino, op func(*File)) {
 // IsIdle reports whether nothing has changed a file during a span, apart from one call.
 func (h *History) IsIdle(ino Ino, during Span, except *Call) bool {
 	return !h.isChanged(ino, during, func(c *Call) bool { return c != except }) &&
-		!slices.ContainsFunc(h.Losses, func(l Loss) bool { return l.Ino == ino && l.Overlaps(during) })
+		!slices.ContainsFunc(slices.Concat(h.Losses, h.Hidden), func(l Loss) bool { return l.Ino == ino && l.Overlaps(during) })
 }
 
 func (h *History) isChanged(ino Ino, during Span, by func(*Call) bool) bool {
@@ -172,6 +172,9 @@ func (h *History) fileEvents(ino Ino) (events []event[File]) {
 		}
 	}
 	for _, e := range list {
+		if e.role < changes && h.mayMiss(e.Call, ino) {
+			continue
+		}
 		if e.role != seesIfIdle || h.IsIdle(ino, e.Span, nil) {
 			events = append(events, event[File]{e.effective(), e.Call, func(f File) iter.Seq[File] { return e.outcomes(f, losses) }})
 		}

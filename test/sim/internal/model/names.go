@@ -22,7 +22,7 @@ func (h *History) Names(c *Call, op func(*Tree), changed ...Ino) {
 
 func (h *History) nameEvents() (events []event[Tree]) {
 	for _, e := range h.names {
-		if e.Refusal == Other || e.Unknown && len(e.dirs) == 0 {
+		if e.Refusal == Other || e.Unknown && len(e.dirs) == 0 || (len(e.dirs) == 0 || e.Refusal != 0) && h.mayMiss(e.Call, 0) {
 			continue
 		}
 		if h.Rest != 0 && e.Begin > h.Rest {

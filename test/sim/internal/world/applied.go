@@ -15,7 +15,7 @@ const (
 	away   = "fault session away"
 )
 
-// limitLag is the "few seconds" in which mounts learn of a new quota or policy.
+// limitLag bounds the time in which a mount that was away learns of a new quota or policy.
 const limitLag = 10 * time.Second
 
 // applied watches the log, to learn which calls are committed and when sessions end.
@@ -25,6 +25,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	case *command.Tx:
 		for i, op := range cmd.Ops {
 			w.committed(op)
+			w.noteChanged(cmd.ID.Session, op, &reply.Tx.Results[i])
 			w.noteEffect(op, &reply.Tx.Results[i])
 			w.noteDeletion(op, &reply.Tx.Results[i])
 		}
@@ -39,6 +40,9 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		w.movedOut = true
 	case *command.MarkAbsence:
 		w.Reached[away]++
+		w.noteResumed(cmd.Session)
+	case *command.Suspend:
+		w.suspended(cmd)
 	case *command.SetQuota, *command.SetPolicy:
 		w.limited = time.Now().Add(limitLag)
 		w.limits.update(w.View())
@@ -50,6 +54,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		w.snapshots[cmd.Name] = w.image(fs.RootIno)
 	case *command.PruneTree:
 		for _, n := range cmd.Names {
+			w.unproven[n.Dir] = true
 			if ino, _ := w.View().Child(n.Dir, n.Name); ino == 0 {
 				w.history.Names(w.observer("prunes "+show(n)), func(t *model.Tree) { t.Prune(nameOf(n)) }, model.Ino(n.Dir))
 			}
@@ -74,6 +79,7 @@ func (w *world) sessionEnded(cmd *command.EndSession) {
 		if w.Reached[expiry]++; !w.isDisturbed(time.Now()) && !w.plan.Has(shortSessions) {
 			w.failf("expiry: session %d of mount %s has ended without a fault", cmd.Session, m.link.Name)
 		}
+		w.checkEndOfSuspension(cmd.Session)
 	}
 	m.noteCause()
 	w.noteEnd(cmd.Session)

@@ -134,7 +134,7 @@ func Validate(p *plan.Plan) error {
 // Expected lists what a long run must reach.
 func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
-		jobTold, rescued}
+		jobTold, suspendedSession, resumedWork, rescued}
 	for _, f := range features {
 		list = append(list, "feature "+string(f.Feature))
 	}

@@ -41,7 +41,8 @@ func (c *caller) classify(k *call) {
 		k.Refusal = model.Other
 	case refusals[code] != 0 && k.ino == 0:
 		k.Refusal = refusals[code]
-	case refusals[code] == model.NotExist && (k.handle == nil || c.hasLostSession(k) || c.isLostFile(k.ino)):
+	case refusals[code] == model.NotExist && (k.handle == nil || c.hasLostSession(k) || c.isLostFile(k.ino) ||
+		c.wasOpenInSuspension(k.handle)):
 		k.Refusal = model.NotExist
 		c.history.Names(&k.Call, func(t *model.Tree) { t.Use(model.Ino(k.ino)) })
 		c.files = slices.DeleteFunc(c.files, func(ino fs.Ino) bool { return ino == k.ino })
@@ -166,7 +167,7 @@ func (m *mount) noteLoss(ino fs.Ino, err error) {
 		m.failf("loss by %q: no fault explains why mount %s has lost changes of inode %d", fs.FromCode(fs.CodeOf(err)), m.link.Name, ino)
 	}
 	// Other mounts miss the changes from the end of the session on, long before this one reports them.
-	cause := cmp.Or(m.ended[m.proc.Session()], causes[len(causes)-1])
+	cause := cmp.Or(m.hiddenSince(m.proc.Session()), causes[len(causes)-1])
 	m.losses = append(m.losses, loss{ino, fs.CodeOf(err), now, m.synced})
 	m.history.Losses = append(m.history.Losses, model.Loss{Span: model.Span{Begin: cause, End: now}, Mount: m.id, Ino: model.Ino(ino)})
 }
@@ -179,7 +180,7 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	case fs.CodeNoSpace:
 		return oldest.began.Before(m.link.NoSpaceAt)
 	case fs.CodeQuota, fs.CodeCrossDevice:
-		return oldest.began.Before(m.limited)
+		return oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
 	case fs.CodeAccess:
 		return m.mayBeOutOfReach(oldest)
 	}

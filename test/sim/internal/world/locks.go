@@ -87,7 +87,7 @@ func (l *heldLock) conflicts(o *heldLock) bool {
 // checkLocks verifies that no two owners held conflicting locks, and that each refusal had a reason.
 func (w *world) checkLocks() {
 	heldUntil := func(l *heldLock) model.Moment {
-		return min(l.released.Begin, cmp.Or(w.ended[l.request.session], math.MaxInt))
+		return min(l.released.Begin, cmp.Or(w.hiddenSince(l.request.session), math.MaxInt))
 	}
 	for _, l := range w.locks {
 		blocked := false

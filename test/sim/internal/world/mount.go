@@ -30,6 +30,7 @@ type mount struct {
 
 	given   []fs.Name    // see pickNewName
 	synced  model.Moment // the beginning of the last sync that has succeeded
+	resumed model.Moment // when its last suspension ended
 	losses  []loss
 	crashes []loss // without inodes
 	unsaved []rescuedFile
@@ -46,7 +47,7 @@ type process struct {
 
 func newMount(w *world, index int) *mount {
 	m := &mount{world: w, id: model.Mount(index + 1), handles: map[uint64]*handle{}}
-	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause}
+	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause, Attaches: w.noteAttach}
 	return m
 }
 

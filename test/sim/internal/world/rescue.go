@@ -25,7 +25,7 @@ func (m *mount) noteRescue(p *process, ino fs.Ino) string {
 	}
 	k := m.observer(fmt.Sprintf("mount %s saves inode %d", m.link.Name, ino))
 	for s, owner := range m.sessions {
-		if end := m.ended[s]; owner == m && end > m.synced {
+		if end := m.hiddenSince(s); owner == m && m.ended[s] > m.synced {
 			k.Begin = min(k.Begin, end)
 		}
 	}

@@ -52,15 +52,17 @@ type world struct {
 	mappedFile fs.Ino
 	deletions  []deletion
 
-	faults    sync.WaitGroup
-	disturbed time.Time // until when faults may make calls time out
-	limits    limitWatch
-	movedOut  bool                          // a file or directory may have left the subtree, or was deleted
-	limited   time.Time                     // until when a mount may be unaware of a new quota or policy
-	sessions  map[fs.SessionID]*mount       // all that were opened
-	ended     map[fs.SessionID]model.Moment // when the log has ended a session, or its process has died
-	snapshots map[string]*image
-	locks     []*heldLock
+	faults      sync.WaitGroup
+	disturbed   time.Time // until when faults may make calls time out
+	limits      limitWatch
+	movedOut    bool                          // a file or directory may have left the subtree, or was deleted
+	limited     time.Time                     // until when a mount may be unaware of a new quota or policy
+	sessions    map[fs.SessionID]*mount       // all that were opened
+	ended       map[fs.SessionID]model.Moment // when the log has ended a session, or its process has died
+	suspensions map[fs.SessionID]*suspension
+	unproven    map[fs.Ino]bool // directories with a change that no result of a transaction shows
+	snapshots   map[string]*image
+	locks       []*heldLock
 }
 
 // Run carries out a plan, inside a synctest bubble.
@@ -87,7 +89,7 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 
 func (w *world) form(env *cluster.Env) {
 	w.running, w.stamps, w.snapshots = map[uint64]*call{}, map[fs.Time]*call{}, map[string]*image{}
-	w.writes = map[fs.Ino]int{}
+	w.writes, w.unproven, w.suspensions = map[fs.Ino]int{}, map[fs.Ino]bool{}, map[fs.SessionID]*suspension{}
 	w.sessions, w.ended = map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
 	for _, f := range w.plan.Features {
 		if env.Reached["feature "+string(f)]++; f != stalls && f != plan.Timed {
