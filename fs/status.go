@@ -114,7 +114,7 @@ type SessionStatus struct {
 	RecallMillis int64 `json:"RecallMillis"`
 	Flushing     bool
 	// Away says that a courteous session has been silent for longer than its time-out. That is no
-	// fault: the leader ends it as soon as somebody needs what it holds.
+	// fault: the leader suspends or ends it as soon as somebody needs what it holds.
 	Away bool
 }
 

@@ -89,7 +89,8 @@ func TestQuotaScan_GoesOnUnderTheNextLeader(t *testing.T) {
 		if q := c.quota("/t"); q.Used != (fs.Usage{Bytes: 9 * 400 * 3, Inodes: inodes + 1}) || q.Limits != tenMillion.Limits {
 			t.Errorf("of %d inodes: %+v", inodes+1, q)
 		}
-		if err := c.leader().RemoveQuota(c.ctx(), fs.QuotaOf{Path: "/t"}); err != nil {
+		closed := c.leader().CloseSession(c.ctx(), s.Session) // it never attaches, and so confirms no change of quotas
+		if err := errors.Join(closed, c.leader().RemoveQuota(c.ctx(), fs.QuotaOf{Path: "/t"})); err != nil {
 			t.Fatal(err)
 		}
 		c.eventually("it is left", func() bool { return c.quota("/t").Path == "" })

@@ -53,7 +53,8 @@ func command(env []string) *cobra.Command {
 		a.cloneCommand(), a.mvCommand(), a.mkdirCommand(), a.warmCommand(), a.rmCommand(),
 		a.explainCommand(),
 		a.watchCommand(), a.lockCommand(), a.serveCommand(), a.syncCommand(), a.benchCommand())
-	addGroup(root, "Protect the data:", a.snapshotCommand(), a.trashCommand(), a.undeleteCommand(), rescueCommand(), a.fsckCommand(),
+	addGroup(root, "Protect the data:", a.snapshotCommand(), a.trashCommand(), a.undeleteCommand(), rescueCommand(),
+		a.fsckCommand(),
 		a.scrubCommand(), a.backupCommand(), a.restoreCommand(), a.recoverCommand())
 	addGroup(root, "Manage nodes, quotas and policies:", a.nodeCommand(), a.quotaCommand(), a.policyCommand(), a.lbCommand())
 	addGroup(root, "Give access to people and machines:", a.accountCommand(), a.caCommand(), a.joinTokenCommand())

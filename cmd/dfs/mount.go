@@ -32,7 +32,7 @@ node knows from the log.
 
 In the column LEASES, "asked back" counts leases that the leader has revoked and the mount has not
 released yet. A mount that is "away" has been silent for longer than its session timeout. It keeps its
-session until somebody needs what it holds, or for 24 hours.`,
+work for 24 hours, unless another mount changes that.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: a.run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
 			s, err := leaderStatus(ctx, c)

@@ -69,7 +69,7 @@ func (r *rescueRun) run(args []string) (failed error) {
 	if len(dirs) == 0 {
 		return printf(r.cmd.OutOrStdout(), "no files are saved for you in %s\n", strings.Join(args, ", "))
 	}
-	for _, dir := range dirs {
+	for _, dir := range slices.Backward(dirs) { // the newest copy of a file gets its name
 		if err := r.asOwner(dir); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", dir, err))
 		}
@@ -127,6 +127,10 @@ func credentialOf(uid uint32) *syscall.Credential {
 }
 
 func (r *rescueRun) handle(dir string) (failed error) {
+	applied := filepath.Join(dir, "APPLIED")
+	if exists(applied) { // its files may have been removed on purpose since
+		return printf(r.cmd.OutOrStdout(), "%s has been applied; remove it, or remove APPLIED there to apply it again\n", dir)
+	}
 	set, err := rescue.Open(dir, r.mount)
 	if err != nil {
 		return err
@@ -151,5 +155,8 @@ func (r *rescueRun) handle(dir string) (failed error) {
 	if set.Others > 0 {
 		err = printf(w, "  README.txt there lists %d more lost names or files, which you must mend yourself\n", set.Others)
 	}
-	return errors.Join(failed, err, r.cmd.Context().Err())
+	if err = errors.Join(failed, err, r.cmd.Context().Err()); err != nil || !r.applies {
+		return err
+	}
+	return os.WriteFile(applied, nil, 0o600)
 }

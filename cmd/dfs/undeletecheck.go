@@ -43,7 +43,9 @@ func (c *oldCopy) chooseFiles(ctx context.Context, to string, all bool, errs io.
 	if err != nil {
 		return "", fmt.Errorf("find out when the removal of %s began: %w", to, err)
 	}
-	if start := removalStart(list); !all {
+	start := removalStart(list)
+	// If the directory was emptied first, as by "rm -r d/*", nobody wants it back empty.
+	if !all && slices.ContainsFunc(list[1:], func(d deletion) bool { return !d.time.Before(start) }) {
 		c.earlier, notes = deletedBefore(list, start), describeEarlier(list, c.path, to)
 		list = slices.DeleteFunc(list, func(d deletion) bool { return d.time.Before(start) })
 	}
@@ -112,7 +114,7 @@ func describeEarlier(list []deletion, from, to string) string {
 	if len(earlier) == 0 {
 		return ""
 	}
-	text := "warning: these were deleted before the rest of the directory, and are left out; --all brings them back:\n"
+	text := "warning: these were deleted before the rest of the directory, and are left out; --all --to OTHER has them:\n"
 	for _, d := range earlier[:min(len(earlier), namedMax)] {
 		text += fmt.Sprintf("  %q, %v earlier\n", filepath.Join(to, d.path), start.Sub(d.time).Round(time.Second))
 	}

@@ -28,10 +28,12 @@ func main() {
 		}
 		return
 	}
-	cli.RaiseProcs()
 	if len(os.Args) > 1 && os.Args[1] == supervisor.WorkerFlag {
+		supervisor.OutliveSupervisor()
+		cli.RaiseProcs()
 		os.Exit(runWorker(os.Environ()))
 	}
+	cli.RaiseProcs()
 	if len(os.Args) > 1 && os.Args[1] == supervisor.AdoptFlag {
 		os.Exit(cli.Main(adoptCommand(os.Environ()), []string{}, os.Stdout, os.Stderr))
 	}

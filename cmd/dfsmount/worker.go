@@ -47,15 +47,15 @@ func runWorker(env []string) int {
 // systemd send the signal to both processes.
 const stopDelay = 500 * time.Millisecond
 
-// leaveAtSignal has the worker replaced if only that gets a signal. As in cli.Main, a second signal kills.
-func leaveAtSignal(ctx context.Context, signals chan os.Signal, worker *supervisor.Worker) {
-	<-signals
-	signal.Stop(signals)
-	for retry.Sleep(ctx, stopDelay) == nil {
-		if worker.IsSupervised() {
-			worker.AskToLeave(supervisor.DefaultTimeout)
-			return
+// leaveAtSignal has the worker replaced if only that gets a signal.
+func leaveAtSignal(ctx context.Context, signals <-chan os.Signal, worker *supervisor.Worker) {
+	for range signals {
+		for supervised := false; !supervised; supervised = worker.IsSupervised() {
+			if retry.Sleep(ctx, stopDelay) != nil {
+				return
+			}
 		}
+		worker.AskToLeave(supervisor.DefaultTimeout)
 	}
 }
 

@@ -80,7 +80,8 @@ func (t *Table) serveRead(i *inode, r *Request) bool {
 // A change waits only for releases, never for other requests. So transactions that change several
 // inodes cannot deadlock.
 func (t *Table) serveChange(i *inode, r *Request) bool {
-	if !r.isChange() || t.mayBeExclusiveElsewhere(i, r) || r.Kind == Change && (t.mayConflict(i, r, Exclusive) || i.cachedFor(r)) {
+	if !r.isChange() || t.mayBeExclusiveElsewhere(i, r) || r.Kind == Change &&
+		(t.mayConflict(i, r, Exclusive) || i.cachedFor(r)) {
 		return false
 	}
 	if own := i.holding(r.Session); own != nil {

@@ -104,7 +104,7 @@ func (f *FS) Resume(p *Predecessor, newest uint64) []Kept {
 // assessCrash fails the handles whose writes or locks a dead process has lost. It returns a Handover
 // without a session.
 func (f *FS) assessCrash(p *Predecessor, newest uint64) *ledger.Handover {
-	h := &ledger.Handover{}
+	h := &ledger.Handover{HasCursors: true} // those of version 0.1.0 are zero, so they report each loss again
 	changed := map[fs.Ino]bool{}
 	for _, c := range p.Changes {
 		changed[c.Ino] = changed[c.Ino] || c.Unsynced.Load()
@@ -153,7 +153,10 @@ func (f *FS) reopen(records []*ledger.Handle, h *ledger.Handover) []Kept {
 			kept[i].File, lockHandles[r.ID] = file, &file.locks
 		}
 		_, cursor := kept[i].inode()
-		*cursor = losses.CursorOf(r)
+		if *cursor = losses.CursorOf(r); !h.HasCursors {
+			*cursor, r.LostStores = n.InheritCursor(h.Late[r.ID]), false
+			cursor.KeepIn(r)
+		}
 		f.kept.add(r, kept[i])
 	}
 	for i := range h.Inodes {

@@ -57,7 +57,7 @@ func (f *FS) Settle(ctx context.Context) error {
 // Close may be called.
 func (f *FS) Leave() *ledger.Handover {
 	f.detached.Store(true)
-	h := &ledger.Handover{}
+	h := &ledger.Handover{HasCursors: true}
 	f.client.Detach(func(s *session.Session) {
 		ids := f.saveHandles(h)
 		h.EndedWithLocks, h.EndedUpto = f.client.Origins.LastEnd()

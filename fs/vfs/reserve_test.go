@@ -43,7 +43,7 @@ func (w *world) used(t testing.TB) (bytes uint64) {
 
 // knows waits until the mount has been told that there are limits.
 func (m *mount) knows() *mount {
-	for !m.Limited() {
+	for n := &m.client.Nodes; !n.Limited() || n.Tight() && n.Barrier() != 0; { // space seems tight during a barrier
 		time.Sleep(time.Millisecond)
 	}
 	return m

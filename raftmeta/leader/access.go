@@ -3,8 +3,10 @@ package leader
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 )
 
@@ -80,4 +82,17 @@ func (l *Leader) mayUse(ctx context.Context, s fs.Session) error {
 	}
 	_, err := l.ownSession(ctx, s)
 	return err
+}
+
+// RevokeCertificate implements that method of fs.Certificates. The command ends the sessions in the
+// replicated state; their leases and locks are released here.
+func (l *Leader) RevokeCertificate(ctx context.Context, name string) error {
+	_, err := l.change(ctx, &command.RevokeCertificate{Name: name, Time: fs.TimeOf(time.Now())})
+	if err == nil {
+		err = l.sessions.sync(true)
+	}
+	if err != nil {
+		return fmt.Errorf("revoke the certificates named %q: %w", name, err)
+	}
+	return nil
 }

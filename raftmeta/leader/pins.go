@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 )
@@ -129,11 +130,16 @@ func (t *sessionTable) arePinsKnown() bool {
 	return true
 }
 
-// mayPin reports whether the session has pinned an inode, or may still tell that it has.
-// sessionTable.mu is held.
-func (e *session) mayPin(ino fs.Ino) bool {
+// keeps reports whether an orphan stays for the sake of a session that is away. mu is held.
+func (t *sessionTable) keeps(e *session, ino fs.Ino) bool {
 	_, pinned := e.pins[ino]
-	return pinned || !e.pinsKnown
+	return pinned || !e.pinsKnown && t.pins[ino] == 0 && (!t.suspends || t.isOldOrphan(ino))
+}
+
+// isOldOrphan reports whether an inode may have been an orphan when the term began.
+func (t *sessionTable) isOldOrphan(ino fs.Ino) bool {
+	at, found := slices.BinarySearch(t.oldOrphans, ino)
+	return found || at == reapRound // the list has ended there
 }
 
 // pin registers a pin. mu is held. If the inode's locks are delegated to another session, the

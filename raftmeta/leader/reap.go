@@ -147,7 +147,7 @@ func (t *sessionTable) beginReap(inos []fs.Ino) (marked []fs.Ino) {
 	}
 	known := t.arePinsKnown()
 	for _, ino := range inos {
-		if _, old := slices.BinarySearch(t.oldOrphans, ino); t.pins[ino] == 0 && (known || !old) {
+		if t.pins[ino] == 0 && (known || !t.isOldOrphan(ino)) {
 			t.reaping[ino] = struct{}{}
 			marked = append(marked, ino)
 		}

@@ -49,23 +49,31 @@ func (l *Leader) tidy(ctx context.Context) bool {
 	defer cancel()
 	l.reclaimer.rounds.Add(1)
 	number := l.tidyNumber()
-	return l.sessions.awaitAll(ctx, func(e *session) bool { return !e.confirms || e.tidied >= number }) == nil
+	older := false
+	err := l.sessions.awaitAll(ctx, func(e *session) bool {
+		older = older || !e.confirms
+		return !e.confirms || e.tidied >= number
+	})
+	return err == nil && !older
 }
 
 // reapFor deletes the removed files that take space in some exhausted accounts, and that no mount has open.
-func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) error {
+// later says that it must leave them to the reaper, because a mount is slow or of an older version.
+func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) (later bool, err error) {
 	rs.l.tidy(ctx) // without a slow mount, there may still be enough
 	orphans, err := rs.orphansCharged(exhausted)
-	// The second round takes the place of Config.Reap: it brings the pins of opens that raced with the removal.
-	if err != nil || len(orphans) == 0 || !rs.l.tidy(ctx) {
-		return err
+	if orphans = slices.DeleteFunc(orphans, rs.l.sessions.isPinned); err != nil || len(orphans) == 0 {
+		return false, err
+	}
+	if !rs.l.tidy(ctx) { // this takes the place of Config.Reap: it brings the pins of opens that raced with the removal
+		return true, nil
 	}
 	for piece := range slices.Chunk(orphans, reapInos) {
 		if ctx.Err() == nil {
 			reaper(rs).reapPiece(piece)
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // reclaimable estimates the bytes that the cluster frees by itself when they are needed, not multiplied by replicas.
@@ -86,14 +94,34 @@ func (t *sessionTable) isPinned(ino fs.Ino) bool {
 	return t.pins[ino] > 0
 }
 
-// awaitReclaim changes a reply for which only the cluster's space was too small. If deleted files take enough
-// of it, the mount waits and asks again.
-func (rs reserver) awaitReclaim(r *fs.Reservation) error {
-	return rs.l.local(func(s *readView) error {
-		bytes, err := rs.l.reclaimable(s)
-		if bytes > spaceMargin {
-			r.Wait, r.Full, r.Left, r.Millis = true, false, bytes, reclaimWait.Milliseconds()
+// grantWithDeleted is grant that also uses the space of deleted files. If that is not free yet, the reply has the
+// mount wait and ask again, and there are no accounts.
+func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs.Addition, want fs.Usage,
+	back fs.Return) (fs.Reservation, []reservations.Account, error) {
+	isQuota := func(a reservations.Account) bool { return a.ID != clusterSpace }
+	_, list, err := rs.grant(s, add, fs.Usage{}, fs.Return{}) // only finds the accounts
+	if short := exhausted(list, want); err == nil && slices.ContainsFunc(short, isQuota) {
+		if later, err := rs.reapFor(ctx, short); later || err != nil {
+			return waitFor(want, 3*rs.l.cfg.Reap), nil, err
 		}
+	}
+	r, list, err := rs.grant(s, add, want, back)
+	if short := exhausted(list, want); err == nil && len(short) == 1 && !isQuota(short[0]) && rs.isSpaceComing() {
+		return waitFor(want, reclaimWait), nil, nil
+	}
+	return r, list, err
+}
+
+func waitFor(want fs.Usage, limit time.Duration) fs.Reservation {
+	return fs.Reservation{Wait: true, Left: want.Bytes, Millis: limit.Milliseconds()}
+}
+
+// isSpaceComing reports whether writes will work again when the space of deleted files is free.
+func (rs reserver) isSpaceComing() bool {
+	var bytes uint64
+	err := rs.l.local(func(s *readView) (err error) {
+		bytes, err = rs.l.reclaimable(s)
 		return err
 	})
+	return err == nil && bytes > spaceMargin && !lacksStorage(new(rs.l.log.Nodes()))
 }

@@ -59,14 +59,7 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	if counting {
 		want = rs.wantDuringScan(want)
 	}
-	r, list, err := rs.grant(s.ID, add, want, back)
-	if short := exhausted(list, want); err == nil && len(short) > 0 && r.Bytes+r.Inodes == 0 {
-		if len(short) == 1 && short[0].ID == clusterSpace {
-			err = rs.awaitReclaim(&r)
-		} else if err = rs.reapFor(ctx, short); err == nil {
-			r, list, err = rs.grant(s.ID, add, want, fs.Return{})
-		}
-	}
+	r, list, err := rs.grantWithDeleted(ctx, s.ID, add, want, back)
 	if _, gone := rs.l.sessions.find(ctx, s); errors.Is(gone, fs.ErrFenced) { // it has ended meanwhile
 		rs.l.reservations.Drop(s.ID)
 		return fs.Reservation{}, gone
@@ -135,7 +128,7 @@ func (rs reserver) takeFromAway(by fs.SessionID, accounts []reservations.Account
 	t.endIfAway(holders, by, "the space that it has reserved")
 	t.endIfAway(slices.DeleteFunc(absent, func(id fs.SessionID) bool {
 		e := t.sessions[id]
-		return e == nil || !slices.ContainsFunc(orphans, e.mayPin)
+		return e == nil || !slices.ContainsFunc(orphans, func(ino fs.Ino) bool { return t.keeps(e, ino) })
 	}), by, "the space of removed files that it has open")
 	return err
 }

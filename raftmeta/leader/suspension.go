@@ -29,7 +29,7 @@ const (
 func (t *sessionTable) makeWay(e *session, reason string) {
 	switch {
 	case t.closed || e.expiring:
-	case !t.suspends:
+	case !t.suspends, e.pinsKnown && !e.confirms: // its mount cannot resume, or has no work yet
 		t.startExpiry(e, reason)
 	case e.suspension == suspended: // one of its old requests has got a lease since
 		t.takeAll(e)

@@ -253,7 +253,7 @@ func TestSilentSession_EndsWhenSomebodyNeedsWhatItHolds(t *testing.T) {
 					if took := time.Since(began); took > patience || time.Since(asleep) < timeout {
 						t.Errorf("the call took %v", took)
 					}
-					s.want(s.laptop, "ended")
+					s.wantGivenWay(s.laptop)
 					s.want(s.other, "present")
 				})
 			})
@@ -376,7 +376,7 @@ func TestNewLeader_WaitsOnlyForSessionsThatAreNotAway(t *testing.T) {
 			if took := time.Since(began); back && took < timeout || !back && took > 0 {
 				t.Errorf("the laptop was back: %v; the call took %v", back, took)
 			}
-			s.want(s.laptop, "ended")
+			s.wantGivenWay(s.laptop)
 		})
 	}
 }
@@ -435,6 +435,9 @@ func TestSessionsThatAreAway_ComeBackTogetherToANewLeader(t *testing.T) {
 			}
 			if s.chmod(s.dir); time.Since(began) > expiry {
 				t.Errorf("the call took %v", time.Since(began))
+			}
+			if !follows {
+				s.wantGivenWay(s.laptop)
 			}
 			s.want(s.laptop, want)
 		})
@@ -499,7 +502,7 @@ func TestRemovedFile_IsKeptForASessionThatIsAwayUntilItsSpaceIsNeeded(t *testing
 	})
 }
 
-func TestNewLeader_EndsASessionThatIsAwayOnlyForNewOrphans(t *testing.T) {
+func TestNewLeader_KeepsOnlyOldOrphansForASessionThatIsAway(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
 		early, late := s.other.create("early"), s.other.create("late")
 		s.laptop.pin(early)
@@ -512,9 +515,9 @@ func TestNewLeader_EndsASessionThatIsAwayOnlyForNewOrphans(t *testing.T) {
 		s.want(s.laptop, "away")
 		s.other.must(&fs.Unlink{Parent: fs.RootIno, Name: "late", Time: 2})
 		time.Sleep(3 * time.Second) // the reaper's rounds
-		s.want(s.laptop, "ended")
-		if exists(t, s.Cluster, early) || exists(t, s.Cluster, late) {
-			t.Error("an orphan is left")
+		s.want(s.laptop, "away")
+		if !exists(t, s.Cluster, early) || exists(t, s.Cluster, late) {
+			t.Error("the wrong orphan is left")
 		}
 	})
 }

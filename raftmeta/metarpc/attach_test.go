@@ -54,7 +54,8 @@ func TestAttach_CarriesEveryFieldBothWays(t *testing.T) {
 		l, session := newLine(), fill[fs.Session]()
 		held := fs.Held{Pins: []fs.Ino{5, 6}, Leases: []fs.Lease{{Ino: 7, Mode: fs.LeaseShared},
 			{Ino: 8, Mode: fs.LeaseExclusive}}, Flushed: 9, CanResume: true,
-			Work: fs.Work{Suspension: 3, Bases: []fs.Base{{Ino: 8, Mode: fs.LeaseShared, Version: 4, IsNew: true}}, Locked: []fs.Ino{5}}}
+			Work: fs.Work{Suspension: 3, Bases: []fs.Base{{Ino: 8, Mode: fs.LeaseShared, Version: 4, IsNew: true}},
+				Locked: []fs.Ino{5}}}
 		n.serve("a", attachable(func(s fs.Session, h fs.Held) (fs.Stream, error) {
 			if !reflect.DeepEqual(s, session) || !reflect.DeepEqual(h, held) {
 				t.Errorf("session %+v arrived, holding %+v", s, h)

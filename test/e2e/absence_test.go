@@ -193,8 +193,9 @@ func TestMountThatIsAway_DoesNotHoldUpOthers(t *testing.T) {
 	}
 	writer.Signal(syscall.SIGCONT)
 	locker.Signal(syscall.SIGCONT)
-	if got := writer.begin(request{Do: "fsync", Handle: "file"}).end(); got.Errno != unix.EIO {
-		t.Errorf("fsync of the lost data: %q, want EIO", got.Err)
+	if got := writer.begin(request{Do: "fsync", Handle: "file"}).end(); got.Errno != 0 ||
+		other.does(request{Do: "read", Path: "file"}) != "unsynced" {
+		t.Errorf("the data that another mount has only read is lost: %q", got.Err)
 	}
 	if got := locker.begin(request{Do: "pread", Handle: "lock", Len: 1}).end(); got.Errno != unix.EIO {
 		t.Errorf("a read under the lost lock: %q, want EIO", got.Err)

@@ -273,6 +273,9 @@ func TestStoppedMount_LosesWhatWasNotSyncedAndSaysSoOnce(t *testing.T) {
 		}
 	}
 	open("lost", "again")
+	if got := aa.begin(request{Do: "fsync", Handle: "again"}).end(); got.Errno != unix.EIO {
+		t.Errorf("the first fsync of a later descriptor: %q, want EIO", got.Err)
+	}
 	aa.do(request{Do: "pwrite", Handle: "again", Data: []byte("AGAIN")})
 	aa.do(request{Do: "fsync", Handle: "again"})
 	aa.do(request{Do: "close", Handle: "again"})

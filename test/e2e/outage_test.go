@@ -176,6 +176,7 @@ func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
 	if got := ba.do(in(b, request{Do: "read", Path: "work/log"})); got != string(old) {
 		t.Fatalf("the other mount reads %d bytes", len(got))
 	}
+	b.Sh(time.Minute, "touch work") // a change of what the stopped mount builds on
 	a.Signal(syscall.SIGCONT)
 
 	status := awaitStatus(t, a, "RESCUE: 2 unsynced files are saved in "+a.RescueDir)

@@ -72,12 +72,7 @@ func TestReplace_ChangesOptionsOrLeavesTheOldVersionServing(t *testing.T) {
 	check("a crash", "z2")
 	awaitListener(t, metrics)
 	program.do(request{Do: "close", Handle: "f"})
-	if err := syscall.Kill(m.WorkerPID(), syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if code := m.Wait(time.Minute); code != 0 {
-		t.Errorf("exit code %d after SIGTERM to the worker", code)
-	}
+	m.Stop(time.Minute)
 }
 
 func awaitListener(t *testing.T, addr string) {

@@ -123,6 +123,7 @@ func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
 	s.a.must(closeOf("closed"))
 	s.a.Signal(syscall.SIGSTOP)
 	s.b.has("open", "")
+	s.b.write("open", "theirs")
 	s.a.Signal(syscall.SIGCONT)
 	harness.Eventually(t, patience, func() error { return want(s.a.status(), s.a.dir+"open", s.a.dir+"closed") })
 

@@ -25,6 +25,9 @@ import (
 //
 // The network is interrupted where connections are made. This affects RPC and Raft, but not gossip.
 type Local struct {
+	// EndsSilentSessions gives later clients the sessions of gateways. That of a dead mount stays for a day.
+	EndsSilentSessions bool
+
 	t     testing.TB
 	dir   string
 	Nodes []*LocalNode
@@ -337,7 +340,7 @@ func (l *Local) Client(name string) *LocalClient {
 	client, err := mount.Open(context.Background(), mount.Config{
 		Hosts: strings.Join(addrs, ","), Dir: "/" + name, WritePolicy: "weighted", ReadPolicy: "p2c", DirtyMax: 32 << 20,
 		FlushAge: 50 * time.Second, ConnectTimeout: 30 * time.Second, OpTimeout: 30 * time.Second,
-	}, mount.Deps{Version: "test", Courteous: true, Faults: c.faults, Logger: log})
+	}, mount.Deps{Version: "test", Courteous: !l.EndsSilentSessions, Faults: c.faults, Logger: log})
 	if err != nil {
 		l.t.Fatalf("%s: %v", name, err)
 	}

@@ -113,6 +113,7 @@ func TestCoordinatorLostAtEachStep_AllOrNothing(t *testing.T) {
 		t.Run(test.step, func(t *testing.T) {
 			file := test.step
 			mustPut(t, witness, file, before)
+			l.EndsSilentSessions = true
 			c := l.Client("lost at " + test.step)
 			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 			defer cancel()

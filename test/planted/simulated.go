@@ -28,7 +28,7 @@ var pastFaults = []pastFault{
 			"n, unlimited := w.useIfPresent(s.Ino), ctx\nif n == nil {\nreturn w.setattrInSteps(ctx, s)\n}"},
 	}},
 	{"c072ab33", "a file that has lost data is renamed without an error", []edit{
-		{"fs/vfs/writeback/naming.go", "lost := n.incompleteError(); lost != nil", "lost := error(nil); lost != nil"},
+		{"fs/vfs/writeback/naming.go", "lost := w.losses.ForRename(ino); lost != nil", "lost := error(nil); lost != nil"},
 	}},
 	{"510fd4f6", "the cache follows transactions in the order of their replies", []edit{
 		{"fs/vfs/cache/commit.go", "case !ok || a.Version == old.Version+1:", "case !ok || old.Ino != 0:"},
@@ -58,6 +58,15 @@ var pastFaults = []pastFault{
 	}},
 	{"79cbe10a", "an extent stays in the cache when its layout is forgotten", []edit{
 		{"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", ""},
+	}},
+	{"", "a job is not told of what a crash has lost", []edit{
+		{"fs/vfs/internal/losses/jobs.go", "old.Unsynced.Load() || old.Lost.Load()", "old.Lost.Load()"},
+	}},
+	{"", "a suspended session resumes although its files have changed", []edit{
+		{"raftmeta/state/view_suspension.go", "now.Version == max(", "now.Version >= max("},
+	}},
+	{"", "close does not wait with close_sync", []edit{
+		{"fs/vfs/write.go", "case h.f.cfg.CloseSync, ", "case "},
 	}},
 }
 

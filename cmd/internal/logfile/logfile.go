@@ -14,10 +14,17 @@ import (
 )
 
 // ReopenAtHangup handles SIGHUP until the process exits. If standard error is a regular file, each signal
-// opens its present path again. The result gets a token afterwards.
+// opens its present path again. The result gets a token afterwards. If it is a terminal, that was closed, and
+// the signal counts as SIGTERM.
 func ReopenAtHangup(log *slog.Logger) <-chan struct{} {
 	signals, reopened := make(chan os.Signal, 1), make(chan struct{}, 1)
 	signal.Notify(signals, unix.SIGHUP)
+	if _, err := unix.IoctlGetTermios(unix.Stderr, unix.TCGETS); err == nil {
+		go func() {
+			<-signals
+			_ = unix.Kill(os.Getpid(), unix.SIGTERM) // cannot fail
+		}()
+	}
 	path, pathErr := os.Readlink("/proc/self/fd/2")
 	info, err := os.Stderr.Stat()
 	if pathErr != nil || err != nil || !info.Mode().IsRegular() {

@@ -64,6 +64,7 @@ type Handover struct {
 	LateDirs map[fs.Ino]fs.Code // the same for the next fsync of a directory
 
 	PinRequests []fs.Ino `json:",omitempty"` // inodes that a late request may still pin
+	HasCursors  bool     `json:",omitempty"` // the Handles have LossesSeen and LostStores, which replace Late
 	Requests    [][]byte // that were read, but not served, in order
 }
 

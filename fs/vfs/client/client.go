@@ -117,7 +117,8 @@ func newClient(cfg Config) *Client {
 		cfg.Ledger = ledger.Private()
 	}
 	return &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache,
-		log: cfg.Logger, tidyDue: make(chan struct{}, 1), inoTurn: make(chan struct{}, 1), layouts: turns{locks: map[fs.Ino]*turn{}},
+		log: cfg.Logger, tidyDue: make(chan struct{}, 1), inoTurn: make(chan struct{}, 1),
+		layouts:    turns{locks: map[fs.Ino]*turn{}},
 		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}, Nodes: Nodes{note: &cfg.Ledger.Nodes}}
 }
 

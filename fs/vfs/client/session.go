@@ -40,7 +40,8 @@ func (c keeper) keepSession(ctx context.Context) {
 		}
 		replied, err := c.serveStream(ctx, s)
 		if errors.Is(err, errSuspended) {
-			c.log.Info("others have gone on while this mount was away; it keeps its work unless they have changed that", "session", s.ID)
+			c.log.Info("others have gone on while this mount was away; it keeps its work unless they have changed that",
+				"session", s.ID)
 			c.hooks.ReleaseClean(ctx)
 			continue
 		}

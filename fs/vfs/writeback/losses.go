@@ -69,8 +69,7 @@ func (sh *shared) BeginChange(ctx context.Context) (context.Context, error) {
 
 // JobError returns an error, once, if the job of a request has lost changes.
 func (sh *shared) JobError(ctx context.Context) error {
-	job := losses.JobOf(ctx)
-	if job == 0 {
+	if losses.JobOf(ctx) == 0 {
 		return nil
 	}
 	if sh.client.Session() == nil { // all losses of a session are recorded before the next one begins
@@ -78,7 +77,7 @@ func (sh *shared) JobError(ctx context.Context) error {
 			return err
 		}
 	}
-	return sh.losses.ForJob(job)
+	return sh.losses.ForRequest(ctx)
 }
 
 // pruneMin is the number of inodes with losses from which on the mount looks for deleted ones.

@@ -157,7 +157,8 @@ func (g *Generator) housekeeping(c *client) command.Command {
 		return g.quota()
 	case 0:
 		if g.level >= state.LevelSuspensions && g.step%7 == 0 {
-			return &command.Suspend{Session: c.ID, Epoch: c.Epoch, Mark: command.AbsenceMark(g.step % 4), Locked: fs.Ino(g.step % 3)}
+			return &command.Suspend{Session: c.ID, Epoch: c.Epoch, Mark: command.AbsenceMark(g.step % 4),
+				Locked: fs.Ino(g.step % 3)}
 		}
 		if g.level >= state.LevelAbsences && g.step%2 == 0 {
 			return &command.MarkAbsence{Session: c.ID, Epoch: c.Epoch, Mark: command.AbsenceMark(g.step % 5)}

@@ -67,7 +67,7 @@ func (s *Set) checkMount() error {
 	}
 	defer root.Close()
 	if id, err := identityOf(root); err != nil || id.Cluster != s.Root.Cluster || id.Ino != s.Root.Ino {
-		return errors.Join(fmt.Errorf("%s is not a mount of the directory that the files are from; mount that, and name it with --mount", s.Mount), err)
+		return errors.Join(fmt.Errorf("the files are not from the mount on %s; name the right one with --mount", s.Mount), err)
 	}
 	return nil
 }

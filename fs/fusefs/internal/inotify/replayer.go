@@ -169,7 +169,9 @@ func (p *Replayer) replay(ctx context.Context, c *fs.Change, arrived time.Time) 
 	if c.Session == p.conn.FS.Session() {
 		return nil
 	}
-	p.scanWatches(ctx, arrived)
+	if p.scanWatches(ctx, arrived); ctx.Err() != nil { // the next process replays the change
+		return ctx.Err()
+	}
 	for _, x := range plan(c, p.watched, p.conn.NodeOf) {
 		refused, err := p.call(ctx, &x)
 		if err != nil {

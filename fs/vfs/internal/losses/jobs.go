@@ -36,7 +36,8 @@ type Authors []Job
 // author is a job that has unsynced changes, or has lost some and was not told.
 type author struct {
 	*ledger.Job
-	lists int // how many Authors contain it
+	lists  int  // how many Authors contain it
+	warned bool // ForRequest has failed a minor change since the last loss
 }
 
 // author finds or adds the entry of a job; mu is held.
@@ -93,6 +94,25 @@ func (t *Table) ForJob(job Job) error {
 	}
 	t.count(job, 0)
 	return ErrJob
+}
+
+const minorKey lazycontext.Key = "minor change"
+
+// AsMinor marks a request whose error many programs only warn of, as mv does if it cannot set a file's times.
+func AsMinor(ctx context.Context) context.Context { return context.WithValue(ctx, minorKey, true) }
+
+// ForRequest is ForJob for the job of a request. A minor change fails once, too, but leaves the error for another call.
+func (t *Table) ForRequest(ctx context.Context) error {
+	if ctx.Value(minorKey) == nil {
+		return t.ForJob(JobOf(ctx))
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if a := t.authors[JobOf(ctx)]; a != nil && a.Lost.Load() && !a.warned {
+		a.warned = true
+		return ErrJob
+	}
+	return nil
 }
 
 // UntoldJobs returns the jobs for which ForJob would fail.

@@ -68,7 +68,9 @@ func (t *Table) Record(ino fs.Ino, kind Kind, cause error, by Authors) {
 	defer t.mu.Unlock()
 	for _, job := range by {
 		if job != 0 {
-			t.author(job).Lost.Store(true)
+			a := t.author(job)
+			a.Lost.Store(true)
+			a.warned = false
 		}
 	}
 	e := t.add(ino, kind, cause)

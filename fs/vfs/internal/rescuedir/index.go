@@ -58,7 +58,8 @@ func (u *userDir) writeIndex() error {
 			index.Others++
 			continue
 		}
-		s := Saved{Path: localName(e.Path), Copy: path.Join(e.tree, e.name), Size: e.Attr.Size, Mode: e.Attr.Mode, GID: e.Attr.GID,
+		s := Saved{Path: localName(e.Path), Copy: path.Join(e.tree, e.name), Size: e.Attr.Size, Mode: e.Attr.Mode,
+			GID:   e.Attr.GID,
 			Mtime: e.Attr.Mtime, Complete: len(e.missing) == 0, Ranges: e.realRanges()}
 		if !e.IsNew {
 			s.Base = Identity{index.Root.Cluster, e.Attr.Ino, e.Attr.Version}

@@ -113,7 +113,8 @@ func TestEachUser_GetsOnlyTheOwnFiles(t *testing.T) {
 	walk(t, openRoot(t, filepath.Dir(top)), ".", func(name string, info os.FileInfo) {
 		owner, mode := "0", "drwxr-xr-x"
 		if parts := strings.Split(name, "/"); len(parts) > 2 {
-			owner, mode = parts[2], map[string]string{"plan": "-rw-------", Notes: "-rw-------", "tool": "-rwx------"}[info.Name()]
+			owner, mode = parts[2], map[string]string{"plan": "-rw-------", Notes: "-rw-------",
+				indexName: "-rw-------", "tool": "-rwx------"}[info.Name()]
 			if info.IsDir() {
 				mode = "drwx------"
 			}

@@ -143,7 +143,8 @@ func (k *Keeper) planPurge(v state.View, t *state.Trash) (*round, error) {
 	case first[0].Due <= t.Clock:
 		return planExpired(v, t)
 	case t.Names > most:
-		return k.planEarly(v, "the trash has too many files", byNames, func(r *round) bool { return t.Names-uint64(len(r.Purge)) > most })
+		return k.planEarly(v, "the trash has too many files", byNames,
+			func(r *round) bool { return t.Names-uint64(len(r.Purge)) > most })
 	case short.Metadata:
 		return k.planEarly(v, short.Reason, byNames, func(*round) bool { return true })
 	case short.Bytes > k.freeing && t.Bytes > 0:
@@ -165,7 +166,8 @@ func planExpired(v state.View, t *state.Trash) (*round, error) {
 }
 
 // planEarly takes names from the owners who have the most, for as long as more are needed.
-func (k *Keeper) planEarly(v state.View, reason string, compare func(a, b *share) int, needsMore func(*round) bool) (*round, error) {
+func (k *Keeper) planEarly(v state.View, reason string, compare func(a, b *share) int, needsMore func(*round) bool) (*round,
+	error) {
 	r := &round{TendTrash: command.TendTrash{Early: true}}
 	if complete, err := k.shares.update(v); !complete {
 		return r, err

@@ -37,10 +37,7 @@ type keptName struct {
 
 // update counts the next names, and reports whether the count is complete.
 func (s *shares) update(v state.View) (complete bool, err error) {
-	if time.Now().Before(s.until) {
-		return true, nil
-	}
-	if s.owners == nil || !s.until.IsZero() {
+	if s.owners == nil || !s.until.IsZero() && time.Now().After(s.until) {
 		*s = shares{owners: map[uint32]*share{}, began: time.Now()}
 	}
 	names, err := v.TrashedNames(s.scanned, queueMax)
@@ -50,7 +47,9 @@ func (s *shares) update(v state.View) (complete bool, err error) {
 	if err != nil || len(names) == queueMax {
 		return false, err
 	}
-	s.until = time.Now().Add(max(sharesAgeMin, sharesAgeFactor*time.Since(s.began)))
+	if s.until.IsZero() {
+		s.until = time.Now().Add(max(sharesAgeMin, sharesAgeFactor*time.Since(s.began)))
+	}
 	return true, nil
 }
 

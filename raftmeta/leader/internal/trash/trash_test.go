@@ -351,3 +351,40 @@ func TestShortage_BeginsWhenWritersDependOnTheFullNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestKeeper_PurgesFromTheOwnerWhoHasTheMost(t *testing.T) {
+	w := newWorld(t)
+	w.NamesMax = 3
+	ino := w.make(fs.RootIno, "oldest", fs.TypeRegular, 0o644, 7)
+	w.commit(&fs.Unlink{Parent: fs.RootIno, Name: "oldest"})
+	w.do(&command.Reap{Inos: []fs.Ino{ino}})
+	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
+		w.deleteFile(fs.RootIno, name)
+		w.work()
+	}
+	w.want(fs.RootIno, "oldest", "e", "f")
+}
+
+func TestOlderName_StaysValidUTF8(t *testing.T) {
+	w, long := newWorld(t), strings.Repeat("é", 127)
+	w.deleteFile(fs.RootIno, long)
+	w.deleteFile(fs.RootIno, long)
+	w.want(fs.RootIno, long[:250]+".~3~", long)
+}
+
+func TestTrash_CountsAsReclaimableUnlessAManualSnapshotMayHaveIt(t *testing.T) {
+	w := newWorld(t)
+	want := func(bytes uint64) {
+		w.check(w.Local(func(v state.View, _ uint64) error {
+			got, err := v.Reclaimable(func(fs.Ino) bool { return false })
+			if got != bytes {
+				t.Errorf("%d bytes are reclaimable, want %d", got, bytes)
+			}
+			return err
+		}))
+	}
+	w.deleteFile(fs.RootIno, "a")
+	want(fs.BlobMax)
+	w.do(&command.MakeSnapshot{Name: "s", Origin: fs.OriginManual})
+	want(0)
+}

@@ -110,5 +110,8 @@ func (h *History) CauseAfter(m Mount, after Moment) (at Moment, ok bool) {
 
 // mayMiss reports whether a call may have seen an inode without the changes of a suspended mount. 0 is any inode.
 func (h *History) mayMiss(c *Call, ino Ino) bool {
-	return slices.ContainsFunc(h.Hidden, func(l Loss) bool { return l.Mount != c.Mount && l.Overlaps(c.Span) && (ino == 0 || ino == l.Ino) })
+	return slices.ContainsFunc(h.Hidden, func(l Loss) bool {
+		return l.Mount != c.Mount && l.Overlaps(c.Span) &&
+			(ino == 0 || ino == l.Ino)
+	})
 }

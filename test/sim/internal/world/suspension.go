@@ -72,12 +72,14 @@ func (w *world) noteResumed(id fs.SessionID) {
 // checkEndOfSuspension fails the run if a mount has come back, and loses its work although nobody has changed it.
 func (w *world) checkEndOfSuspension(id fs.SessionID) {
 	s, m := w.suspensions[id], w.sessions[id]
-	if s == nil || s.work.Suspension == 0 || len(w.locks) > 0 || m.isSubtree() || !w.limited.IsZero() || !w.Store.TightUntil.IsZero() {
+	if s == nil || s.work.Suspension == 0 || len(w.locks) > 0 || m.isSubtree() || !w.limited.IsZero() ||
+		!w.Store.TightUntil.IsZero() {
 		return
 	}
 	if !slices.ContainsFunc(s.work.Bases, func(b fs.Base) bool {
 		a, err := w.View().Getattr(b.Ino)
-		return s.changed[b.Ino] || b.Ino == w.mappedFile || w.unproven[b.Ino] || !b.IsNew && (b.Version == 0 || err != nil || a.Nlink == 0)
+		return s.changed[b.Ino] || b.Ino == w.mappedFile || w.unproven[b.Ino] || !b.IsNew &&
+			(b.Version == 0 || err != nil || a.Nlink == 0)
 	}) {
 		w.failf("suspension: session %d has ended, although nobody has changed %v", id, s.work.Bases)
 	}

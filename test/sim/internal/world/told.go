@@ -36,7 +36,8 @@ func (w *world) checkTold() {
 		if !lost.changes || !lost.OK() || lost.Committed != 0 || !isWrite && lost.created+lost.linked == 0 {
 			continue
 		}
-		later := slices.DeleteFunc(slices.Clone(w.calls[i+1:]), func(k *call) bool { return k.by == nil || k.Mount != lost.Mount })
+		later := slices.DeleteFunc(slices.Clone(w.calls[i+1:]),
+			func(k *call) bool { return k.by == nil || k.Mount != lost.Mount })
 		known := momentOfLoss(lost, later)
 		if isWrite && w.isSuperseded(lost, known) {
 			continue
@@ -71,9 +72,11 @@ func momentOfLoss(lost *call, later []*call) model.Moment {
 // isSuperseded reports whether a write may have been flushed with the time of another call, or dropped on purpose.
 func (w *world) isSuperseded(write *call, before model.Moment) bool {
 	return w.plan.Has(trashOffHere) || w.history.Kinds[model.Ino(write.ino)] == model.Temporary ||
-		!slices.ContainsFunc(write.by.losses, func(l loss) bool { return l.ino == write.ino && write.Begin < l.at && l.at < before }) ||
+		!slices.ContainsFunc(write.by.losses,
+			func(l loss) bool { return l.ino == write.ino && write.Begin < l.at && l.at < before }) ||
 		slices.ContainsFunc(w.calls, func(k *call) bool {
-			return k != write && k.Mount == write.Mount && k.changes && k.ino == write.ino && k.End > write.Begin && k.Begin < before
+			return k != write && k.Mount == write.Mount && k.changes && k.ino == write.ino && k.End > write.Begin &&
+				k.Begin < before
 		})
 }
 
@@ -102,7 +105,8 @@ func (w *world) checkLaterFsync(lost *call, known model.Moment, later []*call) {
 		}
 		if k.Begin >= known && strings.HasPrefix(k.text, "fsync") &&
 			!slices.ContainsFunc(later, func(o *call) bool { return o.Overlaps(k.Span) && o.reports && !o.OK() }) {
-			w.failf("silent loss: #%d has succeeded, although no descriptor that was opened after the lost #%d has failed", k.ID, lost.ID)
+			w.failf("silent loss: #%d has succeeded, although no descriptor that was opened after the lost #%d has failed",
+				k.ID, lost.ID)
 		}
 	}
 }
