@@ -7,7 +7,7 @@ import (
 	"regexp"
 )
 
-// pastFault is a fault that dfs has had. The simulation must find it within a minute, by a search and
+// pastFault is a fault that a commit has mended. The simulation must find it within a minute, by a search and
 // without its stored plans.
 type pastFault struct {
 	mendedBy string // the commit
@@ -59,13 +59,13 @@ var pastFaults = []pastFault{
 	{"79cbe10a", "an extent stays in the cache when its layout is forgotten", []edit{
 		{"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", ""},
 	}},
-	{"", "a job is not told of what a crash has lost", []edit{
+	{"48a34536", "a job is not told of what a crash has lost", []edit{
 		{"fs/vfs/internal/losses/jobs.go", "old.Unsynced.Load() || old.Lost.Load()", "old.Lost.Load()"},
 	}},
-	{"", "a suspended session resumes although its files have changed", []edit{
+	{"f1515799", "a suspended session resumes although its files have changed", []edit{
 		{"raftmeta/state/view_suspension.go", "now.Version == max(", "now.Version >= max("},
 	}},
-	{"", "close does not wait with close_sync", []edit{
+	{"48a34536", "close does not wait with close_sync", []edit{
 		{"fs/vfs/write.go", "case h.f.cfg.CloseSync, ", "case "},
 	}},
 }
