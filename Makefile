@@ -126,6 +126,9 @@ upgrades: ## upgrade a mount CYCLES times under PostgreSQL, tar, tail -F, a mapp
 crashes: ## kill a mount's worker CYCLES times under the same load
 	$(TAKEOVERS) -takeover.upgrades 0 -takeover.kills $(CYCLES)
 
+databases: ## PostgreSQL and SQLite keep their rows through CYCLES kills of the worker and 20 ended sessions
+	$(TAKEOVERS) -run TestDatabases_Keep -takeover.kills $(CYCLES) -takeover.ends 20
+
 ABSENCE ?= 10m
 absence: ## stop mounts with unsynced files for ABSENCE, and check that nothing is lost
 	$(SCRATCH) go test -count=1 -run 'NobodyNeedsIt|SurvivesARestartOfTheCluster|MountThatIsAway' -v -parallel 4 -timeout 0 \

@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"time"
 
 	"dfs/fs"
@@ -20,7 +21,7 @@ func (f *handler) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.
 			return err
 		}
 		a, valid, err := f.getattrPlaced(r)
-		if err != nil {
+		if err = cmp.Or(err, file.lostBySibling(r)); err != nil {
 			return err
 		}
 		if file != nil {
@@ -64,7 +65,7 @@ func (f *handler) Statx(cancel <-chan struct{}, in *fuse.StatxIn, out *fuse.Stat
 		if err := f.cache.BeforeGetattrReply(r, &a, false); err != nil {
 			return err
 		}
-		out.SetTimeout(max(valid, f.CacheTimeout))
+		out.SetTimeout(f.AttrTimeout(a.Ino, valid))
 		protocol.FillStatx(&out.Statx, &a)
 		return nil
 	})

@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -23,7 +24,7 @@ func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fus
 		if in.ReadFlags&fuse.READ_LOCKOWNER != 0 {
 			n, err := file.h.Read(r, buf, in.Offset)
 			data = [][]byte{buf[:n]}
-			return err
+			return cmp.Or(err, file.lostBySibling(r))
 		}
 		f.cache.Reading(file.ino, fs.Range{From: in.Offset, To: in.Offset + uint64(len(buf))})
 		pages, covered, err := file.h.ReadPages(r, buf, in.Offset)
@@ -32,7 +33,7 @@ func (f *handler) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fus
 		if err == nil && !covered {
 			f.cache.Uncovered(file.ino)
 		}
-		return err
+		return cmp.Or(err, file.lostBySibling(r))
 	})
 	if !status.Ok() {
 		return nil, status
@@ -54,7 +55,7 @@ func (f *handler) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (
 		if in.WriteFlags&fuse.WRITE_CACHE != 0 {
 			f.cache.WroteBack(file.ino)
 			n, err = h.WritePages(vfs.WithJob(r, file.opener), data, in.Offset)
-		} else {
+		} else if err = file.lostBySibling(r); err == nil {
 			n, err = f.cache.Write(r, h, file.flags, in, data)
 		}
 		written = uint32(n)

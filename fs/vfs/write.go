@@ -95,8 +95,8 @@ func (h *Handle) acquireWith(ctx context.Context, source fs.Ino) (done func(), e
 
 // Flush is close(2) of one descriptor. Other mounts see what was written before. It is durable a
 // moment later, or when Fsync returns. Only with Config.CloseSync does Flush wait.
-// It reports a late error that this
-// handle has not reported yet. It never clears the error: Fsync, Rename or Link reports it again.
+// It reports a late error that this handle has not reported yet.
+// It never clears the error: Fsync, Rename or Link reports it again.
 func (h *Handle) Flush(ctx context.Context) error {
 	h.f.locks.DescriptorClosed(&h.locks)
 	switch {
@@ -147,6 +147,12 @@ func (h *Handle) flushOwn(ctx context.Context, lost func() error) error {
 
 // Lost returns an error, once, if something written to the file could not be flushed and is lost.
 func (h *Handle) Lost() error { return h.aboutLoss(h.n.LateError(&h.errs)) }
+
+// PeekLost is Lost that leaves the error to be reported.
+func (h *Handle) PeekLost() error { return h.aboutLoss(h.f.writer.Losses().Peek(h.Ino(), &h.errs)) }
+
+// HasLosses reports whether Handle.Lost may return an error for a file.
+func (f *FS) HasLosses(ino fs.Ino) bool { return f.writer.Losses().Has(ino) }
 
 func (h *Handle) lostAtClose() error { return h.aboutLoss(h.n.CloseError(&h.errs)) }
 

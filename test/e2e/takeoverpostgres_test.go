@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
 
 	"dfs/test/harness"
@@ -26,9 +27,22 @@ func postgresPrograms() string {
 
 const pgbenchClients = 2
 
-// postgres runs pgbench on a database in mount a. The server has little memory and a short log, so
-// it reads and writes its tables and makes checkpoints all the time.
+// postgresSetup is the name of a database's directory, and the options of its server.
+type postgresSetup struct {
+	name    string
+	options []string
+}
+
+var (
+	usualPostgres = postgresSetup{name: "usual"}
+	// With little memory and a short log, it reads and writes its tables and makes checkpoints all the time.
+	tinyPostgres = postgresSetup{"tiny", []string{"--shared_buffers=256kB", "--max_wal_size=8MB", "--min_wal_size=4MB"}}
+)
+
+// postgres runs pgbench on a database in mount a. Its clients disconnect after each step.
 type postgres struct {
+	postgresSetup
+
 	*proof
 	runner   *runner
 	local    string // directory for the socket and the log of pgbench
@@ -40,13 +54,13 @@ type postgres struct {
 	committed, unknown int
 }
 
-func newPostgres(p *proof, r *runner) activity {
+func (s postgresSetup) create(p *proof, r *runner) activity {
 	if postgresPrograms() == "" || os.Geteuid() != 0 {
 		p.t.Fatal("-takeover.postgres needs Debian's package postgresql, and root to run it as another user")
 	}
-	g := &postgres{proof: p, runner: r, local: filepath.Join(p.cluster.Dir, "postgres")}
+	g := &postgres{postgresSetup: s, proof: p, runner: r, local: filepath.Join(p.cluster.Dir, s.name)}
 	harness.Run(p.t, "chmod", "o+x", p.cluster.Dir, filepath.Dir(p.cluster.Dir))
-	harness.Run(p.t, "install", "-d", "-o", "nobody", g.local, p.a.path("postgres"))
+	harness.Run(p.t, "install", "-d", "-o", "nobody", g.local, p.a.path(s.name))
 	check := func(err error) {
 		p.t.Helper()
 		if err != nil {
@@ -63,7 +77,7 @@ func newPostgres(p *proof, r *runner) activity {
 // command returns the command line of a program of PostgreSQL. The server ends with the test.
 func (g *postgres) command(program string, args ...string) []string {
 	return slices.Concat([]string{"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "--pdeathsig=QUIT",
-		"env", "--chdir=" + g.local, "PGHOST=" + g.local, "PGDATABASE=postgres", "PGDATA=" + g.a.path("postgres"),
+		"env", "--chdir=" + g.local, "PGHOST=" + g.local, "PGDATABASE=postgres", "PGDATA=" + g.a.path(g.name),
 		filepath.Join(postgresPrograms(), program)}, args)
 }
 
@@ -72,9 +86,9 @@ func (g *postgres) run(program string, args ...string) harness.Result {
 }
 
 func (g *postgres) start() error {
-	g.server = g.cluster.StartProgram("postgres", g.command("postgres", "-k", g.local, "--listen_addresses=",
-		"--shared_buffers=2MB", "--max_wal_size=8MB", "--min_wal_size=4MB", "--checkpoint_warning=0", "--log_checkpoints=off",
-		"--max_connections=10", "--restart_after_crash=off")...)
+	argv := g.command("postgres", "-k", g.local, "--listen_addresses=", "--checkpoint_warning=0", "--log_checkpoints=off",
+		"--max_connections=10", "--restart_after_crash=off")
+	g.server = g.cluster.StartProgram("postgres-"+g.name, append(argv, g.options...)...)
 	g.t.Cleanup(func() { _ = g.stop() }) // before the harness kills it, which would leave its shared memory
 	for deadline := time.Now().Add(3 * patience); g.run("pg_isready").Code != 0; time.Sleep(5 * stepPause) {
 		if !g.server.Alive() {
@@ -198,4 +212,30 @@ func (g *postgres) finish() error {
 	}
 	g.t.Logf("PostgreSQL has all %d transactions", g.committed)
 	return g.run("pg_amcheck", "--install-missing", "--heapallindexed", "--table=pgbench_*").Failure()
+}
+
+// siblingScript uses a file as a new backend of PostgreSQL does, and prints how that ends.
+const siblingScript = `
+import os
+if os.fork(): exit(os.wait()[1] != 0)
+os.setsid()
+f = os.open("table", os.O_RDWR)
+os.fstat(f)
+uses = [lambda: os.pread(f, 3, 0), lambda: os.lseek(f, 0, os.SEEK_END), lambda: os.pwrite(f, b"o", 0)]
+for call in uses + [lambda: os.fsync(f)] + uses:
+    try: print(call(), end=" ")
+    except OSError as e: print(-e.errno, end=" ")
+`
+
+func TestLoss_StopsTheOtherProcessesOfAServerUntilFsync(t *testing.T) {
+	harness.Parallel(t)
+	m := harness.StartCluster(t, 1).Mount(longFlush)
+	for name, lose := range map[string]func(){"a crash": m.KillWorker, "the end of the session": m.EndSession} {
+		m.Sh(patience, "printf old >table; sync table; printf newer 1<>table")
+		lose()
+		got := m.Sh(patience, "cat <>table 2>/dev/null || true; python3 -c '"+siblingScript+"'")
+		if want := "old-5 -5 -5 -5 b'old' 3 1"; strings.TrimSpace(got) != want {
+			t.Errorf("after %s: got %q, want %q", name, got, want)
+		}
+	}
 }

@@ -20,6 +20,7 @@ import (
 var (
 	takeoverUpgrades = flag.Int("takeover.upgrades", 2, "number of upgrades under load")
 	takeoverKills    = flag.Int("takeover.kills", 2, "number of kills under load")
+	takeoverEnds     = flag.Int("takeover.ends", 1, "number of ended sessions under databases")
 	takeoverNodes    = flag.Int("takeover.nodes", 1, "number of nodes for these")
 	takeoverPostgres = flag.Bool("takeover.postgres", false, "the load includes PostgreSQL with pgbench")
 )
@@ -47,7 +48,7 @@ type proof struct {
 	*scene
 	// These count takeovers. Activities rest from their first success after one until the next is due.
 	due, begun, ended atomic.Int64
-	kills             atomic.Int64 // that have begun
+	kills             atomic.Int64 // that have begun; an ended session counts as one
 	over              atomic.Bool
 	runners           []*runner
 	running           sync.WaitGroup
@@ -67,15 +68,44 @@ type runner struct {
 // The upgrades come first, because the mount remembers losses.
 func TestTakeoversUnderLoad(t *testing.T) {
 	harness.Parallel(t)
-	// The default --flush-age lets a crash also find flushes in progress.
-	p := &proof{scene: newScene(t, harness.StartCluster(t, *takeoverNodes), nil, "--flush-age=1s", "-o", "allow_other")}
-	activities := map[string]func(*proof, *runner) activity{
+	activities := makers{
 		"untar": newUntar, "log": newFollowedLog, "mapping": newMappedFile,
 		"flock": newContendedLock(flockKind, flockKind), "fcntl": newContendedLock(posixKind, ofdKind),
 	}
 	if *takeoverPostgres {
-		activities["PostgreSQL"] = newPostgres
+		activities["PostgreSQL"] = tinyPostgres.create
 	}
+	p := startProof(t, activities)
+	defer p.end()
+	p.repeat("upgrades", *takeoverUpgrades, func() { p.upgrade() })
+	if status := p.a.status(); strings.Contains(status, fusefs.LostPrefix) {
+		t.Errorf("the mount reports a loss:\n%s", status)
+	}
+	p.repeat("kills", *takeoverKills, p.kill)
+}
+
+func TestDatabases_KeepEveryCommittedRow(t *testing.T) {
+	harness.Parallel(t)
+	activities := makers{"SQLite": newSQLite("delete"), "SQLite WAL": newSQLite("wal")}
+	if *takeoverPostgres {
+		activities["PostgreSQL"], activities["tiny PostgreSQL"] = usualPostgres.create, tinyPostgres.create
+	}
+	p := startProof(t, activities)
+	defer p.end()
+	p.repeat("ended sessions", *takeoverEnds, func() {
+		p.kills.Add(1)
+		p.a.EndSession()
+	})
+	p.repeat("kills", *takeoverKills, p.kill)
+}
+
+// makers make activities, by their names.
+type makers map[string]func(*proof, *runner) activity
+
+func startProof(t *testing.T, activities makers) *proof {
+	// The default --flush-age lets a crash also find flushes in progress.
+	p := &proof{scene: newScene(t, harness.StartCluster(t, *takeoverNodes), nil, "--flush-age=1s", "-o", "allow_other")}
+
 	made := map[*runner]activity{}
 	for name, create := range activities {
 		r := &runner{name: name}
@@ -90,17 +120,17 @@ func TestTakeoversUnderLoad(t *testing.T) {
 			}
 		})
 	}
-	defer p.running.Wait()
-	defer p.over.Store(true)
+	return p
+}
 
-	p.repeat("upgrades", *takeoverUpgrades, func() { p.upgrade() })
-	if status := p.a.status(); strings.Contains(status, fusefs.LostPrefix) {
-		t.Errorf("the mount reports a loss:\n%s", status)
-	}
-	p.repeat("kills", *takeoverKills, func() {
-		p.kills.Add(1)
-		p.a.KillWorker()
-	})
+func (p *proof) end() {
+	p.over.Store(true)
+	p.running.Wait()
+}
+
+func (p *proof) kill() {
+	p.kills.Add(1)
+	p.a.KillWorker()
 }
 
 // repeat makes some takeovers. Between two of them, each activity must succeed once.

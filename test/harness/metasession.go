@@ -2,7 +2,9 @@ package harness
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -114,4 +116,37 @@ func (c *Cluster) endAway(sessions []fs.SessionStatus) {
 		_ = meta.CloseSession(ctx, sessions[i].Session) // the caller sees it in the next status
 		cancel()
 	}
+}
+
+// EndSession has the leader end the session of a mount that is stopped meanwhile, and waits for the next
+// session. It works only without TLS.
+func (m *Mount) EndSession() {
+	t := m.cluster.t
+	t.Helper()
+	old := m.sessionAfter(0)
+	m.Signal(syscall.SIGSTOP)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	err := dialMeta(t, m.cluster.Addrs()).CloseSession(ctx, old)
+	if m.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	m.sessionAfter(old.ID)
+}
+
+// sessionAfter waits until the mount has a later session than old.
+func (m *Mount) sessionAfter(old fs.SessionID) (found fs.Session) {
+	Eventually(m.cluster.t, 30*time.Second, func() error {
+		status, err := m.cluster.Status()
+		if err != nil {
+			return err
+		}
+		for _, s := range status.Sessions {
+			if found = s.Session; s.Mount.Path == m.Dir && s.ID > old {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s has no session after %d", m.Dir, old)
+	})
+	return found
 }

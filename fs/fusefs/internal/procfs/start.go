@@ -18,3 +18,27 @@ func StartOf(pid uint32) uint64 {
 	start, _ := strconv.ParseUint(string(fields[19]), 10, 64) // the kernel's format is always valid
 	return start
 }
+
+// IsDetachedChild reports whether a process runs the program of its parent, which has forked it, and leads a process
+// group of its own.
+func IsDetachedChild(pid uint32) bool {
+	const forkNoExec = 0x40 // PF_FORKNOEXEC
+	own := readStat(pid)
+	return own.flags&forkNoExec != 0 && own.group == pid && own.program == readStat(own.parent).program
+}
+
+// stat has fields of proc_pid_stat(5). It is zero if there is no such process.
+type stat struct {
+	program              string
+	parent, group, flags uint32
+}
+
+func readStat(pid uint32) (s stat) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // empty after an error
+	if end := bytes.LastIndexByte(text, ')'); end > 0 {
+		s.program = string(text[bytes.IndexByte(text, '(')+1 : end])
+		var skip string
+		_, _ = fmt.Sscan(string(text[end+1:]), &skip, &s.parent, &s.group, &skip, &skip, &skip, &s.flags) // always valid
+	}
+	return s
+}

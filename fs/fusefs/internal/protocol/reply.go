@@ -31,9 +31,18 @@ func (c *Conn) EntryTimeout(v vfs.Validity) time.Duration {
 	return max(v.Entry, c.CacheTimeout)
 }
 
+// AttrTimeout returns how long the kernel may cache attributes. After a loss it must ask, so that a seek to
+// the end of the file can fail.
+func (c *Conn) AttrTimeout(ino fs.Ino, valid time.Duration) time.Duration {
+	if valid > 0 && c.FS.HasLosses(ino) {
+		return 0
+	}
+	return max(valid, c.CacheTimeout)
+}
+
 // FillAttrOut fills in attributes that the kernel may cache for the time valid.
 func (c *Conn) FillAttrOut(out *fuse.AttrOut, a *fs.Attr, valid time.Duration) {
-	out.SetTimeout(max(valid, c.CacheTimeout))
+	out.SetTimeout(c.AttrTimeout(a.Ino, valid))
 	FillAttr(&out.Attr, a)
 }
 

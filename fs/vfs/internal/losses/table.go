@@ -144,6 +144,13 @@ func earlierError(code fs.Code) error {
 	return fmt.Errorf("before this process took over the mount: %w", fs.FromCode(code))
 }
 
+// Has reports whether an inode has an entry.
+func (t *Table) Has(ino fs.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.entries[ino] != nil
+}
+
 // Inodes returns the inodes that have an entry.
 func (t *Table) Inodes() []fs.Ino {
 	t.mu.Lock()
