@@ -97,3 +97,12 @@ func (o *RemoveTree) Effects() Effects {
 }
 func (o *RemoveTree) Describe() string { return fmt.Sprintf("remove tree %d/%s", o.Parent, o.Name) }
 func (*RemoveTree) isOp()              {}
+
+// MaySwitchTrashOn reports whether an operation changes XattrTrash to anything but TrashOff.
+func MaySwitchTrashOn(op Op) bool {
+	if set, ok := op.(*Setxattr); ok {
+		return set.Name == XattrTrash && string(set.Value) != TrashOff
+	}
+	remove, ok := op.(*Removexattr)
+	return ok && remove.Name == XattrTrash
+}

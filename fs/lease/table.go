@@ -88,6 +88,18 @@ func (t *Table) Cancel(r *Request) {
 	t.serve(r.Ino)
 }
 
+// Withhold turns the waiting requests of a session for exclusive leases into reads without a lease.
+func (t *Table) Withhold(s fs.SessionID) {
+	if own := t.sessions[s]; own != nil {
+		for r := range own.waiting {
+			if r.Kind == Hold && r.Mode == Exclusive {
+				r.Kind, r.Mode = Look, None
+				t.serve(r.Ino)
+			}
+		}
+	}
+}
+
 // End finishes an admitted Change or Stray. The caller must have applied its transaction, or know
 // that it will never be applied.
 func (t *Table) End(r *Request) {

@@ -197,3 +197,38 @@ func TestLostOperation_IsReportedByADirectoryThatIsOpenedLater(t *testing.T) {
 		mustBeErr(t, d.Fsync(ctxT(t)), fs.ErrQuota)
 	})
 }
+
+func TestSubtreeMount_KeepsItsWorkInADirectoryThatIsMovedOut(t *testing.T) {
+	for name, flags := range map[string]fs.RenameFlags{"move": 0, "exchange": fs.RenameExchange} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{})
+			whole, ctx := w.leased(t, Config{}), ctxT(t)
+			sub, f := whole.mkdir(fs.RootIno, "sub"), whole.stored("f", []byte("one"))
+			whole.mkdir(fs.RootIno, "out")
+			deep := whole.mkdir(whole.mkdir(sub, "dir"), "deep")
+			if err := errors.Join(whole.Rename(ctx, fs.RootIno, "f", deep, "f", 0), whole.Sync(ctx)); err != nil {
+				t.Fatal(err)
+			}
+			w.wrap = func(m fs.Meta) fs.Meta { return withCaller{m} }
+			m := w.mount(t, Config{Mount: fs.Mount{Subtree: "/sub"}})
+			eventually(t, "leases may be used", m.cache.Valid)
+			_, h, _, err := m.FS.Open(ctx, f.Ino(), rw)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer h.Release()
+			h.mustWrite(t, []byte("two"), 3)
+			if flags == 0 {
+				err = whole.Rename(ctx, sub, "dir", fs.RootIno, "out", flags)
+			} else {
+				err = whole.Rename(ctx, fs.RootIno, "out", sub, "dir", flags)
+			}
+			if err := errors.Join(err, m.Sync(ctx)); err != nil {
+				t.Fatal(err)
+			}
+			_, err = h.Write(ctx, []byte("three"), 6)
+			mustBeErr(t, err, fs.ErrAccess)
+			f.mustBe(t, []byte("onetwo"))
+		})
+	}
+}

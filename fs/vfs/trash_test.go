@@ -172,3 +172,32 @@ func TestTrash_ItsUnflushedDataDoesNotKeepAFileOpen(t *testing.T) {
 		mustBeErr(t, err, fs.ErrNotExist)
 	})
 }
+
+func TestTrash_ThatIsSwitchedOnGetsNoFileWithoutItsData(t *testing.T) {
+	for who, name := range []string{"by the same mount", "by another mount"} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			w := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000})
+			a, b, ctx := w.leased(t, Config{}), w.leased(t, Config{}), ctxT(t)
+			must := func(errs ...error) {
+				t.Helper()
+				if err := errors.Join(errs...); err != nil {
+					t.Fatal(err)
+				}
+			}
+			dir := a.mkdir(fs.RootIno, "dir")
+			must(a.Setxattr(ctx, fs.RootIno, fs.XattrTrash, []byte(fs.TrashOff), 0))
+			h := a.create("f")
+			must(a.Rename(ctx, fs.RootIno, "f", dir, "f", 0), a.Sync(ctx))
+			h.mustWrite(t, []byte("data"), 0)
+			h.Release()
+			if must(a.Unlink(ctx, dir, "f")); a.writer.MemoryInUse() != 0 {
+				t.Fatal("the data is kept, although the trash is off")
+			}
+			must([]*mount{a, b}[who].Removexattr(ctx, fs.RootIno, fs.XattrTrash), b.Sync(ctx), a.Sync(ctx))
+			trash := dir.In(fs.Trash)
+			lookup := func(ctx context.Context, r fs.Reader) (fs.Attr, error) { return r.Lookup(ctx, trash, "f") }
+			_, err := ReadPast(ctx, b.FS, trash, lookup)
+			mustBeErr(t, err, fs.ErrNotExist)
+		})
+	}
+}

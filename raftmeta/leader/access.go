@@ -3,10 +3,12 @@ package leader
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leases"
 	"dfs/raftmeta/state"
 )
 
@@ -95,4 +97,60 @@ func (l *Leader) RevokeCertificate(ctx context.Context, name string) error {
 		return fmt.Errorf("revoke the certificates named %q: %w", name, err)
 	}
 	return nil
+}
+
+// beginDrained is begin for a transaction that may move a directory out of the subtrees of other sessions.
+// Their work below it would be refused afterwards, so they commit first. No names are locked meanwhile.
+func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.SessionID) (*leases.Transaction, error) {
+	work, err := m.begin(ctx, tx)
+	if c := fs.LeasesOf(ctx); err != nil || c != nil && c.Journal { // a journal moves no directory into another
+		return work, err
+	}
+	s, err := m.losingDirectory(tx, drained)
+	if s == 0 && err == nil {
+		return work, nil
+	}
+	if work.End(false); err != nil {
+		return nil, err
+	}
+	end, err := m.l.sessions.leases.Drain(ctx, s)
+	if err == nil {
+		work, err = m.beginDrained(ctx, tx, append(drained, s))
+	}
+	if err != nil {
+		end()
+		return nil, err
+	}
+	work.AtEnd(end)
+	return work, nil
+}
+
+// losingDirectory returns a session, apart from some, out of whose subtree a transaction moves a directory, or 0.
+func (m committer) losingDirectory(tx *fs.Tx, except []fs.SessionID) (fs.SessionID, error) {
+	for _, op := range tx.Ops {
+		move, ok := op.(*fs.Rename)
+		if !ok || move.Parent == move.NewParent {
+			continue
+		}
+		var left []fs.Ino
+		if err := m.l.local(func(v *readView) (err error) { left, err = v.TreesLeftBy(move); return err }); err != nil {
+			return 0, err
+		}
+		if s := m.l.sessions.writerIn(left, append(except, tx.ID.Session)); s != 0 {
+			return s, nil
+		}
+	}
+	return 0, nil
+}
+
+// writerIn returns a session, apart from some, that may change the subtree at one of some roots, or 0.
+func (t *sessionTable) writerIn(roots []fs.Ino, except []fs.SessionID) fs.SessionID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, e := range t.sessions {
+		if !e.ReadOnly && slices.Contains(roots, e.Root) && !slices.Contains(except, id) {
+			return id
+		}
+	}
+	return 0
 }

@@ -47,14 +47,19 @@ func (l *Leader) tidyNumber() uint64 {
 func (l *Leader) tidy(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, tidyWait)
 	defer cancel()
+	older, err := l.awaitTidy(ctx)
+	return err == nil && !older
+}
+
+// awaitTidy is tidy without its limit of time. older says that a mount is too old to answer.
+func (l *Leader) awaitTidy(ctx context.Context) (older bool, err error) {
 	l.reclaimer.rounds.Add(1)
 	number := l.tidyNumber()
-	older := false
-	err := l.sessions.awaitAll(ctx, func(e *session) bool {
+	err = l.sessions.awaitAll(ctx, func(e *session) bool {
 		older = older || !e.confirms
 		return !e.confirms || e.tidied >= number
 	})
-	return err == nil && !older
+	return older, err
 }
 
 // reapFor deletes the removed files that take space in some exhausted accounts, and that no mount has open.

@@ -187,7 +187,7 @@ func (s *stream) take() (event fs.Event, ok bool) {
 		event.Extended, s.extends = s.extends, false
 		event.LockRecalls, s.returns = s.returns, nil
 		event.LockChecks, event.LockCheck, s.checks, s.check = s.checks, s.check, nil, 0
-	case s.ack > 0 || s.event.Nodes != nil || s.tickets != nil:
+	case s.ack > 0 || s.event.Nodes != nil || s.event.Barrier != 0 || s.event.Tidy != 0 || s.tickets != nil:
 		event = s.event
 		event.Ack, event.Tickets = s.ack, s.tickets
 		s.ack, s.event, s.tickets = 0, fs.Event{}, nil

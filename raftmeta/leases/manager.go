@@ -40,9 +40,11 @@ type Manager struct {
 
 // session is a live session.
 type session struct {
-	push  func([]fs.Revocation) // puts recalls on its newest stream; nil: it has none
-	limit time.Duration         // how long it may take to acknowledge a recall
-	asked map[fs.Ino]asked      // its recalls that are not acknowledged
+	push   func([]fs.Revocation) // puts recalls on its newest stream; nil: it has none
+	limit  time.Duration         // how long it may take to acknowledge a recall
+	asked  map[fs.Ino]asked      // its recalls that are not acknowledged
+	drains int                   // calls of Drain that have not ended
+
 }
 
 // New begins a term. The live sessions may hold leases from earlier terms, until they have told

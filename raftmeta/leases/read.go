@@ -153,14 +153,19 @@ func (m *Manager) within(ctx context.Context, moment time.Duration, list []pendi
 }
 
 // reading makes the request for a read. mu is held. A session gets no lease if it has fs.LeasesMax
-// already, or no stream to which a recall could be sent.
+// already.
 func (m *Manager) reading(s fs.SessionID, want fs.LeaseMode, ino fs.Ino) *lease.Request {
 	r := &lease.Request{Session: s, Ino: ino}
-	if s != 0 && want > fs.LeaseNone && m.sessions[s].push != nil &&
+	if s != 0 && want > fs.LeaseNone && m.sessions[s].mayGet(want) &&
 		(m.table.Count(s) < fs.LeasesMax || m.table.Holds(s, ino) >= want) {
 		r.Kind, r.Mode = lease.Hold, want
 	}
 	return r
+}
+
+// mayGet is false without a stream to which a recall could be sent, and for exclusive leases during a Drain.
+func (s *session) mayGet(mode fs.LeaseMode) bool {
+	return s.push != nil && (mode < fs.LeaseExclusive || s.drains == 0)
 }
 
 func grants(list []pending) (leases []fs.Lease) {

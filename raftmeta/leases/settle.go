@@ -2,6 +2,7 @@ package leases
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -32,6 +33,27 @@ func (m *Manager) Settle(ctx context.Context) error {
 		all.Go(func() error { return m.settleSession(ctx, s) })
 	}
 	return all.Wait()
+}
+
+// Drain is Settle for one session. That gets no exclusive lease until end is called, so its mount
+// acknowledges nothing that the leader has not decided. The caller must call end, also after an error.
+func (m *Manager) Drain(ctx context.Context, s fs.SessionID) (end func(), err error) {
+	end = func() {}
+	err = m.do(func() error {
+		if m.table.Owes(s) && !m.silent[s] {
+			return fmt.Errorf("session %d has yet to reclaim its leases: %w", s, fs.ErrUnavailable)
+		}
+		if one := m.sessions[s]; one != nil {
+			one.drains++
+			end = func() { _ = m.do(func() error { one.drains--; return nil }) } // an error: the term has ended
+			m.table.Withhold(s)
+		}
+		return nil
+	})
+	if err != nil {
+		return end, err
+	}
+	return end, m.settleSession(ctx, s)
 }
 
 // settleSession recalls each lease of a session at most once. If the session has acquired it again, that

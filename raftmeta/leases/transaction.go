@@ -20,6 +20,7 @@ type Transaction struct {
 	names   []fs.Name // locked
 	created []fs.Lease
 	unknown []fs.Lease // those of created that no earlier attempt has granted
+	atEnd   []func()
 }
 
 // Begin waits until a session's transaction may be proposed in this term. End must follow. call
@@ -118,7 +119,7 @@ func (w *Transaction) lock(ctx context.Context, names []fs.Name) error {
 func (w *Transaction) grantCreated(inos []fs.Ino, used bool) {
 	_ = w.manager.do(func() error {
 		for _, ino := range inos {
-			if one := w.manager.sessions[w.session]; one == nil || one.push == nil ||
+			if one := w.manager.sessions[w.session]; one == nil || one.push == nil || one.drains > 0 && !used ||
 				w.manager.table.Count(w.session) >= fs.LeasesMax {
 				break
 			}
@@ -146,8 +147,14 @@ func (w *Transaction) End(done bool) {
 	w.manager.end(w.created, w.session, done)
 	w.manager.abandon(w.let)
 	w.manager.unlockNames(w.names)
-	w.let, w.names = nil, nil
+	for _, end := range w.atEnd {
+		end()
+	}
+	w.let, w.names, w.atEnd = nil, nil, nil
 }
+
+// AtEnd has End call a function.
+func (w *Transaction) AtEnd(f func()) { w.atEnd = append(w.atEnd, f) }
 
 // end removes the leases on inodes that were not created. The others are on their way to the
 // session from now on.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
@@ -274,6 +275,29 @@ func (v View) Ancestors(ino fs.Ino) ([]fs.Ino, error) {
 		}
 	}
 	return list, nil
+}
+
+// TreesLeftBy returns the directories below which a rename takes a directory away.
+func (v View) TreesLeftBy(op *fs.Rename) ([]fs.Ino, error) {
+	left, err := v.treesLeft(op.Parent, op.Name, op.NewParent)
+	if err != nil || op.Flags&fs.RenameExchange == 0 {
+		return left, err
+	}
+	more, err := v.treesLeft(op.NewParent, op.NewName, op.Parent)
+	return append(left, more...), err
+}
+
+func (v View) treesLeft(from fs.Ino, name string, to fs.Ino) ([]fs.Ino, error) {
+	a, err := v.Lookup(from, name)
+	if err != nil || !a.IsDir() {
+		return nil, nil // the rename meets the error, too
+	}
+	before, err1 := v.Ancestors(a.Ino)
+	after, err2 := v.Ancestors(to)
+	if err = cmp.Or(err1, err2); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(before, func(dir fs.Ino) bool { return dir == to || slices.Contains(after, dir) }), err
 }
 
 // Path returns a path of an inode from the root, "/" for the root itself. It reads whole

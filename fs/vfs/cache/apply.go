@@ -33,7 +33,7 @@ func (c *Cache) Apply(ops []fs.Op, reserved *reservation.Table, open func() *jou
 	if obstacle != nil {
 		return nil, obstacle, nil
 	}
-	if slices.ContainsFunc(ops, c.needsLeader) ||
+	if slices.ContainsFunc(ops, c.needsLeader) || slices.ContainsFunc(ops, fs.MaySwitchTrashOn) ||
 		slices.ContainsFunc(inos, c.isUnnamed) { // no lease keeps the leader from deleting it, once it is closed
 		return nil, &Obstacle{}, nil
 	}

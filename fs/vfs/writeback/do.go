@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
@@ -17,6 +18,10 @@ import (
 // applyTries bounds how often an operation fetches missing leases and records before the leader
 // decides it.
 const applyTries = 16
+
+// renameHold bounds how long a rename keeps its leases from being released. The leader may make it wait for
+// a lease of another mount, whose own call waits for one of these.
+const renameHold = 500 * time.Millisecond
 
 // Do runs operations atomically, and returns their results, or the refusal as an error. If
 // possible, the mount applies them to its cached records and adds them to the journal, which
@@ -44,13 +49,23 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 	if err != nil {
 		return nil, err
 	}
-	defer done()
-	if !held && slices.ContainsFunc(ops, isRename) {
+	if !slices.ContainsFunc(ops, isRename) {
+		defer done()
+		return w.doAcquired(ctx, needs, ops)
+	}
+	limit := time.AfterFunc(renameHold, done)
+	results, err := w.doAcquired(ctx, needs, ops)
+	inTime := limit.Stop()
+	if inTime {
+		defer done()
+	}
+	if !held || !inTime {
 		// The kernel keeps a moved dentry for the time-out that it had in the old directory.
 		// Without a lease on the new directory, no revocation would invalidate it.
-		defer w.cache.Kernel().DropNames()
+		w.cache.Kernel().DropNames()
 	}
-	return w.doAcquired(ctx, needs, ops)
+	return results, err
+
 }
 
 func isRename(op fs.Op) bool {

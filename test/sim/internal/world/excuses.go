@@ -182,7 +182,10 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	case fs.CodeQuota, fs.CodeCrossDevice:
 		return oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
 	case fs.CodeAccess:
-		return m.mayBeOutOfReach(oldest)
+		isLinked := slices.ContainsFunc(m.calls, func(k *call) bool { return k.linked == ino })
+		if m.mayBeOutOfReach(oldest) && (isLinked || m.isDisturbed(oldest.began)) { // it may have been away
+			return true
+		}
 	}
 	// A change that builds on a lost one may be refused for any reason.
 	return m.isLostFile(ino) || m.hasLostSession(oldest) ||
