@@ -26,5 +26,5 @@ func (o *file) lostBySibling(r *protocol.Request) error {
 	if lost == nil || r.In.Pid != 0 && !procfs.IsDetachedChild(r.In.Pid) { // 0: it is in an outer namespace
 		return nil
 	}
-	return fmt.Errorf("%v; restart the database, or accept that with \"sync FILE\": %w", lost, fs.ErrFenced)
+	return fmt.Errorf("%v; restart the database, or run \"sync FILE\" and open it again: %w", lost, fs.ErrFenced)
 }

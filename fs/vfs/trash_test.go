@@ -174,7 +174,11 @@ func TestTrash_ItsUnflushedDataDoesNotKeepAFileOpen(t *testing.T) {
 }
 
 func TestTrash_ThatIsSwitchedOnGetsNoFileWithoutItsData(t *testing.T) {
-	for who, name := range []string{"by the same mount", "by another mount"} {
+	for name, switchOn := range map[string]func(a, b *mount, top fs.Ino) error{
+		"by the same mount": func(a, _ *mount, top fs.Ino) error { return a.Removexattr(ctxT(a.t), top, fs.XattrTrash) },
+		"by another mount":  func(_, b *mount, top fs.Ino) error { return b.Removexattr(ctxT(b.t), top, fs.XattrTrash) },
+		"by a move":         func(_, b *mount, top fs.Ino) error { return b.Rename(ctxT(b.t), top, "mid", fs.RootIno, "mid", 0) },
+	} {
 		runInFakeTime(t, name, func(t *testing.T) {
 			w := newWorld(t, memleader.Config{Trash: true, TimeoutMillis: 600_000})
 			a, b, ctx := w.leased(t, Config{}), w.leased(t, Config{}), ctxT(t)
@@ -184,8 +188,9 @@ func TestTrash_ThatIsSwitchedOnGetsNoFileWithoutItsData(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			dir := a.mkdir(fs.RootIno, "dir")
-			must(a.Setxattr(ctx, fs.RootIno, fs.XattrTrash, []byte(fs.TrashOff), 0))
+			top := a.mkdir(fs.RootIno, "top")
+			dir := a.mkdir(a.mkdir(top, "mid"), "dir")
+			must(a.Setxattr(ctx, top, fs.XattrTrash, []byte(fs.TrashOff), 0))
 			h := a.create("f")
 			must(a.Rename(ctx, fs.RootIno, "f", dir, "f", 0), a.Sync(ctx))
 			h.mustWrite(t, []byte("data"), 0)
@@ -193,7 +198,7 @@ func TestTrash_ThatIsSwitchedOnGetsNoFileWithoutItsData(t *testing.T) {
 			if must(a.Unlink(ctx, dir, "f")); a.writer.MemoryInUse() != 0 {
 				t.Fatal("the data is kept, although the trash is off")
 			}
-			must([]*mount{a, b}[who].Removexattr(ctx, fs.RootIno, fs.XattrTrash), b.Sync(ctx), a.Sync(ctx))
+			must(switchOn(a, b, top), b.Sync(ctx), a.Sync(ctx))
 			trash := dir.In(fs.Trash)
 			lookup := func(ctx context.Context, r fs.Reader) (fs.Attr, error) { return r.Lookup(ctx, trash, "f") }
 			_, err := ReadPast(ctx, b.FS, trash, lookup)

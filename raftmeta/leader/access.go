@@ -106,7 +106,12 @@ func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.Ses
 	if c := fs.LeasesOf(ctx); err != nil || c != nil && c.Journal { // a journal moves no directory into another
 		return work, err
 	}
-	s, err := m.losingDirectory(tx, drained)
+	move, err := m.moveBy(tx)
+	s := m.l.sessions.writerIn(move.Leaves, append(drained, tx.ID.Session))
+	if s == 0 && err == nil && move.StartsTrash {
+		_, err = m.l.awaitTidy(ctx) // mounts have dropped the data of what they deleted while it was off
+	}
+
 	if s == 0 && err == nil {
 		return work, nil
 	}
@@ -125,26 +130,27 @@ func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.Ses
 	return work, nil
 }
 
-// losingDirectory returns a session, apart from some, out of whose subtree a transaction moves a directory, or 0.
-func (m committer) losingDirectory(tx *fs.Tx, except []fs.SessionID) (fs.SessionID, error) {
+// moveBy returns what a transaction changes for files on which it needs no leases.
+func (m committer) moveBy(tx *fs.Tx) (all state.Move, err error) {
+	all.StartsTrash = slices.ContainsFunc(tx.Ops, fs.MaySwitchTrashOn)
 	for _, op := range tx.Ops {
-		move, ok := op.(*fs.Rename)
-		if !ok || move.Parent == move.NewParent {
-			continue
-		}
-		var left []fs.Ino
-		if err := m.l.local(func(v *readView) (err error) { left, err = v.TreesLeftBy(move); return err }); err != nil {
-			return 0, err
-		}
-		if s := m.l.sessions.writerIn(left, append(except, tx.ID.Session)); s != 0 {
-			return s, nil
+		if rename, ok := op.(*fs.Rename); ok && rename.Parent != rename.NewParent && err == nil {
+			err = m.l.local(func(v *readView) error {
+				one := v.MoveBy(rename)
+				all.Leaves, all.StartsTrash = append(all.Leaves, one.Leaves...), all.StartsTrash || one.StartsTrash
+				return nil
+			})
 		}
 	}
-	return 0, nil
+	return all, err
 }
 
 // writerIn returns a session, apart from some, that may change the subtree at one of some roots, or 0.
 func (t *sessionTable) writerIn(roots []fs.Ino, except []fs.SessionID) fs.SessionID {
+	if len(roots) == 0 {
+		return 0
+	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, e := range t.sessions {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -160,17 +159,13 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte, squash
 	if err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	// A session that has applied the transaction to its own records keeps the leases even if an
-	// earlier attempt has carried it out: nobody else could reach the inodes since.
-	journal := fs.LeasesOf(ctx) != nil && fs.LeasesOf(ctx).Journal
-	encoded, err = m.withoutCapabilities(tx, encoded, changedFiles(ctx, tx, squash))
-	if err == nil && !journal && slices.ContainsFunc(tx.Ops, fs.MaySwitchTrashOn) {
-		_, err = m.l.awaitTidy(ctx) // mounts have dropped the data of what they deleted while it was off
-	}
-	if err != nil {
+	if encoded, err = m.withoutCapabilities(tx, encoded, changedFiles(ctx, tx, squash)); err != nil {
 		work.End(false)
 		return nil, fmt.Errorf("commit: %w", err)
 	}
+	// A session that has applied the transaction to its own records keeps the leases even if an
+	// earlier attempt has carried it out: nobody else could reach the inodes since.
+	journal := fs.LeasesOf(ctx) != nil && fs.LeasesOf(ctx).Journal
 	created := func(a *Outcome) bool { return a.carriedOut() || journal && a.succeeded() }
 	a, refusal := m.propose(ctx, tx, encoded, func(a Outcome) { work.End(created(&a)) })
 	if refusal != nil {

@@ -277,27 +277,34 @@ func (v View) Ancestors(ino fs.Ino) ([]fs.Ino, error) {
 	return list, nil
 }
 
-// TreesLeftBy returns the directories below which a rename takes a directory away.
-func (v View) TreesLeftBy(op *fs.Rename) ([]fs.Ino, error) {
-	left, err := v.treesLeft(op.Parent, op.Name, op.NewParent)
-	if err != nil || op.Flags&fs.RenameExchange == 0 {
-		return left, err
-	}
-	more, err := v.treesLeft(op.NewParent, op.NewName, op.Parent)
-	return append(left, more...), err
+// Move says what a rename changes for the files below the directories that it moves.
+type Move struct {
+	Leaves      []fs.Ino // the directories that are no longer above them
+	StartsTrash bool     // the trash was off at the old place, and is on at the new one
 }
 
-func (v View) treesLeft(from fs.Ino, name string, to fs.Ino) ([]fs.Ino, error) {
-	a, err := v.Lookup(from, name)
-	if err != nil || !a.IsDir() {
-		return nil, nil // the rename meets the error, too
+// MoveBy returns the effect of a rename. It leaves errors to the rename itself.
+func (v View) MoveBy(op *fs.Rename) (m Move) {
+	v.addMove(&m, op.Parent, op.Name, op.NewParent)
+	if op.Flags&fs.RenameExchange != 0 {
+		v.addMove(&m, op.NewParent, op.NewName, op.Parent)
 	}
-	before, err1 := v.Ancestors(a.Ino)
-	after, err2 := v.Ancestors(to)
-	if err = cmp.Or(err1, err2); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+	return m
+}
+
+func (v View) addMove(m *Move, from fs.Ino, name string, to fs.Ino) {
+	parent, err1 := v.Getattr(from)
+	a, err2 := v.Lookup(from, name)
+	if cmp.Or(err1, err2) != nil || !a.IsDir() || parent.Nlink == 0 { // no other mount works in a staged tree
+		return
 	}
-	return slices.DeleteFunc(before, func(dir fs.Ino) bool { return dir == to || slices.Contains(after, dir) }), err
+	before, _ := v.Ancestors(a.Ino)
+	after, _ := v.Ancestors(to)
+	stays := func(dir fs.Ino) bool { return dir == to || slices.Contains(after, dir) }
+	m.Leaves = append(m.Leaves, slices.DeleteFunc(before, stays)...)
+	old, _ := record.TrashTime(v.r, from, v.ancestry().Inode)
+	now, _ := record.TrashTime(v.r, to, v.ancestry().Inode)
+	m.StartsTrash = m.StartsTrash || old == 0 && now > 0
 }
 
 // Path returns a path of an inode from the root, "/" for the root itself. It reads whole

@@ -20,7 +20,8 @@ import (
 const applyTries = 16
 
 // renameHold bounds how long a rename keeps its leases from being released. The leader may make it wait for
-// a lease of another mount, whose own call waits for one of these.
+// a lease of another mount, whose own call waits for one of these. A switch of the trash waits for other mounts, too.
+
 const renameHold = 500 * time.Millisecond
 
 // Do runs operations atomically, and returns their results, or the refusal as an error. If
@@ -49,7 +50,7 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(ops, isRename) {
+	if !slices.ContainsFunc(ops, isRename) && !slices.ContainsFunc(ops, fs.MaySwitchTrashOn) {
 		defer done()
 		return w.doAcquired(ctx, needs, ops)
 	}

@@ -171,7 +171,11 @@ func (d *droppedFiles) has(ino fs.Ino) bool {
 
 // CommitDeletions implements client.Hooks.CommitDeletions. What fails is reported as a loss, or tried again.
 func (w *Writer) CommitDeletions(ctx context.Context) {
-	err := w.commitWholeJournal(ctx)
+	jobs := w.journal.all()
+	for _, j := range jobs {
+		w.start(ctx, j)
+	}
+	err := awaitJobs(ctx, jobs) // without a time-out, because the leader relies on it
 	for _, n := range w.dirty.all() {
 		err = cmp.Or(err, w.FlushIfDeleted(ctx, n.ino))
 	}

@@ -18,7 +18,7 @@ func (c *Conn) FillEntry(out *fuse.EntryOut, a *fs.Attr, v vfs.Validity) {
 	out.NodeId = c.NodeOf(a.Ino)
 	out.Generation = uint64(c.Generation)
 	out.SetEntryTimeout(c.EntryTimeout(v))
-	out.SetAttrTimeout(c.CacheTimeout)
+	out.SetAttrTimeout(c.AttrTimeout(a.Ino, 0))
 	FillAttr(&out.Attr, a)
 }
 
@@ -34,10 +34,10 @@ func (c *Conn) EntryTimeout(v vfs.Validity) time.Duration {
 // AttrTimeout returns how long the kernel may cache attributes. After a loss it must ask, so that a seek to
 // the end of the file can fail.
 func (c *Conn) AttrTimeout(ino fs.Ino, valid time.Duration) time.Duration {
-	if valid > 0 && c.FS.HasLosses(ino) {
+	if valid = max(valid, c.CacheTimeout); valid > 0 && c.FS.HasLosses(ino) {
 		return 0
 	}
-	return max(valid, c.CacheTimeout)
+	return valid
 }
 
 // FillAttrOut fills in attributes that the kernel may cache for the time valid.
