@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"dfs/fs"
 	"dfs/raftmeta/memleader"
@@ -231,4 +232,26 @@ func TestSubtreeMount_KeepsItsWorkInADirectoryThatIsMovedOut(t *testing.T) {
 			f.mustBe(t, []byte("onetwo"))
 		})
 	}
+}
+
+func TestTmpfile_ObeysAQuotaThatItJoinsByALink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
+		m, ctx := w.leased(t, Config{}), ctxT(t)
+		_, h, err := m.Tmpfile(ctx, Caller{}, fs.RootIno, 0o600, rw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer h.Release()
+		w.setQuota(t, "/", 0, fs.Limits{Bytes: 10_000})
+		time.Sleep(5 * time.Second) // for the scan
+		h.mustWrite(t, []byte("one"), 0)
+		if _, err := m.Link(ctx, h.Ino(), fs.RootIno, "f"); err != nil {
+			t.Fatal(err)
+		}
+		n, _ := h.Write(ctx, make([]byte, 20_000), 3)
+		if err := m.Sync(ctx); err != nil || n > 10_000 {
+			t.Errorf("the write has taken %d bytes; sync: %v", n, err)
+		}
+	})
 }

@@ -124,6 +124,18 @@ func (t *Table) Reset() {
 	clear(t.trees)
 }
 
+// ForgetLinked is called when the leader has decided operations. A file without a name may be in no quota
+// tree, and join one by a link.
+func (t *Table) ForgetLinked(ops []fs.Op) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, op := range ops {
+		if link, ok := op.(*fs.Link); ok {
+			delete(t.trees, link.Ino)
+		}
+	}
+}
+
 func (t *Table) take(add *fs.Addition, now time.Time) bool {
 	of, known := t.tree(add.Ino, now)
 	if !known || add.Usage == (fs.Usage{}) {
