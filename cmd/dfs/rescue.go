@@ -42,7 +42,7 @@ func rescueCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "rescue", Short: "Put back the unsynced files that a mount has saved", Long: rescueLong,
 		Example: "  dfs rescue ls\n  dfs rescue apply", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-		add := func(name, short string) {
+	add := func(name, short string) {
 		r := &rescueRun{applies: name == "apply"}
 		r.cmd = &cobra.Command{Use: name + " [DIRECTORY...]", Short: short, Long: rescueLong, Example: "  dfs rescue " + name,
 			RunE: func(_ *cobra.Command, args []string) error { return r.run(args) }}
