@@ -82,7 +82,7 @@ func (u atimeUpdater) sendAtimes(ctx context.Context) {
 		u.cfg.Logger.Debug("access times are lost", "inodes", len(ops), "err", err)
 	}
 	for _, r := range results {
-		u.view(r.Attr)
+		u.writer.ObserveAtime(r.Attr)
 	}
 }
 

@@ -45,7 +45,13 @@ func (v clusterView) HasLimits() (bool, error) {
 }
 
 // HasBorders reports whether a directory other than the root has a quota or policy, or is still losing one.
+// The edge of a tree's scan is a border, too.
 func (v View) HasBorders() (found bool, err error) {
+	var a record.Accounting
+	if _, err := record.Get(v.r, []byte(record.KeyAccounting), &a); err != nil || a.Walking != 0 || a.Waiting > 0 {
+		return err == nil, err
+	}
+
 	err = v.accounts(record.KeyTree, record.TreeKey(fs.RootIno+1), func(uint64, *record.Account) bool {
 		found = true
 		return false

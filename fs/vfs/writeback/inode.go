@@ -244,6 +244,18 @@ func (n *Inode) Usable() error {
 	return nil
 }
 
+// ObserveAtime takes in the result of an fs.UpdateAtime. That waits for no lease, so a later Version may be
+// half of another mount's flush.
+func (w *Writer) ObserveAtime(a fs.Attr) {
+	w.ifInUse(a.Ino, func(n *Inode) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.attr.Version == a.Version {
+			n.attr.Atime = a.Atime
+		}
+	})
+}
+
 // NameRemoved is NameRemovedFrom for an unknown directory.
 //
 // Deprecated: Use NameRemovedFrom.

@@ -23,6 +23,8 @@ type write struct {
 	origin  *session.Origin
 	session *session.Session // of the exclusive lease; nil for pages of a mapping, which need none
 	reserve reserveWait
+	appends bool
+
 	tries   int   // of a direct write
 	unknown error // why a direct write has no known outcome; a repetition could append twice
 	yielded bool  // the write has yielded the lease once, or must not; see takeMemory
@@ -34,9 +36,9 @@ type write struct {
 // ErrFileTooBig; ErrQuota and ErrNoSpace; ErrPermission if flags forbid it; ErrUnavailable if
 // nothing can be flushed; ErrFenced if the session ends meanwhile.
 func (n *Inode) Write(ctx context.Context, p []byte, off uint64, appends bool, removes Privileges) (done int, err error) {
-	wr := write{n: n, removes: removes, origin: session.OriginOf(n.w.client.Begin(ctx))}
+	wr := write{n: n, removes: removes, appends: appends, origin: session.OriginOf(n.w.client.Begin(ctx))}
 	for {
-		if done, err = wr.writeLeased(ctx, p, off, appends); !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil {
+		if done, err = wr.writeLeased(ctx, p, off); !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil {
 			return done, err
 		}
 	}
@@ -50,16 +52,16 @@ func (n *Inode) WriteUncached(ctx context.Context, p []byte, off uint64, removes
 		if done, err = wr.writeIfContended(ctx, p, off); done > 0 || err != nil {
 			return done, err
 		}
-		if done, err = wr.writeLeased(ctx, p, off, false); !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil {
+		if done, err = wr.writeLeased(ctx, p, off); !errors.Is(err, cache.ErrWanted) || ctx.Err() != nil {
 			return done, err
 		}
 	}
 }
 
 // writeLeased is writeExclusive within the time limit of waitWithProgress.
-func (wr *write) writeLeased(ctx context.Context, p []byte, off uint64, appends bool) (done int, err error) {
+func (wr *write) writeLeased(ctx context.Context, p []byte, off uint64) (done int, err error) {
 	err = wr.n.w.waitWithProgress(ctx, func(ctx context.Context) (err error) {
-		if done, err = wr.writeExclusive(ctx, p, off, appends); done > 0 || wr.unknown != nil {
+		if done, err = wr.writeExclusive(ctx, p, off); done > 0 || wr.unknown != nil {
 			return nil // as write(2) does: if the error lasts, the next call returns it
 		}
 		if errors.Is(err, context.DeadlineExceeded) && time.Now().Before(wr.reserve.until) {
@@ -75,7 +77,7 @@ func (wr *write) writeLeased(ctx context.Context, p []byte, off uint64, appends 
 
 // writeExclusive acquires the lease and writes. It returns ErrWanted if it has yielded the lease to
 // another mount.
-func (wr *write) writeExclusive(ctx context.Context, p []byte, off uint64, appends bool) (int, error) {
+func (wr *write) writeExclusive(ctx context.Context, p []byte, off uint64) (int, error) {
 	n := wr.n
 	s, done, err := n.acquire(ctx)
 	if err != nil {
@@ -91,10 +93,10 @@ func (wr *write) writeExclusive(ctx context.Context, p []byte, off uint64, appen
 			return 0, fmt.Errorf("write inode %d: %w", n.ino, err)
 		}
 	}
-	if err := n.w.cache.MayWrite(n.ino, appends); err != nil {
+	if err := n.w.cache.MayWrite(n.ino, wr.appends); err != nil {
 		return 0, fmt.Errorf("write inode %d: %w", n.ino, err)
 	}
-	if appends {
+	if wr.appends {
 		a, err := n.Refresh(ctx)
 		if err != nil {
 			return 0, fmt.Errorf("append to inode %d: %w", n.ino, err)
@@ -210,6 +212,9 @@ func (wr *write) addDirty(p []byte, off uint64, by losses.Job) (cost int64, full
 	fenced := func() bool { return wr.origin.MayChange() != nil || wr.session != nil && wr.session.Ended() }
 	if fenced() {
 		return 0, false, fs.ErrFenced
+	}
+	if wr.appends && off > n.mergedAttr().Size { // the end was lost while it waited, so it begins again
+		return 0, false, cache.ErrWanted
 	}
 	now, wasTracked := n.w.cfg.Now(), n.tracked
 	if !n.isDirty() {

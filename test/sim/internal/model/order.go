@@ -31,7 +31,7 @@ type search[S state] struct {
 }
 
 // positionsMax bounds a search. A search that reaches it counts as failed.
-const positionsMax = 500_000
+const positionsMax = 5_000_000
 
 // unexplained returns an error for the first call whose result no order of the events explains.
 func unexplained[S state](first S, events []event[S]) error {

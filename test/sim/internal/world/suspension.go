@@ -93,7 +93,7 @@ func (w *world) hiddenSince(id fs.SessionID) model.Moment {
 	return w.ended[id]
 }
 
-// wasOpenInSuspension reports whether a new leader may have deleted a removed file, because it did not know of a handle.
+// wasOpenInSuspension reports whether the leader may have deleted a removed file, because it did not know of a handle.
 func (m *mount) wasOpenInSuspension(h *handle) bool {
-	return m.calls[h.id-1].Begin < m.resumed && m.Reached["fault failover"] > 0
+	return m.calls[h.id-1].Begin < m.resumed
 }
