@@ -116,7 +116,7 @@ func TestEveryCommandWithAPath_IsInTheTable(t *testing.T) {
 		t.Fatal("the reference has no usage lines")
 	}
 	for _, usage := range usages {
-		onThisMachine := usage[1] == "ca renew" || usage[1] == "mount upgrade"
+		onThisMachine := usage[1] == "ca renew" || usage[1] == "mount upgrade" || strings.HasPrefix(usage[1], "rescue ")
 		if !onThisMachine && !slices.ContainsFunc(pathCommands, func(c pathCommand) bool {
 			return strings.HasPrefix(c.line, usage[1]+" ")
 		}) {
