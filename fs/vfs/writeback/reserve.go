@@ -112,7 +112,8 @@ func (rs *reserver) reserveForJournal(ctx context.Context, add *fs.Addition) boo
 func (rs *reserver) reserveForLeader(ctx context.Context, ops []fs.Op) {
 	for _, op := range ops {
 		if create, ok := op.(*fs.Create); ok && rs.client.Nodes.Limited() {
-			if add, _ := reservation.OfCreate(create, rs.cache.Cached); add.Ino != 0 && rs.reserveForJournal(ctx, add) {
+			add, _ := reservation.OfCreate(create, rs.cache.Cached)
+			if add.Ino != 0 && !rs.table.IsCounting(add.Ino) && rs.reserveForJournal(ctx, add) {
 				rs.table.Take(add)
 			}
 		}
