@@ -41,7 +41,12 @@ func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time
 	// partial: the leader decides any other operation that moves usage
 	switch op := op.(type) {
 	case *fs.Create:
-		return OfCreate(op, attr)
+		add = &fs.Addition{Ino: max(op.Parent, op.Near), UID: &op.UID, GID: &op.GID, Usage: fs.Usage{Inodes: 1}}
+		dir, known := attr(add.Ino)
+		if dir.Mode&fs.ModeSetgid != 0 {
+			add.GID = new(dir.GID)
+		}
+		return add, known
 	case *fs.Setattr:
 		if op.Set&(fs.SetUID|fs.SetGID) == 0 {
 			return nil, true
@@ -54,16 +59,6 @@ func (t *Table) additionOf(op fs.Op, attr func(fs.Ino) (fs.Attr, bool), now time
 		return t.additionOfMove(op.Parent, op.NewParent, now)
 	}
 	return nil, !op.Effects().MovesUsage
-}
-
-// OfCreate returns what a new inode adds. Its group is a guess unless the directory is known.
-func OfCreate(op *fs.Create, attr func(fs.Ino) (fs.Attr, bool)) (add *fs.Addition, known bool) {
-	add = &fs.Addition{Ino: max(op.Parent, op.Near), UID: &op.UID, GID: &op.GID, Usage: fs.Usage{Inodes: 1}}
-	dir, known := attr(add.Ino)
-	if dir.Mode&fs.ModeSetgid != 0 {
-		add.GID = new(dir.GID)
-	}
-	return add, known
 }
 
 // OfChown returns what s adds to the quotas of a file's new owner or group, and nil if both stay.

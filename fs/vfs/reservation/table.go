@@ -109,14 +109,6 @@ func (t *Table) MayCover(add *fs.Addition) bool {
 	return false
 }
 
-// IsCounting reports whether the leader has just said that it reserves no inodes in a directory, because of a scan.
-func (t *Table) IsCounting(dir fs.Ino) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	of, known := t.tree(dir, time.Now())
-	return known && of.counting
-}
-
 // Clear gives up all reservations.
 func (t *Table) Clear() {
 	t.mu.Lock()

@@ -148,9 +148,6 @@ func (w *Writer) apply(ctx context.Context, needs Data, ops []fs.Op) (results []
 			return results, true, err
 		}
 		if !w.resolveObstacle(ctx, obstacle) {
-			if obstacle.Space == nil {
-				w.space.reserveForLeader(ctx, ops)
-			}
 			break
 		}
 	}

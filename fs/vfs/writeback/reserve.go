@@ -107,19 +107,6 @@ func (rs *reserver) reserveForJournal(ctx context.Context, add *fs.Addition) boo
 	return err == nil || errors.Is(err, cache.ErrWanted) // the operation acquires the lease again
 }
 
-// reserveForLeader pays for inodes whose creation the leader is about to decide. Otherwise they could take the place
-// of reserved ones, which a journal has acknowledged.
-func (rs *reserver) reserveForLeader(ctx context.Context, ops []fs.Op) {
-	for _, op := range ops {
-		if create, ok := op.(*fs.Create); ok && rs.client.Nodes.Limited() {
-			add, _ := reservation.OfCreate(create, rs.cache.Cached)
-			if add.Ino != 0 && !rs.table.IsCounting(add.Ino) && rs.reserveForJournal(ctx, add) {
-				rs.table.Take(add)
-			}
-		}
-	}
-}
-
 // reserveNow is reserve for callers that must not wait for other mounts. It returns false if there
 // is no reservation.
 func (rs *reserver) reserveNow(ctx context.Context, add *fs.Addition) bool {
