@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfs/internal/rescue"
-	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 )
 
@@ -39,20 +38,18 @@ type rescueRun struct {
 }
 
 func rescueCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "rescue", Short: "Put back the unsynced files that a mount has saved", Long: rescueLong,
-		Example: "  dfs rescue ls\n  dfs rescue apply", Args: cli.Args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	add := func(name, short string) {
-		r := &rescueRun{applies: name == "apply"}
-		r.cmd = &cobra.Command{Use: name + " [DIRECTORY...]", Short: short, Long: rescueLong, Example: "  dfs rescue " + name,
-			RunE: func(_ *cobra.Command, args []string) error { return r.run(args) }}
-		r.cmd.Flags().StringVar(&r.mount, "mount", "", "where the filesystem is mounted now (default: where it was)")
-		cmd.AddCommand(r.cmd)
-	}
-	add("ls", "Show how the saved files differ from the cluster")
-	add("apply", "Put the saved files back")
+	return parentCommand(&cobra.Command{Use: "rescue", Short: "Put back the unsynced files that a mount has saved",
+		Long: rescueLong, Example: "  dfs rescue ls\n  dfs rescue apply"},
+		rescueSubcommand("ls", "Show how the saved files differ from the cluster"),
+		rescueSubcommand("apply", "Put the saved files back"))
+}
 
-	return cmd
+func rescueSubcommand(name, short string) *cobra.Command {
+	r := &rescueRun{applies: name == "apply"}
+	r.cmd = &cobra.Command{Use: name + " [DIRECTORY...]", Short: short, Long: rescueLong, Example: "  dfs rescue " + name,
+		RunE: func(_ *cobra.Command, args []string) error { return r.run(args) }}
+	r.cmd.Flags().StringVar(&r.mount, "mount", "", "where the filesystem is mounted now (default: where it was)")
+	return r.cmd
 }
 
 func (r *rescueRun) run(args []string) (failed error) {

@@ -32,26 +32,6 @@ func KillPending(tid uint32) bool {
 	return err == nil && pendingKill(status)
 }
 
-// Exiting reports whether a thread is in exit(2) or was killed, and now closes its files.
-func Exiting(tid uint32) bool {
-	stat, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(tid), 10) + "/stat")
-	return err == nil && hasExitingFlag(stat)
-}
-
-// hasExitingFlag is Exiting by the content of /proc/TID/stat; see proc_pid_stat(5).
-func hasExitingFlag(stat []byte) bool {
-	const (
-		flagsField = 6   // counted from the field after the name
-		exiting    = 0x4 // PF_EXITING
-	)
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) <= flagsField {
-		return false
-	}
-	flags, err := strconv.ParseUint(fields[flagsField], 10, 32)
-	return err == nil && flags&exiting != 0
-}
-
 // pendingKill reports whether SIGKILL is pending, from the content of /proc/TID/status.
 func pendingKill(status []byte) bool {
 	bits, err := strconv.ParseUint(field(status, "SigPnd"), 16, 64)
