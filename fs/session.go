@@ -110,8 +110,8 @@ type Held struct {
 	Work      Work
 }
 
-// Work is what a suspended session wants to go on with. If another session has changed or locked any of it, the
-// session ends.
+// Work is what a suspended session wants to go on with. If another session has changed or locked
+// any of it, the session ends.
 type Work struct {
 	Suspension uint64 // of the Event
 	Bases      []Base // one for each lease and each file with unflushed data
@@ -171,7 +171,8 @@ type Keepalive struct {
 	PID       int
 	Courteous bool
 
-	// Barrier is the last Event.Barrier that the mount has followed. Only mounts with Held.CanResume send it.
+	// Barrier is the last Event.Barrier that the mount has followed. Only mounts with
+	// Held.CanResume send it.
 	Barrier uint64
 	// Tidy is the same for Event.Tidy.
 	Tidy uint64
@@ -206,13 +207,14 @@ type Event struct {
 	// Journal says that the leader supports LeaseCall.Journal. Every event has it.
 	Journal bool
 
-	// Suspension is not 0 if the leader has taken the session's leases while it was away. The event says nothing
-	// else, and is the only one of its stream. The mount must attach again, with Held.Work.
+	// Suspension is not 0 if the leader has taken the session's leases while it was away. The event
+	// says nothing else, and is the only one of its stream. The mount must attach again, with
+	// Held.Work.
 	Suspension uint64
-	// Barrier is not 0 while a quota or policy is about to be set. The mount drops its reservations, and then
-	// repeats the number in a keepalive.
+	// Barrier is not 0 while a quota or policy is about to be set. The mount drops its
+	// reservations, and then repeats the number in a keepalive.
 	Barrier uint64
-	// Tidy changes when the space of deleted files is needed. The mount commits its deletions, and then repeats
-	// the number in a keepalive.
+	// Tidy changes when the space of deleted files is needed. The mount commits its deletions, and
+	// then repeats the number in a keepalive.
 	Tidy uint64
 }

@@ -42,8 +42,8 @@ func (i Ino) InTrash() bool {
 	return s == Trash
 }
 
-// EarlierInTrash returns an unlisted name in the trash: for the file that was deleted under a name so many times
-// before its last deletion.
+// EarlierInTrash returns the name under which the trash offers an older deletion of name. back is 0
+// for the last deletion, 1 for the one before, and so on. Listings omit the names with back > 0.
 func EarlierInTrash(name string, back int) string {
 	if back == 0 {
 		return name

@@ -76,7 +76,8 @@ func (r *rescueRun) run(args []string) (failed error) {
 	return failed
 }
 
-// savedDirs finds the directories of users, at most depth levels below dir. It leaves out those that are not readable.
+// savedDirs finds the directories of users, at most depth levels below dir. It leaves out those
+// that are not readable.
 func savedDirs(dir string, depth int) (found []string) {
 	if exists(filepath.Join(dir, "README.txt")) {
 		return []string{dir}
@@ -93,7 +94,8 @@ func savedDirs(dir string, depth int) (found []string) {
 	return found
 }
 
-// asOwner handles the directory of a user with the permissions of that user, who may have changed its index.
+// asOwner handles the directory of a user with the permissions of that user, who may have changed
+// its index.
 func (r *rescueRun) asOwner(dir string) error {
 	var st syscall.Stat_t
 	if err := syscall.Stat(dir, &st); err != nil {

@@ -286,9 +286,9 @@ func newestCopyIn(ctx context.Context, dir, within string, snapshots []string, e
 	return found, nil
 }
 
-// deletedBelow returns where a path is below a directory in the trash. Each directory on the way may have been
-// removed several times; the last one that had the rest of the path counts. Other errors than a missing file
-// are left to the caller's own lookup.
+// deletedBelow returns where a path is below a directory in the trash. Each directory on the way
+// may have been removed several times; the last one that had the rest of the path counts. Other
+// errors than a missing file are left to the caller's own lookup.
 func deletedBelow(dir, within string) (path string, found bool) {
 	first, rest, _ := strings.Cut(within, "/")
 	for back := 0; ; back++ {

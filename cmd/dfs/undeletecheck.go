@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// To the cluster, the unlink calls of "rm -r" look like any other deletion. So a directory in the trash
-// has all files that were deleted from it in the hour before its removal. This file finds those that
-// were probably deleted before "rm -r" began, so that "dfs undelete" can leave them out.
+// To the cluster, the unlink calls of "rm -r" look like any other deletion. So a directory in the
+// trash has all files that were deleted from it in the hour before its removal. This file finds
+// those that were probably deleted before "rm -r" began, so that "dfs undelete" can leave them out.
 
 const (
 	removalPause = 2 * time.Second // one "rm -r" rarely stops for longer between two files
@@ -31,7 +31,8 @@ type deletion struct {
 	time time.Time
 }
 
-// chooseFiles sets c.earlier, unless all is true. It returns what the user must know about the copy at to.
+// chooseFiles sets c.earlier, unless all is true. It returns what the user must know about the copy
+// at to.
 func (c *oldCopy) chooseFiles(ctx context.Context, to string, all bool, errs io.Writer) (notes string, err error) {
 	if !c.inTrash {
 		return "", nil

@@ -10,14 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PostgreSQL forks a process group for each client, so the job that has lost a write may have ended. Its
-// siblings would read the old page, or the old size, and log changes on top of that. No recovery can
-// mend such a log. So they cannot use the file until an fsync has failed, which starts the recovery.
+// PostgreSQL forks a process group for each client, so the job that has lost a write may have
+// ended. Its siblings would read the old page, or the old size, and log changes on top of that. No
+// recovery can mend such a log. So they cannot use the file until an fsync has failed, which starts
+// the recovery.
 //
 // Other programs can: SQLite must read a file before it ever syncs it.
 
-// lostBySibling returns an error if the caller may be such a process, and an fsync of the file would fail.
-// Reads check afterwards, because they may wait for the next session.
+// lostBySibling returns an error if the descriptor has an unreported loss, and the caller may be a
+// forked server process such as a PostgreSQL backend. A read calls it after reading, because the
+// loss may happen while the read waits.
 func (o *file) lostBySibling(r *protocol.Request) error {
 	if o == nil || o.flags&(unix.O_ACCMODE|unix.O_TRUNC) != unix.O_RDWR {
 		return nil

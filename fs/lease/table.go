@@ -88,7 +88,8 @@ func (t *Table) Cancel(r *Request) {
 	t.serve(r.Ino)
 }
 
-// Withhold turns the waiting requests of a session for exclusive leases into reads without a lease.
+// Withhold downgrades a session's queued requests for exclusive leases. Each still gets its reply,
+// but no lease.
 func (t *Table) Withhold(s fs.SessionID) {
 	if own := t.sessions[s]; own != nil {
 		for r := range own.waiting {

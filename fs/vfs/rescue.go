@@ -84,7 +84,8 @@ type (
 	Identity = rescuedir.Identity
 )
 
-// ReadSavedFiles reads the list in the directory of a user, below Rescue.Dir. Version 0.1.0 wrote none.
+// ReadSavedFiles reads the list in the directory of a user, below Rescue.Dir. Version 0.1.0 wrote
+// none.
 func ReadSavedFiles(dir string) (SavedFiles, error) { return rescuedir.ReadIndex(dir) }
 
 // CheckRescueDir returns an error if dir cannot be one of Config.RescueDirs, because it is in the

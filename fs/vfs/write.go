@@ -148,10 +148,10 @@ func (h *Handle) flushOwn(ctx context.Context, lost func() error) error {
 // Lost returns an error, once, if something written to the file could not be flushed and is lost.
 func (h *Handle) Lost() error { return h.aboutLoss(h.n.LateError(&h.errs)) }
 
-// PeekLost is Lost that leaves the error to be reported.
+// PeekLost returns the same error as Lost, but does not mark it as reported.
 func (h *Handle) PeekLost() error { return h.aboutLoss(h.f.writer.Losses().Peek(h.Ino(), &h.errs)) }
 
-// HasLosses reports whether Handle.Lost may return an error for a file.
+// HasLosses reports whether the mount has a record of lost changes for a file.
 func (f *FS) HasLosses(ino fs.Ino) bool { return f.writer.Losses().Has(ino) }
 
 func (h *Handle) lostAtClose() error { return h.aboutLoss(h.n.CloseError(&h.errs)) }

@@ -65,8 +65,9 @@ type AbsenceMark uint64
 // Away reports whether the session has gone away last.
 func (m AbsenceMark) Away() bool { return m%2 == 1 }
 
-// Suspend is MarkAbsence for a session whose leases the leader is about to take. Its transactions are refused
-// with ErrUnavailable until a later mark says that it is back. It may be repeated, and needs feature level 12.
+// Suspend is MarkAbsence for a session whose leases the leader is about to take. Its transactions
+// are refused with ErrUnavailable until a later mark says that it is back. It may be repeated, and
+// needs feature level 12.
 type Suspend struct {
 	Session fs.SessionID
 	Epoch   fs.Epoch

@@ -99,8 +99,9 @@ func (l *Leader) RevokeCertificate(ctx context.Context, name string) error {
 	return nil
 }
 
-// beginDrained is begin for a transaction that may move a directory out of the subtrees of other sessions.
-// Their work below it would be refused afterwards, so they commit first. No names are locked meanwhile.
+// beginDrained is begin for a transaction that may move a directory out of the subtrees of other
+// sessions. Their work below it would be refused afterwards, so they commit first. No names are
+// locked meanwhile.
 func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.SessionID) (*leases.Transaction, error) {
 	work, err := m.begin(ctx, tx)
 	if c := fs.LeasesOf(ctx); err != nil || c != nil && c.Journal { // a journal moves no directory into another
@@ -130,7 +131,8 @@ func (m committer) beginDrained(ctx context.Context, tx *fs.Tx, drained []fs.Ses
 	return work, nil
 }
 
-// moveBy returns what a transaction changes for files on which it needs no leases.
+// moveBy reports which subtrees a transaction moves directories out of, and whether it switches the
+// trash on for any directory.
 func (m committer) moveBy(tx *fs.Tx) (all state.Move, err error) {
 	all.StartsTrash = slices.ContainsFunc(tx.Ops, fs.MaySwitchTrashOn)
 	for _, op := range tx.Ops {
@@ -145,7 +147,8 @@ func (m committer) moveBy(tx *fs.Tx) (all state.Move, err error) {
 	return all, err
 }
 
-// writerIn returns a session, apart from some, that may change the subtree at one of some roots, or 0.
+// writerIn returns a writable session that has mounted one of roots and is not in except. It
+// returns 0 if there is none.
 func (t *sessionTable) writerIn(roots []fs.Ino, except []fs.SessionID) fs.SessionID {
 	if len(roots) == 0 {
 		return 0

@@ -161,8 +161,8 @@ func (t *sessionTable) serveNeeds() {
 	}
 }
 
-// markNeeded makes way for the calls that wait for some courteous sessions. It takes shared leases on
-// directories, if that is all that is needed. It marks and returns the sessions that must end.
+// markNeeded makes way for the calls that wait for some courteous sessions. It takes shared leases
+// on directories, if that is all that is needed. It marks and returns the sessions that must end.
 func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) {
 	needs := t.leases.Needs(late)
 	dirs := t.sharedDirs(needs)
@@ -191,15 +191,16 @@ func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) 
 	return list
 }
 
-// isAboutToLapse reports whether a session has been silent for most of its time. The last keepalive may have
-// arrived just after a revocation. Then that is overdue a moment before the lease can be taken. mu is held.
+// isAboutToLapse reports whether a session has been silent for most of its time. The last keepalive
+// may have arrived just after a revocation. Then that is overdue a moment before the lease can be
+// taken. mu is held.
 func (t *sessionTable) isAboutToLapse(e *session) bool {
 	limit := revokeTimeout(&e.Session)
 	return t.clock.Now()-e.heard >= limit-limit/6
 }
 
-// needLocksOrPins ends a session that is away and holds what is needed. If the leader does not know what it
-// holds, a suspension is enough. mu is held.
+// needLocksOrPins is called when the locks or open files of an away session block others. It ends
+// the session if this leader knows those locks and files, and otherwise calls makeWay. mu is held.
 func (t *sessionTable) needLocksOrPins(e *session, reason string) {
 	switch {
 	case !t.endsIfNeeded(e):

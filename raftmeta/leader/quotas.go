@@ -80,8 +80,8 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 	}
 }
 
-// settleBelow has the mounts commit what a quota or policy of a directory could refuse. If the directory is
-// empty, it only asks the mount that holds its lease.
+// settleBelow has the mounts commit what a quota or policy of a directory could refuse. If the
+// directory is empty, it only asks the mount that holds its lease.
 func (l *Leader) settleBelow(ctx context.Context, dir fs.Ino) error {
 	if err := l.sessions.leases.SettleInodes(ctx, dir); err != nil {
 		return err
@@ -105,8 +105,8 @@ func (l *Leader) Quotas(ctx context.Context, after fs.QuotaID, limit int, all bo
 	return readValue(ctx, l, func(s *readView) ([]fs.Quota, error) { return s.Quotas(after, limit, all) })
 }
 
-// A new quota or policy must refuse nothing that a mount has acknowledged. So while one is being set, the leader
-// decides all that takes space. See DESIGN.md, "New limits".
+// A new quota or policy must refuse nothing that a mount has acknowledged. So while one is being
+// set, the leader decides all that takes space. See DESIGN.md, "New limits".
 
 // barrier is up while it has holders. Events then say that space is tight, and nothing is reserved.
 type barrier struct {
@@ -114,7 +114,8 @@ type barrier struct {
 	raised  atomic.Uint64 // how often
 }
 
-// barrierNumber returns fs.Event.Barrier. The term is a part of it, so that each one is new to the mounts.
+// barrierNumber returns fs.Event.Barrier. The term is a part of it, so that each one is new to the
+// mounts.
 func (l *Leader) barrierNumber() uint64 {
 	if l.barrier.holders.Load() == 0 {
 		return 0
@@ -122,8 +123,8 @@ func (l *Leader) barrierNumber() uint64 {
 	return l.term<<40 + l.barrier.raised.Load()
 }
 
-// raiseBarrier returns when the mounts buffer nothing that takes space, apart from those that are away or of an
-// older version. The caller must call lower, also after an error.
+// raiseBarrier returns when the mounts buffer nothing that takes space, apart from those that are
+// away or of an older version. The caller must call lower, also after an error.
 func (l *Leader) raiseBarrier(ctx context.Context) (lower func(), err error) {
 	l.barrier.holders.Add(1)
 	l.barrier.raised.Add(1)
@@ -161,7 +162,8 @@ func (t *sessionTable) awaitAll(ctx context.Context, confirmed func(*session) bo
 	}
 }
 
-// changeLimit is change for a caller that has raised the barrier. That stays up while the outcome is unknown.
+// changeLimit is change for a caller that has raised the barrier. That stays up while the outcome
+// is unknown.
 func (l *Leader) changeLimit(ctx context.Context, cmd command.Command) error {
 	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return err

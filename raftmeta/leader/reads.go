@@ -237,7 +237,7 @@ func (l *Leader) Readlink(ctx context.Context, ino fs.Ino) (string, error) {
 }
 
 // Statfs implements fs.Reader. The space of the cluster is what the live nodes report, divided by
-// the number of replicas. Deleted files count as free. Quotas can make it less.
+// the number of replicas. Deleted files count as free space. A quota can lower the figures.
 func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (f fs.Statfs, err error) {
 	err = l.read(ctx, func(s *readView) error {
 		seen, err := s.seenBy(fs.CallerOf(ctx))

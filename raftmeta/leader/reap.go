@@ -135,8 +135,8 @@ func (t *sessionTable) needPins() {
 }
 
 // beginReap marks the inodes that may be reaped now, so that they cannot be pinned any more. It
-// marks none until every session has told its pins, or is suspended. Such a session keeps the orphans of
-// earlier terms.
+// marks none until every session has told its pins, or is suspended. Such a session keeps the
+// orphans of earlier terms.
 func (t *sessionTable) beginReap(inos []fs.Ino) (marked []fs.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,14 +10,15 @@ import (
 	"dfs/raftmeta/reservations"
 )
 
-// A deleted file takes space until its mount has committed the deletion and unpinned it, the reaper has moved it to
-// the trash, and its blobs are collected. Users should notice none of that. See DESIGN.md, "Space of deleted files".
+// A deleted file takes space until its mount has committed the deletion and unpinned it, the reaper
+// has moved it to the trash, and its blobs are collected. Users should notice none of that. See
+// DESIGN.md, "Space of deleted files".
 
 const (
 	// tidyWait bounds the wait for the mounts' answers to fs.Event.Tidy.
 	tidyWait = time.Second
-	// reclaimWait is how long a write waits for the space of deleted files: for their garbage grace time, and
-	// until the nodes have freed it.
+	// reclaimWait is how long a write waits for the space of deleted files: for their garbage grace
+	// time, and until the nodes have freed it.
 	reclaimWait = 3 * time.Minute
 	// estimateAge is for how long the leader uses one estimate of the reclaimable space.
 	estimateAge = 250 * time.Millisecond
@@ -43,7 +44,8 @@ func (l *Leader) tidyNumber() uint64 {
 	return 0
 }
 
-// tidy has the mounts commit their deletions and report their pins. It reports whether all have done so.
+// tidy has the mounts commit their deletions and report their pins. It reports whether all have
+// done so.
 func (l *Leader) tidy(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, tidyWait)
 	defer cancel()
@@ -62,8 +64,9 @@ func (l *Leader) awaitTidy(ctx context.Context) (older bool, err error) {
 	return older, err
 }
 
-// reapFor deletes the removed files that take space in some exhausted accounts, and that no mount has open.
-// later says that it must leave them to the reaper, because a mount is slow or of an older version.
+// reapFor frees quota at once: it reaps the unlinked files that are charged to the exhausted
+// accounts, unless a mount has them open. If a mount is too slow or too old to report its open
+// files, reapFor returns later = true, and the periodic reaper frees the quota.
 func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account) (later bool, err error) {
 	rs.l.tidy(ctx) // without a slow mount, there may still be enough
 	orphans, err := rs.orphansCharged(exhausted)
@@ -81,7 +84,8 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 	return false, nil
 }
 
-// reclaimable estimates the bytes that the cluster frees by itself when they are needed, not multiplied by replicas.
+// reclaimable estimates the bytes that the cluster frees by itself when they are needed, not
+// multiplied by replicas.
 func (l *Leader) reclaimable(s *readView) (uint64, error) {
 	if e := l.reclaimer.estimate.Load(); e != nil && time.Since(e.at) < estimateAge {
 		return e.bytes, nil
@@ -99,8 +103,8 @@ func (t *sessionTable) isPinned(ino fs.Ino) bool {
 	return t.pins[ino] > 0
 }
 
-// grantWithDeleted is grant that also uses the space of deleted files. If that is not free yet, the reply has the
-// mount wait and ask again, and there are no accounts.
+// grantWithDeleted reserves space, and reclaims deleted files if a quota is exhausted. If their
+// space is not free yet, it returns no accounts, and a reply that tells the mount to ask again.
 func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs.Addition, want fs.Usage,
 	back fs.Return) (fs.Reservation, []reservations.Account, error) {
 	isQuota := func(a reservations.Account) bool { return a.ID != clusterSpace }

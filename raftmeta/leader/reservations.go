@@ -71,8 +71,8 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	return r, err
 }
 
-// wantDuringScan returns what may be reserved while the quota scan adds to a usage. A limit could be reached
-// before the mount has used the reservation.
+// wantDuringScan returns what may be reserved while the quota scan adds to a usage. A limit could
+// be reached before the mount has used the reservation.
 func (rs reserver) wantDuringScan(want fs.Usage) (safe fs.Usage) {
 	_ = rs.l.local(func(s *readView) error { // after an error nothing is safe
 		if limited, err := s.HasLimits(); err == nil && !limited {

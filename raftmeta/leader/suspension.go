@@ -11,8 +11,8 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// When others need the leases of a session that is away, the leader suspends the session, and takes all its
-// leases. See DESIGN.md, "Suspended sessions".
+// When others need the leases of a session that is away, the leader suspends the session, and takes
+// all its leases. See DESIGN.md, "Suspended sessions".
 
 // suspension is the step that a session has reached. Only an active session gets replies.
 type suspension uint8
@@ -24,8 +24,8 @@ const (
 	resuming              // an Attach acquires and checks its leases
 )
 
-// makeWay is called for a silent session whose leases are needed, or that has not told this leader what it
-// holds. It suspends the session, or ends it below that feature level. mu is held.
+// makeWay suspends a silent session that blocks other sessions. It ends the session instead if the
+// feature level or the mount does not support suspension. mu is held.
 func (t *sessionTable) makeWay(e *session, reason string) {
 	switch {
 	case t.closed || e.expiring:
@@ -56,8 +56,8 @@ func (t *sessionTable) suspend(e *session, cmd *command.Suspend) {
 	t.takeAll(e)
 }
 
-// takeAll stops all waiting for a session that the state has as suspended. Locks that the leader knows
-// stay. mu is held.
+// takeAll removes a session's leases after its suspension is committed, so that no call waits for
+// them. The session keeps the file locks that it has reported to this leader. mu is held.
 func (t *sessionTable) takeAll(e *session) {
 	e.suspension = suspended
 	t.leases.TakeAll(e.ID)
@@ -67,8 +67,8 @@ func (t *sessionTable) takeAll(e *session) {
 	}
 }
 
-// checkActive returns ErrUnavailable for a suspended session. Its mount must not learn a Version that
-// another session has made, because it would give that as the base of its own work.
+// checkActive returns ErrUnavailable for a suspended session. Its mount must not learn a Version
+// that another session has made, because it would give that as the base of its own work.
 func (t *sessionTable) checkActive(id fs.SessionID) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,8 +85,8 @@ func (e *session) checkActive() error {
 	return nil
 }
 
-// unnotedLock returns a command that must be applied before a lock call: a suspended session may have a lock on
-// the file that this leader does not know. mu is held.
+// unnotedLock returns a command that must be applied before a lock call: a suspended session may
+// have a lock on the file that this leader does not know. mu is held.
 func (t *sessionTable) unnotedLock(c *fs.LockCall) *command.Suspend {
 	if c.Action != fs.LockTry && c.Action != fs.LockWait {
 		return nil
@@ -109,8 +109,8 @@ func (t *sessionTable) noteLock(ctx context.Context, cmd *command.Suspend) error
 	return err
 }
 
-// resume is the first step of Attach. If the session is suspended, and held does not answer that, it returns
-// the stream that tells the mount. Otherwise the session becomes active, or ends.
+// resume is the first step of Attach. If the session is suspended, and held does not answer that,
+// it returns the stream that tells the mount. Otherwise the session becomes active, or ends.
 func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (notice fs.Stream, err error) {
 	begun := false
 	err = t.withSession(ctx, e.Session, func(e *session) error {
@@ -147,8 +147,8 @@ func (t *sessionTable) resume(ctx context.Context, e *session, held *fs.Held) (n
 	return nil, cmp.Or(err, e.checkActive())
 }
 
-// findConflict acquires the leases for a session's work, which makes other mounts commit theirs. It then says
-// why the work cannot be kept, or returns "".
+// findConflict acquires the leases for a session's work, which makes other mounts commit theirs. It
+// then says why the work cannot be kept, or returns "".
 func (t *sessionTable) findConflict(ctx context.Context, e *session, work *fs.Work) (string, error) {
 	check := func(v *readView) (string, error) { return v.ConflictOf(e.ID, work) }
 	if conflict, err := readValue(ctx, t.l, check); err != nil || conflict != "" { // it may not even see the inodes

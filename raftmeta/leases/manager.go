@@ -44,7 +44,6 @@ type session struct {
 	limit  time.Duration         // how long it may take to acknowledge a recall
 	asked  map[fs.Ino]asked      // its recalls that are not acknowledged
 	drains int                   // calls of Drain that have not ended
-
 }
 
 // New begins a term. The live sessions may hold leases from earlier terms, until they have told

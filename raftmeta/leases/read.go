@@ -163,7 +163,8 @@ func (m *Manager) reading(s fs.SessionID, want fs.LeaseMode, ino fs.Ino) *lease.
 	return r
 }
 
-// mayGet is false without a stream to which a recall could be sent, and for exclusive leases during a Drain.
+// mayGet is false without a stream to which a recall could be sent, and for exclusive leases during
+// a Drain.
 func (s *session) mayGet(mode fs.LeaseMode) bool {
 	return s.push != nil && (mode < fs.LeaseExclusive || s.drains == 0)
 }

@@ -36,7 +36,8 @@ func (m *Manager) Settle(ctx context.Context) error {
 }
 
 // Drain is Settle for one session. That gets no exclusive lease until end is called, so its mount
-// acknowledges nothing that the leader has not decided. The caller must call end, also after an error.
+// acknowledges nothing that the leader has not decided. The caller must call end, also after an
+// error.
 func (m *Manager) Drain(ctx context.Context, s fs.SessionID) (end func(), err error) {
 	end = func() {}
 	err = m.do(func() error {

@@ -7,7 +7,8 @@ import (
 	"dfs/fs"
 )
 
-// wantGivenWay expects a session that cannot resume to have ended, at the latest when its mount is back.
+// wantGivenWay expects a session that cannot resume to have ended, at the latest when its mount is
+// back.
 func (s *scene) wantGivenWay(p *peer) {
 	s.t.Helper()
 	if _, err := p.Attach(s.t.Context(), p.s, p.held); err == nil {

@@ -218,7 +218,8 @@ func (v View) Statfs(ino fs.Ino, whole fs.Statfs) (fs.Statfs, error) {
 	return s, nil
 }
 
-// HoldsNothing reports whether a directory has neither entries, nor files without a name that are still in use.
+// HoldsNothing reports whether a directory has neither entries, nor files without a name that are
+// still in use.
 func (v View) HoldsNothing(dir fs.Ino) (bool, error) {
 	d, err := v.dir(dir)
 	return err == nil && d.Entries == 0 && d.OrphanCount == 0, err

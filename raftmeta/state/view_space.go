@@ -10,8 +10,8 @@ import (
 // reclaimableSample is how many orphans and garbage blobs Reclaimable reads.
 const reclaimableSample = 4096
 
-// Reclaimable estimates the bytes of blobs that only deleted files use: garbage, the trash, and orphans that
-// are not open. Clones make the estimate too low.
+// Reclaimable estimates the bytes of blobs that only deleted files use: garbage, the trash, and
+// orphans that are not open. Clones make the estimate too low.
 func (v View) Reclaimable(isOpen func(fs.Ino) bool) (bytes uint64, err error) {
 	stats, err1 := v.Stats()
 	garbage, err2 := v.Garbage(fs.BlobID{}, reclaimableSample)
@@ -29,7 +29,8 @@ func (v View) Reclaimable(isOpen func(fs.Ino) bool) (bytes uint64, err error) {
 	return max(bytes, min(bytes+deleted, stats.BlobBytes-min(stats.BlobBytes, inUse))), nil
 }
 
-// deletedBytes returns 0 while a manual snapshot exists. That may have the same data, and never gives way.
+// deletedBytes returns 0 while a manual snapshot exists. That may have the same data, and never
+// gives way.
 func (v View) deletedBytes(isOpen func(fs.Ino) bool) (bytes uint64, err error) {
 	snapshots, err1 := v.Snapshots(false)
 	trash, err2 := v.Trash()

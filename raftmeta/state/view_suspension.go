@@ -13,8 +13,8 @@ import (
 // LockedInos are the files on which others have asked for locks while a session was suspended.
 type LockedInos = record.LockedInos
 
-// ConflictOf says why a suspended session cannot go on with its work. It returns "" if no other session
-// has changed what the work depends on, or may have had one of its locks.
+// ConflictOf says why a suspended session cannot go on with its work. It returns "" if no other
+// session has changed what the work depends on, or may have had one of its locks.
 func (v View) ConflictOf(id fs.SessionID, work *fs.Work) (string, error) {
 	s, ok, err := v.Session(id)
 	if !ok {
@@ -35,7 +35,8 @@ func (v View) ConflictOf(id fs.SessionID, work *fs.Work) (string, error) {
 	return "", nil
 }
 
-// isCurrent compares a base with the state. own has the session's last stored result for the inode, if any.
+// isCurrent compares a base with the state. own has the session's last stored result for the inode,
+// if any.
 func (v View) isCurrent(s *SessionRecord, b fs.Base, own fs.Attr) (bool, error) {
 	if s.ReadOnly && b.Mode == fs.LeaseExclusive {
 		return false, nil
@@ -55,7 +56,8 @@ func (v View) isCurrent(s *SessionRecord, b fs.Base, own fs.Attr) (bool, error) 
 	return now.Version == max(b.Version, own.Version), err
 }
 
-// ownChanges returns the newest attributes in the stored results of a session. Their replies may be lost.
+// ownChanges returns the newest attributes in the stored results of a session. Their replies may be
+// lost.
 func (v View) ownChanges(id fs.SessionID) (map[fs.Ino]fs.Attr, error) {
 	newest, prefix := map[fs.Ino]fs.Attr{}, record.Key1(record.KeyResult, uint64(id))
 	return newest, record.Scan(v.r, prefix, record.PrefixEnd(prefix), func(key, _ []byte) (bool, error) {

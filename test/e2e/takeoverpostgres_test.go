@@ -35,7 +35,8 @@ type postgresSetup struct {
 
 var (
 	usualPostgres = postgresSetup{name: "usual"}
-	// With little memory and a short log, it reads and writes its tables and makes checkpoints all the time.
+	// With little memory and a short log, it reads and writes its tables and makes checkpoints all
+	// the time.
 	tinyPostgres = postgresSetup{"tiny", []string{"--shared_buffers=256kB", "--max_wal_size=8MB", "--min_wal_size=4MB"}}
 )
 

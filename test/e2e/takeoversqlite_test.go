@@ -26,7 +26,8 @@ func newSQLite(journalMode string) func(*proof, *runner) activity {
 	}
 }
 
-// query runs statements. Only with "extra" does SQLite sync the removal of its journal, which is the commit.
+// query runs SQL statements. SQLite commits by deleting its journal, and syncs that deletion only
+// with "synchronous = extra".
 func (s *sqliteRows) query(at place, statements string) harness.Result {
 	return harness.Command{Timeout: 3 * patience, Argv: []string{"stdbuf", "-oL", "sqlite3", "-bail",
 		at.path(s.journalMode + ".db"), "pragma synchronous = extra; " + statements}}.Exec()

@@ -25,7 +25,8 @@ import (
 //
 // The network is interrupted where connections are made. This affects RPC and Raft, but not gossip.
 type Local struct {
-	// EndsSilentSessions gives later clients the sessions of gateways. That of a dead mount stays for a day.
+	// EndsSilentSessions gives later clients the sessions of gateways. That of a dead mount stays
+	// for a day.
 	EndsSilentSessions bool
 
 	t     testing.TB

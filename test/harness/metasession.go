@@ -118,8 +118,8 @@ func (c *Cluster) endAway(sessions []fs.SessionStatus) {
 	}
 }
 
-// EndSession has the leader end the session of a mount that is stopped meanwhile, and waits for the next
-// session. It works only without TLS.
+// EndSession has the leader end the session of a mount that is stopped meanwhile, and waits for the
+// next session. It works only without TLS.
 func (m *Mount) EndSession() {
 	t := m.cluster.t
 	t.Helper()

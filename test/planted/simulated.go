@@ -7,8 +7,8 @@ import (
 	"regexp"
 )
 
-// pastFault is a fault that a commit has mended. The simulation must find it within a minute, by a search and
-// without its stored plans.
+// pastFault is a fault that a commit has mended. The simulation must find it within a minute, by a
+// search and without its stored plans.
 type pastFault struct {
 	mendedBy string // the commit
 	what     string

@@ -164,8 +164,8 @@ func (m *Mount) Validate() error {
 // RootRescueDir is the default of --rescue-dir for root.
 const RootRescueDir = "/var/lib/dfs-rescue"
 
-// DefaultRescueDirs returns the places for this user, the best first. There are two, because a home directory
-// may be missing, or in the mount.
+// DefaultRescueDirs returns the places for this user, the best first. There are two, because a home
+// directory may be missing, or in the mount.
 func DefaultRescueDirs() []string {
 	second := fmt.Sprintf("/var/tmp/dfs-rescue-%d", os.Geteuid())
 	if os.Geteuid() == 0 {

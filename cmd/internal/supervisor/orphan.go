@@ -21,8 +21,9 @@ const AdoptFlag = "--adopt"
 // one after the other must not get a third.
 const orphanDelay = 2 * time.Second
 
-// OutliveSupervisor must be the first call of a worker's main, while that still runs on the first thread. A
-// supervisor of version 0.1.0 has the kernel kill its workers with it, and only that thread can undo this.
+// OutliveSupervisor must be the first call of a worker's main, while that still runs on the first
+// thread. A supervisor of version 0.1.0 has the kernel kill its workers with it, and only that
+// thread can undo this.
 func OutliveSupervisor() {
 	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, 0, 0, 0, 0) // 0 is always valid
 }

@@ -29,7 +29,8 @@ func (rd *reader) LastKnown(ino fs.Ino) (a fs.Attr, layouts []*fs.Layout, ok boo
 	}
 }
 
-// LastVersion returns the Version in the records of an inode, even if its lease has expired; 0 if there is none.
+// LastVersion returns the Version in the records of an inode, even if its lease has expired; 0 if
+// there is none.
 func (rd *reader) LastVersion(ino fs.Ino) uint64 {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()

@@ -65,8 +65,8 @@ type Hooks struct {
 	DropReservations func()
 	// CommitDeletions is called for each new fs.Event.Tidy. It may be nil.
 	CommitDeletions func(context.Context)
-	// ReleaseClean and Bases resume a suspended session. ReleaseClean releases the leases without work, and Bases
-	// returns fs.Work.Bases for the others. If they are nil, such a session ends.
+	// ReleaseClean and Bases resume a suspended session. ReleaseClean releases the leases without
+	// work, and Bases returns fs.Work.Bases for the others. If they are nil, such a session ends.
 	ReleaseClean func(context.Context)
 	Bases        func([]fs.Lease) []fs.Base
 }
@@ -90,7 +90,7 @@ type Client struct {
 	keeping     sync.WaitGroup // the keeper
 	abandoned   []fs.Session   // of processes that have died; only the keeper uses them
 
-	suspension uint64        // the fs.Event.Suspension that the next Attach answers; the same
+	suspension uint64        // the fs.Event.Suspension that the next Attach answers; only the keeper uses it
 	inoTurn    chan struct{} // held while asking for a range of inode numbers
 	layouts    turns         // one caller at a time asks for the layout of a file
 	unresolved unresolvedTxs

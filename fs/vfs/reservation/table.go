@@ -124,8 +124,8 @@ func (t *Table) Reset() {
 	clear(t.trees)
 }
 
-// ForgetLinked is called when the leader has decided operations. A file without a name may be in no quota
-// tree, and join one by a link.
+// ForgetLinked drops the cached quota tree of each file that ops link. A link can move an O_TMPFILE
+// file under a quota, so the next write must ask the leader again.
 func (t *Table) ForgetLinked(ops []fs.Op) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

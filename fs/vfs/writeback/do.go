@@ -19,9 +19,9 @@ import (
 // decides it.
 const applyTries = 16
 
-// renameHold bounds how long a rename keeps its leases from being released. The leader may make it wait for
-// a lease of another mount, whose own call waits for one of these. A switch of the trash waits for other mounts, too.
-
+// renameHold is how long a rename may delay the revocation of its leases. Without a limit, two
+// mounts could deadlock, each waiting for the other's lease. The limit also applies to a call that
+// switches the trash on, because the leader then waits for other mounts to flush.
 const renameHold = 500 * time.Millisecond
 
 // Do runs operations atomically, and returns their results, or the refusal as an error. If
@@ -66,7 +66,6 @@ func (w *Writer) DoAfter(ctx context.Context, needs Data, ops ...fs.Op) ([]fs.Re
 		w.cache.Kernel().DropNames()
 	}
 	return results, err
-
 }
 
 func isRename(op fs.Op) bool {

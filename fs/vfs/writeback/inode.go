@@ -244,8 +244,8 @@ func (n *Inode) Usable() error {
 	return nil
 }
 
-// ObserveAtime takes in the result of an fs.UpdateAtime. That waits for no lease, so a later Version may be
-// half of another mount's flush.
+// ObserveAtime stores the access time from the result of an fs.UpdateAtime. It ignores the other
+// attributes: the update waits for no lease, so they may show half of another mount's flush.
 func (w *Writer) ObserveAtime(a fs.Attr) {
 	w.ifInUse(a.Ino, func(n *Inode) {
 		n.mu.Lock()

@@ -169,7 +169,8 @@ func (d *droppedFiles) has(ino fs.Ino) bool {
 	return d.newer[ino] || d.older[ino]
 }
 
-// CommitDeletions implements client.Hooks.CommitDeletions. What fails is reported as a loss, or tried again.
+// CommitDeletions implements client.Hooks.CommitDeletions. What fails is reported as a loss, or
+// tried again.
 func (w *Writer) CommitDeletions(ctx context.Context) {
 	jobs := w.journal.all()
 	for _, j := range jobs {

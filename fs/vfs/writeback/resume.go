@@ -10,11 +10,12 @@ import (
 	"dfs/fs/retry"
 )
 
-// The leader has taken all leases of a suspended session. The mount releases those without work, and names
-// the Versions on which the rest is based. See client/DESIGN.md, "Suspension".
+// The leader has taken all leases of a suspended session. The mount releases those without work,
+// and names the Versions on which the rest is based. See client/DESIGN.md, "Suspension".
 
 const (
-	// releaseCleanMax bounds the wait for these releases. A lease that is left counts as one with work.
+	// releaseCleanMax bounds the wait for these releases. A lease that is left counts as one with
+	// work.
 	releaseCleanMax  = 3 * time.Second
 	releaseCleanPoll = 5 * time.Millisecond
 )

@@ -1,7 +1,8 @@
-// Package rescue compares the files that a mount has saved on a local disk with the cluster, and puts them back.
+// Package rescue compares the files that a mount has saved on a local disk with the cluster, and
+// puts them back.
 //
-// It makes only ordinary calls on a mount. Caveat: the owner of saved files can change their index, so it must
-// run as that user.
+// It makes only ordinary calls on a mount. Caveat: the owner of saved files can change their index,
+// so it must run as that user.
 package rescue
 
 import (
@@ -38,7 +39,8 @@ type Set struct {
 	saved, mount *os.Root
 }
 
-// Open opens the directory of a user. If mountPoint is empty, it is that of the mount which has saved the files.
+// Open opens the directory of a user. If mountPoint is empty, it is that of the mount which has
+// saved the files.
 func Open(dir, mountPoint string) (s *Set, err error) {
 	s = new(Set)
 	if s.SavedFiles, err = vfs.ReadSavedFiles(dir); err != nil {
@@ -121,7 +123,8 @@ func (s *Set) hasContent(now *os.File, f *vfs.SavedFile) (same bool, err error) 
 // chunkBytes is the unit in which files are compared and written.
 const chunkBytes = 256 << 10
 
-// eachDifference calls fn for the saved chunks that a file of the same size lacks. So holes stay holes.
+// eachDifference calls fn for the saved chunks that a file of the same size lacks. So holes stay
+// holes.
 func (s *Set) eachDifference(now *os.File, f *vfs.SavedFile, fn func(chunk []byte, off int64) error) error {
 	saved, err := s.saved.Open(f.Copy)
 	if err != nil {
@@ -142,7 +145,8 @@ func (s *Set) eachDifference(now *os.File, f *vfs.SavedFile, fn func(chunk []byt
 	return err
 }
 
-// Apply puts a file back, durably, and returns its path in the mount. After a conflict that is another name.
+// Apply writes a saved file to the mount, syncs it, and returns its path there. If the state is
+// Conflict, Apply writes to NAME.rescued-TIME and leaves the existing file alone.
 func (s *Set) Apply(f *vfs.SavedFile, state State) (string, error) {
 	if info, err := s.saved.Stat(f.Copy); err != nil || uint64(info.Size()) != f.Size {
 		return "", cmp.Or(err, errors.New("the saved copy was changed; copy it back yourself"))
@@ -188,8 +192,8 @@ func (s *Set) update(f *vfs.SavedFile) error {
 	return s.fill(now, f.Path, f)
 }
 
-// create gives a file its name when it is whole, and replaces none. The modes of lost directories are unknown, so
-// new ones are private.
+// create writes a temporary file and links it into place, so it never replaces a file or leaves
+// half of one. It makes missing directories with mode 0700, because their modes were not saved.
 func (s *Set) create(f *vfs.SavedFile) error {
 	if err := s.mount.MkdirAll(filepath.Dir(f.Path), 0o700); err != nil {
 		return err

@@ -30,7 +30,8 @@ import (
 )
 
 const (
-	// After a scan for inotify watches, the next one waits for scanRest times as long, and at most for scanRestMax.
+	// After a scan for inotify watches, the next one waits for scanRest times as long, and at most
+	// for scanRestMax.
 	scanRest    = 10
 	scanRestMax = time.Second
 	// backlogMax is how many replies of the stream wait for a scan, or for their replay.
@@ -111,7 +112,8 @@ func (p *Replayer) run(ctx context.Context) {
 	}
 }
 
-// follow replays changes until an error. It also does so without watches, because one may be set at any time.
+// follow replays changes until an error. It also does so without watches, because one may be set at
+// any time.
 func (p *Replayer) follow(ctx context.Context) (err error) {
 	stream, err := p.watcher.Watch(ctx, fs.WatchRequest{Ino: p.conn.FS.Root(), After: p.replayed()})
 	if err != nil {

@@ -31,8 +31,8 @@ func (c *Conn) EntryTimeout(v vfs.Validity) time.Duration {
 	return max(v.Entry, c.CacheTimeout)
 }
 
-// AttrTimeout returns how long the kernel may cache attributes. After a loss it must ask, so that a seek to
-// the end of the file can fail.
+// AttrTimeout returns how long the kernel may cache attributes. After a loss it must ask, so that a
+// seek to the end of the file can fail.
 func (c *Conn) AttrTimeout(ino fs.Ino, valid time.Duration) time.Duration {
 	if valid = max(valid, c.CacheTimeout); valid > 0 && c.FS.HasLosses(ino) {
 		return 0

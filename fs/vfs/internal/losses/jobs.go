@@ -98,10 +98,12 @@ func (t *Table) ForJob(job Job) error {
 
 const minorKey lazycontext.Key = "minor change"
 
-// AsMinor marks a request whose error many programs only warn of, as mv does if it cannot set a file's times.
+// AsMinor marks a request whose error many programs only warn of, as mv does if it cannot set a
+// file's times.
 func AsMinor(ctx context.Context) context.Context { return context.WithValue(ctx, minorKey, true) }
 
-// ForRequest is ForJob for the job of a request. A minor change fails once, too, but leaves the error for another call.
+// ForRequest is ForJob for the job of a request. A minor change fails once, too, but leaves the
+// error for another call.
 func (t *Table) ForRequest(ctx context.Context) error {
 	if ctx.Value(minorKey) == nil {
 		return t.ForJob(JobOf(ctx))

@@ -11,7 +11,8 @@ import (
 	"dfs/fs"
 )
 
-// indexName is the file with the Index in the directory of a user. It is gob, because paths may have any bytes.
+// indexName is the file with the Index in the directory of a user. It is gob, because paths may
+// have any bytes.
 const indexName = ".index"
 
 // Index lists the saved files of one user. It is a format: fields may be added, but not changed.

@@ -3,7 +3,7 @@
 //	DIR/2026-01-31T08-15-00Z-k3x7qa2m/  one for each Job
 //	    1000/                           one for each owner of files; only this user may enter it
 //	        README.txt                  lists the files, and the real ranges of incomplete ones
-//	        .index                        the same for "dfs rescue"
+//	        .index                      the same for "dfs rescue"
 //	        files/PATH                  files as programs would have read them
 //	        incomplete/PATH             files with holes in place of content that is in the cluster
 //

@@ -165,7 +165,8 @@ func planExpired(v state.View, t *state.Trash) (*round, error) {
 	return r, err
 }
 
-// planEarly takes names from the owners who have the most, for as long as more are needed.
+// planEarly chooses files to purge before they expire, until needsMore returns false. Each file
+// comes from the user who has the largest share of the trash.
 func (k *Keeper) planEarly(v state.View, reason string, compare func(a, b *share) int, needsMore func(*round) bool) (*round,
 	error) {
 	r := &round{TendTrash: command.TendTrash{Early: true}}

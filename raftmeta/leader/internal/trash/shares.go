@@ -16,8 +16,8 @@ const (
 	sharesAgeMin    = time.Second
 )
 
-// shares is a count of what each owner has in the trash. The leader makes it in steps, and only when it must
-// purge early. It then takes from the owner who has the most.
+// shares is a count of what each owner has in the trash. The leader makes it in steps, and only
+// when it must purge early. It then takes from the owner who has the most.
 type shares struct {
 	owners  map[uint32]*share
 	scanned state.TrashedName
@@ -69,7 +69,8 @@ func (s *shares) add(v state.View, n state.TrashedName) error {
 func byNames(a, b *share) int { return cmp.Compare(a.names, b.names) }
 func byBytes(a, b *share) int { return cmp.Compare(a.bytes, b.bytes) }
 
-// take removes the next name of the largest share. If the count has no more names of it, it is made anew.
+// take removes the next name of the largest share. If the count has no more names of it, it is made
+// anew.
 func (s *shares) take(compare func(a, b *share) int) (_ command.TrashedName, ok bool) {
 	most := new(share)
 	for _, o := range s.owners {

@@ -30,13 +30,13 @@ type SessionRecord struct {
 	LockedByOthers LockedInos
 }
 
-// LockedInos is a set of inodes that errs towards having all of them.
+// LockedInos is a bounded set of inodes. Once it is full, it counts as containing every inode.
 type LockedInos []fs.Ino
 
 // lockedMax is the size from which on the set has all inodes.
 const lockedMax = 4096
 
-// MayHave reports whether an inode may have been added.
+// MayHave reports whether the set contains an inode. A full set returns true for every inode.
 func (l LockedInos) MayHave(ino fs.Ino) bool { return len(l) >= lockedMax || slices.Contains(l, ino) }
 
 // Add adds an inode, unless it is 0.
@@ -65,7 +65,8 @@ func (r *SessionRecord) wire(c *wire.Coder) {
 	}
 }
 
-// suspendedMark stands before the Absence of a suspended session. The Squash must stay the last field.
+// suspendedMark stands before the Absence of a suspended session. The Squash must stay the last
+// field.
 const suspendedMark command.AbsenceMark = math.MaxUint64
 
 func (r *SessionRecord) wireAbsence(c *wire.Coder) {

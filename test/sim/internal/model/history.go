@@ -65,7 +65,8 @@ type History struct {
 	Kinds  map[Ino]Kind
 	Stored map[Ino]bool // the inodes whose creation was committed
 	Losses []Loss
-	// Hidden has the times in which a suspended mount has kept changes of an inode that others could not see.
+	// Hidden has the times in which a suspended mount has kept changes of an inode that others
+	// could not see.
 	Hidden []Loss
 	// Causes has the moments at which a mount has crashed, lost a session, or had a flush refused.
 	Causes map[Mount][]Moment
@@ -108,7 +109,8 @@ func (h *History) CauseAfter(m Mount, after Moment) (at Moment, ok bool) {
 	return 0, false
 }
 
-// mayMiss reports whether a call may have seen an inode without the changes of a suspended mount. 0 is any inode.
+// mayMiss reports whether a call may have seen an inode without the changes of a suspended mount. 0
+// is any inode.
 func (h *History) mayMiss(c *Call, ino Ino) bool {
 	return slices.ContainsFunc(h.Hidden, func(l Loss) bool {
 		return l.Mount != c.Mount && l.Overlaps(c.Span) &&

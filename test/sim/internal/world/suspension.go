@@ -54,7 +54,8 @@ func (w *world) noteAttach(id fs.SessionID, held fs.Held) {
 	}
 }
 
-// noteResumed tells the model which inodes other mounts have seen without the work that the session keeps.
+// noteResumed tells the model which inodes other mounts have seen without the work that the session
+// keeps.
 func (w *world) noteResumed(id fs.SessionID) {
 	s := w.suspensions[id]
 	if record, ok, _ := w.View().Session(id); s == nil || !ok || record.Suspended {
@@ -69,7 +70,8 @@ func (w *world) noteResumed(id fs.SessionID) {
 	}
 }
 
-// checkEndOfSuspension fails the run if a mount has come back, and loses its work although nobody has changed it.
+// checkEndOfSuspension fails the run if a mount has come back, and loses its work although nobody
+// has changed it.
 func (w *world) checkEndOfSuspension(id fs.SessionID) {
 	s, m := w.suspensions[id], w.sessions[id]
 	if s == nil || s.work.Suspension == 0 || len(w.locks) > 0 || m.isSubtree() || !w.limited.IsZero() ||
@@ -85,7 +87,8 @@ func (w *world) checkEndOfSuspension(id fs.SessionID) {
 	}
 }
 
-// hiddenSince returns from when on other mounts have missed the unsynced changes of a session that has ended.
+// hiddenSince returns from when on other mounts have missed the unsynced changes of a session that
+// has ended.
 func (w *world) hiddenSince(id fs.SessionID) model.Moment {
 	if s := w.suspensions[id]; s != nil {
 		return min(s.since, cmp.Or(w.ended[id], s.since))
@@ -93,7 +96,8 @@ func (w *world) hiddenSince(id fs.SessionID) model.Moment {
 	return w.ended[id]
 }
 
-// wasOpenInSuspension reports whether the leader may have deleted a removed file, because it did not know of a handle.
+// wasOpenInSuspension reports whether the leader may have deleted a removed file, because it did
+// not know of a handle.
 func (m *mount) wasOpenInSuspension(h *handle) bool {
 	return m.calls[h.id-1].Begin < m.resumed
 }
