@@ -60,10 +60,15 @@ WITH_RELEASE := TestRollingUpgrade_|TestUpgradedCluster_|TestMountOfALostCluster
 WITH_CSI_SANITY := TestCSI_PassesTheConformanceTests
 WITH_JUMPS := TestExpiredCertificate_FailsCalls|TestClocksThatJump
 
+# This one bounds the time of an election, which is longer by design while the machine is busy.
+ALONE := TestLeaderCutOff_IsLeftSoon
+
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
 # Those of test/e2e also wait until the processors have time; see harness.Parallel.
 test: build ## all tests, apart from those of compat, test-install, gateways and jumps
-	$(TEST) -p 4 -parallel 10 -skip '$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
+	$(TEST) -run '$(ALONE)' ./test/e2e
+	$(NO_SKIPS)
+	$(TEST) -p 4 -parallel 10 -skip '$(ALONE)|$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
 		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/inprocess \
 		$$(go list ./... | grep -vE 'test/(compat|install|gateways)$$')
 	$(NO_SKIPS)

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"os"
 	"reflect"
 	"testing"
 	"testing/synctest"
@@ -36,6 +37,18 @@ func TestDelays_TimeoutsFollowTheWorstForAMinute(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestDelays_AMendedLinkIsNoSignOfLoad(t *testing.T) {
+	d, h, now := newDelays(600*time.Millisecond), heartbeatState{reached: true}, time.Now()
+	late := heartbeatReply{resp: raft.AppendEntriesResponse{Success: true}, sent: now.Add(-time.Second), at: now}
+	h.finish(heartbeatReply{err: os.ErrDeadlineExceeded}, d)
+	if h.finish(late, d); d.extra() != 0 {
+		t.Errorf("the first reply after a failure adds %v to the time-outs", d.extra())
+	}
+	if h.finish(late, d); d.extra() == 0 {
+		t.Error("the second late reply does not count")
+	}
 }
 
 // A timer that fires late is how a process notices that it gets no processor.

@@ -10,13 +10,14 @@ import (
 type heartbeatState struct {
 	term    uint64
 	heard   time.Time           // the last reply, or else the first heartbeat of the term
+	reached bool                // the last heartbeat of this term got a reply
 	pending chan heartbeatReply // of the one heartbeat that is in flight; nil if there is none
 }
 
 type heartbeatReply struct {
-	resp raft.AppendEntriesResponse
-	err  error
-	at   time.Time
+	resp     raft.AppendEntriesResponse
+	err      error
+	sent, at time.Time
 }
 
 // heartbeat sends one of Raft's heartbeats, and keeps a leader on a busy machine from stepping down.
@@ -35,7 +36,7 @@ func (a *Adapter) heartbeat(id raft.ServerID, at raft.ServerAddress, req raft.Ap
 	}
 	defer a.heartbeats.Store(id, h)
 	if len(h.pending) > 0 { // it has ended between two calls
-		h.finish(<-h.pending)
+		h.finish(<-h.pending, a.delays)
 	}
 	if h.pending == nil {
 		pending := make(chan heartbeatReply, 1)
@@ -46,7 +47,7 @@ func (a *Adapter) heartbeat(id raft.ServerID, at raft.ServerAddress, req raft.Ap
 	for waiting := true; waiting; {
 		select {
 		case reply := <-h.pending:
-			if h.finish(reply); reply.err == nil || !excused() {
+			if h.finish(reply, a.delays); reply.err == nil || !excused() {
 				*resp = reply.resp
 				return reply.err
 			}
@@ -59,8 +60,13 @@ func (a *Adapter) heartbeat(id raft.ServerID, at raft.ServerAddress, req raft.Ap
 	return nil
 }
 
-func (h *heartbeatState) finish(reply heartbeatReply) {
-	if h.pending = nil; reply.err == nil {
+// finish records the outcome of the pending heartbeat. The first reply after a failure says nothing
+// about the load, because it may have waited for a broken link to be mended.
+func (h *heartbeatState) finish(reply heartbeatReply, d *delays) {
+	if h.reached && reply.err == nil && reply.resp.Success {
+		d.add(reply.at.Sub(reply.sent))
+	}
+	if h.pending, h.reached = nil, reply.err == nil; h.reached {
 		h.heard = reply.at
 	}
 }
@@ -72,8 +78,7 @@ func (a *Adapter) sendHeartbeat(id raft.ServerID, at raft.ServerAddress, req *ra
 	err := a.call(id, at, func(to raft.ServerAddress) error { return a.Transport.AppendEntries(id, to, req, &resp) })
 	if err == nil && resp.Success && resp.Term == req.Term {
 		a.contacts.replied(req.Term, id, sent, Report{LastLog: resp.LastLog, Level: parseLevel(resp.ID)})
-		a.delays.add(time.Since(sent))
 		a.comparison.replied(id, &resp)
 	}
-	return heartbeatReply{resp, err, time.Now()}
+	return heartbeatReply{resp, err, sent, time.Now()}
 }
