@@ -80,6 +80,8 @@ func TestRecover_StorageNodesGoOnAndKeepTheirBlobs(t *testing.T) {
 	survivor.Kill()
 	m.Sh(time.Minute, "head -c 40M /dev/urandom > missed; sync missed .")
 	m.Unmount()
+	// For the survivor the mount is only away, so staged copies would stay without being counted.
+	harness.Eventually(t, time.Minute, c.NothingStaged)
 	for _, n := range lost {
 		n.Kill()
 		wipe(t, n)

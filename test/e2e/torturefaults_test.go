@@ -72,13 +72,18 @@ func (s *torment) stopMount(mount int) (begin, end func()) {
 
 func (s *torment) cutMount(mount int) (begin, end func()) { return s.cut(mountHost(mount)) }
 
-// missed makes sure that a silent mount has lost its session when its fault ends. The session would last
-// if the round needs nothing of it, and could then end at any later time.
+// missed makes a silent mount lose its session: another mount changes a file that it has just
+// written. Otherwise it could keep its work, which the others have not seen meanwhile.
 func missed(silence func(*torment, int) (begin, end func())) func(*torment, int) (begin, end func()) {
 	return func(s *torment, mount int) (begin, end func()) {
-		file := fmt.Sprint("held", s.rounds)
+		file, writer := fmt.Sprint("held", s.rounds), newAgent(s.t)
 		s.mounts[mount].Sh(time.Minute, "echo first >"+file+" && sync "+file)
-		begin, comeBack := silence(s, mount)
+		leave, comeBack := silence(s, mount)
+		begin = func() {
+			writer.do(request{Do: "write", Path: s.mounts[mount].Dir + "/" + file, Data: []byte("unsynced")})
+			leave()
+			writer.stop()
+		}
 		return begin, func() {
 			defer comeBack()
 			s.mounts[(mount+1)%torture.Mounts].Sh(time.Minute, "echo second >>"+file+" && rm "+file)

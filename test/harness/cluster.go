@@ -285,14 +285,14 @@ func (c *Cluster) WaitSettled(timeout time.Duration) *fs.Status {
 		if b := s.Blobs; b.UnderReplicated > 0 || b.Garbage > 0 {
 			return fmt.Errorf("%d blobs have too few replicas, %d are garbage", b.UnderReplicated, b.Garbage)
 		}
-		return c.nothingStaged()
+		return c.NothingStaged()
 	})
 	return s
 }
 
-// nothingStaged returns an error if a blob is staged on a running node. It asks all nodes, because
+// NothingStaged returns an error if a blob is staged on a running node. It asks all nodes, because
 // each knows only its own disk.
-func (c *Cluster) nothingStaged() error {
+func (c *Cluster) NothingStaged() error {
 	for _, n := range c.Nodes {
 		if n.Process == nil || !n.Alive() {
 			continue

@@ -48,7 +48,7 @@ func (round *Round) excuses(r *Record) bool {
 		return !f.Crashed || r.Call < f.To
 	case r.Return < f.From || r.Errno != syscall.EIO && r.Path == "":
 		return false
-	case r.Errno == syscall.EIO && round.closeMayReportLoss(r):
+	case r.Errno == syscall.EIO && (round.closeMayReportLoss(r) || round.mayTellJob(r)):
 		return true
 	case r.Path != "": // the step may use a descriptor of a file or directory that is lost
 		return r.Call < f.To || r.onContent() && r.Call < f.Reopened

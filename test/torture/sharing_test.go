@@ -143,6 +143,26 @@ func TestRestart_ExcusesOnlyWhatACrashMayFail(t *testing.T) {
 	}
 }
 
+func TestRestart_ExcusesOnlyTheFirstChangeOfAJobThatMayHaveLostWork(t *testing.T) {
+	mkdir := Record{Op: Op{Kind: Mkdir}}
+	unsynced, refused := at("1-2", 1, mkdir), failed(mkdir, syscall.EIO)
+	for _, c := range []struct {
+		name    string
+		before  []Record
+		excused bool
+	}{
+		{"the first change", []Record{unsynced}, true},
+		{"nothing to lose", []Record{at("1-2", 0, mkdir)}, false},
+		{"told already", []Record{unsynced, at("61-62", 1, refused)}, false},
+		{"told too late", []Record{unsynced, at("61-62", 1, mkdir)}, false},
+	} {
+		round := Round{Fault: Fault{Ends: 1, From: 50, To: 60, Reopened: 70}, Records: c.before}
+		if got := round.excuses(new(at("63-64", 1, refused))); got != c.excused {
+			t.Errorf("%s: excused is %v", c.name, got)
+		}
+	}
+}
+
 func TestRestart_ExcusesCloseOnlyForAFileWithUnsyncedChanges(t *testing.T) {
 	appendTo := func(path string) Record { return Record{Op: Op{Kind: Append, Path: path}} }
 	grown := func(when string, mount int, path string) []Record {

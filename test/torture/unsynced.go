@@ -1,6 +1,20 @@
 package torture
 
-import "slices"
+import (
+	"slices"
+	"syscall"
+)
+
+// mayTellJob reports whether r can be the one call that tells the workers of a lost change. They
+// all belong to one process group, which is told by its first change after the crash.
+func (round *Round) mayTellJob(r *Record) bool {
+	f := round.Fault
+	isTold := round.has(func(o *Record) bool {
+		changesName := o.changes() && !o.onContent() && o.Kind != Open // an open may change nothing
+		return o.Mount == f.Ends && o.Call > f.To && o.Return < r.Call && changesName && (o.Errno == 0 || o.Errno == syscall.EIO)
+	})
+	return r.changes() && r.Call < f.Reopened && !isTold && round.has(f.mayUndo)
+}
 
 // closeMayReportLoss reports whether r has closed a descriptor for writing, of a file that may have
 // had an unsynced change when the mount's worker died.
