@@ -103,6 +103,9 @@ type LeaseCall struct {
 	// creates, or fails with ErrUnavailable without having proposed it. Only leaders that say so in
 	// their events support this (Event.Journal).
 	Journal bool
+	// Acknowledged is for a Commit of changes whose calls have returned. A refusal would lose them,
+	// so they may exceed a quota by 64 MiB and 8192 inodes. That needs feature level 12.
+	Acknowledged bool
 	// Direct is for a Commit of changes that the mount's caches do not contain yet. The leader lets no
 	// other session see them while the mount has an exclusive lease; see lease.Table.Overtaken. Only
 	// older leaders need the flag for that.

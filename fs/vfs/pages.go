@@ -118,7 +118,10 @@ func (h *Handle) writePages(ctx context.Context, p []byte, off uint64) (int, err
 			return p, changed, err
 		}
 		whole, err := h.merge(ctx, p, off, changed)
-		return whole, []fs.Range{{From: changed[0].From, To: changed[len(changed)-1].To}}, err
+		if err != nil { // merging only saves extents
+			return p, changed, nil
+		}
+		return whole, []fs.Range{{From: changed[0].From, To: changed[len(changed)-1].To}}, nil
 	})
 	if err != nil {
 		return 0, err

@@ -137,6 +137,11 @@ func wireCommand(c *wire.Coder, cmd Command) {
 	switch m := cmd.(type) {
 	case *Tx:
 		wireTx(c, &m.Tx)
+		if m.Acknowledged || c.Decoding() && c.Left() > 0 { // older versions end before it
+			if c.Bool(&m.Acknowledged); !m.Acknowledged {
+				c.Fail(wire.ErrMalformed)
+			}
+		}
 	case *Init:
 		c.String(&m.Cluster)
 		wire.Int(c, &m.Time)

@@ -78,7 +78,8 @@ func filled(t *testing.T, v reflect.Value, path string) {
 		"*command.PutNode.Node.Level":     true, "*command.PutNode.Node.Term": true, "*command.PutNode.Node.Metadata": true,
 		"*command.PutNode.Node.Draining":       true,
 		"*command.OpenSession.Mount.Courteous": true,
-		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these three.
+		// TestCommand_OptionalFieldsOnlyExtendTheEncoding has these four.
+		"*command.Tx.Acknowledged":                true,
 		"*command.OpenSession.Owner.Scope.Squash": true, "*command.SetQuota.Of.Group": true, "*command.SetQuota.Of.GID": true,
 		"*command.PutAccount.Account.CertificatesFrom": true}
 	for n := range v.NumField() {
@@ -96,6 +97,7 @@ func filled(t *testing.T, v reflect.Value, path string) {
 func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
 	for _, c := range []struct{ plain, extended Command }{
 		{&SetQuota{Remove: true}, &SetQuota{Remove: true, Of: fs.QuotaOf{Group: true}}},
+		{&Tx{}, &Tx{Acknowledged: true}},
 		{&SetQuota{}, &SetQuota{Of: fs.QuotaOf{Group: true, GID: 700}}},
 		{&OpenSession{}, &OpenSession{Owner: fs.Owner{Scope: fs.Scope{Squash: fs.Squash{All: true, UID: 1, GID: 2}}}}},
 	} {
@@ -110,7 +112,7 @@ func TestCommand_OptionalFieldsOnlyExtendTheEncoding(t *testing.T) {
 }
 
 func TestOps_SurviveEncoding(t *testing.T) {
-	want := &Tx{fs.Tx{Ops: ops()}}
+	want := &Tx{Tx: fs.Tx{Ops: ops()}}
 	if got, err := Decode(Encode(want)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v becomes %+v, %v", want, got, err)
 	}
@@ -202,7 +204,7 @@ func TestDecode_NewerCommandsAreUnknown(t *testing.T) {
 		"kind 0":    {0},
 		"kind 100":  {100},
 		"kind 255":  {255, 1},
-		"operation": Encode(&Tx{fs.Tx{Ops: []fs.Op{newOp(opKind(len(ops())))}}}),
+		"operation": Encode(&Tx{Tx: fs.Tx{Ops: []fs.Op{newOp(opKind(len(ops())))}}}),
 	} {
 		if name == "operation" {
 			at := bytes.IndexByte(data, byte(len(ops())))

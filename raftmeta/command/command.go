@@ -20,7 +20,11 @@ type Command interface{ isCommand() }
 
 // Tx is a transaction of a mount. It is applied only if its session is alive and has the same
 // epoch.
-type Tx struct{ fs.Tx }
+type Tx struct {
+	fs.Tx
+	// Acknowledged lets the transaction exceed quotas by a margin; see fs.LeaseCall.Acknowledged.
+	Acknowledged bool
+}
 
 // Init initializes the cluster and must be the first command. A second Init changes nothing.
 type Init struct {

@@ -40,7 +40,7 @@ func info() fs.BlobInfo {
 
 func commands() []Command {
 	return []Command{
-		&Tx{fs.Tx{ID: fs.TxID{Session: 1, Seq: 2}, Epoch: 3, Done: 4, Ops: ops()[:opsOfVersion1],
+		&Tx{Tx: fs.Tx{ID: fs.TxID{Session: 1, Seq: 2}, Epoch: 3, Done: 4, Ops: ops()[:opsOfVersion1],
 			Blobs: []fs.BlobInfo{info()}, Replicas: 5}},
 		&Init{Cluster: "c", Time: 1, Replicas: 2, MinReplicas: 3, InlineMax: 4, SessionTimeout: 5,
 			Founders: []fs.NodeInfo{{ID: "n", Addr: "a:1", Zone: "z"}, {ID: "m", Addr: "b:1", Zone: "y"}}},
@@ -108,7 +108,7 @@ func randomTx(t *rapid.T) *Tx {
 	number := rapid.Uint64()
 	name := rapid.String()
 	clock := rapid.Int64()
-	tx := &Tx{fs.Tx{ID: fs.TxID{Session: fs.SessionID(number.Draw(t, "session")), Seq: number.Draw(t, "seq")},
+	tx := &Tx{Tx: fs.Tx{ID: fs.TxID{Session: fs.SessionID(number.Draw(t, "session")), Seq: number.Draw(t, "seq")},
 		Epoch: fs.Epoch(number.Draw(t, "epoch")), Done: number.Draw(t, "done"), Replicas: rapid.Int().Draw(t, "replicas")}}
 	for range rapid.IntRange(0, 5).Draw(t, "ops") {
 		when := fs.Time(clock.Draw(t, "time"))

@@ -182,9 +182,9 @@ func (t *sessionTable) markNeeded(late map[fs.SessionID]bool) (list []*session) 
 			continue
 		}
 		switch reason := t.neededBy(left[0].By, fmt.Sprintf("a lease on inode %d", left[0].Ino)); {
-		case t.suspends && e.presence != present:
+		case t.suspends() && e.presence != present:
 			t.makeWay(e, reason)
-		case !t.suspends || !t.isAboutToLapse(e):
+		case !t.suspends() || !t.isAboutToLapse(e):
 			list = append(list, e.markExpiring(reason))
 		}
 	}

@@ -14,11 +14,17 @@ import (
 
 // Commit implements fs.Committer.
 func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
-	cmd := &command.Tx{Tx: *tx}
+	cmd := l.commandFor(ctx, tx)
 	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
 	return committer{l}.commit(ctx, tx, command.Encode(cmd))
+}
+
+// commandFor returns the command for a transaction, in a form that all nodes know.
+func (l *Leader) commandFor(ctx context.Context, tx *fs.Tx) *command.Tx {
+	c := fs.LeasesOf(ctx)
+	return &command.Tx{Tx: *tx, Acknowledged: c != nil && c.Acknowledged && l.sessions.level.Load() >= state.LevelOverdraft}
 }
 
 // Abort implements fs.Committer.
@@ -159,7 +165,7 @@ func (m committer) decide(ctx context.Context, tx *fs.Tx, encoded []byte, squash
 	if err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	if encoded, err = m.withoutCapabilities(tx, encoded, changedFiles(ctx, tx, squash)); err != nil {
+	if encoded, err = m.withoutCapabilities(ctx, tx, encoded, changedFiles(ctx, tx, squash)); err != nil {
 		work.End(false)
 		return nil, fmt.Errorf("commit: %w", err)
 	}
@@ -206,14 +212,14 @@ func changedFiles(ctx context.Context, tx *fs.Tx, squash fs.Squash) (list []fs.I
 
 // withoutCapabilities returns the encoded transaction. It adds the removal of the file capabilities
 // of the changed files.
-func (m committer) withoutCapabilities(tx *fs.Tx, encoded []byte, changed []fs.Ino) ([]byte, error) {
+func (m committer) withoutCapabilities(ctx context.Context, tx *fs.Tx, encoded []byte, changed []fs.Ino) ([]byte, error) {
 	if len(changed) == 0 {
 		return encoded, nil
 	}
 	err := m.l.local(func(s *readView) error {
 		more, err := leases.WithoutCapabilities(tx, changed, s)
 		if err == nil && more != tx {
-			encoded = command.Encode(&command.Tx{Tx: *more})
+			encoded = command.Encode(m.l.commandFor(ctx, more))
 		}
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/retry"
+	"dfs/raftmeta/state"
 )
 
 // run keeps the table in line with the replicated state, ends sessions that have become silent, and
@@ -91,7 +92,7 @@ func (t *sessionTable) markTimedOut() (list []*session, late map[fs.SessionID]bo
 		silence, isOverdue := now-e.heard, slices.Contains(overdue, e.ID)
 		switch {
 		case e.expiring:
-		case e.mount.Courteous && t.keepsAway && silence <= max(fs.AwayMax, t.expiry(e)):
+		case e.mount.Courteous && t.level.Load() >= state.LevelAbsences && silence <= max(fs.AwayMax, t.expiry(e)):
 			if t.noteSilence(e, silence); e.presence != present || isOverdue {
 				late[e.ID] = true
 			}

@@ -133,7 +133,7 @@ func (t *sessionTable) arePinsKnown() bool {
 // keeps reports whether an orphan stays for the sake of a session that is away. mu is held.
 func (t *sessionTable) keeps(e *session, ino fs.Ino) bool {
 	_, pinned := e.pins[ino]
-	return pinned || !e.pinsKnown && t.pins[ino] == 0 && (!t.suspends || t.isOldOrphan(ino))
+	return pinned || !e.pinsKnown && t.pins[ino] == 0 && (!t.suspends() || t.isOldOrphan(ino))
 }
 
 // isOldOrphan reports whether an inode may have been an orphan when the term began.

@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/fs"
@@ -22,7 +23,8 @@ import (
 // empty table: it gives every live session a full timeout to attach and to tell again what it
 // holds.
 type sessionTable struct {
-	l *Leader
+	l     *Leader
+	level atomic.Uint64 // the feature level at the last sync
 
 	announcing sync.Mutex // held while an event is made and sent, so that none overtakes a later one
 
@@ -36,8 +38,6 @@ type sessionTable struct {
 	lockWaits    map[*lockWait]struct{}
 	confirmation broadcast.Change // a keepalive has arrived
 	lastCheck    uint64           // number of the newest lockCheck
-	keepsAway    bool             // the feature level allows sessions that are away
-	suspends     bool             // and suspended ones
 	closed       bool             // the term has ended
 	// removedAt is the index of a state that contains no session which was removed from the table.
 	// Sessions are only added from this state or a later one: a session must not come back.
@@ -138,7 +138,7 @@ func (t *sessionTable) sync(pinsKnown bool) error {
 		if s.index < t.removedAt {
 			return nil // the next call does it
 		}
-		t.keepsAway, t.suspends = level >= state.LevelAbsences, level >= state.LevelSuspensions
+		t.level.Store(level)
 		live := make(map[fs.SessionID]bool, len(list))
 		for i := range list {
 			live[list[i].ID] = true

@@ -9,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
 )
 
 // When others need the leases of a session that is away, the leader suspends the session, and takes
@@ -24,12 +25,14 @@ const (
 	resuming              // an Attach acquires and checks its leases
 )
 
+func (t *sessionTable) suspends() bool { return t.level.Load() >= state.LevelSuspensions }
+
 // makeWay suspends a silent session that blocks other sessions. It ends the session instead if the
 // feature level or the mount does not support suspension. mu is held.
 func (t *sessionTable) makeWay(e *session, reason string) {
 	switch {
 	case t.closed || e.expiring:
-	case !t.suspends, e.pinsKnown && !e.confirms: // its mount cannot resume, or has no work yet
+	case !t.suspends(), e.pinsKnown && !e.confirms: // its mount cannot resume, or has no work yet
 		t.startExpiry(e, reason)
 	case e.suspension == suspended: // one of its old requests has got a lease since
 		t.takeAll(e)

@@ -967,6 +967,7 @@ type Wish struct {
 	WalkEntries   uint32                 `protobuf:"varint,14,opt,name=walk_entries,json=walkEntries,proto3" json:"walk_entries,omitempty"`
 	WalkDirs      []uint64               `protobuf:"varint,15,rep,packed,name=walk_dirs,json=walkDirs,proto3" json:"walk_dirs,omitempty"`
 	Direct        bool                   `protobuf:"varint,16,opt,name=direct,proto3" json:"direct,omitempty"`
+	Acknowledged  bool                   `protobuf:"varint,17,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1109,6 +1110,13 @@ func (x *Wish) GetWalkDirs() []uint64 {
 func (x *Wish) GetDirect() bool {
 	if x != nil {
 		return x.Direct
+	}
+	return false
+}
+
+func (x *Wish) GetAcknowledged() bool {
+	if x != nil {
+		return x.Acknowledged
 	}
 	return false
 }
@@ -8560,7 +8568,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04wish\x18\x02 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"R\n" +
 	"\vCommitReply\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12+\n" +
-	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\x97\x03\n" +
+	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xbb\x03\n" +
 	"\x04Wish\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -8579,7 +8587,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\aupgrade\x18\r \x03(\x04R\aupgrade\x12!\n" +
 	"\fwalk_entries\x18\x0e \x01(\rR\vwalkEntries\x12\x1b\n" +
 	"\twalk_dirs\x18\x0f \x03(\x04R\bwalkDirs\x12\x16\n" +
-	"\x06direct\x18\x10 \x01(\bR\x06direct\"\xbb\x01\n" +
+	"\x06direct\x18\x10 \x01(\bR\x06direct\x12\"\n" +
+	"\facknowledged\x18\x11 \x01(\bR\facknowledged\"\xbb\x01\n" +
 	"\x06Leases\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x12\n" +
 	"\x04inos\x18\x02 \x03(\x04R\x04inos\x12\x14\n" +

@@ -27,7 +27,7 @@ func toWish(ctx context.Context) *metapb.Wish {
 		Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
 		Speculative: c.Speculative, Direct: c.Direct, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) }),
 		Name: []byte(c.Name), Upgrade: each(c.Upgrade, toIno), WalkEntries: count(c.Walk.Entries),
-		WalkDirs: each(c.Walk.Dirs, toIno)}
+		WalkDirs: each(c.Walk.Dirs, toIno), Acknowledged: c.Acknowledged}
 }
 
 // returnLeases hands the leases in a reply to the client's caller. Only the reply of the successful
@@ -67,7 +67,7 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 		Want: fs.LeaseMode(wish.GetWant()), Stray: wish.GetStray(), Page: wish.GetPage(), Journal: wish.GetJournal(),
 		Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
 		Speculative: wish.GetSpeculative(), Direct: wish.GetDirect(), Changed: each(wish.GetChanged(), fromIno),
-		Name: string(wish.GetName()), Upgrade: each(wish.GetUpgrade(), fromIno),
+		Name: string(wish.GetName()), Upgrade: each(wish.GetUpgrade(), fromIno), Acknowledged: wish.GetAcknowledged(),
 		Walk: fs.Walk{Entries: int(wish.GetWalkEntries()), Dirs: each(wish.GetWalkDirs(), fromIno)}}
 	return fs.WithLeases(ctx, c), c, nil
 }

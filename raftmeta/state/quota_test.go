@@ -1,7 +1,9 @@
 package state_test
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"dfs/fs"
@@ -70,5 +72,24 @@ func TestQuotas_UsageEqualsARecountAfterEveryCommand(t *testing.T) {
 		if saw[want] == 0 {
 			t.Errorf("%q has not occurred: the test does not cover it", want)
 		}
+	}
+}
+
+func TestQuota_AcknowledgedChangesMayExceedItByAMargin(t *testing.T) {
+	c := newCluster(t)
+	c.do(&command.RaiseLevel{Level: state.LevelOverdraft})
+	c.limit(fs.QuotaOf{User: true, UID: 7}, 0, 1)
+	next := fs.Ino(2)
+	create := func(count int, acknowledged bool) fs.Code {
+		tx := c.newTx()
+		for tx.Acknowledged = acknowledged; len(tx.Ops) < count; next++ {
+			tx.Ops = append(tx.Ops, &fs.Create{Parent: 1, Name: fmt.Sprint(next), Ino: next, Type: fs.TypeRegular, UID: 7})
+		}
+		return c.do(tx).Tx.Err
+	}
+	c.do(&command.AllocInos{Session: c.s.ID, Epoch: c.s.Epoch, N: 10_000})
+	got := []fs.Code{create(1, false), create(1, false), create(4096, true), create(4096, true), create(1, true)}
+	if want := []fs.Code{fs.CodeOK, fs.CodeQuota, fs.CodeOK, fs.CodeOK, fs.CodeQuota}; !slices.Equal(got, want) {
+		t.Errorf("the outcomes are %v, want %v", got, want)
 	}
 }

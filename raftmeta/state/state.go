@@ -109,6 +109,7 @@ const (
 	LevelAccountRemovals = record.LevelAccountRemovals
 	LevelAbsences        = record.LevelAbsences
 	LevelSuspensions     = record.LevelSuspensions
+	LevelOverdraft       = record.LevelOverdraft
 	LevelTrash           = record.LevelTrash
 	LevelGroupQuotas     = record.LevelGroupQuotas
 	LevelSquash          = record.LevelSquash

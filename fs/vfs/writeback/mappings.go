@@ -42,7 +42,7 @@ func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone 
 }
 
 func (n *Inode) writeChanged(ctx context.Context, off uint64, alone bool, changed func(bool) ([]byte, []fs.Range, error)) error {
-	if err := n.lockForStores(ctx); err != nil {
+	if err := n.lockForStores(n.w.life); err != nil { // the holder of the lock has a time-out
 		return err
 	}
 	defer n.Unlock()

@@ -189,7 +189,12 @@ func (wr *write) takeMemory(ctx context.Context, bytes int64) error {
 		return nil
 	}
 	if wr.yielded {
-		return w.budget.Take(ctx, bytes, w.flushForMemory)
+		err := w.budget.Take(ctx, bytes, w.flushForMemory)
+		if err != nil && wr.session == nil { // the kernel offers the pages of a mapping only once
+			w.budget.Give(-bytes)
+			return nil
+		}
+		return err
 	}
 	waiting, stop := w.cache.UntilWanted(ctx, n.ino)
 	defer stop()

@@ -50,6 +50,7 @@ func apply(kv record.KV, index uint64, cmd command.Command) (Reply, error) {
 	// partial: applyOther has the other commands
 	switch m := cmd.(type) {
 	case *command.Tx:
+		c.quotas.mayOverdraw = m.Acknowledged
 		return applyTx(kv, c, &m.Tx)
 	case *command.Abort:
 		return applyAbort(kv, c, m)

@@ -16,6 +16,23 @@ type quotaAccounts struct {
 	loaded map[string]*record.Account
 	order  []*record.Account // the same accounts, in the order of loading
 	moved  []*record.Account // accounts that the current operation changed
+
+	mayOverdraw bool // see command.Tx.Acknowledged
+}
+
+// Changes that a mount has acknowledged may exceed a limit by what one mount holds in memory. The
+// bound also holds for a client that lies.
+const (
+	overdraftBytes  = 64 << 20
+	overdraftInodes = 8192
+)
+
+// isWithinOverdraft reports whether an account is within its limits plus the overdraft.
+func isWithinOverdraft(a *record.Account) bool {
+	less := func(u fs.Usage) fs.Usage {
+		return fs.Usage{Bytes: u.Bytes - min(u.Bytes, overdraftBytes), Inodes: u.Inodes - min(u.Inodes, overdraftInodes)}
+	}
+	return !a.Limits.Exceeds(less(a.Before), less(a.Used))
 }
 
 func (c *quotaAccounts) addWaiting(trees int) { c.Waiting, c.dirty = c.Waiting+uint64(trees), true }
@@ -172,7 +189,7 @@ func (c *quotaAccounts) chargeTouched() error {
 func (c *quotaAccounts) checkLimits() error {
 	var err error
 	for _, a := range c.moved {
-		if a.Limits.Exceeds(a.Before, a.Used) {
+		if a.Limits.Exceeds(a.Before, a.Used) && !(c.mayOverdraw && isWithinOverdraft(a)) {
 			err = record.Refuse(fs.ErrQuota)
 		}
 		a.Moved = false

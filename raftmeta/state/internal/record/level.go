@@ -60,6 +60,8 @@ const (
 
 	// LevelSuspensions adds command.Suspend.
 	LevelSuspensions = 12
+	// LevelOverdraft adds command.Tx.Acknowledged.
+	LevelOverdraft = 12
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
 	NewestLevel = LevelSuspensions
@@ -85,6 +87,9 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 	// partial: nodes of all versions know the other commands
 	switch m := cmd.(type) {
 	case *command.Tx:
+		if m.Acknowledged {
+			needs = LevelOverdraft
+		}
 		for _, op := range m.Ops {
 			needs = max(needs, levelOf(op))
 		}

@@ -154,10 +154,6 @@ func (m *mount) noteCause() { m.history.Causes[m.id] = append(m.history.Causes[m
 func (m *mount) noteLoss(ino fs.Ino, err error) {
 	m.Notef(m.link.Name, "LOSS of inode %d: %v", ino, err)
 	m.Reached[lossReported]++
-	if fs.CodeOf(err) == fs.CodeUnavailable { // no message has caused it; mayLose judges it
-		m.noteCause()
-	}
-
 	now := m.tick()
 	i := slices.IndexFunc(m.calls, func(k *call) bool {
 		return k.Mount == m.id && k.changes && (k.End == 0 || k.End > m.synced) && (k.ino == 0 || k.ino == ino)
@@ -184,11 +180,8 @@ func (m *mount) mayLose(ino fs.Ino, why fs.Code, oldest *call) bool {
 	case fs.CodeNoSpace:
 		return oldest.began.Before(m.link.NoSpaceAt)
 	case fs.CodeQuota, fs.CodeCrossDevice:
-		return oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
-	case fs.CodeUnavailable: // the kernel offers a page only once
-		if ino == m.mappedFile && m.plan.Has(littleMemory) && m.isDisturbed(oldest.began) {
-			return true
-		}
+		mayRefuse := why == fs.CodeCrossDevice || m.plan.Has(oldLevel)
+		return mayRefuse && oldest.began.Before(m.limited) && m.isDisturbed(oldest.began) // the mount may have been away
 	case fs.CodeAccess:
 		isLinked := slices.ContainsFunc(m.calls, func(k *call) bool { return k.linked == ino })
 		if m.mayBeOutOfReach(oldest) && (isLinked || m.isDisturbed(oldest.began)) { // it may have been away
