@@ -172,7 +172,7 @@ func (h *History) fileEvents(ino Ino) (events []event[File]) {
 		}
 	}
 	for _, e := range list {
-		if e.role < changes && h.mayMiss(e.Call, ino) {
+		if e.role < changes && h.mayMiss(e.Call, ino) || e.role == changes && h.isLostBesideHidden(e.Call, ino) {
 			continue
 		}
 		if e.role != seesIfIdle || h.IsIdle(ino, e.Span, nil) {

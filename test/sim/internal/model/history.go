@@ -39,6 +39,7 @@ type Call struct {
 	Refusal   Errors // the call has failed with this error, and so must have changed nothing
 	Unknown   bool   // the call has failed in a way that leaves its outcome open
 	Committed Moment // when the log first applied an operation of the call; 0: never
+	IsVoid    bool   // the log has applied it without a change, as a rename of a file onto itself
 }
 
 // OK reports whether the call has succeeded.
@@ -115,5 +116,16 @@ func (h *History) mayMiss(c *Call, ino Ino) bool {
 	return slices.ContainsFunc(h.Hidden, func(l Loss) bool {
 		return l.Mount != c.Mount && l.Overlaps(c.Span) &&
 			(ino == 0 || ino == l.Ino)
+	})
+}
+
+// isLostBesideHidden reports whether a call has changed an inode beside the work of a suspended
+// mount, and its own mount has lost that change before the other one resumed. Nothing of it may stay.
+func (h *History) isLostBesideHidden(c *Call, ino Ino) bool {
+	return slices.ContainsFunc(h.Hidden, func(hidden Loss) bool {
+		return hidden.Ino == ino && hidden.Mount != c.Mount && hidden.Overlaps(c.Span) &&
+			slices.ContainsFunc(h.Losses, func(l Loss) bool {
+				return l.Ino == ino && l.Mount == c.Mount && l.End > c.Begin && l.Overlaps(hidden.Span)
+			})
 	})
 }

@@ -22,7 +22,11 @@ func (h *History) Names(c *Call, op func(*Tree), changed ...Ino) {
 
 func (h *History) nameEvents() (events []event[Tree]) {
 	for _, e := range h.names {
-		if e.Refusal == Other || e.Unknown && len(e.dirs) == 0 || (len(e.dirs) == 0 || e.Refusal != 0) && h.mayMiss(e.Call, 0) {
+		onlyReads := len(e.dirs) == 0 || e.Refusal != 0 || e.IsVoid
+		if e.Refusal == Other || e.Unknown && len(e.dirs) == 0 || onlyReads && h.mayMiss(e.Call, 0) {
+			continue
+		}
+		if e.Committed == 0 && slices.ContainsFunc(e.dirs, func(dir Ino) bool { return h.isLostBesideHidden(e.Call, dir) }) {
 			continue
 		}
 		if h.Rest != 0 && e.Begin > h.Rest {

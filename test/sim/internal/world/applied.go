@@ -24,7 +24,7 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 	switch cmd := cmd.(type) {
 	case *command.Tx:
 		for i, op := range cmd.Ops {
-			w.committed(op)
+			w.committed(op, &reply.Tx.Results[i])
 			w.noteChanged(cmd.ID.Session, op, &reply.Tx.Results[i])
 			w.noteEffect(op, &reply.Tx.Results[i])
 			w.noteDeletion(op, &reply.Tx.Results[i])
@@ -85,7 +85,7 @@ func (w *world) sessionEnded(cmd *command.EndSession) {
 	w.noteEnd(cmd.Session)
 }
 
-func (w *world) committed(op fs.Op) {
+func (w *world) committed(op fs.Op, r *fs.Result) {
 	k := w.stamps[timeOf(op)]
 	if create, ok := op.(*fs.Create); ok {
 		w.history.Stored[model.Ino(create.Ino)] = true
@@ -98,6 +98,9 @@ func (w *world) committed(op fs.Op) {
 	}
 	if k == nil {
 		return
+	}
+	if rename, ok := op.(*fs.Rename); ok {
+		k.IsVoid = k.Committed == 0 && r.Parent.Mtime != rename.Time
 	}
 	if k.applied != nil {
 		k.applied(op)
