@@ -238,3 +238,26 @@ func TestQuota_TheLeaderDecidesInATreeThatIsBeingCounted(t *testing.T) {
 		}
 	})
 }
+
+func TestQuota_WriteFailsAfterAMoveHasTakenTheReservedRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{Nodes: []fs.NodeInfo{{ID: "n1"}}})
+		m := w.mount(t, Config{})
+		dir, h := m.mkdir(fs.RootIno, "d"), m.create("small")
+		m.create("large").mustWrite(t, pattern(1, 99_999), 0)
+		moveIn := func(name string) {
+			_, err := m.RenameOp(ctxT(t), nil, fs.Rename{Parent: fs.RootIno, Name: name, NewParent: dir, NewName: name})
+			if err = errors.Join(err, m.Sync(ctxT(t))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		moveIn("small")
+		w.setQuota(t, "/d", 0, fs.Limits{Bytes: 100_000})
+		m.knows()
+		h.mustWrite(t, []byte("x"), 0)
+		moveIn("large")
+		_, err := h.Write(ctxT(t), pattern(2, 10_000), 1)
+		mustBeErr(t, err, fs.ErrQuota)
+		w.usage(t)
+	})
+}

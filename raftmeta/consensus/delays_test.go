@@ -40,7 +40,7 @@ func TestDelays_TimeoutsFollowTheWorstForAMinute(t *testing.T) {
 }
 
 func TestDelays_AMendedLinkIsNoSignOfLoad(t *testing.T) {
-	d, h, now := newDelays(600*time.Millisecond), heartbeatState{reached: true}, time.Now()
+	d, h, now := newDelays(600*time.Millisecond), heartbeatState{}, time.Now()
 	late := heartbeatReply{resp: raft.AppendEntriesResponse{Success: true}, sent: now.Add(-time.Second), at: now}
 	h.finish(heartbeatReply{err: os.ErrDeadlineExceeded}, d)
 	if h.finish(late, d); d.extra() != 0 {

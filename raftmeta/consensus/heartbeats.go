@@ -10,7 +10,7 @@ import (
 type heartbeatState struct {
 	term    uint64
 	heard   time.Time           // the last reply, or else the first heartbeat of the term
-	reached bool                // the last heartbeat of this term got a reply
+	failed  bool                // the last heartbeat got no reply
 	pending chan heartbeatReply // of the one heartbeat that is in flight; nil if there is none
 }
 
@@ -63,10 +63,10 @@ func (a *Adapter) heartbeat(id raft.ServerID, at raft.ServerAddress, req raft.Ap
 // finish records the outcome of the pending heartbeat. The first reply after a failure says nothing
 // about the load, because it may have waited for a broken link to be mended.
 func (h *heartbeatState) finish(reply heartbeatReply, d *delays) {
-	if h.reached && reply.err == nil && reply.resp.Success {
+	if !h.failed && reply.err == nil && reply.resp.Success {
 		d.add(reply.at.Sub(reply.sent))
 	}
-	if h.pending, h.reached = nil, reply.err == nil; h.reached {
+	if h.pending, h.failed = nil, reply.err != nil; !h.failed {
 		h.heard = reply.at
 	}
 }

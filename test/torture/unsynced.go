@@ -10,10 +10,12 @@ import (
 func (round *Round) mayTellJob(r *Record) bool {
 	f := round.Fault
 	isTold := round.has(func(o *Record) bool {
-		changesName := o.changes() && !o.onContent() && o.Kind != Open // an open may change nothing
-		return o.Mount == f.Ends && o.Call > f.To && o.Return < r.Call && changesName && (o.Errno == 0 || o.Errno == syscall.EIO)
+		changesName := o.changes() && !o.onContent()
+		// An open may change nothing, and its close may report the loss of a file.
+		isAnswered := o.Errno == 0 && o.Kind != Open || o.Errno == syscall.EIO && !round.closeMayReportLoss(o)
+		return o.Mount == f.Ends && o.Call > f.To && o.Return < r.Call && changesName && isAnswered
 	})
-	return r.changes() && r.Call < f.Reopened && !isTold && round.has(f.mayUndo)
+	return r.changes() && !r.onContent() && r.Call < f.Reopened && !isTold && round.has(f.mayUndo)
 }
 
 // closeMayReportLoss reports whether r has closed a descriptor for writing, of a file that may have

@@ -124,14 +124,26 @@ func (t *Table) Reset() {
 	clear(t.trees)
 }
 
-// ForgetLinked drops the cached quota tree of each file that ops link. A link can move an O_TMPFILE
-// file under a quota, so the next write must ask the leader again.
-func (t *Table) ForgetLinked(ops []fs.Op) {
+// Decided is called after the leader has decided operations, which take no reservation. A clone or
+// a move may have used the reserved bytes, and a link can move an O_TMPFILE file under a quota. So
+// the next write must ask the leader again.
+func (t *Table) Decided(ops []fs.Op) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, op := range ops {
 		if link, ok := op.(*fs.Link); ok {
 			delete(t.trees, link.Ino)
+		}
+		if _, clones := op.(*fs.Clone); clones || op.Effects().MovesUsage {
+			t.dropBytes()
+		}
+	}
+}
+
+func (t *Table) dropBytes() {
+	for _, shares := range t.left {
+		for i := range shares {
+			shares[i].Bytes = 0
 		}
 	}
 }

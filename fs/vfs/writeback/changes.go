@@ -20,6 +20,7 @@ type changes struct {
 	removes    Privileges     // that the commit of the dirty data removes from the file
 	mtime      fs.Time        // of the last write, while something is unflushed
 	dirtiedAt  time.Time      // of the oldest dirty byte, or of pending
+	unreserved bool           // the dirty data has pages of a mapping, for which no space was reserved
 	offloading bool           // the dirty data is durable in the metadata already; see offload.go
 	// forTrash says that the file has a name, or has lost it with dirty changes that the trash needs.
 	forTrash bool

@@ -260,8 +260,7 @@ func (w *Writer) transact(ctx context.Context, ops []fs.Op) ([]fs.Result, error)
 	defer context.AfterFunc(w.life, cancel)()
 	if _, reads := ops[0].(*fs.UpdateAtime); !reads { // the operations may depend on the journal
 		defer w.cache.BeginDecision(ops)()
-		defer w.space.table.ForgetLinked(ops)
-
+		defer w.space.table.Decided(ops)
 		if err := w.commitWholeJournal(ctx); err != nil {
 			return nil, err
 		}

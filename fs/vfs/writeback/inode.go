@@ -21,7 +21,6 @@ type Inode struct {
 	users   int           // guarded by inodeTable.usersMu
 	unpaced int           // bytes written since keepPace has last counted; guarded by the operation lock
 
-	unreserved atomic.Bool // pages of a mapping are unflushed for which no space was reserved
 	stalePages atomic.Bool // pages of a mapping were flushed, and other mounts may still cache the old ones
 
 	mu sync.Mutex // never held during I/O

@@ -75,8 +75,9 @@ type part struct {
 	committed uint64         // the offset up to which segs are committed, if the job takes several transactions
 	lost      error          // why the data was dropped; guarded by the inode's mu
 
-	refused   bool // by the leader
-	isOffload bool // the data is in the metadata already, so a failure loses nothing
+	unreserved bool // see changes.unreserved
+	refused    bool // by the leader
+	isOffload  bool // the data is in the metadata already, so a failure loses nothing
 }
 
 func newJob(s *session.Session) *job { return &job{session: s, done: make(chan struct{})} }

@@ -33,7 +33,6 @@ func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone 
 	}
 	switch {
 	case w.client.Nodes.Limited():
-		n.unreserved.Store(true)
 		w.launch([]*Inode{n}, takeAll)
 	case change == nil && !w.cache.AllExclusive(n.ino) && !w.cache.IsReleasing(n.ino):
 		n.WriteBackSoon() // under a lease, the release would flush the data

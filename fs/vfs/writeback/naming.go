@@ -61,12 +61,8 @@ func (n *Inode) DrainWhole(ctx context.Context) error {
 
 func (n *Inode) prepareName(ctx context.Context) (Data, error) {
 	w := n.w
-	if !w.mayJournal() || w.client.Nodes.Tight() || n.unreserved.Load() {
-		err := n.Flush(ctx)
-		if err == nil {
-			n.unreserved.Store(false)
-		}
-		return nil, err
+	if !w.mayJournal() || w.client.Nodes.Tight() || n.hasUnreserved() {
+		return nil, n.Flush(ctx)
 	}
 	defer w.startClosed()
 	if needs := n.packIntoOpenJob(); needs != nil {

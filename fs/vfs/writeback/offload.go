@@ -110,7 +110,7 @@ func (n *Inode) redirty(ctx context.Context) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.keepIfNewest(a)
-	n.dirty, n.offloading = segs, true
+	n.dirty, n.offloading, n.unreserved = segs, true, false
 	w.budget.Give(-segs.Cost()) // charges the budget without waiting
 	n.dirtiedAt, n.mtime = w.cfg.Now(), a.Ctime
 	if a.Mtime != a.Ctime { // a write sets both

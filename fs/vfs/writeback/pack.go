@@ -101,7 +101,7 @@ func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64)
 	for _, s := range pick(&n.dirty, n.w.cfg.BlobSize) {
 		j, inline := into(int64(len(s.Data)), size)
 		p := j.partOf(n, size)
-		p.segs, p.small = append(p.segs, s), inline
+		p.segs, p.small, p.unreserved = append(p.segs, s), inline, n.unreserved
 		j.bytes += int64(len(s.Data))
 		j.ops++
 	}

@@ -209,3 +209,10 @@ func (w *Writer) DropReservations() {
 	defer w.space.learning.Unlock()
 	w.space.table.Reset()
 }
+
+// hasUnreserved reports whether a limit may refuse some unflushed data.
+func (n *Inode) hasUnreserved() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.dirty) > 0 && n.unreserved || slices.ContainsFunc(n.inFlight, func(p *part) bool { return p.unreserved })
+}
