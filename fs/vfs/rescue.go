@@ -184,7 +184,8 @@ func (r *rescuer) addTo(job *rescuedir.Job, u *writeback.Unsynced) {
 		job.Names = append(job.Names, rescuedir.Name{Path: path, UID: u.Attr.UID, Target: u.Target, OldName: u.OldName})
 		return
 	}
-	job.Files = append(job.Files, rescuedir.File{Path: path, Attr: u.Attr, Data: u.Data, Committed: u.Committed, IsNew: u.IsNew,
+	job.Files = append(job.Files, rescuedir.File{Path: path, Attr: u.Attr, Data: u.Data, Committed: u.Committed,
+		IsNew: u.IsNew, HasGaps: u.HasGaps,
 		Fetch: func(ctx context.Context, missing []fs.Range, write rescuedir.WriteAt) error {
 			return r.fetch(ctx, u, missing, write)
 		}})

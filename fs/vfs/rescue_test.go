@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/raftmeta/memleader"
 )
 
@@ -148,6 +149,20 @@ func TestFencedSession_SavesNewFilesBeforeTheNextOneBegins(t *testing.T) {
 			}
 		}))
 		wantSaved(t, m.fence(), "files", h, []byte("chapter 1"))
+	})
+}
+
+func TestFencedSession_DoesNotCallAFileWithLostWritesComplete(t *testing.T) {
+	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
+		h := m.stored("f", []byte("old"))
+		m.writer.Losses().Record(h.Ino(), losses.OfData, fs.ErrNoSpace, nil)
+		h.mustWrite(t, []byte("end"), 10)
+		r := m.fence()
+		wantCounts(t, r, 0, 1)
+		wantNote(t, r, "offset 10 length 3")
+		if index, err := ReadSavedFiles(filepath.Join(r.Dir, "0")); err != nil || len(index.Files) > 0 || index.Others != 1 {
+			t.Errorf("dfs rescue would see %+v, %v", index, err)
+		}
 	})
 }
 

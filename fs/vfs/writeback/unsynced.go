@@ -19,6 +19,7 @@ type Unsynced struct {
 	Committed uint64
 	Layouts   []*fs.Layout // all extents of the committed content, or none if they are not known
 	IsNew     bool         // the journal has its creation
+	HasGaps   bool         // earlier writes are lost, and no program was told
 
 	// OnlyName says that there is no content to save. The inode is a new symlink to Target, or it
 	// has got a name by a link, or by a rename from OldName.
@@ -95,7 +96,7 @@ func (n *Inode) copyUnsynced() Unsynced {
 	} else {
 		layouts = nil
 	}
-	u := Unsynced{Attr: c.mergedAttr(), Committed: c.attr.Size, Layouts: layouts}
+	u := Unsynced{Attr: c.mergedAttr(), Committed: c.attr.Size, Layouts: layouts, HasGaps: n.w.losses.IsIncomplete(n.ino)}
 	atRisk := len(c.dirty) > 0 && !c.offloading ||
 		slices.ContainsFunc(c.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.isOffload })
 	if !atRisk {

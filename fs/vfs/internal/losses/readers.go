@@ -105,6 +105,14 @@ func (t *Table) allowRename(e *entry) {
 	}
 }
 
+// IsIncomplete reports whether ForRename would fail for a file. It moves no mark.
+func (t *Table) IsIncomplete(ino fs.Ino) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entries[ino]
+	return e != nil && e.Content
+}
+
 // AnyIncomplete reports whether ForRename would fail for any file.
 func (t *Table) AnyIncomplete() bool { return t.incomplete.Load() > 0 }
 

@@ -21,7 +21,7 @@ type Index struct {
 	Root   Identity // of its root directory, without a Version
 	Time   time.Time
 	Files  []Saved
-	Others int // lost names, and files that are not saved; only the notes have them
+	Others int // lost names, and files that are not saved or have gaps; only the notes have them
 }
 
 // Identity is one version of an inode.
@@ -55,7 +55,7 @@ func ReadIndex(dir string) (index Index, err error) {
 func (u *userDir) writeIndex() error {
 	index := Index{Mount: u.job.Mount, Root: u.job.Root, Time: u.job.Time, Others: len(u.names)}
 	for _, e := range u.entries {
-		if e.tree == "" {
+		if e.tree == "" || e.HasGaps {
 			index.Others++
 			continue
 		}

@@ -47,6 +47,9 @@ type File struct {
 	Path  string // from the root of the mount; it may contain any bytes
 	Attr  fs.Attr
 	IsNew bool // its creation is not known to be committed
+	// HasGaps says that the file has lost writes before. Only Data is known to be right, so the copy
+	// stays incomplete, and is left out of the Index.
+	HasGaps bool
 	// The content is Data. Where that has nothing, it is what Fetch gets below the offset
 	// Committed, and zeros from there on.
 	Data      dirty.Segments
@@ -131,6 +134,9 @@ func (j *Job) createUsers(root *os.Root) (users []*userDir, errs []error) {
 // missing returns the ranges that only the cluster has.
 func (f *File) missing() (ranges []fs.Range) {
 	at, end := uint64(0), min(f.Committed, f.Attr.Size)
+	if f.HasGaps {
+		end = f.Attr.Size
+	}
 	for i := range f.Data {
 		if to := min(f.Data[i].Off, end); at < to {
 			ranges = append(ranges, fs.Range{From: at, To: to})
@@ -148,6 +154,10 @@ func complete(ctx context.Context, root *os.Root, partial []*entry) {
 	slices.SortStableFunc(partial, func(a, b *entry) int { return cmp.Compare(a.missingBytes(), b.missingBytes()) })
 	left := min(fetchBytesMax, freeBytes(root)/2)
 	for _, e := range partial {
+		if e.HasGaps {
+			e.whyIncomplete = errors.New("earlier writes to it were lost; check its content")
+			continue
+		}
 		bytes := e.missingBytes()
 		if bytes > left {
 			e.whyIncomplete = fmt.Errorf("the other %d bytes are too many to copy", bytes)

@@ -165,7 +165,7 @@ func (u *userDir) commit() error {
 		}
 	}
 	for _, e := range u.incomplete() { // after all syncs, so that the disk commits its journal once
-		if len(e.missing) == 0 {
+		if len(e.missing) == 0 && !e.HasGaps {
 			errs = append(errs, e.markComplete())
 		}
 	}
