@@ -55,7 +55,7 @@ var pastFaults = []pastFault{
 	{"15a6a60d", "the next session begins before the unsynced files are saved", []edit{
 		{"fs/vfs/client/session.go", "c.turnover.Lock()\n\t\ts := c.Session()\n\t\tc.turnover.Unlock()",
 			"if c.turnover.TryLock() {\nc.turnover.Unlock()\n} else {\nc.hooks.AwaitLosses = nil\n}\ns := c.Session()"},
-		{"fs/vfs/writeback/unsynced.go", "if !atRisk {", "if n.gone {\nreturn u\n}\nif !atRisk {"},
+		{"fs/vfs/writeback/unsynced.go", "if !atRisk {", "if n.gone {\nu.HasGaps = false\nreturn u\n}\nif !atRisk {"},
 	}},
 	{"79cbe10a", "an extent stays in the cache when its layout is forgotten", []edit{
 		{"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", ""},

@@ -16,6 +16,7 @@ import (
 type Link struct {
 	Name      string
 	CutUntil  time.Time                   // all messages are lost before this time
+	Rejects   bool                        // the sender of a request learns at once that the link is cut
 	NoSpaceAt time.Time                   // when the machine has last been told that the store is full
 	Refused   func()                      // is called when the cluster has refused a transaction or a blob
 	Attaches  func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
@@ -75,6 +76,9 @@ func exchange[T any](ctx context.Context, n *Conn, name string, serve func(conte
 	time.AfterFunc(there, func() {
 		defer cancel()
 		if n.isCut() {
+			if n.link.Rejects {
+				replies <- reply{err: errBroken}
+			}
 			return
 		}
 		var r reply

@@ -73,6 +73,11 @@ func (c *caller) take(s plan.Step) {
 	if c.plan.Has(watchful) {
 		c.lookAround()
 	}
+	if c.plan.Has(briefOpens) && c.pick(2) == 0 {
+		for i := range c.slots {
+			c.closeIn(&c.slots[i])
+		}
+	}
 	c.step = plan.Step{}
 }
 

@@ -44,6 +44,9 @@ const (
 	flakyStore    plan.Feature = "flaky-store" // the store refuses single blobs
 	jobs          plan.Feature = "jobs"        // each caller is a process group
 	closeSync     plan.Feature = "close-sync"
+	stormy        plan.Feature = "stormy"      // faults are frequent
+	unreachable   plan.Feature = "unreachable" // requests over a cut link fail at once
+	briefOpens    plan.Feature = "brief-opens" // callers keep no file open for long
 )
 
 // features has the share of the runs with each feature, in per cent.
@@ -56,6 +59,7 @@ var features = []struct {
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
 	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
+	{stormy, 25}, {unreachable, 50}, {briefOpens, 25},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.
@@ -171,6 +175,9 @@ func Draw(seed uint64) *plan.Plan {
 		}
 	}
 	urn = append(urn, drawKinds(d, faults, 20*d.IntN(4))...)
+	if p.Has(stormy) {
+		urn = append(urn, slices.Repeat(drawKinds(d, faults, 30), 3)...)
+	}
 	callers, hurry, rests := []int{1, 2, 2, 2, 3, 4, 5, plan.Callers}[d.IntN(8)], d.Float64(), 0.03*float64(d.IntN(3))
 	firstCaller, pauseMax := 2*d.IntN(plan.Mounts), 30*time.Millisecond
 	if p.Has(leisurely) {

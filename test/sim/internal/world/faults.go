@@ -31,6 +31,7 @@ func (c *caller) failover() {
 func (c *caller) absence() {
 	d := c.pickDuration()
 	c.disturb(d)
+	c.link.Rejects = c.plan.Has(unreachable)
 	setFor(&c.link.CutUntil, d)
 }
 
