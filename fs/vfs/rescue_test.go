@@ -372,6 +372,7 @@ func TestRescues_InARowKeepEachVersion(t *testing.T) {
 		for _, text := range []string{"1", "2"} {
 			h.mustWrite(t, []byte(text), 0)
 			all = append(all, m.fence())
+			mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrFenced)
 		}
 		wantSaved(t, all[0], "files", h, []byte("1"))
 		wantSaved(t, all[1], "files", h, []byte("2"))

@@ -48,16 +48,14 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	if full := rs.l.logSpace.full.Load(); full != nil { // what is left is for data that was accepted before
 		return fs.Reservation{}, errNoLogSpace(*full)
 	}
-	if rs.l.barrierNumber() != 0 {
-		return fs.Reservation{Counting: true}, nil
-	}
+	barrier := rs.l.barrierNumber() != 0
 	tree, counting, err := rs.payers(ctx, e.Session, add)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
 	want := add.Usage
-	if counting {
-		want = rs.wantDuringScan(want)
+	if counting = counting || barrier; counting {
+		want.Inodes = 0
 	}
 	r, list, err := rs.grantWithDeleted(ctx, s.ID, add, want, back)
 	if _, gone := rs.l.sessions.find(ctx, s); errors.Is(gone, fs.ErrFenced) { // it has ended meanwhile
@@ -68,19 +66,21 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 	if err == nil && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
 		err = rs.takeFromAway(s.ID, list, want, r.Wait)
 	}
+	// A limit may be reached before a flush, so the mount must write through. The grant above keeps
+	// that write from taking what others have reserved.
+	if barrier || counting && rs.hasLimits() {
+		r.Bytes = 0
+	}
 	return r, err
 }
 
-// wantDuringScan returns what may be reserved while the quota scan adds to a usage. A limit could
-// be reached before the mount has used the reservation.
-func (rs reserver) wantDuringScan(want fs.Usage) (safe fs.Usage) {
-	_ = rs.l.local(func(s *readView) error { // after an error nothing is safe
-		if limited, err := s.HasLimits(); err == nil && !limited {
-			safe.Bytes = want.Bytes
-		}
-		return nil
+// hasLimits returns false if it is certain that no quota has a limit.
+func (rs reserver) hasLimits() (has bool) {
+	err := rs.l.local(func(s *readView) (err error) {
+		has, err = s.HasLimits()
+		return err
 	})
-	return safe
+	return has || err != nil
 }
 
 // grant reserves in the accounts that pay for an addition, and returns these.
