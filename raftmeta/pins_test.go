@@ -104,6 +104,28 @@ func (c *testCluster) pinnedOrphan(s *testSession, name string) fs.Ino {
 	return file.Ino
 }
 
+func TestPin_OfAFileThatWasLinkedWhileItWasReaped_CanBeRepeated(t *testing.T) {
+	simnet.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		s, n := c.session(), c.leader()
+		marked, release := make(chan struct{}), make(chan struct{})
+		c.onStep(n.cfg.ID, "reap.propose", func() error { close(marked); <-release; return nil })
+		file := s.create("")
+		file.Parent = 0
+		c.must(n, s.tx(file))
+		<-marked
+		c.must(n, s.tx(&fs.Link{Ino: file.Ino, Parent: fs.RootIno, Name: "a", Time: 6}))
+		if _, err := n.Pin(c.ctx(), s.Session, file.Ino); !fs.MayRetry(err) {
+			t.Errorf("got %v, want an error after which the mount tries again", err)
+		}
+		close(release)
+		c.eventually("it can be pinned", func() bool {
+			_, err := n.Pin(c.ctx(), s.Session, file.Ino)
+			return err == nil
+		})
+	})
+}
+
 // While an orphan is being deleted, no session can pin it. If it was pinned before that, it is not
 // deleted.
 func TestPinAndReap_ExcludeEachOther(t *testing.T) {

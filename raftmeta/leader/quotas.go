@@ -80,8 +80,8 @@ func (l *Leader) changeTree(ctx context.Context, path string, cmd func(path stri
 	}
 }
 
-// settleBelow has the mounts commit what a quota or policy of a directory could refuse. If the
-// directory is empty, it only asks the mount that holds its lease.
+// settleBelow makes the mounts commit their changes before a directory gets a quota or policy. If the
+// directory is empty, only the mount with its lease can have changes there.
 func (l *Leader) settleBelow(ctx context.Context, dir fs.Ino) error {
 	if err := l.sessions.leases.SettleInodes(ctx, dir); err != nil {
 		return err

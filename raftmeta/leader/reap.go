@@ -63,7 +63,7 @@ func (r reaper) orphans(past fs.Ino) (list []fs.Ino, err error) {
 func (r reaper) reapPiece(orphans []fs.Ino) {
 	r.l.reclaimer.reaping <- struct{}{}
 	defer func() { <-r.l.reclaimer.reaping }()
-	list := r.l.sessions.beginReap(orphans)
+	list := r.l.sessions.beginReap(slices.DeleteFunc(slices.Clone(orphans), r.l.hasName))
 	defer r.l.sessions.endReap(list)
 	for left := list; len(left) > 0 && r.l.ctx.Err() == nil; {
 		if err := r.l.cfg.Faults.At("reap.propose"); err != nil {
@@ -79,6 +79,16 @@ func (r reaper) reapPiece(orphans []fs.Ino) {
 			_ = retry.Sleep(r.l.ctx, r.l.cfg.Retry)
 		}
 	}
+}
+
+// hasName reports whether a former orphan has been linked, as a file that was made with O_TMPFILE can be.
+func (l *Leader) hasName(ino fs.Ino) bool {
+	var a fs.Attr
+	err := l.local(func(s *readView) (err error) {
+		a, err = s.Getattr(ino)
+		return err
+	})
+	return err == nil && a.Nlink > 0
 }
 
 // stillOrphans returns the inodes that are left to reap. The local state has applied the command

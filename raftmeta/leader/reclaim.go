@@ -44,7 +44,7 @@ func (l *Leader) tidyNumber() uint64 {
 	return 0
 }
 
-// tidy has the mounts commit their deletions and report their pins. It reports whether all have
+// tidy asks the mounts to commit their deletions and report their pins. It reports whether all have
 // done so.
 func (l *Leader) tidy(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, tidyWait)
