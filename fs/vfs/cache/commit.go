@@ -168,8 +168,12 @@ func (c *Cache) followData(op fs.Op, commit Commit, index uint64, inOrder bool) 
 	e := commit.exclusive[ino]
 	_, isClone := op.(*fs.Clone)
 	follows := inOrder && !isClone && e != nil && c.entries[ino] == e && c.isExclusive(ino)
+	before, _ := c.records.Attr(ino)
 	if !follows || c.records.Follow([]fs.Op{op}, commit.tx.Blobs, index) != nil {
 		c.records.ForgetLayout(ino)
+	} else if a, ok := c.records.Attr(ino); ok && c.pending[ino] != nil { // the leader applies the journal later
+		a.Ctime = max(a.Ctime, before.Ctime)
+		c.records.LearnAttr(&a)
 	}
 	c.markChanged(ino)
 }
