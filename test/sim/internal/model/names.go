@@ -21,12 +21,17 @@ func (h *History) Names(c *Call, op func(*Tree), changed ...Ino) {
 }
 
 func (h *History) nameEvents() (events []event[Tree]) {
+	leftOut := map[doomed]bool{} // later changes that are lost with one of these may build on it
 	for _, e := range h.names {
 		onlyReads := len(e.dirs) == 0 || e.Refusal != 0 || e.IsVoid
 		if e.Refusal == Other || e.Unknown && len(e.dirs) == 0 || onlyReads && h.mayMiss(e.Call, 0) {
 			continue
 		}
 		if e.Committed == 0 && slices.ContainsFunc(e.dirs, func(dir Ino) bool { return h.isLostBesideHidden(e.Call, dir) }) {
+			leftOut[h.doomOf(e)] = true
+			continue
+		}
+		if e.Committed == 0 && leftOut[h.doomOf(e)] && h.mayMiss(e.Call, 0) {
 			continue
 		}
 		if h.Rest != 0 && e.Begin > h.Rest {
@@ -68,6 +73,12 @@ func (e nameEvent) outcomes(t Tree, d *doomed) iter.Seq[Tree] {
 			t.entries = slices.DeleteFunc(slices.Clone(t.entries), func(x entry) bool { return x.doomed == gone })
 		}
 	}
+}
+
+// doomOf is the same for all calls of a mount that one fault can lose.
+func (h *History) doomOf(e nameEvent) doomed {
+	from, _ := h.CauseAfter(e.Mount, e.Begin)
+	return doomed{e.Mount, from}
 }
 
 // lostFrom returns the first moment at which the mount can have dropped the changes of a call.
