@@ -14,8 +14,8 @@ import (
 )
 
 // ReopenAtHangup handles SIGHUP until the process exits. If standard error is a regular file, each
-// signal opens its present path again. The result gets a token afterwards. If it is a terminal,
-// that was closed, and the signal counts as SIGTERM.
+// signal opens its present path again. The returned channel receives a value afterwards. If standard
+// error is a terminal, SIGHUP means that the terminal was closed, and counts as SIGTERM.
 func ReopenAtHangup(log *slog.Logger) <-chan struct{} {
 	signals, reopened := make(chan os.Signal, 1), make(chan struct{}, 1)
 	signal.Notify(signals, unix.SIGHUP)

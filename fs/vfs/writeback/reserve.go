@@ -210,7 +210,7 @@ func (w *Writer) DropReservations() {
 	w.space.table.Reset()
 }
 
-// hasUnreserved reports whether a limit may refuse some unflushed data.
+// hasUnreserved reports whether some unflushed data has no reservation, so that a quota may refuse it.
 func (n *Inode) hasUnreserved() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

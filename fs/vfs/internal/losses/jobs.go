@@ -102,8 +102,8 @@ const minorKey lazycontext.Key = "minor change"
 // file's times.
 func AsMinor(ctx context.Context) context.Context { return context.WithValue(ctx, minorKey, true) }
 
-// ForRequest is ForJob for the job of a request. A minor change fails once, too, but leaves the
-// error for another call.
+// ForRequest is ForJob for the job of a request. Programs often ignore the error of a minor change,
+// such as chmod. So such a call fails once, and the next other change fails as well.
 func (t *Table) ForRequest(ctx context.Context) error {
 	if ctx.Value(minorKey) == nil {
 		return t.ForJob(JobOf(ctx))
