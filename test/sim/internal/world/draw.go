@@ -47,6 +47,7 @@ const (
 	stormy        plan.Feature = "stormy"      // faults are frequent
 	unreachable   plan.Feature = "unreachable" // requests over a cut link fail at once
 	briefOpens    plan.Feature = "brief-opens" // callers keep no file open for long
+	longStalls    plan.Feature = "long-stalls" // a stall may outlast timers and whole requests
 )
 
 // features has the share of the runs with each feature, in per cent.
@@ -59,7 +60,7 @@ var features = []struct {
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
 	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
-	{stormy, 25}, {unreachable, 50}, {briefOpens, 25},
+	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.

@@ -70,7 +70,7 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 	env := cluster.NewEnv(p.Seed, cfg.Trace)
 	life, end := context.WithCancel(context.Background())
 	w := &world{cfg: cfg, plan: p, life: life, history: model.New(), blocks: codecFor(p), timed: &plan.Plan{Seed: p.Seed}}
-	w.stalls = &staller{env: env, plan: p, record: w.timed}
+	w.stalls = &staller{env: env, plan: p, record: w.timed, disturb: w.disturb}
 	seeded.Start(p.Seed, w.stalls.beforeLock)
 	defer seeded.Stop()
 	w.form(env)
