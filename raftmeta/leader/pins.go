@@ -53,10 +53,7 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		return fs.Attr{}, err
 	}
 	err = t.withSession(ctx, s, func(e *session) error {
-		if _, reaping := t.reaping[ino]; reaping {
-			return l.refusalOfMarked(ino)
-		}
-		if removed && !t.mayBeOpenElsewhere(e, ino) {
+		if _, reaping := t.reaping[ino]; reaping || removed && !t.mayBeOpenElsewhere(e, ino) {
 			return fs.ErrNotExist
 		}
 		if len(e.pins) >= pinsMax {
@@ -65,6 +62,9 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		t.pin(e, ino)
 		return nil
 	})
+	if errors.Is(err, fs.ErrNotExist) && l.hasName(ino) {
+		err = fmt.Errorf("it has just been linked: %w", fs.ErrUnavailable) // the mount asks again
+	}
 	if err != nil {
 		return attr, err
 	}
@@ -94,15 +94,6 @@ func (l *Leader) pin(ctx context.Context, s fs.Session, ino fs.Ino) (attr fs.Att
 		}
 	}
 	return attr, err
-}
-
-// refusalOfMarked returns the error for a Pin of an inode that the reaper has marked. A link may have
-// overtaken the reaper. The file then stays, and the mount must ask again.
-func (l *Leader) refusalOfMarked(ino fs.Ino) error {
-	if l.hasName(ino) {
-		return fmt.Errorf("the reaper has not finished with it: %w", fs.ErrUnavailable)
-	}
-	return fs.ErrNotExist
 }
 
 // isRemovedFile reports whether a Pin is for the first handle of its session on a file that has no
@@ -179,15 +170,13 @@ func (t *sessionTable) unpin(e *session, ino fs.Ino) {
 
 // registerPins registers the pins that a session tells. mu is held. It fails if the session would
 // then have more than limit: a session that attaches again and again with different lists, and
-// never sends a keepalive, is refused and expires. Orphans that are being reaped are left out.
+// never sends a keepalive, is refused and expires.
 func (t *sessionTable) registerPins(e *session, pins []fs.Ino, limit int) error {
 	if len(pins) > 0 && len(e.pins)+len(pins) > limit {
 		return fmt.Errorf("%d pins more than %d: %w", len(pins), len(e.pins), fs.ErrTooLarge)
 	}
 	for _, ino := range pins {
-		if _, reaping := t.reaping[ino]; !reaping || t.l.hasName(ino) {
-			t.pin(e, ino)
-		}
+		t.pin(e, ino) // also if it is being reaped, because a link may save it
 	}
 	return nil
 }
