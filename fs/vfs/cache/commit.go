@@ -171,8 +171,8 @@ func (c *Cache) followData(op fs.Op, commit Commit, index uint64, inOrder bool) 
 	before, _ := c.records.Attr(ino)
 	if !follows || c.records.Follow([]fs.Op{op}, commit.tx.Blobs, index) != nil {
 		c.records.ForgetLayout(ino)
-	} else if a, ok := c.records.Attr(ino); ok && c.pending[ino] != nil { // the leader applies the journal later
-		a.Ctime = max(a.Ctime, before.Ctime)
+	} else if a, ok := c.records.Attr(ino); ok && c.pending[ino] != nil && commit.applied == 0 {
+		a.Ctime = max(a.Ctime, before.Ctime) // the leader applies the journal later
 		c.records.LearnAttr(&a)
 	}
 	c.markChanged(ino)
