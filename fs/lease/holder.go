@@ -368,6 +368,9 @@ func (h *Holder) Reclaim() []Grant {
 // Attached says that the leader of this Raft term has received the list that Reclaim returned.
 func (h *Holder) Attached(term uint64) { h.term = term }
 
+// IsAttached reports whether Attached was called since the last Reclaim.
+func (h *Holder) IsAttached() bool { return h.term != 0 }
+
 // Lose says that the session has ended. The mount holds no leases any more, and ignores grants that
 // are on their way.
 func (h *Holder) Lose() {

@@ -135,7 +135,9 @@ func (c *Cache) addToBatch(b *journal.Batch, ops []fs.Op, results []fs.Result, i
 	for i, op := range ops {
 		b.Add(op, &results[i])
 		if create, ok := op.(*fs.Create); ok {
-			c.holder.Create(create.Ino)
+			if c.holder.Create(create.Ino); !c.holder.IsAttached() && c.unlisted == nil {
+				c.unlisted = make(chan struct{})
+			}
 			c.addEntry(create.Ino)
 			c.recordChange(create.Ino, true)
 			inos = append(inos, create.Ino)

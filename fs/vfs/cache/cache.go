@@ -82,6 +82,7 @@ func (c *Cache) HandleEvent(event *fs.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.holder.Attached(event.Term)
+	c.endUnlisted()
 	c.revoke(binding, optional)
 	if event.Extended {
 		c.holder.Extended()

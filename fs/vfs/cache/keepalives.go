@@ -22,6 +22,9 @@ type keepalives struct {
 	// keepalive loweredAt, which has no reply yet.
 	lowered   bool
 	loweredAt uint64
+
+	// unlisted is not nil while an Attach is under way whose list lacks the lease on a new inode.
+	unlisted chan struct{}
 }
 
 // KeepaliveDue returns a channel that has a token when a keepalive should be sent at once, to tell
@@ -67,7 +70,33 @@ func (k *keepalives) Reclaim() []fs.Lease {
 	k.lowered, k.loweredAt = k.lowered || k.loweredAt != 0, 0 // the new stream numbers its keepalives anew
 
 	k.released = nil // they are not in the list, and their numbers would mean something else to another leader
+	k.endUnlisted()
 	return k.holder.Reclaim()
+}
+
+func (k *keepalives) endUnlisted() {
+	if k.unlisted != nil {
+		close(k.unlisted)
+		k.unlisted = nil
+	}
+}
+
+// AwaitListed is called before the journal commits new inodes. If they were made during an Attach, it
+// waits for the end of that. Otherwise the commit could reach one leader, and the list without these
+// inodes the next one, which would grant their leases to other mounts.
+func (k *keepalives) AwaitListed(ctx context.Context) error {
+	k.mu.Lock()
+	unlisted := k.unlisted
+	k.mu.Unlock()
+	if unlisted == nil {
+		return nil
+	}
+	select {
+	case <-unlisted:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // queueRelease has the next keepalive tell the leader that a lease is released. That keepalive is

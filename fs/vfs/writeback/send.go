@@ -34,7 +34,10 @@ func (c *committer) send(ctx context.Context, j *job, a *attempt) (o client.Outc
 	if err != nil {
 		return client.Outcome{Err: err}, false
 	}
-	if err := j.awaitEarlier(ctx); err != nil {
+	if err = j.awaitEarlier(ctx); err == nil && a.applied > 0 && j.batch.Creates > 0 {
+		err = c.cache.AwaitListed(ctx)
+	}
+	if err != nil {
 		return client.Outcome{Err: err}, true
 	}
 
