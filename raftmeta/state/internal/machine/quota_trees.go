@@ -140,6 +140,10 @@ func (c *quotaTrees) JoinTreeForLink(i, dir *record.Inode) error {
 		if err := c.joinTree(i, parent); err != nil {
 			return err
 		}
+	} else if c.n.Level >= record.LevelOverdraft { // its names in other trees may be gone by now
+		if err := c.joinTree(i, dir); err != nil {
+			return err
+		}
 	}
 	if i.Tree != dir.Tree {
 		return record.Refuse(fs.ErrCrossDevice)

@@ -60,7 +60,7 @@ const (
 
 	// LevelSuspensions adds command.Suspend.
 	LevelSuspensions = 12
-	// LevelOverdraft adds command.Tx.Acknowledged.
+	// LevelOverdraft adds command.Tx.Acknowledged. A link also moves a file to the quota tree that has all its names.
 	LevelOverdraft = 12
 
 	// NewestLevel is the newest feature level that this version of dfs knows.
