@@ -205,3 +205,27 @@ func (m leaseless) Getattr(ctx context.Context, ino fs.Ino) (fs.Attr, error) {
 func (m leaseless) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	return m.Meta.Commit(wantNoLease(ctx), tx)
 }
+
+// The Attach may reach a later leader than the commit. That one would not know the lease on the file.
+func TestCreate_DuringAnAttachIsCommittedAfterIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m := w.leased(t, Config{})
+		m.create("first").mustFlush(t)
+		if _, err := m.Lookup(ctxT(t), fs.RootIno, "f"); !errors.Is(err, fs.ErrNotExist) {
+			t.Fatal(err)
+		}
+		g, commits := m.block("attach"), m.sw.count("commit")
+		if err := w.meta.Failover(); err != nil {
+			t.Fatal(err)
+		}
+		<-g.reached
+		h := m.create("f")
+		m.writer.StartCommit()
+		if synctest.Wait(); m.sw.count("commit") != commits {
+			t.Error("the file was sent before the end of the Attach")
+		}
+		close(g.open)
+		h.mustFlush(t)
+	})
+}
