@@ -154,6 +154,13 @@ func (rl *releaser) IsUnused(ino fs.Ino) (unused bool, retry <-chan struct{}) {
 	return !rl.isLeaving(ino) || rl.holder.Closable(ino), rl.changed.Next()
 }
 
+// IsClosed reports whether a lease is flushed, so that its release only waits for the kernel.
+func (rl *releaser) IsClosed(ino fs.Ino) bool {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	return rl.holder.Idle(ino)
+}
+
 // TryClose prevents further use of a lease before it is released. It returns false if a change is
 // in progress, or if the inode still needs a flush. isClean reports whether no data is unflushed.
 // It is called without the cache's lock, and only when no change can leave further data.

@@ -40,7 +40,8 @@ func (w *Writer) ReleaseClean(ctx context.Context) {
 // hasWork reports whether an inode has uncommitted changes, or may have some in the kernel's pages.
 func (w *Writer) hasWork(ino fs.Ino) bool {
 	unused, _ := w.cache.IsUnused(ino)
-	return !unused || w.IsUnflushed(ino) || w.cache.Pending(ino) != nil || w.cfg.Mappings.Has(ino)
+	changing := !unused && !w.cache.IsClosed(ino)
+	return changing || w.IsUnflushed(ino) || w.cache.Pending(ino) != nil || w.cfg.Mappings.Has(ino)
 }
 
 // Bases implements client.Hooks.Bases.
