@@ -10,6 +10,7 @@ import (
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/client"
 	"dfs/fs/vfs/session"
 )
@@ -54,6 +55,9 @@ func (wr *write) writeThrough(ctx context.Context, p []byte, off uint64) (int, e
 	n := wr.n
 	if err := n.drainWithJournal(ctx); err != nil {
 		return 0, err
+	}
+	if wr.appends && off > n.Attr().Size { // the flush has lost the end, so the append begins again
+		return 0, cache.ErrWanted
 	}
 	for wait := client.Backoff(); ; {
 		_, err := wr.writeDirect(ctx, p, off)
