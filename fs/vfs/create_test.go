@@ -206,7 +206,8 @@ func (m leaseless) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) 
 	return m.Meta.Commit(wantNoLease(ctx), tx)
 }
 
-// The Attach may reach a later leader than the commit. That one would not know the lease on the file.
+// If the old leader got the commit and a new leader got the Attach, the new leader would not know
+// the mount's lease on the file.
 func TestCreate_DuringAnAttachIsCommittedAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})

@@ -81,7 +81,7 @@ func (r reaper) reapPiece(orphans []fs.Ino) {
 	}
 }
 
-// hasName reports whether a former orphan has been linked, as a file that was made with O_TMPFILE can be.
+// hasName reports whether an inode has a link. An orphan can get one if it was made with O_TMPFILE.
 func (l *Leader) hasName(ino fs.Ino) bool {
 	var a fs.Attr
 	err := l.local(func(s *readView) (err error) {

@@ -205,7 +205,8 @@ func (m *mappedFile) step() error {
 		if a.call(request{Do: "open", Path: "mapped", To: "mapped", Flags: unix.O_RDWR}); a.err != nil {
 			return a.err
 		}
-		// After a loss, close fails until an fsync has. The kernel can fail an msync without asking the mount.
+		// After data is lost, every close fails until the mount has reported the loss to an fsync.
+		// A failed msync may not count, because the kernel can return its own error.
 		a.call(request{Do: "fsync", Handle: "mapped"})
 		a.call(request{Do: "mmap", Handle: "mapped", To: "mapped", Len: mappedBytes, Flags: 1})
 		m.mapped = a.err == nil

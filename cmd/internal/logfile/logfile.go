@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReopenAtHangup handles SIGHUP until the process exits. If standard error is a regular file, each
-// signal opens its present path again. The returned channel receives a value afterwards. If standard
-// error is a terminal, SIGHUP means that the terminal was closed, and counts as SIGTERM.
+// ReopenAtHangup handles SIGHUP until the process exits. If standard error is a regular file, it
+// reopens the log file, and then sends on the returned channel. If standard error is a terminal, it
+// treats SIGHUP as SIGTERM, because the terminal was closed.
 func ReopenAtHangup(log *slog.Logger) <-chan struct{} {
 	signals, reopened := make(chan os.Signal, 1), make(chan struct{}, 1)
 	signal.Notify(signals, unix.SIGHUP)

@@ -81,9 +81,10 @@ func (k *keepalives) endUnlisted() {
 	}
 }
 
-// AwaitListed is called before the journal commits new inodes. If they were made during an Attach, it
-// waits for the end of that. Otherwise the commit could reach one leader, and the list without these
-// inodes the next one, which would grant their leases to other mounts.
+// AwaitListed is called before the journal commits new inodes. Attach sends the leader a list of
+// leases, which lacks inodes that are created during the call. AwaitListed waits for such an Attach
+// to end. Otherwise the old leader could commit the inodes, and a new leader could get the
+// incomplete list and grant their leases to other mounts.
 func (k *keepalives) AwaitListed(ctx context.Context) error {
 	k.mu.Lock()
 	unlisted := k.unlisted

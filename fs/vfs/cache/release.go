@@ -154,7 +154,8 @@ func (rl *releaser) IsUnused(ino fs.Ino) (unused bool, retry <-chan struct{}) {
 	return !rl.isLeaving(ino) || rl.holder.Closable(ino), rl.changed.Next()
 }
 
-// IsClosed reports whether a lease is flushed, so that its release only waits for the kernel.
+// IsClosed reports whether a lease is in the last step of its release: all changes are flushed, and
+// the kernel only has to drop its cache.
 func (rl *releaser) IsClosed(ino fs.Ino) bool {
 	rl.mu.Lock()
 	defer rl.mu.Unlock()

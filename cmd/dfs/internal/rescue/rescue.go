@@ -123,8 +123,8 @@ func (s *Set) hasContent(now *os.File, f *vfs.SavedFile) (same bool, err error) 
 // chunkBytes is the unit in which files are compared and written.
 const chunkBytes = 256 << 10
 
-// eachDifference calls fn for each saved chunk that differs from now, which has the same size. Equal
-// chunks are not written, so holes stay holes.
+// eachDifference compares a saved copy with an open file of the same size, and calls fn for each
+// chunk that differs. It skips equal chunks, so a restore keeps the holes of the file.
 func (s *Set) eachDifference(now *os.File, f *vfs.SavedFile, fn func(chunk []byte, off int64) error) error {
 	saved, err := s.saved.Open(f.Copy)
 	if err != nil {

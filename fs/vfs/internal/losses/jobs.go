@@ -103,7 +103,7 @@ const minorKey lazycontext.Key = "minor change"
 func AsMinor(ctx context.Context) context.Context { return context.WithValue(ctx, minorKey, true) }
 
 // ForRequest is ForJob for the job of a request. Programs often ignore the error of a minor change,
-// such as chmod. So such a call fails once, and the next other change fails as well.
+// such as chmod. So the first minor change after a loss fails, but does not clear the error.
 func (t *Table) ForRequest(ctx context.Context) error {
 	if ctx.Value(minorKey) == nil {
 		return t.ForJob(JobOf(ctx))

@@ -60,7 +60,8 @@ const (
 
 	// LevelSuspensions adds command.Suspend.
 	LevelSuspensions = 12
-	// LevelOverdraft adds command.Tx.Acknowledged. A link also moves a file to the quota tree that has all its names.
+	// LevelOverdraft adds command.Tx.Acknowledged. From this level on, a new hard link also charges
+	// the file to the quota of its directory, if all its names are under that quota.
 	LevelOverdraft = 12
 
 	// NewestLevel is the newest feature level that this version of dfs knows.

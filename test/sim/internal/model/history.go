@@ -111,8 +111,9 @@ func (h *History) CauseAfter(m Mount, after Moment) (at Moment, ok bool) {
 	return 0, false
 }
 
-// Discard adds a call that has removed the last name of a file that no trash keeps. If its mount was
-// suspended, others may have opened the file meanwhile, and never see the writes that it has dropped.
+// Discard records that a call has deleted a file while the trash was off. The mount may then drop
+// the unflushed writes. If the mount was suspended, other mounts may have opened the file
+// meanwhile, so the model does not check their reads of it.
 func (h *History) Discard(c *Call, ino Ino) {
 	for _, l := range h.Hidden {
 		if l.Ino == ino && l.Mount == c.Mount && c.Begin < l.End {

@@ -75,7 +75,7 @@ func (e nameEvent) outcomes(t Tree, d *doomed) iter.Seq[Tree] {
 	}
 }
 
-// doomOf is the same for all calls of a mount that one fault can lose.
+// doomOf returns the mount of a call, and the first fault that could lose its changes.
 func (h *History) doomOf(e nameEvent) doomed {
 	from, _ := h.CauseAfter(e.Mount, e.Begin)
 	return doomed{e.Mount, from}
