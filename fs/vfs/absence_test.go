@@ -101,3 +101,26 @@ func TestSuspendedMount_KeepsItsLeasesExceptSharedOnesOnDirectories(t *testing.T
 		}
 	})
 }
+
+func TestFileRemovedByAnAbsentMount_GetsItsLastWritesWhereItIsOpen(t *testing.T) {
+	withAbsentee(t, func(t *testing.T, a *absentee) {
+		a.switchTrashOff()
+		h := a.create("temporary")
+		if err := a.Sync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		h.mustWrite(t, []byte("last words"), 0)
+		h.Release()
+		if err := a.Unlink(t.Context(), fs.RootIno, "temporary"); err != nil {
+			t.Fatal(err)
+		}
+		a.sw.set("*", fs.ErrUnavailable)
+		time.Sleep(time.Minute)
+		opened := a.other.open("temporary", rw)
+		a.sw.set("*", nil)
+		if err := a.Sync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		opened.mustBe(t, []byte("last words"))
+	})
+}

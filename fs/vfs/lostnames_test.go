@@ -24,13 +24,14 @@ func (m *mount) mustRename(from, to string) {
 }
 
 func TestLostWrite_LeavesSyncedFilesTheirNames(t *testing.T) {
+	kept := map[string]string{"replaced while it has unsynced data": " and kept"} // only one write is refused
 	for name, then := range map[string]func(m *mount, h *Handle){
 		"replaced by a new file": func(m *mount, _ *Handle) {
 			m.create("new").mustWrite(m.t, []byte("lost"), 0)
 			m.mustRename("new", "f")
 		},
 		"replaced while it has unsynced data": func(m *mount, h *Handle) {
-			h.mustWrite(m.t, []byte("lost"), 100)
+			h.mustWrite(m.t, []byte(" and kept"), 6)
 			h.Release()
 			m.create("new").mustWrite(m.t, []byte("lost"), 0)
 			m.mustRename("new", "f")
@@ -74,7 +75,7 @@ func TestLostWrite_LeavesSyncedFilesTheirNames(t *testing.T) {
 			then(m, h)
 			mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
 			for _, m := range []*mount{m, w.mount(t, Config{})} {
-				m.open("f", rw).mustBe(t, []byte("synced"))
+				m.open("f", rw).mustBe(t, []byte("synced"+kept[name]))
 			}
 		})
 	}

@@ -190,9 +190,9 @@ func TestTrash_ThatIsSwitchedOnGetsNoFileWithoutItsData(t *testing.T) {
 			}
 			top := a.mkdir(fs.RootIno, "top")
 			dir := a.mkdir(a.mkdir(top, "mid"), "dir")
-			must(a.Setxattr(ctx, top, fs.XattrTrash, []byte(fs.TrashOff), 0))
+			must(a.Setxattr(ctx, top, fs.XattrTrash, []byte(fs.TrashOff), 0), a.Sync(ctx))
 			h := a.create("f")
-			must(a.Rename(ctx, fs.RootIno, "f", dir, "f", 0), a.Sync(ctx))
+			must(a.Rename(ctx, fs.RootIno, "f", dir, "f", 0))
 			h.mustWrite(t, []byte("data"), 0)
 			h.Release()
 			if must(a.Unlink(ctx, dir, "f")); a.writer.MemoryInUse() != 0 {

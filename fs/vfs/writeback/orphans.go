@@ -82,11 +82,21 @@ func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
 // a file, if no other mount knows the file; mu is held.
 func (n *Inode) dropIfOrphan() bool {
 	orphan := n.handles == 0 && n.attr.Nlink == 0
-	if orphan && !n.forTrash && n.isDirty() && n.isPrivate() && n.w.cache.IsAlone(n.ino) {
+	if orphan && !n.forTrash && n.isDirty() && n.isPrivate() && n.w.cache.IsAlone(n.ino) && !n.mayHaveCommittedName() {
 		n.w.dropped.add(n.ino)
 		n.dropDirty()
 	}
 	return orphan
+}
+
+// mayHaveCommittedName reports whether the journal has the removal of a file, and an earlier
+// transaction its creation. Others can open such a file if this mount is away between the two.
+func (n *Inode) mayHaveCommittedName() bool {
+	j := n.w.pendingJob(n.ino)
+	return j != nil && !slices.ContainsFunc(n.w.journal.opsOf(j), func(op fs.Op) bool {
+		create, is := op.(*fs.Create)
+		return is && create.Ino == n.ino
+	})
 }
 
 // FlushIfDeleted flushes a file that has neither names nor handles. Until then its unflushed data pins

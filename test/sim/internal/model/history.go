@@ -74,10 +74,9 @@ type History struct {
 	// Rest is the moment from which no mount may show a lost name any more.
 	Rest Moment
 
-	names     []nameEvent
-	files     map[Ino][]fileEvent
-	syncs     []syncCall
-	discarded []Loss // see Discard
+	names []nameEvent
+	files map[Ino][]fileEvent
+	syncs []syncCall
 }
 
 // New returns the history of an empty root directory.
@@ -111,24 +110,13 @@ func (h *History) CauseAfter(m Mount, after Moment) (at Moment, ok bool) {
 	return 0, false
 }
 
-// Discard records that a call has deleted a file while the trash was off. The mount may then drop
-// the unflushed writes. If the mount was suspended, other mounts may have opened the file
-// meanwhile, so the model does not check their reads of it.
-func (h *History) Discard(c *Call, ino Ino) {
-	for _, l := range h.Hidden {
-		if l.Ino == ino && l.Mount == c.Mount && c.Begin < l.End {
-			h.discarded = append(h.discarded, l)
-		}
-	}
-}
-
 // mayMiss reports whether a call may have seen an inode without the changes of a suspended mount. 0
 // is any inode.
 func (h *History) mayMiss(c *Call, ino Ino) bool {
 	return slices.ContainsFunc(h.Hidden, func(l Loss) bool {
 		return l.Mount != c.Mount && l.Overlaps(c.Span) &&
 			(ino == 0 || ino == l.Ino)
-	}) || slices.ContainsFunc(h.discarded, func(l Loss) bool { return l.Ino == ino && l.Mount != c.Mount && c.End > l.Begin })
+	})
 }
 
 // isLostBesideHidden reports whether a call has changed an inode beside the work of a suspended

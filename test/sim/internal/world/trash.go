@@ -21,10 +21,8 @@ func (w *world) noteDeletion(op fs.Op, r *fs.Result) {
 	if gone.Type != fs.TypeRegular || gone.Nlink > 0 {
 		return
 	}
-	if k := w.stamps[timeOf(op)]; !w.plan.Has(trashOffHere) && cluster.Must(w.View().Trash()) != nil {
-		w.deletions = append(w.deletions, deletion{k, gone.Ino})
-	} else if k != nil {
-		w.history.Discard(&k.Call, model.Ino(gone.Ino))
+	if !w.plan.Has(trashOffHere) && cluster.Must(w.View().Trash()) != nil {
+		w.deletions = append(w.deletions, deletion{w.stamps[timeOf(op)], gone.Ino})
 	}
 }
 
