@@ -1,4 +1,5 @@
-// Command dfs is the operator's command-line client for a dfs cluster.
+// Command dfs is the operator's command-line client for a dfs cluster. Each group of its commands
+// has a package below internal.
 package main
 
 import (
@@ -7,29 +8,32 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/doctor"
+	"dfs/cmd/dfs/internal/files"
+	"dfs/cmd/dfs/internal/gateways"
+	"dfs/cmd/dfs/internal/identity"
+	"dfs/cmd/dfs/internal/inspect"
+	"dfs/cmd/dfs/internal/limits"
+	"dfs/cmd/dfs/internal/mounts"
+	"dfs/cmd/dfs/internal/nodes"
+	"dfs/cmd/dfs/internal/protect"
+	"dfs/cmd/dfs/internal/trash"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/version"
 )
 
 func main() {
 	cobra.EnableCommandSorting = false // the help lists the most important commands first
 	root := command(os.Environ())
-	if isMountCall(root, os.Args[1:]) {
-		fmt.Fprintf(os.Stderr, "dfs: %v\n", execMount(os.Args[1:]))
+	if mounts.IsMountCall(root, os.Args[1:]) {
+		fmt.Fprintf(os.Stderr, "dfs: %v\n", mounts.ExecMount(os.Args[1:]))
 		os.Exit(cli.ExitFailed)
 	}
 	os.Exit(cli.Main(root, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// admin runs one invocation. Its methods with names such as statusCommand return the subcommands.
-type admin struct {
-	config.Admin
-	env []string
-}
-
 func command(env []string) *cobra.Command {
-	a := &admin{env: env}
 	root := &cobra.Command{
 		Use:         "dfs",
 		Short:       "Inspect and manage a dfs cluster",
@@ -39,25 +43,22 @@ func command(env []string) *cobra.Command {
 		Args:        cli.Args(cobra.NoArgs),
 		Annotations: map[string]string{cli.SeeAlso: "dfsnode(8), dfsmount(8), mount.dfs(8)"},
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			if err := config.Load(cmd.Flags(), env); err != nil {
-				return err
-			}
-			return a.Validate()
-		},
 	}
-	a.Register(root.PersistentFlags())
-	addGroup(root, "Check the cluster:", a.statusCommand(), a.doctorCommand(), a.topCommand(), a.mountCommand(),
-		a.raftCommand(), a.txCommand(), a.debugCommand())
-	addGroup(root, "Work with files:", a.lsCommand(), a.duCommand(), a.catCommand(), a.cpCommand(),
-		a.cloneCommand(), a.mvCommand(), a.mkdirCommand(), a.warmCommand(), a.rmCommand(),
-		a.explainCommand(),
-		a.watchCommand(), a.lockCommand(), a.serveCommand(), a.syncCommand(), a.benchCommand())
-	addGroup(root, "Protect the data:", a.snapshotCommand(), a.trashCommand(), a.undeleteCommand(), rescueCommand(),
-		a.fsckCommand(),
-		a.scrubCommand(), a.backupCommand(), a.restoreCommand(), a.recoverCommand())
-	addGroup(root, "Manage nodes, quotas and policies:", a.nodeCommand(), a.quotaCommand(), a.policyCommand(), a.lbCommand())
-	addGroup(root, "Give access to people and machines:", a.accountCommand(), a.caCommand(), a.joinTokenCommand())
+	a := admin.NewOptions(root, env)
+	addGroup(root, "Check the cluster:",
+		inspect.StatusCommand(a), doctor.Command(a), inspect.TopCommand(a), mounts.Command(a),
+		inspect.RaftCommand(a), inspect.TxCommand(a), doctor.DebugCommand(a))
+	addGroup(root, "Work with files:", append(files.Commands(a),
+		inspect.ExplainCommand(a), inspect.WatchCommand(a), inspect.LockCommand(a), gateways.Command(a),
+		mounts.SyncCommand(a), mounts.BenchCommand(a))...)
+	addGroup(root, "Protect the data:",
+		protect.SnapshotCommand(a), trash.Command(a), trash.UndeleteCommand(a), mounts.RescueCommand(),
+		protect.FsckCommand(a), protect.ScrubCommand(a), protect.BackupCommand(a), protect.RestoreCommand(a),
+		protect.RecoverCommand(a))
+	addGroup(root, "Manage nodes, quotas and policies:",
+		nodes.Command(a), limits.QuotaCommand(a), limits.PolicyCommand(a), nodes.LBCommand(a))
+	addGroup(root, "Give access to people and machines:",
+		identity.AccountCommand(a), identity.CACommand(a), identity.JoinTokenCommand(a))
 	const other = "Other commands:"
 	addGroup(root, other, versionCommand())
 	root.SetHelpCommandGroupID(other)

@@ -12,7 +12,7 @@ import (
 // has left unsynced on purpose, and waits for the mounts that it has stopped.
 func TestSources_NeitherSyncNorDropCachesOfTheWholeMachine(t *testing.T) {
 	wholeMachine := regexp.MustCompile(`\b(unix|syscall)\.Sync\(|drop_caches`)
-	allowed := map[string]bool{"cmd/dfs/bench.go": true, "test/arch/machine_test.go": true}
+	allowed := map[string]bool{"cmd/dfs/internal/mounts/bench.go": true, "test/arch/machine_test.go": true}
 	tree := os.DirFS(root)
 	err := fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {

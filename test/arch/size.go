@@ -13,7 +13,7 @@ const (
 )
 
 func checkFiles(p *Package) []string {
-	if len(p.Files) > filesMax && p.Path != "cmd/dfs" { // which has a file for each command
+	if len(p.Files) > filesMax {
 		return []string{fmt.Sprintf("%s has %d files", p.Path, len(p.Files))}
 	}
 	return nil

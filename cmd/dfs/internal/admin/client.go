@@ -1,0 +1,166 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
+
+	"dfs/cluster"
+	"dfs/cluster/pki"
+	"dfs/cmd/dfsmount/mount"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/repeatlog"
+	"dfs/cmd/internal/version"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+)
+
+// LeaderStatus returns the status of the leader, which knows more than other nodes. If there is no
+// leader, or it does not reply, it returns the status of the node that replied first.
+func LeaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
+	s, err := diagnosis.CurrentStatus(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return diagnosis.FromLeader(ctx, c, s), nil
+}
+
+// Connect calls fn with a client for the cluster. Its context ends after --timeout.
+//
+// Without an admin's certificate it uses a node's, if there is one. The cluster allows reports with
+// that, so they work on each node, and it refuses changes.
+func (a *Options) Connect(ctx context.Context, fn func(context.Context, *metarpc.Client) error) error {
+	role := a.ReportRole()
+	err := a.WithRole(role, func(client *metarpc.Client, _ *pki.Credentials, renew func(context.Context)) error {
+		return a.Timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, client) })
+	})
+	if role == pki.RoleNode && fs.CodeOf(err) == fs.CodePermission {
+		err = fmt.Errorf("%w; a node's certificate only allows reports: %s", err, a.howToIssue(pki.RoleAdmin))
+	}
+	return err
+}
+
+// ReportRole returns the role of the certificate that Connect uses.
+func (a *Options) ReportRole() pki.Role {
+	if a.Lacks(pki.RoleAdmin) && !a.Lacks(pki.RoleNode) {
+		return pki.RoleNode
+	}
+	return pki.RoleAdmin
+}
+
+// Lacks reports whether the certificate is to come from --tls-dir, which has none with the role.
+func (a *Options) Lacks(role pki.Role) bool {
+	if a.TLS.Dir == "" || a.TLS.Cert != "" {
+		return false
+	}
+	_, err := pki.FilesIn(a.TLS.Dir, role)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// CheckFileAccess returns an error if --tls-dir has no certificate that allows access to files.
+func (a *Options) CheckFileAccess() error {
+	if !a.Lacks(pki.RoleMount) {
+		return nil
+	}
+	return fmt.Errorf("there is no certificate for the role %q in %s, and access to files needs one: %s",
+		pki.RoleMount, a.TLS.Dir, a.howToIssue(pki.RoleMount))
+}
+
+func (a *Options) howToIssue(role pki.Role) string {
+	return fmt.Sprintf(`run "dfs ca issue --role %s --name NEW-NAME" on the machine with the authority, `+
+		"and copy the files that it makes to %s", role, a.TLS.Dir)
+}
+
+// ConnectAs is like Connect, but needs an admin's certificate. It also passes the credentials, which
+// are nil without TLS.
+func (a *Options) ConnectAs(ctx context.Context, fn func(context.Context, *metarpc.Client, *pki.Credentials) error) error {
+	return a.WithClient(func(client *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) error {
+		return a.Timed(ctx, renew, func(ctx context.Context) error { return fn(ctx, client, credentials) })
+	})
+}
+
+// Timed gives fn the time of --timeout, and renews the certificate after a success.
+func (a *Options) Timed(ctx context.Context, renew func(context.Context), fn func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	err := fn(ctx)
+	if err == nil {
+		renew(ctx)
+	}
+	return err
+}
+
+// clientFunc uses a client for the cluster. It can call renew to renew the certificate if that is due.
+type clientFunc func(c *metarpc.Client, credentials *pki.Credentials, renew func(context.Context)) error
+
+// WithClient is like ConnectAs, but fn may take as long as it needs: --timeout only limits each RPC.
+func (a *Options) WithClient(fn clientFunc) error { return a.WithRole(pki.RoleAdmin, fn) }
+
+// WithRole is WithClient for a certificate with another role.
+func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
+	addrs, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
+	if err != nil {
+		return UsageError("--addr: %v", err)
+	}
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	credentials, err := a.TLS.Open(role, log)
+	if err != nil {
+		return err
+	}
+	if credentials != nil {
+		defer func() { err = errors.Join(err, credentials.Close()) }()
+	}
+	dialer := cluster.NewDialer(cluster.DialerConfig{Insecure: a.Insecure, TLS: credentials})
+	defer func() { err = errors.Join(err, dialer.Close()) }()
+	client, err := metarpc.NewClient(metarpc.Config{
+		Peers:      addrs,
+		Dial:       func(addr string) (grpc.ClientConnInterface, error) { return dialer.DialGRPC(addr) },
+		OpTimeout:  a.Timeout,
+		SetCluster: dialer.SetCluster,
+
+		CertificateProblem: dialer.CertificateProblem,
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, client.Close()) }()
+	err = fn(client, credentials, func(ctx context.Context) {
+		if credentials == nil || role == pki.RoleNode || !credentials.Due() { // dfsnode renews its own
+			return
+		}
+		if err := credentials.Renew(ctx, cluster.RenewAt(dialer, func() []string { return addrs })); err != nil {
+			log.Warn("cannot renew this machine's certificate", "ends", credentials.Leaf().NotAfter, "err", err)
+		}
+	})
+	if errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrForeignNode) && !errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w (use --addr to ask other nodes)", err)
+	}
+	return err
+}
+
+// WithMount calls fn with a mount of the filesystem that only this process uses.
+func (a *Options) WithMount(ctx context.Context, name string, deps mount.Deps, stderr io.Writer,
+	fn func(*mount.Client, *slog.Logger) error) error {
+	if err := a.CheckFileAccess(); err != nil {
+		return err
+	}
+	cfg := mount.Config{}
+	cfg.Register(pflag.NewFlagSet("", pflag.ContinueOnError)) // sets the defaults
+	cfg.Hosts, cfg.Dir, cfg.Insecure, cfg.TLS, cfg.ConnectTimeout = a.Addr, name, a.Insecure, a.TLS, a.Timeout
+	log := slog.New(repeatlog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	deps.Version, deps.Logger = version.String(), log
+	c, err := mount.Open(ctx, cfg, deps)
+	if err != nil {
+		return err
+	}
+	err = fn(c, log)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.Timeout)
+	defer cancel()
+	return errors.Join(err, c.Close(ctx))
+}

@@ -1,0 +1,68 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/pki"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
+	"dfs/raftmeta/metarpc"
+)
+
+// ParentCommand completes a command that only has subcommands.
+func ParentCommand(cmd *cobra.Command, children ...*cobra.Command) *cobra.Command {
+	cmd.Args = cli.Args(cobra.NoArgs)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	cmd.AddCommand(children...)
+	return cmd
+}
+
+// action is what a command does with a client for the cluster.
+type action func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error
+
+// Run returns the RunE of a command that must end within --timeout; see Connect.
+func (a *Options) Run(do action) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.Connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error { return do(ctx, cmd, c, args) })
+	}
+}
+
+// RunLong returns the RunE of a command that may take as long as it needs; see WithClient.
+func (a *Options) RunLong(do action) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.WithClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) error {
+			return do(cmd.Context(), cmd, c, args)
+		})
+	}
+}
+
+// ReportCommand completes a command that reads something from the cluster, and prints it with write or
+// as JSON.
+func ReportCommand[T any](a *Options, cmd *cobra.Command, write func(io.Writer, T) error,
+	read func(ctx context.Context, c *metarpc.Client, args []string) (T, error)) *cobra.Command {
+	cmd.RunE = a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+		v, err := read(ctx, c, args)
+		if err != nil {
+			return err
+		}
+		return output.Show(cmd, v, func(w io.Writer) error { return write(w, v) })
+	})
+	return output.WithJSON(cmd)
+}
+
+// ListCommand returns a ReportCommand without arguments.
+func ListCommand[T any](a *Options, use, short string, read func(*metarpc.Client, context.Context) (T, error),
+	write func(io.Writer, T) error) *cobra.Command {
+	return ReportCommand(a, &cobra.Command{Use: use, Short: short, Args: cli.NoArgs}, write,
+		func(ctx context.Context, c *metarpc.Client, _ []string) (T, error) { return read(c, ctx) })
+}
+
+// UsageError returns an error about the command line.
+func UsageError(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", config.ErrUsage, fmt.Errorf(format, args...))
+}

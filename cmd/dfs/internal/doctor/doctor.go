@@ -1,0 +1,96 @@
+// Package doctor has the commands that look for problems and collect information for bug reports.
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/raftmeta/metarpc"
+)
+
+const doctorLong = `Checks the cluster and this machine. For each problem it prints the cause and what to do. It changes
+nothing. The exit code is 0 if there are no problems and 1 otherwise.
+
+In the cluster it checks the quorum, redundancy, nodes that are dead or behind, full disks and
+quotas, missing and damaged replicas, different versions and clocks, mounts that do not answer or have
+lost unsynced changes, and traffic without TLS.
+
+On this machine it checks /dev/fuse, the limit for open files, dead mounts, mounts whose certificate
+is revoked or has expired, and the filesystem of a node's data directory. Notes at the end say what the
+mounts here lack, because of the kernel or without root. They are not problems.`
+
+// Command returns the command "dfs doctor".
+func Command(a *admin.Options) *cobra.Command {
+	dir := ""
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Find problems of the cluster and this machine, and say what to do",
+		Long:  doctorLong,
+		Args:  cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			x, err := examine(cmd.Context(), a, dir)
+			if err != nil {
+				return err
+			}
+			list := diagnose(x)
+			err = output.Show(cmd, list, func(w io.Writer) error { return writeFindings(w, x, list) })
+			if err == nil && len(list) > 0 {
+				err = fmt.Errorf("%w: %s", admin.ErrFindings, output.Plural(len(list), "finding"))
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", config.DefaultDir(), "data directory of the node on this machine, if there is one")
+	return output.WithJSON(cmd)
+}
+
+// examine examines this machine and asks every node for its status.
+func examine(ctx context.Context, a *admin.Options, dir string) (*examination, error) {
+	m, err := examineMachine(dir)
+	if err != nil {
+		return nil, err
+	}
+	x := &examination{Examination: diagnosis.Examination{Insecure: a.Insecure}, Machine: m, Reports: readMountReports(m.Mounts)}
+	x.Unreachable = a.Connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
+		s, err := c.Status(ctx)
+		if err != nil {
+			return err
+		}
+		x.Nodes = diagnosis.AskMembers(ctx, c, s)
+		x.Status = diagnosis.BestStatus(s, x.Nodes)
+		if x.Status.Quorum {
+			x.Down = diagnosis.AskDown(ctx, c, x.Status)
+			err = x.ReadQuotas(diagnosis.QuotasOf(ctx, c))
+		}
+		return err
+	})
+	if x.Status != nil {
+		x.Unreachable = nil // an error while closing the connection says nothing about the cluster
+	}
+	if errors.Is(x.Unreachable, config.ErrUsage) {
+		return nil, x.Unreachable
+	}
+	return x, nil
+}
+
+func writeFindings(w io.Writer, x *examination, list []diagnosis.Finding) error {
+	out := &strings.Builder{}
+	for i := range list {
+		out.WriteString(list[i].String())
+	}
+	if len(list) == 0 {
+		fmt.Fprintf(out, "no problems found on this machine and in cluster %s with %s\n",
+			x.Status.Cluster, output.Plural(len(x.Nodes), "node"))
+	}
+	return output.Printf(w, "%s", out.String()+limitNotes(x))
+}

@@ -1,0 +1,122 @@
+package doctor
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+	"dfs/fs/fusefs"
+)
+
+// mountReport is what the status file of a mount on this machine says.
+type mountReport struct {
+	limits []string // what the kernel lacks, or the mount without root
+	lost   string   // which unsynced changes are lost, if any
+	rescue string   // where the last rescue has saved files, if any
+	pid    string
+	// certificate is the problem with certificates that keeps the mount from the cluster, if any.
+	certificate string
+}
+
+// readMountReports returns the reports of the mounts that respond, by their directories.
+func readMountReports(dirs []string) map[string]mountReport {
+	var mu sync.Mutex
+	read := map[string]string{}
+	probeMounts(dirs, func(dir string) error {
+		text, err := os.ReadFile(filepath.Join(dir, fs.StatusDir, "status"))
+		mu.Lock()
+		defer mu.Unlock()
+		read[dir] = string(text)
+		return err
+	})
+	mu.Lock() // a mount that hangs may still respond
+	defer mu.Unlock()
+	reports := map[string]mountReport{}
+	for dir, text := range read {
+		reports[dir] = parseMountReport(text)
+	}
+	return reports
+}
+
+func parseMountReport(text string) (r mountReport) {
+	for line := range strings.SplitSeq(text, "\n") {
+		if limit, ok := strings.CutPrefix(line, fusefs.LimitPrefix); ok {
+			r.limits = append(r.limits, limit)
+		} else if lost, ok := strings.CutPrefix(line, fusefs.LostPrefix); ok {
+			r.lost = lost
+		} else if rescue, ok := strings.CutPrefix(line, fusefs.RescuePrefix); ok {
+			r.rescue = rescue
+		} else if pid, ok := strings.CutPrefix(line, "process: "); ok {
+			r.pid = pid
+		} else if problem, ok := strings.CutPrefix(line, "certificate: "+diagnosis.CertificateProblem); ok {
+			r.certificate = problem
+		}
+	}
+	return r
+}
+
+// lossFindings returns a finding for each mount of the cluster that has lost unsynced changes. Only
+// a mount on this machine tells the names.
+func lossFindings(x *examination) (list []diagnosis.Finding) {
+	if x.Status == nil {
+		return nil
+	}
+	for _, s := range x.Status.Sessions {
+		if s.Activity.LostFiles == 0 {
+			continue
+		}
+		what := fmt.Sprintf("unsynced changes of %d files and directories", s.Activity.LostFiles)
+		saved := "says where copies are saved, if any"
+		if r := x.Reports[s.Mount.Path]; r.lost != "" && r.pid == fmt.Sprint(s.Mount.PID) {
+			if what = r.lost; r.rescue != "" {
+				saved = "says that " + r.rescue
+			}
+		}
+		list = append(list, diagnosis.Finding{
+			Name:  "mount-lost-changes",
+			Cause: fmt.Sprintf("the mount at %s on %s has lost %s", s.Mount.Path, s.Mount.Host, what),
+			Remedy: fmt.Sprintf("write these files again; %s on that machine names them, and %s. This finding ends after "+
+				"a day, or when the filesystem is mounted again", filepath.Join(s.Mount.Path, fs.StatusDir, "status"), saved),
+		})
+	}
+	return list
+}
+
+// certificateFindings returns a finding for each mount of this machine that has a problem with certificates.
+func certificateFindings(x *examination) (list []diagnosis.Finding) {
+	for _, dir := range slices.Sorted(maps.Keys(x.Reports)) {
+		if problem := x.Reports[dir].certificate; problem != "" {
+			list = append(list, diagnosis.Finding{
+				Name:   "mount-certificate",
+				Cause:  fmt.Sprintf("the mount at %s cannot use its cluster: %s", dir, problem),
+				Remedy: "do as this says; the mount then goes on by itself",
+			})
+		}
+	}
+	return list
+}
+
+// limitNotes lists what the mounts of this machine lack. These are notes and not findings: the
+// mounts work, and often nobody can change the kernel.
+func limitNotes(x *examination) string {
+	if x.Machine == nil {
+		return ""
+	}
+	var text strings.Builder
+	said := map[string]bool{}
+	for _, dir := range x.Machine.Mounts {
+		for _, limit := range x.Reports[dir].limits {
+			if !said[limit] {
+				fmt.Fprintf(&text, "note about %s: %s\n", dir, limit)
+			}
+			said[limit] = true
+		}
+	}
+	return text.String()
+}

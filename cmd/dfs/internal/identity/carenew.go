@@ -1,0 +1,58 @@
+package identity
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/pki"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+)
+
+const caRenewLong = `Replaces the certificates in directories that "dfs ca issue" has made, also if they have expired or
+were made by a wrong clock. Each keeps its name, role, restrictions and lifetime, and gets a new key.
+A name that is revoked stays revoked. Then copy each directory over the files on its machine. Running
+programs need no restart.
+
+If the authority would expire first, the command extends it by ten years. Then every machine needs
+the new ca.crt, and every node the new issuer.crt, before the old ones expire.
+
+--dir may also be the --tls-dir of a node that has the issuer's key, except to extend the authority.`
+
+func caRenewCommand() *cobra.Command {
+	dir := ""
+	cmd := &cobra.Command{
+		Use:   "renew DIR...",
+		Short: "Replace certificates that have expired",
+		Long:  caRenewLong,
+		Example: `  dfs ca renew dfs-ca/laptop
+  dfs ca renew dfs-ca/*/`,
+		Args: cli.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, machines []string) error {
+			var errs []error
+			for _, machine := range machines {
+				done, err := pki.Reissue(dir, machine)
+				errs = append(errs, err, output.Printf(cmd.OutOrStdout(), "%s", describeReissued(machine, &done)))
+			}
+			return errors.Join(errs...)
+		},
+	}
+	caDir(cmd, &dir)
+	return cmd
+}
+
+func describeReissued(machine string, done *pki.Reissued) string {
+	out := &strings.Builder{}
+	if !done.AuthorityEnds.IsZero() {
+		fmt.Fprintf(out, "extended the certificate authority until %s; every machine needs the new %s, "+
+			"and every node the new %s\n", pki.Date(done.AuthorityEnds), pki.CACertFile, pki.IssuerCertFile)
+	}
+	for _, c := range done.Certificates {
+		fmt.Fprintf(out, "renewed the certificate %s until %s; copy the directory %s to its machine\n",
+			c.Subject.CommonName, pki.Date(c.NotAfter), machine)
+	}
+	return out.String()
+}

@@ -1,0 +1,205 @@
+// Package inspect has the commands that show what a cluster is doing.
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/mounts"
+	"dfs/cmd/dfs/internal/nodes"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+)
+
+// StatusCommand returns the command "dfs status".
+func StatusCommand(a *admin.Options) *cobra.Command {
+	return admin.ReportCommand(a, &cobra.Command{
+		Use:   "status",
+		Short: "Show the cluster on one screen: problems, nodes, mounts, blobs, snapshots",
+		Long: `Shows the cluster according to the node that the first line names after "seen by". Problems follow
+in the next lines, the worst first. Without a majority the first line says NO QUORUM, and the rest
+is the last state that the node knows.`,
+		Args: cli.NoArgs,
+	}, writeStatus, func(ctx context.Context, c *metarpc.Client, _ []string) (*statusReport, error) {
+		s, err := c.Status(ctx)
+		if err != nil {
+			return nil, err
+		}
+		r := &statusReport{Status: *s}
+		r.Relocation = diagnosis.FromLeader(ctx, c, s).Relocation
+		if s.Quorum {
+			ctx, cancel := diagnosis.Half(ctx)
+			defer cancel()
+			// Only the leader lists quotas. If it fails now, the rest of the status matters all the more.
+			r.FullQuotas, _ = diagnosis.FullQuotas(diagnosis.QuotasOf(ctx, c))
+		}
+		return r, nil
+	})
+}
+
+// statusReport is what "dfs status" shows.
+type statusReport struct {
+	fs.Status
+	FullQuotas []fs.Quota // see diagnosis.FullQuotas; empty without a leader
+}
+
+// writeStatus prints r as text.
+func writeStatus(w io.Writer, r *statusReport) error {
+	out, s := &strings.Builder{}, &r.Status
+	writeHead(out, r)
+	fmt.Fprintln(out)
+	writeNodes(out, s)
+	writeSessions(out, s.Sessions)
+	writeBlobs(out, s)
+	writeSnapshotsStatus(out, s)
+	writeDeletions(out, s)
+	writeRelocation(out, s)
+	return output.Printf(w, "%s", out)
+}
+
+func writeHead(out *strings.Builder, r *statusReport) {
+	s := &r.Status
+	if s.Cluster == "" {
+		fmt.Fprintf(out, "node %s belongs to no cluster yet; \"dfs doctor\" also asks the other nodes that it knows\n", s.Node)
+		return
+	}
+	quorum := "quorum ok"
+	if !s.Quorum {
+		quorum = "NO QUORUM"
+	}
+	fmt.Fprintf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n",
+		s.Cluster, quorum, leaderName(s.Leader), s.Term, s.Node)
+	writeAlarms(out, append(diagnosis.Alarms(s), diagnosis.QuotaAlarms(r.FullQuotas)...))
+}
+
+// alarmsShown limits the alarms so that the status fits on one screen. "dfs doctor" shows all of
+// them.
+const alarmsShown = 6
+
+func writeAlarms(out *strings.Builder, list []diagnosis.Finding) {
+	for _, a := range list[:min(len(list), alarmsShown)] {
+		fmt.Fprintf(out, "! %s\n", a.Cause)
+	}
+	switch more := len(list) - alarmsShown; {
+	case more > 0:
+		fmt.Fprintf(out, "! … and %d more; \"dfs doctor\" lists all problems, and what to do\n", more)
+	case len(list) > 0:
+		fmt.Fprintf(out, "  \"dfs doctor\" says what to do\n")
+	}
+}
+
+func leaderName(id fs.NodeID) string { return cmp.Or(string(id), "none") }
+
+func writeNodes(out *strings.Builder, s *fs.Status) {
+	t := output.NewTable(out, "NODE\tADDRESS\tZONE\tROLE\tSTATE\tAPPLIED\tFREE\tSIZE\tCPU\tMEM\tIN FLIGHT\tVERSION")
+	for _, n := range s.Nodes {
+		applied := "?"
+		switch {
+		case n.Applied > 0:
+			applied = fmt.Sprint(n.Applied)
+		case !n.Metadata:
+			applied = "-"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.0f%%\t%.0f%%\t%d\t%s\n",
+			n.ID, n.Addr, output.Dash(n.Zone), nodes.Role(s, &n),
+			nodes.NodeState(&n), applied, humanize.IBytes(n.Load.DiskFreeBytes), humanize.IBytes(n.Load.DiskTotalBytes),
+			100*n.Load.CPU, 100*n.Load.Memory, n.Load.InFlight, output.Dash(n.Version))
+	}
+	_ = t.Flush() // a strings.Builder does not fail
+}
+
+// writeRelocation describes how the leader moves replicas, if it does.
+func writeRelocation(out *strings.Builder, s *fs.Status) {
+	if r := &s.Relocation; r.Running && r.Copied > 0 {
+		fmt.Fprintf(out, "copying replicas to their places  %s\n", nodes.RelocationLine(r))
+	}
+}
+
+// mountsShown limits the mounts so that the status fits on one screen. "dfs mount ls" lists all of
+// them.
+const mountsShown = 8
+
+func writeSessions(out *strings.Builder, sessions []fs.SessionStatus) {
+	if len(sessions) == 0 {
+		return
+	}
+	fmt.Fprintln(out)
+	t := output.NewTable(out, "MOUNT\tHOST\tSESSION\tSINCE\tOPEN FILES\tLAST CONTACT")
+	for i := range sessions[:min(len(sessions), mountsShown)] {
+		mounts.WriteSession(t, &sessions[i])
+	}
+	_ = t.Flush() // a strings.Builder does not fail
+	if more := len(sessions) - mountsShown; more > 0 {
+		fmt.Fprintf(out, "… and %d more, see \"dfs mount ls\"\n", more)
+	}
+}
+
+func writeBlobs(out *strings.Builder, s *fs.Status) {
+	b := s.Blobs
+	fmt.Fprintf(out, "\n%s inodes; %s blobs of %s, %s of it in files; %d replicas, at least %s\n",
+		humanize.Comma(int64(s.Inodes)),
+		humanize.Comma(int64(b.Count)), humanize.IBytes(b.Bytes), humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes),
+		s.Replicas, minReplicas(s))
+	if b.CodedBytes > 0 {
+		fmt.Fprintf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
+	}
+	fmt.Fprintf(out, "%d blobs lack replicas; %d are garbage and will be deleted; log applied to %d of %d; feature level %d",
+		b.UnderReplicated, b.Garbage, s.Applied, s.Commit, s.Level)
+	if len(s.LevelHeldBy) > 0 {
+		fmt.Fprintf(out, ", held by %s", strings.ReplaceAll(nodeList(s.LevelHeldBy), ",", ", "))
+	}
+	fmt.Fprintln(out)
+}
+
+// writeSnapshotsStatus counts the snapshots, and names the last ones that the cluster has removed.
+func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
+	if n := &s.Snapshots; n.Manual+n.Automatic > 0 {
+		fmt.Fprintf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n",
+			n.Manual, n.Automatic, humanize.IBytes(n.Bytes))
+	}
+	for _, early := range []bool{false, true} {
+		list := slices.DeleteFunc(slices.Clone(s.Snapshots.Expired), func(e fs.ExpiredSnapshot) bool { return e.Early != early })
+		if len(list) == 0 {
+			continue
+		}
+		last, how := list[len(list)-1], "removed"
+		if early {
+			how = "removed EARLY"
+		}
+		fmt.Fprintf(out, "snapshot %s was %s at %s, because %s",
+			last.Name, how, last.Time.Std().Format(time.DateTime), last.Reason)
+		if early && len(list) > 1 {
+			fmt.Fprintf(out, "; --json lists %d before it", len(list)-1)
+		}
+		fmt.Fprintln(out)
+	}
+}
+
+// writeDeletions says what the responding node has deleted by itself.
+func writeDeletions(out *strings.Builder, s *fs.Status) {
+	if u := &s.Upkeep; u.Collected+u.Dropped > 0 {
+		fmt.Fprintf(out, "since its start, %s has deleted %d blobs that nothing uses, "+
+			"and %d copies that it does not need to keep\n", s.Node, u.Collected, u.Dropped)
+	}
+}
+
+// minReplicas returns how many copies fsync waits for, and how many it should wait for if that
+// differs.
+func minReplicas(s *fs.Status) string {
+	if s.MinReplicas == s.MinReplicasWanted {
+		return fmt.Sprint(s.MinReplicas)
+	}
+	return fmt.Sprintf("%d (wanted: %d)", s.MinReplicas, s.MinReplicasWanted)
+}

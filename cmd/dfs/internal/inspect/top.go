@@ -1,0 +1,223 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+)
+
+const topLong = `Shows the activity of nodes and mounts at regular intervals: operations and errors per second, the
+mean duration of an operation, operations in flight, and file data per second. For a node,
+operations are RPCs for metadata and blobs. For a mount, they are requests of the kernel.
+
+Mounts report their activity with their keepalives, a few times per session timeout. With a shorter
+--interval, the values of a mount alternate between 0 and the sum since the last keepalive. Without
+a leader there is no activity of mounts. Nodes and mounts that have started since the last interval
+show dashes, and so do mounts that have not reported any activity yet.`
+
+// top holds the options of "dfs top".
+type top struct {
+	interval time.Duration
+	once     bool
+	asJSON   bool
+	clear    bool // clear the screen before each output
+}
+
+// TopCommand returns the command "dfs top".
+func TopCommand(a *admin.Options) *cobra.Command {
+	t := &top{}
+	cmd := &cobra.Command{
+		Use:     "top",
+		Short:   "Show operations, latencies and throughput of nodes and mounts",
+		Long:    topLong,
+		Example: "  dfs top\n  dfs top --once --interval 10s\n  dfs top --json | jq .Mounts",
+		Args:    cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if t.interval < 100*time.Millisecond || t.interval > time.Hour {
+				return admin.UsageError("--interval %s: want 100ms to 1h", t.interval)
+			}
+			t.clear = !t.asJSON && !t.once && output.IsTerminal(cmd.OutOrStdout())
+			return runTop(cmd.Context(), a, t, cmd.OutOrStdout())
+		},
+	}
+	cmd.Flags().DurationVar(&t.interval, "interval", 5*time.Second, "time between two samples")
+	cmd.Flags().BoolVar(&t.once, "once", false, "show the activity of one interval and exit")
+	cmd.Flags().BoolVar(&t.asJSON, "json", false, "print JSON for programs, one line per interval")
+	return cmd
+}
+
+// runTop shows the activity of each interval until ctx ends, which is no error.
+func runTop(ctx context.Context, a *admin.Options, t *top, w io.Writer) error {
+	last, err := takeSample(ctx, a)
+	if err != nil {
+		return err
+	}
+	tick := time.NewTicker(t.interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		next, err := takeSample(ctx, a)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil && t.once {
+			return err
+		}
+		if err != nil { // show the error and go on, because the cluster may come back
+			if _, err := fmt.Fprintf(w, "%s: %v\n", time.Now().Format(time.TimeOnly), err); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := t.show(w, compare(last, next)); err != nil || t.once {
+			return err
+		}
+		last = next
+	}
+}
+
+// sample holds the counters of all nodes and mounts at one time.
+type sample struct {
+	at     time.Time
+	status *fs.Status // see diagnosis.BestStatus
+	nodes  []diagnosis.NodeAnswer
+}
+
+func takeSample(ctx context.Context, a *admin.Options) (l *sample, err error) {
+	err = a.Connect(ctx, func(ctx context.Context, c *metarpc.Client) error {
+		s, err := c.Status(ctx)
+		if err != nil {
+			return err
+		}
+		l = &sample{at: time.Now(), nodes: diagnosis.AskMembers(ctx, c, s)}
+		l.status = diagnosis.BestStatus(s, l.nodes)
+		return nil
+	})
+	return l, err
+}
+
+// activity is what happened between two samples. All rates are per second.
+type activity struct {
+	At      time.Time
+	Seconds float64
+	Cluster string
+	Quorum  bool
+	Leader  fs.NodeID
+	Nodes   []rate
+	Mounts  []rate
+}
+
+// rate is the activity of one node or mount.
+type rate struct {
+	Name       string       // name of a node, or path of a mount
+	Host       string       // only for mounts
+	Session    fs.SessionID // only for mounts
+	Known      bool         // both samples contain its counters; otherwise the rates are 0
+	Ops        float64
+	Errors     float64
+	MeanMillis float64 // mean duration of an operation; 0 if there was none
+	InFlight   uint64
+	Read       float64 // bytes
+	Written    float64
+}
+
+// compare returns the activity between two samples.
+func compare(last, next *sample) *activity {
+	seconds := next.at.Sub(last.at).Seconds()
+	f := &activity{At: next.at, Seconds: seconds, Cluster: next.status.Cluster, Quorum: next.status.Quorum,
+		Leader: next.status.Leader}
+	for i := range next.nodes {
+		n := &next.nodes[i]
+		r := rate{Name: string(n.ID)}
+		before := slices.IndexFunc(last.nodes, func(l diagnosis.NodeAnswer) bool { return l.ID == n.ID && l.Err == nil })
+		if n.Err == nil && before >= 0 {
+			r.between(&last.nodes[before].Status.Activity, &n.Status.Activity, seconds)
+		}
+		f.Nodes = append(f.Nodes, r)
+	}
+	for i := range next.status.Sessions {
+		m := &next.status.Sessions[i]
+		r := rate{Name: m.Mount.Path, Host: m.Mount.Host, Session: m.ID}
+		// A new leader has no counters of the mount yet. Compared with zero, everything that the
+		// mount has ever done would count as done in this interval.
+		before := slices.IndexFunc(last.status.Sessions, func(l fs.SessionStatus) bool {
+			return l.ID == m.ID && l.IdleMillis >= 0 && l.Activity != fs.Activity{}
+		})
+		if m.IdleMillis >= 0 && before >= 0 {
+			r.between(&last.status.Sessions[before].Activity, &m.Activity, seconds)
+		}
+		f.Mounts = append(f.Mounts, r)
+	}
+	return f
+}
+
+// between sets the rates from two values of the counters. It does nothing if the counters have
+// restarted in between.
+func (r *rate) between(a, b *fs.Activity, seconds float64) {
+	d, ok := b.Since(*a)
+	if !ok || seconds <= 0 {
+		return
+	}
+	r.Known, r.InFlight = true, d.InFlight
+	r.Ops, r.Errors = float64(d.Ops)/seconds, float64(d.Errors)/seconds
+	r.Read, r.Written = float64(d.ReadBytes)/seconds, float64(d.WriteBytes)/seconds
+	if d.Ops > 0 {
+		r.MeanMillis = float64(d.BusyNanos) / float64(d.Ops) / 1e6
+	}
+}
+
+func (t *top) show(w io.Writer, f *activity) error {
+	if t.asJSON {
+		return output.WriteJSONLine(w, f)
+	}
+	out := &strings.Builder{}
+	if t.clear {
+		out.WriteString("\x1b[H\x1b[2J")
+	}
+	quorum := ""
+	if !f.Quorum {
+		quorum = "   NO QUORUM"
+	}
+	fmt.Fprintf(out, "cluster %s%s   leader %s   %s, over %.1fs\n\n",
+		f.Cluster, quorum, leaderName(f.Leader), f.At.Format(time.TimeOnly), f.Seconds)
+	columns := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
+	fmt.Fprintln(columns, "NODE\tOPS/S\tERRORS/S\tMEAN\tIN FLIGHT\tREAD/S\tWRITTEN/S\t")
+	for i := range f.Nodes {
+		fmt.Fprintln(columns, f.Nodes[i].Name+f.Nodes[i].cells())
+	}
+	if len(f.Mounts) > 0 {
+		fmt.Fprintln(columns, "\t\t\t\t\t\t\t\nMOUNT\tOPS/S\tERRORS/S\tMEAN\tIN FLIGHT\tREAD/S\tWRITTEN/S\t")
+	}
+	for i := range f.Mounts {
+		fmt.Fprintln(columns, f.Mounts[i].Host+":"+f.Mounts[i].Name+f.Mounts[i].cells())
+	}
+	_ = columns.Flush() // a strings.Builder does not fail
+	out.WriteByte('\n')
+	return output.Printf(w, "%s", out)
+}
+
+func (r *rate) cells() string {
+	if !r.Known {
+		return "\t-\t-\t-\t-\t-\t-\t"
+	}
+	return fmt.Sprintf("\t%.1f\t%.1f\t%.2f ms\t%d\t%s\t%s\t", r.Ops, r.Errors, r.MeanMillis, r.InFlight,
+		humanize.IBytes(uint64(r.Read)), humanize.IBytes(uint64(r.Written)))
+}

@@ -1,0 +1,168 @@
+package mounts
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/dfs/internal/paths"
+	"dfs/cmd/dfs/internal/rescue"
+	"dfs/cmd/internal/config"
+)
+
+const rescueLong = `List or put back the unsynced files that mounts have saved on this machine.
+
+DIRECTORY is a --rescue-dir, one rescue in it, or the directory of one user in that. The default is
+where dfsmount saves files. Root handles the files of each user with that user's permissions.
+
+  new       the file never reached the cluster; "apply" creates it
+  newer     nobody has changed the file since; "apply" writes the saved changes into it
+  conflict  somebody has; "apply" puts the copy beside it, as NAME.rescued-TIME
+  same      the cluster has the saved content
+
+The commands remove nothing. Remove a rescue when you no longer need it.`
+
+// rescueRun is one run of "dfs rescue ls" or "dfs rescue apply".
+type rescueRun struct {
+	cmd     *cobra.Command
+	mount   string
+	applies bool
+}
+
+// RescueCommand returns the command "dfs rescue".
+func RescueCommand() *cobra.Command {
+	return admin.ParentCommand(&cobra.Command{Use: "rescue", Short: "Put back the unsynced files that a mount has saved",
+		Long: rescueLong, Example: "  dfs rescue ls\n  dfs rescue apply"},
+		rescueSubcommand("ls", "Show how the saved files differ from the cluster"),
+		rescueSubcommand("apply", "Put the saved files back"))
+}
+
+func rescueSubcommand(name, short string) *cobra.Command {
+	r := &rescueRun{applies: name == "apply"}
+	r.cmd = &cobra.Command{Use: name + " [DIRECTORY...]", Short: short, Long: rescueLong, Example: "  dfs rescue " + name,
+		RunE: func(_ *cobra.Command, args []string) error { return r.run(args) }}
+	r.cmd.Flags().StringVar(&r.mount, "mount", "", "where the filesystem is mounted now (default: where it was)")
+	return r.cmd
+}
+
+func (r *rescueRun) run(args []string) (failed error) {
+	var dirs []string
+	for _, arg := range args {
+		if _, err := os.ReadDir(arg); err != nil {
+			return err
+		}
+	}
+	if len(args) == 0 {
+		args = slices.Compact(append([]string{config.RootRescueDir}, config.DefaultRescueDirs()...))
+	}
+	for _, arg := range args {
+		dirs = append(dirs, savedDirs(arg, 2)...)
+	}
+	if len(dirs) == 0 {
+		return output.Printf(r.cmd.OutOrStdout(), "no files are saved for you in %s\n", strings.Join(args, ", "))
+	}
+	for _, dir := range slices.Backward(dirs) { // the newest copy of a file gets its name
+		if err := r.asOwner(dir); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", dir, err))
+		}
+	}
+	return failed
+}
+
+// savedDirs finds the directories of users, at most depth levels below dir. It leaves out those
+// that are not readable.
+func savedDirs(dir string, depth int) (found []string) {
+	if paths.Exists(filepath.Join(dir, "README.txt")) {
+		return []string{dir}
+	}
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrPermission) && depth > 0 {
+		return savedDirs(filepath.Join(dir, strconv.Itoa(os.Geteuid())), 0)
+	}
+	for _, e := range entries {
+		if e.IsDir() && depth > 0 {
+			found = append(found, savedDirs(filepath.Join(dir, e.Name()), depth-1)...)
+		}
+	}
+	return found
+}
+
+// asOwner handles the directory of a user with the permissions of that user, who may have changed
+// its index.
+func (r *rescueRun) asOwner(dir string) error {
+	var st syscall.Stat_t
+	if err := syscall.Stat(dir, &st); err != nil {
+		return err
+	}
+	if int(st.Uid) == os.Geteuid() {
+		return r.handle(dir)
+	}
+	cmd := exec.CommandContext(r.cmd.Context(), "/proc/self/exe", "rescue", r.cmd.Name(), "--mount="+r.mount, "--", dir)
+	cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, r.cmd.OutOrStdout(), r.cmd.ErrOrStderr()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credentialOf(st.Uid), Setsid: true}
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("as user %d: %w", st.Uid, err)
+	}
+	return nil
+}
+
+// credentialOf gives a user whom this machine does not know the group "nogroup".
+func credentialOf(uid uint32) *syscall.Credential {
+	c := &syscall.Credential{Uid: uid, Gid: 65534}
+	if u, err := user.LookupId(fmt.Sprint(uid)); err == nil {
+		groups, _ := u.GroupIds() // the primary one may be enough
+		for _, group := range append(groups, u.Gid) {
+			if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
+				c.Gid, c.Groups = uint32(gid), append(c.Groups, uint32(gid))
+			}
+		}
+	}
+	return c
+}
+
+func (r *rescueRun) handle(dir string) (failed error) {
+	applied := filepath.Join(dir, "APPLIED")
+	if paths.Exists(applied) { // its files may have been removed on purpose since
+		return output.Printf(r.cmd.OutOrStdout(),
+			"%s has been applied; remove it, or remove APPLIED there to apply it again\n", dir)
+	}
+	set, err := rescue.Open(dir, r.mount)
+	if err != nil {
+		return err
+	}
+	defer set.Close() // all files are synced
+	w := r.cmd.OutOrStdout()
+	failed = output.Printf(w, "%s, for %q:\n", dir, set.Mount)
+	for i := 0; i < len(set.Files) && r.cmd.Context().Err() == nil; i++ {
+		f := &set.Files[i]
+		state, detail, err := set.Compare(f)
+		if err == nil && r.applies && state != rescue.Same {
+			detail, err = set.Apply(f, state)
+			detail = fmt.Sprintf("written to %q", detail)
+		}
+		if err == nil {
+			err = output.Printf(w, "  %-8s  %q, %d bytes: %s\n", state, f.Path, f.Size, detail)
+		}
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%q: %w", f.Path, err))
+		}
+	}
+	if set.Others > 0 {
+		err = output.Printf(w, "  README.txt there lists %d more lost names or files, which you must mend yourself\n", set.Others)
+	}
+	if err = errors.Join(failed, err, r.cmd.Context().Err()); err != nil || !r.applies {
+		return err
+	}
+	return os.WriteFile(applied, nil, 0o600)
+}

@@ -1,0 +1,165 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+	"dfs/fs/retry"
+	"dfs/raftmeta/metarpc"
+)
+
+// drainPoll is the time between two questions about the progress.
+const drainPoll = time.Second
+
+func nodeDrainCommand(a *admin.Options) *cobra.Command {
+	background := false
+	cmd := &cobra.Command{
+		Use:   "drain NODE",
+		Short: "Move all file data of a node to others",
+		Long:  nodeDrainLong,
+		Args:  cli.Args(cobra.ExactArgs(1)),
+		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			id := fs.NodeID(args[0])
+			if background {
+				return c.DrainNode(ctx, id, true)
+			}
+			return drainNode(ctx, c, id, cmd.OutOrStdout())
+		}),
+	}
+	cmd.Flags().BoolVar(&background, "background", false, "return at once; \"dfs status\" shows the progress")
+	return cmd
+}
+
+func nodeUndrainCommand(a *admin.Options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "undrain NODE",
+		Short: "Let a node that was drained store file data again",
+		Args:  cli.Args(cobra.ExactArgs(1)),
+		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			return c.DrainNode(ctx, fs.NodeID(args[0]), false)
+		}),
+	}
+}
+
+func nodeReplaceCommand(a *admin.Options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "replace NODE",
+		Short: "Move all file data of a node to others, and then remove it",
+		Long:  nodeReplaceLong,
+		Args:  cli.Args(cobra.ExactArgs(1)),
+		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			id := fs.NodeID(args[0])
+			if err := drainNode(ctx, c, id, cmd.OutOrStdout()); err != nil {
+				return err
+			}
+			return removeNode(ctx, c, id, true, cmd.OutOrStdout()) // it has no data any more
+		}),
+	}
+}
+
+// drainNode has a node drained, and shows the progress until no blob has a replica on it.
+func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer) error {
+	before, err := diagnosis.CurrentStatus(ctx, c)
+	if err != nil {
+		return err
+	}
+	began := diagnosis.FromLeader(ctx, c, before).Relocation.Began
+	if err := c.DrainNode(ctx, id, true); err != nil {
+		return err
+	}
+	line := func(text string) {
+		if output.IsTerminal(w) {
+			_, _ = fmt.Fprint(w, text) // an error of the terminal does not matter here
+		}
+	}
+	progress := func(text string) { line("\r\x1b[Kmoving the data of " + string(id) + "  " + text) }
+	for {
+		if err := retry.Sleep(ctx, drainPoll); err != nil {
+			return fmt.Errorf("%w; the cluster continues to move the data, see \"dfs status\"", err)
+		}
+		s, err := diagnosis.CurrentStatus(ctx, c)
+		if err != nil {
+			return err
+		}
+		r := diagnosis.FromLeader(ctx, c, s).Relocation
+		if r.Running {
+			progress(RelocationLine(&r))
+			continue
+		}
+		plan, err := c.Removal(ctx, id)
+		if err != nil {
+			return err
+		}
+		if plan.Blobs == 0 {
+			line("\n")
+			return output.Printf(w, "node %s has no file data any more\n", id)
+		}
+		if err := unmovable(plan); err != nil {
+			line("\n")
+			return err
+		}
+		if r.Stuck > 0 && r.Began != began { // the examination because of this change has ended
+			line("\n")
+			return fmt.Errorf("%d blobs are still on node %s: %w", plan.Blobs, id, errNoPlace)
+		}
+		progress(blobsLeft(plan, s))
+	}
+}
+
+// blobsLeft says how many blobs are still on a node that is drained, and which nodes may be the
+// reason. The cluster removes a replica only after the other nodes have shown that they have the
+// blob. If one of them does not work, this takes until the cluster replaces its replicas, too.
+func blobsLeft(plan *fs.Removal, s *fs.Status) string {
+	var down []string
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Member && n.ID != plan.Node && n.State.IsGone() {
+			down = append(down, string(n.ID))
+		}
+	}
+	text := output.Plural(int(plan.Blobs), "blob") + " left"
+	if len(down) > 0 {
+		text += fmt.Sprintf("; start or remove %s, or wait until the cluster replaces them (dfsnode --replace-after)",
+			strings.Join(down, ", "))
+	}
+	return text
+}
+
+// unmovable returns an error if the cluster cannot move any blob away from a node, because the node
+// does not work and has the last replica of each.
+func unmovable(plan *fs.Removal) error {
+	if plan.Alive || plan.Blobs > plan.Last {
+		return nil
+	}
+	return fmt.Errorf("node %[1]s does not work, and %[2]d blobs have no replica on any other node that does. "+
+		"Start node %[1]s: the cluster then moves them. "+
+		"If its disk is lost, their data is lost, too: \"dfs fsck\" names the files, "+
+		"and \"dfs node remove --force %[1]s\" removes the node", plan.Node, plan.Last)
+}
+
+var errNoPlace = errors.New("no other node can take them. Add a node or free space; files in the trash count, too. " +
+	"The cluster then continues by itself. \"dfs node undrain\" takes the command back")
+
+// RelocationLine describes the progress of a relocation.
+func RelocationLine(r *fs.Relocation) string {
+	line := fmt.Sprintf("%s %3.0f%%  %s copied", output.ProgressBar(r.Done), 100*r.Done, humanize.IBytes(r.CopiedBytes))
+	took := time.Since(r.Began.Std())
+	if r.CopiedBytes > 0 {
+		line += fmt.Sprintf("  %s/s", humanize.IBytes(uint64(float64(r.CopiedBytes)/took.Seconds())))
+	}
+	if r.Running && r.Done > 0.01 {
+		line += fmt.Sprintf("  about %s left", time.Duration(float64(took)*(1-r.Done)/r.Done).Round(time.Second))
+	}
+	return line
+}

@@ -1,0 +1,51 @@
+package nodes
+
+const nodeLong = `Nodes are the machines that store the metadata and the file data. If a node does not work for ten
+minutes, its data is copied to other nodes, if there are enough. The node stays a member of the
+cluster until it is removed. A cluster of two nodes needs both of them; a cluster of three survives
+the loss of any one.`
+
+const nodeDrainLong = `Moves all file data of a node to other nodes. The command shows the progress, and returns when the
+node has no data any more. The node stays a member of the cluster and gets no new data until "dfs
+node undrain".`
+
+const diskLong = `A node can store its file data on several disks ("dfsnode --store"). If one of them fails, the node
+continues without it, and copies the lost data from other nodes to its other disks.`
+
+const diskDrainLong = `Moves all file data of a disk to the other disks of the same node. The command shows the progress, and
+returns when the disk has no data any more. Until "dfs node disk undrain", it gets no new data.
+
+To remove the disk then, stop the node, unmount the disk, and start the node without its --store. To
+replace it, mount the new disk in its place while the node is stopped, start the node as before, and
+run "dfs node disk open --new".
+
+If the other disks are full, the command waits. The cluster then moves data from this node to emptier
+ones, if there are any.`
+
+const diskOpenLong = `Makes a node use a disk again that has failed, was not mounted or was replaced. First mount the disk
+in its old place. If it is a new, empty one, give --new: the node then starts to store file data on
+it. What was lost has been copied to other disks already.
+
+Restarting the node opens all its disks again, too, apart from new ones. As a service of systemd, the
+node may not see disks that were mounted after its start. Then restart it first.`
+
+const nodeReplaceLong = `Moves all file data of a node to other nodes, and then removes the node for good. Start the new node
+before. If the old one has failed already, its data is copied from the other replicas.`
+
+const nodeRemoveLong = `Removes a node for good. The command first prints the consequences, and on a terminal asks whether to
+go on. The node is no member any more, its blobs are copied to other nodes, and its process ends if it
+is running. Removing a node again changes nothing.
+
+The command refuses to remove a node that is alive or has the last replica of a blob, and while
+another node lacks replicas, unless --force is given. It always refuses if there would be no quorum
+without the node.
+
+The node's name cannot be used again. To use the machine again, delete the node's data directory and
+start dfsnode with another --name, or without --name.`
+
+const lbLong = `Prints the share of blobs that each node would get under a policy, to check the effect of a policy
+in advance. The file contains a JSON array of nodes. Disk sizes are in bytes; cpu and memory are the
+used shares from 0 to 1:
+
+    [{"id": "a", "zone": "r1", "disk_total": 1000000000, "disk_free": 900000000,
+      "cpu": 0.1, "memory": 0.3, "in_flight": 2, "latency_ms": 1.5}, …]`

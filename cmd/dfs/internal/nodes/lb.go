@@ -1,0 +1,98 @@
+package nodes
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/placement"
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/fs/textfile"
+)
+
+// LBCommand returns the command "dfs lb".
+func LBCommand(a *admin.Options) *cobra.Command {
+	return admin.ParentCommand(&cobra.Command{
+		Use:   "lb",
+		Short: "Simulate the load balancing policies",
+	}, simulateCommand())
+}
+
+// simulation holds the options of "dfs lb simulate".
+type simulation struct {
+	policy string
+	file   string
+	picks  int
+	seed   uint64
+	asJSON bool
+}
+
+func simulateCommand() *cobra.Command {
+	s := &simulation{}
+	cmd := &cobra.Command{
+		Use:     "simulate",
+		Short:   "Print the share of blobs that each node would get under a policy",
+		Long:    lbLong,
+		Example: "  dfs lb simulate --policy weighted --nodes nodes.json\n  dfs lb simulate --policy p2c --nodes - < nodes.json",
+		Args:    cli.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return s.run(cmd.InOrStdin(), cmd.OutOrStdout()) },
+	}
+	cmd.Flags().StringVar(&s.policy, "policy", "weighted", "the policy to simulate: "+strings.Join(placement.Names(), ", "))
+	cmd.Flags().StringVar(&s.file, "nodes", "", "file with the nodes, or - for standard input")
+	cmd.Flags().IntVar(&s.picks, "picks", 100000, "number of blobs to place")
+	cmd.Flags().Uint64Var(&s.seed, "seed", 1, "seed for random choices: the same seed gives the same result")
+	cmd.Flags().BoolVar(&s.asJSON, "json", false, "print JSON for programs")
+	return cmd
+}
+
+func (s *simulation) run(stdin io.Reader, stdout io.Writer) error {
+	policy, err := placement.Parse(s.policy)
+	switch {
+	case err != nil:
+		return admin.UsageError("--policy: %v", err)
+	case s.file == "":
+		return admin.UsageError("--nodes is missing: name the file with the nodes")
+	case s.picks < 1 || s.picks > 100_000_000:
+		return admin.UsageError("--picks %d: want 1 to 100000000", s.picks)
+	}
+	nodes, err := s.read(stdin)
+	if err != nil {
+		return err
+	}
+	shares, err := placement.Shares(policy, nodes, s.picks, s.seed)
+	if err != nil {
+		return err
+	}
+	if s.asJSON {
+		return output.WriteJSON(stdout, shares)
+	}
+	t := tabwriter.NewWriter(stdout, 0, 0, 3, ' ', tabwriter.AlignRight)
+	fmt.Fprintln(t, "NODE\tPICKS\tSHARE\t")
+	for _, share := range shares {
+		fmt.Fprintf(t, "%s\t%d\t%.2f%%\t\n", share.ID, share.Picks, 100*share.Share)
+	}
+	return t.Flush()
+}
+
+func (s *simulation) read(stdin io.Reader) ([]placement.Candidate, error) {
+	name, read := s.file, func() ([]byte, error) { return os.ReadFile(s.file) }
+	if s.file == "-" {
+		name, read = "standard input", func() ([]byte, error) { return io.ReadAll(stdin) }
+	}
+	text, err := read()
+	if err != nil {
+		return nil, fmt.Errorf("nodes: %w", err)
+	}
+	nodes, err := placement.ParseNodes(bytes.NewReader(textfile.Plain(text)))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return nodes, nil
+}

@@ -1,0 +1,204 @@
+// Package nodes has the commands that manage nodes, their disks and their load.
+package nodes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+)
+
+// Command returns the command "dfs node".
+func Command(a *admin.Options) *cobra.Command {
+	return admin.ParentCommand(&cobra.Command{
+		Use:   "node",
+		Short: "List, drain, replace and remove nodes",
+		Long:  nodeLong,
+	}, nodeLsCommand(a), nodeDrainCommand(a), nodeUndrainCommand(a),
+		nodeReplaceCommand(a), nodeRemoveCommand(a), diskCommand(a))
+}
+
+func nodeLsCommand(a *admin.Options) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls",
+		Short: "List the nodes",
+		Args:  cli.NoArgs,
+		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, node *metarpc.Client, _ []string) error {
+			s, err := node.Status(ctx)
+			if err != nil {
+				return err
+			}
+			return output.Show(cmd, s.Nodes, func(w io.Writer) error { return writeNodeList(w, s) })
+		}),
+	}
+	return output.WithJSON(cmd)
+}
+
+func writeNodeList(w io.Writer, s *fs.Status) error {
+	t := output.NewTable(w, "NODE\tADDRESS\tZONE\tROLE\tSTATE\tSTORES\tFREE\tSIZE\tVERSION")
+	for _, n := range s.Nodes {
+		stores := "not yet"
+		switch {
+		case !n.Member:
+			stores = "no"
+		case n.Storing:
+			stores = "yes"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			n.ID, n.Addr, output.Dash(n.Zone), Role(s, &n), NodeState(&n), stores,
+			humanize.IBytes(n.Load.DiskFreeBytes), humanize.IBytes(n.Load.DiskTotalBytes), output.Dash(n.Version))
+	}
+	return t.Flush()
+}
+
+// errRefused is returned when removeNode refuses to remove a node.
+var errRefused = errors.New("not removed")
+
+func nodeRemoveCommand(a *admin.Options) *cobra.Command {
+	force := false
+	cmd := &cobra.Command{
+		Use:   "remove NODE",
+		Short: "Remove a node for good",
+		Long:  nodeRemoveLong,
+		Args:  cli.Args(cobra.ExactArgs(1)),
+		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			return removeNode(ctx, confirmedRemoval{c, cmd, a.Timeout}, fs.NodeID(args[0]), force, cmd.OutOrStdout())
+		}),
+	}
+	cmd.Flags().BoolVar(&force, "force", false,
+		"remove the node even if it is alive, or may have the last replica of a blob, which is then lost")
+	output.YesFlag(cmd)
+	return cmd
+}
+
+// confirmedRemoval asks the user before it removes a node.
+type confirmedRemoval struct {
+	*metarpc.Client
+	cmd     *cobra.Command
+	timeout time.Duration
+}
+
+// RemoveNode implements fs.Membership.
+func (c confirmedRemoval) RemoveNode(ctx context.Context, id fs.NodeID, force bool) error {
+	if !force {
+		s, err := diagnosis.CurrentStatus(ctx, c.Client)
+		if err != nil {
+			return err
+		}
+		s.Nodes = slices.DeleteFunc(s.Nodes, func(n fs.NodeStatus) bool { return n.ID == id || !n.State.Works() })
+		asking, cancel := context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+		if err := checkNoneLacks(diagnosis.AskMembers(asking, c.Client, s)); err != nil {
+			return err
+		}
+	}
+	if err := output.Confirm(c.cmd); err != nil {
+		return err
+	}
+	return c.Client.RemoveNode(ctx, id, force)
+}
+
+// checkNoneLacks refuses a removal while another node lacks replicas. The leader counts these as present.
+func checkNoneLacks(others []diagnosis.NodeAnswer) error {
+	for _, n := range others {
+		if n.Err == nil && n.Status.Upkeep.Missing > 0 {
+			return fmt.Errorf("%w: node %s lacks %s, and this node may have the only other copies; wait until "+
+				`"dfs doctor" no longer reports that, or use --force`,
+				errRefused, n.ID, output.Plural(int(n.Status.Upkeep.Missing), "replica"))
+		}
+	}
+	return nil
+}
+
+// removeNode prints the consequences of removing a node, and then removes it or returns why not.
+// The leader checks the conditions again.
+func removeNode(ctx context.Context, c fs.Membership, id fs.NodeID, force bool, w io.Writer) error {
+	plan, err := c.Removal(ctx, id)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("there is no node %q, see \"dfs node ls\"", id)
+	}
+	if errors.Is(err, fs.ErrTimeout) && force {
+		return c.RemoveNode(ctx, id, force) // there are too many blobs to count
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := io.WriteString(w, describeRemoval(plan)); err != nil || plan.Removed {
+		return err
+	}
+	switch objections := plan.Objections(); {
+	case !plan.Quorum():
+		return fmt.Errorf("%w: there would be no quorum without it: only %d of the %d remaining voters answer",
+			errRefused, plan.VotersAlive, plan.VotersLeft)
+	case len(objections) > 0 && !force:
+		return fmt.Errorf("%w: %s; use --force to remove it anyway", errRefused, strings.Join(objections, "; "))
+	}
+	if err := c.RemoveNode(ctx, id, force); err != nil {
+		return err
+	}
+	return output.Printf(w, "node %s is removed\n", id)
+}
+
+func describeRemoval(r *fs.Removal) string {
+	if r.Removed {
+		return fmt.Sprintf("node %s has been removed already\n", r.Node)
+	}
+	out := &strings.Builder{}
+	fmt.Fprintf(out, "removing node %s:\n", r.Node)
+	fmt.Fprintf(out, "  %d blobs have a replica on it and will be copied to other nodes\n", r.Blobs-r.Last)
+	if r.Bytes > 0 { // leaders of older versions do not count them
+		fmt.Fprintf(out, "  %s of data have one replica less until then\n", humanize.IBytes(r.Bytes))
+	}
+	if r.Last > 0 {
+		fmt.Fprintf(out, "  %d blobs have no replica on any other node that is alive\n", r.Last)
+	}
+	if r.Voter {
+		fmt.Fprintf(out, "  %d voters are left, %d of them answer\n", r.VotersLeft, r.VotersAlive)
+	}
+	if r.MinReplicas < r.MinReplicasNow {
+		fmt.Fprintf(out, "  fsync will return with %d copies instead of %d, because no more nodes store blobs\n",
+			r.MinReplicas, r.MinReplicasNow)
+	}
+	return out.String()
+}
+
+// Role returns a node's role in Raft, as tables show it.
+func Role(s *fs.Status, n *fs.NodeStatus) string {
+	switch {
+	case !n.Member:
+		return "no member"
+	case n.ID == s.Leader:
+		return "leader"
+	case n.Voter:
+		return "voter"
+	case !n.Metadata:
+		return "storage"
+	}
+	return "learner"
+}
+
+// NodeState returns a node's state, as tables show it.
+func NodeState(n *fs.NodeStatus) string {
+	switch {
+	case n.Load.MetaFull:
+		return n.State.String() + ", no space for metadata"
+	case n.Draining:
+		return n.State.String() + ", draining"
+	case n.Load.ReadOnly:
+		return n.State.String() + ", full"
+	}
+	return n.State.String()
+}

@@ -1,0 +1,73 @@
+package output
+
+import (
+	"encoding/json"
+	"io"
+	"reflect"
+
+	"github.com/spf13/cobra"
+)
+
+// WriteJSON writes v as indented JSON. Empty lists are [], never null, so that programs need no
+// special case.
+func WriteJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetIndent("", "  ")
+	return e.Encode(withLists(v))
+}
+
+// WriteJSONLine writes v as JSON on one line, for output with several values.
+func WriteJSONLine(w io.Writer, v any) error { return json.NewEncoder(w).Encode(withLists(v)) }
+
+// withLists returns v with nil slices replaced by empty ones. The network protocol does not
+// distinguish them.
+func withLists(v any) any {
+	value := reflect.ValueOf(v)
+	if !value.IsValid() {
+		return v
+	}
+	out := reflect.New(value.Type()).Elem()
+	out.Set(value)
+	fillLists(out)
+	return out.Interface()
+}
+
+// fillLists replaces the nil slices in v and in everything that v refers to. v must be settable.
+func fillLists(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		if !v.IsNil() {
+			fillLists(v.Elem())
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if f := v.Field(i); f.CanSet() {
+				fillLists(f)
+			}
+		}
+	case reflect.Slice:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			return // bytes are a string in JSON
+		}
+		if v.IsNil() {
+			v.Set(reflect.MakeSlice(v.Type(), 0, 0))
+		}
+		for i := range v.Len() {
+			fillLists(v.Index(i))
+		}
+	}
+}
+
+// WithJSON adds the flag --json, for Show.
+func WithJSON(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().Bool("json", false, "print JSON for programs")
+	return cmd
+}
+
+// Show prints v as JSON if --json is set. Otherwise it calls write.
+func Show(cmd *cobra.Command, v any, write func(io.Writer) error) error {
+	if asJSON, _ := cmd.Flags().GetBool("json"); asJSON {
+		return WriteJSON(cmd.OutOrStdout(), v)
+	}
+	return write(cmd.OutOrStdout())
+}

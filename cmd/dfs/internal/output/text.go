@@ -1,0 +1,74 @@
+// Package output prints tables, JSON and progress, and asks the user to confirm a change.
+package output
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"unicode/utf8"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/fs"
+)
+
+// NewTable begins a table. Tabs separate the cells of a line. The caller must call Flush.
+func NewTable(w io.Writer, header string) *tabwriter.Writer {
+	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(t, header)
+	return t
+}
+
+// Printf is fmt.Fprintf without the count.
+func Printf(w io.Writer, format string, args ...any) error {
+	_, err := fmt.Fprintf(w, format, args...)
+	return err
+}
+
+// PrintablePath quotes a path that could break the table, or control the terminal.
+func PrintablePath(name string) string {
+	if !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsGraphic(r) }) {
+		return strconv.Quote(name)
+	}
+	return name
+}
+
+// Plural returns a number with its noun, such as "2 nodes".
+func Plural(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}
+
+// WriteNoQuorum writes a warning if the reply was given without a quorum.
+func WriteNoQuorum(out *strings.Builder, quorum bool, node fs.NodeID) {
+	if !quorum {
+		fmt.Fprintf(out, "! NO QUORUM: this is the last state that node %s knows, and may be out of date\n", node)
+	}
+}
+
+// NumberOrUnknown returns n, or a question mark if n is 0.
+func NumberOrUnknown(n uint64) string {
+	if n == 0 {
+		return "?"
+	}
+	return fmt.Sprint(n)
+}
+
+// Dash returns s, or a dash for an empty cell of a table.
+func Dash(s string) string { return cmp.Or(s, "-") }
+
+// IsTerminal reports whether w writes to a terminal.
+func IsTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	return err == nil
+}

@@ -1,0 +1,210 @@
+package protect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/backup"
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/dfsmount/mount"
+	"dfs/cmd/internal/cli"
+)
+
+const backupLong = `Copies the whole filesystem, as it is at one moment, to PLACE: a directory on this machine, or
+s3://BUCKET/PREFIX. The cluster can be used meanwhile. The backup has everything that programs on
+any mount have written before the command began, synced or not; it waits until the mounts have stored
+that. It does not have the snapshots.
+
+The first backup copies all data. Further backups to the same place copy only what is new, and share
+the rest. Old data also counts as new if the cluster has moved it to save disk space (dfsnode
+--compact-every). If a backup is interrupted, the earlier ones are still complete, and the next one
+continues it. A directory must be on a local disk or another reliable filesystem, but not in the
+cluster itself.
+
+Each backup also reads a share of the data that PLACE has already (--check), at least 256 MiB, and
+copies damaged data again. With the default, all data is checked within 20 backups. "dfs backup verify"
+checks all of it at once.
+
+If some data cannot be read from any node, the backup is made without it and marked as incomplete,
+and the exit code is 1. Older backups are not deleted then, because they may have the data.
+
+With --every the command keeps running, and makes a backup whenever the newest one is older than
+that. It logs errors and tries again. The packages have a service for this: set the options in
+/etc/default/dfs-backup, and run "systemctl enable --now dfs-backup".
+
+The name of a backup is its time, in UTC. The files are not encrypted. With TLS, the command needs a
+certificate with the role mount for the whole filesystem.
+
+S3
+
+The bucket must exist. It can be in any S3-compatible storage whose lists are up to date after each
+change. The credentials, the region and the address come from the variables and files that all AWS
+programs use:
+
+    AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY   the credentials
+    AWS_PROFILE                                or the name of a profile in ~/.aws
+    AWS_REGION                                 the region of the bucket
+    AWS_ENDPOINT_URL                           the address, if the storage is not that of AWS
+
+The metadata is first written to files in $TMPDIR or /tmp. If the bucket moves old objects to an
+archive from which they cannot be read at once, use --check 0.`
+
+const tempDirHelp = "local directory for a copy of the metadata, which is deleted at the end (default: $TMPDIR or /tmp)"
+
+var (
+	errIncomplete = errors.New("the backup is incomplete")
+	errDamaged    = errors.New("the backup is damaged")
+)
+
+// BackupCommand returns the command "dfs backup".
+func BackupCommand(a *admin.Options) *cobra.Command {
+	keep, check, every := 7, percentFlag(backup.DefaultCheckPercent), time.Duration(0)
+	cmd := &cobra.Command{
+		Use:   "backup PLACE",
+		Short: "Copy the whole filesystem to a local directory or to S3",
+		Long:  backupLong,
+		Example: `  dfs backup /backups/dfs --keep 30
+  dfs backup s3://backups/dfs --every 24h
+  dfs backup ls s3://backups/dfs
+  dfs backup verify /backups/dfs`,
+		Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if keep < 1 {
+				return admin.UsageError("--keep %d: want at least 1", keep)
+			}
+			if every < 0 {
+				return admin.UsageError("--every %v: want a positive duration", every)
+			}
+			if err := a.CheckFileAccess(); err != nil { // --every would only log it
+				return err
+			}
+			r, err := backup.Open(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			create := func(ctx context.Context) error {
+				return a.WithMount(ctx, "dfs backup", mount.Deps{ReadOnly: true}, cmd.ErrOrStderr(),
+					func(c *mount.Client, _ *slog.Logger) error {
+						return makeBackup(ctx, c, r, backup.CreateConfig{Keep: keep, CheckPercent: cmp.Or(int(check), -1)},
+							cmd.OutOrStdout(), cmd.ErrOrStderr())
+					})
+			}
+			if every == 0 {
+				return create(cmd.Context())
+			}
+			r.Schedule(cmd.Context(), every, create, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
+			return nil
+		},
+	}
+	cmd.Flags().IntVar(&keep, "keep", keep, "how many backups to keep; older ones are deleted")
+	cmd.Flags().DurationVar(&every, "every", 0, "keep running, and make a backup whenever the newest one is older than this")
+	cmd.Flags().Var(&check, "check",
+		"how much of the data that is stored already to read and check; 0: only what is known to be damaged")
+	cmd.AddCommand(backupLsCommand(), backupVerifyCommand())
+	return cmd
+}
+
+// percentFlag is the value of a flag, 0 … 100.
+type percentFlag int
+
+func (p *percentFlag) String() string { return strconv.Itoa(int(*p)) }
+
+func (p *percentFlag) Type() string { return "percent" }
+
+func (p *percentFlag) Set(text string) error {
+	n, err := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(text, "%")))
+	if err != nil || n < 0 || n > 100 {
+		return errors.New("want a whole number from 0 to 100")
+	}
+	*p = percentFlag(n)
+	return nil
+}
+
+func backupLsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "ls PLACE",
+		Short: "List the backups at a place, the oldest first",
+		Args:  cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := backup.Open(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			all, err := r.Backups(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if len(all) == 0 {
+				return fmt.Errorf("%s has no finished backup", r)
+			}
+			for _, b := range all {
+				state := "complete"
+				if b.Incomplete {
+					state = "incomplete"
+				}
+				if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %s\n", b.Name, state); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+}
+
+func makeBackup(ctx context.Context, c *mount.Client, to *backup.Repository, cfg backup.CreateConfig, stdout,
+	stderr io.Writer) error {
+	p := output.NewProgress(stderr, "backup", -1)
+	cfg.Cluster, cfg.From, cfg.Progress = c.Cluster, c, p.Update
+	r, err := to.Create(ctx, cfg)
+	p.End()
+	if r == nil {
+		return err
+	}
+	if len(r.Missing) > 0 {
+		err = errors.Join(err, fmt.Errorf("%w: %d blobs could not be read from the cluster; "+
+			"\"dfs fsck\" names their files; no backups are deleted until these files are readable again or "+
+			"removed", errIncomplete, len(r.Missing)))
+	}
+	_, printed := io.WriteString(stdout, describeBackup(r, cfg.Keep))
+	return errors.Join(err, printed)
+}
+
+// describeBackup says what a backup has copied, checked and deleted.
+func describeBackup(r *backup.Result, keep int) string {
+	state := "complete"
+	if len(r.Missing) > 0 {
+		state = "incomplete"
+	}
+	out := &strings.Builder{}
+	fmt.Fprintf(out, "backup %s is %s: %s of file data, of which %s were copied now\n",
+		r.Name, state, humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
+	if r.Unflushed {
+		fmt.Fprintln(out,
+			"it may lack the last second's writes that were not synced, because some nodes run an older version of dfs")
+	}
+	if r.CheckedBytes > 0 {
+		fmt.Fprintf(out, "checked %s that earlier backups have stored\n", humanize.IBytes(r.CheckedBytes))
+	}
+	if r.Mended > 0 {
+		fmt.Fprintf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n",
+			output.Plural(int(r.Mended), "blob"))
+	}
+	for _, name := range r.Deleted {
+		fmt.Fprintf(out, "deleted backup %s, because of --keep %d\n", name, keep)
+	}
+	if r.DeletedBlobs > 0 {
+		fmt.Fprintf(out, "deleted %s that no backup needs\n", output.Plural(int(r.DeletedBlobs), "blob"))
+	}
+	return out.String()
+}

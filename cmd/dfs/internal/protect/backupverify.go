@@ -1,0 +1,88 @@
+package protect
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/backup"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/fs"
+)
+
+const backupVerifyLong = `Reads everything that a restore would read, and checks it against its checksums. The command needs no
+cluster. No backup can be made to PLACE meanwhile.
+
+It names the files that each backup cannot restore completely; the exit code is then 1. It also notes
+the damage in PLACE, and the next "dfs backup" copies that data again, if files of the cluster still
+have it. That mends the older backups, too.`
+
+func backupVerifyCommand() *cobra.Command {
+	var cfg backup.VerifyConfig
+	cmd := &cobra.Command{
+		Use:   "verify PLACE",
+		Short: "Check that the backups at a place can be restored",
+		Long:  backupVerifyLong,
+		Args:  cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := backup.Open(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			p := output.NewProgress(cmd.ErrOrStderr(), "verify", -1)
+			cfg.Progress = func(done uint64) { p.Update(done, 0) }
+			cfg.Logger = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+			v, err := r.Verify(cmd.Context(), cfg)
+			p.End()
+			if err != nil {
+				return err
+			}
+			return writeVerified(cmd.OutOrStdout(), v)
+		},
+	}
+	cmd.Flags().StringVar(&cfg.Name, "backup", "", "check only this backup, from \"dfs backup ls\" (default: all)")
+	cmd.Flags().StringVar(&cfg.Temp, "temp-dir", "", tempDirHelp)
+	return cmd
+}
+
+// writeVerified prints the findings, and returns errDamaged if there are any.
+func writeVerified(w io.Writer, v *backup.Verified) error {
+	out, damaged := &strings.Builder{}, 0
+	for _, b := range v.Backups {
+		switch {
+		case b.Intact():
+			fmt.Fprintf(out, "%s  intact\n", b.Name)
+			continue
+		case b.Dump != nil:
+			fmt.Fprintf(out, "%s  DAMAGED, no file can be restored: %v\n", b.Name, b.Dump)
+		case b.Incomplete:
+			fmt.Fprintf(out, "%s  INCOMPLETE, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
+		default:
+			fmt.Fprintf(out, "%s  DAMAGED, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
+		}
+		damaged++
+		for _, path := range b.Files {
+			fmt.Fprintf(out, "    %q\n", path)
+		}
+		if len(b.Files) == fs.LostFilesMax {
+			fmt.Fprintln(out, "    … and perhaps more")
+		}
+	}
+	fmt.Fprintf(out, "checked %s with %s of file data\n", output.Plural(len(v.Backups), "backup"), humanize.IBytes(v.Bytes))
+	_, err := io.WriteString(w, out.String())
+	switch {
+	case v.NotRecorded != nil:
+		return errors.Join(err, fmt.Errorf("%w, and that could not be noted (%v); "+
+			"run \"dfs backup --check 100\" to copy again what the cluster still has", errDamaged, v.NotRecorded))
+	case damaged > 0:
+		return errors.Join(err, fmt.Errorf("%w: %d of %d backups cannot be restored completely; "+
+			"run \"dfs backup\" to copy again what the cluster still has", errDamaged, damaged, len(v.Backups)))
+	}
+	return err
+}

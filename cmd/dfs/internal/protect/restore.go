@@ -1,0 +1,128 @@
+package protect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cluster/pki"
+	"dfs/cmd/dfs/backup"
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/identity"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/dfs/internal/paths"
+	"dfs/cmd/dfs/internal/remote"
+	"dfs/cmd/dfsmount/mount"
+	"dfs/cmd/internal/cli"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+)
+
+const restoreLong = `Restores a backup that "dfs backup" has made into a new, empty cluster: all files with their data,
+owners, permissions, times, extended attributes and links, and the quotas and policies. All data is
+checked against its checksums. Files whose data is damaged are reported and left incomplete; the exit
+code is then 1. If the command is interrupted, remove the restored files before you start it again.
+
+With --path it restores one file or directory, into a cluster that may be in use. Nothing is
+overwritten: if the path exists, name another one with --to. The path appears when all of it is
+restored. Missing directories above it are restored, too, without their other entries.
+
+` + paths.Help + `
+
+PLACE is a directory, or s3://BUCKET/PREFIX; see "dfs backup --help" for the credentials.
+
+Without --backup, the command takes the newest complete backup. If there is a newer, incomplete one,
+the exit code is 1, because the restored files are not the newest ones.
+
+Backups have no snapshots. Files that shared data (cp --reflink) take their own space after a restore.
+
+Certificates that were revoked are revoked in the new cluster, too, unless it already uses their names.
+Backups have no accounts.
+
+A restored cluster needs a new place for its own backups. With TLS, --tls-dir must have two
+certificates, one with the role mount for the files and one with the role admin for the quotas.`
+
+var errOlder = errors.New("the restored files are not the newest ones")
+
+// RestoreCommand returns the command "dfs restore".
+func RestoreCommand(a *admin.Options) *cobra.Command {
+	var cfg backup.RestoreConfig
+	cmd := &cobra.Command{
+		Use:   "restore PLACE",
+		Short: "Copy a backup into a new cluster, or bring back one file or directory",
+		Long:  restoreLong,
+		Example: `  dfs restore /backups/dfs
+  dfs restore s3://backups/dfs --backup 2026-03-01T04-00-00.000Z
+  dfs restore /backups/dfs --path /projects/report.pdf --to /projects/report.old.pdf`,
+		Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			for name, value := range map[string]string{"path": cfg.Path, "to": cfg.As} {
+				if cmd.Flags().Changed(name) && (value == "" || value == remote.Prefix) {
+					return admin.UsageError("--%s is empty; the root is /", name)
+				}
+			}
+			if cfg.As != "" && cfg.Path == "" {
+				return admin.UsageError("--to needs --path")
+			}
+			return a.WithClient(func(client *metarpc.Client, self *pki.Credentials, _ func(context.Context)) (err error) {
+				for _, name := range []*string{&cfg.Path, &cfg.As} {
+					if *name, err = paths.InTree(cmd.Context(), client, *name); err != nil {
+						return err
+					}
+				}
+				return a.WithMount(cmd.Context(), "dfs restore", mount.Deps{}, cmd.ErrOrStderr(),
+					func(c *mount.Client, log *slog.Logger) error {
+						cfg.To, cfg.Quotas, cfg.Logger = c.FS, client, log
+						if self != nil {
+							cfg.Revoke = func(ctx context.Context, list []fs.RevokedCertificate) error {
+								return identity.RevokeAgain(ctx, client, self, list, cmd.ErrOrStderr())
+							}
+						}
+						return restoreBackup(cmd.Context(), args[0], cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
+					})
+			})
+		},
+	}
+	cmd.Flags().StringVar(&cfg.Name, "backup", "",
+		"name of the backup, from \"dfs backup ls\" (default: the newest complete one)")
+	cmd.Flags().StringVar(&cfg.Path, "path", "", "restore only this file or directory")
+	cmd.Flags().StringVar(&cfg.As, "to", "", "new path for --path in the cluster (default: the old one)")
+	cmd.Flags().StringVar(&cfg.Temp, "temp-dir", "", tempDirHelp)
+	return cmd
+}
+
+func restoreBackup(ctx context.Context, place string, cfg backup.RestoreConfig, stdout, stderr io.Writer) error {
+	from, err := backup.Open(ctx, place)
+	if err != nil {
+		return err
+	}
+	p := output.NewProgress(stderr, "restore", -1)
+	p.Units = output.Count
+	cfg.Progress = p.Update
+	cfg.Report = func(err error) { _, _ = fmt.Fprintf(stderr, "\rdamaged: %v\n", err) } // the exit code tells it, too
+	r, err := from.Restore(ctx, cfg)
+	p.End()
+	if err != nil {
+		return err
+	}
+	what := "backup " + r.Name + " is restored"
+	if cfg.Path != "" {
+		what = fmt.Sprintf("%s of backup %s is restored as %s",
+			path.Join("/", cfg.Path), r.Name, path.Join("/", cmp.Or(cfg.As, cfg.Path)))
+	}
+	_, err = fmt.Fprintf(stdout, "%s: %s files and directories\n", what, output.Count(r.Inodes))
+	if r.Newer != "" {
+		err = errors.Join(err, fmt.Errorf("%w: backup %s is newer, but lacks some data; "+
+			"\"dfs backup verify\" names these files, and --backup restores it", errOlder, r.Newer))
+	}
+	if r.Damaged > 0 {
+		err = errors.Join(err, fmt.Errorf("%w: %d files are incomplete", errDamaged, r.Damaged))
+	}
+	return err
+}

@@ -1,0 +1,196 @@
+// Package protect has the commands for snapshots, checks, backups and disaster recovery.
+package protect
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/manage"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+)
+
+const snapshotLong = `Manage snapshots: the whole tree as it was at one moment.
+
+A snapshot takes no time and, at first, no space. Space is used by what is changed or deleted later,
+because the snapshot keeps the old content.
+
+Each directory of a mount has the directory .snapshots, which listings do not show. It contains the
+directory as it was in each snapshot:
+
+  cp -a .snapshots/monday/report.pdf .
+
+"dfs undelete" finds the newest snapshot that has a file, and copies the file back.`
+
+// SnapshotCommand returns the command "dfs snapshot".
+func SnapshotCommand(a *admin.Options) *cobra.Command {
+	return admin.ParentCommand(&cobra.Command{
+		Use:   "snapshot",
+		Short: "Make, list and remove snapshots of all files",
+		Long:  snapshotLong,
+	}, snapshotCreateCommand(a), snapshotLsCommand(a), snapshotRmCommand(a),
+		snapshotDiffCommand(a), snapshotScheduleCommand(a))
+}
+
+func snapshotCreateCommand(a *admin.Options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "create [NAME]",
+		Short: "Make a snapshot; without a name it gets the present time as its name",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name := manage.SnapshotName(time.Now())
+			if len(args) > 0 {
+				name = args[0]
+			}
+			return a.Connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error {
+				if err := c.CreateSnapshot(ctx, name, fs.TimeOf(time.Now())); err != nil {
+					return err
+				}
+				return output.Printf(cmd.OutOrStdout(), "%s\n", name)
+			})
+		},
+	}
+}
+
+func snapshotRmCommand(a *admin.Options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "rm NAME...",
+		Short: "Remove snapshots; their space is freed in the background",
+		Args:  cli.Args(cobra.MinimumNArgs(1)),
+		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			for _, name := range args {
+				if err := c.RemoveSnapshot(ctx, name); err != nil {
+					return err
+				}
+			}
+			return nil
+		}),
+	}
+}
+
+func snapshotLsCommand(a *admin.Options) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ls",
+		Short: "List the snapshots, oldest first",
+		Args:  cli.NoArgs,
+		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			list, schedule, err := c.Snapshots(ctx)
+			if err != nil {
+				return err
+			}
+			return output.Show(cmd, list, func(w io.Writer) error { return writeSnapshots(w, list, schedule) })
+		}),
+	}
+	return output.WithJSON(cmd)
+}
+
+func writeSnapshots(w io.Writer, list []fs.Snapshot, schedule fs.SnapshotSchedule) error {
+	t := output.NewTable(w, "NAME\tMADE\t\tONLY HERE\tORIGIN")
+	for _, s := range list {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()),
+			humanize.IBytes(s.Bytes), snapshotOrigin(&s))
+	}
+	fmt.Fprintln(t)
+	return errors.Join(t.Flush(), writeSchedule(w, schedule))
+}
+
+func snapshotOrigin(s *fs.Snapshot) string {
+	switch {
+	case s.Origin.Automatic():
+		return "schedule"
+	case s.By != "":
+		return fmt.Sprintf("%s, by %s", s.Origin, s.By)
+	}
+	return output.Dash(string(s.Origin))
+}
+
+func writeSchedule(w io.Writer, s fs.SnapshotSchedule) error {
+	return output.Printf(w, "automatic snapshots: the last %d of each hour, and the last %d of each day\n", s.Hourly, s.Daily)
+}
+
+func snapshotDiffCommand(a *admin.Options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "diff FROM [TO]",
+		Short: "List what differs between two snapshots, or between a snapshot and now",
+		Long: `List what differs between two snapshots, or between a snapshot and now.
+
+Each line begins with + for an added, - for a removed, and M for a changed file. The content of
+added and removed directories is not listed.`,
+		Args: cli.Args(cobra.RangeArgs(1, 2)),
+		RunE: a.RunLong(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error {
+			to := ""
+			if len(args) > 1 {
+				to = args[1]
+			}
+			out := bufio.NewWriter(cmd.OutOrStdout())
+			for at := (fs.DiffPosition{}); ; {
+				list, next, err := c.SnapshotDiff(ctx, args[0], to, at)
+				if err != nil {
+					return errors.Join(err, out.Flush())
+				}
+				for _, one := range list {
+					slash := ""
+					if one.Type == fs.TypeDir {
+						slash = "/"
+					}
+					fmt.Fprintf(out, "%c %s%s\n", one.Kind, one.Path, slash)
+				}
+				if at = next; at == (fs.DiffPosition{}) {
+					return out.Flush()
+				}
+			}
+		}),
+	}
+}
+
+func snapshotScheduleCommand(a *admin.Options) *cobra.Command {
+	var wanted fs.SnapshotSchedule
+	cmd := &cobra.Command{
+		Use:     "schedule",
+		Short:   "Show or set how many automatic snapshots are kept",
+		Long:    snapshotScheduleLong,
+		Example: "  dfs snapshot schedule --hourly 24 --daily 14\n  dfs snapshot schedule --hourly 0 --daily 0",
+		Args:    cli.NoArgs,
+		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			_, schedule, err := c.Snapshots(ctx)
+			if err != nil {
+				return err
+			}
+			hourly, daily := cmd.Flags().Changed("hourly"), cmd.Flags().Changed("daily")
+			if hourly {
+				schedule.Hourly = wanted.Hourly
+			}
+			if daily {
+				schedule.Daily = wanted.Daily
+			}
+			if hourly || daily {
+				if err := c.ScheduleSnapshots(ctx, schedule); err != nil {
+					return err
+				}
+			}
+			return writeSchedule(cmd.OutOrStdout(), schedule)
+		}),
+	}
+	cmd.Flags().IntVar(&wanted.Hourly, "hourly", 0, "how many hourly snapshots to keep; 0: make none")
+	cmd.Flags().IntVar(&wanted.Daily, "daily", 0, "how many daily snapshots to keep; 0: make none")
+	return cmd
+}
+
+const snapshotScheduleLong = `Show or set how many automatic snapshots are kept.
+
+The cluster makes a snapshot every hour and every day, and removes the oldest ones. It never
+removes a snapshot that somebody else has made, whatever its name is.
+
+Snapshots keep the space of deleted files. So while too few nodes have free space for all replicas, or
+a node has none for metadata, the cluster makes no snapshots, and removes automatic ones early if that
+frees space. The leader logs each removal, and "dfs status" shows the last ones.`

@@ -1,0 +1,233 @@
+// Package trash has the commands that show the trash and bring deleted files back.
+package trash
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	iofs "io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/dfs/internal/paths"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
+	"dfs/fs"
+	"dfs/fs/retry"
+)
+
+const trashLong = `Deleted files are kept for a day, unless their space is needed. "dfs undelete" brings them back, and
+any program can read them in DIR/.snapshots/.trash. They count against no quota.
+
+These commands work through a mount on this machine, with your permissions.`
+
+// trashPoll is how often a command asks whether the leader has finished its work on the trash.
+const trashPoll = 100 * time.Millisecond
+
+// Command returns the command "dfs trash".
+func Command(a *admin.Options) *cobra.Command {
+	// inMount passes the first argument on as a path in a mount.
+	inMount := func(run func(cmd *cobra.Command, dir string, more []string) error) func(*cobra.Command, []string) error {
+		return func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				args = []string{"."}
+			}
+			dir, err := paths.MountedPath(cmd.Context(), a, args[0])
+			if err != nil {
+				return err
+			}
+			return run(cmd, dir, args[1:])
+		}
+	}
+	return admin.ParentCommand(
+		&cobra.Command{Use: "trash", Short: "List deleted files, and say how long they are kept", Long: trashLong},
+		output.WithJSON(&cobra.Command{Use: "ls [DIR]", Short: "List what was deleted from a directory",
+			Args: cli.Args(cobra.MaximumNArgs(1)), RunE: inMount(listTrash)}),
+		&cobra.Command{Use: "set DIR {TIME | off | inherit}",
+			Short:   "Say how long files that are deleted below a directory are kept",
+			Example: "  dfs trash set /mnt/dfs/home 7d\n  dfs trash set /mnt/dfs/scratch off",
+			Args:    cli.Args(cobra.ExactArgs(2)), RunE: inMount(setTrash)},
+		&cobra.Command{Use: "empty DIR", Short: "Delete for good what was deleted below a directory; only for root",
+			Args: cli.Args(cobra.ExactArgs(1)), RunE: inMount(emptyTrash)})
+}
+
+func trashOf(dir string) string { return dir + "/" + fs.SnapshotDir + "/" + fs.TrashName }
+
+// readTrashState reads the state of a directory in the trash.
+func readTrashState(dir string) (s fs.TrashState, err error) {
+	value := make([]byte, 1024)
+	n, err := unix.Getxattr(dir, fs.XattrTrashState, value)
+	if err != nil {
+		return s, err
+	}
+	return s, json.Unmarshal(value[:n], &s)
+}
+
+// trashStateOf is readTrashState for a directory that exists.
+func trashStateOf(dir string) (fs.TrashState, error) {
+	if _, err := os.Stat(dir); err != nil {
+		return fs.TrashState{}, err
+	}
+	s, err := readTrashState(trashOf(dir))
+	if errors.Is(err, iofs.ErrNotExist) {
+		return s, errors.New("the cluster has no trash until all its nodes run this version of dfs; see dfs status")
+	}
+	if err != nil {
+		err = fmt.Errorf("read the trash of %s: %w", dir, err)
+	}
+	return s, err
+}
+
+// trashListing is the output of "dfs trash ls".
+type trashListing struct {
+	KeepSeconds uint64         `json:"keep_seconds"`
+	Files       []trashedEntry `json:"files"`
+}
+
+type trashedEntry struct {
+	Name      string    `json:"name"`
+	Directory bool      `json:"directory"`
+	Bytes     int64     `json:"bytes"`
+	Deleted   time.Time `json:"deleted"`
+}
+
+func listTrash(cmd *cobra.Command, dir string, _ []string) error {
+	s, err := trashStateOf(dir)
+	if err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(trashOf(dir))
+	if err != nil {
+		return err
+	}
+	l := trashListing{KeepSeconds: s.KeepSeconds, Files: []trashedEntry{}}
+	for _, e := range entries {
+		var stat unix.Stat_t
+		if err := unix.Lstat(filepath.Join(trashOf(dir), e.Name()), &stat); errors.Is(err, iofs.ErrNotExist) {
+			continue // it has just expired
+		} else if err != nil {
+			return fmt.Errorf("stat %q in the trash: %w", e.Name(), err)
+		}
+		l.Files = append(l.Files, trashedEntry{e.Name(), e.IsDir(), stat.Size, time.Unix(stat.Ctim.Unix())})
+	}
+	slices.SortStableFunc(l.Files, func(a, b trashedEntry) int { return a.Deleted.Compare(b.Deleted) })
+	return output.Show(cmd, l, l.write)
+}
+
+func (l *trashListing) write(w io.Writer) error {
+	if len(l.Files) == 0 {
+		return output.Printf(w, "The trash has nothing from this directory. %s\n", describeKeeping(l.KeepSeconds))
+	}
+	t := output.NewTable(w, "DELETED\tSIZE\tNAME")
+	for _, e := range l.Files {
+		size, name := humanize.IBytes(uint64(e.Bytes)), output.PrintablePath(e.Name)
+		if e.Directory {
+			size, name = "-", name+"/"
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\n", e.Deleted.Format(time.DateTime), size, name)
+	}
+	return cmp.Or(t.Flush(), output.Printf(w, "\n%s\n", describeKeeping(l.KeepSeconds)))
+}
+
+func describeKeeping(seconds uint64) string {
+	const day = 24 * 60 * 60
+	keep := (time.Duration(seconds) * time.Second).String()
+	switch {
+	case seconds == 0:
+		return "Files that are deleted here are not kept."
+	case seconds%day == 0:
+		keep = fmt.Sprintf("%dd", seconds/day)
+	}
+	return "Files that are deleted here are kept for " + keep + "."
+}
+
+// trashSetting returns the value of fs.XattrTrash for what a user has typed; "" to remove it.
+func trashSetting(word string) (string, error) {
+	if word == "inherit" {
+		return "", nil
+	}
+	if on, err := config.ParseBool(word); err == nil && word != "1" { // that may be meant as a time
+		if on {
+			return fs.TrashTimeDefault.String(), nil
+		}
+		return fs.TrashOff, nil
+	}
+	keep, err := config.ParseDuration(word)
+	if err != nil || keep < fs.TrashTimeMin || keep > fs.TrashTimeMax {
+		return "", admin.UsageError("%q: want a time from 1m to 90d, off, or inherit", word)
+	}
+	return keep.String(), nil
+}
+
+func setTrash(cmd *cobra.Command, dir string, args []string) error {
+	value, err := trashSetting(args[0])
+	if err != nil {
+		return err
+	}
+	if _, err := trashStateOf(dir); err != nil {
+		return err
+	}
+	if value != "" {
+		err = unix.Setxattr(dir, fs.XattrTrash, []byte(value), 0)
+	} else if err = unix.Removexattr(dir, fs.XattrTrash); errors.Is(err, unix.ENODATA) {
+		err = nil
+	}
+	if err != nil {
+		return fmt.Errorf("change the setting of %s: %w", dir, err)
+	}
+	s, err := trashStateOf(dir) // this makes the mount commit the change
+	if err != nil {
+		return err
+	}
+	return output.Printf(cmd.OutOrStdout(), "%s\n", describeKeeping(s.KeepSeconds))
+}
+
+func emptyTrash(cmd *cobra.Command, dir string, _ []string) error {
+	if _, err := trashStateOf(dir); err != nil {
+		return err
+	}
+	if err := unix.Setxattr(dir, fs.XattrEmptyTrash, []byte{1}, 0); err != nil {
+		return fmt.Errorf("empty the trash of %s, which only root may: %w", dir, err)
+	}
+	if err := unix.Removexattr(dir, fs.XattrEmptyTrash); err != nil && !errors.Is(err, unix.ENODATA) {
+		return fmt.Errorf("remove the attribute %s of %s: %w", fs.XattrEmptyTrash, dir, err)
+	}
+	for {
+		if s, err := trashStateOf(dir); err != nil || !s.Emptying {
+			return err
+		}
+		if err := retry.Sleep(cmd.Context(), trashPoll); err != nil {
+			return fmt.Errorf("the cluster goes on emptying the trash of %s: %w", dir, err)
+		}
+	}
+}
+
+// findInTrash returns the attributes of a path in the trash, and the state of a directory.
+// It waits while "dfs rm -r" is still removing the tree.
+func findInTrash(ctx context.Context, name string, errs io.Writer) (stat unix.Stat_t, s fs.TrashState, err error) {
+	for waited := time.Duration(0); ; waited += trashPoll {
+		if err = unix.Lstat(name, &stat); err == nil && stat.Mode&unix.S_IFMT == unix.S_IFDIR {
+			s, err = readTrashState(name)
+		}
+		if !errors.Is(err, unix.EBUSY) {
+			return stat, s, err
+		}
+		if waited == time.Second {
+			_, _ = fmt.Fprintln(errs, "waiting until the cluster has moved all files to the trash") // only a hint
+		}
+		if err := retry.Sleep(ctx, trashPoll); err != nil {
+			return stat, s, err
+		}
+	}
+}
