@@ -11,6 +11,7 @@ import (
 
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/profiles"
 	"dfs/cmd/internal/tracing"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
@@ -39,6 +40,7 @@ func (m *mounter) serve(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	defer stopTraces()
+	defer profiles.Serve(m.Dir, log)()
 	rescueDirs, err := m.rescueDirs()
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/logfile"
 	"dfs/cmd/internal/pidfile"
+	"dfs/cmd/internal/profiles"
 	"dfs/cmd/internal/tracing"
 	"dfs/cmd/internal/version"
 )
@@ -82,6 +83,7 @@ func run(cmd *cobra.Command, options *config.Node, env []string) (err error) {
 		return err
 	}
 	defer stopTraces()
+	defer profiles.Serve("node", log)()
 	deps := node.Deps{Version: version.String(), Faults: faults, Logger: log, Tracer: tracer}
 	// Remove the pid file last, because scripts wait for it.
 	defer func() { err = errors.Join(err, pidfile.Remove(options.PIDFile)) }()

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cmd/internal/peercred"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -81,7 +83,7 @@ func (c *control) accept(ctx context.Context) {
 		}
 		client := conn{socket}
 		// Other users must not be able to keep descriptors of this process in use.
-		if peer, err := client.peer(); err != nil || peer.Uid != 0 && int(peer.Uid) != os.Geteuid() {
+		if peer, err := client.peer(); err != nil || !peercred.IsAdministrator(peer) {
 			_ = client.Close()
 			continue
 		}

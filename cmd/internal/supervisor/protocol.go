@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/peercred"
 )
 
 // Everything in this file is a contract between versions: a supervisor runs the workers, and answers
@@ -207,12 +208,4 @@ func parseRights(control []byte) (fds descriptors) {
 	return fds
 }
 
-// peer returns the process at the other end, as it was when it connected or began to listen.
-func (c conn) peer() (cred *unix.Ucred, err error) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	controlErr := raw.Control(func(fd uintptr) { cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	return cred, errors.Join(controlErr, err)
-}
+func (c conn) peer() (*unix.Ucred, error) { return peercred.Of(c.UnixConn) }

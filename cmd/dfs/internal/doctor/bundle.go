@@ -43,8 +43,7 @@ Check the file before you pass it on. It contains the names of nodes, hosts and 
 names of files in transactions and logs, but no file data. In configuration files, the values of
 options for keys, tokens, secrets and passwords are replaced.
 
-There are no goroutine dumps in the file. To get one, send SIGQUIT to a process: it writes the dump
-to its log and ends.`
+There are no goroutine dumps in the file. "dfs debug profile" gets them.`
 
 const (
 	logTailBytes   = 1 << 20
@@ -65,7 +64,7 @@ func DebugCommand(a *admin.Options) *cobra.Command {
 	return admin.ParentCommand(&cobra.Command{
 		Use:   "debug",
 		Short: "Collect information for a bug report",
-	}, bundleCommand(a))
+	}, bundleCommand(a), profileCommand(a))
 }
 
 func bundleCommand(a *admin.Options) *cobra.Command {
@@ -78,10 +77,7 @@ func bundleCommand(a *admin.Options) *cobra.Command {
 			"/etc/dfs/node.yaml > dfs.tar.gz",
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] == "-" {
-				return writeBundle(cmd.Context(), a, b, cmd.OutOrStdout())
-			}
-			return bundleInto(cmd.Context(), a, b, args[0])
+			return bundleInto(cmd.Context(), a, b, args[0], cmd.OutOrStdout())
 		},
 	}
 	cmd.Flags().StringSliceVar(&b.metrics, "metrics", []string{"127.0.0.1:7490"},
@@ -93,18 +89,25 @@ func bundleCommand(a *admin.Options) *cobra.Command {
 	return cmd
 }
 
-// bundleInto writes the bundle to a new file, and removes the file after an error.
-func bundleInto(ctx context.Context, a *admin.Options, b *bundle, path string) (err error) {
+func bundleInto(ctx context.Context, a *admin.Options, b *bundle, path string, stdout io.Writer) error {
+	return writeNew(path, stdout, func(w io.Writer) error { return writeBundle(ctx, a, b, w) })
+}
+
+// writeNew writes to a new file, or to stdout if path is "-". It removes the file after an error.
+func writeNew(path string, stdout io.Writer, write func(io.Writer) error) (err error) {
+	if path == "-" {
+		return write(stdout)
+	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("bundle: %w", err)
+		return fmt.Errorf("%w; choose another file", err)
 	}
 	defer func() {
 		if err = errors.Join(err, f.Close()); err != nil {
 			err = errors.Join(err, os.Remove(path))
 		}
 	}()
-	return writeBundle(ctx, a, b, f)
+	return write(f)
 }
 
 func writeBundle(ctx context.Context, a *admin.Options, b *bundle, w io.Writer) error {

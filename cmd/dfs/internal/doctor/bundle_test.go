@@ -70,7 +70,7 @@ func TestBundle_ContainsWhatIsAvailableButNoSecrets(t *testing.T) {
 	b := &bundle{metrics: []string{strings.TrimPrefix(srv.URL, "http://"), "127.0.0.1:1"}, configs: []string{conf, broken,
 		alias}, logs: []string{log, filepath.Join(dir, "none")}, dir: dir}
 	path := filepath.Join(dir, "out.tar.gz")
-	if err := bundleInto(t.Context(), a, b, path); err != nil {
+	if err := bundleInto(t.Context(), a, b, path, nil); err != nil {
 		t.Fatal(err)
 	}
 	data, err := os.ReadFile(path)
@@ -99,7 +99,7 @@ func TestBundle_ContainsWhatIsAvailableButNoSecrets(t *testing.T) {
 	if l := files["log-0.txt"]; len(l) > logTailBytes || !strings.HasPrefix(l, "a line") {
 		t.Errorf("%d bytes of log that begin with %.20q", len(l), l)
 	}
-	if err := bundleInto(t.Context(), a, b, path); !errors.Is(err, os.ErrExist) {
+	if err := bundleInto(t.Context(), a, b, path, nil); !errors.Is(err, os.ErrExist) {
 		t.Errorf("an existing file: %v", err)
 	}
 	if again, err := os.ReadFile(path); err != nil || !bytes.Equal(again, data) {
@@ -130,7 +130,7 @@ func TestBundle_ScrapesOverTLS(t *testing.T) {
 	a := &admin.Options{Admin: config.Admin{Addr: "127.0.0.1:1", Timeout: 2 * time.Second,
 		TLS: config.TLS{Dir: admintest.Issued(t, ca, pki.RoleAdmin)}}}
 	b := &bundle{metrics: []string{admintest.ServeTLS(t, ca, metrics), ln.Addr().String()}, dir: t.TempDir()}
-	if err := bundleInto(t.Context(), a, b, out); err != nil {
+	if err := bundleInto(t.Context(), a, b, out, nil); err != nil {
 		t.Fatal(err)
 	}
 	data, err := os.ReadFile(out)

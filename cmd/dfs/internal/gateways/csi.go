@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/dfsmount/mount"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/profiles"
 	"dfs/cmd/internal/repeatlog"
 	"dfs/cmd/internal/supervisor"
 	"dfs/cmd/internal/version"
@@ -66,6 +67,7 @@ func serveCSICommand(a *admin.Options) *cobra.Command {
 			}
 			o.directory = directory
 			log := slog.New(repeatlog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
+			defer profiles.Serve(cmd.Name(), log)()
 			if o.node != "" {
 				return serveCSINode(cmd.Context(), a, o, log)
 			}

@@ -23,6 +23,7 @@ import (
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/httpport"
 	"dfs/cmd/internal/logfile"
+	"dfs/cmd/internal/profiles"
 	"dfs/cmd/internal/repeatlog"
 	"dfs/fs/access"
 	"dfs/fs/s3server"
@@ -211,6 +212,7 @@ type serving struct {
 func serve(a *admin.Options, cmd *cobra.Command, o *serveOptions, name string, run func(context.Context, *serving) error) error {
 	s := &serving{log: slog.New(repeatlog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))}
 	logfile.ReopenAtHangup(s.log)
+	defer profiles.Serve(cmd.Name(), s.log)()
 	var err error
 	if s.public, err = o.public(s.log); err != nil {
 		return err
