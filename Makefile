@@ -11,7 +11,7 @@ export CGO_ENABLED := 0
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 14
+	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
 
 build: ## static binaries into ./bin
 	go build -ldflags '-s -w' -o bin/ $(PROGRAMS)
@@ -197,6 +197,14 @@ staticcheck:
 bench: build ## dfs beside other filesystems: one mount, three, and as root simulated networks; BENCH=-help lists the flags
 	go build -o bin/compare ./test/bench/compare
 	bin/compare -json bin/bench.json -plot bin/bench.svg $(BENCH) $(SYSTEMS)
+
+RELEASE ?= 347aaa64
+bench-compare: build ## time and processor time of this tree, divided by those of the commit RELEASE
+	rm -rf bin/_release && mkdir bin/_release
+	git archive -o bin/_release/source.tar '$(RELEASE)'
+	cd bin/_release && tar -xf source.tar && go build -ldflags '-s -w' -o bin/ $(PROGRAMS)
+	go build -o bin/compare ./test/bench/compare
+	bin/compare -systems dfs -settings fixed -rounds 5 $(BENCH) '$(RELEASE)=bin/_release/bin'
 
 microbench: ## benchmarks of single packages
 	go test -run '^$$' -bench . -benchtime 2s $$(go list ./... | grep -v /test/bench)

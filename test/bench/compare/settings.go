@@ -26,6 +26,10 @@ var settings = []setting{{
 	workloads: []w.Workload{w.Costs, w.DfsBench("tree", ""), w.DfsBench("files", ""), w.DfsBench("sync", ""), w.DfsBench("large", ""),
 		w.DfsBench("git", "git"), w.DfsBench("sql", "sqlite3"), w.DfsBench("build", "go"), w.Fio},
 }, {
+	name: "fixed", title: "One mount, fixed work",
+	shapes:    []testbed.Shape{{Nodes: 3, Mounts: 1}},
+	workloads: []w.Workload{w.Idle, w.FixedTree, w.FixedAppends, w.FixedLarge},
+}, {
 	name: "three", title: "Three mounts",
 	shapes: []testbed.Shape{{Nodes: 3, Mounts: 3}},
 	workloads: []w.Workload{w.Handover, w.Dataset, w.SharedDirectory, w.OwnDirectories, w.Strided, w.Segments, w.Log, w.Watched,

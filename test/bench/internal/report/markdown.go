@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -38,7 +39,7 @@ func (s *Setting) writeTable(out *strings.Builder) {
 			cells = append(cells, row.cell(system))
 		}
 		for _, other := range others {
-			cells = append(cells, row.ratio(first, other))
+			cells = append(cells, row.ratio(first, other)+row.spread(first, other))
 		}
 		writeLine(out, cells)
 	}
@@ -75,6 +76,19 @@ func (r *Row) ratio(first, other string) string {
 		return "**" + text + "**"
 	}
 	return text
+}
+
+// spread returns the lowest and the highest ratio within a round, or "" if the rounds are no pairs.
+func (r *Row) spread(first, other string) string {
+	ours, theirs := r.Rounds[first], r.Rounds[other]
+	if len(ours) < 2 || len(ours) != len(theirs) || slices.Contains(theirs, 0) {
+		return ""
+	}
+	ratios := make([]float64, len(ours))
+	for i := range ours {
+		ratios[i] = ours[i] / theirs[i]
+	}
+	return fmt.Sprintf(" (%s–%s)", number(slices.Min(ratios)), number(slices.Max(ratios)))
 }
 
 // number formats a value with two or three significant digits, or as an integer if it has more.

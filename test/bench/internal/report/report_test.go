@@ -46,3 +46,10 @@ func TestSavedRuns_AreMergedIntoMediansAndRatios(t *testing.T) {
 		t.Errorf("the plot has %d rectangles: %v", len(image.Bars), err)
 	}
 }
+
+func TestSpread_ComparesTheSystemsWithinEachRound(t *testing.T) {
+	r := Row{Rounds: map[string][]float64{"new": {1, 30, 4}, "old": {2, 20, 4}}}
+	if got := r.spread("new", "old"); got != " (0.50–1.50)" {
+		t.Errorf("got %q", got)
+	}
+}

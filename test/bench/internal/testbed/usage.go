@@ -14,14 +14,24 @@ type Usage struct {
 	MemoryBytes  float64 // anonymous memory, at present
 }
 
-// Usage adds up the running processes.
+// Usage adds up the running processes and their children, such as the worker of a mount.
 func (c *Cluster) Usage() (u Usage, err error) {
+	ours := map[int]bool{}
 	for _, p := range c.processes() {
-		proc, err := procfs.NewProc(p.cmd.Process.Pid)
-		if err != nil {
+		if _, err := procfs.NewProc(p.cmd.Process.Pid); err != nil {
 			return u, p.failure(err)
 		}
+		ours[p.cmd.Process.Pid] = true
+	}
+	all, err := procfs.AllProcs()
+	if err != nil {
+		return u, err
+	}
+	for _, proc := range all {
 		stat, statErr := proc.Stat()
+		if !ours[proc.PID] && !ours[stat.PPID] {
+			continue
+		}
 		io, ioErr := proc.IO()
 		status, statusErr := proc.NewStatus()
 		if err := errors.Join(statErr, ioErr, statusErr); err != nil {

@@ -65,7 +65,7 @@ var (
 
 // The duration is 0, so each loop runs once.
 var checked = []Workload{Handover, Dataset, SharedDirectory, OwnDirectories, Queue, Strided, Segments, Log, Watched, Counter,
-	OneWriter, OwnFiles, Parts, Throughput, Costs}
+	OneWriter, OwnFiles, Parts, Throughput, Costs, FixedTree, FixedAppends, FixedLarge}
 
 func TestWorkloads_OnACorrectFilesystem_ReportFigures(t *testing.T) {
 	for _, w := range checked {
