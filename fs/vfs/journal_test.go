@@ -656,3 +656,22 @@ func TestCallsThatAreAnsweredHere_DoNotUseTheirContext(t *testing.T) {
 		}
 	})
 }
+
+func TestFlush_KeepsTheCtimeOfAnOperationInALaterTransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, must := newWorld(t, memleader.Config{}).leased(t, Config{}), noError[fs.Attr](t)
+		m.tree() // now the mount knows all names
+		h := m.createKnown("f")
+		h.mustWrite(t, []byte("data"), 0)
+		m.mustRename("f", "g")
+		m.sw.hook("flush.decide.before", func() error { time.Sleep(time.Second); return nil })
+		m.writer.StartCommit()
+		time.Sleep(time.Second / 2)
+		want, err := m.Link(ctxT(t), h.Ino(), fs.RootIno, "h")
+		must(want, err)
+		time.Sleep(time.Second)
+		if got, _ := m.cache.Cached(h.Ino()); got.Ctime != want.Ctime {
+			t.Errorf("the ctime has changed from %d to %d", want.Ctime, got.Ctime)
+		}
+	})
+}

@@ -55,7 +55,7 @@ func (re Reply) LearnCommit(commit Commit, ops []fs.Op, result *fs.TxResult) {
 			c.learnCtime(r.Attr)
 			continue
 		case isSetattr && set.Set&fs.SetSize != 0, !isSetattr && fs.Changed(ops[i]) != 0:
-			c.followData(ops[i], commit, result.Index, inOrder)
+			c.followData(ops[i], commit, result, inOrder)
 		case !isSetattr || set.Set&fs.SetMode != 0 || r.Attr.IsDir():
 			// A mode changes the ACL, too; and learnAttr skips a directory with pending operations.
 			c.follow(ops[i], r)
@@ -163,19 +163,31 @@ func (c *Cache) learnAtime(a fs.Attr) {
 // mount has held the file exclusively since the transaction was sent. Pages of a mapping may be
 // flushed without that, and then others may have changed the file, too. Otherwise followData
 // forgets the layout. It also does after a Clone, whose source may have changed since.
-func (c *Cache) followData(op fs.Op, commit Commit, index uint64, inOrder bool) {
+func (c *Cache) followData(op fs.Op, commit Commit, result *fs.TxResult, inOrder bool) {
 	ino := fs.Changed(op)
 	e := commit.exclusive[ino]
 	_, isClone := op.(*fs.Clone)
 	follows := inOrder && !isClone && e != nil && c.entries[ino] == e && c.isExclusive(ino)
 	before, _ := c.records.Attr(ino)
-	if !follows || c.records.Follow([]fs.Op{op}, commit.tx.Blobs, index) != nil {
+	if !follows || c.records.Follow([]fs.Op{op}, commit.tx.Blobs, result.Index) != nil {
 		c.records.ForgetLayout(ino)
-	} else if a, ok := c.records.Attr(ino); ok && c.pending[ino] != nil && commit.applied == 0 {
-		a.Ctime = max(a.Ctime, before.Ctime) // the leader applies the journal later
+	} else if a, ok := c.records.Attr(ino); ok && c.pending[ino] != nil && a.Ctime < before.Ctime &&
+		!hasCtime(result.Results[:commit.applied], &before) {
+		a.Ctime = before.Ctime // an operation in a later transaction has set it
 		c.records.LearnAttr(&a)
 	}
 	c.markChanged(ino)
+}
+
+// hasCtime reports whether one of some results shows an inode with the ctime that a has.
+func hasCtime(results []fs.Result, a *fs.Attr) bool {
+	for i := range results {
+		r := &results[i]
+		if r.Attr.Ino == a.Ino && r.Attr.Ctime == a.Ctime || r.Replaced.Ino == a.Ino && r.Replaced.Ctime == a.Ctime {
+			return true
+		}
+	}
+	return false
 }
 
 // follow applies a decided operation to the records. If that is not possible it forgets the records
