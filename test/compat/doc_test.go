@@ -20,10 +20,10 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m))
 }
 
-// forEachRelease runs a parallel subtest for each release.
-func forEachRelease(t *testing.T, test func(*testing.T, *harness.Release)) {
+// forEachRelease runs a parallel subtest for each of some releases.
+func forEachRelease(t *testing.T, releases []*harness.Release, test func(*testing.T, *harness.Release)) {
 	t.Parallel()
-	for _, r := range harness.Releases {
+	for _, r := range releases {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

@@ -10,12 +10,14 @@ import (
 	"dfs/test/torture"
 )
 
-// A mount of the last release and two of today run a round of the torture with each focus, at each
+// A mount of a release and two of today run a round of the torture with each focus, at each
 // stage of an upgrade. They write the same files and directories, share a lock, and walk and remove
 // each other's trees. Every byte and every answer is checked.
 func TestOldAndNewMounts_AreAsOneMachine(t *testing.T) {
-	t.Parallel()
-	r := harness.Releases[len(harness.Releases)-1]
+	forEachRelease(t, harness.Releases[1:], playWithOldMount)
+}
+
+func playWithOldMount(t *testing.T, r *harness.Release) {
 	c := r.StartCluster(t, 3, nil)
 	old := c.Leader()
 	for _, n := range c.Nodes {

@@ -14,7 +14,7 @@ import (
 )
 
 func TestColdUpgrade_KeepsDataAndInterfaces(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, r *harness.Release) {
+	forEachRelease(t, harness.Releases, func(t *testing.T, r *harness.Release) {
 		c := fill(t, r)
 		c.old.Unmount()
 		offered := c.interfaces(r.Program(t, "dfs"), r.Program(t, "dfsmount"))
@@ -79,7 +79,7 @@ func (c *cluster) whileWriting(m *harness.Mount, do func()) (check string) {
 }
 
 func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, r *harness.Release) {
+	forEachRelease(t, harness.Releases, func(t *testing.T, r *harness.Release) {
 		c := fill(t, r)
 		written := c.whileWriting(c.old, func() {
 			for _, n := range c.Nodes {
@@ -103,8 +103,10 @@ func TestRollingUpgrade_DoesNotDisturbAnOldMount(t *testing.T) {
 }
 
 func TestUpgradeThatHoldsTheLevel_CanBeTakenBack(t *testing.T) {
-	t.Parallel()
-	r := harness.Releases[len(harness.Releases)-1]
+	forEachRelease(t, harness.Releases[1:], upgradeAndTakeBack)
+}
+
+func upgradeAndTakeBack(t *testing.T, r *harness.Release) {
 	c := fill(t, r)
 	hold := []string{"--max-feature-level", fmt.Sprint(r.Level)}
 	written := c.whileWriting(c.old, func() {
@@ -115,8 +117,10 @@ func TestUpgradeThatHoldsTheLevel_CanBeTakenBack(t *testing.T) {
 		}
 		m := c.Mount()
 		c.check(m)
-		c.sh(m, harness.Program(t, "dfs"), "seq 900000 >new; $DFS snapshot create held\n"+
-			"$DFS account add bob; $DFS account rm bob 2>&1 | grep -q 'dfs ca revoke bob'")
+		c.sh(m, harness.Program(t, "dfs"), "seq 900000 >new; $DFS snapshot create held; $DFS account add bob")
+		if r.Level < 8 { // from that level on, the removal of an account also ends its certificates
+			c.sh(m, harness.Program(t, "dfs"), "$DFS account rm bob 2>&1 | grep -q 'dfs ca revoke bob'")
+		}
 		m.Unmount()
 		c.awaitLevel(r.Level)
 		for _, n := range c.Nodes {

@@ -20,8 +20,9 @@ type Release struct {
 
 // Releases lists all releases, the oldest first.
 var Releases = []*Release{
-	release("618e98d7", 0), // blob store format 1
-	release("3192d74f", 7), // blob store format 2; first format of backups and of the disk cache
+	release("618e98d7", 0),  // blob store format 1
+	release("3192d74f", 7),  // blob store format 2; first format of backups and of the disk cache
+	release("347aaa64", 11), // version 0.1.0; first format of a mount's ledger, hand-over and saved files
 }
 
 func release(commit string, level uint64) *Release {

@@ -23,6 +23,7 @@ type flusher struct {
 	inodes    *inodeTable
 	committer *committer
 	packMu    sync.Mutex // held while jobs are made, filled or started; see DESIGN.md, invariant 2
+	doomed    []*job     // those that were unfinished when their session ended; guarded by packMu
 }
 
 // Flush makes this mount's earlier changes of the file durable. An error means that some of them

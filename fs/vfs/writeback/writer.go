@@ -73,8 +73,7 @@ type Writer struct {
 	*inodeTable
 	*committer
 	*flusher
-	space  *reserver
-	doomed []*job // those that were unfinished when their session ended; guarded by packMu
+	space *reserver
 }
 
 // shared is the state that all parts of a Writer use.
