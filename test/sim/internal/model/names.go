@@ -21,7 +21,7 @@ func (h *History) Names(c *Call, op func(*Tree), changed ...Ino) {
 }
 
 func (h *History) nameEvents() (events []event[Tree]) {
-	leftOut := map[doomed]bool{} // later changes that are lost with one of these may build on it
+	leftOut := map[doomed]bool{} // a later change in the same loss may build on one that was left out
 	for _, e := range h.names {
 		onlyReads := len(e.dirs) == 0 || e.Refusal != 0 || e.IsVoid
 		if e.Refusal == Other || e.Unknown && len(e.dirs) == 0 || onlyReads && h.mayMiss(e.Call, 0) {

@@ -35,7 +35,7 @@ func (c *caller) classify(k *call) {
 	}
 	switch {
 	case k.err == errDied, k.ctx.Err() != nil && (errors.Is(k.err, context.Canceled) || fs.MayRetry(k.err)),
-		code == fs.CodeFenced && c.hasLostSession(k), isTimeout(k.err) && c.isDisturbed(k.began):
+		code == fs.CodeFenced && c.hasLostSession(k), isTimeout(k.err) && c.isSlow(k.began):
 		k.Unknown = true
 	case errors.Is(k.err, vfs.ErrJobLost), c.isAboutLoss(k), c.isRefusedByFeature(k):
 		k.Refusal = model.Other
@@ -60,6 +60,16 @@ func isTimeout(err error) bool {
 func (w *world) disturb(lasts time.Duration) {
 	w.disturbed = later(w.disturbed, lasts+2*w.sessionTimeout()+5*time.Second)
 }
+
+// noteLongStall excuses time-outs. Only with short sessions can a few such stalls make a mount absent.
+func (w *world) noteLongStall(lasts time.Duration) {
+	if w.stalled = later(w.stalled, lasts); w.plan.Has(shortSessions) {
+		w.disturb(lasts)
+	}
+}
+
+// isSlow reports whether a call that began at some time may have timed out.
+func (w *world) isSlow(since time.Time) bool { return w.isDisturbed(since) || since.Before(w.stalled) }
 
 // later returns t, or the time after d if that is later.
 func later(t time.Time, d time.Duration) time.Time { return time.Now().Add(max(time.Until(t), d)) }
@@ -101,7 +111,7 @@ func (m *mount) isRefusedByFeature(k *call) bool {
 	case fs.CodeStale: // the next session may not see the file, or the source of a copy is gone
 		return (m.isSubtree() || k.source != nil) && m.hasLostSession(k) || k.source != nil && m.isLostFile(k.source.Ino())
 	case fs.CodeAborted: // the leader has refused an earlier attempt, whose reply is lost
-		return k.contested && m.isDisturbed(k.began)
+		return k.contested && m.isSlow(k.began)
 	case fs.CodeNotSupported:
 		return m.plan.Has(oldLevel)
 	case fs.CodeConflict, fs.CodeBusy:

@@ -18,7 +18,7 @@ type staller struct {
 	env      *cluster.Env
 	plan     *plan.Plan
 	record   *plan.Plan // gets the stalls that happen
-	disturb  func(time.Duration)
+	onLong   func(time.Duration)
 	on       bool
 	visits   []int            // by site.index
 	window   broadcast.Change // a goroutine stalls, or the reply to a commit is in flight
@@ -88,7 +88,7 @@ func (s *staller) beforeLock(pc uintptr) {
 		delay := cluster.Between(d, 20*time.Microsecond, 20*time.Millisecond)
 		if s.plan.Has(longStalls) && d.IntN(2) == 0 {
 			delay = cluster.Between(d, 50*time.Millisecond, time.Second)
-			s.disturb(delay)
+			s.onLong(delay)
 		}
 		s.env.Notef("", "    %s stalls for %v", at.function, delay)
 		if d.IntN(4) == 0 {

@@ -54,6 +54,7 @@ type world struct {
 
 	faults      sync.WaitGroup
 	disturbed   time.Time // until when faults may make calls time out
+	stalled     time.Time // the end of the last long stall
 	limits      limitWatch
 	movedOut    bool                          // a file or directory may have left the subtree, or was deleted
 	limited     time.Time                     // until when a mount may be unaware of a new quota or policy
@@ -70,7 +71,7 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 	env := cluster.NewEnv(p.Seed, cfg.Trace)
 	life, end := context.WithCancel(context.Background())
 	w := &world{cfg: cfg, plan: p, life: life, history: model.New(), blocks: codecFor(p), timed: &plan.Plan{Seed: p.Seed}}
-	w.stalls = &staller{env: env, plan: p, record: w.timed, disturb: w.disturb}
+	w.stalls = &staller{env: env, plan: p, record: w.timed, onLong: w.noteLongStall}
 	seeded.Start(p.Seed, w.stalls.beforeLock)
 	defer seeded.Stop()
 	w.form(env)
