@@ -26,12 +26,13 @@ const (
 type Process struct {
 	PID  int
 	UID  uint32
-	Name string // as the process gives it
+	Name string // as the process gives it; empty if it has not replied
 
 	socket string
 }
 
-// List returns the processes that offer profiles to this user, and have said so before ctx ends.
+// List returns the processes that offer profiles to this user. It waits for their names until ctx
+// ends.
 func List(ctx context.Context) ([]Process, error) {
 	table, err := os.ReadFile("/proc/net/unix")
 	if err != nil {
@@ -45,7 +46,7 @@ func List(ctx context.Context) ([]Process, error) {
 	var asking sync.WaitGroup
 	for i, socket := range sockets {
 		asking.Go(func() {
-			// It fails for processes of other users, and for those that have ended or are stopped.
+			// It fails for processes of other users, and for those that have ended.
 			_ = connect(ctx, socket, func(_ net.Conn, p Process) error { list[i] = p; return nil })
 		})
 	}
@@ -56,6 +57,9 @@ func List(ctx context.Context) ([]Process, error) {
 
 // Profile waits for a profile of the process.
 func (p Process) Profile(ctx context.Context, r Request) ([]byte, error) {
+	if p.Name == "" {
+		return nil, fmt.Errorf("process %d does not reply; is it stopped?", p.PID)
+	}
 	var re reply
 	err := connect(ctx, p.socket, func(c net.Conn, _ Process) error {
 		if err := json.NewEncoder(c).Encode(r); err != nil {
@@ -86,7 +90,7 @@ func connect(ctx context.Context, socket string, use func(net.Conn, Process) err
 		return err
 	}
 	p := Process{PID: int(peer.Pid), UID: peer.Uid, socket: socket}
-	if err := json.NewDecoder(io.LimitReader(c, nameMax)).Decode(&p.Name); err != nil {
+	if err := json.NewDecoder(io.LimitReader(c, nameMax)).Decode(&p.Name); err != nil && ctx.Err() == nil {
 		return err
 	}
 	return use(c, p)

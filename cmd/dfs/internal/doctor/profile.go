@@ -1,12 +1,15 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,7 +30,8 @@ prints without arguments. The name of a mount is its directory.
 
 Read the first three with "go tool pprof FILE".
 
-Only root and the user of a process get its profiles. For a container, run this command inside it.`
+Only root and the user of a process get its profiles. For a container, run this command inside it.
+--addr has no effect.`
 
 // listTimeout bounds the wait for processes that are stopped.
 const listTimeout = 3 * time.Second
@@ -44,6 +48,9 @@ func profileCommand(a *admin.Options) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 0 && len(args) != 2 {
 				return admin.UsageError("want a process and a file, or no arguments to list the processes")
+			}
+			if len(args) == 2 && args[1] == "-" && r.Kind != profiles.Goroutine && output.IsTerminal(cmd.OutOrStdout()) {
+				return admin.UsageError("this profile is binary; give a file, or --kind goroutine")
 			}
 			if err := r.Validate(); err != nil {
 				return admin.UsageError("%v", err)
@@ -80,7 +87,7 @@ func profileCommand(a *admin.Options) *cobra.Command {
 func writeProcesses(w io.Writer, all []profiles.Process) error {
 	t := output.NewTable(w, "PID\tUID\tNAME")
 	for _, p := range all {
-		fmt.Fprintf(t, "%d\t%d\t%s\n", p.PID, p.UID, output.PrintablePath(p.Name))
+		fmt.Fprintf(t, "%d\t%d\t%s\n", p.PID, p.UID, output.PrintablePath(cmp.Or(p.Name, "(does not reply)")))
 	}
 	return t.Flush()
 }
@@ -88,14 +95,17 @@ func writeProcesses(w io.Writer, all []profiles.Process) error {
 // findProcess does not access a directory that arg names, because its mount may hang.
 func findProcess(all []profiles.Process, arg string) (none profiles.Process, err error) {
 	dir, _ := filepath.Abs(arg) // without a working directory, only names and ids match
-	all = slices.DeleteFunc(all, func(p profiles.Process) bool {
+	found := slices.DeleteFunc(slices.Clone(all), func(p profiles.Process) bool {
 		return p.Name != arg && p.Name != dir && strconv.Itoa(p.PID) != arg
 	})
-	switch len(all) {
+	switch len(found) {
 	case 0:
-		return none, fmt.Errorf(`no process %q offers profiles to this user; "dfs debug profile" as root lists all`, arg)
+		var list strings.Builder
+		err := writeProcesses(&list, all)
+		return none, errors.Join(fmt.Errorf("no process %q offers profiles to this user; choose from these:\n%s",
+			arg, strings.TrimSpace(list.String())), err)
 	case 1:
-		return all[0], nil
+		return found[0], nil
 	}
-	return none, fmt.Errorf(`%d processes have the name %q; give an id that "dfs debug profile" lists`, len(all), arg)
+	return none, fmt.Errorf(`%d processes have the name %q; give an id that "dfs debug profile" lists`, len(found), arg)
 }
