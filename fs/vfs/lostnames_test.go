@@ -81,6 +81,25 @@ func TestLostWrite_LeavesSyncedFilesTheirNames(t *testing.T) {
 	}
 }
 
+func TestNewFile_ReportsItsDroppedDataIfItsReplacementIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		w.wrap = func(m fs.Meta) fs.Meta {
+			return &refusing{Meta: m, refuse: func(op fs.Op) bool { _, is := op.(*fs.Rename); return is }}
+		}
+		m := w.leased(t, Config{})
+		m.switchTrashOff()
+		m.tree() // now the mount knows all names
+		h := m.create("f")
+		h.mustWrite(t, []byte("dropped"), 0)
+		h.Release()
+		m.create("new")
+		m.mustRename("new", "f")
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
+		mustBeErr(t, m.Rename(ctxT(t), fs.RootIno, "f", fs.RootIno, "g", 0), fs.ErrQuota)
+	})
+}
+
 // withCaller adds the session to the context of Getattr, as the RPC layer does in a real cluster.
 // Without it, the leader would not restrict the call to the session's subtree.
 type withCaller struct{ fs.Meta }
