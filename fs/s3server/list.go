@@ -44,7 +44,7 @@ func (f *files) ListObjects(ctx context.Context, in *s3.ListObjectsInput) (out s
 		return out, err
 	}
 	return s3response.ListObjectsResult{
-		Name: in.Bucket, Prefix: new(l.code.lightly(l.prefix)), Delimiter: optional(l.code.key(l.delimiter)), MaxKeys: in.MaxKeys,
+		Name: in.Bucket, Prefix: new(l.code.minimal(l.prefix)), Delimiter: optional(l.code.key(l.delimiter)), MaxKeys: in.MaxKeys,
 		Marker: new(l.code.key(l.marker)), NextMarker: optional(l.code.key(l.next())),
 		IsTruncated: &l.truncated, EncodingType: types.EncodingType(l.code),
 		Contents: l.objects, CommonPrefixes: l.commonPrefixes(),

@@ -92,9 +92,9 @@ func escape(key string) string {
 	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(key))
 }
 
-// lightly encodes only what XML cannot carry or a decoder would change. That is for the prefix in
+// minimal encodes only what XML cannot carry or a decoder would change. That is for the prefix in
 // version 1 of ListObjects, which not all SDKs decode.
-func (e encoding) lightly(key string) string {
+func (e encoding) minimal(key string) string {
 	if e == "" {
 		return key
 	}

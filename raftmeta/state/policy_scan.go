@@ -270,8 +270,8 @@ func (s *PolicyScan) readHistory(v View, limit, replicas int) error {
 }
 
 // readReplaced reads the inodes and then the extents in the history of a snapshot. It returns what
-// is left of limit. It stops at an inode whose policy differs in the next snapshot: extents that
-// both snapshots have are not in this history, and want more here, or less.
+// is left of limit. It stops at an inode whose policy differs in the next snapshot. The history lacks
+// the extents that both snapshots share, so readRange must apply the older policy to those.
 func (s *PolicyScan) readReplaced(v View, then, later *treePolicies, limit int) (int, error) {
 	h := &s.history
 	kind, more := h.key[0], true

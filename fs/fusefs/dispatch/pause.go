@@ -145,7 +145,7 @@ func (s *Server) Resume() {
 // Stop makes Serve return, after Pause with PauseAll. The connection stays.
 func (s *Server) Stop() {
 	s.queue.close()
-	s.turn.wake()
+	s.token.wake()
 }
 
 // Held returns the requests that were read but not served, after Stop has made Serve return.

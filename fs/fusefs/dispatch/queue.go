@@ -142,13 +142,13 @@ func (s *Server) readAll() (waiting []message) {
 	}
 }
 
-// serveAside serves a request in a goroutine of its own, without the turn.
+// serveAside serves a request in a goroutine of its own, without the token.
 func (s *Server) serveAside(m message) {
 	unique := m.header().Unique
-	s.turn.bypass(unique)
+	s.token.bypass(unique)
 	s.running.Go(func() {
 		s.respond(m, func(uint64) {})
-		s.turn.endBypass(unique)
+		s.token.endBypass(unique)
 	})
 }
 

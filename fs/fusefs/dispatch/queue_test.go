@@ -99,7 +99,7 @@ func TestAwaitWriteBack_WaitsForWritesOfMappedPages(t *testing.T) {
 
 // After EAGAIN the kernel sends an INTERRUPT again, with the same number. So the worker can read it
 // while the first one is still being served aside.
-func TestRepeatedInterrupt_DoesNotTakeTheTurnFromTheWorker(t *testing.T) {
+func TestRepeatedInterrupt_DoesNotTakeTheTokenFromTheWorker(t *testing.T) {
 	const first, second = 1, 2 // as thread ids
 	began, proceed := make(chan struct{}), make(chan struct{})
 	r := newRigWith(t, func(s *Server) {
@@ -110,7 +110,7 @@ func TestRepeatedInterrupt_DoesNotTakeTheTurnFromTheWorker(t *testing.T) {
 				<-proceed
 			case second:
 				proceed <- struct{}{}
-				for i := 0; i < 1000 && len(s.turn.slowRequests()) > 0; i++ {
+				for i := 0; i < 1000 && len(s.token.slowRequests()) > 0; i++ {
 					runtime.Gosched()
 				}
 			}

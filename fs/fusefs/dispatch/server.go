@@ -1,8 +1,8 @@
 // Package dispatch reads requests from a FUSE device, and has go-fuse serve them.
 //
-// One worker goroutine has the turn, the right to read from the device. It serves each request
+// One worker goroutine has the token, the right to read from the device. It serves each request
 // itself, so fast requests need no other thread. If a request is slow, a standby goroutine takes the
-// turn. See DESIGN.md.
+// token. See DESIGN.md.
 //
 // Caveat: the filesystem's Init method is not called, because there is no fuse.Server. The caller
 // sends notifications to the kernel itself.
@@ -39,8 +39,8 @@ type Server struct {
 	protocol *fuse.ProtocolServer
 	queue    queue
 	gate     gate
-	turn     *turn
-	poller   poller // only the worker that has the turn uses it
+	token    *token
+	poller   poller // only the worker that has the token uses it
 	buffers  buffers.Pool
 	running  sync.WaitGroup
 	ended    chan struct{} // closed when the kernel has ended the connection, or after Stop
@@ -75,7 +75,7 @@ func (s *Server) watch() (err error) {
 	if err := unix.SetNonblock(s.fd, true); err != nil {
 		return fmt.Errorf("make the FUSE device non-blocking: %w", err)
 	}
-	if s.turn, err = newTurn(s.fd); err != nil {
+	if s.token, err = newToken(s.fd); err != nil {
 		return fmt.Errorf("watch the FUSE device: %w", err)
 	}
 	return nil
@@ -87,12 +87,12 @@ func (s *Server) Offered() uint64 { return s.offered }
 // Serve serves requests until the filesystem is unmounted or the connection aborted, or until Stop.
 // It returns when no request is in flight.
 func (s *Server) Serve() {
-	defer s.turn.close()
+	defer s.token.close()
 	s.running.Go(s.standBy)
 	<-s.ended
 	s.queue.close()
 	// go-fuse ignores an interrupt for a request that it has not begun yet. So they are repeated.
-	for slow := s.turn.slowRequests(); len(slow) > 0; slow = s.turn.slowRequests() {
+	for slow := s.token.slowRequests(); len(slow) > 0; slow = s.token.slowRequests() {
 		for _, unique := range slow {
 			s.interrupt(unique)
 		}
@@ -105,12 +105,12 @@ const interruptPeriod = 10 * time.Millisecond
 
 // MayWait says that the request with this number may take long, so that other requests do not wait
 // for it. Any goroutine may call it, also repeatedly, and after the request was served.
-func (s *Server) MayWait(unique uint64) { s.turn.release(unique) }
+func (s *Server) MayWait(unique uint64) { s.token.release(unique) }
 
-// standBy waits for the turn, starts the next standby, and works until it has lost the turn. Then it
+// standBy waits for the token, starts the next standby, and works until it has lost the token. Then it
 // may become a standby again.
 func (s *Server) standBy() {
-	for s.turn.await() {
+	for s.token.await() {
 		select {
 		case s.wakeSpare <- struct{}{}:
 		default:

@@ -72,8 +72,8 @@ func newRigWith(t *testing.T, configure func(*Server)) *rig {
 func (r *rig) Access(cancel <-chan struct{}, in *fuse.AccessIn) fuse.Status {
 	if in.Mask == announceAndReply || in.Mask == announceAndWait {
 		r.server.MayWait(in.Unique)
-		if !slices.Contains(r.server.turn.slowRequests(), in.Unique) {
-			r.t.Error("a request that may wait still has the turn")
+		if !slices.Contains(r.server.token.slowRequests(), in.Unique) {
+			r.t.Error("a request that may wait still has the token")
 		}
 	}
 	if in.Mask < waitSilently {
@@ -143,11 +143,11 @@ func (r *rig) expect(unique uint64, status fuse.Status) []byte {
 
 // awaitIdle waits until there is no worker that reads, and the standby has no timer.
 func (r *rig) awaitIdle() {
-	turn, tick, deadline := r.server.turn, time.Tick(time.Millisecond), time.Now().Add(waitMax)
+	token, tick, deadline := r.server.token, time.Tick(time.Millisecond), time.Now().Add(waitMax)
 	for (<-tick).Before(deadline) {
-		turn.mu.Lock()
-		idle := turn.state == free && turn.checksLeft <= 0
-		turn.mu.Unlock()
+		token.mu.Lock()
+		idle := token.state == free && token.checksLeft <= 0
+		token.mu.Unlock()
 		if idle {
 			return
 		}
@@ -172,7 +172,7 @@ func TestWaitingRequests_BlockNoOthers(t *testing.T) {
 	}
 }
 
-// The worker of the first request must not take the turn again, because nobody would check it.
+// The worker of the first request must not take the token again, because nobody would check it.
 func TestRequestThatEndsWhileIdle_LeavesTheStandbyInCharge(t *testing.T) {
 	r := newRig(t)
 	first := r.access(waitSilently)
@@ -286,7 +286,7 @@ func TestGoFuse_IgnoresAnInterruptBeforeItsRequest(t *testing.T) {
 	unique := r.access(waitSilently)
 	r.await(r.waiting)
 	r.expect(r.access(replyAtOnce), fuse.OK)
-	if !slices.Contains(r.server.turn.slowRequests(), unique) {
+	if !slices.Contains(r.server.token.slowRequests(), unique) {
 		t.Error("the request was interrupted")
 	}
 }

@@ -49,7 +49,7 @@ func (s *Server) initialize(sent request) []byte {
 // readBytes returns the size of a buffer that takes any request.
 func (s *Server) readBytes() int { return max(s.options.MaxWrite, xattrMax) + headersMax }
 
-// work serves requests as long as this goroutine has the turn.
+// work serves requests as long as this goroutine has the token.
 func (s *Server) work() {
 	poll := func(buf []byte) (int, *ledger.Request, error) { return s.poller.read(&s.queue, buf) }
 	for {
@@ -60,10 +60,10 @@ func (s *Server) work() {
 				return
 			}
 		case unix.EAGAIN:
-			s.turn.release(reading)
+			s.token.release(reading)
 			return
 		case unix.ENODEV, unix.ECONNABORTED:
-			s.turn.end() // no other worker reads from now on, so this happens once
+			s.token.end() // no other worker reads from now on, so this happens once
 			close(s.ended)
 			return
 		default: // requests in flight may depend on later ones, so reading must go on
@@ -94,18 +94,18 @@ func (s *Server) newMessage(r request, record *ledger.Request) message {
 	return message{buf, record}
 }
 
-// serve handles a request and frees its buffer. It reports whether this worker still has the turn.
+// serve handles a request and frees its buffer. It reports whether this worker still has the token.
 func (s *Server) serve(m message) bool {
 	r := request(*m.buf)
 	unique := r.header().Unique
-	s.turn.begin(unique)
+	s.token.begin(unique)
 	if len(r)+r.replyBytes() >= largeBytes {
-		s.turn.release(unique)
+		s.token.release(unique)
 	}
-	// The worker takes the turn back before the reply, so that the program's next request wakes no
+	// The worker takes the token back before the reply, so that the program's next request wakes no
 	// standby.
-	s.respond(m, s.turn.retake)
-	return s.turn.finish(unique)
+	s.respond(m, s.token.retake)
+	return s.token.finish(unique)
 }
 
 // respond serves a request and frees its buffer, unless the request has to wait for the end of a pause.

@@ -44,7 +44,7 @@ func (m *Manager) Lock(ctx context.Context, h *Handle, l *fs.Lock, wait bool) (f
 		m.table.Requested(o, l, state == fs.LockGranted)
 	}
 	if err == nil && state == fs.LockGranted {
-		if err := m.dropUncovered(ctx, l.Ino); err != nil {
+		if err := m.dropStalePages(ctx, l.Ino); err != nil {
 			m.background(l, func(o *locktable.Owner) { m.releaseUnwanted(o, h.Inode, l, heldSome) })
 			return 0, err
 		}

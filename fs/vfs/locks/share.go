@@ -68,10 +68,10 @@ func (m *Manager) shareStores(ctx context.Context, ino fs.Ino) error {
 	return nil
 }
 
-// dropUncovered has the kernel drop pages that it got without a lease. A program that has just been
+// dropStalePages has the kernel drop pages that it got without a lease. A program that has just been
 // granted a lock must see what was stored before. A page that is on its way to the kernel may be
 // such a page, too. A signal does not end the call, because the program has the lock already.
-func (m *Manager) dropUncovered(ctx context.Context, ino fs.Ino) error {
+func (m *Manager) dropStalePages(ctx context.Context, ino fs.Ino) error {
 	reads, cancel := context.WithTimeout(m.waitContext(ctx), client.WaitsMax*m.cfg.OpTimeout) // no read takes longer
 	defer cancel()
 	if err := m.cfg.Mappings.AwaitReads(reads, ino); err != nil {

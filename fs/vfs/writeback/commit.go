@@ -19,8 +19,8 @@ type committer struct {
 	inodes *inodeTable
 	stages chan struct{} // a token for each blob that is being stored
 
-	retrying atomic.Int32  // how many unfinished jobs have failed and were tried again
-	patience atomic.Uint64 // what Writer.Progress adds for these
+	retrying   atomic.Int32  // how many unfinished jobs have failed and were tried again
+	retryTicks atomic.Uint64 // Writer.Progress raises it while a hard mount has such jobs
 }
 
 // commitAll sends attempts until every part and operation of a job is committed or refused. An

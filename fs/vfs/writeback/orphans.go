@@ -79,7 +79,7 @@ func (n *Inode) isNeededInTrash(dir fs.Ino) bool {
 }
 
 // dropIfOrphan reports whether a file has no links and no handles. It drops the dirty data of such
-// a file, if no other mount knows the file; mu is held.
+// a file, if no other mount knows the file or can find it; mu is held.
 func (n *Inode) dropIfOrphan() bool {
 	orphan := n.handles == 0 && n.attr.Nlink == 0
 	if orphan && !n.forTrash && n.isDirty() && n.isPrivate() && n.w.cache.IsAlone(n.ino) && !n.mayHaveCommittedName() {
@@ -89,8 +89,9 @@ func (n *Inode) dropIfOrphan() bool {
 	return orphan
 }
 
-// mayHaveCommittedName reports whether the journal has the removal of a file, and an earlier
-// transaction its creation. Others can open such a file if this mount is away between the two.
+// mayHaveCommittedName reports whether the leader may still show a removed file under a name. Others
+// can open it then, if this mount is away. That is impossible once the removal is committed, or if one
+// transaction creates and removes the file.
 func (n *Inode) mayHaveCommittedName() bool {
 	j := n.w.pendingJob(n.ino)
 	return j != nil && !slices.ContainsFunc(n.w.journal.opsOf(j), func(op fs.Op) bool {

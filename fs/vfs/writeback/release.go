@@ -78,7 +78,7 @@ func (w *Writer) Progress() uint64 {
 		return 0
 	}
 	if w.cfg.OpTimeout == client.Forever && w.IsRetrying() {
-		w.patience.Add(1)
+		w.retryTicks.Add(1)
 	}
-	return w.uplink.Progress() + w.patience.Load()
+	return w.uplink.Progress() + w.retryTicks.Load()
 }

@@ -29,7 +29,7 @@ type chain struct {
 	pool       *Pool
 	tx         blob.Tx
 	blob       *blob.Blob
-	turn       *turn
+	slot       *slot
 	hedgeDelay time.Duration
 	sharers    int    // as in hedgedCall
 	hops       []*hop // the nodes on other machines, in the order in which they are asked
@@ -90,7 +90,7 @@ func (c *chain) vote(ctx context.Context, n fs.NodeInfo) (fs.NodeID, error) {
 	c.changed.Announce()
 	c.mu.Unlock()
 	if errors.Is(err, fs.ErrNotSupported) {
-		c.turn.end() // a plain Stage may report no progress
+		c.slot.end() // a plain Stage may report no progress
 		return c.pool.vote(ctx, n, c.tx, c.blob)
 	}
 	return "", err
@@ -176,7 +176,7 @@ func (c *chain) send(ctx context.Context, to blob.Forwarder, h, source *hop) err
 	share, start := float64(len(c.blob.Data))/fs.BlobMax, time.Now()
 	usual := time.Duration(share * float64(c.pool.uploads.longest(uploadUnknown)))
 	ctx = blob.WithProgress(ctx, func(bytes int) {
-		if c.turn.sent(bytes); time.Since(start) > max(c.hedgeDelay, 2*usual)*time.Duration(1+c.sharers) {
+		if c.slot.sent(bytes); time.Since(start) > max(c.hedgeDelay, 2*usual)*time.Duration(1+c.sharers) {
 			c.bypassIfSlow(h)
 		}
 	})
@@ -211,7 +211,7 @@ func (c *chain) bypassIfSlow(h *hop) {
 		return
 	}
 	h.unusable = true
-	c.turn.end()
+	c.slot.end()
 	for _, later := range c.hops {
 		if later.source == h {
 			later.abort()

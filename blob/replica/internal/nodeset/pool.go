@@ -16,7 +16,7 @@ type Pool struct {
 	Config
 	HedgeDelayMin time.Duration // lower limit of the hedge delay, for tests on busy machines
 
-	uploading chan struct{} // has an element during a turn
+	uploading chan struct{} // has an element while the slot is taken
 	spreader  spreader
 	health    health
 	stages    latencies // durations of successful Stage requests to one node

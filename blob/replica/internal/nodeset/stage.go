@@ -39,13 +39,13 @@ func (s *Set) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID,
 		fatal: isRequestError, isLocal: p.IsLocal,
 	}
 	if p.isWorthAChain(b, queue) {
-		turn, err := p.awaitTurn(ctx, len(b.Data))
+		slot, err := p.awaitSlot(ctx, len(b.Data))
 		if err != nil {
 			return nil, fmt.Errorf("stage blob %s: %w", b.ID, err)
 		}
-		defer turn.end()
+		defer slot.end()
 		call.queue, call.sharers = p.spread(ctx, tx, b.ID, queue)
-		c := &chain{pool: p, tx: tx, blob: b, turn: turn, hedgeDelay: call.hedgeDelay, sharers: call.sharers,
+		c := &chain{pool: p, tx: tx, blob: b, slot: slot, hedgeDelay: call.hedgeDelay, sharers: call.sharers,
 			hops: p.hopsTo(call.queue, reserve)}
 		call.try, call.excuse = c.vote, c.excuse
 	}

@@ -18,18 +18,18 @@ type Helper struct {
 	hello   Hello
 	Pid     atomic.Uint32 // process id; 0: none is running
 
-	Turn    chan struct{} // a lock with timeout for the fields below
+	Lock    chan struct{} // a lock with timeout for the fields below
 	process *Process      // nil: none is running
 	used    time.Time     // when the process was last used
 }
 
 func New(command func() *exec.Cmd, hello Hello) *Helper {
-	return &Helper{command: command, hello: hello, Turn: make(chan struct{}, 1)}
+	return &Helper{command: command, hello: hello, Lock: make(chan struct{}, 1)}
 }
 
 // Ask lets the process make a system call. refused is the error of that call. If the process does
 // not reply in time, Ask abandons it: it may wait for a lock in the kernel, and cannot be killed
-// until it has the lock. The caller holds Turn.
+// until it has the lock. The caller holds Lock.
 func (h *Helper) Ask(ctx context.Context, call *Call) (refused string, err error) {
 	if h.process == nil {
 		if h.process, err = Start(context.Background(), h.command(), h.hello); err != nil {
@@ -62,7 +62,7 @@ func (h *Helper) Ask(ctx context.Context, call *Call) (refused string, err error
 	}
 }
 
-// drop ends the process, which must be idle. The caller holds Turn.
+// drop ends the process, which must be idle. The caller holds Lock.
 func (h *Helper) drop() {
 	if h.process != nil {
 		h.Pid.Store(0)
@@ -73,8 +73,8 @@ func (h *Helper) drop() {
 
 // endIfIdle ends the process when it has been idle for helperIdle.
 func (h *Helper) endIfIdle() {
-	h.Turn <- struct{}{}
-	defer func() { <-h.Turn }()
+	h.Lock <- struct{}{}
+	defer func() { <-h.Lock }()
 	switch idle := time.Since(h.used); {
 	case h.process == nil:
 	case idle < helperIdle:
@@ -86,8 +86,8 @@ func (h *Helper) endIfIdle() {
 
 // Close ends the process after the mount has ended.
 func (h *Helper) Close() {
-	h.Turn <- struct{}{}
-	defer func() { <-h.Turn }()
+	h.Lock <- struct{}{}
+	defer func() { <-h.Lock }()
 	h.drop()
 }
 

@@ -16,9 +16,9 @@ const (
 	// moveTimeout is how long a request about a moved directory waits until the kernel has moved
 	// it, too.
 	moveTimeout = 10 * time.Second
-	// turnRecheck is how often a request that waits for the mover checks whether an earlier request
+	// moveRecheck is how often a request that waits for the mover checks whether an earlier request
 	// has moved its directory.
-	turnRecheck = 10 * time.Millisecond
+	moveRecheck = 10 * time.Millisecond
 )
 
 // Follow is called before the reply to a request for the attributes of a directory. The kernel
@@ -91,18 +91,18 @@ func (t *Tracker) Misplaced(a *fs.Attr) bool {
 func (t *Tracker) move(ctx context.Context, a *fs.Attr) error {
 	for waits := true; waits; {
 		select {
-		case t.Mover.Turn <- struct{}{}:
+		case t.Mover.Lock <- struct{}{}:
 			waits = false
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(turnRecheck):
+		case <-time.After(moveRecheck):
 			// The present move may need a lock that this request holds, so do not wait for it.
 			if !t.Misplaced(a) {
 				return nil
 			}
 		}
 	}
-	defer func() { <-t.Mover.Turn }()
+	defer func() { <-t.Mover.Lock }()
 	for {
 		err := t.place(ctx, a.Ino)
 		if !errors.Is(err, fs.ErrNotExist) { // the directory was moved again, or removed

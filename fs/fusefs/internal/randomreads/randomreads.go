@@ -73,7 +73,7 @@ type Reader struct {
 	conn   *protocol.Conn
 	helper *mounthelper.Helper
 	most   uint64    // regions for one open file; see regionsInMemory
-	after  time.Time // no region is read before; guarded by helper.Turn
+	after  time.Time // no region is read before; guarded by helper.Lock
 	life   context.Context
 	Stop   context.CancelFunc // ends the reading, so that nobody has to wait for it
 }
@@ -108,16 +108,16 @@ func (r *Reader) NoteRead(h *History, ino fs.Ino, off uint64, size int, took tim
 func (r *Reader) readRegion(ino fs.Ino, off uint64) bool {
 	start := time.Now()
 	select {
-	case r.helper.Turn <- struct{}{}:
+	case r.helper.Lock <- struct{}{}:
 	default:
 		return false
 	}
 	if start.Before(r.after) || r.life.Err() != nil {
-		<-r.helper.Turn
+		<-r.helper.Lock
 		return false
 	}
 	go func() {
-		defer func() { <-r.helper.Turn }()
+		defer func() { <-r.helper.Lock }()
 		ctx, cancel := context.WithTimeout(r.life, mounthelper.Timeout)
 		defer cancel()
 		refused, err := r.helper.Ask(ctx, &mounthelper.Call{Kind: mounthelper.CallReadAhead, Node: r.conn.NodeOf(ino),

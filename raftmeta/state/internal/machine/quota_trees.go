@@ -61,8 +61,8 @@ func (c *quotaTrees) moveToTree(i *record.Inode, to fs.Ino) error {
 }
 
 // joinTree makes sure that an inode with a name in dir is charged to dir's tree. The two can differ
-// only while a quota scan has visited dir but not yet the entry. A file that also has names in
-// other trees stays in the tree that encloses all of them.
+// while a quota scan has visited dir but not yet the entry, and for a file that had names in other
+// trees. While it still has such names, it stays in the tree that encloses all of them.
 func (c *quotaTrees) joinTree(i, dir *record.Inode) error {
 	if !c.quotas.on {
 		return nil

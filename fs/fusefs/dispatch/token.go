@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// States of the turn. Any other value is the number of the request that is being served. The kernel
+// States of the token. Any other value is the number of the request that is being served. The kernel
 // counts requests from 1 up.
 const (
 	free uint64 = math.MaxUint64 - iota
@@ -20,30 +20,30 @@ const (
 const (
 	// checkMillis is how often the standby checks whether a request is slow.
 	checkMillis = 1
-	// idleChecks is after how many checks that found the turn free the standby stops checking.
+	// idleChecks is after how many checks that found the token free the standby stops checking.
 	idleChecks = 10
 )
 
-// turn is the right to read from the device. DESIGN.md has its states.
-type turn struct {
+// token is the right to read from the device. DESIGN.md has its states.
+type token struct {
 	device int
-	epoll  int // the standby waits here; it watches the device only while the turn is free
+	epoll  int // the standby waits here; it watches the device only while the token is free
 	alarm  int // an eventfd that epoll watches, too; see wake
 
 	mu      sync.Mutex
 	state   uint64
 	watched bool // epoll watches the device
-	// checksLeft is above 0 while the standby checks. That is so whenever the turn is taken.
+	// checksLeft is above 0 while the standby checks. That is so whenever the token is taken.
 	checksLeft int
-	slow       map[uint64]struct{} // requests in flight whose workers have lost the turn
+	slow       map[uint64]struct{} // requests in flight whose workers have lost the token
 }
 
-func newTurn(device int) (*turn, error) {
+func newToken(device int) (*token, error) {
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, err
 	}
-	t := &turn{device: device, epoll: epoll, state: free, checksLeft: idleChecks, slow: map[uint64]struct{}{}}
+	t := &token{device: device, epoll: epoll, state: free, checksLeft: idleChecks, slow: map[uint64]struct{}{}}
 	if t.alarm, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err == nil {
 		err = unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, t.alarm, &unix.EpollEvent{Events: unix.EPOLLIN})
 	}
@@ -54,23 +54,23 @@ func newTurn(device int) (*turn, error) {
 	return t, nil
 }
 
-func (t *turn) close() {
+func (t *token) close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, _ = unix.Close(t.epoll), unix.Close(t.alarm) // they have no data to lose
 	t.alarm = -1
 }
 
-// wake makes the standby take the turn as soon as it is free, even without a request.
-func (t *turn) wake() {
+// wake makes the standby take the token as soon as it is free, even without a request.
+func (t *token) wake() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, _ = unix.Write(t.alarm, bytesOf(new(uint64(1)))) // it fails only after close
 }
 
-// await takes the turn as soon as it is free and a request has arrived. Meanwhile it takes the turn
+// await takes the token as soon as it is free and a request has arrived. Meanwhile it takes the token
 // away from slow requests. Only the standby calls it. It returns false after end.
-func (t *turn) await() bool {
+func (t *token) await() bool {
 	var events [1]unix.EpollEvent
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -95,15 +95,15 @@ func (t *turn) await() bool {
 	return false
 }
 
-// begin records the request that the worker with the turn has read.
-func (t *turn) begin(unique uint64) {
+// begin records the request that the worker with the token has read.
+func (t *token) begin(unique uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.state = unique
 }
 
-// release makes the turn free if it is in the given state.
-func (t *turn) release(state uint64) {
+// release makes the token free if it is in the given state.
+func (t *token) release(state uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.state == state {
@@ -111,26 +111,26 @@ func (t *turn) release(state uint64) {
 	}
 }
 
-// setFree makes the turn free; mu is held.
-func (t *turn) setFree() {
+// setFree makes the token free; mu is held.
+func (t *token) setFree() {
 	if t.state != reading {
 		t.slow[t.state] = struct{}{}
 	}
 	t.state = free
-	// If the kernel has no memory for this, the standby takes the turn at its next check.
+	// If the kernel has no memory for this, the standby takes the token at its next check.
 	t.watched = unix.EpollCtl(t.epoll, unix.EPOLL_CTL_ADD, t.device, &unix.EpollEvent{Events: unix.EPOLLIN}) == nil
 }
 
-// take takes the free turn; mu is held.
-func (t *turn) take(state uint64) {
+// take takes the free token; mu is held.
+func (t *token) take(state uint64) {
 	t.state, t.checksLeft, t.watched = state, idleChecks, false
 	// FUSE wakes all watchers at each request, whatever events they wait for. So the device must
 	// leave the epoll set. That fails only if it is not in the set.
 	_ = unix.EpollCtl(t.epoll, unix.EPOLL_CTL_DEL, t.device, nil)
 }
 
-// retake gives the turn back to the worker of a slow request, if it is free.
-func (t *turn) retake(unique uint64) {
+// retake gives the token back to the worker of a slow request, if it is free.
+func (t *token) retake(unique uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.state == free && t.checksLeft > 0 {
@@ -138,24 +138,24 @@ func (t *turn) retake(unique uint64) {
 	}
 }
 
-// bypass records a request that is served without the turn. The caller calls endBypass later.
-func (t *turn) bypass(unique uint64) {
+// bypass records a request that is served without the token. The caller calls endBypass later.
+func (t *token) bypass(unique uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.slow[unique] = struct{}{}
 }
 
-// endBypass never touches the turn, even if that has the same number: the kernel repeats an INTERRUPT
+// endBypass never touches the token, even if that has the same number: the kernel repeats an INTERRUPT
 // after EAGAIN, so the worker may be serving it, too.
-func (t *turn) endBypass(unique uint64) {
+func (t *token) endBypass(unique uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.slow, unique)
 }
 
-// finish records that a worker has served a request. It reports whether that worker has the turn, and
+// finish records that a worker has served a request. It reports whether that worker has the token, and
 // so must go on reading.
-func (t *turn) finish(unique uint64) bool {
+func (t *token) finish(unique uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.slow, unique)
@@ -166,15 +166,15 @@ func (t *turn) finish(unique uint64) bool {
 	return true
 }
 
-// end makes the standby stop at its next check. The worker that has the turn calls it.
-func (t *turn) end() {
+// end makes the standby stop at its next check. The worker that has the token calls it.
+func (t *token) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.state = ended
 }
 
-// slowRequests returns the numbers of the requests in flight whose workers have lost the turn.
-func (t *turn) slowRequests() []uint64 {
+// slowRequests returns the numbers of the requests in flight whose workers have lost the token.
+func (t *token) slowRequests() []uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Collect(maps.Keys(t.slow))
