@@ -1,0 +1,106 @@
+package costs
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs"
+)
+
+// operations is how many files or writes each workload has.
+const operations = 1000
+
+type workload struct {
+	name    string
+	prepare func(context.Context, *vfs.FS) // runs on another mount; may be nil
+	work    func(context.Context, *vfs.FS)
+	want    cost
+}
+
+var workloads = []workload{
+	{"create", nil, createFiles, cost{18, 6, 1_100_000, 162_000, 59_100_000}},
+	{"read", createFiles, readFiles, cost{8, 1, 20_900, 144_000, 34_800_000}},
+	{"remove", createFiles, removeFiles, cost{20, 1, 14_900, 292_000, 24_300_000}},
+	{"append", nil, appendAndSync, cost{1008, 1004, 4_130_000, 236_000, 81_400_000}},
+	{"deliver", nil, deliverMail, cost{1016, 1004, 10_300_000, 544_000, 185_000_000}},
+	{"stream", nil, stream, cost{21, 17, 769, 14_100, 217_000_000}},
+}
+
+const fileSize = 10 << 10
+
+var data = bytes.Repeat([]byte("x"), 64<<10)
+
+// repeat lets the background work of each operation end before the next, so that counts are steady.
+func repeat(operation func(i uint64, name string)) {
+	for i := range uint64(operations) {
+		operation(i, fmt.Sprint(i))
+		time.Sleep(101 * time.Microsecond)
+	}
+}
+
+// create first looks the name up, as the kernel does.
+func create(ctx context.Context, f *vfs.FS, name string) *vfs.Handle {
+	if _, err := f.Lookup(ctx, fs.RootIno, name); !errors.Is(err, fs.ErrNotExist) {
+		check(err)
+	}
+	_, h, err := f.Create(ctx, vfs.Caller{}, fs.RootIno, name, 0o644, syscall.O_WRONLY)
+	return must(h, err)
+}
+
+func createFiles(ctx context.Context, f *vfs.FS) {
+	repeat(func(_ uint64, name string) {
+		h := create(ctx, f, name)
+		defer h.Release()
+		must(h.Write(ctx, data[:fileSize], 0))
+		check(h.Flush(ctx))
+	})
+}
+
+func readFiles(ctx context.Context, f *vfs.FS) {
+	p := make([]byte, fileSize)
+	repeat(func(_ uint64, name string) {
+		_, h, _, err := f.Open(ctx, must(f.Lookup(ctx, fs.RootIno, name)).Ino, syscall.O_RDONLY)
+		defer must(h, err).Release()
+		if n := must(h.Read(ctx, p, 0)); !bytes.Equal(p[:n], data[:fileSize]) {
+			panic("wrong content in file " + name)
+		}
+	})
+}
+
+func removeFiles(ctx context.Context, f *vfs.FS) {
+	repeat(func(_ uint64, name string) {
+		must(f.Lookup(ctx, fs.RootIno, name))
+		check(f.Unlink(ctx, fs.RootIno, name))
+	})
+}
+
+func appendAndSync(ctx context.Context, f *vfs.FS) {
+	h := create(ctx, f, "log")
+	defer h.Release()
+	repeat(func(i uint64, _ string) {
+		must(h.Write(ctx, data[:4096], i*4096))
+		check(h.Fsync(ctx, false))
+	})
+}
+
+func deliverMail(ctx context.Context, f *vfs.FS) {
+	repeat(func(_ uint64, name string) {
+		h := create(ctx, f, "new")
+		must(h.Write(ctx, data[:fileSize], 0))
+		check(h.Fsync(ctx, false))
+		h.Release()
+		_, _ = f.Lookup(ctx, fs.RootIno, name) // it does not exist yet
+		check(f.Rename(ctx, fs.RootIno, "new", fs.RootIno, name, 0))
+	})
+}
+
+func stream(ctx context.Context, f *vfs.FS) {
+	h := create(ctx, f, "large")
+	defer h.Release()
+	repeat(func(i uint64, _ string) { must(h.Write(ctx, data, i*uint64(len(data)))) })
+}
