@@ -3,6 +3,7 @@ package vfs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -674,4 +675,19 @@ func TestFlush_KeepsTheCtimeOfAnOperationInALaterTransaction(t *testing.T) {
 			t.Errorf("the ctime has changed from %d to %d", want.Ctime, got.Ctime)
 		}
 	})
+}
+
+// A lookup goes to the leader if the leases were unusable a moment before, even if they are usable again.
+func TestLookupAtTheLeader_SeesTheJournal(t *testing.T) {
+	for name, want := range map[string]error{"old": fs.ErrNotExist, "new": nil} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			m := newWorld(t, memleader.Config{}).leased(t, Config{})
+			m.tree() // now the mount knows all names
+			m.createKnown("old")
+			m.mustRename("old", "new")
+			if _, _, err := m.client.FetchName(ctxT(t), fs.RootIno, name); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		})
+	}
 }

@@ -104,11 +104,11 @@ func (re Reply) MayLackChanges(ino fs.Ino) bool {
 
 // NameCall is a lookup of a name at the leader.
 type NameCall struct {
-	// NeedsJournal says that the journal must be committed before the call: the directory's record
-	// is missing, and with it the names that the journal has changed.
+	// NeedsJournal says that the journal must be committed before the call, because it may have
+	// removed the name. Without the directory's record, it may have changed any name.
 	NeedsJournal bool
-	// Uncommitted is the inode of the name if its record is missing, and with it the changes of the
-	// journal. They must be committed before the call, too.
+	// Uncommitted is the inode of the name if the journal has changed it, perhaps by giving it this
+	// name. These changes must be committed before the call, too.
 	Uncommitted fs.Ino
 
 	dir   fs.Ino
@@ -122,9 +122,9 @@ func (c *Cache) BeginLookup(dir fs.Ino, name string) NameCall {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, _, ok := c.attr(dir)
-	ino, _ := c.records.Name(dir, name)
-	call := NameCall{NeedsJournal: !ok, dir: dir, name: name, at: c.now, known: ok && ino != 0}
-	if c.pending[ino] != nil && !c.records.Has(ino) {
+	ino, cached := c.records.Name(dir, name)
+	call := NameCall{NeedsJournal: !ok || cached && ino == 0, dir: dir, name: name, at: c.now, known: ok && ino != 0}
+	if c.pending[ino] != nil {
 		call.Uncommitted = ino
 	}
 	return call
