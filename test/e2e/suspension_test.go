@@ -20,6 +20,7 @@ func TestAwayMount_KeepsItsWorkUnlessAnotherChangesIt(t *testing.T) {
 	a.Sh(time.Minute, "sync kept updated")
 	b.Sh(time.Minute, `test "$(cat kept updated | xargs)" = "1 old 1"`)
 
+	a.Sh(time.Minute, "cat contested") // a mount can save only the old content whose extents it knows
 	a.Sh(time.Minute, "exec 3>>contested 4>updated; mkdir d; echo new >d/new; echo mine >&3; echo 2 >&4")
 	a.Signal(syscall.SIGSTOP)
 	b.Sh(time.Minute, "echo theirs >contested")
