@@ -177,7 +177,8 @@ func (m *mount) noteLoss(ino fs.Ino, err error) {
 		m.failf("loss by %q: no fault explains why mount %s has lost changes of inode %d", fs.FromCode(fs.CodeOf(err)), m.link.Name, ino)
 	}
 	// Other mounts miss the changes from the end of the session on, long before this one reports them.
-	cause := cmp.Or(m.hiddenSince(m.proc.Session()), causes[len(causes)-1])
+	cause := cmp.Or(m.unseen[ino], m.hiddenSince(m.proc.Session()), causes[len(causes)-1])
+	delete(m.unseen, ino)
 	m.losses = append(m.losses, loss{ino, fs.CodeOf(err), now, m.synced})
 	m.history.Losses = append(m.history.Losses, model.Loss{Span: model.Span{Begin: cause, End: now}, Mount: m.id, Ino: model.Ino(ino)})
 }

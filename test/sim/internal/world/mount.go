@@ -28,9 +28,10 @@ type mount struct {
 	home        fs.Ino
 	dirs, files []fs.Ino // the inodes that callers have last seen here, the newest first
 
-	given   []fs.Name    // see pickNewName
-	synced  model.Moment // the beginning of the last sync that has succeeded
-	resumed model.Moment // when its last suspension ended
+	given   []fs.Name               // see pickNewName
+	synced  model.Moment            // the beginning of the last sync that has succeeded
+	resumed model.Moment            // when its last suspension ended
+	unseen  map[fs.Ino]model.Moment // since when others have missed resumed work, until it is committed or lost
 	losses  []loss
 	crashes []loss // without inodes
 	unsaved []rescuedFile

@@ -33,6 +33,11 @@ func (w *world) suspended(cmd *command.Suspend) {
 // noteChanged is called for each committed operation.
 func (w *world) noteChanged(by fs.SessionID, op fs.Op, r *fs.Result) {
 	e := op.Effects()
+	if m := w.sessions[by]; m != nil {
+		for _, ino := range append(e.Changes, r.Attr.Ino, r.Replaced.Ino) {
+			delete(m.unseen, ino)
+		}
+	}
 	if rename, ok := op.(*fs.Rename); ok && rename.Parent != rename.NewParent {
 		w.unproven[rename.Parent] = true
 	}
@@ -62,11 +67,13 @@ func (w *world) noteResumed(id fs.SessionID) {
 		return
 	}
 	delete(w.suspensions, id)
-	w.sessions[id].resumed = w.tick()
+	m := w.sessions[id]
+	m.resumed, m.unseen = w.tick(), map[fs.Ino]model.Moment{}
 	for _, b := range s.work.Bases {
 		w.Reached[resumedWork]++
+		m.unseen[b.Ino] = s.since
 		w.history.Hidden = append(w.history.Hidden,
-			model.Loss{Span: model.Span{Begin: s.since, End: w.tick()}, Mount: w.sessions[id].id, Ino: model.Ino(b.Ino)})
+			model.Loss{Span: model.Span{Begin: s.since, End: w.tick()}, Mount: m.id, Ino: model.Ino(b.Ino)})
 	}
 }
 
