@@ -117,10 +117,11 @@ func upgradeAndTakeBack(t *testing.T, r *harness.Release) {
 		}
 		m := c.Mount()
 		c.check(m)
-		c.sh(m, harness.Program(t, "dfs"), "seq 900000 >new; $DFS snapshot create held; $DFS account add bob")
+		script := "seq 900000 >new; $DFS snapshot create held; $DFS account add bob; $DFS account rm bob"
 		if r.Level < 8 { // from that level on, the removal of an account also ends its certificates
-			c.sh(m, harness.Program(t, "dfs"), "$DFS account rm bob 2>&1 | grep -q 'dfs ca revoke bob'")
+			script += " 2>&1 | grep -q 'dfs ca revoke bob'"
 		}
+		c.sh(m, harness.Program(t, "dfs"), script)
 		m.Unmount()
 		c.awaitLevel(r.Level)
 		for _, n := range c.Nodes {
