@@ -145,8 +145,9 @@ func (t *token) bypass(unique uint64) {
 	t.slow[unique] = struct{}{}
 }
 
-// endBypass never touches the token, even if that has the same number: the kernel repeats an INTERRUPT
-// after EAGAIN, so the worker may be serving it, too.
+// endBypass records the end of a request that was served without the token. It must not release the
+// token: the kernel repeats an INTERRUPT after EAGAIN, so the worker may be serving a request with
+// the same number.
 func (t *token) endBypass(unique uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

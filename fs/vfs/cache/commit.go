@@ -179,7 +179,7 @@ func (c *Cache) followData(op fs.Op, commit Commit, result *fs.TxResult, inOrder
 	c.markChanged(ino)
 }
 
-// hasCtime reports whether one of some results shows an inode with the ctime that a has.
+// hasCtime reports whether any of the results has the inode a.Ino with the ctime a.Ctime.
 func hasCtime(results []fs.Result, a *fs.Attr) bool {
 	for i := range results {
 		r := &results[i]

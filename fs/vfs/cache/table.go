@@ -233,7 +233,7 @@ func (t *table) EndChange(change Change) {
 }
 
 // ErrWanted says that a lease has to be released, usually because another mount wants the inode.
-// A write starts again after this error, so it also returns it for other reasons to do that.
+// The write then starts again. An append also uses this error to restart if the file has shrunk.
 var ErrWanted = errors.New("the file's lease is wanted")
 
 // UntilWanted returns a context that also ends when the lease on an inode has to be released, with

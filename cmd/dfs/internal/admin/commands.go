@@ -25,14 +25,14 @@ func ParentCommand(cmd *cobra.Command, children ...*cobra.Command) *cobra.Comman
 // action is what a command does with a client for the cluster.
 type action func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, args []string) error
 
-// Run returns the RunE of a command that must end within --timeout; see Connect.
+// Run returns the handler for a command that must end within --timeout; see Connect.
 func (a *Options) Run(do action) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return a.Connect(cmd.Context(), func(ctx context.Context, c *metarpc.Client) error { return do(ctx, cmd, c, args) })
 	}
 }
 
-// RunLong returns the RunE of a command that may take as long as it needs; see WithClient.
+// RunLong returns the handler for a command that may take as long as it needs; see WithClient.
 func (a *Options) RunLong(do action) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return a.WithClient(func(c *metarpc.Client, _ *pki.Credentials, _ func(context.Context)) error {

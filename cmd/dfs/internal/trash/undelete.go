@@ -71,9 +71,10 @@ func UndeleteCommand(a *admin.Options) *cobra.Command {
 	return cmd
 }
 
-// deletedPath is paths.MountedPath for undelete, which also works where NFS or an overlay shows the
-// snapshots. So a path without the prefix stays as it is if its directory has snapshots on this machine, if
-// it is relative and its directory exists, or if no mount shows it.
+// deletedPath returns the local path at which undelete restores a file. It usually asks
+// paths.MountedPath. But NFS or an overlay may show the snapshots, too. So it keeps a path without
+// "dfs:" unchanged if the directory has snapshots on this machine, if the path is relative and the
+// directory exists, or if no mount shows the path.
 func deletedPath(ctx context.Context, a *admin.Options, arg string) (string, error) {
 	if paths.IsRemote(arg) {
 		return paths.MountedPath(ctx, a, arg)
