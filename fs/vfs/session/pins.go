@@ -151,7 +151,7 @@ func (p *Pins) IsUnreported(ino fs.Ino) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e := p.pins[ino]
-	return e != nil && (e.unreported || e.reporting != 0) && e.users > 0
+	return e != nil && (e.unreported || e.reporting != 0 || e.unpinning != 0) && e.users > 0
 }
 
 // IsReported reports whether this mount has asked the leader to keep an inode from being deleted, and

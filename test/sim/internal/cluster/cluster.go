@@ -30,17 +30,21 @@ type Config struct {
 type Cluster struct {
 	*Env
 	Store *Store
+	// Denials is the share of the operations that need space which the log refuses.
+	Denials float64
 
 	cfg   Config
 	life  context.Context
 	kv    *state.Memory
 	index uint64
 	term  *term // the latest one
+
+	denied map[fs.TxID]int // the index of the operation that deny has replaced, or -1
 }
 
 // New forms a cluster that runs until ctx ends.
 func New(ctx context.Context, env *Env, cfg Config) *Cluster {
-	c := &Cluster{Env: env, cfg: cfg, life: ctx, kv: state.NewMemory()}
+	c := &Cluster{Env: env, cfg: cfg, life: ctx, kv: state.NewMemory(), denied: map[fs.TxID]int{}}
 	c.Store = newStore(c)
 	c.apply(&command.Init{Cluster: "sim", Time: 1, Replicas: 1, MinReplicas: 1, InlineMax: fs.InlineMax,
 		SessionTimeout: cfg.SessionTimeout.Milliseconds(), Founders: []fs.NodeInfo{c.Store.node()}})
@@ -77,6 +81,7 @@ func (c *Cluster) RaiseLevel() error {
 
 func (c *Cluster) apply(cmd command.Command) leader.Outcome {
 	c.index++
+	c.deny(cmd)
 	reply := Must(state.Apply(c.kv, c.index, cmd))
 	code, repeated := reply.Err, false
 	if reply.Tx != nil {

@@ -60,9 +60,13 @@ func (n *Conn) Statfs(ctx context.Context, ino fs.Ino) (fs.Statfs, error) {
 }
 
 func (n *Conn) Abort(ctx context.Context, epoch fs.Epoch, tx fs.TxID) (*fs.TxResult, error) {
-	return Call(ctx, n, "Abort", tx, func(ctx context.Context, l *leader.Leader) (*fs.TxResult, error) {
+	result, err := Call(ctx, n, "Abort", tx, func(ctx context.Context, l *leader.Leader) (*fs.TxResult, error) {
 		return l.Abort(ctx, epoch, tx)
 	})
+	if err != nil {
+		return nil, err
+	}
+	return n.receive(tx, result), nil
 }
 
 func (n *Conn) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, error) {
@@ -121,5 +125,5 @@ func (n *Conn) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	if result.Err != fs.CodeOK && !fs.LeasesOf(ctx).Direct {
 		n.link.Refused()
 	}
-	return command.DecodeResult(command.EncodeResult(result))
+	return n.receive(tx.ID, result), nil
 }

@@ -90,6 +90,14 @@ func (s *Store) Content(l *fs.Layout) []byte {
 	return content
 }
 
+// HasAll reports whether no blob of a layout has been deleted.
+func (s *Store) HasAll(l *fs.Layout) bool {
+	return !slices.ContainsFunc(l.Blobs, func(b fs.BlobInfo) bool {
+		_, err := s.disk.Get(s.c.life, &b, 0, 1)
+		return err != nil
+	})
+}
+
 // Collect deletes the blobs that the state machine has given up: garbage after its grace time, and
 // the blobs of transactions that can no longer be committed. The error names a blob that is neither
 // in the state nor given up, which is normal only while its transaction runs.

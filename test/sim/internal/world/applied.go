@@ -26,8 +26,12 @@ func (w *world) applied(cmd command.Command, reply *state.Reply) {
 		for i, op := range cmd.Ops {
 			w.committed(op, &reply.Tx.Results[i])
 			w.noteChanged(cmd.ID.Session, op, &reply.Tx.Results[i])
+			w.noteVersion(op, &reply.Tx.Results[i].Attr)
 			w.noteEffect(op, &reply.Tx.Results[i])
 			w.noteDeletion(op, &reply.Tx.Results[i])
+		}
+		if m := w.sessions[cmd.ID.Session]; m != nil && w.plan.Has(audited) {
+			go m.audit()
 		}
 		if w.plan.Has(eager) && w.Dice("eager").IntN(2) == 0 {
 			w.stalls.window.Announce()

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 	"dfs/test/sim/internal/plan"
@@ -70,6 +71,10 @@ func (c *caller) take(s plan.Step) {
 	defer c.gate.RUnlock()
 	c.step, c.used = s, 0
 	find(calls, s.Kind).run(c)
+	c.audit()
+	if c.plan.Has(forgetful) && len(c.files) > 0 && c.pick(3) == 0 {
+		vfstest.Cache(c.proc.FS).ForgetLayout(c.pickFile())
+	}
 	if c.plan.Has(watchful) {
 		c.lookAround()
 	}

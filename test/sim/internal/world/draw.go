@@ -44,10 +44,14 @@ const (
 	flakyStore    plan.Feature = "flaky-store" // the store refuses single blobs
 	jobs          plan.Feature = "jobs"        // each caller is a process group
 	closeSync     plan.Feature = "close-sync"
-	stormy        plan.Feature = "stormy"      // faults are frequent
-	unreachable   plan.Feature = "unreachable" // requests over a cut link fail at once
-	briefOpens    plan.Feature = "brief-opens" // callers keep no file open for long
-	longStalls    plan.Feature = "long-stalls" // a stall may outlast timers and whole requests
+	stormy        plan.Feature = "stormy"       // faults are frequent
+	unreachable   plan.Feature = "unreachable"  // requests over a cut link fail at once
+	briefOpens    plan.Feature = "brief-opens"  // callers keep no file open for long
+	longStalls    plan.Feature = "long-stalls"  // a stall may outlast timers and whole requests
+	flakyLog      plan.Feature = "flaky-log"    // the log refuses single operations
+	audited       plan.Feature = "audited"      // see mount.audit
+	forgetful     plan.Feature = "forgetful"    // caches often lack extents, as they do for large files
+	fileByFile    plan.Feature = "file-by-file" // callers write one new file after the other, and then handle it
 )
 
 // features has the share of the runs with each feature, in per cent.
@@ -60,7 +64,8 @@ var features = []struct {
 	{tinyBlocks, 25}, {largeBlocks, 5}, {earlyFlush, 35}, {fastClock, 30}, {uncached, 40}, {fewFiles, 50}, {ownDirs, 30},
 	{slow, 70}, {verySlow, 15}, {lossy, 25}, {stalls, 60}, {signals, 15}, {leisurely, 40}, {eager, 30},
 	{watchful, 40}, {flakyStore, 15}, {lateReplies, 45}, {roaming, 40}, {jobs, 50}, {closeSync, 10},
-	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40},
+	{stormy, 25}, {unreachable, 50}, {briefOpens, 25}, {longStalls, 40}, {flakyLog, 20}, {audited, 80},
+	{forgetful, 25}, {fileByFile, 35},
 }
 
 // kind is a kind of step. weight says how frequent it is in the runs that have it.
@@ -70,7 +75,7 @@ type kind struct {
 	run    func(*caller)
 }
 
-// families groups the calls by their subject. Each run has the first family, and about half of the others.
+// families groups the calls by their subject. A run has about half of them, and usually the first.
 var families = [][]kind{
 	{ // files
 		{"create", 30, (*caller).create}, {"tmpfile", 10, (*caller).tmpfile}, {"open", 30, (*caller).open},
@@ -139,7 +144,7 @@ func Validate(p *plan.Plan) error {
 // Expected lists what a long run must reach.
 func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
-		jobTold, suspendedSession, resumedWork, rescued}
+		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued}
 	for _, f := range features {
 		list = append(list, "feature "+string(f.Feature))
 	}
@@ -170,7 +175,7 @@ func Draw(seed uint64) *plan.Plan {
 	for len(urn) < 100 {
 		urn = nil
 		for i, family := range families {
-			if i == 0 || d.IntN(2) == 0 {
+			if i == 0 && !p.Has(fileByFile) || d.IntN(2) == 0 {
 				urn = append(urn, drawKinds(d, family, 30+d.IntN(70))...)
 			}
 		}
@@ -184,8 +189,16 @@ func Draw(seed uint64) *plan.Plan {
 	if p.Has(leisurely) {
 		pauseMax = 500 * time.Millisecond
 	}
+	newFile := []string{"create", "write", "fsync", "close"}
+	newFile = slices.DeleteFunc(newFile, func(k string) bool { return (k == "fsync" || k == "close") && d.IntN(2) == 0 })
+	var next [plan.Callers][]string
 	for range 100 + d.IntN(500) {
 		s := plan.Step{Caller: (firstCaller + d.IntN(callers)) % plan.Callers, Kind: urn[d.IntN(len(urn))]}
+		if queue := &next[s.Caller]; len(*queue) > 0 {
+			s.Kind, *queue = (*queue)[0], (*queue)[1:]
+		} else if p.Has(fileByFile) && d.IntN(4) == 0 {
+			*queue = newFile
+		}
 		switch x := d.Float64(); {
 		case x < rests:
 			s.Pause = cluster.Between(d, 100*time.Millisecond, 8*time.Second).Round(time.Millisecond)

@@ -18,7 +18,7 @@ func (w *world) rest() {
 	if w.Lossy+w.VerySlow > 0 {
 		w.disturb(0)
 	}
-	w.Slow, w.VerySlow, w.Lossy, w.Late, w.Distance, w.Store.Refusals, w.stalls.on = 0, 0, 0, 0, 0, 0, false
+	w.Slow, w.VerySlow, w.Lossy, w.Late, w.Distance, w.Store.Refusals, w.Denials, w.stalls.on = 0, 0, 0, 0, 0, 0, 0, false
 	time.Sleep(max(time.Until(w.disturbed), reapTime))
 	for _, m := range w.mounts {
 		m.closeFiles()

@@ -10,6 +10,7 @@ import (
 	"dfs/fs/broadcast"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/plan"
+	"dfs/test/sim/internal/seeded"
 )
 
 // staller delays goroutines of the product before they lock a mutex, as a busy machine does. That
@@ -20,6 +21,7 @@ type staller struct {
 	record   *plan.Plan // gets the stalls that happen
 	onLong   func(time.Duration)
 	on       bool
+	exempt   uint64           // a goroutine that never stalls
 	visits   []int            // by site.index
 	window   broadcast.Change // a goroutine stalls, or the reply to a commit is in flight
 	locks    int
@@ -67,7 +69,7 @@ func siteAt(pc uintptr) *site {
 // beforeLock makes a stall less likely with each visit of a site, so that rare paths get their share.
 func (s *staller) beforeLock(pc uintptr) {
 	at := siteAt(pc)
-	if at == nil {
+	if at == nil || s.exempt == seeded.Goroutine() {
 		return
 	}
 	s.watchSpinning()

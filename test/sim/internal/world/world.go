@@ -61,7 +61,8 @@ type world struct {
 	sessions    map[fs.SessionID]*mount       // all that were opened
 	ended       map[fs.SessionID]model.Moment // when the log has ended a session, or its process has died
 	suspensions map[fs.SessionID]*suspension
-	unproven    map[fs.Ino]bool // directories with a change that no result of a transaction shows
+	unproven    map[fs.Ino]bool   // directories with a change that no result of a transaction shows
+	versions    map[fs.Ino]uint64 // in the last result, or ambiguous
 	snapshots   map[string]*image
 	locks       []*heldLock
 }
@@ -91,7 +92,7 @@ func Run(p *plan.Plan, cfg Config) plan.Result {
 func (w *world) form(env *cluster.Env) {
 	w.running, w.stamps, w.snapshots = map[uint64]*call{}, map[fs.Time]*call{}, map[string]*image{}
 	w.writes, w.unproven, w.suspensions = map[fs.Ino]int{}, map[fs.Ino]bool{}, map[fs.SessionID]*suspension{}
-	w.sessions, w.ended = map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
+	w.versions, w.sessions, w.ended = map[fs.Ino]uint64{}, map[fs.SessionID]*mount{}, map[fs.SessionID]model.Moment{}
 	for _, f := range w.plan.Features {
 		if env.Reached["feature "+string(f)]++; f != stalls && f != plan.Timed {
 			w.timed.Features = append(w.timed.Features, f)
@@ -128,6 +129,7 @@ func (w *world) work() {
 	w.Slow, w.VerySlow, w.Lossy = either(w, slow, 0.15, 0), either(w, verySlow, 0.005, 0), either(w, lossy, 0.01, 0)
 	w.stalls.on, w.Distance = w.plan.Has(stalls) || len(w.plan.Stalls) > 0, either(w, leisurely, 50*time.Millisecond, 0)
 	w.Late, w.Store.Refusals = either(w, lateReplies, 0.2, 0), either(w, flakyStore, 0.15, 0)
+	w.Denials = either(w, flakyLog, 0.1, 0)
 	var callers sync.WaitGroup
 	for n := range plan.Callers {
 		c := &caller{mount: w.mounts[n/2], name: plan.CallerName(n)}

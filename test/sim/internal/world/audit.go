@@ -1,0 +1,120 @@
+package world
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"dfs/fs"
+	"dfs/fs/vfs/cache"
+	"dfs/fs/vfs/vfstest"
+	"dfs/raftmeta/state"
+	"dfs/test/sim/internal/cluster"
+	"dfs/test/sim/internal/seeded"
+)
+
+// audit compares what a mount believes with what the leader has, while the work goes on. Most wrong
+// records are replaced before any call reads them.
+func (m *mount) audit() {
+	p := m.proc
+	if !m.plan.Has(audited) || m.stalls.exempt != 0 || p.conn.Dead {
+		return
+	}
+	m.stalls.exempt = seeded.Goroutine()
+	defer func() { m.stalls.exempt = 0 }()
+	for _, ino := range slices.Concat(m.files, m.dirs, []fs.Ino{m.home}) {
+		m.auditRecords(p, ino)
+	}
+	m.auditPins(p)
+}
+
+// ambiguous marks an inode with two results of the same Version, as after a rename onto itself. The
+// second reply may bring that Version before the first brings the change. Until then, reads take the
+// change from the unflushed data.
+const ambiguous = math.MaxUint64
+
+// noteVersion is called for each committed operation.
+func (w *world) noteVersion(op fs.Op, a *fs.Attr) {
+	// partial: the cache takes no Version from these
+	switch op.(type) {
+	case *fs.Check, *fs.Remap, *fs.UpdateAtime:
+		return
+	}
+	if a.Version > w.versions[a.Ino] {
+		w.versions[a.Ino] = a.Version
+	} else {
+		w.versions[a.Ino] = ambiguous
+	}
+}
+
+// auditRecords checks that cached records with the leader's Version have the leader's content.
+func (m *mount) auditRecords(p *process, ino fs.Ino) {
+	c := vfstest.Cache(p.FS)
+	before, committed := c.IsCommitted(ino)
+	if !committed || m.versions[ino] == ambiguous {
+		return
+	}
+	wrong, _ := cache.Read(c, ino, func(v state.View) (string, error) { return m.difference(v, ino), nil }) // it may have none
+	if after, committed := c.IsCommitted(ino); wrong != "" && committed && after == before && !p.conn.Dead {
+		m.failf("cache: inode %d on mount %s has %s", ino, m.link.Name, wrong)
+	}
+}
+
+// difference describes a record that differs from the committed one. It skips those that the cache lacks.
+func (w *world) difference(cached state.View, ino fs.Ino) string {
+	v := w.View().Whole()
+	got, err := cached.Getattr(ino)
+	want, _ := v.Getattr(ino) // a deleted inode has no Version
+	if err != nil || want.Ino == 0 || got.Version != want.Version {
+		return ""
+	}
+	if got.Size != want.Size || got.Mode != want.Mode || got.UID != want.UID || got.Nlink != want.Nlink {
+		return fmt.Sprintf("%+v instead of %+v", got, want)
+	}
+	gotValue, _ := cached.Getxattr(ino, xattrName) // nil if there is none
+	if value, _ := v.Getxattr(ino, xattrName); !bytes.Equal(gotValue, value) {
+		return fmt.Sprintf("the extended attribute %v instead of %v", gotValue, value)
+	}
+	if got.IsDir() {
+		for _, name := range names {
+			gotChild, err := cached.Child(ino, name)
+			if child, _ := w.View().Child(ino, name); err == nil && gotChild != child {
+				return fmt.Sprintf("%d instead of %d under the name %s", gotChild, child, name)
+			}
+		}
+	} else if layout, err := cached.Layout(ino, 0, fs.SizeMax); err == nil {
+		return w.contentDifference(layout, cluster.Must(v.Layout(ino, 0, fs.SizeMax)))
+	}
+	return ""
+}
+
+func (w *world) contentDifference(got, want *fs.Layout) string {
+	same := func(a, b fs.Extent) bool {
+		return a.Off == b.Off && a.Len == b.Len && a.Blob == b.Blob && a.BlobOff == b.BlobOff && bytes.Equal(a.Data, b.Data)
+	}
+	if slices.EqualFunc(got.Extents, want.Extents, same) || !w.Store.HasAll(got) { // compaction keeps the Version
+		return ""
+	}
+	if a, b := w.Store.Content(got), w.Store.Content(want); !bytes.Equal(a, b) {
+		return fmt.Sprintf("the content %v instead of %v", w.blocks.decode(a), w.blocks.decode(b))
+	}
+	return ""
+}
+
+// auditPins checks that the leader has each pin that the mount counts as reported.
+func (m *mount) auditPins(p *process) {
+	began, pins, session := time.Now(), vfstest.Pins(p.FS), p.Session()
+	if m.isSubtree() || m.isDisturbed(began) || len(m.losses) > 0 || m.ended[session] != 0 || session == 0 {
+		return
+	}
+	for _, ino := range pins.All() {
+		if pins.IsUnreported(ino) || slices.Contains(m.Leader().Probe().Pins(session), ino) {
+			continue
+		}
+		if _, err := m.View().Getattr(ino); err == nil && time.Now().Equal(began) { // otherwise a lock has delayed the audit
+			m.failf("pin: mount %s counts the pin of inode %d as reported, but the leader lacks it", m.link.Name, ino)
+		}
+	}
+}
