@@ -105,6 +105,7 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	n.MarkPrivate()
 	n.Open(false) // another thread may write, remove and close the file before it has its handle
 	defer n.Close(false)
+	errs := n.NewCursor() // the creation may be lost before this call returns
 	results, here, err := f.writer.Apply(ctx, &op)
 	if err != nil {
 		f.client.Pins.Release(ino)
@@ -122,7 +123,7 @@ func (f *FS) createOpen(ctx context.Context, who Caller, op fs.Create, flags uin
 	n.Retain() // for the handle
 	a = n.Observe(a)
 	f.cache.Opened(a) // a create is an open, too
-	return a, f.newHandle(n, flags, lockLosses), nil
+	return a, f.newHandle(n, errs, flags, lockLosses), nil
 }
 
 // createPinned has the leader create a file and pin it for the session. The caller has counted the

@@ -71,7 +71,7 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	if err != nil {
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
-	h, truncate := f.newHandle(n, flags, lockLosses), flags&syscall.O_TRUNC != 0
+	h, truncate := f.newHandle(n, n.NewCursor(), flags, lockLosses), flags&syscall.O_TRUNC != 0
 	if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil {
 		err = f.writer.PermitOpen(ctx, ino, permissionsFor(flags))
 	}
@@ -123,9 +123,9 @@ func (e *engine) beginOpen(ctx context.Context) (_ context.Context, lockLosses u
 }
 
 // newHandle returns a handle for an inode that is held.
-func (f *FS) newHandle(n *writeback.Inode, flags uint32, lockLosses uint64) *Handle {
+func (f *FS) newHandle(n *writeback.Inode, errs writeback.ErrorCursor, flags uint32, lockLosses uint64) *Handle {
 	n.Open(isWritable(flags))
-	return &Handle{f: f, n: n, flags: flags, locks: locks.Handle{Inode: n}, errs: n.NewCursor(), lockLosses: lockLosses}
+	return &Handle{f: f, n: n, flags: flags, locks: locks.Handle{Inode: n}, errs: errs, lockLosses: lockLosses}
 }
 
 // Release closes the handle. Unflushed data is flushed in the background; errors of that are only
