@@ -1,12 +1,18 @@
-// Package peercred identifies the process at the other end of a Unix socket.
+// Package peercred finds Unix sockets, and identifies the process at their other end.
 package peercred
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
+	"slices"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/fs/retry"
 )
 
 // Of returns the peer, as it was when it connected or began to listen.
@@ -21,3 +27,29 @@ func Of(c *net.UnixConn) (cred *unix.Ucred, err error) {
 
 // IsAdministrator reports whether a peer runs as root, or as the user of this process.
 func IsAdministrator(peer *unix.Ucred) bool { return peer.Uid == 0 || int(peer.Uid) == os.Geteuid() }
+
+const acceptDelay = 100 * time.Millisecond
+
+// Accept returns the next connection of an administrator. It closes those of other users at once, so
+// that they keep no descriptors in use. It returns nil when ctx has ended and the listener is closed.
+func Accept(ctx context.Context, l *net.UnixListener) *net.UnixConn {
+	for ctx.Err() == nil {
+		c, err := l.AcceptUnix()
+		if err != nil {
+			_ = retry.Sleep(ctx, acceptDelay) // descriptors or memory may be short
+		} else if peer, err := Of(c); err == nil && IsAdministrator(peer) {
+			return c
+		} else {
+			_ = c.Close() // nothing was sent
+		}
+	}
+	return nil
+}
+
+// Sockets returns the names with a prefix in this network namespace. Any user may have opened them.
+func Sockets(prefix string) ([]string, error) {
+	table, err := os.ReadFile("/proc/net/unix")
+	names := slices.DeleteFunc(strings.Fields(string(table)), func(s string) bool { return !strings.HasPrefix(s, prefix) })
+	slices.Sort(names)
+	return slices.Compact(names), err // each connection has a line, too
+}

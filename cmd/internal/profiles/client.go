@@ -8,9 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 
 	"dfs/cmd/internal/peercred"
@@ -34,14 +32,10 @@ type Process struct {
 // List returns the processes that offer profiles to this user. It waits for their names until ctx
 // ends.
 func List(ctx context.Context) ([]Process, error) {
-	table, err := os.ReadFile("/proc/net/unix")
+	sockets, err := peercred.Sockets(socketPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("look for processes: %w", err)
 	}
-	sockets := strings.Fields(string(table))
-	sockets = slices.DeleteFunc(sockets, func(s string) bool { return !strings.HasPrefix(s, socketPrefix) })
-	slices.Sort(sockets)
-	sockets = slices.Compact(sockets) // each connection has a line, too
 	list := make([]Process, len(sockets))
 	var asking sync.WaitGroup
 	for i, socket := range sockets {

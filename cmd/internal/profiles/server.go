@@ -14,16 +14,11 @@ import (
 	"log/slog"
 	"net"
 	"sync"
-	"time"
 
 	"dfs/cmd/internal/peercred"
-	"dfs/fs/retry"
 )
 
-const (
-	socketPrefix = "@dfs-profiles/"
-	acceptDelay  = 100 * time.Millisecond
-)
+const socketPrefix = "@dfs-profiles/"
 
 type reply struct {
 	Profile []byte
@@ -41,15 +36,8 @@ func Serve(name string, log *slog.Logger) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
-		for ctx.Err() == nil {
-			c, err := listener.AcceptUnix()
-			if err != nil {
-				_ = retry.Sleep(ctx, acceptDelay) // no descriptors, or stop was called
-			} else if peer, err := peercred.Of(c); err == nil && peercred.IsAdministrator(peer) {
-				running.Go(func() { serve(ctx, c, name) })
-			} else {
-				_ = c.Close() // nothing was sent
-			}
+		for c := peercred.Accept(ctx, listener); c != nil; c = peercred.Accept(ctx, listener) {
+			running.Go(func() { serve(ctx, c, name) })
 		}
 	})
 	return func() {

@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"time"
+
+	"dfs/cmd/internal/peercred"
 
 	"golang.org/x/sys/unix"
 )
@@ -106,14 +107,11 @@ func ask(c conn, pid int32, program int, r Request) (message, error) {
 // dial connects to the first control socket for a device whose listener it trusts, and returns the
 // process id of that listener.
 func dial(device uint64, trusts func(*unix.Ucred) bool) (conn, int32, error) {
-	table, err := os.ReadFile("/proc/net/unix")
+	names, err := peercred.Sockets(controlPrefix(device))
 	if err != nil {
 		return conn{}, 0, fmt.Errorf("look for the supervisor: %w", err)
 	}
-	for name := range strings.FieldsSeq(string(table)) {
-		if !strings.HasPrefix(name, controlPrefix(device)) {
-			continue
-		}
+	for _, name := range names {
 		socket, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: name})
 		if err != nil {
 			continue

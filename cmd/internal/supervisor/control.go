@@ -33,10 +33,7 @@ type request struct {
 
 func (r *request) answer(m message) { r.reply <- m }
 
-const (
-	requestTimeout = time.Minute // for a client to send its request
-	acceptDelay    = 100 * time.Millisecond
-)
+const requestTimeout = time.Minute // for a client to send its request
 
 // listen opens the control socket of the mount with a device number. The socket is abstract, so it
 // leaves nothing behind, and the end of its name is random, so nobody can take the name first.
@@ -73,20 +70,8 @@ func (c *control) close() {
 }
 
 func (c *control) accept(ctx context.Context) {
-	for ctx.Err() == nil {
-		socket, err := c.listener.AcceptUnix()
-		if err != nil {
-			if ctx.Err() == nil { // no descriptors or no memory
-				time.Sleep(acceptDelay)
-			}
-			continue
-		}
+	for socket := peercred.Accept(ctx, c.listener); socket != nil; socket = peercred.Accept(ctx, c.listener) {
 		client := conn{socket}
-		// Other users must not be able to keep descriptors of this process in use.
-		if peer, err := client.peer(); err != nil || !peercred.IsAdministrator(peer) {
-			_ = client.Close()
-			continue
-		}
 		c.running.Go(func() {
 			defer client.Close()
 			defer context.AfterFunc(ctx, func() { _ = client.CloseRead() })()
