@@ -20,6 +20,7 @@ type Link struct {
 	NoSpaceAt time.Time                   // when the machine has last been told that the store is full
 	Refused   func()                      // is called when the cluster has refused a transaction or a blob
 	Attaches  func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
+	Opens     func(*Conn)                 // is called when a process asks for a new session
 }
 
 // Conn connects one process to the cluster. It implements fs.Meta and vfs.Blobs.

@@ -70,6 +70,7 @@ func (n *Conn) Abort(ctx context.Context, epoch fs.Epoch, tx fs.TxID) (*fs.TxRes
 }
 
 func (n *Conn) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, error) {
+	n.link.Opens(n)
 	return Call(ctx, n, "OpenSession", who.Path, func(ctx context.Context, l *leader.Leader) (fs.Session, error) {
 		return l.OpenSession(ctx, who)
 	})

@@ -24,7 +24,7 @@ func (m *mount) audit() {
 	}
 	m.stalls.exempt = seeded.Goroutine()
 	defer func() { m.stalls.exempt = 0 }()
-	for _, ino := range slices.Concat(m.files, m.dirs, []fs.Ino{m.home}) {
+	for _, ino := range slices.Concat(m.files, m.dirs, []fs.Ino{m.home, p.Root()}) {
 		m.auditRecords(p, ino)
 	}
 	m.auditPins(p)
@@ -115,6 +115,20 @@ func (m *mount) auditPins(p *process) {
 		}
 		if _, err := m.View().Getattr(ino); err == nil && time.Now().Equal(began) { // otherwise a lock has delayed the audit
 			m.failf("pin: mount %s counts the pin of inode %d as reported, but the leader lacks it", m.link.Name, ino)
+		}
+	}
+}
+
+// auditTurnover checks that a process has dropped its last session before it asks for the next one.
+func (m *mount) auditTurnover(from *cluster.Conn) {
+	p := m.proc
+	if !m.plan.Has(audited) || p == nil || p.conn != from {
+		return
+	}
+	c := vfstest.Cache(p.FS)
+	for _, ino := range c.Leased() { // after a crash it has the leases of its predecessor, without records
+		if _, _, ok := c.LastKnown(ino); ok && !from.Dead {
+			m.failf("cache: mount %s opens a session, and still has the last one's record of inode %d", m.link.Name, ino)
 		}
 	}
 }

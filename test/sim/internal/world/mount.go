@@ -48,7 +48,7 @@ type process struct {
 
 func newMount(w *world, index int) *mount {
 	m := &mount{world: w, id: model.Mount(index + 1), handles: map[uint64]*handle{}}
-	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause, Attaches: w.noteAttach}
+	m.link = cluster.Link{Name: string(rune('a' + index)), Refused: m.noteCause, Attaches: w.noteAttach, Opens: m.auditTurnover}
 	return m
 }
 
