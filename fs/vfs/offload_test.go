@@ -235,3 +235,18 @@ func TestSmallSync_IsNotMovedBehindATruncationOfTheClosedFile(t *testing.T) {
 		}
 	})
 }
+
+func TestSmallSync_AMoveAddsNoBlocksToASparseFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, memleader.Config{}).leased(t, Config{})
+		h := m.create("f")
+		h.mustWrite(t, pattern(1, 5000), 100_000)
+		h.mustFlush(t)
+		m.sw.set("stage", fs.ErrUnavailable)
+		defer m.sw.set("stage", nil)
+		m.writer.Offload(ctxT(t), h.Ino())
+		if used := m.attr(h.Ino()).Used; used != 5000 || !h.n.IsUnflushed() {
+			t.Errorf("the file uses %d bytes, want 5000; the move has begun: %v", used, h.n.IsUnflushed())
+		}
+	})
+}

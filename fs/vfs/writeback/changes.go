@@ -61,13 +61,11 @@ func (c *changes) mergedAttr() fs.Attr {
 	if !c.unflushed() {
 		return a
 	}
-	bytes := c.dirty.Bytes()
 	for _, p := range c.inFlight {
 		applyWrites(&a, p.segs, p.mtime, p.removes)
 		if p.set != nil {
 			p.set.Apply(&a)
 		}
-		bytes += p.segs.Bytes()
 	}
 	applyWrites(&a, c.dirty, c.mtime, c.removes)
 	if c.pending != nil {
@@ -76,8 +74,21 @@ func (c *changes) mergedAttr() fs.Attr {
 	a.Size = c.size()
 	// Unflushed data may replace what is mapped already. So this is an estimate, but never 0 if
 	// there are bytes.
-	a.Used = max(a.Used, min(a.Size, a.Used+uint64(bytes)))
+	a.Used = max(a.Used, min(a.Size, a.Used+uint64(c.bytesAtRisk())))
 	return a
+}
+
+// bytesAtRisk returns the size of the unflushed data, without what an offload only moves.
+func (c *changes) bytesAtRisk() (bytes int64) {
+	if !c.offloading {
+		bytes = c.dirty.Bytes()
+	}
+	for _, p := range c.inFlight {
+		if !p.isOffload {
+			bytes += p.segs.Bytes()
+		}
+	}
+	return bytes
 }
 
 // setPending merges s into pending. A chown can clear the setuid and setgid bits, so the merged

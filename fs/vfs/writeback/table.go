@@ -167,14 +167,7 @@ func (t *inodeTable) HasLostCapabilities(ino fs.Ino) (lost bool) {
 func (t *inodeTable) UnflushedBytes() (bytes int64) {
 	for _, n := range t.dirty.all() {
 		n.mu.Lock()
-		if !n.offloading {
-			bytes += n.dirty.Bytes()
-		}
-		for _, p := range n.inFlight {
-			if !p.isOffload {
-				bytes += p.segs.Bytes()
-			}
-		}
+		bytes += n.bytesAtRisk()
 		n.mu.Unlock()
 	}
 	return bytes
