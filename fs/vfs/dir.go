@@ -47,7 +47,7 @@ type DirHandle struct {
 
 // OpenDir opens a directory. If it is removed, the handle lists it as empty.
 func (f *FS) OpenDir(ctx context.Context, ino fs.Ino) (*DirHandle, error) {
-	n, a, err := f.hold(ctx, ino, false)
+	n, a, errs, err := f.hold(ctx, ino, false)
 	if err != nil {
 		return nil, fmt.Errorf("open directory %d: %w", ino, err)
 	}
@@ -59,7 +59,7 @@ func (f *FS) OpenDir(ctx context.Context, ino fs.Ino) (*DirHandle, error) {
 		f.unhold(n)
 		return nil, fmt.Errorf("open directory %d: %w", ino, err)
 	}
-	return &DirHandle{f: f, n: n, limit: listMin, errs: n.NewCursor()}, nil
+	return &DirHandle{f: f, n: n, limit: listMin, errs: errs}, nil
 }
 
 // Ino returns the inode that the handle is open on.

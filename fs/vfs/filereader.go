@@ -40,7 +40,7 @@ func (f *FS) OpenReader(ctx context.Context, ino fs.Ino) (*FileReader, error) {
 		}
 		return f.OpenReaderOf(a)
 	}
-	n, a, err := f.hold(ctx, ino, false)
+	n, a, _, err := f.hold(ctx, ino, false)
 	if err == nil {
 		n.MarkKnown() // otherwise the last close of a file without a name would drop its data
 		if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil {

@@ -67,11 +67,11 @@ func (f *FS) Open(ctx context.Context, ino fs.Ino, flags uint32) (a fs.Attr, h *
 	if err != nil {
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
-	n, a, err := f.hold(ctx, ino, flags&OpenIfUsed != 0)
+	n, a, errs, err := f.hold(ctx, ino, flags&OpenIfUsed != 0)
 	if err != nil {
 		return fs.Attr{}, nil, false, fmt.Errorf("open inode %d: %w", ino, err)
 	}
-	h, truncate := f.newHandle(n, n.NewCursor(), flags, lockLosses), flags&syscall.O_TRUNC != 0
+	h, truncate := f.newHandle(n, errs, flags, lockLosses), flags&syscall.O_TRUNC != 0
 	if err = cmp.Or(n.CheckWhole(), openable(a)); err == nil {
 		err = f.writer.PermitOpen(ctx, ino, permissionsFor(flags))
 	}
@@ -142,20 +142,22 @@ func (h *Handle) Release() {
 }
 
 // hold pins an inode and returns its attributes. unhold is its opposite. For ifUsed, see
-// OpenIfUsed.
-func (e *engine) hold(ctx context.Context, ino fs.Ino, ifUsed bool) (*writeback.Inode, fs.Attr, error) {
+// OpenIfUsed. The cursor also reports what is lost during the call, such as the inode's creation.
+func (e *engine) hold(ctx context.Context, ino fs.Ino, ifUsed bool) (n *writeback.Inode, a fs.Attr,
+	errs writeback.ErrorCursor, err error) {
 	if ifUsed {
 		if err := e.writer.FlushIfDeleted(ctx, ino); err != nil {
-			return nil, fs.Attr{}, err
+			return nil, a, errs, err
 		}
 	}
-	n := e.writer.Use(ino) // keeps the result of a flush that overtakes the reply
-	a, err := e.client.Hold(ctx, ino, ifUsed)
+	n = e.writer.Use(ino) // keeps the result of a flush that overtakes the reply
+	errs = n.NewCursor()
+	a, err = e.client.Hold(ctx, ino, ifUsed)
 	if err != nil {
 		n.Release()
-		return nil, fs.Attr{}, err
+		return nil, a, errs, err
 	}
-	return n, n.Observe(a), nil
+	return n, n.Observe(a), errs, nil
 }
 
 func (e *engine) unhold(n *writeback.Inode) {

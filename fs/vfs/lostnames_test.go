@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/losses"
 	"dfs/raftmeta/memleader"
 )
 
@@ -273,5 +274,28 @@ func TestTmpfile_ObeysAQuotaThatItJoinsByALink(t *testing.T) {
 		if err := m.Sync(ctx); err != nil || n > 10_000 {
 			t.Errorf("the write has taken %d bytes; sync: %v", n, err)
 		}
+	})
+}
+
+func TestLossDuringAnOpen_IsReportedByTheNewDescriptor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memleader.Config{})
+		m, other := w.leased(t, Config{}), w.leased(t, Config{})
+		loseDuringPin := func(ino fs.Ino) fs.Ino {
+			m.once("pin", func() { m.writer.Losses().Record(ino, losses.OfName, fs.ErrQuota, nil) })
+			return ino
+		}
+		dir, err := other.Mkdir(ctxT(t), Caller{}, fs.RootIno, "d", 0o755)
+		mustBeErr(t, err, nil)
+		_, h, _, err := m.Open(ctxT(t), loseDuringPin(other.stored("f", nil).Ino()), rw)
+		mustBeErr(t, err, nil)
+		defer h.Release()
+		mustBeErr(t, h.Fsync(ctxT(t), false), fs.ErrQuota)
+
+		d, err := m.OpenDir(ctxT(t), loseDuringPin(dir.Ino))
+		mustBeErr(t, err, nil)
+		defer d.Release()
+		mustBeErr(t, d.Fsync(ctxT(t)), fs.ErrQuota)
+		mustBeErr(t, m.Sync(ctxT(t)), fs.ErrQuota)
 	})
 }
