@@ -17,6 +17,7 @@ import (
 	"dfs/fs/vfs/locks"
 	"dfs/fs/vfs/locktable"
 	"dfs/fs/vfs/mapped"
+	"dfs/fs/vfs/session"
 	"dfs/fs/vfs/tasks"
 	"dfs/fs/vfs/writeback"
 )
@@ -228,3 +229,12 @@ func (e *engine) view(a fs.Attr) fs.Attr {
 	e.atimes.Show(&a)
 	return a
 }
+
+// Probe has the parts of a mount whose invariants the simulation checks. It is only for tests.
+type Probe struct {
+	Cache *cache.Cache
+	Pins  *session.Pins
+}
+
+// Probe is only for tests.
+func (f *FS) Probe() Probe { return Probe{f.cache, f.client.Pins} }

@@ -31,7 +31,7 @@ func IsAdministrator(peer *unix.Ucred) bool { return peer.Uid == 0 || int(peer.U
 const acceptDelay = 100 * time.Millisecond
 
 // Accept returns the next connection of an administrator. It closes those of other users at once, so
-// that they keep no descriptors in use. It returns nil when ctx has ended and the listener is closed.
+// that they keep no descriptors in use. To make it return nil, end ctx and then close the listener.
 func Accept(ctx context.Context, l *net.UnixListener) *net.UnixConn {
 	for ctx.Err() == nil {
 		c, err := l.AcceptUnix()

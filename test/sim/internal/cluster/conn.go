@@ -17,7 +17,7 @@ type Link struct {
 	Name      string
 	CutUntil  time.Time                   // all messages are lost before this time
 	Rejects   bool                        // the sender of a request learns at once that the link is cut
-	NoSpaceAt time.Time                   // when the machine has last been told that the store is full
+	NoSpaceAt time.Time                   // when the machine has last been told that the store or the log is full
 	Refused   func()                      // is called when the cluster has refused a transaction or a blob
 	Attaches  func(fs.SessionID, fs.Held) // is called when an Attach reaches the leader
 	Opens     func(*Conn)                 // is called when a process asks for a new session

@@ -41,7 +41,8 @@ func (c *Cluster) deny(cmd command.Command) {
 // receive returns the mount's copy of a result. A refusal that deny has caused becomes ErrNoSpace.
 func (n *Conn) receive(id fs.TxID, result *fs.TxResult) *fs.TxResult {
 	result = Must(command.DecodeResult(command.EncodeResult(result)))
-	if at, ok := n.c.denied[id]; ok && at == result.Failed && result.Err != fs.CodeOK && result.Err != fs.CodeAborted {
+	ofCheck := result.Err == fs.CodeConflict || result.Err == fs.CodeAccess // a subtree hides the root
+	if at, ok := n.c.denied[id]; ok && at == result.Failed && ofCheck {
 		result.Err, n.link.NoSpaceAt = fs.CodeNoSpace, time.Now()
 	}
 	return result

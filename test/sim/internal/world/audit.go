@@ -9,10 +9,15 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
-	"dfs/fs/vfs/vfstest"
 	"dfs/raftmeta/state"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/seeded"
+)
+
+// These count the comparisons that no exemption has prevented.
+const (
+	auditedRecord = "check of a cached record"
+	auditedPin    = "check of a reported pin"
 )
 
 // audit compares what a mount believes with what the leader has, while the work goes on. Most wrong
@@ -51,7 +56,7 @@ func (w *world) noteVersion(op fs.Op, a *fs.Attr) {
 
 // auditRecords checks that cached records with the leader's Version have the leader's content.
 func (m *mount) auditRecords(p *process, ino fs.Ino) {
-	c := vfstest.Cache(p.FS)
+	c := p.Probe().Cache
 	before, committed := c.IsCommitted(ino)
 	if !committed || m.versions[ino] == ambiguous {
 		return
@@ -70,6 +75,7 @@ func (w *world) difference(cached state.View, ino fs.Ino) string {
 	if err != nil || want.Ino == 0 || got.Version != want.Version {
 		return ""
 	}
+	w.Reached[auditedRecord]++
 	if got.Size != want.Size || got.Mode != want.Mode || got.UID != want.UID || got.Nlink != want.Nlink {
 		return fmt.Sprintf("%+v instead of %+v", got, want)
 	}
@@ -105,12 +111,15 @@ func (w *world) contentDifference(got, want *fs.Layout) string {
 
 // auditPins checks that the leader has each pin that the mount counts as reported.
 func (m *mount) auditPins(p *process) {
-	began, pins, session := time.Now(), vfstest.Pins(p.FS), p.Session()
+	began, pins, session := time.Now(), p.Probe().Pins, p.Session()
 	if m.isSubtree() || m.isDisturbed(began) || len(m.losses) > 0 || m.ended[session] != 0 || session == 0 {
 		return
 	}
 	for _, ino := range pins.All() {
-		if pins.IsUnreported(ino) || slices.Contains(m.Leader().Probe().Pins(session), ino) {
+		if pins.IsUnreported(ino) {
+			continue
+		}
+		if m.Reached[auditedPin]++; slices.Contains(m.Leader().Probe().Pins(session), ino) {
 			continue
 		}
 		if _, err := m.View().Getattr(ino); err == nil && time.Now().Equal(began) { // otherwise a lock has delayed the audit
@@ -122,10 +131,10 @@ func (m *mount) auditPins(p *process) {
 // auditTurnover checks that a process has dropped its last session before it asks for the next one.
 func (m *mount) auditTurnover(from *cluster.Conn) {
 	p := m.proc
-	if !m.plan.Has(audited) || p == nil || p.conn != from {
+	if !m.plan.Has(audited) || p == nil || p.conn != from { // or the process is starting
 		return
 	}
-	c := vfstest.Cache(p.FS)
+	c := p.Probe().Cache
 	for _, ino := range c.Leased() { // after a crash it has the leases of its predecessor, without records
 		if _, _, ok := c.LastKnown(ino); ok && !from.Dead {
 			m.failf("cache: mount %s opens a session, and still has the last one's record of inode %d", m.link.Name, ino)

@@ -9,7 +9,6 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/vfs"
-	"dfs/fs/vfs/vfstest"
 	"dfs/test/sim/internal/cluster"
 	"dfs/test/sim/internal/model"
 	"dfs/test/sim/internal/plan"
@@ -73,7 +72,7 @@ func (c *caller) take(s plan.Step) {
 	find(calls, s.Kind).run(c)
 	c.audit()
 	if c.plan.Has(forgetful) && len(c.files) > 0 && c.pick(3) == 0 {
-		vfstest.Cache(c.proc.FS).ForgetLayout(c.pickFile())
+		c.proc.Probe().Cache.ForgetLayout(c.pickFile())
 	}
 	if c.plan.Has(watchful) {
 		c.lookAround()

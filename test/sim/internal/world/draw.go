@@ -51,7 +51,7 @@ const (
 	flakyLog      plan.Feature = "flaky-log"    // the log refuses single operations
 	audited       plan.Feature = "audited"      // see mount.audit
 	forgetful     plan.Feature = "forgetful"    // caches often lack extents, as they do for large files
-	fileByFile    plan.Feature = "file-by-file" // callers write one new file after the other, and then handle it
+	fileByFile    plan.Feature = "file-by-file" // every few steps, a caller creates and writes a file
 )
 
 // features has the share of the runs with each feature, in per cent.
@@ -144,7 +144,7 @@ func Validate(p *plan.Plan) error {
 // Expected lists what a long run must reach.
 func Expected() []string {
 	list := []string{cluster.InDoubt, cluster.Dropped, cluster.Repeated, cluster.Collected, expiry, away, lossReported,
-		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued}
+		cluster.Denied, jobTold, suspendedSession, resumedWork, rescued, auditedRecord, auditedPin}
 	for _, f := range features {
 		list = append(list, "feature "+string(f.Feature))
 	}
