@@ -3,8 +3,10 @@ package leader
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/leader/internal/freeing"
 )
 
 // leasedRead is the context of one read.
@@ -253,15 +255,20 @@ func (l *Leader) Statfs(ctx context.Context, ino fs.Ino) (f fs.Statfs, err error
 	return f, err
 }
 
-// space returns the size of the whole cluster.
+// space returns the size of the whole cluster. What it can reclaim counts as free.
 func (l *Leader) space(s *readView) (fs.Statfs, error) {
-	config, _, err := s.Config()
-	if err != nil {
-		return fs.Statfs{}, err
-	}
-	stats, err := s.Stats()
-	if err != nil {
-		return fs.Statfs{}, err
+	f, _, err1 := l.physicalSpace(s)
+	deleted, err2 := l.reclaimable(s, estimateAge)
+	f.FreeBytes = max(f.FreeBytes, min(f.FreeBytes+deleted, f.TotalBytes))
+	return f, cmp.Or(err1, err2)
+}
+
+// physicalSpace returns the size that the nodes report.
+func (l *Leader) physicalSpace(s *readView) (fs.Statfs, freeing.Sample, error) {
+	config, _, err1 := s.Config()
+	stats, err2 := s.Stats()
+	if err := cmp.Or(err1, err2); err != nil {
+		return fs.Statfs{}, freeing.Sample{}, err
 	}
 	f := fs.Statfs{Inodes: stats.Inodes}
 	for _, node := range l.log.Nodes().Nodes {
@@ -274,9 +281,7 @@ func (l *Leader) space(s *readView) (fs.Statfs, error) {
 		f.TotalBytes /= replicas
 		f.FreeBytes /= replicas
 	}
-	deleted, err := l.reclaimable(s)
-	f.FreeBytes = max(f.FreeBytes, min(f.FreeBytes+deleted, f.TotalBytes))
-	return f, err
+	return f, freeing.Sample{At: time.Now(), Blobs: int64(stats.BlobBytes), Free: int64(f.FreeBytes)}, nil
 }
 
 // neighbourRecords returns the extents of a small file on which the caller has a lease, or nothing. The

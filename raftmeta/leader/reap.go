@@ -33,6 +33,9 @@ func (r reaper) run() {
 		} else if inherited < 0 {
 			inherited = min(len(orphans), reapRound-1)
 		}
+		if err := r.l.local(r.l.sampleSpace); err != nil {
+			r.l.logger.Warn("cannot measure the free space", "err", err)
+		}
 		_ = retry.Sleep(r.l.ctx, r.l.cfg.Reap)
 		// Orphans of earlier terms may wait for a session that is away, but new ones must not pile up.
 		if err == nil && len(orphans) > inherited {

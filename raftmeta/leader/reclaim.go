@@ -1,12 +1,14 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"dfs/fs"
+	"dfs/raftmeta/leader/internal/freeing"
 	"dfs/raftmeta/reservations"
 )
 
@@ -29,6 +31,7 @@ type reclaimer struct {
 	rounds   atomic.Uint64 // of fs.Event.Tidy
 	reaping  chan struct{} // held by reapPiece
 	estimate atomic.Pointer[estimate]
+	freeing  freeing.History
 }
 
 type estimate struct {
@@ -86,15 +89,27 @@ func (rs reserver) reapFor(ctx context.Context, exhausted []reservations.Account
 
 // reclaimable estimates the bytes that the cluster frees by itself when they are needed, not
 // multiplied by replicas.
-func (l *Leader) reclaimable(s *readView) (uint64, error) {
-	if e := l.reclaimer.estimate.Load(); e != nil && time.Since(e.at) < estimateAge {
+func (l *Leader) reclaimable(s *readView, ageMax time.Duration) (uint64, error) {
+	if e := l.reclaimer.estimate.Load(); e != nil && time.Since(e.at) < ageMax {
 		return e.bytes, nil
 	}
-	bytes, err := s.Reclaimable(l.sessions.isPinned)
-	if err == nil {
-		l.reclaimer.estimate.Store(&estimate{bytes, time.Now()})
+	bytes, err1 := s.Reclaimable(l.sessions.isPinned)
+	_, now, err2 := l.physicalSpace(s)
+	if err := cmp.Or(err1, err2); err != nil {
+		return 0, err
 	}
-	return bytes, err
+	bytes += l.reclaimer.freeing.Pending(now)
+	l.reclaimer.estimate.Store(&estimate{bytes, now.At})
+	return bytes, nil
+}
+
+// sampleSpace is called in each round of the reaper.
+func (l *Leader) sampleSpace(s *readView) error {
+	_, now, err := l.physicalSpace(s)
+	if err == nil {
+		l.reclaimer.freeing.Add(now)
+	}
+	return err
 }
 
 func (t *sessionTable) isPinned(ino fs.Ino) bool {
@@ -115,7 +130,7 @@ func (rs reserver) grantWithDeleted(ctx context.Context, s fs.SessionID, add *fs
 		}
 	}
 	r, list, err := rs.grant(s, add, want, back)
-	if short := exhausted(list, want); err == nil && len(short) == 1 && !isQuota(short[0]) && rs.isSpaceComing() {
+	if short := exhausted(list, want); err == nil && len(short) == 1 && !isQuota(short[0]) && rs.mustAwaitSpace(ctx) {
 		return waitFor(want, reclaimWait), nil, nil
 	}
 	return r, list, err
@@ -125,12 +140,25 @@ func waitFor(want fs.Usage, limit time.Duration) fs.Reservation {
 	return fs.Reservation{Wait: true, Left: want.Bytes, Millis: limit.Milliseconds()}
 }
 
+// mustAwaitSpace reports whether a write should wait for the space of deleted files. While half of the
+// margin is left, it can be committed without a reservation.
+func (rs reserver) mustAwaitSpace(ctx context.Context) bool {
+	if event := rs.l.log.Nodes(); lacksStorage(&event) || rs.spaceAbove(event, spaceMargin/2) > 0 {
+		return false
+	}
+	if rs.isSpaceComing(estimateAge) {
+		return true
+	}
+	rs.l.tidy(ctx) // a mount may have deleted files a moment ago
+	return rs.isSpaceComing(0)
+}
+
 // isSpaceComing reports whether writes will work again when the space of deleted files is free.
-func (rs reserver) isSpaceComing() bool {
+func (rs reserver) isSpaceComing(ageMax time.Duration) bool {
 	var bytes uint64
 	err := rs.l.local(func(s *readView) (err error) {
-		bytes, err = rs.l.reclaimable(s)
+		bytes, err = rs.l.reclaimable(s, ageMax)
 		return err
 	})
-	return err == nil && bytes > spaceMargin && !lacksStorage(new(rs.l.log.Nodes()))
+	return err == nil && bytes > spaceMargin
 }

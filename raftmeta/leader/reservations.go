@@ -170,7 +170,9 @@ func accountOf(p *state.Payer) reservations.Account {
 // spaceLeft estimates how many bytes can still be written: the free space on the min-replicas-th
 // emptiest node that takes blobs, less a margin. It is unlimited while gossip does not know any
 // node.
-func (rs reserver) spaceLeft(event fs.Event) uint64 {
+func (rs reserver) spaceLeft(event fs.Event) uint64 { return rs.spaceAbove(event, spaceMargin) }
+
+func (rs reserver) spaceAbove(event fs.Event, margin uint64) uint64 {
 	var free []uint64
 	known := false
 	for i := range event.Nodes {
@@ -192,7 +194,7 @@ func (rs reserver) spaceLeft(event fs.Event) uint64 {
 	}
 	slices.SortFunc(free, func(a, b uint64) int { return cmp.Compare(b, a) })
 	left := free[max(event.MinReplicas, 1)-1]
-	return left - min(left, spaceMargin+rs.l.recent.bytes())
+	return left - min(left, margin+rs.l.recent.bytes())
 }
 
 // limits says in an event whether mounts have to reserve space before they accept data, and whether

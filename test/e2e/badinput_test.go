@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/fs"
 	"dfs/test/harness"
 )
 
@@ -152,6 +153,18 @@ func TestNodeOfAnotherCluster_IsRefused(t *testing.T) {
 }
 
 func TestFullDisk_IsENOSPCAndHeals(t *testing.T) {
+	fillAndReplace(t, "ls -l big && cat big > /dev/null")
+}
+
+// The write reaches the leader before the end of the removed file's pin does.
+func TestFullDisk_HealsAtOnceWithoutTheTrash(t *testing.T) {
+	harness.NeedProgram(t, "setfattr")
+	fillAndReplace(t, "setfattr -n "+fs.XattrTrash+" -v "+fs.TrashOff+" . && head -c 1 big")
+}
+
+// fillAndReplace fills a cluster with one file, runs a script, and removes the file. The next write must
+// wait for its space.
+func fillAndReplace(t *testing.T, script string) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 1, "--max-bytes", "120MiB", "--garbage-grace", "1s")
 	m := c.Mount()
@@ -160,11 +173,7 @@ func TestFullDisk_IsENOSPCAndHeals(t *testing.T) {
 	if r.Code == 0 || !strings.Contains(r.Err, "No space left on device") {
 		t.Fatalf("writing more than fits: exit code %d\n%s", r.Code, r.Err)
 	}
-	m.Sh(time.Minute, "ls -l big && cat big > /dev/null && rm big")
-	harness.Eventually(t, 3*time.Minute, func() error {
-		script := "dd if=/dev/urandom of=again bs=1M count=30 conv=fsync"
-		return harness.Command{Dir: m.Dir, Argv: []string{"sh", "-c", script}}.Exec().Failure()
-	})
+	m.Sh(3*time.Minute, script+" && rm big && dd if=/dev/urandom of=again bs=1M count=30 conv=fsync")
 }
 
 func TestStatusWithoutQuorum_SaysSo(t *testing.T) {

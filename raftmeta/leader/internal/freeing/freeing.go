@@ -1,0 +1,46 @@
+// Package freeing estimates the space of blobs that have left the metadata, but that the nodes do not
+// report as free yet. A node rewrites its files first, and gossip brings the result some seconds later.
+package freeing
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// lag is how long the nodes may take. After that, the space counts as used until they report it.
+const lag = 30 * time.Second
+
+// Sample is the state of the cluster at one moment, in bytes that are not multiplied by replicas.
+type Sample struct {
+	At    time.Time
+	Blobs int64 // in the metadata
+	Free  int64 // as the nodes report it
+}
+
+// History has the recent samples. Its methods may be called from any goroutine.
+type History struct {
+	mu      sync.Mutex
+	samples []Sample // the oldest first
+}
+
+// Add must be called every few seconds.
+func (h *History) Add(s Sample) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.samples = append(slices.DeleteFunc(h.samples, func(old Sample) bool { return s.At.Sub(old.At) > lag }), s)
+}
+
+// Pending returns the bytes that the nodes are about to free. Blobs and free space add up to a constant,
+// so it is what that sum has lost, but no more than was deleted.
+func (h *History) Pending(now Sample) uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var pending, deleted int64
+	next := now
+	for _, s := range slices.Backward(h.samples) {
+		deleted += max(0, s.Blobs-next.Blobs)
+		pending, next = max(pending, min(deleted, s.Blobs+s.Free-now.Blobs-now.Free)), s
+	}
+	return uint64(pending)
+}

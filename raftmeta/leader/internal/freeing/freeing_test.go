@@ -1,0 +1,31 @@
+package freeing
+
+import (
+	"testing"
+	"time"
+)
+
+func TestPending_IsWhatWasDeletedAndIsNotFreeYet(t *testing.T) {
+	var h History
+	var at time.Time
+	for _, step := range []struct {
+		what        string
+		after       time.Duration
+		blobs, free int64
+		want        uint64
+	}{
+		{"at first", 0, 500, 500, 0},
+		{"another program uses the disk", time.Second, 500, 400, 0},
+		{"nothing happens", 2 * lag, 500, 400, 0},
+		{"blobs are deleted", time.Second, 200, 400, 300},
+		{"new blobs are stored", time.Second, 250, 350, 300},
+		{"a part is freed", time.Second, 250, 550, 100},
+		{"the rest is never freed", lag, 250, 550, 0},
+	} {
+		at = at.Add(step.after)
+		s := Sample{at, step.blobs, step.free}
+		if h.Add(s); h.Pending(s) != step.want {
+			t.Errorf("%s: %d bytes are pending, want %d", step.what, h.Pending(s), step.want)
+		}
+	}
+}
