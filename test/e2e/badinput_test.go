@@ -156,7 +156,7 @@ func TestFullDisk_IsENOSPCAndHeals(t *testing.T) {
 	fillAndReplace(t, "ls -l big && cat big > /dev/null")
 }
 
-// The write reaches the leader before the end of the removed file's pin does.
+// When the write asks for space, the leader may still think that the removed file is open.
 func TestFullDisk_HealsAtOnceWithoutTheTrash(t *testing.T) {
 	harness.NeedProgram(t, "setfattr")
 	fillAndReplace(t, "setfattr -n "+fs.XattrTrash+" -v "+fs.TrashOff+" . && head -c 1 big")
@@ -173,7 +173,8 @@ func fillAndReplace(t *testing.T, script string) {
 	if r.Code == 0 || !strings.Contains(r.Err, "No space left on device") {
 		t.Fatalf("writing more than fits: exit code %d\n%s", r.Code, r.Err)
 	}
-	m.Sh(3*time.Minute, script+" && rm big && dd if=/dev/urandom of=again bs=1M count=30 conv=fsync")
+	m.Sh(time.Minute, script+" && rm big")
+	m.Sh(3*time.Minute, "dd if=/dev/urandom of=again bs=1M count=30 conv=fsync")
 }
 
 func TestStatusWithoutQuorum_SaysSo(t *testing.T) {
