@@ -103,7 +103,8 @@ func (l *Leader) reclaimable(s *readView, ageMax time.Duration) (uint64, error) 
 	return bytes, nil
 }
 
-// sampleSpace is called in each round of the reaper.
+// sampleSpace records the used and free space, so that later estimates can see what was deleted
+// since.
 func (l *Leader) sampleSpace(s *readView) error {
 	_, now, err := l.physicalSpace(s)
 	if err == nil {

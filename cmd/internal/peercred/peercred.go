@@ -30,8 +30,9 @@ func IsAdministrator(peer *unix.Ucred) bool { return peer.Uid == 0 || int(peer.U
 
 const acceptDelay = 100 * time.Millisecond
 
-// Accept returns the next connection of an administrator. It closes those of other users at once, so
-// that they keep no descriptors in use. To make it return nil, end ctx and then close the listener.
+// Accept waits for a connection from root or from this process's user. It closes other users'
+// connections at once, so they cannot use up file descriptors. To stop it, cancel ctx and close
+// the listener; it then returns nil.
 func Accept(ctx context.Context, l *net.UnixListener) *net.UnixConn {
 	for ctx.Err() == nil {
 		c, err := l.AcceptUnix()

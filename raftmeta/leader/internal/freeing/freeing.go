@@ -1,5 +1,5 @@
-// Package freeing estimates the space of blobs that have left the metadata, but that the nodes do not
-// report as free yet. A node rewrites its files first, and gossip brings the result some seconds later.
+// Package freeing estimates how much disk space is about to become free. After a blob is deleted,
+// its nodes need some seconds to rewrite their files and to report the free space.
 package freeing
 
 import (
@@ -11,7 +11,8 @@ import (
 // lag is how long the nodes may take. After that, the space counts as used until they report it.
 const lag = 30 * time.Second
 
-// Sample is the state of the cluster at one moment, in bytes that are not multiplied by replicas.
+// Sample is the cluster's used and free space at one moment, in bytes. All copies of a blob count
+// as one.
 type Sample struct {
 	At    time.Time
 	Blobs int64 // in the metadata

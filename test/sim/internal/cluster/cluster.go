@@ -30,7 +30,7 @@ type Config struct {
 type Cluster struct {
 	*Env
 	Store *Store
-	// Denials is the share of the operations that need space which the log refuses.
+	// Denials is the probability that a write, create or link is refused with ErrNoSpace.
 	Denials float64
 
 	cfg   Config

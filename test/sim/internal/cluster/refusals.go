@@ -14,7 +14,8 @@ import (
 // Denied counts the refused transactions, in Env.Reached.
 const Denied = "fault transaction refused"
 
-// deny sometimes replaces an operation that needs space with one that the state machine refuses.
+// deny makes random transactions fail as if the cluster were full. It replaces a write, create or
+// link with a precondition that never holds.
 func (c *Cluster) deny(cmd command.Command) {
 	tx, ok := cmd.(*command.Tx)
 	if !ok || c.Denials == 0 {

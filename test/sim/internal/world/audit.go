@@ -14,14 +14,14 @@ import (
 	"dfs/test/sim/internal/seeded"
 )
 
-// These count the comparisons that no exemption has prevented.
+// These keys of Env.Reached count the comparisons. A long run fails if the audit has made none.
 const (
 	auditedRecord = "check of a cached record"
 	auditedPin    = "check of a reported pin"
 )
 
-// audit compares what a mount believes with what the leader has, while the work goes on. Most wrong
-// records are replaced before any call reads them.
+// audit compares a mount's cache and pins with the leader's state during the run. A check at the
+// end would miss most wrong records, because later changes overwrite them.
 func (m *mount) audit() {
 	p := m.proc
 	if !m.plan.Has(audited) || m.stalls.exempt != 0 || p.conn.Dead {
@@ -35,12 +35,13 @@ func (m *mount) audit() {
 	m.auditPins(p)
 }
 
-// ambiguous marks an inode with two results of the same Version, as after a rename onto itself. The
-// second reply may bring that Version before the first brings the change. Until then, reads take the
-// change from the unflushed data.
+// ambiguous marks an inode that the audit skips, because an operation has left its Version
+// unchanged, as a rename onto itself does. The reply to that operation may overtake the reply to
+// an earlier write. The cache then has the new Version with the old content for a moment. Reads
+// are still right, because the mount keeps the written data until the write's reply arrives.
 const ambiguous = math.MaxUint64
 
-// noteVersion is called for each committed operation.
+// noteVersion records the Version after a committed operation, or ambiguous if it has not risen.
 func (w *world) noteVersion(op fs.Op, a *fs.Attr) {
 	// partial: the cache takes no Version from these
 	switch op.(type) {
@@ -67,7 +68,8 @@ func (m *mount) auditRecords(p *process, ino fs.Ino) {
 	}
 }
 
-// difference describes a record that differs from the committed one. It skips those that the cache lacks.
+// difference says how the cached copy of an inode differs from the committed one. It returns ""
+// if they agree, if their Versions differ, or if the inode is not cached.
 func (w *world) difference(cached state.View, ino fs.Ino) string {
 	v := w.View().Whole()
 	got, err := cached.Getattr(ino)

@@ -75,7 +75,8 @@ type kind struct {
 	run    func(*caller)
 }
 
-// families groups the calls by their subject. A run has about half of them, and usually the first.
+// families groups the calls by their subject. A run uses each family with a chance of one half.
+// Without the feature fileByFile, it always uses the basic calls on files.
 var families = [][]kind{
 	{ // files
 		{"create", 30, (*caller).create}, {"tmpfile", 10, (*caller).tmpfile}, {"open", 30, (*caller).open},
