@@ -52,15 +52,18 @@ func (n *Inode) flush(ctx context.Context) (lost, err error) {
 	return lost, err
 }
 
-// Drain flushes the file's data for a caller that holds the operation lock. lost says why data was
-// dropped; the handles report that error, too. err says why data is not durable yet.
+// Drain flushes the file for a caller that holds the operation lock. lost says why data was dropped;
+// the handles report that error, too. err says why something is still unflushed.
 func (n *Inode) Drain(ctx context.Context) (lost, err error) {
-	if !n.IsUnflushed() {
-		return nil, nil
-	}
-	lost, err = n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
-	if lost != nil && err == nil { // a chmod that was sent with the data is pending again
-		_, err = n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
+	// A flush can leave attributes behind: a chmod whose data was lost, or the ctime of a concurrent
+	// rename. They would overwrite what the caller changes next.
+	for err == nil && n.IsUnflushed() {
+		earlier := lost
+		lost, err = n.w.awaitWithProgress(ctx, n.w.launchFor(ctx, n))
+		if earlier != nil && lost != nil || n.Usable() != nil { // nothing of this file can be committed
+			return cmp.Or(earlier, lost), err
+		}
+		lost = cmp.Or(earlier, lost)
 	}
 	return lost, err
 }
