@@ -106,6 +106,9 @@ type LeaseCall struct {
 	// Acknowledged is for a Commit of changes whose calls have returned. A refusal would lose them,
 	// so they may exceed a quota by 64 MiB and 8192 inodes. That needs feature level 12.
 	Acknowledged bool
+	// Compact is for a Commit. It lists the files whose data is inline only to save time. The leader
+	// moves that data to storage nodes within seconds; see Event.Compacts.
+	Compact []Ino
 	// Direct is for a Commit of changes that the mount's caches do not contain yet. The leader lets no
 	// other session see them while the mount has an exclusive lease; see lease.Table.Overtaken. Only
 	// older leaders need the flag for that.

@@ -43,6 +43,10 @@ type Sessions interface {
 // mount. The node's name follows.
 const RestPath = "rest of "
 
+// CompactorPath is the Mount.Path of a session in which a node moves data to a new blob. Such a
+// session holds no leases, locks or pins. It is not listed among the mounts, and ends when the leader changes.
+const CompactorPath = "dfsnode's compactor"
+
 // Mount describes the owner of a session, for operators.
 type Mount struct {
 	Host    string
@@ -206,6 +210,9 @@ type Event struct {
 	ReservesInodes bool
 	// Journal says that the leader supports LeaseCall.Journal. Every event has it.
 	Journal bool
+	// Compacts says that the leader supports LeaseCall.Compact, and keeps up with it. Every event says
+	// whether that is so.
+	Compacts bool
 
 	// Suspension is not 0 if the leader has taken the session's leases while it was away. The event
 	// says nothing else, and is the only one of its stream. The mount must attach again, with

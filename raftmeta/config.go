@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/keyring"
 	"dfs/raftmeta/consensus"
+	"dfs/raftmeta/leader"
 	"dfs/raftmeta/space"
 )
 
@@ -65,6 +66,8 @@ type Config struct {
 
 	// Trash lets this node, as the leader, start to keep deleted files. All later leaders go on with that.
 	Trash bool
+	// Backlog gets the data of small fsyncs while this node leads. It may be nil.
+	Backlog leader.Backlog
 
 	Observer Observer
 	Faults   fs.Faults

@@ -97,7 +97,7 @@ func (r *leaderTerm) beginLeader() (err error) {
 	t := &r.n.cfg.Timings
 	r.members = membership.NewManager(r.ctx, r.n.roster, r, r.term, r.began)
 	r.leader, err = leader.New(r.ctx, r.term, r, leader.Config{Operation: t.Operation, Retry: t.Heartbeat, Expiry: t.Expiry,
-		NodesInterval: t.NodesInterval, Reap: t.Reap, Steps: t.Steps, Trash: r.n.cfg.Trash,
+		NodesInterval: t.NodesInterval, Reap: t.Reap, Steps: t.Steps, Trash: r.n.cfg.Trash, Backlog: r.n.cfg.Backlog,
 		Faults: r.n.cfg.Faults, Logger: r.n.logger})
 	return err
 }

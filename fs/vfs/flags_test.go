@@ -44,11 +44,9 @@ func TestFlags_KeepWhatWasWrittenBefore(t *testing.T) {
 	})
 }
 
-// A small fsync is committed with its data in the metadata, and the data moves to storage nodes
-// later. The leader would refuse that: it cannot tell it from a change of the data.
 func TestAppendOnlyFile_LeavesNoSyncedDataInTheMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memleader.Config{})
+		w, _ := compactingWorld(t)
 		m := w.mount(t, Config{})
 		h := m.create("log")
 		h.mustWrite(t, pattern(1, 10<<10), 0)
@@ -59,17 +57,6 @@ func TestAppendOnlyFile_LeavesNoSyncedDataInTheMetadata(t *testing.T) {
 			appending.mustWrite(t, pattern(i, 10<<10), 0)
 			appending.mustFlush(t)
 		}
-		if err := m.writer.FlushForClose(ctxT(t)); err != nil || m.sw.count("stage") != 4 {
-			t.Errorf("%d blobs were stored for four fsyncs: %v", m.sw.count("stage"), err)
-		}
-		l, err := w.meta.Mount(nil).Layout(ctxT(t), h.Ino(), 0, 1<<20)
-		if err != nil || len(l.Extents) == 0 {
-			t.Fatal(l, err)
-		}
-		for _, e := range l.Extents {
-			if e.Inline() {
-				t.Errorf("%d bytes at %d are in the metadata", e.Len, e.Off)
-			}
-		}
+		w.wantInlineLater(t, h, 0)
 	})
 }

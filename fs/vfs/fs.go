@@ -144,7 +144,7 @@ func (f *FS) close(ctx context.Context) error {
 		f.rescuer.close()
 		return nil
 	}
-	err := f.writer.FlushForClose(ctx)
+	err := f.writer.Commit(ctx)
 	f.sendLastAtimes(ctx)
 	f.writer.Stop()
 	if lost := f.writer.UnflushedBytes(); lost > 0 {

@@ -22,8 +22,6 @@ const (
 	stagesMax        = 4
 	spanMin          = 4096
 	extentsPerOp     = 1024
-	offloadAge       = 5 * time.Second
-	offloadBytes     = 1 << 20
 	reservePause     = 100 * time.Millisecond
 	releaseWait      = 2 * time.Millisecond
 	lookAheadMax     = 512

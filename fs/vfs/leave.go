@@ -38,7 +38,7 @@ const settlePoll = time.Millisecond
 // Losses are no error here: the next process reports them.
 func (f *FS) Settle(ctx context.Context) error {
 	for {
-		err := f.writer.FlushForClose(ctx)
+		err := f.writer.Commit(ctx)
 		f.sendLastAtimes(ctx)
 		s := f.client.Session()
 		if s != nil && s.Undecided() == 0 && f.writer.IsIdle() && f.lockTable.IsSettled() && len(f.rescuer.slots) == 0 {

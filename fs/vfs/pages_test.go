@@ -29,7 +29,7 @@ type filler struct {
 func fillers(t *testing.T, fn func(f *filler)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memleader.Config{})
-		f := &filler{t: t, a: w.leased(t, Config{}), b: w.leased(t, Config{}), old: pattern(1, 20000), k: &kernel{}}
+		f := &filler{t: t, a: w.leased(t, Config{}), b: w.leased(t, Config{InlineMax: -1}), old: pattern(1, 20000), k: &kernel{}}
 		f.a.SetKernel(f.k)
 		f.w = f.b.create("f")
 		f.w.mustWrite(t, f.old, 0)

@@ -381,7 +381,7 @@ func TestRescues_InARowKeepEachVersion(t *testing.T) {
 
 func TestMountWithoutUnsyncedFiles_SavesNothing(t *testing.T) {
 	withRescue(t, Config{}, func(t *testing.T, m *rescuing) {
-		m.stored("f", pattern(1, 20<<10)) // it waits to be offloaded, but is durable
+		m.stored("f", pattern(1, 20<<10)) // it is durable in the metadata
 		m.client.Fenced(expire(t, m.w, m.mount))
 		m.create("g").mustWrite(t, []byte("flushed by Close"), 0)
 		err := m.Close(ctxT(t))

@@ -122,7 +122,6 @@ func (h *Handle) fsync(ctx context.Context) error {
 	if err := h.flushOwn(ctx, h.Lost); err != nil {
 		return err
 	}
-	h.f.writer.OffloadIfFull(ctx, h.Ino())
 	if alone {
 		return nil
 	}

@@ -100,7 +100,6 @@ func (at attributes) Flags(ctx context.Context, ino fs.Ino) (fs.InodeFlags, erro
 // refuse it afterwards. ErrNotSupported: not all nodes run a version that enforces flags.
 func (at attributes) SetFlags(ctx context.Context, ino fs.Ino, flags fs.InodeFlags) error {
 	ctx = at.client.Begin(ctx)
-	at.writer.Offload(ctx, ino)
 	op := &fs.Setxattr{Ino: ino, Name: fs.XattrInodeFlags, Value: flags.Encode(), Flags: fs.XattrSetFlags, Time: at.now()}
 	r, err := at.writer.DoFlushed(ctx, ino, op)
 	if errors.Is(err, fs.ErrInvalid) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -18,7 +19,15 @@ func (l *Leader) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) {
 	if err := state.CheckKnown(cmd, l.level); err != nil {
 		return nil, fmt.Errorf("commit: %w", err)
 	}
-	return committer{l}.commit(ctx, tx, command.Encode(cmd))
+	result, err := committer{l}.commit(ctx, tx, command.Encode(cmd))
+	if c := fs.LeasesOf(ctx); err == nil && result.Err == fs.CodeOK && c != nil && l.cfg.Backlog != nil {
+		for _, op := range tx.Ops {
+			if w, ok := op.(*fs.Write); ok && slices.Contains(c.Compact, w.Ino) {
+				l.cfg.Backlog.Add(w)
+			}
+		}
+	}
+	return result, err
 }
 
 // commandFor returns the command for a transaction, in a form that all nodes know.

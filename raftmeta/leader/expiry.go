@@ -13,6 +13,7 @@ import (
 // run keeps the table in line with the replicated state, ends sessions that have become silent, and
 // sends events to all streams, until the term ends.
 func (t *sessionTable) run() {
+	t.endOldCompactors()
 	t.l.loops.Go(t.sendEvents)
 	t.l.loops.Go(t.serveNeeds)
 	retry.Every(t.l.ctx, t.period, func() {
@@ -25,6 +26,18 @@ func (t *sessionTable) run() {
 			t.l.reservations.Keepalive(id, true, time.Now()) // the mount may have unflushed changes under them
 		}
 	})
+}
+
+// endOldCompactors ends the sessions of compactors from earlier terms. They have often died with their
+// leader, and the grace period would wait for them.
+func (t *sessionTable) endOldCompactors() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.sessions {
+		if e.mount.Path == fs.CompactorPath && !e.pinsKnown {
+			t.startExpiry(e, "the leader has changed")
+		}
+	}
 }
 
 func (t *sessionTable) endSilent() {

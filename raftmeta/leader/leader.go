@@ -23,10 +23,17 @@ type Config struct {
 	Reap          time.Duration // how long an orphan is left alone after the leader has first seen it
 	Steps         time.Duration // how often the leader looks for work that takes many commands
 
-	Trash bool // start to keep deleted files when the feature level allows it
+	Trash   bool    // start to keep deleted files when the feature level allows it
+	Backlog Backlog // nil: mounts write all small fsyncs to storage nodes
 
 	Faults fs.Faults
 	Logger *slog.Logger
+}
+
+// Backlog moves the data of small fsyncs from the metadata to storage nodes. Its methods must not block.
+type Backlog interface {
+	Add(committed *fs.Write)
+	HasRoom() bool
 }
 
 // Leader is a node's leadership during one term. Its methods may be called from any goroutine. The

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"dfs/fs"
@@ -22,6 +23,12 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 		return fs.Session{}, fmt.Errorf("open session: %w", fs.ErrTooLarge)
 	}
 	owner := fs.CallerOf(ctx).Owner
+	level := slog.LevelInfo
+	if who.Path == fs.CompactorPath { // operators do not see such a session
+		if level = slog.LevelDebug; owner != (fs.Owner{}) && owner.Role != "node" {
+			return fs.Session{}, fmt.Errorf("open session: only a node can be a compactor: %w", fs.ErrPermission)
+		}
+	}
 	subtree, err := fs.ParseSubtree(who.Subtree)
 	if err != nil {
 		return fs.Session{}, fmt.Errorf("open session: subtree: %w", err)
@@ -41,8 +48,8 @@ func (l *Leader) OpenSession(ctx context.Context, who fs.Mount) (fs.Session, err
 	if err != nil {
 		return fs.Session{}, fmt.Errorf("open session: %w", err)
 	}
-	l.logger.Info("session opened", "session", reply.Session.ID, "host", who.Host, "path", who.Path, "certificate", owner.Name,
-		"subtree", who.Subtree, "readonly", who.ReadOnly)
+	l.logger.Log(ctx, level, "session opened", "session", reply.Session.ID, "host", who.Host, "path", who.Path,
+		"certificate", owner.Name, "subtree", who.Subtree, "readonly", who.ReadOnly)
 	if who.Courteous {
 		// The record lacks the flag, and the mount works before its first keepalive brings it. After an
 		// error, the session or this term has ended.

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/retry"
+	"dfs/raftmeta/state"
 )
 
 // stream is the connection of a session to the leader, within this process; metarpc carries it over
@@ -195,6 +196,8 @@ func (s *stream) take() (event fs.Event, ok bool) {
 		return fs.Event{}, false
 	}
 	event.Term, event.Journal = s.t.l.term, true
+	backlog := s.t.l.cfg.Backlog
+	event.Compacts = backlog != nil && s.t.level.Load() >= state.LevelPlacement && backlog.HasRoom()
 	return event, true
 }
 

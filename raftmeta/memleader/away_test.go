@@ -362,6 +362,32 @@ func TestSessionThatIsNotCourteous_EndsBySilenceAlone(t *testing.T) {
 	})
 }
 
+func TestNewLeader_DoesNotWaitForTheOldLeadersCompactor(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.laptop.sleep()
+		time.Sleep(absence)
+		compactor := s.newPeer(fs.CompactorPath, false)
+		compactor.sleep()
+		s.restart()
+		began := time.Now()
+		if s.chmod(s.dir); time.Since(began) > 0 {
+			t.Errorf("the call took %v", time.Since(began))
+		}
+		s.want(compactor, "ended")
+	})
+}
+
+func TestOpenSession_LetsNoMountHideAsACompactor(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		for role, want := range map[string]error{"mount": fs.ErrPermission, "node": nil} {
+			ctx := fs.WithCaller(t.Context(), fs.Caller{Owner: fs.Owner{Name: "a", Role: role}})
+			if _, err := s.present().OpenSession(ctx, fs.Mount{Path: fs.CompactorPath}); !errors.Is(err, want) {
+				t.Errorf("%s: %v, want %v", role, err, want)
+			}
+		}
+	})
+}
+
 func TestNewLeader_WaitsOnlyForSessionsThatAreNotAway(t *testing.T) {
 	for _, back := range []bool{false, true} {
 		inScene(t, func(t *testing.T, s *scene) {

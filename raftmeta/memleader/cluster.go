@@ -31,11 +31,17 @@ type Config struct {
 	// ReapDelay is how long an orphan is left alone at least; the leader frees it within twice that
 	// time. 0 frees it as soon as no session pins it.
 	ReapDelay time.Duration
-	Level     uint64        // the feature level; state.NewestLevel
-	Trash     bool          // deleted files are kept
-	Nodes     []fs.NodeInfo // the founders, told to every mount in its first event
-	Space     fs.Statfs     // what Statfs returns; Inodes is counted
+	Level     uint64         // the feature level; state.NewestLevel
+	Trash     bool           // deleted files are kept
+	Nodes     []fs.NodeInfo  // the founders, told to every mount in its first event
+	Space     fs.Statfs      // what Statfs returns; Inodes is counted
+	Backlog   leader.Backlog // nil: the data of small fsyncs stays in the metadata
 }
+
+type noBacklog struct{}
+
+func (noBacklog) Add(*fs.Write) {}
+func (noBacklog) HasRoom() bool { return true }
 
 // Cluster is the replicated metadata in memory, with its leader. Its methods may be called from any
 // goroutine.
@@ -60,6 +66,7 @@ func New(cfg Config) (*Cluster, error) {
 	cfg.MinReplicas = max(cfg.MinReplicas, 1)
 	cfg.InlineMax = cmp.Or(cfg.InlineMax, fs.InlineMax)
 	cfg.TimeoutMillis = cmp.Or(cfg.TimeoutMillis, 10_000)
+	cfg.Backlog = cmp.Or[leader.Backlog](cfg.Backlog, noBacklog{})
 	cfg.Space = cmp.Or(cfg.Space, fs.Statfs{TotalBytes: 1 << 40, FreeBytes: 1 << 39})
 	c := &Cluster{cfg: cfg, kv: state.NewMemory(), end: func() {}}
 	c.nodes.Store(&fs.Event{Nodes: cfg.Nodes})
@@ -71,6 +78,9 @@ func New(cfg Config) (*Cluster, error) {
 		MinReplicas: cfg.MinReplicas, InlineMax: cfg.InlineMax, SessionTimeout: timeout,
 		Founders: cfg.Nodes}, &command.EnableQuotas{}, &command.RaiseLevel{Level: cmp.Or(cfg.Level, state.NewestLevel)},
 		&command.ScheduleSnapshots{}} {
+		if _, is := cmd.(*command.ScheduleSnapshots); is && cmp.Or(cfg.Level, state.NewestLevel) < state.LevelSnapshots {
+			continue
+		}
 		if reply, err := c.apply(cmd); err != nil || reply.Err != fs.CodeOK {
 			return nil, fmt.Errorf("%T: %w", cmd, cmp.Or(err, fs.FromCode(reply.Err)))
 		}
@@ -125,7 +135,7 @@ func (c *Cluster) Failover() error {
 		steps = time.Second
 	}
 	l, err := leader.New(ctx, term, memLog{c, term}, leader.Config{Operation: time.Minute, Retry: 10 * time.Millisecond,
-		NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: steps,
+		NodesInterval: time.Second, Reap: cmp.Or(c.cfg.ReapDelay, never), Steps: steps, Backlog: c.cfg.Backlog,
 		Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		cancel()

@@ -968,6 +968,7 @@ type Wish struct {
 	WalkDirs      []uint64               `protobuf:"varint,15,rep,packed,name=walk_dirs,json=walkDirs,proto3" json:"walk_dirs,omitempty"`
 	Direct        bool                   `protobuf:"varint,16,opt,name=direct,proto3" json:"direct,omitempty"`
 	Acknowledged  bool                   `protobuf:"varint,17,opt,name=acknowledged,proto3" json:"acknowledged,omitempty"`
+	Compact       []uint64               `protobuf:"varint,18,rep,packed,name=compact,proto3" json:"compact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1119,6 +1120,13 @@ func (x *Wish) GetAcknowledged() bool {
 		return x.Acknowledged
 	}
 	return false
+}
+
+func (x *Wish) GetCompact() []uint64 {
+	if x != nil {
+		return x.Compact
+	}
+	return nil
 }
 
 // Leases is a list of leases, as arrays of equal length. Depending on the message it grants, lists,
@@ -3484,6 +3492,7 @@ type Notice struct {
 	Suspension      uint64                 `protobuf:"varint,15,opt,name=suspension,proto3" json:"suspension,omitempty"`
 	Barrier         uint64                 `protobuf:"varint,16,opt,name=barrier,proto3" json:"barrier,omitempty"`
 	Tidy            uint64                 `protobuf:"varint,17,opt,name=tidy,proto3" json:"tidy,omitempty"`
+	Compacts        bool                   `protobuf:"varint,18,opt,name=compacts,proto3" json:"compacts,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -3635,6 +3644,13 @@ func (x *Notice) GetTidy() uint64 {
 		return x.Tidy
 	}
 	return 0
+}
+
+func (x *Notice) GetCompacts() bool {
+	if x != nil {
+		return x.Compacts
+	}
+	return false
 }
 
 // Lock is a file lock. Kind and type are an fs.LockKind and an fs.LockType.
@@ -8568,7 +8584,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x04wish\x18\x02 \x01(\v2\x11.dfs.meta.v1.WishR\x04wish\"R\n" +
 	"\vCommitReply\x12\x16\n" +
 	"\x06result\x18\x01 \x01(\fR\x06result\x12+\n" +
-	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xbb\x03\n" +
+	"\x06leases\x18\x02 \x01(\v2\x13.dfs.meta.v1.LeasesR\x06leases\"\xd5\x03\n" +
 	"\x04Wish\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
@@ -8588,7 +8604,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\fwalk_entries\x18\x0e \x01(\rR\vwalkEntries\x12\x1b\n" +
 	"\twalk_dirs\x18\x0f \x03(\x04R\bwalkDirs\x12\x16\n" +
 	"\x06direct\x18\x10 \x01(\bR\x06direct\x12\"\n" +
-	"\facknowledged\x18\x11 \x01(\bR\facknowledged\"\xbb\x01\n" +
+	"\facknowledged\x18\x11 \x01(\bR\facknowledged\x12\x18\n" +
+	"\acompact\x18\x12 \x03(\x04R\acompact\"\xbb\x01\n" +
 	"\x06Leases\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x12\n" +
 	"\x04inos\x18\x02 \x03(\x04R\x04inos\x12\x14\n" +
@@ -8785,7 +8802,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x03pid\x18\v \x01(\x03R\x03pid\x12\x1c\n" +
 	"\tcourteous\x18\f \x01(\bR\tcourteous\x12\x18\n" +
 	"\abarrier\x18\r \x01(\x04R\abarrier\x12\x12\n" +
-	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\"\xaf\x04\n" +
+	"\x04tidy\x18\x0e \x01(\x04R\x04tidy\"\xcb\x04\n" +
 	"\x06Notice\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12+\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x15.dfs.meta.v1.NodeInfoR\x05nodes\x12!\n" +
@@ -8808,7 +8825,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"suspension\x18\x0f \x01(\x04R\n" +
 	"suspension\x12\x18\n" +
 	"\abarrier\x18\x10 \x01(\x04R\abarrier\x12\x12\n" +
-	"\x04tidy\x18\x11 \x01(\x04R\x04tidy\"\x90\x01\n" +
+	"\x04tidy\x18\x11 \x01(\x04R\x04tidy\x12\x1a\n" +
+	"\bcompacts\x18\x12 \x01(\bR\bcompacts\"\x90\x01\n" +
 	"\x04Lock\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +

@@ -27,7 +27,7 @@ func toWish(ctx context.Context) *metapb.Wish {
 		Page: c.Page, Journal: c.Journal, Open: each(c.Open, toIno), Also: each(c.Also, toIno), FirstOpen: c.FirstOpen,
 		Speculative: c.Speculative, Direct: c.Direct, Changed: each(c.Changed, func(ino fs.Ino) uint64 { return uint64(ino) }),
 		Name: []byte(c.Name), Upgrade: each(c.Upgrade, toIno), WalkEntries: count(c.Walk.Entries),
-		WalkDirs: each(c.Walk.Dirs, toIno), Acknowledged: c.Acknowledged}
+		WalkDirs: each(c.Walk.Dirs, toIno), Acknowledged: c.Acknowledged, Compact: each(c.Compact, toIno)}
 }
 
 // returnLeases hands the leases in a reply to the client's caller. Only the reply of the successful
@@ -68,7 +68,8 @@ func withLeaseCall(ctx context.Context, request any) (context.Context, *fs.Lease
 		Open: each(wish.GetOpen(), fromIno), Also: each(wish.GetAlso(), fromIno), FirstOpen: wish.GetFirstOpen(),
 		Speculative: wish.GetSpeculative(), Direct: wish.GetDirect(), Changed: each(wish.GetChanged(), fromIno),
 		Name: string(wish.GetName()), Upgrade: each(wish.GetUpgrade(), fromIno), Acknowledged: wish.GetAcknowledged(),
-		Walk: fs.Walk{Entries: int(wish.GetWalkEntries()), Dirs: each(wish.GetWalkDirs(), fromIno)}}
+		Compact: each(wish.GetCompact(), fromIno),
+		Walk:    fs.Walk{Entries: int(wish.GetWalkEntries()), Dirs: each(wish.GetWalkDirs(), fromIno)}}
 	return fs.WithLeases(ctx, c), c, nil
 }
 
@@ -214,7 +215,7 @@ func checkWish(w *metapb.Wish) error {
 	if w.GetPage() && w.GetWant() != uint32(fs.LeaseShared) {
 		return invalid("a lease request for a page with mode %d", w.GetWant())
 	}
-	if n := len(w.GetChanged()); n > fs.TxOpsMax {
+	if n := max(len(w.GetChanged()), len(w.GetCompact())); n > fs.TxOpsMax {
 		return fmt.Errorf("request refused: %d changed files, at most %d: %w", n, fs.TxOpsMax, fs.ErrTooLarge)
 	}
 	if n := len(w.GetOpen()); n > 2*fs.TxOpsMax {

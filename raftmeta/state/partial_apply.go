@@ -114,7 +114,9 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 				n.all, n.order = true, true // it is new, so it has no other entries
 			}
 		case *fs.Write:
-			p.countExtents(o.Ino, len(o.Extents))
+			for _, e := range o.Extents {
+				p.countExtents(o.Ino, 1+len(e.Data)/inlineBytesPerExtent)
+			}
 		case *fs.Clone:
 			p.countExtents(o.Dst, len(p.extents(o.Dst, o.DstOff, o.DstOff+o.Len)))
 		}

@@ -9,7 +9,12 @@ import (
 	"dfs/raftmeta/state/internal/record"
 )
 
-const fileExtentsMax = 64 << 10
+const (
+	fileExtentsMax = 64 << 10
+	// inlineBytesPerExtent is how much written inline data counts as one more extent. The cluster moves
+	// such data to blobs without telling the mount, whose copy must not grow with the file.
+	inlineBytesPerExtent = 256
+)
 
 // fileMap says which extents of a file are in a Partial: all that overlap the known ranges.
 type fileMap struct {

@@ -49,3 +49,24 @@ func TestCompaction_FreesTheSpaceOfDeadBytes(t *testing.T) {
 		mount.Sh(time.Minute, "sha256sum -c sum && test \"$(stat -c '%y %z %s' f)\" = \"$(cat before)\"")
 	}
 }
+
+func TestSmallSyncs_LeaveTheMetadataWithoutRoundsOfCompaction(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.StartCluster(t, 3, "--compact-every", "0")
+	c.Mount().Sh(time.Minute, "dd if=/dev/urandom of=log oflag=sync bs=5000 count=100 status=none; sha256sum log > sum")
+	harness.Eventually(t, time.Minute, func() error {
+		var e fs.Explanation
+		if err := json.Unmarshal([]byte(c.Dfs(c.Addrs(), "explain", "/log", "--json").Out), &e); err != nil {
+			return err
+		}
+		stored := 0
+		for _, b := range e.Blobs {
+			stored += int(b.Length)
+		}
+		if stored != 500_000 || len(e.Blobs) > 20 {
+			return errorf("%d bytes are in %d blobs", stored, len(e.Blobs))
+		}
+		return nil
+	})
+	c.Mount().Sh(time.Minute, "sha256sum -c sum")
+}

@@ -23,10 +23,6 @@ var pastFaults = []pastFault{
 		{"fs/vfs/journal/drop.go",
 			"linked[b.losers[op]] || containsAny(created, e.Changes) || containsAny(names, e.Names)", "containsAny(created, e.Changes)"},
 	}},
-	{"c072ab33", "an offload undoes the truncation of a closed file", []edit{
-		{"fs/vfs/writeback/setattr.go", "n, unlimited := w.Use(s.Ino), ctx",
-			"n, unlimited := w.useIfPresent(s.Ino), ctx\nif n == nil {\nreturn w.setattrInSteps(ctx, s)\n}"},
-	}},
 	{"c072ab33", "a file that has lost data is renamed without an error", []edit{
 		{"fs/vfs/writeback/naming.go", "lost := w.losses.ForRename(ino); lost != nil", "lost := error(nil); lost != nil"},
 	}},
@@ -45,17 +41,13 @@ var pastFaults = []pastFault{
 		{"fs/vfs/client/transact.go", "c.invalidateCommitted(tx.Ops, result)", "c.cache.InvalidateChanged(tx.Ops)"},
 		{"fs/vfs/client/transact.go", "c.invalidateCommitted(tx.ops, result)", ""},
 	}},
-	{"5366282f", "the pin of an offload counts as reported", []edit{
-		{"fs/vfs/session/pins.go", "p.addUncalled(ino, p.entry(ino))",
-			"if p.pins[ino] == nil {\np.pins[ino] = &pin{}\n}\np.pins[ino].users++"},
-	}},
 	{"e528b812", "the journal changes a file without a name", []edit{
 		{"fs/vfs/cache/apply.go", "slices.ContainsFunc(inos, c.isUnnamed)", "false"},
 	}},
 	{"15a6a60d", "the next session begins before the unsynced files are saved", []edit{
 		{"fs/vfs/client/session.go", "c.turnover.Lock()\n\t\ts := c.Session()\n\t\tc.turnover.Unlock()",
 			"if c.turnover.TryLock() {\nc.turnover.Unlock()\n} else {\nc.hooks.AwaitLosses = nil\n}\ns := c.Session()"},
-		{"fs/vfs/writeback/unsynced.go", "if !atRisk {", "if n.gone {\nu.HasGaps = false\nreturn u\n}\nif !atRisk {"},
+		{"fs/vfs/writeback/unsynced.go", "if !c.hasData() {", "if n.gone {\nu.HasGaps = false\nreturn u\n}\nif !c.hasData() {"},
 	}},
 	{"79cbe10a", "an extent stays in the cache when its layout is forgotten", []edit{
 		{"raftmeta/state/partial_apply.go", "p.files[i.Ino] = &fileMap{}", ""},

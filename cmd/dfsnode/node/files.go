@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"dfs/cmd/dfsmount/mount"
@@ -17,7 +18,7 @@ const (
 	filesCloseMax = 3 * time.Second  // to flush uploads when the node stops
 )
 
-// filesSession is the session of the HTTP front end with the cluster, which the compactor uses, too.
+// filesSession is the session of the HTTP front end with the cluster.
 // The first request opens it, so that an unused front end is not listed as a mount.
 type filesSession struct {
 	n      *Node
@@ -75,21 +76,23 @@ func (s *filesSession) enable(ctx context.Context) error {
 	return nil
 }
 
-// openSession opens a session like a mount, but uses this node's connections and its own disk.
 func (s *filesSession) openSession(ctx context.Context) (*mount.Client, error) {
-	n := s.n
-	c, err := mount.Open(ctx, mount.Config{
-		Hosts: n.transport.Addr(), Dir: fs.RestPath + string(n.dir.ID), WritePolicy: n.cfg.Placement,
+	c, err := s.n.openSession(ctx, fs.RestPath+string(s.n.dir.ID), s.n.log)
+	if err == nil {
+		c.CountBy(s.n.metrics.REST.Activity)
+	}
+	return c, err
+}
+
+// openSession opens a session like a mount, but uses this node's connections and its own disk.
+func (n *Node) openSession(ctx context.Context, path string, log *slog.Logger) (*mount.Client, error) {
+	return mount.Open(ctx, mount.Config{
+		Hosts: n.transport.Addr(), Dir: path, WritePolicy: n.cfg.Placement,
 		ReadPolicy: "p2c", Zone: n.cfg.Zone, DirtyMax: 64 << 20, FlushAge: time.Second, ConnectTimeout: filesConnect,
 		OpTimeout: filesOp, Insecure: n.cfg.Insecure,
-	}, mount.Deps{Version: n.deps.Version, Faults: n.deps.Faults, Logger: n.log, Dialer: n.transport.Dialer,
+	}, mount.Deps{Version: n.deps.Version, Faults: n.deps.Faults, Logger: log, Dialer: n.transport.Dialer,
 		OpenStore:    n.openPeer,
 		WriteThrough: true}) // a write is durable before the client gets the reply
-	if err != nil {
-		return nil, err
-	}
-	c.CountBy(n.metrics.REST.Activity)
-	return c, nil
 }
 
 func (s *filesSession) close() error {

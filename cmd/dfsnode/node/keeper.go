@@ -12,7 +12,6 @@ import (
 	"dfs/blob"
 	"dfs/blob/blobrpc"
 	"dfs/blob/catalog"
-	"dfs/blob/compact"
 	"dfs/blob/replica"
 	"dfs/blob/stripe"
 	"dfs/cmd/dfsnode/node/internal/datadir"
@@ -316,13 +315,4 @@ func committed(ctx context.Context, s *fs.Status, ask func(context.Context) (*fs
 			return 0, err
 		}
 	}
-}
-
-// runCompactor compacts the data of all files while this node leads, until ctx ends.
-func (n *Node) runCompactor(ctx context.Context) error {
-	if n.cfg.CompactEvery > 0 {
-		compact.New(compact.Config{Meta: n.meta, Every: n.cfg.CompactEvery, Logger: n.log,
-			Files: func(ctx context.Context) (compact.Files, error) { return n.files.get(ctx) }}).Run(ctx)
-	}
-	return nil
 }

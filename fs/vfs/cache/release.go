@@ -28,6 +28,7 @@ type Hooks struct {
 	// that.
 	FlushStores func(fs.Ino)
 	// Released is called just before a lease is released. It must neither block nor call the cache.
+	// It may be nil.
 	Released func(fs.Ino)
 }
 
@@ -255,7 +256,9 @@ func (rl *releaser) releaseDropped(inos []fs.Ino, last bool) (left []fs.Ino, cac
 			rl.cfg.Ledger.Leases.Remove(r.entry.record)
 		}
 		delete(rl.releasing, ino)
-		rl.hooks.Released(ino)
+		if rl.hooks.Released != nil {
+			rl.hooks.Released(ino)
+		}
 		if ack, ok := rl.holder.GiveBack(ino); ok {
 			rl.keepalives.queueRelease(ack, r.lazy)
 		}

@@ -14,6 +14,9 @@ import (
 const InlineBytesMax = 1 << 20
 
 const (
+	// inlineSyncBytes bounds the inline data of a flush that a program waits for. A small fsync then
+	// costs one commit, without a round trip to storage nodes. The leader moves the data there later.
+	inlineSyncBytes = 64 << 10
 	// inlinePiece is a size in bytes. Written data up to this size is stored in the metadata, even
 	// in a large file, because a separate blob on the storage nodes would cost more.
 	inlinePiece = 512
@@ -36,14 +39,15 @@ type attempt struct {
 	blob    *blob.Blob // nil if all data is inline
 	writes  int        // how many operations map data
 	longest uint64     // the longest range of a file that one of them maps, bytes
+
+	toCompact []fs.Ino // see fs.LeaseCall.Compact
 }
 
 type attemptPart struct {
 	*part
-	runs      []dirty.Segments // one for each Write operation
-	whole     bool             // the attempt completes the part
-	inline    bool             // the data goes into the transaction instead of a blob
-	toOffload bool             // the inline data must be offloaded later; see offload.go
+	runs   []dirty.Segments // one for each Write operation
+	whole  bool             // the attempt completes the part
+	inline bool             // the data goes into the transaction instead of a blob
 }
 
 // build returns the next attempt of a job: one blob with a new id, and the operations that map it.
@@ -53,7 +57,7 @@ func (c *committer) build(j *job) *attempt {
 	for _, op := range ops {
 		a.add(nil, op)
 	}
-	b := blobBuilder{id: j.session.NextBlob(), size: c.chooseInline(j, a.parts)}
+	b := blobBuilder{id: j.session.NextBlob(), size: c.chooseInline(j, a)}
 	for _, p := range a.parts {
 		for _, run := range p.runs {
 			a.add(p.part, &fs.Write{Ino: p.n.ino, Extents: b.extents(run, p.inline), Time: p.mtime,
@@ -61,7 +65,7 @@ func (c *committer) build(j *job) *attempt {
 			a.writes++
 			a.longest = max(a.longest, run.End()-run[0].Off)
 		}
-		if (p.whole || p.isOffload) && p.set != nil {
+		if p.whole && p.set != nil {
 			set := *p.set // encoding changes the copy, while readers look at the original
 			a.add(p.part, &set)
 		}
@@ -108,16 +112,18 @@ func (j *job) divide(a *attempt) bool {
 
 // chooseInline decides which parts are stored inline in the transaction. It returns the size of the
 // blob for the other parts.
-func (c *committer) chooseInline(j *job, parts []*attemptPart) (blobBytes int64) {
+func (c *committer) chooseInline(j *job, a *attempt) (blobBytes int64) {
 	all, left := j.sync && j.bytes <= c.inlineSyncMax(), int64(InlineBytesMax)
-	for _, p := range parts {
+	for _, p := range a.parts {
 		bytes := int64(0)
 		for _, run := range p.runs {
 			bytes += run.Bytes()
 		}
 		staysInline := c.staysInline(p.size, bytes)
 		if p.inline = (staysInline || all || p.small) && bytes <= left; p.inline {
-			p.toOffload, left = !staysInline, left-bytes
+			if left -= bytes; !staysInline {
+				a.toCompact = append(a.toCompact, p.n.ino)
+			}
 		} else {
 			blobBytes += bytes
 		}

@@ -21,7 +21,6 @@ type changes struct {
 	mtime      fs.Time        // of the last write, while something is unflushed
 	dirtiedAt  time.Time      // of the oldest dirty byte, or of pending
 	unreserved bool           // the dirty data has pages of a mapping, for which no space was reserved
-	offloading bool           // the dirty data is durable in the metadata already; see offload.go
 	// forTrash says that the file has a name, or has lost it with dirty changes that the trash needs.
 	forTrash bool
 }
@@ -74,19 +73,18 @@ func (c *changes) mergedAttr() fs.Attr {
 	a.Size = c.size()
 	// Unflushed data may replace what is mapped already. So this is an estimate, but never 0 if
 	// there are bytes.
-	a.Used = max(a.Used, min(a.Size, a.Used+uint64(c.bytesAtRisk())))
+	a.Used = max(a.Used, min(a.Size, a.Used+uint64(c.bytes())))
 	return a
 }
 
-// bytesAtRisk returns the size of the unflushed data, without what an offload only moves.
-func (c *changes) bytesAtRisk() (bytes int64) {
-	if !c.offloading {
-		bytes = c.dirty.Bytes()
-	}
+// hasData reports whether any bytes are unflushed, and not only attributes.
+func (c *changes) hasData() bool { return c.end() > 0 }
+
+// bytes returns the size of the unflushed data.
+func (c *changes) bytes() int64 {
+	bytes := c.dirty.Bytes()
 	for _, p := range c.inFlight {
-		if !p.isOffload {
-			bytes += p.segs.Bytes()
-		}
+		bytes += p.segs.Bytes()
 	}
 	return bytes
 }
@@ -94,7 +92,6 @@ func (c *changes) bytesAtRisk() (bytes int64) {
 // setPending merges s into pending. A chown can clear the setuid and setgid bits, so the merged
 // change holds the resulting mode.
 func (c *changes) setPending(s fs.Setattr) {
-	c.offloading = false
 	a := c.mergedAttr()
 	s.Apply(&a)
 	if earlier := c.pending; earlier != nil {

@@ -90,9 +90,6 @@ func (c *committer) committed(j *job, a *attempt, result *fs.TxResult) {
 		attrs[a.owners[op]] = r.Attr // the last operation on an inode has the newest attributes
 	}
 	for _, p := range a.parts {
-		if p.toOffload {
-			c.offloads.add(p.n.ino, p.runs, c.cfg.Now())
-		}
 		if !p.whole {
 			p.n.Observe(attrs[p.part])
 			p.committed = p.runs[len(p.runs)-1].End()
@@ -118,9 +115,7 @@ func (c *committer) refused(j *job, a *attempt, result *fs.TxResult) {
 		err = fs.ErrStale // the file was removed, and the leader has deleted the inode
 	}
 	p := a.owners[result.Failed]
-	if !p.isOffload {
-		c.log.Error("a write was refused and is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
-	}
+	c.log.Error("a write was refused and is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 	p.refused = true
 	j.failPart(p, err)
 	c.dropNamesOfLostData(j)
@@ -140,7 +135,7 @@ func (c *committer) failBlob(j *job, a *attempt, err error) {
 // finish ends a job. Its remaining parts and operations fail with err.
 func (c *committer) finish(j *job, err error) {
 	for _, p := range j.parts {
-		if err != errClosing && !p.isOffload {
+		if err != errClosing {
 			c.log.Error("a write is lost", "ino", p.n.ino, "bytes", p.segs.Bytes(), "err", err)
 		}
 		p.fail(err)
@@ -174,11 +169,6 @@ func (j *job) failPart(p *part, err error) {
 func (p *part) fail(err error) {
 	n := p.n
 	p.end(func() {
-		if p.isOffload {
-			n.w.log.Warn("synced data stays in the metadata, because it could not be moved to storage nodes",
-				"ino", n.ino, "err", err)
-			return
-		}
 		p.lost = err
 		n.reportLoss(err, len(p.segs) > 0, p.authors)
 		final := errors.Is(err, fs.ErrFenced) || errors.Is(err, fs.ErrClosed) || errors.Is(err, fs.ErrStale) ||

@@ -22,9 +22,8 @@ func (n *Inode) updateRecord() {
 	if !n.isDirty() {
 		n.w.losses.ClearAuthors(&n.authors)
 	}
-	unsynced := n.isDirty() && !n.offloading || slices.ContainsFunc(n.inFlight, func(p *part) bool { return !p.isOffload })
 	l := n.w.cfg.Ledger
-	if !unsynced {
+	if !n.unflushed() {
 		l.Changes.Remove(n.record)
 		n.record = nil
 		return
@@ -32,8 +31,7 @@ func (n *Inode) updateRecord() {
 	if n.record == nil {
 		n.record = l.AddChange(n.ino, true, false)
 	}
-	n.record.Content = len(n.dirty) > 0 && !n.offloading ||
-		slices.ContainsFunc(n.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.isOffload })
+	n.record.Content = n.hasData()
 }
 
 // InheritErrors takes over the losses of the process before, and adds the changes that it has not

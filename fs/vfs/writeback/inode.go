@@ -187,9 +187,7 @@ func (n *Inode) loseDirty(err error) {
 	if !n.isDirty() {
 		return
 	}
-	if !n.offloading {
-		n.reportLoss(err, len(n.dirty) > 0, n.authors)
-	}
+	n.reportLoss(err, len(n.dirty) > 0, n.authors)
 	n.dropDirty()
 }
 

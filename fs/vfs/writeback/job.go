@@ -77,7 +77,6 @@ type part struct {
 
 	unreserved bool // see changes.unreserved
 	refused    bool // by the leader
-	isOffload  bool // the data is in the metadata already, so a failure loses nothing
 }
 
 func newJob(s *session.Session) *job { return &job{session: s, done: make(chan struct{})} }

@@ -38,7 +38,8 @@ func (f *flusher) launch(inodes []*Inode, pick picker) { (&packer{f: f}).launch(
 // launchFor launches all dirty data of inodes for a request that waits for the flush. The jobs join
 // the request's trace. It returns all in-flight parts of the inodes, including earlier ones.
 func (f *flusher) launchFor(ctx context.Context, inodes ...*Inode) []*part {
-	return (&packer{f: f, parent: spans.Parent(ctx), sync: true}).launch(inodes, takeAll)
+	sync := len(inodes) == 1 || f.budget.InUse() <= inlineSyncBytes // many files fill a blob
+	return (&packer{f: f, parent: spans.Parent(ctx), sync: sync}).launch(inodes, takeAll)
 }
 
 // packer distributes the dirty data of inodes over jobs. It is used for one launch.
@@ -47,7 +48,7 @@ type packer struct {
 	set             *fs.Setattr     // follows the data of the only inode; nil once it is pending
 	origin          *session.Origin // of the request for set
 	parent          trace.SpanContext
-	sync            bool // a program waits for the flush
+	sync            bool // a program waits for the flush, so small data may be stored inline
 	keepJournalOpen bool // start journal jobs only if a data job must follow them
 
 	jobs  []*job // the new ones, which have data only
@@ -120,16 +121,15 @@ func (n *Inode) moveDirtyToJobs(pick picker, into func(bytes int64, size uint64)
 func (p *packer) jobFor(n *Inode, bytes int64, size uint64) *job {
 	f := p.f
 	pending := f.pendingJob(n.ino)
-	sync := p.sync && !n.offloading && f.cache.Flags(n.ino)&fs.AppendOnly == 0 // offloading replaces data
-	small := bytes == 0 || f.isSmall(size) || sync && bytes <= f.inlineSyncMax()
+	small := bytes == 0 || f.isSmall(size) || p.sync && bytes <= f.inlineSyncMax()
 	if pending != nil && small && (len(n.inFlight) == 0 || p.into == pending) && pending.acceptsData(bytes, journalDataMax) {
 		p.into = pending
 		return pending
 	}
 	p.into = nil // the rest of the file, and its attributes, must not overtake these bytes
-	if k := len(p.jobs); k == 0 || p.jobs[k-1].sync != sync || !p.jobs[k-1].fits(bytes, int64(f.cfg.BlobSize)) {
+	if k := len(p.jobs); k == 0 || !p.jobs[k-1].fits(bytes, int64(f.cfg.BlobSize)) {
 		j := newJob(f.client.Session())
-		j.sync, j.parent = sync, p.parent
+		j.sync, j.parent = p.sync, p.parent
 		p.jobs = append(p.jobs, j)
 	}
 	j := p.jobs[len(p.jobs)-1]
@@ -158,12 +158,7 @@ func (j *job) partOf(n *Inode, size uint64) *part {
 	if last := len(n.inFlight) - 1; last >= 0 {
 		j.after = append(j.after, n.inFlight[last].job)
 	}
-	p := &part{n: n, job: j, size: size, mtime: n.mtime, removes: n.removes, dirtiedAt: n.dirtiedAt,
-		isOffload: n.offloading}
-	if p.isOffload && n.pending != nil { // each transaction restores the mtime, because the next may fail
-		p.set = n.pending
-		j.ops++
-	}
+	p := &part{n: n, job: j, size: size, mtime: n.mtime, removes: n.removes, dirtiedAt: n.dirtiedAt}
 	n.w.losses.AddAuthors(&p.authors, n.authors...)
 	j.parts, n.inFlight = append(j.parts, p), append(n.inFlight, p)
 	return p

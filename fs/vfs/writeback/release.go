@@ -15,7 +15,6 @@ func (w *Writer) releaseSoon(inos []fs.Ino) {
 			w.ifInUse(ino, (*Inode).MarkKnown)
 		}
 		left := w.releaseClean(inos)
-		w.offloadForRelease(left)
 		if len(left) > 0 && w.CommitJournal(w.life, left...) == nil { // one transaction for all
 			left = w.releaseClean(left)
 		}
@@ -53,9 +52,6 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 			}
 			continue
 		}
-		if w.offloads.has(ino) {
-			n.redirty(w.life)
-		}
 		if _, err := n.flush(w.life); err != nil {
 			w.log.Warn("what another mount waits for cannot be flushed yet", "ino", ino, "err", err)
 			_ = wait.Sleep(w.life)
@@ -66,8 +62,7 @@ func (w *Writer) flushAndRelease(ino fs.Ino) {
 	}
 }
 
-// isClean reports whether an inode has no data to flush or offload.
-func (w *Writer) isClean(ino fs.Ino) bool { return !w.offloads.has(ino) && !w.IsUnflushed(ino) }
+func (w *Writer) isClean(ino fs.Ino) bool { return !w.IsUnflushed(ino) }
 
 // Progress implements client.Hooks.Flushed. The number grows while data is flushed for other
 // mounts, and is 0 if no lease is being released. It counts all flushes, because older data uses

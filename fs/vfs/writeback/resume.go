@@ -24,7 +24,6 @@ const (
 func (w *Writer) ReleaseClean(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, releaseCleanMax)
 	defer cancel()
-	w.offloads.clear() // other mounts may have changed these files
 	inos := w.cache.Leased()
 	for _, ino := range inos {
 		w.ifInUse(ino, (*Inode).MarkKnown)

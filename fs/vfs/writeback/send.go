@@ -56,6 +56,7 @@ func (c *committer) leasesFor(j *job, a *attempt) fs.LeaseCall {
 		return p.n.HasHadStores() && c.cache.IsBecomingShared(p.n.ino)
 	})
 	call := fs.LeaseCall{Stray: lowered || !c.cache.AllExclusive(journal.InosOf(a.ops...)...), Changed: a.losingCapabilities()}
+	call.Compact = a.toCompact
 	call.Acknowledged = a.applied > 0 || slices.ContainsFunc(a.parts, func(p *attemptPart) bool { return !p.unreserved })
 	if call.Stray { // data of a mapping goes to the leader before other mounts have dropped their pages
 		for _, p := range a.parts {

@@ -19,11 +19,11 @@ func (w *Writer) Setattr(ctx context.Context, s fs.Setattr, held bool) (fs.Attr,
 	defer n.Release()
 	ctx, cancel := lazycontext.WithTimeout(ctx, w.cfg.OpTimeout)
 	defer cancel()
-	if err := n.Lock(ctx); err != nil { // also of a closed file, or an offload could undo the change
+	if err := n.Lock(ctx); err != nil {
 		return fs.Attr{}, err
 	}
 	defer n.Unlock()
-	if n.Attr().Ino == 0 && !n.IsUnflushed() { // the file is closed, and no offload has begun
+	if n.Attr().Ino == 0 && !n.IsUnflushed() { // the file is closed
 		return w.setattrInSteps(unlimited, s)
 	}
 	if _, cached := w.cache.Cached(s.Ino); !cached && held && n.IsUnflushed() { // the result has all attributes
@@ -81,7 +81,7 @@ func (n *Inode) truncateDirty(ctx context.Context, s fs.Setattr) (a fs.Attr, don
 	defer n.mu.Unlock()
 	w := n.w
 	flushed, _, ok := w.cache.Attr(n.ino)
-	if !ok || !w.cache.Holds(n.ino, fs.LeaseExclusive) || !w.mayJournal() || n.offloading || len(n.inFlight) > 0 ||
+	if !ok || !w.cache.Holds(n.ino, fs.LeaseExclusive) || !w.mayJournal() || len(n.inFlight) > 0 ||
 		max(flushed.Size, n.attr.Size) > s.Size || s.Size == 0 || !n.dirty.Has(s.Size-1) {
 		return fs.Attr{}, false
 	}

@@ -167,7 +167,7 @@ func (t *inodeTable) HasLostCapabilities(ino fs.Ino) (lost bool) {
 func (t *inodeTable) UnflushedBytes() (bytes int64) {
 	for _, n := range t.dirty.all() {
 		n.mu.Lock()
-		bytes += n.bytesAtRisk()
+		bytes += n.bytes()
 		n.mu.Unlock()
 	}
 	return bytes

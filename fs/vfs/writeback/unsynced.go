@@ -97,9 +97,7 @@ func (n *Inode) copyUnsynced() Unsynced {
 		layouts = nil
 	}
 	u := Unsynced{Attr: c.mergedAttr(), Committed: c.attr.Size, Layouts: layouts, HasGaps: n.w.losses.IsIncomplete(n.ino)}
-	atRisk := len(c.dirty) > 0 && !c.offloading ||
-		slices.ContainsFunc(c.inFlight, func(p *part) bool { return len(p.segs) > 0 && !p.isOffload })
-	if !atRisk {
+	if !c.hasData() {
 		u.Attr.Size = u.Committed // without the bytes of a write that has not returned
 		return u
 	}

@@ -227,7 +227,6 @@ func (wr *write) addDirty(p []byte, off uint64, by losses.Job) (cost int64, full
 	}
 	n.unreserved = len(n.dirty) > 0 && n.unreserved || wr.session == nil && n.w.client.Nodes.Limited()
 	cost, full = n.dirty.Write(off, p, n.w.cfg.BlobSize)
-	n.offloading = false
 	n.noteModified(fs.TimeOf(now))
 	n.removePrivileges(wr.removes)
 	n.w.losses.AddAuthors(&n.authors, by)

@@ -2,7 +2,6 @@ package writeback
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -62,7 +61,7 @@ type Config struct {
 }
 
 // Writer has the unflushed changes of one mount. Its methods may be called from any goroutine.
-// Writer itself accepts operations, offloads data and flushes before leases are released. Each part
+// Writer itself accepts operations, and flushes before leases are released. Each part
 // uses only the parts above it in this list.
 //
 // Locks are taken in this order: leases (client.Acquire), operation locks (Inode.Lock),
@@ -85,11 +84,10 @@ type shared struct {
 	life   context.Context // ends when the mount stops flushing
 	log    *slog.Logger
 
-	losses   *losses.Table
-	journal  journalJobs
-	offloads offloads
-	budget   *dirty.Budget
-	uplink   *uplink.Meter
+	losses  *losses.Table
+	journal journalJobs
+	budget  *dirty.Budget
+	uplink  *uplink.Meter
 }
 
 // New returns a Writer, and sets the hooks of the cache. The caller must run FlushLoop.
@@ -98,7 +96,7 @@ func New(cfg Config) *Writer {
 		cfg.Ledger = ledger.Private()
 	}
 	s := &shared{cfg: cfg, client: cfg.Client, cache: cfg.Cache, tasks: cfg.Tasks, life: cfg.Tasks.Context(),
-		log: cfg.Logger, offloads: offloads{files: map[fs.Ino]*offload{}}, budget: dirty.NewBudget(cfg.DirtyMax)}
+		log: cfg.Logger, budget: dirty.NewBudget(cfg.DirtyMax)}
 	s.uplink = uplink.New(cfg.DirtyMax, s.budget.SetMax)
 	w := &Writer{shared: s}
 	w.inodeTable = &inodeTable{w: w, inUse: map[fs.Ino]*Inode{}, dirty: dirtySet{inodes: map[*Inode]struct{}{}}}
@@ -106,19 +104,8 @@ func New(cfg Config) *Writer {
 	w.committer = &committer{shared: s, inodes: w.inodeTable, stages: make(chan struct{}, stagesMax)}
 	w.flusher = &flusher{shared: s, inodes: w.inodeTable, committer: w.committer}
 	w.space = &reserver{shared: s, flusher: w.flusher, table: reservation.New(), slots: semaphore.NewWeighted(reserveSlotsMax)}
-	w.cache.SetHooks(cache.Hooks{Release: w.releaseSoon, IsOpen: w.isOpen, IsClean: w.isClean, FlushStores: w.flushStores,
-		Released: func(ino fs.Ino) { w.offloads.remove(ino) }})
+	w.cache.SetHooks(cache.Hooks{Release: w.releaseSoon, IsOpen: w.isOpen, IsClean: w.isClean, FlushStores: w.flushStores})
 	return w
-}
-
-// FlushForClose flushes everything, and moves the data of small fsyncs to storage nodes.
-func (w *Writer) FlushForClose(ctx context.Context) error {
-	err := w.flushAll(ctx)
-	if inos := w.offloads.due(w.cfg.Now().Add(offloadAge)); len(inos) > 0 {
-		w.offload(ctx, inos...)
-		err = errors.Join(err, w.flushAll(ctx))
-	}
-	return err
 }
 
 // Stop stops Config.Tasks, so that no further change is accepted and no flush begins. Config.Rescue
@@ -143,7 +130,6 @@ func (w *Writer) EndSession(end func() bool) {
 		n.loseDirty(fs.ErrFenced)
 		w.doomed = append(w.doomed, n.jobs()...)
 	}
-	w.offloads.clear() // other mounts may change the files from now on
 	w.cache.LoseAll()
 	w.journal.close()
 	if j := w.journal.takeClosed(); j != nil { // the job fails, and reports its operations as lost
@@ -168,10 +154,10 @@ func (w *Writer) AwaitLosses() {
 // isSmall reports whether a file of some size keeps its data in the metadata.
 func (s *shared) isSmall(size uint64) bool { return size <= uint64(max(s.cfg.InlineMax, 0)) }
 
-// inlineSyncMax returns inlineSyncBytes, or 0 if an offload would do harm: it needs space for a
-// second copy, and gives the file a new Version.
+// inlineSyncMax returns inlineSyncBytes, or 0 if the leader could not move such data to storage nodes
+// soon. That needs space for a second copy.
 func (s *shared) inlineSyncMax() int64 {
-	if s.cfg.InlineMax < 0 || s.cfg.WriteThrough || s.client.Nodes.Tight() {
+	if s.cfg.InlineMax < 0 || s.cfg.WriteThrough || s.client.Nodes.Tight() || !s.client.Nodes.Compacts() {
 		return 0
 	}
 	return inlineSyncBytes
@@ -195,12 +181,20 @@ func addsNameWithoutClose(op fs.Op) bool {
 
 // FlushLoop flushes what is old enough, until ctx ends.
 func (w *Writer) FlushLoop(ctx context.Context) {
-	retry.Every(ctx, max(w.cfg.FlushAge/4, time.Millisecond), func() {
-		w.flushOld()
-		if due := w.offloads.due(w.cfg.Now()); len(due) > 0 {
-			ctx, cancel := context.WithTimeout(ctx, w.cfg.FlushAge) // a busy file must not hold up all flushes
-			defer cancel()
-			w.offload(ctx, due...)
-		}
-	})
+	retry.Every(ctx, max(w.cfg.FlushAge/4, time.Millisecond), w.flushOld)
 }
+
+// FlushForClose flushes everything.
+//
+// Deprecated: Use Commit.
+func (w *Writer) FlushForClose(ctx context.Context) error { return w.Commit(ctx) }
+
+// Offload does nothing.
+//
+// Deprecated: The leader moves the data of small fsyncs to storage nodes.
+func (w *Writer) Offload(context.Context, fs.Ino) {}
+
+// OffloadIfFull does nothing.
+//
+// Deprecated: The leader moves the data of small fsyncs to storage nodes.
+func (w *Writer) OffloadIfFull(context.Context, fs.Ino) {}

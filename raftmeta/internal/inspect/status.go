@@ -73,6 +73,7 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
 		s.Sessions = nil // a caller that sees only some files must not see other mounts
 	}
+	s.Sessions = slices.DeleteFunc(s.Sessions, func(s fs.SessionStatus) bool { return s.Mount.Path == fs.CompactorPath })
 	slices.SortFunc(s.Sessions, func(a, b fs.SessionStatus) int { return int(a.ID) - int(b.ID) })
 	if _, l, members := in.n.Leading(); l != nil && s.Level < state.NewestLevel {
 		s.LevelHeldBy = members.LevelHeldBy(s.Level)

@@ -123,11 +123,17 @@ func (c *Cluster) elect(number uint64) {
 	t.ctx, t.end = context.WithCancel(c.life)
 	t.leader = Must(leader.New(t.ctx, number, t, leader.Config{Operation: operationTimeout, Retry: 600 * time.Millisecond,
 		NodesInterval: time.Second, Reap: 2 * time.Second, Steps: 400 * time.Millisecond, Trash: c.cfg.Trash,
-		Logger: c.Logger("led")}))
+		Backlog: backlog{}, Logger: c.Logger("led")}))
 	c.term = t
 	go t.leader.Run()
 	go t.replicate()
 }
+
+// backlog has no room in one of seven seconds. The plan's steps of compaction move the inline data.
+type backlog struct{}
+
+func (backlog) Add(*fs.Write) {}
+func (backlog) HasRoom() bool { return time.Now().Unix()%7 != 3 }
 
 // Failover replaces the leader. The seed chooses how many of its pending proposals are committed,
 // when it notices that it is deposed, and when the next leader is elected.

@@ -46,7 +46,6 @@ var routes = map[string]string{
 	"cache.(*Cache).BeginDecision":               "route decided by the leader",
 	"writeback.(*Inode).interruptible":           "route direct write",
 	"writeback.(*Inode).WriteStores":             "route mapped stores",
-	"writeback.(*Inode).redirty":                 "route offload",
 	"writeback.(*journalJobs).uncommittedInodes": "route reservations returned",
 	"writeback.(*Inode).packIntoOpenJob":         "route data with its new name",
 	"writeback.(*committer).dropOps":             "route dropped operations",
