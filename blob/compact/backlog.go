@@ -16,9 +16,12 @@ import (
 )
 
 const (
-	// backlogAge is how long data stays in a Backlog, unless there is enough for a blob. Much of it is
+	// backlogAge is how long data stays in a Backlog, unless that has backlogDue bytes. Much of it is
 	// overwritten or deleted in that time.
 	backlogAge = 5 * time.Second
+	backlogDue = 4 << 20
+	// lastMoveMax is how long the last move may delay the end of Run.
+	lastMoveMax = 2 * time.Second
 	// backlogMax is the size in bytes at which a Backlog has no more room.
 	backlogMax = 32 << 20
 	// backlogRangesMax bounds the memory of a Backlog if mounts ignore that it has no room.
@@ -28,7 +31,7 @@ const (
 // Backlog lists the data that small fsyncs have put into the metadata, and moves it to blobs. It
 // implements leader.Backlog. Its methods may be called from any goroutine.
 type Backlog struct {
-	begun, filled chan struct{} // have a token when there is some data, and enough for a blob
+	begun, filled chan struct{} // have a token when there is some data, and backlogDue bytes
 
 	mu     sync.Mutex
 	ranges []fileRange // in the order of their commits
@@ -63,7 +66,7 @@ func (b *Backlog) notify() {
 	if b.bytes > 0 {
 		broadcast.Notify(b.begun)
 	}
-	if b.bytes >= fs.BlobMax {
+	if b.bytes >= backlogDue {
 		broadcast.Notify(b.filled)
 		return
 	}
@@ -80,7 +83,7 @@ func (b *Backlog) HasRoom() bool {
 	return b.bytes < backlogMax
 }
 
-// Run moves the listed data until ctx ends, also when its node does not lead any more. It uses the
+// Run moves the listed data until ctx ends, and once more then. Its node need not lead. It uses the
 // Meta, Files and Logger of cfg. Only one Run may be active.
 func (b *Backlog) Run(ctx context.Context, cfg Config) {
 	for failing := false; b.awaitDue(ctx); {
@@ -91,6 +94,11 @@ func (b *Backlog) Run(ctx context.Context, cfg Config) {
 		if failing = err != nil; failing {
 			_ = retry.Sleep(ctx, backlogAge) // awaitDue notices the end of ctx
 		}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastMoveMax)
+	defer cancel()
+	if err := b.moveAll(ctx, cfg); err != nil {
+		cfg.Logger.Info("some synced data stays in the metadata, because this node stops", "err", err)
 	}
 }
 
@@ -130,10 +138,7 @@ func moveInline(ctx context.Context, cfg Config, ranges []fileRange) error {
 		byFile[r.ino] = append(byFile[r.ino], r.Range)
 	}
 	p := plan{full: func(batch []state.MappedExtent) error {
-		files, err := cfg.Files(ctx)
-		if err == nil {
-			_, err = files.Repack(ctx, batch)
-		}
+		_, err := repackByPolicy(ctx, cfg, batch)
 		return err
 	}}
 	for _, ino := range slices.Sorted(maps.Keys(byFile)) {

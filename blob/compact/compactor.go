@@ -179,11 +179,37 @@ func (c *Compactor) repack(ctx context.Context, batch []state.MappedExtent) (uin
 	if err != nil || len(batch) == 0 {
 		return 0, err
 	}
-	files, err := c.cfg.Files(ctx)
+	return repackByPolicy(ctx, c.cfg, batch)
+}
+
+// repackByPolicy moves a batch to one blob for each policy of its files. A shared blob would get the
+// zones of all of them.
+func repackByPolicy(ctx context.Context, cfg Config, batch []state.MappedExtent) (used uint64, err error) {
+	lists := map[fs.Policy][]state.MappedExtent{}
+	err = cfg.Meta.Local(func(v state.View, _ uint64) (err error) {
+		var policy fs.Policy
+		for i, e := range batch {
+			if i == 0 || e.Ino != batch[i-1].Ino {
+				if policy, err = v.FilePolicy(e.Ino); err != nil {
+					return fmt.Errorf("read the policy of inode %d: %w", e.Ino, err)
+				}
+			}
+			lists[policy] = append(lists[policy], e)
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	files, err := cfg.Files(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("open a session to move file data: %w", err)
 	}
-	return files.Repack(ctx, batch)
+	for _, list := range lists {
+		moved, failed := files.Repack(ctx, list)
+		used, err = used+moved, cmp.Or(err, failed)
+	}
+	return used, err
 }
 
 // readSize returns how many bytes are read to copy a batch. Storage nodes read whole chunks, to verify

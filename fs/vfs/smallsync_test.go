@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,8 +54,12 @@ func compactingWorld(t *testing.T) (*world, *mount) {
 	backlog := compact.NewBacklog()
 	w := newWorld(t, memleader.Config{Backlog: backlog})
 	node := w.mount(t, Config{WriteThrough: true})
-	go backlog.Run(t.Context(), compact.Config{Meta: localMeta{w.meta}, Logger: slog.New(slog.DiscardHandler),
-		Files: func(context.Context) (compact.Files, error) { return node.FS, nil }})
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		backlog.Run(t.Context(), compact.Config{Meta: localMeta{w.meta}, Logger: slog.New(slog.DiscardHandler),
+			Files: func(context.Context) (compact.Files, error) { return node.FS, nil }})
+	})
 	return w, node
 }
 
@@ -129,6 +134,9 @@ func TestSmallSync_GoesToStorageNodesWhileTheLeaderIsBehind(t *testing.T) {
 			}
 		}
 		overwrite(512, 0)
+		if layout, _, _ := m.cache.Layout(h.Ino(), fs.Range{To: 1}); layout == nil {
+			t.Error("the mount has forgotten a small layout, which a rescue would need")
+		}
 		w.wantInlineLater(t, h, 64<<10)
 		overwrite(1, 64<<10)
 		node.sw.set("stage", nil)
@@ -182,5 +190,29 @@ func TestSmallSync_AMoveUndoesNoChange(t *testing.T) {
 		close(move.open)
 		w.wantInlineLater(t, h, 0)
 		h.mustBe(t, content[:99_000])
+	})
+}
+
+func TestSmallSync_FilesWithDifferentPoliciesShareNoBlob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, node := compactingWorld(t)
+		m := w.leased(t, Config{})
+		dir := m.mkdir(fs.RootIno, "p")
+		if err := errors.Join(m.Sync(ctxT(t)), w.meta.SetPolicy("/p", fs.Policy{Replicas: 1})); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		m.stored("a", pattern(1, 20_000))
+		_, h, err := m.Create(ctxT(t), Caller{}, dir, "b", 0o644, rw)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer h.Release()
+		h.mustWrite(t, pattern(2, 20_000), 0)
+		h.mustFlush(t)
+		m.stored("c", pattern(3, 20_000))
+		if w.wantInlineLater(t, h, 0); node.sw.count("stage") != 2 {
+			t.Errorf("%d blobs for two policies", node.sw.count("stage"))
+		}
 	})
 }

@@ -144,7 +144,7 @@ func (t *sessionTable) awaitAll(ctx context.Context, confirmed func(*session) bo
 		t.mu.Lock()
 		all, closed, heard := true, t.closed, t.confirmation.Next()
 		for _, e := range t.sessions {
-			all = all && (e.presence != present || confirmed(e))
+			all = all && (e.presence != present || e.mount.Path == fs.CompactorPath || confirmed(e))
 		}
 		t.mu.Unlock()
 		if closed {

@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"math"
 
 	"dfs/fs"
 	"dfs/raftmeta/state/internal/record"
@@ -114,11 +115,9 @@ func (p *Partial) run(ops []fs.Op, blobs []fs.BlobInfo, extentsMax int) ([]fs.Re
 				n.all, n.order = true, true // it is new, so it has no other entries
 			}
 		case *fs.Write:
-			for _, e := range o.Extents {
-				p.countExtents(o.Ino, 1+len(e.Data)/inlineBytesPerExtent)
-			}
+			p.countExtents(o.Ino, o.Extents)
 		case *fs.Clone:
-			p.countExtents(o.Dst, len(p.extents(o.Dst, o.DstOff, o.DstOff+o.Len)))
+			p.countExtents(o.Dst, p.extents(o.Dst, o.DstOff, o.DstOff+o.Len))
 		}
 	}
 	return results, nil
@@ -134,13 +133,24 @@ func (p *Partial) limit(i *record.Inode) {
 	}
 }
 
-// countExtents notes that a file has got so many more extents, perhaps.
-func (p *Partial) countExtents(ino fs.Ino, n int) {
-	if m := p.files[ino]; m != nil {
-		if m.extents += n; m.extents > fileExtentsMax {
+// countExtents notes that a file has got some extents, and forgets a layout that has become too large.
+func (p *Partial) countExtents(ino fs.Ino, added []fs.Extent) {
+	m := p.files[ino]
+	if m == nil {
+		return
+	}
+	if m.extents += weigh(added); m.extents > fileExtentsMax { // but many may have replaced each other
+		if m.extents = weigh(p.extents(ino, 0, math.MaxUint64)); m.extents > fileExtentsMax/2 {
 			p.ForgetLayout(ino)
 		}
 	}
+}
+
+func weigh(list []fs.Extent) (extents int) {
+	for i := range list {
+		extents += 1 + len(list[i].Data)/inlineBytesPerExtent
+	}
+	return extents
 }
 
 func appliesLocally(op fs.Op) bool {

@@ -193,6 +193,26 @@ func (v View) PayersOfAddition(of *fs.Addition) (tree fs.Ino, list []Payer, err 
 	return i.Tree, list, nil
 }
 
+// FilePolicy returns the policy that a new blob gets from a file: the zero Policy if the file is gone.
+func (v View) FilePolicy(ino fs.Ino) (fs.Policy, error) {
+	i, err := record.ReadInode(v.r, ino)
+	if err != nil || i == nil {
+		return fs.Policy{}, err
+	}
+	return record.ResultingPolicy(func(fn func(*record.Account) error) error {
+		for tree := i.Tree; tree != 0; {
+			a, err := record.ReadAccount(v.r, record.TreeKey(tree))
+			if err == nil {
+				tree, err = a.Outer, fn(a)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 // Statfs returns the free and total space as seen from an inode: those of the cluster, or of the
 // enclosing quota tree with the least space left. Bytes and inodes are looked at separately.
 func (v View) Statfs(ino fs.Ino, whole fs.Statfs) (fs.Statfs, error) {

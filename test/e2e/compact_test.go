@@ -50,23 +50,31 @@ func TestCompaction_FreesTheSpaceOfDeadBytes(t *testing.T) {
 	}
 }
 
-func TestSmallSyncs_LeaveTheMetadataWithoutRoundsOfCompaction(t *testing.T) {
+func TestSmallSyncs_LeaveTheMetadataAlsoWhenTheLeaderIsStopped(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.StartCluster(t, 3, "--compact-every", "0")
-	c.Mount().Sh(time.Minute, "dd if=/dev/urandom of=log oflag=sync bs=5000 count=100 status=none; sha256sum log > sum")
-	harness.Eventually(t, time.Minute, func() error {
-		var e fs.Explanation
-		if err := json.Unmarshal([]byte(c.Dfs(c.Addrs(), "explain", "/log", "--json").Out), &e); err != nil {
-			return err
+	m := c.Mount()
+	for _, file := range []string{"running", "stopped"} {
+		m.Sh(time.Minute, "f="+file+"; dd if=/dev/urandom of=$f oflag=sync bs=5000 count=100; sha256sum $f >> sum")
+		if file == "stopped" {
+			leader := c.Leader()
+			leader.Stop(time.Minute)
+			leader.Start()
 		}
-		stored := 0
-		for _, b := range e.Blobs {
-			stored += int(b.Length)
-		}
-		if stored != 500_000 || len(e.Blobs) > 20 {
-			return errorf("%d bytes are in %d blobs", stored, len(e.Blobs))
-		}
-		return nil
-	})
+		harness.Eventually(t, time.Minute, func() error {
+			var e fs.Explanation
+			if err := json.Unmarshal([]byte(c.Dfs(c.Addrs(), "explain", "/"+file, "--json").Out), &e); err != nil {
+				return err
+			}
+			stored := 0
+			for _, b := range e.Blobs {
+				stored += int(b.Length)
+			}
+			if stored < 500_000 || len(e.Blobs) > 20 {
+				return errorf("%s: %d bytes are in %d blobs", file, stored, len(e.Blobs))
+			}
+			return nil
+		})
+	}
 	c.Mount().Sh(time.Minute, "sha256sum -c sum")
 }

@@ -4,47 +4,51 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
+	"time"
 
 	"dfs/blob/compact"
 	"dfs/fs"
+	"dfs/fs/vfs"
+	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
 )
 
 // compaction moves file data to new blobs; see package compact.
 type compaction struct {
-	n       *Node
-	backlog *compact.Backlog
+	n     *Node
+	blobs vfs.Blobs
 }
 
-func (c compaction) config() compact.Config {
-	return compact.Config{Meta: c.n.meta, Every: c.n.cfg.CompactEvery, Logger: c.n.log,
+// run compacts the data of all files while this node leads, and moves its backlog, until ctx ends.
+func (c compaction) run(ctx context.Context) {
+	cfg := compact.Config{Meta: c.n.meta, Every: c.n.cfg.CompactEvery, Logger: c.n.log,
 		Files: func(context.Context) (compact.Files, error) { return c, nil }}
-}
-
-// runRounds compacts the data of all files while this node leads, until ctx ends.
-func (c compaction) runRounds(ctx context.Context) error {
-	if c.n.cfg.CompactEvery > 0 {
-		compact.New(c.config()).Run(ctx)
+	var rounds sync.WaitGroup
+	defer rounds.Wait()
+	if cfg.Every > 0 {
+		rounds.Go(func() { compact.New(cfg).Run(ctx) })
 	}
-	return nil
-}
-
-// runBacklog moves the data of small fsyncs out of the metadata, until ctx ends.
-func (c compaction) runBacklog(ctx context.Context) error {
-	c.backlog.Run(ctx, c.config())
-	return nil
+	c.n.backlog.Run(ctx, cfg)
 }
 
 // Repack implements compact.Files. Each call has its own session, so an idle node has none.
-func (c compaction) Repack(ctx context.Context, list []state.MappedExtent) (uint64, error) {
-	client, err := c.n.openSession(ctx, fs.CompactorPath, slog.New(slog.DiscardHandler)) // the caller logs errors
-	if err != nil {
-		return 0, fmt.Errorf("open a session to move file data: %w", err)
-	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), filesCloseMax)
+func (c compaction) Repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
+	cfg := vfs.Config{Cluster: c.n.ring.Cluster(), OpTimeout: filesOp, WriteThrough: true,
+		Mount:  fs.Mount{Host: string(c.n.dir.ID), Path: fs.CompactorPath, Version: c.n.deps.Version},
+		Logger: slog.New(slog.DiscardHandler)} // the caller logs errors
+	err = c.n.peers.AtLeader(cfg.Cluster, filesOp, func(meta *metarpc.Client) error {
+		opening, cancel := context.WithTimeout(ctx, filesConnect)
 		defer cancel()
-		_ = client.Close(ctx) // nothing is unflushed, and the leader ends a session that is left
-	}()
-	return client.FS.Repack(ctx, list)
+		files, err := vfs.New(opening, cfg, meta, c.blobs)
+		if err != nil {
+			return fmt.Errorf("open a session to move file data: %w", err)
+		}
+		used, err = files.Repack(ctx, list)
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = files.Close(closing) // nothing is unflushed, and the leader ends a session that is left
+		return err
+	})
+	return used, err
 }

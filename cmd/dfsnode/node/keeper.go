@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,8 +40,8 @@ type keeperHost struct {
 	members atomic.Pointer[balance.Balancer] // has the list of nodes; nil before the node is a member
 }
 
-// run runs the keeper, which commits, repairs and deletes blobs, until ctx ends. It first
-// waits until the node agrees with its cluster, and has the cluster's configuration.
+// run runs the keeper, which commits, repairs and deletes blobs, and compaction, until ctx ends.
+// It first waits until the node agrees with its cluster, and has the cluster's configuration.
 func (kh *keeperHost) run(ctx context.Context) (err error) {
 	n := kh.n
 	if err := n.meta.WaitAgreed(ctx); err != nil {
@@ -87,6 +88,9 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, keeper.Close()) }()
 	kh.running.Store(keeper)
+	var compacting sync.WaitGroup
+	defer compacting.Wait()
+	compacting.Go(func() { compaction{n, set}.run(ctx) })
 	kh.feed(ctx, keeper, b)
 	return ctx.Err()
 }

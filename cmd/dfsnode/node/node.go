@@ -79,12 +79,12 @@ type Node struct {
 	blobsNow  atomic.Pointer[blobrpc.Server] // nil before the node serves
 	metrics   *nodemetrics.Metrics
 
-	member     *membership
-	keeper     *keeperHost
-	certs      *certificates
-	http       *httpPorts
-	files      *filesSession
-	compaction compaction
+	member  *membership
+	keeper  *keeperHost
+	certs   *certificates
+	http    *httpPorts
+	files   *filesSession
+	backlog *compact.Backlog
 
 	bound     chan struct{} // closed by bind
 	cluster   string        // the id; set by bind
@@ -107,7 +107,7 @@ func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 		failures: make(chan error, 8), bound: make(chan struct{})}
 	n.member, n.keeper, n.http = &membership{n: n}, &keeperHost{n: n}, &httpPorts{n: n}
 	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
-	n.compaction = compaction{n, compact.NewBacklog()}
+	n.backlog = compact.NewBacklog()
 	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
 	defer func() {
 		if err != nil {
@@ -146,8 +146,6 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.member.watchOldCluster(ctx) })
 	g.Go(func() error { return n.member.run(ctx) })
 	g.Go(n.onceBound(ctx, n.keeper.run))
-	g.Go(n.onceBound(ctx, n.compaction.runRounds))
-	g.Go(n.onceBound(ctx, n.compaction.runBacklog))
 	return g.Wait()
 }
 
