@@ -239,7 +239,7 @@ func TestSilentSession_EndsWhenSomebodyNeedsWhatItHolds(t *testing.T) {
 		"a reservation of a new leader": {func(s *scene) { s.limitInodes(100); restarted(s) },
 			func(s *scene) { s.other.reserve(s.dir, fs.Usage{Inodes: 1}) }},
 	} {
-		for after, patience := range map[time.Duration]time.Duration{0: expiry, absence: 100 * time.Millisecond} {
+		for after, waitMax := range map[time.Duration]time.Duration{0: expiry, absence: 100 * time.Millisecond} {
 			t.Run(name+" after "+after.String(), func(t *testing.T) {
 				inScene(t, func(t *testing.T, s *scene) {
 					test.holds(s)
@@ -250,7 +250,7 @@ func TestSilentSession_EndsWhenSomebodyNeedsWhatItHolds(t *testing.T) {
 					}
 					began := time.Now()
 					test.needs(s)
-					if took := time.Since(began); took > patience || time.Since(asleep) < timeout {
+					if took := time.Since(began); took > waitMax || time.Since(asleep) < timeout {
 						t.Errorf("the call took %v", took)
 					}
 					s.wantGivenWay(s.laptop)
@@ -302,7 +302,7 @@ func TestSilentSession_SurvivesWhatDoesNotNeedIt(t *testing.T) {
 			s.restart()
 		}, func(s *scene) { s.chmod(s.file) }},
 	} {
-		for after, patience := range map[time.Duration]time.Duration{0: expiry, absence: 0} {
+		for after, waitMax := range map[time.Duration]time.Duration{0: expiry, absence: 0} {
 			t.Run(name+" after "+after.String(), func(t *testing.T) {
 				inScene(t, func(t *testing.T, s *scene) {
 					test.holds(s)
@@ -310,7 +310,7 @@ func TestSilentSession_SurvivesWhatDoesNotNeedIt(t *testing.T) {
 					time.Sleep(after)
 					began := time.Now()
 					test.does(s)
-					if took := time.Since(began); took > patience {
+					if took := time.Since(began); took > waitMax {
 						t.Errorf("the call took %v", took)
 					}
 					time.Sleep(absence)

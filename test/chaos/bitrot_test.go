@@ -88,7 +88,7 @@ for _ in range(320):
     os.fsync(f)
 `
 	if err := (harness.Command{Dir: b.mounts[0].Dir, Argv: []string{"python3", "-c", script},
-		Timeout: patience}).Exec().Failure(); err != nil {
+		Timeout: waitMax}).Exec().Failure(); err != nil {
 		b.t.Fatal(err)
 	}
 }
@@ -222,7 +222,7 @@ func (b *bitrot) waitWhole(n *harness.Node) (outcome string) {
 	b.t.Helper()
 	outcome = "repaired or harmless"
 	began := time.Now()
-	harness.Eventually(b.t, patience, func() error {
+	harness.Eventually(b.t, waitMax, func() error {
 		if !n.Alive() {
 			text := n.Tail(2)
 			switch found := advice.FindStringSubmatch(text); {

@@ -13,9 +13,9 @@ import (
 	"dfs/test/harness"
 )
 
-// patience is how long the writers may take to go on after a failure. All system calls end within the
+// waitMax is how long the writers may take to go on after a failure. All system calls end within the
 // mount's --op-timeout, or soon after the cluster works again.
-const patience = 2 * time.Minute
+const waitMax = 2 * time.Minute
 
 // crew is a process whose writers work in one directory of a mount.
 type crew struct {
@@ -53,7 +53,7 @@ func (c *crew) stop() {
 		if err != nil {
 			c.t.Fatalf("the writers of %s: %v", c.notes, err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitMax):
 		c.t.Fatalf("a system call of the writers of %s hangs", c.notes)
 	}
 }
@@ -75,7 +75,7 @@ func (c *crew) read() *notes {
 func (c *crew) waitForProgress() {
 	c.t.Helper()
 	before, _, _ := c.read().count()
-	harness.Eventually(c.t, patience, func() error {
+	harness.Eventually(c.t, waitMax, func() error {
 		if acked, _, _ := c.read().count(); acked < before+10 {
 			return fmt.Errorf("only %d more records of %s are acknowledged", acked-before, c.notes)
 		}
@@ -87,7 +87,7 @@ func (c *crew) waitForProgress() {
 func (c *crew) check(mount string) *findings {
 	c.t.Helper()
 	r := harness.Command{Argv: []string{"/proc/self/exe", mount, c.notes}, Env: []string{jobEnv + "=check"},
-		Timeout: patience}.Exec()
+		Timeout: waitMax}.Exec()
 	if err := r.Failure(); err != nil {
 		c.t.Fatalf("check: %v", err)
 	}

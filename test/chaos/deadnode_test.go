@@ -30,7 +30,7 @@ func TestDeadNode_IsReplacedUnderLoad(t *testing.T) {
 	var dead *harness.Node
 	var onDead int64
 	// fsync promises only two copies, and with little data some nodes have none of it.
-	harness.Eventually(t, patience, func() (err error) {
+	harness.Eventually(t, waitMax, func() (err error) {
 		dead = r.nodes[r.chance.IntN(len(r.nodes))]
 		if onDead, err = copiesOn(c, dead); err == nil && onDead == 0 {
 			err = fmt.Errorf("%s has none of the data", dead.Name)
@@ -51,7 +51,7 @@ func TestDeadNode_IsReplacedUnderLoad(t *testing.T) {
 		copied := float64(onDead) / (1 << 30)
 		t.Logf("%.3f GiB of the dead node were copied in %.1f s: %.1f s per GiB", copied, took.Seconds(), took.Seconds()/copied)
 	})
-	c.WaitSettled(patience)
+	c.WaitSettled(waitMax)
 	t.Logf("%d records acknowledged meanwhile, none of them lost; %d operations failed", r.acked, r.failed)
 	r.checker.Start(nil)
 	if now := r.checker.Sh(time.Hour, "sha256sum bulk"); now != sum {

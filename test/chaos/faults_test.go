@@ -178,7 +178,7 @@ func (x *chaos) flipBit() func() {
 		x.flip(path, at+int64(len(data)/2), 1)
 		return func() {
 			n.Restart()
-			harness.Eventually(x.t, patience, func() error {
+			harness.Eventually(x.t, waitMax, func() error {
 				if path, _ := x.find(n, data); path == "" {
 					return fmt.Errorf("%s has not replaced the damaged blob with %s", n.Name, file)
 				}

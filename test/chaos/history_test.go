@@ -226,10 +226,10 @@ func (x *operator) restore() func() {
 		}
 		x.dfs("backup", "verify", x.backups.place)
 		m := pick(x.chance, x.mounts)
-		m.Sh(patience, "mkdir restored")
+		m.Sh(waitMax, "mkdir restored")
 		x.dfs("restore", x.backups.place, "--path", fromRoot(""), "--to", "/restored/"+treeDir)
 		x.must(x.tree.compare(m.Path("restored"), x.backups.newest.span))
-		m.Sh(patience, "rm -r restored")
+		m.Sh(waitMax, "rm -r restored")
 		outer := x.t
 		ok := outer.Run("restore", func(t *testing.T) { // the cluster ends with it
 			x.t = t

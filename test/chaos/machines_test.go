@@ -54,7 +54,7 @@ func (x *operator) addNode() {
 	added := x.cluster.Add()
 	added.Start()
 	x.nodes = append(slices.Clone(x.nodes), added)
-	harness.Eventually(x.t, patience, func() error {
+	harness.Eventually(x.t, waitMax, func() error {
 		if !slices.ContainsFunc(show[fs.Status](x, "status").Nodes, func(n fs.NodeStatus) bool {
 			return string(n.ID) == added.Name && n.Storing
 		}) {
@@ -110,7 +110,7 @@ func (x *operator) awaitAddresses() {
 	x.t.Helper()
 	x.cluster.WaitFormed(len(x.nodes))
 	for _, n := range x.nodes {
-		harness.Eventually(x.t, patience, func() error {
+		harness.Eventually(x.t, waitMax, func() error {
 			s, err := x.cluster.Status(n)
 			if err != nil {
 				return err
@@ -161,7 +161,7 @@ func (x *operator) replaceDisk() func() {
 
 func (x *operator) awaitDisk(d *harness.Disk, want fs.DiskState) {
 	x.t.Helper()
-	harness.Eventually(x.t, patience, func() error {
+	harness.Eventually(x.t, waitMax, func() error {
 		s, err := x.cluster.Status(x.diskNode)
 		if err == nil && !slices.ContainsFunc(s.Disks, func(is fs.DiskStatus) bool {
 			return is.Path == d.Dir && is.State == want

@@ -175,8 +175,8 @@ func (x *operator) work(risk, chores []task) {
 
 // command returns a call of dfs for the present members.
 func (x *operator) command(args ...string) harness.Command {
-	argv := []string{harness.Program(x.t, "dfs"), "--addr", x.addrs(), "--timeout", patience.String()}
-	return harness.Command{Argv: append(argv, args...), Timeout: patience}
+	argv := []string{harness.Program(x.t, "dfs"), "--addr", x.addrs(), "--timeout", waitMax.String()}
+	return harness.Command{Argv: append(argv, args...), Timeout: waitMax}
 }
 
 func (x *operator) addrs() string {
@@ -251,7 +251,7 @@ func (x *operator) examine() error {
 // awaitHealth waits until all data has all its copies again.
 func (x *operator) awaitHealth() {
 	x.t.Helper()
-	harness.Eventually(x.t, patience, x.examine)
+	harness.Eventually(x.t, waitMax, x.examine)
 }
 
 func (x *operator) must(err error) {
@@ -279,7 +279,7 @@ func (x *operator) checkAll() {
 	x.t.Helper()
 	x.checker.Start(nil)
 	x.must(x.tree.compare(x.checker.Dir, x.now().span))
-	harness.Eventually(x.t, patience, func() error {
+	harness.Eventually(x.t, waitMax, func() error {
 		if x.listSnapshots(); len(x.snapshots.automatic) == 0 {
 			return errors.New("the schedule has made no snapshot")
 		}

@@ -107,7 +107,7 @@ func (r *run) check() {
 	r.checker.Unmount()
 	r.old = append(r.old, r.crews...)
 	for len(r.old) > keptRounds*len(r.mounts) {
-		r.mounts[0].Sh(patience, "rm -r "+filepath.Base(r.old[0].notes))
+		r.mounts[0].Sh(waitMax, "rm -r "+filepath.Base(r.old[0].notes))
 		r.old = r.old[1:]
 	}
 	if r.round%10 == 0 {

@@ -59,7 +59,7 @@ func newTree(t *testing.T, chance *rand.Rand, mounts []*harness.Mount) *tree {
 	for _, dir := range allDirs {
 		x.files[dir] = file{mode: 0o755, dir: true}
 	}
-	mounts[0].Sh(patience, fmt.Sprintf("mkdir %[1]s; cd %[1]s; mkdir -m 755 %s; echo 0 >version; sync version . ..",
+	mounts[0].Sh(waitMax, fmt.Sprintf("mkdir %[1]s; cd %[1]s; mkdir -m 755 %s; echo 0 >version; sync version . ..",
 		treeDir, strings.Join(allDirs, " ")))
 	x.record()
 	return x
@@ -83,7 +83,7 @@ func (x *tree) change(script string, stdin []byte, changed ...string) {
 		mark "%d changing"; %s; mark %d`, x.version(), script, x.version()+1)
 	m := pick(x.chance, x.mounts)
 	if err := (harness.Command{Dir: m.Path(treeDir), Argv: []string{"sh", "-ec", script}, Stdin: string(stdin),
-		Timeout: patience}).Exec().Failure(); err != nil {
+		Timeout: waitMax}).Exec().Failure(); err != nil {
 		x.t.Fatalf("on %s: %s: %v", m.Dir, script, err)
 	}
 	x.record(changed...)
@@ -202,7 +202,7 @@ type span struct{ first, last int }
 // compare returns an error unless root has the tree in one of some versions.
 func (x *tree) compare(root string, want span) error {
 	r := harness.Command{Argv: []string{"bash", "-eo", "pipefail", "-c",
-		`cd "$0"; ` + listScript, path.Join(root, treeDir)}, Timeout: patience}.Exec()
+		`cd "$0"; ` + listScript, path.Join(root, treeDir)}, Timeout: waitMax}.Exec()
 	if err := r.Failure(); err != nil {
 		return fmt.Errorf("read %s: %w", root, err)
 	}

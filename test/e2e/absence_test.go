@@ -31,18 +31,18 @@ var thesis = bytes.Repeat([]byte("thesis "), 50_000)
 func startWork(t *testing.T, c *harness.Cluster, m *harness.Mount, other side) laptop {
 	t.Helper()
 	l := laptop{side{m, newAgent(t)}, c}
-	other.Sh(patience, "mkdir shared home && touch lock && sync . && sync lock")
+	other.Sh(waitMax, "mkdir shared home && touch lock && sync . && sync lock")
 	l.opened("lock", unix.O_RDWR)
 	l.do(request{Do: "flock", Handle: "lock", Flags: unix.LOCK_EX})
 	l.opened("home/removed", unix.O_RDWR|unix.O_CREAT)
 	l.do(request{Do: "pwrite", Handle: "home/removed", Data: thesis})
 	l.do(request{Do: "fsync", Handle: "home/removed"})
 	l.does(request{Do: "unlink", Path: "home/removed"})
-	l.Sh(patience, "sync home")
+	l.Sh(waitMax, "sync home")
 	// After this the laptop has at most shared leases outside of home.
 	l.does(request{Do: "list", Path: "shared"})
-	other.Sh(patience, "stat . shared lock; test ! -e shared/new")
-	l.Sh(patience, "test ! -e shared/new; test ! -e new")
+	other.Sh(waitMax, "stat . shared lock; test ! -e shared/new")
+	l.Sh(waitMax, "test ! -e shared/new; test ! -e new")
 	l.does(request{Do: "write", Path: "home/closed", Data: thesis})
 	l.opened("home/open", unix.O_RDWR|unix.O_CREAT)
 	l.do(request{Do: "pwrite", Handle: "home/open", Data: []byte("unsynced")})
@@ -52,7 +52,7 @@ func startWork(t *testing.T, c *harness.Cluster, m *harness.Mount, other side) l
 // awaitAway waits until the leader has not heard of the laptop for some time, and shows it as away.
 func (l laptop) awaitAway(silence time.Duration) {
 	l.agent.t.Helper()
-	harness.Eventually(l.agent.t, silence+patience, func() error {
+	harness.Eventually(l.agent.t, silence+waitMax, func() error {
 		s, err := l.cluster.Status(l.cluster.Leader())
 		if err == nil && !slices.ContainsFunc(s.Sessions, func(m fs.SessionStatus) bool {
 			return m.Mount.Path == l.Dir && m.Away && m.IdleMillis >= silence.Milliseconds()
@@ -90,11 +90,11 @@ func (l laptop) hasLostNothing(t *testing.T, other side) {
 // awaitContact waits until the leader has heard of the laptop again, and its calls succeed.
 func (l laptop) awaitContact() {
 	l.agent.t.Helper()
-	harness.Eventually(l.agent.t, patience, func() error {
+	harness.Eventually(l.agent.t, waitMax, func() error {
 		if !l.cluster.Leader().Logged("session is back") {
 			return errorf("the leader does not log that the session is back")
 		}
-		return harness.Command{Argv: []string{"stat", "home"}, Dir: l.Dir, Timeout: patience}.Exec().Failure()
+		return harness.Command{Argv: []string{"stat", "home"}, Dir: l.Dir, Timeout: waitMax}.Exec().Failure()
 	})
 }
 
@@ -104,7 +104,7 @@ func TestStoppedMount_LosesNothingIfNobodyNeedsIt(t *testing.T) {
 	other := newSide(t, c)
 	l := startWork(t, c, c.Mount(longFlush), other)
 	l.Signal(syscall.SIGSTOP)
-	other.Sh(patience, "echo > new; echo > shared/new; ls > /dev/null")
+	other.Sh(waitMax, "echo > new; echo > shared/new; ls > /dev/null")
 	l.awaitAway(*absence)
 	for _, args := range [][]string{{"lock", "ls"}, {"lock", "ls", "/lock"}, {"snapshot", "create", "s"}} {
 		if err := c.Dfs(c.Addrs(), args...).Failure(); err != nil {
@@ -117,7 +117,7 @@ func TestStoppedMount_LosesNothingIfNobodyNeedsIt(t *testing.T) {
 	l.Signal(syscall.SIGCONT)
 
 	l.awaitContact()
-	l.Sh(patience, "test -e new; test -e shared/new; test $(ls shared) = new")
+	l.Sh(waitMax, "test -e new; test -e shared/new; test $(ls shared) = new")
 	l.hasLostNothing(t, other)
 	if !c.Nodes[0].Logged("session is away") {
 		t.Error("the leader's log does not tell of the absence")
@@ -134,7 +134,7 @@ func TestMountCutOff_LosesNothingIfNobodyNeedsIt(t *testing.T) {
 	if got := l.begin(request{Do: "fsync", Handle: "home/open"}).end(); got.Err == "" {
 		t.Error("fsync succeeds without a network")
 	}
-	other.Sh(patience, "echo > shared/new")
+	other.Sh(waitMax, "echo > shared/new")
 	if got := l.begin(in(l.Mount, request{Do: "stat", Path: "shared/new"})).end(); got.Errno != unix.EHOSTUNREACH {
 		t.Errorf("stat on the mount that is cut off: %q, want EHOSTUNREACH", got.Err)
 	}
@@ -142,7 +142,7 @@ func TestMountCutOff_LosesNothingIfNobodyNeedsIt(t *testing.T) {
 	fabric.HealHost("laptop")
 
 	l.awaitContact()
-	l.Sh(patience, "test -e shared/new")
+	l.Sh(waitMax, "test -e shared/new")
 	l.hasLostNothing(t, other)
 }
 
@@ -160,7 +160,7 @@ func TestStoppedMount_SurvivesARestartOfTheCluster(t *testing.T) {
 	l.Signal(syscall.SIGCONT)
 
 	l.awaitContact()
-	l.Sh(patience, "sync home/closed") // another mount may come only when this one has told the leader what it holds
+	l.Sh(waitMax, "sync home/closed") // another mount may come only when this one has told the leader what it holds
 	l.hasLostNothing(t, newSide(t, c))
 }
 
@@ -171,7 +171,7 @@ func TestMountThatIsAway_DoesNotHoldUpOthers(t *testing.T) {
 	c := harness.StartCluster(t, 1, "--session-timeout", timeout.String())
 	other := newSide(t, c)
 	writer, locker := newSide(t, c, longFlush), newSide(t, c)
-	other.Sh(patience, "echo -n synced > file; touch lock; sync . file")
+	other.Sh(waitMax, "echo -n synced > file; touch lock; sync . file")
 	locker.opened("lock", unix.O_RDONLY)
 	locker.do(request{Do: "flock", Handle: "lock", Flags: unix.LOCK_EX})
 	other.opened("lock", unix.O_RDONLY)

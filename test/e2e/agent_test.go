@@ -148,14 +148,14 @@ func (p pending) within(d time.Duration) (answer, bool) {
 	}
 }
 
-// patience is how long a call may take if nothing should delay it for longer than a leader or
+// waitMax is how long a call may take if nothing should delay it for longer than a leader or
 // session change takes. It is generous, because it only has to detect calls that hang.
-const patience = 60 * time.Second
+const waitMax = 60 * time.Second
 
 // end waits until the call ends. If the call hangs, the test fails.
 func (p pending) end() answer {
 	p.a.t.Helper()
-	got, ok := p.within(patience)
+	got, ok := p.within(waitMax)
 	if !ok {
 		p.a.t.Fatalf("%s %s%s hangs", p.r.Do, p.r.Path, p.r.Handle)
 	}

@@ -103,7 +103,7 @@ func TestLeaderCutOff_IsLeftSoon(t *testing.T) {
 func stalls(t *testing.T, work *agent, since []seen) []seen {
 	t.Helper()
 	round := slices.Clone(since)
-	harness.Eventually(t, patience, func() error {
+	harness.Eventually(t, waitMax, func() error {
 		now := told(t, work)
 		for i := range round {
 			round[i].Gap = max(round[i].Gap, now[i].Gap)

@@ -66,13 +66,13 @@ func prepareFence(aa, ba *agent, a, b *harness.Mount) {
 	}
 	ba.do(in(b, request{Do: "mkdir", Path: "list"}))
 	ba.do(in(b, request{Do: "write", Path: "list/one"}))
-	b.Sh(patience, "sync data size gone 'old name' list/one list .") // b has a short session, too
+	b.Sh(waitMax, "sync data size gone 'old name' list/one list .") // b has a short session, too
 	for _, name := range []string{"data", "size"} {
 		aa.do(in(a, request{Do: "open", Path: name, To: name}))
 	}
 	aa.do(request{Do: "mmap", Handle: "data", To: "data", Len: 8192})
 	aa.do(request{Do: "peek", Handle: "data", Len: 8192})
-	harness.Eventually(aa.t, patience, func() error { return cached(aa, a) })
+	harness.Eventually(aa.t, waitMax, func() error { return cached(aa, a) })
 }
 
 // cached makes a mount look at the files. It returns nil if the kernel could then answer the same
@@ -231,7 +231,7 @@ func TestStoppedMount_LosesWhatWasNotSyncedAndSaysSoOnce(t *testing.T) {
 	for _, name := range []string{"lost", "kept"} {
 		ba.do(in(b, request{Do: "write", Path: name, Data: synced}))
 	}
-	b.Sh(patience, "sync lost kept")
+	b.Sh(waitMax, "sync lost kept")
 	open := func(name, handle string) {
 		aa.do(in(a, request{Do: "open", Path: name, To: handle, Flags: unix.O_RDWR}))
 	}
@@ -300,7 +300,7 @@ func TestMountStoppedInAFlush_ChangesNothingWhenItGoesOn(t *testing.T) {
 			old, late, now := bytes.Repeat([]byte("o"), 100_000), bytes.Repeat([]byte("l"), 100_000),
 				bytes.Repeat([]byte("n"), 100_000)
 			ba.do(in(b, request{Do: "write", Path: name, Data: old}))
-			harness.Shell(t, patience, b.Dir, "sync "+name)
+			harness.Shell(t, waitMax, b.Dir, "sync "+name)
 			aa := newAgent(t)
 			aa.do(in(a, request{Do: "open", Path: name, To: "f", Flags: unix.O_RDWR}))
 			aa.do(request{Do: "pwrite", Handle: "f", Data: late})

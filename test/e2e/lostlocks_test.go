@@ -54,7 +54,7 @@ func TestStoppedLockHolder_ChangesNothingOfItsSuccessor(t *testing.T) {
 	// These find that the kernel's names have expired, so each begins with a LOOKUP.
 	waiting["late unlink"] = aa.begin(in(a, late["unlink"]))
 	waiting["late rewrite"] = aa.begin(in(a, late["rewrite"]))
-	harness.Eventually(t, patience, func() error { return aa.waitsIn(len(waiting)) })
+	harness.Eventually(t, waitMax, func() error { return aa.waitsIn(len(waiting)) })
 	a.Signal(syscall.SIGCONT)
 
 	for name, p := range waiting {

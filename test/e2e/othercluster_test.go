@@ -22,7 +22,7 @@ func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
 			t.Parallel()
 			c := start(t, 1, "--session-timeout", shortSession.String())
 			old, ag := c.Mount(), newAgent(t)
-			old.Sh(patience, "mkdir scratch && echo old > scratch/f && sync scratch/f")
+			old.Sh(waitMax, "mkdir scratch && echo old > scratch/f && sync scratch/f")
 			ag.do(in(old, request{Do: "open", Path: "scratch/f", To: "f", Flags: unix.O_RDWR}))
 			handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, old.Path("scratch/f"), 0)
 			if err != nil {
@@ -40,10 +40,10 @@ func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
 				c.Mount().Unmount()
 			}
 			fresh := c.Mount()
-			fresh.Sh(patience, "mkdir important && echo new > important/f && sync important/f")
+			fresh.Sh(waitMax, "mkdir important && echo new > important/f && sync important/f")
 			old.Signal(unix.SIGCONT)
 
-			harness.Eventually(t, patience, func() error {
+			harness.Eventually(t, waitMax, func() error {
 				if !old.Logged("mount it again") && !old.Logged("until it is mounted again") {
 					return errorf("the mount does not say what has happened")
 				}
@@ -55,7 +55,7 @@ func TestMountOfALostCluster_StaysOutOfTheNextOne(t *testing.T) {
 					t.Errorf("%s on the old mount: %q, %q", r.Do, got.Data, got.Err)
 				}
 			}
-			if got := fresh.Sh(patience, "ls; cat important/f"); got != "important\nnew\n" {
+			if got := fresh.Sh(waitMax, "ls; cat important/f"); got != "important\nnew\n" {
 				t.Errorf("the new cluster has %q", got)
 			}
 			if err := openByHandle(fresh, handle); name == "this version" && !errors.Is(err, unix.ESTALE) {

@@ -29,7 +29,7 @@ func statusOf(m *harness.Mount) (string, error) {
 
 func awaitStatus(t *testing.T, m *harness.Mount, parts ...string) (status string) {
 	t.Helper()
-	harness.Eventually(t, patience, func() (err error) {
+	harness.Eventually(t, waitMax, func() (err error) {
 		if status, err = statusOf(m); err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func awaitStatus(t *testing.T, m *harness.Mount, parts ...string) (status string
 // awaitOutage waits until the status file says that a hard mount has waited for at least some time.
 func awaitOutage(t *testing.T, m *harness.Mount, least time.Duration) (lasted time.Duration) {
 	t.Helper()
-	harness.Eventually(t, patience, func() (err error) {
+	harness.Eventually(t, waitMax, func() (err error) {
 		status := awaitStatus(t, m, "for up to ")
 		lasted, err = time.ParseDuration(regexp.MustCompile(`for up to (\w+)`).FindStringSubmatch(status)[1])
 		if err == nil && lasted < least {
@@ -87,8 +87,8 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 	c := harness.StartCluster(t, 3, "--replicas", "1")
 	hard, other := c.Mount("-o", "hard,op-timeout=1s,flush-age=1m"), c.Mount()
 	local := t.TempDir()
-	harness.Shell(t, patience, local, "head -c 300000 /dev/urandom >data")
-	other.Sh(patience, "mkdir in out killed; for i in 1 2 3 4 5 6; do dd if="+local+"/data of=in/$i conv=fsync; done; touch out/lock")
+	harness.Shell(t, waitMax, local, "head -c 300000 /dev/urandom >data")
+	other.Sh(waitMax, "mkdir in out killed; for i in 1 2 3 4 5 6; do dd if="+local+"/data of=in/$i conv=fsync; done; touch out/lock")
 	var first fs.Explanation
 	if r := c.Dfs(c.Leader().RPC, "explain", "/in/1", "--json"); json.Unmarshal([]byte(r.Out), &first) != nil {
 		t.Fatal(r.Out, r.Err)
@@ -132,7 +132,7 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 	}
 	select {
 	case <-victimEnded:
-	case <-time.After(patience):
+	case <-time.After(waitMax):
 		stack, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stack", victim.Pid))
 		t.Fatalf("a program that waits for the cluster cannot be killed:\n%s", stack)
 	}
@@ -142,14 +142,14 @@ func TestHardMount_SurvivesARestartOfTheWholeCluster(t *testing.T) {
 	awaitStatus(t, hard, "still trying: the storage nodes")
 	late.Restart()
 	for name, j := range jobs {
-		mustEnd(t, name, j.ended, patience)
+		mustEnd(t, name, j.ended, waitMax)
 	}
 	awaitStatus(t, hard, "cluster: answers")
 	hard.Unmount()
 	if !hard.Logged("not responding, still trying") || !hard.Logged("cluster OK") {
 		t.Errorf("the log lacks the outage:\n%s", hard.Tail(20))
 	}
-	other.Sh(patience, "for f in synced moved locked; do cmp out/$f "+local+"/data; done; test $(cat killed/f) = x")
+	other.Sh(waitMax, "for f in synced moved locked; do cmp out/$f "+local+"/data; done; test $(cat killed/f) = x")
 }
 
 func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
@@ -186,11 +186,11 @@ func TestStoppedMount_SavesTheFilesThatAnotherMountNeeded(t *testing.T) {
 			t.Errorf("%s is saved with %d bytes, %.20q: %v", name, len(got), got, err)
 		}
 	}
-	harness.Eventually(t, patience, func() error {
+	harness.Eventually(t, waitMax, func() error {
 		return dfs(c, c.Addrs(), 1, []string{"says where copies are saved"}, "doctor")
 	})
 	harness.Run(t, "umount", a.Dir)
-	if code := a.Wait(patience); code != 1 || !a.Logged(`"dir":"`+dir) || want(a.Tail(3), "are saved in "+dir) != nil {
+	if code := a.Wait(waitMax); code != 1 || !a.Logged(`"dir":"`+dir) || want(a.Tail(3), "are saved in "+dir) != nil {
 		t.Errorf("exit code %d:\n%s", code, a.Tail(20))
 	}
 }
@@ -206,5 +206,5 @@ func TestCommandInAStoppedMount_EndsAtItsTimeout(t *testing.T) {
 			return fmt.Errorf("it has not hung: %w", r.Failure())
 		}
 		return nil
-	}), patience)
+	}), waitMax)
 }

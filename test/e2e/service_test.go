@@ -46,9 +46,9 @@ func (m *serviceManager) node(env ...string) *harness.Node {
 }
 
 // next returns the lines of the next message, or nil if none arrives in time.
-func (m *serviceManager) next(patience time.Duration) []string {
+func (m *serviceManager) next(waitMax time.Duration) []string {
 	m.t.Helper()
-	if err := m.conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := m.conn.SetReadDeadline(time.Now().Add(waitMax)); err != nil {
 		m.t.Fatal(err)
 	}
 	buffer := make([]byte, 64<<10)
@@ -60,17 +60,17 @@ func (m *serviceManager) next(patience time.Duration) []string {
 }
 
 // await waits for a line with a prefix, and returns how long that took.
-func (m *serviceManager) await(prefix string, patience time.Duration) time.Duration {
+func (m *serviceManager) await(prefix string, waitMax time.Duration) time.Duration {
 	m.t.Helper()
 	began := time.Now()
 	for {
-		left := patience - time.Since(began)
+		left := waitMax - time.Since(began)
 		lines := m.next(max(left, time.Millisecond))
 		if slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, prefix) }) {
 			return time.Since(began)
 		}
 		if lines == nil && left <= 0 {
-			m.t.Fatalf("no line with the prefix %q within %s", prefix, patience)
+			m.t.Fatalf("no line with the prefix %q within %s", prefix, waitMax)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func newScene(t *testing.T, c *harness.Cluster, env []string, flags ...string) *
 		for _, m := range []*harness.Mount{a, b} {
 			if m.Alive() {
 				m.Signal(syscall.SIGTERM)
-				m.Wait(patience)
+				m.Wait(waitMax)
 			}
 		}
 	})

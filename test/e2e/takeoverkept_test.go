@@ -290,13 +290,13 @@ func holdProgram(s *scene) func() {
 		_, err := bufio.NewReader(out).ReadString('\n')
 		return err
 	}
-	mustEnd(s.t, "the program", inBackground(echo), patience)
+	mustEnd(s.t, "the program", inBackground(echo), waitMax)
 	return func() {
 		s.b.open("cat", "cat", unix.O_WRONLY)
 		s.b.must(pwriteOf("cat", 0, string(code[:1]))) // the kernel must read the program again
-		mustEnd(s.t, "the program", inBackground(echo), patience)
+		mustEnd(s.t, "the program", inBackground(echo), waitMax)
 		_ = in.Close() // Wait reports the result
-		mustEnd(s.t, "the end of the program", inBackground(cat.Wait), patience)
+		mustEnd(s.t, "the end of the program", inBackground(cat.Wait), waitMax)
 	}
 }
 

@@ -52,7 +52,7 @@ func TestWorkerCrash_RepeatsOnlyRequestsThatChangeNothing(t *testing.T) {
 		"0 755":      s.a.start(request{Do: "stat", Path: "dir/g"}),
 	}
 	appended := s.a.start(request{Do: "put", Handle: "log", Data: []byte("new")})
-	harness.Eventually(t, patience, func() error { return s.a.awaitsReplies(len(repeated) + 1) })
+	harness.Eventually(t, waitMax, func() error { return s.a.awaitsReplies(len(repeated) + 1) })
 	s.a.status() // the worker reads requests in their order
 	s.kill(worker)
 	node.Signal(syscall.SIGCONT)
@@ -109,10 +109,10 @@ func TestWorkerCrash_WhileItDropsAPageThatIsBeingRead(t *testing.T) {
 	s.a.must(request{Do: "fstat", Handle: "f"}) // gets the lease
 	worker := s.a.WorkerPID()
 	fault := s.a.start(peekOf("f", 1, 3))
-	harness.Eventually(t, patience, func() error { return s.a.awaitsReplies(1) })
+	harness.Eventually(t, waitMax, func() error { return s.a.awaitsReplies(1) })
 	s.a.status() // the worker reads requests in their order
 	s.b.must(pwriteOf("f", 0, "n"))
-	harness.Eventually(t, patience, func() error {
+	harness.Eventually(t, waitMax, func() error {
 		if threadsIn(worker, "folio", "page") == 0 {
 			return fmt.Errorf("the worker does not wait for the page")
 		}
@@ -123,7 +123,7 @@ func TestWorkerCrash_WhileItDropsAPageThatIsBeingRead(t *testing.T) {
 		t.Errorf("the mapping has %q", got)
 	}
 	s.a.gets("n123", peekOf("f", 0, 4))
-	harness.Eventually(t, patience, func() error {
+	harness.Eventually(t, waitMax, func() error {
 		if _, err := os.Stat(fmt.Sprint("/proc/", worker)); err == nil {
 			return fmt.Errorf("the killed worker still exists")
 		}
@@ -146,7 +146,7 @@ func TestWorkerCrash_WhileTheClusterIsDown(t *testing.T) {
 	}
 	s.a.fails(unix.EHOSTUNREACH, preadOf("f"))
 	node.Restart()
-	harness.Eventually(t, patience, func() error {
+	harness.Eventually(t, waitMax, func() error {
 		if got := s.a.start(preadOf("f")).end(); string(got.Data) != largeContent {
 			return fmt.Errorf("read of %d bytes: %s", len(got.Data), got.Err)
 		}
@@ -208,7 +208,7 @@ func TestWorkerCrash_DuringAnUpgrade(t *testing.T) {
 				return nil
 			})
 			s.kill(s.awaitStopped(0))
-			mustEnd(t, "the upgrade", upgrade, patience)
+			mustEnd(t, "the upgrade", upgrade, waitMax)
 			s.a.gets("new", preadOf("reader"))
 			s.b.has("f", "new")
 			if theirs := s.b.start(flockKind.try("f", unix.F_WRLCK)).end(); kill.harmless || theirs.Err != "" {

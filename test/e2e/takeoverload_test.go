@@ -159,7 +159,7 @@ func (l *followedLog) finish() error {
 // printed checks that tail has printed every line once. If it has seen lines that were lost later, it
 // may begin again, at most restarts times.
 func (l *followedLog) printed(tail *harness.Process, restarts int) error {
-	for deadline := time.Now().Add(patience); tail.Tail(1)+"\n" != numberLine(l.lines); time.Sleep(stepPause) {
+	for deadline := time.Now().Add(waitMax); tail.Tail(1)+"\n" != numberLine(l.lines); time.Sleep(stepPause) {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("the log has %d lines, but the output of tail ends with\n%s", l.lines, tail.Tail(5))
 		}

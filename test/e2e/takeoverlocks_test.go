@@ -105,7 +105,7 @@ func TestWorkerCrash_EndsLocksAndTellsTheirHolders(t *testing.T) {
 
 			s.a.Signal(syscall.SIGSTOP)
 			readers := []pending{s.a.start(preadOf("reader")), s.a.start(request{Do: "read", Path: "unread"})}
-			harness.Eventually(t, patience, func() error { return s.a.awaitsReplies(len(readers)) })
+			harness.Eventually(t, waitMax, func() error { return s.a.awaitsReplies(len(readers)) })
 			s.a.KillWorker()
 			for _, reader := range readers {
 				if got := reader.ok(); got != "old" {

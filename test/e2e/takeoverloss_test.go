@@ -104,7 +104,7 @@ func (s *scene) reportsLoss(names ...string) {
 	}
 	s.a.stop() // it has files open
 	s.a.Signal(syscall.SIGTERM)
-	if code := s.a.Wait(patience); code != 1 {
+	if code := s.a.Wait(waitMax); code != 1 {
 		s.t.Errorf("the exit code is %d, want 1", code)
 	}
 }
@@ -125,7 +125,7 @@ func TestMountUpgrade_KeepsErrorsThatAreNotReportedYet(t *testing.T) {
 	s.b.has("open", "")
 	s.b.write("open", "theirs")
 	s.a.Signal(syscall.SIGCONT)
-	harness.Eventually(t, patience, func() error { return want(s.a.status(), s.a.dir+"open", s.a.dir+"closed") })
+	harness.Eventually(t, waitMax, func() error { return want(s.a.status(), s.a.dir+"open", s.a.dir+"closed") })
 
 	s.upgrade()
 	s.a.fails(unix.EIO, fsyncOf("open"))

@@ -83,7 +83,7 @@ func (g *postgres) command(program string, args ...string) []string {
 }
 
 func (g *postgres) run(program string, args ...string) harness.Result {
-	return harness.Command{Argv: g.command(program, args...), Timeout: 3 * patience}.Exec()
+	return harness.Command{Argv: g.command(program, args...), Timeout: 3 * waitMax}.Exec()
 }
 
 func (g *postgres) start() error {
@@ -91,7 +91,7 @@ func (g *postgres) start() error {
 		"--max_connections=10", "--restart_after_crash=off")
 	g.server = g.cluster.StartProgram("postgres-"+g.name, append(argv, g.options...)...)
 	g.t.Cleanup(func() { _ = g.stop() }) // before the harness kills it, which would leave its shared memory
-	for deadline := time.Now().Add(3 * patience); g.run("pg_isready").Code != 0; time.Sleep(5 * stepPause) {
+	for deadline := time.Now().Add(3 * waitMax); g.run("pg_isready").Code != 0; time.Sleep(5 * stepPause) {
 		if !g.server.Alive() {
 			return fmt.Errorf("the server has not started:\n%s", g.server.Tail(6))
 		}
@@ -108,7 +108,7 @@ func (g *postgres) stop() error {
 		return nil
 	}
 	_ = syscall.Kill(g.server.PID(), syscall.SIGQUIT) // fails if it has just ended
-	for deadline := time.Now().Add(patience); g.server.Alive(); time.Sleep(stepPause) {
+	for deadline := time.Now().Add(waitMax); g.server.Alive(); time.Sleep(stepPause) {
 		if time.Now().After(deadline) {
 			return breachf("the server does not end:\n%s", g.server.Tail(6))
 		}
@@ -232,9 +232,9 @@ func TestLoss_StopsTheOtherProcessesOfAServerUntilFsync(t *testing.T) {
 	harness.Parallel(t)
 	m := harness.StartCluster(t, 1).Mount(longFlush)
 	for name, lose := range map[string]func(){"a crash": m.KillWorker, "the end of the session": m.EndSession} {
-		m.Sh(patience, "printf old >table; sync table; printf newer 1<>table")
+		m.Sh(waitMax, "printf old >table; sync table; printf newer 1<>table")
 		lose()
-		got := m.Sh(patience, "cat <>table 2>/dev/null || true; python3 -c '"+siblingScript+"'")
+		got := m.Sh(waitMax, "cat <>table 2>/dev/null || true; python3 -c '"+siblingScript+"'")
 		if want := "old-5 -5 -5 -5 b'old' 3 1"; strings.TrimSpace(got) != want {
 			t.Errorf("after %s: got %q, want %q", name, got, want)
 		}

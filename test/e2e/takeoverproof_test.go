@@ -160,7 +160,7 @@ func (p *proof) repeat(name string, rounds int, takeOver func()) {
 		p.t.Logf("%-10s %6d steps, %3d failed; the longest pause was %s", r.name, r.steps.Load(), r.failures.Load(),
 			time.Duration(r.pause.Load()).Round(time.Millisecond))
 	}
-	harness.Eventually(p.t, patience, func() error {
+	harness.Eventually(p.t, waitMax, func() error {
 		if now := p.supervisorDescriptors(); now > descriptors {
 			return fmt.Errorf("the supervisor has %d descriptors, and had %d", now, descriptors)
 		}
@@ -178,7 +178,7 @@ func (p *proof) supervisorDescriptors() int {
 
 func (p *proof) awaitProgress() {
 	p.t.Helper()
-	harness.Eventually(p.t, 3*patience, func() error {
+	harness.Eventually(p.t, 3*waitMax, func() error {
 		if p.over.Load() {
 			p.t.FailNow() // the activity has said why
 		}
@@ -241,7 +241,7 @@ func (c *caller) call(r request) string {
 	if c.err != nil {
 		return ""
 	}
-	got, ok := c.start(r).within(patience)
+	got, ok := c.start(r).within(waitMax)
 	switch {
 	case !ok:
 		c.err = breachf("%s %s%s hangs in %s", r.Do, r.Path, r.Handle, c.Dir)

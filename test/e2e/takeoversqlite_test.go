@@ -29,7 +29,7 @@ func newSQLite(journalMode string) func(*proof, *runner) activity {
 // query runs SQL statements. SQLite commits by deleting its journal, and syncs that deletion only
 // with "synchronous = extra".
 func (s *sqliteRows) query(at place, statements string) harness.Result {
-	return harness.Command{Timeout: 3 * patience, Argv: []string{"stdbuf", "-oL", "sqlite3", "-bail",
+	return harness.Command{Timeout: 3 * waitMax, Argv: []string{"stdbuf", "-oL", "sqlite3", "-bail",
 		at.path(s.journalMode + ".db"), "pragma synchronous = extra; " + statements}}.Exec()
 }
 

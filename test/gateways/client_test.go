@@ -82,7 +82,7 @@ func (s *site) startClient(name, busy string, argv ...string) *client {
 // any goroutine.
 func (c *client) try(command ...string) (string, error) {
 	line := strings.Join(command, " ")
-	if err := c.out.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.out.SetReadDeadline(time.Now().Add(waitMax)); err != nil {
 		return "", err
 	}
 	_, _ = fmt.Fprintln(c.in, line) // if this fails, so does the read

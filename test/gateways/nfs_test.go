@@ -14,7 +14,7 @@ import (
 func TestNFSHandle_OfAFileOutsideTheSubtreeIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	inos := strings.Fields(s.mount.Sh(patience, `printf text | tee shared/first shared/inside >outside
+	inos := strings.Fields(s.mount.Sh(waitMax, `printf text | tee shared/first shared/inside >outside
 		sync shared/inside outside; stat -c %i shared/inside outside`))
 	s.a.startGanesha()
 	c := s.a.nfsClient()
@@ -38,7 +38,7 @@ func TestGanesha_ClosesFilesThatNoClientUses(t *testing.T) {
 	s := newSite(t)
 	server := s.a.startGanesha()
 	s.a.nfsClient().put("idle", "text")
-	harness.Eventually(t, patience, func() error {
+	harness.Eventually(t, waitMax, func() error {
 		open := harness.Command{Argv: []string{"find", fmt.Sprintf("/proc/%d/fd", server.first()), "-printf", "%l\n"}}.Exec().Out
 		if !strings.Contains(open, "/"+share+"\n") || strings.Contains(open, "/idle\n") {
 			return fmt.Errorf("the server should have the export open, but not the file:\n%s", open)
@@ -51,9 +51,9 @@ func TestGanesha_ClosesFilesThatNoClientUses(t *testing.T) {
 func TestPermissions_SambaChecksACLsAndTodaysModeAndGaneshaDoesNot(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.mount.Sh(patience, "cd shared; printf text | tee denied >closed; chmod 644 denied closed; setfacl -m u:"+userID+":- denied")
+	s.mount.Sh(waitMax, "cd shared; printf text | tee denied >closed; chmod 644 denied closed; setfacl -m u:"+userID+":- denied")
 	s.snapshot("monday")
-	s.mount.Sh(patience, "chmod 600 shared/closed")
+	s.mount.Sh(waitMax, "chmod 600 shared/closed")
 	s.a.startSamba()
 	s.a.startGanesha()
 	nfs := s.a.nfsClient()

@@ -21,13 +21,13 @@ func TestNFSHandles_SurviveRestartsAndAreValidOnTheOtherGateway(t *testing.T) {
 	s := newSite(t)
 	// A removed file exists while a mount has it open, and a moment longer. So only the mount that
 	// will be restarted may ever open it.
-	s.mount.Sh(patience, `cd shared; mkdir -p old/dir new; printf content >old/dir/file
+	s.mount.Sh(waitMax, `cd shared; mkdir -p old/dir new; printf content >old/dir/file
 		`+python+` -c 'import os; os.mknod("removed", 0o644)'`)
 	server := s.a.startGanesha()
 	c := s.a.nfsClient()
 	h := handles{top: c.do("lookup root", share), dir: c.handleOf("old/dir"), file: c.handleOf("old/dir/file")}
 	removed := c.handleOf("removed")
-	s.mount.Sh(patience, "cd shared; mv old/dir new; rm removed; sync .")
+	s.mount.Sh(waitMax, "cd shared; mv old/dir new; rm removed; sync .")
 
 	t.Log("on the other gateway")
 	s.b.startGanesha()
@@ -135,7 +135,7 @@ func TestKilledWorker_LosesNoChangeOfNamesByNFS(t *testing.T) {
 	nfs.do("mkdir", "d/sub")
 	nfs.do("open", "d/empty")
 	s.a.own.KillWorker()
-	if got, want := s.mount.Sh(patience, "cd shared/d; ls; cat doc"), "doc\nempty\nsub\ntemporary"; got != want {
+	if got, want := s.mount.Sh(waitMax, "cd shared/d; ls; cat doc"), "doc\nempty\nsub\ntemporary"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -151,7 +151,7 @@ func TestKilledWorker_ClientsLearnThatTheirLocksAreLost(t *testing.T) {
 	}{{s.a.smbClient(), "by-smb", "STATUS_IO_DEVICE_ERROR"}, {s.a.nfsClient(), "by-nfs", "NFS4ERR_IO"}}
 	for _, c := range clients {
 		c.put(c.file, "old")
-		s.mount.Sh(patience, "cat shared/"+c.file) // makes the gateway flush it
+		s.mount.Sh(waitMax, "cat shared/"+c.file) // makes the gateway flush it
 		c.do("open", c.file)
 		c.do("lock exclusive 0 10")
 	}

@@ -144,9 +144,9 @@ func increment(c *client) (err error) {
 func TestSnapshots_CanBeReadThroughBothProtocols(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.mount.Sh(patience, "mkdir shared/dir; printf old >shared/dir/file")
+	s.mount.Sh(waitMax, "mkdir shared/dir; printf old >shared/dir/file")
 	s.snapshot("monday")
-	s.mount.Sh(patience, "printf new >shared/dir/file")
+	s.mount.Sh(waitMax, "printf new >shared/dir/file")
 	s.a.startSamba()
 	s.a.startGanesha()
 	path := "dir/.snapshots/monday/file"

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// patience bounds every wait. Nothing takes nearly that long.
-	patience = time.Minute
+	// waitMax bounds every wait. Nothing takes nearly that long.
+	waitMax = time.Minute
 
 	// All clients work as this user, which every Debian system has.
 	user, userID = "backup", "34"
@@ -53,7 +53,7 @@ func newSite(t *testing.T, mountFlags ...string) *site {
 	s.cluster, s.net = harness.StartNetnsCluster(t, 1)
 	s.mount = s.cluster.Mount("-o", "allow_other")
 	s.dir = s.mount.Path(share)
-	s.mount.Sh(patience, fmt.Sprintf("install -d -o %s -g %[1]s %s && sync .", userID, share))
+	s.mount.Sh(waitMax, fmt.Sprintf("install -d -o %s -g %[1]s %s && sync .", userID, share))
 	s.a, s.b = s.newGateway("gateway-a", mountFlags), s.newGateway("gateway-b", mountFlags)
 	return s
 }
@@ -102,7 +102,7 @@ func (g *gateway) start(port int, script string) *daemon {
 		"NAME="+g.name, "STATE="+g.state, "EXPORTED="+g.exported, "POINT="+point, "SCRIPT="+script)
 	d := &daemon{g.t, p}
 	g.t.Cleanup(d.kill)
-	harness.Eventually(g.t, patience, func() error {
+	harness.Eventually(g.t, waitMax, func() error {
 		if !p.Alive() {
 			g.t.Fatalf("%s has ended:\n%s", script, p.Tail(20))
 		}
@@ -120,7 +120,7 @@ func (g *gateway) startSamba(flags ...string) *daemon {
 func (g *gateway) startGanesha() *daemon {
 	g.t.Helper()
 	d := g.start(2049, "exec ganesha.nfsd -F -L STDOUT")
-	d.WaitPrinted(patience, "NFS SERVER INITIALIZED")
+	d.WaitPrinted(waitMax, "NFS SERVER INITIALIZED")
 	if d.Logged(":CONFIG :CRIT") || d.Logged("config_errs_to_log") {
 		g.t.Fatalf("Ganesha objects to the configuration:\n%s", d.Output())
 	}
@@ -150,7 +150,7 @@ func (d *daemon) kill() {
 	if err := syscall.Kill(d.first(), syscall.SIGKILL); err != nil {
 		d.t.Fatal(err)
 	}
-	d.Wait(patience)
+	d.Wait(waitMax)
 }
 
 // onClientHost returns argv changed so that it runs on the host of the clients.

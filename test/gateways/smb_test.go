@@ -15,7 +15,7 @@ func TestSMB_KeepsAttributesStreamsAndLargeFilesInTheCluster(t *testing.T) {
 	s.b.startSamba()
 	s.b.startGanesha()
 	local := s.cluster.Dir
-	harness.Shell(t, patience, local, "head -c 5000000 /dev/urandom >large; head -c 60000 large >stream")
+	harness.Shell(t, waitMax, local, "head -c 5000000 /dev/urandom >large; head -c 60000 large >stream")
 	s.a.smbclient(fmt.Sprintf("lcd %s; put large Large; put stream Large:note; setmode Large +h", local))
 	info := s.b.smbclient(fmt.Sprintf("lcd %s; get LARGE by-smb; get Large:note note; allinfo Large", local))
 	if !strings.Contains(info, "attributes: HA") {
@@ -23,7 +23,7 @@ func TestSMB_KeepsAttributesStreamsAndLargeFilesInTheCluster(t *testing.T) {
 	}
 	url := fmt.Sprintf("nfs://%s/%s/Large?version=4&uid=%s&gid=%[3]s", s.b.addr, share, userID)
 	harness.Run(t, s.onClientHost("nfs-cp", url, local+"/by-nfs")...)
-	harness.Shell(t, patience, local, "cmp large by-smb; cmp large by-nfs; cmp stream note; cmp large "+s.dir+"/Large")
+	harness.Shell(t, waitMax, local, "cmp large by-smb; cmp large by-nfs; cmp stream note; cmp large "+s.dir+"/Large")
 	if owner := harness.Run(t, "stat", "-c", "%u", s.dir+"/Large"); owner != userID+"\n" {
 		t.Errorf("the file belongs to %s", owner)
 	}
@@ -39,7 +39,7 @@ func TestSMB_NotifiesOfChangesOnOtherMachines(t *testing.T) {
 	watcher := s.cluster.StartProgram("watcher",
 		append([]string{"stdbuf", "-oL"}, s.a.sambaTool("smbclient", "--command", "notify watched")...)...)
 	count := 0
-	harness.Eventually(t, patience, func() error { // smbclient does not say when it has begun to watch
+	harness.Eventually(t, waitMax, func() error { // smbclient does not say when it has begun to watch
 		count++
 		mount.put(fmt.Sprint("watched/created", count), "x")
 		if !watcher.Logged("0001 created") { // FILE_ACTION_ADDED

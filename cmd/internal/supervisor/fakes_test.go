@@ -30,7 +30,7 @@ import (
 const (
 	superviseFlag = "--supervise"
 	mountFD       = 5 // of the supervisor, which leaves it to the first worker
-	patience      = time.Minute
+	waitMax       = time.Minute
 )
 
 func TestMain(m *testing.M) {
@@ -217,7 +217,7 @@ func (m *fakeMount) logged() string {
 // call is a system call on the mount. It returns what the worker says about itself.
 func (m *fakeMount) call() (pid int, about string) {
 	m.t.Helper()
-	must(m.t, m.socket.SetDeadline(time.Now().Add(patience)))
+	must(m.t, m.socket.SetDeadline(time.Now().Add(waitMax)))
 	_, err := m.socket.WriteString("call\n")
 	must(m.t, err)
 	line, err := bufio.NewReader(m.socket).ReadString('\n')
@@ -232,7 +232,7 @@ func (m *fakeMount) call() (pid int, about string) {
 func (m *fakeMount) kill(pid int) {
 	m.t.Helper()
 	must(m.t, syscall.Kill(pid, syscall.SIGKILL))
-	for end := time.Now().Add(patience); syscall.Kill(pid, 0) == nil; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitMax); syscall.Kill(pid, 0) == nil; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			m.t.Fatalf("process %d is still there", pid)
 		}
@@ -242,7 +242,7 @@ func (m *fakeMount) kill(pid int) {
 // awaitEnd waits until no process holds the mount any more, and returns the supervisor's exit code.
 func (m *fakeMount) awaitEnd() int {
 	m.t.Helper()
-	must(m.t, m.socket.SetDeadline(time.Now().Add(patience)))
+	must(m.t, m.socket.SetDeadline(time.Now().Add(waitMax)))
 	_, err := io.ReadAll(m.socket)
 	must(m.t, err)
 	_ = m.cmd.Wait() // the exit code says all

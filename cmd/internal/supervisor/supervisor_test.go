@@ -116,7 +116,7 @@ func TestUpgradesAndCrashes_LeakNoDescriptors(t *testing.T) {
 		m.kill(pid)
 		m.call()
 	}
-	for end := time.Now().Add(patience); open() > before; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitMax); open() > before; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%d descriptors are open, and there were %d", open(), before)
 		}
@@ -182,7 +182,7 @@ func TestRequestWithoutTheKey_IsRefused(t *testing.T) {
 	defer unix.Close(other)
 	for says, fds := range map[string]descriptors{"wrong key": {other, program}, "needs the key": {program}} {
 		c := m.connect()
-		must(t, c.send(message{Kind: kindUpgrade, Timeout: patience, fds: fds}))
+		must(t, c.send(message{Kind: kindUpgrade, Timeout: waitMax, fds: fds}))
 		if reply, err := c.expect(kindUpgraded); err != nil || !strings.Contains(reply.Error, says) {
 			t.Errorf("got %q, %v, want %q", reply.Error, err, says)
 		}

@@ -92,7 +92,7 @@ type Client struct {
 
 	suspension uint64        // the fs.Event.Suspension that the next Attach answers; only the keeper uses it
 	inoTurn    chan struct{} // held while asking for a range of inode numbers
-	layouts    turns         // one caller at a time asks for the layout of a file
+	layouts    inodeLocks    // one caller at a time asks for the layout of a file
 	unresolved unresolvedTxs
 
 	tidyAsked, tidied atomic.Uint64 // the last fs.Event.Tidy, and the last one that is done
@@ -118,7 +118,7 @@ func newClient(cfg Config) *Client {
 	}
 	return &Client{Pins: session.NewPins(), Origins: session.NewOrigins(), cfg: cfg, meta: cfg.Meta, cache: cfg.Cache,
 		log: cfg.Logger, tidyDue: make(chan struct{}, 1), inoTurn: make(chan struct{}, 1),
-		layouts:    turns{locks: map[fs.Ino]*turn{}},
+		layouts:    inodeLocks{locks: map[fs.Ino]*inodeLock{}},
 		unresolved: unresolvedTxs{added: make(chan struct{}, 1)}, Nodes: Nodes{note: &cfg.Ledger.Nodes}}
 }
 

@@ -66,19 +66,19 @@ func (c *Client) FetchLayout(ctx context.Context, ino fs.Ino, from uint64) (*fs.
 	return layout, nil
 }
 
-// turns is one lock for each inode. Callers get it in the order in which they have asked.
-type turns struct {
+// inodeLocks is one lock for each inode. Callers get it in the order in which they have asked.
+type inodeLocks struct {
 	mu    sync.Mutex
-	locks map[fs.Ino]*turn // those that are held or waited for
+	locks map[fs.Ino]*inodeLock // those that are held or waited for
 }
 
-type turn struct {
+type inodeLock struct {
 	token chan struct{}
 	users int
 }
 
 // take waits for the lock of an inode. The caller must call done.
-func (t *turns) take(ctx context.Context, ino fs.Ino) (done func(), err error) {
+func (t *inodeLocks) take(ctx context.Context, ino fs.Ino) (done func(), err error) {
 	lock := t.count(ino, +1)
 	select {
 	case lock.token <- struct{}{}:
@@ -90,12 +90,12 @@ func (t *turns) take(ctx context.Context, ino fs.Ino) (done func(), err error) {
 }
 
 // count changes the number of users of a lock.
-func (t *turns) count(ino fs.Ino, change int) *turn {
+func (t *inodeLocks) count(ino fs.Ino, change int) *inodeLock {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	lock := t.locks[ino]
 	if lock == nil {
-		lock = &turn{token: make(chan struct{}, 1)}
+		lock = &inodeLock{token: make(chan struct{}, 1)}
 		t.locks[ino] = lock
 	}
 	if lock.users += change; lock.users == 0 {
