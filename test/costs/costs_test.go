@@ -14,11 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blob/compact"
 	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/fs/vfs"
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/memleader"
+	"dfs/raftmeta/state"
 )
 
 // cost is what a workload uses.
@@ -55,7 +57,8 @@ func TestWorkloads_CostWhatTheyDid(t *testing.T) {
 
 // measure includes the work that follows in the background.
 func measure(t *testing.T, w workload) cost {
-	meta := must(memleader.New(memleader.Config{Trash: true, ReapDelay: time.Second}))
+	backlog := compact.NewBacklog()
+	meta := must(memleader.New(memleader.Config{Trash: true, ReapDelay: time.Second, Backlog: backlog}))
 	t.Cleanup(meta.Close)
 	store := memstore.New(memstore.Config{Node: "n1"})
 	run := func(work func(context.Context, *vfs.FS)) cost {
@@ -66,6 +69,10 @@ func measure(t *testing.T, w workload) cost {
 			Boottime: func() time.Duration { return time.Hour + time.Since(began) }}, c, store))
 		t.Cleanup(func() { check(f.Close(context.Background())) })
 		time.Sleep(time.Second) // the first keepalive allows leases
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go backlog.Run(ctx, compact.Config{Meta: localMeta{meta}, Logger: slog.Default(),
+			Files: func(context.Context) (compact.Files, error) { return f, nil }}) // so its moves count
 		c.calls.Store(0)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -80,6 +87,16 @@ func measure(t *testing.T, w workload) cost {
 		run(w.prepare)
 	}
 	return run(w.work)
+}
+
+// localMeta is the metadata as the leader's node reads it.
+type localMeta struct{ *memleader.Cluster }
+
+func (localMeta) Leader() (uint64, bool) { return 1, true }
+
+func (m localMeta) Local(fn func(state.View, uint64) error) (err error) {
+	m.View(func(v state.View) { err = fn(v, 0) })
+	return err
 }
 
 // counter is the connection of one mount to the leader.
