@@ -42,9 +42,6 @@ func newRig(t *testing.T) *rig {
 	return startRig(t, cluster, memstore.New(memstore.Config{Node: "n1"}))
 }
 
-// another starts another mount of the same cluster.
-func (r *rig) another() *rig { return startRig(r.t, r.cluster, r.store) }
-
 func startRig(t *testing.T, cluster *memleader.Cluster, store *memstore.Store) *rig {
 	const timeout = 10 * time.Second
 	r := &rig{t: t, cluster: cluster, store: store}
