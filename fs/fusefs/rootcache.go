@@ -63,17 +63,27 @@ func (o *rootCache) ask(r *protocol.Request, question func(context.Context) erro
 	if question(ctx) == nil {
 		return false
 	}
-	if o.last.Load() == nil || !(r.Err() == nil && o.gone() || r.Refused()) || r.Origin.MayRead() != nil {
+	if o.mayReplyTo(r) {
+		return true
+	}
+	if r.Err() == nil && ctx.Err() != nil { // the program must not get EINTR from checkCluster
+		_ = question(r) // question has stored its error
+	}
+	return false
+}
+
+// mayReplyTo reports whether the cache serves a request that the cluster has not served.
+func (o *rootCache) mayReplyTo(r *protocol.Request) bool {
+	if o.last.Load() == nil || r.Origin.MayRead() != nil {
 		return false
+	}
+	if r.Refused() {
+		return true
 	}
 	// A call that changes a name in the root would go on to wait with the kernel's lock on the root.
 	// On a hard mount that would block the way to the status files for the whole outage. So such a
-	// call waits here, where it holds no lock.
-	if r.FS().IsHard() && !r.Refused() && procfs.ChangesNames("/proc", r.Pid) {
-		_ = question(r) // question has stored its error
-		return false
-	}
-	return true
+	// call waits in ask, where it holds no lock.
+	return r.Err() == nil && o.gone() && !(r.FS().IsHard() && procfs.ChangesNames("/proc", r.Pid))
 }
 
 // checkCluster calls giveUp if the cluster is unreachable. Otherwise it checks again later, until

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/fusefs/internal/protocol"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -56,4 +57,27 @@ func TestRootRequest_IsCancelledWhenTheClusterBecomesUnreachable(t *testing.T) {
 	case <-time.After(10 * time.Second):
 		t.Error("not given up")
 	}
+}
+
+func TestRootRequest_IsNotInterruptedByAShortOutage(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, nil)
+	var gone atomic.Bool
+	gone.Store(true)
+	r.root.gone = gone.Load
+	r.root.last.Store(&fs.Attr{})
+	in := header(1)
+	r.ok("a request about the root", r.Do(protocol.OpGetattr, nil, &in, func(req *protocol.Request) (err error) {
+		if r.root.ask(req, func(ctx context.Context) error {
+			if gone.Load() {
+				<-ctx.Done()
+				gone.Store(false)
+			}
+			err = ctx.Err()
+			return err
+		}) {
+			t.Error("the reply is from memory, although the cluster is back")
+		}
+		return err
+	}))
 }
