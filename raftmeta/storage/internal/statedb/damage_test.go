@@ -38,7 +38,12 @@ const damageKeys = 2000
 // was passed to Config.Fail, if any.
 func openWithTable(t *testing.T) (s *StateDB, table string, failure *error) {
 	t.Helper()
-	s, _ = openTestDB(t, t.TempDir())
+	roomy := dbConfig(func(error) {})
+	roomy.MemtableBytes = 16 << 20 // for one batch; several would start persistSoon, which may write a second table
+	s, _, err := Open(t.TempDir(), roomy, storagetest.VerifyAtOpen)
+	if err != nil {
+		t.Fatal(err)
+	}
 	o := state.NewOverlay(state.NewMemory())
 	for i := range damageKeys {
 		if err := o.Set(fmt.Appendf(nil, "k%06d", i), fmt.Appendf(nil, "value-%06d-%0200d", i, 0)); err != nil {
