@@ -22,11 +22,9 @@ func TestCompaction_FreesTheSpaceOfDeadBytes(t *testing.T) {
 		sha256sum log >> sum; sync sum before`)
 	other.Sh(time.Minute, "sha256sum -c sum") // this mount knows the old extents now
 	harness.Eventually(t, time.Minute, func() error {
-		for _, x := range []struct {
-			file           string
-			bytes, extents int
-		}{{"/f", 400_000, 40}, {"/log", 2_000_000, 8}} {
-			r := c.Dfs(c.Addrs(), "explain", x.file, "--json")
+		stored, seen := 0, map[fs.BlobID]bool{} // the files may share blobs
+		for file, extents := range map[string]int{"/f": 40, "/log": 8} {
+			r := c.Dfs(c.Addrs(), "explain", file, "--json")
 			if err := r.Failure(); err != nil {
 				return err
 			}
@@ -34,13 +32,18 @@ func TestCompaction_FreesTheSpaceOfDeadBytes(t *testing.T) {
 			if err := json.Unmarshal([]byte(r.Out), &e); err != nil {
 				return err
 			}
-			stored := 0
+			if len(e.Extents) > extents {
+				return errorf("%s has %d extents", file, len(e.Extents))
+			}
 			for _, b := range e.Blobs {
-				stored += int(b.Length)
+				if !seen[b.ID] {
+					seen[b.ID] = true
+					stored += int(b.Length)
+				}
 			}
-			if stored > x.bytes || len(e.Extents) > x.extents {
-				return errorf("%s has %d extents in %d blobs of %d bytes", x.file, len(e.Extents), len(e.Blobs), stored)
-			}
+		}
+		if live := 40*4096 + 200*5000; stored > 2*live {
+			return errorf("%d bytes of files are in %d blobs of %d bytes", live, len(seen), stored)
 		}
 		return nil
 	})
