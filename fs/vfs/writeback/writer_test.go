@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/blob"
 	"dfs/blob/memstore"
 	"dfs/fs"
 	"dfs/fs/vfs/blobcache"
@@ -27,10 +26,7 @@ import (
 // rig is a Writer on a cluster of one node in memory. It flushes nothing because of its age.
 type rig struct {
 	*Writer
-	t       *testing.T
-	cluster *memleader.Cluster
-	store   *memstore.Store
-	full    atomic.Bool // the store refuses blobs
+	t *testing.T
 }
 
 func newRig(t *testing.T) *rig {
@@ -39,12 +35,9 @@ func newRig(t *testing.T) *rig {
 		t.Fatal(err)
 	}
 	t.Cleanup(cluster.Close)
-	return startRig(t, cluster, memstore.New(memstore.Config{Node: "n1"}))
-}
-
-func startRig(t *testing.T, cluster *memleader.Cluster, store *memstore.Store) *rig {
+	store := memstore.New(memstore.Config{Node: "n1"})
 	const timeout = 10 * time.Second
-	r := &rig{t: t, cluster: cluster, store: store}
+	r := &rig{t: t}
 	group, log, mappings := tasks.New(t.Context()), slog.New(slog.DiscardHandler), mapped.NewFiles()
 	t.Cleanup(group.Cancel)
 	records := cache.New(cache.Config{LeasesMax: 1000, BytesMax: 1 << 20, Mappings: mappings, Logger: log})
@@ -54,7 +47,7 @@ func startRig(t *testing.T, cluster *memleader.Cluster, store *memstore.Store) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Writer = New(Config{Client: c, Cache: records, Store: (*rigStore)(r), BlobCache: blobcache.New(0, nil),
+	r.Writer = New(Config{Client: c, Cache: records, Store: store, BlobCache: blobcache.New(0, nil),
 		Mappings: mappings, Tasks: group,
 		DirtyMax: 1 << 20, BlobSize: fs.BlobMax, InlineMax: fs.InlineMax, OpTimeout: timeout, Now: time.Now, Logger: log})
 	c.Start(client.Hooks{CommitJournal: r.CommitJournal, EndSession: r.EndSession, Gone: r.Gone,
@@ -62,15 +55,6 @@ func startRig(t *testing.T, cluster *memleader.Cluster, store *memstore.Store) *
 		Recall: func([]fs.Ino) {}})
 	r.eventually("the journal may be used", func() bool { return records.Valid() && c.Nodes.AcceptJournal() })
 	return r
-}
-
-type rigStore rig
-
-func (s *rigStore) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
-	if s.full.Load() {
-		return nil, fs.ErrNoSpace
-	}
-	return s.store.Stage(ctx, tx, b)
 }
 
 func (r *rig) must(err error) {
