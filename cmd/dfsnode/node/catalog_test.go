@@ -107,7 +107,9 @@ func TestNodesThatAskOthersForTheMetadata_KeepTheirBlobs(t *testing.T) {
 	if err := lost.store.Delete(t.Context(), []fs.BlobID{info.ID}); err != nil {
 		t.Fatal(err)
 	}
+	keeper := lost.keeper.running.Swap(nil) // as just after the start
 	lost.keeper.suspect(info.ID)
+	lost.keeper.running.Store(keeper)
 	eventually(t, "the lost copy is replaced", func() error { return isLive(lost) })
 	// No decision of Raft tells the node that nobody needs these copies. Inspections, which also drop them,
 	// are 5 s, 10 s, 20 s … apart.

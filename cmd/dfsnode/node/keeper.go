@@ -31,6 +31,7 @@ const (
 	// sweepInterval is the time between two looks at the staged copies of a node without metadata of its
 	// own, which does not learn of decisions.
 	sweepInterval = 2 * time.Second
+	suspectsMax   = 256
 )
 
 // keeperHost runs the node's replica.Keeper, and passes the requests of other parts to it.
@@ -38,6 +39,12 @@ type keeperHost struct {
 	n       *Node
 	running atomic.Pointer[replica.Keeper]   // nil before the node is a member
 	members atomic.Pointer[balance.Balancer] // has the list of nodes; nil before the node is a member
+	// suspects wait here for the keeper. A node serves reads before that runs.
+	suspects chan fs.BlobID
+}
+
+func newKeeperHost(n *Node) *keeperHost {
+	return &keeperHost{n: n, suspects: make(chan fs.BlobID, suspectsMax)}
 }
 
 // run runs the keeper, which commits, repairs and deletes blobs, and compaction, until ctx ends.
@@ -117,8 +124,8 @@ func (kh *keeperHost) codeOf(replicas int) func(*state.BlobRecord) stripe.Code {
 	return func(*state.BlobRecord) stripe.Code { return code }
 }
 
-// feed passes decisions about transactions to the keeper, and updates the balancer's list of
-// nodes, until ctx ends.
+// feed passes decisions about transactions and suspect copies to the keeper, and updates the
+// balancer's list of nodes, until ctx ends.
 func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balance.Balancer) {
 	tick := time.NewTicker(nodesInterval)
 	defer tick.Stop()
@@ -130,6 +137,8 @@ func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balan
 			return
 		case d := <-kh.n.meta.Decisions():
 			keeper.Decided(blob.Tx{ID: d.Tx, Epoch: d.Epoch}, d.Blobs)
+		case id := <-kh.suspects:
+			keeper.Suspect(id)
 		case <-tick.C:
 			nodes, minReplicas, err := kh.storageNodes(ctx)
 			if err == nil {
@@ -156,8 +165,9 @@ func (kh *keeperHost) counts() replica.Counts {
 
 // suspect has a copy checked that a reader has found missing or damaged.
 func (kh *keeperHost) suspect(id fs.BlobID) {
-	if k := kh.running.Load(); k != nil {
-		k.Suspect(id)
+	select {
+	case kh.suspects <- id:
+	default: // an inspection or the next scrub finds it
 	}
 }
 

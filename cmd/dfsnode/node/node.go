@@ -105,7 +105,7 @@ type closer struct {
 func Open(ctx context.Context, cfg Config, deps Deps) (_ *Node, err error) {
 	n := &Node{cfg: cfg, deps: deps, log: deps.Logger, metrics: nodemetrics.New(deps.Logger),
 		failures: make(chan error, 8), bound: make(chan struct{})}
-	n.member, n.keeper, n.http = &membership{n: n}, &keeperHost{n: n}, &httpPorts{n: n}
+	n.member, n.keeper, n.http = &membership{n: n}, newKeeperHost(n), &httpPorts{n: n}
 	n.certs = &certificates{n: n, revoking: make(chan struct{}, 1)}
 	n.backlog = compact.NewBacklog()
 	n.files = &filesSession{n: n, lock: make(chan struct{}, 1)}
