@@ -47,7 +47,7 @@ func (t *sessionTable) setAway(e *session) {
 	t.l.logger.Info("session is away", "session", e.ID, "host", e.mount.Host,
 		"path", e.mount.Path)
 	if e.stream != nil {
-		e.stream.end(fmt.Errorf("session %d was away: %w", e.ID, fs.ErrUnavailable))
+		e.stream.out.End(fmt.Errorf("session %d was away: %w", e.ID, fs.ErrUnavailable))
 		e.stream = nil
 	}
 	e.mark++

@@ -10,11 +10,10 @@ import (
 	"dfs/raftmeta/state"
 )
 
-// run keeps the table in line with the replicated state, ends sessions that have become silent, and
-// sends events to all streams, until the term ends.
+// run keeps the table in line with the replicated state, and ends sessions that have become silent,
+// until the term ends.
 func (t *sessionTable) run() {
 	t.endOldCompactors()
-	t.l.loops.Go(t.sendEvents)
 	t.l.loops.Go(t.serveNeeds)
 	retry.Every(t.l.ctx, t.period, func() {
 		if err := t.sync(true); err != nil {
@@ -123,7 +122,7 @@ func (t *sessionTable) markTimedOut() (list []*session, late map[fs.SessionID]bo
 func (e *session) markExpiring(reason string) *session {
 	e.expiring, e.reason = true, reason
 	if e.stream != nil {
-		e.stream.end(fmt.Errorf("session %d is being expired: %w", e.ID, fs.ErrUnavailable))
+		e.stream.out.End(fmt.Errorf("session %d is being expired: %w", e.ID, fs.ErrUnavailable))
 	}
 	return e
 }

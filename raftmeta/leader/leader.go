@@ -39,7 +39,7 @@ type Backlog interface {
 // Leader is a node's leadership during one term. Its methods may be called from any goroutine. The
 // contexts of its calls must have a deadline.
 //
-// Locks are taken in this order: sessionTable.mu, then the lock of the lease manager or stream.mu.
+// Locks are taken in this order: sessionTable.mu, the lock of the lease manager, that of an outbox.
 // No method of Log but NotLeader is called under these, because the functions given to Local and
 // Read take sessionTable.mu. The lock of the reservations is taken under none of them, nor in such a
 // function. Under it, only Local is called.
@@ -52,6 +52,7 @@ type Leader struct {
 
 	sessions     *sessionTable
 	reservations *reservations.Table
+	announcer    announcer
 	logSpace     logSpace
 	barrier      barrier
 	reclaimer    reclaimer
@@ -70,7 +71,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 		return nil, err
 	}
 	l.reservations.Inherit(l.sessions.ids(), time.Now())
-	l.logSpace.l, l.reclaimer.reaping = l, make(chan struct{}, 1)
+	l.announcer.l, l.logSpace.l, l.reclaimer.reaping = l, l, make(chan struct{}, 1)
 	l.logSpace.update()
 	return l, nil
 }
@@ -80,7 +81,7 @@ func New(ctx context.Context, term uint64, log Log, cfg Config) (*Leader, error)
 func (l *Leader) Run() {
 	policies := &policyScanner{l: l}
 	loops := []func(){l.sessions.run, reaper{l}.run, stepper{l}.run, policies.run, l.followSchedule, l.logSpace.watch,
-		l.keepTrash, l.pruneTrees}
+		l.announcer.run, l.keepTrash, l.pruneTrees}
 	for _, loop := range loops {
 		l.loops.Go(loop)
 	}

@@ -9,9 +9,6 @@ import (
 	"dfs/fs"
 )
 
-// revocationsMax is the number of recalls in one event, so that it fits into a message.
-const revocationsMax = 1 << 16
-
 // leaseCall returns the session of a call and the leases that it asks for. Both are zero for a call
 // without a session; it waits for the leases of others like any other. ErrFenced: the session has
 // ended. ErrPermission: it belongs to another owner.

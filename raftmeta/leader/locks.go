@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/lockchecks"
 )
 
 var _ fs.LockLister = (*Leader)(nil)
@@ -19,7 +20,10 @@ func (l *Leader) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.L
 	t := l.sessions
 	_, err = l.ownSession(ctx, s)
 	if err == nil && c.Action == fs.LockChecked {
-		return fs.LockAnswer{State: fs.LockGranted}, t.locksChecked(ctx, s, c.Lock.Ino, c.Ticket)
+		return fs.LockAnswer{State: fs.LockGranted}, t.withSession(ctx, s, func(*session) error {
+			t.checks.Replied(s.ID, c.Lock.Ino, c.Ticket)
+			return nil
+		})
 	}
 	if err == nil {
 		a, err = t.lockWhenKnown(ctx, s, c)
@@ -40,17 +44,20 @@ func (l *Leader) Lock(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.L
 // caller gets LockLater and repeats the call.
 const returnMax = time.Second
 
+// checkMax is the same for lock checks.
+const checkMax = 2 * time.Second
+
 // lockWhenKnown carries out a lock call. If another session decides about the file's locks, it has
 // that session return the delegation first. If another session's lock is in the way, it has that
 // session check its locks first.
 func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.LockCall) (a fs.LockAnswer, err error) {
 	returnEnd, checksEnd := time.After(returnMax), time.Now().Add(checkMax)
-	var checked []*session
+	var checked []fs.SessionID
 	wait := &lockWait{lockNeed: lockNeed{s.ID, c.Lock.Ino}}
 	defer t.endLockWait(wait)
 	for {
 		var returned <-chan struct{}
-		var check *lockCheck
+		var check *lockchecks.Check
 		var note *command.Suspend
 		err = t.withSession(ctx, s, func(e *session) (err error) {
 			if err := e.checkActive(); err != nil {
@@ -60,7 +67,7 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 				return nil
 			}
 			if check = t.checkLocks(e, c, checked); check != nil {
-				t.beginLockWait(wait, []fs.SessionID{check.holder.ID})
+				t.beginLockWait(wait, []fs.SessionID{check.Holder})
 				return nil
 			}
 			returned = t.recallDelegation(e.ID, c.Lock.Ino)
@@ -77,10 +84,10 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 			}
 		}
 		if check != nil {
-			if !t.awaitCheck(ctx, check, checksEnd) {
+			if !check.Wait(ctx, checksEnd) {
 				return fs.LockAnswer{State: fs.LockLater}, nil
 			}
-			checked = append(checked, check.holder)
+			checked = append(checked, check.Holder)
 			continue
 		}
 		if err != nil || a.State != fs.LockLater || returned == nil {
@@ -94,6 +101,24 @@ func (t *sessionTable) lockWhenKnown(ctx context.Context, s fs.Session, c *fs.Lo
 			return a, nil
 		}
 	}
+}
+
+// checkLocks starts a lock check if another session's lock is in the way of a call of s, and that
+// session is not among those that have been checked for the call. Otherwise it returns nil. mu is
+// held.
+func (t *sessionTable) checkLocks(s *session, c *fs.LockCall, checked []fs.SessionID) *lockchecks.Check {
+	if _, pinned := s.pins[c.Lock.Ino]; !pinned || c.Action != fs.LockTry && c.Action != fs.LockTest {
+		return nil
+	}
+	holder := t.sessions[t.locks.Blocker(s.ID, &c.Lock)]
+	if holder == nil || holder == s || !holder.checksLocks && holder.presence != away || slices.Contains(checked, holder.ID) {
+		return nil
+	}
+	check := t.checks.Begin(t.l.term, holder.ID, c.Lock.Ino)
+	if holder.stream != nil {
+		holder.stream.out.CheckLocks(c.Lock.Ino, check.Number)
+	}
+	return check
 }
 
 // lockWait is a call that waits for another session to check its locks, or to return a delegation.
@@ -135,7 +160,7 @@ func (t *sessionTable) recallDelegation(s fs.SessionID, ino fs.Ino) <-chan struc
 	}
 	if e := t.sessions[d.Session]; !d.Recalled && e != nil && e.stream != nil {
 		d.Recalled = true
-		e.stream.recallLocks(ino)
+		e.stream.out.RecallLocks(ino)
 	}
 	return d.Ended
 }
@@ -164,7 +189,7 @@ func (t *sessionTable) lock(e *session, c *fs.LockCall) (fs.LockAnswer, error) {
 func (t *sessionTable) wakeWaiters() {
 	for _, w := range t.locks.Take() {
 		if e := t.sessions[w.Session]; e != nil && e.stream != nil {
-			e.stream.tellTicket(w.Ticket)
+			e.stream.out.TellTicket(w.Ticket)
 		}
 	}
 }

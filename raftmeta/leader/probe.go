@@ -19,7 +19,7 @@ func (l *Leader) Probe() Probe { return Probe{l} }
 func (p Probe) Leases() *leases.Manager { return p.l.sessions.leases }
 
 // Event returns what all mounts are told now.
-func (p Probe) Event() fs.Event { return p.l.sessions.event() }
+func (p Probe) Event() fs.Event { return p.l.announcer.event() }
 
 // PinCount returns how many sessions pin an inode.
 func (p Probe) PinCount(ino fs.Ino) int {
@@ -103,4 +103,4 @@ func (p Probe) Reap() error {
 }
 
 // SendEvent sends the state of the nodes to all streams now.
-func (p Probe) SendEvent() { p.l.sessions.announce() }
+func (p Probe) SendEvent() { p.l.announcer.announce() }

@@ -130,7 +130,7 @@ func (l *Leader) raiseBarrier(ctx context.Context) (lower func(), err error) {
 	l.barrier.raised.Add(1)
 	lower = func() {
 		l.barrier.holders.Add(-1)
-		l.sessions.announce()
+		l.announcer.announce()
 	}
 	number := l.barrierNumber()
 	return lower, l.sessions.awaitAll(ctx, func(e *session) bool {
@@ -140,7 +140,7 @@ func (l *Leader) raiseBarrier(ctx context.Context) (lower func(), err error) {
 
 // awaitAll sends an event, and waits until all sessions that are present have confirmed it.
 func (t *sessionTable) awaitAll(ctx context.Context, confirmed func(*session) bool) error {
-	for t.announce(); ; {
+	for t.l.announcer.announce(); ; {
 		t.mu.Lock()
 		all, closed, heard := true, t.closed, t.confirmation.Next()
 		for _, e := range t.sessions {

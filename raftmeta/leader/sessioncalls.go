@@ -121,12 +121,12 @@ func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Str
 		if e.mount.Courteous {
 			t.leases.Forgive(s.ID)
 		}
-		if err := t.leases.Attach(s.ID, revokeTimeout(&e.Session), st.recall); err != nil {
+		if err := t.leases.Attach(s.ID, revokeTimeout(&e.Session), st.out.Revoke); err != nil {
 			return err
 		}
 		t.hear(e, t.clock.Now())
 		if e.stream != nil {
-			e.stream.end(fmt.Errorf("session %d has attached anew: %w", s.ID, fs.ErrUnavailable))
+			e.stream.out.End(fmt.Errorf("session %d has attached anew: %w", s.ID, fs.ErrUnavailable))
 		}
 		e.stream, e.confirms = st, held.CanResume
 		return nil
@@ -134,7 +134,7 @@ func (l *Leader) Attach(ctx context.Context, s fs.Session, held fs.Held) (fs.Str
 	if err != nil {
 		return nil, fmt.Errorf("attach: %w", err)
 	}
-	t.announceTo(st)
+	l.announcer.greet(st)
 	if err := l.cfg.Faults.At("attach.told"); err != nil {
 		return nil, errors.Join(fmt.Errorf("attach: %w", err), st.Close())
 	}

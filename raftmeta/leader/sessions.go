@@ -15,6 +15,7 @@ import (
 	"dfs/fs/broadcast"
 	"dfs/fs/lock"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/leader/internal/lockchecks"
 	"dfs/raftmeta/leases"
 	"dfs/raftmeta/state"
 )
@@ -26,7 +27,7 @@ type sessionTable struct {
 	l     *Leader
 	level atomic.Uint64 // the feature level at the last sync
 
-	announcing sync.Mutex // held while an event is made and sent, so that none overtakes a later one
+	checks lockchecks.Checks // has its own lock, which may be taken while mu is held
 
 	// mu guards everything below, also inside each session. It is held for moments only, never
 	// while waiting.
@@ -37,7 +38,6 @@ type sessionTable struct {
 	locks        *lock.Table
 	lockWaits    map[*lockWait]struct{}
 	confirmation broadcast.Change // a keepalive has arrived
-	lastCheck    uint64           // number of the newest lockCheck
 	closed       bool             // the term has ended
 	// removedAt is the index of a state that contains no session which was removed from the table.
 	// Sessions are only added from this state or a later one: a session must not come back.
@@ -78,8 +78,7 @@ type session struct {
 	confirms        bool   // its mount confirms fs.Event.Barrier and Tidy
 	barrier, tidied uint64 // from its last keepalive
 
-	checksLocks bool         // its mount replies to lock checks
-	checks      []*lockCheck // those that calls wait for
+	checksLocks bool // its mount replies to lock checks
 }
 
 // introduce takes over what the first keepalive of a stream says about the mount's process.
@@ -207,10 +206,10 @@ func (t *sessionTable) remove(e *session, at uint64) {
 	delete(t.sessions, e.ID)
 	t.removedAt = max(t.removedAt, at)
 	t.locks.Drop(e.ID)
-	e.endChecks(func(*lockCheck) bool { return true })
+	t.checks.Drop(e.ID)
 	t.wakeWaiters()
 	if e.stream != nil {
-		e.stream.end(fmt.Errorf("session %d: %w", e.ID, fs.ErrFenced))
+		e.stream.out.End(fmt.Errorf("session %d: %w", e.ID, fs.ErrFenced))
 	}
 }
 
@@ -311,9 +310,9 @@ func (t *sessionTable) close() {
 	defer t.mu.Unlock()
 	t.closed = true
 	for _, e := range t.sessions {
-		e.endChecks(func(*lockCheck) bool { return true })
+		t.checks.Drop(e.ID)
 		if e.stream != nil {
-			e.stream.end(t.l.log.NotLeader())
+			e.stream.out.End(t.l.log.NotLeader())
 		}
 	}
 }
