@@ -11,7 +11,6 @@ import (
 	"dfs/fs/spans"
 	"dfs/fs/vfs/dirty"
 	"dfs/fs/vfs/journal"
-	"dfs/fs/vfs/session"
 )
 
 // Bounds of one job besides the size of its blob.
@@ -45,8 +44,6 @@ func (f *flusher) launchFor(ctx context.Context, inodes ...*Inode) []*part {
 // packer distributes the dirty data of inodes over jobs. It is used for one launch.
 type packer struct {
 	f               *flusher
-	set             *fs.Setattr     // follows the data of the only inode; nil once it is pending
-	origin          *session.Origin // of the request for set
 	parent          trace.SpanContext
 	sync            bool // a program waits for the flush, so small data may be stored inline
 	keepJournalOpen bool // start journal jobs only if a data job must follow them
@@ -81,10 +78,6 @@ func (p *packer) pack(n *Inode, pick picker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.gone {
-		if p.set != nil && n.unflushed() && p.origin.MayChange() == nil {
-			n.setPending(*p.set)
-			p.set = nil
-		}
 		p.into = nil
 		n.moveDirtyToJobs(pick, func(bytes int64, size uint64) (*job, bool) {
 			j := p.jobFor(n, bytes, size)

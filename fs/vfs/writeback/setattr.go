@@ -67,10 +67,8 @@ func (n *Inode) setattrInMemory(ctx context.Context, s fs.Setattr, held bool) (a
 		// An inode with extended attributes may have an ACL, which chmod changes, too.
 		a, done = n.deferSetattr(ctx, s)
 		return a, done, nil
-	case s.Set&owners != 0 && w.client.Nodes.Limited():
-		return fs.Attr{}, false, nil // a quota may refuse it, and the data would be lost with it
 	}
-	return n.flushWithSetattr(ctx, s)
+	return fs.Attr{}, false, nil
 }
 
 // truncateDirty handles a truncation that removes only dirty data and leaves dirty data at the end
@@ -252,19 +250,4 @@ func (n *Inode) deferSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, ok b
 	n.w.losses.AddAuthors(&n.authors, losses.JobOf(ctx))
 	n.updateRecord()
 	return n.mergedAttr(), true
-}
-
-// flushWithSetattr flushes the dirty data together with s, and waits for the commit; the operation
-// lock is held. done is false if s must be sent alone: nothing is unflushed, or s was lost with the
-// data.
-func (n *Inode) flushWithSetattr(ctx context.Context, s fs.Setattr) (a fs.Attr, done bool, err error) {
-	p := packer{f: n.w.flusher, set: &s, origin: session.OriginOf(ctx)}
-	parts := p.launch([]*Inode{n}, takeAll)
-	if p.set != nil {
-		return fs.Attr{}, false, nil
-	}
-	if lost, err := awaitParts(ctx, parts[len(parts)-1:]); lost != nil || err != nil {
-		return fs.Attr{}, false, err
-	}
-	return n.Attr(), true, nil
 }
