@@ -22,8 +22,8 @@ var layers = map[string]int{
 	"blob/disks": 1, "blob/stripe": 1,
 
 	"fs/vfs/blobcache": 1, "fs/vfs/dirty": 1, "fs/vfs/session": 1, "fs/vfs/mapped": 1, "fs/vfs/locktable": 1,
-	"fs/vfs/internal/losses": 1,
-	"fs/vfs/atime":           1, "fs/vfs/uplink": 1,
+	"fs/vfs/internal/losses": 1, "fs/vfs/internal/oplock": 1,
+	"fs/vfs/atime": 1, "fs/vfs/uplink": 1,
 	"fs/vfs/tasks": 1, "fs/vfs/journal": 1, "fs/vfs/reservation": 1,
 
 	"fs/vfs": 2, "fs/vfs/cache": 2, "fs/vfs/client": 2, "fs/vfs/writeback": 2, "fs/vfs/locks": 2, "fs/vfs/blobreader": 2,

@@ -12,6 +12,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/vfs/cache"
 	"dfs/fs/vfs/client"
+	"dfs/fs/vfs/internal/oplock"
 	"dfs/fs/vfs/session"
 )
 
@@ -20,7 +21,7 @@ import (
 // changed, and the write needs the lease. That includes refusals, which the lease's records explain.
 func (wr *write) writeIfContended(ctx context.Context, p []byte, off uint64) (int, error) {
 	n, w := wr.n, wr.n.w
-	// Stores to a mapped file would interrupt the write; see lockForStores.
+	// Stores to a mapped file would interrupt the write; see package oplock.
 	if !w.cache.Contention().BeginWrite(n.ino, len(p)) || w.cache.IsAlone(n.ino) || w.cfg.Mappings.Has(n.ino) ||
 		len(p) == 0 || len(p) > w.cfg.BlobSize || off > fs.SizeMax-uint64(len(p)) {
 		return 0, nil
@@ -36,7 +37,7 @@ func (wr *write) writeIfContended(ctx context.Context, p []byte, off uint64) (in
 		return 0, nil
 	}
 	began := time.Now()
-	short, cancel := n.interruptible(ctx)
+	short, cancel := n.op.Interruptible(ctx)
 	defer cancel()
 	after, err := wr.writeDirect(short, p, off)
 	if _, ok := errors.AsType[declined](err); ok {
@@ -161,41 +162,9 @@ func (n *Inode) commitDirect(ctx context.Context, s *session.Session, tx *fs.Tx)
 		return o.Result.Results[0].Attr, nil
 	case o.Err == nil:
 		return fs.Attr{}, declined{fs.FromCode(o.Result.Err)}
-	case errors.Is(o.Err, fs.ErrAborted), !o.InDoubt && (errors.Is(o.Err, fs.ErrStillFlushing) || isInterrupted(ctx)):
+	case errors.Is(o.Err, fs.ErrAborted), !o.InDoubt && (errors.Is(o.Err, fs.ErrStillFlushing) || oplock.IsInterrupted(ctx)):
 		return fs.Attr{}, declined{o.Err}
 	default:
 		return fs.Attr{}, cmp.Or(session.OriginOf(ctx).MayChange(), o.Err)
 	}
-}
-
-// errStoresWait is the cause with which lockForStores interrupts a direct write.
-var errStoresWait = errors.New("the kernel is writing back a mapping")
-
-func isInterrupted(ctx context.Context) bool { return errors.Is(context.Cause(ctx), errStoresWait) }
-
-// lockForStores is Lock for pages that the kernel writes back. A direct write holds the lock while
-// the leader waits for releases, and this mount's release may wait for these pages. So the direct
-// write is aborted, and takes the lease after all.
-func (n *Inode) lockForStores(ctx context.Context) error {
-	n.mu.Lock()
-	if n.storesWaiting++; n.interruptDirect != nil {
-		n.interruptDirect(errStoresWait)
-	}
-	n.mu.Unlock()
-	err := n.Lock(ctx)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.storesWaiting--
-	return err
-}
-
-// interruptible returns the context for a direct write; the operation lock is held.
-func (n *Inode) interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.interruptDirect = cancel; n.storesWaiting > 0 {
-		cancel(errStoresWait)
-	}
-	return ctx, func() { cancel(nil) }
 }

@@ -9,6 +9,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/internal/ledger"
 	"dfs/fs/vfs/internal/losses"
+	"dfs/fs/vfs/internal/oplock"
 	"dfs/fs/vfs/session"
 )
 
@@ -17,9 +18,9 @@ import (
 type Inode struct {
 	w       *Writer
 	ino     fs.Ino
-	op      chan struct{} // the operation lock
-	users   int           // guarded by inodeTable.usersMu
-	unpaced int           // bytes written since keepPace has last counted; guarded by the operation lock
+	op      oplock.Lock // the operation lock
+	users   int         // guarded by inodeTable.usersMu
+	unpaced int         // bytes written since keepPace has last counted; guarded by the operation lock
 
 	stalePages atomic.Bool // pages of a mapping were flushed, and other mounts may still cache the old ones
 
@@ -32,9 +33,6 @@ type Inode struct {
 	// privateIn is the session that has created the file, as long as no other mount can know the file.
 	privateIn *session.Session
 
-	storesWaiting   int                     // calls of WriteStores that need the operation lock
-	interruptDirect context.CancelCauseFunc // of the last direct write, or nil
-
 	tracked   bool // something is unflushed, so the inode has one more user, a pin and a place in the dirty set
 	gone      bool // the leader has deleted the inode
 	hadStores bool // the kernel has written back pages of a mapping since the file was opened
@@ -46,21 +44,14 @@ func (n *Inode) Ino() fs.Ino { return n.ino }
 // Lock takes the operation lock. A call that changes the file's content holds it, also during its
 // requests to the leader. A flush holds it only while it packs the data.
 func (n *Inode) Lock(ctx context.Context) error {
-	select {
-	case n.op <- struct{}{}:
-		return nil
-	default: // only a call that waits asks for ctx.Done, because that costs time (see package lazycontext)
+	if err := n.op.Lock(ctx); err != nil {
+		return fmt.Errorf("inode %d is busy: %w", n.ino, fs.Unavailable(err))
 	}
-	select {
-	case n.op <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("inode %d is busy: %w", n.ino, fs.Unavailable(ctx.Err()))
-	}
+	return nil
 }
 
 // Unlock releases the operation lock.
-func (n *Inode) Unlock() { <-n.op }
+func (n *Inode) Unlock() { n.op.Unlock() }
 
 // LockBoth takes the operation locks of two inodes, which may be the same one. The lower number is
 // locked first, so that two callers cannot block each other.

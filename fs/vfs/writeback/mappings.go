@@ -41,8 +41,8 @@ func (n *Inode) WriteStores(ctx context.Context, off uint64, changed func(alone 
 }
 
 func (n *Inode) writeChanged(ctx context.Context, off uint64, alone bool, changed func(bool) ([]byte, []fs.Range, error)) error {
-	if err := n.lockForStores(n.w.life); err != nil { // the holder of the lock has a time-out
-		return err
+	if err := n.op.LockUrgently(n.w.life); err != nil { // the holder of the lock has a time-out
+		return fmt.Errorf("write back a mapping of inode %d: %w", n.ino, err)
 	}
 	defer n.Unlock()
 	wr := write{n: n, origin: session.OriginOf(n.w.client.Begin(ctx)), yielded: true}

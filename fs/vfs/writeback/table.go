@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"dfs/fs"
+	"dfs/fs/vfs/internal/oplock"
 )
 
 // inodeTable has the inodes that are in use, by handles, running calls or unflushed data.
@@ -26,7 +27,7 @@ func (t *inodeTable) Use(ino fs.Ino) *Inode {
 	defer t.usersMu.Unlock()
 	n := t.inUse[ino]
 	if n == nil {
-		n = &Inode{w: t.w, ino: ino, op: make(chan struct{}, 1)}
+		n = &Inode{w: t.w, ino: ino, op: oplock.New()}
 		t.inUse[ino] = n
 	}
 	n.users++

@@ -44,7 +44,7 @@ var routes = map[string]string{
 	"writeback.(*write).addDirty":                "route dirty data",
 	"writeback.(*Inode).deferSetattr":            "route pending attributes",
 	"cache.(*Cache).BeginDecision":               "route decided by the leader",
-	"writeback.(*Inode).interruptible":           "route direct write",
+	"oplock.(*Lock).Interruptible":               "route direct write",
 	"writeback.(*Inode).WriteStores":             "route mapped stores",
 	"writeback.(*journalJobs).uncommittedInodes": "route reservations returned",
 	"writeback.(*Inode).packIntoOpenJob":         "route data with its new name",
