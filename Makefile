@@ -44,9 +44,8 @@ SCRATCH = $(shell findmnt -fnbo AVAIL,OPTIONS /dev/shm 2>/dev/null | awk '$$1 > 
 # Tests of different packages must not see each other's mounts.
 ISOLATE = -exec "'$(CURDIR)/.ci/isolate'"
 
-# The tests use the programs in ./bin, and run them with coarser timers, which saves a fifth of their processor time.
-# Benchmarks and long runs keep the kernel's timers.
-HARNESS = HARNESS_PROGRAMS='$(CURDIR)/bin' HARNESS_TIMER_SLACK=1ms
+# The tests use the programs in ./bin.
+HARNESS = HARNESS_PROGRAMS='$(CURDIR)/bin'
 
 # TEST prints the result of each package when it has ended, and then the slowest and the failed tests.
 # A target that uses it depends on build. With STRICT=1, a skipped test is a failure.

@@ -30,10 +30,10 @@ func main() {
 	}
 	if len(os.Args) > 1 && os.Args[1] == supervisor.WorkerFlag {
 		supervisor.OutliveSupervisor()
-		cli.RaiseProcs()
+		cli.TuneRuntime()
 		os.Exit(runWorker(os.Environ()))
 	}
-	cli.RaiseProcs()
+	cli.TuneRuntime()
 	if len(os.Args) > 1 && os.Args[1] == supervisor.AdoptFlag {
 		os.Exit(cli.Main(adoptCommand(os.Environ()), []string{}, os.Stdout, os.Stderr))
 	}

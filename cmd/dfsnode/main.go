@@ -28,7 +28,7 @@ func main() {
 	if diskprocess.Requested() {
 		os.Exit(diskprocess.Main())
 	}
-	cli.RaiseProcs()
+	cli.TuneRuntime()
 	os.Exit(cli.Main(command(os.Environ()), os.Args[1:], os.Stdout, os.Stderr))
 }
 

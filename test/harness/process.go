@@ -15,8 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"dfs/test/arch"
 )
 
@@ -42,26 +40,12 @@ var spawner = sync.OnceValue(func() chan<- func() {
 	jobs := make(chan func())
 	go func() {
 		runtime.LockOSThread()
-		relaxTimers()
 		for job := range jobs {
 			job()
 		}
 	}()
 	return jobs
 })
-
-// timerSlackEnv is an environment variable with the time by which the kernel may delay the timers of
-// nodes and mounts, such as "1ms". Without it, they run with the kernel's default.
-const timerSlackEnv = "HARNESS_TIMER_SLACK"
-
-// relaxTimers sets the timer slack of this thread, which its child processes inherit. The Go runtime
-// of each active process wakes up every 20 µs. With dozens of processes, that causes half of all
-// context switches.
-func relaxTimers() {
-	if slack, err := time.ParseDuration(os.Getenv(timerSlackEnv)); err == nil {
-		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(slack), 0, 0, 0) // the tests work with any slack
-	}
-}
 
 // start starts argv with env added to a clean environment. The output goes to a file, so that
 // output written before a SIGKILL is not lost.
