@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"dfs/fs/retry"
-	"dfs/test/bench/internal/testbed"
 )
 
 // These workloads do a fixed amount of work, and report its time and the processor time of the
@@ -27,13 +26,14 @@ var (
 	Idle = Workload{Name: "idle", Once: true, run: (*job).idle}
 )
 
-// measure reports the time until work is durable, and the processor time until the network is quiet.
+// measure reports the time that work takes, and the processor time until all its effects are stored.
+// That needs a pause: early releases ignore syncfs(2), and nodes free removed files later.
 func (j *job) measure(ctx context.Context, name string, work func() error) error {
 	return j.measureProcessor(name, func() error {
 		began := time.Now()
-		err := errors.Join(work(), testbed.SyncFilesystem(j.path(0, "")))
+		err := work()
 		j.reportCost(name+": time", time.Since(began).Seconds(), "s")
-		return errors.Join(err, j.Settle(ctx))
+		return errors.Join(err, retry.Sleep(ctx, j.Duration), j.commit(ctx))
 	})
 }
 
