@@ -56,34 +56,39 @@ func (o *rootCache) ask(r *protocol.Request, question func(context.Context) erro
 		_ = question(r) // question has stored its error
 		return false
 	}
-	ctx, cancel := context.WithCancel(r)
-	defer cancel()
-	timer := time.AfterFunc(rootPoll, func() { o.checkCluster(ctx, cancel) })
-	defer timer.Stop()
-	if question(ctx) == nil {
-		return false
+	for {
+		cancelled, err := o.askUntilGone(r, question)
+		switch {
+		case err == nil || o.last.Load() == nil || r.Origin.MayRead() != nil:
+			return false
+		case r.Refused():
+			return true
+		case r.Err() != nil:
+			return false
+		case o.gone() && mustWait(r):
+			_ = question(r) // question has stored its error
+			return false
+		case o.gone():
+			return true
+		case !cancelled: // otherwise the cluster has just come back
+			return false
+		}
 	}
-	if o.mayReplyTo(r) {
-		return true
-	}
-	if r.Err() == nil && ctx.Err() != nil { // the program must not get EINTR from checkCluster
-		_ = question(r) // question has stored its error
-	}
-	return false
 }
 
-// mayReplyTo reports whether the cache serves a request that the cluster has not served.
-func (o *rootCache) mayReplyTo(r *protocol.Request) bool {
-	if o.last.Load() == nil || r.Origin.MayRead() != nil {
-		return false
-	}
-	if r.Refused() {
-		return true
-	}
-	// A call that changes a name in the root would go on to wait with the kernel's lock on the root.
-	// On a hard mount that would block the way to the status files for the whole outage. So such a
-	// call waits in ask, where it holds no lock.
-	return r.Err() == nil && o.gone() && !(r.FS().IsHard() && procfs.ChangesNames("/proc", r.Pid))
+func (o *rootCache) askUntilGone(ctx context.Context, question func(context.Context) error) (cancelled bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(rootPoll, func() { o.checkCluster(ctx, cancel) }).Stop()
+	err = question(ctx)
+	return ctx.Err() != nil, err
+}
+
+// mustWait reports whether a request belongs to a call that changes a name on a hard mount. That call
+// would go on to wait with the kernel's lock on the root, and block the way to the status files for the
+// whole outage. So it waits in this request, where it holds no lock.
+func mustWait(r *protocol.Request) bool {
+	return r.FS().IsHard() && procfs.ChangesNames("/proc", r.Pid)
 }
 
 // checkCluster calls giveUp if the cluster is unreachable. Otherwise it checks again later, until

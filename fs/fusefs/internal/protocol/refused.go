@@ -17,5 +17,10 @@ func (r *Request) errno(err error) syscall.Errno {
 	if (errno == syscall.EINTR || errno == syscall.EHOSTUNREACH || errno == syscall.ETIMEDOUT) && r.Refused() {
 		return syscall.EACCES
 	}
+	// The mount itself has cancelled a step. After EINTR, programs would repeat a change that may have happened.
+	// Only waits for locks, and jobs such as a restore, can be stopped by their programs.
+	if errno == syscall.EINTR && r.op != OpSetlkw && r.op != OpIoctl && r.waiting.Err() == nil {
+		return syscall.EIO
+	}
 	return errno
 }

@@ -145,6 +145,15 @@ func TestInterrupt_OfALivingProcessCancelsNothingWhileMounted(t *testing.T) {
 	}
 }
 
+func TestCancellation_ByTheMountIsNoInterrupt(t *testing.T) {
+	f := newConn(t)
+	for op, want := range map[Op]fuse.Status{OpWrite: fuse.EIO, OpGetattr: fuse.EIO, OpSetlkw: fuse.EINTR} {
+		if st := f.Do(op, nil, &fuse.InHeader{}, func(*Request) error { return context.Canceled }); st != want {
+			t.Errorf("%v: %v, want %v", op, st, want)
+		}
+	}
+}
+
 // BenchmarkRequest measures the overhead of a request.
 func BenchmarkRequest(b *testing.B) {
 	f := newConn(b)
