@@ -52,7 +52,7 @@ func (at attributes) Known(ino fs.Ino) (a fs.Attr, valid time.Duration, ok bool)
 
 // Setattr changes attributes; Ino and Time of s are set here. A truncation that cuts very many
 // extents is done in several transactions. If the file has unflushed data, the other changes are
-// committed together with that data (writeback/DESIGN.md, invariant 5).
+// committed with that data or after it (writeback/DESIGN.md, invariant 5).
 func (at attributes) Setattr(ctx context.Context, ino fs.Ino, s fs.Setattr) (fs.Attr, error) {
 	ctx, err := at.writer.BeginChange(ctx)
 	if err != nil {

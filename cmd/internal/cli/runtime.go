@@ -31,7 +31,7 @@ func raiseProcs() {
 // The timer slack is the time by which the kernel may prolong a sleep; see PR_SET_TIMERSLACK(2const).
 const (
 	kernelSlack = 50 * time.Microsecond // the default
-	timerSlack  = time.Millisecond      // about the precision of Go's timers in an idle process
+	timerSlack  = time.Millisecond      // timers may fire so much later
 )
 
 // relaxTimers raises the timer slack. While any goroutine runs, the monitor thread of Go's runtime sleeps
