@@ -48,6 +48,7 @@ type Range struct {
 	Sums Sums
 	// Checksums of the bytes that Trim has removed from the first chunk, and from the last one.
 	HeadSum, TailSum uint32
+	Backoff          Backoff // see InBackground
 
 	verified bool // Data was compared with Sums
 }

@@ -55,6 +55,7 @@ type Status struct {
 	Differing []NodeID `json:"Differing"`
 	// Relocation is zero unless the responding node is the leader.
 	Relocation Relocation
+	Repair     RepairSettings
 	// These describe only the responding node: its clock, and its work since it was started.
 	Time     Time
 	Activity Activity
@@ -155,7 +156,7 @@ func (a Activity) Since(before Activity) (d Activity, ok bool) {
 // Upkeep counts the work of a node's blob repair since the node was started. An inspection compares
 // the node's own copies with the metadata.
 type Upkeep struct {
-	Repaired uint64 // copies that this node made on other nodes
+	Repaired uint64 // copies that nodes made for this node, as the leader
 	Healed   uint64 // own copies that were missing or damaged, and were restored
 	Lost     uint64 // own copies that could not be restored, counted at each attempt
 	Unknown  uint64 // own copies that the metadata does not list, at the last inspection
@@ -166,10 +167,11 @@ type Upkeep struct {
 	Whole uint64 `json:"Whole"`
 	// ScrubBegan is when the last check of all bytes began; ScrubDone is the share of the blobs that
 	// it has reached, 0 … 1.
-	ScrubBegan Time
-	ScrubDone  float64
-	Collected  uint64 // garbage blobs that this node has deleted from the cluster, as the leader
-	Dropped    uint64 // own copies that were deleted because the metadata does not need them here
+	ScrubBegan   Time
+	ScrubDone    float64
+	ScrubOverdue bool   // that check has not ended within --scrub-interval
+	Collected    uint64 // garbage blobs that this node has deleted from the cluster, as the leader
+	Dropped      uint64 // own copies that were deleted because the metadata does not need them here
 }
 
 // DiskState is the state of a disk with file data.
@@ -206,18 +208,6 @@ const (
 	DiskOpen    DiskChange = "open"    // use it again after a failure
 	DiskNew     DiskChange = "new"     // the same, and create a new store if it is empty
 )
-
-// Relocation describes how far the leader has come with the examination of all blobs. It makes one
-// when nodes were added, drained, removed, or dead for long, and when some disks are fuller than
-// others. It moves and copies replicas that are not in the right places.
-type Relocation struct {
-	Running     bool
-	Began       Time
-	Done        float64 // share of the work, 0 … 1
-	Copied      uint64  // replicas that were made since Began
-	CopiedBytes uint64
-	Stuck       uint64 // blobs that have too few replicas, because no node could take another one
-}
 
 // RaftStatus is one node's view of Raft. Only the leader knows the logs of other members.
 type RaftStatus struct {

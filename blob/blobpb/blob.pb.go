@@ -531,6 +531,7 @@ type GetRequest struct {
 	Claim         *Claim                 `protobuf:"bytes,6,opt,name=claim,proto3" json:"claim,omitempty"`                     // only from sessions that may not read all files
 	OwnCopy       bool                   `protobuf:"varint,7,opt,name=own_copy,json=ownCopy,proto3" json:"own_copy,omitempty"` // only the copy on the node's own disk, not bytes that it computes from other blobs
 	Trim          bool                   `protobuf:"varint,8,opt,name=trim,proto3" json:"trim,omitempty"`                      // the node may leave out the rest of the first and of the last chunk
+	Background    bool                   `protobuf:"varint,9,opt,name=background,proto3" json:"background,omitempty"`          // no user waits for the reply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,6 +622,13 @@ func (x *GetRequest) GetTrim() bool {
 	return false
 }
 
+func (x *GetRequest) GetBackground() bool {
+	if x != nil {
+		return x.Background
+	}
+	return false
+}
+
 // Claim states which file the requested bytes belong to. The node checks it against the metadata.
 type Claim struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -702,9 +710,11 @@ type GetReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Off           uint32                 `protobuf:"varint,1,opt,name=off,proto3" json:"off,omitempty"` // offset of data in the blob
 	Sums          []uint32               `protobuf:"fixed32,2,rep,packed,name=sums,proto3" json:"sums,omitempty"`
-	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`                        // the codec in blobrpc sends this field last
-	HeadSum       uint32                 `protobuf:"fixed32,4,opt,name=head_sum,json=headSum,proto3" json:"head_sum,omitempty"` // checksum of the bytes that were trimmed from the first chunk
-	TailSum       uint32                 `protobuf:"fixed32,5,opt,name=tail_sum,json=tailSum,proto3" json:"tail_sum,omitempty"` // and from the last chunk
+	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`                              // the codec in blobrpc sends this field last
+	HeadSum       uint32                 `protobuf:"fixed32,4,opt,name=head_sum,json=headSum,proto3" json:"head_sum,omitempty"`       // checksum of the bytes that were trimmed from the first chunk
+	TailSum       uint32                 `protobuf:"fixed32,5,opt,name=tail_sum,json=tailSum,proto3" json:"tail_sum,omitempty"`       // and from the last chunk
+	UserShare     float64                `protobuf:"fixed64,6,opt,name=user_share,json=userShare,proto3" json:"user_share,omitempty"` // these two are a blob.Backoff
+	DelayNanos    int64                  `protobuf:"varint,7,opt,name=delay_nanos,json=delayNanos,proto3" json:"delay_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -770,6 +780,20 @@ func (x *GetReply) GetHeadSum() uint32 {
 func (x *GetReply) GetTailSum() uint32 {
 	if x != nil {
 		return x.TailSum
+	}
+	return 0
+}
+
+func (x *GetReply) GetUserShare() float64 {
+	if x != nil {
+		return x.UserShare
+	}
+	return 0
+}
+
+func (x *GetReply) GetDelayNanos() int64 {
+	if x != nil {
+		return x.DelayNanos
 	}
 	return 0
 }
@@ -963,6 +987,7 @@ type UsageReply struct {
 	Blobs         uint64                 `protobuf:"varint,4,opt,name=blobs,proto3" json:"blobs,omitempty"`
 	Staged        uint64                 `protobuf:"varint,5,opt,name=staged,proto3" json:"staged,omitempty"`
 	ReadOnly      bool                   `protobuf:"varint,6,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	Content       uint64                 `protobuf:"varint,7,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1064,13 @@ func (x *UsageReply) GetReadOnly() bool {
 	return false
 }
 
+func (x *UsageReply) GetContent() uint64 {
+	if x != nil {
+		return x.Content
+	}
+	return 0
+}
+
 var File_blob_blobpb_blob_proto protoreflect.FileDescriptor
 
 const file_blob_blobpb_blob_proto_rawDesc = "" +
@@ -1071,7 +1103,7 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x03(\v2\x13.dfs.blob.v1.BlobIDR\x03ids\"H\n" +
 	"\x0fCompressRequest\x12%\n" +
 	"\x03ids\x18\x01 \x03(\v2\x13.dfs.blob.v1.BlobIDR\x03ids\x12\x0e\n" +
-	"\x02on\x18\x02 \x01(\bR\x02on\"\xd4\x01\n" +
+	"\x02on\x18\x02 \x01(\bR\x02on\"\xf4\x01\n" +
 	"\n" +
 	"GetRequest\x12#\n" +
 	"\x02id\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x02id\x12\x16\n" +
@@ -1081,19 +1113,26 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x01n\x18\x05 \x01(\rR\x01n\x12(\n" +
 	"\x05claim\x18\x06 \x01(\v2\x12.dfs.blob.v1.ClaimR\x05claim\x12\x19\n" +
 	"\bown_copy\x18\a \x01(\bR\aownCopy\x12\x12\n" +
-	"\x04trim\x18\b \x01(\bR\x04trim\"q\n" +
+	"\x04trim\x18\b \x01(\bR\x04trim\x12\x1e\n" +
+	"\n" +
+	"background\x18\t \x01(\bR\n" +
+	"background\"q\n" +
 	"\x05Claim\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03ino\x18\x03 \x01(\x04R\x03ino\x12\x10\n" +
 	"\x03off\x18\x04 \x01(\x04R\x03off\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"z\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\xba\x01\n" +
 	"\bGetReply\x12\x10\n" +
 	"\x03off\x18\x01 \x01(\rR\x03off\x12\x12\n" +
 	"\x04sums\x18\x02 \x03(\aR\x04sums\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x19\n" +
 	"\bhead_sum\x18\x04 \x01(\aR\aheadSum\x12\x19\n" +
-	"\btail_sum\x18\x05 \x01(\aR\atailSum\"f\n" +
+	"\btail_sum\x18\x05 \x01(\aR\atailSum\x12\x1d\n" +
+	"\n" +
+	"user_share\x18\x06 \x01(\x01R\tuserShare\x12\x1f\n" +
+	"\vdelay_nanos\x18\a \x01(\x03R\n" +
+	"delayNanos\"f\n" +
 	"\vListRequest\x12)\n" +
 	"\x05after\x18\x01 \x01(\v2\x13.dfs.blob.v1.BlobIDR\x05after\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +
@@ -1105,7 +1144,7 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"\x06staged\x18\x04 \x01(\bR\x06staged\x12\x1f\n" +
 	"\x02tx\x18\x05 \x01(\v2\x0f.dfs.blob.v1.TxR\x02tx\"9\n" +
 	"\tListReply\x12,\n" +
-	"\aentries\x18\x01 \x03(\v2\x12.dfs.blob.v1.EntryR\aentries\"\xb6\x01\n" +
+	"\aentries\x18\x01 \x03(\v2\x12.dfs.blob.v1.EntryR\aentries\"\xd0\x01\n" +
 	"\n" +
 	"UsageReply\x12\x1f\n" +
 	"\vtotal_bytes\x18\x01 \x01(\x04R\n" +
@@ -1116,7 +1155,8 @@ const file_blob_blobpb_blob_proto_rawDesc = "" +
 	"used_bytes\x18\x03 \x01(\x04R\tusedBytes\x12\x14\n" +
 	"\x05blobs\x18\x04 \x01(\x04R\x05blobs\x12\x16\n" +
 	"\x06staged\x18\x05 \x01(\x04R\x06staged\x12\x1b\n" +
-	"\tread_only\x18\x06 \x01(\bR\breadOnly2\xd3\x03\n" +
+	"\tread_only\x18\x06 \x01(\bR\breadOnly\x12\x18\n" +
+	"\acontent\x18\a \x01(\x04R\acontent2\xd3\x03\n" +
 	"\x05Blobs\x12;\n" +
 	"\x05Stage\x12\x19.dfs.blob.v1.StageRequest\x1a\x17.dfs.blob.v1.StageReply\x128\n" +
 	"\x06Commit\x12\x1a.dfs.blob.v1.CommitRequest\x1a\x12.dfs.blob.v1.Empty\x124\n" +

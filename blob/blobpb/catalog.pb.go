@@ -1154,14 +1154,16 @@ type OverviewReply struct {
 	At      *Position              `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // changes with the fields below
 	// The other fields are missing if the caller has this version.
-	Config          *Config  `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`                               // missing before the cluster is formed
-	MinReplicas     uint32   `protobuf:"varint,4,opt,name=min_replicas,json=minReplicas,proto3" json:"min_replicas,omitempty"` // for new blobs
-	Nodes           []*Node  `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Revoked         []string `protobuf:"bytes,6,rep,name=revoked,proto3" json:"revoked,omitempty"`                                         // names of certificates
-	Removed         bool     `protobuf:"varint,7,opt,name=removed,proto3" json:"removed,omitempty"`                                        // the calling node is not a member any more
-	CompressChanged uint64   `protobuf:"varint,8,opt,name=compress_changed,json=compressChanged,proto3" json:"compress_changed,omitempty"` // Raft index at which policies have last changed the compression of blobs
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Config               *Config  `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`                               // missing before the cluster is formed
+	MinReplicas          uint32   `protobuf:"varint,4,opt,name=min_replicas,json=minReplicas,proto3" json:"min_replicas,omitempty"` // for new blobs
+	Nodes                []*Node  `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Revoked              []string `protobuf:"bytes,6,rep,name=revoked,proto3" json:"revoked,omitempty"`                                                            // names of certificates
+	Removed              bool     `protobuf:"varint,7,opt,name=removed,proto3" json:"removed,omitempty"`                                                           // the calling node is not a member any more
+	CompressChanged      uint64   `protobuf:"varint,8,opt,name=compress_changed,json=compressChanged,proto3" json:"compress_changed,omitempty"`                    // Raft index at which policies have last changed the compression of blobs
+	RepairBytesPerSecond uint64   `protobuf:"varint,9,opt,name=repair_bytes_per_second,json=repairBytesPerSecond,proto3" json:"repair_bytes_per_second,omitempty"` // these two are an fs.RepairSettings
+	RepairPausedUntil    int64    `protobuf:"fixed64,10,opt,name=repair_paused_until,json=repairPausedUntil,proto3" json:"repair_paused_until,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *OverviewReply) Reset() {
@@ -1246,6 +1248,20 @@ func (x *OverviewReply) GetRemoved() bool {
 func (x *OverviewReply) GetCompressChanged() uint64 {
 	if x != nil {
 		return x.CompressChanged
+	}
+	return 0
+}
+
+func (x *OverviewReply) GetRepairBytesPerSecond() uint64 {
+	if x != nil {
+		return x.RepairBytesPerSecond
+	}
+	return 0
+}
+
+func (x *OverviewReply) GetRepairPausedUntil() int64 {
+	if x != nil {
+		return x.RepairPausedUntil
 	}
 	return 0
 }
@@ -1493,7 +1509,7 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x0fOverviewRequest\x12)\n" +
 	"\x04seen\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x04seen\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"\xa8\x02\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"\x8f\x03\n" +
 	"\rOverviewReply\x12%\n" +
 	"\x02at\x18\x01 \x01(\v2\x15.dfs.blob.v1.PositionR\x02at\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12+\n" +
@@ -1502,7 +1518,10 @@ const file_blob_blobpb_catalog_proto_rawDesc = "" +
 	"\x05nodes\x18\x05 \x03(\v2\x11.dfs.blob.v1.NodeR\x05nodes\x12\x18\n" +
 	"\arevoked\x18\x06 \x03(\tR\arevoked\x12\x18\n" +
 	"\aremoved\x18\a \x01(\bR\aremoved\x12)\n" +
-	"\x10compress_changed\x18\b \x01(\x04R\x0fcompressChanged\"\xc3\x01\n" +
+	"\x10compress_changed\x18\b \x01(\x04R\x0fcompressChanged\x125\n" +
+	"\x17repair_bytes_per_second\x18\t \x01(\x04R\x14repairBytesPerSecond\x12.\n" +
+	"\x13repair_paused_until\x18\n" +
+	" \x01(\x10R\x11repairPausedUntil\"\xc3\x01\n" +
 	"\x06Config\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1a\n" +
 	"\breplicas\x18\x02 \x01(\rR\breplicas\x12!\n" +

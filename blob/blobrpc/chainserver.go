@@ -75,6 +75,7 @@ func (c *chainServer) stage(writer blobpb.Chain_StageServer, req *blobpb.ChainRe
 		return nil, err
 	}
 	tx := TxFromPB(req.Tx)
+	c.server.cfg.Served(int(req.Length), false)
 	defer c.writers.begin(tx.ID.Session)()
 	a := c.arriving.begin(IDFromPB(req.Id), req.Sums, int(req.Length))
 	defer c.arriving.end(a)
@@ -101,7 +102,7 @@ func (c *chainServer) stage(writer blobpb.Chain_StageServer, req *blobpb.ChainRe
 	if c.cfg.Staged != nil {
 		c.cfg.Staged(a.length)
 	}
-	return &blobpb.ChainReply{Received: req.Length, Voters: votersToPB(voters)}, c.cfg.Faults.At("chain.vote")
+	return &blobpb.ChainReply{Received: req.Length, Voters: nodesToPB(voters)}, c.cfg.Faults.At("chain.vote")
 }
 
 // check returns an error unless req describes a blob that the caller may stage.

@@ -146,7 +146,7 @@ func inParts[T any](ctx context.Context, c *Client, what string, items []T, call
 // Get implements blob.Store. It does not check the bytes: the caller does, with Range.VerifyFor.
 func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error) {
 	req := &blobpb.GetRequest{Id: IDToPB(info.ID), Length: info.Length, Sum: info.Sum, Off: off, N: n,
-		OwnCopy: blob.WantsOwnCopy(ctx), Trim: blob.WantsTrim(ctx)}
+		OwnCopy: blob.WantsOwnCopy(ctx), Trim: blob.WantsTrim(ctx), Background: blob.IsBackground(ctx)}
 	if ref, ok := blob.FileRefOf(ctx); ok {
 		req.Claim = FileRefToPB(ref)
 	}
@@ -154,7 +154,8 @@ func (c *Client) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*bl
 	if err != nil {
 		return nil, c.callError("get blob "+info.ID.String(), err)
 	}
-	return &blob.Range{Off: reply.Off, Data: reply.Data, Sums: reply.Sums, HeadSum: reply.HeadSum, TailSum: reply.TailSum}, nil
+	return &blob.Range{Off: reply.Off, Data: reply.Data, Sums: reply.Sums, HeadSum: reply.HeadSum, TailSum: reply.TailSum,
+		Backoff: blob.Backoff{UserShare: reply.UserShare, Delay: time.Duration(reply.DelayNanos)}}, nil
 }
 
 // List implements blob.Store.
@@ -203,6 +204,6 @@ func (c *Client) Usage(ctx context.Context) (blob.Usage, error) {
 	}
 	return blob.Usage{
 		TotalBytes: u.TotalBytes, FreeBytes: u.FreeBytes, UsedBytes: u.UsedBytes,
-		Blobs: u.Blobs, Staged: u.Staged, ReadOnly: u.ReadOnly,
+		Blobs: u.Blobs, Staged: u.Staged, ReadOnly: u.ReadOnly, Content: u.Content,
 	}, nil
 }

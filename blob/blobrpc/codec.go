@@ -40,7 +40,8 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return appendData(&blobpb.Piece{}, pieceDataField, mem.BufferSlice{mem.NewBuffer(&data, &buffers.Shared)})
 	case *blobpb.GetReply:
 		data := m.Data // belongs to the server, which uses it for nothing else
-		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums, HeadSum: m.HeadSum, TailSum: m.TailSum}, getDataField,
+		return appendData(&blobpb.GetReply{Off: m.Off, Sums: m.Sums, HeadSum: m.HeadSum, TailSum: m.TailSum,
+			UserShare: m.UserShare, DelayNanos: m.DelayNanos}, getDataField,
 			mem.BufferSlice{mem.NewBuffer(&data, &buffers.Shared)})
 	}
 	return c.CodecV2.Marshal(v)

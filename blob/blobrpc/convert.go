@@ -39,14 +39,6 @@ func idsFromPB(ids []*blobpb.BlobID) ([]fs.BlobID, error) {
 	return out, nil
 }
 
-func votersToPB(voters []fs.NodeID) []string {
-	out := make([]string, len(voters))
-	for i, v := range voters {
-		out[i] = string(v)
-	}
-	return out
-}
-
 // TxToPB converts a transaction.
 func TxToPB(tx blob.Tx) *blobpb.Tx {
 	return &blobpb.Tx{Session: uint64(tx.ID.Session), Seq: tx.ID.Seq, Epoch: uint64(tx.Epoch)}
@@ -101,4 +93,22 @@ func EntryToPB(e blob.Entry) *blobpb.Entry {
 func EntryFromPB(p *blobpb.Entry) blob.Entry {
 	return blob.Entry{ID: IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Staged: p.GetStaged(),
 		Tx: TxFromPB(p.GetTx())}
+}
+
+func nodesToPB(ids []fs.NodeID) []string {
+	return each(ids, func(id fs.NodeID) string { return string(id) })
+}
+
+func nodesFromPB(ids []string) []fs.NodeID {
+	return each(ids, func(id string) fs.NodeID { return fs.NodeID(id) })
+}
+
+// InfoToPB converts the description of a blob.
+func InfoToPB(b fs.BlobInfo) *blobpb.BlobInfo {
+	return &blobpb.BlobInfo{Id: IDToPB(b.ID), Length: b.Length, Sum: b.Sum, Replicas: nodesToPB(b.Replicas)}
+}
+
+// InfoFromPB is the reverse of InfoToPB.
+func InfoFromPB(p *blobpb.BlobInfo) fs.BlobInfo {
+	return fs.BlobInfo{ID: IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(), Replicas: nodesFromPB(p.GetReplicas())}
 }

@@ -35,6 +35,9 @@ type ServerConfig struct {
 	// Compute returns a range of a blob that the store does not have intact, from other blobs.
 	// ErrNotExist: that is not possible for this blob. Nil: for none.
 	Compute func(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.Range, error)
+	// Served is called with the size of each read and write. Background readers get its result. It must
+	// not block, and may be nil.
+	Served func(bytes int, background bool) blob.Backoff
 }
 
 // Server serves a store over gRPC. It checks every request before it calls the store.
@@ -48,6 +51,9 @@ type Server struct {
 
 // NewServer returns a server for store. The caller closes store, after the gRPC server has stopped.
 func NewServer(store blob.Store, cfg ServerConfig) *Server {
+	if cfg.Served == nil {
+		cfg.Served = func(int, bool) blob.Backoff { return blob.Backoff{} }
+	}
 	return &Server{store: store, cfg: cfg}
 }
 
@@ -89,13 +95,14 @@ func (s *Server) stage(ctx context.Context, req *blobpb.StageRequest) (*blobpb.S
 	if len(req.Data) > fs.BlobMax {
 		return nil, fmt.Errorf("stage: %d bytes, at most %d are allowed: %w", len(req.Data), fs.BlobMax, fs.ErrTooLarge)
 	}
+	s.cfg.Served(len(req.Data), TxFromPB(req.Tx).ID.Session >= fs.ParitySession)
 	b := &blob.Blob{ID: IDFromPB(req.Id), Data: req.Data, Sums: req.Sums}
 	voters, err := s.store.Stage(ctx, TxFromPB(req.Tx), b)
 	if err != nil {
 		return nil, err // the garbage collector frees the data, because a disk that hangs may still read it
 	}
 	release(req.Data)
-	return &blobpb.StageReply{Voters: votersToPB(voters)}, nil
+	return &blobpb.StageReply{Voters: nodesToPB(voters)}, nil
 }
 
 // mayStage returns an error if the caller must not stage a blob under tx.
@@ -173,7 +180,9 @@ func (s *Server) Get(ctx context.Context, req *blobpb.GetRequest) (*blobpb.GetRe
 		if err != nil {
 			return nil, err
 		}
-		return &blobpb.GetReply{Off: r.Off, Sums: r.Sums, Data: r.Data, HeadSum: r.HeadSum, TailSum: r.TailSum}, nil
+		backoff := s.cfg.Served(len(r.Data), req.Background)
+		return &blobpb.GetReply{Off: r.Off, Sums: r.Sums, Data: r.Data, HeadSum: r.HeadSum, TailSum: r.TailSum,
+			UserShare: backoff.UserShare, DelayNanos: int64(backoff.Delay)}, nil
 	})
 }
 
@@ -270,7 +279,7 @@ func (s *Server) Usage(ctx context.Context, _ *blobpb.Empty) (*blobpb.UsageReply
 		}
 		return &blobpb.UsageReply{
 			TotalBytes: u.TotalBytes, FreeBytes: u.FreeBytes, UsedBytes: u.UsedBytes,
-			Blobs: u.Blobs, Staged: u.Staged, ReadOnly: u.ReadOnly,
+			Blobs: u.Blobs, Staged: u.Staged, ReadOnly: u.ReadOnly, Content: u.Content,
 		}, nil
 	})
 }

@@ -107,4 +107,5 @@ type Overview struct {
 	// CompressChanged is as in state.View: after this index, nodes look again which of their blobs
 	// they should compress.
 	CompressChanged uint64
+	Repair          fs.RepairSettings
 }

@@ -165,7 +165,7 @@ func (c *Client) Expected(ctx context.Context, node fs.NodeID, after fs.BlobID) 
 	if err != nil {
 		return nil, err
 	}
-	p := &Page{At: positionFromPB(r.At), Blobs: convert(r.Blobs, infoFromPB), Last: blobrpc.IDFromPB(r.Last),
+	p := &Page{At: positionFromPB(r.At), Blobs: convert(r.Blobs, blobrpc.InfoFromPB), Last: blobrpc.IDFromPB(r.Last),
 		Examined: r.Examined, Total: r.Total, End: r.End}
 	if !p.End && !after.Less(p.Last) {
 		return nil, fmt.Errorf("the list of blobs does not continue after %s: %w", after, fs.ErrInternal)
@@ -222,7 +222,7 @@ func (c *Client) MayGet(ctx context.Context, r *Read) (*Grant, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Grant{Blob: infoFromPB(reply.GetBlob()), Whole: reply.GetWhole()}
+	g := &Grant{Blob: blobrpc.InfoFromPB(reply.GetBlob()), Whole: reply.GetWhole()}
 	if g.Whole {
 		part = whole
 	}

@@ -26,16 +26,6 @@ func convert[A, B any](list []A, f func(A) B) []B {
 	return out
 }
 
-func infoToPB(b fs.BlobInfo) *blobpb.BlobInfo {
-	return &blobpb.BlobInfo{Id: blobrpc.IDToPB(b.ID), Length: b.Length, Sum: b.Sum,
-		Replicas: convert(b.Replicas, func(id fs.NodeID) string { return string(id) })}
-}
-
-func infoFromPB(p *blobpb.BlobInfo) fs.BlobInfo {
-	return fs.BlobInfo{ID: blobrpc.IDFromPB(p.GetId()), Length: p.GetLength(), Sum: p.GetSum(),
-		Replicas: convert(p.GetReplicas(), func(id string) fs.NodeID { return fs.NodeID(id) })}
-}
-
 var actions = []blobpb.Verdict_Action{
 	Keep: blobpb.Verdict_KEEP, Commit: blobpb.Verdict_COMMIT, Drop: blobpb.Verdict_DROP,
 	Surplus: blobpb.Verdict_SURPLUS, Unknown: blobpb.Verdict_UNKNOWN,
@@ -44,7 +34,7 @@ var actions = []blobpb.Verdict_Action{
 func verdictToPB(v Verdict) *blobpb.Verdict {
 	p := &blobpb.Verdict{Action: actions[v.Action], Registered: v.Registered, Compress: v.Compress}
 	if v.Action == Surplus {
-		p.Blob = infoToPB(v.Blob)
+		p.Blob = blobrpc.InfoToPB(v.Blob)
 	}
 	return p
 }
@@ -54,7 +44,7 @@ func verdictFromPB(p *blobpb.Verdict) Verdict {
 	action := max(Action(slices.Index(actions, p.GetAction())), Keep)
 	v := Verdict{Action: action, Registered: p.GetRegistered(), Compress: p.GetCompress()}
 	if v.Action == Surplus {
-		v.Blob = infoFromPB(p.GetBlob())
+		v.Blob = blobrpc.InfoFromPB(p.GetBlob())
 	}
 	return v
 }
@@ -63,9 +53,9 @@ func blobFromPB(p *blobpb.BlobReply) *Blob {
 	if p.GetBlob() == nil {
 		return nil
 	}
-	b := &Blob{BlobInfo: infoFromPB(p.GetBlob())}
+	b := &Blob{BlobInfo: blobrpc.InfoFromPB(p.GetBlob())}
 	if s := p.GetStripe(); s != nil {
-		b.Stripe = &Stripe{Data: int(s.GetData()), Blobs: convert(s.GetBlobs(), infoFromPB), Sums: s.GetSums()}
+		b.Stripe = &Stripe{Data: int(s.GetData()), Blobs: convert(s.GetBlobs(), blobrpc.InfoFromPB), Sums: s.GetSums()}
 	}
 	return b
 }
@@ -92,7 +82,8 @@ func callerFromPB(c *blobpb.Caller) fs.Owner {
 // overviewToPB does not set the position and the version.
 func overviewToPB(o *Overview) *blobpb.OverviewReply {
 	p := &blobpb.OverviewReply{MinReplicas: uint32(o.MinReplicas), Revoked: o.Revoked, Removed: o.Removed,
-		CompressChanged: o.CompressChanged}
+		CompressChanged:      o.CompressChanged,
+		RepairBytesPerSecond: o.Repair.BytesPerSecond, RepairPausedUntil: int64(o.Repair.PausedUntil)}
 	if c := o.Config; c != nil {
 		p.Config = &blobpb.Config{Cluster: c.Cluster, Replicas: uint32(c.Replicas), MinReplicas: uint32(c.MinReplicas),
 			InlineMax: uint32(c.InlineMax), SessionTimeout: c.SessionTimeout, Created: int64(c.Created)}
@@ -105,7 +96,8 @@ func overviewToPB(o *Overview) *blobpb.OverviewReply {
 
 func overviewFromPB(p *blobpb.OverviewReply) *Overview {
 	o := &Overview{At: positionFromPB(p.GetAt()), MinReplicas: int(p.GetMinReplicas()), Revoked: p.GetRevoked(),
-		Removed: p.GetRemoved(), CompressChanged: p.GetCompressChanged()}
+		Removed: p.GetRemoved(), CompressChanged: p.GetCompressChanged(),
+		Repair: fs.RepairSettings{BytesPerSecond: p.GetRepairBytesPerSecond(), PausedUntil: fs.Time(p.GetRepairPausedUntil())}}
 	if c := p.GetConfig(); c != nil {
 		o.Config = &state.Config{Cluster: c.GetCluster(), Replicas: int(c.GetReplicas()), MinReplicas: int(c.GetMinReplicas()),
 			InlineMax: int(c.GetInlineMax()), SessionTimeout: c.GetSessionTimeout(), Created: fs.Time(c.GetCreated())}

@@ -192,6 +192,9 @@ func (l *Local) Overview(ctx context.Context, node fs.NodeID) (*Overview, error)
 			o.Removed, err = v.Removed(node)
 		}
 		if err == nil {
+			o.Repair, err = v.RepairSettings()
+		}
+		if err == nil {
 			o.CompressChanged, err = v.CompressChanged()
 		}
 		if err != nil {

@@ -71,7 +71,7 @@ func (s *Server) Expected(ctx context.Context, req *blobpb.ExpectedRequest) (*bl
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return &blobpb.ExpectedReply{At: positionToPB(p.At), Blobs: convert(p.Blobs, infoToPB),
+	return &blobpb.ExpectedReply{At: positionToPB(p.At), Blobs: convert(p.Blobs, blobrpc.InfoToPB),
 		Last: blobrpc.IDToPB(p.Last), Examined: p.Examined, Total: p.Total, End: p.End}, nil
 }
 
@@ -83,9 +83,9 @@ func (s *Server) Blob(ctx context.Context, req *blobpb.BlobRequest) (*blobpb.Blo
 	}
 	reply := &blobpb.BlobReply{At: positionToPB(at)}
 	if b != nil {
-		reply.Blob = infoToPB(b.BlobInfo)
+		reply.Blob = blobrpc.InfoToPB(b.BlobInfo)
 		if st := b.Stripe; st != nil {
-			reply.Stripe = &blobpb.Stripe{Data: uint32(st.Data), Blobs: convert(st.Blobs, infoToPB), Sums: st.Sums}
+			reply.Stripe = &blobpb.Stripe{Data: uint32(st.Data), Blobs: convert(st.Blobs, blobrpc.InfoToPB), Sums: st.Sums}
 		}
 	}
 	return reply, nil
@@ -117,7 +117,7 @@ func (s *Server) MayGet(ctx context.Context, req *blobpb.MayGetRequest) (*blobpb
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return &blobpb.MayGetReply{At: positionToPB(l.Seen.Position()), Blob: infoToPB(g.Blob), Whole: g.Whole}, nil
+	return &blobpb.MayGetReply{At: positionToPB(l.Seen.Position()), Blob: blobrpc.InfoToPB(g.Blob), Whole: g.Whole}, nil
 }
 
 // Overview implements blobpb.CatalogServer. Callers poll it, and usually have the newest version.

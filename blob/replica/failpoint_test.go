@@ -41,6 +41,7 @@ func everyStep(t *testing.T, from metadataAt, fault func(step string) error) {
 	}
 	put(0)
 	old := put(1)
+	_, _ = w.nodes["a"].set.Get(ctx, new(blobOf(old.id).Info(old.voters)), 0, 1) // a failpoint may end it
 	m.prepare(2, w.ids).abort()
 	lost := put(3, "a", "b", "c")
 	put(4, "c", "d")
@@ -92,7 +93,8 @@ func runEveryFailpoint(t *testing.T, from metadataAt) {
 	everyStep(t, from, func(step string) error { seen[step] = true; return nil })
 	want := []string{"replica.get.before", "replica.stage.after", "replica.stage.before", "replica.stage.vote"}
 	for _, step := range []string{"settle.commit", "settle.drop", "collect.delete", "collect.forget", "repair.read",
-		"repair.stage", "repair.propose", "heal.read", "heal.stage", "heal.disown", "encode.read", "encode.propose"} {
+		"repair.stage", "repair.propose", "heal.read", "heal.stage", "heal.disown", "encode.read", "encode.propose",
+		"task.send"} {
 		want = append(want, "keeper."+step+".before", "keeper."+step+".after")
 	}
 	slices.Sort(want)

@@ -9,7 +9,9 @@ import (
 	"dfs/blob/replica/internal/reconcile"
 	"dfs/blob/replica/internal/repair"
 	"dfs/blob/replica/internal/task"
+	"dfs/blob/replica/internal/work"
 	"dfs/fs"
+	"dfs/raftmeta/state"
 )
 
 type (
@@ -95,7 +97,7 @@ func (k *Keeper) Sweep() { k.settler.RequestSweep() }
 // a start, because the store may have lost blobs. It never blocks.
 func (k *Keeper) Inspect() { k.inspector.Request() }
 
-// Scrub begins a new scrub at once, and runs it at ScrubBytesPerSecond. It never blocks.
+// Scrub begins a new scrub at once, and runs it faster than usual. It never blocks.
 func (k *Keeper) Scrub() { k.scrubber.Request() }
 
 // Suspect reports that a reader found this node's copy of a blob missing or damaged. It never blocks.
@@ -111,8 +113,32 @@ func (k *Keeper) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) 
 	return k.env.Compute(ctx, info, off, n)
 }
 
-// Relocation returns the progress of this node's last pass over the blob table as the leader.
+// Relocation returns the progress of the repair, if this node leads.
 func (k *Keeper) Relocation() fs.Relocation { return k.repairer.Relocation() }
+
+// Do runs a task of the leader; it implements blob.Worker.
+func (k *Keeper) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error) {
+	return work.Do(ctx, k.env, t)
+}
+
+// Repack has KeeperConfig.Repack called on a node that stores the data. This node must lead. Repack
+// waits while the repair is paused.
+func (k *Keeper) Repack(ctx context.Context, list []state.MappedExtent) (used uint64, err error) {
+	return work.Repack(ctx, k.env, list)
+}
+
+// SetRepair applies the cluster's settings to this node. Call it every second or so.
+func (k *Keeper) SetRepair(s fs.RepairSettings) { k.env.Pacer.Set(s) }
+
+// Served counts a call that this node serves, so that its background work gives way to users. It never
+// blocks.
+func (k *Keeper) Served(bytes int, background bool) blob.Backoff {
+	if background {
+		return k.env.Pacer.Sent(bytes)
+	}
+	k.env.Pacer.CountUser(bytes)
+	return blob.Backoff{}
+}
 
 // Counts has the counters of a Keeper since its start.
 type Counts struct {
@@ -132,8 +158,9 @@ type Counts struct {
 	Whole uint64
 
 	// When the last scrub began, and the share of the blobs that it has reached.
-	ScrubBegan time.Time
-	ScrubDone  float64
+	ScrubBegan   time.Time
+	ScrubDone    float64
+	ScrubOverdue bool // it has not ended within ScrubEvery
 }
 
 // Counts returns the current counts.
@@ -143,5 +170,6 @@ func (k *Keeper) Counts() Counts {
 		Repaired: c.Repaired.Load(), Healed: c.Healed.Load(), Lost: c.Lost.Load(), Coded: c.Coded.Load(),
 		Computed: c.Computed.Load(), Unknown: c.Unknown.Load(), Missing: c.Missing.Load(), Whole: c.Whole.Load()}
 	all.ScrubBegan, all.ScrubDone = k.scrubber.Progress()
+	all.ScrubOverdue = k.scrubber.IsOverdue()
 	return all
 }

@@ -135,14 +135,14 @@ func TestRepair_BeginsWithTheFewestReplicas(t *testing.T) {
 	m := w.newWriter()
 	two := written(w, m, 3, "a", "b")
 	one := written(w, m, 1, "c", "d")[0]
-	w.nodes["d"].down = true // now only one replica can be reached
-	s, err := w.nodes["a"].keeper.repairer.Topology()
-	if err != nil {
-		t.Fatal(err)
+	w.nodes["d"].down = true                        // now only one replica can be reached
+	for _, id := range []fs.NodeID{"a", "b", "c"} { // so all blobs need the same target
+		w.nodes[id].load.ReadOnly = true
 	}
-	blobs, err := w.nodes["a"].keeper.repairer.UnderReplicated(s)
-	if err != nil || len(blobs) != 4 || blobs[0] != one.id {
-		t.Fatalf("under-replicated blobs are %v, %v; want %v first", blobs, err, one.id)
+	w.proposed = func(cmd command.Command) {
+		if w.proposed = nil; cmd.(*command.SetReplicas).Blob != one.id {
+			t.Errorf("the first command is %+v, want one for %v", cmd, one.id)
+		}
 	}
 	if got := w.nodes["a"].keeper.repairer.Round(t.Context()); got != repair.Progressed {
 		t.Errorf("the result of the round is %v, want %v", got, repair.Progressed)
@@ -165,7 +165,7 @@ func TestRepair_WithoutATargetIsLeftForLater(t *testing.T) {
 	w.nodes["c"].down = true
 	p := written(w, w.newWriter(), 1, "a", "b")[0]
 	got := repair.Progressed
-	for range repair.Phases + 1 {
+	for range 4 {
 		got = w.nodes["a"].keeper.repairer.Round(t.Context())
 	}
 	if got == repair.Progressed || len(w.replicas(p.id)) != 2 {
@@ -182,7 +182,7 @@ func TestRepair_IsNotStuckWhileTheTargetIsOnlySuspect(t *testing.T) {
 	defer w.close()
 	w.nodes["c"].suspect = true
 	written(w, w.newWriter(), 1, "a", "b")
-	for range repair.Phases + 1 {
+	for range 4 {
 		w.nodes["a"].keeper.repairer.Round(t.Context())
 	}
 	if p := w.nodes["a"].keeper.Relocation(); p.Done != 1 || p.Stuck != 0 {

@@ -40,11 +40,12 @@ func TestRepair_GivesBlobsTheReplicasOfTheirPolicy(t *testing.T) {
 		for k.repairer.Round(t.Context()) != repair.Idle {
 		}
 		w.setPolicy(p)
-		began := k.Relocation().Began
-		for range 2 * repair.Phases {
+		k.repairer.Examined = 0
+		for range 6 {
 			k.repairer.Round(t.Context())
 		}
-		if again := k.Relocation().Began != began; again && i < 2 {
+		// Each blob is read from a list for each of its steps, which are two at most.
+		if again := k.repairer.Examined > 2*len(w.table()); again && i < 2 {
 			t.Errorf("%+v: the leader has examined the blob table", p)
 		}
 		want := p.Replicas
@@ -160,7 +161,7 @@ func TestRepair_DoesNotKeepOnlyADamagedReplica(t *testing.T) {
 		w.settle()
 		w.nodes[damaged].disk.Damage(id, longLength-1)
 		w.setPolicy(fs.Policy{Replicas: 1})
-		for range 4 * repair.Phases { // before a scrub finds the damage
+		for range 12 { // before a scrub finds the damage
 			w.nodes["a"].keeper.repairer.Round(t.Context())
 			w.catchUp()
 		}

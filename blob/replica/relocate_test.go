@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/blob"
-	"dfs/blob/replica/internal/repair"
 	"dfs/fs"
 	"dfs/raftmeta/command"
 )
@@ -36,7 +35,7 @@ func TestRepair_ReplacesADeadNodeAfterAWhile(t *testing.T) {
 			t.Error("the replicas of a node were replaced before the end of ReplaceAfter")
 		}
 		time.Sleep(time.Minute)
-		for range repair.Phases + 1 {
+		for range 4 {
 			k.repairer.Round(t.Context())
 		}
 		if n := copied(); n != len(list) {
@@ -120,7 +119,7 @@ func TestRepair_RemovesNoReplicaWhileTheOthersAreEmpty(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range repair.Phases + 1 {
+	for range 4 {
 		w.nodes["a"].keeper.repairer.Round(t.Context())
 	}
 	if got := w.replicas(p.id); !slices.Contains(got, "d") || !w.nodes["d"].intact(p.id) {

@@ -15,10 +15,15 @@ import (
 	"dfs/raftmeta/command"
 )
 
-// hung is a store that never replies to a Stage or Drop.
+// hung is a store that never replies.
 type hung struct{ *remote }
 
-func (hung) Stage(ctx context.Context, _ blob.Tx, _ *blob.Blob) ([]fs.NodeID, error) {
+func (hung) Usage(ctx context.Context) (blob.Usage, error) {
+	<-ctx.Done()
+	return blob.Usage{}, ctx.Err()
+}
+
+func (hung) Do(ctx context.Context, _ *blob.Task) (*blob.TaskResult, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }

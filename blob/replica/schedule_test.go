@@ -68,7 +68,11 @@ func randomSchedule(t *rapid.T, from metadataAt) []entry {
 	if rapid.Bool().Draw(t, "coded") {
 		w.code = stripe.Code{Data: 2, Parity: 2}
 	}
-	w.decide(&command.RaiseLevel{Level: state.LevelPolicies})
+	level := uint64(state.NewestLevel)
+	if rapid.Bool().Draw(t, "upgrading") {
+		level, w.nodes["d"].old, w.nodes["e"].old = state.LevelPolicies, true, true
+	}
+	w.decide(&command.RaiseLevel{Level: level})
 	c.writers = append(c.writers, w.newWriter(), w.newWriter())
 	actions := []func(){c.write, c.write, c.write, c.decideOne, c.decideOne, c.abortOne, c.restage, c.deliver, c.deliver,
 		c.endSession, c.applySome, c.applySome, c.applySome, c.elect, c.sweepOne, c.sweepOne, c.sweepOne,

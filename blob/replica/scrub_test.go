@@ -2,6 +2,8 @@ package replica
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -129,6 +131,40 @@ func TestScrub_OnDemand_BeginsAtOnce(t *testing.T) {
 		synctest.Wait()
 		if !n.intact(p.id) {
 			t.Error("the damage was not found")
+		}
+	})
+}
+
+// hugeStore claims to have 200 TB. Each Get takes a second.
+type hugeStore struct{ slowStore }
+
+func (hugeStore) Usage(context.Context) (blob.Usage, error) {
+	return blob.Usage{UsedBytes: 200e12}, nil
+}
+
+func TestScrubOfALargeNode_IsFastEnoughOrOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a", "b", "c")
+		defer w.close()
+		written(w, w.newWriter(), 100, w.ids...)
+		cfg := w.nodes["b"].keeper.env.KeeperConfig
+		cfg.Store, cfg.ScrubFile = hugeStore{slowStore{w.nodes["b"].disk}}, filepath.Join(t.TempDir(), "scrub")
+		saved := fmt.Sprintf(`{"Began":%q}`, time.Now().Add(-8*24*time.Hour).Format(time.RFC3339))
+		if err := os.WriteFile(cfg.ScrubFile, []byte(saved), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		k, err := StartKeeper(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = k.Close() }()
+		synctest.Wait()
+		if speed := float64(k.scrubber.Rate.Limit()); speed*cfg.ScrubEvery.Seconds() < 200e12 || !k.Counts().ScrubOverdue {
+			t.Errorf("the scrub reads %.0f bytes per second; %+v", speed, k.Counts())
+		}
+		time.Sleep(10 * time.Second) // for this scrub and the next; one reader would need 200
+		if c := k.Counts(); c.ScrubDone != 1 || c.ScrubOverdue {
+			t.Errorf("after ten seconds: %+v", c)
 		}
 	})
 }

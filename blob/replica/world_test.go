@@ -38,6 +38,9 @@ type tb interface {
 type world struct {
 	t tb
 
+	proposing sync.Mutex            // held until the leader has applied a proposal
+	proposed  func(command.Command) // sees each proposal first; may be nil
+
 	mu       sync.Mutex              // guards the fields below; a round uses a few goroutines
 	chance   *rand.Rand              // nil: there are no random faults
 	at       func(step string) error // called at each failpoint; may be nil
@@ -66,6 +69,7 @@ type node struct {
 	down    bool
 	suspect bool
 	drains  bool
+	old     bool // it runs a version that takes no tasks
 	mem     *state.Memory
 	applied int
 	keeper  *Keeper
@@ -183,6 +187,8 @@ func (n *node) View(fn func(state.View, catalog.Position) error) error {
 
 // Leader implements Metadata.
 func (n *node) Leader() (uint64, bool) {
+	n.w.proposing.Lock()
+	defer n.w.proposing.Unlock()
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	return n.w.term, n.w.leader == n.id && n.applied == len(n.w.log)
@@ -213,6 +219,11 @@ func (n *node) GiveUpReplicas(_ context.Context, blobs []fs.BlobID) error {
 
 // ProposeIn implements Metadata.
 func (n *node) ProposeIn(_ context.Context, term uint64, cmd command.Command) (state.Reply, error) {
+	n.w.proposing.Lock()
+	defer n.w.proposing.Unlock()
+	if n.w.proposed != nil {
+		n.w.proposed(cmd)
+	}
 	n.w.mu.Lock()
 	leads := n.w.leader == n.id && n.w.term == term
 	n.w.mu.Unlock()
@@ -311,6 +322,17 @@ func (r *remote) Stage(ctx context.Context, tx blob.Tx, b *blob.Blob) (voters []
 		return err
 	})
 	return voters, err
+}
+
+func (r *remote) Do(ctx context.Context, t *blob.Task) (result *blob.TaskResult, err error) {
+	if r.n.old {
+		return nil, fs.ErrNotSupported
+	}
+	err = r.send(ctx, true, func(ctx context.Context) (err error) {
+		result, err = r.n.keeper.Do(ctx, t)
+		return err
+	})
+	return result, err
 }
 
 func (r *remote) Commit(ctx context.Context, ids []fs.BlobID) error {

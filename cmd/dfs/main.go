@@ -56,7 +56,7 @@ func command(env []string) *cobra.Command {
 		protect.FsckCommand(a), protect.ScrubCommand(a), protect.BackupCommand(a), protect.RestoreCommand(a),
 		protect.RecoverCommand(a))
 	addGroup(root, "Manage nodes, quotas and policies:",
-		nodes.Command(a), limits.QuotaCommand(a), limits.PolicyCommand(a), nodes.LBCommand(a))
+		nodes.Command(a), nodes.RepairCommand(a), limits.QuotaCommand(a), limits.PolicyCommand(a), nodes.LBCommand(a))
 	addGroup(root, "Give access to people and machines:",
 		identity.AccountCommand(a), identity.CACommand(a), identity.JoinTokenCommand(a))
 	const other = "Other commands:"

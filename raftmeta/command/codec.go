@@ -237,6 +237,11 @@ func wireCommand(c *wire.Coder, cmd Command) {
 		c.Bool(&m.Drain)
 	case *ForgetReplicas:
 		wire.Int(c, &m.Blobs)
+	case *IndexReplicas:
+		wire.Int(c, &m.Blobs)
+	case *SetRepair:
+		c.Uint64(&m.BytesPerSecond)
+		wire.Int(c, &m.PausedUntil)
 	case *CreateSnapshot:
 		c.String(&m.Name)
 		wire.Int(c, &m.Time)

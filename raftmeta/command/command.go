@@ -271,6 +271,13 @@ type QuotaScan struct{ Inodes int }
 // know the new level. A level that is not higher than the present one changes nothing.
 type RaiseLevel struct{ Level uint64 }
 
+// IndexReplicas continues to build the index of the blobs of each node, after the feature level has
+// risen to 13. It examines at most Blobs blobs.
+type IndexReplicas struct{ Blobs int }
+
+// SetRepair replaces the limits of the repair. It needs feature level 13.
+type SetRepair struct{ fs.RepairSettings }
+
 type kind uint8
 
 // commandTypes has the type of each kind of command. Kinds are stored on disk, so their numbers must
@@ -317,6 +324,8 @@ var commandTypes = []reflect.Type{
 	39: reflect.TypeFor[TendTrash](),
 	40: reflect.TypeFor[PruneTree](),
 	41: reflect.TypeFor[Suspend](),
+	42: reflect.TypeFor[IndexReplicas](),
+	43: reflect.TypeFor[SetRepair](),
 }
 
 func (*Tx) isCommand()                 {}
@@ -356,5 +365,7 @@ func (*SetBlobPolicies) isCommand()    {}
 func (*MakeSnapshot) isCommand()       {}
 func (*ExpireSnapshot) isCommand()     {}
 func (*RemoveAccountAt) isCommand()    {}
+func (*IndexReplicas) isCommand()      {}
+func (*SetRepair) isCommand()          {}
 func (*Suspend) isCommand()            {}
 func (*MarkAbsence) isCommand()        {}

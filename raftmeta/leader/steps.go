@@ -24,6 +24,8 @@ func (s stepper) run() {
 			&command.QuotaScan{Inodes: 1024}},
 		{"update the blobs of a removed node", "forgetreplicas.propose", (*readView).ForgettingReplicas,
 			&command.ForgetReplicas{Blobs: 4096}},
+		{"index the blobs of each node", "indexreplicas.propose", (*readView).IndexingReplicas,
+			&command.IndexReplicas{Blobs: 1024}},
 		{"delete the records of a removed snapshot", "forgethistory.propose", (*readView).ForgettingHistory,
 			&command.ForgetHistory{Records: 4096}},
 	}

@@ -4879,6 +4879,7 @@ type StatusReply struct {
 	Incidents         []*Incident            `protobuf:"bytes,25,rep,name=incidents,proto3" json:"incidents,omitempty"`
 	Snapshots         *SnapshotsStatus       `protobuf:"bytes,26,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	LevelHeldBy       []string               `protobuf:"bytes,27,rep,name=level_held_by,json=levelHeldBy,proto3" json:"level_held_by,omitempty"` // members that keep the feature level from rising
+	Repair            *RepairSettings        `protobuf:"bytes,28,opt,name=repair,proto3" json:"repair,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -5098,6 +5099,13 @@ func (x *StatusReply) GetSnapshots() *SnapshotsStatus {
 func (x *StatusReply) GetLevelHeldBy() []string {
 	if x != nil {
 		return x.LevelHeldBy
+	}
+	return nil
+}
+
+func (x *StatusReply) GetRepair() *RepairSettings {
+	if x != nil {
+		return x.Repair
 	}
 	return nil
 }
@@ -5467,17 +5475,21 @@ func (x *ChangeDiskRequest) GetChange() string {
 	return ""
 }
 
-// Relocation describes the leader's examination of all blobs.
+// Relocation describes the leader's work on the replicas of blobs.
 type Relocation struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Running       bool                   `protobuf:"varint,1,opt,name=running,proto3" json:"running,omitempty"`
-	Done          float64                `protobuf:"fixed64,2,opt,name=done,proto3" json:"done,omitempty"`
-	Began         int64                  `protobuf:"fixed64,3,opt,name=began,proto3" json:"began,omitempty"`
-	Copied        uint64                 `protobuf:"varint,4,opt,name=copied,proto3" json:"copied,omitempty"`
-	CopiedBytes   uint64                 `protobuf:"varint,5,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
-	Stuck         uint64                 `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Running        bool                   `protobuf:"varint,1,opt,name=running,proto3" json:"running,omitempty"`
+	Done           float64                `protobuf:"fixed64,2,opt,name=done,proto3" json:"done,omitempty"`
+	Began          int64                  `protobuf:"fixed64,3,opt,name=began,proto3" json:"began,omitempty"`
+	Copied         uint64                 `protobuf:"varint,4,opt,name=copied,proto3" json:"copied,omitempty"`
+	CopiedBytes    uint64                 `protobuf:"varint,5,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	Stuck          uint64                 `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	AtRiskBytes    []uint64               `protobuf:"varint,7,rep,packed,name=at_risk_bytes,json=atRiskBytes,proto3" json:"at_risk_bytes,omitempty"`
+	LeftBytes      uint64                 `protobuf:"varint,8,opt,name=left_bytes,json=leftBytes,proto3" json:"left_bytes,omitempty"`
+	BytesPerSecond uint64                 `protobuf:"varint,9,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	Obstacles      string                 `protobuf:"bytes,10,opt,name=obstacles,proto3" json:"obstacles,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Relocation) Reset() {
@@ -5552,6 +5564,86 @@ func (x *Relocation) GetStuck() uint64 {
 	return 0
 }
 
+func (x *Relocation) GetAtRiskBytes() []uint64 {
+	if x != nil {
+		return x.AtRiskBytes
+	}
+	return nil
+}
+
+func (x *Relocation) GetLeftBytes() uint64 {
+	if x != nil {
+		return x.LeftBytes
+	}
+	return 0
+}
+
+func (x *Relocation) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *Relocation) GetObstacles() string {
+	if x != nil {
+		return x.Obstacles
+	}
+	return ""
+}
+
+type RepairSettings struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	BytesPerSecond uint64                 `protobuf:"varint,1,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	PausedUntil    int64                  `protobuf:"fixed64,2,opt,name=paused_until,json=pausedUntil,proto3" json:"paused_until,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *RepairSettings) Reset() {
+	*x = RepairSettings{}
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RepairSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RepairSettings) ProtoMessage() {}
+
+func (x *RepairSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RepairSettings.ProtoReflect.Descriptor instead.
+func (*RepairSettings) Descriptor() ([]byte, []int) {
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{73}
+}
+
+func (x *RepairSettings) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *RepairSettings) GetPausedUntil() int64 {
+	if x != nil {
+		return x.PausedUntil
+	}
+	return 0
+}
+
 type Upkeep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Repaired      uint64                 `protobuf:"varint,1,opt,name=repaired,proto3" json:"repaired,omitempty"`
@@ -5564,13 +5656,14 @@ type Upkeep struct {
 	ScrubDone     float64                `protobuf:"fixed64,8,opt,name=scrub_done,json=scrubDone,proto3" json:"scrub_done,omitempty"`
 	Collected     uint64                 `protobuf:"varint,9,opt,name=collected,proto3" json:"collected,omitempty"`
 	Dropped       uint64                 `protobuf:"varint,10,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	ScrubOverdue  bool                   `protobuf:"varint,11,opt,name=scrub_overdue,json=scrubOverdue,proto3" json:"scrub_overdue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Upkeep) Reset() {
 	*x = Upkeep{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5582,7 +5675,7 @@ func (x *Upkeep) String() string {
 func (*Upkeep) ProtoMessage() {}
 
 func (x *Upkeep) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[73]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5595,7 +5688,7 @@ func (x *Upkeep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upkeep.ProtoReflect.Descriptor instead.
 func (*Upkeep) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Upkeep) GetRepaired() uint64 {
@@ -5668,6 +5761,13 @@ func (x *Upkeep) GetDropped() uint64 {
 	return 0
 }
 
+func (x *Upkeep) GetScrubOverdue() bool {
+	if x != nil {
+		return x.ScrubOverdue
+	}
+	return false
+}
+
 type Activity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ops           uint64                 `protobuf:"varint,1,opt,name=ops,proto3" json:"ops,omitempty"`
@@ -5683,7 +5783,7 @@ type Activity struct {
 
 func (x *Activity) Reset() {
 	*x = Activity{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5695,7 +5795,7 @@ func (x *Activity) String() string {
 func (*Activity) ProtoMessage() {}
 
 func (x *Activity) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[74]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5708,7 +5808,7 @@ func (x *Activity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activity.ProtoReflect.Descriptor instead.
 func (*Activity) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Activity) GetOps() uint64 {
@@ -5776,7 +5876,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5788,7 +5888,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[75]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5801,7 +5901,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *NodeStatus) GetInfo() *NodeInfo {
@@ -5878,7 +5978,7 @@ type SessionStatus struct {
 
 func (x *SessionStatus) Reset() {
 	*x = SessionStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +5990,7 @@ func (x *SessionStatus) String() string {
 func (*SessionStatus) ProtoMessage() {}
 
 func (x *SessionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[76]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6003,7 @@ func (x *SessionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionStatus.ProtoReflect.Descriptor instead.
 func (*SessionStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SessionStatus) GetSession() *Session {
@@ -5990,7 +6090,7 @@ type BlobsStatus struct {
 
 func (x *BlobsStatus) Reset() {
 	*x = BlobsStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6002,7 +6102,7 @@ func (x *BlobsStatus) String() string {
 func (*BlobsStatus) ProtoMessage() {}
 
 func (x *BlobsStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[77]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6015,7 +6115,7 @@ func (x *BlobsStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsStatus.ProtoReflect.Descriptor instead.
 func (*BlobsStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *BlobsStatus) GetCount() uint64 {
@@ -6069,7 +6169,7 @@ type TransactionsRequest struct {
 
 func (x *TransactionsRequest) Reset() {
 	*x = TransactionsRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6081,7 +6181,7 @@ func (x *TransactionsRequest) String() string {
 func (*TransactionsRequest) ProtoMessage() {}
 
 func (x *TransactionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[78]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6094,7 +6194,7 @@ func (x *TransactionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionsRequest.ProtoReflect.Descriptor instead.
 func (*TransactionsRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *TransactionsRequest) GetLimit() uint32 {
@@ -6113,7 +6213,7 @@ type TransactionsReply struct {
 
 func (x *TransactionsReply) Reset() {
 	*x = TransactionsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6125,7 +6225,7 @@ func (x *TransactionsReply) String() string {
 func (*TransactionsReply) ProtoMessage() {}
 
 func (x *TransactionsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[79]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6138,7 +6238,7 @@ func (x *TransactionsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactionsReply.ProtoReflect.Descriptor instead.
 func (*TransactionsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *TransactionsReply) GetTransactions() []*TxStatus {
@@ -6164,7 +6264,7 @@ type TxStatus struct {
 
 func (x *TxStatus) Reset() {
 	*x = TxStatus{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6176,7 +6276,7 @@ func (x *TxStatus) String() string {
 func (*TxStatus) ProtoMessage() {}
 
 func (x *TxStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[80]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6189,7 +6289,7 @@ func (x *TxStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TxStatus.ProtoReflect.Descriptor instead.
 func (*TxStatus) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TxStatus) GetId() *TxID {
@@ -6272,7 +6372,7 @@ type RaftReply struct {
 
 func (x *RaftReply) Reset() {
 	*x = RaftReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6284,7 +6384,7 @@ func (x *RaftReply) String() string {
 func (*RaftReply) ProtoMessage() {}
 
 func (x *RaftReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[81]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6297,7 +6397,7 @@ func (x *RaftReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftReply.ProtoReflect.Descriptor instead.
 func (*RaftReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RaftReply) GetCluster() string {
@@ -6424,7 +6524,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6536,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[82]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6549,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RecoverRequest) GetLast() uint64 {
@@ -6480,7 +6580,7 @@ type RaftServer struct {
 
 func (x *RaftServer) Reset() {
 	*x = RaftServer{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6492,7 +6592,7 @@ func (x *RaftServer) String() string {
 func (*RaftServer) ProtoMessage() {}
 
 func (x *RaftServer) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[83]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6505,7 +6605,7 @@ func (x *RaftServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftServer.ProtoReflect.Descriptor instead.
 func (*RaftServer) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RaftServer) GetId() string {
@@ -6559,7 +6659,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6571,7 +6671,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[84]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6584,7 +6684,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExplainRequest) GetPath() []byte {
@@ -6612,7 +6712,7 @@ type ExplainReply struct {
 
 func (x *ExplainReply) Reset() {
 	*x = ExplainReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6624,7 +6724,7 @@ func (x *ExplainReply) String() string {
 func (*ExplainReply) ProtoMessage() {}
 
 func (x *ExplainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[85]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6637,7 +6737,7 @@ func (x *ExplainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainReply.ProtoReflect.Descriptor instead.
 func (*ExplainReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ExplainReply) GetPath() []byte {
@@ -6725,7 +6825,7 @@ type BlobOrigin struct {
 
 func (x *BlobOrigin) Reset() {
 	*x = BlobOrigin{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6737,7 +6837,7 @@ func (x *BlobOrigin) String() string {
 func (*BlobOrigin) ProtoMessage() {}
 
 func (x *BlobOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[86]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6750,7 +6850,7 @@ func (x *BlobOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobOrigin.ProtoReflect.Descriptor instead.
 func (*BlobOrigin) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *BlobOrigin) GetInfo() *BlobInfo {
@@ -6817,7 +6917,7 @@ type QuotaOf struct {
 
 func (x *QuotaOf) Reset() {
 	*x = QuotaOf{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6829,7 +6929,7 @@ func (x *QuotaOf) String() string {
 func (*QuotaOf) ProtoMessage() {}
 
 func (x *QuotaOf) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[87]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6842,7 +6942,7 @@ func (x *QuotaOf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaOf.ProtoReflect.Descriptor instead.
 func (*QuotaOf) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *QuotaOf) GetUser() bool {
@@ -6883,7 +6983,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6895,7 +6995,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[88]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6908,7 +7008,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Limits) GetBytes() uint64 {
@@ -6937,7 +7037,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6949,7 +7049,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[89]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6962,7 +7062,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetQuotaRequest) GetOf() *QuotaOf {
@@ -7004,7 +7104,7 @@ type QuotaID struct {
 
 func (x *QuotaID) Reset() {
 	*x = QuotaID{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7016,7 +7116,7 @@ func (x *QuotaID) String() string {
 func (*QuotaID) ProtoMessage() {}
 
 func (x *QuotaID) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[90]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7029,7 +7129,7 @@ func (x *QuotaID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaID.ProtoReflect.Descriptor instead.
 func (*QuotaID) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *QuotaID) GetUser() bool {
@@ -7065,7 +7165,7 @@ type QuotasRequest struct {
 
 func (x *QuotasRequest) Reset() {
 	*x = QuotasRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7077,7 +7177,7 @@ func (x *QuotasRequest) String() string {
 func (*QuotasRequest) ProtoMessage() {}
 
 func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[91]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7090,7 +7190,7 @@ func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasRequest.ProtoReflect.Descriptor instead.
 func (*QuotasRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *QuotasRequest) GetAfter() *QuotaID {
@@ -7137,7 +7237,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7149,7 +7249,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[92]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7162,7 +7262,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Quota) GetId() *QuotaID {
@@ -7234,7 +7334,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7246,7 +7346,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[93]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7259,7 +7359,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Policy) GetReplicas() uint32 {
@@ -7300,7 +7400,7 @@ type SetPolicyRequest struct {
 
 func (x *SetPolicyRequest) Reset() {
 	*x = SetPolicyRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7312,7 +7412,7 @@ func (x *SetPolicyRequest) String() string {
 func (*SetPolicyRequest) ProtoMessage() {}
 
 func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[94]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7325,7 +7425,7 @@ func (x *SetPolicyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPolicyRequest.ProtoReflect.Descriptor instead.
 func (*SetPolicyRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SetPolicyRequest) GetPath() []byte {
@@ -7351,7 +7451,7 @@ type QuotasReply struct {
 
 func (x *QuotasReply) Reset() {
 	*x = QuotasReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7363,7 +7463,7 @@ func (x *QuotasReply) String() string {
 func (*QuotasReply) ProtoMessage() {}
 
 func (x *QuotasReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[95]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7376,7 +7476,7 @@ func (x *QuotasReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasReply.ProtoReflect.Descriptor instead.
 func (*QuotasReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *QuotasReply) GetQuotas() []*Quota {
@@ -7397,7 +7497,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7409,7 +7509,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[96]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7422,7 +7522,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *WatchRequest) GetPath() []byte {
@@ -7456,7 +7556,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7468,7 +7568,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[97]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7481,7 +7581,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Position) GetIndex() uint64 {
@@ -7511,7 +7611,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7523,7 +7623,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[98]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7536,7 +7636,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Changes) GetWatched() uint64 {
@@ -7598,7 +7698,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7610,7 +7710,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[99]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7623,7 +7723,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Change) GetAt() *Position {
@@ -7748,7 +7848,7 @@ type BlobsRequest struct {
 
 func (x *BlobsRequest) Reset() {
 	*x = BlobsRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7760,7 +7860,7 @@ func (x *BlobsRequest) String() string {
 func (*BlobsRequest) ProtoMessage() {}
 
 func (x *BlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[100]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7773,7 +7873,7 @@ func (x *BlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsRequest.ProtoReflect.Descriptor instead.
 func (*BlobsRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *BlobsRequest) GetAfter() *BlobID {
@@ -7799,7 +7899,7 @@ type BlobsReply struct {
 
 func (x *BlobsReply) Reset() {
 	*x = BlobsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7811,7 +7911,7 @@ func (x *BlobsReply) String() string {
 func (*BlobsReply) ProtoMessage() {}
 
 func (x *BlobsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[101]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7824,7 +7924,7 @@ func (x *BlobsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobsReply.ProtoReflect.Descriptor instead.
 func (*BlobsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *BlobsReply) GetBlobs() []*BlobOrigin {
@@ -7843,7 +7943,7 @@ type CheckRequest struct {
 
 func (x *CheckRequest) Reset() {
 	*x = CheckRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7855,7 +7955,7 @@ func (x *CheckRequest) String() string {
 func (*CheckRequest) ProtoMessage() {}
 
 func (x *CheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[102]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7868,7 +7968,7 @@ func (x *CheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRequest.ProtoReflect.Descriptor instead.
 func (*CheckRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *CheckRequest) GetLost() []*BlobID {
@@ -7890,7 +7990,7 @@ type CheckReply struct {
 
 func (x *CheckReply) Reset() {
 	*x = CheckReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7902,7 +8002,7 @@ func (x *CheckReply) String() string {
 func (*CheckReply) ProtoMessage() {}
 
 func (x *CheckReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[103]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7915,7 +8015,7 @@ func (x *CheckReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckReply.ProtoReflect.Descriptor instead.
 func (*CheckReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *CheckReply) GetShare() float64 {
@@ -7946,7 +8046,7 @@ type MetadataReport struct {
 
 func (x *MetadataReport) Reset() {
 	*x = MetadataReport{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7958,7 +8058,7 @@ func (x *MetadataReport) String() string {
 func (*MetadataReport) ProtoMessage() {}
 
 func (x *MetadataReport) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[104]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7971,7 +8071,7 @@ func (x *MetadataReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetadataReport.ProtoReflect.Descriptor instead.
 func (*MetadataReport) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *MetadataReport) GetNode() string {
@@ -8025,7 +8125,7 @@ type DumpPart struct {
 
 func (x *DumpPart) Reset() {
 	*x = DumpPart{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8037,7 +8137,7 @@ func (x *DumpPart) String() string {
 func (*DumpPart) ProtoMessage() {}
 
 func (x *DumpPart) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[105]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8050,7 +8150,7 @@ func (x *DumpPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpPart.ProtoReflect.Descriptor instead.
 func (*DumpPart) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *DumpPart) GetData() []byte {
@@ -8070,7 +8170,7 @@ type SnapshotName struct {
 
 func (x *SnapshotName) Reset() {
 	*x = SnapshotName{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8082,7 +8182,7 @@ func (x *SnapshotName) String() string {
 func (*SnapshotName) ProtoMessage() {}
 
 func (x *SnapshotName) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[106]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8095,7 +8195,7 @@ func (x *SnapshotName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotName.ProtoReflect.Descriptor instead.
 func (*SnapshotName) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SnapshotName) GetName() string {
@@ -8126,7 +8226,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8138,7 +8238,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[107]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8151,7 +8251,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Snapshot) GetId() uint32 {
@@ -8206,7 +8306,7 @@ type SnapshotSchedule struct {
 
 func (x *SnapshotSchedule) Reset() {
 	*x = SnapshotSchedule{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8218,7 +8318,7 @@ func (x *SnapshotSchedule) String() string {
 func (*SnapshotSchedule) ProtoMessage() {}
 
 func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[108]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8231,7 +8331,7 @@ func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSchedule.ProtoReflect.Descriptor instead.
 func (*SnapshotSchedule) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{108}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SnapshotSchedule) GetHourly() uint32 {
@@ -8258,7 +8358,7 @@ type SnapshotsReply struct {
 
 func (x *SnapshotsReply) Reset() {
 	*x = SnapshotsReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8270,7 +8370,7 @@ func (x *SnapshotsReply) String() string {
 func (*SnapshotsReply) ProtoMessage() {}
 
 func (x *SnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[109]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8283,7 +8383,7 @@ func (x *SnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotsReply.ProtoReflect.Descriptor instead.
 func (*SnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{109}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SnapshotsReply) GetSnapshots() []*Snapshot {
@@ -8310,7 +8410,7 @@ type DiffPosition struct {
 
 func (x *DiffPosition) Reset() {
 	*x = DiffPosition{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8322,7 +8422,7 @@ func (x *DiffPosition) String() string {
 func (*DiffPosition) ProtoMessage() {}
 
 func (x *DiffPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[110]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8335,7 +8435,7 @@ func (x *DiffPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiffPosition.ProtoReflect.Descriptor instead.
 func (*DiffPosition) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{110}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *DiffPosition) GetDir() uint64 {
@@ -8363,7 +8463,7 @@ type SnapshotDiffRequest struct {
 
 func (x *SnapshotDiffRequest) Reset() {
 	*x = SnapshotDiffRequest{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8375,7 +8475,7 @@ func (x *SnapshotDiffRequest) String() string {
 func (*SnapshotDiffRequest) ProtoMessage() {}
 
 func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[111]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8388,7 +8488,7 @@ func (x *SnapshotDiffRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDiffRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotDiffRequest) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{111}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SnapshotDiffRequest) GetFrom() string {
@@ -8423,7 +8523,7 @@ type SnapshotChange struct {
 
 func (x *SnapshotChange) Reset() {
 	*x = SnapshotChange{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8435,7 +8535,7 @@ func (x *SnapshotChange) String() string {
 func (*SnapshotChange) ProtoMessage() {}
 
 func (x *SnapshotChange) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[112]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8448,7 +8548,7 @@ func (x *SnapshotChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChange.ProtoReflect.Descriptor instead.
 func (*SnapshotChange) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{112}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SnapshotChange) GetKind() uint32 {
@@ -8482,7 +8582,7 @@ type SnapshotDiffReply struct {
 
 func (x *SnapshotDiffReply) Reset() {
 	*x = SnapshotDiffReply{}
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +8594,7 @@ func (x *SnapshotDiffReply) String() string {
 func (*SnapshotDiffReply) ProtoMessage() {}
 
 func (x *SnapshotDiffReply) ProtoReflect() protoreflect.Message {
-	mi := &file_raftmeta_metapb_meta_proto_msgTypes[113]
+	mi := &file_raftmeta_metapb_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +8607,7 @@ func (x *SnapshotDiffReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDiffReply.ProtoReflect.Descriptor instead.
 func (*SnapshotDiffReply) Descriptor() ([]byte, []int) {
-	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{113}
+	return file_raftmeta_metapb_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *SnapshotDiffReply) GetChanges() []*SnapshotChange {
@@ -8924,7 +9024,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\"V\n" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
-	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xcc\a\n" +
+	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\x81\b\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -8955,7 +9055,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\fcertificates\x18\x18 \x03(\tR\fcertificates\x123\n" +
 	"\tincidents\x18\x19 \x03(\v2\x15.dfs.meta.v1.IncidentR\tincidents\x12:\n" +
 	"\tsnapshots\x18\x1a \x01(\v2\x1c.dfs.meta.v1.SnapshotsStatusR\tsnapshots\x12\"\n" +
-	"\rlevel_held_by\x18\x1b \x03(\tR\vlevelHeldBy\"Z\n" +
+	"\rlevel_held_by\x18\x1b \x03(\tR\vlevelHeldBy\x123\n" +
+	"\x06repair\x18\x1c \x01(\v2\x1b.dfs.meta.v1.RepairSettingsR\x06repair\"Z\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -8986,7 +9087,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tread_only\x18\t \x01(\bR\breadOnly\"?\n" +
 	"\x11ChangeDiskRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
-	"\x06change\x18\x02 \x01(\tR\x06change\"\xa1\x01\n" +
+	"\x06change\x18\x02 \x01(\tR\x06change\"\xac\x02\n" +
 	"\n" +
 	"Relocation\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x12\n" +
@@ -8994,7 +9095,16 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05began\x18\x03 \x01(\x10R\x05began\x12\x16\n" +
 	"\x06copied\x18\x04 \x01(\x04R\x06copied\x12!\n" +
 	"\fcopied_bytes\x18\x05 \x01(\x04R\vcopiedBytes\x12\x14\n" +
-	"\x05stuck\x18\x06 \x01(\x04R\x05stuck\"\x92\x02\n" +
+	"\x05stuck\x18\x06 \x01(\x04R\x05stuck\x12\"\n" +
+	"\rat_risk_bytes\x18\a \x03(\x04R\vatRiskBytes\x12\x1d\n" +
+	"\n" +
+	"left_bytes\x18\b \x01(\x04R\tleftBytes\x12(\n" +
+	"\x10bytes_per_second\x18\t \x01(\x04R\x0ebytesPerSecond\x12\x1c\n" +
+	"\tobstacles\x18\n" +
+	" \x01(\tR\tobstacles\"]\n" +
+	"\x0eRepairSettings\x12(\n" +
+	"\x10bytes_per_second\x18\x01 \x01(\x04R\x0ebytesPerSecond\x12!\n" +
+	"\fpaused_until\x18\x02 \x01(\x10R\vpausedUntil\"\xb7\x02\n" +
 	"\x06Upkeep\x12\x1a\n" +
 	"\brepaired\x18\x01 \x01(\x04R\brepaired\x12\x16\n" +
 	"\x06healed\x18\x02 \x01(\x04R\x06healed\x12\x12\n" +
@@ -9008,7 +9118,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"scrub_done\x18\b \x01(\x01R\tscrubDone\x12\x1c\n" +
 	"\tcollected\x18\t \x01(\x04R\tcollected\x12\x18\n" +
 	"\adropped\x18\n" +
-	" \x01(\x04R\adropped\"\xcf\x01\n" +
+	" \x01(\x04R\adropped\x12#\n" +
+	"\rscrub_overdue\x18\v \x01(\bR\fscrubOverdue\"\xcf\x01\n" +
 	"\bActivity\x12\x10\n" +
 	"\x03ops\x18\x01 \x01(\x04R\x03ops\x12\x16\n" +
 	"\x06errors\x18\x02 \x01(\x04R\x06errors\x12\x1d\n" +
@@ -9308,7 +9419,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\rCheckMetadata\x12\x19.dfs.meta.v1.CheckRequest\x1a\x17.dfs.meta.v1.CheckReply0\x01\x12;\n" +
 	"\fDumpMetadata\x12\x12.dfs.meta.v1.Empty\x1a\x15.dfs.meta.v1.DumpPart0\x0129\n" +
 	"\x06Mounts\x12/\n" +
-	"\x05Flush\x12\x12.dfs.meta.v1.Empty\x1a\x12.dfs.meta.v1.EmptyB\x15Z\x13dfs/raftmeta/metapbb\x06proto3"
+	"\x05Flush\x12\x12.dfs.meta.v1.Empty\x1a\x12.dfs.meta.v1.Empty2@\n" +
+	"\x06Repair\x126\n" +
+	"\x03Set\x12\x1b.dfs.meta.v1.RepairSettings\x1a\x12.dfs.meta.v1.EmptyB\x15Z\x13dfs/raftmeta/metapbb\x06proto3"
 
 var (
 	file_raftmeta_metapb_meta_proto_rawDescOnce sync.Once
@@ -9322,7 +9435,7 @@ func file_raftmeta_metapb_meta_proto_rawDescGZIP() []byte {
 	return file_raftmeta_metapb_meta_proto_rawDescData
 }
 
-var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
+var file_raftmeta_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 115)
 var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*Empty)(nil),                    // 0: dfs.meta.v1.Empty
 	(*JoinToken)(nil),                // 1: dfs.meta.v1.JoinToken
@@ -9397,47 +9510,48 @@ var file_raftmeta_metapb_meta_proto_goTypes = []any{
 	(*DiskStatus)(nil),               // 70: dfs.meta.v1.DiskStatus
 	(*ChangeDiskRequest)(nil),        // 71: dfs.meta.v1.ChangeDiskRequest
 	(*Relocation)(nil),               // 72: dfs.meta.v1.Relocation
-	(*Upkeep)(nil),                   // 73: dfs.meta.v1.Upkeep
-	(*Activity)(nil),                 // 74: dfs.meta.v1.Activity
-	(*NodeStatus)(nil),               // 75: dfs.meta.v1.NodeStatus
-	(*SessionStatus)(nil),            // 76: dfs.meta.v1.SessionStatus
-	(*BlobsStatus)(nil),              // 77: dfs.meta.v1.BlobsStatus
-	(*TransactionsRequest)(nil),      // 78: dfs.meta.v1.TransactionsRequest
-	(*TransactionsReply)(nil),        // 79: dfs.meta.v1.TransactionsReply
-	(*TxStatus)(nil),                 // 80: dfs.meta.v1.TxStatus
-	(*RaftReply)(nil),                // 81: dfs.meta.v1.RaftReply
-	(*RecoverRequest)(nil),           // 82: dfs.meta.v1.RecoverRequest
-	(*RaftServer)(nil),               // 83: dfs.meta.v1.RaftServer
-	(*ExplainRequest)(nil),           // 84: dfs.meta.v1.ExplainRequest
-	(*ExplainReply)(nil),             // 85: dfs.meta.v1.ExplainReply
-	(*BlobOrigin)(nil),               // 86: dfs.meta.v1.BlobOrigin
-	(*QuotaOf)(nil),                  // 87: dfs.meta.v1.QuotaOf
-	(*Limits)(nil),                   // 88: dfs.meta.v1.Limits
-	(*SetQuotaRequest)(nil),          // 89: dfs.meta.v1.SetQuotaRequest
-	(*QuotaID)(nil),                  // 90: dfs.meta.v1.QuotaID
-	(*QuotasRequest)(nil),            // 91: dfs.meta.v1.QuotasRequest
-	(*Quota)(nil),                    // 92: dfs.meta.v1.Quota
-	(*Policy)(nil),                   // 93: dfs.meta.v1.Policy
-	(*SetPolicyRequest)(nil),         // 94: dfs.meta.v1.SetPolicyRequest
-	(*QuotasReply)(nil),              // 95: dfs.meta.v1.QuotasReply
-	(*WatchRequest)(nil),             // 96: dfs.meta.v1.WatchRequest
-	(*Position)(nil),                 // 97: dfs.meta.v1.Position
-	(*Changes)(nil),                  // 98: dfs.meta.v1.Changes
-	(*Change)(nil),                   // 99: dfs.meta.v1.Change
-	(*BlobsRequest)(nil),             // 100: dfs.meta.v1.BlobsRequest
-	(*BlobsReply)(nil),               // 101: dfs.meta.v1.BlobsReply
-	(*CheckRequest)(nil),             // 102: dfs.meta.v1.CheckRequest
-	(*CheckReply)(nil),               // 103: dfs.meta.v1.CheckReply
-	(*MetadataReport)(nil),           // 104: dfs.meta.v1.MetadataReport
-	(*DumpPart)(nil),                 // 105: dfs.meta.v1.DumpPart
-	(*SnapshotName)(nil),             // 106: dfs.meta.v1.SnapshotName
-	(*Snapshot)(nil),                 // 107: dfs.meta.v1.Snapshot
-	(*SnapshotSchedule)(nil),         // 108: dfs.meta.v1.SnapshotSchedule
-	(*SnapshotsReply)(nil),           // 109: dfs.meta.v1.SnapshotsReply
-	(*DiffPosition)(nil),             // 110: dfs.meta.v1.DiffPosition
-	(*SnapshotDiffRequest)(nil),      // 111: dfs.meta.v1.SnapshotDiffRequest
-	(*SnapshotChange)(nil),           // 112: dfs.meta.v1.SnapshotChange
-	(*SnapshotDiffReply)(nil),        // 113: dfs.meta.v1.SnapshotDiffReply
+	(*RepairSettings)(nil),           // 73: dfs.meta.v1.RepairSettings
+	(*Upkeep)(nil),                   // 74: dfs.meta.v1.Upkeep
+	(*Activity)(nil),                 // 75: dfs.meta.v1.Activity
+	(*NodeStatus)(nil),               // 76: dfs.meta.v1.NodeStatus
+	(*SessionStatus)(nil),            // 77: dfs.meta.v1.SessionStatus
+	(*BlobsStatus)(nil),              // 78: dfs.meta.v1.BlobsStatus
+	(*TransactionsRequest)(nil),      // 79: dfs.meta.v1.TransactionsRequest
+	(*TransactionsReply)(nil),        // 80: dfs.meta.v1.TransactionsReply
+	(*TxStatus)(nil),                 // 81: dfs.meta.v1.TxStatus
+	(*RaftReply)(nil),                // 82: dfs.meta.v1.RaftReply
+	(*RecoverRequest)(nil),           // 83: dfs.meta.v1.RecoverRequest
+	(*RaftServer)(nil),               // 84: dfs.meta.v1.RaftServer
+	(*ExplainRequest)(nil),           // 85: dfs.meta.v1.ExplainRequest
+	(*ExplainReply)(nil),             // 86: dfs.meta.v1.ExplainReply
+	(*BlobOrigin)(nil),               // 87: dfs.meta.v1.BlobOrigin
+	(*QuotaOf)(nil),                  // 88: dfs.meta.v1.QuotaOf
+	(*Limits)(nil),                   // 89: dfs.meta.v1.Limits
+	(*SetQuotaRequest)(nil),          // 90: dfs.meta.v1.SetQuotaRequest
+	(*QuotaID)(nil),                  // 91: dfs.meta.v1.QuotaID
+	(*QuotasRequest)(nil),            // 92: dfs.meta.v1.QuotasRequest
+	(*Quota)(nil),                    // 93: dfs.meta.v1.Quota
+	(*Policy)(nil),                   // 94: dfs.meta.v1.Policy
+	(*SetPolicyRequest)(nil),         // 95: dfs.meta.v1.SetPolicyRequest
+	(*QuotasReply)(nil),              // 96: dfs.meta.v1.QuotasReply
+	(*WatchRequest)(nil),             // 97: dfs.meta.v1.WatchRequest
+	(*Position)(nil),                 // 98: dfs.meta.v1.Position
+	(*Changes)(nil),                  // 99: dfs.meta.v1.Changes
+	(*Change)(nil),                   // 100: dfs.meta.v1.Change
+	(*BlobsRequest)(nil),             // 101: dfs.meta.v1.BlobsRequest
+	(*BlobsReply)(nil),               // 102: dfs.meta.v1.BlobsReply
+	(*CheckRequest)(nil),             // 103: dfs.meta.v1.CheckRequest
+	(*CheckReply)(nil),               // 104: dfs.meta.v1.CheckReply
+	(*MetadataReport)(nil),           // 105: dfs.meta.v1.MetadataReport
+	(*DumpPart)(nil),                 // 106: dfs.meta.v1.DumpPart
+	(*SnapshotName)(nil),             // 107: dfs.meta.v1.SnapshotName
+	(*Snapshot)(nil),                 // 108: dfs.meta.v1.Snapshot
+	(*SnapshotSchedule)(nil),         // 109: dfs.meta.v1.SnapshotSchedule
+	(*SnapshotsReply)(nil),           // 110: dfs.meta.v1.SnapshotsReply
+	(*DiffPosition)(nil),             // 111: dfs.meta.v1.DiffPosition
+	(*SnapshotDiffRequest)(nil),      // 112: dfs.meta.v1.SnapshotDiffRequest
+	(*SnapshotChange)(nil),           // 113: dfs.meta.v1.SnapshotChange
+	(*SnapshotDiffReply)(nil),        // 114: dfs.meta.v1.SnapshotDiffReply
 }
 var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	1,   // 0: dfs.meta.v1.PutTokenRequest.token:type_name -> dfs.meta.v1.JoinToken
@@ -9477,7 +9591,7 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	38,  // 34: dfs.meta.v1.Hello.session:type_name -> dfs.meta.v1.Session
 	18,  // 35: dfs.meta.v1.Hello.leases:type_name -> dfs.meta.v1.Leases
 	47,  // 36: dfs.meta.v1.Hello.bases:type_name -> dfs.meta.v1.Base
-	74,  // 37: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
+	75,  // 37: dfs.meta.v1.Beat.activity:type_name -> dfs.meta.v1.Activity
 	18,  // 38: dfs.meta.v1.Beat.acks:type_name -> dfs.meta.v1.Leases
 	53,  // 39: dfs.meta.v1.Beat.locks:type_name -> dfs.meta.v1.LockClaim
 	57,  // 40: dfs.meta.v1.Notice.nodes:type_name -> dfs.meta.v1.NodeInfo
@@ -9493,172 +9607,175 @@ var file_raftmeta_metapb_meta_proto_depIdxs = []int32{
 	58,  // 50: dfs.meta.v1.NodeInfo.load:type_name -> dfs.meta.v1.Load
 	57,  // 51: dfs.meta.v1.JoinRequest.node:type_name -> dfs.meta.v1.NodeInfo
 	14,  // 52: dfs.meta.v1.GiveUpReplicasRequest.blobs:type_name -> dfs.meta.v1.BlobID
-	75,  // 53: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
-	76,  // 54: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
-	77,  // 55: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
-	74,  // 56: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
-	73,  // 57: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
+	76,  // 53: dfs.meta.v1.StatusReply.nodes:type_name -> dfs.meta.v1.NodeStatus
+	77,  // 54: dfs.meta.v1.StatusReply.sessions:type_name -> dfs.meta.v1.SessionStatus
+	78,  // 55: dfs.meta.v1.StatusReply.blobs:type_name -> dfs.meta.v1.BlobsStatus
+	75,  // 56: dfs.meta.v1.StatusReply.activity:type_name -> dfs.meta.v1.Activity
+	74,  // 57: dfs.meta.v1.StatusReply.upkeep:type_name -> dfs.meta.v1.Upkeep
 	72,  // 58: dfs.meta.v1.StatusReply.relocation:type_name -> dfs.meta.v1.Relocation
 	70,  // 59: dfs.meta.v1.StatusReply.disks:type_name -> dfs.meta.v1.DiskStatus
 	67,  // 60: dfs.meta.v1.StatusReply.incidents:type_name -> dfs.meta.v1.Incident
 	68,  // 61: dfs.meta.v1.StatusReply.snapshots:type_name -> dfs.meta.v1.SnapshotsStatus
-	69,  // 62: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
-	57,  // 63: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
-	38,  // 64: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
-	37,  // 65: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
-	74,  // 66: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
-	80,  // 67: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
-	13,  // 68: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
-	31,  // 69: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
-	83,  // 70: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
-	21,  // 71: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
-	30,  // 72: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
-	86,  // 73: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	57,  // 74: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
-	31,  // 75: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
-	13,  // 76: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
-	14,  // 77: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
-	87,  // 78: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
-	88,  // 79: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
-	90,  // 80: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
-	90,  // 81: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
-	88,  // 82: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
-	93,  // 83: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
-	93,  // 84: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
-	92,  // 85: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
-	97,  // 86: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
-	97,  // 87: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
-	97,  // 88: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
-	99,  // 89: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
-	97,  // 90: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
-	14,  // 91: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
-	86,  // 92: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
-	14,  // 93: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
-	104, // 94: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
-	107, // 95: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
-	108, // 96: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
-	110, // 97: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
-	112, // 98: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
-	110, // 99: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
-	15,  // 100: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
-	20,  // 101: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
-	23,  // 102: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
-	24,  // 103: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
-	25,  // 104: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
-	24,  // 105: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
-	29,  // 106: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
-	33,  // 107: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
-	24,  // 108: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
-	24,  // 109: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
-	37,  // 110: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
-	38,  // 111: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
-	45,  // 112: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
-	40,  // 113: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
-	41,  // 114: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
-	51,  // 115: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
-	42,  // 116: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
-	59,  // 117: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
-	61,  // 118: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
-	63,  // 119: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
-	64,  // 120: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
-	65,  // 121: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
-	2,   // 122: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
-	0,   // 123: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
-	4,   // 124: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
-	5,   // 125: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
-	6,   // 126: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
-	7,   // 127: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
-	8,   // 128: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
-	0,   // 129: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
-	0,   // 130: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
-	10,  // 131: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
-	10,  // 132: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
-	0,   // 133: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
-	0,   // 134: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
-	0,   // 135: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
-	71,  // 136: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
-	82,  // 137: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
-	78,  // 138: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
-	13,  // 139: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
-	0,   // 140: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
-	84,  // 141: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
-	54,  // 142: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
-	89,  // 143: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
-	87,  // 144: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
-	91,  // 145: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
-	94,  // 146: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
-	106, // 147: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	106, // 148: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
-	0,   // 149: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
-	108, // 150: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
-	111, // 151: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
-	96,  // 152: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
-	100, // 153: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
-	102, // 154: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
-	0,   // 155: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
-	0,   // 156: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
-	16,  // 157: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
-	16,  // 158: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
-	22,  // 159: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
-	22,  // 160: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
-	27,  // 161: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
-	28,  // 162: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
-	32,  // 163: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
-	34,  // 164: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
-	35,  // 165: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
-	36,  // 166: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
-	38,  // 167: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
-	0,   // 168: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
-	49,  // 169: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
-	22,  // 170: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
-	44,  // 171: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
-	52,  // 172: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
-	43,  // 173: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
-	60,  // 174: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
-	62,  // 175: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
-	0,   // 176: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
-	0,   // 177: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
-	0,   // 178: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
-	0,   // 179: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
-	3,   // 180: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
-	0,   // 181: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
-	0,   // 182: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
-	0,   // 183: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 184: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
-	0,   // 185: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
-	9,   // 186: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
-	9,   // 187: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
-	0,   // 188: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
-	0,   // 189: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
-	12,  // 190: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
-	66,  // 191: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
-	0,   // 192: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
-	0,   // 193: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
-	0,   // 194: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
-	79,  // 195: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
-	80,  // 196: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
-	81,  // 197: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
-	85,  // 198: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
-	55,  // 199: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
-	0,   // 200: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
-	0,   // 201: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
-	95,  // 202: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
-	0,   // 203: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
-	0,   // 204: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
-	0,   // 205: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
-	109, // 206: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
-	0,   // 207: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
-	113, // 208: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
-	98,  // 209: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
-	101, // 210: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
-	103, // 211: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
-	105, // 212: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
-	0,   // 213: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
-	157, // [157:214] is the sub-list for method output_type
-	100, // [100:157] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	73,  // 62: dfs.meta.v1.StatusReply.repair:type_name -> dfs.meta.v1.RepairSettings
+	69,  // 63: dfs.meta.v1.SnapshotsStatus.expired:type_name -> dfs.meta.v1.ExpiredSnapshot
+	57,  // 64: dfs.meta.v1.NodeStatus.info:type_name -> dfs.meta.v1.NodeInfo
+	38,  // 65: dfs.meta.v1.SessionStatus.session:type_name -> dfs.meta.v1.Session
+	37,  // 66: dfs.meta.v1.SessionStatus.mount:type_name -> dfs.meta.v1.Mount
+	75,  // 67: dfs.meta.v1.SessionStatus.activity:type_name -> dfs.meta.v1.Activity
+	81,  // 68: dfs.meta.v1.TransactionsReply.transactions:type_name -> dfs.meta.v1.TxStatus
+	13,  // 69: dfs.meta.v1.TxStatus.id:type_name -> dfs.meta.v1.TxID
+	31,  // 70: dfs.meta.v1.TxStatus.blobs:type_name -> dfs.meta.v1.BlobInfo
+	84,  // 71: dfs.meta.v1.RaftReply.servers:type_name -> dfs.meta.v1.RaftServer
+	21,  // 72: dfs.meta.v1.ExplainReply.attr:type_name -> dfs.meta.v1.Attr
+	30,  // 73: dfs.meta.v1.ExplainReply.extents:type_name -> dfs.meta.v1.Extent
+	87,  // 74: dfs.meta.v1.ExplainReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	57,  // 75: dfs.meta.v1.ExplainReply.nodes:type_name -> dfs.meta.v1.NodeInfo
+	31,  // 76: dfs.meta.v1.BlobOrigin.info:type_name -> dfs.meta.v1.BlobInfo
+	13,  // 77: dfs.meta.v1.BlobOrigin.tx:type_name -> dfs.meta.v1.TxID
+	14,  // 78: dfs.meta.v1.BlobOrigin.stripe:type_name -> dfs.meta.v1.BlobID
+	88,  // 79: dfs.meta.v1.SetQuotaRequest.of:type_name -> dfs.meta.v1.QuotaOf
+	89,  // 80: dfs.meta.v1.SetQuotaRequest.limits:type_name -> dfs.meta.v1.Limits
+	91,  // 81: dfs.meta.v1.QuotasRequest.after:type_name -> dfs.meta.v1.QuotaID
+	91,  // 82: dfs.meta.v1.Quota.id:type_name -> dfs.meta.v1.QuotaID
+	89,  // 83: dfs.meta.v1.Quota.limits:type_name -> dfs.meta.v1.Limits
+	94,  // 84: dfs.meta.v1.Quota.policy:type_name -> dfs.meta.v1.Policy
+	94,  // 85: dfs.meta.v1.SetPolicyRequest.policy:type_name -> dfs.meta.v1.Policy
+	93,  // 86: dfs.meta.v1.QuotasReply.quotas:type_name -> dfs.meta.v1.Quota
+	98,  // 87: dfs.meta.v1.WatchRequest.after:type_name -> dfs.meta.v1.Position
+	98,  // 88: dfs.meta.v1.Changes.from:type_name -> dfs.meta.v1.Position
+	98,  // 89: dfs.meta.v1.Changes.upto:type_name -> dfs.meta.v1.Position
+	100, // 90: dfs.meta.v1.Changes.list:type_name -> dfs.meta.v1.Change
+	98,  // 91: dfs.meta.v1.Change.at:type_name -> dfs.meta.v1.Position
+	14,  // 92: dfs.meta.v1.BlobsRequest.after:type_name -> dfs.meta.v1.BlobID
+	87,  // 93: dfs.meta.v1.BlobsReply.blobs:type_name -> dfs.meta.v1.BlobOrigin
+	14,  // 94: dfs.meta.v1.CheckRequest.lost:type_name -> dfs.meta.v1.BlobID
+	105, // 95: dfs.meta.v1.CheckReply.report:type_name -> dfs.meta.v1.MetadataReport
+	108, // 96: dfs.meta.v1.SnapshotsReply.snapshots:type_name -> dfs.meta.v1.Snapshot
+	109, // 97: dfs.meta.v1.SnapshotsReply.schedule:type_name -> dfs.meta.v1.SnapshotSchedule
+	111, // 98: dfs.meta.v1.SnapshotDiffRequest.at:type_name -> dfs.meta.v1.DiffPosition
+	113, // 99: dfs.meta.v1.SnapshotDiffReply.changes:type_name -> dfs.meta.v1.SnapshotChange
+	111, // 100: dfs.meta.v1.SnapshotDiffReply.next:type_name -> dfs.meta.v1.DiffPosition
+	15,  // 101: dfs.meta.v1.Meta.Commit:input_type -> dfs.meta.v1.CommitRequest
+	20,  // 102: dfs.meta.v1.Meta.Abort:input_type -> dfs.meta.v1.AbortRequest
+	23,  // 103: dfs.meta.v1.Meta.Lookup:input_type -> dfs.meta.v1.LookupRequest
+	24,  // 104: dfs.meta.v1.Meta.Getattr:input_type -> dfs.meta.v1.InoRequest
+	25,  // 105: dfs.meta.v1.Meta.Readdir:input_type -> dfs.meta.v1.ReaddirRequest
+	24,  // 106: dfs.meta.v1.Meta.Readlink:input_type -> dfs.meta.v1.InoRequest
+	29,  // 107: dfs.meta.v1.Meta.Layout:input_type -> dfs.meta.v1.LayoutRequest
+	33,  // 108: dfs.meta.v1.Meta.Getxattr:input_type -> dfs.meta.v1.XattrRequest
+	24,  // 109: dfs.meta.v1.Meta.Listxattr:input_type -> dfs.meta.v1.InoRequest
+	24,  // 110: dfs.meta.v1.Meta.Statfs:input_type -> dfs.meta.v1.InoRequest
+	37,  // 111: dfs.meta.v1.Meta.OpenSession:input_type -> dfs.meta.v1.Mount
+	38,  // 112: dfs.meta.v1.Meta.CloseSession:input_type -> dfs.meta.v1.Session
+	45,  // 113: dfs.meta.v1.Meta.Attach:input_type -> dfs.meta.v1.FromMount
+	40,  // 114: dfs.meta.v1.Meta.Pin:input_type -> dfs.meta.v1.PinRequest
+	41,  // 115: dfs.meta.v1.Meta.AllocInos:input_type -> dfs.meta.v1.AllocInosRequest
+	51,  // 116: dfs.meta.v1.Meta.Lock:input_type -> dfs.meta.v1.LockRequest
+	42,  // 117: dfs.meta.v1.Meta.Room:input_type -> dfs.meta.v1.RoomRequest
+	59,  // 118: dfs.meta.v1.Cluster.Join:input_type -> dfs.meta.v1.JoinRequest
+	61,  // 119: dfs.meta.v1.Cluster.Removal:input_type -> dfs.meta.v1.RemovalRequest
+	63,  // 120: dfs.meta.v1.Cluster.RemoveNode:input_type -> dfs.meta.v1.RemoveNodeRequest
+	64,  // 121: dfs.meta.v1.Cluster.DrainNode:input_type -> dfs.meta.v1.DrainNodeRequest
+	65,  // 122: dfs.meta.v1.Cluster.GiveUpReplicas:input_type -> dfs.meta.v1.GiveUpReplicasRequest
+	2,   // 123: dfs.meta.v1.Cluster.PutToken:input_type -> dfs.meta.v1.PutTokenRequest
+	0,   // 124: dfs.meta.v1.Cluster.Tokens:input_type -> dfs.meta.v1.Empty
+	4,   // 125: dfs.meta.v1.Cluster.RevokeToken:input_type -> dfs.meta.v1.RevokeTokenRequest
+	5,   // 126: dfs.meta.v1.Cluster.RedeemToken:input_type -> dfs.meta.v1.RedeemTokenRequest
+	6,   // 127: dfs.meta.v1.Cluster.PutAccount:input_type -> dfs.meta.v1.Account
+	7,   // 128: dfs.meta.v1.Cluster.ResetAccount:input_type -> dfs.meta.v1.ResetAccountRequest
+	8,   // 129: dfs.meta.v1.Cluster.RemoveAccount:input_type -> dfs.meta.v1.AccountName
+	0,   // 130: dfs.meta.v1.Cluster.Accounts:input_type -> dfs.meta.v1.Empty
+	0,   // 131: dfs.meta.v1.Cluster.AccountSecrets:input_type -> dfs.meta.v1.Empty
+	10,  // 132: dfs.meta.v1.Cluster.RevokeCertificate:input_type -> dfs.meta.v1.CertificateName
+	10,  // 133: dfs.meta.v1.Cluster.RestoreCertificate:input_type -> dfs.meta.v1.CertificateName
+	0,   // 134: dfs.meta.v1.Cluster.RevokedCertificates:input_type -> dfs.meta.v1.Empty
+	0,   // 135: dfs.meta.v1.Cluster.Status:input_type -> dfs.meta.v1.Empty
+	0,   // 136: dfs.meta.v1.Cluster.Scrub:input_type -> dfs.meta.v1.Empty
+	71,  // 137: dfs.meta.v1.Cluster.ChangeDisk:input_type -> dfs.meta.v1.ChangeDiskRequest
+	83,  // 138: dfs.meta.v1.Cluster.Recover:input_type -> dfs.meta.v1.RecoverRequest
+	79,  // 139: dfs.meta.v1.Cluster.Transactions:input_type -> dfs.meta.v1.TransactionsRequest
+	13,  // 140: dfs.meta.v1.Cluster.Transaction:input_type -> dfs.meta.v1.TxID
+	0,   // 141: dfs.meta.v1.Cluster.Raft:input_type -> dfs.meta.v1.Empty
+	85,  // 142: dfs.meta.v1.Cluster.Explain:input_type -> dfs.meta.v1.ExplainRequest
+	54,  // 143: dfs.meta.v1.Cluster.Locks:input_type -> dfs.meta.v1.LocksRequest
+	90,  // 144: dfs.meta.v1.Cluster.SetQuota:input_type -> dfs.meta.v1.SetQuotaRequest
+	88,  // 145: dfs.meta.v1.Cluster.RemoveQuota:input_type -> dfs.meta.v1.QuotaOf
+	92,  // 146: dfs.meta.v1.Cluster.Quotas:input_type -> dfs.meta.v1.QuotasRequest
+	95,  // 147: dfs.meta.v1.Cluster.SetPolicy:input_type -> dfs.meta.v1.SetPolicyRequest
+	107, // 148: dfs.meta.v1.Cluster.CreateSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	107, // 149: dfs.meta.v1.Cluster.RemoveSnapshot:input_type -> dfs.meta.v1.SnapshotName
+	0,   // 150: dfs.meta.v1.Cluster.Snapshots:input_type -> dfs.meta.v1.Empty
+	109, // 151: dfs.meta.v1.Cluster.ScheduleSnapshots:input_type -> dfs.meta.v1.SnapshotSchedule
+	112, // 152: dfs.meta.v1.Cluster.SnapshotDiff:input_type -> dfs.meta.v1.SnapshotDiffRequest
+	97,  // 153: dfs.meta.v1.Cluster.Watch:input_type -> dfs.meta.v1.WatchRequest
+	101, // 154: dfs.meta.v1.Cluster.Blobs:input_type -> dfs.meta.v1.BlobsRequest
+	103, // 155: dfs.meta.v1.Cluster.CheckMetadata:input_type -> dfs.meta.v1.CheckRequest
+	0,   // 156: dfs.meta.v1.Cluster.DumpMetadata:input_type -> dfs.meta.v1.Empty
+	0,   // 157: dfs.meta.v1.Mounts.Flush:input_type -> dfs.meta.v1.Empty
+	73,  // 158: dfs.meta.v1.Repair.Set:input_type -> dfs.meta.v1.RepairSettings
+	16,  // 159: dfs.meta.v1.Meta.Commit:output_type -> dfs.meta.v1.CommitReply
+	16,  // 160: dfs.meta.v1.Meta.Abort:output_type -> dfs.meta.v1.CommitReply
+	22,  // 161: dfs.meta.v1.Meta.Lookup:output_type -> dfs.meta.v1.AttrReply
+	22,  // 162: dfs.meta.v1.Meta.Getattr:output_type -> dfs.meta.v1.AttrReply
+	27,  // 163: dfs.meta.v1.Meta.Readdir:output_type -> dfs.meta.v1.ReaddirReply
+	28,  // 164: dfs.meta.v1.Meta.Readlink:output_type -> dfs.meta.v1.ReadlinkReply
+	32,  // 165: dfs.meta.v1.Meta.Layout:output_type -> dfs.meta.v1.LayoutReply
+	34,  // 166: dfs.meta.v1.Meta.Getxattr:output_type -> dfs.meta.v1.XattrReply
+	35,  // 167: dfs.meta.v1.Meta.Listxattr:output_type -> dfs.meta.v1.ListxattrReply
+	36,  // 168: dfs.meta.v1.Meta.Statfs:output_type -> dfs.meta.v1.StatfsReply
+	38,  // 169: dfs.meta.v1.Meta.OpenSession:output_type -> dfs.meta.v1.Session
+	0,   // 170: dfs.meta.v1.Meta.CloseSession:output_type -> dfs.meta.v1.Empty
+	49,  // 171: dfs.meta.v1.Meta.Attach:output_type -> dfs.meta.v1.Notice
+	22,  // 172: dfs.meta.v1.Meta.Pin:output_type -> dfs.meta.v1.AttrReply
+	44,  // 173: dfs.meta.v1.Meta.AllocInos:output_type -> dfs.meta.v1.InoRange
+	52,  // 174: dfs.meta.v1.Meta.Lock:output_type -> dfs.meta.v1.LockReply
+	43,  // 175: dfs.meta.v1.Meta.Room:output_type -> dfs.meta.v1.RoomReply
+	60,  // 176: dfs.meta.v1.Cluster.Join:output_type -> dfs.meta.v1.JoinReply
+	62,  // 177: dfs.meta.v1.Cluster.Removal:output_type -> dfs.meta.v1.RemovalReply
+	0,   // 178: dfs.meta.v1.Cluster.RemoveNode:output_type -> dfs.meta.v1.Empty
+	0,   // 179: dfs.meta.v1.Cluster.DrainNode:output_type -> dfs.meta.v1.Empty
+	0,   // 180: dfs.meta.v1.Cluster.GiveUpReplicas:output_type -> dfs.meta.v1.Empty
+	0,   // 181: dfs.meta.v1.Cluster.PutToken:output_type -> dfs.meta.v1.Empty
+	3,   // 182: dfs.meta.v1.Cluster.Tokens:output_type -> dfs.meta.v1.TokensReply
+	0,   // 183: dfs.meta.v1.Cluster.RevokeToken:output_type -> dfs.meta.v1.Empty
+	0,   // 184: dfs.meta.v1.Cluster.RedeemToken:output_type -> dfs.meta.v1.Empty
+	0,   // 185: dfs.meta.v1.Cluster.PutAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 186: dfs.meta.v1.Cluster.ResetAccount:output_type -> dfs.meta.v1.Empty
+	0,   // 187: dfs.meta.v1.Cluster.RemoveAccount:output_type -> dfs.meta.v1.Empty
+	9,   // 188: dfs.meta.v1.Cluster.Accounts:output_type -> dfs.meta.v1.AccountsReply
+	9,   // 189: dfs.meta.v1.Cluster.AccountSecrets:output_type -> dfs.meta.v1.AccountsReply
+	0,   // 190: dfs.meta.v1.Cluster.RevokeCertificate:output_type -> dfs.meta.v1.Empty
+	0,   // 191: dfs.meta.v1.Cluster.RestoreCertificate:output_type -> dfs.meta.v1.Empty
+	12,  // 192: dfs.meta.v1.Cluster.RevokedCertificates:output_type -> dfs.meta.v1.RevokedCertificatesReply
+	66,  // 193: dfs.meta.v1.Cluster.Status:output_type -> dfs.meta.v1.StatusReply
+	0,   // 194: dfs.meta.v1.Cluster.Scrub:output_type -> dfs.meta.v1.Empty
+	0,   // 195: dfs.meta.v1.Cluster.ChangeDisk:output_type -> dfs.meta.v1.Empty
+	0,   // 196: dfs.meta.v1.Cluster.Recover:output_type -> dfs.meta.v1.Empty
+	80,  // 197: dfs.meta.v1.Cluster.Transactions:output_type -> dfs.meta.v1.TransactionsReply
+	81,  // 198: dfs.meta.v1.Cluster.Transaction:output_type -> dfs.meta.v1.TxStatus
+	82,  // 199: dfs.meta.v1.Cluster.Raft:output_type -> dfs.meta.v1.RaftReply
+	86,  // 200: dfs.meta.v1.Cluster.Explain:output_type -> dfs.meta.v1.ExplainReply
+	55,  // 201: dfs.meta.v1.Cluster.Locks:output_type -> dfs.meta.v1.LocksReply
+	0,   // 202: dfs.meta.v1.Cluster.SetQuota:output_type -> dfs.meta.v1.Empty
+	0,   // 203: dfs.meta.v1.Cluster.RemoveQuota:output_type -> dfs.meta.v1.Empty
+	96,  // 204: dfs.meta.v1.Cluster.Quotas:output_type -> dfs.meta.v1.QuotasReply
+	0,   // 205: dfs.meta.v1.Cluster.SetPolicy:output_type -> dfs.meta.v1.Empty
+	0,   // 206: dfs.meta.v1.Cluster.CreateSnapshot:output_type -> dfs.meta.v1.Empty
+	0,   // 207: dfs.meta.v1.Cluster.RemoveSnapshot:output_type -> dfs.meta.v1.Empty
+	110, // 208: dfs.meta.v1.Cluster.Snapshots:output_type -> dfs.meta.v1.SnapshotsReply
+	0,   // 209: dfs.meta.v1.Cluster.ScheduleSnapshots:output_type -> dfs.meta.v1.Empty
+	114, // 210: dfs.meta.v1.Cluster.SnapshotDiff:output_type -> dfs.meta.v1.SnapshotDiffReply
+	99,  // 211: dfs.meta.v1.Cluster.Watch:output_type -> dfs.meta.v1.Changes
+	102, // 212: dfs.meta.v1.Cluster.Blobs:output_type -> dfs.meta.v1.BlobsReply
+	104, // 213: dfs.meta.v1.Cluster.CheckMetadata:output_type -> dfs.meta.v1.CheckReply
+	106, // 214: dfs.meta.v1.Cluster.DumpMetadata:output_type -> dfs.meta.v1.DumpPart
+	0,   // 215: dfs.meta.v1.Mounts.Flush:output_type -> dfs.meta.v1.Empty
+	0,   // 216: dfs.meta.v1.Repair.Set:output_type -> dfs.meta.v1.Empty
+	159, // [159:217] is the sub-list for method output_type
+	101, // [101:159] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_raftmeta_metapb_meta_proto_init() }
@@ -9671,16 +9788,16 @@ func file_raftmeta_metapb_meta_proto_init() {
 		(*FromMount_Hello)(nil),
 		(*FromMount_Beat)(nil),
 	}
-	file_raftmeta_metapb_meta_proto_msgTypes[87].OneofWrappers = []any{}
+	file_raftmeta_metapb_meta_proto_msgTypes[88].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raftmeta_metapb_meta_proto_rawDesc), len(file_raftmeta_metapb_meta_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   114,
+			NumMessages:   115,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_raftmeta_metapb_meta_proto_goTypes,
 		DependencyIndexes: file_raftmeta_metapb_meta_proto_depIdxs,

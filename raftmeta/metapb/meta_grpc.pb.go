@@ -2392,3 +2392,105 @@ var Mounts_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "raftmeta/metapb/meta.proto",
 }
+
+const (
+	Repair_Set_FullMethodName = "/dfs.meta.v1.Repair/Set"
+)
+
+// RepairClient is the client API for Repair service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+type RepairClient interface {
+	Set(ctx context.Context, in *RepairSettings, opts ...grpc.CallOption) (*Empty, error)
+}
+
+type repairClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewRepairClient(cc grpc.ClientConnInterface) RepairClient {
+	return &repairClient{cc}
+}
+
+func (c *repairClient) Set(ctx context.Context, in *RepairSettings, opts ...grpc.CallOption) (*Empty, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Empty)
+	err := c.cc.Invoke(ctx, Repair_Set_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// RepairServer is the server API for Repair service.
+// All implementations must embed UnimplementedRepairServer
+// for forward compatibility.
+type RepairServer interface {
+	Set(context.Context, *RepairSettings) (*Empty, error)
+	mustEmbedUnimplementedRepairServer()
+}
+
+// UnimplementedRepairServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedRepairServer struct{}
+
+func (UnimplementedRepairServer) Set(context.Context, *RepairSettings) (*Empty, error) {
+	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
+}
+func (UnimplementedRepairServer) mustEmbedUnimplementedRepairServer() {}
+func (UnimplementedRepairServer) testEmbeddedByValue()                {}
+
+// UnsafeRepairServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to RepairServer will
+// result in compilation errors.
+type UnsafeRepairServer interface {
+	mustEmbedUnimplementedRepairServer()
+}
+
+func RegisterRepairServer(s grpc.ServiceRegistrar, srv RepairServer) {
+	// If the following call panics, it indicates UnimplementedRepairServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Repair_ServiceDesc, srv)
+}
+
+func _Repair_Set_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RepairSettings)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RepairServer).Set(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Repair_Set_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RepairServer).Set(ctx, req.(*RepairSettings))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Repair_ServiceDesc is the grpc.ServiceDesc for Repair service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Repair_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "dfs.meta.v1.Repair",
+	HandlerType: (*RepairServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Set",
+			Handler:    _Repair_Set_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "raftmeta/metapb/meta.proto",
+}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc"
+
 	"dfs/fs"
 	"dfs/raftmeta/metapb"
 )
@@ -35,6 +37,14 @@ func (c *Client) RemoveNode(ctx context.Context, node fs.NodeID, force bool) err
 func (c *Client) DrainNode(ctx context.Context, node fs.NodeID, drain bool) error {
 	req := &metapb.DrainNodeRequest{Node: string(node), Drain: drain}
 	return atLeader(ctx, c, "drain node", req, checkDrainNode, metapb.ClusterClient.DrainNode, nil)
+}
+
+// SetRepair replaces the limits of the repair. ErrNotSupported: a member runs an older version of dfs.
+func (c *Client) SetRepair(ctx context.Context, s fs.RepairSettings) error {
+	return c.retry(ctx, "limit the repair", func(ctx context.Context, _ leaderRef, conn grpc.ClientConnInterface) error {
+		_, err := metapb.NewRepairClient(conn).Set(ctx, toRepairSettings(s), callOptions()...)
+		return err
+	})
 }
 
 // GiveUpReplicas implements fs.Membership, at the leader.

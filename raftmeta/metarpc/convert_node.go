@@ -60,11 +60,11 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		MinReplicasWanted: uint32(s.MinReplicasWanted), Time: int64(s.Time), Activity: toActivity(s.Activity),
 		Upkeep: &metapb.Upkeep{Repaired: s.Upkeep.Repaired, Healed: s.Upkeep.Healed, Lost: s.Upkeep.Lost,
 			Unknown: s.Upkeep.Unknown, Missing: s.Upkeep.Missing, Whole: s.Upkeep.Whole,
-			ScrubBegan: int64(s.Upkeep.ScrubBegan), ScrubDone: s.Upkeep.ScrubDone,
+			ScrubBegan: int64(s.Upkeep.ScrubBegan), ScrubDone: s.Upkeep.ScrubDone, ScrubOverdue: s.Upkeep.ScrubOverdue,
 			Collected: s.Upkeep.Collected, Dropped: s.Upkeep.Dropped},
 		Differing: each(s.Differing, toNodeID), LevelHeldBy: each(s.LevelHeldBy, toNodeID),
 		Relocation: toRelocation(s.Relocation), Disks: each(s.Disks, toDiskStatus), Certificates: s.Certificates,
-		Incidents: each(s.Incidents, toIncident), Snapshots: toSnapshotsStatus(&s.Snapshots),
+		Incidents: each(s.Incidents, toIncident), Snapshots: toSnapshotsStatus(&s.Snapshots), Repair: toRepairSettings(s.Repair),
 	}
 }
 
@@ -80,11 +80,11 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		MinReplicasWanted: int(s.GetMinReplicasWanted()), Time: fs.Time(s.GetTime()), Activity: fromActivity(s.GetActivity()),
 		Upkeep: fs.Upkeep{Repaired: u.GetRepaired(), Healed: u.GetHealed(), Lost: u.GetLost(), Unknown: u.GetUnknown(),
 			Missing: u.GetMissing(), Whole: u.GetWhole(), ScrubBegan: fs.Time(u.GetScrubBegan()), ScrubDone: u.GetScrubDone(),
-			Collected: u.GetCollected(), Dropped: u.GetDropped()},
+			Collected: u.GetCollected(), Dropped: u.GetDropped(), ScrubOverdue: u.GetScrubOverdue()},
 		Differing: each(s.GetDiffering(), fromNodeID), LevelHeldBy: each(s.GetLevelHeldBy(), fromNodeID),
 		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus),
 		Certificates: s.GetCertificates(), Incidents: each(s.GetIncidents(), fromIncident),
-		Snapshots: fromSnapshotsStatus(s.GetSnapshots()),
+		Snapshots: fromSnapshotsStatus(s.GetSnapshots()), Repair: fromRepairSettings(s.GetRepair()),
 	}
 }
 
@@ -111,12 +111,24 @@ func fromDiskStatus(d *metapb.DiskStatus) fs.DiskStatus {
 
 func toRelocation(r fs.Relocation) *metapb.Relocation {
 	return &metapb.Relocation{Running: r.Running, Done: r.Done, Began: int64(r.Began), Copied: r.Copied,
-		CopiedBytes: r.CopiedBytes, Stuck: r.Stuck}
+		CopiedBytes: r.CopiedBytes, Stuck: r.Stuck, AtRiskBytes: r.AtRiskBytes[:], LeftBytes: r.LeftBytes,
+		BytesPerSecond: r.BytesPerSecond, Obstacles: r.Obstacles}
 }
 
 func fromRelocation(r *metapb.Relocation) fs.Relocation {
-	return fs.Relocation{Running: r.GetRunning(), Done: r.GetDone(), Began: fs.Time(r.GetBegan()), Copied: r.GetCopied(),
-		CopiedBytes: r.GetCopiedBytes(), Stuck: r.GetStuck()}
+	out := fs.Relocation{Running: r.GetRunning(), Done: r.GetDone(), Began: fs.Time(r.GetBegan()), Copied: r.GetCopied(),
+		CopiedBytes: r.GetCopiedBytes(), Stuck: r.GetStuck(), LeftBytes: r.GetLeftBytes(),
+		BytesPerSecond: r.GetBytesPerSecond(), Obstacles: r.GetObstacles()}
+	copy(out.AtRiskBytes[:], r.GetAtRiskBytes())
+	return out
+}
+
+func toRepairSettings(s fs.RepairSettings) *metapb.RepairSettings {
+	return &metapb.RepairSettings{BytesPerSecond: s.BytesPerSecond, PausedUntil: int64(s.PausedUntil)}
+}
+
+func fromRepairSettings(s *metapb.RepairSettings) fs.RepairSettings {
+	return fs.RepairSettings{BytesPerSecond: s.GetBytesPerSecond(), PausedUntil: fs.Time(s.GetPausedUntil())}
 }
 
 func toNodeStatus(n fs.NodeStatus) *metapb.NodeStatus {

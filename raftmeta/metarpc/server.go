@@ -38,8 +38,9 @@ type Services struct {
 	Snapshots    fs.Snapshots
 	Watcher      fs.Watcher
 	Auditor      fs.Auditor
-	FlushMounts  func(context.Context) error // see Client.FlushMounts
-	Logger       *slog.Logger                // nil: no logging
+	FlushMounts  func(context.Context) error                    // see Client.FlushMounts
+	SetRepair    func(context.Context, fs.RepairSettings) error // see Client.SetRepair
+	Logger       *slog.Logger                                   // nil: no logging
 }
 
 // Register creates a Server and registers its gRPC services. If both Admin and Membership are nil,
@@ -53,6 +54,7 @@ func Register(r grpc.ServiceRegistrar, s Services) *Server {
 	if s.Admin != nil || s.Membership != nil {
 		cluster := &clusterServer{to: s, audits: make(chan struct{}, auditsMax), limit: srv.limit}
 		metapb.RegisterClusterServer(r, cluster)
+		metapb.RegisterRepairServer(r, repairServer{cluster: cluster})
 		metapb.RegisterMountsServer(r, mountsServer{cluster: cluster})
 	}
 	return srv

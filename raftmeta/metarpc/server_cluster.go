@@ -118,3 +118,13 @@ func (s *clusterServer) Explain(ctx context.Context, r *metapb.ExplainRequest) (
 		return s.to.Admin.Explain(ctx, string(r.GetPath()))
 	}, toExplanation)
 }
+
+type repairServer struct {
+	metapb.UnimplementedRepairServer
+	cluster *clusterServer
+}
+
+func (s repairServer) Set(ctx context.Context, r *metapb.RepairSettings) (*metapb.Empty, error) {
+	set := s.cluster.to.SetRepair
+	return s.cluster.change(ctx, nil, set != nil, "repairs", func() error { return set(ctx, fromRepairSettings(r)) })
+}

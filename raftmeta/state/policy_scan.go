@@ -209,18 +209,6 @@ func (v clusterView) CompressChanged() (uint64, error) {
 	return r.Compressed, err
 }
 
-// Misplaced returns at most limit blobs with ids above past that have more replicas than they want,
-// or replicas in other zones than their policies name.
-func (v clusterView) Misplaced(past fs.BlobID, limit int) ([]BlobRecord, error) {
-	var list []BlobRecord
-	err := v.listedBlobs(record.KeyMisplaced, past, limit, func(info fs.BlobInfo, _ []byte) error {
-		b, _, err := v.BlobRecord(info.ID)
-		list = append(list, b)
-		return err
-	})
-	return list, err
-}
-
 // The part of a PolicyScan that looks at snapshots. See DESIGN.md, "Policies and snapshots".
 
 // historyCursor is the position of a PolicyScan in the history. The scan takes the newest snapshot

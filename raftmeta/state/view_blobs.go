@@ -53,10 +53,10 @@ type GarbageRecord struct {
 
 // Garbage returns at most limit garbage blobs with ids above past.
 func (v clusterView) Garbage(past fs.BlobID, limit int) (list []GarbageRecord, err error) {
-	err = v.listedBlobs(record.KeyGarbage, past, limit, func(info fs.BlobInfo, value []byte) error {
+	err = v.listedBlobs(record.KeyGarbage, past, limit, func(b BlobRecord, value []byte) error {
 		var g record.Garbage
 		err := record.Decode(value, &g)
-		list = append(list, GarbageRecord{info, g.Since})
+		list = append(list, GarbageRecord{b.BlobInfo, g.Since})
 		return err
 	})
 	return list, err
@@ -64,15 +64,15 @@ func (v clusterView) Garbage(past fs.BlobID, limit int) (list []GarbageRecord, e
 
 // UnderReplicated returns at most limit under-replicated live blobs with ids above past.
 func (v clusterView) UnderReplicated(past fs.BlobID, limit int) (list []fs.BlobInfo, err error) {
-	err = v.listedBlobs(record.KeyUnderReplicated, past, limit, func(info fs.BlobInfo, _ []byte) error {
-		list = append(list, info)
+	err = v.listedBlobs(record.KeyUnderReplicated, past, limit, func(b BlobRecord, _ []byte) error {
+		list = append(list, b.BlobInfo)
 		return nil
 	})
 	return list, err
 }
 
 // listedBlobs calls fn for the blobs that have a key of the given kind.
-func (v clusterView) listedBlobs(kind byte, past fs.BlobID, limit int, fn func(info fs.BlobInfo, value []byte) error) error {
+func (v clusterView) listedBlobs(kind byte, past fs.BlobID, limit int, fn func(b BlobRecord, value []byte) error) error {
 	if limit < 1 {
 		return fmt.Errorf("list %d blobs: %w", limit, fs.ErrInvalid)
 	}
@@ -81,7 +81,7 @@ func (v clusterView) listedBlobs(kind byte, past fs.BlobID, limit int, fn func(i
 		if err != nil {
 			return false, err
 		}
-		info, ok, err := v.Blob(id)
+		b, ok, err := v.BlobRecord(id)
 		if err == nil && !ok {
 			err = record.Corrupt("a key of kind %c refers to blob %v, which is not in the blob table", kind, id)
 		}
@@ -89,7 +89,7 @@ func (v clusterView) listedBlobs(kind byte, past fs.BlobID, limit int, fn func(i
 			return false, err
 		}
 		limit--
-		return limit > 0, fn(info, value)
+		return limit > 0, fn(b, value)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 var failpoints = []string{
 	"apply.after", "apply.before", "attach.told", "batch.before", "batch.synced", "chain.accept", "chain.forward",
 	"chain.receive", "chain.store", "chain.vote", "flush.prepare.after", "flush.prepare.before",
+	"indexreplicas.propose", "repair.send",
 	"forgethistory.propose", "forgetreplicas.propose", "found.after", "found.before", "get.before", "get.found",
 	"identity.drawn", "kernel.old", "lease.ask", "lease.begin", "lease.begun", "lease.granted", "lock.done",
 	"log.copied", "log.read", "log.removed", "log.replace", "log.store", "log.write", "pin.registered",
@@ -30,7 +31,7 @@ var failpointPairs = []string{
 	"flush.decide", "op.decide", "stage.decide", "move.read", "move.stage", "move.commit", "move.drop",
 	"keeper.settle.commit", "keeper.settle.drop", "keeper.collect.delete", "keeper.collect.forget",
 	"keeper.repair.read", "keeper.repair.stage", "keeper.repair.propose", "keeper.heal.read", "keeper.heal.stage",
-	"keeper.heal.disown", "keeper.encode.read", "keeper.encode.propose", "keeper.compress",
+	"keeper.heal.disown", "keeper.encode.read", "keeper.encode.propose", "keeper.compress", "keeper.task.send",
 	// blob/memstore
 	"stage", "commit", "drop", "delete", "compress",
 }

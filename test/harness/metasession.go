@@ -8,6 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"dfs/blob"
+	"dfs/blob/blobrpc"
+	"dfs/cluster"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -87,8 +92,52 @@ func (m *MetaSession) NewIno() fs.Ino {
 // Do carries out operations in one transaction.
 func (m *MetaSession) Do(ops ...fs.Op) {
 	m.t.Helper()
+	m.commit(m.begin(ops...))
+}
+
+// StoreSmallBlobs writes a file of n blobs with 100 bytes each, on the nodes that place returns. It may
+// be called once.
+func (m *MetaSession) StoreSmallBlobs(n int, place func(i int) []*Node) {
+	const length, perTx = 100, 250
+	dialer := cluster.NewDialer(cluster.DialerConfig{})
+	defer dialer.Close()
+	ino := m.NewIno()
+	m.Do(&fs.Create{Parent: fs.RootIno, Name: "small blobs", Ino: ino, Type: fs.TypeRegular})
+	for from := 0; from < n; from += perTx {
+		write := &fs.Write{Ino: ino}
+		tx := m.begin(write)
+		var staging errgroup.Group
+		staging.SetLimit(blobrpc.ConcurrentCalls)
+		for i := from; i < min(from+perTx, n); i++ {
+			b := blob.New(fs.BlobID{Session: m.Session.ID, Counter: uint64(i + 1)}, make([]byte, length))
+			var on []fs.NodeID
+			for _, node := range place(i) {
+				on = append(on, fs.NodeID(node.Name))
+				staging.Go(func() error {
+					conn, err := dialer.DialGRPC(node.RPC)
+					if err == nil {
+						_, err = blobrpc.NewClient(conn, fs.NodeID(node.Name)).Stage(m.t.Context(), blob.Tx{ID: tx.ID, Epoch: m.Epoch}, b)
+					}
+					return err
+				})
+			}
+			tx.Blobs, tx.Replicas = append(tx.Blobs, b.Info(on)), len(on)
+			write.Extents = append(write.Extents, fs.Extent{Off: uint64(i) * length, Len: length, Blob: b.ID})
+		}
+		if err := staging.Wait(); err != nil {
+			m.t.Fatal(err)
+		}
+		m.commit(tx)
+	}
+}
+
+func (m *MetaSession) begin(ops ...fs.Op) *fs.Tx {
 	m.seq++
-	tx := &fs.Tx{ID: fs.TxID{Session: m.Session.ID, Seq: m.seq}, Epoch: m.Epoch, Done: m.seq, Ops: ops}
+	return &fs.Tx{ID: fs.TxID{Session: m.Session.ID, Seq: m.seq}, Epoch: m.Epoch, Done: m.seq, Ops: ops}
+}
+
+func (m *MetaSession) commit(tx *fs.Tx) {
+	m.t.Helper()
 	if r, err := m.Commit(m.t.Context(), tx); err != nil || r.Err != fs.CodeOK {
 		m.t.Fatal(r, err)
 	}

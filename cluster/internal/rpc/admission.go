@@ -71,6 +71,9 @@ var methodLimits = map[string]struct {
 	"/dfs.blob.v1.Blobs/Drop":   {smallRequests, listMax},
 	"/dfs.blob.v1.Blobs/Delete": {smallRequests, listMax},
 
+	"/dfs.blob.v1.Catalog/Judge": {smallRequests, listMax},
+	"/dfs.blob.v1.Work/Do":       {smallRequests, receiveMax},
+
 	chainStage: {blobRequests, pieceMax},
 }
 

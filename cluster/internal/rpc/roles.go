@@ -57,6 +57,8 @@ var (
 			"DumpMetadata":   forClients, // it contains data of files
 		},
 		"dfs.meta.v1.DiskUsage": {"Count": forAll}, // it shows less than Readdir
+		"dfs.meta.v1.Repair":    {"Set": forAdmins},
+		"dfs.blob.v1.Work":      {"Do": forNodes},
 		"dfs.meta.v1.Mounts":    {"Flush": forNodes},
 		"grpc.health.v1.Health": {"Check": forAll, "List": forAll, "Watch": forAll},
 		"dfs.blob.v1.Blobs": {

@@ -186,6 +186,9 @@ func (c *Client) openFS(ctx context.Context, newFS func(context.Context, vfs.Con
 	}
 	isLocal := balance.ThisMachine()
 	b.ForMount(status.Replicas, isLocal)
+	if strings.HasPrefix(cfg.Dir, fs.RestPath) {
+		b.ForGateway()
+	}
 	b.Update(storageNodes(status), status.MinReplicas)
 	c.set, err = replica.NewSet(replica.Config{
 		Nodes: b.Nodes, Open: c.open, Replicas: status.Replicas, MinReplicas: b.MinReplicas, IsLocal: isLocal,

@@ -21,12 +21,15 @@ type compaction struct {
 }
 
 // run compacts the data of all files while this node leads, and moves its backlog, until ctx ends.
-func (c compaction) run(ctx context.Context) {
+// The backlog is in the metadata of this node. Other data is compacted by its holders.
+func (c compaction) run(ctx context.Context, holders compact.Files) {
 	cfg := compact.Config{Meta: c.n.meta, Every: c.n.cfg.CompactEvery, Logger: c.n.log,
 		Files: func(context.Context) (compact.Files, error) { return c, nil }}
 	var rounds sync.WaitGroup
 	defer rounds.Wait()
 	if cfg.Every > 0 {
+		cfg := cfg
+		cfg.Files = func(context.Context) (compact.Files, error) { return holders, nil }
 		rounds.Go(func() { compact.New(cfg).Run(ctx) })
 	}
 	c.n.backlog.Run(ctx, cfg)

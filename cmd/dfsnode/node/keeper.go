@@ -63,10 +63,7 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	nodes, minReplicas, err := kh.storageNodes(ctx)
-	if err == nil {
-		b.Update(nodes, minReplicas) // otherwise feed does it
-	}
+	settings, _ := kh.updateNodes(ctx, b) // after an error, feed does it
 	kh.members.Store(b)
 	set, err := replica.NewSet(replica.Config{
 		Nodes: b.Nodes, Open: n.openPeer, Replicas: config.Replicas, MinReplicas: b.MinReplicas,
@@ -88,16 +85,18 @@ func (kh *keeperHost) run(ctx context.Context) (err error) {
 		Node: n.dir.ID, Store: n.store, Set: set, Catalog: n.catalog, Meta: keeperMeta{n.meta, n},
 		ScrubFile: n.dir.Sub(datadir.Scrub), KeepUnlisted: aside, Term: term, Grace: n.cfg.GarbageGrace,
 		ReplaceAfter: n.cfg.ReplaceAfter, SweepEvery: n.cfg.SweepInterval, ScrubEvery: n.cfg.ScrubInterval,
-		Code: kh.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter, Faults: n.deps.Faults, Logger: n.log,
+		Repack: compaction{n, set}.Repack,
+		Code:   kh.codeOf(config.Replicas), CodeAfter: n.cfg.CodeAfter, Faults: n.deps.Faults, Logger: n.log,
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, keeper.Close()) }()
+	keeper.SetRepair(settings)
 	kh.running.Store(keeper)
 	var compacting sync.WaitGroup
 	defer compacting.Wait()
-	compacting.Go(func() { compaction{n, set}.run(ctx) })
+	compacting.Go(func() { compaction{n, set}.run(ctx, keeper) })
 	kh.feed(ctx, keeper, b)
 	return ctx.Err()
 }
@@ -130,7 +129,8 @@ func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balan
 	tick := time.NewTicker(nodesInterval)
 	defer tick.Stop()
 	var swept time.Time
-	var failed error // of the last update of the nodes
+	var served fs.Activity // over HTTP
+	var failed error       // of the last update of the nodes
 	for {
 		select {
 		case <-ctx.Done():
@@ -140,9 +140,10 @@ func (kh *keeperHost) feed(ctx context.Context, keeper *replica.Keeper, b *balan
 		case id := <-kh.suspects:
 			keeper.Suspect(id)
 		case <-tick.C:
-			nodes, minReplicas, err := kh.storageNodes(ctx)
+			served = kh.countHTTP(served)
+			settings, err := kh.updateNodes(ctx, b)
 			if err == nil {
-				b.Update(nodes, minReplicas)
+				keeper.SetRepair(settings)
 			} else if failed == nil && ctx.Err() == nil {
 				kh.n.log.Warn("the node continues with the list of nodes that it has", "err", err)
 			}
@@ -179,6 +180,14 @@ func (kh *keeperHost) compute(ctx context.Context, info *fs.BlobInfo, off, lengt
 	return nil, fmt.Errorf("this node has just been started: %w", fs.ErrUnavailable)
 }
 
+// Do implements blob.Worker.
+func (kh *keeperHost) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error) {
+	if k := kh.running.Load(); k != nil {
+		return k.Do(ctx, t)
+	}
+	return nil, errStarting
+}
+
 // tell returns a function that passes a request to the keeper. If there is none yet, it does nothing:
 // a new keeper looks at all blobs of the node soon after its start.
 func (kh *keeperHost) tell(request func(*replica.Keeper)) func() {
@@ -209,14 +218,14 @@ func (kh *keeperHost) waitConfig(ctx context.Context) (*state.Config, error) {
 	}
 }
 
-// storageNodes returns the cluster's nodes, with their health and load from gossip, and the number of
-// replicas that a new blob must have.
-func (kh *keeperHost) storageNodes(ctx context.Context) (nodes []fs.NodeInfo, minReplicas int, err error) {
+// updateNodes gives b the cluster's nodes, with their health and load from gossip. It returns the
+// settings of the repair, which come with them.
+func (kh *keeperHost) updateNodes(ctx context.Context, b *balance.Balancer) (fs.RepairSettings, error) {
 	o, err := kh.n.overview(ctx)
 	if err != nil {
-		return nil, 0, fmt.Errorf("read the list of nodes: %w", err)
+		return fs.RepairSettings{}, fmt.Errorf("read the list of nodes: %w", err)
 	}
-	nodes = o.Nodes
+	nodes := o.Nodes
 	gossiped := map[fs.NodeID]fs.NodeInfo{}
 	for _, m := range kh.n.peers.Members() {
 		gossiped[m.ID] = m
@@ -227,7 +236,8 @@ func (kh *keeperHost) storageNodes(ctx context.Context) (nodes []fs.NodeInfo, mi
 			nodes[i].Load.ReadOnly = m.Load.ReadOnly || nodes[i].Draining
 		}
 	}
-	return nodes, o.MinReplicas, nil
+	b.Update(nodes, o.MinReplicas)
+	return o.Repair, nil
 }
 
 // member returns the client of a member of the cluster, at the address that the metadata has.

@@ -87,7 +87,10 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 		Transport: n.raft, Trash: true, Backlog: n.backlog,
 		Gossip: n.peers.Members, Details: n.details, Staged: n.staged,
 		Observer: raftmeta.Observer{
-			Synced:    func(d time.Duration) { n.metrics.Sync.Observe(d.Seconds()) },
+			Synced: func(d time.Duration) {
+				n.metrics.Sync.Observe(d.Seconds())
+				n.keeper.served(0, false) // users wait for the log of a follower, too
+			},
 			Committed: func(d time.Duration) { n.metrics.Commit.Observe(d.Seconds()) },
 		},
 		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach,
@@ -126,17 +129,18 @@ func (n *Node) openRing(ctx context.Context) (err error) {
 // serve starts the gRPC services.
 func (n *Node) serve(context.Context) error {
 	n.grpc = cluster.NewServer(cluster.ServerConfig{Log: n.log, Codec: blobrpc.Codec(), Tracer: n.deps.Tracer,
-		Cluster: n.boundCluster, Interceptors: []grpc.UnaryServerInterceptor{n.metrics.RPC.Unary}})
+		Cluster: n.boundCluster, Interceptors: []grpc.UnaryServerInterceptor{n.metrics.RPC.Unary, n.keeper.countMetaCalls}})
 	meta := metarpc.Register(n.grpc, metarpc.Services{
 		Meta: n.meta, Membership: n.meta, Tokens: n.meta, Accounts: n.meta, Locks: n.meta, Quotas: n.meta,
-		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta,
+		Snapshots: n.meta, FlushMounts: n.meta.FlushMounts, Watcher: n.meta, SetRepair: n.meta.SetRepair,
 		Admin: n.Admin(), Certificates: nodeCertificates{n.meta, n}, Auditor: nodeAuditor{keeperMeta{n.meta, n}},
 		Scrub: n.keeper.tell((*replica.Keeper).Scrub), ChangeDisk: n.changeDisk, Recover: n.member.recover, Logger: n.log,
 	})
 	metarpc.RegisterDiskUsage(n.grpc, nodeAuditor{keeperMeta{n.meta, n}})
 	blobs := blobrpc.NewServer(n.store, blobrpc.ServerConfig{Node: n.dir.ID, MayStage: n.certs.authorizeStage,
-		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute})
+		MayGet: n.certs.authorizeGet, Bad: n.keeper.suspect, Compute: n.keeper.compute, Served: n.keeper.served})
 	blobs.Register(n.grpc)
+	blobs.RegisterWork(n.grpc, n.keeper)
 	blobs.RegisterChain(n.grpc, blobrpc.ChainConfig{Member: n.keeper.member, Staged: n.metrics.RPC.Written,
 		Faults: n.deps.Faults})
 	n.blobsNow.Store(blobs)

@@ -38,7 +38,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Meta/Listxattr /dfs.meta.v1.Meta/Statfs /dfs.meta.v1.Meta/OpenSession /dfs.meta.v1.Meta/CloseSession
 		/dfs.meta.v1.Meta/Attach /dfs.meta.v1.Meta/Pin /dfs.meta.v1.Meta/AllocInos /dfs.meta.v1.Meta/Lock /dfs.meta.v1.Meta/Room
 		/dfs.blob.v1.Blobs/Stage /dfs.blob.v1.Blobs/Get /dfs.blob.v1.Blobs/Usage
-		/dfs.blob.v1.Chain/Announce /dfs.blob.v1.Chain/Stage /dfs.blob.v1.Chain/Fetch
+		/dfs.blob.v1.Chain/Announce /dfs.blob.v1.Chain/Stage /dfs.blob.v1.Chain/Fetch /dfs.blob.v1.Work/Do
 		/dfs.blob.v1.Blobs/Commit /dfs.blob.v1.Blobs/Drop /dfs.blob.v1.Blobs/Delete /dfs.blob.v1.Blobs/Compress /dfs.blob.v1.Blobs/List
 		/dfs.blob.v1.Catalog/Judge /dfs.blob.v1.Catalog/Expected /dfs.blob.v1.Catalog/Blob /dfs.blob.v1.Catalog/Committed
 		/dfs.blob.v1.Catalog/MayStage /dfs.blob.v1.Catalog/MayGet /dfs.blob.v1.Catalog/Overview`,
@@ -65,7 +65,7 @@ var allowed = map[pki.Role]string{
 		/dfs.meta.v1.Cluster/Raft /dfs.meta.v1.Cluster/Explain /dfs.meta.v1.Cluster/Locks /dfs.meta.v1.Meta/Getattr
 		/dfs.meta.v1.Meta/Lookup /dfs.meta.v1.Meta/Readdir
 		/dfs.meta.v1.Cluster/Watch /dfs.meta.v1.Cluster/Blobs /dfs.meta.v1.Cluster/CheckMetadata
-		/dfs.meta.v1.Cluster/GiveUpReplicas /dfs.blob.v1.Blobs/List
+		/dfs.meta.v1.Cluster/GiveUpReplicas /dfs.blob.v1.Blobs/List /dfs.meta.v1.Repair/Set
 		/grpc.health.v1.Health/Check /grpc.health.v1.Health/List /grpc.health.v1.Health/Watch`,
 }
 

@@ -19,6 +19,7 @@ type Balancer struct {
 	zone        string                 // of this machine; empty if it has none
 	replicas    int                    // how many nodes of a WriteOrder are expected to get the blob
 	isLocal     func(fs.NodeInfo) bool // reports the nodes that come first
+	gateway     bool
 
 	mu          sync.Mutex
 	nodes       []fs.NodeInfo
@@ -44,6 +45,11 @@ func New(write, read, zone string, seed uint64) (*Balancer, error) {
 func (b *Balancer) ForMount(replicas int, isLocal func(fs.NodeInfo) bool) {
 	b.replicas, b.isLocal = replicas, isLocal
 }
+
+// ForGateway makes a Balancer of a mount treat the node on its machine like the others when it writes.
+// A gateway writes for other machines, which gain nothing from a local copy, and an import would
+// fill that node. It must be called after ForMount.
+func (b *Balancer) ForGateway() { b.gateway = true }
 
 // Update replaces the list of nodes and the number of replicas that a new blob must have.
 func (b *Balancer) Update(nodes []fs.NodeInfo, minReplicas int) {
@@ -72,7 +78,7 @@ func (b *Balancer) MinReplicas() int {
 // them it returns none; the replica set then tries the nodes in its own order, and its error says
 // why they fail.
 func (b *Balancer) WriteOrder(nodes []fs.NodeInfo) []fs.NodeInfo {
-	return b.write.WriteOrder(nodes, b.replicas, b.isLocal)
+	return b.write.WriteOrder(nodes, b.replicas, func(n fs.NodeInfo) bool { return !b.gateway && b.isLocal(n) })
 }
 
 // ReadOrder sorts the nodes that have a replica. Living nodes on this machine come first, and then those
@@ -101,6 +107,10 @@ func (b *Balancer) distance(n fs.NodeInfo) (rank int) {
 // policy for this kind of request measures its duration: a node that takes long to store large
 // blobs is not slow to read from.
 func (b *Balancer) Begin(node fs.NodeID, kind replica.Request) (end func(error)) {
+	if b.gateway && kind == replica.StageRequest { // the local node is always the fastest, and would get most blobs
+		done := b.read.Count(node)
+		return func(error) { done() }
+	}
 	timed, other := b.write, b.read
 	if kind == replica.GetRequest {
 		timed, other = b.read, b.write

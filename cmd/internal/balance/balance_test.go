@@ -139,3 +139,33 @@ func TestIsAt_KnowsTheAddressesAndTheNameOfTheMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestGateway_SpreadsAnImportEvenly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, err := New("weighted", "p2c", "", 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.ForMount(3, func(n fs.NodeInfo) bool { return n.ID == "a" })
+		b.ForGateway()
+		var nodes []fs.NodeInfo
+		for _, id := range "abcdef" {
+			nodes = append(nodes, fs.NodeInfo{ID: fs.NodeID(id), State: fs.NodeAlive})
+		}
+		b.Update(nodes, 2)
+		copies := map[fs.NodeID]int{}
+		for range 1000 {
+			for _, n := range b.WriteOrder(nodes)[:3] {
+				end := b.Begin(n.ID, replica.StageRequest)
+				if time.Sleep(time.Millisecond); n.ID != "a" {
+					time.Sleep(20 * time.Millisecond)
+				}
+				end(nil)
+				copies[n.ID]++
+			}
+		}
+		if copies["a"] < 450 || copies["a"] > 550 {
+			t.Errorf("the nodes have got %v", copies)
+		}
+	})
+}

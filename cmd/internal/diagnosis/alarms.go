@@ -66,6 +66,10 @@ func Alarms(s *fs.Status) []Finding {
 			"%d BLOBS SURVIVE FEWER FAILURES than they should: they have replicas on nodes that are dead or being "+
 				"drained, and no other node can take these", n)
 	}
+	if s.Repair.IsPaused(s.Time) {
+		add("repair-paused", "dfs repair set --pause 0", "REPAIR PAUSED for another %s: lost copies are not replaced",
+			s.Repair.PausedUntil.Std().Sub(s.Time.Std()).Round(time.Second))
+	}
 	nodeAlarms(s, add)
 	if versions := versions(s); len(versions) > 1 {
 		add("versions", "upgrade all nodes and mounts to the same version, one at a time",

@@ -114,6 +114,11 @@ func diagnoseNode(s *fs.Status, n *NodeAnswer, add func(name, cause, remedy stri
 		diagnoseDisk(n.ID, &n.Status.Disks[i], add)
 	}
 	u := &n.Status.Upkeep
+	if u.ScrubOverdue {
+		add("scrub-overdue", fmt.Sprintf("the disks of node %s are overdue for their check: it began on %s, and %.0f%% are done",
+			n.ID, u.ScrubBegan.Std().Local().Format(time.DateOnly), 100*u.ScrubDone),
+			"keep the node running; if it has been, look for a slow disk and for errors in its log, or raise --scrub-interval")
+	}
 	if u.Lost > 0 {
 		add("replica-lost",
 			fmt.Sprintf("node %s has missing or damaged replicas that it could not repair, %d times", n.ID, u.Lost),

@@ -104,3 +104,15 @@ func (a *Admin) GiveUpReplicas(ctx context.Context, id fs.NodeID, blobs []fs.Blo
 	}
 	return nil
 }
+
+// SetRepair replaces the limits of the repair. All nodes apply them within seconds.
+func (a *Admin) SetRepair(ctx context.Context, s fs.RepairSettings) error {
+	err := s.Validate()
+	if err == nil {
+		_, err = a.node.Change(ctx, &command.SetRepair{RepairSettings: s})
+	}
+	if err != nil {
+		return fmt.Errorf("set the limits of the repair: %w", err)
+	}
+	return nil
+}

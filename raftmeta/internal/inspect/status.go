@@ -48,6 +48,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		s.Inodes, s.Blobs = stats.Inodes, fs.BlobsStatus{Count: stats.Blobs, Bytes: stats.BlobBytes,
 			LiveBytes: stats.LiveBytes, UnderReplicated: stats.UnderReplicated, Garbage: stats.Garbage,
 			CodedBytes: stats.CodedBytes}
+		if s.Repair, err = v.RepairSettings(); err != nil {
+			return err
+		}
 		if s.Snapshots, err = v.SnapshotsStatus(); err != nil {
 			return err
 		}

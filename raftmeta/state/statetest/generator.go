@@ -195,6 +195,12 @@ func (g *Generator) housekeeping(c *client) command.Command {
 		}
 		return g.makeStripe()
 	case 35:
+		if g.level >= state.LevelRepair && g.step%3 == 0 {
+			return &command.IndexReplicas{Blobs: 1 + g.step%4}
+		}
+		if g.level >= state.LevelRepair && g.step%7 == 0 {
+			return &command.SetRepair{RepairSettings: fs.RepairSettings{PausedUntil: fs.Time(g.step)}}
+		}
 		return &command.DrainNode{Node: g.node(), Drain: g.choose(2) == 0}
 	case 34:
 		return &command.RaiseLevel{Level: uint64(g.choose(state.NewestLevel + 1))}

@@ -51,7 +51,11 @@ func (b *benchmark) run(ctx context.Context) error {
 		b.results.Settings = append(b.results.Settings, table)
 		began := time.Now()
 		for _, shape := range s.shapes {
-			if err := b.runShape(ctx, table, s.workloads, shape, systems); err != nil {
+			run := b.runShape
+			if shape.Eager {
+				run = b.runOnNewClusters
+			}
+			if err := run(ctx, table, s.workloads, shape, systems); err != nil {
 				return err
 			}
 		}
@@ -85,6 +89,24 @@ func (b *benchmark) runShape(ctx context.Context, table *report.Setting, workloa
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// runOnNewClusters is runShape for workloads that damage their cluster.
+func (b *benchmark) runOnNewClusters(ctx context.Context, table *report.Setting, workloads []workload.Workload,
+	shape testbed.Shape, systems []system,
+) (err error) {
+	for round := range b.rounds {
+		for _, w := range workloads {
+			for turn := 0; turn < len(systems) && err == nil; turn++ {
+				for _, t := range b.start(ctx, table, shape, []system{systems[(round+turn)%len(systems)]}) {
+					measure(ctx, table, w, t, round)
+					err = t.close()
+				}
+				err = cmp.Or(err, context.Cause(ctx))
+			}
+		}
+	}
+	return err
 }
 
 // start starts the systems concurrently, and returns those that are ready.

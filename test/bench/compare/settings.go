@@ -49,6 +49,16 @@ var settings = []setting{{
 		{Nodes: 12, Mounts: 12, LinkMbit: linkMbit}},
 	writerMiB: 16, // the nodes' links allow each mount a third of its own
 	workloads: []w.Workload{w.Throughput},
+}, {
+	name: "repair", title: "Repair on six nodes, each with a link of 100 Mbit/s",
+	shapes:    []testbed.Shape{{Nodes: 6, Mounts: 2, LinkMbit: linkMbit, Eager: true}},
+	writerMiB: 16,
+	workloads: []w.Workload{w.Death, w.Drain, w.Users},
+}, {
+	name: "repair12", title: "Repair on twelve nodes, each with a link of 100 Mbit/s",
+	shapes:    []testbed.Shape{{Nodes: 12, Mounts: 2, LinkMbit: linkMbit, Eager: true}},
+	writerMiB: 16,
+	workloads: []w.Workload{w.Death},
 }}
 
 func (s setting) workloadNames() (names []string) {
@@ -60,7 +70,7 @@ func (s setting) workloadNames() (names []string) {
 
 func describeSettings() (text string) {
 	for _, s := range settings {
-		text += fmt.Sprintf("  %-6s %s\n         %s\n", s.name, s.title, strings.Join(s.workloadNames(), ", "))
+		text += fmt.Sprintf("  %-8s %s\n           %s\n", s.name, s.title, strings.Join(s.workloadNames(), ", "))
 	}
 	return text
 }

@@ -25,6 +25,8 @@ type Computation struct {
 	to     uint32
 	// After HedgeDelay a further blob is read, and after Timeout the computation fails.
 	HedgeDelay, Timeout time.Duration
+	// Read reads from one node, as Pool.Read does.
+	Read func(ctx context.Context, node fs.NodeInfo, info *fs.BlobInfo, off, n uint32) (*blob.Range, error)
 }
 
 func (p *Pool) NewComputation(s *catalog.Stripe, id fs.BlobID) (*Computation, error) {
@@ -33,7 +35,7 @@ func (p *Pool) NewComputation(s *catalog.Stripe, id fs.BlobID) (*Computation, er
 		return nil, fmt.Errorf("the stripe of blob %s does not list it: %w", id, fs.ErrCorrupt)
 	}
 	return &Computation{pool: p, stripe: s, Code: stripe.Code{Data: s.Data, Parity: len(s.Blobs) - s.Data}, at: at,
-		HedgeDelay: getHedgeDelayMax / 4, Timeout: p.GetTimeout}, nil
+		HedgeDelay: getHedgeDelayMax / 4, Timeout: p.GetTimeout, Read: p.Read}, nil
 }
 
 // Run acquires the semaphore slots, and reconstructs and verifies a range.
@@ -120,13 +122,13 @@ func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 func (j *Computation) read(ctx context.Context, b *fs.BlobInfo) (part []byte, err error) {
 	n := min(j.to, b.Length) - j.from
 	err = fmt.Errorf("blob %s has no replica: %w", b.ID, fs.ErrNotExist)
-	listed, _ := j.pool.candidates(b)
+	listed, _ := j.pool.Candidates(b)
 	for _, node := range listed {
 		if !slices.Contains(b.Replicas, node.ID) {
-			break // the list is empty, so candidates has returned all nodes
+			break // the list is empty, so Candidates has returned all nodes
 		}
 		var r *blob.Range
-		if r, err = j.pool.Read(ctx, node, b, j.from, n); err == nil {
+		if r, err = j.Read(ctx, node, b, j.from, n); err == nil {
 			part = make([]byte, j.to-j.from)
 			copy(part, r.Data[:n])
 			return part, nil

@@ -29,7 +29,7 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 	if err := blob.CheckRange(info, off, n); err != nil {
 		return nil, fmt.Errorf("get: %w", err)
 	}
-	listed, unlisted := p.candidates(info)
+	listed, unlisted := p.Candidates(info)
 	delay := p.gets.of(int(n)).p95(getHedgeDelayUnknown)
 	if len(info.Replicas) == 1 {
 		delay *= 4 // if the blob is in a stripe, another node has to read several others
@@ -66,9 +66,9 @@ func (s *Set) Get(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*blob.
 	return nil, fmt.Errorf("get blob %s (%s): %w", info.ID, reasons(call.failures), err)
 }
 
-// candidates returns the nodes that info.Replicas names, working ones first, and some of the
+// Candidates returns the nodes that info.Replicas names, working ones first, and some of the
 // others, which may have the blob if the list is old.
-func (p *Pool) candidates(info *fs.BlobInfo) (listed, unlisted []fs.NodeInfo) {
+func (p *Pool) Candidates(info *fs.BlobInfo) (listed, unlisted []fs.NodeInfo) {
 	var in, out []fs.NodeInfo
 	for _, n := range p.Members() {
 		if len(info.Replicas) == 0 || slices.Contains(info.Replicas, n.ID) {

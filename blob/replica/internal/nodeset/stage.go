@@ -74,7 +74,7 @@ func (p *Pool) vote(ctx context.Context, n fs.NodeInfo, tx blob.Tx, b *blob.Blob
 	if err != nil {
 		return "", err
 	}
-	voters, err := p.StageOn(ctx, n.ID, store, tx, b)
+	voters, err := observeCall(p, n.ID, p.stages.of(len(b.Data)), func() ([]fs.NodeID, error) { return store.Stage(ctx, tx, b) })
 	if err != nil {
 		return "", err
 	}
@@ -82,11 +82,6 @@ func (p *Pool) vote(ctx context.Context, n fs.NodeInfo, tx blob.Tx, b *blob.Blob
 		return "", fmt.Errorf("the store at %s belongs to node %q, not to %s: %w", n.Addr, voters, n.ID, fs.ErrWrongCluster)
 	}
 	return n.ID, p.Faults.At("replica.stage.vote")
-}
-
-// StageOn stages a blob in the store of one node, and records the duration and the outcome.
-func (p *Pool) StageOn(ctx context.Context, id fs.NodeID, to blob.Store, tx blob.Tx, b *blob.Blob) ([]fs.NodeID, error) {
-	return observeCall(p, id, p.stages.of(len(b.Data)), func() ([]fs.NodeID, error) { return to.Stage(ctx, tx, b) })
 }
 
 // isRequestError reports errors that are caused by the request, not by the node. Every other node

@@ -54,7 +54,7 @@ func (in *Inspector) heal(ctx context.Context, id fs.BlobID) (bool, error) {
 	if u, err := in.Store.Usage(ctx); err == nil && u.ReadOnly {
 		return false, errors.Join(fs.ErrNoSpace, in.giveUpReplica(ctx, id))
 	}
-	b, err := in.ReadWhole(ctx, "heal.read", &others, r.Stripe != nil)
+	b, err := in.ReadWhole(ctx, "heal.read", &others, r.Stripe != nil, "")
 	if err != nil {
 		return false, err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -129,15 +130,19 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 		id    fs.BlobID
 		fault error
 	}
-	var found []damage
-	for _, info := range mine {
-		if err := ctx.Err(); err != nil {
-			return 0, err
-		}
-		if fault := in.checkCopy(ctx, &info, held, deep); fault != nil {
-			found = append(found, damage{info.ID, fault})
-		}
+	found := make([]damage, len(mine))
+	var checks errgroup.Group
+	checks.SetLimit(scrubReaders(deep))
+	for i, info := range mine {
+		checks.Go(func() error {
+			found[i] = damage{info.ID, in.checkCopy(ctx, &info, held, deep)}
+			return ctx.Err()
+		})
 	}
+	if err := checks.Wait(); err != nil {
+		return 0, err
+	}
+	found = slices.DeleteFunc(found, func(d damage) bool { return d.fault == nil })
 	if deep == nil && in.Counters.Missing.Load() == 0 { // refilling a disk may take hours; the end of the pass corrects it
 		in.Counters.Missing.Store(uint64(len(found)))
 	}
@@ -154,6 +159,9 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 	heals.SetLimit(in.RepairParallel)
 	for _, d := range found {
 		heals.Go(func() error {
+			if deep == nil { // a pause holds up the refill of a disk, but not the heal of single copies
+				_ = in.Pacer.AwaitResume(ctx) // ctx is checked next
+			}
 			if ctx.Err() == nil && !in.healOrLog(ctx, d.id, d.fault, level) {
 				failed.Add(1)
 			}

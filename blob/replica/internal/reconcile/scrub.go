@@ -25,6 +25,11 @@ const (
 	// scrubBytesMin is the minimum rate in bytes per second, so that small stores finish within a
 	// day.
 	scrubBytesMin = 1 << 20
+	// hurryBytesMin is the same for a scrub that an operator has asked for.
+	hurryBytesMin = 64 << 20
+	// readerBytes is the rate that one reader is expected to reach, even on a busy hard disk.
+	readerBytes = 16 << 20
+	readersMax  = 64
 )
 
 // Scrubber reads and verifies all bytes in the local store, and copies that readers report as bad.
@@ -39,7 +44,7 @@ type Scrubber struct {
 }
 
 func NewScrubber(in *Inspector) *Scrubber {
-	return &Scrubber{Env: in.Env, Rate: rate.NewLimiter(rate.Limit(in.ScrubBytesPerSecond), fs.BlobMax), inspector: in,
+	return &Scrubber{Env: in.Env, Rate: rate.NewLimiter(hurryBytesMin, fs.BlobMax), inspector: in,
 		suspects: make(chan fs.BlobID, suspectsMax), requested: make(chan struct{}, 1)}
 }
 
@@ -49,8 +54,8 @@ type Scrub struct {
 	Began time.Time
 	After fs.BlobID // the copies up to here were checked
 	Done  bool
-	// Examined counts the records of the blob table examined so far, out of total.
-	Examined, total uint64
+	// Examined counts the records of the blob table examined so far, out of Total.
+	Examined, Total uint64
 	saved           time.Time
 }
 
@@ -74,7 +79,7 @@ func (sc *Scrubber) Progress() (began time.Time, done float64) {
 	case s.Done:
 		return s.Began, 1
 	}
-	return s.Began, min(float64(s.Examined)/float64(max(s.total, 1)), 1)
+	return s.Began, min(float64(s.Examined)/float64(max(s.Total, 1)), 1)
 }
 
 // Run checks suspects at once, and all copies every ScrubEvery.
@@ -90,6 +95,7 @@ func (sc *Scrubber) Run(ctx context.Context) {
 			}
 			pause = 0
 		}
+		sc.progress.Store(new(s))
 		wait := time.NewTimer(pause)
 		select {
 		case <-ctx.Done():
@@ -111,13 +117,9 @@ func (sc *Scrubber) Run(ctx context.Context) {
 
 // continueScrub adjusts the rate, scrubs one page and saves the position.
 func (sc *Scrubber) continueScrub(ctx context.Context, s *Scrub, hurry bool) {
-	speed := float64(sc.ScrubBytesPerSecond)
-	if u, err := sc.Store.Usage(ctx); err == nil && !hurry {
-		// Twice as fast as necessary, because the node may be switched off for half of the time.
-		bytes := max(u.UsedBytes, u.Content)
-		speed = min(speed, max(2*float64(bytes)/sc.ScrubEvery.Seconds(), scrubBytesMin))
+	if u, err := sc.Store.Usage(ctx); err == nil {
+		sc.Rate.SetLimit(sc.speed(max(u.UsedBytes, u.Content), hurry))
 	}
-	sc.Rate.SetLimit(rate.Limit(speed))
 	if err := sc.ScrubPage(ctx, s); err != nil && ctx.Err() == nil {
 		sc.Log.Warn("the check of this node's blobs is interrupted; it continues soon", "err", err)
 		_ = retry.Sleep(ctx, scrubPause) // the loop checks ctx
@@ -129,6 +131,34 @@ func (sc *Scrubber) continueScrub(ctx context.Context, s *Scrub, hurry bool) {
 	if s.Done || time.Since(s.saved) >= scrubSave {
 		sc.saveScrub(s)
 	}
+}
+
+// speed returns the rate for a store with so many bytes. Blobs are spread over the disks by a hash, so
+// each disk gets a part of the rate in proportion to its data.
+func (sc *Scrubber) speed(bytes uint64, hurry bool) rate.Limit {
+	// Twice as fast as necessary, because the node may be switched off for half of the time.
+	speed := max(2*float64(bytes)/sc.ScrubEvery.Seconds(), scrubBytesMin)
+	if hurry {
+		speed = max(2*speed, hurryBytesMin, float64(sc.ScrubBytesPerSecond))
+	}
+	if sc.ScrubBytesPerSecond > 0 {
+		speed = min(speed, float64(sc.ScrubBytesPerSecond))
+	}
+	return rate.Limit(speed)
+}
+
+// scrubReaders returns how many copies are checked at once. One reader keeps only one disk busy.
+func scrubReaders(speed *rate.Limiter) int {
+	if speed == nil {
+		return 1
+	}
+	return int(min(1+speed.Limit()/readerBytes, readersMax))
+}
+
+// IsOverdue reports whether the present scrub should have ended by now.
+func (sc *Scrubber) IsOverdue() bool {
+	s := sc.progress.Load()
+	return s != nil && !s.Done && time.Since(s.Began) > sc.ScrubEvery
 }
 
 // ScrubPage checks all bytes of the copies in the next page of the metadata's list of blobs, and
@@ -144,7 +174,7 @@ func (sc *Scrubber) ScrubPage(ctx context.Context, s *Scrub) error {
 		}
 	}
 	s.After, s.Done = page.Last, page.End
-	s.Examined, s.total = s.Examined+page.Examined, page.Total
+	s.Examined, s.Total = s.Examined+page.Examined, page.Total
 	sc.progress.Store(new(*s))
 	return nil
 }
@@ -174,7 +204,6 @@ func (sc *Scrubber) loadScrub() Scrub {
 		sc.Log.Warn("the check of all blobs begins anew, because its position cannot be read", "file", sc.ScrubFile, "err", err)
 		return Scrub{Began: time.Now()}
 	}
-	sc.progress.Store(&Scrub{Began: s.Began, Done: s.Done, Examined: s.Examined})
 	return s
 }
 

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -11,10 +10,11 @@ import (
 	"dfs/blob/catalog"
 	"dfs/blob/replica/internal/task"
 	"dfs/fs"
+	"dfs/raftmeta/command"
 )
 
-// Copier stages copies on other nodes for the Repairer and the Encoder, and drops the copies that
-// they abandon. It is safe for concurrent use.
+// Copier keeps track of the copies that the Repairer and the Encoder have nodes stage, and drops those
+// that they abandon. It is safe for concurrent use.
 type Copier struct {
 	*task.Env
 	labels catalog.Labels // for new replicas
@@ -22,6 +22,7 @@ type Copier struct {
 	mu        sync.Mutex
 	abandoned []Copy // kept across leader terms
 	added     []addedCopy
+	claimed   map[fs.BlobID]bool
 }
 
 // addedCopy is a copy that has just become a replica. If the replica is removed again before its node
@@ -41,29 +42,31 @@ type Copy struct {
 }
 
 // abandonedMax limits the abandoned copies that a Copier remembers. Settle drops the others later.
-const abandonedMax = 1024
+const abandonedMax = 4096
 
-func (c *Copier) stageOn(ctx context.Context, term uint64, target fs.NodeInfo, label blob.Tx, b *blob.Blob) error {
-	if err := checkTerm(c.Env, term); err != nil {
-		return err
+// claim reserves blobs for one task, or returns false. If two tasks staged a blob on the same node, one
+// could abandon the copy that the other one records.
+func (c *Copier) claim(ids ...fs.BlobID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if slices.ContainsFunc(ids, func(id fs.BlobID) bool { return c.claimed[id] }) {
+		return false
 	}
-	store, err := c.StoreOf(target)
-	if err != nil {
-		return err
+	if c.claimed == nil {
+		c.claimed = map[fs.BlobID]bool{}
 	}
-	// If the node hangs, another one can be tried.
-	ctx, cancel := context.WithTimeout(ctx, c.Pool.StageTimeout)
-	defer cancel()
-	return c.Step("repair.stage", func() error {
-		voters, err := c.Pool.StageOn(ctx, target.ID, store, label, b)
-		if err == nil && !slices.Equal(voters, []fs.NodeID{target.ID}) {
-			err = fmt.Errorf("the store at %s belongs to node %q: %w", target.Addr, voters, fs.ErrWrongCluster)
-		}
-		if err != nil {
-			c.Pool.RecordFailure(target.ID, err)
-		}
-		return err
-	})
+	for _, id := range ids {
+		c.claimed[id] = true
+	}
+	return true
+}
+
+func (c *Copier) release(ids ...fs.BlobID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range ids {
+		delete(c.claimed, id)
+	}
 }
 
 // Abandon remembers copies that the metadata will not list: no command was proposed for them, it was
@@ -98,38 +101,42 @@ func (c *Copier) abandonRemoved() {
 }
 
 // DropAbandoned drops the abandoned copies, and returns how many are left. It makes one call per
-// node, and none to failed nodes. So a node that hangs delays only one round, by DeleteTimeout.
+// node, and none to failed nodes. So a node that hangs delays it only once, by DeleteTimeout.
 func (c *Copier) DropAbandoned(ctx context.Context) (left int) {
 	c.abandonRemoved()
 	c.mu.Lock()
-	all := c.abandoned
+	byNode := map[fs.NodeID][]Copy{}
+	for _, a := range c.abandoned {
+		byNode[a.Node] = append(byNode[a.Node], a)
+	}
 	c.abandoned = nil
 	c.mu.Unlock()
-	byNode := map[fs.NodeID][]Copy{}
-	for _, a := range all {
-		// Another leader may have made the same replica since, and our delayed request may have put our
-		// label on it.
-		if r, _, err := neededBlob(c.Meta, a.Staged.ID); err == nil && (r == nil || !slices.Contains(r.Replicas, a.Node)) {
-			byNode[a.Node] = append(byNode[a.Node], a)
-		}
-	}
 	for _, node := range c.Pool.Members() { // copies on a removed node need no dropping
 		copies := byNode[node.ID]
-		if len(copies) == 0 {
-			continue
+		if len(copies) > 0 && (node.State.IsGone() || !c.Pool.CheckHealth(node) || c.dropUnlisted(ctx, node, copies) != nil) {
+			c.Abandon(copies...)
 		}
-		if c.Pool.CheckHealth(node) {
-			err := c.dropOn(ctx, node, copies)
-			if err == nil {
-				continue
-			}
-			c.Pool.RecordFailure(node.ID, err)
-		}
-		c.Abandon(copies...)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.abandoned)
+}
+
+// dropUnlisted spares the copies that have become replicas after all: by another leader, or by an
+// earlier command whose outcome was unknown. An empty command first makes that outcome known.
+func (c *Copier) dropUnlisted(ctx context.Context, node fs.NodeInfo, copies []Copy) error {
+	term, _ := c.Meta.Leader()
+	if _, err := c.Meta.ProposeIn(ctx, term, &command.DeleteBlobs{}); err != nil {
+		return err
+	}
+	err := c.dropOn(ctx, node, slices.DeleteFunc(slices.Clone(copies), func(a Copy) bool {
+		r, _, err := neededBlob(c.Meta, a.Staged.ID)
+		return err != nil || r != nil && slices.Contains(r.Replicas, a.Node)
+	}))
+	if err != nil {
+		c.Pool.RecordFailure(node.ID, err)
+	}
+	return err
 }
 
 func (c *Copier) dropOn(ctx context.Context, node fs.NodeInfo, copies []Copy) error {

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"dfs/blob"
 	"dfs/blob/catalog"
+	"dfs/blob/replica/internal/work"
 	"dfs/blob/stripe"
 	"dfs/fs"
 	"dfs/raftmeta/command"
@@ -60,12 +62,7 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		}
 		return nil
 	})
-	unconfirmed := func(b state.BlobRecord) bool {
-		if len(b.Replicas) == 1 && e.rate.WaitN(ctx, int(b.Length)) != nil { // MayRemain reads the blob
-			return true
-		}
-		return !e.MayRemain(ctx, &b.BlobInfo, nil, len(b.Replicas))
-	}
+	unconfirmed := func(b state.BlobRecord) bool { return !e.hasAllReplicas(ctx, term, b.BlobInfo) }
 	for i := range found {
 		d := &found[i]
 		if d.End && slices.ContainsFunc(d.live, unconfirmed) {
@@ -78,6 +75,17 @@ func (e *Encoder) dissolveRound(ctx context.Context, term uint64) (did Result, e
 		err = errors.Join(err, failed)
 	}
 	return did, err
+}
+
+// hasAllReplicas has one of a blob's nodes confirm that all of them have it.
+func (e *Encoder) hasAllReplicas(ctx context.Context, term uint64, b fs.BlobInfo) bool {
+	if len(b.Replicas) == 0 {
+		return false
+	}
+	label := blob.Tx{ID: fs.TxID{Session: blob.RepairSession}} // nothing is staged
+	result, err := work.Send(ctx, e.Env, b.Replicas[0], &blob.Task{Term: term, Label: label,
+		Moves: []blob.Move{{Blob: b, Wanted: len(b.Replicas)}}})
+	return err == nil && result.Moves[0].Confirmed
 }
 
 // dissolve returns the next command for a stripe, or nil if there is none.

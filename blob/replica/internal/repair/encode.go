@@ -3,20 +3,15 @@ package repair
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
 
-	"dfs/blob"
 	"dfs/blob/catalog"
-	"dfs/blob/replica/internal/nodeset"
-	"dfs/blob/replica/internal/task"
 	"dfs/blob/stripe"
 	"dfs/fs"
-	"dfs/raftmeta/command"
 	"dfs/raftmeta/state"
 )
 
@@ -28,6 +23,8 @@ const (
 	WaitingMax  = 1024
 	encodePage  = 1024 // blobs or stripes read at a time
 	encodePages = 16   // pages read in one round
+	// encodeRoundMax is how long a round makes stripes before it looks for some to dissolve.
+	encodeRoundMax = 10 * time.Second
 	// encodePauseMax is the longest pause between two passes through the blob table.
 	encodePauseMax = 10 * time.Minute
 	// dissolvePauseMax is the longest pause between two passes through the stripes. It is shorter,
@@ -67,7 +64,7 @@ func NewEncoder(c *Copier) *Encoder {
 // mostly unused.
 func (e *Encoder) Round(ctx context.Context) Result {
 	term, leads := e.Meta.Leader()
-	if !leads {
+	if !leads || e.Pacer.IsPaused() {
 		return Idle
 	}
 	if e.term != term {
@@ -90,10 +87,10 @@ func (e *Encoder) encodePause() time.Duration {
 	return min(max(e.CodeAfter/6, e.LeadEvery), encodePauseMax)
 }
 
-// encodeRound makes stripes until none can be planned, for up to repairRound.
+// encodeRound makes stripes until none can be planned, for up to encodeRoundMax.
 func (e *Encoder) encodeRound(ctx context.Context, term uint64) (did Result, err error) {
 	began := time.Now()
-	for time.Since(began) < repairRound {
+	for time.Since(began) < encodeRoundMax {
 		more, err := e.findBlobs()
 		if err != nil {
 			return did, err
@@ -205,117 +202,3 @@ func (e *Encoder) isTooWeak(code stripe.Code, r *state.BlobRecord) bool {
 
 // decidesCode reports whether the erasure code of a blob depends on its policy.
 func decidesCode(p fs.Policy) bool { return p.Code != "" || p.Replicas > 0 }
-
-// makeStripe reads the data blobs, stages parity blobs, and proposes the stripe. It reads each data
-// blob from the node that will keep it. That proves that this copy is intact before the other
-// replicas are removed.
-func (e *Encoder) makeStripe(ctx context.Context, term uint64, p *stripePlan) error {
-	m := &command.MakeStripe{}
-	var at catalog.Position
-	if err := e.Meta.View(func(_ state.View, now catalog.Position) error { at = now; return nil }); err != nil {
-		return err
-	}
-	var data [][]byte
-	var staged []Copy // abandoned unless the stripe is made
-	stage := func(node fs.NodeInfo, label blob.Tx, b *blob.Blob) error {
-		staged = append(staged, Copy{node.ID, blob.Staged{ID: b.ID, Tx: label.ID}})
-		return e.stageOn(ctx, term, node, label, b)
-	}
-	giveUp := func(err error) error {
-		e.Abandon(staged...)
-		return err
-	}
-	for i := range p.data {
-		d := &p.data[i]
-		if err := e.rate.WaitN(ctx, int(d.Length)); err != nil {
-			return giveUp(err)
-		}
-		b, err := e.readForStripe(ctx, d)
-		if err != nil {
-			return giveUp(fmt.Errorf("read blob %s on node %s: %w", d.ID, d.node.ID, err))
-		}
-		others := slices.DeleteFunc(slices.Clone(d.Replicas), func(id fs.NodeID) bool { return id == d.node.ID })
-		change := command.SetReplicas{Blob: d.ID, Remove: others}
-		if err := e.checkLive(ctx, d.ID, change.Remove); err != nil {
-			return giveUp(err)
-		}
-		if !slices.Contains(d.Replicas, d.node.ID) {
-			change.Add = []fs.NodeID{d.node.ID}
-			if err := stage(d.node, e.labels.Next(blob.RepairSession, at, term), b); err != nil {
-				return giveUp(fmt.Errorf("copy blob %s to node %s: %w", d.ID, d.node.ID, err))
-			}
-		}
-		m.Data, m.Sums, data = append(m.Data, change), append(m.Sums, nodeset.EncodeSums(b.Sums)), append(data, b.Data)
-	}
-	parity, err := p.code.Encode(data)
-	if err != nil {
-		return giveUp(err)
-	}
-	for i, node := range p.parity {
-		label := e.parities.Next(fs.ParitySession, at, term)
-		b := blob.New(fs.BlobID{Session: fs.ParitySession, Counter: label.ID.Seq}, parity[i])
-		if err := stage(node, label, b); err != nil {
-			return giveUp(fmt.Errorf("stage a parity blob on node %s: %w", node.ID, err))
-		}
-		m.Parity = append(m.Parity, b.Info([]fs.NodeID{node.ID}))
-	}
-	err = propose(ctx, e.Env, "encode.propose", term, m)
-	if errors.Is(err, errRefused) {
-		return giveUp(err)
-	}
-	if err != nil {
-		return err // the stripe may still be made
-	}
-	e.Counters.Coded.Add(uint64(len(m.Data)))
-	e.Log.Debug("coded blobs", "stripe", m.Parity[0].ID.String(), "code", p.code.String(), "first", m.Data[0].Blob.String())
-	return nil
-}
-
-// readForStripe reads a data blob of a new stripe from the node that will keep it, or from any
-// replica if that node has none yet.
-func (e *Encoder) readForStripe(ctx context.Context, d *placed) (*blob.Blob, error) {
-	from := d.BlobInfo
-	if slices.Contains(d.Replicas, d.node.ID) {
-		from.Replicas = []fs.NodeID{d.node.ID}
-	}
-	var r *blob.Range
-	err := e.Step("encode.read", func() (err error) {
-		ctx, cancel := context.WithTimeout(blob.WithOwnCopy(ctx), e.Pool.GetTimeout)
-		defer cancel()
-		if !slices.Contains(from.Replicas, d.node.ID) {
-			r, err = e.Set.Get(ctx, &from, 0, from.Length)
-			return err
-		}
-		r, err = e.Pool.Read(ctx, d.node, &from, 0, from.Length)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &blob.Blob{ID: d.ID, Data: r.Data, Sums: r.Sums}, nil
-}
-
-// checkLive returns an error if one of the nodes still has its copy staged by a recent repair. If
-// that replica were removed now, the node would keep the copy until the next term; see DESIGN.md,
-// "Settle".
-func (e *Encoder) checkLive(ctx context.Context, id fs.BlobID, nodes []fs.NodeID) error {
-	ctx, cancel := context.WithTimeout(ctx, e.Pool.GetTimeout)
-	defer cancel()
-	for _, n := range e.Pool.Members() {
-		if !slices.Contains(nodes, n.ID) {
-			continue
-		}
-		store, err := e.StoreOf(n)
-		if err != nil {
-			return err
-		}
-		list, err := store.List(ctx, task.JustBelow(id), 1)
-		if err != nil {
-			return fmt.Errorf("ask node %s for its copy of blob %s: %w", n.ID, id, err)
-		}
-		if len(list) > 0 && list[0].ID == id && list[0].Staged {
-			return fmt.Errorf("blob %s is not live yet on node %s: %w", id, n.ID, fs.ErrBusy)
-		}
-	}
-	return nil
-}

@@ -1,5 +1,6 @@
 // Package repair has the tasks that only the leader runs. [Collector] deletes garbage blobs.
 // [Repairer] adds, moves and removes replicas. [Encoder] makes and dissolves erasure-coded stripes.
+// The last two only decide, and have the nodes move the data; see package work.
 //
 // Each task works in rounds, which [Loop] runs. A round does nothing unless this node leads, and a
 // task resets its state in each new leader term. Rounds of one task must not overlap.

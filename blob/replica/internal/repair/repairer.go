@@ -1,7 +1,10 @@
 package repair
 
 import (
-	"sync"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -10,88 +13,183 @@ import (
 	"dfs/fs"
 )
 
-// Repairer adds, moves and removes replicas until each blob is placed as it should be.
+const (
+	refreshEvery = time.Second // how old the Topology gets during a round
+	workersMax   = 3           // nodes that are tried for one step
+	postponedMax = 4 * queueMax
+
+	retryBlobAfter   = 30 * time.Second // after a blob could not be read or recorded
+	retryWorkerAfter = 5 * time.Second
+)
+
+// Repairer has replicas added, moved and removed until each blob is placed as it should be. Passes
+// find the blobs, a queue orders them by urgency, and the nodes do the work. Only Relocation may be
+// called concurrently with Round.
 type Repairer struct {
 	*Copier
-	rate *rate.Limiter
+	Examined int // records that all passes have read
+	shown    atomic.Pointer[fs.Relocation]
+	warnings rate.Sometimes
+	repairTerm
+}
 
-	// Only the goroutine that calls Round uses these.
-	term  uint64
-	after fs.BlobID // the next scan of under-replicated blobs starts after this id
-	// The next scan of misplaced blobs starts after this id.
-	afterMisplaced fs.BlobID
-	placed         uint64                  // Raft index at which policies last changed the zones of blobs
-	deadSince      map[fs.NodeID]time.Time // when this leader noticed that a node does not work
-	returned       bool                    // a dead node works again, so blobs that the last pass skipped may be repairable
-	pass           pass
-	excess         map[fs.NodeID]*atomic.Int64 // member.excess
-
-	mu        sync.Mutex
-	postponed map[fs.BlobID]time.Time // blobs whose repair failed, and when to try again
-	progress  fs.Relocation
+// repairTerm is what a Repairer knows in one leader term. The next leader finds the work again.
+type repairTerm struct {
+	term      uint64
+	nodes     Topology
+	paused    bool
+	key       string // summarizes the inputs of the passes
+	passes    map[list]*pass
+	queue     queue
+	postponed map[fs.BlobID]time.Time // blobs whose step has failed, and when to try again
+	survey    survey
+	balancer  balancer
+	progress  progress
 }
 
 func NewRepairer(c *Copier) *Repairer {
-	r := &Repairer{Copier: c, rate: rate.NewLimiter(rate.Limit(c.RepairBytesPerSecond), fs.BlobMax)}
+	r := &Repairer{Copier: c, warnings: rate.Sometimes{First: 8, Interval: 10 * time.Second}}
 	r.begin(0)
 	return r
 }
 
-// begin resets the state for a new leader term.
 func (r *Repairer) begin(term uint64) {
-	r.term, r.after, r.afterMisplaced, r.pass = term, fs.BlobID{}, fs.BlobID{}, pass{}
-	r.deadSince, r.excess = map[fs.NodeID]time.Time{}, map[fs.NodeID]*atomic.Int64{}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.postponed, r.progress = map[fs.BlobID]time.Time{}, fs.Relocation{}
+	r.repairTerm = repairTerm{term: term, nodes: Topology{}, passes: map[list]*pass{}, postponed: map[fs.BlobID]time.Time{}}
+	r.shown.Store(&fs.Relocation{})
 }
 
-// deadFor returns for how long this leader has known that a node does not work.
-func (r *Repairer) deadFor(id fs.NodeID, works bool) time.Duration {
-	if works {
-		_, was := r.deadSince[id]
-		r.returned = r.returned || was
-		delete(r.deadSince, id)
-		return 0
+// Relocation returns the progress.
+func (r *Repairer) Relocation() fs.Relocation { return *r.shown.Load() }
+
+// Round keeps the nodes busy until the passes have ended, or the term has.
+func (r *Repairer) Round(ctx context.Context) Result {
+	term, leads := r.Meta.Leader()
+	if !leads {
+		return Idle
 	}
-	since, ok := r.deadSince[id]
-	if !ok {
-		since = time.Now()
-		r.deadSince[id] = since
+	if r.term != term {
+		r.begin(term)
 	}
-	return time.Since(since)
-}
-
-func (r *Repairer) excessOf(id fs.NodeID) *atomic.Int64 {
-	if r.excess[id] == nil {
-		r.excess[id] = new(atomic.Int64)
+	before := r.progress.steps
+	err := r.run(ctx)
+	switch {
+	case err != nil:
+		if ctx.Err() == nil && !errors.Is(err, fs.ErrNotLeader) {
+			r.Log.Warn("the repair of blobs is interrupted; the next round tries again", "err", err)
+		}
+		return Blocked
+	case r.progress.steps > before:
+		return Progressed
+	case r.Relocation().Stuck > 0:
+		return Blocked
 	}
-	return r.excess[id]
+	return Idle
 }
 
-func (r *Repairer) copied(bytes uint32) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.progress.Copied++
-	r.progress.CopiedBytes += uint64(bytes)
+func (r *Repairer) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	ended, inFlight := make(chan *order, queueMax), 0
+	defer func() {
+		for cancel(); inFlight > 0; inFlight-- {
+			r.finish(ctx, <-ended)
+		}
+	}()
+	for refreshed := (time.Time{}); ctx.Err() == nil; {
+		if time.Since(refreshed) >= refreshEvery {
+			if err := r.refresh(ctx); err != nil {
+				return err
+			}
+			refreshed = time.Now()
+		}
+		read, scanErr := r.advancePasses()
+		orders, err := r.dispatch()
+		for _, o := range orders {
+			inFlight++
+			go func() { r.carryOut(ctx, o); ended <- o }()
+		}
+		r.publish()
+		if err := cmp.Or(scanErr, err); err != nil || inFlight == 0 && !read && r.haveEnded() {
+			return err
+		}
+		if !read && (inFlight > 0 || !r.queue.isEmpty()) {
+			select {
+			case o := <-ended:
+				inFlight--
+				r.finish(ctx, o)
+			case <-time.After(time.Until(refreshed.Add(refreshEvery))):
+			}
+		}
+		for ; len(ended) > 0; inFlight-- {
+			r.finish(ctx, <-ended)
+		}
+	}
+	return ctx.Err()
 }
 
-func (r *Repairer) postpone(id fs.BlobID, d time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.postponed) >= postponedMax {
+// refresh reads the Topology, and begins the passes over the lists that are due.
+func (r *Repairer) refresh(ctx context.Context) error {
+	if err := checkTerm(r.Env, r.term); err != nil {
+		return err
+	}
+	r.DropAbandoned(ctx)
+	if err := r.readTopology(); err != nil {
+		return err
+	}
+	r.paused = r.Pacer.IsPaused()
+	if key := fmt.Sprint(r.nodes.key(), r.nodes.down(), r.paused); key != r.key {
+		r.key = key
+		r.progress.restart()
+		r.survey.pause = 0
 		clear(r.postponed)
+		for l := range r.passes {
+			if l.kind != allBlobs {
+				r.endPass(l)
+			}
+		}
 	}
-	r.postponed[id] = time.Now().Add(d)
+	for _, l := range r.nodes.lists() {
+		if last := r.passes[l]; last == nil || last.isStale() {
+			r.beginPass(l)
+		}
+	}
+	r.endStaleSurvey()
+	return nil
 }
 
-func (r *Repairer) isPostponed(id fs.BlobID) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	until, ok := r.postponed[id]
-	if ok && time.Now().After(until) {
-		delete(r.postponed, id)
-		ok = false
+func (r *Repairer) beginPass(l list) {
+	p := newPass(l)
+	if last := r.passes[l]; last != nil {
+		p.earlier = last.tally
+		r.endPass(l)
 	}
-	return ok
+	r.passes[l] = p
+}
+
+// endPass drops a pass and its waiting jobs. Those in flight go on.
+func (r *Repairer) endPass(l list) {
+	delete(r.passes, l)
+	r.queue.remove(func(j *job) bool { return j.pass.list == l })
+}
+
+func (r *Repairer) haveEnded() bool {
+	for _, p := range r.passes {
+		if !p.hasEnded() {
+			return false
+		}
+	}
+	return true
+}
+
+// advancePasses reads some pages of each pass, and reports whether there were any.
+func (r *Repairer) advancePasses() (read bool, err error) {
+	r.beginDueSurvey()
+	for _, p := range r.passes {
+		for n, more := 0, true; more && n < passPages; n++ {
+			if more, err = r.advance(p); err != nil {
+				return read, fmt.Errorf("read the list of blobs: %w", err)
+			}
+			read = read || more
+		}
+	}
+	return read, nil
 }

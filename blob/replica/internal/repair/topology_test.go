@@ -2,7 +2,6 @@ package repair
 
 import (
 	"slices"
-	"sync/atomic"
 	"testing"
 
 	"dfs/fs"
@@ -14,7 +13,7 @@ import (
 func newTopology(nodes map[fs.NodeID]string) Topology {
 	s := Topology{}
 	for id, what := range nodes {
-		n := &member{NodeInfo: fs.NodeInfo{ID: id}, keeps: true, takes: true, excess: new(atomic.Int64)}
+		n := &member{NodeInfo: fs.NodeInfo{ID: id}, keeps: true, takes: true}
 		for _, r := range what {
 			switch r {
 			case 'k':
@@ -22,9 +21,9 @@ func newTopology(nodes map[fs.NodeID]string) Topology {
 			case 'd':
 				n.keeps, n.takes = false, false
 			case 'f':
-				n.excess.Store(1000)
+				n.excess = 1000
 			case 'e':
-				n.excess.Store(-1000)
+				n.excess = -1000
 			default:
 				n.Zone = string(r)
 			}

@@ -34,10 +34,15 @@ type KeeperConfig struct {
 	ScrubEvery   time.Duration // period of verifying all bytes in the store; default 7 days
 	ReplaceAfter time.Duration // delay before a dead node's replicas are replaced; default 10 min
 
-	// RepairParallel limits concurrent repairs, heals, and Delete calls for garbage; default 8.
+	// RepairParallel limits concurrent heals, Delete calls for garbage, and the tasks in which one node
+	// takes part: half as the source, and half as the target. Default 8.
 	RepairParallel       int
-	RepairBytesPerSecond int64 // default 64 MiB
-	ScrubBytesPerSecond  int64 // maximum; default 64 MiB
+	RepairBytesPerSecond int64 // of this node, unless fs.RepairSettings has a limit; default: none
+	ScrubBytesPerSecond  int64 // maximum; default: what the size of the store needs
+
+	// Repack copies parts of files into a new blob when the leader asks for it; see vfs.FS.Repack. It may
+	// be nil.
+	Repack func(context.Context, []state.MappedExtent) (used uint64, err error)
 
 	// Code returns the erasure code of a blob whose policy names none, or the zero Code to keep it
 	// replicated. If Code is nil, only policies choose codes. Only the leader calls it.
@@ -71,8 +76,6 @@ func (c *KeeperConfig) Validate() error {
 	setDefault(&c.ReplaceAfter, 10*time.Minute)
 	setDefault(&c.CodeAfter, time.Hour)
 	setDefault(&c.RepairParallel, 8)
-	setDefault(&c.RepairBytesPerSecond, 64<<20)
-	setDefault(&c.ScrubBytesPerSecond, 64<<20)
 	setDefault(&c.CodeBytesPerSecond, 32<<20)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil

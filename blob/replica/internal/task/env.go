@@ -9,6 +9,7 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/replica/internal/pace"
 	"dfs/fs"
 )
 
@@ -16,6 +17,7 @@ import (
 type Env struct {
 	KeeperConfig
 	Pool     *nodeset.Pool // of Set
+	Pacer    *pace.Pacer
 	Log      *slog.Logger
 	Counters Counters
 
@@ -31,6 +33,7 @@ type Counters struct {
 
 func NewEnv(cfg KeeperConfig) *Env {
 	return &Env{KeeperConfig: cfg, Pool: nodeset.PoolOf(cfg.Set), Log: cfg.Logger.With("node", cfg.Node),
+		Pacer:     pace.New(uint64(max(cfg.RepairBytesPerSecond, 0))),
 		computing: make(chan struct{}, computeMax), computingWhole: make(chan struct{}, computeWholeMax)}
 }
 

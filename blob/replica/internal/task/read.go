@@ -9,6 +9,7 @@ import (
 
 	"dfs/blob"
 	"dfs/blob/replica/internal/nodeset"
+	"dfs/blob/replica/internal/pace"
 	"dfs/fs"
 )
 
@@ -36,14 +37,14 @@ func (e *Env) Compute(ctx context.Context, info *fs.BlobInfo, off, n uint32) (*b
 	return r, err
 }
 
-// computeWhole reconstructs a whole blob for a repair or a heal. No user waits for it, so its hedge
-// delay is long: after a node was replaced all links are busy, and hedged requests would add load.
+// computeWhole reconstructs a whole blob for a repair or a heal. It reads a further blob only
+// after a read has failed; each piece has its own time limit.
 func (e *Env) computeWhole(ctx context.Context, info *fs.BlobInfo) (*blob.Range, error) {
 	j, err := e.newComputation(ctx, info.ID)
 	if err != nil {
 		return nil, err
 	}
-	j.HedgeDelay, j.Timeout = j.Timeout/2, j.Timeout*time.Duration(j.Code.Data)
+	j.Read, j.HedgeDelay, j.Timeout = e.ReadPaced, time.Hour, time.Hour
 	return j.Run(ctx, e.computingWhole, 0, info.Length)
 }
 
@@ -60,10 +61,10 @@ func (e *Env) newComputation(ctx context.Context, id fs.BlobID) (*nodeset.Comput
 
 // ReadWhole reads and verifies a whole blob, as the given step. If the blob is in a stripe, it
 // falls back to reconstructing it. If no listed node works, it reconstructs first, and falls back
-// to nodes that may still have an unlisted copy.
-func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inStripe bool) (*blob.Blob, error) {
+// to nodes that may still have an unlisted copy. first is the replica to try first, or empty.
+func (e *Env) ReadWhole(ctx context.Context, step string, info *fs.BlobInfo, inStripe bool, first fs.NodeID) (*blob.Blob, error) {
 	var r *blob.Range
-	get := func() (*blob.Range, error) { return e.Set.Get(blob.WithOwnCopy(ctx), info, 0, info.Length) }
+	get := func() (*blob.Range, error) { return e.readAnyCopy(ctx, info, first) }
 	ways := []func() (*blob.Range, error){get}
 	if inStripe {
 		ways = append(ways, func() (*blob.Range, error) { return e.computeWhole(ctx, info) })
@@ -115,8 +116,12 @@ func (e *Env) haveBlob(ctx context.Context, info *fs.BlobInfo, except []fs.NodeI
 // hasBlob reads the first length bytes of a blob from a node, and reports whether they match their
 // checksums.
 func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo, length uint32) bool {
-	if !e.Pool.CheckHealth(n) { // without this probe, nothing may notice that the node works again
+	if n.State.IsGone() || !e.Pool.CheckHealth(n) { // without this probe, nothing may notice that the node works again
 		return false
+	}
+	if length > pace.PieceBytes {
+		_, err := e.ReadPaced(ctx, n, info, 0, length)
+		return err == nil
 	}
 	store, err := e.StoreOf(n)
 	if err != nil {
@@ -124,9 +129,11 @@ func (e *Env) hasBlob(ctx context.Context, n fs.NodeInfo, info *fs.BlobInfo, len
 	}
 	ctx, cancel := context.WithTimeout(blob.WithOwnCopy(ctx), e.Pool.GetTimeout)
 	defer cancel()
-	got, err := store.Get(ctx, info, 0, length)
-	if err == nil {
-		_, err = got.Verify(info, 0, length)
+	got, err := store.Get(blob.InBackground(blob.WithTrim(ctx)), info, 0, length)
+	if err != nil {
+		e.Pool.RecordFailure(n.ID, err) // or a hung node would delay each blob of a task
+		return false
 	}
+	_, err = got.Verify(info, 0, length)
 	return err == nil
 }

@@ -65,7 +65,7 @@ func writeStatus(w io.Writer, r *statusReport) error {
 	writeBlobs(out, s)
 	writeSnapshotsStatus(out, s)
 	writeDeletions(out, s)
-	writeRelocation(out, s)
+	out.WriteString(nodes.DescribeRepair(s))
 	return output.Printf(w, "%s", out)
 }
 
@@ -118,13 +118,6 @@ func writeNodes(out *strings.Builder, s *fs.Status) {
 			100*n.Load.CPU, 100*n.Load.Memory, n.Load.InFlight, output.Dash(n.Version))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
-}
-
-// writeRelocation describes how the leader moves replicas, if it does.
-func writeRelocation(out *strings.Builder, s *fs.Status) {
-	if r := &s.Relocation; r.Running && r.Copied > 0 {
-		fmt.Fprintf(out, "copying replicas to their places  %s\n", nodes.RelocationLine(r))
-	}
 }
 
 // mountsShown limits the mounts so that the status fits on one screen. "dfs mount ls" lists all of

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfs/internal/admin"
@@ -95,7 +94,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		}
 		r := diagnosis.FromLeader(ctx, c, s).Relocation
 		if r.Running {
-			progress(RelocationLine(&r))
+			progress(relocationLine(&r))
 			continue
 		}
 		plan, err := c.Removal(ctx, id)
@@ -113,6 +112,10 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		if r.Stuck > 0 && r.Began != began { // the examination because of this change has ended
 			line("\n")
 			return fmt.Errorf("%d blobs are still on node %s: %w", plan.Blobs, id, errNoPlace)
+		}
+		if s.Repair.IsPaused(s.Time) {
+			line("\n")
+			return fmt.Errorf("%d blobs are still on node %s: %w", plan.Blobs, id, errPaused)
 		}
 		progress(blobsLeft(plan, s))
 	}
@@ -148,18 +151,8 @@ func unmovable(plan *fs.Removal) error {
 		"and \"dfs node remove --force %[1]s\" removes the node", plan.Node, plan.Last)
 }
 
+var errPaused = errors.New(`the repair is paused. The drain continues when the pause ends; ` +
+	`"dfs repair set --pause 0" ends it now`)
+
 var errNoPlace = errors.New("no other node can take them. Add a node or free space; files in the trash count, too. " +
 	"The cluster then continues by itself. \"dfs node undrain\" takes the command back")
-
-// RelocationLine describes the progress of a relocation.
-func RelocationLine(r *fs.Relocation) string {
-	line := fmt.Sprintf("%s %3.0f%%  %s copied", output.ProgressBar(r.Done), 100*r.Done, humanize.IBytes(r.CopiedBytes))
-	took := time.Since(r.Began.Std())
-	if r.CopiedBytes > 0 {
-		line += fmt.Sprintf("  %s/s", humanize.IBytes(uint64(float64(r.CopiedBytes)/took.Seconds())))
-	}
-	if r.Running && r.Done > 0.01 {
-		line += fmt.Sprintf("  about %s left", time.Duration(float64(took)*(1-r.Done)/r.Done).Round(time.Second))
-	}
-	return line
-}

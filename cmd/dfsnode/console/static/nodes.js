@@ -1,6 +1,6 @@
 // The nodes with their disks, and the forms that drain them.
 import { choice, openForm, post } from './dialog.js'
-import { nodeState, role } from './overview.js'
+import { copying, nodeState, role } from './overview.js'
 import { bar, bytes, count, head, html, icon, notice, percent, plural } from './ui.js'
 
 export function nodes(cluster, account) {
@@ -10,7 +10,7 @@ export function nodes(cluster, account) {
   return html`
     <section>
       ${head('Nodes and disks', 'Before you take a node or a disk out of service, drain it: its file data then moves to the others.')}
-      ${r.Running && r.Copied > 0 && html`<div class="gauge">${bar(r.Done, 'Moving data')}<small><b>${percent(r.Done)}</b> Moving data to its places, ${bytes(r.CopiedBytes)} copied</small></div>`}
+      ${r.Running && r.Copied > 0 && html`<div class="gauge">${bar(r.Done, 'Moving data')}<small><b>${percent(r.Done)}</b> Moving data to its places, ${copying(r)}</small></div>`}
       ${r.Stuck > 0 && notice('warn', `No other node can take ${plural(r.Stuck, 'blob')}`, 'Add a node or free space; the cluster then continues by itself.')}
     </section>
     ${(s.Nodes ?? []).filter((n) => n.Member).map((n) => node(s, n, answers?.find((a) => a.ID === n.ID), account.Operator))}`

@@ -155,6 +155,17 @@ function mounts(s) {
     </section>`
 }
 
+const copiesLeft = ['no copy', 'one copy', 'two copies', 'three or more copies']
+
+// copying says how much the nodes have copied, how fast, and for how long they will go on.
+export function copying(r) {
+  const copied = `${bytes(r.CopiedBytes)} copied`
+  if (!r.BytesPerSecond || !r.LeftBytes) return copied
+  const minutes = Math.ceil(r.LeftBytes / r.BytesPerSecond / 60)
+  const left = minutes < 120 ? plural(minutes, 'minute') : plural(Math.round(minutes / 60), 'hour')
+  return `${copied}, ${bytes(r.BytesPerSecond)}/s, about ${left} left`
+}
+
 // upkeep lists what the cluster does by itself.
 function upkeep({ Status: s, Nodes: answers }) {
   const repaired = sum(answers ?? [], (n) => n.Upkeep.Repaired + n.Upkeep.Healed)
@@ -166,7 +177,9 @@ function upkeep({ Status: s, Nodes: answers }) {
     <section>
       <h2>Work in the background</h2>
       <ul class="tasks">
-        ${r.Running && task('Moving data to its places', `${percent(r.Done)}, ${bytes(r.CopiedBytes)} copied`, r.Done)}
+        ${r.Running && task('Moving data to its places', `${percent(r.Done)}, ${copying(r)}`, r.Done)}
+        ${(r.AtRiskBytes ?? []).map((n, i) => n > 0 && task(`Data with ${copiesLeft[i]} left`, bytes(n)))}
+        ${r.Obstacles?.split('\n').map((why) => task('Waiting', why))}
         ${task('Copies to make', s.Blobs.UnderReplicated ? plural(s.Blobs.UnderReplicated, 'blob') : 'none')}
         ${task('Checking all data for damage', checked.length ? share === 1 ? 'done' : `${percent(share)} of this round` : 'has not begun', share > 0 && share < 1 ? share : undefined)}
         ${task('Repaired since the nodes were started', repaired ? plural(repaired, 'copy').replace('copys', 'copies') : 'nothing')}

@@ -30,7 +30,7 @@ func (a *audit) checkBlobs() error {
 	for past := (fs.BlobID{}); ; {
 		p, more, err := a.loadBlobs(past)
 		if err == nil {
-			err = a.countForBlobs(p)
+			err = errors.Join(a.countForBlobs(p), a.checkReplicaIndex(p))
 		}
 		if err != nil {
 			return err

@@ -49,6 +49,7 @@ type audit struct {
 	nodes    map[fs.NodeID]record.Node
 	storing  uint64 // number of nodes that count for MinReplicas
 	sessions map[fs.SessionID]*record.SessionRecord
+	indexing *record.Indexing // nil: the replica index is not being built
 	tokens   int
 	logins   int
 	revoked  int
@@ -121,7 +122,7 @@ func (a *audit) checkSmallTables() error {
 }
 
 // knownKinds are the kinds of all keys, in order.
-const knownKinds = "!abcdefghijklmnopqrstuvwx"
+const knownKinds = "!abcdefghijklmnopqrstuvwxy"
 
 func (a *audit) checkUnknownKeys() error {
 	from := []byte(record.KeysFrom)
@@ -154,6 +155,11 @@ func (a *audit) global(key, value []byte) error {
 		return record.Decode(value, &record.Expiries{})
 	case record.KeyLastRemoval:
 		return record.Decode(value, &record.LastRemoval{})
+	case record.KeyIndexing:
+		a.indexing = &record.Indexing{}
+		return record.Decode(value, a.indexing)
+	case record.KeyRepair:
+		return record.Decode(value, &record.Repair{})
 	case record.KeySchedule:
 		return record.Decode(value, &record.Schedule{})
 	}

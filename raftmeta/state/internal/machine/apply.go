@@ -104,6 +104,10 @@ func (c *change) applyOther(cmd command.Command, reply *Reply) (err error) {
 		err = c.trees.setQuota(m)
 	case *command.ForgetReplicas:
 		err = c.blobs.forgetReplicas(m)
+	case *command.IndexReplicas:
+		err = c.blobs.indexReplicas(m)
+	case *command.SetRepair:
+		err = c.KV.Set([]byte(record.KeyRepair), record.Encode(&record.Repair{RepairSettings: m.RepairSettings}))
 	case *command.SkipIDs:
 		err = c.skipIDs()
 	case *command.CreateSnapshot:

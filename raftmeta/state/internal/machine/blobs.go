@@ -22,11 +22,12 @@ type blobTable struct {
 // once, at the end of the command, whether the blob is live or garbage.
 type blob struct {
 	record.BlobRecord
-	isNew      bool   // this command registered it
-	wasDead    bool   // it had no live bytes before this command, so no extent can map it
-	wasGarbage bool   // it was garbage before this command
-	wasCoded   uint64 // its CodedBytes before this command
-	covered    bool   // it is new, and has the policy of a file
+	isNew      bool        // this command registered it
+	wasDead    bool        // it had no live bytes before this command, so no extent can map it
+	wasGarbage bool        // it was garbage before this command
+	wasCoded   uint64      // its CodedBytes before this command
+	wasOn      []fs.NodeID // its Replicas before this command
+	covered    bool        // it is new, and has the policy of a file
 	dirty      bool
 	forgotten  bool
 }
@@ -42,6 +43,7 @@ func (c *blobTable) blob(id fs.BlobID) (*blob, error) {
 		return nil, err
 	}
 	b.wasDead, b.wasGarbage, b.wasCoded = b.LiveBytes == 0, !b.Needed(), b.CodedBytes()
+	b.wasOn = slices.Clone(b.Replicas)
 	c.byID[id] = b
 	c.order = append(c.order, b)
 	return b, nil
@@ -201,6 +203,9 @@ func (c *blobTable) storeBlob(b *blob) error {
 				return err
 			}
 		}
+		if err := c.updateIndex(b.ID, b.wasOn, nil); err != nil {
+			return err
+		}
 		return c.KV.Delete(record.BlobKey(record.KeyBlob, b.ID))
 	}
 	if b.InStripe() && b.LiveBytes == 0 {
@@ -213,6 +218,9 @@ func (c *blobTable) storeBlob(b *blob) error {
 		}
 	}
 	if err := c.updateUnderReplicated(b); err != nil {
+		return err
+	}
+	if err := c.updateIndex(b.ID, b.wasOn, b.Replicas); err != nil {
 		return err
 	}
 	return c.KV.Set(record.BlobKey(record.KeyBlob, b.ID), record.Encode(&b.BlobRecord))

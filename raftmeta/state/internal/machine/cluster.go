@@ -65,6 +65,11 @@ func (c *change) raiseLevel(m *command.RaiseLevel) error {
 		c.n.LastSnapshot > 0 {
 		c.raisePolicies() // earlier scans did not look at snapshots
 	}
+	if c.n.Level < record.LevelRepair && m.Level >= record.LevelRepair && c.n.Stats.Blobs > 0 {
+		if err := c.KV.Set([]byte(record.KeyIndexing), record.Encode(&record.Indexing{})); err != nil {
+			return err
+		}
+	}
 	c.n.Level = max(c.n.Level, m.Level)
 	return nil
 }
@@ -167,7 +172,34 @@ func (c *blobTable) forgetReplicas(m *command.ForgetReplicas) error {
 // markListing marks the blobs that list a node as changed. It looks at limit blobs with ids above past,
 // and returns the last of them, or zero if there are no more.
 func (c *blobTable) markListing(node fs.NodeID, past fs.BlobID, limit int) (last fs.BlobID, err error) {
-	var listing []fs.BlobID
+	listing, last, err := c.findListing(node, past, limit)
+	if err != nil {
+		return last, err
+	}
+	for _, id := range listing {
+		b, err := c.blob(id)
+		if err != nil {
+			return last, err
+		}
+		if b == nil {
+			return last, record.Corrupt("the replica index has blob %v, which is not in the blob table", id)
+		}
+		b.dirty = true
+	}
+	return last, nil
+}
+
+func (c *blobTable) findListing(node fs.NodeID, past fs.BlobID, limit int) (listing []fs.BlobID, last fs.BlobID, err error) {
+	indexed, err := record.HasReplicaIndex(c.KV, c.n.Level)
+	if err != nil {
+		return nil, last, err
+	}
+	if indexed {
+		if listing, err = record.IndexedBlobs(c.KV, node, past, limit); len(listing) == limit {
+			last = listing[limit-1]
+		}
+		return listing, last, err
+	}
 	seen := 0
 	err = record.Each(c.KV, record.KeyBlob, record.BlobKey(record.KeyBlob, past), func(key, value []byte) (bool, error) {
 		if seen == limit {
@@ -184,18 +216,8 @@ func (c *blobTable) markListing(node fs.NodeID, past fs.BlobID, limit int) (last
 		}
 		return true, err
 	})
-	if err != nil {
-		return last, err
-	}
-	for _, id := range listing {
-		b, err := c.blob(id)
-		if err != nil {
-			return last, err
-		}
-		b.dirty = true
-	}
 	if seen < limit {
 		last = fs.BlobID{}
 	}
-	return last, nil
+	return listing, last, err
 }

@@ -14,7 +14,7 @@ import (
 // The first byte of a key is its kind. All keys lie in [KeysFrom, KeysTo). A store may have keys of
 // its own outside that range, which Digest and Check ignore.
 const (
-	KeyGlobal          = '!' // !accounting, !config, !counters, !expiries, !lastremoval, !policies, !schedule
+	KeyGlobal          = '!' // !accounting, !config, !counters, and the others below
 	KeyXattr           = 'a' // a<ino><name>
 	KeyBlob            = 'b' // b<session><counter>
 	KeyCookie          = 'c' // c<dir><cookie>
@@ -39,6 +39,7 @@ const (
 	KeySnapshot        = 'v' // v<snapshot>
 	KeyWalk            = 'w' // w<dir>
 	KeyExtent          = 'x' // x<ino><end>
+	KeyReplica         = 'y' // y<length of node><node><session><counter>
 	KeysFrom           = "!"
 	KeysTo             = "{" // after 'z'
 	KeyConfig          = "!config"
@@ -46,6 +47,8 @@ const (
 
 	KeyAccounting  = "!accounting"
 	KeyExpiries    = "!expiries"
+	KeyIndexing    = "!indexing"
+	KeyRepair      = "!repair"
 	KeyLastRemoval = "!lastremoval"
 	KeyPolicies    = "!policies"
 	KeySchedule    = "!schedule"

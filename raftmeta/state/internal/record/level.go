@@ -64,8 +64,11 @@ const (
 	// the file to the quota of its directory, if all its names are under that quota.
 	LevelOverdraft = 12
 
+	// LevelRepair adds the replica index, command.IndexReplicas and command.SetRepair.
+	LevelRepair = 13
+
 	// NewestLevel is the newest feature level that this version of dfs knows.
-	NewestLevel = LevelSuspensions
+	NewestLevel = LevelRepair
 )
 
 // ErrTooOld means that the state, or the log, has a feature level that this version of dfs does not
@@ -111,6 +114,8 @@ func CheckKnown(cmd command.Command, level func() (uint64, error)) error {
 		needs = LevelAccountRemovals
 	case *command.MarkAbsence:
 		needs = LevelAbsences
+	case *command.IndexReplicas, *command.SetRepair:
+		needs = LevelRepair
 	case *command.Suspend:
 		needs = LevelSuspensions
 	case *command.TendTrash, *command.PruneTree:

@@ -27,6 +27,7 @@ type Shape struct {
 	Nodes, Mounts int
 	RoundTrip     time.Duration // added between mounts and nodes
 	LinkMbit      int           // each node and each mount has a link of this rate, in each direction
+	Eager         bool          // lost copies are replaced without the usual delay
 }
 
 // System is a filesystem that Start can run.
@@ -121,7 +122,7 @@ func (c *Cluster) Settle(ctx context.Context) error {
 		busy := false
 		for i, p := range processes {
 			bytes, err := p.received()
-			if err != nil {
+			if err != nil && !c.shape.Eager { // there, a node may have been killed
 				return err
 			}
 			busy = busy || bytes-received[i] > idleBytes

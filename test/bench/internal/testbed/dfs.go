@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"dfs/fs"
@@ -54,6 +55,9 @@ func (d DFS) serve(ctx context.Context, c *Cluster) error {
 		name := fmt.Sprint("n", node)
 		argv := []string{d.program("dfsnode"), d.security(c, name), "--name", name, "--dir", c.path(name),
 			"--listen", address + ":7400", "--http", "off", "--metrics", "off", "--join", d.seeds(c)}
+		if c.shape.Eager {
+			argv = append(argv, "--replace-after", "3s")
+		}
 		if node < founders {
 			argv = append(argv, "--bootstrap-expect", fmt.Sprint(founders))
 		}
@@ -73,7 +77,7 @@ func (d DFS) issueCertificates(c *Cluster) error {
 	if !d.TLS {
 		return nil
 	}
-	commands := [][]string{{"init"}, {"issue", "--role", "mount"}}
+	commands := [][]string{{"init"}, {"issue", "--role", "mount"}, {"issue", "--role", "admin", "--name", "operator"}}
 	for node, address := range c.net.addresses() {
 		commands = append(commands, []string{"issue", "--role", "node", "--name", fmt.Sprint("n", node), "--host", address})
 	}
@@ -87,14 +91,9 @@ func (d DFS) issueCertificates(c *Cluster) error {
 
 // seesAllNodes returns nil if a node knows the leader, and knows that all nodes can store data.
 func (d DFS) seesAllNodes(c *Cluster, node int) error {
-	out, err := output(c.net.onNode(node, d.program("dfs"), "status", "--json", "--addr", c.net.address(node),
-		d.security(c, fmt.Sprint("n", node)))...)
+	status, err := d.status(c, node)
 	if err != nil {
 		return err
-	}
-	var status fs.Status
-	if err := json.Unmarshal([]byte(out), &status); err != nil {
-		return fmt.Errorf("dfs status --json: %w", err)
 	}
 	ready := 0
 	for _, n := range status.Nodes {
@@ -124,4 +123,46 @@ func (DFS) configure(ctx context.Context, c *Cluster) error {
 		return err
 	}
 	return c.remount(ctx, 0)
+}
+
+// ask runs the command dfs on the machine of a node.
+func (d DFS) ask(c *Cluster, node int, args ...string) (string, error) {
+	argv := []string{d.program("dfs"), "--addr", c.net.address(node), d.security(c, "operator")}
+	return output(c.net.onNode(node, append(argv, args...)...)...)
+}
+
+func (d DFS) status(c *Cluster, node int) (s fs.Status, err error) {
+	out, err := d.ask(c, node, "status", "--json")
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &s)
+	}
+	return s, err
+}
+
+func (d DFS) leader(c *Cluster) (int, error) {
+	s, err := d.status(c, 0)
+	node, unknown := strconv.Atoi(strings.TrimPrefix(string(s.Leader), "n"))
+	if err == nil && (unknown != nil || node == c.shape.Nodes-1) {
+		err = fmt.Errorf("the leader is %q", s.Leader)
+	}
+	return node, err
+}
+
+func (d DFS) drain(c *Cluster, node int, on bool) error {
+	args := []string{"node", "undrain"}
+	if on {
+		args = []string{"node", "drain", "--background"}
+	}
+	_, err := d.ask(c, 0, append(args, fmt.Sprint("n", node))...)
+	return err
+}
+
+func (d DFS) copied(c *Cluster, _ int) (func() (uint64, error), error) {
+	return func() (uint64, error) {
+		s, err := d.status(c, 0)
+		if r := &s.Relocation; err != nil || r.Running || r.LeftBytes > 0 {
+			return 0, err
+		}
+		return s.Relocation.CopiedBytes, nil
+	}, nil
 }

@@ -27,10 +27,15 @@ func (MooseFS) Available() error {
 func (MooseFS) ports() []int { return []int{9421, 9422} }
 
 func (m MooseFS) serve(ctx context.Context, c *Cluster) error {
+	options := []string{"EXPORTS_FILENAME = " + c.path("master/exports")}
+	if c.shape.Eager {
+		options = append(options, "REPLICATIONS_DELAY_INIT = 0", "CHUNKS_LOOP_MIN_TIME = 60",
+			"CHUNKS_WRITE_REP_LIMIT = 8", "CHUNKS_READ_REP_LIMIT = 16")
+	}
 	master, err := m.startServer(c, 0, "mfsmaster", "master", map[string]string{
 		"metadata.mfs": "MFSM NEW",
 		"exports":      "* / rw,maproot=0\n",
-	}, "EXPORTS_FILENAME = "+c.path("master/exports"))
+	}, options...)
 	if err != nil {
 		return err
 	}
@@ -99,4 +104,38 @@ func niceLevel() int {
 		return 0
 	}
 	return 20 - priority // as Linux encodes it
+}
+
+func (MooseFS) leader(*Cluster) (int, error) { return 0, nil }
+
+// drain marks the node's disk for removal. MooseFS balances by the usage of the disks, which is the
+// same for all nodes here.
+func (MooseFS) drain(c *Cluster, node int, on bool) error {
+	if !on {
+		return errors.ErrUnsupported
+	}
+	dir := c.path(fmt.Sprint("n", node))
+	return errors.Join(os.WriteFile(dir+"/disks", []byte("*"+dir+"/chunks\n"), 0o644), c.node(node).cmd.Process.Signal(unix.SIGHUP))
+}
+
+// copied waits until the other nodes have three copies of each chunk of the node.
+func (MooseFS) copied(c *Cluster, node int) (func() (uint64, error), error) {
+	lost, err := filepath.Glob(c.path(fmt.Sprint("n", node, "/chunks/*/chunk_*")))
+	return func() (bytes uint64, err error) {
+		all, err := filepath.Glob(c.path("n*/chunks/*/chunk_*"))
+		copies := map[string]int{}
+		for _, path := range all {
+			copies[filepath.Base(path)]++
+		}
+		for _, path := range lost {
+			info, gone := os.Stat(path)
+			if gone != nil || info.Size() < 1<<20 {
+				continue // the probe of configure
+			}
+			if bytes += uint64(info.Size()); copies[info.Name()] <= 3 {
+				return 0, err
+			}
+		}
+		return bytes, err
+	}, err
 }

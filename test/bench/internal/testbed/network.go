@@ -132,20 +132,33 @@ func (n *network) createSwitched() error {
 	for mount := 0; mount < n.shape.Mounts && err == nil; mount++ {
 		err = n.addMachine(bridge, n.mountNamespace(mount), n.address(n.shape.Nodes+mount))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return n.setRate(n.shape.LinkMbit)
 }
 
-// addMachine creates a namespace with a link to the bridge. A token bucket limits only what a device
-// sends, so each end of the link has one.
+// setRate limits all links. A token bucket limits only what a device sends, so each end of a link has one.
+func (n *network) setRate(mbit int) error {
+	bridge := n.created[0]
+	for _, machine := range n.created[1:] {
+		for namespace, device := range map[string]string{machine: "eth0", bridge: strings.TrimPrefix(machine, n.prefix)} {
+			command := fmt.Sprintf("tc -n %s qdisc replace dev %s root tbf rate %dmbit burst 256k latency 50ms", namespace, device, mbit)
+			if _, err := output(strings.Fields(command)...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// addMachine creates a namespace with a link to the bridge.
 func (n *network) addMachine(bridge, namespace, address string) error {
 	port := strings.TrimPrefix(namespace, n.prefix)
-	bucket := fmt.Sprintf("root tbf rate %dmbit burst 256k latency 50ms", n.shape.LinkMbit)
 	return n.addNamespace(namespace,
 		fmt.Sprintf("ip -n %s link add %s up master br0 type veth peer name eth0 netns %s", bridge, port, namespace),
 		fmt.Sprintf("ip -n %s address add %s/24 dev eth0", namespace, address),
-		fmt.Sprintf("ip -n %s link set eth0 up", namespace),
-		fmt.Sprintf("tc -n %s qdisc add dev eth0 %s", namespace, bucket),
-		fmt.Sprintf("tc -n %s qdisc add dev %s %s", bridge, port, bucket))
+		fmt.Sprintf("ip -n %s link set eth0 up", namespace))
 }
 
 // addNamespace creates a namespace, and then runs the commands.

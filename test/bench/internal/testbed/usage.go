@@ -49,10 +49,15 @@ func (c *Cluster) Usage() (u Usage, err error) {
 func (c *Cluster) Received(mount int) (uint64, error) { return c.mountProcess(mount).received() }
 
 func (p *process) received() (uint64, error) {
+	total, err := p.traffic()
+	return total.RxBytes, err
+}
+
+func (p *process) traffic() (procfs.NetDevLine, error) {
 	proc, err := procfs.NewProc(p.cmd.Process.Pid)
 	if err != nil {
-		return 0, p.failure(fmt.Errorf("the process has ended: %w", err))
+		return procfs.NetDevLine{}, p.failure(fmt.Errorf("the process has ended: %w", err))
 	}
 	devices, err := proc.NetDev()
-	return devices.Total().RxBytes, err
+	return devices.Total(), err
 }

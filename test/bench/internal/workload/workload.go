@@ -48,6 +48,8 @@ type Filesystem struct {
 	Unordered bool
 	// Shape describes the network. It matters only if its links are limited.
 	Shape testbed.Shape
+	// Cluster lets a workload take nodes away. It is nil for a filesystem that was mounted already.
+	Cluster *testbed.Cluster
 }
 
 // Options give the sizes of the workloads.

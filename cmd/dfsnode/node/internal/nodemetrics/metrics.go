@@ -4,6 +4,7 @@ package nodemetrics
 
 import (
 	"log/slog"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -105,10 +106,12 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_replicas_unknown", float64(s.Keeper.Unknown),
 		"This node's live replicas that the metadata did not list at the last inspection.")
 	gauge("dfs_relocation_running", flag(s.Status.Relocation.Running),
-		"At the leader: 1 while it looks for replicas that are not in the right places, and moves them.")
+		"At the leader: 1 while the nodes copy, move or remove replicas.")
 	gauge("dfs_relocation_done", s.Status.Relocation.Done, "At the leader: share of that work that is done, 0 to 1.")
 	gauge("dfs_blobs_without_place", float64(s.Status.Relocation.Stuck),
 		"At the leader: blobs with too few replicas, for which no node can take another one.")
+	repairValues(s.Status, gauge)
+	gauge("dfs_scrub_overdue", flag(s.Keeper.ScrubOverdue), "1 while the check of all bytes takes longer than its interval.")
 	gauge("dfs_scrub_done", s.Keeper.ScrubDone,
 		"Share of this node's blobs that the last check of all bytes has reached, 0 to 1.")
 	gauge("dfs_scrub_began_timestamp_seconds", float64(s.Keeper.ScrubBegan.Unix()), "When that check began.")
@@ -118,6 +121,19 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_metadata_full", flag(s.Load.MetaFull),
 		"1 while the disk has no space for more metadata. Then no file can be created or written on any node.")
 	gauge("dfs_disk_read_only", flag(s.Load.ReadOnly), "1 while this node accepts no new blobs.")
+}
+
+func repairValues(s *fs.Status, gauge emitter) {
+	r := &s.Relocation
+	for i, left := range [...]string{"no copy", "one copy", "two copies", "more copies"} {
+		gauge("dfs_at_risk_"+strings.ReplaceAll(left, " ", "_")+"_bytes", float64(r.AtRiskBytes[i]),
+			"At the leader: file data that lacks copies, and has "+left+" left on working nodes.")
+	}
+	gauge("dfs_repair_left_bytes", float64(r.LeftBytes), "At the leader: what the nodes still have to copy.")
+	gauge("dfs_repair_bytes_per_second", float64(r.BytesPerSecond), "At the leader: how fast they copy, over half a minute.")
+	gauge("dfs_repair_left_seconds", r.TimeLeft().Seconds(), "At the leader: estimated time until they are done; 0 if unknown.")
+	gauge("dfs_repair_waiting", flag(r.Obstacles != ""), "At the leader: 1 while some of the work waits; dfs repair says why.")
+	gauge("dfs_repair_paused", flag(s.Repair.IsPaused(s.Time)), "1 while an operator has paused the repair.")
 }
 
 func diskValues(d *fs.DiskStatus, gauge emitter) {

@@ -1,0 +1,111 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"dfs/blob"
+	"dfs/blob/catalog"
+	"dfs/fs"
+	"dfs/raftmeta/state"
+)
+
+// dispatch takes the jobs from the queue for which nodes are free. The caller must carry out and
+// finish the orders, also after an error.
+func (r *Repairer) dispatch() (orders []*order, err error) {
+	for _, n := range r.nodes {
+		n.failing = !r.Pool.CheckHealth(n.NodeInfo) || time.Since(n.failedAt) < retryWorkerAfter
+	}
+	a := assignment{slots: max(r.RepairParallel/2, 1), rank: r.Pool.RankTargets, reserved: map[*member]urgency{}}
+	var seen catalog.Position
+	r.queue.remove(func(j *job) (taken bool) {
+		id := j.unit()
+		if err != nil || !a.mayFit(j) || !r.claim(id) {
+			return false
+		}
+		err = r.Meta.View(func(v state.View, at catalog.Position) error {
+			seen = at
+			return r.reassess(v, j)
+		})
+		if err != nil || !j.canGo() || j.unit() != id || !a.mayFit(j) {
+			r.release(id)
+			return !j.canGo()
+		}
+		if worker := a.add(j); j.balances {
+			r.balancer.move(r.nodes[j.remove[0]], worker, j.blob.Length)
+		}
+		return true
+	})
+	for _, b := range a.batches {
+		orders = append(orders, newOrder(b, r.term, r.labels.Next(blob.RepairSession, seen, r.term)))
+	}
+	return orders, err
+}
+
+// finish frees the nodes of an order that has ended, and counts, repeats or postpones its jobs.
+func (r *Repairer) finish(ctx context.Context, o *order) {
+	o.occupy(-1)
+	for i, j := range o.jobs {
+		r.release(j.unit())
+		j.pass.jobs--
+		switch err := o.errs[i]; {
+		case err == nil:
+			r.succeed(j, o.to)
+		case ctx.Err() == nil:
+			r.fail(j, o.worker, err)
+		}
+	}
+	// An error only leaves the tally out of date, and the next scan reports it.
+	_ = r.Meta.View(func(v state.View, _ catalog.Position) (err error) {
+		for _, j := range o.jobs {
+			err = cmp.Or(err, r.reassess(v, j))
+		}
+		return err
+	})
+	for i, j := range o.jobs {
+		if o.errs[i] != nil && j.canGo() && r.passes[j.pass.list] == j.pass {
+			r.queue.add(j)
+		}
+	}
+}
+
+func (r *Repairer) succeed(j *job, worker fs.NodeID) {
+	j.pass.steps++
+	r.progress.steps++
+	if j.copyTo != nil {
+		r.Counters.Repaired.Add(1)
+		r.progress.count(j.blob.Length)
+		r.Log.Debug("a node has copied a blob", "blob", j.blob.ID.String(), "on", worker, "instead of", j.remove)
+	}
+}
+
+// fail postpones a job, unless another worker should try it.
+func (r *Repairer) fail(j *job, worker *member, err error) {
+	if b, _, unknown := neededBlob(r.Meta, j.blob.ID); unknown == nil && b == nil {
+		return // it was deleted meanwhile
+	}
+	pause := retryBlobAfter
+	if errors.Is(err, errUnconfirmed) {
+		pause = retryWorkerAfter // the worker may not have noticed yet that a node is back
+	} else if errors.Is(err, errWorker) {
+		worker.failedAt, j.tried, pause = time.Now(), append(j.tried, worker), retryWorkerAfter
+		if len(j.tried) < min(workersMax, len(j.workers)) && !j.balances {
+			return
+		}
+	}
+	if len(r.postponed) >= postponedMax {
+		clear(r.postponed)
+	}
+	r.postponed[j.blob.ID] = time.Now().Add(pause)
+	r.progress.failure = fmt.Sprintf("blob %s: %v", j.blob.ID, err)
+	r.warnings.Do(func() {
+		r.Log.Warn("the replicas of a blob are not in the right places, and the repair failed",
+			"blob", j.blob.ID.String(), "err", err)
+	})
+	if j.pass.list.kind == allBlobs {
+		r.survey.failed = true
+	}
+}

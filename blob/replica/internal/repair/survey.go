@@ -1,0 +1,56 @@
+package repair
+
+import (
+	"fmt"
+	"time"
+)
+
+// The pause between two surveys doubles from surveyPauseMin to surveyPauseMax while no step succeeds.
+const (
+	surveyPauseMin = 2 * time.Second
+	surveyPauseMax = 15 * time.Minute
+)
+
+// survey decides when a pass over all blobs is due. Only that pass spreads replicas over zones and
+// balances the nodes. It runs when the nodes or the zones of policies have changed, and when disk usage
+// is uneven, and then again until it finds nothing.
+type survey struct {
+	placed uint64 // Raft index at which policies last changed the zones of blobs
+	key    string // summarizes the inputs of the last survey
+	pause  time.Duration
+	failed bool // a step of the last survey has failed
+}
+
+// endStaleSurvey drops the last survey if its inputs have changed, so that a new one is due.
+func (r *Repairer) endStaleSurvey() {
+	if key := fmt.Sprint(r.nodes.key(), r.survey.placed, r.paused); key != r.survey.key {
+		r.survey.key = key
+		r.endPass(list{kind: allBlobs})
+	}
+}
+
+// beginDueSurvey waits for the other passes, because their steps change what the nodes store.
+func (r *Repairer) beginDueSurvey() {
+	all, s := list{kind: allBlobs}, &r.survey
+	last := r.passes[all]
+	if last != nil && !last.hasEnded() {
+		return
+	}
+	r.nodes.stopBalancing()
+	if r.paused || !r.haveEnded() || last != nil && !s.isDue(last, r.nodes) {
+		return
+	}
+	if last == nil || last.steps > 0 {
+		s.pause = 0
+	}
+	s.pause, s.failed = min(max(2*s.pause, surveyPauseMin), surveyPauseMax), false
+	r.beginPass(all)
+}
+
+func (s *survey) isDue(last *pass, t Topology) bool {
+	age := time.Since(last.began)
+	if last.steps > 0 || s.failed || last.tally != (tally{}) {
+		return age >= max(s.pause, surveyPauseMin) && last.isStale()
+	}
+	return age >= surveyPauseMax && last.isStale() && t.hasUnevenDisks()
+}

@@ -1,0 +1,77 @@
+package work
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+
+	"dfs/blob"
+	"dfs/blob/replica/internal/task"
+	"dfs/fs"
+)
+
+// MovesMax is the largest number of moves in a task. Together they copy at most fs.BlobMax bytes.
+const MovesMax = 64
+
+// moveAll reads one blob after the other. It stages them concurrently, so that they share syncs.
+func moveAll(ctx context.Context, env *task.Env, label blob.Tx, moves []blob.Move) (*blob.TaskResult, error) {
+	if err := checkMoves(moves); err != nil {
+		return nil, err
+	}
+	results, blobs := make([]blob.MoveResult, len(moves)), make([]*blob.Blob, len(moves))
+	for i, m := range moves {
+		if m.Target == "" {
+			continue
+		}
+		var err error
+		blobs[i], err = env.ReadWhole(ctx, "repair.read", &m.Blob, m.InStripe, m.Source)
+		results[i].ReadError = errorText(err)
+	}
+	var staging sync.WaitGroup
+	for i, b := range blobs {
+		if b != nil {
+			staging.Go(func() {
+				err := env.StagePaced(ctx, moves[i].Target, label, b)
+				results[i].Staged, results[i].StageError = err == nil, errorText(err)
+			})
+		}
+	}
+	staging.Wait()
+	for i, m := range moves {
+		results[i].Confirmed = confirm(ctx, env, m, results[i].Staged)
+	}
+	return &blob.TaskResult{Moves: results}, ctx.Err()
+}
+
+func checkMoves(moves []blob.Move) error {
+	bytes := uint64(0)
+	for _, m := range moves {
+		if m.Target != "" {
+			bytes += uint64(m.Blob.Length)
+		}
+	}
+	if len(moves) > MovesMax || bytes > fs.BlobMax {
+		return fmt.Errorf("a task with %d moves and %d bytes: %w", len(moves), bytes, fs.ErrTooLarge)
+	}
+	return nil
+}
+
+// confirm reports whether the blob has the wanted copies without those that are to be removed.
+func confirm(ctx context.Context, env *task.Env, m blob.Move, staged bool) bool {
+	switch {
+	case m.Wanted == 0:
+		return false
+	case m.Target == "":
+		return env.MayRemain(ctx, &m.Blob, m.Remove, m.Wanted)
+	}
+	return staged && env.IsConfirmed(ctx, &m.Blob, m.Remove, m.Wanted-1)
+}
+
+// errorText returns one line of bounded length, or "" for nil.
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return strings.ToValidUTF8(strings.ReplaceAll(fmt.Sprintf("%.500s", err), "\n", "; "), "?")
+}

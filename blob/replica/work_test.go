@@ -1,0 +1,117 @@
+package replica
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"testing"
+
+	"dfs/blob"
+	"dfs/blob/stripe"
+	"dfs/fs"
+	"dfs/raftmeta/command"
+	"dfs/raftmeta/state"
+)
+
+// noData is how the leader sees the other nodes: it may give them tasks, but moves no file data.
+type noData struct {
+	*remote
+	t *testing.T
+}
+
+func (s noData) Get(context.Context, *fs.BlobInfo, uint32, uint32) (*blob.Range, error) {
+	s.t.Errorf("the leader reads from node %s", s.n.id)
+	return nil, errLost
+}
+
+func (s noData) Stage(context.Context, blob.Tx, *blob.Blob) ([]fs.NodeID, error) {
+	s.t.Errorf("the leader writes to node %s", s.n.id)
+	return nil, errLost
+}
+
+func TestLeaderThatStoresNothing_MovesNoFileData(t *testing.T) {
+	w := newWorld(t, "a", "b", "c", "d", "e", "f")
+	defer w.close()
+	leader := w.nodes["a"]
+	leader.load.ReadOnly = true
+	leader.pool.Open = func(n fs.NodeInfo) (blob.Store, error) { return noData{&remote{w.nodes[n.ID]}, t}, nil }
+	w.code = stripe.Code{Data: 2, Parity: 2}
+	w.decide(&command.RaiseLevel{Level: state.NewestLevel})
+	p := written(w, w.newWriter(), 2, "b", "c")[0]
+	for range 4 {
+		w.round()
+	}
+	dead := w.replicas(p.id)[0]
+	w.nodes[dead].down = true
+	leader.keeper.repairer.Round(t.Context())
+	holder := w.nodes[w.replicas(p.id)[0]]
+	if c := leader.keeper.Counts(); c.Repaired != 3 || c.Coded != 2 || holder.id == dead || !holder.intact(p.id) {
+		t.Fatalf("after a repair, coding and a rebuild: %+v; the blob is on %s", c, holder.id)
+	}
+
+	stored := &state.BlobRecord{BlobInfo: w.table()[0].BlobInfo, Stripe: w.table()[0].Stripe}
+	parts := []state.MappedExtent{{Ino: 7, Extent: fs.Extent{Off: 1, Len: 2, Blob: p.id, BlobOff: 3}, Stored: stored},
+		{Ino: 8, Extent: fs.Extent{Len: 1, Data: []byte{9}}}}
+	holder.keeper.env.Repack = func(_ context.Context, got []state.MappedExtent) (uint64, error) {
+		if !reflect.DeepEqual(got, parts) {
+			t.Errorf("the node is to compact %+v", got)
+		}
+		return 2, errLost
+	}
+	if used, err := leader.keeper.Repack(t.Context(), parts); used != 2 || err == nil {
+		t.Errorf("compaction with a failed part: %d bytes, %v", used, err)
+	}
+}
+
+func TestRepair_CopiesToANodeOfAnOlderVersion(t *testing.T) {
+	w := newWorld(t, "a", "b", "c")
+	defer w.close()
+	w.nodes["c"].old = true
+	p := written(w, w.newWriter(), 1, "a", "b")[0]
+	if w.nodes["a"].keeper.repairer.Round(t.Context()); len(w.replicas(p.id)) != 3 || !w.nodes["c"].intact(p.id) {
+		t.Errorf("the blob is on %v", w.replicas(p.id))
+	}
+}
+
+func TestTask_IsDoneOnlyForThePresentLeaderAndForMembers(t *testing.T) {
+	for name, change := range map[string]func(*blob.Task){
+		"":                    func(*blob.Task) {},
+		"an earlier term":     func(t *blob.Task) { t.Term-- },
+		"a stranger":          func(t *blob.Task) { t.Moves[0].Target = "stranger" },
+		"a mount's label":     func(t *blob.Task) { t.Label.ID.Session = 1 },
+		"no blob":             func(t *blob.Task) { t.Moves[0].Blob = fs.BlobInfo{} },
+		"too many bytes":      func(t *blob.Task) { t.Moves[0].Blob.Length = 1 << 31 },
+		"an empty encoding":   func(t *blob.Task) { t.Encoding = []blob.Shard{{}} },
+		"the wrong checksums": func(t *blob.Task) { t.Moves[0].Blob.Sum++ },
+	} {
+		w := newWorld(t, "a", "b", "c")
+		w.lead("a")
+		p := written(w, w.newWriter(), 1, "a", "b")[0]
+		task := &blob.Task{Term: w.term, Label: blob.Tx{ID: fs.TxID{Session: blob.RepairSession, Seq: 1}},
+			Moves: []blob.Move{{Blob: w.table()[0].BlobInfo, Target: "c"}}}
+		change(task)
+		result, err := w.nodes["c"].keeper.Do(t.Context(), task)
+		if voted, want := err == nil && result.Moves[0].Staged, name == ""; voted != want || w.nodes["c"].has(p.id) != want {
+			t.Errorf("a task with %q: %v, %v", name, result, err)
+		}
+		w.close()
+	}
+}
+
+// b gives up its replica after the worker has seen it. So c's replica is still needed.
+func TestDrain_RemovesNoReplicaOfABlobThatHasChangedDuringItsTask(t *testing.T) {
+	w := newWorld(t, "a", "b", "c", "d")
+	defer w.close()
+	p := written(w, w.newWriter(), 1, "a", "b", "c")[0]
+	w.nodes["c"].drains, w.nodes["b"].load.ReadOnly = true, true
+	w.at = func(step string) error {
+		if step == "keeper.task.send.after" {
+			return w.nodes["b"].GiveUpReplicas(t.Context(), []fs.BlobID{p.id})
+		}
+		return nil
+	}
+	w.nodes["a"].keeper.repairer.Round(t.Context())
+	if got := w.replicas(p.id); !slices.Equal(got, []fs.NodeID{"a", "c", "d"}) {
+		t.Errorf("the blob is on %v", got)
+	}
+}

@@ -1,0 +1,173 @@
+package nodes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/diagnosis"
+	"dfs/fs"
+	"dfs/raftmeta/metarpc"
+	"dfs/raftmeta/state"
+)
+
+const repairLong = `Shows how much file data lacks copies, how fast the nodes copy it, when they will be done, and why
+any of the work waits.`
+
+const repairSetLong = `Changes how the nodes copy file data in the background: for repairs, drains, balancing, erasure coding
+and compaction. By default they use what is idle, and give way to reads and writes.
+
+All nodes follow within seconds. The settings survive restarts. A pause also stops the repair of last
+copies, and ends by itself.`
+
+// RepairCommand returns the command "dfs repair".
+func RepairCommand(a *admin.Options) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "repair",
+		Short: "Show, limit or pause the copying of file data between nodes",
+		Long:  repairLong,
+		Args:  cli.NoArgs,
+		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			s, err := leaderStatus(ctx, c)
+			if err != nil {
+				return err
+			}
+			work := cmp.Or(describeWork(&s.Relocation), "no data is at risk, and nothing is being copied\n")
+			return output.Printf(cmd.OutOrStdout(), "%s%s", work, describeSettings(s))
+		}),
+	}
+	cmd.AddCommand(repairSetCommand(a))
+	return cmd
+}
+
+func repairSetCommand(a *admin.Options) *cobra.Command {
+	var limit, pause string
+	cmd := &cobra.Command{
+		Use:     "set",
+		Short:   "Limit the rate of each node, or pause the work",
+		Long:    repairSetLong,
+		Example: "  dfs repair set --limit 50MiB\n  dfs repair set --pause 2h\n  dfs repair set --limit none --pause 0",
+		Args:    cli.NoArgs,
+		PreRunE: func(*cobra.Command, []string) error { return changeSettings(&fs.Status{}, limit, pause) },
+		RunE: a.Run(func(ctx context.Context, cmd *cobra.Command, c *metarpc.Client, _ []string) error {
+			s, err := leaderStatus(ctx, c)
+			if err != nil {
+				return err
+			}
+			if s.Level < state.LevelRepair {
+				return fmt.Errorf("this needs feature level %d, and the cluster has level %d: upgrade all nodes first",
+					state.LevelRepair, s.Level)
+			}
+			if err := changeSettings(s, limit, pause); err != nil {
+				return err
+			}
+			if err := c.SetRepair(ctx, s.Repair); err != nil {
+				return err
+			}
+			return output.Printf(cmd.OutOrStdout(), "%s", describeSettings(s))
+		}),
+	}
+	cmd.Flags().StringVar(&limit, "limit", "", "`bytes` per second that each node may send, and receive: at least 1MiB, or none")
+	cmd.Flags().StringVar(&pause, "pause", "", "begin no work for this `duration`, at most 30 days; 0 ends a pause")
+	return cmd
+}
+
+// leaderStatus fails if the leader does not answer. Only the leader knows of the repair.
+func leaderStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
+	s, err := diagnosis.CurrentStatus(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if s = diagnosis.FromLeader(ctx, c, s); s.Node != s.Leader || !s.Quorum {
+		return nil, fmt.Errorf(`no leader answers; see "dfs doctor": %w`, fs.ErrUnavailable)
+	}
+	return s, nil
+}
+
+const pauseMax = 30 * 24 * time.Hour
+
+// changeSettings applies the flags to s.Repair. A pause counts from s.Time, because the clock of this
+// machine may be wrong.
+func changeSettings(s *fs.Status, limit, pause string) error {
+	if limit == "" && pause == "" {
+		return fmt.Errorf("%w: give --limit, --pause or both", config.ErrUsage)
+	}
+	if limit != "" {
+		var bytes config.Bytes
+		if !strings.EqualFold(limit, "none") {
+			if err := bytes.Set(strings.TrimSuffix(limit, "/s")); err != nil || bytes < fs.RepairRateMin {
+				return fmt.Errorf("%w: --limit %q: want at least 1MiB, such as 50MiB, or none", config.ErrUsage, limit)
+			}
+		}
+		s.Repair.BytesPerSecond = uint64(bytes)
+	}
+	if pause != "" {
+		d, err := config.ParseDuration(pause)
+		if err != nil || d < 0 || d > pauseMax {
+			return fmt.Errorf("%w: --pause %q: want a duration of at most 30 days, such as 2h, or 0", config.ErrUsage, pause)
+		}
+		if s.Repair.PausedUntil = 0; d > 0 {
+			s.Repair.PausedUntil = fs.TimeOf(s.Time.Std().Add(d))
+		}
+	}
+	return nil
+}
+
+// DescribeRepair returns lines about the repair, or "" if there is no work and no limit.
+func DescribeRepair(s *fs.Status) string {
+	text := describeWork(&s.Relocation)
+	if s.Repair.BytesPerSecond > 0 || s.Repair.IsPaused(s.Time) {
+		text += describeSettings(s)
+	}
+	return text
+}
+
+func describeWork(r *fs.Relocation) (text string) {
+	var risks []string
+	for i, left := range [...]string{"NO COPY", "ONE COPY", "two copies", "three or more copies"} {
+		if r.AtRiskBytes[i] > 0 {
+			risks = append(risks, fmt.Sprintf("%s with %s left", humanize.IBytes(r.AtRiskBytes[i]), left))
+		}
+	}
+	if risks != nil {
+		text += "at risk: " + strings.Join(risks, ", ") + "\n"
+	}
+	if r.Running && (r.Copied > 0 || r.LeftBytes > 0) {
+		text += "copying replicas to their places  " + relocationLine(r) + "\n"
+	}
+	for line := range strings.Lines(r.Obstacles) {
+		text += "waiting: " + strings.TrimSpace(line) + "\n"
+	}
+	return text
+}
+
+func describeSettings(s *fs.Status) string {
+	text := "repair limit: none; nodes use what users leave idle"
+	if limit := s.Repair.BytesPerSecond; limit > 0 {
+		text = fmt.Sprintf("repair limit: %s/s for each node", humanize.IBytes(limit))
+	}
+	if s.Repair.IsPaused(s.Time) {
+		text += "; PAUSED until " + s.Repair.PausedUntil.Std().Local().Format(time.DateTime)
+	}
+	return text + "\n"
+}
+
+func relocationLine(r *fs.Relocation) string {
+	line := fmt.Sprintf("%s %3.0f%%  %s copied", output.ProgressBar(r.Done), 100*r.Done, humanize.IBytes(r.CopiedBytes))
+	if r.BytesPerSecond > 0 {
+		line += fmt.Sprintf("  %s/s", humanize.IBytes(r.BytesPerSecond))
+	}
+	if left := r.TimeLeft(); left > 0 {
+		line += fmt.Sprintf("  about %s left", left)
+	}
+	return line
+}
