@@ -158,8 +158,9 @@ type Reservation struct {
 	// Tree is the quota tree that pays; 0 if there is none. The reservation is good for all
 	// additions of the same UID, GID and Tree.
 	Tree Ino
-	// Counting says that a quota scan may change who pays. Then the reservation is good for this
-	// inode only, and the leader must decide what is created, linked or moved here.
+	// Counting says that who pays may change: by a quota scan, or because the file has a name in another
+	// tree. Then the reservation is good for this inode only, and the leader must decide what is
+	// created, linked or moved here.
 	Counting bool
 	// Millis is how long the reservation lasts, milliseconds, counted from the moment of the
 	// request.

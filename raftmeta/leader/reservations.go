@@ -49,12 +49,13 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 		return fs.Reservation{}, errNoLogSpace(*full)
 	}
 	barrier := rs.l.barrierNumber() != 0
-	tree, counting, err := rs.payers(ctx, e.Session, add)
+	p, err := rs.payers(ctx, e.Session, add)
 	if err != nil {
 		return fs.Reservation{}, err
 	}
 	want := add.Usage
-	if counting = counting || barrier; counting {
+	counting := p.counting || barrier
+	if counting {
 		want.Inodes = 0
 	}
 	r, list, err := rs.grantWithDeleted(ctx, s.ID, add, want, back)
@@ -62,7 +63,7 @@ func (rs reserver) reserve(ctx context.Context, s fs.Session, add *fs.Addition, 
 		rs.l.reservations.Drop(s.ID)
 		return fs.Reservation{}, gone
 	}
-	r.Tree, r.Counting = tree, counting
+	r.Tree, r.Counting = p.tree, counting || p.elsewhere
 	if err == nil && (r.Bytes < want.Bytes || r.Inodes < want.Inodes) {
 		err = rs.takeFromAway(s.ID, list, want, r.Wait)
 	}
@@ -233,9 +234,15 @@ func (t *sessionTable) ids() []fs.SessionID {
 	return slices.Collect(maps.Keys(t.sessions))
 }
 
-// payers returns the quota tree that an addition belongs to. counting says that the quota scan may
-// change that. ErrAccess: the session may not see the inode.
-func (rs reserver) payers(ctx context.Context, s fs.Session, add *fs.Addition) (tree fs.Ino, counting bool, err error) {
+// payingTree is the quota tree that an addition belongs to.
+type payingTree struct {
+	tree      fs.Ino
+	counting  bool // the quota scan may change it
+	elsewhere bool // a link or rename may change it
+}
+
+// payers returns the tree of an addition. ErrAccess: the session may not see the inode.
+func (rs reserver) payers(ctx context.Context, s fs.Session, add *fs.Addition) (p payingTree, err error) {
 	err = rs.l.read(ctx, func(snap *readView) error {
 		if s.HidesFiles() {
 			record, err := snap.session(s)
@@ -246,12 +253,15 @@ func (rs reserver) payers(ctx context.Context, s fs.Session, add *fs.Addition) (
 				return err
 			}
 		}
-		if tree, _, err = snap.PayersOfAddition(add); err == nil {
-			counting, err = snap.PayersMayChange(add.Ino)
+		if p.tree, _, err = snap.PayersOfAddition(add); err == nil {
+			p.counting, err = snap.PayersMayChange(add.Ino)
+		}
+		if err == nil {
+			p.elsewhere, err = snap.HasNameElsewhere(add.Ino)
 		}
 		return err
 	})
-	return tree, counting, err
+	return p, err
 }
 
 // recentBlobs counts the bytes of the blobs that were committed in the last seconds. The free space

@@ -37,6 +37,28 @@ func (v View) PayersMayChange(ino fs.Ino) (bool, error) {
 	return v.Within(ino, a.Walking)
 }
 
+// HasNameElsewhere reports whether a file may have a name outside of the tree that it is charged to,
+// because a quota was set between its hard links. The next link or rename may then change its tree.
+func (v View) HasNameElsewhere(ino fs.Ino) (bool, error) {
+	const dirsMax = 16 // that are looked at
+	i, err := v.inode(ino)
+	if err != nil || i.IsDir() || i.Nlink == 0 || !i.Counted {
+		return false, err
+	}
+	dirs := []fs.Ino{i.ParentDir}
+	if i.Nlink > 1 {
+		if dirs, err = record.ReadParents(v.r, ino, dirsMax); err != nil {
+			return false, err
+		}
+	}
+	for _, parent := range dirs {
+		if dir, err := record.ReadInode(v.r, parent); err != nil || dir == nil || dir.Tree != i.Tree {
+			return err == nil, err
+		}
+	}
+	return len(dirs) == dirsMax, nil
+}
+
 // HasLimits reports whether any account has a limit.
 func (v clusterView) HasLimits() (bool, error) {
 	var a record.Accounting
