@@ -39,6 +39,8 @@ type Relocation struct {
 
 	// The fields below are zero from leaders of older versions.
 
+	// Counted says that the leader has counted all blobs at risk since the nodes last changed.
+	Counted bool
 	// AtRiskBytes has the blobs that lack copies on working nodes, by the copies that they have left:
 	// none, one, two, and more. A lost blob of a stripe has one more than the stripe has spare blobs.
 	AtRiskBytes    [4]uint64

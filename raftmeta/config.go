@@ -86,6 +86,7 @@ type Config struct {
 type Observer struct {
 	Synced    func(time.Duration) // of a write to the log, with its fsync
 	Committed func(time.Duration) // from proposing a log entry on this node until it is committed and applied here
+	Decided   func()              // this node has applied a transaction of a session
 }
 
 func (o *Observer) committed(d time.Duration) {

@@ -34,10 +34,11 @@ type Decision struct {
 // decisions are the transactions decided last: a queue for the local blob store, and a list for
 // operators.
 type decisions struct {
-	self   fs.NodeID
-	staged func() []fs.TxStatus // see Config.Staged
-	queue  chan Decision
-	missed atomic.Bool
+	self    fs.NodeID
+	staged  func() []fs.TxStatus // see Config.Staged
+	decided func()               // see Observer.Decided
+	queue   chan Decision
+	missed  atomic.Bool
 
 	mu   sync.Mutex
 	ring []fs.TxStatus // when it is full, the oldest is at next
@@ -58,7 +59,9 @@ func (d *decisions) onDecided(index uint64, cmd command.Command, reply *state.Re
 	// partial: the other commands change nothing about the blobs that this node stores
 	switch m := cmd.(type) {
 	case *command.Tx:
-		d.add(index, m, reply)
+		if d.add(index, m, reply); d.decided != nil {
+			d.decided()
+		}
 	case *command.SetReplicas:
 		d.onReplicasSet(index, []command.SetReplicas{*m}, reply)
 	case *command.MakeStripe:

@@ -120,7 +120,8 @@ func newNode(cfg Config) *Node {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.proposer = newProposer(n)
 	n.divergence = &divergence{n: n, verdicts: make(chan storage.Checkpoint, 1)}
-	n.decisions = &decisions{self: cfg.ID, staged: cfg.Staged, queue: make(chan Decision, decisionsQueued)}
+	n.decisions = &decisions{self: cfg.ID, staged: cfg.Staged, decided: cfg.Observer.Decided,
+		queue: make(chan Decision, decisionsQueued)}
 	return n
 }
 

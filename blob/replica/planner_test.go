@@ -26,6 +26,7 @@ type fleet struct {
 	counts         sync.Mutex
 	sent, received map[fs.NodeID]int
 	copied         []fs.BlobID // in the order of their tasks
+	cutOff         fs.NodeID   // reaches no other node
 	onTask         func()      // may be nil
 }
 
@@ -74,6 +75,9 @@ func (w watched) Do(ctx context.Context, t *blob.Task) (*blob.TaskResult, error)
 	for _, m := range t.Moves {
 		replicas := m.Blob.Replicas
 		r := blob.MoveResult{Staged: m.Target != "" && f.working(replicas) > 0}
+		if m.Target != "" && (m.Target == f.cutOff || !r.Staged) {
+			r.Staged, r.ReadError = false, "no source responds"
+		}
 		left := f.working(replicas) - f.working(m.Remove)
 		r.Confirmed = left >= m.Wanted || r.Staged && left+1 >= m.Wanted
 		result.Moves = append(result.Moves, r)
@@ -292,6 +296,49 @@ func TestPlanner_ReadsOnlyTheBlobsOfADeadNode_AndSaysWhyTheyWait(t *testing.T) {
 		}
 		if p := k.Relocation(); p.Copied != 40 || p.Done != 1 || p.Obstacles != "" {
 			t.Errorf("after the pause: %+v", p)
+		}
+	})
+}
+
+func TestPlanner_WorksAroundANodeThatReachesNoSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 4, 1)
+		f.register(20, fixedOn("n0", "n1"))
+		f.cutOff = "n3"
+		if f.rounds(1); f.keeper().Counts().Repaired != 20 {
+			t.Errorf("%+v", f.keeper().Relocation())
+		}
+	})
+}
+
+func TestPlanner_RemovesSurplusReplicasEvenly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 4, 1)
+		f.register(40, fixedOn(f.ids...))
+		f.rounds(1)
+		for _, id := range f.ids {
+			if list, err := state.NewView(f.truth).BlobsOn(id, fs.BlobID{}, 100); err != nil || len(list) != 30 {
+				t.Errorf("node %s keeps %d blobs: %v", id, len(list), err)
+			}
+		}
+	})
+}
+
+// n0 is alone in its zone, so it must keep all blobs. The new node n5 is down at first.
+func TestPlanner_FillsANodeThatReturnsToTheLargerZone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t, 6, 1)
+		f.keeper().env.ReplaceAfter = time.Hour
+		f.register(100, fixedOn("n0", "n1", "n2"))
+		f.register(100, fixedOn("n0", "n3", "n4"))
+		for id, blobs := range map[fs.NodeID]uint64{"n0": 200, "n1": 100, "n2": 100, "n3": 100, "n4": 100, "n5": 0} {
+			f.nodes[id].load = fs.Load{DiskTotalBytes: 1 << 40, DiskFreeBytes: 1<<40 - blobs*fs.BlobMax}
+		}
+		f.nodes["n0"].zone, f.nodes["n5"].down = "alone", true
+		f.rounds(3)
+		f.nodes["n5"].down = false
+		if f.rounds(3); f.received["n5"] != 80 || len(f.copied) != 80 {
+			t.Errorf("the nodes have received %v", f.received)
 		}
 	})
 }

@@ -89,6 +89,8 @@ func commands() []Command {
 		&TendTrash{Clock: 1, Purge: []TrashedName{{Dir: 2, Cookie: 3}}, Early: true, Emptied: Emptying{Dir: 4, End: 5}},
 		&PruneTree{Top: 1, Names: []fs.Name{{Dir: 2, Name: "a"}}},
 		&Suspend{Session: 1, Epoch: 2, Mark: 3, Locked: 4},
+		&IndexReplicas{Blobs: 1},
+		&SetRepair{fs.RepairSettings{BytesPerSecond: 1, PausedUntil: 2}},
 	}
 }
 

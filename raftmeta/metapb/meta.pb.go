@@ -5488,6 +5488,7 @@ type Relocation struct {
 	LeftBytes      uint64                 `protobuf:"varint,8,opt,name=left_bytes,json=leftBytes,proto3" json:"left_bytes,omitempty"`
 	BytesPerSecond uint64                 `protobuf:"varint,9,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	Obstacles      string                 `protobuf:"bytes,10,opt,name=obstacles,proto3" json:"obstacles,omitempty"`
+	Counted        bool                   `protobuf:"varint,11,opt,name=counted,proto3" json:"counted,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5590,6 +5591,13 @@ func (x *Relocation) GetObstacles() string {
 		return x.Obstacles
 	}
 	return ""
+}
+
+func (x *Relocation) GetCounted() bool {
+	if x != nil {
+		return x.Counted
+	}
+	return false
 }
 
 type RepairSettings struct {
@@ -9087,7 +9095,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tread_only\x18\t \x01(\bR\breadOnly\"?\n" +
 	"\x11ChangeDiskRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
-	"\x06change\x18\x02 \x01(\tR\x06change\"\xac\x02\n" +
+	"\x06change\x18\x02 \x01(\tR\x06change\"\xc6\x02\n" +
 	"\n" +
 	"Relocation\x12\x18\n" +
 	"\arunning\x18\x01 \x01(\bR\arunning\x12\x12\n" +
@@ -9101,7 +9109,8 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"left_bytes\x18\b \x01(\x04R\tleftBytes\x12(\n" +
 	"\x10bytes_per_second\x18\t \x01(\x04R\x0ebytesPerSecond\x12\x1c\n" +
 	"\tobstacles\x18\n" +
-	" \x01(\tR\tobstacles\"]\n" +
+	" \x01(\tR\tobstacles\x12\x18\n" +
+	"\acounted\x18\v \x01(\bR\acounted\"]\n" +
 	"\x0eRepairSettings\x12(\n" +
 	"\x10bytes_per_second\x18\x01 \x01(\x04R\x0ebytesPerSecond\x12!\n" +
 	"\fpaused_until\x18\x02 \x01(\x10R\vpausedUntil\"\xb7\x02\n" +

@@ -393,6 +393,10 @@ func fillValue(v reflect.Value, n *uint64) {
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		fillValue(v.Elem(), n)
+	case reflect.Array:
+		for i := range v.Len() {
+			fillValue(v.Index(i), n)
+		}
 	case reflect.Struct:
 		for i := range v.NumField() {
 			fillValue(v.Field(i), n)

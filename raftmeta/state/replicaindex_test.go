@@ -1,8 +1,9 @@
 package state_test
 
 import (
-	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"dfs/fs"
@@ -48,7 +49,7 @@ func TestReplicaIndex_IsBuiltWhileBlobsChange(t *testing.T) {
 			return kv.Set(record.ReplicaKey("n1", ids[5]), record.Encode(&record.Empty{}))
 		},
 	} {
-		if kv := c.kv.Clone(); state.Check(kv) != nil || damage(kv) != nil || !errors.Is(state.Check(kv), fs.ErrCorrupt) {
+		if kv := c.kv.Clone(); state.Check(kv) != nil || damage(kv) != nil || !strings.Contains(fmt.Sprint(state.Check(kv)), "the index has") {
 			t.Errorf("the check of a damaged index: %v", state.Check(kv))
 		}
 	}

@@ -87,10 +87,8 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 		Transport: n.raft, Trash: true, Backlog: n.backlog,
 		Gossip: n.peers.Members, Details: n.details, Staged: n.staged,
 		Observer: raftmeta.Observer{
-			Synced: func(d time.Duration) {
-				n.metrics.Sync.Observe(d.Seconds())
-				n.keeper.served(0, false) // users wait for the log of a follower, too
-			},
+			Synced:    func(d time.Duration) { n.metrics.Sync.Observe(d.Seconds()) },
+			Decided:   func() { n.keeper.served(0, false) }, // users wait for the log of a follower, too
 			Committed: func(d time.Duration) { n.metrics.Commit.Observe(d.Seconds()) },
 		},
 		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach,

@@ -159,10 +159,8 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 	heals.SetLimit(in.RepairParallel)
 	for _, d := range found {
 		heals.Go(func() error {
-			if deep == nil { // a pause holds up the refill of a disk, but not the heal of single copies
-				_ = in.Pacer.AwaitResume(ctx) // ctx is checked next
-			}
-			if ctx.Err() == nil && !in.healOrLog(ctx, d.id, d.fault, level) {
+			paused := deep == nil && in.Pacer.IsPaused() // damage that a scrub or a reader finds is healed anyway
+			if paused || ctx.Err() == nil && !in.healOrLog(ctx, d.id, d.fault, level) {
 				failed.Add(1)
 			}
 			return ctx.Err()

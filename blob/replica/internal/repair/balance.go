@@ -30,8 +30,8 @@ type space struct {
 }
 
 // plan sets the excess of the nodes that are to be balanced, and reports whether there are any.
-func (b *balancer) plan(t Topology, stored map[fs.NodeID]int64, replicas int) (uneven bool) {
-	groups, byZone := map[string][]*member{}, t.zones() == replicas // then no replica can leave its zone
+func (b *balancer) plan(t Topology, stored map[fs.NodeID]int64, byZone bool) (uneven bool) {
+	groups := map[string][]*member{}
 	for _, n := range t {
 		if n.isLeaving() || n.Load.DiskTotalBytes == 0 {
 			continue
@@ -97,13 +97,16 @@ func (t Topology) deficit() (bytes int64) {
 	return bytes
 }
 
+func (n *member) freeShare() float64 {
+	return float64(n.Load.DiskFreeBytes) / float64(max(n.Load.DiskTotalBytes, 1))
+}
+
 // hasUnevenDisks reports whether the disk usage of two nodes differs by more than balanceGap.
 func (t Topology) hasUnevenDisks() bool {
 	least, most := 1.0, 0.0
 	for _, n := range t {
 		if !n.isLeaving() && n.Load.DiskTotalBytes > 0 {
-			free := float64(n.Load.DiskFreeBytes) / float64(n.Load.DiskTotalBytes)
-			least, most = min(least, free), max(most, free)
+			least, most = min(least, n.freeShare()), max(most, n.freeShare())
 		}
 	}
 	return most-least > balanceGap

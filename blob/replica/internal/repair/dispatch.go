@@ -13,11 +13,14 @@ import (
 	"dfs/raftmeta/state"
 )
 
+// failuresMax is how many batches in a row a worker may fail before others are preferred for a while.
+const failuresMax = 3
+
 // dispatch takes the jobs from the queue for which nodes are free. The caller must carry out and
 // finish the orders, also after an error.
 func (r *Repairer) dispatch() (orders []*order, err error) {
 	for _, n := range r.nodes {
-		n.failing = !r.Pool.CheckHealth(n.NodeInfo) || time.Since(n.failedAt) < retryWorkerAfter
+		n.failing = !r.Pool.CheckHealth(n.NodeInfo) || n.failures >= failuresMax && time.Since(n.failedAt) < retryWorkerAfter
 	}
 	a := assignment{slots: max(r.RepairParallel/2, 1), rank: r.Pool.RankTargets, reserved: map[*member]urgency{}}
 	var seen catalog.Position
@@ -48,6 +51,11 @@ func (r *Repairer) dispatch() (orders []*order, err error) {
 // finish frees the nodes of an order that has ended, and counts, repeats or postpones its jobs.
 func (r *Repairer) finish(ctx context.Context, o *order) {
 	o.occupy(-1)
+	if w := o.worker; errors.Is(errors.Join(o.errs...), errWorker) {
+		w.failures, w.failedAt = w.failures+1, time.Now()
+	} else {
+		w.failures = 0
+	}
 	for i, j := range o.jobs {
 		r.release(j.unit())
 		j.pass.jobs--
@@ -87,25 +95,18 @@ func (r *Repairer) fail(j *job, worker *member, err error) {
 	if b, _, unknown := neededBlob(r.Meta, j.blob.ID); unknown == nil && b == nil {
 		return // it was deleted meanwhile
 	}
-	pause := retryBlobAfter
-	if errors.Is(err, errUnconfirmed) {
-		pause = retryWorkerAfter // the worker may not have noticed yet that a node is back
-	} else if errors.Is(err, errWorker) {
-		worker.failedAt, j.tried, pause = time.Now(), append(j.tried, worker), retryWorkerAfter
-		if len(j.tried) < min(workersMax, len(j.workers)) && !j.balances {
+	if errors.Is(err, errWorker) || errors.Is(err, errRead) && j.urgency != unreadable {
+		if j.tried = append(j.tried, worker); len(j.tried) < min(workersMax, len(j.workers)) && !j.balances {
 			return
 		}
 	}
-	if len(r.postponed) >= postponedMax {
-		clear(r.postponed)
-	}
-	r.postponed[j.blob.ID] = time.Now().Add(pause)
+	r.postponed.add(&j.need, err)
 	r.progress.failure = fmt.Sprintf("blob %s: %v", j.blob.ID, err)
 	r.warnings.Do(func() {
 		r.Log.Warn("the replicas of a blob are not in the right places, and the repair failed",
 			"blob", j.blob.ID.String(), "err", err)
 	})
 	if j.pass.list.kind == allBlobs {
-		r.survey.failed = true
+		r.survey.again = true
 	}
 }

@@ -94,23 +94,31 @@ func newPass(l list) *pass {
 	return &pass{list: l, began: time.Now(), first: new(fs.BlobID), stored: map[fs.NodeID]int64{}}
 }
 
+// shown returns the best tally that there is.
+func (p *pass) shown() tally {
+	if p.first != nil && p.earlier != (tally{}) {
+		return p.earlier
+	}
+	return p.tally
+}
+
 func (p *pass) hasWork() bool { return p.jobs > 0 || p.resume != [urgencies]*fs.BlobID{} }
 
 func (p *pass) hasEnded() bool { return p.first == nil && !p.hasWork() }
 
 // isStale reports whether the next pass over a list is due. A long list for which nothing can be done
-// takes about 2 % of a processor.
+// takes 2 to 10 % of a processor.
 func (p *pass) isStale() bool {
 	age, cost := time.Since(p.began), max(p.reading-freeScan, 0)
 	switch {
 	case p.first != nil:
 		return false
 	case p.hasWork():
-		return age >= max(recountAfter, 50*cost)
+		return age >= max(recountAfter, 10*cost)
 	case p.steps > 0:
 		return age >= 4*cost
 	}
-	return age >= 50*cost
+	return age >= min(50*cost, max(recountAfter, 10*cost))
 }
 
 // advance reads the next page of a pass. It returns false if there is none, or no room for its blobs.
@@ -147,8 +155,8 @@ func (r *Repairer) count(p *pass) (err error) {
 		}
 	})
 	p.reading += time.Since(began)
-	if p.first == nil && p.list.kind == allBlobs && r.balancer.plan(r.nodes, p.stored, r.Pool.Replicas) {
-		p.resume[unbalanced] = new(fs.BlobID)
+	if p.first == nil && p.list.kind == allBlobs && r.balancer.plan(r.nodes, p.stored, r.survey.byZone) {
+		p.resume[unbalanced], r.survey.uneven = new(fs.BlobID), true
 	}
 	return err
 }
@@ -188,7 +196,7 @@ func (r *Repairer) needIn(v state.View, p *pass, b *state.BlobRecord) (need, err
 	if n.balances && p.list.kind != allBlobs {
 		n.workers = nil
 	}
-	n.postponed = n.isStep() && time.Now().Before(r.postponed[b.ID])
+	n.postponed = n.isStep() && r.postponed.has(&n)
 	return n, err
 }
 

@@ -48,6 +48,7 @@ func (t *tally) add(n *need, sign int64) {
 type progress struct {
 	steps   int    // in this term
 	failure string // the last one
+	counted bool   // see fs.Relocation
 
 	began, active       time.Time
 	copied, copiedBytes uint64
@@ -85,12 +86,10 @@ func (p *progress) sample() uint64 {
 // publish updates what Relocation returns.
 func (r *Repairer) publish() {
 	s := &fs.Relocation{LeftBytes: uint64(r.nodes.deficit()), Done: 1}
-	postponed := int64(0)
+	postponed, counting := int64(0), false
 	for _, p := range r.passes {
-		t := &p.tally
-		if p.first != nil && p.earlier != (tally{}) {
-			t = &p.earlier
-		}
+		t := p.shown()
+		counting = counting || p.first != nil && p.list.kind != allBlobs
 		for i, bytes := range t.atRiskBytes {
 			s.AtRiskBytes[i] += uint64(max(bytes, 0))
 		}
@@ -99,6 +98,9 @@ func (r *Repairer) publish() {
 		postponed += max(t.postponed, 0)
 		s.Running = s.Running || p.hasWork() || t.ready > 0 && !r.paused
 	}
+	r.progress.counted = r.progress.counted || !counting
+	s.Counted = r.progress.counted
+	s.Running = s.Running || !s.Counted
 	if s.Running {
 		s.BytesPerSecond = r.progress.sample()
 	}

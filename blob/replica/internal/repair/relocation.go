@@ -59,10 +59,10 @@ func (t Topology) next(r *state.BlobRecord, avoid []fs.NodeID) relocation {
 	case len(bad) > 0:
 		step.remove = bad
 	case len(good) > r.Wanted:
-		step.remove = t.surplus(good, outside, zones, r.Wanted)
+		step.remove = t.surplus(r, good, outside, zones)
 	case len(outside) > 0:
 		if step.copyTo = leastUsedZones(inPlace, zones); step.copyTo != nil {
-			step.remove = []fs.NodeID{t.leastNeeded(outside, zones)}
+			step.remove = []fs.NodeID{t.leastNeeded(r.ID, outside, zones)}
 		}
 	default:
 		step.improve(t, r, inPlace, zones)
@@ -81,7 +81,7 @@ func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member,
 		}
 		return step.isStep()
 	}
-	crowded := t[t.leastNeeded(r.Replicas, zones)]
+	crowded := t[t.leastNeeded(r.ID, r.Replicas, zones)]
 	if others := zones[crowded.Zone] - 1; others > 0 && try(crowded, func(to *member) bool { return zones[to.Zone] < others }) {
 		return
 	}
@@ -97,24 +97,28 @@ func (step *relocation) improve(t Topology, r *state.BlobRecord, free []*member,
 	}
 }
 
-// leastNeeded returns the best replica to remove: in the zone with the most replicas, the one on
-// the fullest node.
-func (t Topology) leastNeeded(good []fs.NodeID, zones map[string]int) fs.NodeID {
-	return slices.MaxFunc(good, func(a, b fs.NodeID) int {
-		return cmp.Or(cmp.Compare(zones[t[a].Zone], zones[t[b].Zone]),
-			cmp.Compare(t[a].excess, t[b].excess), cmp.Compare(a, b))
-	})
+// leastNeeded returns the best replica of a blob to remove: in the zone with the most replicas, the one
+// on the fullest node. Among nodes that are about as full, the choice varies from blob to blob.
+func (t Topology) leastNeeded(id fs.BlobID, good []fs.NodeID, zones map[string]int) fs.NodeID {
+	free := func(n *member) int { return int(n.freeShare() / balanceGap) }
+	compare := func(a, b fs.NodeID) int {
+		return cmp.Or(cmp.Compare(zones[t[a].Zone], zones[t[b].Zone]), cmp.Compare(t[a].excess, t[b].excess),
+			cmp.Compare(free(t[b]), free(t[a])))
+	}
+	best := slices.MaxFunc(good, compare)
+	ties := slices.DeleteFunc(slices.Clone(good), func(n fs.NodeID) bool { return compare(n, best) != 0 })
+	return ties[len(ties)-1-int((uint64(id.Session)+id.Counter)%uint64(len(ties)))]
 }
 
-// surplus returns the replicas to remove so that wanted are left. Replicas outside the policy's
+// surplus returns the replicas to remove so that Wanted are left. Replicas outside the policy's
 // zones go first.
-func (t Topology) surplus(good, outside []fs.NodeID, zones map[string]int, wanted int) (remove []fs.NodeID) {
-	for len(good) > wanted {
+func (t Topology) surplus(r *state.BlobRecord, good, outside []fs.NodeID, zones map[string]int) (remove []fs.NodeID) {
+	for len(good) > r.Wanted {
 		from := good
 		if len(outside) > 0 {
 			from = outside
 		}
-		id := t.leastNeeded(from, zones)
+		id := t.leastNeeded(r.ID, from, zones)
 		isIt := func(other fs.NodeID) bool { return other == id }
 		good, outside = slices.DeleteFunc(slices.Clone(good), isIt), slices.DeleteFunc(slices.Clone(outside), isIt)
 		zones[t[id].Zone]--

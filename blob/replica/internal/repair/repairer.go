@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,10 +17,6 @@ import (
 const (
 	refreshEvery = time.Second // how old the Topology gets during a round
 	workersMax   = 3           // nodes that are tried for one step
-	postponedMax = 4 * queueMax
-
-	retryBlobAfter   = 30 * time.Second // after a blob could not be read or recorded
-	retryWorkerAfter = 5 * time.Second
 )
 
 // Repairer has replicas added, moved and removed until each blob is placed as it should be. Passes
@@ -41,7 +38,7 @@ type repairTerm struct {
 	key       string // summarizes the inputs of the passes
 	passes    map[list]*pass
 	queue     queue
-	postponed map[fs.BlobID]time.Time // blobs whose step has failed, and when to try again
+	postponed postponed
 	survey    survey
 	balancer  balancer
 	progress  progress
@@ -54,7 +51,7 @@ func NewRepairer(c *Copier) *Repairer {
 }
 
 func (r *Repairer) begin(term uint64) {
-	r.repairTerm = repairTerm{term: term, nodes: Topology{}, passes: map[list]*pass{}, postponed: map[fs.BlobID]time.Time{}}
+	r.repairTerm = repairTerm{term: term, nodes: Topology{}, passes: map[list]*pass{}}
 	r.shown.Store(&fs.Relocation{})
 }
 
@@ -135,19 +132,22 @@ func (r *Repairer) refresh(ctx context.Context) error {
 	if err := r.readTopology(); err != nil {
 		return err
 	}
+	lists := r.nodes.lists()
 	r.paused = r.Pacer.IsPaused()
 	if key := fmt.Sprint(r.nodes.key(), r.nodes.down(), r.paused); key != r.key {
-		r.key = key
+		r.key, r.progress.counted = key, false
 		r.progress.restart()
 		r.survey.pause = 0
-		clear(r.postponed)
+		r.postponed = postponed{}
 		for l := range r.passes {
-			if l.kind != allBlobs {
+			if slices.Contains(lists, l) {
+				r.beginPass(l)
+			} else if l.kind != allBlobs {
 				r.endPass(l)
 			}
 		}
 	}
-	for _, l := range r.nodes.lists() {
+	for _, l := range lists {
 		if last := r.passes[l]; last == nil || last.isStale() {
 			r.beginPass(l)
 		}
@@ -159,7 +159,7 @@ func (r *Repairer) refresh(ctx context.Context) error {
 func (r *Repairer) beginPass(l list) {
 	p := newPass(l)
 	if last := r.passes[l]; last != nil {
-		p.earlier = last.tally
+		p.earlier = last.shown()
 		r.endPass(l)
 	}
 	r.passes[l] = p

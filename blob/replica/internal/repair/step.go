@@ -17,6 +17,8 @@ import (
 var (
 	// errUnconfirmed means that some of the nodes that should have a blob do not have it now.
 	errUnconfirmed = errors.New("it keeps its replicas, because too few other nodes have shown that they have it")
+	// errRead means that the blob is damaged, or that the worker does not reach its sources.
+	errRead = errors.New("a node could not read it")
 	// errWorker means that another worker may succeed.
 	errWorker = errors.New("a node has failed")
 )
@@ -79,7 +81,7 @@ func (c *Copier) record(ctx context.Context, term uint64, n *need, worker fs.Nod
 	switch {
 	case n.copyTo == nil:
 	case result.ReadError != "":
-		return errors.New(result.ReadError)
+		return fmt.Errorf("%w: %s", errRead, result.ReadError)
 	case !result.Staged:
 		return fmt.Errorf("%w: %s", errWorker, result.StageError)
 	default:

@@ -18,7 +18,10 @@ type survey struct {
 	placed uint64 // Raft index at which policies last changed the zones of blobs
 	key    string // summarizes the inputs of the last survey
 	pause  time.Duration
-	failed bool // a step of the last survey has failed
+	again  bool // a step has failed, or a node is back, since the last survey began
+
+	uneven bool // the last survey has tried to balance the nodes
+	byZone bool // it has looked at each zone by itself
 }
 
 // endStaleSurvey drops the last survey if its inputs have changed, so that a new one is due.
@@ -37,19 +40,23 @@ func (r *Repairer) beginDueSurvey() {
 		return
 	}
 	r.nodes.stopBalancing()
-	if r.paused || !r.haveEnded() || last != nil && !s.isDue(last, r.nodes) {
+	// The zones may forbid the moves that the shares in the whole cluster call for.
+	zones := r.nodes.zones()
+	inVain := last != nil && last.steps == 0 && s.uneven && !s.byZone && zones > 1
+	if r.paused || !r.haveEnded() || last != nil && !inVain && !s.isDue(last, r.nodes) {
 		return
 	}
 	if last == nil || last.steps > 0 {
 		s.pause = 0
 	}
-	s.pause, s.failed = min(max(2*s.pause, surveyPauseMin), surveyPauseMax), false
+	s.uneven, s.byZone = false, inVain || zones == r.Pool.Replicas
+	s.pause, s.again = min(max(2*s.pause, surveyPauseMin), surveyPauseMax), false
 	r.beginPass(all)
 }
 
 func (s *survey) isDue(last *pass, t Topology) bool {
 	age := time.Since(last.began)
-	if last.steps > 0 || s.failed || last.tally != (tally{}) {
+	if last.steps > 0 || s.again || last.tally != (tally{}) {
 		return age >= max(s.pause, surveyPauseMin) && last.isStale()
 	}
 	return age >= surveyPauseMax && last.isStale() && t.hasUnevenDisks()

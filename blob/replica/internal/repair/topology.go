@@ -31,6 +31,7 @@ type member struct {
 
 	sending, running int       // batches in flight with this node as the source, and as the worker
 	sent             int       // batches so far
+	failures         int       // batches in a row
 	failedAt         time.Time // as a worker
 	failing          bool      // it has failed recently, as a worker or otherwise
 }
@@ -71,9 +72,12 @@ func (r *Repairer) readTopology() error {
 			info = known[i]
 		}
 		n := cmp.Or(r.nodes[info.ID], &member{keeps: true})
-		kept := n.keeps
+		kept, took := n.keeps, n.takes
 		if n.update(info, r.ReplaceAfter); kept && !n.keeps {
 			r.Log.Info("the replicas of a node are copied to others", "node", n.ID, "state", n.State, "draining", n.Draining)
+		}
+		if n.takes && !took {
+			r.survey.again, r.survey.pause = true, 0
 		}
 		all[n.ID] = n
 	}

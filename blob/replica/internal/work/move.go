@@ -2,6 +2,7 @@ package work
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -20,12 +21,14 @@ func moveAll(ctx context.Context, env *task.Env, label blob.Tx, moves []blob.Mov
 		return nil, err
 	}
 	results, blobs := make([]blob.MoveResult, len(moves)), make([]*blob.Blob, len(moves))
+	var err error // of the last read
 	for i, m := range moves {
 		if m.Target == "" {
 			continue
 		}
-		var err error
-		blobs[i], err = env.ReadWhole(ctx, "repair.read", &m.Blob, m.InStripe, m.Source)
+		if !errors.Is(err, context.DeadlineExceeded) { // or a hung source would cost a time-out for each blob
+			blobs[i], err = env.ReadWhole(ctx, "repair.read", &m.Blob, m.InStripe, m.Source)
+		}
 		results[i].ReadError = errorText(err)
 	}
 	var staging sync.WaitGroup

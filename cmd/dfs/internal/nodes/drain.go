@@ -22,6 +22,9 @@ import (
 // drainPoll is the time between two questions about the progress.
 const drainPoll = time.Second
 
+// recountPolls is how often the blobs of the node are counted while the cluster is copying any.
+const recountPolls = 15
+
 func nodeDrainCommand(a *admin.Options) *cobra.Command {
 	background := false
 	cmd := &cobra.Command{
@@ -84,7 +87,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 		}
 	}
 	progress := func(text string) { line("\r\x1b[Kmoving the data of " + string(id) + "  " + text) }
-	for {
+	for polls := 1; ; polls++ {
 		if err := retry.Sleep(ctx, drainPoll); err != nil {
 			return fmt.Errorf("%w; the cluster continues to move the data, see \"dfs status\"", err)
 		}
@@ -93,7 +96,7 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 			return err
 		}
 		r := diagnosis.FromLeader(ctx, c, s).Relocation
-		if r.Running {
+		if r.Running && polls%recountPolls != 0 {
 			progress(relocationLine(&r))
 			continue
 		}
@@ -105,11 +108,15 @@ func drainNode(ctx context.Context, c *metarpc.Client, id fs.NodeID, w io.Writer
 			line("\n")
 			return output.Printf(w, "node %s has no file data any more\n", id)
 		}
+		if r.Running {
+			continue
+		}
 		if err := unmovable(plan); err != nil {
 			line("\n")
 			return err
 		}
-		if r.Stuck > 0 && r.Began != began { // the examination because of this change has ended
+		// The leader must have noticed the drain. Began stays if the node was being drained already.
+		if r.Stuck > 0 && (r.Began != began || polls > recountPolls) {
 			line("\n")
 			return fmt.Errorf("%d blobs are still on node %s: %w", plan.Blobs, id, errNoPlace)
 		}

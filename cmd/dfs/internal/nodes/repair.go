@@ -41,7 +41,11 @@ func RepairCommand(a *admin.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			work := cmp.Or(describeWork(&s.Relocation), "no data is at risk, and nothing is being copied\n")
+			work := cmp.Or(describeWork(&s.Relocation), "nothing to repair; \"dfs doctor\" also asks each node about its disks\n")
+			if !s.Relocation.Counted {
+				work = "the data at risk is not known: the leader is still counting, or runs an older version\n" +
+					describeWork(&s.Relocation)
+			}
 			return output.Printf(cmd.OutOrStdout(), "%s%s", work, describeSettings(s))
 		}),
 	}

@@ -4,7 +4,6 @@ package nodemetrics
 
 import (
 	"log/slog"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -125,10 +124,11 @@ func nodeValues(s *State, gauge, counter emitter) {
 
 func repairValues(s *fs.Status, gauge emitter) {
 	r := &s.Relocation
-	for i, left := range [...]string{"no copy", "one copy", "two copies", "more copies"} {
-		gauge("dfs_at_risk_"+strings.ReplaceAll(left, " ", "_")+"_bytes", float64(r.AtRiskBytes[i]),
-			"At the leader: file data that lacks copies, and has "+left+" left on working nodes.")
-	}
+	gauge("dfs_at_risk_no_copy_bytes", float64(r.AtRiskBytes[0]), "At the leader: file data without a copy on a working node.")
+	gauge("dfs_at_risk_one_copy_bytes", float64(r.AtRiskBytes[1]), "At the leader: file data that lacks copies, and has one left.")
+	gauge("dfs_at_risk_two_copies_bytes", float64(r.AtRiskBytes[2]), "At the leader: file data that lacks copies, and has two left.")
+	gauge("dfs_at_risk_more_copies_bytes", float64(r.AtRiskBytes[3]),
+		"At the leader: file data that lacks copies, and has three or more left.")
 	gauge("dfs_repair_left_bytes", float64(r.LeftBytes), "At the leader: what the nodes still have to copy.")
 	gauge("dfs_repair_bytes_per_second", float64(r.BytesPerSecond), "At the leader: how fast they copy, over half a minute.")
 	gauge("dfs_repair_left_seconds", r.TimeLeft().Seconds(), "At the leader: estimated time until they are done; 0 if unknown.")
