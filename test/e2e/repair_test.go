@@ -104,12 +104,14 @@ func armNode(c *harness.Cluster, f repairFault) *harness.Node {
 		n.Start(env...)
 		c.WaitFormed(len(c.Nodes))
 	}
-	victim := c.Nodes[0]
-	if victim == c.Leader() {
-		victim = c.Nodes[1]
-	}
-	restart(victim, fmt.Sprintf("DFS_FAILPOINTS=%s=%s@1", f.step, strings.Replace(f.action, "cut", "stop", 1)))
-	for f.role == "leader" && c.Leader() != victim {
+	victim := c.Leader() // so it is a voter
+	failpoint := fmt.Sprintf("DFS_FAILPOINTS=%s=%s@1", f.step, strings.Replace(f.action, "cut", "stop", 1))
+	restart(victim, failpoint)
+	for tries := 0; tries < 30 && (f.role == "leader") != (c.Leader() == victim); tries++ {
+		if c.Leader() == victim {
+			restart(victim, failpoint)
+			continue
+		}
 		restart(c.Leader())
 	}
 	return victim
@@ -127,7 +129,9 @@ func TestRepairSet_PausesADrainAndSurvivesItsLeader(t *testing.T) {
 	}
 	mustDfs(t, c, "repair", "set", "--limit", "8 MiB/s")
 	mustDfs(t, c, "repair", "set", "--pause", "1h")
-	c.Leader().Restart()
+	leader := c.Leader()
+	leader.Kill()
+	leader.Start()
 	c.WaitFormed(4)
 	if r := c.Dfs(c.Addrs(), "node", "drain", c.Nodes[0].Name); r.Code != 1 || !strings.Contains(r.Err, "paused") {
 		t.Errorf("a drain during the pause: %+v", r)

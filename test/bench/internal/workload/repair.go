@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/fs/retry"
 	"dfs/test/bench/internal/testbed"
 )
 
@@ -32,7 +33,7 @@ func (j *job) fill(ctx context.Context, factor int) error {
 			_, err := contiguous(0, 0).write(j.path(0, fmt.Sprint(i)), times(ctx, fileMiB))
 			return err
 		})
-		return errors.Join(err, j.commit(ctx))
+		return errors.Join(err, j.commit(ctx), retry.Sleep(ctx, 5*time.Second)) // or the nodes still give way to these writes
 	})
 }
 

@@ -125,8 +125,10 @@ func nodeValues(s *State, gauge, counter emitter) {
 func repairValues(s *fs.Status, gauge emitter) {
 	r := &s.Relocation
 	gauge("dfs_at_risk_no_copy_bytes", float64(r.AtRiskBytes[0]), "At the leader: file data without a copy on a working node.")
-	gauge("dfs_at_risk_one_copy_bytes", float64(r.AtRiskBytes[1]), "At the leader: file data that lacks copies, and has one left.")
-	gauge("dfs_at_risk_two_copies_bytes", float64(r.AtRiskBytes[2]), "At the leader: file data that lacks copies, and has two left.")
+	gauge("dfs_at_risk_one_copy_bytes", float64(r.AtRiskBytes[1]),
+		"At the leader: file data that lacks copies, and has one left.")
+	gauge("dfs_at_risk_two_copies_bytes", float64(r.AtRiskBytes[2]),
+		"At the leader: file data that lacks copies, and has two left.")
 	gauge("dfs_at_risk_more_copies_bytes", float64(r.AtRiskBytes[3]),
 		"At the leader: file data that lacks copies, and has three or more left.")
 	gauge("dfs_repair_left_bytes", float64(r.LeftBytes), "At the leader: what the nodes still have to copy.")
