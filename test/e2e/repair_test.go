@@ -56,7 +56,7 @@ func TestRepair_LosesNothingWhenANodeFails(t *testing.T) {
 }
 
 func failDuringDrain(t *testing.T, f repairFault) {
-	c, fabric := harness.StartNetnsCluster(t, 4)
+	c, fabric := harness.StartNetnsCluster(t, 5) // all of them vote, so each can be elected
 	m := c.Mount("--write-policy", "round-robin")
 	m.Sh(time.Minute, "for i in $(seq 16); do seq $i 200000 | dd of=f$i bs=4M iflag=fullblock conv=fsync; done")
 	m.Unmount()
@@ -104,7 +104,7 @@ func armNode(c *harness.Cluster, f repairFault) *harness.Node {
 		n.Start(env...)
 		c.WaitFormed(len(c.Nodes))
 	}
-	victim := c.Leader() // so it is a voter
+	victim := c.Follower()
 	failpoint := fmt.Sprintf("DFS_FAILPOINTS=%s=%s@1", f.step, strings.Replace(f.action, "cut", "stop", 1))
 	restart(victim, failpoint)
 	for tries := 0; tries < 30 && (f.role == "leader") != (c.Leader() == victim); tries++ {
