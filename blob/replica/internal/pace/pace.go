@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// PieceBytes is how much a transfer reads between two rests.
+	// PieceBytes is the most that a transfer reads between two rests.
 	PieceBytes = 256 << 10
 	// callBytes is the least that a call counts for, so that small calls of users matter, too.
 	callBytes = 64 << 10
@@ -115,6 +115,15 @@ func (p *Pacer) userShare() float64 {
 		p.background.advance(elapsed)
 	}
 	return p.users.rate / max(p.users.rate+p.background.rate, 1)
+}
+
+// NextPiece returns how many bytes a transfer should read next. A call of a user may have to wait for a
+// whole piece, so pieces are small while users are at work.
+func NextPiece(source, target blob.Backoff) uint32 {
+	if max(source.UserShare, target.UserShare) > 0.1 {
+		return blob.ChunkSize
+	}
+	return PieceBytes
 }
 
 // Rest waits after a piece that took some time, as long as the stricter end of the transfer wants.

@@ -30,10 +30,10 @@ func (e *Env) ReadPaced(ctx context.Context, from fs.NodeInfo, info *fs.BlobInfo
 		return nil, err
 	}
 	all := &blob.Range{Off: off, Data: make([]byte, 0, n)}
-	for end := off + n; off < end; off += pace.PieceBytes {
+	for end, size := off+n, uint32(blob.ChunkSize); off < end; {
 		began := time.Now()
 		reading, cancel := context.WithTimeout(blob.InBackground(blob.WithOwnCopy(ctx)), e.Pool.GetTimeout)
-		piece, err := e.Pool.Read(reading, from, info, off, min(pace.PieceBytes, end-off))
+		piece, err := e.Pool.Read(reading, from, info, off, min(size, end-off))
 		cancel()
 		if err != nil {
 			if ctx.Err() == nil {
@@ -42,7 +42,9 @@ func (e *Env) ReadPaced(ctx context.Context, from fs.NodeInfo, info *fs.BlobInfo
 			return nil, err
 		}
 		all.Data, all.Sums = append(all.Data, piece.Data...), piece.Sums
-		if err := pace.Rest(ctx, time.Since(began), piece.Backoff, e.Pacer.Received(len(piece.Data))); err != nil {
+		here := e.Pacer.Received(len(piece.Data))
+		off, size = off+size, pace.NextPiece(piece.Backoff, here)
+		if err := pace.Rest(ctx, time.Since(began), piece.Backoff, here); err != nil {
 			return nil, err
 		}
 	}
