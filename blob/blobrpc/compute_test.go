@@ -17,10 +17,14 @@ import (
 func TestGet_ReturnsComputedBytesUnlessTheCallerWantsTheCopy(t *testing.T) {
 	store := memstore.New(memstore.Config{Node: node})
 	lost, kept, unknown := sample(1, 1000), sample(2, 1000), sample(3, 1000)
+	cutOff := sample(4, 1000)
 	var suspects []fs.BlobID
 	c := blobrpc.NewClient(serve(t, blobrpc.NewServer(store, blobrpc.ServerConfig{Node: node,
 		Bad: func(id fs.BlobID) { suspects = append(suspects, id) },
 		Compute: func(_ context.Context, info *fs.BlobInfo, _, _ uint32) (*blob.Range, error) {
+			if info.ID == cutOff.ID {
+				return nil, fs.ErrUnavailable
+			}
 			if info.ID != lost.ID {
 				return nil, fs.ErrNotExist
 			}
@@ -39,6 +43,7 @@ func TestGet_ReturnsComputedBytesUnlessTheCallerWantsTheCopy(t *testing.T) {
 		{"the copy of a blob that can be computed", blob.WithOwnCopy(t.Context()), lost, fs.ErrNotExist},
 		{"the copy of a blob that is there", blob.WithOwnCopy(t.Context()), kept, nil},
 		{"a blob that cannot be computed", t.Context(), unknown, fs.ErrNotExist},
+		{"a blob whose stripe cannot be reached", t.Context(), cutOff, fs.ErrUnavailable},
 	} {
 		info := x.b.Info(nil)
 		r, err := c.Get(x.ctx, &info, 100, 50)
@@ -52,7 +57,7 @@ func TestGet_ReturnsComputedBytesUnlessTheCallerWantsTheCopy(t *testing.T) {
 			}
 		}
 	}
-	if len(suspects) != 3 {
+	if len(suspects) != 4 {
 		t.Errorf("the node checks its copies of %v, want those of each blob that it does not have", suspects)
 	}
 }

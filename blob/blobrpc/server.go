@@ -227,7 +227,7 @@ func (s *Server) read(ctx context.Context, info *fs.BlobInfo, req *blobpb.GetReq
 	switch {
 	case errors.Is(failed, fs.ErrNotExist):
 		return nil, err
-	case failed == nil && s.cfg.Bad != nil:
+	case s.cfg.Bad != nil: // the caller does not see the error of the store
 		s.cfg.Bad(info.ID)
 	}
 	return computed, failed

@@ -122,10 +122,9 @@ func (j *Computation) collect(ctx context.Context) ([][]byte, error) {
 func (j *Computation) read(ctx context.Context, b *fs.BlobInfo) (part []byte, err error) {
 	n := min(j.to, b.Length) - j.from
 	err = fmt.Errorf("blob %s has no replica: %w", b.ID, fs.ErrNotExist)
-	listed, _ := j.pool.Candidates(b)
-	for _, node := range listed {
+	for _, node := range slices.Concat(j.pool.Candidates(b)) { // also a node that has failed, which may be back
 		if !slices.Contains(b.Replicas, node.ID) {
-			break // the list is empty, so Candidates has returned all nodes
+			continue
 		}
 		var r *blob.Range
 		if r, err = j.Read(ctx, node, b, j.from, n); err == nil {

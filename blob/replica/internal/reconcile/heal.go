@@ -31,6 +31,26 @@ func (in *Inspector) healOrLog(ctx context.Context, id fs.BlobID, fault error, l
 	return err == nil
 }
 
+func (in *Inspector) rememberDamaged(id fs.BlobID) {
+	select {
+	case in.damaged <- id:
+	default: // a reader or the next scrub finds it
+	}
+}
+
+// healDamaged tries again to heal the damaged copies, each once. Only Inspect may call it.
+func (in *Inspector) healDamaged(ctx context.Context) {
+	ids := map[fs.BlobID]bool{}
+	for range len(in.damaged) {
+		ids[<-in.damaged] = true
+	}
+	for id := range ids {
+		if !in.healOrLog(ctx, id, fs.ErrCorrupt, slog.LevelWarn) {
+			in.rememberDamaged(id)
+		}
+	}
+}
+
 // mayBeDeleted reports whether the blob is not needed here any more, or the metadata is too old to
 // tell. A node that replays the log meets blobs that were deleted long ago.
 func (in *Inspector) mayBeDeleted(ctx context.Context, id fs.BlobID) bool {

@@ -36,10 +36,12 @@ type Inspector struct {
 	settler   *Settler
 	labels    catalog.Labels // for healed copies
 	requested chan struct{}
+	// damaged has copies that could not be healed. An inspection reads no data, and would not find them.
+	damaged chan fs.BlobID
 }
 
 func NewInspector(s *Settler) *Inspector {
-	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1)}
+	return &Inspector{Env: s.Env, settler: s, requested: make(chan struct{}, 1), damaged: make(chan fs.BlobID, suspectsMax)}
 }
 
 // Run inspects soon after the start, and then, if the metadata has changed, at intervals that
@@ -69,7 +71,7 @@ func (in *Inspector) Run(ctx context.Context) {
 // hasChanged reports whether another inspection is due. If the metadata cannot be reached, none is.
 func (in *Inspector) hasChanged(ctx context.Context, last *catalog.Pass) bool {
 	o, err := in.Catalog.Overview(ctx, in.Node)
-	return err == nil && last.IsDue(o.At)
+	return err == nil && (last.IsDue(o.At) || len(in.damaged) > 0)
 }
 
 // Inspect compares the store with the metadata, in both directions.
@@ -80,6 +82,7 @@ func (in *Inspector) Inspect(ctx context.Context) (p catalog.Pass, err error) {
 	}
 	p = catalog.BeginPass(o.At)
 	healed := in.Counters.Healed.Load()
+	in.healDamaged(ctx)
 	if err := in.InspectStore(ctx); err != nil {
 		return p, err
 	}
@@ -161,7 +164,9 @@ func (in *Inspector) inspectPage(ctx context.Context, mine []fs.BlobInfo, deep *
 		heals.Go(func() error {
 			paused := deep == nil && in.Pacer.IsPaused() // damage that a scrub or a reader finds is healed anyway
 			if paused || ctx.Err() == nil && !in.healOrLog(ctx, d.id, d.fault, level) {
-				failed.Add(1)
+				if failed.Add(1); deep != nil {
+					in.rememberDamaged(d.id)
+				}
 			}
 			return ctx.Err()
 		})
