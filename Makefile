@@ -63,13 +63,15 @@ WITH_JUMPS := TestExpiredCertificate_FailsCalls|TestClocksThatJump
 ALONE := TestLeaderCutOff_IsLeftSoon
 
 # Most tests wait for most of the time, so more of them run than there are processors. Packages that take long start first.
-# Those of test/e2e also wait until the processors have time; see harness.Parallel.
+# Those of test/e2e also wait until the processors have time; see harness.Parallel. So they run after the other
+# packages: beside them, their time-out would count the compiler and all other tests, too.
 test: build ## all tests, apart from those of compat, test-install, gateways and jumps
 	$(TEST) -run '$(ALONE)' ./test/e2e
 	$(NO_SKIPS)
-	$(TEST) -p 4 -parallel 10 -skip '$(ALONE)|$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' \
-		./test/e2e ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state ./test/inprocess \
-		$$(go list ./... | grep -vE 'test/(compat|install|gateways)$$')
+	$(TEST) -p 4 -parallel 10 ./raftmeta ./test/posix ./test/chaos ./fs/vfs ./fs/lease ./raftmeta/state \
+		./test/inprocess $$(go list ./... | grep -vE 'test/(e2e|compat|install|gateways)$$')
+	$(NO_SKIPS)
+	$(TEST) -parallel 10 -skip '$(ALONE)|$(WITH_RELEASE)|$(WITH_CSI_SANITY)|$(WITH_JUMPS)' ./test/e2e
 	$(NO_SKIPS)
 
 compat: build ## today's programs keep the data and the interfaces of each release; needs the git history
