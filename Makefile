@@ -145,7 +145,7 @@ jumps: ## let certificates expire and clocks jump by years; builds programs with
 
 SEED   ?= 0
 GIB    ?= 2
-CHAOS  = $(SCRATCH) go test -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES) -seed=$(SEED) -fault='$(FAULT)' -gib=$(GIB)
+CHAOS  = $(SCRATCH) go test $(ISOLATE) -count=1 -v -timeout 0 ./test/chaos -cycles=$(CYCLES) -seed=$(SEED) -fault='$(FAULT)' -gib=$(GIB)
 
 OPS ?= 1000000
 sim: ## simulate mounts under faults, for OPS operations on new seeds; SEED or PLAN repeats and shrinks a failure
