@@ -56,6 +56,10 @@ type Status struct {
 	// Relocation is zero unless the responding node is the leader.
 	Relocation Relocation
 	Repair     RepairSettings
+	// Restores has the paths of the work directories of unfinished restores.
+	Restores []string `json:",omitempty"`
+	// Encrypted says that the responding node encrypts its disks.
+	Encrypted bool `json:",omitempty"`
 	// These describe only the responding node: its clock, and its work since it was started.
 	Time     Time
 	Activity Activity

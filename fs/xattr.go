@@ -17,6 +17,10 @@ func IsACL(name string) bool { return name == XattrACLAccess || name == XattrACL
 // capabilities(7).
 const CapabilityXattr = "security.capability"
 
+// XattrRestorePrefix begins the name of an extended attribute of the root for each restore that has
+// begun. The value is the number of its work directory, in eight bytes, big-endian.
+const XattrRestorePrefix = "trusted.dfs.restore."
+
 // InodeFlags are the flags of files and directories that chattr(1) sets, with the values of
 // ioctl_iflags(2). The state machine enforces the first two, so they hold for every client.
 type InodeFlags uint32

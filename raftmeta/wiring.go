@@ -81,5 +81,5 @@ func newInspector(n *Node) *inspect.Inspector {
 		return 0, nil, nil
 	}
 	return inspect.New(inspect.Node{Roster: n.roster, Store: n.store, Progress: n.progress, Changes: n.changes,
-		Version: version, Leading: leading, Quorum: n.quorum, Read: n.read, NotLeader: n.notLeader})
+		Encrypted: n.cfg.Keys != nil, Version: version, Leading: leading, Quorum: n.quorum, Read: n.read, NotLeader: n.notLeader})
 }

@@ -4880,6 +4880,8 @@ type StatusReply struct {
 	Snapshots         *SnapshotsStatus       `protobuf:"bytes,26,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	LevelHeldBy       []string               `protobuf:"bytes,27,rep,name=level_held_by,json=levelHeldBy,proto3" json:"level_held_by,omitempty"` // members that keep the feature level from rising
 	Repair            *RepairSettings        `protobuf:"bytes,28,opt,name=repair,proto3" json:"repair,omitempty"`
+	Restores          [][]byte               `protobuf:"bytes,29,rep,name=restores,proto3" json:"restores,omitempty"` // work directories of unfinished restores
+	Encrypted         bool                   `protobuf:"varint,30,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -5108,6 +5110,20 @@ func (x *StatusReply) GetRepair() *RepairSettings {
 		return x.Repair
 	}
 	return nil
+}
+
+func (x *StatusReply) GetRestores() [][]byte {
+	if x != nil {
+		return x.Restores
+	}
+	return nil
+}
+
+func (x *StatusReply) GetEncrypted() bool {
+	if x != nil {
+		return x.Encrypted
+	}
+	return false
 }
 
 type Incident struct {
@@ -9032,7 +9048,7 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\x05drain\x18\x02 \x01(\bR\x05drain\"V\n" +
 	"\x15GiveUpReplicasRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
-	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\x81\b\n" +
+	"\x05blobs\x18\x02 \x03(\v2\x13.dfs.meta.v1.BlobIDR\x05blobs\"\xbb\b\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
@@ -9064,7 +9080,9 @@ const file_raftmeta_metapb_meta_proto_rawDesc = "" +
 	"\tincidents\x18\x19 \x03(\v2\x15.dfs.meta.v1.IncidentR\tincidents\x12:\n" +
 	"\tsnapshots\x18\x1a \x01(\v2\x1c.dfs.meta.v1.SnapshotsStatusR\tsnapshots\x12\"\n" +
 	"\rlevel_held_by\x18\x1b \x03(\tR\vlevelHeldBy\x123\n" +
-	"\x06repair\x18\x1c \x01(\v2\x1b.dfs.meta.v1.RepairSettingsR\x06repair\"Z\n" +
+	"\x06repair\x18\x1c \x01(\v2\x1b.dfs.meta.v1.RepairSettingsR\x06repair\x12\x1a\n" +
+	"\brestores\x18\x1d \x03(\fR\brestores\x12\x1c\n" +
+	"\tencrypted\x18\x1e \x01(\bR\tencrypted\"Z\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +

@@ -65,6 +65,7 @@ func toStatus(s *fs.Status) *metapb.StatusReply {
 		Differing: each(s.Differing, toNodeID), LevelHeldBy: each(s.LevelHeldBy, toNodeID),
 		Relocation: toRelocation(s.Relocation), Disks: each(s.Disks, toDiskStatus), Certificates: s.Certificates,
 		Incidents: each(s.Incidents, toIncident), Snapshots: toSnapshotsStatus(&s.Snapshots), Repair: toRepairSettings(s.Repair),
+		Restores: each(s.Restores, func(path string) []byte { return []byte(path) }), Encrypted: s.Encrypted,
 	}
 }
 
@@ -85,6 +86,7 @@ func fromStatus(s *metapb.StatusReply) *fs.Status {
 		Relocation: fromRelocation(s.GetRelocation()), Disks: each(s.GetDisks(), fromDiskStatus),
 		Certificates: s.GetCertificates(), Incidents: each(s.GetIncidents(), fromIncident),
 		Snapshots: fromSnapshotsStatus(s.GetSnapshots()), Repair: fromRepairSettings(s.GetRepair()),
+		Restores: each(s.GetRestores(), func(path []byte) string { return string(path) }), Encrypted: s.GetEncrypted(),
 	}
 }
 

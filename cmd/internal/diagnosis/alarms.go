@@ -70,6 +70,10 @@ func Alarms(s *fs.Status) []Finding {
 		add("repair-paused", "dfs repair set --pause 0", "REPAIR PAUSED for another %s: lost copies are not replaced",
 			s.Repair.PausedUntil.Std().Sub(s.Time.Std()).Round(time.Second))
 	}
+	for _, dir := range s.Restores {
+		add("restore-unfinished", "if \"dfs restore\" has stopped, run the same command again; to give up, remove that directory",
+			"RESTORE UNFINISHED: its files are still in %q", dir)
+	}
 	nodeAlarms(s, add)
 	if versions := versions(s); len(versions) > 1 {
 		add("versions", "upgrade all nodes and mounts to the same version, one at a time",

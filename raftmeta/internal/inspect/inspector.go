@@ -17,9 +17,10 @@ import (
 // Node is what an Inspector needs of its node.
 type Node struct {
 	*membership.Roster
-	Store    *storage.Store
-	Progress *machine.Progress
-	Changes  *changes.Feed
+	Store     *storage.Store
+	Progress  *machine.Progress
+	Changes   *changes.Feed
+	Encrypted bool
 
 	Version   func(fs.NodeID) string                                        // of dfsnode; "" if unknown
 	Leading   func() (term uint64, l *leader.Leader, m *membership.Manager) // l is nil unless this node leads

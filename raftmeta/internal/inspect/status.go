@@ -21,7 +21,7 @@ import (
 func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 	rf := in.n.Raft()
 	_, leader := rf.LeaderWithID()
-	s := &fs.Status{Cluster: in.n.ClusterID(), Node: in.n.ID, Version: in.n.Version(in.n.ID),
+	s := &fs.Status{Cluster: in.n.ClusterID(), Node: in.n.ID, Version: in.n.Version(in.n.ID), Encrypted: in.n.Encrypted,
 		Leader: consensus.NodeOf(leader), Term: rf.CurrentTerm(), Quorum: in.n.Quorum(ctx), Time: fs.TimeOf(time.Now())}
 	if _, now := rf.LeaderWithID(); now != leader {
 		s.Quorum = false // the proof may be about another leader
@@ -51,6 +51,9 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		if s.Repair, err = v.RepairSettings(); err != nil {
 			return err
 		}
+		if s.Restores, err = unfinishedRestores(v.View); err != nil {
+			return err
+		}
 		if s.Snapshots, err = v.SnapshotsStatus(); err != nil {
 			return err
 		}
@@ -74,7 +77,7 @@ func (in *Inspector) Status(ctx context.Context) (*fs.Status, error) {
 		return nil, fmt.Errorf("status: %w", err)
 	}
 	if fs.CallerOf(ctx).Owner.Scope.HidesFiles() {
-		s.Sessions = nil // a caller that sees only some files must not see other mounts
+		s.Sessions, s.Restores = nil, nil // a caller that sees only some files must not see other mounts and paths
 	}
 	s.Sessions = slices.DeleteFunc(s.Sessions, func(s fs.SessionStatus) bool { return s.Mount.Path == fs.CompactorPath })
 	slices.SortFunc(s.Sessions, func(a, b fs.SessionStatus) int { return int(a.ID) - int(b.ID) })
