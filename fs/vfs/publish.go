@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"dfs/fs"
+	"dfs/fs/vfs/journal"
 	"dfs/fs/vfs/writeback"
 )
 
@@ -367,4 +368,30 @@ func (ns namespace) CreateWith(ctx context.Context, to NewName, op fs.Create,
 		return fs.Attr{}, nil, err
 	}
 	return results[len(results)-1].Attr, to.created(results), nil
+}
+
+// NewIno returns a number for an fs.Create in Transact.
+func (ns namespace) NewIno(ctx context.Context) (fs.Ino, error) { return ns.client.NewIno(ctx) }
+
+// Transact applies operations together or not at all, if g holds, and returns the result of the last
+// one. The files that they touch must be neither open on this mount nor have unflushed data. Renames must
+// not be mixed with creations, because the leases are then kept however long the leader waits.
+func (ns namespace) Transact(ctx context.Context, g Guards, ops ...fs.Op) (fs.Result, error) {
+	ctx = ns.client.Begin(ctx)
+	created := map[fs.Ino]bool{} // nobody has a lease on these
+	for _, op := range ops {
+		if ino := op.Effects().Creates; ino != 0 {
+			created[ino] = true
+		}
+	}
+	if len(created) == 0 {
+		return writeback.Last(ns.writer.Do(ctx, g.before(ops...)...))
+	}
+	existing := slices.DeleteFunc(journal.InosOf(ops...), func(ino fs.Ino) bool { return created[ino] })
+	done, _, err := ns.client.Acquire(ctx, existing...)
+	if err != nil {
+		return fs.Result{}, err
+	}
+	defer done()
+	return writeback.Last(ns.writer.DoAcquired(ctx, g.before(ops...)...))
 }

@@ -27,6 +27,12 @@ func VerifyDump(from io.Reader) (at Position, err error) {
 	return at, err
 }
 
+// ReadDump calls set for each record of a dump, in the order of the keys. The records are verified
+// only when it has returned nil. ErrCorrupt: the dump is damaged or incomplete.
+func ReadDump(from io.Reader, set func(key, value []byte) error) error {
+	return snapshot.ReadDump(from, func(Position) {}, set)
+}
+
 // errEnough ends the reading of a dump.
 var errEnough = errors.New("no more is needed")
 

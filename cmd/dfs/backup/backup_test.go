@@ -24,7 +24,10 @@ import (
 	"dfs/test/harness"
 )
 
-func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
+func TestMain(m *testing.M) {
+	scryptCost = 4
+	os.Exit(harness.Main(m))
+}
 
 // repository is a Repository of a test.
 type repository struct {

@@ -9,9 +9,11 @@ import (
 	"hash/crc32"
 	"os"
 	"syscall"
+	"time"
 
 	"dfs/blob"
 	"dfs/fs"
+	"dfs/fs/retry"
 )
 
 const (
@@ -20,6 +22,8 @@ const (
 	// checkBytesMin is about how much a backup checks at least. So small repositories are checked
 	// as a whole each time.
 	checkBytesMin = 256 << 20
+	// damageReads is how often an object must seem missing or damaged before that is believed.
+	damageReads = 4
 	// ringSize is the number of positions on the ring; see checks.Next.
 	ringSize = 1 << 32
 )
@@ -29,6 +33,9 @@ type checks struct {
 	// Next is where the next share begins. Each blob has a fixed position on a ring, by a hash of
 	// its name. So all blobs get their turn, however many are added meanwhile.
 	Next uint32
+	// Done is the name below which an interrupted backup has checked a share of DonePercent.
+	Done        string `json:",omitempty"`
+	DonePercent int    `json:",omitempty"`
 	// Damaged has the names of blobs that were found damaged, and are not replaced yet.
 	Damaged map[string]bool
 	// All says that Damaged is incomplete, so all blobs must be checked.
@@ -56,7 +63,7 @@ func (r *Repository) readChecks(ctx context.Context) (*checks, error) {
 
 func (r *Repository) writeChecks(ctx context.Context, c checks) error {
 	if len(c.Damaged) > failuresMax {
-		c.Damaged, c.All = nil, true
+		c.Damaged, c.All, c.Done = nil, true, ""
 	}
 	text, err := json.Marshal(c)
 	if err != nil {
@@ -84,20 +91,37 @@ func (c *checks) shareSize(percent int, bytes uint64) uint64 {
 
 // isDue reports whether a blob must be checked, if the share has a size.
 func (c *checks) isDue(name string, size uint64) bool {
-	return c.Damaged[name] || uint64(crc32.ChecksumIEEE([]byte(name))-c.Next) < size
+	return c.Damaged[name] || name >= c.Done && uint64(crc32.ChecksumIEEE([]byte(name))-c.Next) < size
 }
 
 // readBlob reads a stored blob, and verifies it.
 func (r *Repository) readBlob(ctx context.Context, info *fs.BlobInfo) ([]byte, error) {
-	name := blobName(info)
-	data, err := r.read(ctx, name)
+	name, data := r.blobName(info), bytes.NewBuffer(make([]byte, 0, info.Length+bytes.MinRead))
+	err := confirmDamage(ctx, func() error {
+		data.Reset()
+		err := r.readInto(ctx, name, data)
+		if err == nil && (data.Len() != int(info.Length) || blob.SumsOf(data.Bytes()).Root() != info.Sum) {
+			err = fmt.Errorf("%s does not match its checksum: %w", name, fs.ErrCorrupt)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	if uint32(len(data)) != info.Length || blob.SumsOf(data).Root() != info.Sum {
-		return nil, fmt.Errorf("%s does not match its checksum: %w", name, fs.ErrCorrupt)
+	return data.Bytes(), nil
+}
+
+// confirmDamage repeats a read that has found damage: a server or a proxy may have given a wrong answer.
+func confirmDamage(ctx context.Context, read func() error) error {
+	delay := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
+	for attempt := 1; ; attempt++ {
+		if err := read(); !isDamage(err) || attempt == damageReads {
+			return err
+		}
+		if err := delay.Sleep(ctx); err != nil {
+			return err
+		}
 	}
-	return data, nil
 }
 
 // isDamage reports whether the error of a read proves that an object is missing or damaged.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"dfs/blob"
+	"dfs/cmd/dfs/backup/internal/scratch"
 	"dfs/fs"
 	"dfs/fs/retry"
 	"dfs/raftmeta/state"
@@ -31,6 +32,8 @@ const (
 	failuresMax   = 10_000 // blobs that cannot be read; then a round ends early
 	retryDelayMin = 100 * time.Millisecond
 	retryDelayMax = 30 * time.Second
+
+	saveChecksEvery = 20 * time.Second
 )
 
 // Source is the cluster from which a backup is made.
@@ -89,14 +92,14 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	if err := r.claim(ctx, cfg.Cluster); err != nil {
 		return nil, err
 	}
-	c := &creation{CreateConfig: cfg, r: r}
+	c := &creation{CreateConfig: cfg, r: r, checking: map[string]bool{}}
 	if c.earlier, err = r.Backups(ctx); err != nil {
 		return nil, err
 	}
 	if c.checks, err = r.readChecks(ctx); err != nil {
 		return nil, err
 	}
-	if c.dump, err = r.tempFile(); err != nil {
+	if c.dump, err = scratch.File(r.temp); err != nil {
 		return nil, err
 	}
 	defer c.dump.Close() // the content is not needed any more
@@ -115,18 +118,6 @@ func (r *Repository) Create(ctx context.Context, cfg CreateConfig) (result *Resu
 	return &c.result, nil
 }
 
-// tempFile returns a new file without a name.
-func (r *Repository) tempFile() (*os.File, error) {
-	f, err := os.CreateTemp(r.temp, "dfs-backup-")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
-}
-
 // creation is one call of Create.
 type creation struct {
 	CreateConfig
@@ -136,11 +127,12 @@ type creation struct {
 	dump    *os.File // the newest dump; the file has no name
 	size    int64    // of the dump
 
-	mu     sync.Mutex
-	result Result
-	checks *checks
-	done   uint64              // bytes of blobs that are in the repository, of this round
-	failed map[fs.BlobID]error // blobs that could not be copied in this round
+	mu       sync.Mutex
+	result   Result
+	checks   *checks
+	checking map[string]bool     // the blobs whose checks have begun, and have not succeeded
+	done     uint64              // bytes of blobs that are in the repository, of this round
+	failed   map[fs.BlobID]error // blobs that could not be copied in this round
 }
 
 // copyAll dumps the metadata and copies all blobs that the dump needs. Blobs may be deleted before
@@ -196,7 +188,7 @@ func (c *creation) writeDump(ctx context.Context) (err error) {
 	if c.result.Name, err = c.r.nextName(ctx); err != nil {
 		return err
 	}
-	whole, err := c.r.tempFile()
+	whole, err := scratch.File(c.r.temp)
 	if err != nil {
 		return err
 	}
@@ -245,13 +237,16 @@ func (c *creation) copyBlobs(ctx context.Context) error {
 		return err
 	}
 	share := uint64(0)
-	if !c.checked {
-		share = c.checks.shareSize(cmp.Or(c.CheckPercent, DefaultCheckPercent), c.result.Bytes)
+	if percent := cmp.Or(c.CheckPercent, DefaultCheckPercent); !c.checked {
+		share = c.checks.shareSize(percent, c.result.Bytes)
+		if percent != c.checks.DonePercent {
+			c.checks.Done, c.checks.DonePercent = "", percent
+		}
 	}
 	if err := c.copyMissing(ctx, share); err != nil {
 		return err
 	}
-	c.checked, c.checks.All, c.checks.Next = true, false, c.checks.Next+uint32(share)
+	c.checked, c.checks = true, &checks{Next: c.checks.Next + uint32(share), Damaged: c.checks.Damaged}
 	return nil
 }
 
@@ -261,19 +256,23 @@ func (c *creation) copyMissing(ctx context.Context, share uint64) error {
 	copies.SetLimit(copiesMax)
 	present := newLookup(c.r.list(ctx, blobsDir))
 	defer present.stop()
+	saved := time.Now()
 	err := c.eachBlob(func(info *fs.BlobInfo) error {
-		name := blobName(info)
+		name := c.r.blobName(info)
 		o, ok, err := present.find(name)
 		if err != nil {
 			return err
 		}
-		c.mu.Lock()
-		due := c.checks.isDue(name, share)
-		c.mu.Unlock()
+		if share > 0 && time.Since(saved) >= saveChecksEvery {
+			if err := c.saveChecks(ctx, name); err != nil {
+				return err
+			}
+			saved = time.Now()
+		}
 		switch {
 		case !ok:
 			copies.Go(func() error { return c.copy(ctx, info) })
-		case due || o.size != int64(info.Length):
+		case c.beginCheck(name, share) || o.size != int64(info.Length):
 			copies.Go(func() error { return c.check(ctx, info) })
 		default: // an object appears only after its content was stored
 			c.add(info, func(*Result) {})
@@ -283,12 +282,38 @@ func (c *creation) copyMissing(ctx context.Context, share uint64) error {
 	return cmp.Or(copies.Wait(), err)
 }
 
+// beginCheck reports whether a stored blob must be checked.
+func (c *creation) beginCheck(name string, share uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.checks.isDue(name, share) {
+		c.checking[name] = true
+	}
+	return c.checking[name]
+}
+
+// saveChecks records how far the check is, for the case of an interruption. next is the name of the
+// first blob that was not looked at.
+func (c *creation) saveChecks(ctx context.Context, next string) error {
+	c.mu.Lock()
+	now := *c.checks
+	now.Damaged = maps.Clone(now.Damaged)
+	for name := range c.checking {
+		next = min(next, name)
+	}
+	c.mu.Unlock()
+	now.Done = max(now.Done, next)
+	return c.r.writeChecks(ctx, now)
+}
+
 // add counts a blob that is in the repository now. count may change the result.
 func (c *creation) add(info *fs.BlobInfo, count func(*Result)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	count(&c.result)
-	delete(c.checks.Damaged, blobName(info))
+	name := c.r.blobName(info)
+	delete(c.checks.Damaged, name)
+	delete(c.checking, name)
 	c.done += uint64(info.Length)
 	c.Progress(c.done, c.result.Bytes)
 }
@@ -304,7 +329,7 @@ func (c *creation) check(ctx context.Context, info *fs.BlobInfo) error {
 		return fmt.Errorf("check the stored data: %w", err)
 	}
 	c.mu.Lock()
-	c.checks.Damaged[blobName(info)] = true // until it is replaced
+	c.checks.Damaged[c.r.blobName(info)] = true // until it is replaced
 	c.result.CheckedBytes += uint64(info.Length)
 	c.mu.Unlock()
 	return c.copy(ctx, info)
@@ -318,7 +343,7 @@ func (c *creation) copy(ctx context.Context, info *fs.BlobInfo) error {
 	if err != nil {
 		return c.fail(info, err)
 	}
-	name := blobName(info)
+	name := c.r.blobName(info)
 	if err := c.r.put(ctx, name, bytes.NewReader(data)); err != nil {
 		return err
 	}

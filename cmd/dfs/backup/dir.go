@@ -42,7 +42,7 @@ func (d dir) lock(ctx context.Context, writes bool) (context.Context, func() err
 	return ctx, func() error { return durable.Unlock(f) }, nil
 }
 
-func (d dir) put(_ context.Context, name string, content io.ReadSeeker) error {
+func (d dir) put(_ context.Context, name string, content io.Reader) error {
 	path := d.in(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err

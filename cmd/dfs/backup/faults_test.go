@@ -50,7 +50,7 @@ func (f *faulty) lock(ctx context.Context, writes bool) (locked context.Context,
 	return f.objects.lock(ctx, writes)
 }
 
-func (f *faulty) put(ctx context.Context, name string, content io.ReadSeeker) error {
+func (f *faulty) put(ctx context.Context, name string, content io.Reader) error {
 	return f.call(func() error { return f.objects.put(ctx, name, content) })
 }
 
@@ -206,7 +206,7 @@ func TestLostConnectionDuringARestore_IsReported(t *testing.T) {
 		if f.calls.Load() < step {
 			break
 		}
-		if err == nil && (done.Damaged != 1 || len(damaged) != 1) || err != nil && !errors.Is(err, errInjected) {
+		if len(damaged) > 0 || !errors.Is(err, errInjected) {
 			t.Errorf("call %d fails: %+v, %v", step, done, err)
 		}
 	}

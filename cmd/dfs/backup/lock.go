@@ -31,7 +31,7 @@ const (
 // its lock. Their ages are compared by the clock of the storage, so the machines' clocks do not
 // matter.
 func lockWithObject(ctx context.Context, o objects) (locked context.Context, unlock func() error, err error) {
-	name := locksDir + "/" + rand.Text()
+	name := locksDir + "/" + thisProcess().String() + rand.Text()
 	release := func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockRenewMax)
 		defer cancel()
@@ -100,9 +100,9 @@ func findOtherLock(ctx context.Context, o objects, own string) error {
 			return fmt.Errorf("%s has a lock from the future, so a clock was wrong; if no other dfs backup, dfs backup verify "+
 				"or dfs restore runs, delete %s there: %w", o, l.name, fs.ErrBusy)
 		}
-		if age < lockDeadAfter {
+		if age < lockDeadAfter && !thisProcess().outlives(l.name, age, uptime()) {
 			return fmt.Errorf("%s is used by another dfs backup, dfs backup verify or dfs restore; if that has died, "+
-				"try again in %v: %w", o, (lockDeadAfter - age).Round(time.Second), fs.ErrBusy)
+				"try again in %v, or delete %s there: %w", o, (lockDeadAfter - age).Round(time.Second), l.name, fs.ErrBusy)
 		}
 		if err := o.remove(ctx, l.name); err != nil {
 			return err

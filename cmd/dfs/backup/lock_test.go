@@ -6,6 +6,7 @@ import (
 	"io"
 	"iter"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -26,7 +27,7 @@ type memory struct {
 
 func (m *memory) String() string { return "memory" }
 
-func (m *memory) put(_ context.Context, name string, _ io.ReadSeeker) error {
+func (m *memory) put(_ context.Context, name string, _ io.Reader) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.broken {
@@ -147,7 +148,7 @@ func TestLock_IsNeverHeldByTwo(t *testing.T) {
 // has cancelled.
 type slowPuts struct{ *memory }
 
-func (s slowPuts) put(ctx context.Context, name string, content io.ReadSeeker) error {
+func (s slowPuts) put(ctx context.Context, name string, content io.Reader) error {
 	done := make(chan error, 1)
 	time.AfterFunc(2*time.Second, func() { done <- s.memory.put(ctx, name, content) })
 	select {
@@ -187,5 +188,27 @@ func TestLockFromTheFuture_StaysAndIsNamed(t *testing.T) {
 	err := findOtherLock(t.Context(), m, own)
 	if !errors.Is(err, fs.ErrBusy) || !strings.Contains(err.Error(), "delete "+other) || len(m.files) != 2 {
 		t.Errorf("%v, %v", err, m.files)
+	}
+}
+
+func TestLock_IsTakenAtOnceOnlyFromAProcessThatHasCertainlyEnded(t *testing.T) {
+	const none = 1 << 23 // above the greatest pid of Linux
+	self := lockOwner{1, 2, 3, os.Getpid()}
+	for name, c := range map[string]struct {
+		owner string
+		age   time.Duration
+		ended bool
+	}{
+		"running":           {self.String(), time.Hour, false},
+		"killed":            {lockOwner{1, 2, 3, none}.String(), 0, true},
+		"another container": {lockOwner{1, 2, 4, none}.String(), time.Hour, false},
+		"before the boot":   {lockOwner{1, 5, 3, 1}.String(), 2 * time.Minute, true},
+		"cloned machine":    {lockOwner{1, 5, 3, none}.String(), lockRenewEvery, false},
+		"another machine":   {lockOwner{6, 5, 3, none}.String(), time.Hour, false},
+		"earlier version":   {"", time.Hour, false},
+	} {
+		if got := self.outlives(locksDir+"/"+c.owner+"ABC234", c.age, time.Minute); got != c.ended {
+			t.Errorf("%s: %v", name, got)
+		}
 	}
 }

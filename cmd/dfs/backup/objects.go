@@ -19,7 +19,7 @@ type objects interface {
 
 	// put creates or replaces an object. After an error or a crash, there is either the old object
 	// or the whole new one.
-	put(ctx context.Context, name string, content io.ReadSeeker) error
+	put(ctx context.Context, name string, content io.Reader) error
 
 	// get opens an object. os.ErrNotExist: it does not exist.
 	get(ctx context.Context, name string) (io.ReadCloser, error)

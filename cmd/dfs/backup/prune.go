@@ -114,7 +114,7 @@ func (r *Repository) eachUnneeded(ctx context.Context, backups map[string]bool, 
 			return err
 		}
 		defer f.Close() // errors do not matter after reading
-		needed := newLookup(dumpedObjects(f))
+		needed := newLookup(r.dumpedObjects(f))
 		defer needed.stop()
 		lists = append(lists, needed)
 	}
@@ -143,10 +143,10 @@ func (r *Repository) eachUnneeded(ctx context.Context, backups map[string]bool, 
 }
 
 // dumpedObjects returns the names of the blobs that a dump needs.
-func dumpedObjects(dump io.Reader) iter.Seq2[object, error] {
+func (r *Repository) dumpedObjects(dump io.Reader) iter.Seq2[object, error] {
 	return func(yield func(object, error) bool) {
 		for b, err := range storage.DumpedBlobs(dump) {
-			if !yield(object{name: blobName(&b.BlobInfo)}, err) {
+			if !yield(object{name: r.blobName(&b.BlobInfo)}, err) {
 				return
 			}
 		}

@@ -102,7 +102,7 @@ func TestS3_OtherServersGetChecksumsOnlyIfAsked(t *testing.T) {
 // spoiling stores other bytes for each dump than it was given.
 type spoiling struct{ objects }
 
-func (s spoiling) put(ctx context.Context, name string, content io.ReadSeeker) error {
+func (s spoiling) put(ctx context.Context, name string, content io.Reader) error {
 	if strings.HasPrefix(name, dumpsDir) {
 		content = strings.NewReader("not the dump")
 	}

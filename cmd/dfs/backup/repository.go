@@ -1,12 +1,12 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cmd/dfs/backup/internal/scratch"
 	"dfs/fs"
 	"dfs/raftmeta/state"
 	"dfs/raftmeta/storage"
@@ -60,6 +61,9 @@ func Open(ctx context.Context, place string) (*Repository, error) {
 // hold locks the repository for a call. The caller defers unlock with its error, which unlock replaces by
 // the reason if the user has interrupted the call or the lock was lost.
 func (r *Repository) hold(ctx context.Context, writes bool) (locked context.Context, unlock func(*error), err error) {
+	if err := r.requireKey(ctx); err != nil {
+		return nil, nil, err
+	}
 	locked, release, err := r.lock(ctx, writes)
 	if err != nil {
 		return nil, nil, err
@@ -138,30 +142,43 @@ func (r *Repository) nextName(ctx context.Context) (string, error) {
 	return now.Format(nameFormat), nil
 }
 
-// withMetadata calls fn with the metadata of a backup, which it loads into a new directory in temp.
-func (r *Repository) withMetadata(ctx context.Context, name, temp string, log *slog.Logger,
-	fn func(state.View) error) (err error) {
-	if temp, err = os.MkdirTemp(temp, "dfs-restore-"); err != nil {
+// withMetadata calls fn with the metadata of a backup, which it loads into a file in temp.
+func (r *Repository) withMetadata(ctx context.Context, name, temp string, fn func(state.View) error) error {
+	var records *scratch.Table
+	err := r.readDump(ctx, name, func(from io.Reader) (err error) {
+		if records, err = scratch.NewTable(temp); err != nil {
+			return err
+		}
+		if err = storage.ReadDump(from, records.Set); err != nil {
+			records.Close()
+		}
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	f, err := r.get(ctx, path.Join(dumpsDir, name))
-	if err != nil {
+	defer records.Close()
+	view := state.NewView(records)
+	if _, err := view.Level(); err != nil { // it is too new
 		return fmt.Errorf("backup %s: %w", name, err)
 	}
-	from := &watchedReader{Reader: f}
-	dump, err := storage.OpenDump(temp, from, log)
-	_ = f.Close() // it was only read
-	if err != nil {
-		return fmt.Errorf("backup %s: %w", name, cmp.Or(from.failure, err))
-	}
-	defer func() { err = errors.Join(err, dump.Close()) }()
-	snap, err := dump.Read()
-	if err != nil {
-		return err
-	}
-	defer snap.Close()
-	return fn(snap.View)
+	return fn(view)
+}
+
+// readDump calls read with the stored dump of a backup, and again if that finds it damaged.
+func (r *Repository) readDump(ctx context.Context, name string, read func(io.Reader) error) error {
+	return confirmDamage(ctx, func() error {
+		f, err := r.get(ctx, path.Join(dumpsDir, name))
+		if err != nil {
+			return fmt.Errorf("the metadata of backup %s: %w", name, err)
+		}
+		defer f.Close() // errors do not matter after reading
+		from := &watchedReader{Reader: f}
+		if err := read(from); err != nil {
+			return fmt.Errorf("the metadata of backup %s: %w", name, cmp.Or(from.failure, err))
+		}
+		return nil
+	})
 }
 
 // claim records the cluster in a new repository, or compares it. ErrWrongCluster: the repository
@@ -183,13 +200,8 @@ func (r *Repository) claim(ctx context.Context, cluster string) error {
 
 // begin makes an empty place a repository.
 func (r *Repository) begin(ctx context.Context, cluster string) error {
-	for o, err := range r.list(ctx, "") {
-		if err != nil {
-			return err
-		}
-		if o.name != clusterFile+tempSuffix && path.Dir(o.name) != locksDir { // of an interrupted call, and of this one
-			return fmt.Errorf("%s contains %q, but no backups; name a new or an empty place: %w", r, o.name, fs.ErrExist)
-		}
+	if err := r.requireUnused(ctx); err != nil {
+		return err
 	}
 	if err := putText(ctx, r, clusterFile, cluster+"\n"); err != nil {
 		return err
@@ -197,21 +209,50 @@ func (r *Repository) begin(ctx context.Context, cluster string) error {
 	return r.sync()
 }
 
-// read returns the content of an object.
-func (r *Repository) read(ctx context.Context, name string) ([]byte, error) {
-	f, err := r.get(ctx, name)
-	if err != nil {
-		return nil, err
+// requireUnused returns ErrExist if the place has more than what this call, or an interrupted one, has stored.
+func (r *Repository) requireUnused(ctx context.Context) error {
+	for o, err := range r.list(ctx, "") {
+		name, unfinished := strings.CutSuffix(o.name, tempSuffix)
+		switch {
+		case err != nil:
+			return err
+		case path.Dir(name) == locksDir, name == clusterFile && unfinished:
+		case keyNames.MatchString(name) && (unfinished || r.encryption() != nil):
+		default:
+			return fmt.Errorf("%s contains %q, but no backups; name a new or an empty place: %w", r, o.name, fs.ErrExist)
+		}
 	}
-	defer f.Close() // errors do not matter after reading
-	data, err := io.ReadAll(f)
-	if err != nil {
-		return nil, fmt.Errorf("read %s from %s: %w", name, r, err)
-	}
-	return data, nil
+	return nil
 }
 
-// blobName returns the name of a blob's object. All names have the same length, so they sort like
+// read returns the content of an object that is no dump.
+func (r *Repository) read(ctx context.Context, name string) ([]byte, error) {
+	var data bytes.Buffer
+	err := r.readInto(ctx, name, &data)
+	return data.Bytes(), err
+}
+
+func (r *Repository) readInto(ctx context.Context, name string, data *bytes.Buffer) error {
+	f, err := r.get(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // errors do not matter after reading
+	if _, err := data.ReadFrom(io.LimitReader(f, fs.BlobMax+1)); err != nil {
+		return fmt.Errorf("read %s from %s: %w", name, r, err)
+	}
+	return nil
+}
+
+// blobName returns the name of a blob's object.
+func (r *Repository) blobName(info *fs.BlobInfo) string {
+	if e := r.encryption(); e != nil {
+		return blobName(&fs.BlobInfo{ID: info.ID, Sum: e.hideSum(info)})
+	}
+	return blobName(info)
+}
+
+// blobName returns that name without encryption. All names have the same length, so they sort like
 // the ids. The checksum is in the name because a cluster that earlier versions of dfs have recovered after
 // the loss of its newest metadata may have used ids again.
 func blobName(info *fs.BlobInfo) string {

@@ -99,8 +99,11 @@ func TestRestorePath_ChangesNothingIfItFails(t *testing.T) {
 			t.Errorf("%s as %q: %v, want %v", c.path, c.as, err, c.want)
 		}
 	}
+	w.wantPaths("/d", "/d/f", "/d/g", "/link")
 	for step := int32(1); ; step++ {
-		w.wantPaths("/d", "/d/f", "/d/g", "/link")
+		if _, shown := w.list()["/e"]; shown {
+			t.Fatalf("the path exists after %d failures", step-1)
+		}
 		f := &faulty{objects: d.objects, fail: step, dead: true}
 		err := w.restorePath(&Repository{f, d.temp}, "/d", "/e")
 		if f.calls.Load() < step {

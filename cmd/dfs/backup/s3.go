@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cmd/dfs/backup/internal/restore"
+
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
@@ -22,11 +24,10 @@ import (
 )
 
 const (
-	s3Scheme        = "s3://"
-	s3Region        = "us-east-1"     // if none is configured; most other servers ignore it
-	s3Attempts      = 10              // unless AWS_MAX_ATTEMPTS is set; about a minute
-	s3AnswerTimeout = 2 * time.Minute // after a request was sent
-	s3AbortTimeout  = 30 * time.Second
+	s3Scheme       = "s3://"
+	s3Region       = "us-east-1" // if none is configured; most other servers ignore it
+	s3Attempts     = 10          // unless AWS_MAX_ATTEMPTS is set; about a minute
+	s3AbortTimeout = 30 * time.Second
 )
 
 // bucket stores objects in S3, or in another server with the same protocol.
@@ -49,7 +50,7 @@ func openBucket(ctx context.Context, url string) (*bucket, error) {
 	}
 	cfg, err := config.LoadDefaultConfig(ctx,
 		config.WithHTTPClient(awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-			t.ResponseHeaderTimeout = s3AnswerTimeout
+			t.ResponseHeaderTimeout, t.MaxIdleConnsPerHost = stallMax, restore.ReadsMax
 		})))
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration of S3: %w", err)
@@ -68,6 +69,7 @@ func openBucket(ctx context.Context, url string) (*bucket, error) {
 				o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 			}
 		}
+		o.HTTPClient = stallGuard{o.HTTPClient}
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired // everything has checksums of its own
 		o.Retryer = retry.NewStandard(func(o *retry.StandardOptions) {
 			o.MaxAttempts, o.RateLimiter = s3Attempts, ratelimit.None
@@ -111,7 +113,7 @@ func (b *bucket) lock(ctx context.Context, writes bool) (context.Context, func()
 	return locked, unlock, err
 }
 
-func (b *bucket) put(ctx context.Context, name string, content io.ReadSeeker) error {
+func (b *bucket) put(ctx context.Context, name string, content io.Reader) error {
 	_, err := b.uploads.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: &b.name, Key: b.key(name), Body: content})
 	return b.explain("write", name, err)
 }

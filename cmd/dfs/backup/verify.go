@@ -62,6 +62,11 @@ func (r *Repository) Verify(ctx context.Context, cfg VerifyConfig) (done *Verifi
 	if err != nil {
 		return nil, err
 	}
+	if r.encryption() != nil {
+		if _, err := r.read(ctx, clusterFile); err != nil {
+			return nil, err
+		}
+	}
 	v := &verification{VerifyConfig: cfg, r: r}
 	if v.checks, err = r.readChecks(ctx); err != nil {
 		return nil, err
@@ -89,16 +94,13 @@ func (r *Repository) Verify(ctx context.Context, cfg VerifyConfig) (done *Verifi
 
 // verifyDump reads the stored dump of a backup to its end.
 func (r *Repository) verifyDump(ctx context.Context, name string) error {
-	f, err := r.get(ctx, path.Join(dumpsDir, name))
-	if err != nil {
+	return r.readDump(ctx, name, func(from io.Reader) error {
+		_, err := storage.VerifyDump(from)
+		if err == nil {
+			_, err = io.Copy(io.Discard, from) // the end of an encrypted object is checked when it is read
+		}
 		return err
-	}
-	defer f.Close() // errors do not matter after reading
-	from := &watchedReader{Reader: f}
-	if _, err := storage.VerifyDump(from); err != nil {
-		return fmt.Errorf("the metadata of backup %s: %w", name, cmp.Or(from.failure, err))
-	}
-	return nil
+	})
 }
 
 // watchedReader remembers the failure of a read, which the reader of a dump takes for a missing
@@ -128,6 +130,7 @@ type verification struct {
 
 // neededBlobs goes through the blobs that a backup needs, in the order of their names.
 type neededBlobs struct {
+	r    *Repository
 	of   *VerifiedBackup
 	next func() (state.BlobRecord, error, bool)
 	info fs.BlobInfo
@@ -137,7 +140,7 @@ type neededBlobs struct {
 func (n *neededBlobs) advance() error {
 	b, err, ok := n.next()
 	if n.info, n.name = b.BlobInfo, ""; ok {
-		n.name = blobName(&n.info)
+		n.name = n.r.blobName(&n.info)
 	}
 	return err
 }
@@ -157,7 +160,7 @@ func (v *verification) checkBlobs(ctx context.Context) error {
 		defer f.Close() // errors do not matter after reading
 		next, stop := iter.Pull2(storage.DumpedBlobs(f))
 		defer stop()
-		l := &neededBlobs{of: b, next: next}
+		l := &neededBlobs{r: v.r, of: b, next: next}
 		if err := l.advance(); err != nil {
 			return err
 		}
@@ -196,7 +199,7 @@ func (v *verification) checkBlob(ctx context.Context, info *fs.BlobInfo, users [
 		return nil
 	}
 	if len(v.checks.Damaged) <= failuresMax { // with one more, all blobs are checked
-		v.checks.Damaged[blobName(info)] = true
+		v.checks.Damaged[v.r.blobName(info)] = true
 	}
 	for _, b := range users {
 		if b.Blobs++; len(b.first) < failuresMax {
@@ -213,7 +216,7 @@ func (v *verification) nameFiles(ctx context.Context) error {
 		if b.Blobs == 0 {
 			continue
 		}
-		err := v.r.withMetadata(ctx, b.Name, v.Temp, v.Logger, func(files state.View) (err error) {
+		err := v.r.withMetadata(ctx, b.Name, v.Temp, func(files state.View) (err error) {
 			b.Files, err = files.FilesUsing(b.first, fs.LostFilesMax)
 			return err
 		})

@@ -94,6 +94,18 @@ func (w *world) write(dir fs.Ino, name string, mode uint32, off uint64, data []b
 	return a.Ino
 }
 
+// writeAll writes all of data: like write(2), Handle.Write may write a part only.
+func writeAll(ctx context.Context, h *vfs.Handle, data []byte, off uint64) error {
+	for len(data) > 0 {
+		n, err := h.Write(ctx, data, off)
+		if err != nil {
+			return err
+		}
+		data, off = data[n:], off+uint64(n)
+	}
+	return nil
+}
+
 // writeBlobs creates a file with n blobs of one byte in the root directory. No node has the blobs.
 func (w *world) writeBlobs(name string, n int) {
 	w.t.Helper()

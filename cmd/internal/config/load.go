@@ -108,13 +108,16 @@ func EnvName(option string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(option, "-", "_"))
 }
 
+// PassphraseEnv has the passphrase of backups. It is no option, because all users can see a command line.
+const PassphraseEnv = "DFS_BACKUP_PASSPHRASE"
+
 // environment returns the options that env sets. A variable that begins with envPrefix but matches
 // no option in known is an error.
 func environment(env, known []string) (map[string]string, error) {
 	vars := map[string]string{}
 	for _, line := range env {
 		name, value, _ := strings.Cut(line, "=")
-		if !strings.HasPrefix(name, envPrefix) || name == failpointsEnv {
+		if !strings.HasPrefix(name, envPrefix) || name == failpointsEnv || name == PassphraseEnv {
 			continue
 		}
 		option := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, envPrefix), "_", "-"))

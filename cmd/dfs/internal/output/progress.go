@@ -3,6 +3,7 @@ package output
 import (
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"sync"
 	"time"
@@ -17,13 +18,14 @@ const (
 
 // Progress shows the progress of a transfer, or of other long work, if its output is a terminal.
 type Progress struct {
-	Out   io.Writer // nil if it is no terminal
-	What  string
-	Units func(uint64) string // formats amounts: humanize.IBytes, or Count
-	Total int64               // -1 if unknown
-	done  int64
-	start time.Time
-	shown time.Time
+	Out    io.Writer // nil if it is no terminal
+	What   string
+	Units  func(uint64) string // formats amounts: humanize.IBytes, or Count
+	Total  int64               // -1 if unknown
+	Before int64               // what an earlier process has done
+	done   int64
+	start  time.Time
+	shown  time.Time
 
 	adding sync.Mutex
 }
@@ -77,9 +79,13 @@ func (p *Progress) show(now time.Time) {
 
 // line returns the text to show after the time d.
 func (p *Progress) line(d time.Duration) string {
-	rate := p.Units(uint64(float64(p.done)/max(d.Seconds(), 0.001))) + "/s"
+	perSecond := float64(p.done-p.Before) / max(d.Seconds(), 0.001)
+	rate := p.Units(uint64(perSecond)) + "/s"
 	if p.Total <= 0 {
 		return fmt.Sprintf("%s  %s  %s", p.What, p.Units(uint64(p.done)), rate)
+	}
+	if perSecond >= 1 && p.done < p.Total {
+		rate += fmt.Sprintf("  %v left", time.Duration(min(float64(p.Total-p.done)/perSecond, math.MaxInt32))*time.Second)
 	}
 	share := min(float64(p.done)/float64(p.Total), 1)
 	return fmt.Sprintf("%s  %s %3.0f%%  %s of %s  %s",

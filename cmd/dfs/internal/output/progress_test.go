@@ -18,7 +18,7 @@ func TestProgress_IsShownOnlyOnATerminal(t *testing.T) {
 		t.Errorf("shown: %q", out.String())
 	}
 	p.done = 50
-	if got := p.line(time.Second); !strings.Contains(got, " 50% ") || !strings.Contains(got, "50 B of 100 B") ||
+	if got := p.line(time.Second); !strings.Contains(got, " 50% ") || !strings.Contains(got, "50 B of 100 B  50 B/s  1s left") ||
 		strings.Count(got, "#") != progressWidth/2 {
 		t.Errorf("line %q", got)
 	}

@@ -43,8 +43,11 @@ With --every the command keeps running, and makes a backup whenever the newest o
 that. It logs errors and tries again. The packages have a service for this: set the options in
 /etc/default/dfs-backup, and run "systemctl enable --now dfs-backup".
 
-The name of a backup is its time, in UTC. The files are not encrypted. With TLS, the command needs a
-certificate with the role mount for the whole filesystem.
+The name of a backup is its time, in UTC. With TLS, the command needs a certificate with the role
+mount for the whole filesystem.
+
+If the first backup to a place gets --key-file, or a passphrase in DFS_BACKUP_PASSPHRASE, all backups
+there are encrypted. Nothing can restore them without the key, so keep a copy of it elsewhere.
 
 S3
 
@@ -89,30 +92,54 @@ func BackupCommand(a *admin.Options) *cobra.Command {
 			if err := a.CheckFileAccess(); err != nil { // --every would only log it
 				return err
 			}
-			r, err := backup.Open(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			create := func(ctx context.Context) error {
-				return a.WithMount(ctx, "dfs backup", mount.Deps{ReadOnly: true}, cmd.ErrOrStderr(),
-					func(c *mount.Client, _ *slog.Logger) error {
-						return makeBackup(ctx, c, r, backup.CreateConfig{Keep: keep, CheckPercent: cmp.Or(int(check), -1)},
-							cmd.OutOrStdout(), cmd.ErrOrStderr())
-					})
-			}
-			if every == 0 {
-				return create(cmd.Context())
-			}
-			r.Schedule(cmd.Context(), every, create, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
-			return nil
+			return runBackups(cmd, a, args[0], backup.CreateConfig{Keep: keep, CheckPercent: cmp.Or(int(check), -1)}, every)
 		},
 	}
 	cmd.Flags().IntVar(&keep, "keep", keep, "how many backups to keep; older ones are deleted")
 	cmd.Flags().DurationVar(&every, "every", 0, "keep running, and make a backup whenever the newest one is older than this")
 	cmd.Flags().Var(&check, "check",
 		"how much of the data that is stored already to read and check; 0: only what is known to be damaged")
-	cmd.AddCommand(backupLsCommand(), backupVerifyCommand())
+	cmd.PersistentFlags().String("key-file", "", keyFileHelp)
+	cmd.AddCommand(backupLsCommand(), backupVerifyCommand(), backupKeyCommand())
 	return cmd
+}
+
+// runBackups makes one backup, or one in each period.
+func runBackups(cmd *cobra.Command, a *admin.Options, place string, cfg backup.CreateConfig, period time.Duration) error {
+	secret, err := secretOf(cmd)
+	if err != nil {
+		return err
+	}
+	r, err := backup.Open(cmd.Context(), place)
+	if err != nil {
+		return err
+	}
+	create := func(ctx context.Context) error {
+		return a.WithMount(ctx, "dfs backup", mount.Deps{ReadOnly: true}, cmd.ErrOrStderr(),
+			func(c *mount.Client, log *slog.Logger) (err error) {
+				to := r
+				if secret == "" {
+					warnOfPlainBackup(ctx, c, log)
+				} else if to, err = r.Encrypt(ctx, secret); err != nil {
+					return err
+				}
+				return makeBackup(ctx, c, to, cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			})
+	}
+	if period == 0 {
+		return create(cmd.Context())
+	}
+	if _, err := r.WithSecret(cmd.Context(), secret); errors.Is(err, backup.ErrKey) { // the schedule waits out other errors
+		return err
+	}
+	r.Schedule(cmd.Context(), period, create, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
+	return nil
+}
+
+func warnOfPlainBackup(ctx context.Context, c *mount.Client, log *slog.Logger) {
+	if s, err := c.Admin().Status(ctx); err == nil && s.Encrypted {
+		log.Warn("The cluster encrypts its disks, but this backup is NOT ENCRYPTED. Back up to a new place with --key-file")
+	}
 }
 
 // percentFlag is the value of a flag, 0 … 100.

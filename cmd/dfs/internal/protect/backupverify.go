@@ -31,7 +31,7 @@ func backupVerifyCommand() *cobra.Command {
 		Long:  backupVerifyLong,
 		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := backup.Open(cmd.Context(), args[0])
+			r, err := openBackups(cmd, args[0])
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"path"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/pki"
@@ -26,8 +27,12 @@ import (
 
 const restoreLong = `Restores a backup that "dfs backup" has made into a new, empty cluster: all files with their data,
 owners, permissions, times, extended attributes and links, and the quotas and policies. All data is
-checked against its checksums. Files whose data is damaged are reported and left incomplete; the exit
-code is then 1. If the command is interrupted, remove the restored files before you start it again.
+checked against its checksums. A file whose data is damaged is reported, and its name gets the ending
+.dfs-damaged; the exit code is then 1.
+
+The files appear when all of them are restored. Until then they are in a directory .dfs-restore-…,
+which "dfs status" names. After an interruption, the same command goes on where it stopped. To give a
+restore up, remove that directory.
 
 With --path it restores one file or directory, into a cluster that may be in use. Nothing is
 overwritten: if the path exists, name another one with --to. The path appears when all of it is
@@ -40,10 +45,8 @@ PLACE is a directory, or s3://BUCKET/PREFIX; see "dfs backup --help" for the cre
 Without --backup, the command takes the newest complete backup. If there is a newer, incomplete one,
 the exit code is 1, because the restored files are not the newest ones.
 
-Backups have no snapshots. Files that shared data (cp --reflink) take their own space after a restore.
-
 Certificates that were revoked are revoked in the new cluster, too, unless it already uses their names.
-Backups have no accounts.
+Backups have no accounts and no snapshots.
 
 A restored cluster needs a new place for its own backups. With TLS, --tls-dir must have two
 certificates, one with the role mount for the files and one with the role admin for the quotas.`
@@ -70,6 +73,10 @@ func RestoreCommand(a *admin.Options) *cobra.Command {
 			if cfg.As != "" && cfg.Path == "" {
 				return admin.UsageError("--to needs --path")
 			}
+			from, err := openBackups(cmd, args[0])
+			if err != nil {
+				return err
+			}
 			return a.WithClient(func(client *metarpc.Client, self *pki.Credentials, _ func(context.Context)) (err error) {
 				for _, name := range []*string{&cfg.Path, &cfg.As} {
 					if *name, err = paths.InTree(cmd.Context(), client, *name); err != nil {
@@ -84,7 +91,7 @@ func RestoreCommand(a *admin.Options) *cobra.Command {
 								return identity.RevokeAgain(ctx, client, self, list, cmd.ErrOrStderr())
 							}
 						}
-						return restoreBackup(cmd.Context(), args[0], cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
+						return restoreBackup(cmd.Context(), from, cfg, cmd.OutOrStdout(), cmd.ErrOrStderr())
 					})
 			})
 		},
@@ -94,17 +101,23 @@ func RestoreCommand(a *admin.Options) *cobra.Command {
 	cmd.Flags().StringVar(&cfg.Path, "path", "", "restore only this file or directory")
 	cmd.Flags().StringVar(&cfg.As, "to", "", "new path for --path in the cluster (default: the old one)")
 	cmd.Flags().StringVar(&cfg.Temp, "temp-dir", "", tempDirHelp)
+	cmd.Flags().String("key-file", "", keyFileHelp)
 	return cmd
 }
 
-func restoreBackup(ctx context.Context, place string, cfg backup.RestoreConfig, stdout, stderr io.Writer) error {
-	from, err := backup.Open(ctx, place)
-	if err != nil {
-		return err
+func restoreBackup(ctx context.Context, from *backup.Repository, cfg backup.RestoreConfig, stdout, stderr io.Writer) error {
+	p := output.NewProgress(io.Discard, "", -1)
+	phase := func(what string, units func(uint64) string) func(done, all uint64) {
+		return func(done, all uint64) {
+			if p.What != what {
+				p.End()
+				p = output.NewProgress(stderr, what, -1)
+				p.Units, p.Before = units, int64(done)
+			}
+			p.Update(done, all)
+		}
 	}
-	p := output.NewProgress(stderr, "restore", -1)
-	p.Units = output.Count
-	cfg.Progress = p.Update
+	cfg.DataProgress, cfg.Progress = phase("data", humanize.IBytes), phase("files", output.Count)
 	cfg.Report = func(err error) { _, _ = fmt.Fprintf(stderr, "\rdamaged: %v\n", err) } // the exit code tells it, too
 	r, err := from.Restore(ctx, cfg)
 	p.End()

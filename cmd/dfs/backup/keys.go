@@ -1,0 +1,218 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"filippo.io/age"
+
+	"dfs/fs"
+)
+
+// keysDir has the master key of an encrypted repository, once for each secret that opens it.
+const keysDir = "keys"
+
+var keyNames = regexp.MustCompile(`^` + keysDir + `/[a-z2-7]{8}$`)
+
+// scryptCost is the logarithm of the work to try a secret: about a second, and 256 MiB. Tests lower it.
+var scryptCost = 18
+
+// ErrKey says that a repository needs a secret, another one, or none.
+var ErrKey = errors.New("wrong key")
+
+// Key describes one of the secrets that open a repository.
+type Key struct {
+	Name  string
+	Added time.Time
+	InUse bool // it has opened this Repository
+}
+
+// Keys lists the keys; none if the repository is not encrypted.
+func (r *Repository) Keys(ctx context.Context) (keys []Key, err error) {
+	e := r.encryption()
+	for o, err := range r.list(ctx, keysDir) {
+		if err != nil {
+			return nil, err
+		}
+		if name := path.Base(o.name); keyNames.MatchString(o.name) {
+			keys = append(keys, Key{name, o.modified, e != nil && e.opener == name})
+		}
+	}
+	return keys, nil
+}
+
+func (r *Repository) encryption() *encrypted {
+	e, _ := r.objects.(*encrypted)
+	return e
+}
+
+// requireKey returns ErrKey if the repository is encrypted, and was opened without a secret.
+func (r *Repository) requireKey(ctx context.Context) error {
+	if r.encryption() != nil {
+		return nil
+	}
+	keys, err := r.Keys(ctx)
+	if len(keys) > 0 {
+		return fmt.Errorf("%w: %s is encrypted; give its key with --key-file, or in DFS_BACKUP_PASSPHRASE", ErrKey, r)
+	}
+	return err
+}
+
+// WithSecret opens an encrypted repository with a passphrase or the text of a key file. With "" it opens
+// a plain one. It writes nothing. ErrNotExist: the place is empty. ErrKey: no key has this secret. That
+// includes plain backups, which anybody with access to the storage could have put there.
+func (r *Repository) WithSecret(ctx context.Context, secret string) (*Repository, error) {
+	if secret == "" {
+		return r, r.requireKey(ctx)
+	}
+	keys, err := r.Keys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range keys {
+		stored, err := r.read(ctx, path.Join(keysDir, k.Name))
+		if err != nil && !isDamage(err) {
+			return nil, err
+		}
+		if master, err := unwrapKey(stored, secret); err == nil {
+			return r.withMaster(master, k.Name)
+		}
+	}
+	if len(keys) > 0 {
+		return nil, fmt.Errorf("%w: the key file or passphrase opens no key of %s, or that key is damaged", ErrKey, r)
+	}
+	if err := r.requireUnused(ctx); errors.Is(err, fs.ErrExist) {
+		return nil, fmt.Errorf("%w: %s is neither empty nor encrypted; use it without a key, or name a new place", ErrKey, r)
+	} else if err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("%s has no backups: %w", r, fs.ErrNotExist)
+}
+
+// Encrypt is WithSecret that makes an empty place an encrypted repository.
+func (r *Repository) Encrypt(ctx context.Context, secret string) (opened *Repository, err error) {
+	if opened, err = r.WithSecret(ctx, secret); !errors.Is(err, fs.ErrNotExist) {
+		return opened, err
+	}
+	ctx, unlock, err := r.hold(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock(&err)
+	if err := r.requireUnused(ctx); err != nil {
+		return nil, err
+	}
+	master, err := age.GenerateX25519Identity()
+	if err != nil {
+		return nil, err
+	}
+	name, err := storeKey(ctx, r.objects, master, secret)
+	if err != nil {
+		return nil, err
+	}
+	return r.withMaster(master, name)
+}
+
+func (r *Repository) withMaster(master *age.X25519Identity, opener string) (*Repository, error) {
+	e, err := newEncrypted(r.objects, master, opener)
+	if err != nil {
+		return nil, err
+	}
+	return &Repository{objects: e}, nil // without temp: a plain dump must not touch the storage's disk
+}
+
+// AddKey lets another secret open the repository, and returns the name of the new key.
+func (r *Repository) AddKey(ctx context.Context, secret string) (name string, err error) {
+	err = r.changeKeys(ctx, func(ctx context.Context, e *encrypted, _ []Key) (err error) {
+		name, err = storeKey(ctx, e.objects, e.master, secret)
+		return err
+	})
+	return name, err
+}
+
+// RemoveKey removes a key other than the one in use. So a key that works is always left.
+func (r *Repository) RemoveKey(ctx context.Context, name string) error {
+	return r.changeKeys(ctx, func(ctx context.Context, e *encrypted, keys []Key) error {
+		if name == e.opener {
+			return fmt.Errorf("the key %s is the one that this command uses; give another one to remove it: %w", name, fs.ErrBusy)
+		}
+		if !slices.ContainsFunc(keys, func(k Key) bool { return k.Name == name }) {
+			return fmt.Errorf("%s has no key %q; \"dfs backup key ls\" lists them: %w", r, name, fs.ErrNotExist)
+		}
+		return errors.Join(r.remove(ctx, path.Join(keysDir, name)), r.sync())
+	})
+}
+
+func (r *Repository) changeKeys(ctx context.Context, change func(context.Context, *encrypted, []Key) error) (err error) {
+	if r.encryption() == nil {
+		return fmt.Errorf("%w: give a key of %s with --key-file, or in DFS_BACKUP_PASSPHRASE", ErrKey, r)
+	}
+	ctx, unlock, err := r.hold(ctx, true)
+	if err != nil {
+		return err
+	}
+	defer unlock(&err)
+	keys, err := r.Keys(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(keys, func(k Key) bool { return k.InUse }) {
+		return fmt.Errorf("%w: the key in use was removed meanwhile", ErrKey)
+	}
+	return change(ctx, r.encryption(), keys)
+}
+
+// storeKey stores the master key for a secret, and reads it back: all backups depend on it.
+func storeKey(ctx context.Context, o objects, master *age.X25519Identity, secret string) (string, error) {
+	wrapped, err := wrapKey(master, secret)
+	if err != nil {
+		return "", err
+	}
+	name := path.Join(keysDir, strings.ToLower(rand.Text()[:8]))
+	if err := errors.Join(o.put(ctx, name, bytes.NewReader(wrapped)), o.sync()); err != nil {
+		return "", err
+	}
+	stored, err := (&Repository{objects: o}).read(ctx, name)
+	if err == nil && !bytes.Equal(stored, wrapped) {
+		err = errors.Join(fmt.Errorf("%s has not stored the key intact: %w", o, fs.ErrCorrupt), o.remove(ctx, name))
+	}
+	return path.Base(name), err
+}
+
+func wrapKey(master *age.X25519Identity, secret string) ([]byte, error) {
+	to, err := age.NewScryptRecipient(secret)
+	if err != nil {
+		return nil, err
+	}
+	to.SetWorkFactor(scryptCost)
+	r, err := age.EncryptReader(strings.NewReader(master.String()), to)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(r)
+}
+
+func unwrapKey(stored []byte, secret string) (*age.X25519Identity, error) {
+	id, err := age.NewScryptIdentity(secret)
+	if err != nil {
+		return nil, err
+	}
+	r, err := age.Decrypt(bytes.NewReader(stored), id)
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+	return age.ParseX25519Identity(string(text))
+}

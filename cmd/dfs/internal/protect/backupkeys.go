@@ -1,0 +1,122 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/dfs/backup"
+	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/config"
+	"dfs/fs/textfile"
+)
+
+const backupKeyLong = `Encrypted backups have one master key, which each of their keys opens. To replace a key, add the new
+one, and use that to remove the old one. No data is copied.
+
+Somebody who has opened the backups with a removed key may have kept the master key. To lock such a
+person out, back up to a new place.`
+
+// secretOf returns the key file's text or the passphrase that the user has given, or "".
+func secretOf(cmd *cobra.Command) (string, error) {
+	if flag := cmd.Flag("key-file"); flag.Changed {
+		return readSecret(flag.Value.String())
+	}
+	text, set := os.LookupEnv(config.PassphraseEnv)
+	if text = strings.TrimSpace(text); set && text == "" {
+		return "", admin.UsageError("%s is empty; unset it for backups without encryption", config.PassphraseEnv)
+	}
+	return text, nil
+}
+
+// readSecret ignores what editors add to a text.
+func readSecret(path string) (string, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return "", admin.UsageError("read the key file: %v", err)
+	}
+	secret := strings.TrimSpace(string(text))
+	if secret == "" {
+		return "", admin.UsageError("the key file %s is empty; it must have a passphrase or random text", path)
+	}
+	return secret, nil
+}
+
+const keyFileHelp = "`file` with the key or passphrase of encrypted backups (default: the passphrase in $" +
+	config.PassphraseEnv + ")"
+
+// openBackups opens a place that has backups, with the user's key if there is one.
+func openBackups(cmd *cobra.Command, place string) (*backup.Repository, error) {
+	secret, err := secretOf(cmd)
+	if err != nil {
+		return nil, err
+	}
+	r, err := backup.Open(cmd.Context(), place)
+	if err != nil || secret == "" {
+		return r, err
+	}
+	return r.WithSecret(cmd.Context(), secret)
+}
+
+func backupKeyCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "key",
+		Short: "List, add and remove the keys of encrypted backups",
+		Long:  backupKeyLong,
+		Example: `  dfs backup key add /backups/dfs new.key --key-file old.key
+  dfs backup key ls /backups/dfs --key-file new.key
+  dfs backup key rm /backups/dfs NAME --key-file new.key`,
+		Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	add := func(use, short string, run func(context.Context, *backup.Repository, []string) (string, error)) {
+		cmd.AddCommand(&cobra.Command{Use: use, Short: short, Args: cli.Args(cobra.ExactArgs(strings.Count(use, " "))),
+			RunE: func(cmd *cobra.Command, args []string) error {
+				r, err := openBackups(cmd, args[0])
+				if err != nil {
+					return err
+				}
+				text, err := run(cmd.Context(), r, args[1:])
+				if err == nil {
+					_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
+				}
+				return err
+			}})
+	}
+	add("ls PLACE", "List the keys", listKeys)
+	add("add PLACE FILE", "Add the key or passphrase in a file", addKey)
+	add("rm PLACE NAME", "Remove a key", func(ctx context.Context, r *backup.Repository, args []string) (string, error) {
+		return "removed the key " + args[0], r.RemoveKey(ctx, args[0])
+	})
+	return cmd
+}
+
+func listKeys(ctx context.Context, r *backup.Repository, _ []string) (string, error) {
+	keys, err := r.Keys(ctx)
+	if err == nil && len(keys) == 0 {
+		err = fmt.Errorf("%s has no encrypted backups", r)
+	}
+	var lines []string
+	for _, k := range keys {
+		line := k.Name + "  added " + k.Added.Local().Format(time.DateTime)
+		if k.InUse {
+			line += "  (the one that you have given)"
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "\n"), err
+}
+
+func addKey(ctx context.Context, r *backup.Repository, args []string) (string, error) {
+	secret, err := readSecret(args[0])
+	if err != nil {
+		return "", err
+	}
+	name, err := r.AddKey(ctx, secret)
+	return "added the key " + name, err
+}
