@@ -194,14 +194,14 @@ func hasCtime(results []fs.Result, a *fs.Attr) bool {
 // that the operation has changed.
 func (c *Cache) follow(op fs.Op, r *fs.Result) {
 	if !c.isStateBefore(op, r) {
-		c.forgetChanged(op)
+		c.forgetChanged(op, r)
 		return
 	}
 	if create, ok := op.(*fs.Create); ok { // so the name was free
 		c.records.LearnAbsent(create.Parent, create.Name)
 	}
 	if _, err := c.records.Apply([]fs.Op{op}); err != nil {
-		c.forgetChanged(op)
+		c.forgetChanged(op, r)
 		return
 	}
 	for _, ino := range append(c.changedBy(op), r.Attr.Ino) {
@@ -249,9 +249,19 @@ func (re Reply) LearnRefusal(op fs.Op, why fs.Code) {
 }
 
 // forgetChanged forgets the records that an operation may have changed.
-func (c *Cache) forgetChanged(op fs.Op) {
+func (c *Cache) forgetChanged(op fs.Op, r *fs.Result) {
 	for _, ino := range c.changedBy(op) {
 		c.forgetRecords(ino)
+	}
+	if e := op.Effects(); len(e.Names) == 0 || e.NewNames {
+		return
+	}
+	// The mount may not know what the names meant. The attributes in the result are not enough: a
+	// file's record also names its directory, on which awaitsDecision relies.
+	for _, ino := range [...]fs.Ino{r.Attr.Ino, r.Replaced.Ino} {
+		if c.records.Has(ino) && c.pending[ino] == nil {
+			c.forgetRecords(ino)
+		}
 	}
 }
 
