@@ -204,3 +204,21 @@ func TestMountThatIsAway_DoesNotHoldUpOthers(t *testing.T) {
 		t.Error("the leader's log does not say who needed what")
 	}
 }
+
+func TestKilledMountOnAnotherHost_DoesNotKeepTheClusterFromSettling(t *testing.T) {
+	harness.Parallel(t)
+	c, _ := harness.StartNetnsCluster(t, 1, "--session-timeout", "3s")
+	m := c.Mount()
+	m.Kill()
+	for _, away := range []bool{true, false} {
+		harness.Eventually(t, time.Minute, func() error {
+			s, err := c.Status()
+			if err == nil && slices.ContainsFunc(s.Sessions, func(s fs.SessionStatus) bool { return s.Away }) != away {
+				err = errorf("the sessions are %+v", s.Sessions)
+			}
+			return err
+		})
+		c.WaitSettled(time.Minute)
+	}
+	m.Start(nil)
+}

@@ -281,7 +281,7 @@ func (c *Cluster) WaitSettled(timeout time.Duration) *fs.Status {
 		if s, err = c.Status(); err != nil {
 			return err
 		}
-		c.endAway(s.Sessions) // a mount that was killed keeps its staged blobs and its removed files
+		c.endAway(s) // a mount that was killed keeps its staged blobs and its removed files
 		if b := s.Blobs; b.UnderReplicated > 0 || b.Garbage > 0 {
 			return fmt.Errorf("%d blobs have too few replicas, %d are garbage", b.UnderReplicated, b.Garbage)
 		}

@@ -61,6 +61,9 @@ func moduleRoot() string {
 //
 //	func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 func Main(m *testing.M) int {
+	if request := os.Getenv(endSessionEnv); request != "" {
+		return endSessionMain(request)
+	}
 	interrupted := make(chan os.Signal, 1)
 	signal.Notify(interrupted, os.Interrupt, syscall.SIGTERM)
 	go func() {

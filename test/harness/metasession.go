@@ -146,25 +146,12 @@ func (m *MetaSession) commit(tx *fs.Tx) {
 // dialMeta returns a client of the nodes with these RPC addresses. It ends with the test.
 func dialMeta(t testing.TB, addrs string) *metarpc.Client {
 	t.Helper()
-	meta, disconnect, err := connect(addrs, 0)
+	meta, disconnect, err := connect(addrs, 0, false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(disconnect)
 	return meta
-}
-
-// endAway ends the sessions that are away, as the leader does after a day. It works only without TLS.
-func (c *Cluster) endAway(sessions []fs.SessionStatus) {
-	for i := range sessions {
-		if !sessions[i].Away {
-			continue
-		}
-		meta := dialMeta(c.t, c.Addrs())
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		_ = meta.CloseSession(ctx, sessions[i].Session) // the caller sees it in the next status
-		cancel()
-	}
 }
 
 // EndSession has the leader end the session of a mount that is stopped meanwhile, and waits for the

@@ -50,7 +50,7 @@ func report[T any](c *Cluster, addrs string, rpc func(*metarpc.Client, context.C
 		}
 		return result, nil
 	}
-	meta, disconnect, err := connect(addrs, reportTimeout)
+	meta, disconnect, err := connect(addrs, reportTimeout, false)
 	if err != nil {
 		return result, err
 	}
@@ -62,12 +62,12 @@ func report[T any](c *Cluster, addrs string, rpc func(*metarpc.Client, context.C
 
 // connect returns a client of the nodes with these RPC addresses. An opTimeout of 0 means the default.
 // Call disconnect when all calls have ended.
-func connect(addrs string, opTimeout time.Duration) (meta *metarpc.Client, disconnect func(), err error) {
+func connect(addrs string, opTimeout time.Duration, insecure bool) (meta *metarpc.Client, disconnect func(), err error) {
 	peers, err := cluster.ParseAddrs(addrs, cluster.PortRPC)
 	if err != nil {
 		return nil, nil, err
 	}
-	dialer := cluster.NewDialer(cluster.DialerConfig{})
+	dialer := cluster.NewDialer(cluster.DialerConfig{Insecure: insecure})
 	meta, err = metarpc.NewClient(metarpc.Config{Peers: peers, OpTimeout: opTimeout,
 		Dial: func(addr string) (grpc.ClientConnInterface, error) { return dialer.DialGRPC(addr) }})
 	if err != nil {
