@@ -49,8 +49,11 @@ func (c *creation) prune(ctx context.Context) error {
 	if err := c.r.deleteLeftovers(ctx, kept); err != nil {
 		return err
 	}
-	c.result.DeletedBlobs, err = c.r.deleteUnneeded(ctx, kept)
-	return err
+	return confirmDamage(ctx, func() error {
+		deleted, err := c.r.deleteUnneeded(ctx, kept)
+		c.result.DeletedBlobs += deleted
+		return err
+	})
 }
 
 // deleteLeftovers deletes the files in dumpsDir that deleted backups and interrupted calls have

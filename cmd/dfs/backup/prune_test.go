@@ -136,3 +136,30 @@ func TestPrune_SaysWhatItDeletesAndLeavesOtherFiles(t *testing.T) {
 		}
 	}
 }
+
+// lying answers one read of a dump with "no such object".
+type lying struct {
+	objects
+	readsLeft int // until the false answer
+}
+
+func (l *lying) get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if strings.HasPrefix(name, dumpsDir) {
+		if l.readsLeft--; l.readsLeft == 0 {
+			return nil, os.ErrNotExist
+		}
+	}
+	return l.objects.get(ctx, name)
+}
+
+func TestOneFalseAnswerAboutADump_DoesNotFailABackup(t *testing.T) {
+	w, d := newWorld(t), openDir(t)
+	w.write(w.fs.Root(), "f", 0o644, 0, make([]byte, 100_000))
+	for read := 1; read <= 3; read++ { // the check of the new dump, and then the two that are kept
+		l := &lying{d.objects, read}
+		if _, err := tryCreate(t.Context(), &Repository{l, d.temp}, w, 2); err != nil || l.readsLeft > 0 {
+			t.Errorf("read %d: %v, with %d reads left", read, err, l.readsLeft)
+		}
+		requireWhole(t, d)
+	}
+}
