@@ -33,7 +33,8 @@ type checks struct {
 	// Next is where the next share begins. Each blob has a fixed position on a ring, by a hash of
 	// its name. So all blobs get their turn, however many are added meanwhile.
 	Next uint32
-	// Done is the name below which an interrupted backup has checked a share of DonePercent.
+	// Done lets a backup continue an interrupted check: it skips the blobs whose names sort before
+	// Done. DonePercent is the --check of the interrupted backup; another value starts afresh.
 	Done        string `json:",omitempty"`
 	DonePercent int    `json:",omitempty"`
 	// Damaged has the names of blobs that were found damaged, and are not replaced yet.

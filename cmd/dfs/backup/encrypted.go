@@ -49,7 +49,8 @@ func newEncrypted(o objects, master *age.X25519Identity, opener string) (*encryp
 	return &encrypted{o, master, opener, nameKey, int64(header.Len())}, nil
 }
 
-// hideSum returns what a blob's name has in place of its checksum, which would tell about the content.
+// hideSum returns a keyed hash that replaces the checksum in a blob's name. With the checksum, the
+// storage could recognize known contents.
 func (e *encrypted) hideSum(info *fs.BlobInfo) uint32 {
 	mac := hmac.New(sha256.New, e.nameKey)
 	mac.Write([]byte(blobName(info))) // a hash never fails

@@ -98,7 +98,8 @@ func (r *Repository) WithSecret(ctx context.Context, secret string) (*Repository
 	return nil, fmt.Errorf("%s has no backups: %w", r, fs.ErrNotExist)
 }
 
-// Encrypt is WithSecret that makes an empty place an encrypted repository.
+// Encrypt opens an encrypted repository, as WithSecret does. If the place is empty, it first creates
+// the repository, with a new master key.
 func (r *Repository) Encrypt(ctx context.Context, secret string) (opened *Repository, err error) {
 	if opened, err = r.WithSecret(ctx, secret); !errors.Is(err, fs.ErrNotExist) {
 		return opened, err

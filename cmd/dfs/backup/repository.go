@@ -209,7 +209,8 @@ func (r *Repository) begin(ctx context.Context, cluster string) error {
 	return r.sync()
 }
 
-// requireUnused returns ErrExist if the place has more than what this call, or an interrupted one, has stored.
+// requireUnused returns ErrExist if the place contains anything but locks and the first files of
+// a repository that is being created.
 func (r *Repository) requireUnused(ctx context.Context) error {
 	for o, err := range r.list(ctx, "") {
 		name, unfinished := strings.CutSuffix(o.name, tempSuffix)

@@ -45,7 +45,8 @@ func (s *stopping) Commit(ctx context.Context, tx *fs.Tx) (*fs.TxResult, error) 
 	return r, err
 }
 
-// restoreUntil restores through a new mount, and reports whether it was interrupted after so many transactions.
+// restoreUntil restores through a new mount, and interrupts that after so many transactions. It
+// returns false if the restore has ended earlier.
 func (w *world) restoreUntil(d *Repository, cfg RestoreConfig, transactions int32) bool {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()

@@ -86,7 +86,8 @@ func (b *builder) nameOf(e *fs.Dirent) (string, error) {
 	if !errors.Is(err, ErrLost) {
 		return e.Name, err
 	}
-	// The backup may have a damaged file of an earlier restore, and long names may begin alike.
+	// The checksum keeps names apart: two long names may be equal once they are shortened, and the
+	// backup may contain a file that an earlier restore has marked as damaged.
 	suffix := fmt.Sprintf(".%08x.dfs-damaged", crc32.ChecksumIEEE([]byte(b.job.Backup+e.Name)))
 	return e.Name[:min(len(e.Name), fs.NameMax-len(suffix))] + suffix, nil
 }

@@ -47,7 +47,7 @@ type poolWriter struct {
 
 // fillPool copies the data that the pool lacks.
 func (j *Job) fillPool(ctx context.Context, w *workDir, p *plan) error {
-	if w.Steps > 0 { // they depend on what was lost
+	if w.Steps > 0 { // files were built from the pool, so it must not change any more
 		return nil
 	}
 	_, h, _, err := j.To.fs.Open(ctx, w.pool, syscall.O_WRONLY)

@@ -9,7 +9,7 @@ import (
 	"dfs/fs"
 )
 
-// publish moves the entries of top to their place.
+// publish moves the finished files from the work directory to their destination.
 func (b *builder) publish(ctx context.Context, top *node) error {
 	t := b.job.To
 	err := b.from.eachEntry(b.from.top, func(e *fs.Dirent) error {

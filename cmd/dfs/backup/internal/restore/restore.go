@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path"
 	"time"
 
 	"dfs/fs"
@@ -88,7 +87,7 @@ func (j *Job) copyAll(ctx context.Context, w *workDir, b *builder) error {
 	if err != nil {
 		return err
 	}
-	rmdir := &fs.Rmdir{Parent: j.To.parent, Name: path.Base(j.To.WorkPath()), Time: now()}
+	rmdir := &fs.Rmdir{Parent: j.To.parent, Name: j.To.workName(), Time: now()}
 	if err = w.empty(ctx, append([]fs.Op{rmdir}, last...)); !errors.Is(err, fs.ErrPermission) || j.To.isWhole() {
 		return err
 	}

@@ -17,11 +17,12 @@ import (
 type Target struct {
 	fs       *vfs.FS
 	from, to string // clean paths in the backup and in the filesystem
-	// parent is the deepest directory above to that existed when the restore began. It has the
-	// work directory.
+	// parent is the deepest directory above the destination that existed when the restore began.
+	// It contains the work directory.
 	parent     fs.Ino
 	parentPath string
-	// missing has the names from parent down to to. All but the last are directories to be
+	// missing is the rest of the destination's path below parent, name by name.
+	// All but the last are directories to be
 	// restored, without their other entries.
 	missing []string
 	work    *workDir // of an earlier attempt, or nil
@@ -76,8 +77,10 @@ func (t *Target) isWhole() bool { return t.from == "/" && t.to == "/" }
 // id is the same for all attempts of one command.
 func (t *Target) id() string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(t.from+"\x00"+t.to))) }
 
+func (t *Target) workName() string { return workPrefix + t.id() }
+
 // WorkPath returns the path of the work directory.
-func (t *Target) WorkPath() string { return path.Join(t.parentPath, workPrefix+t.id()) }
+func (t *Target) WorkPath() string { return path.Join(t.parentPath, t.workName()) }
 
 // Unfinished returns the name of the backup that an earlier attempt has begun to restore, or "".
 func (t *Target) Unfinished() string {

@@ -49,7 +49,7 @@ type workDir struct {
 
 // findWork returns the work directory in t.parent, or nil.
 func (t *Target) findWork(ctx context.Context) (*workDir, error) {
-	a, err := t.fs.Lookup(ctx, t.parent, workPrefix+t.id())
+	a, err := t.fs.Lookup(ctx, t.parent, t.workName())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -127,7 +127,7 @@ func (w *workDir) creation(ctx context.Context) ([]fs.Op, error) {
 		return nil, err
 	}
 	w.guard.Ino = dir
-	ops := []fs.Op{&fs.Create{Parent: t.parent, Name: workPrefix + t.id(), Ino: dir, Type: fs.TypeDir, Time: at},
+	ops := []fs.Op{&fs.Create{Parent: t.parent, Name: t.workName(), Ino: dir, Type: fs.TypeDir, Time: at},
 		&fs.Removexattr{Ino: dir, Name: fs.XattrACLDefault, Time: at},
 		&fs.Setattr{Ino: dir, Set: fs.SetMode, Mode: 0o700, Time: at},
 		&fs.Setxattr{Ino: dir, Name: fs.XattrTrash, Value: []byte(fs.TrashOff), Time: at}}
