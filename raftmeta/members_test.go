@@ -175,6 +175,41 @@ func TestStatfs_AddsUpLiveNodesOverReplicas(t *testing.T) {
 	})
 }
 
+func TestStatfs_DividesByTheCopiesThatAreMade(t *testing.T) {
+	for name, tc := range map[string]struct {
+		nodes, policy int
+		total         uint64
+	}{
+		"one node":                      {nodes: 1, total: 600},
+		"two nodes":                     {nodes: 2, total: 600},
+		"four nodes":                    {nodes: 4, total: 800},
+		"a policy with fewer replicas":  {nodes: 3, policy: 2, total: 900},
+		"a policy with more replicas":   {nodes: 4, policy: 4, total: 600},
+		"more replicas than nodes": {nodes: 3, policy: 5, total: 600},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simnet.Test(t, func(t *testing.T) {
+				c := newCluster(t, tc.nodes, nil)
+				c.mu.Lock()
+				for i := range tc.nodes {
+					c.gossip[nodeID(i)] = fs.NodeInfo{ID: nodeID(i), State: fs.NodeAlive,
+						Load: fs.Load{DiskTotalBytes: 600, DiskFreeBytes: 300}}
+				}
+				c.mu.Unlock()
+				if tc.policy != 0 {
+					if err := c.leader().SetPolicy(c.ctx(), "/", fs.Policy{Replicas: tc.policy}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				f, err := c.leader().Statfs(c.ctx(), fs.RootIno)
+				if err != nil || f.TotalBytes != tc.total || f.FreeBytes != tc.total/2 {
+					t.Errorf("%+v, %v; want %d bytes, half of them free", f, err, tc.total)
+				}
+			})
+		})
+	}
+}
+
 func TestTransactions_AreRemembered(t *testing.T) {
 	simnet.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, func(cfg *Config) {

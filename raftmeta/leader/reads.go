@@ -263,23 +263,26 @@ func (l *Leader) space(s *readView) (fs.Statfs, error) {
 	return f, cmp.Or(err1, err2)
 }
 
-// physicalSpace returns the size that the nodes report.
+// physicalSpace returns the size that the nodes report, divided by the number of copies that the root
+// directory's data gets. A node never has two copies, so a small cluster makes fewer than it wants.
 func (l *Leader) physicalSpace(s *readView) (fs.Statfs, freeing.Sample, error) {
 	config, _, err1 := s.Config()
 	stats, err2 := s.Stats()
-	if err := cmp.Or(err1, err2); err != nil {
+	policy, err3 := s.FilePolicy(fs.RootIno)
+	if err := cmp.Or(err1, err2, err3); err != nil {
 		return fs.Statfs{}, freeing.Sample{}, err
 	}
 	f := fs.Statfs{Inodes: stats.Inodes}
-	for _, node := range l.log.Nodes().Nodes {
+	members := l.log.Nodes().Nodes
+	for _, node := range members {
 		if node.State.Works() {
 			f.TotalBytes += node.Load.DiskTotalBytes
 			f.FreeBytes += node.Load.DiskFreeBytes
 		}
 	}
-	if replicas := uint64(config.Replicas); replicas > 0 {
-		f.TotalBytes /= replicas
-		f.FreeBytes /= replicas
+	if copies := uint64(min(cmp.Or(policy.Replicas, config.Replicas), len(members))); copies > 0 {
+		f.TotalBytes /= copies
+		f.FreeBytes /= copies
 	}
 	return f, freeing.Sample{At: time.Now(), Blobs: int64(stats.BlobBytes), Free: int64(f.FreeBytes)}, nil
 }
