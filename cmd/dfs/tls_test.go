@@ -1,9 +1,12 @@
 package main
 
 import (
+	"crypto/tls"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/internal/admintest"
@@ -33,6 +36,37 @@ func TestNodeCertificate_AllowsReportsButNoChanges(t *testing.T) {
 		if code == 0 || !strings.Contains(errs, "dfs ca issue --role admin") {
 			t.Errorf("dfs %s: exit code %d, %q", other, code, errs)
 		}
+	}
+}
+
+func TestCommands_RenewTheCertificateThatTheyUse(t *testing.T) {
+	const day = 24 * time.Hour
+	ca := admintest.NewCA(t)
+	addr, _ := admintest.StartTLSCluster(t, ca)
+	web := admintest.ServeTLS(t, ca, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	for name, c := range map[string]struct {
+		role pki.Role
+		args []string
+		left time.Duration // of the certificate, after the command
+	}{
+		"over RPC":                {pki.RoleAdmin, []string{"status", "--addr", addr}, 90 * day},
+		"over HTTP":               {pki.RoleMount, []string{"cat", "/f", "--http", web, "--addr", addr}, 90 * day},
+		"with the HTTP port only": {pki.RoleMount, []string{"cat", "/f", "--http", web, "--addr", "127.0.0.1:1"}, 10 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "tls")
+			if err := pki.Issue(ca, dir, pki.Request{Role: c.role, Name: "ops", From: time.Now().Add(-80 * day)}); err != nil {
+				t.Fatal(err)
+			}
+			admintest.MustRun(t, command(nil), append(c.args, "--tls-dir", dir)...)
+			pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "ops.crt"), filepath.Join(dir, "ops.key"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if left := time.Until(pair.Leaf.NotAfter).Round(day); left != c.left {
+				t.Errorf("the certificate has %v left, want %v", left, c.left)
+			}
+		})
 	}
 }
 

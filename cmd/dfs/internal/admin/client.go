@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
@@ -108,8 +107,7 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 	if err != nil {
 		return UsageError("--addr: %v", err)
 	}
-	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	credentials, err := a.TLS.Open(role, log)
+	credentials, err := a.OpenCredentials(role)
 	if err != nil {
 		return err
 	}
@@ -131,11 +129,8 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 	err = fn(client, credentials, func(ctx context.Context) {
-		if credentials == nil || role == pki.RoleNode || !credentials.Due() { // dfsnode renews its own
-			return
-		}
-		if err := credentials.Renew(ctx, cluster.RenewAt(dialer, func() []string { return addrs })); err != nil {
-			log.Warn("cannot renew this machine's certificate", "ends", credentials.Leaf().NotAfter, "err", err)
+		if role != pki.RoleNode { // dfsnode renews its own
+			a.RenewIfDue(ctx, credentials)
 		}
 	})
 	if errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrForeignNode) && !errors.Is(err, fs.ErrPermission) {
@@ -153,7 +148,7 @@ func (a *Options) WithMount(ctx context.Context, name string, deps mount.Deps, s
 	cfg := mount.Config{}
 	cfg.Register(pflag.NewFlagSet("", pflag.ContinueOnError)) // sets the defaults
 	cfg.Hosts, cfg.Dir, cfg.Insecure, cfg.TLS, cfg.ConnectTimeout = a.Addr, name, a.Insecure, a.TLS, a.Timeout
-	log := slog.New(repeatlog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	log := slog.New(repeatlog.New(warningsTo(stderr)))
 	deps.Version, deps.Logger = version.String(), log
 	c, err := mount.Open(ctx, cfg, deps)
 	if err != nil {

@@ -37,7 +37,7 @@ type Client struct {
 }
 
 // Open returns a client as the flags describe it. With TLS it uses a certificate with the role
-// mount, which access to files requires. The caller closes it.
+// mount, which access to files requires, and renews that if it is due. The caller closes the client.
 func Open(ctx context.Context, a *admin.Options, flags *pflag.FlagSet, f *config.Files) (*Client, error) {
 	if err := f.Validate(); err != nil {
 		return nil, err
@@ -49,10 +49,11 @@ func Open(ctx context.Context, a *admin.Options, flags *pflag.FlagSet, f *config
 	if err := a.CheckFileAccess(); err != nil {
 		return nil, err
 	}
-	credentials, err := a.TLS.Open(pki.RoleMount, nil)
+	credentials, err := a.OpenCredentials(pki.RoleMount)
 	if err != nil {
 		return nil, err
 	}
+	a.RenewIfDue(ctx, credentials)
 	c := &Client{HTTP: cluster.HTTPClient(a.Insecure, credentials), Timeout: a.Timeout, credentials: credentials}
 	if err := c.open(ctx, addrs, f.TokenFile); err != nil {
 		return nil, errors.Join(err, c.Close())
