@@ -61,6 +61,9 @@ func (r *Row) cell(system string) string {
 	if !ok {
 		return missing
 	}
+	if len(r.Rounds[system]) == 1 && value >= 0.5 && value < 10 { // after one round, hundredths are noise
+		return strconv.FormatFloat(value, 'f', 1, 64)
+	}
 	return number(value)
 }
 

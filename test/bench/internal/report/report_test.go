@@ -53,3 +53,10 @@ func TestSpread_ComparesTheSystemsWithinEachRound(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestFigureOfOneRound_HasOneDecimal(t *testing.T) {
+	r := Row{Rounds: map[string][]float64{"once": {1.68}, "thrice": {1.67, 1.68, 1.69}}}
+	if once, thrice := r.cell("once"), r.cell("thrice"); once != "1.7" || thrice != "1.68" {
+		t.Errorf("got %q and %q", once, thrice)
+	}
+}
