@@ -13,7 +13,8 @@ CRASHES
 A mount has two processes. The supervisor is the one in --pid-file. Its child, the worker, serves the
 mount. If the worker dies, the supervisor starts another one: programs keep their directories and
 open files, and get EIO where unsynced changes or locks were lost. After ten failures in a row the
-supervisor gives up. Then, or if it is killed, mount again on the same directory.
+supervisor gives up. Then, or if both processes are killed, mount again on the same directory. If the
+worker hangs, kill it with SIGKILL.
 
 UPGRADES AND NEW OPTIONS
 With --replace, this program takes over a mount that is in use; programs only notice a pause. Options
@@ -25,10 +26,10 @@ all mounts, use 'dfs mount upgrade --all'.
 
 UNMOUNTING
 'umount DIR' and SIGTERM commit all pending changes first. With the packages, umount fails if that is
-not possible. Without them it waits only for a mount of the type fuseblk.dfs, which root gets unless
-there is no loop device or --block-device=false is given. Other mounts have the type fuse.dfs. Before
-'fusermount3 -u', run 'dfs sync DIR'. If the mount's process hangs, use 'umount -f DIR'. A worker
-that is killed loses changes that were not synced.
+not possible. Without them it waits only if DIR is absolute, or for a mount of the type fuseblk.dfs,
+which root gets unless there is no loop device or --block-device=false is given. Other mounts have the
+type fuse.dfs. Before 'fusermount3 -u', run 'dfs sync DIR'. 'umount -f DIR' is the last resort for a
+mount that hangs. It loses changes that were not synced, as a killed worker does.
 
 THE KERNEL
 dfs needs Linux 6.1 or later. DIR/.dfs/status and 'dfs doctor' say what this kernel, or a mount

@@ -210,7 +210,7 @@ func healthOf(path string) (*csi.VolumeHealth_VolumeHealthEntry, error) {
 		return nil, fmt.Errorf("nothing is mounted on %s: %w", path, fs.ErrNotExist)
 	case m.Dead:
 		broken.Reason = "MountDied"
-		broken.Message = fmt.Sprintf("the mount on %s has ended: its supervisor was killed, or has given up; "+
+		broken.Message = fmt.Sprintf("the mount on %s has ended: its processes were killed, or have given up; "+
 			"restart the containers that use the volume", path)
 	default:
 		return nil, nil

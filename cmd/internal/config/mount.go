@@ -103,7 +103,7 @@ func (m *Mount) Register(flags *pflag.FlagSet) {
 	flags.BoolVar(&m.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback")
 	m.TLS.register(flags)
 	flags.StringVar(&m.JoinToken, "join-token", "", "token from \"dfs join-token --role mount\", or @FILE with the "+
-		"token in it: gets this machine's certificate and stores it in --tls-dir; ignored if there already is one")
+		"token in it: gets this machine's certificate and stores it in --tls-dir; ignored if there already is a valid one")
 	flags.BoolVar(&m.Debug, "debug-fuse", false, "log every FUSE request")
 	flags.BoolVar(&m.BlockDevice, "block-device", true,
 		"as root, mount on an empty loop device (type fuseblk.dfs), so that umount and sync wait for the commit")

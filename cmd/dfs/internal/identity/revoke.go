@@ -31,7 +31,7 @@ import (
 
 const revokeLong = `Revokes all certificates with a name, whatever their role and however often they were renewed. Within
 a second the nodes refuse them, and end the connections and sessions that were opened with them.
-What a mount has not synced by then is lost.
+What a mount has not synced by then is not committed, but saved on its machine; see "dfs rescue".
 
 The name stays revoked: give the machine a certificate with another name if it is to come back.
 Without --name, "dfs ca issue" uses the role as the name, which many certificates may have.
