@@ -51,6 +51,7 @@ func TestCommands_RenewTheCertificateThatTheyUse(t *testing.T) {
 	}{
 		"over RPC":                {pki.RoleAdmin, []string{"status", "--addr", addr}, 90 * day},
 		"over HTTP":               {pki.RoleMount, []string{"cat", "/f", "--http", web, "--addr", addr}, 90 * day},
+		"through a mount":         {pki.RoleMount, []string{"backup", t.TempDir(), "--addr", addr}, 90 * day},
 		"with the HTTP port only": {pki.RoleMount, []string{"cat", "/f", "--http", web, "--addr", "127.0.0.1:1"}, 10 * day},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -145,6 +145,9 @@ func (a *Options) WithMount(ctx context.Context, name string, deps mount.Deps, s
 	if err := a.CheckFileAccess(); err != nil {
 		return err
 	}
+	if err := a.renewBeforeMount(ctx); err != nil {
+		return err
+	}
 	cfg := mount.Config{}
 	cfg.Register(pflag.NewFlagSet("", pflag.ContinueOnError)) // sets the defaults
 	cfg.Hosts, cfg.Dir, cfg.Insecure, cfg.TLS, cfg.ConnectTimeout = a.Addr, name, a.Insecure, a.TLS, a.Timeout

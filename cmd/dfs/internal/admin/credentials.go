@@ -30,6 +30,17 @@ func (a *Options) RenewIfDue(ctx context.Context, credentials *pki.Credentials) 
 	}
 }
 
+// renewBeforeMount renews the certificate for files, if that is due. A mount does that, too, but in
+// the background, and a short command would end before it.
+func (a *Options) renewBeforeMount(ctx context.Context) error {
+	credentials, err := a.TLS.Open(pki.RoleMount, nil)
+	if err != nil || credentials == nil {
+		return err
+	}
+	a.RenewIfDue(ctx, credentials)
+	return credentials.Close()
+}
+
 func (a *Options) renew(ctx context.Context, credentials *pki.Credentials) error {
 	addrs, err := cluster.ParseAddrs(a.Addr, cluster.PortRPC)
 	if err != nil {
