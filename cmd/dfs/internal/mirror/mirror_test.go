@@ -89,6 +89,9 @@ func TestRounds_CopyRandomChangesThroughInterruptions(t *testing.T) {
 		if left, _, _ := a.Snapshots(t.Context()); len(left) > 2 {
 			t.Errorf("the source still has %v", left)
 		}
+		if _, err := b.link.FindSnapshot(t.Context(), Snapshots{b.link, a.link.ID}.name(0)); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the mirror still has the snapshot from before its first round: %v", err)
+		}
 	})
 }
 

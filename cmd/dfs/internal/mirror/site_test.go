@@ -90,6 +90,7 @@ func (s *site) SetMirror(ctx context.Context, m fs.Mirror) error {
 }
 
 func (s *site) CreateSnapshot(ctx context.Context, name string, at fs.Time) error {
+	at = cmp.Or(at, now()) // as the RPC server does
 	return s.faulty(func() error { return s.Cluster.CreateSnapshot(ctx, name, at) })
 }
 

@@ -45,12 +45,16 @@ func (s Snapshots) name(t fs.Time) string {
 	return fmt.Sprintf("mirror-%.4x-%s", pair, backup.NameAt(t.Std()))
 }
 
-// moments compares the times, too: somebody may have made another snapshot with the name.
+// moments compares the times, too: somebody may have made another snapshot with the name. Moment 0 is
+// the empty mirror before its first round. Nodes give that snapshot the present time.
 func (s Snapshots) moments(ctx context.Context) (list []fs.Time, err error) {
 	all, _, err := s.Of.Snapshots(ctx)
 	for _, one := range all {
-		if one.Name == s.name(one.Time) {
+		switch one.Name {
+		case s.name(one.Time):
 			list = append(list, one.Time)
+		case s.name(0):
+			list = append(list, 0)
 		}
 	}
 	slices.Sort(list)
