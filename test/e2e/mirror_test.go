@@ -37,12 +37,14 @@ func TestManual_MirrorWorksAsPrinted(t *testing.T) {
 	run("seq 100000 > numbers; dfs cp numbers dfs:/first")
 	run(readPage(t, "backup.md").next("Drill"), "has 0 differences: compared 2 names")
 	run(p.next("Start"), "the mirror has the moment", `read-only mirror of "/"`)
+	run("echo snapshots: $(dfs snapshot ls --addr x,y,z | grep -c ^mirror-)", "snapshots: 1\n")
 	run("dfs cp numbers dfs:/refused --addr x,y,z 2>&1 || true", "read-only")
 	run("dfs cp numbers dfs:/unmirrored\n"+p.next("Drill"), "has 0 differences: compared 2 names")
 	for _, n := range tlsNodes {
 		w.nodes[n].Signal(syscall.SIGSTOP)
 	}
 	run(p.next("Switch to the second site"), "promoted with the files of")
+	run("dfs mirror promote --addr x,y,z", "nothing was changed")
 	for _, n := range tlsNodes {
 		w.nodes[n].Signal(syscall.SIGCONT)
 	}

@@ -34,5 +34,5 @@ func (e PlaintextPolicy) Check(address string) error {
 		return nil
 	}
 	return fmt.Errorf("%s is not a loopback address, and TLS is not configured: set --tls-dir to a directory made by "+
-		"\"dfs ca issue\", or --insecure if every machine on that network is trusted: %w", address, fs.ErrPermission)
+		"'dfs ca issue', or --insecure if every machine on that network is trusted: %w", address, fs.ErrPermission)
 }

@@ -66,7 +66,7 @@ const (
 var (
 	errSpeaksTLS   = fmt.Errorf("the peer uses TLS, but this node was started without --tls-dir: %w", fs.ErrPermission)
 	errSpeaksPlain = fmt.Errorf("the peer does not use TLS, but this node demands it: %w", fs.ErrPermission)
-	errDemandsTLS  = fmt.Errorf("the node speaks TLS only; set --tls-dir to a directory made by \"dfs ca issue\": %w",
+	errDemandsTLS  = fmt.Errorf("the node speaks TLS only; set --tls-dir to a directory made by 'dfs ca issue': %w",
 		fs.ErrPermission)
 	ErrOffersPlain = fmt.Errorf("the node does not use TLS: it was started without --tls-dir, "+
 		"or another program listens there: %w", fs.ErrPermission)

@@ -27,7 +27,7 @@ var keyNames = regexp.MustCompile(`^` + keysDir + `/[a-z2-7]{8}$`)
 var scryptCost = 18
 
 // ErrKey says that a repository needs a secret, another one, or none.
-var ErrKey = errors.New("wrong key")
+var ErrKey = errors.New("missing or wrong key")
 
 // Key describes one of the secrets that open a repository.
 type Key struct {

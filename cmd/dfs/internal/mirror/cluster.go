@@ -68,7 +68,7 @@ func (c *Cluster) checkQuotas(ctx context.Context) error {
 	for _, q := range all {
 		if q.ID.IsTree() && q.Path != "/" && q.Path != "" {
 			return fmt.Errorf(`%q has a quota or a policy, and in a mirror only the root may have one; `+
-				`note them, and remove them with "dfs quota rm" and "dfs policy rm": %w`, q.Path, fs.ErrCrossDevice)
+				`note them, and remove them with "dfs quota rm" and "dfs policy rm"`, q.Path)
 		}
 	}
 	return err

@@ -64,6 +64,9 @@ func InTree(ctx context.Context, node fs.Admin, arg string) (string, error) {
 		return config.CleanPath(arg), nil
 	}
 	within, err := local.FromRoot(ctx, node)
+	if errors.Is(err, fs.ErrUnavailable) { // another form of the path would not help
+		return "", err
+	}
 	if err != nil {
 		return "", fmt.Errorf("%s is in the mount %s: %w; give the path from the root of the filesystem, as %s/PATH",
 			arg, local.Mount.Dir, err, remote.Prefix)

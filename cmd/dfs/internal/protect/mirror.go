@@ -10,7 +10,9 @@ import (
 
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/mirror"
+	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
+	"dfs/fs"
 	"dfs/raftmeta/state"
 )
 
@@ -24,8 +26,8 @@ source. Quotas, policies, accounts and the source's snapshots are not copied.
 ` + sourceHelp
 
 const promoteLong = `Makes a mirror an ordinary cluster, with the files of one whole moment of its source. The source need
-not be reachable, and can never overwrite this cluster afterwards. Mounts that were made before stay
-read-only: mount them again.
+not be reachable, and can never overwrite this cluster afterwards. Mounts that were made while it
+was a mirror stay read-only: mount them again.
 
 The old primary does not learn of this. See to it that programs do not write there any more.`
 
@@ -75,6 +77,9 @@ func promoteCommand(a *admin.Options) *cobra.Command {
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withCluster(cmd, a, state.LevelMirrors, func(c *mirror.Cluster) error {
+				if m, err := c.Mirror(cmd.Context()); err == nil && m.Role == fs.MirrorPromoted {
+					return output.Printf(cmd.OutOrStdout(), "the cluster was promoted earlier; nothing was changed\n")
+				}
 				moment, err := newProcess(cmd, "").Promote(cmd.Context(), c)
 				if err != nil {
 					return err
