@@ -180,12 +180,12 @@ func TestStatfs_DividesByTheCopiesThatAreMade(t *testing.T) {
 		nodes, policy int
 		total         uint64
 	}{
-		"one node":                      {nodes: 1, total: 600},
-		"two nodes":                     {nodes: 2, total: 600},
-		"four nodes":                    {nodes: 4, total: 800},
-		"a policy with fewer replicas":  {nodes: 3, policy: 2, total: 900},
-		"a policy with more replicas":   {nodes: 4, policy: 4, total: 600},
-		"more replicas than nodes": {nodes: 3, policy: 5, total: 600},
+		"one node":                     {nodes: 1, total: 600},
+		"two nodes":                    {nodes: 2, total: 600},
+		"four nodes":                   {nodes: 4, total: 800},
+		"a policy with fewer replicas": {nodes: 3, policy: 2, total: 900},
+		"a policy with more replicas":  {nodes: 4, policy: 4, total: 600},
+		"more replicas than nodes":     {nodes: 3, policy: 5, total: 600},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simnet.Test(t, func(t *testing.T) {
