@@ -16,6 +16,9 @@ type Release struct {
 	Commit string
 	Level  uint64 // its newest feature level
 	build  func() (dir string, err error)
+
+	mended  sync.Once // see MendedMount
+	mendErr error
 }
 
 // Releases lists all releases, the oldest first.
@@ -83,11 +86,11 @@ func (r *Release) StartCluster(t testing.TB, n int, prepare func(*Node), flags .
 	return c
 }
 
-// MountAt is Cluster.MountAt with the mount of the release.
+// MountAt is Cluster.MountAt with the MendedMount of the release.
 func (r *Release) MountAt(c *Cluster, host string, flags ...string) *Mount {
 	c.t.Helper()
 	c.net.host(host)
-	return c.start(&Mount{host: host, program: r.Program(c.t, "dfsmount")}, nil, flags)
+	return c.start(&Mount{host: host, program: r.MendedMount(c.t)}, nil, flags)
 }
 
 // PreviousProgram returns the path of a command of the oldest release.
