@@ -113,7 +113,7 @@ func TestManual_DisasterRecoveryWorksAsPrinted(t *testing.T) {
 	local := filepath.Join(w.root, "numbers")
 	w.run("ops", ops+"seq 100000 > "+local+"; dfs cp "+local+" dfs:/numbers\n"+setup.next("List and back up files"))
 	compare := "dfs cat /numbers | cmp - " + local
-	w.await("ops", ops+"dfs fsck --addr a", "1 blobs with 3 copies", "the metadata of node a")
+	w.await("ops", ops+"dfs fsck --addr a", "1 blob with 3 copies", "the metadata of node a")
 
 	p := readPage(t, "disaster-recovery.md")
 	next := func() string { return p.next("A majority is lost") }

@@ -67,7 +67,7 @@ func TestWarm_FillsTheDiskCache(t *testing.T) {
 	// The writer has the data in memory, so reads would not reach its disk cache.
 	m.Sh(time.Minute, `mkdir d; head -c 20M /dev/urandom > d/big; ln d/big d/link; seq 5000 > d/small; echo x > d/tiny
 		truncate -s 1P d/holes; ln -s /dev/zero d/symlink; mkfifo d/fifo; sync d/big d/small`)
-	if out := operate(t, c, 0, "warm", m.Path("d")); !strings.Contains(out, "4 files with 20 MiB are in the disk cache") {
+	if out := operate(t, c, 0, "warm", m.Path("d")); !strings.Contains(out, "loaded 4 files with 20 MiB into the disk cache") {
 		t.Errorf("warm says %q", out)
 	}
 	if status := m.Sh(time.Minute, "cat .dfs/status"); !strings.Contains(status, "disk cache: 20 MiB of") {

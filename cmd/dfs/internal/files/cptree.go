@@ -88,7 +88,7 @@ func (c *copier) copyTree(ctx context.Context, src, dst string, exact bool) erro
 			return err
 		}
 	}
-	p := output.NewProgress(c.stderr, output.Count(uint64(len(files)))+" files", total)
+	p := output.NewProgress(c.stderr, output.CountOf(uint64(len(files)), "file"), total)
 	defer p.End()
 	return inParallel(ctx, c.parallel, files, func(ctx context.Context, e *dirEntry) error {
 		return c.copyFile(ctx, path.Join(src, e.name), path.Join(dst, e.name),

@@ -69,7 +69,7 @@ func warm(ctx context.Context, top string, parallel int, out, errs io.Writer) er
 		return fmt.Errorf("%s has %s of data, which does not fit into %s (%s): warm a part of it, or %s",
 			top, humanize.IBytes(plan.stored), cache.name, humanize.IBytes(cache.capacity), cache.advice)
 	}
-	p := output.NewProgress(errs, output.Count(plan.files)+" files", plan.size)
+	p := output.NewProgress(errs, output.CountOf(plan.files, "file"), plan.size)
 	defer p.Clear()
 	err = inParallel(ctx, parallel, plan.parts, func(_ context.Context, part *filePart) error {
 		defer p.Add(part.length)
@@ -78,8 +78,8 @@ func warm(ctx context.Context, top string, parallel int, out, errs io.Writer) er
 	if err != nil {
 		return err
 	}
-	return output.Printf(out, "%s files with %s are in %s%s\n",
-		output.Count(plan.files), humanize.IBytes(plan.stored), cache.name, cache.caveat)
+	return output.Printf(out, "loaded %s with %s into %s%s\n",
+		output.CountOf(plan.files, "file"), humanize.IBytes(plan.stored), cache.name, cache.caveat)
 }
 
 // mountCache is where a mount keeps file data.
@@ -107,7 +107,7 @@ func cacheOf(name string) (mountCache, error) {
 	}
 	size, err = availableMemory()
 	return mountCache{capacity: size, name: "free memory", advice: "mount the whole filesystem with --cache-dir",
-		caveat: ". This mount uses no disk cache (--cache-dir), so they stay only until other programs need the memory"}, err
+		caveat: ". This mount uses no disk cache (--cache-dir), so the data stays only until other programs need the memory"}, err
 }
 
 // availableMemory returns how many bytes the kernel could use for its cache.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 )
 
 const (
@@ -71,6 +72,11 @@ func (p *Progress) Update(done, all uint64) {
 
 // Count formats a number of things.
 func Count(n uint64) string { return humanize.Comma(int64(n)) }
+
+// CountOf is Count with a noun, such as "1 copy" or "1,000 copies".
+func CountOf(n uint64, what string) string {
+	return Count(n) + " " + english.PluralWord(int(n), what, "")
+}
 
 func (p *Progress) show(now time.Time) {
 	// An error of the terminal must not stop the transfer.

@@ -55,8 +55,8 @@ func (d *drill) run(cmd *cobra.Command, a *admin.Options, place, name string) er
 	if p.End(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "%s has %s: compared %s names and %s of file data\n", name,
-		output.Plural(int(diff.Differences), "difference"), output.Count(diff.Names), humanize.IBytes(diff.Bytes))
+	_, err = fmt.Fprintf(out, "%s has %s: compared %s and %s of file data\n", name,
+		output.Plural(int(diff.Differences), "difference"), output.CountOf(diff.Names, "name"), humanize.IBytes(diff.Bytes))
 	if diff.Differences > 0 {
 		return errors.New("the copy differs from its original")
 	}

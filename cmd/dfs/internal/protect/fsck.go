@@ -153,10 +153,10 @@ func writeReport(w io.Writer, r *fsck.Report) error {
 	for i := range r.Nodes {
 		copies += r.Nodes[i].Copies
 	}
-	line("checked %s blobs with %s copies, and the metadata of node %s at log index %d",
-		output.Count(r.Blobs), output.Count(copies), r.Metadata.Node, r.Metadata.Index)
+	line("checked %s with %s, and the metadata of node %s at log index %d",
+		output.CountOf(r.Blobs, "blob"), output.CountOf(copies, "copy"), r.Metadata.Node, r.Metadata.Index)
 	if r.GivenUp > 0 {
-		line("the cluster was asked to replace %s copies", output.Count(r.GivenUp))
+		line("the cluster was asked to replace %s", output.CountOf(r.GivenUp, "copy"))
 	}
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
