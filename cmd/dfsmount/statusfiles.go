@@ -22,7 +22,8 @@ func (m *mounter) statusFiles(client *mount.Client) map[string]func() string {
 		"version": func() string { return version.String() + "\n" },
 		"config":  m.describeConfig,
 		"status": func() string {
-			return m.describeStatus(client, start) + m.describeCrashes() + describeRescues(client.FS)
+			return m.describeStatus(client, start) + m.describeReadOnly(client) + m.describeCrashes() +
+				describeRescues(client.FS)
 		},
 		"nodes": func() string { return describeNodes(client) },
 	}
@@ -66,6 +67,14 @@ func (m *mounter) describeStatus(client *mount.Client, start time.Time) string {
 	return fmt.Sprintf("cluster: %s\nlast answer: %s ago\nspace for writes: %s\ndisk cache: %s\ncertificate: %s\n"+
 		"mounted from: %s\nprocess: %d\nup: %s\n", cluster, since.Round(time.Millisecond), space,
 		m.describeCache(client), client.Certificate(), client.Source, os.Getpid(), time.Since(start).Round(time.Second))
+}
+
+// describeReadOnly explains a mount that is read-only although no option says so.
+func (m *mounter) describeReadOnly(client *mount.Client) string {
+	if m.ReadOnly || m.fuse.readOnly || !client.FS.ReadOnly() {
+		return ""
+	}
+	return "read-only: the cluster is a mirror (see dfs status), or the certificate allows no changes\n"
 }
 
 func (m *mounter) describeCache(client *mount.Client) string {

@@ -138,7 +138,7 @@ func mirrorWithKills(t *testing.T, from, to *harness.Cluster, source string) {
 			t.Fatalf("after round %d the mirror differs:\n%s", round, differences(want, got))
 		}
 	}
-	mirrored.Sh(time.Minute, "touch new 2>&1 | grep Read-only")
+	mirrored.Sh(time.Minute, "touch new 2>&1 | grep Read-only; grep '^read-only: .* a mirror' .dfs/status")
 	operate(t, to, 0, "backup", "verify", "--mirror", source)
 	operate(t, to, 0, "fsck")
 }

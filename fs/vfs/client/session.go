@@ -75,7 +75,7 @@ func (c *Client) Fenced(s *session.Session) {
 		hadLocks := c.cfg.Locks.EndSession(s)
 		c.Origins.End(hadLocks, c.hooks.Drain())
 		if !c.cfg.Mount.ReadOnly {
-			c.log.Error("the session was fenced; unflushed data and locks are lost, a new session is opened",
+			c.log.Error("the session was fenced; if it had unsynced changes, they are lost; a new session is opened",
 				"session", s.ID, "epoch", s.Epoch)
 		}
 		if hadLocks {
