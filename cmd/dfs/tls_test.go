@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,18 @@ func TestFilesOverTLS_WithAnAdminCertificateSayWhatToIssue(t *testing.T) {
 		code, _, errs := admintest.Run(command(nil), "", append(args, "--tls-dir", dir, "--addr", addr)...)
 		if code == 0 || !strings.Contains(errs, "dfs ca issue --role mount --name NEW-NAME") || !strings.Contains(errs, dir) {
 			t.Errorf("dfs %q: exit code %d, %q", args, code, errs)
+		}
+	}
+}
+
+// Nothing is sent to these addresses: the commands refuse them before they connect.
+func TestCommandsWithoutACertificate_SayOnlyThatTLSIsMissing(t *testing.T) {
+	for _, args := range [][]string{{"status"}, {"quota", "ls"}, {"ls", "--http", "192.0.2.1"}, {"backup", t.TempDir()}, {"doctor"}} {
+		code, out, errs := admintest.Run(command(nil), "", append(args, "--addr", "192.0.2.1,192.0.2.2")...)
+		text := out + errs
+		misleads := regexp.MustCompile(`no node answers|deadline|to ask (other|another)`)
+		if code == 0 || strings.Count(text, "TLS is not configured: set --tls-dir") != 1 || misleads.MatchString(text) {
+			t.Errorf("dfs %q: exit code %d, %q", args, code, text)
 		}
 	}
 }

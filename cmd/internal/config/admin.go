@@ -15,9 +15,12 @@ type Admin struct {
 	TLS      TLS
 }
 
+// DefaultAddr is the node that commands ask without --addr.
+const DefaultAddr = "127.0.0.1:7400"
+
 func (a *Admin) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.File, "config", "", "YAML file of options, one \"option: value\" a line")
-	flags.StringVar(&a.Addr, "addr", "127.0.0.1:7400",
+	flags.StringVar(&a.Addr, "addr", DefaultAddr,
 		"nodes to ask, comma-separated, in this order until one answers; default port 7400")
 	flags.DurationVar(&a.Timeout, "timeout", 10*time.Second, "give up after this time")
 	flags.BoolVar(&a.Insecure, "insecure", false, "allow unencrypted, unauthenticated traffic beyond loopback")

@@ -48,7 +48,8 @@ func (x *Examination) Findings() []Finding {
 		add("refused", fmt.Sprintf("this command cannot use the cluster: %v", x.Unreachable),
 			"do as this says, or use another certificate with --tls-dir")
 	case x.Unreachable != nil:
-		add("unreachable", fmt.Sprintf("no node answers: %v", x.Unreachable), "start dfsnode, or name running nodes with --addr")
+		add("unreachable", fmt.Sprintf("the cluster cannot be reached: %v", x.Unreachable),
+			"start dfsnode, or name running nodes with --addr")
 	case x.Status.Cluster == "":
 		add("no-cluster", fmt.Sprintf("node %s belongs to no cluster yet", x.Status.Node),
 			"start the other nodes, or check --join and --bootstrap-expect (dfsnode --help)")

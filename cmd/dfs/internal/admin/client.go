@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"dfs/cluster"
 	"dfs/cluster/pki"
 	"dfs/cmd/dfsmount/mount"
+	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/repeatlog"
 	"dfs/cmd/internal/version"
@@ -107,6 +109,9 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 	if err != nil {
 		return UsageError("--addr: %v", err)
 	}
+	if err := a.checkPlaintext(); err != nil {
+		return err
+	}
 	credentials, err := a.OpenCredentials(role)
 	if err != nil {
 		return err
@@ -133,7 +138,9 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 			a.RenewIfDue(ctx, credentials)
 		}
 	})
-	if errors.Is(err, fs.ErrUnavailable) && !errors.Is(err, fs.ErrForeignNode) && !errors.Is(err, fs.ErrPermission) {
+	// A user who has named nodes needs no hint, and the error may be about the source of a mirror.
+	if a.Addr == config.DefaultAddr && errors.Is(err, fs.ErrUnavailable) &&
+		!errors.Is(err, fs.ErrForeignNode) && !errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w (use --addr to ask other nodes)", err)
 	}
 	return err
@@ -142,7 +149,7 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 // WithMount calls fn with a mount of the filesystem that only this process uses.
 func (a *Options) WithMount(ctx context.Context, name string, deps mount.Deps, stderr io.Writer,
 	fn func(*mount.Client, *slog.Logger) error) error {
-	if err := a.CheckFileAccess(); err != nil {
+	if err := cmp.Or(a.CheckFileAccess(), a.checkPlaintext()); err != nil {
 		return err
 	}
 	if err := a.renewBeforeMount(ctx); err != nil {

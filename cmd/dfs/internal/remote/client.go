@@ -20,6 +20,7 @@ import (
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/internal/config"
+	"dfs/fs"
 	"dfs/fs/rest"
 )
 
@@ -177,7 +178,7 @@ func (c *Client) Call(ctx context.Context, method, href, query string, body io.R
 		req.Header.Set("Authorization", "Bearer "+c.Token)
 	}
 	resp, err := c.HTTP.Do(req)
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" && !errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("%w (use --http to ask another node)", err)
 	}
 	if err != nil {
