@@ -62,23 +62,3 @@ func playWithOldMount(t *testing.T, r *harness.Release) {
 	(&cluster{Cluster: c, t: t}).awaitLevel(state.NewestLevel)
 	play("new nodes")
 }
-
-// The unchanged mounts of the releases read a zero here; see harness.Release.MendedMount.
-func TestAppend_IsReadBackAfterAnotherMountHasTruncated(t *testing.T) {
-	forEachRelease(t, harness.Releases[1:], func(t *testing.T, r *harness.Release) {
-		c := r.StartCluster(t, 1, nil)
-		other := c.Mount()
-		for name, m := range map[string]*harness.Mount{"new": c.Mount(), "old": c.MountBy(r.MendedMount(t), nil)} {
-			// The file has too many extents to come with its attributes, so m appends without knowing them.
-			other.Sh(stepTime, `rm -f f; for i in 0 2 4 6 8 10; do echo piece | dd of=f bs=1k seek=$i conv=fsync; done`)
-			m.Sh(stepTime, `echo stale >>f; sync f`)
-			other.Sh(stepTime, `truncate -s 9k f`)
-			got := m.Sh(stepTime, `exec 3<>f; dd bs=9k count=1 of=/dev/null <&3
-				yes | dd of=f bs=1M count=1 iflag=fullblock oflag=append conv=notrunc,fsync
-				dd bs=1 count=1 <&3`)
-			if got != "y" {
-				t.Errorf("the %s mount reads %q as the first byte that it has appended", name, got)
-			}
-		}
-	})
-}

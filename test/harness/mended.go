@@ -10,48 +10,60 @@ import (
 	"testing"
 )
 
-// The mounts of 3192d74f and 347aaa64 can keep an extent of a file after another mount has truncated
-// it, and then read old bytes or zeros. They do so with any leader, and docs/upgrades.md warns of it.
-// Without the lines in staleExtentCause they forget that extent; no message or format changes.
-const (
-	staleExtentFile  = "raftmeta/state/partial_data.go"
-	staleExtentCause = "\tif p.files[ino] == nil {\n\t\treturn\n\t}\n"
+// mountFault is a fault with which a released mount reads wrong data, whatever the version of the
+// nodes. Removing some lines of one file mends it, and changes no message or format. docs/upgrades.md
+// warns of each fault, and test/compat has its steps.
+type mountFault struct{ file, lines string }
+
+var (
+	// The mount keeps an extent after another mount has truncated the file.
+	staleExtent = mountFault{"raftmeta/state/partial_data.go", "\tif p.files[ino] == nil {\n\t\treturn\n\t}\n"}
+	// The mount drops the unflushed data of a removed file that a program is about to open.
+	droppedOrphan = mountFault{"fs/vfs/writeback/handles.go", "\tif orphan && n.waiting() {\n\t\tn.dropDirty()\n\t}\n"}
 )
 
-// MendedMount returns the path of the release's dfsmount without its fault of stale extents. It is
-// for tests that check every byte of files which several mounts extend and truncate.
+// MendedMount returns the path of the release's dfsmount without its known faults. It is for tests
+// that check every byte of random operations, and would else fail by chance.
 func (r *Release) MendedMount(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
-	r.mended.Do(func() { r.mendErr = buildMendedMount(source) })
+	out := source + "-mended"
+	r.mended.Do(func() { r.mendErr = buildMendedMount(source, out, r.faults) })
 	if r.mendErr != nil {
 		t.Fatalf("mend the mount of release %s: %v", r.Commit, r.mendErr)
 	}
-	return filepath.Join(source+"-mended", "dfsmount")
+	return filepath.Join(out, "dfsmount")
 }
 
 // buildMendedMount leaves the source as it is, because other tests read it.
-func buildMendedMount(source string) error {
-	faulty, out := filepath.Join(source, staleExtentFile), source+"-mended"
-	text, err := os.ReadFile(faulty)
+func buildMendedMount(source, out string, faults []mountFault) error {
+	overlay := struct{ Replace map[string]string }{map[string]string{}}
+	for i, f := range faults {
+		faulty, mended := filepath.Join(source, f.file), fmt.Sprintf("%s-%d.go", out, i)
+		text, err := os.ReadFile(faulty)
+		if err != nil {
+			return err
+		}
+		before, after, found := bytes.Cut(text, []byte(f.lines))
+		if !found {
+			return fmt.Errorf("%s lacks the lines %q", f.file, f.lines)
+		}
+		if err := os.WriteFile(mended, append(before, after...), 0o644); err != nil {
+			return err
+		}
+		overlay.Replace[faulty] = mended
+	}
+	text, err := json.Marshal(overlay)
 	if err != nil {
 		return err
 	}
-	mended, overlay := out+".go", out+".json"
-	if err := os.WriteFile(mended, bytes.Replace(text, []byte(staleExtentCause), nil, 1), 0o644); err != nil {
+	if err := os.WriteFile(out+".json", text, 0o644); err != nil {
 		return err
 	}
-	files, err := json.Marshal(struct{ Replace map[string]string }{map[string]string{faulty: mended}})
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(overlay, files, 0o644); err != nil {
-		return err
-	}
-	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-overlay", overlay, "-o", out+"/", "./cmd/dfsmount")
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-overlay", out+".json", "-o", out+"/", "./cmd/dfsmount")
 	cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w\n%s", err, output)
 	}
 	return nil
 }

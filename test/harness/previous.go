@@ -17,19 +17,23 @@ type Release struct {
 	Level  uint64 // its newest feature level
 	build  func() (dir string, err error)
 
-	mended  sync.Once // see MendedMount
+	faults  []mountFault // see MendedMount
+	mended  sync.Once
 	mendErr error
 }
 
 // Releases lists all releases, the oldest first.
 var Releases = []*Release{
-	release("618e98d7", 0),  // blob store format 1
-	release("3192d74f", 7),  // blob store format 2; first format of backups and of the disk cache
-	release("347aaa64", 11), // version 0.1.0; first format of a mount's ledger, hand-over and saved files
+	// Blob store format 1.
+	release("618e98d7", 0),
+	// Blob store format 2; first format of backups and of the disk cache.
+	release("3192d74f", 7, staleExtent, droppedOrphan),
+	// Version 0.1.0; first format of a mount's ledger, hand-over and saved files.
+	release("347aaa64", 11, staleExtent),
 }
 
-func release(commit string, level uint64) *Release {
-	return &Release{Commit: commit, Level: level, build: sync.OnceValues(func() (string, error) {
+func release(commit string, level uint64, faults ...mountFault) *Release {
+	return &Release{Commit: commit, Level: level, faults: faults, build: sync.OnceValues(func() (string, error) {
 		work, err := workDir()
 		if err != nil {
 			return "", err
