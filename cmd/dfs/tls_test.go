@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"net/http"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"dfs/cluster/pki"
 	"dfs/cmd/dfs/internal/admintest"
+	"dfs/cmd/dfs/internal/paths"
 )
 
 func TestFilesOverTLS_WithAnAdminCertificateSayWhatToIssue(t *testing.T) {
@@ -27,6 +29,8 @@ func TestFilesOverTLS_WithAnAdminCertificateSayWhatToIssue(t *testing.T) {
 
 // Nothing is sent to these addresses: the commands refuse them before they connect.
 func TestCommandsWithoutACertificate_SayOnlyThatTLSIsMissing(t *testing.T) {
+	defer func(old string) { paths.Mountinfo = old }(paths.Mountinfo)
+	paths.Mountinfo = os.DevNull // doctor must not probe the mounts of other tests
 	for _, args := range [][]string{{"status"}, {"quota", "ls"}, {"ls", "--http", "192.0.2.1"}, {"backup", t.TempDir()}, {"doctor"}} {
 		code, out, errs := admintest.Run(command(nil), "", append(args, "--addr", "192.0.2.1,192.0.2.2")...)
 		text := out + errs

@@ -17,12 +17,12 @@ import (
 // statusFiles returns the files in the mount's directory .dfs. Their content needs no access to the
 // cluster.
 func (m *mounter) statusFiles(client *mount.Client) map[string]func() string {
-	start := time.Now()
+	start, beganReadOnly := time.Now(), client.FS.ReadOnly()
 	return map[string]func() string{
 		"version": func() string { return version.String() + "\n" },
 		"config":  m.describeConfig,
 		"status": func() string {
-			return m.describeStatus(client, start) + m.describeReadOnly(client) + m.describeCrashes() +
+			return m.describeStatus(client, start) + m.describeReadOnly(client, beganReadOnly) + m.describeCrashes() +
 				describeRescues(client.FS)
 		},
 		"nodes": func() string { return describeNodes(client) },
@@ -36,7 +36,8 @@ func (m *mounter) describeConfig() string {
 		name  string
 		value any
 	}{
-		{"nodes", m.Hosts}, {"directory", m.Dir}, {"read-only", m.fuse.readOnly}, {"allow-other", m.fuse.allowOther},
+		{"nodes", m.Hosts}, {"directory", m.Dir}, {"read-only", m.ReadOnly || m.fuse.readOnly},
+		{"allow-other", m.fuse.allowOther},
 		{"zone", m.Zone}, {"write-policy", m.WritePolicy}, {"read-policy", m.ReadPolicy},
 		{"dirty-max", m.DirtyMax.String()}, {"inline-max", m.InlineMax.String()},
 		{"cache-memory", m.CacheMemory.String()}, {"cache-metadata", m.CacheMetadata.String()},
@@ -69,12 +70,17 @@ func (m *mounter) describeStatus(client *mount.Client, start time.Time) string {
 		m.describeCache(client), client.Certificate(), client.Source, os.Getpid(), time.Since(start).Round(time.Second))
 }
 
-// describeReadOnly explains a mount that is read-only although no option says so.
-func (m *mounter) describeReadOnly(client *mount.Client) string {
-	if m.ReadOnly || m.fuse.readOnly || !client.FS.ReadOnly() {
-		return ""
+// describeReadOnly says why the mount is read-only, if it is.
+func (m *mounter) describeReadOnly(client *mount.Client, beganReadOnly bool) string {
+	switch {
+	case m.ReadOnly || m.fuse.readOnly:
+		return "read-only: by an option of this mount\n"
+	case client.FS.ReadOnly():
+		return "read-only: the cluster is a mirror (see dfs status), or the certificate allows no changes\n"
+	case beganReadOnly: // the kernel keeps that option
+		return "read-only: the cluster allowed no changes when this mount began; mount again to write\n"
 	}
-	return "read-only: the cluster is a mirror (see dfs status), or the certificate allows no changes\n"
+	return ""
 }
 
 func (m *mounter) describeCache(client *mount.Client) string {

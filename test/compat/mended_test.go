@@ -8,7 +8,8 @@ import (
 
 // These tests fail with the unchanged mounts of some releases; see harness.Release.MendedMount.
 
-// withNewAndMendedMount calls test for today's mount and for that of each release, on nodes of the release.
+// withNewAndMendedMount calls test for today's mount and for a release's, on nodes of that release. It
+// leaves out the first release, as the torture does.
 func withNewAndMendedMount(t *testing.T, test func(t *testing.T, name string, m, other *harness.Mount)) {
 	forEachRelease(t, harness.Releases[1:], func(t *testing.T, r *harness.Release) {
 		c := r.StartCluster(t, 1, nil)

@@ -141,4 +141,9 @@ func mirrorWithKills(t *testing.T, from, to *harness.Cluster, source string) {
 	mirrored.Sh(time.Minute, "touch new 2>&1 | grep Read-only; grep '^read-only: .* a mirror' .dfs/status")
 	operate(t, to, 0, "backup", "verify", "--mirror", source)
 	operate(t, to, 0, "fsck")
+	late := to.Mount() // unlike mirrored, it is read-only in the kernel
+	operate(t, to, 0, "mirror", "promote")
+	harness.Eventually(t, time.Minute, func() error {
+		return want(late.Sh(time.Minute, "cat .dfs/status"), "mount again to write")
+	})
 }

@@ -138,7 +138,7 @@ func (a *Options) WithRole(role pki.Role, fn clientFunc) (err error) {
 			a.RenewIfDue(ctx, credentials)
 		}
 	})
-	// A user who has named nodes needs no hint, and the error may be about the source of a mirror.
+	// A user who has named other nodes knows the option.
 	if a.Addr == config.DefaultAddr && errors.Is(err, fs.ErrUnavailable) &&
 		!errors.Is(err, fs.ErrForeignNode) && !errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w (use --addr to ask other nodes)", err)

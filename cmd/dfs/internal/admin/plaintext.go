@@ -27,6 +27,6 @@ func (a *Options) checkPlaintext() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s is not on loopback, and TLS is not configured: set --tls-dir or DFS_TLS_DIR to a directory made by "+
-		"'dfs ca issue', or --insecure if every machine on that network is trusted: %w", a.Addr, fs.ErrPermission)
+	return fmt.Errorf("cannot connect to %s, because TLS is not configured: set --tls-dir or DFS_TLS_DIR to a directory "+
+		"made by 'dfs ca issue', or --insecure if every machine on that network is trusted: %w", a.Addr, fs.ErrPermission)
 }
