@@ -38,6 +38,7 @@ func (c *reclaimer) flush() error {
 		return txn.Set([]byte{highPrefix}, nil)
 	})
 	if err == nil {
+		c.awaitEndedReads()
 		err = c.store.db.DropPrefix([]byte{lowPrefix}, []byte{highPrefix})
 	}
 	if err == nil {
@@ -54,6 +55,19 @@ func (c *reclaimer) flush() error {
 		return err
 	}
 	return c.syncDiscards()
+}
+
+// badgerMarkQueue is the capacity of the channel in Badger's y.WaterMark.
+const badgerMarkQueue = 100
+
+// awaitEndedReads returns when Badger knows of all transactions that have ended. Until then a
+// compaction keeps deleted records for them, and finds no garbage. A goroutine of Badger takes each
+// beginning and end from a queue, and Badger has no function to wait for it. So this function sends
+// more of them than the queue holds.
+func (c *reclaimer) awaitEndedReads() {
+	for range badgerMarkQueue {
+		c.store.db.NewTransaction(false).Discard()
+	}
 }
 
 const discardFile = "DISCARD"
