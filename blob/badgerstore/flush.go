@@ -57,13 +57,14 @@ func (c *reclaimer) flush() error {
 	return c.syncDiscards()
 }
 
-// badgerMarkQueue is the capacity of the channel in Badger's y.WaterMark.
+// badgerMarkQueue is the capacity of the queue in which Badger notes that a transaction has begun or
+// ended (y.WaterMark).
 const badgerMarkQueue = 100
 
-// awaitEndedReads returns when Badger knows of all transactions that have ended. Until then a
-// compaction keeps deleted records for them, and finds no garbage. A goroutine of Badger takes each
-// beginning and end from a queue, and Badger has no function to wait for it. So this function sends
-// more of them than the queue holds.
+// awaitEndedReads waits until Badger has processed the end of every finished transaction. Before
+// that, a compaction keeps the deleted records that such a transaction could read, and counts no
+// garbage. Badger has no function to wait for its queue. So this function runs empty transactions,
+// which add more entries than the queue holds, and thereby push the older entries through.
 func (c *reclaimer) awaitEndedReads() {
 	for range badgerMarkQueue {
 		c.store.db.NewTransaction(false).Discard()

@@ -27,7 +27,7 @@ func TestFilesOverTLS_WithAnAdminCertificateSayWhatToIssue(t *testing.T) {
 	}
 }
 
-// Nothing is sent to these addresses: the commands refuse them before they connect.
+// The test causes no traffic to 192.0.2.x: without TLS, the commands refuse to connect beyond loopback.
 func TestCommandsWithoutACertificate_SayOnlyThatTLSIsMissing(t *testing.T) {
 	defer func(old string) { paths.Mountinfo = old }(paths.Mountinfo)
 	paths.Mountinfo = os.DevNull // doctor must not probe the mounts of other tests

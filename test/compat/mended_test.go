@@ -6,7 +6,8 @@ import (
 	"dfs/test/harness"
 )
 
-// These tests fail with the unchanged mounts of some releases; see harness.Release.MendedMount.
+// Each test here reproduces a bug of a released dfsmount. It checks that neither today's mount nor
+// the patched one of that release (harness.Release.MendedMount) has the bug.
 
 // withNewAndMendedMount calls test for today's mount and for a release's, on nodes of that release. It
 // leaves out the first release, as the torture does.
@@ -21,7 +22,8 @@ func withNewAndMendedMount(t *testing.T, test func(t *testing.T, name string, m,
 
 func TestAppend_IsReadBackAfterAnotherMountHasTruncated(t *testing.T) {
 	withNewAndMendedMount(t, func(t *testing.T, name string, m, other *harness.Mount) {
-		// The file has too many extents to come with its attributes, so m appends without knowing them.
+		// The leader sends a file's extents with its attributes only if there are at most four. This
+		// file has six, so the mount m appends to it without having cached them.
 		other.Sh(stepTime, `rm -f f; for i in 0 2 4 6 8 10; do echo piece | dd of=f bs=1k seek=$i conv=fsync; done`)
 		m.Sh(stepTime, `echo stale >>f; sync f`)
 		other.Sh(stepTime, `truncate -s 9k f`)
@@ -34,7 +36,8 @@ func TestAppend_IsReadBackAfterAnotherMountHasTruncated(t *testing.T) {
 	})
 }
 
-// O_PATH stands for an open that has found the name, and has not reached the mount yet.
+// open(2) first looks up the name and then opens the file. The test separates these steps with an
+// O_PATH descriptor, and removes the file between them.
 func TestFile_ThatIsOpenedDuringItsRemovalIsWholeOrGone(t *testing.T) {
 	withNewAndMendedMount(t, func(t *testing.T, name string, m, _ *harness.Mount) {
 		got := m.Sh(stepTime, `python3 -c '

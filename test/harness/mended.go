@@ -10,20 +10,20 @@ import (
 	"testing"
 )
 
-// mountFault is a fault with which a released mount reads wrong data, whatever the version of the
-// nodes. Removing some lines of one file mends it, and changes no message or format. docs/upgrades.md
-// warns of each fault, and test/compat has its steps.
+// mountFault is a bug that makes the dfsmount of a release return wrong data, with old and new nodes
+// alike. It names the source lines that cause the bug. Deleting them changes neither the protocol
+// nor stored data. docs/upgrades.md warns of each bug, and test/compat reproduces it.
 type mountFault struct{ file, lines string }
 
 var (
-	// The mount keeps an extent after another mount has truncated the file.
+	// The mount keeps a cached extent that another mount has removed by truncating the file.
 	staleExtent = mountFault{"raftmeta/state/partial_data.go", "\tif p.files[ino] == nil {\n\t\treturn\n\t}\n"}
 	// The mount drops the unflushed data of a removed file that a program is about to open.
 	droppedOrphan = mountFault{"fs/vfs/writeback/handles.go", "\tif orphan && n.waiting() {\n\t\tn.dropDirty()\n\t}\n"}
 )
 
-// MendedMount returns the path of the release's dfsmount without its known faults. It is for tests
-// that check every byte of random operations, and would else fail by chance.
+// MendedMount builds the release's dfsmount without the bugs that Releases lists for it, and returns
+// the program's path. Random tests use it, because they would sometimes hit these bugs and fail.
 func (r *Release) MendedMount(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
@@ -35,7 +35,8 @@ func (r *Release) MendedMount(t testing.TB) string {
 	return filepath.Join(out, "dfsmount")
 }
 
-// buildMendedMount leaves the source as it is, because other tests read it.
+// buildMendedMount builds dfsmount into the directory out. It gives the patched files to
+// "go build -overlay", because other tests need the release's source unchanged.
 func buildMendedMount(source, out string, faults []mountFault) error {
 	overlay := struct{ Replace map[string]string }{map[string]string{}}
 	for i, f := range faults {

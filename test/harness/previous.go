@@ -90,7 +90,7 @@ func (r *Release) StartCluster(t testing.TB, n int, prepare func(*Node), flags .
 	return c
 }
 
-// MountAt is Cluster.MountAt with the MendedMount of the release.
+// MountAt is like Cluster.MountAt, but runs the release's patched dfsmount; see MendedMount.
 func (r *Release) MountAt(c *Cluster, host string, flags ...string) *Mount {
 	c.t.Helper()
 	c.net.host(host)
