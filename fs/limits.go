@@ -6,6 +6,7 @@ const (
 	NameMax      = 255       // bytes in one name
 	PathMax      = 4096      // bytes in a symlink's target
 	SizeMax      = 1 << 60   // bytes in one file, holes included
+	ZoneMax      = 64        // bytes in the name of a zone
 	LinkMax      = 1 << 31   // names of one inode
 	XattrMax     = 64 << 10  // bytes in the value of one extended attribute
 	XattrsMax    = 256 << 10 // bytes of all extended attributes of one inode, names included

@@ -49,7 +49,10 @@ func ParsePlacement(list string) (string, error) {
 	slices.Sort(zones)
 	zones = slices.Compact(zones)
 	s := strings.Join(zones, ",")
-	if s != PolicyAny && slices.Contains(zones, PolicyAny) || slices.Contains(zones, "") || len(s) > placementMax {
+	if len(s) > placementMax {
+		return "", fmt.Errorf("placement %q: want at most %d bytes: %w", list, placementMax, ErrInvalid)
+	}
+	if s != PolicyAny && slices.Contains(zones, PolicyAny) || slices.Contains(zones, "") {
 		return "", fmt.Errorf("placement %q: want zones, separated by commas, or %s: %w", list, PolicyAny, ErrInvalid)
 	}
 	return s, nil

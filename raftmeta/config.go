@@ -24,6 +24,9 @@ type Config struct {
 	Zone    string
 	Version string // of dfsnode, for the status
 
+	// RootUID and RootGID own the root directory of a cluster that this node forms.
+	RootUID, RootGID uint32
+
 	// Transport sends and receives Raft's messages. The Node closes it.
 	Transport raft.Transport
 	// Gossip returns the nodes that gossip knows. It must not block. It may be nil.

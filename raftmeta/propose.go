@@ -14,6 +14,7 @@ import (
 	"dfs/raftmeta/command"
 	"dfs/raftmeta/consensus"
 	"dfs/raftmeta/internal/machine"
+	"dfs/raftmeta/internal/refusal"
 	"dfs/raftmeta/leader"
 	"dfs/raftmeta/state"
 )
@@ -242,7 +243,7 @@ func (n *Node) change(ctx context.Context, cmd command.Command) (state.Reply, er
 	}
 	reply, err := n.proposer.propose(ctx, command.Encode(cmd), r.term)
 	if err == nil {
-		err = fs.FromCode(reply.Err)
+		err = refusal.Of(cmd, reply.Err)
 	}
 	return reply, err
 }

@@ -107,12 +107,28 @@ func (n *Node) Bootstrap(servers []fs.NodeInfo, init command.Init) error {
 	if err := n.store.Log.Adopt(); err != nil { // even a copy has forgotten nothing of a new cluster
 		return fmt.Errorf("bootstrap: %w", err)
 	}
-	first := &firstEntries{n.store.Log, command.EncodeBatch(command.Batch{command.Encode(&init),
-		command.Encode(&command.EnableQuotas{}), command.Encode(&command.RaiseLevel{Level: n.cfg.newestLevel()})})}
+	first := &firstEntries{n.store.Log, command.EncodeBatch(n.firstCommands(&init))}
 	if err := raft.BootstrapCluster(n.raftConfig(), first, n.store.Log, n.store.Snapshots, n.adapter, configuration); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
 	return n.startRaft(storage.Recovery{Snapshots: n.store.Snapshots})
+}
+
+// firstCommands returns the log entry that creates the metadata of a new cluster.
+func (n *Node) firstCommands(init *command.Init) (batch command.Batch) {
+	commands := []command.Command{init, &command.EnableQuotas{}, &command.RaiseLevel{Level: n.cfg.newestLevel()}}
+	if n.cfg.RootUID != 0 {
+		// An ordinary transaction changes the owner, so that founders of older versions understand it.
+		const session, epoch = 1, 2 // the epoch is the index of this entry, which follows Raft's configuration
+		chown := &fs.Setattr{Ino: fs.RootIno, Set: fs.SetUID | fs.SetGID, UID: n.cfg.RootUID, GID: n.cfg.RootGID, Time: init.Time}
+		commands = append(commands, &command.OpenSession{},
+			&command.Tx{Tx: fs.Tx{ID: fs.TxID{Session: session, Seq: 1}, Epoch: epoch, Ops: []fs.Op{chown}}},
+			&command.EndSession{Session: session, Epoch: epoch})
+	}
+	for _, cmd := range commands {
+		batch = append(batch, command.Encode(cmd))
+	}
+	return batch
 }
 
 func (n *Node) initialVoters(servers []fs.NodeInfo) (raft.Configuration, error) {

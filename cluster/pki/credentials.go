@@ -19,6 +19,7 @@ import (
 	"dfs/fs"
 	"dfs/fs/broadcast"
 	"dfs/fs/retry"
+	"dfs/fs/textfile"
 )
 
 const (
@@ -166,7 +167,7 @@ func (c *Credentials) current() *keyMaterial {
 }
 
 func (c *Credentials) read() (*keyMaterial, error) {
-	certPEM, err := readFile(c.files.Cert)
+	certPEM, err := textfile.Read(c.files.Cert)
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
@@ -281,7 +282,7 @@ func readCert(path string) (*x509.Certificate, error) {
 
 // readCerts reads a PEM file that contains at least one certificate.
 func readCerts(path string) ([]*x509.Certificate, error) {
-	data, err := readFile(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}

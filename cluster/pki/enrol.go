@@ -12,6 +12,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/durable"
+	"dfs/fs/textfile"
 )
 
 // Grant is what a cluster sends to a machine that has enrolled: the contents of the machine's
@@ -58,7 +59,7 @@ func Enrol(ctx context.Context, dir, name string, token Token, ask func(ctx cont
 
 // loadOrMakeKey reads the key in a file, or makes one if the file does not exist.
 func loadOrMakeKey(path string) ([]byte, *ecdsa.PrivateKey, error) {
-	private, err := readFile(path)
+	private, err := textfile.Read(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return makeKey(path)
 	}
@@ -103,7 +104,7 @@ func (g *Grant) check(token Token, private []byte) error {
 
 func (g *Grant) save(dir, name string, role Role) error {
 	ca := filepath.Join(dir, CACertFile)
-	if old, err := readFile(ca); err == nil && !sameAuthority(old, g.Root) {
+	if old, err := textfile.Read(ca); err == nil && !sameAuthority(old, g.Root) {
 		return fmt.Errorf("%s belongs to another certificate authority and was not replaced: %w", ca, fs.ErrExist)
 	}
 	files := []newFile{{CACertFile, g.Root, publicMode}}

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,8 +13,6 @@ import (
 	"dfs/fs"
 	"dfs/fs/textfile"
 )
-
-const fileMax = 1 << 20
 
 const (
 	secretMode os.FileMode = 0o600
@@ -57,23 +54,6 @@ func writeNew(dir string, files []newFile) (err error) {
 		}
 	}
 	return nil
-}
-
-// readFile reads a file with certificates or a key, which any editor may have saved.
-func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() // only read
-	data, err := io.ReadAll(io.LimitReader(f, fileMax+1))
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
-	}
-	if len(data) > fileMax {
-		return nil, fmt.Errorf("%s is longer than %d bytes: %w", path, fileMax, fs.ErrTooLarge)
-	}
-	return textfile.Plain(data), nil
 }
 
 // Files are the paths of a machine's certificate, its key and the authority's certificate.
@@ -145,7 +125,7 @@ func keepingOwner(replace func() error, paths ...string) error {
 
 // GossipKeyText reads a gossip key's file without decoding it.
 func GossipKeyText(path string) ([]byte, error) {
-	data, err := readFile(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("gossip key: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/textfile"
 )
 
 // DefaultDays is the default lifetime of a certificate.
@@ -107,11 +108,11 @@ func Issue(dir, out string, r Request) error {
 		return err
 	}
 	files := []newFile{{r.Name + keySuffix, private, secretMode}, {r.Name + certSuffix, chain, publicMode}}
-	if old, err := readFile(filepath.Join(out, CACertFile)); err != nil || !bytes.Contains(old, issuer.Root()) {
+	if old, err := textfile.Read(filepath.Join(out, CACertFile)); err != nil || !bytes.Contains(old, issuer.Root()) {
 		files = append(files, newFile{CACertFile, issuer.Root(), publicMode})
 	}
 	if r.Role == RoleNode {
-		gossip, err := readFile(filepath.Join(dir, GossipKeyFile))
+		gossip, err := textfile.Read(filepath.Join(dir, GossipKeyFile))
 		if err != nil {
 			return err
 		}

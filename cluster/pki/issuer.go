@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"dfs/fs"
+	"dfs/fs/textfile"
 )
 
 // Issuer is the intermediate certificate authority. It signs the certificates of all machines and
@@ -40,8 +41,8 @@ func OpenIssuer(dir string) (*Issuer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate authority: %w", err)
 	}
-	if i.certPEM, err = readFile(filepath.Join(dir, IssuerCertFile)); err == nil {
-		i.keyPEM, err = readFile(filepath.Join(dir, IssuerKeyFile))
+	if i.certPEM, err = textfile.Read(filepath.Join(dir, IssuerCertFile)); err == nil {
+		i.keyPEM, err = textfile.Read(filepath.Join(dir, IssuerKeyFile))
 	}
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, markNotExist(fmt.Errorf("no issuer in %s: %w", dir, err))

@@ -8,17 +8,18 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/durable"
+	"dfs/fs/textfile"
 )
 
 // readKey reads the key that matches a certificate. Normally that is the key file. If a renewal was
 // interrupted after it had replaced the certificate, it is the next key, which readKey then moves
 // to the key file.
 func (c *Credentials) readKey(certPEM []byte) ([]byte, error) {
-	keyPEM, err := readFile(c.files.Key)
+	keyPEM, err := textfile.Read(c.files.Key)
 	if err == nil && keyMatches(certPEM, keyPEM) {
 		return keyPEM, nil
 	}
-	next, nextErr := readFile(c.files.nextKey())
+	next, nextErr := textfile.Read(c.files.nextKey())
 	if nextErr != nil || !keyMatches(certPEM, next) {
 		return keyPEM, err // the caller reports why they do not match
 	}
@@ -45,14 +46,14 @@ func keyMatches(certPEM, keyPEM []byte) bool {
 // completeRenewal does the last step of an interrupted renewal, if there is one. The caller holds
 // the directory's lock.
 func (f Files) completeRenewal() error {
-	certPEM, err := readFile(f.Cert)
+	certPEM, err := textfile.Read(f.Cert)
 	if err != nil {
 		return err
 	}
-	if key, err := readFile(f.Key); err == nil && keyMatches(certPEM, key) {
+	if key, err := textfile.Read(f.Key); err == nil && keyMatches(certPEM, key) {
 		return nil
 	}
-	next, err := readFile(f.nextKey())
+	next, err := textfile.Read(f.nextKey())
 	if errors.Is(err, os.ErrNotExist) || err == nil && !keyMatches(certPEM, next) {
 		return nil // there is no interrupted renewal
 	}

@@ -13,6 +13,7 @@ import (
 
 	"dfs/fs"
 	"dfs/fs/durable"
+	"dfs/fs/textfile"
 )
 
 // This file replaces certificates that cannot be renewed at a node, because they have expired or were
@@ -162,7 +163,7 @@ func leavesIn(dir string) (paths []string, leaves []*x509.Certificate, err error
 
 // extend makes the root and the issuer in dir valid from now, or from earlier, for authorityYears.
 func (i *Issuer) extend(dir string, now time.Time) (*Issuer, error) {
-	secret, err := readFile(filepath.Join(dir, caKeyFile))
+	secret, err := textfile.Read(filepath.Join(dir, caKeyFile))
 	if err != nil {
 		return nil, fmt.Errorf("that needs the directory that \"dfs ca init\" has made: %w", markNotExist(err))
 	}

@@ -66,7 +66,7 @@ func (s Source) Read(ctx context.Context) ([]Master, error) {
 		}
 		text := []byte(nil)
 		if err == nil {
-			text, err = os.ReadFile(s.File)
+			text, err = textfile.Read(s.File)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("encryption keys: %s: %w", s.File, err)

@@ -7,14 +7,38 @@ package textfile
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
+	"io"
 	"os"
 	"unicode/utf16"
+
+	"dfs/fs"
 )
 
-// Read returns the content of a file, as Plain converts it.
+// sizeMax limits a file, in bytes. A mistyped path may name a disk image, or /dev/zero.
+const sizeMax = 1 << 20
+
+// Read returns the content of a file, as Plain converts it. fs.ErrTooLarge: it has more than 1 MiB.
 func Read(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
-	return Plain(data), err
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // it was only read
+	return ReadAll(f, path)
+}
+
+// ReadAll is Read for an open file. Errors call it by name.
+func ReadAll(r io.Reader, name string) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(r, sizeMax+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > sizeMax {
+		return nil, fmt.Errorf("%s has more than %d MiB, the limit for options, keys and tokens; "+
+			"check that it is the right file: %w", name, sizeMax>>20, fs.ErrTooLarge)
+	}
+	return Plain(data), nil
 }
 
 // Plain returns text as UTF-8, with LF at the ends of lines and without byte order marks at their

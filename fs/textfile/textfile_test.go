@@ -1,6 +1,13 @@
 package textfile
 
-import "testing"
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"dfs/fs"
+)
 
 func TestPlain_UndoesWhatEditorsDo(t *testing.T) {
 	for _, text := range []string{
@@ -18,5 +25,14 @@ func TestPlain_LeavesOtherTextAlone(t *testing.T) {
 		if got := string(Plain([]byte(text))); got != text {
 			t.Errorf("%q: %q", text, got)
 		}
+	}
+}
+
+func TestRead_RefusesAnEndlessFile(t *testing.T) {
+	if _, err := Read("/dev/zero"); !errors.Is(err, fs.ErrTooLarge) || !strings.Contains(err.Error(), "1 MiB") {
+		t.Errorf("got %v, want an error that names the limit", err)
+	}
+	if text, err := ReadAll(bytes.NewReader(make([]byte, sizeMax)), "f"); err != nil || len(text) != sizeMax {
+		t.Errorf("a file at the limit gives %d bytes, %v", len(text), err)
 	}
 }

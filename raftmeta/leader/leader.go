@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs"
 	"dfs/raftmeta/command"
+	"dfs/raftmeta/internal/refusal"
 	"dfs/raftmeta/leader/internal/trash"
 	"dfs/raftmeta/reservations"
 	"dfs/raftmeta/state"
@@ -136,7 +137,7 @@ func (l *Leader) change(ctx context.Context, cmd command.Command) (state.Reply, 
 	defer cancel()
 	o := l.log.Propose(ctx, command.Encode(cmd), nil)
 	if o.Err == nil {
-		o.Err = fs.FromCode(o.Answer.Err)
+		o.Err = refusal.Of(cmd, o.Answer.Err)
 	}
 	return o.Answer, o.Err
 }

@@ -14,7 +14,7 @@ import (
 // metadata; a test encodes the largest report.
 const (
 	AddrMax      = endpoint.HostMax + len(":65535")
-	zoneMax      = 64
+	zoneMax      = fs.ZoneMax
 	versionMax   = 43
 	ClusterMax   = 64
 	DirectoryMax = 16

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"dfs/cluster"
@@ -275,4 +276,14 @@ func (ms *membership) removedError(id string) error {
 	ms.n.log.Error("stopping: this node was removed from its cluster", "node", ms.n.dir.ID, "cluster", id)
 	return fmt.Errorf("node %s, cluster %s: %w; to use this machine again, delete %s and start dfsnode with another "+
 		"--name, or without", ms.n.dir.ID, id, fs.ErrRemoved, ms.n.dir.Path)
+}
+
+// rootOwner returns the owner of a new cluster's root directory: the person who runs the node, or root
+// if a system user such as "dfs" does.
+func rootOwner() (uid, gid uint32) {
+	const firstPerson = 1000 // UID_MIN in login.defs(5)
+	if os.Geteuid() < firstPerson {
+		return 0, 0
+	}
+	return uint32(os.Geteuid()), uint32(os.Getegid())
 }

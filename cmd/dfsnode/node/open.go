@@ -82,6 +82,7 @@ func (n *Node) fenced(epoch fs.Epoch, session fs.SessionID) bool {
 
 func (n *Node) openMeta(ctx context.Context) (err error) {
 	n.raft = consensus.NewTransport(cluster.RaftLayer[raft.ServerAddress](n.transport), n.log)
+	uid, gid := rootOwner()
 	n.meta, err = raftmeta.Open(raftmeta.Config{
 		ID: n.dir.ID, Dir: n.dir.Sub(datadir.Meta), Addr: n.transport.Addr(), Zone: n.cfg.Zone, Version: n.deps.Version,
 		Transport: n.raft, Trash: true, Backlog: n.backlog,
@@ -93,7 +94,7 @@ func (n *Node) openMeta(ctx context.Context) (err error) {
 		},
 		Space: n.space, Keys: n.keys, Voters: n.cfg.Voters, Metadata: n.cfg.Metadata, Reach: n.peers.Reach,
 		Timings: n.deps.Timings, Faults: n.deps.Faults, Logger: n.log, RunsAt: n.peers.RunsAt, NoLease: n.cfg.NoReadLease,
-		MaxLevel: n.cfg.MaxFeatureLevel,
+		MaxLevel: n.cfg.MaxFeatureLevel, RootUID: uid, RootGID: gid,
 	})
 	if errors.Is(err, fs.ErrExist) {
 		return n.member.nameTaken(err)

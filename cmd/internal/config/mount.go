@@ -157,7 +157,7 @@ func (m *Mount) Validate() error {
 	if m.Subtree != "" {
 		m.Subtree = CleanPath(m.Subtree)
 	}
-	return cmp.Or(m.TLS.validate(m.Insecure), policy("--write-policy", m.WritePolicy),
+	return cmp.Or(checkZone(m.Zone), m.TLS.validate(m.Insecure), policy("--write-policy", m.WritePolicy),
 		policy("--read-policy", m.ReadPolicy), m.Trace.validate(), m.Log.Validate())
 }
 

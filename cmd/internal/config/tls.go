@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -82,9 +80,6 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(cert, key)
 }
 
-// tokenFileMax is how many bytes of a file with a token are read.
-const tokenFileMax = 64 << 10
-
 // ReadToken parses the value of --join-token: the token itself, or @FILE. Its errors never contain
 // the token.
 func ReadToken(value string) (pki.Token, error) {
@@ -104,16 +99,11 @@ func ReadToken(value string) (pki.Token, error) {
 
 // ReadSecret returns the first line of a file that is neither empty nor a comment.
 func ReadSecret(path string) (string, error) {
-	f, err := os.Open(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return "", err
 	}
-	defer f.Close() // it was only read
-	data, err := io.ReadAll(io.LimitReader(f, tokenFileMax))
-	if err != nil {
-		return "", err
-	}
-	if data = textfile.Plain(data); slices.Contains(data, 0) {
+	if slices.Contains(data, 0) {
 		return "", fmt.Errorf("%s is no plain text; save it as UTF-8", path)
 	}
 	for line := range strings.Lines(string(data)) {

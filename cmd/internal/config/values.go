@@ -7,6 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"dfs/fs"
 
 	"github.com/spf13/pflag"
 )
@@ -178,4 +182,12 @@ func trimLists(flags *pflag.FlagSet) (err error) {
 		}
 	})
 	return err
+}
+
+// checkZone refuses a --zone that no member of a cluster can have.
+func checkZone(zone string) error {
+	if len(zone) > fs.ZoneMax || !utf8.ValidString(zone) || strings.ContainsFunc(zone, unicode.IsControl) {
+		return usagef("--zone %q: want at most %d bytes of text, without control characters", zone, fs.ZoneMax)
+	}
+	return nil
 }

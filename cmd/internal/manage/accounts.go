@@ -35,6 +35,10 @@ func (n *NewAccount) Account(prefix string) (fs.Account, error) {
 		if err != nil {
 			return fs.Account{}, Refuse(fs.ErrInvalid, "%suser: %v", prefix, err)
 		}
+		if len(u.Groups) > fs.AccountGroupsMax {
+			return fs.Account{}, Refuse(fs.ErrInvalid, "%suser %q is in %d groups; the user of an account may be in %d at most",
+				prefix, n.User, len(u.Groups), fs.AccountGroupsMax)
+		}
 		a.Root, a.UID, a.GID, a.Groups = u.Root, u.UID, u.GID, u.Groups
 	}
 	if n.Days < 0 || n.Days > daysMax {
