@@ -75,6 +75,12 @@ type Status struct {
 	Snapshots SnapshotsStatus
 }
 
+// CatchingUp reports whether the responding node has yet to apply its log after a start. Its counts of
+// inodes, blobs, replicas and snapshots mean nothing until then.
+func (s *Status) CatchingUp() bool {
+	return s.Cluster != "" && (s.Replicas == 0 || s.Quorum && s.Commit == 0)
+}
+
 // Electorate returns the number of voters, and how many of them can vote according to gossip.
 func (s *Status) Electorate() (voters, alive int) {
 	for i := range s.Nodes {

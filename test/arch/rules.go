@@ -46,6 +46,7 @@ var Rules = []Rule{
 		libraryIn("github.com/hanwen/go-fuse", "fs/fusefs", "fs/fusefs/dispatch")},
 	{"only tests import test/", "programs must not contain test code", checkTestImports},
 	{"only cluster opens sockets", "TLS is then configured in one place", checkSockets},
+	{"the command dfs prints with output.Printf", "it quotes names that could control the terminal", checkPrinting},
 	{"no init functions", "main shows everything that happens at start", checkInit},
 	{"no catch-all packages", "the name of a package should say what it does", checkNames},
 	{"libraries are used through their public interfaces", "private names change without notice", checkPrivate},
@@ -133,6 +134,13 @@ func checkSockets(p *Package) []string {
 		"tls":  {"Dial", "Listen"},
 	}
 	return selectors(p, func(pkg, name string) bool { return slices.Contains(makers[pkg], name) })
+}
+
+func checkPrinting(p *Package) []string {
+	if !strings.HasPrefix(p.Path, "cmd/dfs/internal/") || p.Path == "cmd/dfs/internal/output" {
+		return nil
+	}
+	return selectors(p, func(pkg, name string) bool { return pkg == "fmt" && (name == "Fprintf" || name == "Printf") })
 }
 
 // selectors reports uses of pkg.name.

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/printable"
 )
 
 const (
@@ -52,7 +53,7 @@ func Main(cmd *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	if err == nil {
 		return ExitOK
 	}
-	fmt.Fprintf(stderr, "%s: %v\n", cmd.Name(), err)
+	fmt.Fprintf(stderr, "%s: %s\n", cmd.Name(), printable.Error(err))
 	if errors.Is(err, config.ErrUsage) {
 		fmt.Fprintf(stderr, "Try '%s --help'.\n", ran.CommandPath())
 		return ExitUsage

@@ -166,6 +166,8 @@ func redundancyAlarms(s *fs.Status, add func(name, remedy, cause string, args ..
 		}
 	}
 	switch {
+	case s.CatchingUp():
+		add("catching-up", "wait a moment, or ask another node", "CATCHING UP: node %s has not applied its log yet", s.Node)
 	case s.MinReplicas < s.MinReplicasWanted:
 		add("redundancy", "add nodes",
 			"REDUNDANCY BELOW what is wanted: fsync returns with %d of %d copies, because no more nodes store blobs",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
 
@@ -36,7 +37,7 @@ type Finding struct {
 }
 
 func (f *Finding) String() string {
-	return fmt.Sprintf("! %s\n  → %s\n", strings.ReplaceAll(f.Cause, "\n", " "), f.Remedy)
+	return fmt.Sprintf("! %s\n  → %s\n", printable.Line(strings.ReplaceAll(f.Cause, "\n", " ")), printable.Line(f.Remedy))
 }
 
 // Findings returns all problems, the worst first. The list is empty, and not nil, if there are none.

@@ -95,7 +95,7 @@ func rank(s *fs.Status) int {
 	switch {
 	case s.Quorum && s.Leader == s.Node:
 		return 2
-	case s.Quorum:
+	case s.Quorum && !s.CatchingUp():
 		return 1
 	}
 	return 0
@@ -113,11 +113,11 @@ func FromLeader(ctx context.Context, c *metarpc.Client, s *fs.Status) *fs.Status
 	return s
 }
 
-// CurrentStatus returns the status of the first node that responds. If that node sees no quorum, because
-// it is new or cut off, it returns the status of the node that knows most.
+// CurrentStatus returns the status of the first node that responds. If that node is new, cut off or
+// catching up, it returns the status of the node that knows most.
 func CurrentStatus(ctx context.Context, c *metarpc.Client) (*fs.Status, error) {
 	s, err := c.Status(ctx)
-	if err != nil || s.Quorum {
+	if err != nil || rank(s) > 0 {
 		return s, err
 	}
 	return BestStatus(s, AskMembers(ctx, c, s)), nil

@@ -20,11 +20,13 @@ import (
 
 	"dfs/cluster"
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/cmd/internal/version"
 	"dfs/fs"
+	"dfs/fs/textfile"
 	"dfs/raftmeta/metarpc"
 )
 
@@ -259,7 +261,7 @@ var secretWords = []string{"key", "token", "secret", "password", "credential"}
 // redactedConfig returns a configuration file without secrets. It refuses files that it cannot
 // parse, and files with YAML aliases, where a secret could be in another place than its option.
 func redactedConfig(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -272,7 +274,7 @@ func redactedConfig(path string) ([]byte, error) {
 	}
 	redact(&doc)
 	out := &bytes.Buffer{}
-	fmt.Fprintf(out, "# %s\n", path)
+	output.Printf(out, "# %s\n", path)
 	if len(doc.Content) > 0 {
 		if err := yaml.NewEncoder(out).Encode(&doc); err != nil {
 			return nil, err

@@ -89,8 +89,8 @@ func writeFindings(w io.Writer, x *examination, list []diagnosis.Finding) error 
 		out.WriteString(list[i].String())
 	}
 	if len(list) == 0 {
-		fmt.Fprintf(out, "no problems found on this machine and in cluster %s with %s\n",
+		output.Printf(out, "no problems found on this machine and in cluster %s with %s\n",
 			x.Status.Cluster, output.Plural(len(x.Nodes), "node"))
 	}
-	return output.Printf(w, "%s", out.String()+limitNotes(x))
+	return output.Write(w, out.String()+limitNotes(x))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
 	"dfs/fs/fusefs"
@@ -113,7 +114,7 @@ func limitNotes(x *examination) string {
 	for _, dir := range x.Machine.Mounts {
 		for _, limit := range x.Reports[dir].limits {
 			if !said[limit] {
-				fmt.Fprintf(&text, "note about %s: %s\n", dir, limit)
+				output.Printf(&text, "note about %s: %s\n", dir, limit)
 			}
 			said[limit] = true
 		}

@@ -16,6 +16,7 @@ import (
 
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/printable"
 	"dfs/cmd/internal/profiles"
 )
 
@@ -87,7 +88,7 @@ func profileCommand(a *admin.Options) *cobra.Command {
 func writeProcesses(w io.Writer, all []profiles.Process) error {
 	t := output.NewTable(w, "PID\tUID\tNAME")
 	for _, p := range all {
-		fmt.Fprintf(t, "%d\t%d\t%s\n", p.PID, p.UID, output.PrintablePath(cmp.Or(p.Name, "(does not reply)")))
+		output.Printf(t, "%d\t%d\t%s\n", p.PID, p.UID, printable.Name(cmp.Or(p.Name, "(does not reply)")))
 	}
 	return t.Flush()
 }

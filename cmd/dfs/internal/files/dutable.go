@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"dfs/cmd/dfs/internal/output"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 )
 
@@ -56,7 +57,7 @@ func (d duTable) entry(w io.Writer, total *fs.TreeSize, e *fs.UsageEntry, name, 
 	if e.IsDir && name != "/" {
 		name += "/"
 	}
-	label := indent + output.PrintablePath(name)
+	label := indent + printable.Name(name)
 	if e.Denied {
 		label += "  (permission denied: not counted)"
 	}
@@ -91,7 +92,7 @@ func (d duTable) line(w io.Writer, total *fs.TreeSize, size, share, bar, files, 
 	if total.TrashBytes > 0 || d.order == fs.OrderTrash {
 		cells = append(cells, trash)
 	}
-	fmt.Fprintf(w, "%s\t  %s\n", strings.Join(cells, "\t"), label)
+	output.Printf(w, "%s\t  %s\n", output.Cells(cells...), label)
 }
 
 func (d duTable) bytes(n uint64) string {

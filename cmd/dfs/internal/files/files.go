@@ -63,7 +63,7 @@ func lsCommand(a *admin.Options) *cobra.Command {
 func ls(ctx context.Context, c *remote.Client, path string, long bool, w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	show := func(e rest.Entry) error {
-		name := e.Name
+		name := output.ListedName(w, e.Name)
 		if e.Type == "directory" {
 			name += "/"
 		}
@@ -74,7 +74,7 @@ func ls(ctx context.Context, c *remote.Client, path string, long bool, w io.Writ
 	}
 	err := c.List(ctx, remote.Href(path), show)
 	if remote.HasCode(err, "not_a_directory") {
-		err = lsFile(ctx, c, path, long, t)
+		err = lsFile(ctx, c, path, output.ListedName(w, path), long, t)
 	}
 	if err != nil {
 		return err
@@ -82,19 +82,19 @@ func ls(ctx context.Context, c *remote.Client, path string, long bool, w io.Writ
 	return t.Flush()
 }
 
-func lsFile(ctx context.Context, c *remote.Client, path string, long bool, w io.Writer) error {
+func lsFile(ctx context.Context, c *remote.Client, path string, name output.Verbatim, long bool, w io.Writer) error {
 	h, err := c.Command(ctx, http.MethodHead, remote.Href(path), "")
 	if err != nil {
 		return err
 	}
 	if !long {
-		return output.Printf(w, "%s\n", path)
+		return output.Printf(w, "%s\n", name)
 	}
 	size, err := strconv.ParseUint(h.Get("Content-Length"), 10, 64)
 	if err != nil {
 		return fmt.Errorf("the node returned no valid file size: %w", err)
 	}
-	return output.Printf(w, "file\t\t%d\t%s\t%s\n", size, h.Get("Last-Modified"), path)
+	return output.Printf(w, "file\t\t%d\t%s\t%s\n", size, h.Get("Last-Modified"), name)
 }
 
 func catCommand(a *admin.Options) *cobra.Command {

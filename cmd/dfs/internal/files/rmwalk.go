@@ -14,6 +14,7 @@ import (
 
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/remote"
+	"dfs/cmd/internal/printable"
 	"dfs/fs/rest"
 )
 
@@ -88,7 +89,7 @@ func (w *removalWalk) remove(ctx context.Context, in walkDir, e walkEntry, name 
 		w.failures++
 		w.progress.Clear()
 		// If this cannot be written, the exit status still tells.
-		_, _ = fmt.Fprintf(w.errs, "cannot remove %s: %v\n", output.PrintablePath(name), cmp.Or(unlisted, err))
+		_ = output.Printf(w.errs, "cannot remove %s: %v\n", printable.Name(name), cmp.Or(unlisted, err))
 	}
 	w.done++
 	w.progress.Update(w.done, w.total)

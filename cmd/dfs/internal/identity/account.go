@@ -115,7 +115,7 @@ func writeAccounts(w io.Writer, list []fs.Account) error {
 		if account.Expires != 0 {
 			expires = account.Expires.Std().Format(time.RFC3339)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", account.Name, user, directory, may, expires)
+		output.Printf(t, "%s\t%s\t%s\t%s\t%s\n", account.Name, user, directory, may, expires)
 	}
 	return t.Flush()
 }
@@ -146,7 +146,7 @@ func accountRmCommand(a *admin.Options) *cobra.Command {
 				return err
 			}
 			if warning != "" {
-				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+				output.Printf(cmd.ErrOrStderr(), "warning: %s\n", warning)
 			}
 			return output.Printf(cmd.OutOrStdout(), "account %s is removed\n", args[0])
 		}),

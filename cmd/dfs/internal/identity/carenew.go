@@ -2,7 +2,6 @@ package identity
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,7 +34,7 @@ func caRenewCommand() *cobra.Command {
 			var errs []error
 			for _, machine := range machines {
 				done, err := pki.Reissue(dir, machine)
-				errs = append(errs, err, output.Printf(cmd.OutOrStdout(), "%s", describeReissued(machine, &done)))
+				errs = append(errs, err, output.Write(cmd.OutOrStdout(), describeReissued(machine, &done)))
 			}
 			return errors.Join(errs...)
 		},
@@ -47,11 +46,11 @@ func caRenewCommand() *cobra.Command {
 func describeReissued(machine string, done *pki.Reissued) string {
 	out := &strings.Builder{}
 	if !done.AuthorityEnds.IsZero() {
-		fmt.Fprintf(out, "extended the certificate authority until %s; every machine needs the new %s, "+
+		output.Printf(out, "extended the certificate authority until %s; every machine needs the new %s, "+
 			"and every node the new %s\n", pki.Date(done.AuthorityEnds), pki.CACertFile, pki.IssuerCertFile)
 	}
 	for _, c := range done.Certificates {
-		fmt.Fprintf(out, "renewed the certificate %s until %s; copy the directory %s to its machine\n",
+		output.Printf(out, "renewed the certificate %s until %s; copy the directory %s to its machine\n",
 			c.Subject.CommonName, pki.Date(c.NotAfter), machine)
 	}
 	return out.String()

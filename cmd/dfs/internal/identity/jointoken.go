@@ -99,7 +99,7 @@ func makeToken(ctx context.Context, a *admin.Options, role pki.Role, squash fs.S
 func writeTokens(w io.Writer, list []fs.JoinToken) error {
 	t := output.NewTable(w, "TOKEN\tROLE\tUSES LEFT\tEXPIRES")
 	for _, token := range list {
-		fmt.Fprintf(t, "%s\t%s\t%d\t%s\n", token.ID, token.Role, token.Uses, token.Expires.Std().Format(time.RFC3339))
+		output.Printf(t, "%s\t%s\t%d\t%s\n", token.ID, token.Role, token.Uses, token.Expires.Std().Format(time.RFC3339))
 	}
 	return t.Flush()
 }

@@ -107,7 +107,7 @@ func RevokeAgain(ctx context.Context, c *metarpc.Client, self *pki.Credentials, 
 	}
 	for _, r := range list {
 		if slices.Contains(inUse, r.Name) || r.Name == self.Leaf().Subject.CommonName {
-			fmt.Fprintf(w, "warning: the name %s is revoked in the backup, but in use in this cluster. "+
+			output.Printf(w, "warning: the name %s is revoked in the backup, but in use in this cluster. "+
 				"If its certificate is from the old authority, run \"dfs ca revoke %[1]s\"\n", r.Name)
 		} else if err := revokeName(ctx, c, r.Name, nil, w); err != nil {
 			return err
@@ -122,7 +122,7 @@ func restoreName(ctx context.Context, c fs.Certificates, name string, w io.Write
 		return fmt.Errorf("the name %s is not revoked; \"dfs ca revoked\" lists the revoked names", name)
 	}
 	if err == nil {
-		_, err = fmt.Fprintf(w, "certificates with the name %s are valid again\n", name)
+		err = output.Printf(w, "certificates with the name %s are valid again\n", name)
 	}
 	return err
 }
@@ -156,8 +156,8 @@ func namesIn(dir string, own *x509.Certificate) (names []string) {
 	tree := os.DirFS(dir)
 	files, _ := iofs.Glob(tree, "*/*.crt") // the pattern is valid
 	for _, file := range files {
-		text, _ := iofs.ReadFile(tree, file)
-		if block, _ := pem.Decode(textfile.Plain(text)); block != nil {
+		text, _ := textfile.Read(filepath.Join(dir, file))
+		if block, _ := pem.Decode(text); block != nil {
 			if c, err := x509.ParseCertificate(block.Bytes); err == nil && bytes.Equal(c.AuthorityKeyId, own.AuthorityKeyId) {
 				names = append(names, c.Subject.CommonName)
 			}
@@ -174,7 +174,7 @@ func caRevokedCommand(a *admin.Options) *cobra.Command {
 func writeRevoked(w io.Writer, list []fs.RevokedCertificate) error {
 	t := output.NewTable(w, "NAME\tREVOKED")
 	for i := range list {
-		fmt.Fprintf(t, "%s\t%s\n", list[i].Name, list[i].Time.Std().Format(time.RFC3339))
+		output.Printf(t, "%s\t%s\n", list[i].Name, list[i].Time.Std().Format(time.RFC3339))
 	}
 	return t.Flush()
 }

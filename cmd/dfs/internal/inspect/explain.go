@@ -56,18 +56,18 @@ func writeExplanation(w io.Writer, e *fs.Explanation) error {
 	out := &strings.Builder{}
 	output.WriteNoQuorum(out, e.Quorum, e.Node)
 	a := &e.Attr
-	fmt.Fprintf(out, "%s: %s, inode %d, according to node %s at log entry %d\n", e.Path, typeName(a.Type), a.Ino, e.Node, e.Index)
-	fmt.Fprintf(out, "  mode %04o, owner %d:%d, %d links, %d bytes, version %d\n",
+	output.Printf(out, "%s: %s, inode %d, according to node %s at log entry %d\n", e.Path, typeName(a.Type), a.Ino, e.Node, e.Index)
+	output.Printf(out, "  mode %04o, owner %d:%d, %d links, %d bytes, version %d\n",
 		a.Mode, a.UID, a.GID, a.Nlink, a.Size, a.Version)
-	fmt.Fprintf(out, "  modified %s, changed %s, created %s\n", stamp(a.Mtime), stamp(a.Ctime), stamp(a.Btime))
+	output.Printf(out, "  modified %s, changed %s, created %s\n", stamp(a.Mtime), stamp(a.Ctime), stamp(a.Btime))
 	if e.Target != "" {
-		fmt.Fprintf(out, "  points to %q\n", e.Target)
+		output.Printf(out, "  points to %q\n", e.Target)
 	}
 	writeExtents(out, e)
 	for i := range e.Blobs {
 		writeOrigin(out, &e.Blobs[i], e.Nodes)
 	}
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 func typeName(t fs.FileType) string {
@@ -92,19 +92,19 @@ func writeExtents(out *strings.Builder, e *fs.Explanation) {
 		if !x.Inline() {
 			where = fmt.Sprintf("blob %s from %d", x.Blob, x.BlobOff)
 		}
-		fmt.Fprintf(t, "%d\t%d\t%s\n", x.Off, x.Len, where)
+		output.Printf(t, "%d\t%d\t%s\n", x.Off, x.Len, where)
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	if e.More > 0 {
-		fmt.Fprintf(out, "… and more from %d on\n", e.More)
+		output.Printf(out, "… and more from %d on\n", e.More)
 	}
 }
 
 func writeOrigin(out *strings.Builder, b *fs.BlobOrigin, nodes []fs.NodeInfo) {
-	fmt.Fprintf(out, "\nblob %s: %s, checksum %08x, %s of it in files; added by transaction %s, log entry %d\n", b.ID,
+	output.Printf(out, "\nblob %s: %s, checksum %08x, %s of it in files; added by transaction %s, log entry %d\n", b.ID,
 		humanize.IBytes(uint64(b.Length)), b.Sum, humanize.IBytes(b.LiveBytes-b.SnapshotBytes), b.Tx, b.Index)
 	if b.SnapshotBytes > 0 {
-		fmt.Fprintf(out, "  snapshots keep %s of it for files that were changed or deleted; "+
+		output.Printf(out, "  snapshots keep %s of it for files that were changed or deleted; "+
 			"the policies of these files count, too\n", humanize.IBytes(b.SnapshotBytes))
 	}
 	zones := map[string]bool{}
@@ -118,16 +118,16 @@ func writeOrigin(out *strings.Builder, b *fs.BlobOrigin, nodes []fs.NodeInfo) {
 		if n.Load.DiskTotalBytes > 0 {
 			free = fmt.Sprintf(", %s free now", humanize.IBytes(n.Load.DiskFreeBytes))
 		}
-		fmt.Fprintf(out, "  on %s at %s, zone %s, %s%s\n", id, output.Dash(n.Addr), output.Dash(n.Zone), n.State, free)
+		output.Printf(out, "  on %s at %s, zone %s, %s%s\n", id, output.Dash(n.Addr), output.Dash(n.Zone), n.State, free)
 	}
-	fmt.Fprintf(out, "  %d of %d replicas, in %s", len(b.Replicas), b.Wanted, output.Plural(len(zones), "zone"))
+	output.Printf(out, "  %d of %d replicas, in %s", len(b.Replicas), b.Wanted, output.Plural(len(zones), "zone"))
 	if zones[""] {
 		fmt.Fprint(out, " (nodes without --zone count as one)")
 	}
 	if !b.Stripe.IsZero() {
-		fmt.Fprintf(out, "; erasure-coded in stripe %s: if this replica is lost, "+
+		output.Printf(out, "; erasure-coded in stripe %s: if this replica is lost, "+
 			"its bytes are computed from the others of the stripe\n", b.Stripe)
 		return
 	}
-	fmt.Fprintf(out, "; chosen by session %d or by a later repair (see dfs explain --help)\n", b.ID.Session)
+	output.Printf(out, "; chosen by session %d or by a later repair (see dfs explain --help)\n", b.ID.Session)
 }

@@ -79,18 +79,18 @@ func writeLocks(w io.Writer, list *fs.LockList) error {
 	t := output.NewTable(out, "INODE\tKIND\tTYPE\tBYTES\tSTATE\tAGE\tPID\tSESSION\tMOUNT")
 	for i := range list.Locks {
 		l := &list.Locks[i]
-		fmt.Fprintf(t, "%d\t%v\t%v\t%s\t%s\t%s\t%s\t%d\t%s\n", l.Ino, l.Kind, l.Type, lockBytes(l), lockState(l),
+		output.Printf(t, "%d\t%v\t%v\t%s\t%s\t%s\t%s\t%d\t%s\n", l.Ino, l.Kind, l.Type, lockBytes(l), lockState(l),
 			lockAge(l, list.Time), output.NumberOrUnknown(uint64(l.PID)), l.Session, l.Host+":"+l.Path)
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	if list.More > 0 {
-		fmt.Fprintf(out, "… and %d more; see --limit\n", list.More)
+		output.Printf(out, "… and %d more; see --limit\n", list.More)
 	}
 	if list.Unreported > 0 {
-		fmt.Fprintf(out, "the list is incomplete: %d mounts have not reported all their locks to the leader yet\n",
+		output.Printf(out, "the list is incomplete: %d mounts have not reported all their locks to the leader yet\n",
 			list.Unreported)
 	}
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 func lockBytes(l *fs.LockStatus) string {

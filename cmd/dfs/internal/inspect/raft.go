@@ -39,8 +39,8 @@ columns are question marks.`,
 func writeRaft(w io.Writer, s *fs.RaftStatus) error {
 	out := &strings.Builder{}
 	output.WriteNoQuorum(out, s.Quorum, s.Node)
-	fmt.Fprintf(out, "node %s is %s in term %d; leader %s%s\n", s.Node, s.State, s.Term, leaderName(s.Leader), contact(s))
-	fmt.Fprintf(out, "log entries %d to %d (term %s), committed %d, applied %d, snapshot up to %d\n\n",
+	output.Printf(out, "node %s is %s in term %d; leader %s%s\n", s.Node, s.State, s.Term, leaderName(s.Leader), contact(s))
+	output.Printf(out, "log entries %d to %d (term %s), committed %d, applied %d, snapshot up to %d\n\n",
 		s.First, s.Last, output.NumberOrUnknown(s.LastTerm), s.Commit, s.Applied, s.Snapshot)
 	t := output.NewTable(out, "NODE\tADDRESS\tROLE\tLAST ENTRY\tBEHIND\tAPPLIED\tLAST CONTACT")
 	for _, m := range s.Servers {
@@ -55,11 +55,11 @@ func writeRaft(w io.Writer, s *fs.RaftStatus) error {
 		if m.Last > 0 {
 			behind = fmt.Sprint(s.Last - min(m.Last, s.Last))
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+		output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 			m.ID, m.Addr, role, output.NumberOrUnknown(m.Last), behind, output.NumberOrUnknown(m.Applied), ago(m.ContactMillis))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 func contact(s *fs.RaftStatus) string {

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 )
@@ -41,7 +42,7 @@ is the last state that the node knows.`,
 		if ready && !s.Quorum {
 			return nil, fmt.Errorf("node %s is not ready: %w", s.Node, fs.ErrUnavailable)
 		}
-		r := &statusReport{Status: *s}
+		r := &statusReport{Status: *s, CatchingUp: s.CatchingUp()}
 		if ready {
 			return r, nil
 		}
@@ -62,6 +63,7 @@ is the last state that the node knows.`,
 type statusReport struct {
 	fs.Status
 	FullQuotas []fs.Quota // see diagnosis.FullQuotas; empty without a leader
+	CatchingUp bool       `json:",omitempty"` // see fs.Status.CatchingUp
 }
 
 // writeStatus prints r as text.
@@ -70,26 +72,30 @@ func writeStatus(w io.Writer, r *statusReport) error {
 	writeHead(out, r)
 	fmt.Fprintln(out)
 	writeNodes(out, s)
+	if s.Cluster == "" || s.CatchingUp() {
+		output.Printf(out, "\nnode %s does not know the files, mounts and snapshots yet\n", s.Node)
+		return output.Write(w, out.String())
+	}
 	writeSessions(out, s.Sessions)
 	writeBlobs(out, s)
 	writeSnapshotsStatus(out, s)
 	writeMirrorStatus(out, s)
 	writeDeletions(out, s)
 	out.WriteString(nodes.DescribeRepair(s))
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 func writeHead(out *strings.Builder, r *statusReport) {
 	s := &r.Status
 	if s.Cluster == "" {
-		fmt.Fprintf(out, "node %s belongs to no cluster yet; \"dfs doctor\" also asks the other nodes that it knows\n", s.Node)
+		output.Printf(out, "node %s belongs to no cluster yet; \"dfs doctor\" also asks the other nodes that it knows\n", s.Node)
 		return
 	}
 	quorum := "quorum ok"
 	if !s.Quorum {
 		quorum = "NO QUORUM"
 	}
-	fmt.Fprintf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n",
+	output.Printf(out, "cluster %s   %s   leader %s (term %d)   seen by %s\n",
 		s.Cluster, quorum, leaderName(s.Leader), s.Term, s.Node)
 	writeAlarms(out, append(diagnosis.Alarms(s), diagnosis.QuotaAlarms(r.FullQuotas)...))
 }
@@ -100,13 +106,13 @@ const alarmsShown = 6
 
 func writeAlarms(out *strings.Builder, list []diagnosis.Finding) {
 	for _, a := range list[:min(len(list), alarmsShown)] {
-		fmt.Fprintf(out, "! %s\n", a.Cause)
+		output.Printf(out, "! %s\n", printable.Line(a.Cause))
 	}
 	switch more := len(list) - alarmsShown; {
 	case more > 0:
-		fmt.Fprintf(out, "! … and %d more; \"dfs doctor\" lists all problems, and what to do\n", more)
+		output.Printf(out, "! … and %d more; \"dfs doctor\" lists all problems, and what to do\n", more)
 	case len(list) > 0:
-		fmt.Fprintf(out, "  \"dfs doctor\" says what to do\n")
+		output.Printf(out, "  \"dfs doctor\" says what to do\n")
 	}
 }
 
@@ -122,7 +128,7 @@ func writeNodes(out *strings.Builder, s *fs.Status) {
 		case !n.Metadata:
 			applied = "-"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.0f%%\t%.0f%%\t%d\t%s\n",
+		output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.0f%%\t%.0f%%\t%d\t%s\n",
 			n.ID, n.Addr, output.Dash(n.Zone), nodes.Role(s, &n),
 			nodes.NodeState(&n), applied, humanize.IBytes(n.Load.DiskFreeBytes), humanize.IBytes(n.Load.DiskTotalBytes),
 			100*n.Load.CPU, 100*n.Load.Memory, n.Load.InFlight, output.Dash(n.Version))
@@ -145,23 +151,23 @@ func writeSessions(out *strings.Builder, sessions []fs.SessionStatus) {
 	}
 	_ = t.Flush() // a strings.Builder does not fail
 	if more := len(sessions) - mountsShown; more > 0 {
-		fmt.Fprintf(out, "… and %d more, see \"dfs mount ls\"\n", more)
+		output.Printf(out, "… and %d more, see \"dfs mount ls\"\n", more)
 	}
 }
 
 func writeBlobs(out *strings.Builder, s *fs.Status) {
 	b := s.Blobs
-	fmt.Fprintf(out, "\n%s inodes; %s blobs of %s, %s of it in files; %d replicas, at least %s\n",
+	output.Printf(out, "\n%s inodes; %s blobs of %s, %s of it in files; %d replicas, at least %s\n",
 		humanize.Comma(int64(s.Inodes)),
 		humanize.Comma(int64(b.Count)), humanize.IBytes(b.Bytes), humanize.IBytes(b.LiveBytes-s.Snapshots.Bytes),
 		s.Replicas, minReplicas(s))
 	if b.CodedBytes > 0 {
-		fmt.Fprintf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
+		output.Printf(out, "%s are erasure-coded instead of replicated\n", humanize.IBytes(b.CodedBytes))
 	}
-	fmt.Fprintf(out, "%d blobs lack replicas; %d are garbage and will be deleted; log applied to %d of %d; feature level %d",
+	output.Printf(out, "%d blobs lack replicas; %d are garbage and will be deleted; log applied to %d of %d; feature level %d",
 		b.UnderReplicated, b.Garbage, s.Applied, s.Commit, s.Level)
 	if len(s.LevelHeldBy) > 0 {
-		fmt.Fprintf(out, ", held by %s", strings.ReplaceAll(nodeList(s.LevelHeldBy), ",", ", "))
+		output.Printf(out, ", held by %s", strings.ReplaceAll(nodeList(s.LevelHeldBy), ",", ", "))
 	}
 	fmt.Fprintln(out)
 }
@@ -171,21 +177,21 @@ func writeMirrorStatus(out *strings.Builder, s *fs.Status) {
 	if !m.Active() {
 		return
 	}
-	fmt.Fprintf(out, "read-only mirror of %q in cluster %s: ", m.Path, m.Source)
+	output.Printf(out, "read-only mirror of %q in cluster %s: ", m.Path, m.Source)
 	switch lag := m.Lag(s.Time).Round(time.Second); {
 	case m.Moment == 0:
-		fmt.Fprintf(out, "in its first round for %v\n", lag)
+		output.Printf(out, "in its first round for %v\n", lag)
 	case m.Applying:
-		fmt.Fprintf(out, "%v behind; a round is changing the files\n", lag)
+		output.Printf(out, "%v behind; a round is changing the files\n", lag)
 	default:
-		fmt.Fprintf(out, "%v behind\n", lag)
+		output.Printf(out, "%v behind\n", lag)
 	}
 }
 
 // writeSnapshotsStatus counts the snapshots, and names the last ones that the cluster has removed.
 func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 	if n := &s.Snapshots; n.Manual+n.Automatic > 0 {
-		fmt.Fprintf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n",
+		output.Printf(out, "%d manual and %d automatic snapshots keep %s of changed and deleted files\n",
 			n.Manual, n.Automatic, humanize.IBytes(n.Bytes))
 	}
 	for _, early := range []bool{false, true} {
@@ -197,10 +203,10 @@ func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 		if early {
 			how = "removed EARLY"
 		}
-		fmt.Fprintf(out, "snapshot %s was %s at %s, because %s",
+		output.Printf(out, "snapshot %s was %s at %s, because %s",
 			last.Name, how, last.Time.Std().Format(time.DateTime), last.Reason)
 		if early && len(list) > 1 {
-			fmt.Fprintf(out, "; --json lists %d before it", len(list)-1)
+			output.Printf(out, "; --json lists %d before it", len(list)-1)
 		}
 		fmt.Fprintln(out)
 	}
@@ -209,7 +215,7 @@ func writeSnapshotsStatus(out *strings.Builder, s *fs.Status) {
 // writeDeletions says what the responding node has deleted by itself.
 func writeDeletions(out *strings.Builder, s *fs.Status) {
 	if u := &s.Upkeep; u.Collected+u.Dropped > 0 {
-		fmt.Fprintf(out, "since its start, %s has deleted %d blobs that nothing uses, "+
+		output.Printf(out, "since its start, %s has deleted %d blobs that nothing uses, "+
 			"and %d copies that it does not need to keep\n", s.Node, u.Collected, u.Dropped)
 	}
 }

@@ -155,3 +155,22 @@ func TestStatus_ShowsWhatTheClusterHasDeletedAndWhy(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusOfANodeThatHasJustStarted_ShowsNoCounts(t *testing.T) {
+	empty, old := admintest.Healthy(), admintest.Healthy()
+	empty.Replicas, old.Commit = 0, 0
+	for _, got := range []string{render(t, empty), render(t, old)} {
+		if !strings.Contains(got, "CATCHING UP") || strings.Contains(got, "inodes") || strings.Contains(got, "replicas") {
+			t.Error(got)
+		}
+	}
+}
+
+func TestStatus_QuotesTheNamesOfMounts(t *testing.T) {
+	s := admintest.Healthy()
+	m := &s.Sessions[0]
+	m.Mount.Path, m.Mount.Host, m.IdleMillis = "/m\x1b[31m", "h\nforged", 60_000 // silent, so an alarm names it, too
+	if got := render(t, s); strings.Contains(got, "\x1b") || strings.Contains(got, "\nforged") || strings.Count(got, `\x1b`) != 2 {
+		t.Errorf("%q", got)
+	}
+}

@@ -82,7 +82,7 @@ func runTop(ctx context.Context, a *admin.Options, t *top, w io.Writer) error {
 			return err
 		}
 		if err != nil { // show the error and go on, because the cluster may come back
-			if _, err := fmt.Fprintf(w, "%s: %v\n", time.Now().Format(time.TimeOnly), err); err != nil {
+			if err := output.Printf(w, "%s: %v\n", time.Now().Format(time.TimeOnly), err); err != nil {
 				return err
 			}
 			continue
@@ -196,22 +196,22 @@ func (t *top) show(w io.Writer, f *activity) error {
 	if !f.Quorum {
 		quorum = "   NO QUORUM"
 	}
-	fmt.Fprintf(out, "cluster %s%s   leader %s   %s, over %.1fs\n\n",
+	output.Printf(out, "cluster %s%s   leader %s   %s, over %.1fs\n\n",
 		f.Cluster, quorum, leaderName(f.Leader), f.At.Format(time.TimeOnly), f.Seconds)
 	columns := tabwriter.NewWriter(out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(columns, "NODE\tOPS/S\tERRORS/S\tMEAN\tIN FLIGHT\tREAD/S\tWRITTEN/S\t")
 	for i := range f.Nodes {
-		fmt.Fprintln(columns, f.Nodes[i].Name+f.Nodes[i].cells())
+		output.Printf(columns, "%s%s\n", f.Nodes[i].Name, output.Verbatim(f.Nodes[i].cells()))
 	}
 	if len(f.Mounts) > 0 {
 		fmt.Fprintln(columns, "\t\t\t\t\t\t\t\nMOUNT\tOPS/S\tERRORS/S\tMEAN\tIN FLIGHT\tREAD/S\tWRITTEN/S\t")
 	}
 	for i := range f.Mounts {
-		fmt.Fprintln(columns, f.Mounts[i].Host+":"+f.Mounts[i].Name+f.Mounts[i].cells())
+		output.Printf(columns, "%s:%s%s\n", f.Mounts[i].Host, f.Mounts[i].Name, output.Verbatim(f.Mounts[i].cells()))
 	}
 	_ = columns.Flush() // a strings.Builder does not fail
 	out.WriteByte('\n')
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 func (r *rate) cells() string {

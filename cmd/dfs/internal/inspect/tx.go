@@ -68,7 +68,7 @@ func writeTxList(w io.Writer, list []fs.TxStatus) error {
 		if len(tx.Ops) > 0 {
 			first = tx.Ops[0]
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%d\t%d\t%s\t%s\n", tx.ID, txState(&tx), tx.Index, tx.Time.Std().Format("15:04:05.000"),
+		output.Printf(t, "%s\t%s\t%d\t%s\t%d\t%d\t%s\t%s\n", tx.ID, txState(&tx), tx.Index, tx.Time.Std().Format("15:04:05.000"),
 			len(tx.Ops), len(tx.Blobs), nodeList(tx.Staged), first)
 	}
 	return t.Flush()
@@ -76,19 +76,19 @@ func writeTxList(w io.Writer, list []fs.TxStatus) error {
 
 func writeTx(w io.Writer, tx *fs.TxStatus) error {
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "transaction %s: %s, log index %d, %s\n", tx.ID, txState(tx), tx.Index,
+	output.Printf(out, "transaction %s: %s, log index %d, %s\n", tx.ID, txState(tx), tx.Index,
 		tx.Time.Std().Format("2006-01-02 15:04:05.000"))
 	for _, op := range tx.Ops {
-		fmt.Fprintf(out, "  op    %s\n", op)
+		output.Printf(out, "  op    %s\n", op)
 	}
 	for _, b := range tx.Blobs {
-		fmt.Fprintf(out, "  blob  %s, %s, checksum %08x, on %s\n",
+		output.Printf(out, "  blob  %s, %s, checksum %08x, on %s\n",
 			b.ID, humanize.IBytes(uint64(b.Length)), b.Sum, nodeList(b.Replicas))
 	}
 	if len(tx.Staged) > 0 {
-		fmt.Fprintf(out, "  still staged on %s\n", nodeList(tx.Staged))
+		output.Printf(out, "  still staged on %s\n", nodeList(tx.Staged))
 	}
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 func txState(tx *fs.TxStatus) string {

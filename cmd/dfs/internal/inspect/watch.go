@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strconv"
 	"strings"
@@ -69,7 +68,7 @@ func watchPath(ctx context.Context, w fs.Watcher, path string, note io.Writer, p
 		return err
 	}
 	defer func() { err = errors.Join(err, stream.Close()) }()
-	if _, err := fmt.Fprintf(note, "watching %s\n", shown(path)); err != nil {
+	if err := output.Printf(note, "watching %s\n", shown(path)); err != nil {
 		return err
 	}
 	for {
@@ -101,7 +100,7 @@ func changePrinter(w io.Writer, asJSON bool) func(fs.Changes) error {
 		for i := range c.List {
 			writeChange(out, &c.List[i])
 		}
-		return output.Printf(w, "%s", out)
+		return output.Write(w, out.String())
 	}
 }
 
@@ -120,16 +119,16 @@ func writeChangesJSON(w io.Writer, c fs.Changes) error {
 }
 
 func writeChange(w *strings.Builder, c *fs.Change) {
-	fmt.Fprintf(w, "%s  %-10s  %s", c.Time.Std().Format("15:04:05.000"), c.Kind, shown(c.Path))
+	output.Printf(w, "%s  %-10s  %s", c.Time.Std().Format("15:04:05.000"), c.Kind, shown(c.Path))
 	if c.Kind == fs.ChangeRename {
-		fmt.Fprintf(w, " → %s", shown(c.To))
+		output.Printf(w, " → %s", shown(c.To))
 	}
 	if c.Xattr != "" {
-		fmt.Fprintf(w, "  %s", shown(c.Xattr))
+		output.Printf(w, "  %s", shown(c.Xattr))
 	}
-	fmt.Fprintf(w, "  (inode %d, session %d", c.Ino, c.Session)
+	output.Printf(w, "  (inode %d, session %d", c.Ino, c.Session)
 	if c.Mount != "" {
-		fmt.Fprintf(w, " on %s:%s", shown(c.Host), shown(c.Mount))
+		output.Printf(w, " on %s:%s", shown(c.Host), shown(c.Mount))
 	}
 	w.WriteString(")\n")
 }

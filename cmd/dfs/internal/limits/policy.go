@@ -75,7 +75,7 @@ func changePolicy(a *admin.Options, cmd *cobra.Command, arg string, edit func(ow
 		return err
 	})
 	if err == nil && warning != "" {
-		if _, err = fmt.Fprintln(cmd.ErrOrStderr(), warning); err == nil {
+		if err = output.Printf(cmd.ErrOrStderr(), "%s\n", warning); err == nil {
 			err = output.Confirm(cmd)
 		}
 	}
@@ -127,7 +127,7 @@ have, the command says how many bytes that concerns. On a terminal, it then asks
 				if err := c.SetPolicy(ctx, dir, p); err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "the policy of %s is set: %s\n", dir, describePolicy(p))
+				err := output.Printf(cmd.OutOrStdout(), "the policy of %s is set: %s\n", dir, describePolicy(p))
 				if err != nil {
 					return err
 				}
@@ -231,7 +231,7 @@ func policyShowCommand(a *admin.Options) *cobra.Command {
 					return err
 				}
 				if _, err = c.Explain(ctx, dir); errors.Is(err, fs.ErrNotExist) {
-					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s does not exist, or was made a moment ago\n", dir)
+					err = output.Printf(cmd.OutOrStdout(), "%s does not exist, or was made a moment ago\n", dir)
 				}
 				return err
 			})
@@ -245,15 +245,15 @@ func writePolicy(w io.Writer, s *fs.Status, trees []fs.Quota, dir string) error 
 	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	from := func(dir string) string { return cmp.Or(dir, "the cluster") }
 	fmt.Fprintln(t, "SETTING\tVALUE\tFROM")
-	fmt.Fprintf(t, "replicas\t%d\t%s\n", cmp.Or(p.Replicas, s.Replicas), from(p.ReplicasFrom))
-	fmt.Fprintf(t, "code\t%s\t%s\n", cmp.Or(p.Code, "as dfsnode --code says"), from(p.CodeFrom))
-	fmt.Fprintf(t, "placement\t%s\t%s\n", cmp.Or(p.Placement, fs.PolicyAny), from(p.PlacementFrom))
-	fmt.Fprintf(t, "compress\t%s\t%s\n", cmp.Or(p.Compress, "as dfsnode --compress says"), from(p.CompressFrom))
+	output.Printf(t, "replicas\t%d\t%s\n", cmp.Or(p.Replicas, s.Replicas), from(p.ReplicasFrom))
+	output.Printf(t, "code\t%s\t%s\n", cmp.Or(p.Code, "as dfsnode --code says"), from(p.CodeFrom))
+	output.Printf(t, "placement\t%s\t%s\n", cmp.Or(p.Placement, fs.PolicyAny), from(p.PlacementFrom))
+	output.Printf(t, "compress\t%s\t%s\n", cmp.Or(p.Compress, "as dfsnode --compress says"), from(p.CompressFrom))
 	_ = t.Flush() // a strings.Builder does not fail
 	for _, f := range diagnosis.UnmetPolicies(s, trees, dir) {
 		out.WriteString(f.String())
 	}
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 func writePolicies(w io.Writer, list []fs.Quota) error {
@@ -267,7 +267,7 @@ func writePolicies(w io.Writer, list []fs.Quota) error {
 		if q.PolicyPending {
 			state = "being applied to older files"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
+		output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
 			diagnosis.Printable(diagnosis.QuotaOwner(q)), replicas, output.Dash(q.Policy.Code),
 			output.Dash(q.Policy.Placement), output.Dash(q.Policy.Compress), state)
 	}

@@ -194,7 +194,7 @@ func quotaLsCommand(a *admin.Options) *cobra.Command {
 func writeQuotas(w io.Writer, list []fs.Quota) error {
 	t := output.NewTable(w, "QUOTA OF\tUSED\tLIMIT\t%\tINODES\tLIMIT\t%\tSTATE")
 	for _, q := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
+		output.Printf(t, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n",
 			diagnosis.Printable(diagnosis.QuotaOwner(&q)), humanize.IBytes(q.Used.Bytes), limit(q.Limits.Bytes, humanize.IBytes),
 			percent(q.Used.Bytes, q.Limits.Bytes), q.Used.Inodes, limit(q.Limits.Inodes, func(n uint64) string {
 				return strconv.FormatUint(n, 10)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
@@ -111,7 +112,7 @@ func printResult(w io.Writer, r *dirbench.Result, asJSON bool) {
 	if r.P99Millis > 0 {
 		tail = fmt.Sprintf("   99%% within %s ms", humanize.Ftoa(r.P99Millis))
 	}
-	fmt.Fprintf(w, "%-5s  %-34s %9s %-8s%s\n",
+	output.Printf(w, "%-5s  %-34s %9s %-8s%s\n",
 		r.Group, r.Name, humanize.CommafWithDigits(r.Rate, precision(r.Rate)), r.Unit, tail)
 }
 

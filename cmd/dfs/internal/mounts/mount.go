@@ -58,7 +58,7 @@ func writeMountList(w io.Writer, s *fs.Status) error {
 		WriteSession(t, &s.Sessions[i], leases(&s.Sessions[i]), output.Dash(s.Sessions[i].Mount.Version))
 	}
 	_ = t.Flush() // a strings.Builder does not fail
-	return output.Printf(w, "%s", out)
+	return output.Write(w, out.String())
 }
 
 // WriteSession writes the line of a mount. Values that only the leader knows are question marks
@@ -73,7 +73,7 @@ func WriteSession(t io.Writer, m *fs.SessionStatus, more ...string) {
 	}
 	cells := append([]string{m.Mount.Path, fmt.Sprintf("%s, pid %d", m.Mount.Host, m.Mount.PID), fmt.Sprint(m.ID),
 		m.Mount.Opened.Std().Format("2006-01-02 15:04:05"), openFiles, contact}, more...)
-	fmt.Fprintln(t, strings.Join(cells, "\t"))
+	output.Printf(t, "%s\n", output.Cells(cells...))
 }
 
 // leases returns the number of a mount's leases. If the leader has revoked some of them and the

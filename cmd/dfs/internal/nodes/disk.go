@@ -69,10 +69,10 @@ func writeDisks(w io.Writer, list []nodeDisks) error {
 	t := output.NewTable(w, "NODE\tDISK\tSTATE\tFREE\tSIZE\tBLOBS\tFAILURES\tERROR")
 	for _, n := range list {
 		if n.Error != "" {
-			fmt.Fprintf(t, "%s\t-\t-\t-\t-\t-\t-\tthe node does not answer: %s\n", n.Node, n.Error)
+			output.Printf(t, "%s\t-\t-\t-\t-\t-\t-\tthe node does not answer: %s\n", n.Node, n.Error)
 		}
 		for _, d := range n.Disks {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", n.Node, d.Path, diskState(&d),
+			output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", n.Node, d.Path, diskState(&d),
 				humanize.IBytes(d.FreeBytes), humanize.IBytes(d.TotalBytes), d.Blobs, d.Failures, output.Dash(d.Error))
 		}
 	}

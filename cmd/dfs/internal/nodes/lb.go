@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"text/tabwriter"
 
@@ -76,21 +75,21 @@ func (s *simulation) run(stdin io.Reader, stdout io.Writer) error {
 	t := tabwriter.NewWriter(stdout, 0, 0, 3, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "NODE\tPICKS\tSHARE\t")
 	for _, share := range shares {
-		fmt.Fprintf(t, "%s\t%d\t%.2f%%\t\n", share.ID, share.Picks, 100*share.Share)
+		output.Printf(t, "%s\t%d\t%.2f%%\t\n", share.ID, share.Picks, 100*share.Share)
 	}
 	return t.Flush()
 }
 
 func (s *simulation) read(stdin io.Reader) ([]placement.Candidate, error) {
-	name, read := s.file, func() ([]byte, error) { return os.ReadFile(s.file) }
+	name, read := s.file, func() ([]byte, error) { return textfile.Read(s.file) }
 	if s.file == "-" {
-		name, read = "standard input", func() ([]byte, error) { return io.ReadAll(stdin) }
+		name, read = "standard input", func() ([]byte, error) { return textfile.ReadAll(stdin, name) }
 	}
 	text, err := read()
 	if err != nil {
 		return nil, fmt.Errorf("nodes: %w", err)
 	}
-	nodes, err := placement.ParseNodes(bytes.NewReader(textfile.Plain(text)))
+	nodes, err := placement.ParseNodes(bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}

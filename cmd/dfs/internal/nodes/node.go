@@ -57,7 +57,7 @@ func writeNodeList(w io.Writer, s *fs.Status) error {
 		case n.Storing:
 			stores = "yes"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+		output.Printf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 			n.ID, n.Addr, output.Dash(n.Zone), Role(s, &n), NodeState(&n), stores,
 			humanize.IBytes(n.Load.DiskFreeBytes), humanize.IBytes(n.Load.DiskTotalBytes), output.Dash(n.Version))
 	}
@@ -157,19 +157,19 @@ func describeRemoval(r *fs.Removal) string {
 		return fmt.Sprintf("node %s has been removed already\n", r.Node)
 	}
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "removing node %s:\n", r.Node)
-	fmt.Fprintf(out, "  %d blobs have a replica on it and will be copied to other nodes\n", r.Blobs-r.Last)
+	output.Printf(out, "removing node %s:\n", r.Node)
+	output.Printf(out, "  %d blobs have a replica on it and will be copied to other nodes\n", r.Blobs-r.Last)
 	if r.Bytes > 0 { // leaders of older versions do not count them
-		fmt.Fprintf(out, "  %s of data have one replica less until then\n", humanize.IBytes(r.Bytes))
+		output.Printf(out, "  %s of data have one replica less until then\n", humanize.IBytes(r.Bytes))
 	}
 	if r.Last > 0 {
-		fmt.Fprintf(out, "  %d blobs have no replica on any other node that is alive\n", r.Last)
+		output.Printf(out, "  %d blobs have no replica on any other node that is alive\n", r.Last)
 	}
 	if r.Voter {
-		fmt.Fprintf(out, "  %d voters are left, %d of them answer\n", r.VotersLeft, r.VotersAlive)
+		output.Printf(out, "  %d voters are left, %d of them answer\n", r.VotersLeft, r.VotersAlive)
 	}
 	if r.MinReplicas < r.MinReplicasNow {
-		fmt.Fprintf(out, "  fsync will return with %d copies instead of %d, because no more nodes store blobs\n",
+		output.Printf(out, "  fsync will return with %d copies instead of %d, because no more nodes store blobs\n",
 			r.MinReplicas, r.MinReplicasNow)
 	}
 	return out.String()

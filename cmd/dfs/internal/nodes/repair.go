@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
 	"dfs/cmd/internal/diagnosis"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/raftmeta/metarpc"
 	"dfs/raftmeta/state"
@@ -46,7 +47,7 @@ func RepairCommand(a *admin.Options) *cobra.Command {
 				work = "the data at risk is not known: the leader is still counting, or runs an older version\n" +
 					describeWork(&s.Relocation)
 			}
-			return output.Printf(cmd.OutOrStdout(), "%s%s", work, describeSettings(s))
+			return output.Write(cmd.OutOrStdout(), work+describeSettings(s))
 		}),
 	}
 	cmd.AddCommand(repairSetCommand(a))
@@ -77,7 +78,7 @@ func repairSetCommand(a *admin.Options) *cobra.Command {
 			if err := c.SetRepair(ctx, s.Repair); err != nil {
 				return err
 			}
-			return output.Printf(cmd.OutOrStdout(), "%s", describeSettings(s))
+			return output.Write(cmd.OutOrStdout(), describeSettings(s))
 		}),
 	}
 	cmd.Flags().StringVar(&limit, "limit", "", "`bytes` per second that each node may send, and receive: at least 1MiB, or none")
@@ -149,7 +150,7 @@ func describeWork(r *fs.Relocation) (text string) {
 		text += "copying replicas to their places  " + relocationLine(r) + "\n"
 	}
 	for line := range strings.Lines(r.Obstacles) {
-		text += "waiting: " + strings.TrimSpace(line) + "\n"
+		text += "waiting: " + printable.Line(strings.TrimSpace(line)) + "\n"
 	}
 	return text
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"dfs/cmd/internal/printable"
+
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 )
@@ -80,7 +82,7 @@ func CountOf(n uint64, what string) string {
 
 func (p *Progress) show(now time.Time) {
 	// An error of the terminal must not stop the transfer.
-	_, _ = fmt.Fprintf(p.Out, "\r\x1b[K%s", p.line(now.Sub(p.start)))
+	_, _ = fmt.Fprintf(p.Out, "\r\x1b[K%s", printable.Line(p.line(now.Sub(p.start))))
 }
 
 // line returns the text to show after the time d.

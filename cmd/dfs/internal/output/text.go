@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 	"text/tabwriter"
-	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
@@ -23,20 +21,6 @@ func NewTable(w io.Writer, header string) *tabwriter.Writer {
 	return t
 }
 
-// Printf is fmt.Fprintf without the count.
-func Printf(w io.Writer, format string, args ...any) error {
-	_, err := fmt.Fprintf(w, format, args...)
-	return err
-}
-
-// PrintablePath quotes a path that could break the table, or control the terminal.
-func PrintablePath(name string) string {
-	if !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !strconv.IsGraphic(r) }) {
-		return strconv.Quote(name)
-	}
-	return name
-}
-
 // Plural returns a number with its noun, such as "2 nodes".
 func Plural(n int, what string) string {
 	if n == 1 {
@@ -48,7 +32,7 @@ func Plural(n int, what string) string {
 // WriteNoQuorum writes a warning if the reply was given without a quorum.
 func WriteNoQuorum(out *strings.Builder, quorum bool, node fs.NodeID) {
 	if !quorum {
-		fmt.Fprintf(out, "! NO QUORUM: this is the last state that node %s knows, and may be out of date\n", node)
+		Printf(out, "! NO QUORUM: this is the last state that node %s knows, and may be out of date\n", node)
 	}
 }
 

@@ -195,7 +195,7 @@ func backupLsCommand() *cobra.Command {
 				if b.Incomplete {
 					state = "incomplete"
 				}
-				if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s  %s\n", b.Name, state); err != nil {
+				if err := output.Printf(cmd.OutOrStdout(), "%s  %s\n", b.Name, state); err != nil {
 					return err
 				}
 			}
@@ -229,24 +229,24 @@ func describeBackup(r *backup.Result, keep int) string {
 		state = "incomplete"
 	}
 	out := &strings.Builder{}
-	fmt.Fprintf(out, "backup %s is %s: %s of file data, of which %s were copied now\n",
+	output.Printf(out, "backup %s is %s: %s of file data, of which %s were copied now\n",
 		r.Name, state, humanize.IBytes(r.Bytes), humanize.IBytes(r.CopiedBytes))
 	if r.Unflushed {
 		fmt.Fprintln(out,
 			"it may lack the last second's writes that were not synced, because some nodes run an older version of dfs")
 	}
 	if r.CheckedBytes > 0 {
-		fmt.Fprintf(out, "checked %s that earlier backups have stored\n", humanize.IBytes(r.CheckedBytes))
+		output.Printf(out, "checked %s that earlier backups have stored\n", humanize.IBytes(r.CheckedBytes))
 	}
 	if r.Mended > 0 {
-		fmt.Fprintf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n",
+		output.Printf(out, "DAMAGED and copied again: %s; check the backup's disk, and run \"dfs backup verify\"\n",
 			output.Plural(int(r.Mended), "blob"))
 	}
 	for _, name := range r.Deleted {
-		fmt.Fprintf(out, "deleted backup %s, because of --keep %d\n", name, keep)
+		output.Printf(out, "deleted backup %s, because of --keep %d\n", name, keep)
 	}
 	if r.DeletedBlobs > 0 {
-		fmt.Fprintf(out, "deleted %s that no backup needs\n", output.Plural(int(r.DeletedBlobs), "blob"))
+		output.Printf(out, "deleted %s that no backup needs\n", output.Plural(int(r.DeletedBlobs), "blob"))
 	}
 	return out.String()
 }

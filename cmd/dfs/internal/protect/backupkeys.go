@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/dfs/internal/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/printable"
 	"dfs/fs/textfile"
 )
 
@@ -107,7 +108,7 @@ func listKeys(ctx context.Context, r *backup.Repository, _ []string) (string, er
 	}
 	var lines []string
 	for _, k := range keys {
-		line := k.Name + "  added " + k.Added.Local().Format(time.DateTime)
+		line := printable.Name(k.Name) + "  added " + k.Added.Local().Format(time.DateTime)
 		if k.InUse {
 			line += "  (the one that you have given)"
 		}

@@ -70,24 +70,24 @@ func writeVerified(w io.Writer, v *backup.Verified) error {
 	for _, b := range v.Backups {
 		switch {
 		case b.Intact():
-			fmt.Fprintf(out, "%s  intact\n", b.Name)
+			output.Printf(out, "%s  intact\n", b.Name)
 			continue
 		case b.Dump != nil:
-			fmt.Fprintf(out, "%s  DAMAGED, no file can be restored: %v\n", b.Name, b.Dump)
+			output.Printf(out, "%s  DAMAGED, no file can be restored: %v\n", b.Name, b.Dump)
 		case b.Incomplete:
-			fmt.Fprintf(out, "%s  INCOMPLETE, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
+			output.Printf(out, "%s  INCOMPLETE, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
 		default:
-			fmt.Fprintf(out, "%s  DAMAGED, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
+			output.Printf(out, "%s  DAMAGED, it lacks %s of these files:\n", b.Name, output.Plural(int(b.Blobs), "blob"))
 		}
 		damaged++
 		for _, path := range b.Files {
-			fmt.Fprintf(out, "    %q\n", path)
+			output.Printf(out, "    %q\n", path)
 		}
 		if len(b.Files) == fs.LostFilesMax {
 			fmt.Fprintln(out, "    … and perhaps more")
 		}
 	}
-	fmt.Fprintf(out, "checked %s with %s of file data\n", output.Plural(len(v.Backups), "backup"), humanize.IBytes(v.Bytes))
+	output.Printf(out, "checked %s with %s of file data\n", output.Plural(len(v.Backups), "backup"), humanize.IBytes(v.Bytes))
 	_, err := io.WriteString(w, out.String())
 	switch {
 	case v.NotRecorded != nil:

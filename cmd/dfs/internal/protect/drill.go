@@ -41,7 +41,7 @@ func (d *drill) run(cmd *cobra.Command, a *admin.Options, place, name string) er
 	}
 	out, p := cmd.OutOrStdout(), output.NewProgress(cmd.ErrOrStderr(), "compare", -1)
 	diff := &treediff.Comparison{SamplePercent: int(d.sample), Progress: func(done uint64) { p.Update(done, 0) },
-		Report: func(path, what string) { _, _ = fmt.Fprintf(out, "%q %s\n", path, what) }} // the exit code tells it, too
+		Report: func(path, what string) { _ = output.Printf(out, "%q %s\n", path, what) }} // the exit code tells it, too
 	err := withCluster(cmd, a, state.LevelSnapshots, func(c *mirror.Cluster) (err error) {
 		if !d.mirror {
 			name, err = d.compareBackup(cmd, c, place, name, diff)
@@ -55,7 +55,7 @@ func (d *drill) run(cmd *cobra.Command, a *admin.Options, place, name string) er
 	if p.End(); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "%s has %s: compared %s and %s of file data\n", name,
+	err = output.Printf(out, "%s has %s: compared %s and %s of file data\n", name,
 		output.Plural(int(diff.Differences), "difference"), output.CountOf(diff.Names, "name"), humanize.IBytes(diff.Bytes))
 	if diff.Differences > 0 {
 		return errors.New("the copy differs from its original")

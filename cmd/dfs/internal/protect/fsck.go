@@ -3,7 +3,6 @@ package protect
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -146,7 +145,7 @@ func (l *retryingLister) Get(ctx context.Context, info *fs.BlobInfo, off, n uint
 func writeReport(w io.Writer, r *fsck.Report) error {
 	var all error
 	line := func(format string, args ...any) {
-		_, err := fmt.Fprintf(w, format+"\n", args...)
+		err := output.Printf(w, format+"\n", args...)
 		all = errors.Join(all, err)
 	}
 	copies := uint64(0)

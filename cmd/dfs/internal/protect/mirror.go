@@ -88,8 +88,7 @@ func promoteCommand(a *admin.Options) *cobra.Command {
 				if moment == 0 {
 					files = "and keeps its present files"
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "the cluster was promoted %s; mount it again to write\n", files)
-				return err
+				return output.Printf(cmd.OutOrStdout(), "the cluster was promoted %s; mount it again to write\n", files)
 			})
 		},
 	}

@@ -3,7 +3,6 @@ package protect
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"path"
 	"strings"
 	"time"
@@ -112,7 +111,7 @@ func (f *follower) round(cmd *cobra.Command, to *mirror.Cluster, from mirror.Sou
 		return r, err
 	}
 	f.printed = r.Moment
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "the mirror has the moment %s: %s and %s of file data in %v\n", r.Snapshot,
+	err = output.Printf(cmd.OutOrStdout(), "the mirror has the moment %s: %s and %s of file data in %v\n", r.Snapshot,
 		output.CountOf(r.Operations, "operation"), humanize.IBytes(r.Bytes), time.Since(began).Round(time.Millisecond))
 	return r, err
 }

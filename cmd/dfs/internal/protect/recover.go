@@ -62,7 +62,7 @@ func RecoverCommand(a *admin.Options) *cobra.Command {
 					return err
 				}
 				if !accept {
-					return output.Printf(out, "%s", "\nNothing was changed. To continue like this, add --accept-loss.\n")
+					return output.Write(out, "\nNothing was changed. To continue like this, add --accept-loss.\n")
 				}
 				if err := plan.carryOut(ctx, c, out); err != nil {
 					return err
@@ -158,14 +158,14 @@ func planRecovery(members []survivor) *recovery {
 		without = fmt.Sprintf(" without those that run on a copy of their data\ndirectory, which may be old (%s)",
 			strings.Join(copies, ", "))
 	}
-	fmt.Fprintf(out, "%d of %d voters answer, which is no majority%s. These members are missing: %s.\n\n",
-		alive, voters, without, strings.Join(lost, ", "))
-	fmt.Fprintf(out, "If you can start them with the data that they had, do that, and stop here: then nothing is lost.\n\n")
-	fmt.Fprintf(out, "Otherwise the cluster can continue from node %s. Of the nodes that answer (%s), "+
+	output.Printf(out, "%d of %d voters answer, which is no majority%s. These members are missing: %s.\n\n",
+		alive, voters, output.Verbatim(without), strings.Join(lost, ", "))
+	output.Printf(out, "If you can start them with the data that they had, do that, and stop here: then nothing is lost.\n\n")
+	output.Printf(out, "Otherwise the cluster can continue from node %s. Of the nodes that answer (%s), "+
 		"it has the newest\nmetadata: up to log entry %d of term %d.\n",
 		best.ID, strings.Join(present, ", "), best.Raft.Last, best.Raft.LastTerm)
 	fmt.Fprintln(out, diagnosis.MissingSince(best.Raft.LastTime, time.Now()))
-	fmt.Fprintf(out, "Also missing: files whose data is on no node that is left, or was moved since: \"dfs fsck\" lists these.\n")
+	output.Printf(out, "Also missing: files whose data is on no node that is left, or was moved since: \"dfs fsck\" lists these.\n")
 	p.text = out.String()
 	return p
 }
@@ -178,7 +178,7 @@ func (p *recovery) carryOut(ctx context.Context, c *metarpc.Client, out io.Write
 	if err := c.Recover(ctx, p.from.Addr, p.from.Raft.End()); err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(out, "\nNode %s starts again as the only voter.\n", p.from.ID); err != nil {
+	if err := output.Printf(out, "\nNode %s starts again as the only voter.\n", p.from.ID); err != nil {
 		return err
 	}
 	missing := []string{string(p.from.ID)}
@@ -191,10 +191,9 @@ func (p *recovery) carryOut(ctx context.Context, c *metarpc.Client, out io.Write
 			missing = p.notJoined(r)
 		}
 	}
-	_, err := fmt.Fprintf(out, "The cluster works again, with these members: %s. If the lost nodes come back, "+
+	return output.Printf(out, "The cluster works again, with these members: %s. If the lost nodes come back, "+
 		"they join it as\nnew members. Remove those that will not, because writes may need copies on them:\n"+
 		"   dfs node remove NODE --force\n\n", p.names())
-	return err
 }
 
 // votersMin is how many members vote soon, if there are so many.

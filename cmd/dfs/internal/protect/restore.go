@@ -118,7 +118,7 @@ func restoreBackup(ctx context.Context, from *backup.Repository, cfg backup.Rest
 		}
 	}
 	cfg.DataProgress, cfg.Progress = phase("data", humanize.IBytes), phase("files", output.Count)
-	cfg.Report = func(err error) { _, _ = fmt.Fprintf(stderr, "\rdamaged: %v\n", err) } // the exit code tells it, too
+	cfg.Report = func(err error) { _ = output.Printf(stderr, "\rdamaged: %v\n", err) } // the exit code tells it, too
 	r, err := from.Restore(ctx, cfg)
 	p.End()
 	if err != nil {
@@ -129,7 +129,7 @@ func restoreBackup(ctx context.Context, from *backup.Repository, cfg backup.Rest
 		what = fmt.Sprintf("%s of backup %s is restored as %s",
 			path.Join("/", cfg.Path), r.Name, path.Join("/", cmp.Or(cfg.As, cfg.Path)))
 	}
-	_, err = fmt.Fprintf(stdout, "%s: %s files and directories\n", what, output.Count(r.Inodes))
+	err = output.Printf(stdout, "%s: %s files and directories\n", what, output.Count(r.Inodes))
 	if r.Newer != "" {
 		err = errors.Join(err, fmt.Errorf("%w: backup %s is newer, but lacks some data; "+
 			"\"dfs backup verify\" names these files, and --backup restores it", errOlder, r.Newer))

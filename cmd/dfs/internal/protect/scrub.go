@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfs/internal/admin"
+	"dfs/cmd/dfs/internal/output"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/diagnosis"
 	"dfs/fs"
@@ -55,7 +56,7 @@ func scrubNow(ctx context.Context, c *metarpc.Client, s *fs.Status, w io.Writer)
 			err = errors.Join(err, fmt.Errorf("node %s: %w", n.ID, e))
 			continue
 		}
-		if _, e := fmt.Fprintf(w, "node %s checks its data\n", n.ID); e != nil {
+		if e := output.Printf(w, "node %s checks its data\n", n.ID); e != nil {
 			return e
 		}
 	}
@@ -71,7 +72,7 @@ func writeScrubs(w io.Writer, nodes []diagnosis.NodeAnswer) error {
 				"%d damaged or missing copies were replaced since the node was started, %d could not be",
 				100*u.ScrubDone, u.ScrubBegan.Std().Local().Format(time.DateTime), u.Healed, u.Missing)
 		}
-		if _, err := fmt.Fprintf(w, "%s  %s\n", n.ID, line); err != nil {
+		if err := output.Printf(w, "%s  %s\n", n.ID, line); err != nil {
 			return err
 		}
 	}

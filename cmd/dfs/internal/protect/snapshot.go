@@ -56,7 +56,7 @@ func snapshotCreateCommand(a *admin.Options) *cobra.Command {
 				if err := c.CreateSnapshot(ctx, name, fs.TimeOf(time.Now())); err != nil {
 					return err
 				}
-				return output.Printf(cmd.OutOrStdout(), "%s\n", name)
+				return output.Printf(cmd.OutOrStdout(), "%s\n", output.ListedName(cmd.OutOrStdout(), name))
 			})
 		},
 	}
@@ -97,7 +97,7 @@ func snapshotLsCommand(a *admin.Options) *cobra.Command {
 func writeSnapshots(w io.Writer, list []fs.Snapshot, schedule fs.SnapshotSchedule) error {
 	t := output.NewTable(w, "NAME\tMADE\t\tONLY HERE\tORIGIN")
 	for _, s := range list {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()),
+		output.Printf(t, "%s\t%s\t%s\t%s\t%s\n", s.Name, s.Time.Std().Format(time.DateTime), humanize.Time(s.Time.Std()),
 			humanize.IBytes(s.Bytes), snapshotOrigin(&s))
 	}
 	fmt.Fprintln(t)
@@ -143,7 +143,7 @@ added and removed directories is not listed.`,
 					if one.Type == fs.TypeDir {
 						slash = "/"
 					}
-					fmt.Fprintf(out, "%c %s%s\n", one.Kind, one.Path, slash)
+					output.Printf(out, "%c %s%s\n", one.Kind, output.ListedName(cmd.OutOrStdout(), one.Path), slash)
 				}
 				if at = next; at == (fs.DiffPosition{}) {
 					return out.Flush()

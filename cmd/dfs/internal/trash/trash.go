@@ -23,6 +23,7 @@ import (
 	"dfs/cmd/dfs/internal/paths"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/config"
+	"dfs/cmd/internal/printable"
 	"dfs/fs"
 	"dfs/fs/retry"
 )
@@ -131,11 +132,11 @@ func (l *trashListing) write(w io.Writer) error {
 	}
 	t := output.NewTable(w, "DELETED\tSIZE\tNAME")
 	for _, e := range l.Files {
-		size, name := humanize.IBytes(uint64(e.Bytes)), output.PrintablePath(e.Name)
+		size, name := humanize.IBytes(uint64(e.Bytes)), printable.Name(e.Name)
 		if e.Directory {
 			size, name = "-", name+"/"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\n", e.Deleted.Format(time.DateTime), size, name)
+		output.Printf(t, "%s\t%s\t%s\n", e.Deleted.Format(time.DateTime), size, name)
 	}
 	return cmp.Or(t.Flush(), output.Printf(w, "\n%s\n", describeKeeping(l.KeepSeconds)))
 }

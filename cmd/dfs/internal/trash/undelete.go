@@ -153,7 +153,7 @@ func restore(ctx context.Context, from oldCopy, to string, parents []parent, err
 		return err
 	}
 	if err := syncMountOf(dir, durable.SyncTree); err != nil { // an earlier loss must not be taken for one of the copy
-		_, _ = fmt.Fprintf(errs, "warning: %v\n", err) // the copy does not depend on the terminal
+		_ = output.Printf(errs, "warning: %v\n", err) // the copy does not depend on the terminal
 	}
 	copied := filepath.Join(dir, filepath.Base(to))
 	// The trash needs no copy of what is deleted here. If this fails, it gets one.
@@ -176,7 +176,7 @@ func restore(ctx context.Context, from oldCopy, to string, parents []parent, err
 	if ctx.Err() != nil {
 		err = fmt.Errorf("%s was not restored: interrupted", to)
 	}
-	_, _ = fmt.Fprintf(errs, "removing the incomplete copy in %s\n", dir) // the terminal may be gone
+	_ = output.Printf(errs, "removing the incomplete copy in %s\n", dir) // the terminal may be gone
 	return errors.Join(err, os.RemoveAll(dir))
 }
 

@@ -54,6 +54,26 @@ type State struct {
 // An emitter gets the name, the value and the description of a metric.
 type emitter func(name string, value float64, help string)
 
+func metadataValues(s *State, gauge emitter) {
+	gauge("dfs_sessions", float64(len(s.Status.Sessions)), "Mounts with a live session.")
+	gauge("dfs_sessions_away", float64(countAway(s.Status.Sessions)),
+		"Of these, mounts that are silent and keep their session until somebody needs what they hold. Only the leader knows.")
+	gauge("dfs_inodes", float64(s.Status.Inodes), "Inodes in the metadata.")
+	gauge("dfs_quotas_nearly_full", float64(s.FullQuotas),
+		"At the leader: quotas of which more than 90 % of the bytes or inodes are used.")
+	gauge("dfs_replicas_wanted", float64(s.Status.Replicas), "Copies that every blob should have.")
+	gauge("dfs_min_replicas", float64(s.Status.MinReplicas), "Copies that a blob must currently have before fsync returns.")
+	gauge("dfs_min_replicas_wanted", float64(s.Status.MinReplicasWanted),
+		"Copies that a blob must have before fsync returns once enough nodes store blobs.")
+	gauge("dfs_blobs", float64(s.Status.Blobs.Count), "Blobs in the metadata.")
+	gauge("dfs_blob_bytes", float64(s.Status.Blobs.Bytes), "Total length of all blobs, each counted once.")
+	gauge("dfs_blob_live_bytes", float64(s.Status.Blobs.LiveBytes), "Bytes in blobs that files use.")
+	gauge("dfs_blob_coded_bytes", float64(s.Status.Blobs.CodedBytes),
+		"Bytes of file data that are erasure-coded, without the parity.")
+	gauge("dfs_blobs_under_replicated", float64(s.Status.Blobs.UnderReplicated), "Blobs with fewer replicas than wanted.")
+	gauge("dfs_blobs_garbage", float64(s.Status.Blobs.Garbage), "Blobs that no file uses and that will be deleted.")
+}
+
 func nodeValues(s *State, gauge, counter emitter) {
 	voters, alive := s.Status.Electorate()
 	gauge("dfs_raft_term", float64(s.Raft.Term), "Raft term.")
@@ -74,23 +94,9 @@ func nodeValues(s *State, gauge, counter emitter) {
 	gauge("dfs_members", float64(len(s.Raft.Servers)), "Nodes in Raft's configuration.")
 	gauge("dfs_raft_voters", float64(voters), "Nodes that vote in Raft.")
 	gauge("dfs_raft_voters_alive", float64(alive), "Voters that are alive according to gossip.")
-	gauge("dfs_sessions", float64(len(s.Status.Sessions)), "Mounts with a live session.")
-	gauge("dfs_sessions_away", float64(countAway(s.Status.Sessions)),
-		"Of these, mounts that are silent and keep their session until somebody needs what they hold. Only the leader knows.")
-	gauge("dfs_inodes", float64(s.Status.Inodes), "Inodes in the metadata.")
-	gauge("dfs_quotas_nearly_full", float64(s.FullQuotas),
-		"At the leader: quotas of which more than 90 % of the bytes or inodes are used.")
-	gauge("dfs_replicas_wanted", float64(s.Status.Replicas), "Copies that every blob should have.")
-	gauge("dfs_min_replicas", float64(s.Status.MinReplicas), "Copies that a blob must currently have before fsync returns.")
-	gauge("dfs_min_replicas_wanted", float64(s.Status.MinReplicasWanted),
-		"Copies that a blob must have before fsync returns once enough nodes store blobs.")
-	gauge("dfs_blobs", float64(s.Status.Blobs.Count), "Blobs in the metadata.")
-	gauge("dfs_blob_bytes", float64(s.Status.Blobs.Bytes), "Total length of all blobs, each counted once.")
-	gauge("dfs_blob_live_bytes", float64(s.Status.Blobs.LiveBytes), "Bytes in blobs that files use.")
-	gauge("dfs_blob_coded_bytes", float64(s.Status.Blobs.CodedBytes),
-		"Bytes of file data that are erasure-coded, without the parity.")
-	gauge("dfs_blobs_under_replicated", float64(s.Status.Blobs.UnderReplicated), "Blobs with fewer replicas than wanted.")
-	gauge("dfs_blobs_garbage", float64(s.Status.Blobs.Garbage), "Blobs that no file uses and that will be deleted.")
+	if !s.Status.CatchingUp() {
+		metadataValues(s, gauge)
+	}
 	counter("dfs_blobs_collected_total", float64(s.Keeper.Collected),
 		"Garbage blobs that this node has deleted from the metadata as the leader.")
 	counter("dfs_replicas_repaired_total", float64(s.Keeper.Repaired),
